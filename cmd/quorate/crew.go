@@ -18,6 +18,9 @@ type crewCmd struct {
 	Open   crewOpenCmd   `cmd:"" help:"Continue a task's conversation yourself, in its worktree."`
 	Add    crewAddCmd    `cmd:"" help:"Add a task, or the tasks of a Markdown file, to the repository's backlog."`
 	Reply  crewReplyCmd  `cmd:"" help:"Answer a task's question, which resumes its conversation."`
+	Show   crewShowCmd   `cmd:"" help:"Show a task's files, summary, flags, cost and failing test output."`
+	Accept crewAcceptCmd `cmd:"" help:"Send a held or failed task's change to the merge queue, without another turn."`
+	Close  crewCloseCmd  `cmd:"" help:"Finish a task without a merge, so that the tasks after it can start."`
 }
 
 // crewFlags are the flags of every crew command.

@@ -38,6 +38,9 @@ func (c *crewAddCmd) Run(ctx context.Context, con console, cl *client.Client) er
 	for _, warning := range file.Warnings {
 		say(con.err, "warning: %s\n", warning)
 	}
+	if err := board.Expand(ctx, cl, c.Fleet, name, c.After); err != nil {
+		return err
+	}
 	a, err := board.Add(ctx, cl, file, board.AddOptions{Fleet: c.Fleet, Backlog: name, Dir: ".", After: c.After, Again: c.Again, DryRun: c.DryRun})
 	switch {
 	case err != nil && len(a.Tasks) == 0:
@@ -83,7 +86,7 @@ func (c *crewAddCmd) read(con console) (board.File, error) {
 
 type crewReplyCmd struct {
 	crewFlags `embed:""`
-	ID        string `arg:"" name:"task" help:"Task ID."`
+	ID        string `arg:"" name:"task" help:"Task ID, or a unique prefix."`
 	Text      string `arg:"" help:"The answer, or - for standard input."`
 	byFlag    `embed:""`
 	JSON      bool `name:"json" help:"Print JSON."`
@@ -101,12 +104,9 @@ func (c *crewReplyCmd) Run(ctx context.Context, con console, cl *client.Client) 
 	if err := board.CheckText(text); err != nil {
 		return usageError{fmt.Errorf("the answer %w", err)}
 	}
-	t, err := cl.Task(ctx, c.ID, 0)
+	t, err := c.find(ctx, cl, c.ID)
 	if err != nil {
 		return err
-	}
-	if c.Backlog != "" && c.Backlog != t.Target || c.Fleet != "" && c.Fleet != t.FleetID {
-		return fmt.Errorf("task %s is in the backlog %s of the fleet %s; omit --backlog and --fleet to answer it", t.TaskID, t.Target, t.FleetID)
 	}
 	step, err := board.Reply(ctx, cl, t, text, c.byFlag.name())
 	if err != nil || c.JSON {

@@ -132,10 +132,10 @@ func worktreesDir(dir, checkout string) (_ string, err error) {
 }
 
 type crewOpenCmd struct {
-	callerFlags `embed:""`
-	Task        string `arg:"" help:"Task ID."`
-	Shell       bool   `env:"-" help:"Start your shell instead of the agent."`
-	Remote      string `placeholder:"NAME" help:"The git remote that the run used."`
+	crewFlags `embed:""`
+	Task      string `arg:"" help:"Task ID, or a unique prefix."`
+	Shell     bool   `env:"-" help:"Start your shell instead of the agent."`
+	Remote    string `placeholder:"NAME" help:"The git remote that the run used."`
 }
 
 func (c *crewOpenCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -143,7 +143,7 @@ func (c *crewOpenCmd) Run(ctx context.Context, con console, cl *client.Client) e
 	if err != nil {
 		return asUsage(err)
 	}
-	t, err := cl.Task(ctx, c.Task, 0)
+	t, err := c.find(ctx, cl, c.Task)
 	if err != nil {
 		return err
 	}
@@ -151,7 +151,7 @@ func (c *crewOpenCmd) Run(ctx context.Context, con console, cl *client.Client) e
 	if err != nil {
 		return err
 	}
-	say(con.out, "The work is saved on the branch %s.\n", branch)
+	say(con.out, "The work is saved on the branch %s. To merge it as it is, run: quorate crew accept %s\n", branch, t.TaskID)
 	if item := backlog.ItemOf(&t); item.TakesReply() {
 		say(con.out, "To continue, run: quorate crew reply %s TEXT\n", t.TaskID)
 	} else if item.Status == backlog.Failed {

@@ -46,6 +46,9 @@ var examples = map[string][]string{
 	"crew open":   {"quorate crew open TASK"},
 	"crew status": {"quorate crew status --watch", "quorate crew status --json"},
 	"crew add":    {"quorate crew add --file backlog.md", `quorate crew add "Round totals to cents" --after "$TASK"`},
+	"crew show":   {"quorate crew show TASK"},
+	"crew accept": {"quorate crew accept TASK"},
+	"crew close":  {"quorate crew close TASK"},
 	"crew reply":  {`quorate crew reply "$TASK" "Use euros"`},
 
 	"task list": {"quorate task list --state awaiting_approval", "quorate task list --last 10"},

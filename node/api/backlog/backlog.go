@@ -68,6 +68,9 @@ type State struct {
 	Merged         string `json:"merged,omitempty"`          // the task's commit on Into
 	MergedRound    int    `json:"merged_round,omitempty"`    // the last round that returned it as the result
 
+	Accepted bool      `json:"accepted,omitempty"` // a person queued the change, so a failed merge causes no turn
+	Pending  *Decision `json:"pending,omitempty"`  // set by [LoadDecision], and never saved
+
 	Cost Cost `json:"cost,omitzero"`
 }
 
@@ -97,6 +100,8 @@ type Result struct {
 
 	Summary string  `json:"summary,omitempty"` // the agent's last message
 	Change  *Change `json:"change,omitempty"`
+
+	ClosedBy string `json:"closed_by,omitempty"` // set instead of Into and Commit if a person closed the task
 }
 
 // The values of [Item.Status].
@@ -128,6 +133,9 @@ type Item struct {
 	Summary     string       `json:"summary,omitempty"` // the agent's last message
 	Change      *Change      `json:"change,omitempty"`
 	TestFailure *TestFailure `json:"test_failure,omitempty"`
+
+	DecidedBy string `json:"decided_by,omitempty"` // the person who accepted or closed the task
+	BlockedBy string `json:"blocked_by,omitempty"` // a failed or cancelled dependency, to retry or close first
 }
 
 // Spec returns the task for one item of the named backlog.
@@ -144,7 +152,7 @@ const maxRetries = 10
 func mustJSON(v any) json.RawMessage {
 	b, err := json.Marshal(v)
 	if err != nil {
-		panic(err) // callers pass only strings
+		panic(err) // callers pass only plain data
 	}
 	return b
 }

@@ -1,5 +1,10 @@
 package backlog
 
+import (
+	"fmt"
+	"strings"
+)
+
 // Change describes a task's diff against the target branch, for a person who reviews it.
 type Change struct {
 	Files   int        `json:"files"`
@@ -11,6 +16,23 @@ type Change struct {
 	AcceptedBy string `json:"accepted_by,omitempty"`
 }
 
+// String returns the totals and the first paths, as in "2 files, +10 -3: cart.js, cart.test.js".
+func (c *Change) String() string {
+	const shown = 3
+	var paths []string
+	for _, f := range c.Stats[:min(len(c.Stats), shown)] {
+		paths = append(paths, f.Path)
+	}
+	if c.Files > len(paths) {
+		paths = append(paths, "…")
+	}
+	noun := "files"
+	if c.Files == 1 {
+		noun = "file"
+	}
+	return strings.TrimSuffix(fmt.Sprintf("%d %s, +%d -%d: %s", c.Files, noun, c.Added, c.Deleted, strings.Join(paths, ", ")), ": ")
+}
+
 // MaxStats limits the files that a [Change] lists.
 const MaxStats = 50
 
@@ -20,6 +42,14 @@ type FileStat struct {
 	Added   int    `json:"added"`
 	Deleted int    `json:"deleted"`
 	Binary  bool   `json:"binary,omitempty"`
+}
+
+// Lines returns the line counts, as in "+10 -3", or "binary".
+func (f FileStat) Lines() string {
+	if f.Binary {
+		return "binary"
+	}
+	return fmt.Sprintf("+%d -%d", f.Added, f.Deleted)
 }
 
 // Flag is a reason to hold a change for a person.

@@ -20,20 +20,11 @@ const cannotContinue = "Cannot continue: "
 func ItemOf(t *api.Task) Item {
 	s := StateOf(t)
 	title, _, _ := strings.Cut(strings.TrimSpace(t.Description), "\n")
-	it := Item{TaskID: t.TaskID, Title: title, Agent: s.Agent, Branch: s.Branch, Commit: s.Commit, Cost: s.Cost}
+	it := Item{TaskID: t.TaskID, Title: title, Agent: s.Agent, Branch: s.Branch, Commit: s.Commit, Cost: s.Cost,
+		Summary: s.Summary, Change: s.Change, TestFailure: s.TestFailure}
 	switch t.State {
 	case "completed":
-		var r Result
-		if json.Unmarshal(t.Result, &r) != nil {
-			r = Result{}
-		}
-		it.Status, it.Branch, it.Commit, it.Cost = Merged, cmp.Or(r.Into, s.Into), r.Commit, cmp.Or(r.Cost, it.Cost)
-		if len(s.Denied) > 0 {
-			it.Detail = "denied: " + strings.Join(s.Denied, "; ")
-		}
-		if f := s.TestFailure; f != nil && f.Flaky {
-			it.Detail = strings.TrimSpace(it.Detail + "\nflaky: it failed and then passed; see " + f.Log)
-		}
+		it.setResult(t, &s)
 	case "failed", "timed_out":
 		it.Status, it.Detail = Failed, cmp.Or(t.LastError, "the task's state is "+t.State)
 		if s.Merged != "" {
@@ -52,7 +43,54 @@ func ItemOf(t *api.Task) Item {
 	default:
 		it.block("the task's state is " + t.State + "; run `quorate task why " + t.TaskID + "`")
 	}
+	// A task whose check has failed needs a person despite the decision.
+	if s.Pending != nil && (it.Status != NeedsYou || it.TakesReply() || t.Suspended) {
+		it.setPending(s.Pending)
+	} else if it.Change != nil && (it.Status == Merging || it.Status == Merged) {
+		it.DecidedBy = it.Change.AcceptedBy
+	}
 	return it
+}
+
+// Items returns the items of tasks, whose details name dependencies by title. The result is never nil.
+func Items(tasks []api.Task) []Item {
+	items := make([]Item, len(tasks))
+	byID := make(map[string]*Item, len(tasks))
+	for i := range tasks {
+		items[i] = ItemOf(&tasks[i])
+		byID[tasks[i].TaskID] = &items[i]
+	}
+	for i := range items {
+		for _, id := range tasks[i].After {
+			if dep := byID[id]; dep != nil && tasks[i].Epoch == 0 {
+				items[i].Detail = strings.ReplaceAll(items[i].Detail, id, `"`+cmp.Or(dep.Title, id)+`"`)
+				if dep.Status == Failed || dep.Status == Cancelled {
+					items[i].BlockedBy = id
+				}
+			}
+		}
+	}
+	return items
+}
+
+// setResult sets the status of a completed task.
+func (it *Item) setResult(t *api.Task, s *State) {
+	var r Result
+	if json.Unmarshal(t.Result, &r) != nil {
+		r = Result{}
+	}
+	it.Cost, it.Summary, it.Change = cmp.Or(r.Cost, s.Cost), cmp.Or(r.Summary, s.Summary), cmp.Or(r.Change, s.Change)
+	if r.ClosedBy != "" {
+		it.Status, it.DecidedBy = Closed, r.ClosedBy
+		return
+	}
+	it.Status, it.Branch, it.Commit, it.TestFailure = Merged, cmp.Or(r.Into, s.Into), r.Commit, nil
+	if len(s.Denied) > 0 {
+		it.Detail = "denied: " + strings.Join(s.Denied, "; ")
+	}
+	if f := s.TestFailure; f != nil && f.Flaky {
+		it.Detail = strings.TrimSpace(it.Detail + "\nflaky: it failed and then passed; see " + f.Log)
+	}
 }
 
 // setHeld sets the status of a task that a runner holds.

@@ -143,7 +143,7 @@ func failures(before, after []api.Task) error {
 
 func finished(t *api.Task) bool {
 	status := backlog.ItemOf(t).Status
-	return status == backlog.Merged || status == backlog.Failed || status == backlog.Cancelled
+	return t.State == "completed" || status == backlog.Merged || status == backlog.Failed || status == backlog.Cancelled
 }
 
 // serve runs the two workers until the run is over.
@@ -240,6 +240,7 @@ func (r *runner) watch() {
 		case err == nil:
 			r.budget.observe(tasks)
 			r.resumeApproved(tasks)
+			r.wakeDecided(tasks)
 			if pending, checks := outlook(tasks, r.agentID.Load()); idle && (halted && !checks || !pending && !r.KeepRunning && r.drained()) {
 				return
 			}

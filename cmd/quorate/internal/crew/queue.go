@@ -197,7 +197,11 @@ func (r *runner) check(ctx context.Context, _ json.RawMessage) (verdict, error) 
 		Task   string         `json:"check"`
 		Result backlog.Result `json:"result"`
 	}
-	if json.Unmarshal(durable.Current(ctx).Context, &about) != nil || about.Result.Commit == "" || !r.Repo.ValidBranch(ctx, about.Result.Into) {
+	err := json.Unmarshal(durable.Current(ctx).Context, &about)
+	if err == nil && about.Result.ClosedBy != "" {
+		return r.checkClosed(ctx, about.Task, about.Result)
+	}
+	if err != nil || about.Result.Commit == "" || !r.Repo.ValidBranch(ctx, about.Result.Into) {
 		return verdict{Reason: "the result names no merged commit; only quorate crew run completes this task"}, nil
 	}
 	commit, err := r.commitOf(ctx, about.Result.Into, about.Result.Commit+"^", about.Task)

@@ -28,7 +28,7 @@ func agentPrefix(action string) string { return action + "-" + logins.Hostname()
 // joinRunners announces this run to the backlog's other runs. It fails if one of them merges somewhere
 // else. Each run registers before it looks, so of two that start together, at least one sees the other.
 func (r *runner) joinRunners(ctx context.Context) error {
-	id, target := agentPrefix(backlog.MergeAction)+"-"+strings.ToLower(rand.Text()[:12]), r.Repo.TargetID(r.Into)
+	id, target := agentPrefix(backlog.MergeAction)+"-"+strings.ToLower(rand.Text()[:12])+backlog.RunnerSuffix, r.Repo.TargetID(r.Into)
 	_, err := r.Client.Register(ctx, api.Manifest{AgentID: id, Version: target, FleetID: r.Fleet, Dedicated: r.Fleet != "",
 		Heartbeat:    announcement.Seconds(),
 		Capabilities: []api.Capability{{Action: backlog.MergeAction, Target: r.Backlog}}})

@@ -57,14 +57,16 @@ func (r *runner) perform(ctx context.Context, in backlog.Input) (*backlog.Result
 	}
 	j.State.Until = time.Time{}
 	for err == nil && j.result == nil {
-		switch j.Phase {
-		case "", backlog.PhaseWork:
+		var decided bool
+		switch decided, err = j.decided(ctx); {
+		case decided:
+		case j.Phase == "" || j.Phase == backlog.PhaseWork:
 			err = j.work(ctx)
-		case backlog.PhaseReview:
+		case j.Phase == backlog.PhaseReview:
 			err = j.review(ctx)
-		case backlog.PhaseMerge:
+		case j.Phase == backlog.PhaseMerge:
 			err = j.awaitMerge(ctx)
-		case backlog.PhaseAsk:
+		case j.Phase == backlog.PhaseAsk:
 			err = j.awaitAnswer(ctx)
 		default:
 			err = client.Permanent(fmt.Errorf("the task is in the phase %q of a newer release; upgrade quorate", j.Phase))
@@ -160,6 +162,9 @@ func (j *job) releaseSlot() {
 // sendBack returns the change to its author. After maxRepairs, it fails the task; a retry then starts
 // with the same feedback.
 func (j *job) sendBack(ctx context.Context, reason, feedback string) error {
+	if j.Accepted {
+		return j.ask(ctx, "The accepted change was not merged: "+reason+". A reply sends this to the agent:\n"+tail(feedback, maxQuestion*3/4))
+	}
 	j.Feedback = text.Redact(feedback)
 	j.Repairs++
 	if j.Repairs <= maxRepairs {

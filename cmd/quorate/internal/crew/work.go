@@ -47,6 +47,10 @@ func (j *job) work(ctx context.Context) error {
 	if err := j.save(ctx); err != nil {
 		return err
 	}
+	// A failed task is retried just before its decision arrives.
+	if decided, err := j.decided(ctx); decided {
+		return err
+	}
 	if err := j.tree.Claim(ctx, j.attempt.ID); err != nil {
 		return err
 	}

@@ -27,11 +27,22 @@ func askInBacklog(t *testing.T, c *nodetest.Cluster, question string) string {
 	id := c.Submit(spec)
 	c.Register("runner", "crew:shop")
 	l := c.Lease("runner")
-	state, _ := json.Marshal(backlog.State{Phase: backlog.PhaseAsk, Question: question, QuestionStep: "ask/1", Cost: backlog.Cost{USD: 0.25, Unpriced: 1}})
+	state, _ := json.Marshal(backlog.State{Phase: backlog.PhaseAsk, Question: question, QuestionStep: "ask/1", Commit: "abc",
+		Summary: "<b>summary", TestFailure: &backlog.TestFailure{Output: "<b>output"},
+		Change: &backlog.Change{Files: 1, Stats: []backlog.FileStat{{Path: "<b>path"}}, Flags: []backlog.Flag{{Detail: "<b>flag"}}},
+		Cost:   backlog.Cost{USD: 0.25, Unpriced: 1}})
 	must(c.Admin.SaveCheckpoint(t.Context(), id, api.SaveRequest{AgentID: "runner", Epoch: l.Epoch, State: state}))
 	must(c.Admin.SaveSteps(t.Context(), id, api.StepsRequest{AgentID: "runner", Epoch: l.Epoch, Steps: []api.StepRequest{{Name: "ask/1", Question: &api.Question{Text: question}}}}))
 	must(c.Admin.Suspend(t.Context(), id, api.SuspendRequest{AgentID: "runner", Epoch: l.Epoch, Names: []string{"ask/1"}}))
 	return id
+}
+
+func postDecision(t *testing.T, who *http.Client, taskURL, verb, round string) {
+	resp, err := who.PostForm(taskURL+"/decide", url.Values{"verb": {verb}, "round": {round}, "commit": {"abc"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp.Body.Close()
 }
 
 func TestCrewPageIsConfinedToFleetAndRole(t *testing.T) {
@@ -80,5 +91,25 @@ func TestCrewPageIsConfinedToFleetAndRole(t *testing.T) {
 		}
 		c.Advance(time.Minute)
 		expect(owner, "", map[string]bool{entry: true}) // a finished backlog is still linked
+
+		agent := as("web", api.RoleAgent)
+		expect(owner, "crew", map[string]bool{"&lt;b&gt;summary": true, "&lt;b&gt;output": true, "&lt;b&gt;path": true, "&lt;b&gt;flag": true,
+			"Accept it": true, "Close it": true, "Retry it": true})
+		expect(agent, "crew", map[string]bool{"Accept it": false, "Close it": false})
+		decide := func(who *http.Client, verb, round string) {
+			postDecision(t, who, ui+"tasks/"+id, verb, round)
+		}
+		for _, who := range []*http.Client{outsider, auditor, agent} {
+			decide(who, backlog.Accept, "0")
+			decide(who, backlog.Close, "0")
+		}
+		decide(owner, backlog.Accept, "7") // an outdated page
+		if state := c.Task(id).State; state != "cancelled" {
+			t.Errorf("a rejected decision left the task %s", state)
+		}
+		decide(owner, backlog.Accept, "0")
+		expect(owner, "crew", map[string]bool{"accepted by web-submitter": true})
+		decide(owner, backlog.Close, "0")
+		expect(owner, "crew", map[string]bool{"closed by web-submitter": true, "Close it": false})
 	})
 }

@@ -84,6 +84,7 @@ func New(table *ops.Table, cfg Config) http.Handler {
 	}
 	mux.Handle("POST "+Prefix+"tasks/{id}/answer", s.formHandler("signal", (*visit).answer))
 	mux.Handle("POST "+Prefix+"tasks/{id}/signal", s.formHandler("signal", (*visit).signal))
+	mux.Handle("POST "+Prefix+"tasks/{id}/decide", s.formHandler("signal", (*visit).decide))
 	mux.Handle("POST "+Prefix+"submit", s.formHandler("submit", (*visit).submit))
 	mux.Handle("POST "+Prefix+"bulk", s.formHandler("list_tasks", (*visit).doBulk))
 	mux.Handle("POST "+Prefix+"retry", s.formHandler("retry", (*visit).retryMany))

@@ -4,10 +4,15 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/directory"
+	"github.com/quorate/quorate/node/internal/work/steps"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -28,10 +33,10 @@ type crewPage struct {
 
 // crewBacklog is the tasks of one fleet and target, by section.
 type crewBacklog struct {
-	Fleet, Name                                       string
-	Active, Needs, Merged, Failed, Pending, Cancelled crewSection
-	Cost                                              backlog.Cost
-	Tasks                                             int
+	Fleet, Name                                               string
+	Active, Needs, Merged, Failed, Pending, Closed, Cancelled crewSection
+	Cost                                                      backlog.Cost
+	Tasks                                                     int
 }
 
 // crewSection lists the oldest crewShown of its N tasks.
@@ -43,11 +48,13 @@ type crewSection struct {
 type crewRow struct {
 	backlog.Item
 	Question *api.OpenQuestion // set if the task can be answered now
+	Round    int               // binds an acceptance to the displayed state
+	V        *visit
 }
 
 // crewStrokes maps an item's status to its CSS class.
 var crewStrokes = map[string]string{backlog.Working: "run", backlog.Reviewing: "run", backlog.Merging: "run", backlog.Merged: "run",
-	backlog.NeedsYou: "ask", backlog.Queued: "wait", backlog.Waiting: "back", backlog.Failed: "bad", backlog.Cancelled: "off"}
+	backlog.NeedsYou: "ask", backlog.Queued: "wait", backlog.Waiting: "back", backlog.Failed: "bad", backlog.Cancelled: "off", backlog.Closed: "off"}
 
 // Stroke returns the CSS class of the row's status.
 func (r crewRow) Stroke() string { return crewStrokes[r.Status] }
@@ -55,8 +62,8 @@ func (r crewRow) Stroke() string { return crewStrokes[r.Status] }
 // Link returns the URL of the backlog's page.
 func (b *crewBacklog) Link() string { return link("crew", "backlog", b.Name, "fleet", b.Fleet) }
 
-func (b *crewBacklog) add(t *api.Task) {
-	r := crewRow{Item: backlog.ItemOf(t)}
+func (b *crewBacklog) add(v *visit, t *api.Task, it backlog.Item) {
+	r := crewRow{Item: it, Round: backlog.StateOf(t).Round, V: v}
 	b.Tasks, b.Cost = b.Tasks+1, b.Cost.Plus(r.Cost)
 	section := &b.Active
 	switch r.Status {
@@ -64,6 +71,8 @@ func (b *crewBacklog) add(t *api.Task) {
 		section = &b.Needs
 	case backlog.Merged:
 		section = &b.Merged
+	case backlog.Closed:
+		section = &b.Closed
 	case backlog.Failed:
 		section = &b.Failed
 	case backlog.Cancelled:
@@ -95,14 +104,15 @@ func (v *visit) crew() (*page, error) {
 		return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), cmp.Compare(a.TaskID, b.TaskID))
 	})
 	byName := map[[2]string]*crewBacklog{}
-	for i := range list {
+	for i, it := range backlog.Items(list) {
 		t := &list[i]
 		b := byName[[2]string{t.FleetID, t.Target}]
 		if b == nil {
 			b = &crewBacklog{Fleet: t.FleetID, Name: t.Target}
 			byName[[2]string{t.FleetID, t.Target}], p.Backlogs = b, append(p.Backlogs, b)
 		}
-		if b.add(t); cmp.Or(name, b.Name) == b.Name && cmp.Or(fleet, b.Fleet) == b.Fleet {
+		b.add(v, t, it)
+		if cmp.Or(name, b.Name) == b.Name && cmp.Or(fleet, b.Fleet) == b.Fleet {
 			p.Shown = b
 		}
 	}
@@ -120,6 +130,9 @@ func (v *visit) crewTasks(ctx context.Context, fleet, name string) (list []api.T
 		}
 		for _, t := range page.Tasks {
 			t.Input = nil // the prompt is large, and is not shown
+			if err := v.loadDecision(ctx, &t); err != nil {
+				return nil, false, err
+			}
 			list = append(list, t)
 		}
 		if f.Cursor = page.NextCursor; f.Cursor == "" {
@@ -127,6 +140,38 @@ func (v *visit) crewTasks(ctx context.Context, fleet, name string) (list []api.T
 		}
 	}
 	return list, true, nil
+}
+
+func (v *visit) loadDecision(ctx context.Context, t *api.Task) error {
+	return backlog.LoadDecision(t, func(id string) ([]api.Step, error) { return steps.OutlineOp.Call(ctx, v.table, id) })
+}
+
+// MayDecide reports whether the caller may accept and close a crew's tasks.
+func (v *visit) MayDecide() bool { return steps.MayAnswer(v.ctx, "", "", v.who.Name) == nil }
+
+// decide accepts or closes a crew's task.
+func (v *visit) decide() (*page, error) {
+	form := v.r.PostForm
+	round, err := strconv.Atoi(form.Get("round"))
+	d := backlog.Decision{Verb: form.Get("verb"), Task: v.r.PathValue("id"), Round: round, Commit: form.Get("commit")}
+	if err != nil || d.Verb != backlog.Close && (d.Verb != backlog.Accept || d.Commit == "") {
+		return nil, problem.UnreadableBody.Errorf("the form needs a round, and the verb close, or accept with a commit")
+	}
+	t, err := tasks.GetOp.Call(v.ctx, v.table, ops.Wait{ID: d.Task})
+	if err != nil {
+		return nil, err
+	}
+	queues, err := directory.ListOp.Call(v.ctx, v.table, backlog.Queues(&t))
+	if err = cmp.Or(err, v.loadDecision(v.ctx, &t)); err != nil {
+		return nil, err
+	}
+	if repeated, err := d.Check(&t, queues.Agents); err != nil {
+		return nil, problem.InvalidStep.Errorf("%v", err).WithHint("reload the crew page")
+	} else if !repeated {
+		return v.send(d.Signal(), nil)
+	}
+	v.redirectBack(link("crew"))
+	return nil, nil
 }
 
 // recentCrew reports whether a crew is among the newest tasks. A search of all tasks would cost too much for a link.

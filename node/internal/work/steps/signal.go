@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/backlog"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -28,10 +29,14 @@ func (s *Service) Signal(ctx context.Context, id string, r api.SignalRequest) (a
 	if r.By = ops.Actor(ctx, r.By); len(r.Key) > maxKeyBytes {
 		return api.Step{}, problem.InvalidStep.Errorf("the signal's key exceeds %d bytes", maxKeyBytes)
 	}
-	for _, e := range []*api.Error{CheckName(r.Name), checkValue(r.Name, r.Value), spec.CheckBy(r.By)} {
-		if e != nil {
-			return api.Step{}, e
-		}
+	if e := cmp.Or(checkValue(r.Name, r.Value), spec.CheckBy(r.By)); e != nil {
+		return api.Step{}, e
+	}
+	if r.Name == backlog.DecisionSignal {
+		return s.decide(ctx, tid, &r)
+	}
+	if e := CheckName(r.Name); e != nil {
+		return api.Step{}, e
 	}
 	if err := s.RequireFormat(ctx, ledger.Format3, "signals"); err != nil {
 		return api.Step{}, err

@@ -24,9 +24,6 @@ const (
 // Reply answers the open question of a crew's task in the name of by. If there is none, the error says
 // what to do instead.
 func Reply(ctx context.Context, c *client.Client, t api.Task, text, by string) (api.Step, error) {
-	if t.Action != backlog.Action {
-		return api.Step{}, fmt.Errorf("task %s is not in a crew's backlog; answer other tasks with `quorate task answer`", t.TaskID)
-	}
 	value, err := json.Marshal(text)
 	if err != nil {
 		return api.Step{}, err
@@ -39,7 +36,7 @@ func Reply(ctx context.Context, c *client.Client, t api.Task, text, by string) (
 		name, item := backlog.StateOf(&t).QuestionStep, backlog.ItemOf(&t)
 		i := slices.IndexFunc(steps, func(s api.Step) bool { return s.Kind == api.StepQuestion && s.Name == name })
 		switch {
-		case t.CompletedAt != nil:
+		case t.CompletedAt != nil || item.DecidedBy != "":
 			return api.Step{}, noQuestion(item)
 		case i >= 0 && steps[i].State == api.StepOpen:
 			return c.Signal(ctx, t.TaskID, api.SignalRequest{Name: name, Value: value, By: by, Key: "auto-" + rand.Text()})
@@ -66,7 +63,7 @@ func noQuestion(it backlog.Item) error {
 	switch it.Status {
 	case backlog.NeedsYou:
 		return fmt.Errorf("task %s has no open question. %s", it.TaskID, oneLine(it.Detail))
-	case backlog.Merged:
+	case backlog.Merged, backlog.Closed:
 		instead = "request further changes with `quorate crew add`"
 	case backlog.Failed, backlog.Cancelled:
 		instead = "run it again with `quorate task retry " + it.TaskID + "`, or add a new task with `quorate crew add`"

@@ -3,6 +3,7 @@ package board
 import (
 	"fmt"
 	"io"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -27,6 +28,7 @@ type section struct {
 // sections is in the order of the report.
 var sections = []section{
 	{"Merged", []string{backlog.Merged}},
+	{"Closed", []string{backlog.Closed}},
 	{"Needs you", []string{backlog.NeedsYou}},
 	{"In progress", []string{backlog.Working, backlog.Reviewing, backlog.Merging}},
 	{"Waiting", []string{backlog.Waiting}},
@@ -54,7 +56,7 @@ func Report(w io.Writer, items []backlog.Item) {
 		}
 		for _, it := range list {
 			display.Say(&b, "  %s  %*s  %s\n", oneLine(it.TaskID), costWidth, it.Cost, oneLine(it.Title))
-			for _, line := range details(it) {
+			for _, line := range details(it, false) {
 				display.Say(&b, "      %s\n", line)
 			}
 		}
@@ -82,31 +84,6 @@ func summary(items []backlog.Item) []string {
 		line += " (" + count(total.Unpriced, "turn") + " without a price)"
 	}
 	return []string{count(len(items), "task") + ": " + strings.Join(counts, ", ") + ".", line + "."}
-}
-
-// details returns the escaped lines that follow an item's title.
-func details(it backlog.Item) (lines []string) {
-	switch it.Status {
-	case backlog.NeedsYou:
-		if lines = quoted(it.Detail); it.TakesReply() {
-			lines = append(lines, "reply: quorate crew reply "+oneLine(it.TaskID)+` "TEXT"`)
-		}
-	case backlog.Failed, backlog.Cancelled:
-		if lines = quoted(it.Detail); it.Branch != "" {
-			lines = append(lines, "branch: "+oneLine(it.Branch))
-		}
-		if it.Status == backlog.Failed {
-			lines = append(lines, "retry: quorate task retry "+oneLine(it.TaskID))
-		}
-	default:
-		if line := activity(it); line != "" {
-			lines = []string{line}
-		}
-		if it.Status == backlog.Merged {
-			lines = append(lines, quoted(it.Detail)...)
-		}
-	}
-	return lines
 }
 
 // activity returns one escaped line that says where an item is, or "" if its status says all.
@@ -161,7 +138,7 @@ func count(n int, noun string) string {
 
 // liveOrder puts the statuses that matter most on a small screen first.
 var liveOrder = []string{backlog.Working, backlog.Reviewing, backlog.Merging, backlog.NeedsYou, backlog.Failed,
-	backlog.Waiting, backlog.Queued, backlog.Merged, backlog.Cancelled}
+	backlog.Waiting, backlog.Queued, backlog.Merged, backlog.Closed, backlog.Cancelled}
 
 // Screen returns the escaped lines of the live view: a summary, and as many items as fit in rows.
 func Screen(items []backlog.Item, rows int) []string {
@@ -195,7 +172,7 @@ func Changed(before, now []backlog.Item) []backlog.Item {
 	}
 	return slices.DeleteFunc(slices.Clone(now), func(it backlog.Item) bool {
 		it.Until = it.Until.UTC()
-		return old[it.TaskID] == it
+		return reflect.DeepEqual(old[it.TaskID], it)
 	})
 }
 

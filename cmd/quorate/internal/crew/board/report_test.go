@@ -25,6 +25,7 @@ Needs you (1)
   t3  unknown  Asks
       | Which currency?
       reply: quorate crew reply t3 "TEXT"
+      close: quorate crew close t3
 
 Waiting (1)
   t2  $0.00  Waits
@@ -36,6 +37,7 @@ Failed (1)
       | FAIL cart
       branch: crew-task/t1
       retry: quorate task retry t1
+      close: quorate crew close t1
 
 4 tasks: 1 merged, 1 needs you, 1 waiting, 1 failed. Total cost: $1.50 + unknown (2 turns without a price).
 `

@@ -25,6 +25,11 @@ func Tasks(ctx context.Context, c *client.Client, fleet, name string) ([]api.Tas
 			break
 		}
 	}
+	for i := range all {
+		if err := loadDecision(ctx, c, &all[i]); err != nil {
+			return nil, err
+		}
+	}
 	slices.SortFunc(all, func(a, b api.Task) int {
 		return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), cmp.Compare(a.TaskID, b.TaskID))
 	})
@@ -33,9 +38,5 @@ func Tasks(ctx context.Context, c *client.Client, fleet, name string) ([]api.Tas
 
 // Items returns the report items of tasks. The result is never nil.
 func Items(tasks []api.Task) []backlog.Item {
-	items := make([]backlog.Item, len(tasks))
-	for i := range tasks {
-		items[i] = backlog.ItemOf(&tasks[i])
-	}
-	return items
+	return backlog.Items(tasks)
 }

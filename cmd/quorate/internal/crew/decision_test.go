@@ -1,0 +1,92 @@
+package crew
+
+import (
+	"testing"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/board"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/backlog"
+)
+
+// decideAsAnn accepts or closes a task as the console does.
+func (f *fixture) decideAsAnn(verb, id string) {
+	f.Helper()
+	t, err := board.Find(f.Context(), f.Client, "", f.Backlog, id)
+	f.must(err)
+	s := backlog.StateOf(&t)
+	d := backlog.Decision{Verb: verb, Task: id, Round: s.Round, Commit: s.Commit, By: "ann"}
+	_, err = d.Check(&t, nil)
+	f.must(err)
+	_, err = f.Client.Signal(f.Context(), id, d.Signal())
+	f.must(err)
+}
+
+func TestAcceptNeedsNoTurn(t *testing.T) {
+	f := newFixture(t)
+	a := f.agent("mock", 1, f.obey)
+	held, failed := f.add("echo a > a; echo 'Want more?'"), f.add("echo BROKEN > b")
+	f.run()
+	turns := len(a.seen())
+	f.decideAsAnn(backlog.Accept, held)
+	f.decideAsAnn(backlog.Accept, failed)
+	f.run()
+	if it := f.expectItem(held, backlog.Merged, ""); it.Change != nil && it.DecidedBy != "ann" {
+		t.Errorf("accepted by %q", it.DecidedBy)
+	}
+	f.expectItem(failed, backlog.NeedsYou, "BROKEN")
+
+	edit := func(text string) {
+		f.sh(f.root, "git checkout -q crew-task/"+failed+" && echo '"+text+"' > b && git commit -qam edit && git checkout -q main")
+		f.decideAsAnn(backlog.Accept, failed)
+		f.run()
+		f.expectItem(failed, backlog.NeedsYou, "did not accept")
+		f.decideAsAnn(backlog.Accept, failed)
+		f.run()
+	}
+	edit("<<<<<<< HEAD")
+	f.expectItem(failed, backlog.NeedsYou, "conflict markers in b")
+	edit("fixed")
+	f.expect("git show night:a night:b", "a\nfixed")
+	if n := len(a.seen()); n != turns {
+		t.Errorf("%d more turns", n-turns)
+	}
+}
+
+func TestCloseStartsDependants(t *testing.T) {
+	f := newFixture(t)
+	a := f.agent("mock", 1, f.obey)
+	held := f.add("true")
+	f.run()
+	queued, waiting, cancelled := f.add("echo q > q"), f.add("echo w > w", held), f.add("echo c > c")
+	_, err := f.Client.Cancel(t.Context(), cancelled, "")
+	f.must(err)
+	closed := []string{held, queued, waiting, cancelled}
+	for _, id := range closed {
+		f.decideAsAnn(backlog.Close, id)
+	}
+	last := f.add("echo z > z", closed...)
+	f.run()
+	for _, id := range closed {
+		f.expectItem(id, backlog.Closed, "")
+	}
+	f.expectItem(last, backlog.Merged, "")
+	f.expect("git diff --name-only main night", "z")
+	if n := len(a.seen()); n != 2 {
+		t.Errorf("%d turns", n)
+	}
+}
+
+func TestOnlyTheDecisionSignalClosesATask(t *testing.T) {
+	f := newFixture(t)
+	id := f.add("true")
+	value := backlog.Decision{Verb: backlog.Close, Task: id}.Signal().Value
+	_, err := f.Client.Signal(t.Context(), id, api.SignalRequest{Name: "crew-decision", Value: value, By: "ann"})
+	f.must(err)
+	r := &runner{Config: f.Config}
+	if v, err := r.checkClosed(t.Context(), id, backlog.Result{ClosedBy: "ann"}); v.Passed || err != nil {
+		t.Errorf("%+v, %v", v, err)
+	}
+	if _, err := f.Client.Signal(t.Context(), id, api.SignalRequest{Name: backlog.DecisionSignal + "#1", Value: value}); err == nil {
+		t.Error("the reserved name is valid for other signals")
+	}
+}
