@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/board"
 	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
 	"github.com/quorate/quorate/node/client"
 )
@@ -35,6 +36,10 @@ func (f *crewFlags) name(ctx context.Context) (string, error) {
 	if f.Backlog != "" {
 		return f.Backlog, asUsage(board.CheckName(f.Backlog))
 	}
+	if cl, err := f.clientWithRetry(pollRetryTime); err == nil {
+		defer cl.Close()
+		board.Adopt(ctx, cl, f.Fleet, ".")
+	}
 	name, err := board.Name(ctx, ".")
 	return name, asUsage(err)
 }
@@ -43,6 +48,16 @@ type crewStatusCmd struct {
 	crewFlags `embed:""`
 	Watch     bool `short:"w" env:"-" help:"Follow the tasks until interrupted: a live view on a terminal, otherwise one line for each change."`
 	JSON      bool `name:"json" help:"Print JSON."`
+	All       bool `env:"-" help:"Include tasks that finished more than a week before the latest one."`
+
+	record *board.Record
+}
+
+func (c *crewStatusCmd) items(ctx context.Context, tasks []api.Task) []backlog.Item {
+	if !c.All {
+		tasks = backlog.Recent(tasks)
+	}
+	return c.record.Items(ctx, tasks)
 }
 
 // crewReport is the JSON form of the report.
@@ -58,7 +73,8 @@ func (c *crewStatusCmd) Run(ctx context.Context, con console, cl *client.Client)
 		return err
 	}
 	tasks, err := board.Tasks(ctx, cl, c.Fleet, name)
-	items := board.Items(tasks)
+	c.record = board.OpenRecord(ctx, ".")
+	items := c.items(ctx, tasks)
 	if err == nil && c.Watch {
 		return c.watch(ctx, con, &crewView{name: name, items: items, at: time.Now()})
 	}
@@ -112,7 +128,7 @@ func (c *crewStatusCmd) watch(ctx context.Context, con console, v *crewView) err
 		case isPermanent(err):
 			return err
 		case err == nil:
-			v.items, v.at = board.Items(tasks), time.Now()
+			v.items, v.at = c.items(ctx, tasks), time.Now()
 		}
 		v.err = err
 	}

@@ -17,6 +17,8 @@ const (
 // Input is a task's input. The task's description is its title.
 type Input struct {
 	Prompt string `json:"prompt"` // the whole request, including the title
+	// Requires lists the commits of dependencies whose tasks were already deleted when this one was added.
+	Requires []string `json:"requires,omitempty"`
 }
 
 // The values of [State.Phase].
@@ -32,6 +34,8 @@ type State struct {
 	Phase   string `json:"phase,omitempty"`
 	Round   int    `json:"round,omitempty"`   // numbers the steps
 	Repairs int    `json:"repairs,omitempty"` // times that the change was sent back since a person last acted
+
+	Blocked string `json:"blocked,omitempty"` // why the task waits for a change in git, and the remedy
 
 	Agent        string `json:"agent,omitempty"`        // the agent that has the conversation, such as "claude"
 	Conversation string `json:"conversation,omitempty"` // the agent's own ID for it

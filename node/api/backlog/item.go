@@ -152,6 +152,8 @@ func activeStatus(phase string) string {
 // setQuestion reports whether the checkpoint waits for a person, and if so sets the status.
 func (it *Item) setQuestion(s *State) bool {
 	switch {
+	case s.Blocked != "":
+		it.block(s.Blocked)
 	case s.Phase == PhaseMerge && s.Question != "":
 		it.block(s.Question)
 	case s.Phase == PhaseAsk:

@@ -75,6 +75,8 @@ type runner struct {
 	merge  *durable.Declared[mergeRequest, mergeResult]
 	gate   *durable.Declared[backlog.Input, json.RawMessage]
 
+	rechecked time.Time // when watch last checked the suspended tasks against git
+
 	// working ends when no turn may run any longer; merges continue. Its cause is the reason.
 	working context.Context
 	halt    context.CancelCauseFunc
@@ -124,7 +126,7 @@ func Run(ctx context.Context, cfg Config) ([]backlog.Item, error) {
 	if listErr != nil {
 		return nil, cmp.Or(err, listErr)
 	}
-	return board.Items(after), cmp.Or(err, failures(before, after))
+	return r.report(context.WithoutCancel(ctx), after), cmp.Or(err, failures(before, after))
 }
 
 // failures returns ErrTasksFailed if a task has failed between two reads of the backlog.
@@ -241,6 +243,9 @@ func (r *runner) watch() {
 			r.budget.observe(tasks)
 			r.resumeApproved(tasks)
 			r.wakeDecided(tasks)
+			if !halted && r.revive(r.alive, tasks) {
+				break
+			}
 			if pending, checks := outlook(tasks, r.agentID.Load()); idle && (halted && !checks || !pending && !r.KeepRunning && r.drained()) {
 				return
 			}

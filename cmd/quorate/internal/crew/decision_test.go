@@ -30,7 +30,7 @@ func TestAcceptNeedsNoTurn(t *testing.T) {
 	f.decideAsAnn(backlog.Accept, held)
 	f.decideAsAnn(backlog.Accept, failed)
 	f.run()
-	if it := f.expectItem(held, backlog.Merged, ""); it.Change != nil && it.DecidedBy != "ann" {
+	if it := f.expectItem(held, backlog.Merged, ""); it.DecidedBy != "ann" {
 		t.Errorf("accepted by %q", it.DecidedBy)
 	}
 	f.expectItem(failed, backlog.NeedsYou, "BROKEN")

@@ -58,11 +58,8 @@ func (r *runner) preflight(ctx context.Context) (tasks []api.Task, err error) {
 	if err := r.Repo.CheckTarget(ctx, r.Into); err != nil {
 		return nil, err
 	}
-	tip, err := r.Repo.Tip(ctx, r.Into)
-	base := tip
-	if err == nil && tip == "" {
-		base, err = r.Repo.StartPoint(ctx, r.Into)
-	}
+	r.remember(ctx, board.Items(tasks)...)
+	tip, base, err := r.chooseBase(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -81,8 +78,8 @@ func (r *runner) preflight(ctx context.Context) (tasks []api.Task, err error) {
 	if err := r.joinRunners(ctx); err != nil {
 		return nil, err
 	}
-	if tip == "" {
-		if _, err := tree.Move(ctx, r.Into, "", base); err != nil { // another host may have been first
+	if tip != base {
+		if _, err := tree.Move(ctx, r.Into, tip, base); err != nil { // another host may have been first
 			return nil, err
 		}
 	}

@@ -83,6 +83,9 @@ func (r *runner) testAndMove(ctx context.Context, in mergeRequest) (res mergeRes
 				return res, err
 			}
 		}
+		if commit, branch, err := r.findMerge(ctx, in.Task, tip, time.Now()); branch != "" || err != nil { // a restored merge
+			return mergeResult{Commit: commit}, err
+		}
 		// A run merges only into the target whose base it has tested and whose name it has printed.
 		if err = r.Repo.Fetch(ctx, in.Work); in.Into != r.Into || errors.Is(err, repo.ErrMissing) {
 			return mergeResult{Missing: true}, nil
@@ -205,7 +208,7 @@ func (r *runner) check(ctx context.Context, _ json.RawMessage) (verdict, error) 
 		return verdict{Reason: "the result names no merged commit; only quorate crew run completes this task"}, nil
 	}
 	commit, err := r.commitOf(ctx, about.Result.Into, about.Result.Commit+"^", about.Task)
-	if err != nil || commit == about.Result.Commit {
+	if err != nil || commit == about.Result.Commit || r.mergedEarlier(ctx, about.Task, about.Result) {
 		notify(r.changed)
 		return verdict{Passed: true}, err
 	}

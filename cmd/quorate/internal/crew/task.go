@@ -35,6 +35,8 @@ type job struct {
 	slot    *slot      // nil until a phase needs one
 	tree    *repo.Tree // the slot's worktree
 	result  *backlog.Result
+
+	overridden bool // a person has told the task to proceed despite its standing in git
 }
 
 // perform is the handler of a backlog task. It continues from the task's checkpoint.
@@ -57,20 +59,7 @@ func (r *runner) perform(ctx context.Context, in backlog.Input) (*backlog.Result
 	}
 	j.State.Until = time.Time{}
 	for err == nil && j.result == nil {
-		var decided bool
-		switch decided, err = j.decided(ctx); {
-		case decided:
-		case j.Phase == "" || j.Phase == backlog.PhaseWork:
-			err = j.work(ctx)
-		case j.Phase == backlog.PhaseReview:
-			err = j.review(ctx)
-		case j.Phase == backlog.PhaseMerge:
-			err = j.awaitMerge(ctx)
-		case j.Phase == backlog.PhaseAsk:
-			err = j.awaitAnswer(ctx)
-		default:
-			err = client.Permanent(fmt.Errorf("the task is in the phase %q of a newer release; upgrade quorate", j.Phase))
-		}
+		err = j.advance(ctx, &t)
 		if errors.Is(err, repo.ErrMissing) {
 			err = j.lost(ctx)
 		}
@@ -78,7 +67,29 @@ func (r *runner) perform(ctx context.Context, in backlog.Input) (*backlog.Result
 	if err != nil {
 		return nil, j.outcome(ctx, err)
 	}
+	j.remember(ctx, backlog.Item{TaskID: t.TaskID, Status: backlog.Merged, Commit: j.result.Commit})
 	return j.result, nil
+}
+
+// advance runs the current phase, unless a person's decision or git's history makes it unnecessary.
+func (j *job) advance(ctx context.Context, t *api.Task) error {
+	if decided, err := j.decided(ctx); decided {
+		return err
+	}
+	if err := j.reconcile(ctx, t); err != nil || j.result != nil {
+		return err
+	}
+	switch j.Phase {
+	case "", backlog.PhaseWork:
+		return j.work(ctx)
+	case backlog.PhaseReview:
+		return j.review(ctx)
+	case backlog.PhaseMerge:
+		return j.awaitMerge(ctx)
+	case backlog.PhaseAsk:
+		return j.awaitAnswer(ctx)
+	}
+	return client.Permanent(fmt.Errorf("the task is in the phase %q of a newer release; upgrade quorate", j.Phase))
 }
 
 // outcome decides what an error means for the task. Only a fault of the task itself uses an attempt.

@@ -98,7 +98,7 @@ func (v *visit) crew() (*page, error) {
 		if list, p.Partial, err = v.crewTasks(ctx, v.who.Fleet, ""); p.Partial && name != "" {
 			list, p.Partial, err = v.crewTasks(ctx, cmp.Or(v.who.Fleet, fleet), name)
 		}
-		return list, err
+		return backlog.Recent(list), err
 	})
 	slices.SortFunc(list, func(a, b api.Task) int {
 		return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), cmp.Compare(a.TaskID, b.TaskID))

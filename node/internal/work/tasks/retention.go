@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/backlog"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -58,7 +60,16 @@ func (p *retentionPolicy) keep(t *ledger.Task) int64 {
 	if p.pruning != nil {
 		return p.pruning.ageMillis
 	}
-	return p.ofFleet(t.Spec.Fleet, t.Spec.Key != "")
+	keep := p.ofFleet(t.Spec.Fleet, t.Spec.Key != "")
+	if keep != 0 && inBacklog(t) && p.fleets[t.Spec.Fleet].Fleet == "" && p.rest.Fleet == "" { // an admin's setting has no exception
+		return max(keep, p.withClockJumps(backlog.Retention.Milliseconds()))
+	}
+	return keep
+}
+
+// inBacklog reports whether a task belongs to the record of a crew's backlog.
+func inBacklog(t *ledger.Task) bool {
+	return t.Spec.Action == backlog.Action && t.Txn != nil && bytes.Contains(t.Txn.Terms.Gate, []byte(backlog.CheckAction))
 }
 
 func (p *retentionPolicy) ofFleet(fleet string, keyed bool) int64 {

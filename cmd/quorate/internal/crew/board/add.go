@@ -14,7 +14,6 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
-	"github.com/quorate/quorate/cmd/quorate/internal/git"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
 	"github.com/quorate/quorate/node/client"
@@ -64,7 +63,9 @@ type Added struct {
 // entries that came before it, and a repeated call adds the rest.
 func Add(ctx context.Context, c *client.Client, f File, o AddOptions) (Addition, error) {
 	out := Addition{Backlog: o.Backlog, DryRun: o.DryRun, Split: f.Split, Tasks: []Added{}, Skipped: append([]Skipped{}, f.Skipped...)}
-	if err := checkAfter(ctx, c, o.After); err != nil {
+	record := OpenRecord(ctx, o.Dir)
+	common, err := record.resolveAfter(ctx, c, o.After)
+	if err != nil {
 		return out, err
 	}
 	merged, err := mergedKeys(ctx, o.Dir)
@@ -77,23 +78,32 @@ func Add(ctx context.Context, c *client.Client, f File, o AddOptions) (Addition,
 	if err := keys.findOwners(ctx, c, f.Entries, o.Fleet); err != nil {
 		return out, err
 	}
-	for _, e := range f.Entries {
+	if name, _ := Name(ctx, o.Dir); name == o.Backlog && !o.DryRun {
+		pin(ctx, o.Dir, name)
+	}
+	outcomes := make([]Added, len(f.Entries))
+	for i, e := range f.Entries {
 		key, twin := keys.of(e)
 		if key == "" {
 			out.Skipped = append(out.Skipped, Skipped{Line: e.Line, LastLine: e.Line + strings.Count(e.Text, "\n"), Reason: fmt.Sprintf("same as line %d", twin), Text: e.Title()})
+			outcomes[i] = outcomes[slices.IndexFunc(f.Entries, func(other Entry) bool {
+				return other.Line == twin && keys.key(other.Text) == keys.key(e.Text)
+			})]
 			continue
 		}
+		after := common
+		for _, earlier := range e.After {
+			after = after.with(outcomes[earlier])
+		}
 		a := Added{Title: e.Title(), Prompt: e.Prompt(), Line: e.Line}
-		if err := a.find(ctx, c, key, merged[key], &o); err != nil {
+		if err := a.find(ctx, c, record, api.TaskFilter{FleetID: o.Fleet, IdempotencyKey: key}, merged[key], after.tasks); err != nil {
 			return out, err
 		}
 		if !a.New && o.Again {
 			a, key = Added{Title: a.Title, Prompt: a.Prompt, Line: a.Line, New: true}, key+":"+rand.Text()
 		}
 		if a.New && !o.DryRun {
-			spec := backlog.Spec(o.Backlog, a.Title, a.Prompt)
-			spec.FleetID, spec.After, spec.IdempotencyKey = o.Fleet, o.After, key
-			v, err := c.Submit(ctx, spec)
+			v, err := after.submit(ctx, c, &a, key, &o)
 			if err != nil {
 				return out, err
 			}
@@ -101,39 +111,29 @@ func Add(ctx context.Context, c *client.Client, f File, o AddOptions) (Addition,
 			pace.Reset(submitInterval)
 			<-pace.C
 		}
+		outcomes[i] = a
 		out.Tasks = append(out.Tasks, a)
 	}
 	return out, nil
 }
 
 // find fills in the earlier task with the key, or else its commit, or else sets New.
-func (a *Added) find(ctx context.Context, c *client.Client, key, commit string, o *AddOptions) error {
-	page, err := c.Tasks(ctx, api.TaskFilter{FleetID: o.Fleet, IdempotencyKey: key})
+func (a *Added) find(ctx context.Context, c *client.Client, record *Record, key api.TaskFilter, commit string, after []string) error {
+	page, err := c.Tasks(ctx, key)
 	switch {
 	case err != nil:
 		return err
 	case len(page.Tasks) > 0:
 		t := &page.Tasks[0]
-		a.TaskID, a.Status = t.TaskID, backlog.ItemOf(t).Status
-		a.AfterIgnored = slices.ContainsFunc(o.After, func(id string) bool { return id != t.TaskID && !slices.Contains(t.After, id) })
+		a.TaskID, a.Status = t.TaskID, record.Items(ctx, page.Tasks)[0].Status
+		a.AfterIgnored = slices.ContainsFunc(after, func(id string) bool { return id != t.TaskID && !slices.Contains(t.After, id) })
 	case commit != "":
 		a.Status, a.Commit = backlog.Merged, commit
+		if record.repo != nil && record.history.Locate(ctx, "", commit, "") == "" {
+			a.Status = backlog.Dropped
+		}
 	default:
 		a.New = true
-	}
-	return nil
-}
-
-// checkAfter rejects dependencies that would make the new tasks fail at once.
-func checkAfter(ctx context.Context, c *client.Client, after []string) error {
-	for _, id := range after {
-		t, err := c.Task(ctx, id, 0)
-		if err != nil {
-			return err
-		}
-		if s := backlog.ItemOf(&t).Status; s == backlog.Failed || s == backlog.Cancelled {
-			return fmt.Errorf("--after %s: the task is %s, so no task can follow it; run `quorate task retry %[1]s` first", t.TaskID, t.State)
-		}
 	}
 	return nil
 }
@@ -193,26 +193,6 @@ func (k *keyring) of(e Entry) (key string, twin int) {
 		}
 	}
 	return "", twin
-}
-
-// mergedKeys maps the keys of the tasks that are on a branch of the repository to their commits.
-func mergedKeys(ctx context.Context, dir string) (map[string]string, error) {
-	if _, err := commonDir(ctx, dir); err != nil {
-		return nil, ctx.Err() // --backlog needs no repository
-	}
-	log, err := git.Options{Dir: dir, Config: []string{"trailer.separators=:"}}.Output(ctx, "log", "--encoding=UTF-8", "--branches", "--remotes", "--no-show-signature", "--grep=^"+KeyTrailer+": ",
-		"--format=%H %(trailers:key="+KeyTrailer+",valueonly,separator=%x20)", "--")
-	if err != nil {
-		return nil, fmt.Errorf("cannot search the repository for merged tasks: %w", err)
-	}
-	commits := map[string]string{}
-	for line := range strings.Lines(log) {
-		commit, keys, _ := strings.Cut(line, " ")
-		for _, key := range strings.Fields(keys) {
-			commits[key] = commit
-		}
-	}
-	return commits, nil
 }
 
 // Print writes one line for each task to out. The skipped text and a summary go to notes.

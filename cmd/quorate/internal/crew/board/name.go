@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/git"
 	"github.com/quorate/quorate/node/api/repopath"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/client"
 )
 
 const (
@@ -22,15 +23,63 @@ const (
 	maxNameBytes = 256 // of a task's target
 )
 
+// nameSetting is the git setting that keeps a backlog's name when the origin, the path or the host name changes.
+const nameSetting = "quorate.backlog"
+
 // Name returns the name of the backlog of the repository that contains dir: the repository's base name
 // and 8 hexadecimal digits of its identity. All clones of one origin get the same name, and so do a
-// repository without an origin, its worktrees and its local clones.
+// repository without an origin, its worktrees and its local clones. A pinned name takes precedence.
 func Name(ctx context.Context, dir string) (string, error) {
+	if name := pinned(ctx, dir); name != "" {
+		return name, CheckName(name)
+	}
+	return nameBy(ctx, dir, "origin")
+}
+
+func pinned(ctx context.Context, dir string) string {
+	name, _ := git.Output(ctx, dir, "config", "--local", "--get", nameSetting) // it fails if there is none
+	return name
+}
+
+func pin(ctx context.Context, dir, name string) {
+	if pinned(ctx, dir) == "" {
+		_, _ = git.Output(ctx, dir, "config", "--local", nameSetting, name) // a read-only repository keeps the derived name
+	}
+}
+
+// Adopt pins the name of the repository's existing backlog, if none is pinned. The backlog may date from
+// before the origin was added or renamed. Errors are left to the command that follows.
+func Adopt(ctx context.Context, c *client.Client, fleet, dir string) {
+	out, err := git.Output(ctx, dir, "remote")
+	if err != nil || pinned(ctx, dir) != "" {
+		return
+	}
+	remotes := strings.Fields(out)
+	if slices.Contains(remotes, "origin") { // a fork must not adopt the backlog of its upstream
+		remotes = []string{""}
+	}
+	for _, remote := range append([]string{"origin"}, remotes...) {
+		name, err := nameBy(ctx, dir, remote)
+		if err != nil {
+			return
+		}
+		tasks, err := Tasks(ctx, c, fleet, name)
+		if err != nil {
+			return
+		} else if len(tasks) > 0 {
+			pin(ctx, dir, name)
+			return
+		}
+	}
+}
+
+// nameBy derives the name that the backlog has if the given remote is the origin.
+func nameBy(ctx context.Context, dir, remote string) (string, error) {
 	gitDir, err := commonDir(ctx, dir)
 	if err != nil {
 		return "", fmt.Errorf("a backlog belongs to a git repository, and none was found here (%w); change to the repository, or name the backlog with --backlog NAME", err)
 	}
-	id, err := identity(ctx, dir, gitDir)
+	id, err := identity(ctx, dir, gitDir, remote)
 	if err != nil {
 		return "", fmt.Errorf("cannot identify the repository (%w); name the backlog with --backlog NAME", err)
 	}
@@ -55,13 +104,13 @@ func commonDir(ctx context.Context, dir string) (string, error) {
 }
 
 // identity returns the normalized URL of the origin, or HOST:PATH for a local origin or none.
-func identity(ctx context.Context, dir, gitDir string) (string, error) {
+func identity(ctx context.Context, dir, gitDir, remote string) (string, error) {
 	remotes, err := git.Output(ctx, dir, "remote")
 	if err != nil {
 		return "", err
 	}
-	if slices.Contains(strings.Fields(remotes), "origin") {
-		origin, err := git.Output(ctx, dir, "remote", "get-url", "origin")
+	if slices.Contains(strings.Fields(remotes), remote) {
+		origin, err := git.Output(ctx, dir, "remote", "get-url", "--", remote)
 		if err != nil {
 			return "", err
 		}

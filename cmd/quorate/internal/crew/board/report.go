@@ -33,6 +33,7 @@ var sections = []section{
 	{"In progress", []string{backlog.Working, backlog.Reviewing, backlog.Merging}},
 	{"Waiting", []string{backlog.Waiting}},
 	{"Queued", []string{backlog.Queued}},
+	{"Dropped", []string{backlog.Dropped}},
 	{"Failed", []string{backlog.Failed}},
 	{"Cancelled", []string{backlog.Cancelled}},
 }
@@ -138,7 +139,7 @@ func count(n int, noun string) string {
 
 // liveOrder puts the statuses that matter most on a small screen first.
 var liveOrder = []string{backlog.Working, backlog.Reviewing, backlog.Merging, backlog.NeedsYou, backlog.Failed,
-	backlog.Waiting, backlog.Queued, backlog.Merged, backlog.Closed, backlog.Cancelled}
+	backlog.Waiting, backlog.Queued, backlog.Merged, backlog.Closed, backlog.Dropped, backlog.Cancelled}
 
 // Screen returns the escaped lines of the live view: a summary, and as many items as fit in rows.
 func Screen(items []backlog.Item, rows int) []string {

@@ -3,6 +3,7 @@ package board
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/quorate/quorate/node/api"
@@ -39,4 +40,10 @@ func Tasks(ctx context.Context, c *client.Client, fleet, name string) ([]api.Tas
 // Items returns the report items of tasks. The result is never nil.
 func Items(tasks []api.Task) []backlog.Item {
 	return backlog.Items(tasks)
+}
+
+// Deleted reports whether err means that the cluster does not have a task.
+func Deleted(err error) bool {
+	e, ok := errors.AsType[*api.Error](err)
+	return ok && e.Code == "task_not_found"
 }
