@@ -44,7 +44,7 @@ func (c *crewShowCmd) Run(ctx context.Context, con console, cl *client.Client) e
 		return err
 	}
 	others, err := board.Tasks(ctx, cl, t.FleetID, t.Target) // for the titles of its dependencies
-	it := backlog.Items(append(others, t))[len(others)]
+	it := board.OpenRecord(ctx, ".").Items(ctx, append(others, t))[len(others)]
 	if err != nil || c.JSON {
 		return asJSON(con, it, err)
 	}
