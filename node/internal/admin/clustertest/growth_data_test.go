@@ -92,8 +92,9 @@ func TestGrowthKeepsNamedStateAndAudit(t *testing.T) {
 		c.ExpectCode("", nodetest.Err(c.Admin.PutSchedule(ctx, api.Schedule{Name: "s", Cron: "@every 2s", Overlap: "allow", Task: api.TaskSpec{Action: "tick", Target: "y"}})))
 		began, older := time.Now(), auditCheckpoint(c)
 		var streamed atomic.Int64
+		second := c.Nodes[1]
 		c.Go(func(ctx context.Context) {
-			_ = c.Nodes[1].Events(ctx, api.EventRequest{}, func(string) {}, func(e api.Event) error {
+			_ = second.Events(ctx, api.EventRequest{}, func(string) {}, func(e api.Event) error {
 				if e.Record.Verb == ledger.VerbComplete {
 					streamed.Add(1)
 				}

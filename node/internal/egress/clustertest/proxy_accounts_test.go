@@ -125,13 +125,13 @@ func TestCallsOfAKilledNodeAreCharged(t *testing.T) {
 	runPaidModel(t, func(t *testing.T, m *paidModel) {
 		m.set(api.Budget{Name: "b", MonthMoney: 100})
 		victim := m.Leader(0)
-		m.burst(1, "", 1, 1, victim)
+		m.burst(3, "", 3, 3, m.Nodes...) // every node learns that the quote is too small
 		m.delay.Store(int64(time.Minute))
 		for range 4 {
 			m.Go(func(context.Context) { m.call(victim.URL, "") })
 		}
 		m.Eventually("calls in flight", func() error {
-			if n := m.bill.Load(); n < 5 {
+			if n := m.bill.Load(); n < 7 {
 				return fmt.Errorf("%d calls", n)
 			}
 			return nil
@@ -142,7 +142,7 @@ func TestCallsOfAKilledNodeAreCharged(t *testing.T) {
 		if leader := m.Leader(0); !m.warns(leader, "budget shares") {
 			t.Error("doctor does not report the share of the killed node")
 		}
-		m.burst(120, "", 80, 96, m.Running()...)
+		m.burst(120, "", 78, 94, m.Running()...)
 		victim.Restart()
 		m.AwaitReady()
 		m.expectBill()
