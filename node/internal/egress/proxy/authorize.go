@@ -42,7 +42,9 @@ type worker struct {
 // attribute sets the fields of a call that say whose it is.
 func (w *worker) attribute(x *ledger.Call) {
 	x.Agent, x.Fleet = w.Agent, w.Fleet
-	x.Task, _ = ledger.ParseTaskID(w.Task) // zero if the agent holds no task
+	if w.Task != "" {
+		x.Task, _ = ledger.ParseTaskID(w.Task) // it comes from a lease
+	}
 	var ids []byte
 	for _, id := range w.Ancestors {
 		ids, x.Root = append(ids, id[:]...), id
