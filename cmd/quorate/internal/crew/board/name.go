@@ -23,8 +23,8 @@ const (
 	maxNameBytes = 256 // of a task's target
 )
 
-// nameSetting is the git setting that keeps a backlog's name when the origin, the path or the host name changes.
-const nameSetting = "quorate.backlog"
+// nameFile, in the git directory, keeps a backlog's name when the origin, the path or the host name changes.
+const nameFile = "quorate-backlog"
 
 // Name returns the name of the backlog of the repository that contains dir: the repository's base name
 // and 8 hexadecimal digits of its identity. All clones of one origin get the same name, and so do a
@@ -37,13 +37,17 @@ func Name(ctx context.Context, dir string) (string, error) {
 }
 
 func pinned(ctx context.Context, dir string) string {
-	name, _ := git.Output(ctx, dir, "config", "--local", "--get", nameSetting) // it fails if there is none
-	return name
+	gitDir, err := commonDir(ctx, dir)
+	if err != nil {
+		return ""
+	}
+	name, _ := os.ReadFile(filepath.Join(gitDir, nameFile)) // it fails if there is none
+	return strings.TrimSpace(string(name))
 }
 
 func pin(ctx context.Context, dir, name string) {
-	if pinned(ctx, dir) == "" {
-		_, _ = git.Output(ctx, dir, "config", "--local", nameSetting, name) // a read-only repository keeps the derived name
+	if gitDir, err := commonDir(ctx, dir); err == nil && pinned(ctx, dir) == "" {
+		_ = os.WriteFile(filepath.Join(gitDir, nameFile), []byte(name+"\n"), 0o644) // a read-only repository keeps the derived name
 	}
 }
 
