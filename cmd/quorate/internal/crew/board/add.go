@@ -56,6 +56,7 @@ type Added struct {
 	Commit string `json:"commit,omitempty"`
 	// AfterIgnored reports that an earlier task lacks a requested dependency, which cannot be added.
 	AfterIgnored bool `json:"after_ignored,omitempty"`
+	Edited       bool `json:"edited,omitempty"` // the earlier task has another text, which it keeps
 }
 
 // Add submits the entries that the backlog does not have yet. It submits them one at a time, because a
@@ -87,7 +88,7 @@ func Add(ctx context.Context, c *client.Client, f File, o AddOptions) (Addition,
 		if key == "" {
 			out.Skipped = append(out.Skipped, Skipped{Line: e.Line, LastLine: e.Line + strings.Count(e.Text, "\n"), Reason: fmt.Sprintf("same as line %d", twin), Text: e.Title()})
 			outcomes[i] = outcomes[slices.IndexFunc(f.Entries, func(other Entry) bool {
-				return other.Line == twin && keys.key(other.Text) == keys.key(e.Text)
+				return other.Line == twin && keys.key(other.identity()) == keys.key(e.identity())
 			})]
 			continue
 		}
@@ -96,8 +97,12 @@ func Add(ctx context.Context, c *client.Client, f File, o AddOptions) (Addition,
 			after = after.with(outcomes[earlier])
 		}
 		a := Added{Title: e.Title(), Prompt: e.Prompt(), Line: e.Line}
-		if err := a.find(ctx, c, record, api.TaskFilter{FleetID: o.Fleet, IdempotencyKey: key}, merged[key], after.tasks); err != nil {
-			return out, err
+		for _, key := range slices.Compact([]string{key, keys.textKey(e, key)}) {
+			if err := a.find(ctx, c, record, api.TaskFilter{FleetID: o.Fleet, IdempotencyKey: key}, merged[key], after.tasks); err != nil {
+				return out, err
+			} else if !a.New {
+				break
+			}
 		}
 		if !a.New && o.Again {
 			a, key = Added{Title: a.Title, Prompt: a.Prompt, Line: a.Line, New: true}, key+":"+rand.Text()
@@ -126,16 +131,23 @@ func (a *Added) find(ctx context.Context, c *client.Client, record *Record, key 
 	case len(page.Tasks) > 0:
 		t := &page.Tasks[0]
 		a.TaskID, a.Status = t.TaskID, record.Items(ctx, page.Tasks)[0].Status
+		var in backlog.Input
+		a.Edited = json.Unmarshal(t.Input, &in) == nil && !slices.Equal(requestWords(in.Prompt), requestWords(a.Prompt))
 		a.AfterIgnored = slices.ContainsFunc(after, func(id string) bool { return id != t.TaskID && !slices.Contains(t.After, id) })
 	case commit != "":
 		a.Status, a.Commit = backlog.Merged, commit
 		if record.repo != nil && record.history.Locate(ctx, "", commit, "") == "" {
 			a.Status = backlog.Dropped
 		}
-	default:
-		a.New = true
 	}
+	a.New = a.Status == ""
 	return nil
+}
+
+// requestWords returns the words of a prompt without its section and notes.
+func requestWords(prompt string) []string {
+	request, _, _ := strings.Cut(withoutNotes(prompt), sectionIntro)
+	return strings.Fields(norm.NFC.String(request))
 }
 
 // keyring derives idempotency keys from the text of entries. An entry keeps its key when it is moved,
@@ -151,11 +163,19 @@ func (k *keyring) key(text string) string {
 	return fmt.Sprintf("crew:%.16x", sha256.Sum256([]byte(k.backlog+"\x00"+words)))
 }
 
+// textKey returns the key that earlier releases, which had no [Entry.ID], gave to the entry with the given key.
+func (k *keyring) textKey(e Entry, key string) string {
+	if key == k.key(e.identity()) {
+		return k.key(e.Text)
+	}
+	return k.key(e.Text + "\x00" + e.Section)
+}
+
 // findOwners keeps a new entry from taking the key of an identical text in a later section.
 func (k *keyring) findOwners(ctx context.Context, c *client.Client, entries []Entry, fleet string) error {
 	twins := map[string][]Entry{}
 	for _, e := range entries {
-		twins[k.key(e.Text)] = append(twins[k.key(e.Text)], e)
+		twins[k.key(e.identity())] = append(twins[k.key(e.identity())], e)
 	}
 	for key, list := range twins {
 		if len(list) == 1 {
@@ -178,7 +198,7 @@ func (k *keyring) findOwners(ctx context.Context, c *client.Client, entries []En
 
 // of returns the entry's key, or else the line of an earlier entry with the same text and section.
 func (k *keyring) of(e Entry) (key string, twin int) {
-	for _, text := range []string{e.Text, e.Text + "\x00" + e.Section} {
+	for _, text := range []string{e.identity(), e.identity() + "\x00" + e.Section} {
 		key = k.key(text)
 		if section, owned := k.owner[key]; owned && section != e.Section {
 			continue
@@ -210,6 +230,9 @@ func (a *Addition) Print(out, notes io.Writer) {
 		id, status := t.TaskID, statusWord(t.Status)
 		if id == "" {
 			id = fmt.Sprintf("as commit %.10s", t.Commit)
+		}
+		if t.Edited {
+			status += "; it keeps its earlier text"
 		}
 		if t.AfterIgnored {
 			status += "; --after does not apply to it"

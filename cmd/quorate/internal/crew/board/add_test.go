@@ -70,6 +70,9 @@ func TestAddOnlyAddsNewItems(t *testing.T) {
 		a, err := Add(t.Context(), c, f, o)
 		var got []string
 		for _, x := range a.Tasks {
+			if x.Edited {
+				x.Status += ",edited"
+			}
 			got = append(got, x.Title+"="+cmp.Or(x.Status, "new"))
 		}
 		if err != nil {
@@ -99,4 +102,19 @@ func TestAddOnlyAddsNewItems(t *testing.T) {
 	node.tasks = nil // retention
 	node.mu.Unlock()
 	add("- a\n- b", AddOptions{}, "a=merged b=new")
+
+	node.failAt = 0
+	add("- T2 y (after T1)\n- T1 x (after a)\n- a", AddOptions{}, "a=merged T1 x (after a)=new T2 y (after T1)=new")
+	if x, y := node.tasks[1], node.tasks[2]; !strings.Contains(string(x.Input), `"requires"`) || !slices.Equal(y.After, []string{x.TaskID}) {
+		t.Errorf("the dependencies are %s and %q", x.Input, y.After)
+	}
+
+	add(`[{"number":7,"title":"f","body":"x"}]`, AddOptions{}, "#7 f=new")
+	add(`[{"number":7,"title":"g","body":"y"},{"number":8,"title":"f"}]`, AddOptions{}, "#7 g=queued,edited #8 f=new")
+	add("|Task|Owner|File|\n|-|-|-|\n|h||a|", AddOptions{}, "h=new")
+	add("|Task|Owner|File|\n|-|-|-|\n|h|Ann|a|\n|h||b|", AddOptions{}, "h=queued,edited h=new")
+	add("- [ ] i\n  - [ ] x\n  - [ ] y", AddOptions{}, "i=new")
+	add("- [ ] i\n  - [x] x\n  - [ ] y", AddOptions{}, "i=queued,edited")
+	git("commit", "--allow-empty", "-m", "j\n\n"+KeyTrailer+": "+(&keyring{backlog: "shop"}).key("j - [x] x")) // by an earlier release
+	add("- [ ] j\n  - [x] x", AddOptions{}, "j=merged")
 }

@@ -64,6 +64,7 @@ func TestRejectedBacklogs(t *testing.T) {
 		{`[{"title":"A"`, "not valid JSON"},
 		{`[{"title":"A","done":true}]`, "not a GitHub issue"},
 		{"[\n{\"title\":\"A\"},\n{\"number\":1}]", "line 3: element 2"},
+		{`[{"number":1,"title":"A"},{"number":1,"title":"B"}]`, "two issues have the number 1"},
 		{"tasks:\n  - title: A\n    done: true", "YAML"},
 		{"<tasks>\n <task>A</task>\n</tasks>", "XML"},
 		{"// export\n[\n{\"title\":\"A\"}]", "JSON with other text"},

@@ -1,6 +1,7 @@
 package board
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -32,7 +33,8 @@ const (
 // An Entry is a task that has not been added yet.
 type Entry struct {
 	Line    int    // in the file, from 1
-	Text    string // the request; its first line is the title. It alone identifies the task.
+	Text    string // the request; its first line is the title.
+	ID      string // identifies the task in place of Text, if parts of that change while the work stays the same
 	Notes   string // the text around the tasks that applies to this one, such as rules
 	Section string // the headings that group it with others, or ""
 	After   []int  // indexes in File.Entries of the entries that must be merged first; they precede this one
@@ -147,13 +149,15 @@ type parser struct {
 	err     error             // a reason to reject the file
 }
 
+var uncheck = strings.NewReplacer(" [x] ", " [ ] ", " [X] ", " [ ] ")
+
 func (p *parser) add(b block, body []string, section string) {
 	text := strings.TrimSpace(b.text + "\n" + strings.Join(body, "\n"))
 	if text == "" {
 		p.skip(b.from, b.to, skipEmpty)
 		return
 	}
-	p.Entries = append(p.Entries, Entry{Line: b.from + 1, Text: text, Section: section})
+	p.Entries = append(p.Entries, Entry{Line: b.from + 1, Text: text, ID: uncheck.Replace(text), Section: section})
 }
 
 // leaveOut skips tasks for their status, and records their names for the tasks that depend on them.
@@ -185,13 +189,17 @@ func (e Entry) Title() string {
 	return shorten(first)
 }
 
+func (e Entry) identity() string { return cmp.Or(e.ID, e.Text) }
+
+const sectionIntro = "\n\nBacklog section: "
+
 const notesIntro = "\n\nNotes from the backlog file. Follow their rules, but do only the task above:\n"
 
 // Prompt returns the request for the agent.
 func (e Entry) Prompt() string {
 	prompt := e.Text
 	if e.Section != "" {
-		prompt += "\n\nBacklog section: " + e.Section
+		prompt += sectionIntro + e.Section
 	}
 	if e.Notes != "" {
 		prompt += notesIntro + e.Notes

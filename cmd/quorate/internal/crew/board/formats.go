@@ -63,6 +63,7 @@ func (p *parser) readIssues(text string) error {
 		return fmt.Errorf("the file is not valid JSON (%w); %s", err, useSupportedFormat)
 	}
 	line := 1
+	titles := map[int]string{}
 	for i, element := range elements {
 		before, after, _ := strings.Cut(text, string(element))
 		line += strings.Count(before, "\n")
@@ -71,13 +72,19 @@ func (p *parser) readIssues(text string) error {
 		if err != nil || strings.TrimSpace(is.Title) == "" || is.Description != nil || is.Status != nil || is.Done != nil || is.Completed != nil {
 			return fmt.Errorf("line %d: element %d of the JSON array is not a GitHub issue with a title; %s", line, i+1, useSupportedFormat)
 		}
+		id := ""
 		if is.Number != 0 {
+			if title, seen := titles[is.Number]; seen && title != is.Title {
+				return fmt.Errorf("line %d: two issues have the number %d; list the issues of one repository", line, is.Number)
+			}
+			titles[is.Number] = is.Title
+			id = fmt.Sprint("\x00issue ", is.Number)
 			is.Title = fmt.Sprintf("#%d %s", is.Number, is.Title)
 		}
 		if is.State == "" && (is.Closed || is.ClosedAt > "1") { // an open issue has null or the year 0001
 			is.State = "closed"
 		}
-		p.addRecord(Entry{Line: line, Text: strings.Join(splitLines(is.Title+"\n"+is.Body), "\n")}, is.State)
+		p.addRecord(Entry{Line: line, ID: id, Text: strings.Join(splitLines(is.Title+"\n"+is.Body), "\n")}, is.State)
 		line += strings.Count(string(element), "\n")
 		text = after
 	}
@@ -132,6 +139,8 @@ func titleColumn(header []string) int {
 	return column(header, "title", "task", "todo", "item", "feature")
 }
 
+var planningField = lazyregexp.New(`(?i)\n[*_]*(priority|owner|assignee|estimate|effort|size|points|due|due date|updated|sprint|milestone|labels|pr|depends on)[*_]*: .*`)
+
 // addRows adds a task for each row. The status is not part of its text, so it can change without changing the key.
 func (p *parser) addRows(table block, section string) {
 	header := cells(table.text)
@@ -160,6 +169,6 @@ func (p *parser) addRows(table block, section string) {
 			p.leaveOut(line, line+1, marked)
 			continue
 		}
-		p.addRecord(Entry{Line: line + 1, Text: text, Section: section}, status)
+		p.addRecord(Entry{Line: line + 1, Text: text, ID: planningField().ReplaceAllString(text, ""), Section: section}, status)
 	}
 }
