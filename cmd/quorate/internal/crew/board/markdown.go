@@ -38,12 +38,13 @@ func (b block) isItem() bool { return b.kind == itemBlock }
 var (
 	headingLine = lazyregexp.New(`^(#{1,6})(?:[\t\pZ]+(.*?))?(?:[\t\pZ]+#+)?$`)
 	listMarker  = lazyregexp.New(`^(?:[-*+•◦▪–]|[0-9]{1,9}[.)])(?:[\t\pZ]+|$)`)
-	checkbox    = lazyregexp.New(`^(?:\[\pZ?([xX✓✔~/>!?-]?)\pZ?\](?:[\t\pZ]+|$))`)
+	checkbox    = lazyregexp.New(`^(?:[-*]?\[\pZ?([xX✓✔~/>!?-]?)\pZ?\](?:[\t\pZ]+|$))`)
 	tableRule   = lazyregexp.New(`^[ |:]*-[ :-]*\|[ |:-]*$`)
 	fenceLine   = lazyregexp.New("^(?:(`{3,})[^`]*|(~{3,}).*)$")
 	ruleLine    = lazyregexp.New(`^(?:(?:- *){3,}|(?:\* *){3,}|(?:_ *){3,}|={3,})$`)
 	underline   = lazyregexp.New(`^(?:={2,}|-{2,})$`)
-	labelLine   = lazyregexp.New(`:$|^\*\*[^*]+\*\*$`)
+	labelLine   = lazyregexp.New(`:$|^\*\*[^*]+\*\*$|</summary>$|^</details>$`)
+	htmlTag     = lazyregexp.New(`</?\w+( open)?>`)
 	colorCode   = lazyregexp.New(`\x1b\[[0-9;]*[mK]`)
 	yamlKey     = lazyregexp.New(`^[a-z_-]+:`)
 )
@@ -127,7 +128,7 @@ func blockAt(lines []string, i int) (b block, err error) {
 		}
 	case rest[0] == '>':
 		b.kind = noteBlock
-	case rest[0] == '|' || ruleLine().MatchString(rest):
+	case rest[0] == '|' || rest == "<details>" || ruleLine().MatchString(rest):
 		b.kind = otherBlock
 	case heading != nil:
 		b.kind, b.level, b.text = headingBlock, len(heading[1]), heading[2]

@@ -131,7 +131,7 @@ func applyLabels(blocks []block) []block {
 	status, rules, criteria := "", false, false
 	for i := range blocks {
 		b := &blocks[i]
-		name := words(b.text)
+		name := words(htmlTag().ReplaceAllString(b.text, ""))
 		namesRules := ruleWords().MatchString(name) || noteWords().MatchString(name)
 		gap := i > 0 && blocks[i-1].to < b.from && blocks[i-1].kind != labelBlock
 		introduces := labelLine().MatchString(b.text) || b.text == strings.ToUpper(b.text) || i+1 < len(blocks) && blocks[i+1].isItem()

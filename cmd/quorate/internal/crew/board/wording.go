@@ -9,19 +9,19 @@ import (
 )
 
 // statuses has three groups, in the order of statusReasons.
-const statuses = `(?:(done|completed?|finished|closed|fixed|resolved|shipped|released|merged|implemented|archived|` +
+const statuses = `(?:(done|completed?|finished|closed|fixed|resolved|shipped|deployed|released|merged|implemented|archived|` +
 	`erledigt|fertig|terminée?s?|fait|hecho|completad[oa]s?|concluíd[oa]s?|fatto|готово|сделано|已完成|完了|완료)|` +
 	`(wo?n.?t ?(?:do|fix)|(?:will|do) not (?:do|fix)|rejected|cancell?ed|dropped|abandoned|declined|obsolete|out.of.scope|` +
 	`not (?:planned|doing|in scope)|non.?goals)|` +
-	`(in.(?:progress|review|flight)|(?:under|needs|awaiting) (?:review|discussion)|doing|wip|ongoing|blocked|waiting|on.hold|paused|` +
-	`parked|parking lot|deferred|postponed|icebox|some ?day|maybe|later|future|not now|ideas|not for agents))`
+	`(in.(?:progress|review|flight|qa|testing)|(?:ready for|under|needs|awaiting) (?:review|discussion)|doing|wip|ongoing|blocked|waiting|on.hold|paused|` +
+	`parked|parking lot|deferred|postponed|icebox|some ?day|maybe|later|future|not (?:now|yet|ready)|do not start|ideas|not for agents))`
 
 var statusReasons = []string{skipDone, skipDropped, skipInactive}
 
 // These match the result of [words].
 var (
-	statusWords = lazyregexp.New(`^(?:(?:recently|already|currently|explicitly|work|maybe|for|tasks) )?` + statuses +
-		`(?: (?:tasks|items|features|work|issues|bugs|goals|plans|enhancements|improvements|ideas|someday|maybe|today|yesterday|(?:(?:in|on|by|for|this|last|until) |v?\d).*))?$`)
+	statusWords = lazyregexp.New(`^(?:(?:recently|already|currently|explicitly|work|maybe|for|tasks|what i?s) )?` + statuses +
+		`(?: (?:tasks|items|features|work|issues|bugs|goals|plans|enhancements|improvements|ideas|someday|maybe|so far|(?:and )?(?:deployed|merged|shipped)|today|yesterday|(?:(?:in|on|by|for|this|last|until) |v?\d).*))?$`)
 	openWords  = lazyregexp.New(`^(?:|open(?:ed)?|reopened|to ?do|new|no|ready|next|planned|pending|backlog|not (?:started|done))$`)
 	listWords  = lazyregexp.New(`^(?:\S+ ){0,2}(?:backlog|to ?dos?|tasks|tonight)$`)
 	groupWords = lazyregexp.New(`^(?:(?:phase|milestone|sprint|stage|week|wave|version|release) (?:v?\d+|[a-z]|[ivx]+|one|two|three)\b.*|[vpq]\d+(?: \d+)*|(?:\S+ )?priority|` +
@@ -40,9 +40,9 @@ var (
 	criteriaLabel = lazyregexp.New(`(?i)^\W*(?:acceptance(?: criteria)?|done when|steps to reproduce)[*_]*(?::|$)`)
 	prohibition   = lazyregexp.New(`(?i)^\W*(?:please )?(?:(?:do not|don.?t|never) (?:touch|modify|edit|change|commit|push)|always run|rules?:)\s`)
 	statusField   = lazyregexp.New(`(?i)^\W*(?:status|state)[*_]*:(.*)`)
-	doneMark      = lazyregexp.New(`^[*_]*[✅✔✓☑☒]|[✅✔✓☑]\x{FE0F}?[*_ \d-]*$|✅\W*(?i:done|complete)|^x \d{4}-|^\[[xX]\]\pL|^DONE\s|\s@done\b`)
+	doneMark      = lazyregexp.New(`^[*_]*[✅✔✓☑☒]|[✅✔✓☑]\x{FE0F}?[*_ \d-]*$|✅\W*(?i:done|complete)|\((?i:done|fixed) by [^()]*\)$|^x \d{4}-|^\[[xX]\]\pL|^DONE\s|\s@done\b|^:(?:white|heavy)_check_mark:`)
 	struck        = lazyregexp.New(`^\**~~[^~]+~~(?:$|\s*[^\pL\s]|\s+(?i:done|fixed))`)
-	statusMark    = lazyregexp.New(`(?i)^\PL*` + statuses + `[*_]*(?:[:\])]| [-–—] )|\s[*_]*[(\[]` + statuses + `(?:(?:[:,]| in | \d)[^()]*)?[)\]]\W*$|\s[-–—]+ \W*` + statuses + `\W*$`)
+	statusMark    = lazyregexp.New(`(?i)^\PL*` + statuses + `[*_]*(?:[:\])]| [-–—] )|\s[*_]*[(\[]` + statuses + `(?:(?:[:,]| in | on | for | \d)[^()]*)?[)\]]\W*$|\s[-–—]+ \W*` + statuses + `(?: in (?:PR )?#\d+)?\W*$`)
 	headingParts  = lazyregexp.New(`[/(\[:,–—]| - `)
 )
 
@@ -82,6 +82,9 @@ func sectionStatus(text string) string {
 func markedStatus(title string) string {
 	if doneMark().MatchString(title) || struck().MatchString(title) {
 		return skipDone
+	}
+	if strings.HasPrefix(title, "⏸") {
+		return skipInactive
 	}
 	return matchedStatus(statusMark().FindStringSubmatch(title))
 }
