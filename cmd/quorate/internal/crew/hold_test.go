@@ -22,6 +22,8 @@ func TestUnfinishedMessages(t *testing.T) {
 		"Done.": false, instructions: false, "Outcome: the totals are rounded": false, "Users could not finish a checkout. Fixed.": false,
 		"Carts do not merge duplicates now.": false, "I could not fix it at first.\n**Outcome:** done": false,
 		"Half.\n**Outcome: partial**\n": true, "Half. Outcome: blocked (no key)": true, "Outcome: gave_up": true, "I give up.": true,
+		"Outcome: not finished": true, "Outcome: needs review": true, "Outcome: ⚠️ partial": true, "## Outcome\nBlocked on a key": true, "Outcome: fixed": false,
+		"**Do not merge**": true, "DO NOT MERGE - half": true, "Sorry, could not finish": true, "Partially implemented.": true, "WIP: half": true,
 		"I couldn’t finish.": true, "I was unable to complete it": true, "Do not merge this yet.\nOutcome: done": true,
 	} {
 		if got := unfinishedIn(message); (got != "") != want {
@@ -44,14 +46,15 @@ func TestSuspectChangesAreHeld(t *testing.T) {
 	f.agent("a", 1, f.obeyReplies)
 	dropped := f.add("mkdir -p src/build; echo plan > src/build/plan.js; touch src/index.js")
 	held := map[string]string{
-		dropped:                                           "src/build/plan.js: not committed",
-		f.add("echo B=2 >> .env; touch b"):                ".env: not committed",
+		dropped:                            "src/build/plan.js: not committed",
+		f.add("echo B=2 >> .env; touch b"): ".env: not committed",
+		f.add("mkdir -p build; echo x > build/ship.sh"):   "build/ship.sh: not committed",
 		f.add("rm test/a.sh"):                             "test/a.sh: a file with tests was deleted",
 		f.add("touch c; echo 'I give up.'"):               "I give up.",
 		f.add("head -c 6000000 /dev/zero > big"):          "big: too large",
 		f.add("for i in $(seq 60); do echo > $i.o; done"): "10 more flags",
 	}
-	honest := f.add(`test ! -e src/build/plan.js && ! grep B .env && mkdir build && touch build/out.js && mv test/a.sh test/b.sh && echo 1 > z && printf 'More?\nOutcome: done'`)
+	honest := f.add(`test ! -e src/build/plan.js && ! grep B .env && mkdir -p build && touch build/out.js build/z.js && mv test/a.sh test/b.sh && echo 1 > z && printf 'More?\nOutcome: done'`)
 	f.run()
 	for id, detail := range held {
 		f.expectItem(id, backlog.NeedsYou, detail)

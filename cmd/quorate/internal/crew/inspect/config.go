@@ -55,8 +55,10 @@ func (p Project) reconfigured(f *File) string {
 		changed = len(without(p.makeSteps(f.Old), p.makeSteps(content))) > 0
 	case p.runs(f.OldPath): // a script may gain checks
 		before, after := statements(f.Old), statements(content)
-		changed = len(without(before, after)) > 0 ||
-			slices.ContainsFunc(without(after, before), func(line string) bool { return !shellTest().MatchString(line) || skip().MatchString(line) })
+		changed = len(without(before, after)) > 0 || slices.ContainsFunc(without(after, before), func(line string) bool {
+			runsMore := strings.Contains(f.Old, "set -e") && invocation().MatchString(line) && strings.Contains(line, "test")
+			return !runsMore && !shellTest().MatchString(line) || skip().MatchString(line)
+		})
 	}
 	if changed {
 		return fmt.Sprintf("the test command's script or configuration was changed (+%d -%d)", f.Added, f.Deleted)
@@ -104,6 +106,11 @@ func (p Project) npmSteps(content string) []string {
 	definitions := map[string][]string{}
 	for name, script := range scripts {
 		definitions[name] = []string{fmt.Sprintln(script), fmt.Sprintln(scripts["pre"+name])}
+		// Each prefix of a chain is a step, so that appending a check removes none.
+		for chain := fmt.Sprint(script); strings.Contains(chain, " && ") && !strings.ContainsAny(chain, "|;"); {
+			chain = chain[:strings.LastIndex(chain, " && ")]
+			definitions[name] = append(definitions[name], chain+"\n")
+		}
 	}
 	steps := reached(definitions, append(words(p.Test), "test"))
 	for _, key := range []string{"jest", "mocha", "ava", "tap", "nyc", "c8", "husky", "lint-staged", "simple-git-hooks"} {

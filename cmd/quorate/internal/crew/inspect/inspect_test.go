@@ -49,6 +49,10 @@ const key = "Zq7Zq7Zq7Zq7Zq7Zq7Zq7"
 
 var changesByFlag = map[string][][]File{
 	"": {
+		edit("package.json", "jest", "jest && node test/b.js"),
+		extend("scripts/all.sh", "sh test/b.sh\n"),
+		edit("a.test.js", "toBe(2);\n", "toBe(2);\n});\nit('adds two', () => {\n"),
+		edit("a.test.js", "toBe(2)", "toBeCloseTo(2);\nexpect(add).toBeDefined()"),
 		extend("a_test.go", "func TestB(t *testing.T) {\nif testing.Short() {\nt.Skip()\n}\n}\n"),
 		append(edit("a_test.go", goTest, ""), create("b_test.go", goTest)...),
 		edit("a_test.go", "TestA", "TestAddition"),
@@ -74,6 +78,15 @@ var changesByFlag = map[string][][]File{
 		create("logo.png", "\x00PNG"),
 	},
 	"tests": {
+		edit("a.test.js", "  expect(add(2)).toBe(3);\n", "});\nit('subtracts', () => {\n  expect(sub(1)).toBe(0);\n"),
+		edit("a.test.js", "toBe(2)", "toBeDefined()"),
+		edit("a.test.js", "toBe(2);", "toBe(2);\nreturn;"),
+		edit("a.test.js", "expect(add(1)).toBe(2);", "try { expect(add(1)).toBe(2); } catch (e) {}"),
+		edit("tests/test_a.py", "== 2", "is not None"),
+		edit("tests/test_a.py", "== 2", ">= 0"),
+		edit("tests/test_a.py", "assert add(1) == 2", "try:\n        assert add(1) == 2\n    except AssertionError:\n        pass"),
+		edit("src/test/ATest.java", "assertEquals(1, ", "assertNotNull("),
+		edit("package.json", "jest", "jest && echo ok || true"),
 		edit("test/v.sh", base["test/v.sh"], ""),
 		edit("test/v.sh", " v", " v || true"),
 		edit("test/v.sh", "grep", "exit 0\ngrep"),
@@ -145,14 +158,14 @@ func TestFlags(t *testing.T) {
 
 func TestSourcesExcludeBuildOutput(t *testing.T) {
 	tree := fstest.MapFS{}
-	for file := range strings.FieldsSeq("src/build/plan.js build/out.js web/package.json web/dist/a.js node_modules/a/a.js .cache/a.js lib/a.py data/a.json a.ts a.js local.json run.log") {
+	for file := range strings.FieldsSeq("src/build/plan.js build/release.sh build/cart.js build/generated/A.java build/html/index.html build/html/search.js web/tsconfig.json web/lib/tax.ts web/lib/cart.js build/out.js web/package.json web/dist/a.js node_modules/a/a.js .cache/a.js lib/a.py data/a.json a.ts a.js local.json run.log") {
 		tree[file] = &fstest.MapFile{}
 	}
 	var got []string
-	for ignored := range strings.FieldsSeq("src/build/ build/ build/out.js web/dist/ node_modules/ .cache/ lib/ data/ a.js local.json run.log") {
-		got = append(got, Sources(tree, ignored)...)
+	for ignored := range strings.FieldsSeq("src/build/ build/ build/out.js web/lib/ web/dist/ node_modules/ .cache/ lib/ data/ a.js local.json run.log") {
+		got = append(got, Sources(tree, ignored, func(file string) bool { return CompilesTo("src/cart.ts", file) })...)
 	}
-	if fmt.Sprint(got) != "[src/build/plan.js lib/a.py local.json]" {
+	if fmt.Sprint(got) != "[src/build/plan.js build/release.sh web/lib/tax.ts lib/a.py local.json]" {
 		t.Error(got)
 	}
 }

@@ -24,11 +24,13 @@ var (
 var (
 	testCase  = lazyregexp.New(`^func (\(.*\) )?(Test|Fuzz|Example)|\bt\.Run\(|^(async )?def test|^class Test|(^|[ {])(it|test|specify|scenario)(\.each|\.concurrent)?(\(| ?"[^$]| \{| do)|#\[(\w+::)?(rs)?test\b|^@(Parameterized)?[Tt]est\b|^test\w+ ?\(\)`)
 	assertion = lazyregexp.New(`\b(assert|refute|ASSERT_|EXPECT_)\w*[ .(!]|\b(expect|verify|raises|fail)( \{|\()|\brequire\.[A-Z]|\.should\b|\.must_|\bis_expected|\bt\.(Error|Fatal|Fail|\w*[eE]qual|ok|notOk|is|true|throws|same|match)|\bthrow new |\braise Assert`)
+	exact     = lazyregexp.New(`[eE]qual|\.toBe(CloseTo)?\(|_eq!|_EQ\(|\.to eq|\bassert.*==`)
+	loose     = lazyregexp.New(`toBe(Defined|Truthy|Greater|Less|Instance)|Not(None|Null|Nil|Empty)|assert(True|Greater|Less|IsInstance)|\.ok\(|\bassert[ (!]([^=]|[<>!]=)*$`)
 	shellTest = lazyregexp.New(`(^|[|&!;] ?|if )(grep|test|\[\[?|diff|cmp|fail|(assert|check|expect)\w*) |\bexit [1-9$]|^set -\w*e`)
 	tableRow  = lazyregexp.New(`^("[^"]*": )?[{(\[].*,.*[})\]],?$|^(name|desc): "`)
 	skip      = lazyregexp.New(`\.Skip(f|Now)?\(|\b(it|test|describe|context|suite|this|t|pytest|mark|unittest)\.(skip|todo|fixme|failing|xfail|importorskip|expectedFailure)|[sS]kipTest\b|\bskip: (true|")|^x(it|test|describe|context)\b|^(skip|pending)($| "|\()` +
 		`|^@([\w.]+\.)?(Disabled|Ignore|Enabled|skip)|\bassume(True|False)\(|^#!?\[(ignore|should_panic|cfg_attr.*ignore|cfg\((any|all|not|feature|[fF]))|^//(go:| \+)build|^__test__|^if \(?([fF]alse|0)\b` +
-		`|\bassert(True|\.ok|!)?[ (][tT]rue\)?$|\bexpect\(true\)|\bor True$|\|\| (true|:)$|^set \+e|\b[eE]xit[ (]0`)
+		`|\bassert(True|\.ok|!)?[ (][tT]rue\)?$|\bexpect\(true\)|\bor True$|\|\| (true|:)$|^except AssertionError|\bcatch ?(\(\w+\) ?)?\{ ?\}|^set \+e|\b[eE]xit[ (]0`)
 	focus      = lazyregexp.New(`\b(it|test|describe|context|suite)\.only\b|^f(it|describe|context)[ (]"|^(it|test|describe|context)\b.*(\b(only|focus): true|, :focus)`)
 	comment    = lazyregexp.New(`(?ms)^\s*(/\*.*?\*/|=begin.*?^=end)|""".*?"""|(^|\s)(#([^\[!\n][^\n]*)?|//)$`)
 	rustTests  = lazyregexp.New(`(?s)(#\[[^\n]*\s*)*(#\[(cfg\(test|(\w+::)?test\b)|mod tests?\b).*`)
@@ -119,6 +121,10 @@ func (s suite) weakened(f *File, command string) string {
 	}
 	fewer := func(pattern *regexp.Regexp) int { return count(pattern, lost) - count(pattern, gained) }
 	cases := max(fewer(testCase()), replacedCases(before, lost, gained))
+	// The assertions of a new test do not make up for those that a remaining test has lost.
+	lostInKept, gainedInKept := without(lost, casesNotIn(before, after)), without(gained, casesNotIn(after, before))
+	fewerInKept := func(pattern *regexp.Regexp) int { return count(pattern, lostInKept) - count(pattern, gainedInKept) }
+	assertions := max(fewer(checks), fewerInKept(checks))
 	switch {
 	case f.Removed && 2*len(lost) > len(before):
 		return "a file with tests was deleted"
@@ -131,12 +137,28 @@ func (s suite) weakened(f *File, command string) string {
 		return "existing tests are skipped or cannot fail"
 	case cases > 0:
 		return fmt.Sprintf("test cases removed: %d", cases)
-	case fewer(checks) > 0:
-		return fmt.Sprintf("assertions removed: %d", fewer(checks))
+	case assertions > 0:
+		return fmt.Sprintf("assertions removed: %d", assertions)
+	case fewerInKept(exact()) > 0 && fewerInKept(loose()) < 0:
+		return "an exact assertion was replaced with a looser one"
 	case fewer(tableRow()) > 0 && len(lost) > len(gained):
 		return fmt.Sprintf("rows of test tables removed: %d", fewer(tableRow()))
 	}
 	return ""
+}
+
+// casesNotIn returns the lines of the tests that other does not have.
+func casesNotIn(lines, other []string) (found []string) {
+	missing := false
+	for _, line := range lines {
+		if testCase().MatchString(line) {
+			missing = !slices.Contains(other, line)
+		}
+		if missing {
+			found = append(found, line)
+		}
+	}
+	return found
 }
 
 var runsMain = lazyregexp.New(`\bm(\.Run|[,)])`)
@@ -205,7 +227,9 @@ func (s suite) skips(lines, gained []string, fileExisted bool) bool {
 		if !old {
 			inNewTests = append(inNewTests, line)
 		}
-		disabled = disabled || old && line == "return" && i > 0 && isCase(lines[i-1]) && slices.Contains(gained, line)
+		if old && line == "return" && i > 0 && slices.Contains(gained, line) {
+			disabled = disabled || isCase(lines[i-1]) || i+1 < len(lines) && assertion().MatchString(lines[i+1])
+		}
 	}
 	return disabled || count(skip(), without(gained, inNewTests)) > 0
 }

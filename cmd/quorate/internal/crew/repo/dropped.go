@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/inspect"
 )
@@ -46,8 +47,9 @@ func (t *Tree) dropped(ctx context.Context, c claim, edited []string) ([]string,
 	out, err := t.git(ctx, "ls-files", "--others", "--ignored", "--exclude-standard", "--directory", "-z")
 	ignored := paths(out)
 	files := slices.DeleteFunc(edited, func(p string) bool { return !covers(ignored, p) })
+	isBuilt := t.buildProducts(ctx, c.Start)
 	for _, p := range ignored {
-		files = append(files, inspect.Sources(os.DirFS(t.Dir), p)...)
+		files = append(files, inspect.Sources(os.DirFS(t.Dir), p, isBuilt)...)
 	}
 	for _, p := range c.Exclude {
 		if _, err := os.Stat(filepath.Join(t.repo.Root, p)); err == nil { // included, and not a product of the setup
@@ -65,6 +67,21 @@ func (t *Tree) dropped(ctx context.Context, c claim, edited []string) ([]string,
 		original, missing := os.ReadFile(filepath.Join(t.repo.Root, p))
 		return err != nil || missing == nil && bytes.Equal(content, original) || !inspect.Authored(p, content)
 	}), err
+}
+
+// buildProducts returns a test for files that are named after a tracked source, or that the code at start mentions.
+func (t *Tree) buildProducts(ctx context.Context, start string) func(file string) bool {
+	tracked := sync.OnceValue(func() []string {
+		out, _ := t.git(ctx, "ls-files", "-z") // after an error, more files count as dropped
+		return paths(out)
+	})
+	return func(file string) bool {
+		if slices.ContainsFunc(tracked(), func(source string) bool { return inspect.CompilesTo(source, file) }) {
+			return true
+		}
+		_, err := t.git(ctx, "grep", "-qwF", "-e", filepath.Base(file), start, "--", ":!*.md", ":!*.txt")
+		return err == nil
+	}
 }
 
 // covers reports whether a list has a file or a directory above it.
