@@ -67,9 +67,13 @@ func (n *Members) AddNode(ctx context.Context, in api.AddNode) (api.ClusterNode,
 			return api.ClusterNode{}, err
 		}
 	}
+	if err := n.AwaitControl(ctx); err != nil {
+		return api.ClusterNode{}, err
+	}
+	forecast := n.forecast(nodeID) // a running node joins at once, and would then be counted twice
 	x, err := n.changeNode(ctx, nodesRequest{Verb: "add", NodeID: nodeID, PeerAddr: peerAddr, Reuse: in.ReuseID})
 	if err == nil && n.AwaitControl(ctx) == nil {
-		x.WillHold = n.forecast(nodeID)
+		x.WillHold = forecast
 	}
 	return x, err
 }

@@ -68,12 +68,16 @@ func (n *Members) downHolders() (names []string) {
 	return names
 }
 
-// forecast returns the replicas that an admitted node will get.
+// forecast returns the replicas that a node will get once it is admitted.
 func (n *Members) forecast(nodeID string) *api.NodeForecast {
 	f := &api.NodeForecast{OfTaskShards: int(n.Growth().Planned().TaskShards())}
-	invited := 0
+	invited := 1
 	n.Control.View(func(c *ledger.Control) {
-		invited = len(c.Invites())
+		for _, v := range c.Invites() {
+			if v.NodeID != nodeID {
+				invited++
+			}
+		}
 		f.Factor, _ = c.Replication()
 		f.TaskShards, f.ControlVoter = c.Forecast(nodeID)
 		if target, after := n.growthTarget(c, countFunc(c.Members(), stays)+invited); target != 0 {
