@@ -173,6 +173,7 @@ func TestHumanOnly(t *testing.T) {
 		`bash -lc "quorate token create"`: "token", "sudo quorate credential list": "credential", "X=$(quorate token create)": "token",
 		"# it's mine\nquorate task --api x reject T": "task reject", "Q=quorate; $Q task approve T": "task approve", "ls | xargs quorate task approve": "task approve",
 		"go run ./cmd/quorate task approve T": "task approve", "unknown-wrapper quorate task approve T": "task approve", "quorate task approve T 'x": "task approve",
+		"quorate crew accept T": "crew accept", "quorate crew close T": "crew close",
 		"quorate crew reply T yes": "crew reply", "quorate task answer T yes": "task answer", "quorate compliance bind default": "compliance bind", "quorate apply f.yaml": "apply",
 		"quorate connect codex --fleet other --yes": "connect", "quorate login n1": "login", "quorate fleet put shop": "fleet put", "quorate fleet remove shop": "fleet remove",
 		"quorate connect --dry-run": "", "quorate --login prod fleet list": "", "go test ./cmd/quorate -run Login": "",
