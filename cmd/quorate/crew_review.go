@@ -72,6 +72,12 @@ func (c *crewCloseCmd) Run(ctx context.Context, con console, cl *client.Client) 
 	return c.decide(ctx, con, cl, backlog.Close)
 }
 
+// acceptWarnings explain the consequences of accepting a flag.
+var acceptWarnings = map[string]string{
+	backlog.FlagSecret:  "may contain a secret, which a run with --remote will push",
+	backlog.FlagDropped: "is not part of the merge; its flag says where it is saved",
+}
+
 // decide records a decision, and says what happens next.
 func (c *crewDecisionFlags) decide(ctx context.Context, con console, cl *client.Client, verb string) error {
 	t, err := c.find(ctx, cl, c.ID)
@@ -110,7 +116,12 @@ func (c *crewDecisionFlags) decide(ctx context.Context, con console, cl *client.
 	case verb == backlog.Close:
 		return say(con.out, "closed %s. %s starts the tasks that follow it.\n", t.TaskID, run)
 	case d.Commit != s.Commit:
-		say(con.err, "This includes the edits on %s since the agent's last turn.\n", repo.Branch(t.TaskID))
+		say(con.err, "This includes the edits on %s since the agent's last turn. If the crew runs in another clone, push that branch before it runs.\n", repo.Branch(t.TaskID))
+	}
+	for _, f := range cmp.Or(s.Change, &backlog.Change{}).Flags {
+		if warning := acceptWarnings[f.Kind]; warning != "" && d.Commit == s.Commit {
+			say(con.err, "warning: %s %s\n", f.Path, warning)
+		}
 	}
 	return say(con.out, "accepted %s at %.10s. %s tests and merges it, without another turn.\n", t.TaskID, d.Commit, run)
 }

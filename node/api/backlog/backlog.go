@@ -102,7 +102,7 @@ type Result struct {
 	Commit string `json:"commit"` // the task's commit on Into
 	Cost   Cost   `json:"cost"`
 
-	Summary string  `json:"summary,omitempty"` // the agent's last message
+	Summary string  `json:"summary"` // the agent's last message
 	Change  *Change `json:"change,omitempty"`
 
 	ClosedBy string `json:"closed_by,omitempty"` // set instead of Into and Commit if a person closed the task

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
 	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
 	"github.com/quorate/quorate/node/client/durable"
@@ -47,7 +48,7 @@ func (r *runner) awaitBase(ctx context.Context, tree *repo.Tree, hooks bool) (pa
 		if !paused {
 			f := r.keepOutput(ctx, a, res.failure, "")
 			reason = fmt.Sprintf("%s fails at %.12s without any task's change; see %s", r.Into, tip, f.Log)
-			r.say("Paused until the base passes: %s\n%s", reason, f.Output)
+			r.say("Paused until the base passes: %s\n%s", reason, display.Lines(f.Output))
 		}
 		paused = true
 		r.reportPause(ctx, a, "", reason)

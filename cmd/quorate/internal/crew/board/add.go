@@ -3,7 +3,6 @@ package board
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -54,6 +53,8 @@ type Added struct {
 	New    bool   `json:"new"`
 	Status string `json:"status,omitempty"` // of a task that was added before
 	Commit string `json:"commit,omitempty"`
+	// AfterLines are the lines of the entries that the file names as its dependencies.
+	AfterLines []int `json:"after_lines,omitempty"`
 	// AfterIgnored reports that an earlier task lacks a requested dependency, which cannot be added.
 	AfterIgnored bool `json:"after_ignored,omitempty"`
 	Edited       bool `json:"edited,omitempty"` // the earlier task has another text, which it keeps
@@ -116,6 +117,9 @@ func Add(ctx context.Context, c *client.Client, f File, o AddOptions) (Addition,
 			pace.Reset(submitInterval)
 			<-pace.C
 		}
+		for _, earlier := range e.After {
+			a.AfterLines = append(a.AfterLines, f.Entries[earlier].Line)
+		}
 		outcomes[i] = a
 		out.Tasks = append(out.Tasks, a)
 	}
@@ -150,71 +154,6 @@ func requestWords(prompt string) []string {
 	return strings.Fields(norm.NFC.String(request))
 }
 
-// keyring derives idempotency keys from the text of entries. An entry keeps its key when it is moved,
-// renumbered or wrapped, and when a heading above it is renamed.
-type keyring struct {
-	backlog string
-	first   map[string]Entry  // by key
-	owner   map[string]string // by the key of a text that is in several sections: the section whose task has it
-}
-
-func (k *keyring) key(text string) string {
-	words := norm.NFC.String(strings.Join(strings.Fields(text), " "))
-	return fmt.Sprintf("crew:%.16x", sha256.Sum256([]byte(k.backlog+"\x00"+words)))
-}
-
-// textKey returns the key that earlier releases, which had no [Entry.ID], gave to the entry with the given key.
-func (k *keyring) textKey(e Entry, key string) string {
-	if key == k.key(e.identity()) {
-		return k.key(e.Text)
-	}
-	return k.key(e.Text + "\x00" + e.Section)
-}
-
-// findOwners keeps a new entry from taking the key of an identical text in a later section.
-func (k *keyring) findOwners(ctx context.Context, c *client.Client, entries []Entry, fleet string) error {
-	twins := map[string][]Entry{}
-	for _, e := range entries {
-		twins[k.key(e.identity())] = append(twins[k.key(e.identity())], e)
-	}
-	for key, list := range twins {
-		if len(list) == 1 {
-			continue
-		}
-		page, err := c.Tasks(ctx, api.TaskFilter{FleetID: fleet, IdempotencyKey: key})
-		if err != nil {
-			return err
-		}
-		var in backlog.Input
-		if len(page.Tasks) == 0 || json.Unmarshal(page.Tasks[0].Input, &in) != nil {
-			continue
-		}
-		if i := slices.IndexFunc(list, func(e Entry) bool { return withoutNotes(e.Prompt()) == withoutNotes(in.Prompt) }); i >= 0 {
-			k.owner[key] = list[i].Section
-		}
-	}
-	return nil
-}
-
-// of returns the entry's key, or else the line of an earlier entry with the same text and section.
-func (k *keyring) of(e Entry) (key string, twin int) {
-	for _, text := range []string{e.identity(), e.identity() + "\x00" + e.Section} {
-		key = k.key(text)
-		if section, owned := k.owner[key]; owned && section != e.Section {
-			continue
-		}
-		earlier, taken := k.first[key]
-		if !taken {
-			k.first[key] = e
-			return key, 0
-		}
-		if twin = earlier.Line; earlier.Section == e.Section {
-			break
-		}
-	}
-	return "", twin
-}
-
 // Print writes one line for each task to out. The skipped text and a summary go to notes.
 func (a *Addition) Print(out, notes io.Writer) {
 	added, verb := 0, "added"
@@ -225,6 +164,9 @@ func (a *Addition) Print(out, notes io.Writer) {
 		if t.New {
 			added++
 			display.Say(out, "%s  %s\n", strings.TrimSpace(verb+" "+oneLine(t.TaskID)), oneLine(t.Title))
+			for _, line := range t.AfterLines {
+				display.Say(notes, "  waits for the task in line %d\n", line)
+			}
 			continue
 		}
 		id, status := t.TaskID, statusWord(t.Status)
@@ -235,7 +177,7 @@ func (a *Addition) Print(out, notes io.Writer) {
 			status += "; it keeps its earlier text"
 		}
 		if t.AfterIgnored {
-			status += "; --after does not apply to it"
+			status += "; a dependency cannot be added to it"
 		}
 		display.Say(out, "exists %s  %s (%s)\n", oneLine(id), oneLine(t.Title), status)
 	}

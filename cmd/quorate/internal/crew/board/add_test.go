@@ -109,6 +109,13 @@ func TestAddOnlyAddsNewItems(t *testing.T) {
 		t.Errorf("the dependencies are %s and %q", x.Input, y.After)
 	}
 
+	add("1. k\n2. l (depends on 1)", AddOptions{}, "k=new l (depends on 1)=new")
+	add("1. m\n2. k\n3. l (depends on 2)\n4. l (depends on 1)", AddOptions{}, "m=new k=queued l (depends on 2)=queued,edited l (depends on 1)=new")
+	add("## API\n- [ ] n", AddOptions{}, "n=new")
+	add("## Web\n- [ ] n\n## API\n- [ ] n", AddOptions{DryRun: true}, "n=new n=queued")
+	add("## API\n- [x] n\n## Web\n- [ ] n", AddOptions{}, "n=new")
+	add("## API\n- [x] n\n## Web\n- [ ] n", AddOptions{}, "n=queued")
+
 	add(`[{"number":7,"title":"f","body":"x"}]`, AddOptions{}, "#7 f=new")
 	add(`[{"number":7,"title":"g","body":"y"},{"number":8,"title":"f"}]`, AddOptions{}, "#7 g=queued,edited #8 f=new")
 	add("|Task|Owner|File|\n|-|-|-|\n|h||a|", AddOptions{}, "h=new")

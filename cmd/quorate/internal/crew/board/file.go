@@ -38,6 +38,8 @@ type Entry struct {
 	Notes   string // the text around the tasks that applies to this one, such as rules
 	Section string // the headings that group it with others, or ""
 	After   []int  // indexes in File.Entries of the entries that must be merged first; they precede this one
+
+	hasTwin bool // an item with the same title was skipped for its status
 }
 
 // Skipped is text of a file that is in no task.
@@ -96,6 +98,7 @@ func Parse(content []byte, split string) (File, error) {
 			return File{}, fmt.Errorf("line %d: the notes around the task exceed %d bytes; move them to another file and refer to it", e.Line, maxNotesBytes)
 		}
 	}
+	p.identify()
 	if err := p.orderByDependencies(); err != nil {
 		return File{}, err
 	}

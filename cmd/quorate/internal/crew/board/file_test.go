@@ -32,7 +32,7 @@ var layouts = []struct {
 	{name: "colors", file: "\x1b[31m- One\x1b[0m\n- Two", prompts: []string{"One", "Two"}},
 	{name: "all done", file: "- [X] One", skipped: "1 done"},
 	{name: "forced headings", split: SplitHeadings, file: "# Cart\n- a\n- b", prompts: []string{"Cart\n- a\n- b"}},
-	{name: "forced list", split: SplitList, file: "## Fix soon\n- a\n- b", prompts: []string{"a", "b"}, skipped: "1 heading"},
+	{name: "forced list", split: SplitList, file: "## Fix soon\n- a", prompts: []string{"a\n\nBacklog section: Fix soon"}},
 	{name: "forced lines", split: SplitLines, file: "One\n- Two", prompts: []string{"One", "Two"}},
 }
 

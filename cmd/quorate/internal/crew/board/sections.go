@@ -31,7 +31,7 @@ func (p *parser) walk(o *outline, section string) (notes []block) {
 		p.add(o.head, body, section)
 		return nil
 	}
-	named := o.head.text != "" && !o.title && !listWords().MatchString(words(o.head.text))
+	named := o.head.text != "" && (!o.title || o.head.level > 1 && len(o.children) == 0) && !listWords().MatchString(words(o.head.text))
 	if named {
 		section = strings.TrimPrefix(section+" > "+shorten(o.head.text), " > ")
 	}
