@@ -233,9 +233,10 @@ func (r *runner) watch() {
 			r.say("Stopping: %v.", cause)
 		}
 	}()
+	poller := board.Poller{Client: r.Client, Fleet: r.Fleet, Backlog: r.Backlog}
 	for reachable := true; r.alive.Err() == nil; {
 		began, idle := time.Now(), r.handlers.Load() == 0
-		tasks, err := board.Tasks(r.alive, r.Client, r.Fleet, r.Backlog)
+		tasks, err := poller.Tasks(r.alive)
 		idle = idle && r.handlers.Load() == 0
 		halted := r.working.Err() != nil
 		switch {

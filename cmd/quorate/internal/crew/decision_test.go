@@ -90,3 +90,45 @@ func TestOnlyTheDecisionSignalClosesATask(t *testing.T) {
 		t.Error("the reserved name is valid for other signals")
 	}
 }
+
+func TestAcceptanceEndsWithTheNextTurn(t *testing.T) {
+	f := newFixture(t)
+	f.agent("a", 1, f.obeyReplies)
+	id := f.add("echo A=example > .env.local; echo BROKEN > b")
+	f.run()
+	f.decideAsAnn(backlog.Accept, id)
+	f.run()
+	f.reply(id, "echo A=real > .env.local; rm b")
+	f.run()
+	f.expectItem(id, backlog.NeedsYou, "credentials")
+}
+
+func TestAcceptanceSurvivesAFormatter(t *testing.T) {
+	f := newFixture(t)
+	f.writeHook(".git/hooks/pre-commit", "if test -e key && ! grep -q header key; then (echo header; git show :key) > key; git add key; fi")
+	f.addRelativeRemote()
+	f.putGate("crew:*", api.Gate{Expression: "result.change.added == 2"})
+	f.agent("a", 1, f.obey)
+	id := f.add("printf 'ghp_%s\\n' Zq7Zq7Zq7Zq7Zq7Zq7 > key")
+	f.run()
+	f.expectItem(id, backlog.NeedsYou, "line 1")
+	f.decideAsAnn(backlog.Accept, id)
+	f.run()
+	f.expectItem(id, backlog.Merged, "")
+	f.expect("git -C ../remote log -1 night | grep -c 'Accepted-by: ann'", "1")
+}
+
+func TestCloseATaskWhoseDependencyIsMissing(t *testing.T) {
+	f := newFixture(t)
+	f.agent("a", 1, f.obey)
+	schema := f.add("touch schema")
+	f.run()
+	f.Into = "tuesday"
+	blocked := f.add("cp schema api", schema)
+	last := f.add("touch docs", blocked)
+	f.run()
+	f.decideAsAnn(backlog.Close, blocked)
+	f.run()
+	f.expectItem(blocked, backlog.Closed, "")
+	f.expectItem(last, backlog.Merged, "")
+}

@@ -15,7 +15,7 @@ import (
 
 // A change with flags waits for a person. Its flags are computed again before each merge request, because
 // a person, a recovery or an older release may have changed the branch. An acceptance covers only the
-// flags that the change had at that time.
+// flags that the change had at that time, and ends with the next turn.
 
 // maxFlags limits the flags that a change lists. One more counts the rest.
 const maxFlags = 50
@@ -78,9 +78,6 @@ func unfinishedFlags(reason string) []backlog.Flag {
 func (j *job) setUnfinished(reason string) {
 	others := slices.DeleteFunc(j.Change.Flags, func(f backlog.Flag) bool { return f.Kind == backlog.FlagUnfinished })
 	j.Change.Flags = append(unfinishedFlags(reason), others...)
-	if reason != "" {
-		j.Change.AcceptedBy = ""
-	}
 }
 
 func (j *job) suspect() bool { return len(j.Change.Flags) > 0 && j.Change.AcceptedBy == "" }

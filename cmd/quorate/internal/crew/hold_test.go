@@ -155,9 +155,8 @@ func TestRefusalAfterTheMergeNamesTheCommit(t *testing.T) {
 	f.must(f.Client.RemoveGate(t.Context(), "rule"))
 	f.reply(id, "Go on")
 	f.run()
-	f.expectItem(id, backlog.Merged, "")
-	if len(a.seen()) != 1 {
-		t.Errorf("%d turns", len(a.seen()))
+	if it := f.expectItem(id, backlog.Merged, ""); len(a.seen()) != 1 || it.Cost.Unpriced != 0 {
+		t.Errorf("%d turns, cost %s", len(a.seen()), it.Cost)
 	}
 }
 

@@ -73,9 +73,7 @@ func (j *job) awaitMerge(ctx context.Context) error {
 		if err := j.publish(waiting); err != nil {
 			return j.unpublished(ctx, err)
 		}
-		if err := j.save(ctx); err != nil {
-			return err
-		}
+		return j.save(ctx) // the phase starts again with the published commit
 	}
 	if passed, err := j.passGates(waiting); !passed {
 		return err

@@ -43,8 +43,9 @@ func (j *job) reconcile(ctx context.Context, t *api.Task) error {
 		}
 		if s.commit != "" {
 			j.State.Into, j.Branch = s.branch, cmp.Or(j.Branch, repo.Branch(t.TaskID))
+			restored := j.Phase != backlog.PhaseMerge && j.Merged == ""
 			err := j.merged(ctx, mergeResult{Commit: s.commit})
-			if j.result != nil && j.Phase != backlog.PhaseMerge {
+			if j.result != nil && restored {
 				j.result.Cost.Unpriced++ // the cluster has lost the cost of the turns
 			}
 			return err

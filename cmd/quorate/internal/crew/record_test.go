@@ -136,3 +136,25 @@ func TestRecordKeepsItsNameWhenTheOriginChanges(t *testing.T) {
 		}
 	}
 }
+
+func TestPollerReadsTheRecordOnlyAfterAChange(t *testing.T) {
+	f := newFixture(t)
+	p := board.Poller{Client: f.Client, Backlog: f.Backlog}
+	oldest := func() *api.Task {
+		tasks, err := p.Tasks(t.Context())
+		f.must(err)
+		return &tasks[0]
+	}
+	id := f.add("true")
+	oldest()
+	_, err := f.Client.Cancel(t.Context(), id, "")
+	f.must(err)
+	if first := oldest(); first.State != "cancelled" || first != oldest() {
+		t.Errorf("the task is %s, or was read again", first.State)
+	}
+	_, err = f.Client.Retry(t.Context(), id)
+	f.must(err)
+	if oldest().CompletedAt != nil {
+		t.Error("the retry was missed")
+	}
+}

@@ -125,6 +125,7 @@ func (j *job) saveWork(ctx context.Context) error {
 	if err := j.inspect(ctx); err != nil {
 		return err
 	}
+	j.Change.AcceptedBy = "" // nobody has seen this turn's work
 	var err error
 	if j.suspect() {
 		err = checkPublishable(ctx, j.Repo, j.change())
@@ -143,7 +144,12 @@ func (j *job) publish(ctx context.Context) error {
 	if j.Store == j.Repo.Store {
 		return nil
 	}
+	saved, acceptedBy := j.Commit, j.Change.AcceptedBy
 	branch, err := j.push(ctx)
+	if j.Commit != saved { // a formatter may have changed the diffstat, and moved the flagged lines
+		err = cmp.Or(err, j.inspect(ctx))
+		j.Change.AcceptedBy = acceptedBy
+	}
 	if err == nil {
 		j.Branch, j.Store = branch, j.Repo.Store
 	}

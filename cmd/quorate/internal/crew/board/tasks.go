@@ -12,10 +12,10 @@ import (
 )
 
 // Tasks returns all tasks of a backlog with their checkpoints, oldest first. An empty fleet means
-// every fleet that the caller may read.
-func Tasks(ctx context.Context, c *client.Client, fleet, name string) ([]api.Task, error) {
+// every fleet that the caller may read. If states are given, it returns only the tasks in them.
+func Tasks(ctx context.Context, c *client.Client, fleet, name string, states ...string) ([]api.Task, error) {
 	var all []api.Task
-	f := api.TaskFilter{FleetID: fleet, Action: backlog.Action, Target: name, Limit: api.MaxPage}
+	f := api.TaskFilter{FleetID: fleet, Action: backlog.Action, Target: name, States: states, Limit: api.MaxPage}
 	for {
 		page, err := c.Tasks(ctx, f)
 		if err != nil {
