@@ -132,3 +132,14 @@ func TestCloseATaskWhoseDependencyIsMissing(t *testing.T) {
 	f.expectItem(blocked, backlog.Closed, "")
 	f.expectItem(last, backlog.Merged, "")
 }
+
+func TestCloseATaskThatAGateRefuses(t *testing.T) {
+	f := newFixture(t)
+	f.agent("a", 1, f.obey)
+	f.putGate("crew:*", api.Gate{Expression: "result.change.files < 2"})
+	id := f.add("touch a b; echo 'More?'")
+	f.run()
+	f.decideAsAnn(backlog.Close, id)
+	f.run()
+	f.expectItem(id, backlog.Closed, "")
+}
