@@ -86,7 +86,11 @@ func (s *session) callCluster(ctx context.Context, login *logins.Agent, e coding
 		return "", nil
 	}
 	defer s.cl.Close()
-	return s.dispatch(ctx, e)
+	response, err = s.dispatch(ctx, e)
+	if err == nil && e.Kind != coding.Edit && e.Kind != coding.AfterEdit { // an edit saves its own files
+		s.findReserved(ctx, e)
+	}
+	return response, err
 }
 
 // isUnavailable reports whether err means that the cluster was unreachable or unavailable.

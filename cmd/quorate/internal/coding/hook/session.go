@@ -56,14 +56,16 @@ type session struct {
 
 	presence
 	progress
-	Managed       bool `json:"managed,omitempty"`        // a runner started the agent
-	Named         bool `json:"named,omitempty"`          // the model has been told its agent ID
-	Unsaved       bool `json:"unsaved,omitempty"`        // the agent was warned that a snapshot failed
-	SharedPrompts bool `json:"shared_prompts,omitempty"` // sharesPrompts, for a peer that ends this session
+	Managed       bool     `json:"managed,omitempty"`        // a runner started the agent
+	Named         bool     `json:"named,omitempty"`          // the model has been told its agent ID
+	Unsaved       bool     `json:"unsaved,omitempty"`        // the agent was warned that a snapshot failed
+	Ignored       []string `json:"ignored,omitempty"`        // reserved files that git ignores
+	SharedPrompts bool     `json:"shared_prompts,omitempty"` // sharesPrompts, for a peer that ends this session
 
 	fleet     string
 	subagent  string        // the subagent that sent the current event
 	script    *shell.Script // the current event's command, if any
+	saving    []string      // roots of the snapshots of this event
 	timeout   time.Duration // for the current event's cluster requests
 	successor *session      // the peer that is ending this session
 

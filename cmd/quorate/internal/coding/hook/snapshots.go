@@ -20,20 +20,63 @@ import (
 // will free uncommitted files.
 func (s *session) startSnapshots(ctx context.Context, e coding.Event) (wait func() error) {
 	roots, reason := s.rootsToSave(ctx, e)
-	reserved := editedFiles(e)
-	if len(roots) > 0 {
-		for _, p := range append(s.peers(), s) {
-			reserved = slices.AppendSeq(reserved, maps.Keys(p.Work))
-		}
+	if len(roots) == 0 {
+		return func() error { return nil }
 	}
+	reserved := editedFiles(e)
+	for _, p := range append(s.peers(), s) {
+		reserved = append(slices.AppendSeq(reserved, maps.Keys(p.Work)), p.Ignored...)
+	}
+	s.saving = roots
 	done, id := make(chan error, 1), s.id
 	save := func() { done <- s.saveSnapshots(ctx, roots, reason+id, reserved) }
-	if len(roots) == 0 || e.Kind == coding.Limit || e.Kind == coding.End {
+	if e.Kind == coding.Limit || e.Kind == coding.End {
 		save()
 	} else {
 		go save()
 	}
-	return func() error { return <-done }
+	return func() error {
+		err := <-done
+		if err != nil || !slices.ContainsFunc(s.Ignored, func(f string) bool { return !slices.Contains(reserved, f) }) {
+			return err
+		}
+		return s.saveSnapshots(ctx, roots, reason+id, append(reserved, s.Ignored...))
+	}
+}
+
+// A reserved directory or pattern may cover build output, which must not fill a snapshot.
+const (
+	maxMatchedFiles = 256
+	maxMatchedBytes = 64 << 10 // per file
+)
+
+// findReserved updates s.Ignored for the working trees that are being saved. Only the cluster knows the files that
+// were reserved without an edit.
+func (s *session) findReserved(ctx context.Context, e coding.Event) {
+	for _, root := range slices.Compact(slices.Sorted(slices.Values(s.saving))) {
+		t, err := s.tree(ctx, root, e.Dir)
+		if err != nil || !worktree.IsRoot(root) {
+			continue
+		}
+		held, err := s.reservations(ctx, api.ReservationFilter{Repository: t.Repository})
+		if err != nil {
+			return // the known files are still saved
+		}
+		s.Ignored = slices.DeleteFunc(s.Ignored, func(f string) bool { return worktree.Root(filepath.Dir(f)) == root })
+		files, _ := removedFiles(ctx, root, shell.GitOp{Ignored: true}, reservedPaths(held)) // if git fails, so does the snapshot
+		slices.SortStableFunc(files, func(a, b string) int { return len(a) - len(b) })       // generated files are usually deep in the tree
+		named := reservedFiles(t, held)
+		for i, f := range files {
+			if slices.Contains(named, f) || i < maxMatchedFiles && isSmall(f) {
+				s.Ignored = append(s.Ignored, f)
+			}
+		}
+	}
+}
+
+func isSmall(file string) bool {
+	st, err := os.Lstat(file)
+	return err == nil && st.Size() <= maxMatchedBytes
 }
 
 // rootsToSave returns the working trees that need a snapshot, and its reason.
