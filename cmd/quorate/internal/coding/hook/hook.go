@@ -57,6 +57,7 @@ func handleInSession(ctx context.Context, login *logins.Agent, e coding.Event, t
 	}
 	defer s.close()
 	s.timeout = timeout
+	s.saveBy = time.Now().Add(timeout + timeout/3) // agents wait only ten seconds
 	s.observe(e)
 	s.finishCalls(e)
 	if e.Command != "" {

@@ -92,7 +92,7 @@ func (s *session) asPeer(ctx context.Context, saved *session, do func(p *session
 	}
 	wait, cancel := context.WithTimeout(ctx, s.timeout/3)
 	defer cancel()
-	p := &session{id: saved.id, title: saved.Program, fleet: fleetOf(login), timeout: s.timeout}
+	p := &session{id: saved.id, title: saved.Program, fleet: fleetOf(login), timeout: s.timeout, saveBy: s.saveBy}
 	if err := p.load(0, lockWithin(wait)); errors.Is(err, os.ErrNotExist) {
 		return nil
 	} else if err != nil {

@@ -67,6 +67,7 @@ type session struct {
 	script    *shell.Script // the current event's command, if any
 	saving    []string      // roots of the snapshots of this event
 	timeout   time.Duration // for the current event's cluster requests
+	saveBy    time.Time     // deadline for all snapshots of the current event
 	successor *session      // the peer that is ending this session
 
 	id       string // agent ID in the cluster

@@ -138,7 +138,7 @@ func affectedDirs(e coding.Event, script *shell.Script) (dirs []string) {
 
 // saveSnapshots takes a snapshot of each root that is a git working tree.
 func (s *session) saveSnapshots(ctx context.Context, roots []string, reason string, reserved []string) (err error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.timeout+s.timeout/3) // agents wait only ten seconds
+	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), s.saveBy)
 	defer cancel()
 	for i, root := range roots {
 		if worktree.IsRoot(root) && !slices.Contains(roots[:i], root) {
