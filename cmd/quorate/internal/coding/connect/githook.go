@@ -125,10 +125,10 @@ func InstallGitHook(ctx context.Context, out io.Writer, remove bool) error {
 	command, note := program(), ""
 	_, inTree := worktree.Rel(h.root, h.script)
 	if _, private := worktree.Rel(h.gitDir, h.script); inTree && !private {
-		command, note = portableProgram, "commit this file to keep the check; it does nothing for people without quorate\n"
+		command, note = portableProgram, "commit this file to keep the check; it does nothing for people without quorate"
 	}
 	if h.configs != nil && !h.configured() {
-		note = "your hook manager will overwrite this file; " + managerRemedy + h.configs[0] + "\n"
+		note = "your hook manager will overwrite this file; " + managerRemedy + h.configs[0]
 	}
 	if err := addCheck(h.script, command); err != nil {
 		return err
@@ -136,7 +136,11 @@ func InstallGitHook(ctx context.Context, out io.Writer, remove bool) error {
 	if _, err := currentRepository.Run(ctx, "config", "--local", programKey, program()); err != nil {
 		return err
 	}
-	return display.Say(out, "installed %s: it reports files reserved by others before each commit\nbypass it with `git commit --no-verify`, or uninstall it with --remove\n%s", h.script, note)
+	err = display.Say(out, "installed %s: it reports files reserved by others before each commit\nbypass it with `git commit --no-verify`, or uninstall it with --remove\n", h.script)
+	if err != nil || note == "" {
+		return err
+	}
+	return display.Say(out, "%s\n", note)
 }
 
 func addCheck(path, command string) error {
