@@ -19,6 +19,9 @@ import (
 // returns a function that waits for them. They need no cluster, and run beside the cluster requests unless those
 // will free uncommitted files.
 func (s *session) startSnapshots(ctx context.Context, e coding.Event) (wait func() error) {
+	if root := worktree.Root(e.Dir); e.Kind == coding.Start && root != "" {
+		_, _ = snapshot.List(ctx, root) // moves the snapshots of earlier releases out of the refs that git can push
+	}
 	roots, reason := s.rootsToSave(ctx, e)
 	if len(roots) == 0 {
 		return func() error { return nil }
