@@ -25,6 +25,7 @@ var unsupportedFormats = []struct {
 	{"RTF or PDF", lazyregexp.New(`^(?:\{\\rtf|%PDF)`)},
 	{"a patch or a script", lazyregexp.New(`^(?:diff --git |--- .*\n\+\+\+ |#!/)`)},
 	{"Org mode", lazyregexp.New(`(?m)^(?:#\+\w+:|\*+ (?:TO-?DO|NEXT) |\*{2,} DONE )`)},
+	{"a PlainTasks or Todo+ file", lazyregexp.New(`(?m)^\pL.*:\n[ \t]+[☐✔✘] `)},
 	{"TOML or INI", lazyregexp.New(`^(?:#.*\n|\n)*(?:\[.+\]\n+[\w-]+ ?=|[\w-]+ = ["\[\d])`)},
 	{"YAML", lazyregexp.New(`^(?:#.*\n|---\n|\n|[a-z_]+: .*\n)*(?:[a-z_][\w-]*:\n+ +[\w-]+:\s|(?:\w+:\n+)? *- (?:id|title|name|task|summary|description): )`)},
 	{"tab-separated values", lazyregexp.New(`^(?:(?:\d+|#\d+|["\pL][^\t\n]*)\t.*(?:\n+|$))+$`)},

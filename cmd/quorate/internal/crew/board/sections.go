@@ -78,7 +78,7 @@ func (p *parser) addBlocks(o *outline, section string) (notes []block) {
 			p.addRows(b, section)
 		case !isTask:
 			notes = append(notes, b)
-		case p.Split == SplitCheckboxes && p.groupsItems(b):
+		case p.Split == SplitCheckboxes && p.groupsItems(b), b.status == "" && len(body) > 0 && words(b.text) != "" && openWords().MatchString(words(b.text)):
 			nested, err := scan(p.lines[:b.to], b.from+1)
 			p.err = cmp.Or(p.err, err)
 			head := block{from: b.from, to: b.from + 1, text: b.text, status: sectionStatus(b.text)}

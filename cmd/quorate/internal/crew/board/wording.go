@@ -14,14 +14,14 @@ const statuses = `(?:(done|completed?|finished|closed|fixed|resolved|shipped|dep
 	`(wo?n.?t ?(?:do|fix)|(?:will|do) not (?:do|fix)|rejected|cancell?ed|dropped|abandoned|declined|obsolete|out.of.scope|` +
 	`not (?:planned|doing|in scope)|non.?goals)|` +
 	`(in.(?:progress|review|flight|qa|testing)|(?:ready for|under|needs|awaiting) (?:review|discussion)|doing|wip|ongoing|blocked|waiting|on.hold|paused|` +
-	`parked|parking lot|deferred|postponed|icebox|some ?day|maybe|later|future|not (?:now|yet|ready)|do not start|ideas|not for agents))`
+	`parked|parking lot|deferred|postponed|icebox|some ?day|maybe|later|future|not (?:(?:for )?(?:now|tonight|today)|yet|ready|(?:for |in )?this \w+)|do ?n.t (?:do|start|work on)|ideas|not for agents))`
 
 var statusReasons = []string{skipDone, skipDropped, skipInactive}
 
 // These match the result of [words].
 var (
-	statusWords = lazyregexp.New(`^(?:(?:recently|already|currently|explicitly|work|maybe|for|tasks|what i?s) )?` + statuses +
-		`(?: (?:tasks|items|features|work|issues|bugs|goals|plans|enhancements|improvements|ideas|someday|maybe|so far|(?:and )?(?:deployed|merged|shipped)|today|yesterday|(?:(?:in|on|by|for|this|last|until) |v?\d).*))?$`)
+	statusWords = lazyregexp.New(`^(?:(?:please|recently|already|currently|explicitly|work|maybe|for|tasks|what i?s) )?` + statuses +
+		`(?: (?:tasks|items|features|work|issues|bugs|goals|plans|enhancements|improvements|ideas|someday|maybe|(?:these|the following)(?: .*)?|yet|so far|(?:and )?(?:deployed|merged|shipped)|today|yesterday|(?:(?:in|on|by|for|this|last|until) |v?\d).*))?$`)
 	openWords  = lazyregexp.New(`^(?:|open(?:ed)?|reopened|to ?do|new|no|ready|next|planned|pending|backlog|not (?:started|done))$`)
 	listWords  = lazyregexp.New(`^(?:\S+ ){0,2}(?:backlog|to ?dos?|tasks|tonight)$`)
 	groupWords = lazyregexp.New(`^(?:(?:phase|milestone|sprint|stage|week|wave|version|release) (?:v?\d+|[a-z]|[ivx]+|one|two|three)\b.*|[vpq]\d+(?: \d+)*|(?:\S+ )?priority|` +
@@ -39,8 +39,8 @@ var (
 		`rename|replace|show|support|update|upgrade|use|write)\s|(?:task|issue|bug|feature|story|ticket)\W+\d|bug:)|^\W*(?:#|[A-Z]+-|T)\d+\b|\(#\d+\)$`)
 	criteriaLabel = lazyregexp.New(`(?i)^\W*(?:acceptance(?: criteria)?|done when|steps to reproduce)[*_]*(?::|$)`)
 	prohibition   = lazyregexp.New(`(?i)^\W*(?:please )?(?:(?:do not|don.?t|never) (?:touch|modify|edit|change|commit|push)|always run|rules?:)\s`)
-	statusField   = lazyregexp.New(`(?i)^\W*(?:status|state)[*_]*:(.*)`)
-	doneMark      = lazyregexp.New(`^[*_]*[✅✔✓☑☒]|[✅✔✓☑]\x{FE0F}?[*_ \d-]*$|✅\W*(?i:done|complete)|\((?i:done|fixed) by [^()]*\)$|^x \d{4}-|^\[[xX]\]\pL|^DONE\s|\s@done\b|^:(?:white|heavy)_check_mark:`)
+	statusField   = lazyregexp.New(`(?i)(?:^| [|·] )\W*(?:status|state)[*_]*:([^|·]*)`)
+	doneMark      = lazyregexp.New(`^[*_]*[✅✔✓☑☒]|[✅✔✓☑]\x{FE0F}?[*_ \d-]*$|✅\W*(?i:done|complete)|\((?i:done|fixed) by [^()]*\)$|^x \d{4}-|^\[[xX]\]\pL|^DONE\s|\s@done\b|^:(?:white|heavy)_check_mark:|_check_mark:$`)
 	struck        = lazyregexp.New(`^\**~~[^~]+~~(?:$|\s*[^\pL\s]|\s+(?i:done|fixed))`)
 	statusMark    = lazyregexp.New(`(?i)^\PL*` + statuses + `[*_]*(?:[:\])]| [-–—] )|\s[*_]*[(\[]` + statuses + `(?:(?:[:,]| in | on | for | \d)[^()]*)?[)\]]\W*$|\s[-–—]+ \W*` + statuses + `(?: in (?:PR )?#\d+)?\W*$`)
 	headingParts  = lazyregexp.New(`[/(\[:,–—]| - `)
@@ -67,8 +67,11 @@ func matchedStatus(match []string) string {
 
 // sectionStatus returns the status that a heading, a label or a field names, as in "Ideas / Someday".
 func sectionStatus(text string) string {
-	if words(text) == "archive" { // elsewhere, it is a verb
+	switch words(text) { // elsewhere, these are verbs
+	case "archive":
 		return skipDone
+	case "review":
+		return skipInactive
 	}
 	for _, part := range headingParts().Split(text, -1) {
 		if m := statusWords().FindStringSubmatch(words(part)); m != nil {
