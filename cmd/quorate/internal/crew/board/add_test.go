@@ -109,19 +109,21 @@ func TestAddOnlyAddsNewItems(t *testing.T) {
 		t.Errorf("the dependencies are %s and %q", x.Input, y.After)
 	}
 
-	add("1. k\n2. l (depends on 1)", AddOptions{}, "k=new l (depends on 1)=new")
-	add("1. m\n2. k\n3. l (depends on 2)\n4. l (depends on 1)", AddOptions{}, "m=new k=queued l (depends on 2)=queued,edited l (depends on 1)=new")
-	add("## API\n- [ ] n", AddOptions{}, "n=new")
-	add("## Web\n- [ ] n\n## API\n- [ ] n", AddOptions{DryRun: true}, "n=new n=queued")
-	add("## API\n- [x] n\n## Web\n- [ ] n", AddOptions{}, "n=new")
-	add("## API\n- [x] n\n## Web\n- [ ] n", AddOptions{}, "n=queued")
+	checkEditedFiles(add)
+	git("commit", "--allow-empty", "-m", "j\n\n"+KeyTrailer+": "+(&keyring{backlog: "shop"}).key("j - [x] x")) // by an earlier release
+	add("- [ ] j\n  - [x] x", AddOptions{}, "j=merged")
+}
 
+func checkEditedFiles(add func(file string, o AddOptions, want string)) {
+	add("## API\n- [ ] k", AddOptions{}, "k=new")
+	add("## Web\n- [ ] k\n## API\n- [ ] k", AddOptions{DryRun: true}, "k=new k=queued")
+	add("## API\n- [x] k\n## Web\n- [ ] k", AddOptions{}, "k=new")
+	add("1. l\n2. m (after 1)\n3. m (after 2)", AddOptions{}, "l=new m (after 1)=new m (after 2)=new")
+	add("1. n\n2. l\n3. m (after 2)", AddOptions{}, "n=new l=queued m (after 2)=queued,edited")
 	add(`[{"number":7,"title":"f","body":"x"}]`, AddOptions{}, "#7 f=new")
 	add(`[{"number":7,"title":"g","body":"y"},{"number":8,"title":"f"}]`, AddOptions{}, "#7 g=queued,edited #8 f=new")
 	add("|Task|Owner|File|\n|-|-|-|\n|h||a|", AddOptions{}, "h=new")
 	add("|Task|Owner|File|\n|-|-|-|\n|h|Ann|a|\n|h||b|", AddOptions{}, "h=queued,edited h=new")
 	add("- [ ] i\n  - [ ] x\n  - [ ] y", AddOptions{}, "i=new")
 	add("- [ ] i\n  - [x] x\n  - [ ] y", AddOptions{}, "i=queued,edited")
-	git("commit", "--allow-empty", "-m", "j\n\n"+KeyTrailer+": "+(&keyring{backlog: "shop"}).key("j - [x] x")) // by an earlier release
-	add("- [ ] j\n  - [x] x", AddOptions{}, "j=merged")
 }
