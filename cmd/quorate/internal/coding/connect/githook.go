@@ -65,13 +65,13 @@ type preCommit struct {
 
 var currentRepository = git.Options{InheritRepository: true}
 
-func findPreCommit(ctx context.Context) (h preCommit, err error) {
-	out, err := currentRepository.Output(ctx, "rev-parse", "--path-format=absolute", "--git-common-dir", "--git-path", "hooks/pre-commit")
+func findPreCommit(ctx context.Context, repo git.Options) (h preCommit, err error) {
+	out, err := repo.Output(ctx, "rev-parse", "--path-format=absolute", "--git-common-dir", "--git-path", "hooks/pre-commit")
 	if err != nil {
 		return h, err
 	}
 	h.gitDir, h.entry, _ = strings.Cut(filepath.FromSlash(out), "\n")
-	h.root, _ = currentRepository.Output(ctx, "rev-parse", "--show-toplevel") // a bare repository has none
+	h.root, _ = repo.Output(ctx, "rev-parse", "--show-toplevel") // a bare repository has none
 	text, _ := os.ReadFile(h.entry)
 	switch dir := filepath.Dir(h.entry); {
 	case filepath.Base(dir) == "_": // husky 9
@@ -108,15 +108,27 @@ func runsCheck(path string) bool {
 	return gitHookLines.Match(text) || bytes.Contains(text, []byte("quorate hook commit"))
 }
 
-// InstallGitHook adds the reservation check to the top of the current repository's pre-commit hook, or removes
-// it.
+// InstallGitHook adds the reservation check to the top of the pre-commit hooks of the current repository and
+// its submodules, or removes it.
 func InstallGitHook(ctx context.Context, out io.Writer, remove bool) error {
-	h, err := findPreCommit(ctx)
+	err := installIn(ctx, currentRepository, out, remove)
+	if err != nil {
+		return err
+	}
+	submodules, _ := currentRepository.Output(ctx, "submodule", "foreach", "--quiet", "--recursive", "git rev-parse --show-toplevel") // a bare repository has none
+	for dir := range strings.Lines(submodules) {
+		err = errors.Join(err, installIn(ctx, git.Options{Dir: strings.TrimSuffix(dir, "\n")}, out, remove))
+	}
+	return err
+}
+
+func installIn(ctx context.Context, repo git.Options, out io.Writer, remove bool) error {
+	h, err := findPreCommit(ctx, repo)
 	if err != nil {
 		return UsageError{err}
 	}
 	if remove {
-		_, _ = currentRepository.Run(ctx, "config", "--local", "--unset", programKey) // fails if it is not set
+		_, _ = repo.Run(ctx, "config", "--local", "--unset", programKey) // fails if it is not set
 		for _, path := range h.locations() {
 			err = errors.Join(err, removeCheck(path))
 		}
@@ -133,8 +145,11 @@ func InstallGitHook(ctx context.Context, out io.Writer, remove bool) error {
 	if err := addCheck(h.script, command); err != nil {
 		return err
 	}
-	if _, err := currentRepository.Run(ctx, "config", "--local", programKey, program()); err != nil {
+	if _, err := repo.Run(ctx, "config", "--local", programKey, program()); err != nil {
 		return err
+	}
+	if _, err := os.Stat(h.entry); err != nil {
+		note = "warning: git does not run it yet; run your hook manager's setup, such as `npx husky`"
 	}
 	err = display.Say(out, "installed %s: it reports files reserved by others before each commit\nbypass it with `git commit --no-verify`, or uninstall it with --remove\n", h.script)
 	if err != nil || note == "" {
@@ -174,7 +189,7 @@ func removeCheck(path string) error {
 // CheckGitHook returns a doctor warning if the check was installed in the current repository, but git no longer
 // runs it or a hook manager will overwrite it.
 func CheckGitHook(ctx context.Context) []api.DoctorCheck {
-	h, err := findPreCommit(ctx)
+	h, err := findPreCommit(ctx, currentRepository)
 	installed, _ := currentRepository.Output(ctx, "config", programKey)
 	if err != nil || h.configured() || installed == "" && !slices.ContainsFunc(h.locations(), runsCheck) {
 		return nil
