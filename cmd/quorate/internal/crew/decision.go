@@ -56,15 +56,8 @@ func (j *job) close(ctx context.Context, by string) error {
 			return j.merged(ctx, mergeResult{Commit: commit})
 		}
 	}
-	gates, err := j.gatesFor(ctx, backlog.Action)
-	if err != nil {
-		return err
-	}
 	j.note("closed by %s", by)
 	j.result = &backlog.Result{ClosedBy: by, Cost: j.Cost, Summary: j.Summary, Change: j.Change}
-	if len(gates) > 0 { // they judge this result too, and must not refuse it for work that is not merged
-		j.result.Summary, j.result.Change = "", &backlog.Change{}
-	}
 	return nil
 }
 

@@ -136,7 +136,7 @@ func TestCloseATaskWhoseDependencyIsMissing(t *testing.T) {
 func TestCloseATaskThatAGateRefuses(t *testing.T) {
 	f := newFixture(t)
 	f.agent("a", 1, f.obey)
-	f.putGate("crew:*", api.Gate{Expression: "result.change.files < 2"})
+	f.putGate("crew:*", api.Gate{Expression: "result.change.files == 1"})
 	id := f.add("touch a b; echo 'More?'")
 	f.run()
 	f.decideAsAnn(backlog.Close, id)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/backlog"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -72,12 +73,15 @@ func decode(gate []byte) (g api.Gate, e *api.Error) {
 
 // listed returns a task's own gate, followed by the named gates that it lists and that still exist.
 // A fleet's administrator cannot affect other fleets by reusing the name of a deleted gate.
-func (n *Quality) listed(s *Subject) ([]*api.NamedGate, *api.Error) {
+func (n *Quality) listed(s *Subject, result []byte) ([]*api.NamedGate, *api.Error) {
 	own, e := decode(s.Gate)
 	if e != nil {
 		return nil, e
 	}
 	list := []*api.NamedGate{{Gate: own}}
+	if s.Action == backlog.Action && own.Check != nil && own.Check.Action == backlog.CheckAction && closes(result) {
+		return list, nil // there is no work to judge, and that check verifies the person's decision
+	}
 	for _, g := range n.gates() {
 		if !slices.Contains(own.Gates, g.Name) || g.FleetManaged && g.FleetID != s.Fleet {
 			continue
@@ -91,9 +95,18 @@ func (n *Quality) listed(s *Subject) ([]*api.NamedGate, *api.Error) {
 	return list, nil
 }
 
+// closes reports whether the result of a crew's task closes it without a merge.
+func closes(result []byte) bool {
+	var r struct {
+		Commit   string `json:"commit"`
+		ClosedBy string `json:"closed_by"`
+	}
+	return json.Unmarshal(result, &r) == nil && r.ClosedBy != "" && r.Commit == ""
+}
+
 // Judge evaluates a result against a task's gates. The caller must set the verdict's Complete field.
 func (n *Quality) Judge(s Subject, result []byte) (*ledger.Judged, error) {
-	list, e := n.listed(&s)
+	list, e := n.listed(&s, result)
 	if e != nil {
 		return nil, e
 	}
@@ -140,7 +153,7 @@ func (n *Quality) maxChecks() int {
 // Controls returns the verdict of each of a task's gates. It evaluates the result unless that is empty.
 // completed tells whether the result was accepted, and with it the checks by other agents.
 func (n *Quality) Controls(s Subject, result []byte, completed bool) (out []api.Control) {
-	list, e := n.listed(&s)
+	list, e := n.listed(&s, result)
 	if e != nil {
 		return []api.Control{{Control: "gate", Verdict: api.ControlRefuse, Detail: e.Detail}}
 	}

@@ -177,7 +177,7 @@ func (a *Addition) Print(out, notes io.Writer) {
 			status += "; it keeps its earlier text"
 		}
 		if t.AfterIgnored {
-			status += "; a dependency cannot be added to it"
+			status += "; --after does not apply to it, nor does a new dependency in the file"
 		}
 		display.Say(out, "exists %s  %s (%s)\n", oneLine(id), oneLine(t.Title), status)
 	}
