@@ -90,13 +90,7 @@ func (r *Replica) followers() []FollowerStatus {
 			Active: ok && r.ticks-heard <= uint64(2*r.cfg.ElectionTicks), KeepsUp: r.keepsUp(pr.Match),
 		})
 	})
-	slices.SortFunc(fs, func(a, b FollowerStatus) int {
-		if a.RaftID < b.RaftID {
-			return -1
-		}
-		return 1
-	})
-	return fs
+	return fs // raft visits them in the order of their IDs
 }
 
 // slowestActive returns the lowest match index among responsive followers at or above tooFarBehind.
