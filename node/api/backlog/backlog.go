@@ -17,8 +17,6 @@ const (
 // Input is a task's input. The task's description is its title.
 type Input struct {
 	Prompt string `json:"prompt"` // the whole request, including the title
-	// Requires lists the commits of dependencies whose tasks were already deleted when this one was added.
-	Requires []string `json:"requires,omitempty"`
 }
 
 // The values of [State.Phase].

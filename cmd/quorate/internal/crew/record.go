@@ -131,7 +131,7 @@ func (r *runner) missingDependency(ctx context.Context, t *api.Task, tip string)
 
 // dependencies returns those that have a commit in this repository. A closed task has none.
 func (r *runner) dependencies(ctx context.Context, t *api.Task, tip string) (list []backlog.Item, err error) {
-	var in backlog.Input
+	var in board.Input
 	if err := json.Unmarshal(t.Input, &in); err != nil {
 		return nil, err
 	}

@@ -53,8 +53,8 @@ type Added struct {
 	New    bool   `json:"new"`
 	Status string `json:"status,omitempty"` // of a task that was added before
 	Commit string `json:"commit,omitempty"`
-	// AfterLines are the lines of the entries that the file names as its dependencies.
-	AfterLines []int `json:"after_lines,omitempty"`
+	// After has the titles of the entries that the file names as its dependencies.
+	After []string `json:"after,omitempty"`
 	// AfterIgnored reports that an earlier task lacks a requested dependency, which cannot be added.
 	AfterIgnored bool `json:"after_ignored,omitempty"`
 	Edited       bool `json:"edited,omitempty"` // the earlier task has another text, which it keeps
@@ -118,7 +118,7 @@ func Add(ctx context.Context, c *client.Client, f File, o AddOptions) (Addition,
 			<-pace.C
 		}
 		for _, earlier := range e.After {
-			a.AfterLines = append(a.AfterLines, f.Entries[earlier].Line)
+			a.After = append(a.After, f.Entries[earlier].Title())
 		}
 		outcomes[i] = a
 		out.Tasks = append(out.Tasks, a)
@@ -164,8 +164,8 @@ func (a *Addition) Print(out, notes io.Writer) {
 		if t.New {
 			added++
 			display.Say(out, "%s  %s\n", strings.TrimSpace(verb+" "+oneLine(t.TaskID)), oneLine(t.Title))
-			for _, line := range t.AfterLines {
-				display.Say(notes, "  waits for the task in line %d\n", line)
+			for _, title := range t.After {
+				display.Say(notes, "  after: %s\n", title)
 			}
 			continue
 		}

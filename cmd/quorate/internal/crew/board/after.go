@@ -25,9 +25,16 @@ func (d dependencies) with(a Added) dependencies {
 	return d
 }
 
+// Input extends [backlog.Input], which must stay comparable.
+type Input struct {
+	backlog.Input
+	// Requires lists the commits of dependencies whose tasks were already deleted when this one was added.
+	Requires []string `json:"requires,omitempty"`
+}
+
 // submit creates the task of a new entry.
 func (d dependencies) submit(ctx context.Context, c *client.Client, a *Added, key string, o *AddOptions) (api.SubmitVerdict, error) {
-	input, err := json.Marshal(backlog.Input{Prompt: a.Prompt, Requires: d.commits})
+	input, err := json.Marshal(Input{Input: backlog.Input{Prompt: a.Prompt}, Requires: d.commits})
 	if err != nil {
 		return api.SubmitVerdict{}, err
 	}
