@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/board"
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/node/api"
@@ -40,7 +41,7 @@ type job struct {
 }
 
 // perform is the handler of a backlog task. It continues from the task's checkpoint.
-func (r *runner) perform(ctx context.Context, in backlog.Input) (*backlog.Result, error) {
+func (r *runner) perform(ctx context.Context, in board.Input) (*backlog.Result, error) {
 	j := &job{runner: r, attempt: durable.Current(ctx), request: in.Prompt}
 	defer j.releaseSlot()
 	r.agentID.Store(&j.attempt.AgentID)

@@ -74,10 +74,17 @@ const commitWindow = time.Minute
 // committing, it returns a session without an ID.
 func committer(root string) *session {
 	s, newest := &session{}, time.Now().Add(-commitWindow)
+	var ancestors []*session
 	for _, p := range s.peers() {
+		if !p.Idle && !p.Closed && p.Process.IsAncestor(processNames[p.Program]...) {
+			ancestors = append(ancestors, p)
+		}
 		if p.CommitsIn == root && p.Commits.After(newest) {
 			s, newest = p, p.Commits
 		}
+	}
+	if s.id == "" && len(ancestors) == 1 { // a script commits; sessions that share a process cannot be told apart
+		s = ancestors[0]
 	}
 	if login := logins.OfAgent(s.Program); login != nil {
 		s.fleet = fleetOf(login)

@@ -82,6 +82,20 @@ func FindCaller(names ...string) (Caller, bool) {
 	return Caller{}, false
 }
 
+// IsAncestor reports whether the current process descends from id, and id has one of the given names.
+func (id ID) IsAncestor(names ...string) bool {
+	here, ok := currentScope()
+	p := info{parent: os.Getppid()}
+	for i := 0; ok && p.parent > 1 && i < maxAncestors; i++ {
+		pid := p.parent
+		p, ok = lookup(pid)
+		if ok && id == (ID{pid, p.start, here}) {
+			return slices.Contains(names, baseName(p.name)) || slices.Contains(names, programName(arguments(pid)))
+		}
+	}
+	return false
+}
+
 func isLauncher(path string) bool {
 	return slices.Contains(shells, baseName(path)) || slices.Contains(wrappers, baseName(path))
 }
