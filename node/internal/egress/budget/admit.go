@@ -19,7 +19,8 @@ const guessPause = 250 * time.Millisecond // see guessCrowdsOut
 
 // Request describes a call that is about to be sent.
 type Request struct {
-	// Call is the call's record. Its Model, In, Out, Nano and Unpriced come from the quote. Admit sets Millis.
+	// Call is the call's record. Its Model, In, Out, Nano and Unpriced come from the quote. Admit sets Millis,
+	// which decides the windows that the call is charged to.
 	Call    ledger.Call
 	Free    bool // the endpoint is known to cost nothing
 	Urgency int  // waiting calls with a higher value go first
@@ -33,9 +34,10 @@ type Ticket struct {
 	Request
 	id       uint64 // also the place in queues
 	deadline time.Time
-	admitted int64    // ledger time; it decides the windows that the call is charged to
-	history  *history // nil if the call is free
+	class    callClass
+	history  history // the keeper's
 	holds    []hold
+	verdict  chan error // capacity 1; receives the result when the call leaves a queue
 }
 
 // hold is the amount that a call has reserved from a share.
@@ -50,7 +52,8 @@ var errChanged = errors.New("the budgets or the expected usage changed")
 // Admit reserves a call's likely usage from every budget that applies. It waits up to [MaxWait] while other
 // calls hold the remainder. Its errors are meant for the client.
 func (k *Keeper) Admit(ctx context.Context, r Request) (*Ticket, error) {
-	t := &Ticket{Request: r, deadline: time.Now().Add(MaxWait)}
+	t := &Ticket{Request: r, deadline: time.Now().Add(MaxWait), history: k.history}
+	t.class = callClass{r.Call.Credential, r.Call.Model, r.Call.Method, r.UnseenTokens > 0}
 	if !k.caughtUp.Load() { // after a restart, the replica may have a credential but not yet its budget
 		if err := k.Cluster.Fresh(ctx); err != nil {
 			return nil, err
@@ -61,9 +64,7 @@ func (k *Keeper) Admit(ctx context.Context, r Request) (*Ticket, error) {
 	defer k.mu.Unlock()
 	k.open()
 	k.serial++
-	if t.id = k.serial; !r.Free {
-		t.history = k.historyOf(&t.Request)
-	}
+	t.id = k.serial
 	for {
 		err := k.reserve(ctx, t)
 		if err == nil {
@@ -93,27 +94,24 @@ func (k *Keeper) reserve(ctx context.Context, t *Ticket) error {
 			return err
 		}
 	}
-	t.admitted = k.Cluster.Now()
-	outdated := func(h hold) bool { return h.amount < h.need(t) || h.window != h.Meter.Window(t.admitted) }
+	t.Call.Millis = k.Cluster.Now()
+	outdated := func(h hold) bool { return h.amount < h.need(t) || h.window != h.Meter.Window(t.Call.Millis) }
 	if revision != k.revision || slices.ContainsFunc(t.holds, outdated) {
 		return errChanged
 	}
 	return nil
 }
 
-// sleep releases k.mu until done is closed. It returns false if ctx ends or the time passes first.
-func (k *Keeper) sleep(ctx context.Context, done <-chan struct{}, until time.Time) bool {
+// await releases k.mu until the ticket gets a verdict, the time passes or ctx ends. It leaves the verdict in its channel.
+func (k *Keeper) await(ctx context.Context, t *Ticket, d time.Duration) {
 	k.mu.Unlock()
 	defer k.mu.Lock()
-	timer := time.NewTimer(time.Until(until))
-	defer timer.Stop()
 	select {
-	case <-done:
-		return true
-	case <-timer.C:
+	case err := <-t.verdict:
+		t.verdict <- err
+	case <-time.After(d):
 	case <-ctx.Done():
 	}
-	return false
 }
 
 // acquire reserves from one account, and adds the reservation to the ticket.
@@ -122,28 +120,25 @@ func (k *Keeper) acquire(ctx context.Context, t *Ticket, id ledger.AccountID) er
 	s := k.shareOf(shareKey{id, id.Meter.Window(now)}, now)
 	s.used = now
 	if s.guessCrowdsOut(t, now) { // it waits outside the queue, where it would block calls of known size
-		k.sleep(ctx, nil, time.Now().Add(guessPause))
+		k.await(ctx, t, guessPause)
 		if ctx.Err() != nil || time.Until(t.deadline) < MaxWait/4 {
 			t.UnseenTokens, t.UnseenNano = 0, 0
 		}
 		return errChanged
 	}
 	if need := s.need(t); need == 0 || len(s.waiters) == 0 && !s.yields && s.covers(need, now) {
-		if s.take(t, need); s.runsLow() {
-			k.prompt(s)
-		}
+		s.take(t, need)
+		k.changed(s, now)
 		return nil
 	}
-	w := &waiter{Ticket: t, done: make(chan struct{})}
-	s.enqueue(w)
-	if k.refresh(s, now); w.served {
-		return w.err
+	s.enqueue(t)
+	k.refresh(s, now)
+	k.changed(s, now)
+	k.await(ctx, t, time.Until(t.deadline))
+	if len(t.verdict) > 0 {
+		return <-t.verdict
 	}
-	k.prompt(s)
-	if k.sleep(ctx, w.done, t.deadline); w.served {
-		return w.err
-	}
-	s.waiters = slices.DeleteFunc(s.waiters, func(x *waiter) bool { return x == w })
+	s.waiters = slices.DeleteFunc(s.waiters, func(w *Ticket) bool { return w == t })
 	if id.Meter == ledger.MeterOpen {
 		return problem.BudgetBusy.Errorf("budget %s is at its limit of %d concurrent calls", id.Budget, s.limit)
 	}
@@ -157,12 +152,7 @@ var meterOrder = [...]ledger.Meter{ledger.MeterTaskTokens, ledger.MeterTaskNano,
 
 // accountsOf returns the accounts that a call counts against, in the order of reservation.
 func accountsOf(budgets []*ledger.Budget, c *ledger.Call) (list []ledger.AccountID) {
-	var matching []*ledger.Budget
-	for _, b := range budgets {
-		if applies(b, c) {
-			matching = append(matching, b)
-		}
-	}
+	matching := slices.DeleteFunc(slices.Clone(budgets), func(b *ledger.Budget) bool { return !applies(b, c) })
 	for _, m := range meterOrder {
 		for _, b := range matching {
 			id := ledger.AccountID{Budget: b.Name, Meter: m}
@@ -197,32 +187,31 @@ func descendsFrom(c *ledger.Call, task ledger.TaskID) bool {
 
 // start counts an admitted call, and writes the record that stands for it if the node is killed.
 func (k *Keeper) start(t *Ticket) {
-	t.Call.Millis = t.admitted
-	e := &entry{id: t.id, call: t.Call}
+	likely := t.Call
 	if !t.Free {
-		e.call.In += uint64(t.history.excess.tokens)
-		e.call.Nano += uint64(t.history.excess.nano)
-		e.call.Estimated = true
+		likely.In += uint64(k.history[t.class].tokens)
+		likely.Nano += uint64(k.history[t.class].nano)
+		likely.Estimated = true
 	}
 	for i := range t.holds {
 		if h := &t.holds[i]; h.Meter == ledger.MeterCalls { // no outcome refunds it, so nobody should wait for one
 			h.reserved, h.unrecorded, h.amount = h.reserved-h.amount, h.unrecorded+h.amount, 0
-			k.changed(h.share)
+			k.changed(h.share, t.Call.Millis)
 		}
 	}
-	e.charges = t.charges(&e.call)
-	k.inFlight[e.id] = e
-	k.journal.writeEntry(recordStart, e)
+	k.record(recordStart, t, &likely, "")
 }
 
-// charges returns what a call with the given record costs each of the ticket's accounts.
-func (t *Ticket) charges(c *ledger.Call) (list []charge) {
+// record adds the current record of a call to the journal, with what it costs each of the ticket's accounts.
+func (k *Keeper) record(kind byte, t *Ticket, c *ledger.Call, pending string) {
+	e := &entry{id: t.id, call: *c, pending: pending}
 	for _, h := range t.holds {
 		if amount := usageOf(c).on(h.Meter); metered(h.Meter) && (amount > 0 || c.Estimated) { // an estimate can be raised
-			list = append(list, charge{h.shareKey, amount})
+			e.charges = append(e.charges, ledger.ShareUpdate{AccountID: h.AccountID, Window: h.window, Spent: uint64(amount)})
 		}
 	}
-	return list
+	k.put(kind, e)
+	k.journal.write(appendEntry(k.journal.buf, kind, e))
 }
 
 // Progress replaces the record that stands for a call if the node is killed. pending is as in [ledger.Charge].
@@ -230,21 +219,18 @@ func (k *Keeper) Progress(t *Ticket, c ledger.Call, pending string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	c.Status, c.Estimated = 0, true
-	k.inFlight[t.id] = &entry{t.id, c, t.charges(&c), pending}
-	k.journal.writeEntry(recordStart, k.inFlight[t.id])
+	k.record(recordStart, t, &c, pending)
 }
 
 // Settle replaces a call's reservations with the usage in its final record, and queues that record.
 func (k *Keeper) Settle(t *Ticket, c ledger.Call, pending string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if t.history != nil && c.Status/100 == 2 && pending == "" {
-		t.history.note(usageOf(&t.Call), usageOf(&c))
+	if !t.Free && c.Status/100 == 2 && pending == "" {
+		k.history.note(t.class, usageOf(&t.Call), usageOf(&c))
 	}
-	e := &entry{t.id, c, t.charges(&c), pending}
-	delete(k.inFlight, t.id)
-	k.journal.writeEntry(recordEnd, e)
-	if k.finished = append(k.finished, e); len(k.finished) == batchCalls || k.closing {
+	k.record(recordEnd, t, &c, pending)
+	if len(k.finished) == batchCalls || k.closing {
 		k.Wake()
 	}
 	k.release(t, &c)
@@ -256,7 +242,7 @@ func (k *Keeper) release(t *Ticket, c *ledger.Call) {
 		if h.reserved, h.calls = h.reserved-h.amount, h.calls-1; c != nil && metered(h.Meter) {
 			h.unrecorded += usageOf(c).on(h.Meter)
 		}
-		k.changed(h.share)
+		k.changed(h.share, k.Cluster.Now())
 	}
 	t.holds = nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
 // Limits on batches. One log entry per call would cost more than the call itself.
@@ -24,13 +25,8 @@ const (
 type entry struct {
 	id      uint64
 	call    ledger.Call
-	charges []charge
-	pending string // see ledger.Charge
-}
-
-type charge struct {
-	shareKey
-	amount int64
+	charges []ledger.ShareUpdate // without resizes
+	pending string               // see ledger.Charge
 }
 
 // batch is one command, with the local state that depends on its outcome.
@@ -48,17 +44,10 @@ func (k *Keeper) Run(ctx context.Context) {
 	k.mu.Lock()
 	k.open()
 	k.mu.Unlock()
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for recordAt, watchAt := time.Now(), time.Now(); ctx.Err() == nil; {
-		now := time.Now()
-		periodic, all := !now.Before(recordAt), !now.Before(watchAt)
-		if periodic {
-			recordAt = now.Add(recordEvery)
-		}
-		if all {
-			watchAt = now.Add(watchEvery)
-		}
+	for began, last := time.Now(), -recordEvery; ctx.Err() == nil; {
+		now := time.Since(began)
+		periodic, all := now/recordEvery > last/recordEvery, now/watchEvery > last/watchEvery
+		last = now
 		if k.verify(ctx) {
 			if b := k.next(periodic, all); b != nil {
 				k.send(ctx, b)
@@ -66,19 +55,21 @@ func (k *Keeper) Run(ctx context.Context) {
 			}
 		}
 		k.mu.Lock()
-		if timer.Reset(time.Until(recordAt)); len(k.shares) > 0 {
-			timer.Reset(time.Until(watchAt))
+		interval := recordEvery
+		if len(k.shares) > 0 {
+			interval = watchEvery
 		}
 		k.mu.Unlock()
 		select {
 		case <-ctx.Done():
 		case <-k.wake:
-		case <-timer.C:
+		case <-time.After(interval - now%interval):
 		}
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.journal.close()
+	k.journal.closeFile()
+	k.journal.stopped = true // calls that end later are recovered as estimates
 }
 
 // next returns the batch to send, or nil. It examines every share if all is set, and otherwise the hot ones.
@@ -88,17 +79,14 @@ func (k *Keeper) next(periodic, all bool) *batch {
 	if k.sending != nil { // recovered from the journal
 		return k.sending
 	}
+	if periodic && k.journal.needsRewrite() {
+		k.compact()
+	}
 	now := k.Cluster.Now()
 	due := k.dueShares(now, periodic, all || periodic || k.closing)
 	records := len(k.finished) >= batchCalls || len(k.finished) > 0 && (periodic || k.closing || k.recovered > 0)
 	if !records && len(due) == 0 && (k.restart == ledger.NoRestart || len(k.budgets) == 0) {
-		for _, done := range k.flushes {
-			close(done)
-		}
-		k.flushes = nil
-		if periodic {
-			k.compactIfDue()
-		}
+		k.drained.Ring()
 		return nil
 	}
 	b := &batch{began: now}
@@ -109,37 +97,29 @@ func (k *Keeper) next(periodic, all bool) *batch {
 	if k.recovered = max(k.recovered-len(b.entries), 0); k.recovered == 0 {
 		b.Restart = k.restart
 	}
-	k.journal.writeBatch(b)
-	if periodic {
-		k.compactIfDue()
-	}
+	k.journal.write(appendBatch(k.journal.buf, b.Number, len(b.entries)))
 	return b
 }
 
 // dueShares refreshes shares, forgets unused ones, and returns those that need a command.
 func (k *Keeper) dueShares(now int64, periodic, all bool) (due []*share) {
-	examine := func(s *share) {
+	shares := k.hot
+	if all {
+		shares = k.shares
+	}
+	for key, s := range shares {
 		k.refresh(s, now)
 		if _, ok := s.plan(now, periodic, k.closing); ok {
 			due = append(due, s)
 		} else if !s.yields && len(s.waiters) == 0 {
-			delete(k.hot, s)
+			delete(k.hot, key)
 		}
 		if periodic {
 			s.peak = max(s.peak/2, s.reserved+s.unrecorded)
 		}
 		if s.unused(now) {
-			delete(k.shares, s.shareKey)
-			delete(k.hot, s)
-		}
-	}
-	if all {
-		for _, s := range k.shares {
-			examine(s)
-		}
-	} else {
-		for s := range k.hot {
-			examine(s)
+			delete(k.shares, key)
+			delete(k.hot, key)
 		}
 	}
 	return due
@@ -172,7 +152,7 @@ func (k *Keeper) fill(b *batch, count int, due []*share, periodic bool) {
 		}
 		b.entries, b.Calls = append(b.entries, e), append(b.Calls, e.call)
 		for _, c := range e.charges {
-			add(k.shares[c.shareKey], c.amount)
+			add(k.shares[shareKey{c.AccountID, c.Window}], int64(c.Spent))
 		}
 	}
 	k.finished = slices.Delete(k.finished, 0, len(b.entries))
@@ -226,14 +206,13 @@ func (k *Keeper) send(ctx context.Context, b *batch) {
 // backOff rejects the waiting calls because the control shard is unavailable, and pauses. It returns false if ctx ends.
 func (k *Keeper) backOff(ctx context.Context, err error) bool {
 	k.mu.Lock()
-	defer k.mu.Unlock()
 	for _, s := range k.shares {
 		if s.reserved == 0 { // otherwise a local call may make room
 			s.rejectAll(err)
 		}
 	}
-	k.sleep(ctx, nil, time.Now().Add(sendPause))
-	return ctx.Err() == nil
+	k.mu.Unlock()
+	return route.Sleep(ctx, sendPause)
 }
 
 // finish takes over the shares that a batch was granted.
@@ -244,7 +223,7 @@ func (k *Keeper) finish(b *batch, outcomes []ledger.Outcome) {
 	for i, s := range b.shares {
 		before := s.held
 		if b.legacy {
-			s.held += drawn(outcomes, i)
+			s.held += int64(outcomes[1+i].Epoch) // the amount drawn; 0 if the draw was rejected
 		}
 		if granted := k.read(s, now); k.restart != ledger.NoRestart {
 			s.held = 0
@@ -257,7 +236,7 @@ func (k *Keeper) finish(b *batch, outcomes []ledger.Outcome) {
 			s.retryAt = now + retryMillis
 		}
 		s.serve(now, r.need > 0)
-		k.hot[s] = true
+		k.hot[s.shareKey] = s
 	}
 	if k.sending = nil; b.Restart != ledger.NoRestart {
 		k.restart = ledger.NoRestart

@@ -15,11 +15,3 @@ func (b *batch) asDraws() []ledger.Command {
 	}
 	return list
 }
-
-// drawn returns the amount that the draw for a batch's i-th share was granted.
-func drawn(outcomes []ledger.Outcome, i int) int64 {
-	if o := outcomes[1+i]; o.Code == ledger.OK {
-		return int64(o.Epoch)
-	}
-	return 0
-}

@@ -1,10 +1,6 @@
 package budget
 
-import (
-	"maps"
-
-	"github.com/quorate/quorate/ledger"
-)
+import "github.com/quorate/quorate/ledger"
 
 // A quote can be too small, so a call also reserves the amount by which similar calls have recently exceeded theirs.
 const (
@@ -23,15 +19,12 @@ func usageOf(c *ledger.Call) usage {
 	return usage{int64(min(min(c.In, maxAmount)+min(c.Out, maxAmount), maxAmount)), int64(min(c.Nano, maxAmount))}
 }
 
-// on returns the amount that a call with this usage counts on a meter.
+// on returns the amount that counts on a meter of money or tokens.
 func (u usage) on(m ledger.Meter) int64 {
-	switch {
-	case m.Money():
+	if m.Money() {
 		return u.nano
-	case m.Tokens():
-		return u.tokens
 	}
-	return 1
+	return u.tokens
 }
 
 // metered reports whether a meter counts usage rather than calls.
@@ -43,28 +36,15 @@ type callClass struct {
 	unseen                    bool
 }
 
-// history is the recent usage of one class of calls.
-type history struct {
-	known  bool  // a call has reported its usage
-	excess usage // over the quote
-}
-
-func (k *Keeper) historyOf(r *Request) *history {
-	class := callClass{r.Call.Credential, r.Call.Model, r.Call.Method, r.UnseenTokens > 0}
-	if k.history[class] == nil {
-		if len(k.history) >= maxHistories { // callers choose the model names
-			if maps.DeleteFunc(k.history, func(_ callClass, h *history) bool { return !h.known }); len(k.history) >= maxHistories/2 {
-				clear(k.history)
-			}
-		}
-		k.history[class] = new(history)
-	}
-	return k.history[class]
-}
+// history holds, for each class in which a call has succeeded, the recent excess of the usage over the quote.
+type history map[callClass]usage
 
 // note adds a successful call. The excess rises at once, and falls slowly.
-func (h *history) note(quoted, used usage) {
+func (h history) note(class callClass, quoted, used usage) {
+	recent, known := h[class]
+	if !known && len(h) >= maxHistories { // callers choose the model names
+		clear(h)
+	}
 	next := func(old, excess int64) int64 { return max(excess, old-(old-excess)/excessDecay, 0) }
-	h.known = true
-	h.excess = usage{next(h.excess.tokens, used.tokens-quoted.tokens), next(h.excess.nano, used.nano-quoted.nano)}
+	h[class] = usage{next(recent.tokens, used.tokens-quoted.tokens), next(recent.nano, used.nano-quoted.nano)}
 }

@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
-	"io"
-	"log/slog"
 	"os"
 	"strings"
 	"time"
@@ -42,20 +40,17 @@ const (
 // journal appends records to the journal file. After an error, it deletes the file, because an incomplete
 // journal would make calls free. It then does nothing until the next rewrite.
 type journal struct {
-	fs     vfs.FS
-	path   string
-	node   uint64
-	boot   string
-	logger *slog.Logger
+	*Config
+	path string
+	boot string
 
 	trusted   bool     // no call is missing that was made with a share that the node still holds
 	file      vfs.File // nil before the first write, and after an error
 	size      int64
-	failed    bool
-	closed    bool
-	grown     int // bytes since the last rewrite
+	stopped   bool // until the next rewrite
+	grown     int  // bytes since the last rewrite
 	rewritten time.Time
-	buf       []byte
+	buf       []byte // empty; for the next record
 }
 
 // bootID identifies the current boot of the machine. It is empty on systems other than Linux.
@@ -74,10 +69,7 @@ func appendRecord(dst []byte, kind byte, number uint64, body func([]byte) []byte
 }
 
 func appendEntry(dst []byte, kind byte, e *entry) []byte {
-	c := ledger.Spending{Calls: []ledger.Call{e.call}}
-	for _, x := range e.charges {
-		c.Updates = append(c.Updates, ledger.ShareUpdate{AccountID: x.AccountID, Window: x.window, Spent: uint64(x.amount)})
-	}
+	c := ledger.Spending{Calls: []ledger.Call{e.call}, Updates: e.charges}
 	if e.pending != "" {
 		c.Charges = []ledger.Charge{{Pending: e.pending}}
 	}
@@ -88,12 +80,9 @@ func appendBatch(dst []byte, number uint64, count int) []byte {
 	return appendRecord(dst, recordBatch, number, func(b []byte) []byte { return binary.LittleEndian.AppendUint32(b, uint32(count)) })
 }
 
-func (j *journal) writeEntry(kind byte, e *entry) { j.write(appendEntry(j.buf[:0], kind, e)) }
-
-func (j *journal) writeBatch(b *batch) { j.write(appendBatch(j.buf[:0], b.Number, len(b.entries))) }
-
 func (j *journal) write(record []byte) {
-	if j.buf, j.grown = record, j.grown+len(record); j.file == nil && !j.failed {
+	j.buf, j.grown = record[:0], j.grown+len(record)
+	if j.file == nil && !j.stopped {
 		j.rewrite(record)
 	} else if j.file != nil {
 		_, err := j.file.WriteAt(record, j.size)
@@ -102,12 +91,13 @@ func (j *journal) write(record []byte) {
 	}
 }
 
+func (j *journal) needsRewrite() bool {
+	return j.grown >= compactBytes || (j.grown > 0 || j.stopped) && time.Since(j.rewritten) >= compactAfter
+}
+
 // rewrite replaces the file with a header and the given records.
 func (j *journal) rewrite(records []byte) {
-	if j.closed {
-		return
-	}
-	header := appendRecord(nil, recordHeader, j.node, func(b []byte) []byte {
+	header := appendRecord(nil, recordHeader, j.Node, func(b []byte) []byte {
 		if j.trusted {
 			return append(append(b, 1), j.boot...)
 		}
@@ -120,7 +110,7 @@ func (j *journal) rewrite(records []byte) {
 
 // replace atomically replaces the file's content, and opens it for appending.
 func (j *journal) replace(content []byte) error {
-	f, err := j.fs.Create(j.path+".new", vfs.WriteCategoryUnspecified)
+	f, err := j.FS.Create(j.path+".new", vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
@@ -129,10 +119,10 @@ func (j *journal) replace(content []byte) error {
 	if err = errors.Join(err, f.Close()); err != nil { // Windows cannot rename an open file
 		return err
 	}
-	if err = j.fs.Rename(j.path+".new", j.path); err != nil {
+	if err = j.FS.Rename(j.path+".new", j.path); err != nil {
 		return err
 	}
-	if f, err = j.fs.OpenReadWrite(j.path, vfs.WriteCategoryUnspecified); err == nil {
+	if f, err = j.FS.OpenReadWrite(j.path, vfs.WriteCategoryUnspecified); err == nil {
 		j.file = f
 	}
 	return err
@@ -140,13 +130,13 @@ func (j *journal) replace(content []byte) error {
 
 func (j *journal) check(err error) {
 	if err != nil {
-		if !j.failed {
-			j.logger.Warn("cannot write the call journal; if this node is killed, its budget shares count as spent", "layer", "L2", "error", err)
+		if !j.stopped {
+			j.Logger.Warn("cannot write the call journal; if this node is killed, its budget shares count as spent", "layer", "L2", "error", err)
 		}
 		j.closeFile()
-		_ = j.fs.Remove(j.path) // if it stays, recovery finds that it lacks the last batch
+		_ = j.FS.Remove(j.path) // if it stays, recovery finds that it lacks the last batch
 	}
-	j.failed = err != nil
+	j.stopped = err != nil
 }
 
 func (j *journal) closeFile() {
@@ -156,33 +146,26 @@ func (j *journal) closeFile() {
 	}
 }
 
-// close ends all writing. Calls that end later are recovered as estimates.
-func (j *journal) close() {
-	j.closeFile()
-	j.closed = true
-}
-
-func (j *journal) read() ([]byte, error) {
-	f, err := j.fs.Open(j.path)
-	if err != nil {
-		return nil, err
-	}
-	b, err := io.ReadAll(f)
-	return b, errors.Join(err, f.Close())
-}
-
-// journalState is the content of a journal.
+// journalState is the content of a journal: the calls that may not be recorded yet.
 type journalState struct {
-	trusted  bool
-	inFlight map[uint64]*entry
-	finished []*entry // the first count of them are in the last batch
-	number   uint64   // of the last batch
-	count    int
+	inFlight map[uint64]*entry // by call ID
+	finished []*entry          // oldest first
+	number   uint64            // of the last batch
+	resent   int               // leading entries of finished that were in the previous process's last batch
+}
+
+// put replaces the record of a call.
+func (s *journalState) put(kind byte, e *entry) {
+	s.inFlight[e.id] = e
+	if kind == recordEnd {
+		delete(s.inFlight, e.id)
+		s.finished = append(s.finished, e)
+	}
 }
 
 // parseJournal replays a journal up to its first damaged record. It ignores the journal of another node.
-func parseJournal(b []byte, node uint64, boot string) journalState {
-	s := journalState{inFlight: map[uint64]*entry{}}
+func parseJournal(b []byte, node uint64, boot string) (s journalState, trusted bool) {
+	s.inFlight = map[uint64]*entry{}
 	for first := true; len(b) >= frameBytes; first = false {
 		size := uint64(binary.LittleEndian.Uint32(b))
 		if size > uint64(len(b)-frameBytes) { // the process was killed during this write, so nothing depends on it
@@ -190,28 +173,27 @@ func parseJournal(b []byte, node uint64, boot string) journalState {
 		}
 		record := b[frameBytes : frameBytes+size]
 		if size <= prefixBytes || crc32.ChecksumIEEE(record) != binary.LittleEndian.Uint32(b[4:]) {
-			s.trusted = false
-			break
+			return s, false
 		}
 		kind, number, body := record[0], binary.LittleEndian.Uint64(record[1:]), record[prefixBytes:]
-		if b = b[frameBytes+size:]; first && kind == recordHeader && number == node {
-			s.trusted = body[0] == 1 && string(body[1:]) == boot
+		if first && kind == recordHeader && number == node {
+			trusted = body[0] == 1 && string(body[1:]) == boot
 		} else if first || !s.apply(kind, number, body) {
-			s.trusted = false
-			break
+			return s, false
 		}
+		b = b[frameBytes+size:]
 	}
-	return s
+	return s, trusted
 }
 
 // apply replays one record, and returns false if it is invalid.
 func (s *journalState) apply(kind byte, number uint64, body []byte) bool {
 	if kind == recordBatch {
-		if len(body) != 4 || uint64(binary.LittleEndian.Uint32(body)) > uint64(len(s.finished)-s.count) {
+		if len(body) != 4 || uint64(binary.LittleEndian.Uint32(body)) > uint64(len(s.finished)-s.resent) {
 			return false
 		}
-		s.finished = s.finished[s.count:] // a batch is sent only after the previous one is recorded
-		s.number, s.count = number, int(binary.LittleEndian.Uint32(body))
+		s.finished = s.finished[s.resent:] // a batch is sent only after the previous one is recorded
+		s.number, s.resent = number, int(binary.LittleEndian.Uint32(body))
 		return true
 	}
 	command, _ := ledger.DecodeCommand(body) // nil after an error
@@ -219,16 +201,10 @@ func (s *journalState) apply(kind byte, number uint64, body []byte) bool {
 	if !ok || len(c.Calls) != 1 || kind != recordStart && kind != recordEnd {
 		return false
 	}
-	e := &entry{id: number, call: c.Calls[0]}
+	e := &entry{id: number, call: c.Calls[0], charges: c.Updates}
 	if len(c.Charges) > 0 {
 		e.pending = c.Charges[0].Pending
 	}
-	for _, u := range c.Updates {
-		e.charges = append(e.charges, charge{shareKey{u.AccountID, u.Window}, int64(min(u.Spent, maxAmount))})
-	}
-	if s.inFlight[number] = e; kind == recordEnd {
-		delete(s.inFlight, number)
-		s.finished = append(s.finished, e)
-	}
+	s.put(kind, e)
 	return true
 }

@@ -9,7 +9,7 @@ import (
 func sampleJournal() []byte {
 	b := appendRecord(nil, recordHeader, 1, func(b []byte) []byte { return append(b, "\x01boot"...) })
 	for id := range uint64(3) {
-		b = appendEntry(b, recordStart, &entry{id: id, charges: []charge{{amount: 9}}})
+		b = appendEntry(b, recordStart, &entry{id: id, charges: []ledger.ShareUpdate{{Spent: 9}}})
 	}
 	b = appendBatch(appendEntry(b, recordEnd, &entry{id: 0}), 7, 1)
 	return appendBatch(appendEntry(b, recordEnd, &entry{id: 1}), 8, 1)
@@ -17,19 +17,20 @@ func sampleJournal() []byte {
 
 func TestJournalIsTrustedOnlyIfIntact(t *testing.T) {
 	b := sampleJournal()
-	if s := parseJournal(b, 1, "boot"); !s.trusted || s.number != 8 || s.count != 1 || len(s.finished) != 1 || len(s.inFlight) != 1 || s.inFlight[2].charges[0].amount != 9 {
+	if s, trusted := parseJournal(b, 1, "boot"); !trusted || s.number != 8 || s.resent != 1 || len(s.finished) != 1 || len(s.inFlight) != 1 || s.inFlight[2].charges[0].Spent != 9 {
 		t.Errorf("%+v", s)
 	}
-	if s := parseJournal(b[:len(b)-1], 1, "boot"); !s.trusted || s.number != 7 || len(s.finished) != 2 {
+	if s, trusted := parseJournal(b[:len(b)-1], 1, "boot"); !trusted || s.number != 7 || len(s.finished) != 2 {
 		t.Errorf("with an interrupted write: %+v", s)
 	}
-	if s := parseJournal(b, 1, "another boot"); s.trusted || len(s.inFlight) != 1 {
+	if s, trusted := parseJournal(b, 1, "another boot"); trusted || len(s.inFlight) != 1 {
 		t.Errorf("after a reboot: %+v", s)
 	}
-	if s := parseJournal(b, 2, "boot"); s.trusted || len(s.inFlight) != 0 {
+	if s, trusted := parseJournal(b, 2, "boot"); trusted || len(s.inFlight) != 0 {
 		t.Errorf("of another node: %+v", s)
 	}
-	if b[len(b)-1]++; parseJournal(b, 1, "boot").trusted {
+	b[len(b)-1]++
+	if _, trusted := parseJournal(b, 1, "boot"); trusted {
 		t.Error("a damaged journal is trusted")
 	}
 }
@@ -38,7 +39,7 @@ func FuzzParseJournal(f *testing.F) {
 	f.Add(sampleJournal(), byte(recordBatch), []byte{1, 0, 0, 0})
 	f.Fuzz(func(t *testing.T, b []byte, kind byte, body []byte) {
 		b = appendRecord(b, kind, 1, func(b []byte) []byte { return append(b, body...) }) // with a valid checksum
-		if s := parseJournal(b, 1, "boot"); s.count < 0 || s.count > len(s.finished) {
+		if s, _ := parseJournal(b, 1, "boot"); s.resent < 0 || s.resent > len(s.finished) {
 			t.Errorf("%+v", s)
 		}
 	})

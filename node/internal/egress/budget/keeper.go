@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
 // Cluster is a node's access to the control shard.
@@ -38,29 +39,27 @@ type Config struct {
 // Keeper holds a node's budget shares and its unrecorded calls.
 type Keeper struct {
 	Config
-	wake     chan struct{} // capacity 1: Run may have something to send
-	caughtUp atomic.Bool   // the replica has been current since the process started
+	wake     chan struct{}   // capacity 1: Run may have something to send
+	caughtUp atomic.Bool     // the replica has been current since the process started
+	running  map[string]bool // unfinished tasks, which Sweep skips until it has examined all others
 
 	mu       sync.Mutex
 	budgets  []*ledger.Budget // sorted by name; replaced, never modified
 	revision uint64           // counts the changes of budgets
 	shares   map[shareKey]*share
-	hot      map[*share]bool // shares that Run examines at every wake-up
-	history  map[callClass]*history
+	hot      map[shareKey]*share // shares that Run examines at every wake-up
+	history  history
 	serial   uint64 // the last call ID
 
-	journal  *journal          // nil until the first use
-	inFlight map[uint64]*entry // by call ID
-	finished []*entry          // not yet in a batch, oldest first
-	sending  *batch            // nil if no batch awaits its outcome
-	number   uint64            // of the last batch
+	journal      *journal // nil until the first use
+	journalState          // without the calls of sending
+	sending      *batch   // nil if no batch awaits its outcome
 
-	restart   ledger.Restart  // how to end the previous process's shares; NoRestart once that is done
-	verified  bool            // the journal was compared with the ledger
-	recovered int             // leading entries of finished that come from the previous process
-	resent    int             // leading entries of finished that were in the previous process's last batch; 0 once verified
-	flushes   []chan struct{} // closed when nothing is left to send
-	closing   bool            // keep no spare shares
+	restart   ledger.Restart // how to end the previous process's shares; NoRestart once that is done
+	verified  bool           // the journal was compared with the ledger
+	recovered int            // leading entries of finished that come from the previous process
+	drained   route.Notifier // nothing is left to send
+	closing   bool           // keep no spare shares
 }
 
 // New returns a Keeper. It touches no file until it is used.
@@ -68,8 +67,8 @@ func New(cfg Config) *Keeper {
 	if cfg.FS == nil {
 		cfg.FS = vfs.Default
 	}
-	return &Keeper{Config: cfg, wake: make(chan struct{}, 1), shares: map[shareKey]*share{}, hot: map[*share]bool{},
-		history: map[callClass]*history{}, inFlight: map[uint64]*entry{}}
+	return &Keeper{Config: cfg, wake: make(chan struct{}, 1), shares: map[shareKey]*share{}, hot: map[shareKey]*share{},
+		history: history{}, running: map[string]bool{}}
 }
 
 // BudgetsChanged applies the current limits to all shares. Call it after each change of the budgets
@@ -89,12 +88,7 @@ func (k *Keeper) BudgetsChanged() {
 func (k *Keeper) loadBudgets() { k.Cluster.View(func(c *ledger.Control) { k.budgets = c.Budgets() }) }
 
 // Wake prompts [Keeper.Run]. Call it after each change of the accounts in the local replica.
-func (k *Keeper) Wake() {
-	select {
-	case k.wake <- struct{}{}:
-	default:
-	}
-}
+func (k *Keeper) Wake() { route.Wake(k.wake) }
 
 // Full reports whether too many calls wait to be recorded.
 func (k *Keeper) Full() bool {
@@ -105,17 +99,15 @@ func (k *Keeper) Full() bool {
 
 // Flush records all finished calls and returns the unused shares, unless ctx ends first. Call it at shutdown.
 func (k *Keeper) Flush(ctx context.Context) {
-	done := make(chan struct{})
 	k.mu.Lock()
-	if k.closing = true; len(k.finished)+len(k.shares) == 0 && k.sending == nil {
-		close(done)
-	} else {
-		k.flushes = append(k.flushes, done)
-	}
+	k.closing = true
+	empty, drained := len(k.finished)+len(k.shares) == 0 && k.sending == nil, k.drained.Next()
 	k.mu.Unlock()
-	k.Wake()
-	select {
-	case <-done:
-	case <-ctx.Done():
+	if !empty {
+		k.Wake()
+		select {
+		case <-drained:
+		case <-ctx.Done():
+		}
 	}
 }

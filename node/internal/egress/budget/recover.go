@@ -6,9 +6,9 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/files"
 )
 
 // open loads the previous process's journal, once. Its calls become the oldest finished calls; those
@@ -17,22 +17,20 @@ func (k *Keeper) open() {
 	if k.journal != nil {
 		return
 	}
-	k.journal = &journal{fs: k.FS, path: k.FS.PathJoin(k.Dir, JournalName), node: k.Node, boot: bootID(), logger: k.Logger}
-	b, err := k.journal.read()
+	k.journal = &journal{Config: &k.Config, path: k.FS.PathJoin(k.Dir, JournalName), boot: bootID()}
+	b, err := files.FS{FS: k.FS}.Read(k.journal.path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		k.Logger.Warn("cannot read the call journal; this node's budget shares count as spent", "layer", "L2", "error", err)
 	}
-	s := parseJournal(b, k.Node, k.journal.boot)
-	k.finished, k.number, k.resent, k.journal.trusted = s.finished, s.number, s.count, s.trusted
-	for _, id := range slices.Sorted(maps.Keys(s.inFlight)) {
-		k.finished = append(k.finished, s.inFlight[id])
+	k.journalState, k.journal.trusted = parseJournal(b, k.Node, k.journal.boot)
+	for _, id := range slices.Sorted(maps.Keys(k.inFlight)) {
+		k.put(recordEnd, k.inFlight[id])
 	}
 	k.recovered, k.restart = len(k.finished), ledger.RestartUnknown
-	now := k.Cluster.Now()
 	for _, e := range k.finished {
 		e.id = 0 // new calls reuse the IDs
 		for _, c := range e.charges {
-			k.shareOf(c.shareKey, now).unrecorded += c.amount
+			k.shareOf(shareKey{c.AccountID, c.Window}, k.Cluster.Now()).unrecorded += int64(c.Spent)
 		}
 	}
 	if len(b) > 0 {
@@ -80,16 +78,10 @@ func (k *Keeper) verify(ctx context.Context) bool {
 func (k *Keeper) discard(count int) {
 	for _, e := range k.finished[:count] {
 		for _, c := range e.charges {
-			k.shares[c.shareKey].unrecorded -= c.amount
+			k.shares[shareKey{c.AccountID, c.Window}].unrecorded -= int64(c.Spent)
 		}
 	}
 	k.finished, k.recovered = k.finished[count:], k.recovered-count
-}
-
-func (k *Keeper) compactIfDue() {
-	if j := k.journal; j.grown >= compactBytes || (j.grown > 0 || j.failed) && time.Since(j.rewritten) >= compactAfter {
-		k.compact()
-	}
 }
 
 // compact rewrites the journal with only the calls that may not be recorded yet.

@@ -37,7 +37,7 @@ type share struct {
 	reserved   int64 // by calls in flight
 	unrecorded int64 // charges that are not yet in a batch
 	calls      int   // tickets that refer to the share
-	waiters    []*waiter
+	waiters    []*Ticket
 
 	peak, lastNeed int64 // recent maximum of reserved plus unrecorded; the last reservation
 	used, synced   int64 // time of the last call; start of the last successful update
@@ -60,14 +60,6 @@ type accountView struct {
 	yields    bool  // another node waits, so local calls must queue in the ledger too
 	full      bool  // the account cannot be created
 	legacy    bool  // the cluster has no accounts yet; see draws.go
-}
-
-// waiter is a call in a share's queue.
-type waiter struct {
-	*Ticket
-	done   chan struct{} // closed when served is set
-	served bool
-	err    error
 }
 
 func (k *Keeper) shareOf(key shareKey, now int64) *share {
@@ -111,7 +103,7 @@ func (k *Keeper) read(s *share, now int64) (granted int64) {
 		}
 	}
 	if s.accountView = v; v.yields {
-		k.hot[s] = true
+		k.hot[s.shareKey] = s
 	}
 	return granted
 }
@@ -129,14 +121,15 @@ func (s *share) free(now int64) int64 {
 
 // need returns the amount that a call must reserve.
 func (s *share) need(t *Ticket) int64 {
+	excess, known := t.history[t.class]
 	switch {
 	case !metered(s.Meter):
 		return 1
-	case t.Free, s.Meter.Money() && t.Call.In > 0 && t.Call.Nano == 0 && t.history.excess.nano == 0: // or its price is zero
+	case t.Free, s.Meter.Money() && t.Call.In > 0 && t.Call.Nano == 0 && excess.nano == 0: // or its price is zero
 		return 0
 	}
-	likely := max(usageOf(&t.Call).on(s.Meter)+t.history.excess.on(s.Meter), 1)
-	if t.history.known {
+	likely := max(usageOf(&t.Call).on(s.Meter)+excess.on(s.Meter), 1)
+	if known {
 		return likely
 	}
 	return max(likely, min(usage{int64(t.UnseenTokens), int64(t.UnseenNano)}.on(s.Meter), s.limit/unseenPart))
@@ -144,7 +137,7 @@ func (s *share) need(t *Ticket) int64 {
 
 // guessCrowdsOut reports whether one more guess about unseen input would leave other calls too little.
 func (s *share) guessCrowdsOut(t *Ticket, now int64) bool {
-	if t.UnseenTokens == 0 || t.Free || t.history.known || !metered(s.Meter) {
+	if _, known := t.history[t.class]; known || t.UnseenTokens == 0 || t.Free || !metered(s.Meter) {
 		return false
 	}
 	need, waiting := s.need(t), int64(len(s.waiters))
@@ -165,9 +158,10 @@ func (s *share) take(t *Ticket, need int64) {
 	t.holds = append(t.holds, hold{s, need})
 }
 
-// enqueue inserts a waiter by urgency, then by arrival.
-func (s *share) enqueue(w *waiter) {
-	i, _ := slices.BinarySearchFunc(s.waiters, w, func(a, b *waiter) int { return cmp.Or(cmp.Compare(b.Urgency, a.Urgency), cmp.Compare(a.id, b.id)) })
+// enqueue inserts a waiting call by urgency, then by arrival.
+func (s *share) enqueue(w *Ticket) {
+	w.verdict = make(chan error, 1)
+	i, _ := slices.BinarySearchFunc(s.waiters, w, func(a, b *Ticket) int { return cmp.Or(cmp.Compare(b.Urgency, a.Urgency), cmp.Compare(a.id, b.id)) })
 	s.waiters = slices.Insert(s.waiters, i, w)
 }
 
@@ -182,20 +176,19 @@ func (s *share) serve(now int64, ownTurn bool) {
 	}
 	for len(s.waiters) > 0 && (ownTurn || !s.yields) {
 		w := s.waiters[0]
-		need := s.need(w.Ticket)
+		need := s.need(w)
 		if !s.covers(need, now) {
 			return
 		}
-		s.take(w.Ticket, need)
-		s.waiters[0], s.waiters, s.used, w.served = nil, s.waiters[1:], now, true
-		close(w.done)
+		s.take(w, need)
+		s.waiters[0], s.waiters, s.used = nil, s.waiters[1:], now
+		w.verdict <- nil
 	}
 }
 
 func (s *share) rejectAll(err error) {
 	for _, w := range s.waiters {
-		w.served, w.err = true, err
-		close(w.done)
+		w.verdict <- err
 	}
 	s.waiters = nil
 }
@@ -225,20 +218,13 @@ func (s *share) refusal(now int64) error {
 	return nil
 }
 
-// changed serves a share's queue after a local change.
-func (k *Keeper) changed(s *share) {
-	if len(s.waiters) > 0 {
-		s.serve(k.Cluster.Now(), false)
+// changed serves a share's queue after a local change, and has Run examine the share if it may need a command.
+func (k *Keeper) changed(s *share, now int64) {
+	s.serve(now, false)
+	if _, due := s.plan(now, false, k.closing); due || len(s.waiters) > 0 {
+		k.hot[s.shareKey] = s
+		k.Wake()
 	}
-	if s.yields || s.over > 0 || s.hoards() || len(s.waiters) > 0 && s.available > 0 {
-		k.prompt(s)
-	}
-}
-
-// prompt has Run examine a share at once.
-func (k *Keeper) prompt(s *share) {
-	k.hot[s] = true
-	k.Wake()
 }
 
 // spare returns the surplus that a busy node should hold. It is small, because it is lost with the node.
@@ -248,17 +234,6 @@ func (s *share) spare() int64 {
 		return 0
 	}
 	return spare
-}
-
-// hoards reports whether the surplus is too large to risk until the next periodic batch.
-func (s *share) hoards() bool {
-	return metered(s.Meter) && s.surplus() > max(2*(s.limit-s.spent)/sparePart, 0)
-}
-
-// runsLow reports whether the node should ask for more before calls have to wait.
-func (s *share) runsLow() bool {
-	spare := s.spare()
-	return !s.syncing && s.available > 0 && spare > 0 && s.surplus() < spare/2
 }
 
 func (s *share) idle(now int64) bool {
@@ -279,15 +254,16 @@ func (s *share) plan(now int64, periodic, closing bool) (r resize, due bool) {
 		return r, false
 	}
 	for _, w := range s.waiters[:min(len(s.waiters), maxAskedCalls)] {
-		r.need += s.need(w.Ticket)
+		r.need += s.need(w)
 	}
 	surplus, spare := s.surplus(), s.spare()
 	if closing || s.idle(now) {
 		spare = 0
 	}
+	hoards := metered(s.Meter) && surplus > 2*(s.limit-s.spent)/sparePart // too much to risk until the next periodic batch
 	if s.yields || s.over > 0 {
 		r.back = max(surplus, 0)
-	} else if r.need == 0 && (periodic || closing || s.hoards()) && surplus > 2*spare {
+	} else if r.need == 0 && (periodic || closing || hoards) && surplus > 2*spare {
 		r.back = surplus - spare
 	}
 	if surplus -= r.back; r.need > 0 {

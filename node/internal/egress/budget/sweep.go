@@ -19,28 +19,17 @@ const (
 	sweepTasks        = 1 << 13 // tasks examined per sweep
 )
 
-// Sweeper deletes the accounts of past windows and of finished tasks. It runs on the control shard's leader.
-type Sweeper struct {
-	Cluster Cluster
-	// Finished reports whether a task has finished or no longer exists. It returns false if that is unknown.
-	Finished func(ctx context.Context, task string) bool
-
-	running map[string]bool // tasks that were unfinished; skipped until all others have been examined
-}
-
-// Sweep deletes one batch of accounts.
-func (s *Sweeper) Sweep(ctx context.Context) {
-	now := s.Cluster.Now()
+// Sweep deletes one batch of the accounts of past windows and of finished tasks. Call it from one goroutine on the
+// control shard's leader. finished must return true only if a task is known to have finished or not to exist.
+func (k *Keeper) Sweep(ctx context.Context, finished func(ctx context.Context, task string) bool) {
+	now := k.Cluster.Now()
 	command := &ledger.AccountsDelete{IdleSince: now - crowdedMillis}
 	var budgets [][]*ledger.Account
-	s.Cluster.View(func(c *ledger.Control) {
+	k.Cluster.View(func(c *ledger.Control) {
 		for _, b := range c.Budgets() {
 			budgets = append(budgets, c.StoredAccounts(b.Name))
 		}
 	})
-	if s.running == nil {
-		s.running = map[string]bool{}
-	}
 	examined := 0
 	for _, accounts := range budgets {
 		sorting.Func(accounts, func(a, b *ledger.Account) int { return cmp.Compare(a.Millis, b.Millis) })
@@ -50,9 +39,11 @@ func (s *Sweeper) Sweep(ctx context.Context) {
 				break
 			}
 			obsolete := a.Window < a.Meter.Window(now) || a.Meter == ledger.MeterOpen // every slot has expired
-			if a.Meter.PerTask() && (excess > 0 || a.Millis < now-taskAccountMillis) && !s.running[a.Of] && examined < sweepTasks {
-				if examined, obsolete = examined+1, s.Finished(ctx, a.Of); !obsolete {
-					s.running[a.Of] = true
+			if a.Meter.PerTask() && (excess > 0 || a.Millis < now-taskAccountMillis) && !k.running[a.Of] && examined < sweepTasks {
+				examined++
+				obsolete = finished(ctx, a.Of)
+				if !obsolete {
+					k.running[a.Of] = true
 				}
 			}
 			if obsolete {
@@ -61,9 +52,9 @@ func (s *Sweeper) Sweep(ctx context.Context) {
 		}
 	}
 	if examined < sweepTasks {
-		s.running = nil
+		clear(k.running)
 	}
 	if len(command.Accounts) > 0 {
-		_, _ = s.Cluster.Propose(ctx, []ledger.Command{command}) // the next sweep tries again
+		_, _ = k.Cluster.Propose(ctx, []ledger.Command{command}) // the next sweep tries again
 	}
 }

@@ -24,14 +24,14 @@ func TestSweepKeepsAccountsOfUnfinishedTasks(t *testing.T) {
 			c.apply(&ledger.Spending{Node: 2, Number: 1<<60 + uint64(i), Updates: []ledger.ShareUpdate{charge(ledger.MeterTaskTokens, fmt.Sprintf("t%06d", i))}})
 		}
 		live := &testNode{c: c, ctx: c.t.Context()}
-		s := Sweeper{Cluster: live, Finished: func(_ context.Context, task string) bool { return task != "running" }}
+		k := New(Config{Cluster: live})
 		for _, step := range []struct {
 			wait time.Duration
 			want int
 		}{{0, crowdedAccounts + 102}, {time.Hour, crowdedAccounts}, {7 * 24 * time.Hour, 1}} {
 			advance(step.wait)
 			for range crowdedAccounts/sweepTasks + 1 {
-				s.Sweep(c.t.Context())
+				k.Sweep(c.t.Context(), func(_ context.Context, task string) bool { return task != "running" })
 			}
 			if got := len(c.control.StoredAccounts("b")); got != step.want {
 				t.Errorf("after another %v, %d accounts are left; want %d", step.wait, got, step.want)

@@ -102,19 +102,19 @@ func (n *Proxy) Flush(ctx context.Context) {
 
 // sweepAccounts deletes obsolete budget accounts while this node leads the control shard.
 func (n *Proxy) sweepAccounts() {
-	s := budget.Sweeper{Cluster: controlShard{n.Router}, Finished: func(ctx context.Context, id string) bool {
+	finished := func(ctx context.Context, id string) bool {
 		t, err := n.tasks.Task(ctx, id, 0)
 		if e, ok := errors.AsType[*api.Error](err); ok {
 			return e.Status == http.StatusNotFound || e.Status == http.StatusGone
 		}
 		state, _ := ledger.ParseState(t.State) // an unknown state is not terminal
 		return err == nil && state.Terminal()
-	}}
+	}
 	n.Every(budget.SweepEvery, func() {
 		if leader, _ := n.Leaders.Of(spec.ControlShard); leader == n.ID.RaftID {
 			ctx, cancel := context.WithTimeout(n.Ctx, budget.SweepEvery)
 			defer cancel()
-			s.Sweep(ctx)
+			n.budgets.Sweep(ctx, finished)
 		}
 	})
 }
