@@ -178,7 +178,7 @@ func (n *Credentials) BuiltInPrice(_ context.Context, in BuiltInPriceInput) (api
 	return priceToAPI(in.Model, prices.Resolve(in.Model, n.LedgerMillis())), nil
 }
 
-func priceToAPI(model string, p metering.Resolved) api.ModelPrice {
+func priceToAPI(model string, p *metering.Price) api.ModelPrice {
 	v := api.ModelPrice{Model: model, Source: priceSources[p.Source], Rule: p.Rule}
 	for _, r := range p.Rates {
 		v.Rates = append(v.Rates, api.TokenRates{ServiceTier: r.Tier, AboveTokens: r.Above, Input: r.In.Money(), Output: r.Out.Money(),

@@ -35,9 +35,9 @@ func (m *Meter) Charge(sent bool) Charge {
 		tier = cmp.Or(tier, m.prompt.tier)
 	}
 	price := m.price(r.model)
-	exact := !c.Estimated && m.understood(r, price.Price)
+	exact := !c.Estimated && m.understood(r, price)
 	var sum amount
-	add := func(price Resolved, u usage) {
+	add := func(price *Price, u usage) {
 		price.addCost(&sum, &u, tier)
 		exact = exact && !u.inconsistent && price.covers(&u, tier)
 		c.In, c.Out, c.Unpriced = c.In+u.input(), c.Out+u.out, c.Unpriced || price.Source == FromFallback
@@ -102,7 +102,7 @@ func rejected(status int) bool {
 
 // price returns the price of the reported model, unless a better source prices the requested one, such as a
 // rule for the name of a deployment.
-func (m *Meter) price(reported string) Resolved {
+func (m *Meter) price(reported string) *Price {
 	price := m.prices.Resolve(cmp.Or(reported, m.prompt.model), m.now)
 	if reported != "" && m.prompt.model != "" && reported != m.prompt.model {
 		if requested := m.prices.Resolve(m.prompt.model, m.now); requested.Source < price.Source || requested.Source == price.Source && price.Model == "*" {

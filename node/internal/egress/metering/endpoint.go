@@ -50,12 +50,12 @@ func classify(method string, path []string) (e endpoint, model string) {
 		return unknown, ""
 	}
 	if i := strings.LastIndexByte(back(0), ':'); i > 0 {
-		if e = googleMethods[back(0)[i+1:]]; back(1) == "models" || back(1) == "tunedModels" || e == free {
+		if e = endpoints["*"+back(0)[i:]]; back(1) == "models" || back(1) == "tunedModels" || e == free {
 			return e, back(0)[:i]
 		}
 		return unknown, ""
 	}
-	if e, ok := bedrockMethods[back(0)]; ok && back(2) == "model" {
+	if e, ok := endpoints[back(2)+"/*/"+back(0)]; ok {
 		return e, back(1)
 	}
 	if i := slices.Index(path, "deployments"); i > 0 && path[i-1] == "openai" && i+2 < len(path) { // Azure
@@ -76,7 +76,7 @@ func providerPath(path []string) bool {
 	return n >= 2 && (path[n-2] == "v1" || path[n-2] == "chat") && endpoints[path[n-1]] != unknown
 }
 
-// endpoints classifies POST requests by their last one or two path segments.
+// endpoints classifies POST requests by the end of their path. * stands for the model in Bedrock's and Google's paths.
 var endpoints = map[string]endpoint{
 	"completions": chat, "messages": generation, "v1/complete": generation, "responses/compact": generation,
 	"responses": stored, "interactions": stored,
@@ -87,18 +87,11 @@ var endpoints = map[string]endpoint{
 	"messages/count_tokens": free, "responses/input_tokens": free, "v1/moderations": free, "files": free, "tokenize": free,
 	"api/chat": generation, "api/generate": generation, "api/embed": embedding, // Ollama
 	"api/show": free, "api/pull": free, "api/push": free, "api/create": free, "api/copy": free,
-}
-
-// bedrockMethods classifies paths of the form model/NAME/METHOD.
-var bedrockMethods = map[string]endpoint{
-	"converse": invocation, "converse-stream": invocation, "invoke": invocation, "invoke-with-response-stream": invocation, "count-tokens": free,
-}
-
-// googleMethods classifies the custom methods in paths of the form models/NAME:METHOD.
-var googleMethods = map[string]endpoint{
-	"generateContent": generation, "streamGenerateContent": generation, "rawPredict": generation, "streamRawPredict": generation,
-	"embedContent": embedding, "batchEmbedContents": embedding, "asyncBatchEmbedContent": embedding,
-	"predict": media, "predictLongRunning": media,
-	"batchGenerateContent": batch,
-	"countTokens":          free, "computeTokens": free, "cancel": free,
+	"model/*/converse": invocation, "model/*/converse-stream": invocation, "model/*/invoke": invocation,
+	"model/*/invoke-with-response-stream": invocation, "model/*/count-tokens": free,
+	"*:generateContent": generation, "*:streamGenerateContent": generation, "*:rawPredict": generation, "*:streamRawPredict": generation,
+	"*:embedContent": embedding, "*:batchEmbedContents": embedding, "*:asyncBatchEmbedContent": embedding,
+	"*:predict": media, "*:predictLongRunning": media,
+	"*:batchGenerateContent": batch,
+	"*:countTokens":          free, "*:computeTokens": free, "*:cancel": free,
 }

@@ -28,10 +28,13 @@ func (h *usageHider) Read(p []byte) (int, error) {
 		var n int
 		n, h.err = h.from.Read(p)
 		for part := range bytes.Lines(p[:n]) {
-			h.add(part)
+			h.line = append(h.line, part...)
+			if part[len(part)-1] == '\n' || h.long || len(h.line) > maxHiddenLine {
+				h.flush()
+			}
 		}
 		if h.err != nil && len(h.line) > 0 {
-			h.endLine()
+			h.flush()
 		}
 	}
 	if h.out.Len() > 0 {
@@ -40,24 +43,14 @@ func (h *usageHider) Read(p []byte) (int, error) {
 	return 0, h.err
 }
 
-func (h *usageHider) add(part []byte) {
-	ends := part[len(part)-1] == '\n'
-	switch h.line = append(h.line, part...); {
-	case h.long || len(h.line) > maxHiddenLine:
-		h.out.Write(h.line)
-		h.line, h.long, h.dropped = h.line[:0], !ends, false
-	case ends:
-		h.endLine()
-	}
-}
-
-func (h *usageHider) endLine() {
-	line, dropped := h.line, h.dropped
-	h.line, h.dropped = h.line[:0], false
+// flush passes on a line, or a part of a long one.
+func (h *usageHider) flush() {
+	line, dropped, long := h.line, h.dropped, h.long || len(h.line) > maxHiddenLine
+	h.line, h.dropped, h.long = line[:0], false, long && line[len(line)-1] != '\n'
 	if dropped && len(bytes.TrimSpace(line)) == 0 {
 		return
 	}
-	if bytes.HasPrefix(line, []byte(dataField)) && bytes.Contains(line, []byte(`"usage"`)) {
+	if !long && bytes.HasPrefix(line, []byte(dataField)) && bytes.Contains(line, []byte(`"usage"`)) {
 		c := &h.chunk
 		*c = chunkShape{scanner: scanner{token: token{raw: c.token.raw}}}
 		c.write(line, c)

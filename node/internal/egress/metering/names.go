@@ -2,7 +2,6 @@ package metering
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -13,9 +12,7 @@ const maxModelBytes = 128
 
 // cleanModel makes a name from a request or response safe to store and print.
 func cleanModel(s string) string {
-	if len(s) > maxModelBytes {
-		s = s[:maxModelBytes]
-	}
+	s = s[:min(len(s), maxModelBytes)]
 	return strings.Map(func(r rune) rune {
 		if r == utf8.RuneError || !unicode.IsPrint(r) {
 			return '?'
@@ -49,17 +46,11 @@ func spellings(model string) []string {
 	for _, prefix := range vendorPrefixes {
 		bare = strings.TrimPrefix(bare, prefix)
 	}
-	list := []string{model}
-	names := []string{name, bare, strings.Replace(bare, "@", "-", 1), undated(name), undated(bare)}
+	names := []string{model, name, bare, strings.Replace(bare, "@", "-", 1), undated(name), undated(bare)}
 	if m := fineTuned.FindStringSubmatch(bare); m != nil {
 		names = append(names, m[1], undated(m[1]))
 	} else if m := bedrockID.FindStringSubmatch(name); m != nil {
 		names = append(names, m[1], strings.TrimPrefix(m[1], "global.")) // the global profile has no regional surcharge
 	}
-	for _, s := range names {
-		if !slices.Contains(list, s) {
-			list = append(list, s)
-		}
-	}
-	return list
+	return names
 }

@@ -41,8 +41,9 @@ type mediaRates struct{ in, out, cacheRead Rate }
 
 // Price is a parsed price rule.
 type Price struct {
-	Model  string  // name or pattern
-	Rule   string  // as written
+	Model  string // name or pattern
+	Rule   string // as written
+	Source Source
 	Rates  []Rates // the first is the standard tier
 	MaxOut uint64  // output limit of the model; zero if unknown
 
@@ -88,12 +89,8 @@ func (p *Price) setOption(name, value string) (err error) {
 	var r [5]Rate
 	switch name {
 	case "audio", "image":
-		kind := audio
-		if name == "image" {
-			kind = image
-		}
 		r, _, err = parseRates(value, 2, 3)
-		p.media[kind] = mediaRates{r[0], r[1], r[2]}
+		p.media[labels[name]] = mediaRates{r[0], r[1], r[2]}
 	case "reasoning":
 		r, _, err = parseRates(value, 1, 1)
 		p.reasoning = r[0]

@@ -1,6 +1,7 @@
 package metering
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"sync"
@@ -24,7 +25,7 @@ const (
 // budget errs on the side of stopping early.
 const FallbackRule = "*=10/50/1/12.5"
 
-var fallback, _ = ParsePrice(FallbackRule)
+var fallback = parseRules([]string{FallbackRule}, FromFallback)[0]
 
 // NoAPI declares that an origin serves no models.
 const NoAPI = "none"
@@ -41,37 +42,39 @@ type Settings struct {
 // Prices resolves the model names of one credential. It is safe for concurrent use.
 type Prices struct {
 	rules   []*Price
-	table   func() *table // nil if there is none; parsed on first use
-	builtIn bool
+	tables  []func() *table // in the order of their sources; parsed on first use
 	api     string
 	Charged atomic.Bool // calls have reported usage, so unknown endpoints are not free
 
 	mu    sync.Mutex
 	day   int64 // the day for which cache is valid
-	cache map[string]Resolved
+	cache map[string]*Price
 }
 
 // maxCached limits the resolved names that Prices remembers.
 const maxCached = 256
 
-// Resolved is the price that applies to a model.
-type Resolved struct {
-	*Price
-	Source Source
-}
-
-// NewPrices returns the prices for the settings. It ignores invalid rules.
+// NewPrices returns the prices for the settings.
 func NewPrices(s Settings) *Prices {
-	p := &Prices{builtIn: s.Preset != "", api: s.API}
-	for _, rule := range s.Rules {
-		if x, err := ParsePrice(rule); err == nil {
-			p.rules = append(p.rules, x)
-		}
-	}
+	p := &Prices{rules: parseRules(s.Rules, FromRule), api: s.API}
 	if s.Table != "" {
-		p.table = sync.OnceValue(func() *table { return newTable(s.Table, s.serves) })
+		p.tables = append(p.tables, sync.OnceValue(func() *table { return newTable(s.Table, FromTable, s.serves) }))
+	}
+	if s.Preset != "" {
+		p.tables = append(p.tables, builtIn)
 	}
 	return p
+}
+
+// parseRules skips comments and invalid rules. Stored rules were validated.
+func parseRules(rules []string, source Source) (list []*Price) {
+	for _, rule := range rules {
+		if p, err := ParsePrice(rule); err == nil && (source == FromRule || rule[0] != '#') {
+			p.Source = source
+			list = append(list, p)
+		}
+	}
+	return list
 }
 
 // serves reports whether the origin belongs to a provider, as LiteLLM names it.
@@ -86,33 +89,24 @@ func (s Settings) serves(provider string) bool {
 }
 
 // Any reports whether the credential has any prices.
-func (p *Prices) Any() bool { return len(p.rules) > 0 || p.table != nil || p.builtIn }
+func (p *Prices) Any() bool { return len(p.rules)+len(p.tables) > 0 }
 
 // Resolve returns the price of a model at a time in Unix milliseconds.
-func (p *Prices) Resolve(model string, now int64) Resolved {
+func (p *Prices) Resolve(model string, now int64) *Price {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if day := now / (24 * 3600 * 1000); p.cache == nil || day != p.day || len(p.cache) >= maxCached {
-		p.day, p.cache = day, map[string]Resolved{}
+		p.day, p.cache = day, map[string]*Price{}
 	}
-	r, ok := p.cache[model]
-	if !ok {
-		r = p.resolve(spellings(model), now)
-		p.cache[model] = r
+	if p.cache[model] == nil {
+		names := spellings(model)
+		found := p.matchRule(names, now)
+		for _, load := range p.tables {
+			found = cmp.Or(found, load().find(names, now))
+		}
+		p.cache[model] = cmp.Or(found, fallback)
 	}
-	return r
-}
-
-func (p *Prices) resolve(names []string, now int64) Resolved {
-	found := [...]*Price{FromRule: p.matchRule(names, now), FromFallback: fallback}
-	if p.table != nil {
-		found[FromTable] = p.table().find(names, now)
-	}
-	if p.builtIn {
-		found[FromBuiltIn] = builtIn().find(names, now)
-	}
-	source := slices.IndexFunc(found[:], func(x *Price) bool { return x != nil })
-	return Resolved{found[source], Source(source)}
+	return p.cache[model]
 }
 
 // matchRule returns the first rule that matches any of a model's names. A rule for one snapshot wins

@@ -70,9 +70,6 @@ func (r *request) open(s *scanner, object bool) {
 			r.referred = true
 		}
 	}
-	if s.depth == r.base+1 && s.keyAt(s.depth).is("stream_options") {
-		r.streamOption(s)
-	}
 	if s.depth != r.base {
 		return
 	}
@@ -86,11 +83,14 @@ func (r *request) open(s *scanner, object bool) {
 	case "conversation", "mcp_servers", "container", "thread":
 		r.referred = true
 	case "stream_options":
-		r.usageIsOn, r.askUsage = false, Edit{s.offset + 1, s.offset + 1, `"include_usage":true`}
+		r.usageIsOn, r.askUsage = false, Edit{s.offset + 1, s.offset + 1, `"include_usage":true,`}
 	}
 }
 
 func (r *request) close(s *scanner) {
+	if s.keyFrom < r.askUsage.From { // no member follows the edit
+		r.askUsage.Text = strings.TrimSuffix(r.askUsage.Text, ",")
+	}
 	if s.depth != r.base {
 		return
 	}
@@ -118,8 +118,8 @@ func (r *request) value(s *scanner) {
 		r.tier = tierOf(&s.token)
 	case parent.is("usage") && s.key.is("include"):
 		r.routerUsage = s.token.is("true")
-	case s.depth == r.base+1 && parent.is("stream_options"):
-		r.streamOption(s)
+	case s.depth == r.base+1 && parent.is("stream_options") && s.key.is("include_usage"):
+		r.usageIsOn, r.askUsage = s.token.is("true"), Edit{s.token.from, s.token.to, "true"}
 	case parent.is("conversation") && s.key.is("id"):
 		r.context = string(s.token.text())
 	case s.depth == r.base+2 && parent.is("tools") && s.key.is("type"):
@@ -169,16 +169,6 @@ func (r *request) outputLimit(s *scanner) {
 	case "n", "best_of", "candidateCount", "candidate_count":
 		n, _ := s.token.number(1, maxChoices) // the origin rejects an invalid number
 		r.choices = max(r.choices, n)
-	}
-}
-
-// streamOption reads a member of stream_options.
-func (r *request) streamOption(s *scanner) {
-	switch {
-	case s.key.is("include_usage") && s.state != between:
-		r.usageIsOn, r.askUsage = s.token.is("true"), Edit{s.token.from, s.token.to, "true"}
-	case r.askUsage.From == r.askUsage.To:
-		r.askUsage.Text = `"include_usage":true,`
 	}
 }
 

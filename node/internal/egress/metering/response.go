@@ -1,6 +1,9 @@
 package metering
 
-import "bytes"
+import (
+	"bytes"
+	"slices"
+)
 
 type framing uint8
 
@@ -179,7 +182,7 @@ func (r *response) value(s *scanner) {
 	case "":
 		r.paidTool = r.paidTool || s.keyAt(s.depth).is("webSearchQueries") // Google's search grounding
 	case "type":
-		r.paidTool = r.paidTool || isPaidTool(t)
+		r.paidTool = r.paidTool || slices.Contains(paidTools, string(t.text()))
 		r.stopped = r.stopped || t.is("message_stop")
 		if t.is("web_search_call") && s.keyAt(s.depth-1).is("output") {
 			r.searches++
@@ -213,15 +216,9 @@ func (r *response) literal(s *scanner) {
 	}
 }
 
-// isPaidTool reports whether the type of an output item is a tool call that is billed beside the tokens.
-func isPaidTool(t *token) bool {
-	switch string(t.text()) {
-	case "image_generation_call", "file_search_call", "code_interpreter_call", "google_search_call", "google_maps_call",
-		"container_reference", "container_auto", "code_execution_tool_result", "bash_code_execution_tool_result":
-		return true
-	}
-	return false
-}
+// paidTools are the types of the output items that are billed beside the tokens.
+var paidTools = []string{"image_generation_call", "file_search_call", "code_interpreter_call", "google_search_call", "google_maps_call",
+	"container_reference", "container_auto", "code_execution_tool_result", "bash_code_execution_tool_result"}
 
 // generated reports whether a text is new output. The events of the Responses API repeat it when it is complete.
 func (r *response) generated(s *scanner) bool {

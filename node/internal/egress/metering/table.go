@@ -3,6 +3,7 @@ package metering
 import (
 	"cmp"
 	_ "embed" // for the built-in table
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -19,30 +20,24 @@ const (
 //go:embed prices.txt
 var builtInText string
 
-var builtIn = sync.OnceValue(func() *table { return newTable(builtInText, nil) })
+var builtIn = sync.OnceValue(func() *table { return newTable(builtInText, FromBuiltIn, nil) })
 
 // table holds prices by model name. Its names are lowercase and have no wildcards.
 type table struct {
 	exact map[string][]*Price // newest first; a name has several prices only if they take effect on different days
-	// other maps a name without its provider prefix or its date to a key of exact.
-	other map[string]string
+	other map[string][]*Price // by the name without its provider prefix or its date
 }
 
 // newTable parses one rule per line. An entry "PROVIDER/NAME" replaces "NAME" if own accepts the provider.
-func newTable(text string, own func(provider string) bool) *table {
-	t := &table{exact: map[string][]*Price{}, other: map[string]string{}}
-	for line := range strings.SplitSeq(text, "\n") {
-		if p, err := ParsePrice(line); err == nil && line[0] != '#' { // a stored table was validated
-			name := strings.ToLower(p.Model)
-			t.exact[name] = append(t.exact[name], p)
-		}
+func newTable(text string, source Source, own func(provider string) bool) *table {
+	t := &table{exact: map[string][]*Price{}, other: map[string][]*Price{}}
+	prices := parseRules(strings.Split(text, "\n"), source)
+	sorting.Stable(prices, func(a, b *Price) int { return cmp.Compare(b.from, a.from) })
+	for _, p := range prices {
+		name := strings.ToLower(p.Model)
+		t.exact[name] = append(t.exact[name], p)
 	}
-	names := make([]string, 0, len(t.exact))
-	for name, list := range t.exact {
-		sorting.Stable(list, func(a, b *Price) int { return cmp.Compare(b.from, a.from) })
-		names = append(names, name)
-	}
-	slices.Sort(names) // of several snapshots, the newest comes last and wins
+	names := slices.Sorted(maps.Keys(t.exact)) // of several snapshots, the newest comes last and wins
 	for _, name := range names {
 		provider, rest, ok := strings.Cut(name, "/")
 		if !ok {
@@ -52,14 +47,14 @@ func newTable(text string, own func(provider string) bool) *table {
 			t.exact[rest] = t.exact[name]
 		}
 		if first, seen := t.other[rest]; !seen {
-			t.other[rest] = name
-		} else if first != "" && !samePrice(t.exact[first][0], t.exact[name][0]) {
-			t.other[rest] = "" // the providers disagree, so the price is unknown
+			t.other[rest] = t.exact[name]
+		} else if first != nil && !samePrice(first[0], t.exact[name][0]) {
+			t.other[rest] = nil // the providers disagree, so the price is unknown
 		}
 	}
 	for _, name := range names {
 		if short := undated(name); short != name {
-			t.other[short] = name
+			t.other[short] = t.exact[name]
 		}
 	}
 	return t
@@ -71,12 +66,9 @@ func samePrice(a, b *Price) bool {
 
 // find returns the price of the first name that has one, or nil. Exact entries come before all others.
 func (t *table) find(names []string, now int64) *Price {
-	for _, indirect := range []bool{false, true} {
+	for _, entries := range []map[string][]*Price{t.exact, t.other} {
 		for _, name := range names {
-			if indirect {
-				name = t.other[name]
-			}
-			for _, p := range t.exact[name] {
+			for _, p := range entries[name] {
 				if p.from <= now {
 					return p
 				}
