@@ -152,7 +152,12 @@ var meterOrder = [...]ledger.Meter{ledger.MeterTaskTokens, ledger.MeterTaskNano,
 
 // accountsOf returns the accounts that a call counts against, in the order of reservation.
 func accountsOf(budgets []*ledger.Budget, c *ledger.Call) (list []ledger.AccountID) {
-	matching := slices.DeleteFunc(slices.Clone(budgets), func(b *ledger.Budget) bool { return !applies(b, c) })
+	var matching []*ledger.Budget
+	for _, b := range budgets {
+		if applies(b, c) {
+			matching = append(matching, b)
+		}
+	}
 	for _, m := range meterOrder {
 		for _, b := range matching {
 			id := ledger.AccountID{Budget: b.Name, Meter: m}
@@ -206,7 +211,8 @@ func (k *Keeper) start(t *Ticket) {
 func (k *Keeper) record(kind byte, t *Ticket, c *ledger.Call, pending string) {
 	e := &entry{id: t.id, call: *c, pending: pending}
 	for _, h := range t.holds {
-		if amount := usageOf(c).on(h.Meter); metered(h.Meter) && (amount > 0 || c.Estimated) { // an estimate can be raised
+		canRise := c.Estimated && h.format >= ledger.Format4
+		if amount := usageOf(c).on(h.Meter); metered(h.Meter) && (amount > 0 || canRise) {
 			e.charges = append(e.charges, ledger.ShareUpdate{AccountID: h.AccountID, Window: h.window, Spent: uint64(amount)})
 		}
 	}

@@ -46,7 +46,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	k.mu.Unlock()
 	for began, last := time.Now(), -recordEvery; ctx.Err() == nil; {
 		now := time.Since(began)
-		periodic, all := now/recordEvery > last/recordEvery, now/watchEvery > last/watchEvery
+		periodic, all := now/recordEvery > last/recordEvery, now/watchEvery > last/watchEvery // a new interval has begun
 		last = now
 		if k.verify(ctx) {
 			if b := k.next(periodic, all); b != nil {
@@ -131,16 +131,10 @@ func (k *Keeper) fill(b *batch, count int, due []*share, periodic bool) {
 	k.Cluster.View(func(c *ledger.Control) { format = c.Format() })
 	b.legacy = format < ledger.Format3
 	spent := map[*share]int64{}
-	add := func(s *share, amount int64) {
-		if _, listed := spent[s]; !listed {
-			b.shares = append(b.shares, s)
-		}
-		spent[s] += amount
-	}
 	count = min(count, batchCalls)
 	b.Calls = make([]ledger.Call, 0, count)
 	for _, e := range k.finished[:count] {
-		if len(b.shares) >= batchUpdates {
+		if len(spent) >= batchUpdates {
 			break
 		}
 		if e.call.Estimated && format >= ledger.Format4 {
@@ -152,16 +146,17 @@ func (k *Keeper) fill(b *batch, count int, due []*share, periodic bool) {
 		}
 		b.entries, b.Calls = append(b.entries, e), append(b.Calls, e.call)
 		for _, c := range e.charges {
-			add(k.shares[shareKey{c.AccountID, c.Window}], int64(c.Spent))
+			spent[k.shareOf(shareKey{c.AccountID, c.Window}, b.began)] += int64(c.Spent) // a charge of zero does not keep its share
 		}
 	}
 	k.finished = slices.Delete(k.finished, 0, len(b.entries))
 	for _, s := range due[:min(len(due), batchUpdates)] {
-		if add(s, 0); s.Meter == ledger.MeterCalls {
+		spent[s] += 0 // lists the share
+		if s.Meter == ledger.MeterCalls {
 			spent[s] = s.unrecorded
 		}
 	}
-	for _, s := range b.shares {
+	for s := range spent {
 		s.held, s.unrecorded, s.syncing = s.held-spent[s], s.unrecorded-spent[s], true
 		u, r := ledger.ShareUpdate{AccountID: s.AccountID, Window: s.window, Spent: uint64(spent[s]), Keep: math.MaxInt64}, resize{}
 		if k.restart == ledger.NoRestart { // until then, the ledger has the previous process's share
@@ -169,6 +164,7 @@ func (k *Keeper) fill(b *batch, count int, due []*share, periodic bool) {
 			s.held -= r.back
 			u.Keep, u.Need, u.Spare = uint64(max(s.held, 0)), uint64(r.need), uint64(r.spare)
 		}
+		b.shares = append(b.shares, s)
 		b.Updates, b.resizes = append(b.Updates, u), append(b.resizes, r)
 	}
 	k.sending = b

@@ -59,7 +59,7 @@ type accountView struct {
 	rivals    bool  // another node holds a share or waits for one
 	yields    bool  // another node waits, so local calls must queue in the ledger too
 	full      bool  // the account cannot be created
-	legacy    bool  // the cluster has no accounts yet; see draws.go
+	format    uint8 // of the control shard; see draws.go
 }
 
 func (k *Keeper) shareOf(key shareKey, now int64) *share {
@@ -74,7 +74,7 @@ func (k *Keeper) shareOf(key shareKey, now int64) *share {
 
 // refresh reads the share's account and serves the calls that can now be decided.
 func (k *Keeper) refresh(s *share, now int64) {
-	if granted := k.read(s, now); !s.legacy || s.limit == 0 { // a share may have expired, or its budget was deleted
+	if granted := k.read(s, now); s.format >= ledger.Format3 || s.limit == 0 { // a share may have expired, or its budget was deleted
 		s.held = min(s.held, granted)
 	}
 	s.serve(now, false)
@@ -88,11 +88,11 @@ func (k *Keeper) read(s *share, now int64) (granted int64) {
 		if b := c.Budget(s.Budget); b != nil {
 			v.limit = int64(min(b.Limit(s.Meter), maxAmount))
 		}
-		a, v.full, v.legacy = c.Account(s.AccountID, s.window, now), !c.HasRoomFor(s.AccountID), c.Format() < ledger.Format3
+		a, v.full, v.format = c.Account(s.AccountID, s.window, now), !c.HasRoomFor(s.AccountID), c.Format()
 	})
 	v.spent, v.available = int64(a.Used()), int64(a.Available(k.Node, uint64(v.limit), now))
 	v.over = max(v.spent+int64(a.Held())-v.limit, 0)
-	if v.legacy { // shares count as spent
+	if v.format < ledger.Format3 { // shares count as spent
 		v.spent -= s.held
 	}
 	for _, h := range a.Holders {
@@ -137,7 +137,7 @@ func (s *share) need(t *Ticket) int64 {
 
 // guessCrowdsOut reports whether one more guess about unseen input would leave other calls too little.
 func (s *share) guessCrowdsOut(t *Ticket, now int64) bool {
-	if _, known := t.history[t.class]; known || t.UnseenTokens == 0 || t.Free || !metered(s.Meter) {
+	if _, known := t.history[t.class]; known || t.UnseenTokens == 0 || !metered(s.Meter) {
 		return false
 	}
 	need, waiting := s.need(t), int64(len(s.waiters))
@@ -206,7 +206,7 @@ func (s *share) refusal(now int64) error {
 		return errChanged
 	case s.full:
 		return problem.BudgetBusy.Errorf("budget %s already has accounts for %d agents or tasks, which is the limit", s.Budget, ledger.MaxAccounts)
-	case s.legacy && s.syncing: // the replica may or may not include the batch
+	case s.format < ledger.Format3 && s.syncing: // the replica may or may not include the batch
 		return nil
 	case left <= 0 && s.Meter.PerTask():
 		return problem.TaskBudgetSpent(s.Budget, s.Meter.Amount(uint64(s.limit)), s.Of)
@@ -221,8 +221,12 @@ func (s *share) refusal(now int64) error {
 // changed serves a share's queue after a local change, and has Run examine the share if it may need a command.
 func (k *Keeper) changed(s *share, now int64) {
 	s.serve(now, false)
-	if _, due := s.plan(now, false, k.closing); due || len(s.waiters) > 0 {
-		k.hot[s.shareKey] = s
+	due := s.available > 0 || s.rivals || s.over > 0
+	if len(s.waiters) == 0 { // a plan reads the whole queue
+		_, due = s.plan(now, false, k.closing)
+	}
+	k.hot[s.shareKey] = s
+	if due {
 		k.Wake()
 	}
 }
@@ -253,8 +257,8 @@ func (s *share) plan(now int64, periodic, closing bool) (r resize, due bool) {
 	if s.window != s.Meter.Window(now) {
 		return r, false
 	}
-	for _, w := range s.waiters[:min(len(s.waiters), maxAskedCalls)] {
-		r.need += s.need(w)
+	for i := 0; i < min(len(s.waiters), maxAskedCalls) && r.need-s.surplus() <= s.limit; i++ { // no grant exceeds the limit
+		r.need += s.need(s.waiters[i])
 	}
 	surplus, spare := s.surplus(), s.spare()
 	if closing || s.idle(now) {
