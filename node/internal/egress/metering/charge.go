@@ -77,7 +77,7 @@ func (m *Meter) understood(r *response, price *Price) bool {
 	unconfirmedTier := m.prompt.tier != "" && !r.usage.hasTier && r.usage.speed == ""
 	unreportedSearch := m.prompt.webSearch && r.usage.counts[searches] == 0 && price.request == 0 // as in chat completions
 	unpricedRegion := m.endpoint == invocation && r.model != ""
-	return !r.usage.unknown && !r.paidTool && !m.prompt.guardrail && !unconfirmedTier && !unreportedSearch && !unpricedRegion
+	return !r.usage.unknown && !m.prompt.guardrail && !unconfirmedTier && !unreportedSearch && !unpricedRegion
 }
 
 // covers reports whether the price has its own rates for the tier and for each part of u.

@@ -45,8 +45,10 @@ func (h *usageHider) Read(p []byte) (int, error) {
 
 // flush passes on a line, or a part of a long one.
 func (h *usageHider) flush() {
-	line, dropped, long := h.line, h.dropped, h.long || len(h.line) > maxHiddenLine
-	h.line, h.dropped, h.long = line[:0], false, long && line[len(line)-1] != '\n'
+	line, dropped := h.line, h.dropped
+	h.line, h.dropped = h.line[:0], false
+	long := h.long || len(line) > maxHiddenLine
+	h.long = long && line[len(line)-1] != '\n'
 	if dropped && len(bytes.TrimSpace(line)) == 0 {
 		return
 	}

@@ -37,17 +37,15 @@ type response struct {
 	searches  int    // OpenAI's web searches in the current chunk, without visits to pages
 	chunks    int    // without pings
 	failed    bool   // a chunk is an error
-	paidTool  bool   // the provider ran a tool that has a fee, but no option in a price rule
 
 	reported bool // a usage object that may be the last one has ended
-	certain  bool // it is the last one
-	stopped  bool // a finish reason has arrived
+	certain  bool // it is the last one, or a finish reason has arrived
 	ended    bool // the body has ended without an error
 }
 
 // final reports whether the usage covers the whole call.
 func (r *response) final() bool {
-	return r.reported && !r.pending && (r.certain || r.stopped || r.ended && r.depth == 0 && !r.failed)
+	return r.reported && !r.pending && (r.certain || r.ended && r.depth == 0 && !r.failed)
 }
 
 // streamed reports whether the body arrives while it is generated.
@@ -99,12 +97,8 @@ func (r *response) feedLine(b []byte) int {
 		r.column++
 		return 1
 	}
-	if i := bytes.IndexByte(b, '\n'); i >= 0 {
-		b = b[:i]
-	}
-	if i := bytes.IndexByte(b, '\r'); i >= 0 {
-		b = b[:i]
-	}
+	b, _, _ = bytes.Cut(b, []byte("\n"))
+	b, _, _ = bytes.Cut(b, []byte("\r"))
 	if !r.skip {
 		r.write(b, r)
 	}
@@ -131,7 +125,7 @@ func (r *response) open(s *scanner, object bool) {
 	case object && (s.key.is("usage") || s.key.is("usageMetadata") || s.key.is(bedrockMetrics)) && r.atResult():
 		r.usage.depth = s.depth + 1
 	case s.key.is("groundingChunks"): // Google's search or maps
-		r.paidTool = true
+		r.usage.unknown = true
 	case s.depth == r.outer+1 && s.key.is("error"):
 		r.failed = true
 	}
@@ -178,12 +172,12 @@ func (r *response) value(s *scanner) {
 			r.textParts++
 		}
 	case "finish_reason", "finishReason", "stop_reason", "stopReason":
-		r.stopped = true
+		r.certain = true
 	case "":
-		r.paidTool = r.paidTool || s.keyAt(s.depth).is("webSearchQueries") // Google's search grounding
+		r.usage.unknown = r.usage.unknown || s.keyAt(s.depth).is("webSearchQueries") // Google's search grounding
 	case "type":
-		r.paidTool = r.paidTool || slices.Contains(paidTools, string(t.text()))
-		r.stopped = r.stopped || t.is("message_stop")
+		r.usage.unknown = r.usage.unknown || slices.Contains(paidTools, string(t.text()))
+		r.certain = r.certain || t.is("message_stop")
 		if t.is("web_search_call") && s.keyAt(s.depth-1).is("output") {
 			r.searches++
 		} else if s.keyAt(s.depth).is("action") && (t.is("open_page") || t.is("find_in_page") || t.is("find")) {
@@ -210,7 +204,7 @@ func (r *response) literal(s *scanner) {
 	case s.key.is("done") && t.is("false"):
 		r.lines = true
 	case s.key.is("done"), s.key.size == 0 && t.is("DONE"):
-		r.stopped = true
+		r.certain = true
 	case bytes.Contains(s.key.text(), []byte("eval_")) && bytes.HasSuffix(s.key.text(), []byte("_count")):
 		r.usage.add(&r.usage.counts, unknownCount, t)
 	}
@@ -240,7 +234,7 @@ func (r *response) describe(s *scanner) {
 	case "status":
 		r.pending = t.is("queued") || t.is("in_progress")
 	case "amazon-bedrock-guardrailAction":
-		r.paidTool = true
+		r.usage.unknown = true
 	default:
 		r.usage.setting(string(s.key.text()), t)
 	}

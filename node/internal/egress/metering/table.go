@@ -25,12 +25,12 @@ var builtIn = sync.OnceValue(func() *table { return newTable(builtInText, FromBu
 // table holds prices by model name. Its names are lowercase and have no wildcards.
 type table struct {
 	exact map[string][]*Price // newest first; a name has several prices only if they take effect on different days
-	other map[string][]*Price // by the name without its provider prefix or its date
+	other map[string]string   // keys of exact, by the name without its provider prefix or its date
 }
 
 // newTable parses one rule per line. An entry "PROVIDER/NAME" replaces "NAME" if own accepts the provider.
 func newTable(text string, source Source, own func(provider string) bool) *table {
-	t := &table{exact: map[string][]*Price{}, other: map[string][]*Price{}}
+	t := &table{exact: map[string][]*Price{}, other: map[string]string{}}
 	prices := parseRules(strings.Split(text, "\n"), source)
 	sorting.Stable(prices, func(a, b *Price) int { return cmp.Compare(b.from, a.from) })
 	for _, p := range prices {
@@ -47,14 +47,14 @@ func newTable(text string, source Source, own func(provider string) bool) *table
 			t.exact[rest] = t.exact[name]
 		}
 		if first, seen := t.other[rest]; !seen {
-			t.other[rest] = t.exact[name]
-		} else if first != nil && !samePrice(first[0], t.exact[name][0]) {
-			t.other[rest] = nil // the providers disagree, so the price is unknown
+			t.other[rest] = name
+		} else if first != "" && !samePrice(t.exact[first][0], t.exact[name][0]) {
+			t.other[rest] = "" // the providers disagree, so the price is unknown
 		}
 	}
 	for _, name := range names {
 		if short := undated(name); short != name {
-			t.other[short] = t.exact[name]
+			t.other[short] = name
 		}
 	}
 	return t
@@ -66,13 +66,12 @@ func samePrice(a, b *Price) bool {
 
 // find returns the price of the first name that has one, or nil. Exact entries come before all others.
 func (t *table) find(names []string, now int64) *Price {
-	for _, entries := range []map[string][]*Price{t.exact, t.other} {
-		for _, name := range names {
-			for _, p := range entries[name] {
-				if p.from <= now {
-					return p
-				}
-			}
+	for _, name := range names {
+		names = append(names, t.other[name])
+	}
+	for _, name := range names {
+		if i := slices.IndexFunc(t.exact[name], func(p *Price) bool { return p.from <= now }); i >= 0 {
+			return t.exact[name][i]
 		}
 	}
 	return nil

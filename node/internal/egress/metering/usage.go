@@ -154,7 +154,7 @@ type usageReader struct {
 	tier, speed string
 	hasTier     bool
 	ownKey      bool // a router used the customer's key, so its cost is only its fee
-	unknown     bool // a field that may change the price was not understood
+	unknown     bool // a field or tool that may change the price was not understood
 
 	depth    int   // of the usage object that is being read; zero outside one
 	label    count // of the current element of a list
