@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/egress/dial"
 	"github.com/quorate/quorate/node/internal/egress/metering"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -83,6 +84,7 @@ func (n *Proxy) follow(c *call, charge metering.Charge, path string) {
 		if err == nil || err == errNoUsage {
 			break
 		}
+		route.Sleep(ctx, dial.BackoffIn(err).Delay)
 	}
 	n.budgets.Settle(c.taken, c.record(charge), "")
 	n.count(c.who.Fleet, c.name, &charge)
@@ -129,7 +131,8 @@ func (n *Proxy) pollCharges() {
 			n.Background(func() {
 				defer busy.Delete(name)
 				for _, x := range list {
-					n.settle(n.Ctx, x)
+					delay := n.settle(n.Ctx, x)
+					route.Sleep(n.Ctx, delay)
 				}
 			})
 		}
@@ -149,15 +152,15 @@ func (n *Proxy) settleRequested(c *call) {
 	}
 }
 
-// settle replaces a pending charge with the origin's usage, if that is available.
-func (n *Proxy) settle(ctx context.Context, x *ledger.Charge) {
+// settle replaces a pending charge with the origin's usage, if that is available. It returns the delay that the origin asks for.
+func (n *Proxy) settle(ctx context.Context, x *ledger.Charge) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.ChunkTimeout)
 	defer cancel()
 	old, reason := &x.Call, "reported by the origin"
 	usage, err := n.storedUsage(ctx, x)
 	if err != nil {
 		if age := n.LedgerMillis() - old.Millis; age < missingMillis || err != errNoUsage && age < pendingMillis {
-			return
+			return dial.BackoffIn(err).Delay
 		}
 		usage = metering.Charge{Model: old.Model, In: old.In, Out: old.Out, Nano: old.Nano, Estimated: true, Unpriced: old.Unpriced}
 		reason = errNoUsage.Error()
@@ -167,4 +170,5 @@ func (n *Proxy) settle(ctx context.Context, x *ledger.Charge) {
 	if err == nil && !o.Replayed { // after an error, the next poll tries again
 		n.count(old.Fleet, old.Credential, &usage)
 	}
+	return 0
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/egress/dial"
 	"github.com/quorate/quorate/node/internal/egress/metering"
 )
 
@@ -27,6 +28,7 @@ var (
 type result struct {
 	Status     string                            `json:"status"`
 	OutputFile string                            `json:"output_file_id"`
+	Requests   struct{ Total, Failed int }       `json:"request_counts"`
 	Response   struct{ Body json.RawMessage }    `json:"response"`
 	Processing string                            `json:"processing_status"` // Anthropic
 	Result     struct{ Message json.RawMessage } `json:"result"`            // Anthropic
@@ -66,8 +68,8 @@ func (n *Proxy) storedUsage(ctx context.Context, x *ledger.Charge) (usage meteri
 		if err != errNoUsage {
 			return usage, err
 		}
-		usage.Estimated = true // the batch's totals do not show the size of each prompt
-	} else if isBatch && top.Status != "completed" { // no request has run
+		usage = metering.Charge{Model: x.Call.Model, Estimated: true} // the batch's totals do not show the size of each prompt
+	} else if isBatch && (top.Status != "completed" || top.Requests.Failed >= max(top.Requests.Total, 1)) { // no request has succeeded
 		return usage, nil
 	}
 	if !usage.AddResult(c.of.Pricing, x.Call.Millis, top.raw, isBatch) {
@@ -91,9 +93,13 @@ func (c *call) readResults(ctx context.Context, path, query string, header http.
 	for values := json.NewDecoder(limited); ; {
 		var r result
 		limited.N = maxResultBytes
-		if err := values.Decode(&r.raw); err == io.EOF {
+		err := values.Decode(&r.raw)
+		switch _, tooLarge := errors.AsType[*http.MaxBytesError](err); {
+		case tooLarge || err != nil && limited.N == 0: // another download would fail too
+			return errNoUsage
+		case err == io.EOF:
 			return nil
-		} else if err != nil {
+		case err != nil:
 			return err
 		}
 		r.raw = bytes.ReplaceAll(r.raw, []byte(c.secret), nil)
@@ -113,11 +119,11 @@ func (c *call) get(ctx context.Context, path []string, query string, header http
 		return nil, err
 	}
 	if list, err := codingsOf(resp.Header); err == nil && resp.StatusCode == http.StatusOK {
-		return readCloser{io.LimitReader(list.decode(resp.Body), c.n.cfg.MaxCallBytes), resp.Body}, nil
+		return http.MaxBytesReader(nil, readCloser{list.decode(resp.Body), resp.Body}, c.n.cfg.MaxCallBytes), nil
 	}
-	_ = resp.Body.Close() // only the status matters
+	defer resp.Body.Close()
 	if resp.StatusCode == http.StatusNotFound {
 		return nil, errNoUsage
 	}
-	return nil, errNotYet
+	return nil, dial.BackoffOf(resp, peekError(resp), c.n.Cfg.Clock.Now()).Wrap(errNotYet)
 }
