@@ -22,6 +22,7 @@ type Request struct {
 	// Call is the call's record. Its Model, In, Out, Nano and Unpriced come from the quote. Admit sets Millis,
 	// which decides the windows that the call is charged to.
 	Call    ledger.Call
+	Class   Class
 	Free    bool // the endpoint is known to cost nothing
 	Urgency int  // waiting calls with a higher value go first
 
@@ -34,7 +35,6 @@ type Ticket struct {
 	Request
 	id       uint64 // also the place in queues
 	deadline time.Time
-	class    callClass
 	history  history // the keeper's
 	holds    []hold
 	verdict  chan error // capacity 1; receives the result when the call leaves a queue
@@ -53,7 +53,6 @@ var errChanged = errors.New("the budgets or the expected usage changed")
 // calls hold the remainder. Its errors are meant for the client.
 func (k *Keeper) Admit(ctx context.Context, r Request) (*Ticket, error) {
 	t := &Ticket{Request: r, deadline: time.Now().Add(MaxWait), history: k.history}
-	t.class = callClass{r.Call.Credential, r.Call.Model, r.Call.Method, r.UnseenTokens > 0}
 	if !k.caughtUp.Load() { // after a restart, the replica may have a credential but not yet its budget
 		if err := k.Cluster.Fresh(ctx); err != nil {
 			return nil, err
@@ -63,6 +62,9 @@ func (k *Keeper) Admit(ctx context.Context, r Request) (*Ticket, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.open()
+	if len(k.finished) >= maxUnrecorded {
+		return nil, problem.CallsFull.Errorf("too many calls are waiting for their audit records to be written")
+	}
 	k.serial++
 	t.id = k.serial
 	for {
@@ -194,8 +196,8 @@ func descendsFrom(c *ledger.Call, task ledger.TaskID) bool {
 func (k *Keeper) start(t *Ticket) {
 	likely := t.Call
 	if !t.Free {
-		likely.In += uint64(k.history[t.class].tokens)
-		likely.Nano += uint64(k.history[t.class].nano)
+		likely.In += uint64(k.history[t.Class].tokens)
+		likely.Nano += uint64(k.history[t.Class].nano)
 		likely.Estimated = true
 	}
 	for i := range t.holds {
@@ -233,7 +235,7 @@ func (k *Keeper) Settle(t *Ticket, c ledger.Call, pending string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !t.Free && c.Status/100 == 2 && pending == "" {
-		k.history.note(t.class, usageOf(&t.Call), usageOf(&c))
+		k.history.note(t.Class, usageOf(&t.Call), usageOf(&c))
 	}
 	k.record(recordEnd, t, &c, pending)
 	if len(k.finished) == batchCalls || k.closing {

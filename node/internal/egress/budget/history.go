@@ -30,17 +30,18 @@ func (u usage) on(m ledger.Meter) int64 {
 // metered reports whether a meter counts usage rather than calls.
 func metered(m ledger.Meter) bool { return m.Money() || m.Tokens() }
 
-// callClass identifies calls that are expected to cost about the same.
-type callClass struct {
-	credential, model, method string
-	unseen                    bool
+// Class identifies calls that are expected to cost about the same.
+type Class struct {
+	Credential, Model, Method string
+	LimitBits                 int  // size of the output limit, as a power of two
+	Unseen                    bool // it continues a context of unknown size
 }
 
 // history holds, for each class in which a call has succeeded, the recent excess of the usage over the quote.
-type history map[callClass]usage
+type history map[Class]usage
 
 // note adds a successful call. The excess rises at once, and falls slowly.
-func (h history) note(class callClass, quoted, used usage) {
+func (h history) note(class Class, quoted, used usage) {
 	recent, known := h[class]
 	if !known && len(h) >= maxHistories { // callers choose the model names
 		clear(h)

@@ -90,13 +90,6 @@ func (k *Keeper) loadBudgets() { k.Cluster.View(func(c *ledger.Control) { k.budg
 // Wake prompts [Keeper.Run]. Call it after each change of the accounts in the local replica.
 func (k *Keeper) Wake() { route.Wake(k.wake) }
 
-// Full reports whether too many calls wait to be recorded.
-func (k *Keeper) Full() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return len(k.finished) >= maxUnrecorded
-}
-
 // Flush records all finished calls and returns the unused shares, unless ctx ends first. Call it at shutdown.
 func (k *Keeper) Flush(ctx context.Context) {
 	k.mu.Lock()

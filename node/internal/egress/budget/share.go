@@ -121,7 +121,7 @@ func (s *share) free(now int64) int64 {
 
 // need returns the amount that a call must reserve.
 func (s *share) need(t *Ticket) int64 {
-	excess, known := t.history[t.class]
+	excess, known := t.history[t.Class]
 	switch {
 	case !metered(s.Meter):
 		return 1
@@ -137,7 +137,7 @@ func (s *share) need(t *Ticket) int64 {
 
 // guessCrowdsOut reports whether one more guess about unseen input would leave other calls too little.
 func (s *share) guessCrowdsOut(t *Ticket, now int64) bool {
-	if _, known := t.history[t.class]; known || t.UnseenTokens == 0 || !metered(s.Meter) {
+	if _, known := t.history[t.Class]; known || t.UnseenTokens == 0 || !metered(s.Meter) {
 		return false
 	}
 	need, waiting := s.need(t), int64(len(s.waiters))

@@ -330,3 +330,23 @@ func TestChargeWithoutAFleetBelongsToTheDefaultFleet(t *testing.T) {
 		}
 	})
 }
+
+func TestLongAnswerDelaysNoShortOnes(t *testing.T) {
+	runMetered(t, 1, func(w http.ResponseWriter, r *http.Request) {
+		out := 40_000
+		if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "max_output_tokens") {
+			out = 200
+		}
+		<-time.After(15 * time.Second)
+		fmt.Fprintf(w, `{"usage":{"input_tokens":10,"output_tokens":%d}}`, out)
+	}, func(t *testing.T, m metered) {
+		m.limit(5, "m=1.25/10")
+		m.parallel(1, "/v1/responses", `{"model":"m"}`)
+		for _, limit := range []string{"200", "4096"} {
+			began := time.Now()
+			if ok := m.parallel(30, "/v1/responses", `{"model":"m","max_output_tokens":`+limit+`}`); ok != 30 || time.Since(began) > 16*time.Second {
+				t.Errorf("limit %s: %d calls passed in %v", limit, ok, time.Since(began))
+			}
+		}
+	})
+}

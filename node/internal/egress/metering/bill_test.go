@@ -36,8 +36,7 @@ type billCase struct {
 
 func (x billCase) charge(piece int) Charge {
 	m := quoted(NewPrices(billPrices), cmp.Or(x.call, postChat), strings.NewReader(cmp.Or(x.request, `{"model":"m"}`)))
-	m.Respond(200, "application/json")
-	m.ReadHeader(x.header)
+	m.Respond(200, x.header)
 	for b := range slices.Chunk([]byte(x.response), piece) {
 		m.Feed(b, false)
 	}
@@ -150,7 +149,7 @@ func TestAPIDecidesWhatIsBillable(t *testing.T) {
 		{"openai", "POST /v1/threads/t/runs", true}, {"openai", "POST /v1/conversations", false}, {"other", "POST /v1/conversations", true}, {"google", "POST /upload/v1beta/files", false},
 	} {
 		m := quoted(NewPrices(Settings{API: x.api}), x.call, strings.NewReader(`{"model":"m"}`))
-		m.Respond(200, "text/plain")
+		m.Respond(200, http.Header{"Content-Type": {"text/plain"}})
 		if c := m.Charge(true); c.Nano > 0 != x.want || x.want && m.Quote().Free {
 			t.Errorf("%+v: %+v, %+v", x, m.Quote(), c)
 		}

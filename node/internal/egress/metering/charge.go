@@ -3,6 +3,7 @@ package metering
 import (
 	"cmp"
 	"slices"
+	"strings"
 )
 
 // Charge returns the usage of the call so far. sent is false if the request cannot have reached the origin.
@@ -100,14 +101,14 @@ func rejected(status int) bool {
 	return status >= 300 && status != 502 && status != 504 && (status < 520 || status > 524)
 }
 
-// price returns the price of the reported model, unless a better source prices the requested one, such as a
+// price returns the price of the reported model, unless a better source or entry prices the requested one, such as a
 // rule for the name of a deployment.
 func (m *Meter) price(reported string) *Price {
 	price := m.prices.Resolve(cmp.Or(reported, m.prompt.model), m.now)
-	if reported != "" && m.prompt.model != "" && reported != m.prompt.model {
-		if requested := m.prices.Resolve(m.prompt.model, m.now); requested.Source < price.Source || requested.Source == price.Source && price.Model == "*" {
-			return requested
-		}
+	requested := m.prices.Resolve(cmp.Or(m.prompt.model, reported), m.now)
+	moreSpecific := price.Model == "*" || strings.HasSuffix(requested.Model, "/"+price.Model)
+	if requested.Source < price.Source || requested.Source == price.Source && moreSpecific {
+		return requested
 	}
 	return price
 }
@@ -129,7 +130,7 @@ func (m *Meter) estimate(r *response, u *usage) {
 	out, limit := max((r.textBytes+bytesPerToken-1)/bytesPerToken, r.textParts), cmp.Or(p.limit, maxTokens)
 	whole := r.ended && r.framing == plainJSON && r.depth == 0 && m.status < 300
 	switch {
-	case m.endpoint == media || m.background && out < unseenOut: // a background response continues without the caller
+	case m.endpoint == media || p.background && out < unseenOut: // a background response continues without the caller
 		out = m.output(p, unseenOut)
 	case whole && out == 0:
 		out = min(r.size/bytesPerToken, cmp.Or(p.limit, 4*unseenOut)) // it may be an image

@@ -1,6 +1,7 @@
 package metering
 
 import (
+	"net/http"
 	"strings"
 	"testing"
 )
@@ -14,7 +15,7 @@ func charged(t *testing.T, call, request string, status int, response string, en
 	for _, piece := range []int{1 << 30, 7, 1} {
 		m := quoted(testPrices, call, strings.NewReader(request))
 		if status != 0 {
-			m.Respond(status, "application/json")
+			m.Respond(status, http.Header{"Content-Type": {"application/json"}})
 			for b := []byte(response); len(b) > 0; b = b[min(piece, len(b)):] {
 				m.Feed(b[:min(piece, len(b))], false)
 			}
@@ -181,4 +182,22 @@ func FuzzResponse(f *testing.F) {
 			t.Errorf("%+v", c)
 		}
 	})
+}
+
+func TestUsageBeforeMoreTextIsNotFinal(t *testing.T) {
+	const usage = `"usage":{"prompt_tokens":10,"completion_tokens":1}`
+	text := `"choices":[{"delta":{"content":"` + strings.Repeat("word", 500) + `"},"finish_reason":"stop"}]`
+	if c := charged(t, postChat, `{"model":"m"}`, 200, sse("{"+usage+"}", "{"+text+"}", "[DONE]"), true); !c.Estimated || c.In != 10 || c.Out != 500 {
+		t.Errorf("%+v", c)
+	}
+	if c := charged(t, postChat, `{"model":"m"}`, 200, sse("{"+usage+"}", "{"+usage+","+text+"}", "[DONE]"), true); c.Estimated {
+		t.Errorf("with usage and text in one chunk: %+v", c)
+	}
+}
+
+func TestRequestedProviderSetsThePrice(t *testing.T) {
+	m := quoted(NewPrices(Settings{Table: "m=1/1\nazure/eu/m=2/2"}), postChat, strings.NewReader(`{"model":"azure/eu/m"}`))
+	if got := m.price("m-2025-08-07").Rule; got != "azure/eu/m=2/2" {
+		t.Error(got)
+	}
 }

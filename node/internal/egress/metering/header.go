@@ -15,13 +15,9 @@ var (
 	headerSettings = map[string]string{"X-Amzn-Bedrock-Service-Tier": "serviceTier", "X-Amzn-Bedrock-Performanceconfig-Latency": "speed"}
 )
 
-// ReadHeader reads the usage in the headers of a response. Call it after [Meter.Respond]. It ignores the counts of a
-// stream, which precede its output, and zeros, which LiteLLM also sends for a model without a price.
-func (m *Meter) ReadHeader(h http.Header) {
-	r := m.response
-	if r == nil {
-		return
-	}
+// readHeader reads the usage in the headers of a response. It ignores the counts of a stream, which precede
+// its output, and zeros, which LiteLLM also sends for a model without a price.
+func (r *response) readHeader(h http.Header) {
 	for name := range h {
 		if key, ok := headerSettings[name]; ok {
 			r.usage.setting(key, &token{raw: []byte(h.Get(name))})

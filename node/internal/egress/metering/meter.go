@@ -4,6 +4,7 @@ import (
 	"io"
 	"mime"
 	"mime/multipart"
+	"net/http"
 	"slices"
 	"strings"
 )
@@ -18,10 +19,9 @@ type Meter struct {
 	endpoint endpoint
 	billable bool // the call is known to be one for a model
 
-	prompt     prompt
-	quote      Quote
-	edit       Edit
-	background bool
+	prompt prompt
+	quote  Quote
+	edit   Edit
 
 	status   int
 	response *response // nil unless the body is read
@@ -75,7 +75,7 @@ func (m *Meter) ReadRequest(body io.Reader, contentType string, size int64) {
 		return
 	}
 	m.billable, m.quote.Free = true, false
-	m.background = r.background && m.endpoint == stored
+	m.prompt.background = r.background && m.endpoint == stored
 	if m.endpoint == batch { // its requests are in a file
 		m.prompt.referred = true
 		m.addToBatch(&m.prompt)
@@ -125,10 +125,12 @@ func (p *prompt) likelyInput() uint64 {
 func (m *Meter) UsageEdit() (Edit, bool) { return m.edit, m.edit.Text != "" }
 
 // Respond begins the response. Pass its decoded body to [Meter.Feed].
-func (m *Meter) Respond(status int, contentType string) {
+func (m *Meter) Respond(status int, h http.Header) {
 	m.status = status
+	contentType := h.Get("Content-Type")
 	if m.billable || m.endpoint != free && (strings.Contains(contentType, "json") || strings.HasPrefix(contentType, "text/event-stream")) {
 		m.response = &response{arrays: m.billable}
+		m.response.readHeader(h)
 	}
 }
 

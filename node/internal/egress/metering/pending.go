@@ -9,11 +9,14 @@ func (m *Meter) Interim() (Charge, bool) {
 		return Charge{}, false
 	}
 	cut := *m
-	if r.textParts == 0 && !m.background {
+	if r.textParts == 0 && !m.prompt.background {
 		cut.prompt.limit = min(cmp.Or(m.prompt.limit, startedOut), startedOut)
 	}
 	return cut.Charge(true), true
 }
+
+// Answered reports whether the model has finished, although its usage may still follow.
+func (m *Meter) Answered() bool { return m.response != nil && m.response.certain }
 
 // Stored returns the ID under which the origin keeps the call's response or batch, or "". pending is true if
 // the usage has yet to be retrieved from there.
@@ -29,7 +32,7 @@ func (m *Meter) Stored() (id string, pending bool) {
 // milliseconds. c.Model applies unless the body names a model. It returns false if the body reports no usage.
 func (c *Charge) AddResult(prices *Prices, millis int64, body []byte, inBatch bool) bool {
 	m := Meter{prices: prices, now: millis, endpoint: generation, billable: true}
-	m.Respond(200, "application/json")
+	m.Respond(200, nil)
 	m.Feed(body, true)
 	if inBatch {
 		m.response.usage.tier = tierBatch

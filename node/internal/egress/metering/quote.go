@@ -11,7 +11,9 @@ const (
 
 // Quote is the likely usage of a call, computed from its request.
 type Quote struct {
-	Charge // Estimated is set only for a batch, whose quote is also its first charge
+	Charge         // Estimated is set only for a batch, whose quote is also its first charge
+	Limit   uint64 // of the output tokens; zero if the request sets none
+	Context string // ID of the earlier response, conversation or cache that the request continues
 
 	// Free is true if the endpoint is known to cost nothing, such as a list of models. A quote of zero
 	// without Free means that the cost is unknown until the response reports it.
@@ -32,7 +34,8 @@ func (m *Meter) likely(p *prompt) Quote {
 	u.media[image].out = u.out // if the model has a price for images, it probably generates one
 	var sum amount
 	price.addCost(&sum, &u, p.tier)
-	return Quote{Charge: Charge{Model: p.model, In: u.in, Out: u.out, Nano: sum.nano(), Unpriced: price.Source == FromFallback}}
+	return Quote{Limit: p.limit, Context: p.context,
+		Charge: Charge{Model: p.model, In: u.in, Out: u.out, Nano: sum.nano(), Unpriced: price.Source == FromFallback}}
 }
 
 // addToBatch adds one request of a batch to the quote.
@@ -45,10 +48,7 @@ func (m *Meter) addToBatch(p *prompt) {
 	q.In, q.Out, q.Nano = min(q.In+one.In, maxTokens), min(q.Out+one.Out, maxTokens), min(q.Nano+one.Nano, maxNano)
 }
 
-// Context returns the ID of the earlier response, conversation or cache that the request continues, or "".
-func (m *Meter) Context() string { return m.prompt.context }
-
-// QuoteWithContext returns the quote if that context has the given size, which estimates then include too.
+// QuoteWithContext returns the quote if its context has the given size, which estimates then include too.
 // Zero assumes a large context, but only for this quote.
 func (m *Meter) QuoteWithContext(tokens uint64) Quote {
 	p := m.prompt

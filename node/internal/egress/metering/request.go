@@ -26,6 +26,7 @@ type prompt struct {
 	webSearch   bool   // it has web_search_options
 	referred    bool   // it refers to input, or lets the provider fetch some
 	guardrail   bool   // Bedrock bills it separately
+	background  bool
 }
 
 // Edit replaces the bytes from From up to To of a request body with Text.
@@ -45,7 +46,6 @@ type request struct {
 	mediaBytes uint64
 	complete   bool // the top-level object has ended
 	stream     bool
-	background bool
 
 	askUsage    Edit // turns stream_options.include_usage on
 	usageIsOn   bool

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
+	"net/http"
 	"reflect"
 	"runtime"
 	"strings"
@@ -94,7 +95,7 @@ func TestFreeEndpoints(t *testing.T) {
 	for _, call := range []string{"GET /v1/models", "POST /api/show", "GET /api/tags", "POST /model/m/count-tokens", "POST /v1/messages/count_tokens", "POST /v1beta/models/m:countTokens", "GET /v1/responses/resp_1",
 		"POST /v1/responses/resp_1/cancel", "POST /v1/responses/input_tokens", "GET /v1/messages/batches/b/results", "GET /v1beta/interactions/i", "POST /v1/chat/completions/chatcmpl-1"} {
 		m := quoted(testPrices, call, strings.NewReader(`{"model":"m"}`))
-		m.Respond(200, "application/json")
+		m.Respond(200, http.Header{"Content-Type": {"application/json"}})
 		m.Feed([]byte(`{"model":"m","usage":{"input_tokens":5,"output_tokens":5}}`), true)
 		if q, c := m.Quote(), m.Charge(true); !q.Free || c != (Charge{}) {
 			t.Errorf("%s: %+v, %+v", call, q, c)
@@ -102,7 +103,7 @@ func TestFreeEndpoints(t *testing.T) {
 	}
 	for _, call := range []string{"GET /repos/a/b", "POST /repos/a/b/issues", "POST /channels/1/messages"} {
 		m := quoted(NewPrices(Settings{}), call, strings.NewReader(`{"content":"hello"}`))
-		m.Respond(200, "application/json")
+		m.Respond(200, http.Header{"Content-Type": {"application/json"}})
 		m.Feed([]byte(`{"model":"Fiat 500","usage":{"minutes":5}}`), true)
 		if m.Quote() != (Quote{Free: true}) || m.Charge(true) != (Charge{}) {
 			t.Errorf("%s of another API: %+v, %+v", call, m.Quote(), m.Charge(true))
@@ -128,7 +129,7 @@ func TestLargeBodiesUseBoundedMemory(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	m := quoted(testPrices, postChat, around(`{"messages":[{"content":"`, `"}],"max_tokens":9,"model":"m"}`))
-	m.Respond(200, "text/event-stream")
+	m.Respond(200, http.Header{"Content-Type": {"text/event-stream"}})
 	stream := HideUsage(around(`data: {"choices":[{"delta":{"content":"`, `"}}],"usage":{"prompt_tokens":5,"completion_tokens":6}}`+"\n\n"))
 	for buf, err := make([]byte, 32<<10), error(nil); err == nil; {
 		var n int
@@ -223,7 +224,7 @@ func BenchmarkMeter(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		m := quoted(testPrices, postChat, strings.NewReader(request))
-		m.Respond(200, "application/json")
+		m.Respond(200, http.Header{"Content-Type": {"application/json"}})
 		m.Feed(response, true)
 		if c := m.Charge(true); c.Estimated {
 			b.Fatal(c)

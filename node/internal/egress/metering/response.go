@@ -36,6 +36,7 @@ type response struct {
 	textParts uint64 // each has at least one token
 	searches  int    // OpenAI's web searches in the current chunk, without visits to pages
 	chunks    int    // without pings
+	usageAt   int    // the chunk with the last usage object, or 0
 	failed    bool   // a chunk is an error
 
 	reported bool // a usage object that may be the last one has ended
@@ -145,7 +146,7 @@ func (r *response) close(s *scanner) {
 		if wrapper.is("message") && r.streamed() { // Anthropic's message_start
 			return
 		}
-		r.reported = true
+		r.reported, r.usageAt = true, r.chunks
 		r.certain = r.certain || !r.streamed() || wrapper.is("response") || wrapper.is("interaction") || s.keyAt(s.depth).is(bedrockMetrics)
 	}
 }
@@ -170,6 +171,7 @@ func (r *response) value(s *scanner) {
 		if r.generated(s) {
 			r.textBytes += t.size()
 			r.textParts++
+			r.reported = r.reported && (r.usageAt == 0 || r.usageAt == r.chunks) // earlier usage omits this text
 		}
 	case "finish_reason", "finishReason", "stop_reason", "stopReason":
 		r.certain = true

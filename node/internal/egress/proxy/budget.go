@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"errors"
+	"math/bits"
 	"net/http"
 	"sync"
 	"time"
@@ -36,7 +37,7 @@ func newKeeper(r *route.Router) *budget.Keeper {
 // be passed to ended.
 func (n *Proxy) admit(r *http.Request, c *call) (*budget.Ticket, error) {
 	q, unseen := c.quote, metering.Quote{}
-	if id := c.meter.Context(); id != "" {
+	if id := q.Context; id != "" {
 		if size := n.contexts.of(c.name, id); size > 0 {
 			q = c.meter.QuoteWithContext(size)
 		} else {
@@ -46,7 +47,8 @@ func (n *Proxy) admit(r *http.Request, c *call) (*budget.Ticket, error) {
 	record := ledger.Call{Credential: c.name, Actor: api.CallerOf(r.Context()).Name, Method: shorten(r.Method), Path: shorten(c.place.escaped),
 		Model: shorten(q.Model), In: q.In, Out: q.Out, Nano: q.Nano, Unpriced: q.Unpriced}
 	c.who.attribute(&record)
-	return n.budgets.Admit(r.Context(), budget.Request{Call: record, Free: q.Free, Urgency: urgencies[c.who.Priority],
+	class := budget.Class{Credential: c.name, Model: record.Model, Method: record.Method, LimitBits: bits.Len64(q.Limit), Unseen: unseen.In > 0}
+	return n.budgets.Admit(r.Context(), budget.Request{Call: record, Class: class, Free: q.Free, Urgency: urgencies[c.who.Priority],
 		UnseenTokens: unseen.In + unseen.Out, UnseenNano: unseen.Nano})
 }
 
@@ -63,6 +65,7 @@ func (c *call) record(charge metering.Charge) ledger.Call {
 func (c *call) noteProgress() {
 	const progressTokens = 64
 	charge, ok := c.meter.Interim()
+	c.awaitsUsage.Store(ok && c.meter.Answered())
 	if old := c.journaled; ok && (charge.In != old.In || charge.Model != old.Model || charge.Out > old.Out+old.Out/8+progressTokens) {
 		c.journaled = charge
 		c.n.budgets.Progress(c.taken, c.record(charge), c.pendingPath(ledger.Format4))

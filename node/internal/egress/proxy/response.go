@@ -53,7 +53,7 @@ func (c *call) relayBody(r *http.Response) error {
 	}
 	if r.ContentLength <= 0 || r.ContentLength > chunkBytes || stream {
 		// ReverseProxy flushes each write if this field is -1. The header stays.
-		r.Body, r.ContentLength = readCloser{body, r.Body}, -1
+		r.Body, r.ContentLength = streamBody{readCloser{body, r.Body}, c}, -1
 		return nil
 	}
 	// A small response is read whole, so that a read failure can be reported to the caller as an error.

@@ -51,7 +51,8 @@ type call struct {
 	askedUsage bool          // the proxy added stream_options to the request
 	outgoing   *http.Request // as sent; nil until the origin responds
 
-	journaled metering.Charge // see noteProgress
+	journaled   metering.Charge // see noteProgress
+	awaitsUsage atomic.Bool     // see late_usage.go
 }
 
 type callKey struct{}
@@ -68,7 +69,7 @@ func (n *Proxy) Serve(w http.ResponseWriter, r *http.Request) error {
 	}
 	defer n.ended(c, r)
 	n.settleRequested(c)
-	ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), callKey{}, c))
+	ctx, cancel := c.originContext(context.WithValue(r.Context(), callKey{}, c))
 	defer cancel(nil)
 	c.timer = time.AfterFunc(n.cfg.ResponseTimeout, func() { cancel(errOriginTimeout) })
 	defer c.timer.Stop()
@@ -103,9 +104,6 @@ func (n *Proxy) begin(w http.ResponseWriter, r *http.Request) (*call, error) {
 	}
 	if r.ContentLength > n.cfg.MaxCallBytes {
 		return nil, problem.CallTooLarge(n.cfg.MaxCallBytes)
-	}
-	if n.budgets.Full() {
-		return nil, problem.CallsFull.Errorf("too many calls are waiting for their audit records to be written")
 	}
 	c := &call{n: n, in: r, name: p.name, of: x, place: p, token: TokenOf(r), began: n.Cfg.Now()}
 	if strings.Contains(p.escaped, c.token) {
@@ -155,8 +153,7 @@ func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 func (n *Proxy) modifyResponse(r *http.Response) error {
 	c := callOf(r.Request.Context())
 	c.outgoing = r.Request
-	c.meter.Respond(r.StatusCode, r.Header.Get("Content-Type"))
-	c.meter.ReadHeader(r.Header)
+	c.meter.Respond(r.StatusCode, r.Header)
 	if r.StatusCode == http.StatusSwitchingProtocols {
 		return problem.UpstreamFailed(c.origin.Host, errors.New("protocol upgrades are not supported"))
 	}
