@@ -33,7 +33,7 @@ func metered(m ledger.Meter) bool { return m.Money() || m.Tokens() }
 // Class identifies calls that are expected to cost about the same.
 type Class struct {
 	Credential, Model, Method string
-	LimitBits                 int  // size of the output limit, as a power of two
+	LimitBits                 int  // of the output limit; 0 if the quote covers all of it
 	Unseen                    bool // it continues a context of unknown size
 }
 

@@ -350,3 +350,14 @@ func TestLongAnswerDelaysNoShortOnes(t *testing.T) {
 		}
 	})
 }
+
+func TestLowOutputLimitsShareTheirExcess(t *testing.T) {
+	runMetered(t, 1, slowModel, func(t *testing.T, m metered) {
+		m.limit(2, "m=1.25/10")
+		m.parallel(1, "/v1/responses", `{"model":"m","input":"long","max_output_tokens":200}`)
+		m.parallel(40, "/v1/responses", `{"model":"m","input":"long","max_output_tokens":1024}`)
+		if got := m.spent(); got > 2.44 { // one call costs 0.44
+			t.Errorf("spent %g of 2", got)
+		}
+	})
+}

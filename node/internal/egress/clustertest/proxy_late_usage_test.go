@@ -15,13 +15,14 @@ import (
 
 func TestCallerLeavesBeforeTheUsage(t *testing.T) {
 	for name, x := range map[string]struct {
-		finish         string
-		usageIn, cutBy time.Duration
-		exact          bool
+		finish, interim string
+		usageIn, cutBy  time.Duration
+		exact           bool
 	}{
-		"after the answer":  {`"stop"`, time.Second, 3 * time.Second, true},
-		"no usage follows":  {`"stop"`, time.Minute, 3 * time.Second, false},
-		"during the answer": {`null`, time.Second, time.Second / 2, false},
+		"after the answer":    {`"stop"`, `null`, time.Second, 3 * time.Second, true},
+		"after interim usage": {`"stop"`, `{"prompt_tokens":1000,"completion_tokens":1}`, time.Second, 3 * time.Second, true},
+		"no usage follows":    {`"stop"`, `null`, time.Minute, 3 * time.Second, false},
+		"during the answer":   {`null`, `null`, time.Second, time.Second / 2, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var open atomic.Bool
@@ -31,7 +32,7 @@ func TestCallerLeavesBeforeTheUsage(t *testing.T) {
 				io.Copy(io.Discard, r.Body)
 				w.Header().Set("Content-Type", "text/event-stream")
 				for began := time.Now(); time.Since(began) < x.usageIn && r.Context().Err() == nil; <-time.After(50 * time.Millisecond) {
-					fmt.Fprintf(w, `data: {"choices":[{"finish_reason":%s}]}`+"\n\n", x.finish)
+					fmt.Fprintf(w, `data: {"choices":[{"finish_reason":%s}],"usage":%s}`+"\n\n", x.finish, x.interim)
 					w.(http.Flusher).Flush()
 				}
 				endlessStream(w, r, `{"choices":[],"usage":{"prompt_tokens":1000,"completion_tokens":99000}}`)

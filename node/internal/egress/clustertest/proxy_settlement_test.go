@@ -96,3 +96,31 @@ func TestPollsHonorRetryAfter(t *testing.T) {
 		}
 	})
 }
+
+func TestDelayOfOneResultHoldsNoOther(t *testing.T) {
+	var polls atomic.Int64
+	runMetered(t, 1, func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/v1/responses", "/v1/batches":
+			io.WriteString(w, `{"id":"x","status":"queued"}`)
+		case "/v1/responses/x":
+			polls.Add(1)
+			w.Header().Set("Retry-After", "3600")
+			w.WriteHeader(http.StatusConflict)
+		case "/v1/batches/x":
+			io.WriteString(w, `{"status":"completed","output_file_id":"f"}`)
+		default:
+			io.WriteString(w, `{"response":{"status_code":400,"body":{"error":{}}}} {"response":{"body":{`+meteredUsage+`}}}`)
+		}
+	}, func(t *testing.T, m metered) {
+		m.limit(5, "m=3/15")
+		m.post("/v1/responses", `{"model":"m","background":true}`)
+		estimate := m.spent()
+		m.post("/v1/batches", largeBatch)
+		m.Advance(time.Minute)
+		m.expectSpent(estimate + 0.00225)
+		if n := polls.Load(); n != 1 {
+			t.Errorf("%d polls within the delay", n)
+		}
+	})
+}

@@ -196,8 +196,10 @@ func TestUsageBeforeMoreTextIsNotFinal(t *testing.T) {
 }
 
 func TestRequestedProviderSetsThePrice(t *testing.T) {
-	m := quoted(NewPrices(Settings{Table: "m=1/1\nazure/eu/m=2/2"}), postChat, strings.NewReader(`{"model":"azure/eu/m"}`))
-	if got := m.price("m-2025-08-07").Rule; got != "azure/eu/m=2/2" {
-		t.Error(got)
+	for _, other := range []string{"m", "azure/m", "m-2025-08-07"} {
+		prices := NewPrices(Settings{Host: "x.openai.azure.com", Table: other + "=1/1\nazure/eu/m=2/2"})
+		if got := quoted(prices, postChat, strings.NewReader(`{"model":"azure/eu/m"}`)).price("m-2025-08-07").Rule; got != "azure/eu/m=2/2" {
+			t.Error(got)
+		}
 	}
 }

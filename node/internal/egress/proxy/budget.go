@@ -1,8 +1,10 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"math"
 	"math/bits"
 	"net/http"
 	"sync"
@@ -47,7 +49,10 @@ func (n *Proxy) admit(r *http.Request, c *call) (*budget.Ticket, error) {
 	record := ledger.Call{Credential: c.name, Actor: api.CallerOf(r.Context()).Name, Method: shorten(r.Method), Path: shorten(c.place.escaped),
 		Model: shorten(q.Model), In: q.In, Out: q.Out, Nano: q.Nano, Unpriced: q.Unpriced}
 	c.who.attribute(&record)
-	class := budget.Class{Credential: c.name, Model: record.Model, Method: record.Method, LimitBits: bits.Len64(q.Limit), Unseen: unseen.In > 0}
+	class := budget.Class{Credential: c.name, Model: record.Model, Method: record.Method, Unseen: unseen.In > 0}
+	if q.Limit == 0 || q.Limit > q.Out { // other calls exceed their quotes only by their input, whatever their limits
+		class.LimitBits = bits.Len64(cmp.Or(q.Limit, math.MaxUint64))
+	}
 	return n.budgets.Admit(r.Context(), budget.Request{Call: record, Class: class, Free: q.Free, Urgency: urgencies[c.who.Priority],
 		UnseenTokens: unseen.In + unseen.Out, UnseenNano: unseen.Nano})
 }
@@ -65,7 +70,6 @@ func (c *call) record(charge metering.Charge) ledger.Call {
 func (c *call) noteProgress() {
 	const progressTokens = 64
 	charge, ok := c.meter.Interim()
-	c.awaitsUsage.Store(ok && c.meter.Answered())
 	if old := c.journaled; ok && (charge.In != old.In || charge.Model != old.Model || charge.Out > old.Out+old.Out/8+progressTokens) {
 		c.journaled = charge
 		c.n.budgets.Progress(c.taken, c.record(charge), c.pendingPath(ledger.Format4))

@@ -38,7 +38,7 @@ type streamBody struct {
 	c *call
 }
 
-// Close first reads up to the usage, in case a failed write has ended the relay.
+// Close first reads the rest of an answered call, in case a failed write has ended the relay.
 func (b streamBody) Close() error {
 	for err := error(nil); err == nil && b.c.awaitsUsage.Load(); {
 		_, err = b.Read(make([]byte, chunkBytes))

@@ -111,6 +111,7 @@ func (n *Proxy) raiseToLastSettled(c *ledger.Call) {
 // pollCharges settles pending charges while this node leads the control shard. A slow origin delays only its credential.
 func (n *Proxy) pollCharges() {
 	var busy sync.Map              // names of the credentials that are being polled
+	var delayed sync.Map           // times that origins have asked for, by charge, until they are in nextPoll
 	nextPoll := map[uint64]int64{} // by charge
 	n.Every(time.Second, func() {
 		if leader, _ := n.Leaders.Of(spec.ControlShard); leader != n.ID.RaftID {
@@ -120,8 +121,12 @@ func (n *Proxy) pollCharges() {
 		nextPoll = map[uint64]int64{}
 		for _, x := range n.pendingCharges() {
 			name, age := x.Call.Credential, now-x.Call.Millis
+			_, polling := busy.Load(name)
+			if until, ok := delayed.LoadAndDelete(x.ID); ok {
+				planned[x.ID] = max(planned[x.ID], until.(int64))
+			}
 			nextPoll[x.ID] = planned[x.ID]
-			if _, polling := busy.Load(name); !polling && now >= planned[x.ID] {
+			if !polling && now >= planned[x.ID] {
 				due[name] = append(due[name], x)
 				nextPoll[x.ID] = now + max(min(age/2, pollMillis), age/pollAgePart)
 			}
@@ -131,8 +136,11 @@ func (n *Proxy) pollCharges() {
 			n.Background(func() {
 				defer busy.Delete(name)
 				for _, x := range list {
-					delay := n.settle(n.Ctx, x)
-					route.Sleep(n.Ctx, delay)
+					if b := n.settle(n.Ctx, x); b.Shared {
+						route.Sleep(n.Ctx, b.Delay)
+					} else if b.Delay > 0 {
+						delayed.Store(x.ID, n.LedgerMillis()+b.Delay.Milliseconds())
+					}
 				}
 			})
 		}
@@ -153,14 +161,14 @@ func (n *Proxy) settleRequested(c *call) {
 }
 
 // settle replaces a pending charge with the origin's usage, if that is available. It returns the delay that the origin asks for.
-func (n *Proxy) settle(ctx context.Context, x *ledger.Charge) time.Duration {
+func (n *Proxy) settle(ctx context.Context, x *ledger.Charge) dial.Backoff {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.ChunkTimeout)
 	defer cancel()
 	old, reason := &x.Call, "reported by the origin"
 	usage, err := n.storedUsage(ctx, x)
 	if err != nil {
 		if age := n.LedgerMillis() - old.Millis; age < missingMillis || err != errNoUsage && age < pendingMillis {
-			return dial.BackoffIn(err).Delay
+			return dial.BackoffIn(err)
 		}
 		usage = metering.Charge{Model: old.Model, In: old.In, Out: old.Out, Nano: old.Nano, Estimated: true, Unpriced: old.Unpriced}
 		reason = errNoUsage.Error()
@@ -170,5 +178,5 @@ func (n *Proxy) settle(ctx context.Context, x *ledger.Charge) time.Duration {
 	if err == nil && !o.Replayed { // after an error, the next poll tries again
 		n.count(old.Fleet, old.Credential, &usage)
 	}
-	return 0
+	return dial.Backoff{}
 }

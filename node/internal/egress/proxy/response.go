@@ -100,5 +100,6 @@ func (d *download) Read(p []byte) (int, error) {
 	}
 	c.meter.Feed(p[:n], err == io.EOF || c.got == d.length)
 	c.noteProgress()
+	c.awaitsUsage.Store(err == nil && c.meter.Answered())
 	return n, err
 }

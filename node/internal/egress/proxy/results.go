@@ -29,11 +29,16 @@ type result struct {
 	Status     string                            `json:"status"`
 	OutputFile string                            `json:"output_file_id"`
 	Requests   struct{ Total, Failed int }       `json:"request_counts"`
-	Response   struct{ Body json.RawMessage }    `json:"response"`
+	Response   batchResponse                     `json:"response"`
 	Processing string                            `json:"processing_status"` // Anthropic
 	Result     struct{ Message json.RawMessage } `json:"result"`            // Anthropic
 
 	raw json.RawMessage
+}
+
+type batchResponse struct {
+	Status int             `json:"status_code"`
+	Body   json.RawMessage `json:"body"`
 }
 
 // storedUsage retrieves the usage of a pending charge from its origin.
@@ -61,7 +66,7 @@ func (n *Proxy) storedUsage(ctx context.Context, x *ledger.Charge) (usage meteri
 			path = root + "/files/" + top.OutputFile + "/content"
 		}
 		err := c.readResults(ctx, path, query, header, func(r *result) {
-			if body := append(r.Response.Body, r.Result.Message...); bytes.HasPrefix(body, []byte("{")) { // a failed request has none
+			if body := append(r.Response.Body, r.Result.Message...); bytes.HasPrefix(body, []byte("{")) && r.Response.Status < http.StatusBadRequest { // a failed request is free
 				usage.AddResult(c.of.Pricing, x.Call.Millis, body, true)
 			}
 		})
