@@ -218,3 +218,28 @@ func TestBudgetsWorkDuringAnUpgrade(t *testing.T) {
 		}
 	})
 }
+
+func TestUnrecordedCallsAreLimited(t *testing.T) {
+	runCluster(t, ledger.Format4, func(c *testCluster) {
+		n := &testNode{c: c, ctx: c.t.Context()}
+		n.Keeper = New(Config{Cluster: n, FS: vfs.NewMem()}) // it does not run, so it records nothing
+		n.open()
+		n.finished = make([]*entry, maxUnrecorded-1)
+		for _, want := range []string{"", "calls_full"} {
+			if got := new(origin).call(n); got != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		}
+	})
+}
+
+func TestHistoryIsLimited(t *testing.T) {
+	h := history{}
+	for i := range maxHistories + 1 {
+		class := Class{Model: fmt.Sprint(i)}
+		h.note(class, usage{}, usage{tokens: 5})
+		if len(h) > maxHistories || h[class].tokens != 5 {
+			t.Fatalf("%d classes; the last has %+v", len(h), h[class])
+		}
+	}
+}

@@ -124,3 +124,16 @@ func TestDelayOfOneResultHoldsNoOther(t *testing.T) {
 		}
 	})
 }
+
+func TestBatchWithoutATotalIsNotFree(t *testing.T) {
+	runMetered(t, 1, func(w http.ResponseWriter, r *http.Request) {
+		io.WriteString(w, `{"id":"b","status":"completed","request_counts":{"failed":1}}`)
+	}, func(t *testing.T, m metered) {
+		m.limit(5, "m=3/15")
+		m.post("/v1/batches", largeBatch)
+		m.Advance(2 * time.Minute)
+		if got := m.spent(); got < 0.75 {
+			t.Errorf("spent %g; want the estimate", got)
+		}
+	})
+}

@@ -106,7 +106,7 @@ func rejected(status int) bool {
 func (m *Meter) price(reported string) *Price {
 	price := m.prices.Resolve(cmp.Or(reported, m.prompt.model), m.now)
 	requested := m.prices.Resolve(cmp.Or(m.prompt.model, reported), m.now)
-	addsProvider := strings.Contains(requested.Model, "/") && strings.HasSuffix(undated(m.prompt.model), "/"+undated(reported))
+	addsProvider := requested != price && strings.Contains(requested.Model, "/") && strings.HasSuffix(undated(m.prompt.model), "/"+undated(reported))
 	if requested.Source < price.Source || requested.Source == price.Source && (price.Model == "*" || addsProvider) {
 		return requested
 	}

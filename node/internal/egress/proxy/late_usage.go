@@ -40,8 +40,11 @@ type streamBody struct {
 
 // Close first reads the rest of an answered call, in case a failed write has ended the relay.
 func (b streamBody) Close() error {
-	for err := error(nil); err == nil && b.c.awaitsUsage.Load(); {
-		_, err = b.Read(make([]byte, chunkBytes))
+	if b.c.awaitsUsage.Load() {
+		buf := make([]byte, chunkBytes) // the redactor needs longer reads than io.Discard makes
+		for err := error(nil); err == nil; {
+			_, err = b.Read(buf)
+		}
 	}
 	return b.readCloser.Close()
 }

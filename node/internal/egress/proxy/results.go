@@ -74,7 +74,7 @@ func (n *Proxy) storedUsage(ctx context.Context, x *ledger.Charge) (usage meteri
 			return usage, err
 		}
 		usage = metering.Charge{Model: x.Call.Model, Estimated: true} // the batch's totals do not show the size of each prompt
-	} else if isBatch && (top.Status != "completed" || top.Requests.Failed >= max(top.Requests.Total, 1)) { // no request has succeeded
+	} else if isBatch && (top.Status != "completed" || top.Requests.Total > 0 && top.Requests.Failed == top.Requests.Total) { // no request has succeeded
 		return usage, nil
 	}
 	if !usage.AddResult(c.of.Pricing, x.Call.Millis, top.raw, isBatch) {
