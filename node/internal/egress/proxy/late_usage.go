@@ -5,6 +5,7 @@ package proxy
 
 import (
 	"context"
+	"io"
 	"time"
 
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -41,10 +42,7 @@ type streamBody struct {
 // Close first reads the rest of an answered call, in case a failed write has ended the relay.
 func (b streamBody) Close() error {
 	if b.c.awaitsUsage.Load() {
-		buf := make([]byte, chunkBytes) // the redactor needs longer reads than io.Discard makes
-		for err := error(nil); err == nil; {
-			_, err = b.Read(buf)
-		}
+		_, _ = io.Copy(io.Discard, b) // the meter sees whatever arrives
 	}
 	return b.readCloser.Close()
 }
