@@ -92,6 +92,7 @@ func (x *laneRig) run(spec api.TaskSpec, agent string) laneStart {
 func (x *laneRig) finish(s laneStart) {
 	s.end <- nil
 	x.AwaitState(s.task, "completed")
+	x.Advance(time.Millisecond) // the completion is visible before its agent waits for work again
 }
 
 func (x *laneRig) noStart(d time.Duration) {
