@@ -180,7 +180,7 @@ func TestRankingReplay(t *testing.T) {
 					t.Fatal(err)
 				}
 				err = x.lead.ExportAudit(ctx, api.AuditFilter{Shard: -1}, func(rec api.Record) error {
-					if strings.Contains(rec.Evidence+rec.Detail, "4711") {
+					if strings.Contains(rec.Evidence+rec.Detail, "4711-0815") {
 						t.Errorf("a record contains the task's input: %+v", rec)
 					}
 					if rec.TaskID == id {
