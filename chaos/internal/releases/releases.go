@@ -24,6 +24,7 @@ var All = []Release{
 	{"2074e12", ledger.Format2},
 	{"688a257", ledger.Format2},
 	{"554ff1b", ledger.Format3},
+	{"e3ee4be", ledger.Format4},
 }
 
 // git runs a git command at the top of the repository. If the release's commit
