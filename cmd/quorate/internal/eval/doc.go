@@ -14,4 +14,48 @@
 //
 // The package does not import the node. CEL, JSON Schema and the reading of a judge's reply come from
 // the node's quality gates, through [Gates].
+//
+// # Candidates
+//
+// --agent and --each-agent use the affinity key agent:ID, so a fleet's requirements still apply. If the named agent has
+// left and another takes its task, that result is omitted. With --fleet, --each-agent skips other fleets' dedicated
+// agents.
+//
+// # Leaked answers
+//
+// A set gives its answers away in these cases:
+//   - Repeating the task, or one of its fields, reaches --min-score: Omit the field with --input-field. Score choices
+//     and passages with exact instead of contains. Shuffle the choices if one position is nearly always correct.
+//   - A field other than the usual input fields contains the answer in more than half of the cases: Omit it. If the
+//     agent's job is to find the answer there, add --allow-answer-in NAME.
+//
+// In "agent test", a result that repeats the input is wrong without asking a judge, unless it is the expected value.
+//
+// # Statistics
+//
+//   - SHARE: CORRECT divided by TOTAL, which includes errors and unanswered cases.
+//   - 95%-INTERVAL: The Wilson interval for the number of distinct cases. --repeat does not narrow it.
+//   - MEDIAN: The time from the start of a task to its completion, without the queue. It covers the tasks whose shards
+//     have a replica on the responding node.
+//
+// Candidates are compared case by case. A failed attempt counts as not correct; unanswered and unscored runs are left
+// out. With --repeat, the candidate with the higher share of correct runs wins the case.
+//
+//   - The p-value comes from the exact two-sided sign test of cases won and lost, which is McNemar's exact test without
+//     repeats. A difference is significant below 0.05.
+//   - The interval is Newcombe's for paired proportions. It is widened to include 0 if the difference is not
+//     significant.
+//   - Up to five candidates are compared in all pairs, and more with the first. The p-values are Holm-adjusted.
+//   - Agents that shared the cases, and have fewer than half in common, are compared as independent samples and marked
+//     unpaired.
+//
+// # Verdicts
+//
+// Each correct or wrong result is reported with POST /v1/tasks/ID/verdict, together with the digest of the set. The
+// digest covers the tasks and scorers, but not the file's name or encoding. A submitter token is enough. If the cluster
+// rejects verdicts, the command warns and still scores the results.
+//
+// A withdrawal gives each task a verdict audit record, through DELETE /v1/tasks/ID/verdict. A certificate that was
+// earned on the set is revoked if the run was an "agent test". One that was revoked for bad results is restored, unless
+// the remaining evidence is bad too or the agent has changed. Older evidence that a long run displaced does not return.
 package eval

@@ -18,4 +18,57 @@
 //
 // One mutex guards all state. It is held during journal writes, which are not synced, and never
 // during a request to the cluster.
+//
+// # Shares and reservations
+//
+// Each node holds a share of each limit, which the ledger grants only while spending and shares together fit the limit.
+// Beyond its calls in flight, a node asks for at most a sixteenth of the unspent amount. It returns its surplus when
+// another node waits, when the limit is lowered, and after 30 s without calls (2 s for a task's limit).
+//
+// A call reserves its quote, plus the amount by which the node's recent calls with the same credential, model and
+// method and a similar output limit exceeded theirs. That excess rises at once, and falls by an eighth of the
+// difference with each cheaper call. When the call ends, its usage replaces the reservation. The last remainder admits
+// one call at a time, whatever its quote.
+//
+// Calls that continue a response, conversation or cache of unknown size have their own excess. Until one succeeds, each
+// reserves 400,000 input tokens, but at most a quarter of the limit. If that would leave too little for other calls,
+// the call waits for up to 45 s, and then reserves only its quote.
+//
+// "quorate chaos run" checks the overdraft bound against a mock provider's own bill.
+//
+// # Attribution
+//
+// A call is charged to the fleet of the task that the agent holds, or otherwise to the agent's fleet. With a --while
+// registered credential, an agent without a task is charged alone. If it then leases a task through another node, that
+// can remain so for 0.1 s. A task's costs count towards its root and its 31 nearest ancestors; 256 ancestors are
+// followed. For exact costs per task, a worker must send X-Quorate-Task if its tasks call a model in their first
+// milliseconds, before the node has seen the previous task's outcome.
+//
+// Under a limit per task, a call without X-Quorate-Task is rejected with call_not_allowed if its caller runs several
+// tasks through one node that count against different limits. The call first waits up to 2 seconds for reports of
+// starts and outcomes. Prefetched tasks do not count, but delay it by 0.2 seconds.
+//
+// A task's usage is deleted once the task has finished and its tree has made no call for 7 days. If a budget tracks
+// more than 32,768 tasks, the finished ones that have been idle longest go earlier. A budget with --task stays until
+// you remove it.
+//
+// # Cost rows
+//
+// A call belongs to the day on which it began, and appears about half a second after it ends. A call without tokens or
+// cost, such as a call to GitHub, appears only in the audit log.
+//
+// The breakdowns by agent and by task each hold up to 4,194,304 rows; beyond that, the oldest day loses that detail
+// early. A filter by task or agent cannot match calls whose detail has expired; the response then gives the first
+// complete day in tasks_since or agents_since.
+//
+// # Node failures
+//
+// A node appends the start and the end of each call to calls.journal in its data directory, without syncing it.
+//
+//   - Shutdown with SIGTERM: The node records its calls and returns its shares.
+//   - The node is unreachable: Its shares are unaccounted, and "quorate doctor" reports them. A call that needs them
+//     gets budget_spent after 5 s, with a retry delay of a minute. Its --open slots are free after 30 s.
+//   - Restart after a crash or SIGKILL: Finished calls are recorded exactly once. Calls that were in flight are
+//     recorded with status 0, as estimates that can be corrected: a stream at its usage so far, and another call at its
+//     likely cost. The rest of the shares is returned.
 package budget

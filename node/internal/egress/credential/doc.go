@@ -9,4 +9,9 @@
 //
 // A credential or budget that a fleet's administrator stores is fleet-managed. Every other one can be
 // changed only by a cluster administrator, even if it names a fleet. Names are unique in the cluster.
+//
+// # Updates
+//
+// Concurrent updates do not undo each other: the loser of a race is applied again, and fails with revision_conflict
+// after 16 losses. You can put back a credential or budget as the API lists it. Read-only fields are ignored.
 package credential

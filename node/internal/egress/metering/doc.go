@@ -8,4 +8,65 @@
 // model without a price gets the fallback price. Both mark the charge, as does usage that is not fully understood.
 //
 // Costs are computed in integers and rounded once per call.
+//
+// # The quote
+//
+// The proxy reads a model request completely before it sends it, and budgets reserve the resulting quote. It has these
+// parts:
+//   - Input: One token per four bytes of the request, uncached. An inline image, sound or document counts one token per
+//     256 bytes, and at least 1,600.
+//   - Input that the request only refers to, such as a file, a URL or a provider's tool: 8,192 tokens.
+//   - An earlier response that recently passed through this node: Its input and output tokens in addition.
+//   - Output: 2,048 tokens, or the output limit if that is lower; times "n" or candidateCount. A request in a batch
+//     counts its whole limit, or else 4,096 tokens.
+//   - Fee per call: The price's "request" option.
+//
+// A request above 4 MiB waits in an encrypted temporary file in the data directory, so memory does not grow with its
+// size. Requests to other APIs, such as GitHub's, are streamed and not read.
+//
+// # The charge
+//
+// Usage is read from JSON, server-sent events and JSON arrays of any size, for OpenAI's chat completions, responses and
+// embeddings, Anthropic's messages, Google's generateContent and interactions, Bedrock's converse and invoke with their
+// event streams, and Ollama's chat, generate and embed. It includes cache reads and writes, reasoning, tool-use prompts
+// and Anthropic's iterations. Compatible services work under any path prefix.
+//
+// OpenAI-compatible streams report usage only on request. The proxy therefore sets stream_options.include_usage, and
+// removes the usage from the stream unless the caller asked for it. If the origin rejects the option, the proxy sends
+// the original request.
+//
+// The charge depends on how the call ended:
+//   - The response reports its usage: That usage.
+//   - The provider ran a tool whose fee is unknown: image generation, file search, code execution, Google's search
+//     grounding, or a web search without a "search" price: The reported usage without that fee, marked as an estimate.
+//   - No usage, an unreadable response, a timeout, a cut connection, text after the last usage, or a caller that
+//     leaves: An estimate. If the caller leaves after the finish reason, the proxy first waits up to 2 s for the usage.
+//   - Status 502, 504 or 520 to 524 from the origin, which may hide a finished call: An estimate.
+//   - Any other error status, a redirect, a stream that holds only an error, or no connection to the origin: Nothing.
+//   - Listing models, counting tokens, or retrieving a stored response or batch: Nothing.
+//   - A background response or interaction: An estimate, at least the last settled usage of that credential and model,
+//     until its usage settles it.
+//   - Creating a batch: An estimate at batch prices, with each request at its output limit. The results settle it. The
+//     proxy turns Anthropic's results_url into a path, so that the SDKs download the results through it.
+//
+// An estimate uses the reported counts, and otherwise one token per four bytes of the request and of the generated
+// text. If the output did not arrive, it assumes the output limit, but at most 4,096 tokens.
+//
+// A gateway states a call's cost as follows:
+//   - LiteLLM: The header x-litellm-response-cost, unless it is 0.
+//   - OpenRouter: usage.cost. With is_byok, usage.cost_details.upstream_inference_cost is added.
+//   - Any other: usage.cost or usage.cost.total_cost, even if it is 0.
+//
+// Unless the response states its cost, reported usage is charged but marked as an estimate if:
+//   - it has an unknown field that is not zero or empty, or its counts do not add up;
+//   - its service tier, audio tokens or generated images have no price, or it does not confirm the requested tier;
+//   - a surcharge may apply, as for Anthropic's inference_geo or a Bedrock guardrail.
+//
+// The cluster polls for pending usage, across restarts: every 30 s or sooner in the first hour, every 11 minutes after
+// a day, and whenever a caller retrieves or deletes the response or batch. Periodic polls honor Retry-After. Metrics
+// count the call when polling ends. A batch with a result above 32 MiB is charged its reported totals, as an estimate.
+//
+// If a credential declares no model API, a call is charged if it names a model at a known endpoint, or if its response
+// reports usage. Other endpoints pass a spent budget unless the credential was charged in the last 31 days. "quorate
+// doctor" asks for a declaration after the first charge.
 package metering

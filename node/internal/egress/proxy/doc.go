@@ -13,4 +13,49 @@
 // A [Drain] lets calls finish before a node stops.
 //
 // Calls are recorded in the audit log in batches.
+// These audit records are written twice a second, and recovered after a crash.
+//
+// # Headers and bodies
+//
+// The proxy removes every header and query parameter that contains the token. It forwards other parameters, and headers
+// with underscores, unless they spell a header that the proxy removes or sets. It also removes X-Forwarded-* headers,
+// and cookies in both directions. If a response contains the secret, the proxy replaces it with asterisks. To find it,
+// the proxy decodes gzip, deflate, zstd and, except in a slim build, Brotli. It rejects other encodings.
+//
+// URLs of the origin in the headers Link, Location, Content-Location, Operation-Location and X-Goog-Upload-URL are
+// rewritten to lead through the proxy. Other URLs, such as a foreign Location in a 201 response, and URLs in bodies are
+// unchanged. A reverse proxy should set X-Forwarded-Host and X-Forwarded-Proto, and X-Forwarded-Prefix if it adds a
+// path prefix. "quorate local" sets the first two. Behind nginx with default settings, links are relative.
+//
+// # Redirects to other origins
+//
+//   - Only downloads are followed: GET, HEAD, and status 303. Each of at most five redirects needs a rule.
+//   - The target gets no secret, no token and no body. Of the caller's headers it gets only Accept, Range, User-Agent,
+//     If-Range, If-None-Match and If-Modified-Since.
+//   - A target whose URL contains the secret is refused.
+//   - The target's certificate is checked against the system CAs, and its address like an origin's.
+//
+// # Rate limits of the origin
+//
+// The proxy, webhooks and remote agents read errors by one rule:
+//   - Status 429 means that the server did nothing.
+//   - The delay is that of Retry-After, or else the one in a 429's body, such as Google's retryDelay.
+//   - A 429 or 5xx response with a delay is a shared limit. Without a delay, it affects only its own request, and
+//     defers that request's task if the task then fails.
+//   - A 429 for an unpaid account or an oversized request, such as insufficient_quota, is an ordinary error.
+//
+// A shared limit starts a hold. Calls that name no model share one hold. The probe is the first call after a delay of
+// up to a minute, or one call every 30 s during a longer delay. A probe is an ordinary call. The hold ends when the
+// origin answers it with neither a shared limit nor 5xx. After the delay, it also ends if the origin has not rejected
+// the probe within 5 s. Holds are kept in memory. A node that has restarted learns of one from its next call or another
+// node's probe.
+//
+// # Draining
+//
+// When --call-drain ends, the node aborts the remaining calls, records the costs of all, and exits within a few
+// seconds. A second signal ends the process at once.
+//
+// During the drain the node keeps its leases and shards, fails /readyz, and rejects new calls with 503 draining before
+// they reach the origin. "quorate local" and gateways send such a call to another node if its body has a known size of
+// at most 4 MiB.
 package proxy

@@ -21,4 +21,27 @@
 //
 // The format and parser are in pack.go, the operators in check.go, field lookup in fields.go, the
 // evaluator in evaluate.go, and the example packs in packs/.
+//
+// # Recorded decisions and replay
+//
+// A rule's decision records a field as "present". It records the field's digest only if the value is a boolean, is
+// empty or appears in the rule, or if the rule lists the field under evidence and the task has no such data class.
+//
+// A replay decides each action from the first available source:
+//  1. The recorded decision, for each rule that is the same as in the version that decided. The effects of the fleet's
+//     other packs stay as they were.
+//  2. The task, for up to 20,000 actions, unless it was rejected, deleted or erased.
+//  3. The decision's record. It says which of the fields that rules read were present, and has a digest of some values.
+//     That decides "exists", and often "equals", "in" and not_in. Any other condition is "unknown", with the name of
+//     the missing field.
+//
+// # Tickets
+//
+// The audit log keeps a ticket as text, even after an erasure. It is therefore recorded only if it has at most 128
+// letters, digits and #_./:-, and does not overlap another string or number in the task's input or context, such as the
+// ID of a person. Otherwise the report shows "withheld". Ignoring case, a ticket and a value overlap if:
+//   - One contains the other, and the shorter has at least four characters: CHG-1002 and fix/chg-1002.
+//   - The value contains a word or number of the ticket that has at least four characters: R-88231 and cust-88231.
+//     Years from 2000 to 2099, http and https do not count.
+//   - The value is a whole word or number of the ticket, and has at least two characters: R-52 and 52.
 package compliance

@@ -9,4 +9,16 @@
 // Cluster gates are matched and read when the result arrives, so they apply to tasks that were
 // already queued or running, and a faulty gate can be fixed while tasks are pending. Results of tasks
 // without a gate bypass this package.
+//
+// Evaluating a gate costs one more log entry. To keep a check from the authors of a result, up to 256 authors of
+// deleted steps and grandchildren are remembered.
+//
+// # Where a rejection's reason appears
+//
+// The submitter finds the reason in the task's "error": in "submit --wait", "task get", "task why", MCP's await_task,
+// an A2A status message, or a /wwa handoff's "reason".
+//
+// The agent gets "reason" in the response to its completion, or "why" from MCP's finish_task. SDK workers and "quorate
+// agent run" log it; "task complete" and "action run" print it to standard error. A check's verdict arrives after the
+// response to the agent.
 package quality

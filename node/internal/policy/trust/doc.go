@@ -17,4 +17,48 @@
 //
 // Before ledger format 3, each node keeps its counts in a file (file.go). The control leader, whose
 // counts the API showed until then, imports its own once.
+//
+// # Ranking
+//
+// The success rate counts at its upper confidence bound (UCB): the estimate plus 1.3 standard deviations, plus 0.7
+// successes. The estimate starts from the confidence in the manifest, or 0.5, so "quorate agent list" can differ from
+// the plain share in "agent evidence". A new agent, version or capability gets an extra bonus for its first three
+// results, so it is tried even beside a perfect agent. An agent loses work once its bound falls below that of another.
+// If an agent serves review:* and the targets rarely repeat, its results for all targets count together.
+//
+// If some of the last 24 results are significantly worse than the earlier ones, only those count for ranking. That
+// takes three failures in a row after a perfect record, and five after 90 % success. The agent is tried again after the
+// time that it usually takes for 32 results, and after at least a minute unless the change may be bad luck.
+//
+// The report rate is "(completed + failed + 1) / (completed + failed + lost + 2)", where "lost" counts leases that
+// ended without a report. It also orders candidates for fleet leader and requests for reservations. The API calls it
+// "trust" or measured_trust, although an agent that reports only failures has a high report rate.
+//
+// An agent whose heartbeat says "degraded" or busy ranks below healthy agents. A stuck, offline or draining agent is
+// not recommended.
+//
+// # Suspension
+//
+// Each suspended agent still gets one trial task every 5 s. While a substitute completes tasks, the pause doubles up to
+// 30 s. A replica whose own last task succeeded is exempt from the failures of the others. Nodes keep runs of failures
+// in memory.
+//
+// The certificate stays valid and shows "suspended", and the evidence shows "degraded". "quorate task why" and "quorate
+// doctor" report queued work that a requirement leaves without an agent; the doctor reads ten pages of ready tasks.
+//
+// # Storage
+//
+// The evidence, counts, uptime and daily scores are replicated to every node and included in backups.
+//
+//   - Attempts end: Each shard's leader replicates them in one batch every 5 seconds. Nodes with a replica of the shard
+//     count them immediately.
+//   - The cluster is idle: Nothing is written, except at midnight UTC for scores that changed.
+//   - A node fails or is replaced: Another replica of the shard sends the batch.
+//   - Backup: It first replicates every attempt that was acknowledged before it started.
+//   - All replicas of a shard crash: Attempts since the last batch, and the evidence from failed attempts at unfinished
+//     tasks, can be lost. None is counted twice.
+//   - The control shard is unavailable: A node keeps up to 262,144 pending outcomes per shard, then discards the older
+//     half.
+//   - The cluster is down: Uptime continues in each agent's last state. The time between a backup and its restore does
+//     not count.
 package trust

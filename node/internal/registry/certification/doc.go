@@ -15,4 +15,20 @@
 //
 // This package also stores each fleet's certification requirements. Package eligibility applies them
 // when work is assigned.
+//
+// # The test fleet
+//
+// The tasks run without approval in a temporary fleet that only the tested agent serves. It is open, so agent tokens
+// without a fleet can see and cancel them. Its name, which the audit log records, is agent-test- and 26 random base32
+// characters. Such a fleet accepts tasks only while an administrator has reserved it.
+//
+// The cluster sees only the set's digest, so it trusts the administrator to run that set.
+//
+// # Revocation
+//
+// A revocation needs a share of correct answers, for one certified capability or action, that is 15 points below the
+// test's --min-score, or below 50 %. Chance must also be ruled out: the log-likelihood ratio against that score must
+// reach 9 for all answers, or 18 for the latest. At 0.9, that takes four wrong answers from a new version, or eight in
+// a row after a good record. Evidence from all fleets counts, including "quorate eval". The version cannot be certified
+// again until its evidence recovers. A revocation writes an audit record and a warning in the log.
 package certification

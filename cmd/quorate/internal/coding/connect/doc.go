@@ -4,4 +4,18 @@
 //
 // A settings file is backed up and the change is recorded before the file is modified, so Disconnect
 // can restore every byte even after a crash. Symlinks and other users' files are never modified.
+//
+// # Model calls through the proxy
+//
+// With --through-proxy, these settings point each agent at the credential proxy:
+//   - Claude Code: env.ANTHROPIC_BASE_URL and apiKeyHelper in ~/.claude/settings.json.
+//   - Codex: the model provider quorate in ~/.codex/config.toml.
+//   - opencode: provider.anthropic.options in ~/.config/opencode/opencode.json.
+//   - Gemini CLI: none; "quorate connect" prints the command to start it with.
+//
+// Each agent uses its own Quorate token as its API key. Claude Code, Codex and Gemini CLI get the token from "quorate
+// local --key". opencode reads it from a file that only you can read.
+//
+// If nothing responds at the --local address, "quorate connect" installs it as a user service that starts at login, or
+// else prints the command. If another provider is configured, the command only prints the lines to add.
 package connect

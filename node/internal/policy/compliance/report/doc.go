@@ -15,4 +15,34 @@
 //
 // Verify also rebuilds each row from its proved records. Changing the text of a row, or anything in a report
 // from an export, therefore requires a new version of the format.
+//
+// # Contents
+//
+//   - Periods without a pack: Each time that a fleet had no bound or pinned pack for the regulation, and the actions
+//     that were submitted or ran then. For a fleet that never had one, actions are only counted, unless you name it
+//     with --fleet.
+//   - Rule changes: Every change to a control of the fleet or of all fleets, with the person, token, and old and new
+//     value. Controls are packs, bindings, gates, fleet settings and policies, pauses, limits, schedules, tokens,
+//     permits, credentials, budgets, webhooks, remote agents and blueprints.
+//   - Actions in scope: Each action requested in the period that a rule for the regulation evaluated, or that names the
+//     regulation. A row has the requester, agent, approver, ticket, article, decision and outcome. A child task's row
+//     also names its parent and the people behind it.
+//
+// Replacing a pack with a weaker one hides no action. If no rule for the regulation evaluated a task, but a rule of a
+// pack that its fleet had earlier selects it, the task is in scope and has a finding that names that pack
+// (selected_by_removed_pack in JSON). This needs the earlier pack's text, so do not delete it; the report for the
+// period of the replacement warns if it is missing.
+//
+// A reader who cannot see every fleet gets no names or values of shared tokens, permits, credentials, budgets, webhooks
+// and remote agents, and no values of a control that moved to another fleet. Values are also omitted beyond 32 MiB per
+// report. The first 1,000 actions include their audit records and proofs; --proofs changes that number.
+//
+// # Signatures
+//
+// A majority of the nodes signs the seal of a cluster's report, whether it is HTML, JSON or /wwa evidence. A missing or
+// foreign signature fails verification. ledger/proof/FORMAT.md specifies the seal.
+//
+// For an unsigned report from a cluster, --rows-only proves that each row with proofs matches records in the signed
+// log. Deleted or added rows, totals and the period are not checked. A report in version 2 of the format still
+// verifies, but lists only changes of packs, bindings, pins and gates.
 package report
