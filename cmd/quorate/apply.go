@@ -22,7 +22,20 @@ type applyCmd struct {
 	ExitCode    bool     `env:"-" help:"Exit with 1 if anything differs. With --dry-run, this detects drift."`
 	Prune       bool     `env:"-" help:"Also delete the stored objects of every kind that the files omit and that admins of your level wrote. Try it with --dry-run first."`
 	Fleet       string   `env:"-" help:"Change and prune only this fleet's objects, and use it as the default fleet_id."`
-	JSON        bool     `name:"json" help:"Print JSON."`
+	JSON        bool     `name:"json" help:"Print each object's action, status and changed fields as JSON."`
+}
+
+func (*applyCmd) Help() string {
+	return `A file must state "closed" for a closed fleet, and fleet_id for a credential or webhook that has one. A retention needs its period, and keys_ms defaults to tasks_ms.
+
+With --prune:
+
+  - An empty or missing file, or a directory without files, is an error.
+  - A closed fleet's record is never pruned, because deleting it would open the fleet. Its other objects are pruned. Delete the record with "quorate fleet remove".
+  - Objects in use, such as bound packs, and those that you may not delete are kept and reported.
+  - fleet_settings, growth and replication are never reset.
+
+The exit code is 0 on success, whether or not anything differs; 1 if the cluster rejects an object, a write fails or, with --exit-code, anything differs; and 2 if a file or a reference cannot be read.`
 }
 
 func (c *applyCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -131,6 +144,14 @@ type exportCmd struct {
 	apiFlags `embed:""`
 	Fleet    string `help:"Export only this fleet's objects. Default: all that you may manage."`
 	JSON     bool   `name:"json" help:"Print a JSON array, which apply also accepts, instead of YAML."`
+}
+
+func (*exportCmd) Help() string {
+	return `Export and apply need the admin role. A fleet's admin can apply, export and prune only what it could change with other commands.
+
+Secrets are not exported. A new credential or webhook needs one. A stored one keeps its secret unless you give another, so an export applies unchanged to the same cluster. Changing a credential's origin, header or ca needs the secret again, so that it never goes to another host.
+
+The object {kind: prune_scope, fleets: [payments]} limits pruning to some fleets. The export of one fleet starts with it, so that it cannot prune the others.`
 }
 
 func (c *exportCmd) Run(ctx context.Context, con console, cl *client.Client) error {

@@ -26,6 +26,14 @@ type blueprintAgentCmd struct {
 	logFlags  `embed:""`
 }
 
+func (*blueprintAgentCmd) Help() string {
+	return `The agent runs only the commands with the allowed digest. A replaced blueprint must be allowed again. setup_script never runs.
+
+Commands run in order with "sh -c", as the agent's user and without the QUORATE_ variables. There is no sandbox. Processes that a check leaves behind are killed.
+
+The agent reports the operating system, architecture, CPUs, memory, GPU and free disk. Outside Linux, pass --ram, --gpu and --disk; the record then says "declared".`
+}
+
 // Run serves verification requests until it receives a signal. It runs only the checks that it read
 // at the start, whatever the cluster or a task says later.
 func (c *blueprintAgentCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -72,6 +80,12 @@ type blueprintVerifyCmd struct {
 	Agent    string        `env:"-" placeholder:"ID" help:"Run the checks on the host of this agent, and record its hardware and the results. See quorate blueprint agent."`
 	Wait     time.Duration `default:"1m" env:"-" help:"How long to wait for the agent, in addition to the time limits of the checks."`
 	JSON     bool          `name:"json" help:"Print the blueprint as JSON."`
+}
+
+func (*blueprintVerifyCmd) Help() string {
+	return `The cluster compares the hardware with the blueprint and reads the results from the agent's task. If everything passes, the blueprint is verified. Otherwise "verify" exits with 1, and an earlier verification stays. The last 8 runs are kept, including failed ones. They are the host's own account.
+
+A blueprint without checks is verified on its hardware alone. To record a test that you ran yourself, describe the system instead: "quorate blueprint verify small 'Debian 13, 32 GB, RTX 4090'".`
 }
 
 // Run verifies a blueprint. It fails if a check fails.

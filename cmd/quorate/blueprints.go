@@ -22,12 +22,27 @@ type blueprintCmd struct {
 	Remove blueprintRemoveCmd `cmd:"" help:"Delete blueprints."`
 }
 
+func (*blueprintCmd) Help() string {
+	return `Agents receive a qualified action, such as deploy@small:web, unchanged. A capability's max_concurrent limit counts qualified tasks separately.
+
+Whatever restricts or filters "deploy" covers it: rule and manifest triggers, reports, replays, gates, certificate requirements, and the "action" filter of task lists, bulk cancellation, the audit log and webhooks. Permissions do not: --auto-approve and a manifest's auto_approve need deploy@small:*.
+
+  - A setting that names deploy@small applies to neither "deploy" nor deploy@large.
+  - A rule's validation of "action" or "verb" must hold for both the plain and the qualified form. If it names the qualified form, as in task.action == "deploy@small", it is checked against that form only.
+  - In an embedded node, policy.Func is called for both forms, and the stricter decision applies.
+  - Qualifiers do not affect autonomy, credentials or budgets.`
+}
+
 type blueprintMatchCmd struct {
 	clusterView `embed:""`
 	RAM         float64 `placeholder:"GB" help:"Memory in GB. Default: detected on this host."`
 	GPU         string  `help:"GPU vendor, such as nvidia. Default: detected on this host."`
 	Disk        float64 `placeholder:"GB" help:"Free disk space in GB. Default: detected for the current directory."`
 	OS          string  `help:"Operating system, such as linux. Default: detected on this host."`
+}
+
+func (*blueprintMatchCmd) Help() string {
+	return `A fit is optimal with the recommended memory, compatible with the minimum, and minimal if the host's GPU is not one of the blueprint's. Below a minimum, it is insufficient_ram or insufficient_disk.`
 }
 
 func (c *blueprintMatchCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -58,6 +73,12 @@ func (c *blueprintMatchCmd) Run(ctx context.Context, con console, cl *client.Cli
 type blueprintListCmd struct {
 	clusterView `embed:""`
 	All         bool `help:"Include unverified blueprints."`
+}
+
+func (*blueprintListCmd) Help() string {
+	return `The list shows the evidence of the current versions of a blueprint's agents next to the submitter's claims.
+
+/v1/blueprints, also under /wwa, follows the Works With Agents specification. Responses have no ETag; their "version" field changes whenever the list changes.`
 }
 
 func (c *blueprintListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -99,6 +120,19 @@ type blueprintSubmitCmd struct {
 	File     string `arg:"" help:"Markdown file with YAML front matter, or - for standard input."`
 }
 
+func (*blueprintSubmitCmd) Help() string {
+	return `Anyone who can submit tasks can submit a blueprint; only an administrator can verify it. One submitted with a fleet's token is visible only to that fleet, whose administrator can verify and remove it. To replace a verified blueprint, remove it first.
+
+The file may be UTF-8 or UTF-16, with any line endings. Unknown fields are ignored, except within a check. A list or mapping under a misspelling of "checks", such as "check", is rejected. tokens_per_sec may be text, such as "~20 on a laptop".
+
+A check has these fields:
+
+  - name, run: Required. The command must exit with 0. A blueprint has at most 16 checks.
+  - expect: Text that the last 1 MiB of the standard output must contain.
+  - "metric: tokens_per_sec": The last line of the output is the measured throughput. "blueprint list" shows it next to the claim.
+  - timeout_seconds: Default 60, at most 3600.`
+}
+
 func (c *blueprintSubmitCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	b, err := readText(con.in, c.File)
 	if err != nil {
@@ -114,6 +148,10 @@ func (c *blueprintSubmitCmd) Run(ctx context.Context, con console, cl *client.Cl
 type blueprintRemoveCmd struct {
 	apiFlags `embed:""`
 	ID       []string `arg:"" help:"Blueprint IDs."`
+}
+
+func (*blueprintRemoveCmd) Help() string {
+	return `Certificates for a removed blueprint no longer meet a blueprint requirement. Those of the tier blueprint are revoked.`
 }
 
 func (c *blueprintRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {

@@ -23,14 +23,24 @@ type budgetCmd struct {
 	Remove  budgetRemoveCmd  `cmd:"" help:"Delete budgets."`
 }
 
+func (*budgetCmd) Help() string {
+	return `A call waits if calls in flight have reserved the remainder of a limit, or occupy every --open slot. After a minute it gets 429 budget_busy. At each node, calls for higher-priority tasks go first. Nodes that wait take turns.
+
+A spent limit per task returns 429 budget_spent with "retry: no". A rejection that lasts more than a minute has the header "x-should-retry: false". The OpenAI and Anthropic SDKs then raise an error instead of sleeping until the reset.
+
+A node that cannot reach the control shard's leader returns 503, because a money or token limit may have been lowered. A node that has not reached it since starting rejects all calls.
+
+Free endpoints, such as a list of models, and credentials that are not a model API work after the money or tokens are spent.`
+}
+
 type budgetSetCmd struct {
 	apiFlags   `embed:""`
 	Name       string  `arg:"" help:"Budget name."`
 	Credential string  `help:"Apply only to calls that use this credential."`
 	Fleet      string  `help:"Apply only to calls from this fleet. Default: the token's fleet."`
 	Agent      string  `placeholder:"ID" help:"Apply only to agents whose ID matches; * is a wildcard."`
-	Task       string  `env:"-" placeholder:"ID" help:"Apply only to calls for this task and its descendants."`
-	Each       bool    `help:"Give each agent its own budget instead of a shared one."`
+	Task       string  `env:"-" placeholder:"ID" help:"Apply only to calls for this task and 31 levels of descendants. If it is a child, its top-level task's budget applies too."`
+	Each       bool    `help:"Give each agent its own budget instead of a shared one, except for the limits per task."`
 	Calls      uint64  `help:"Maximum calls per minute."`
 	Tokens     uint64  `help:"Maximum model tokens per day (UTC), as reported in the responses."`
 	Money      float64 `help:"Maximum spend per day, based on the credential's prices."`
@@ -42,6 +52,16 @@ type budgetSetCmd struct {
 	MoneyPerTask   float64 `help:"Maximum spend for each top-level task, or for --task, with all its descendants."`
 
 	FleetManaged bool `help:"Let the fleet's administrators change and delete the budget."`
+}
+
+func (*budgetSetCmd) Help() string {
+	return `--credential, --fleet, --agent and --task select the calls; without them, the budget matches all. A call counts against every matching budget, in the minute, day and month in which it was admitted. A fleet's own budget therefore cannot raise a limit.
+
+A limit counts calls from the moment it is first set. "budget set" replaces all settings, and warns about each one that it removes. It keeps the usage; "budget remove" discards it. A new limit applies on every node when "budget set" returns. Calls in flight finish.
+
+You can set a budget before its credential exists. "budget set" and "quorate doctor" warn until it does.
+
+In the API and in apply, --calls is calls_per_minute, --open is calls_at_once, --money is money_per_day and --tokens is tokens_per_day. The other limits have their flags' names, as in money_per_month. Limits per task never reset.`
 }
 
 func (c *budgetSetCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -98,6 +118,18 @@ func removedSettings(before []api.Budget, now *api.Budget) string {
 
 type budgetListCmd struct {
 	clusterView `embed:""`
+}
+
+func (*budgetListCmd) Help() string {
+	return `For a limit per agent or task, "quorate budget list" shows the one that used most. --json shows the others too, and three amounts for each limit.
+
+  - spent is the sum of the recorded calls, as in "quorate budget costs".
+  - reserved is the shares that running nodes hold for current and next calls.
+  - unaccounted is the shares of failed nodes, which count as spent.
+
+The audit log has a budget_spent record at 80 % and at 100 %. "quorate doctor" warns from 80 %; for a limit per task, it warns for an hour after the task's last call.
+
+"budget list" and "budget costs" show only the fleets that the token may access.`
 }
 
 func (c *budgetListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -183,6 +215,18 @@ type budgetChargesCmd struct {
 	clusterView `embed:""`
 }
 
+func (*budgetChargesCmd) Help() string {
+	return `A charge has one of these states:
+
+  - pending: The origin will report the usage: of a background response or interaction, an interrupted stream of those APIs, or a batch at OpenAI or Anthropic.
+  - estimated: Only an administrator can correct it, as for other interrupted calls and Google's batches.
+  - settled: The origin or an administrator has stated the cost.
+
+To settle a pending charge, the credential must allow GET on the response, or on the batch and its results. Otherwise, or after 7 days, the estimate stays. To count the requests of an OpenAI batch, the proxy downloads its input file. Allow GET /v1/files/*/content; a file that it cannot read is estimated as one request.
+
+"quorate doctor" warns if at least 10, and more than half, of a credential's charges today are estimates.`
+}
+
 func (c *budgetChargesCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	v, err := cl.Charges(ctx)
 	if err != nil || c.JSON {
@@ -201,6 +245,14 @@ type budgetAdjustCmd struct {
 	TokensIn  *uint64  `env:"-" help:"Correct input tokens. Default: unchanged."`
 	TokensOut *uint64  `env:"-" help:"Correct output tokens. Default: unchanged."`
 	Reason    string   `required:"" help:"Reason for the audit log."`
+}
+
+func (*budgetAdjustCmd) Help() string {
+	return `"budget adjust" (PUT /v1/charges/{id}, Client.AdjustCharge) needs an administrator of the whole cluster. Later usage still settles a pending charge.
+
+A correction changes the costs of the call's day, and its budgets unless they have reset. The audit record charge_adjust has both amounts, the caller and the reason.
+
+The last 8,192 estimated calls can be corrected. Calls that were recorded as exact cannot.`
 }
 
 func (c *budgetAdjustCmd) Run(ctx context.Context, con console, cl *client.Client) error {

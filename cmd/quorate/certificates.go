@@ -22,6 +22,14 @@ type agentCertificateCmd struct {
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
+func (*agentCertificateCmd) Help() string {
+	return `The proof covers an audit record and is signed by a majority of the nodes. It names the version, the eval sets and the scores, and contains the SHA-256 digest of the test report, which "quorate agent test ID --out FILE" saves. A verifier must get the public keys from the cluster's operators, not from the agent. A certificate from another cluster, or from a deleted one, is rejected with certificate_foreign.
+
+The certificates of an agent's last 8 tested versions are kept. Each applies again when the agent returns to its version.
+
+GET /v1/certification lists certificates. GET /v1/certification/verify/ID, also under /wwa, returns tier, issued, expires and valid; "certified" is true only for a valid certificate of that tier.`
+}
+
 // Run shows an agent's certificate. It fails if the agent has no valid certificate.
 func (c *agentCertificateCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if c.Withdraw != "" {

@@ -65,6 +65,16 @@ type agentDemandCmd struct {
 	ownerCasesFlags `embed:""`
 }
 
+func (*agentDemandCmd) Help() string {
+	return `A certificate of the required tier or a higher one meets a requirement. The tier blueprint is the exception: it needs a certificate with the test "blueprint", while that blueprint is verified.
+
+--cases requires a score of at least --min-score on exactly that set. Naming sets by digest allows a different set for each capability.
+
+An uncertified agent that declares the action itself gets not_certified. A task must meet every requirement that matches it. Certificates are checked before every lease; a running task may finish. Requirements set for the fleet * apply to every fleet that has none of its own.
+
+PUT /v1/fleets/FLEET/certification takes {"demands":[{"capability":"deploy:*","tier":"certified","eval_set":"sha256:…","min_score":0.95}]}.`
+}
+
 // demands parses --for, which kong has split at commas, and adds the eval set of --cases.
 func (c *agentDemandCmd) demands(con console) (list []api.TierDemand, err error) {
 	for _, s := range c.For {
@@ -136,7 +146,7 @@ type agentTestCmd struct {
 	apiFlags        `embed:""`
 	ID              string        `arg:"" help:"Agent ID. The agent must be running."`
 	Can             string        `placeholder:"ACTION:TARGET" help:"Capability to test. Default: the agent's first capability, or the first that covers the cases."`
-	Limit           time.Duration `help:"Time limit for one test or case, in addition to the time that a test asks the agent to work. Default: 2m, and later tests scale with the agent's speed."`
+	Limit           time.Duration `help:"Time limit for one test or case, in addition to the time that a test asks the agent to work; the whole run has none. Default: 2m for each case and the first general test; later tests get four times as long as the first took, and at least 12s."`
 	Skip            []string      `placeholder:"TEST" help:"Tests to skip, such as those for a role that the agent does not have. The certificate omits them."`
 	Out             string        `short:"o" placeholder:"FILE" help:"Save the report to this file. Its SHA-256 is recorded in the certificate and the audit log."`
 	JSON            bool          `name:"json" help:"Print the report as JSON."`
@@ -144,7 +154,11 @@ type agentTestCmd struct {
 }
 
 func (*agentTestCmd) Help() string {
-	return `The agent receives test tasks in a temporary fleet of its own. With --cases, these are your own cases. Otherwise they test how it handles failures, and each describes the expected behavior in plain text. Run "quorate help certification" for the list of tests and a script that passes them.
+	return `The agent receives test tasks in a temporary fleet of its own. Without --cases, they test how it handles failures. Run "quorate help agent-tests" for the list of tests and a script that passes them.
+
+With --cases, the agent gets only your cases, and may reject all other input. Each case runs once, and an error or a timeout counts as wrong. Cases with the same capability, description, input and context count as one. One case is repeated with a secret added to its context, which must stay out of the result and the logs.
+
+Passing the cases earns the tier certified for the tested capability only. Further runs for the same version add to the certificate, up to 32 results. A certificate expires with its oldest result.
 
 Exit codes: 0 the agent is certified, 1 a test failed, 2 usage error.`
 }

@@ -35,8 +35,20 @@ type complianceCmd struct {
 	Report   reportCmd      `cmd:"" help:"Generate a signed report of rule decisions, approvals, rule changes and gaps."`
 }
 
+func (*complianceCmd) Help() string {
+	return `Rules, gates and certificate requirements share one matcher. It ignores case, surrounding space and blueprint qualifiers, so deploy:* also restricts Deploy@small:web.
+
+If a node cannot parse one of a fleet's packs, it rejects the fleet's new tasks and leases none of its queued ones.
+
+A change to a binding, gate, requirement or fleet record has reached every reachable node when its request returns. A node that missed it, such as a paused one, catches up before it allows an action.`
+}
+
 type packListCmd struct {
 	clusterView `embed:""`
+}
+
+func (*packListCmd) Help() string {
+	return `A fleet's token sees the packs that apply to its fleet and those that no fleet uses.`
 }
 
 func (c *packListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -77,6 +89,19 @@ type packPutCmd struct {
 	By       string `help:"Name to record in the audit log."`
 }
 
+func (*packPutCmd) Help() string {
+	return `A Works With Agents fleet manifest is evaluated in this order: regions, data classes, then human approval.
+
+  - A task's regions are region and destination_region, and each must be allowed. The default is the first entry of allowed_regions. A forbidden region includes its parts: us forbids us-east-1.
+  - With a data_classification_boundary, a task's class must be one that the manifest names, or public, internal, confidential or restricted. Add data_classes to reject tasks without a class too.
+  - requires_on_prem requires "is_on_prem: true".
+  - threshold_usd and max_cost_usd are compared with the highest of cost_usd, amount_usd and estimated_cost_usd. A task with a missing, negative or non-numeric cost needs approval.
+  - These fields are read from the task's input, its context and context.parameters.
+  - The human_in_the_loop triggers apply unless enabled is false.
+  - With "enabled: true", auto_approve also covers the approval that exactly_once tasks need. Its action and target may end in *.
+  - audit_level, timeout_seconds, legal_required and regulations are not enforced. For legal_required, the approval message asks for an approver from the legal department.`
+}
+
 func (c *packPutCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	text, err := readText(con.in, c.File)
 	if err != nil {
@@ -105,6 +130,19 @@ type packBindCmd struct {
 	By       string   `help:"Name to record in the audit log."`
 }
 
+func (*packBindCmd) Help() string {
+	return `A fleet's tasks meet these packs, in this order:
+
+ 1. Bound to all fleets, with "quorate compliance bind '*' PACK". These do not apply to certification tests.
+ 2. Pinned in the fleet's record. A pinned pack cannot be deleted.
+ 3. Bound to the fleet by a cluster administrator.
+ 4. Bound by the fleet's own administrator, who can remove only these.
+
+The last kind only adds restrictions: such a pack does not auto-approve tasks or add data classes to the others. If a cluster administrator repeats it in "bind", it becomes the cluster's and has its full effect.
+
+"bind" replaces the fleet's whole binding, so a fleet's administrator must repeat the packs that a cluster administrator bound. It warns if the fleet has no record, tasks or agents, which suggests a typo.`
+}
+
 func (c *packBindCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	b, err := cl.BindFleet(ctx, c.Fleet, c.Packs, c.By)
 	if err != nil {
@@ -128,6 +166,16 @@ type validateCmd struct {
 	Pack     []string `help:"Check against these packs (ID@version) instead of the fleet's."`
 	Try      string   `help:"Also check against this YAML rule pack, without uploading it." placeholder:"FILE"`
 	JSON     bool     `name:"json" help:"Print JSON."`
+}
+
+func (*validateCmd) Help() string {
+	return `The output lists each control's verdict. A control that does not apply is not_applicable, and one that depends on the agent or the result is pending. The API returns the list as "controls".
+
+A verify, rollback or check task is evaluated with its own action and target. It inherits the original task's requester, description, context and data class, and its input unless the hook has one.
+
+  - A hook is always at_least_once. If a rule requires exactly_once, the hook needs an approval instead, unless it is auto-approved.
+  - The requester of the original task cannot approve its hook.
+  - If a rule cancels a rollback task, the rollback has failed.`
 }
 
 func (c *validateCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -184,6 +232,10 @@ type packExampleCmd struct {
 	Name string `arg:"" optional:"" help:"Example to print: gdpr-basics (default), ai-act-records, soc2-basics or dtac-basics. Append @1.0.0 for that earlier version."`
 }
 
+func (*packExampleCmd) Help() string {
+	return `The current version of each example is 1.1.0, which declares its data classes. Binding an earlier version adds it to the cluster, with a warning, if only the unedited current one was uploaded.`
+}
+
 func (c packExampleCmd) Run(con console) error {
 	text, ok := node.ExamplePackNamed(cmp.Or(c.Name, "gdpr-basics"))
 	if !ok {
@@ -201,6 +253,14 @@ type replayCmd struct {
 	Period   string `placeholder:"2026-11" help:"Year, month or day to replay. Default: the last seven days."`
 	Fleet    string `help:"Filter by fleet."`
 	JSON     bool   `name:"json" help:"Print JSON."`
+}
+
+func (*replayCmd) Help() string {
+	return `A gate's replay covers up to 20,000 randomly sampled results that were accepted or that a gate rejected. It cannot evaluate deleted tasks, attempts that were retried, or a "check", which needs another agent.
+
+With --weights, a missing key means 0. The output shows which agent would have received each task. Only sampled leases are replayed: by default one in 100 (--sample-leases; 0 disables it), and at most ten per second and node.
+
+A sample is at most 1 KiB. It contains the weights and each waiting agent's name, success rate, load and trust. It omits the task's input and any agent that could not win under any weights. "quorate ledger log --verb compliance" shows samples under the rule pack Ranking@1. Reports exclude them.`
 }
 
 // replay re-evaluates the decisions in the audit log under different rules.

@@ -17,7 +17,7 @@ type budgetCostsCmd struct {
 	By          []string `env:"-" placeholder:"DIMENSION" help:"Group by any of day, fleet, credential, model, agent and task. Default: all except model; with --csv, all."`
 	Agent       string   `env:"-" help:"Filter by agent."`
 	Task        string   `env:"-" help:"Filter by task."`
-	Children    bool     `env:"-" help:"With --task, include the task's descendants."`
+	Children    bool     `env:"-" help:"With --task, include the task's descendants in its fleet."`
 	Fleet       string   `env:"-" help:"Filter by fleet."`
 	Credential  string   `env:"-" help:"Filter by credential."`
 	Model       string   `env:"-" help:"Filter by model, as the origin reported it."`
@@ -28,6 +28,14 @@ type budgetCostsCmd struct {
 	Limit       int      `env:"-" placeholder:"N" help:"Show one page of N rows, up to 1000. Default: all pages."`
 	Cursor      string   `env:"-" help:"Continue after an earlier page."`
 	CSV         bool     `name:"csv" env:"-" help:"Print CSV for a spreadsheet, with exact amounts and without a total row."`
+}
+
+func (*budgetCostsCmd) Help() string {
+	return `Pages start with the newest day. Within a page and a day, the most expensive row is first. Every page carries "total", the sum of all pages. New calls never move a row to another page, but they can make the total exceed rows that you have already read.
+
+GET /v1/costs takes the flags as parameters, with fleet_id, agent_id and task_id for those filters. Over HTTP, pass next_cursor as cursor, with the same parameters, until a response has none.
+
+CSV follows RFC 4180, and its amounts are exact decimals with a point. A name that a spreadsheet would evaluate or convert, such as =1+1, 007, 1e5 or mar-1, or that starts with an apostrophe, gets one leading apostrophe. The file is UTF-8. If it has characters outside ASCII, it starts with a byte order mark, which Excel needs. In Python, open it as utf-8-sig.`
 }
 
 // costDimensions lists the columns that identify a row, in the order in which they are printed.

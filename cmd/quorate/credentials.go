@@ -24,25 +24,47 @@ type credentialCmd struct {
 	Remove credentialRemoveCmd `cmd:"" help:"Delete credentials."`
 }
 
+func (*credentialCmd) Help() string {
+	return `A fleet's administrator can change and delete the credentials and budgets that are listed with fleet_managed: its own, and those stored with --fleet-managed. It can list the fleet's others, but a change fails with managed_by_cluster. It does not see those of another fleet or of none. Their names are rejected with name_taken, because names are unique in the cluster.
+
+A fleet-managed credential can have any public origin. A private IP address or localhost must be on the host allowlist, which is checked on every call. Listing a host lets every fleet's administrator reach all its ports and read the responses.
+
+A cluster administrator takes over a fleet-managed budget by setting it without --fleet-managed, and a credential by storing a new secret with --origin. The credential then drops the fleet's CA.`
+}
+
 type credentialPutCmd struct {
 	apiFlags `embed:""`
 	Name     string   `arg:"" help:"Credential name. Agents use http://NODE/v1/proxy/NAME as their base URL."`
 	Preset   string   `enum:",anthropic,openai,google,bedrock,ollama" default:"" help:"Model provider preset: anthropic, openai, google, bedrock or ollama. Sets the API, origin, header, rules, built-in prices and --while registered. Use --origin for bedrock, ollama or a compatible service."`
-	ModelAPI string   `name:"model-api" enum:",anthropic,openai,google,bedrock,ollama,other,none" default:"" help:"The origin's API, for metering: a preset's name, other, or none if it serves no models. Default: the preset, or other if the credential has prices."`
-	Origin   string   `placeholder:"URL" help:"The only origin that receives the secret, such as https://api.github.com."`
+	ModelAPI string   `name:"model-api" enum:",anthropic,openai,google,bedrock,ollama,other,none" default:"" help:"The origin's API, for metering: a preset's name, other, or none if it serves no models, so that only a budget's --calls and --open limit it. Default: the preset, or other if the credential has prices."`
+	Origin   string   `placeholder:"URL" help:"The only origin that receives the secret, such as https://api.github.com. http:// needs an IP address or an allowlisted name."`
 	Header   string   `placeholder:"TEXT" help:"Header that carries the secret, such as 'Authorization: Bearer @-'. The secret is read from standard input and replaces @-."`
-	Allow    []string `placeholder:"RULE" help:"Allowed method and path, such as 'GET /repos/**'. * matches one path segment and ** matches the rest. Write %2F to allow an encoded slash. 'REDIRECT https://HOST' follows redirects to that origin without the secret."`
+	Allow    []string `placeholder:"RULE" help:"Allowed method (or *) and path, such as 'GET /repos/**'; repeatable. * matches within one path segment and ** matches the rest. Write %2F to allow an encoded slash. 'REDIRECT https://HOST' follows redirects to that origin without the secret."`
 	Fleet    string   `help:"Restrict the credential to this fleet's tasks or registered agents. Default: the token's fleet."`
 	Agent    []string `placeholder:"ID" help:"Agents allowed to use the credential; * is a wildcard. Default: all."`
-	While    string   `enum:",task,registered" default:"" help:"When an agent may use the credential: task (default) while it holds a task, or registered at any time, as model providers require."`
-	Price    []string `placeholder:"RULE" help:"Model price per million tokens, for budgets and costs: MODEL=IN/OUT or MODEL=IN/OUT/CACHED/WRITTEN. MODEL may contain * wildcards."`
-	Prices   string   `placeholder:"FILE" help:"Model prices in the format of LiteLLM's model_prices_and_context_window.json. --price wins over them, and they win over the preset's."`
+	While    string   `enum:",task,registered" default:"" help:"When an agent may use the credential: task (default) while it holds a task, or registered at any time, as model providers require. The latter works before registration if the token is restricted to an agent with the token's own name."`
+	Price    []string `placeholder:"RULE" help:"Model price per million tokens, for budgets and costs: MODEL=IN/OUT or MODEL=IN/OUT/CACHED/WRITTEN. MODEL may contain * wildcards. API field: prices."`
+	Prices   string   `placeholder:"FILE" help:"Model prices in the format of LiteLLM's model_prices_and_context_window.json. --price wins over them, and they win over the preset's. API field: price_table."`
 	CA       string   `name:"ca" placeholder:"FILE" help:"CA certificates (PEM) for verifying the origin. Default: the nodes' system roots."`
 	Keep     bool     `help:"Keep the stored secret. The origin and header must not change."`
 	Replace  bool     `help:"Reset the settings that you omit to their defaults. This can widen access."`
 	JSON     bool     `name:"json" help:"Print JSON."`
 
 	FleetManaged bool `help:"Let the fleet's administrators change and delete the credential."`
+}
+
+func (*credentialPutCmd) Help() string {
+	return `Changing the origin, header or CA requires the secret again. A new origin does not inherit the CA. --replace ("replace": true in the API) resets omitted settings to their defaults. Use it to remove a restriction. In an update without --replace, --preset only adds the built-in prices, and its origin and header must match.
+
+"credential put" warns about a placeholder secret such as EMPTY, which would be replaced in ordinary text. Store a long random string instead.
+
+Some origins read %2F as a path separator, which could bypass a rule. A path segment with %2F therefore matches only a pattern that contains %2F:
+
+  - GET /api/v4/projects/team%2F*/issues: The issues of GitLab's projects below team.
+  - GET /api/v4/projects/*%2F*/**: Everything in any project, without further encoded slashes.
+  - GET /repos/**%2F**: Any remainder, with or without encoded slashes.
+
+"..", empty segments and double encoding are always rejected.`
 }
 
 func (c *credentialPutCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -108,6 +130,12 @@ type credentialListCmd struct {
 	clusterView `embed:""`
 }
 
+func (*credentialListCmd) Help() string {
+	return `While an origin's rate limit holds calls back, "quorate credential list", "quorate credential get" ("holds" in the API), "quorate doctor" and the error show the model and the times. "quorate credential put" ends all holds of the credential. Use --keep if the secret is unchanged.
+
+A call at the fallback price gets the response headers X-Quorate-Unpriced-Model and X-Quorate-Warning. "quorate credential list" and "get" name the unpriced models of today and yesterday. Under a money budget, so do "budget set", "budget list" and "doctor", which also warn if its credential has no prices at all.`
+}
+
 func (c *credentialListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	v, err := cl.Credentials(ctx)
 	if err != nil || c.JSON {
@@ -121,6 +149,16 @@ func (c *credentialListCmd) Run(ctx context.Context, con console, cl *client.Cli
 type credentialGetCmd struct {
 	clusterView `embed:""`
 	Name        string `arg:"" help:"Credential name."`
+}
+
+func (*credentialGetCmd) Help() string {
+	return `To call through the proxy with this credential, a client sends its Quorate token:
+
+  - in Authorization, as "Bearer TOKEN" or "token TOKEN" (OpenAI's SDK, Octokit);
+  - as the Basic password, or the user name with an empty password (git, "curl -u");
+  - in x-api-key, api-key, x-goog-api-key or private-token (Anthropic, Azure, Google, GitLab).
+
+Proxy access is revoked within a second after the task finishes. Calls in progress continue.`
 }
 
 func (c *credentialGetCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -227,6 +265,16 @@ type credentialPriceCmd struct {
 	clusterView `embed:""`
 	Name        string `arg:"" help:"Credential name."`
 	Model       string `arg:"" help:"Model name, as in a request or a response."`
+}
+
+func (*credentialPriceCmd) Help() string {
+	return `A call is priced by the model in its response. The requested name is used instead if an earlier source has it, as with a rule for an Azure deployment, or if its entry adds a provider, such as azure/eu/. On Bedrock, the model in the path comes first. A stated cost wins over all prices.
+
+The presets openai, anthropic and google each have the whole built-in table, also with --origin. So does a credential that has a preset's origin, or its header and rules.
+
+The table includes the price changes that were announced by its date. Output limits come from LiteLLM 1.82.6 of 2026-03-22.
+
+Any role can read an entry without a credential: GET /v1/prices?model=gpt-5, or Client.BuiltInPrice in Go. A crew prices its agents' tokens that way.`
 }
 
 func (c *credentialPriceCmd) Run(ctx context.Context, con console, cl *client.Client) error {

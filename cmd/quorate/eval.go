@@ -94,10 +94,22 @@ type evalCmd struct {
 	DryRun       bool          `env:"-" help:"Print the tasks and expected values as JSON Lines, and submit nothing."`
 	Wrong        bool          `help:"Also list the wrong answers, and every error."`
 	Out          string        `env:"-" placeholder:"FILE" help:"Write each run's result and verdict to this file as JSON Lines."`
-	Withdraw     string        `env:"-" placeholder:"RUN" help:"Withdraw the verdicts of a mis-scored run, and their effect on evidence and certificates. A set's digest selects all its runs."`
+	Withdraw     string        `env:"-" placeholder:"RUN" help:"Withdraw the verdicts of a mis-scored run, and their effect on evidence and certificates. A set's digest selects all its runs, including cases with their own session_id. Repeat the command if it is interrupted."`
 	Reason       string        `env:"-" placeholder:"TEXT" help:"Reason for --withdraw, for the audit log."`
-	Quiet        bool          `env:"-" help:"Do not print progress."`
+	Quiet        bool          `env:"-" help:"Do not print progress to standard error."`
 	JSON         bool          `name:"json" help:"Print JSON."`
+}
+
+func (*evalCmd) Help() string {
+	return `Each case gets one attempt unless it has a retry_policy. Tasks without a session_id share one that starts with eval-.
+
+When --within expires, or on Ctrl-C, the command cancels its unfinished tasks and prints the results so far. If no agent takes the tasks, it prints why, and gives up after --wait if that is set.
+
+Exit codes:
+
+  - 0: at least one result was scored, and every candidate reached --threshold, if set. Agents that share the cases count by their total.
+  - 1: a SHARE is below --threshold (below_threshold), nothing could be scored, --wait expired, the cluster rejected a task, or the command was interrupted.
+  - 2: a flag or the file is invalid. Nothing was submitted.`
 }
 
 // Run submits the cases and prints the scores.

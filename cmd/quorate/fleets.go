@@ -25,24 +25,38 @@ type fleetCmd struct {
 	Settings fleetSettingsCmd `cmd:"" help:"Show or change the settings for all fleets."`
 }
 
+func (*fleetCmd) Help() string {
+	return `Fleets and pools decide who receives leases, work streams, steals and handoffs, and verify, rollback and check tasks. "quorate connect --fleet F" gives coding agents tokens of that fleet.
+
+A fleet's token cannot register an ID that another fleet uses. It can take over a shared agent that has the fleet's label, or one that has no label and is offline.
+
+While a pool's agent holds a task, its actions and reservations use that task's fleet, rules and idempotency keys. An action must use the agent's ID, or ID@HOST as "quorate action run" does. The agent releases such a reservation by its ID. It must name the fleet if it holds tasks of several, and always should, so that it is rejected if it has lost its lease. "quorate agent run" passes the fleet in QUORATE_FLEET_ID.`
+}
+
 type fleetPutCmd struct {
 	apiFlags         `embed:""`
 	Name             string   `arg:"" help:"Fleet name. The name * sets auto-approval for all fleets and the default quota."`
 	Description      string   `env:"-" help:"Description of the fleet."`
 	Closed           bool     `env:"-" help:"Close the fleet to shared agents and to agent tokens without a fleet. Use --closed=false to open it."`
-	Weight           int      `env:"-" help:"Relative share of the agents that serve several fleets, from 1 to 1000."`
+	Weight           int      `env:"-" help:"Relative share of the agents that serve several fleets, from 1 to 1000. Overrides the node option --fleet-weight."`
 	Pool             []string `env:"-" placeholder:"FLEET" help:"Other fleets whose agents also receive this fleet's tasks. An empty value clears the list."`
-	PoolGrant        []string `env:"-" placeholder:"ACTION:TARGET" help:"Children and hooks that the agents of those pools may create; either part may contain *."`
+	PoolGrant        []string `env:"-" placeholder:"ACTION:TARGET" help:"Children and hooks that the agents of those pools may create; either part may contain *, and anything else gets pool_not_granted. A child's grant includes its ACTION.verify, and its key finds only descendants of the held task."`
 	AutoApprove      []string `env:"-" placeholder:"ACTION:TARGET" help:"exactly_once actions that need no human approval; either part may be *."`
 	DefaultDataClass string   `env:"-" placeholder:"CLASS" help:"Data classification of the tasks that name none."`
 	DefaultSkill     string   `env:"-" placeholder:"ACTION:TARGET" help:"Capability for A2A messages that name no skill."`
 	Pin              []string `env:"-" placeholder:"PACK" help:"Rule packs, as ID@version, that always apply and that the fleet's admins cannot unbind."`
-	MaxWaitingTasks  int64    `env:"-" help:"Quota on waiting tasks; 0 is no limit."`
-	MaxWaitingBytes  int64    `env:"-" type:"bytes" placeholder:"BYTES" help:"Quota on the size of waiting tasks, such as 64MiB; 0 is no limit."`
-	SubmitsPerSecond float64  `env:"-" help:"Quota on the submit rate; 0 is no limit."`
-	MaxStepBytes     int64    `env:"-" type:"bytes" placeholder:"BYTES" help:"Quota on the step values and files of all stored tasks, such as 10GiB; 0 is no limit."`
-	MaxStoredBytes   int64    `env:"-" type:"bytes" placeholder:"BYTES" help:"Quota on the inputs, results, steps, files and checkpoints of all stored tasks; 0 is no limit."`
+	MaxWaitingTasks  int64    `env:"-" help:"Quota on tasks that are queued, delayed, or waiting for dependencies or approval; 0 is no limit. Leased tasks do not count."`
+	MaxWaitingBytes  int64    `env:"-" type:"bytes" placeholder:"BYTES" help:"Quota on the input, context and other submitted fields of waiting tasks, such as 64MiB; 0 is no limit. A task larger than the whole quota gets payload_too_large."`
+	SubmitsPerSecond float64  `env:"-" help:"Quota on the rate of new tasks, declared actions and task retry; 0 is no limit. A burst can use one second's worth."`
+	MaxStepBytes     int64    `env:"-" type:"bytes" placeholder:"BYTES" help:"Quota on the step values, signals and files of all stored tasks, finished or not, such as 10GiB; 0 is no limit. A value larger than the whole quota gets step_too_large. A child's result and a person's answer count, but are never rejected."`
+	MaxStoredBytes   int64    `env:"-" type:"bytes" placeholder:"BYTES" help:"Quota on the inputs, results, steps, files and checkpoints of all stored tasks, finished or not; 0 is no limit. It rejects new tasks, forks and task retry; bound accepted tasks with --max-waiting-tasks and --max-step-bytes."`
 	JSON             bool     `name:"json" help:"Print JSON."`
+}
+
+func (*fleetPutCmd) Help() string {
+	return `PUT /v1/fleets/{fleet} replaces the whole record. Records are replicated, backed up and audited, and a change returns after every reachable node has applied it. Fields are named like the flags, except pools, pool_grants and pinned_packs. The five quotas are in the object "quota", as in max_waiting_tasks.
+
+Quotas never reject a repeat of an accepted idempotency key, which gets its original result, or verify, rollback and check tasks. A declared action that can start at once is limited only by the rate and by stored bytes, so that agents can drain a full queue.`
 }
 
 // Run changes the given settings. The revision of the record guards against a concurrent change.
@@ -130,6 +144,14 @@ type fleetGetCmd struct {
 	Name        string `arg:"" help:"Fleet name."`
 }
 
+func (*fleetGetCmd) Help() string {
+	return `A fleet's stored bytes are the uncompressed size of its tasks' requests, results, errors, step values, files, checkpoints, snapshots and handoff contexts. Audit records, messages and per-row overhead do not count. Retention, erasure and pruning free them. "quorate doctor" names the three largest fleets, and warns from 80% of a quota.
+
+A best_effort task without a key counts against the quota for at least a second, because it is acknowledged before it is stored.
+
+In a batch, the verdicts of tasks over the quota have quota_exceeded and retry_after_ms. "quorate submit" retries for --patience (10 seconds), or longer while a batch makes progress. The Go client retries until its context ends or its Patience expires.`
+}
+
 func (c *fleetGetCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	f, err := cl.Fleet(ctx, c.Name)
 	if err != nil || c.JSON {
@@ -166,6 +188,18 @@ type fleetCloseCmd struct {
 	Name     string `arg:"" help:"Fleet name."`
 	DryRun   bool   `help:"List the tokens and agents that would lose access, and change nothing."`
 	JSON     bool   `name:"json" help:"Print JSON."`
+}
+
+func (*fleetCloseCmd) Help() string {
+	return `To close a fleet that is in use:
+
+ 1. List the tokens and agents that would lose access: "quorate fleet close payments --dry-run".
+ 2. Restart the fleet's agents with a token of the fleet.
+ 3. Run "quorate fleet close payments".
+
+A task that a shared agent still holds is handled as if the agent had been lost: it cannot renew or settle it. "quorate fleet put payments --closed=false" reopens the fleet.
+
+Tokens without a fleet keep their access if they have the admin role or lack the agent role.`
 }
 
 func (c *fleetCloseCmd) Run(ctx context.Context, con console, cl *client.Client) error {

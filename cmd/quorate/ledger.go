@@ -72,6 +72,14 @@ type ledgerLogCmd struct {
 	Stale        bool `help:"Read the node's local copy, which may be stale. Works without a quorum."`
 }
 
+func (*ledgerLogCmd) Help() string {
+	return `--person matches a record's actor and approver. In the record that creates a task, it also matches the submitters of the task's ancestors, the authors of its schedule, and the fleet admins who created their tokens. Case is ignored, and ann matches ann@example.com.
+
+A change to a control has the fields token_id, object, old and new. The table shows what differs, and --json both values. Webhooks never get the values, and the event stream has them only for callers that may read the audit log.
+
+This command, the event stream and webhooks show a caller's reason as text, or as [erased]. They add note_salt. The DIGEST in the record's [note N DIGEST] is the SHA-256 of that salt followed by the text.`
+}
+
 func (c *ledgerLogCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	f, err := c.filter()
 	if err != nil {
@@ -138,6 +146,12 @@ type ledgerExportCmd struct {
 	Out          string `short:"o" placeholder:"FILE" help:"Write the whole log to FILE, plus FILE.checkpoint and FILE.keys for offline verification."`
 }
 
+func (*ledgerExportCmd) Help() string {
+	return `An export with a fleet's token includes that fleet's records and only the hash of every other record. A compliance report from it covers that fleet, and needs --fleet to be verified.
+
+"quorate ledger verify FILE --fleet F" proves that the included records are in the signed log. It cannot prove that no record of the fleet was withheld, so without --fleet it rejects such a file. The file includes the records that report a loss of history, because they concern every fleet.`
+}
+
 func (c *ledgerExportCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	f, err := c.filter()
 	if err != nil {
@@ -181,6 +195,14 @@ type ledgerVerifyCmd struct {
 
 	targets []verifyTarget
 	older   *proof.Checkpoint // --checkpoint, if the log is checked to extend it
+}
+
+func (*ledgerVerifyCmd) Help() string {
+	return `If the log does not extend --checkpoint, the error names the first shard that differs. A checkpoint has only one hash per shard, so naming the first changed record needs the offline form, with the older export (old.jsonl) beside its checkpoint. If records after the checkpoint are already archived, verify against a node, without a file. One signature by a current or removed node suffices for the older checkpoint.
+
+A report from an export is not signed. Verification builds it again from the export and compares the two, so a missing or altered export fails. Keep the export with the files beside it, and name it with --export if it has moved.
+
+Over the admin socket or a reverse proxy, one node relays the others' results for --all.`
 }
 
 // Run verifies a file offline, or asks each node to verify its audit log and prints the first bad
@@ -295,6 +317,10 @@ type ledgerArchiveCmd struct {
 	apiFlags `embed:""`
 	List     bool `help:"List archived records without archiving more."`
 	JSON     bool `name:"json" help:"Print JSON."`
+}
+
+func (*ledgerArchiveCmd) Help() string {
+	return `A node writes archives to --archive-dir as zstd-compressed JSON Lines, with a signed audit checkpoint and the public keys. It verifies each archive before deleting the records from its journal. The Merkle tree remains verifiable across archived and current records.`
 }
 
 // Run archives expired audit records and lists the ranges removed from the journals.

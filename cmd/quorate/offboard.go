@@ -21,6 +21,10 @@ type tokenRevokeCmd struct {
 	DryRun   bool     `env:"-" help:"List what the person would leave behind, and change nothing."`
 }
 
+func (*tokenRevokeCmd) Help() string {
+	return `The command lists the person's open questions, and the objects that the person last wrote, including tokens and what those wrote. --end keeps credentials and restrictions. "quorate doctor" warns about leftovers, and "quorate task readdress" moves one question.`
+}
+
 func (c *tokenRevokeCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	list, err := cl.Tokens(ctx)
 	if err != nil {
@@ -140,6 +144,16 @@ type fleetObjectsCmd struct {
 	Name        string `arg:"" optional:"" help:"Fleet name. Default: all that you manage."`
 }
 
+func (*fleetObjectsCmd) Help() string {
+	return `The level of an object's last writer decides who may change or delete it:
+
+  - platform (a cluster administrator): cluster administrators; with fleet_managed, also the fleet's admins.
+  - fleet (a fleet's admin): also the fleet's admins.
+  - application (another token, as for a schedule or limit): anyone whose role allows the operation.
+
+A fleet's admin cannot weaken a default that the platform set for *, or keep tasks for longer. A fleet's own setting still overrides a later default. A fleet's admin can revoke any token of the fleet, and bind packs besides those of the platform.`
+}
+
 func (c *fleetObjectsCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	v, err := cl.Objects(ctx, api.ObjectFilter{FleetID: c.Name})
 	if err != nil || c.JSON {
@@ -153,6 +167,10 @@ func (c *fleetObjectsCmd) Run(ctx context.Context, con console, cl *client.Clien
 type fleetDisableCmd struct {
 	callerFlags `embed:""`
 	Name        string `arg:"" help:"Fleet name."`
+}
+
+func (*fleetDisableCmd) Help() string {
+	return `Requests fail with fleet_disabled. Running attempts lose their leases; pause first to let them finish. After "quorate fleet enable", restart the fleet's workers.`
 }
 
 func (c *fleetDisableCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -177,6 +195,12 @@ type fleetRemoveCmd struct {
 	apiFlags `embed:""`
 	Name     []string `arg:"" help:"Fleet names."`
 	Purge    bool     `env:"-" help:"Also delete their tasks, tokens, agents, credentials and other settings. This cannot be undone."`
+}
+
+func (*fleetRemoveCmd) Help() string {
+	return `An open fleet keeps its objects. A closed or disabled one must have none, and stays closed until you declare it again.
+
+--purge disables the fleet, erases and deletes its tasks, deletes its tokens, agents and settings, and removes it. Audit records, their retention, messages and pitfalls stay. It stops at an effect whose outcome is unknown: resolve that, and repeat the command.`
 }
 
 func (c *fleetRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {

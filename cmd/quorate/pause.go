@@ -29,6 +29,14 @@ type pauseCmd struct {
 	List         bool   `env:"-" help:"List the pauses, and change nothing."`
 }
 
+func (*pauseCmd) Help() string {
+	return `Pausing and resuming need the admin role. A fleet's admin cannot end the pause of a cluster administrator.
+
+A pause covers a fleet's tasks, not its agents. To stop a pool's work for others, pause the capability or disable the pool.
+
+Pauses are independent: a task starts when none covers it. A task's pause reaches 31 generations below it, and that of a tree's root reaches all.`
+}
+
 func (c *pauseCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if c.List {
 		list, err := cl.Pauses(ctx)

@@ -263,6 +263,17 @@ type ledgerEraseCmd struct {
 	Reason   string `required:"" help:"Reason to record in the audit log. It cannot be erased, so name no person."`
 }
 
+func (*ledgerEraseCmd) Help() string {
+	return `If retention has already deleted the task or its descendants, the command finds them in the audit log, erases their reasons and messages, and cleans the files. It reports task_not_found if a deleted task had neither reasons nor descendants.
+
+Fifteen seconds after its next state checkpoint, a node truncates its Raft logs past the erasure, replaces all log files and compacts the state tables that held the text. One such purge serves all erasures up to that time, and it resumes after a crash.
+
+  - A follower that lags by more than two minutes, or is down, then catches up from a snapshot.
+  - A full disk, or a backup or snapshot transfer that began before the erasure, delays the purge.
+  - A damaged table cannot be compacted. The purge cleans the other files, stays pending and is retried hourly.
+  - "quorate doctor" shows a pending purge as the check erasure, and warns after ten minutes.`
+}
+
 func (c *ledgerEraseCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	t, err := cl.Erase(ctx, c.ID, c.Reason)
 	if err != nil {

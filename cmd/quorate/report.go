@@ -30,6 +30,14 @@ type reportCmd struct {
 	JSON       bool   `name:"json" help:"Write JSON instead of HTML."`
 }
 
+func (*reportCmd) Help() string {
+	return `--regulation takes a regulation, an article or a pack. Case and punctuation do not matter, and the common names are known: "SOC 2 Type II", CC8.1, "EU AI Act", "Article 17 GDPR", gdpr-basics. An article includes its paragraphs, and selects the actions that passed its rules as well as those that violated them. A regulation or a fleet that matches nothing is an error, which lists the known names.
+
+A node generates one report at a time, from its whole audit log. A fleet's token gets a report of that fleet.
+
+The ticket is the value of a field that a triggered rule reads, and whose name is change_ref, change_id, change_ticket, ticket, ticket_id, ticket_ref, request_id, request_ref, case_ref, safety_case_ref or dpia_ref. A ticket that overlaps another value of the task, such as the ID of a person, is shown as "withheld".`
+}
+
 // Run writes the report to standard output.
 func (c *reportCmd) Run(ctx context.Context, con console) error {
 	if isTerminal(con.out) && !c.JSON {

@@ -25,7 +25,8 @@
 // # Recorded decisions and replay
 //
 // A rule's decision records a field as "present". It records the field's digest only if the value is a boolean, is
-// empty or appears in the rule, or if the rule lists the field under evidence and the task has no such data class.
+// empty or appears in the rule, or if the rule lists the field under evidence and the task has no data class other than
+// public or internal.
 //
 // A replay decides each action from the first available source:
 //  1. The recorded decision, for each rule that is the same as in the version that decided. The effects of the fleet's

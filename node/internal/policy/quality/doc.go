@@ -10,7 +10,7 @@
 // already queued or running, and a faulty gate can be fixed while tasks are pending. Results of tasks
 // without a gate bypass this package.
 //
-// Evaluating a gate costs one more log entry. To keep a check from the authors of a result, up to 256 authors of
+// Evaluating a gate costs one more log entry. So that no author checks its own result, up to 256 authors of
 // deleted steps and grandchildren are remembered.
 //
 // # Where a rejection's reason appears

@@ -16,6 +16,6 @@
 // Each agent uses its own Quorate token as its API key. Claude Code, Codex and Gemini CLI get the token from "quorate
 // local --key". opencode reads it from a file that only you can read.
 //
-// If nothing responds at the --local address, "quorate connect" installs it as a user service that starts at login, or
-// else prints the command. If another provider is configured, the command only prints the lines to add.
+// If nothing responds at the --local address, "quorate connect" installs "quorate local" as a user service that starts
+// at login, or else prints the command. If another provider is configured, the command only prints the lines to add.
 package connect
