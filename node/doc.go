@@ -56,6 +56,40 @@
 // several. [Edge] is a low-memory preset. The build tag quorate_slim omits the
 // optional servers, and forwards CEL and JSON Schema evaluation to a full node.
 //
+// # Settings of an embedded node
+//
+// Config.ClusterKey enables TLS and authentication. TLSCert, TLSKey and TLSCA set the API's certificate
+// and the CAs for client certificates. A node also accepts a TLS listener, and the Go client a tls.Config.
+// When the node closes, its workers get 5 s to drain.
+//
+// Config.DiskPolicy set to [DiskPrune] enables pruning. BackupDir, BackupInterval and BackupKeep schedule
+// backups.
+//
+// # Slim build
+//
+// The omitted features behave as follows:
+//
+//   - MCP server, A2A server, console, /wwa: Their routes return 501 not_in_build. A slim gateway still
+//     forwards them to members.
+//   - Single sign-on (OIDC): node.Open rejects the settings.
+//   - CEL and JSON Schema: The node forwards the evaluation to a full node, or refuses the request.
+//     NewComplianceReplay and NewGateReplay return an error for a pack or gate that needs them.
+//
+// Everything else works, including rule packs without cel, gates that have only a check, Config.Policy and
+// the credential proxy. A slim node can lead any shard, deliver webhooks and A2A push notifications, call
+// remote agents and export spans.
+//
+// If no full node responds to a forwarded evaluation:
+//
+//   - Submit a task, declare an action, accept a handoff or create a gate: The request fails with 503
+//     no_full_node and changes nothing. If every member is slim, the error is 501 not_in_build.
+//   - Lease a task from a shard that a slim node leads: The task stays queued until a full node responds.
+//   - Complete a task: The request fails with 503 no_full_node. The agent keeps its lease and retries.
+//
+// Send the text of a pack with cel to a full node: a slim node rejects it with not_in_build. The "slim
+// build" check of "quorate doctor" lists the forwarded packs and gates, and fails while no full node
+// responds.
+//
 // # Invariants
 //
 //   - No write is acknowledged before its log entry is fsynced on a quorum,

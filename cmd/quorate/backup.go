@@ -26,7 +26,20 @@ type backupCmd struct {
 
 // Help points to scheduled backups.
 func (backupCmd) Help() string {
-	return `"quorate backup FILE", "quorate backup DIR" and "quorate backup -" create a backup; see "quorate backup create --help". For backups on a schedule, start a node with --backup-dir.`
+	return `"quorate backup FILE", "quorate backup DIR" and "quorate backup -" create a backup; see "quorate backup create --help". For backups on a schedule, start a node with --backup-dir.
+
+A schedule needs no token. The directory must support file locks. With
+--disk-budget, it must be outside the data directory. Nodes that share a
+directory take one backup per interval between them, and need the same
+settings.
+
+On a full disk, the backup fails and only its partial file is removed, so
+leave space for one file more than --backup-keep. On the data directory's
+disk, a backup stops short of --disk-reserve.
+
+Files are named CLUSTER-TIME-ID-SEQUENCE.qbk, where ID is the start of the
+cluster ID. The node deletes old files only after it has written, synced and
+verified a new one.`
 }
 
 type backupCreateCmd struct {
@@ -122,7 +135,19 @@ type backupVerifyCmd struct {
 }
 
 func (backupVerifyCmd) Help() string {
-	return `Reads the whole backup, checks its checksums and recomputes its audit hash chains. It lists the tasks that a restore would put in doubt. It needs no cluster and no key. The exit code is 1 if the backup is empty, truncated, altered or not a backup.`
+	return `Reads the whole backup, checks its checksums and recomputes its audit hash chains. It lists the tasks that a restore would put in doubt. It needs no cluster and no key. The exit code is 1 if the backup is empty, truncated, altered or not a backup.
+
+With --json, in_doubt gives each task's reason:
+
+  - open_effect: an unfinished exactly_once task. It becomes unknown and is
+    verified; a delayed task when it is due.
+  - ended_effect: a failed, cancelled or timed-out effect. It may have been
+    retried since, so a retry is verified first.
+  - lost_child: the backup lacks its child. It runs again from its saved
+    steps, and creates the child again. This includes the completed
+    at_least_once parent of a detached child, unless its input was erased or
+    pruned.
+  - lost_dependency: the backup lacks its dependency. It fails.`
 }
 
 // Run verifies a backup.

@@ -28,6 +28,24 @@ type consoleCmd struct {
 	Print    bool `help:"Print the URL without opening a browser."`
 }
 
+// Help returns the details that --help prints.
+func (*consoleCmd) Help() string {
+	return `With a token, the command serves the console on loopback until stopped, and
+prints a single-use sign-in URL. On a node's host, --api
+unix:DATA_DIR/admin.sock creates an administrator token for 12 hours.
+
+The token's roles determine the available pages and actions. A task's audit
+records and an agent's recent activity require auditor or admin. Without
+authentication, each form asks for a name.
+
+The browser stores the token for 30 days in a cookie that only the console
+accepts. Signing out deletes the cookie; "quorate token revoke" invalidates
+the token.
+
+Pages update within about two seconds. Without JavaScript, they do not update
+and show only finished output, but all forms work.`
+}
+
 // consolePath is the URL path of the web console on every node.
 const consolePath = "/ui/"
 

@@ -26,7 +26,14 @@ func (clusterCACmd) Help() string {
 	return `Give the certificate to curl, nginx, Prometheus and other TLS clients. They keep
 working through eight key rotations. The command needs no token, but it must be
 able to verify the cluster: use a saved login, --tls-ca sha256:… or the admin
-socket.`
+socket.
+
+A node's certificate covers its node ID, host name, IP addresses and
+advertised address, localhost, and the names in --allow-host.
+
+The CA certificate does not expire. A running Go client or quorate command
+that pins the fingerprint learns each new CA when it connects, so it outlasts
+further rotations. --key works even before the cluster exists.`
 }
 
 // caCertificate is the JSON output of the command.

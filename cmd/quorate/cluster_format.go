@@ -14,6 +14,13 @@ type clusterFormatCmd struct {
 	JSON     bool `name:"json" help:"Print JSON."`
 }
 
+// Help returns the details that --help prints.
+func (*clusterFormatCmd) Help() string {
+	return `One node's --hold-format holds the whole cluster. If you keep the setting, it
+also holds the next upgrade. "quorate status", "quorate doctor" and the metric
+quorate_l5_ledger_format show the format. Format 1 cannot be held.`
+}
+
 // Run prints the ledger format, after releasing its hold if requested.
 func (c *clusterFormatCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	f, err := c.status(ctx, cl)

@@ -28,6 +28,24 @@ type connectCmd struct {
 	throughProxy `embed:""`
 }
 
+// Help returns the details that --help prints.
+func (*connectCmd) Help() string {
+	return `Each agent gets its own name and a token with the role agent. Tokens are
+stored in private files in your configuration directory, never in the agents'
+settings. To connect to an existing cluster, you need the role admin. On a
+node's host, set QUORATE_API=unix:DATA-DIR/admin.sock.
+
+Existing settings and comments are preserved. A file that is invalid JSON or
+TOML, is a symbolic link, or belongs to another user is not edited. The
+command prints the lines for you to add. Settings from --project work for
+every user who has connected that agent.
+
+Claude Code and Gemini CLI connect only in folders that you trust. "quorate
+doctor" reports whether Codex trusts the hooks. opencode's plugin can be
+installed only after opencode has downloaded its own packages, so connect it
+again after its first use.`
+}
+
 // throughProxy holds the flags that route coding agents' model calls through the cluster.
 type throughProxy struct {
 	ThroughProxy bool   `help:"Route the agents' model calls through the cluster's credential proxy, so that no agent holds the API key."`
@@ -68,6 +86,20 @@ type disconnectCmd struct {
 	whichAgents `embed:""`
 }
 
+// Help returns the details that --help prints.
+func (*disconnectCmd) Help() string {
+	return `If a settings file has changed since "quorate connect", only the added lines
+are removed.
+
+When no agent remains connected, the personal cluster's node is stopped. Its
+data stays, and the command prints the location.
+
+On Linux, the service is ~/.config/systemd/user/quorate.service, its data is
+in ~/.local/share/quorate, and "journalctl --user -u quorate" shows its log.
+On macOS, the service is ~/Library/LaunchAgents/quorate.plist, and its data is
+in ~/Library/Application Support/quorate/node.`
+}
+
 // Run restores the agents' settings and revokes their tokens.
 func (c *disconnectCmd) Run(ctx context.Context, con console) error {
 	return c.options(&c.apiFlags, con).Disconnect(ctx)
@@ -82,6 +114,26 @@ type hookCmd struct {
 }
 
 type hookEventCmd struct{}
+
+// Help returns the details that --help prints.
+func (*hookEventCmd) Help() string {
+	return `A connected agent calls the hook at each step:
+
+  - Session start: Registers the session as a separate agent. If there is
+    anything to coordinate, summarizes the repository's reservations, open
+    tasks and known pitfalls in at most 300 tokens.
+  - Before an edit: Reserves the file, or refuses the edit if another agent
+    holds it.
+  - Before a command: Reserves the files that it writes by name, except those
+    that Git ignores. Checks deployments and other effects against the fleet's
+    rules.
+  - After an edit, a command or a reply: Takes a snapshot of the uncommitted
+    files, and releases the committed ones.
+  - Session end: Releases the session's files and tasks.
+
+Unknown events from newer agent versions are ignored. "quorate doctor" reports
+the most recent one.`
+}
 
 func (hookEventCmd) Run(ctx context.Context, con console) error {
 	handleHookEvent(ctx, con)
@@ -109,6 +161,21 @@ func handleHookEvent(ctx context.Context, con console) {
 
 type hookInstallCmd struct {
 	Remove bool `help:"Uninstall the hook."`
+}
+
+// Help returns the details that --help prints.
+func (*hookInstallCmd) Help() string {
+	return `The hook refuses an agent's commit that includes another agent's file, and
+only warns a person. It covers the repository's checked-out submodules. With a
+hook manager:
+
+  - husky: Writes .husky/pre-commit. Commit it; the check does nothing for
+    people without Quorate.
+  - pre-commit: Writes .git/hooks/pre-commit.legacy, which pre-commit runs.
+  - lefthook, overcommit, simple-git-hooks: Prints the command to add to the
+    manager's configuration.
+
+Inside the repository, "quorate doctor" warns if Git no longer runs the check.`
 }
 
 // Run installs or removes the pre-commit hook.

@@ -53,6 +53,22 @@ type crewStatusCmd struct {
 	record *board.Record
 }
 
+// Help returns the details that --help prints.
+func (*crewStatusCmd) Help() string {
+	return `--json prints backlog, cost and tasks. A task has task_id, title, status,
+detail, until, agent, branch, commit, cost, summary, change, test_failure,
+decided_by and blocked_by. A cost has usd and unpriced_turns. With --watch,
+each change is one task in JSON.
+
+The report shortens a question or reason to 12 lines of 500 characters; --json
+has all of it. The console's page covers 5,000 tasks, with 200 rows in each
+section.
+
+"quorate task logs", cancel and retry work as for any task. A retry continues
+from the saved work. A cancellation cannot stop a merge that has passed its
+tests and is moving the target.`
+}
+
 func (c *crewStatusCmd) items(ctx context.Context, tasks []api.Task) []backlog.Item {
 	if !c.All {
 		tasks = backlog.Recent(tasks)

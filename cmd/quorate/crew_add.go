@@ -23,7 +23,16 @@ type crewAddCmd struct {
 }
 
 func (*crewAddCmd) Help() string {
-	return `Only new tasks are added, so you can edit a file and add it again. "quorate help crew-backlog" describes the file.`
+	return `Only new tasks are added, so you can edit a file and add it again. "quorate help backlog-file" describes the file.
+
+An item stays the same task if you move, renumber or wrap it, or rename its
+section. If you edit a GitHub issue or a row's owner or priority, check a
+nested item, or renumber a dependency, the task keeps its earlier text. Other
+rewording makes a new task. Deleting or checking an item leaves its task in
+the backlog. Known tasks are listed with their status.
+
+Tasks start in the order of the file, unless the cluster has both several
+nodes and several task shards. --after names dependencies outside the file.`
 }
 
 func (c *crewAddCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -90,6 +99,17 @@ type crewReplyCmd struct {
 	Text      string `arg:"" help:"The answer, or - for standard input."`
 	byFlag    `embed:""`
 	JSON      bool `name:"json" help:"Print JSON."`
+}
+
+// Help returns the details that --help prints.
+func (*crewReplyCmd) Help() string {
+	return `The first answer is final, and the task continues when "crew run" is running.
+Replying requires the role submitter, approver or admin. A reply can have 128
+KiB.
+
+An agent ends its message with "Outcome: done", partial or blocked. Without
+that line, its work counts as done unless it asks a question or says that it
+gave up. "Do not merge this" always holds it.`
 }
 
 func (c *crewReplyCmd) Run(ctx context.Context, con console, cl *client.Client) error {

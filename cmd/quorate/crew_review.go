@@ -38,6 +38,23 @@ type crewShowCmd struct {
 	crewTaskFlags `embed:""`
 }
 
+// Help returns the details that --help prints.
+func (*crewShowCmd) Help() string {
+	return `These flags hold a change until you decide:
+
+  - unfinished: The work is not done, or a command awaits approval. Approving
+    resumes the task if the run's token may reply.
+  - tests: Tests or assertions were removed, loosened, skipped or renamed
+    away, or the test command's scripts, its configuration or git hooks
+    changed.
+  - secret: A new key, password or .env file.
+  - artifact: A build product, a new binary over 1 MiB, or any file over 5
+    MiB.
+  - dropped: An ignored source file, or an edit to a .worktreeinclude file. It
+    is saved in .git/quorate-dropped/TASK, and restored for the task's next
+    turn.`
+}
+
 func (c *crewShowCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	t, err := c.find(ctx, cl, c.ID)
 	if err != nil {
@@ -60,12 +77,35 @@ type crewAcceptCmd struct {
 	crewDecisionFlags `embed:""`
 }
 
+// Help returns the details that --help prints.
+func (*crewAcceptCmd) Help() string {
+	return `The task must be held, failed or cancelled, and have saved work. Its change
+includes your edits to its branch in this clone. After a conflict, a failed
+test, hook or gate, or a later edit, the task needs you again. A later turn
+ends an acceptance.
+
+The report shows the decision and its author at once; "crew run" carries it
+out when a slot is available. Accepting needs the role submitter, approver or
+admin. A cluster without authentication cannot tell a person from an agent.`
+}
+
 func (c *crewAcceptCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	return c.decide(ctx, con, cl, backlog.Accept)
 }
 
 type crewCloseCmd struct {
 	crewDecisionFlags `embed:""`
+}
+
+// Help returns the details that --help prints.
+func (*crewCloseCmd) Help() string {
+	return `The task must be held, queued, waiting, failed or cancelled. Its branch stays.
+Its dependants start once its own dependencies are merged or closed. Named
+gates do not judge a closed task.
+
+The report shows the decision and its author at once; "crew run" carries it
+out when a slot is available. Closing needs the role submitter, approver or
+admin.`
 }
 
 func (c *crewCloseCmd) Run(ctx context.Context, con console, cl *client.Client) error {

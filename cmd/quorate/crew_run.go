@@ -48,6 +48,24 @@ type crewRunCmd struct {
 	KeepRunning  bool          `help:"Wait for new tasks and replies instead of exiting."`
 }
 
+// Help returns the details that --help prints.
+func (*crewRunCmd) Help() string {
+	return `"crew run" prints the target, directory, hooks, signing, budgets and each
+agent's permissions, and exits with code 1, without a model call, in these
+cases:
+
+  - An agent is not installed or not logged in.
+  - The target is checked out, or the remote cannot be reached.
+  - The target's commit, or HEAD for a new target, fails the tests twice.
+  - A rehearsed commit fails, or its push to a temporary crew-task/check-*
+    branch.
+  - Another run merges the same backlog somewhere else.
+
+The run exits when every task is finished or needs you, with code 1 if a task
+failed. "--until 07:00" stops the agents at that time, and lets queued merges
+finish; Ctrl-C stops both. The next run continues the saved work.`
+}
+
 func (c *crewRunCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	cfg, err := c.config(ctx, cl)
 	if err != nil {
@@ -136,6 +154,12 @@ type crewOpenCmd struct {
 	Task      string `arg:"" help:"Task ID, or a unique prefix."`
 	Shell     bool   `env:"-" help:"Start your shell instead of the agent."`
 	Remote    string `placeholder:"NAME" help:"The git remote that the run used."`
+}
+
+// Help returns the details that --help prints.
+func (*crewOpenCmd) Help() string {
+	return `On exit, the changes are saved to the task's branch, to which you can also
+commit directly. Then accept the task, reply to it or retry it.`
 }
 
 func (c *crewOpenCmd) Run(ctx context.Context, con console, cl *client.Client) error {

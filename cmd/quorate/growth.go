@@ -14,6 +14,24 @@ type growthCmd struct {
 	JSON      bool `name:"json" help:"Print JSON."`
 }
 
+// Help returns the details that --help prints.
+func (*growthCmd) Help() string {
+	return `Growth depends on the number of members beyond the largest of: task shards,
+replication factor and founding nodes. With none, it never starts. With one,
+it starts after an hour without a change, so finish replacing a node within
+that time. With two or more, it starts after 15 s. To prevent growth, set
+--max-shards to the current number.
+
+Task IDs, idempotency keys, children, webhooks, event IDs and audit
+checkpoints stay valid. The audit log has growth and fence records.
+
+Growth needs a finished upgrade and every member. If one is down, the old
+shards keep serving, and "quorate doctor" names the node to start or remove.
+
+A backup that overlaps growth starts again. One to standard output fails
+instead.`
+}
+
 // Run sets the maximum if one is given, and prints the state of growth.
 func (c *growthCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if c.MaxShards != nil {

@@ -24,6 +24,24 @@ type hookExplainCmd struct {
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
+// Help returns the details that --help prints.
+func (*hookExplainCmd) Help() string {
+	return `Prints each finding and its pattern. The hook does not parse existing scripts,
+makefiles or package.json, and does not know the shell's aliases or inherited
+variables.
+
+The built-in patterns skip these names of scripts and targets. Other names
+count, such as deploy-checkout, deploy-status-page, deploy:test and
+test-and-deploy.
+
+  - deploy, publish or release with exactly one of the words check, lint,
+    status, plan, diff, validate, verify, help and logs, or after test; also
+    release:notes.
+  - Names that start or end with dry or dry-run.
+  - Unit test files such as deploy_test.py, and sourced settings such as
+    deploy.env.`
+}
+
 // Run shows how the hook classifies a shell line.
 func (c *hookExplainCmd) Run(ctx context.Context, con console) error {
 	if c.Patterns == (c.Line != "") {

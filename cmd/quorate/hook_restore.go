@@ -24,6 +24,28 @@ type hookRestoreCmd struct {
 	JSON   bool     `name:"json" help:"Print JSON."`
 }
 
+// Help returns the details that --help prints.
+func (*hookRestoreCmd) Help() string {
+	return `A file is lost if it had uncommitted content, and then became clean, empty or
+missing without a commit. Later snapshots do not displace it. Without
+arguments, the command restores:
+
+  - the files of the latest loss, including deletions that it undid and
+    committed files that it deleted (after a day, only those that have not
+    changed since);
+  - the files of earlier losses within a day of it, unless they have changed
+    since;
+  - if there are none, the files of the latest overwrite that left none of
+    their uncommitted lines.
+
+The hook cannot tell an accident from a deliberate rm or "git restore", so
+those files return too.
+
+A restore first saves every file that it replaces, and prints that snapshot's
+ID. If one cannot be saved, it changes nothing. It writes only the working
+tree.`
+}
+
 // Run restores uncommitted files from the hook's snapshots.
 func (c *hookRestoreCmd) Run(ctx context.Context, con console) error {
 	o := snapshot.RestoreOptions{Staged: c.Staged, DryRun: c.DryRun}

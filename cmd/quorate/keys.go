@@ -39,7 +39,15 @@ type rotateKeyCmd struct {
 // Help describes where the new key goes.
 func (rotateKeyCmd) Help() string {
 	return `The new key is saved before the cluster receives it. New nodes and later
-backups need the new key; earlier backups still need the old one.`
+backups need the new key; earlier backups still need the old one.
+
+A new node with the old key exits, and names both fingerprints. The old key
+cannot fetch the new one, because a rotation must lock out its holders. Saved
+logins accept the new CA, because the old key signs it.
+
+In the API, "PUT /v1/cluster/key" rotates to a given key. "POST
+/v1/cluster/key" generates a key that exists only on the nodes. Copy
+cluster.key from a data directory afterwards.`
 }
 
 // rotation is the JSON output of the key rotation command.
@@ -153,6 +161,16 @@ func (c *rotateKeyCmd) createKeyFile() (*os.File, error) {
 
 type keygenCmd struct {
 	FirstToken bool `env:"-" help:"Generate a token for quorate start --first-token instead."`
+}
+
+// Help returns the details that --help prints.
+func (*keygenCmd) Help() string {
+	return `Each node stores the key as cluster.key in its data directory, and two keys
+during a rotation. Once it has joined, it needs no --cluster-key, and a wrong
+key file causes only a warning.
+
+A cluster accepts a first token once, and only if it has no token. A revoked
+first token stays revoked, and a different one has no effect.`
 }
 
 func (c keygenCmd) Run(con console) error {

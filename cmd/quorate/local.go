@@ -27,6 +27,16 @@ type localCmd struct {
 	CallDrain time.Duration `default:"1m" help:"How long proxied calls in progress may run after SIGTERM or Ctrl-C."`
 }
 
+// Help returns the details that --help prints.
+func (*localCmd) Help() string {
+	return `The proxy needs a login or token of its own, and callers send their own
+tokens. The proxy fails over when a node goes down, loses its quorum or does
+not respond for 10 seconds, and learns of new nodes within 30 seconds. It
+never repeats a write that may have reached a node; the caller's retry goes to
+another node. It hides the nodes' addresses from its callers, so that they
+keep using the proxy.`
+}
+
 // Run proxies the cluster's API on loopback without TLS, for programs that cannot pin a CA by fingerprint.
 // HTTP callers must send their own tokens. An MCP client on standard input gets the saved login's token,
 // because that client runs as the user who owns the login.

@@ -29,6 +29,20 @@ type loginCmd struct {
 	Forget    string   `placeholder:"NAME" help:"Delete this saved login."`
 }
 
+// Help returns the details that --help prints.
+func (*loginCmd) Help() string {
+	return `"quorate login" prompts for the token or reads it from standard input, so the
+token never appears in the process list. It saves the addresses, the CA
+fingerprint and the token in the user's configuration directory.
+
+--api, --token and the QUORATE_* variables override the saved values. On other
+commands, --login NAME selects a saved login, and takes precedence over
+QUORATE_*.
+
+With single sign-on, a user whose groups map to several fleets chooses one at
+each sign-in. --name keeps a login for each.`
+}
+
 // Run saves a cluster's address, CA fingerprint and token. It reads the token from standard input
 // to keep it out of the process list.
 func (c *loginCmd) Run(ctx context.Context, con console) error {

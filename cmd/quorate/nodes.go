@@ -27,8 +27,24 @@ type nodeCmd struct {
 	Remove   nodeRemoveCmd   `cmd:"" help:"Permanently remove a node, running or not. Several dead nodes can be removed concurrently."`
 }
 
+// Help returns the details that --help prints.
+func (*nodeCmd) Help() string {
+	return `A node that is unreachable for --repair-after (5 minutes) is marked away until
+it returns. Its replicas move to other nodes, if at least as many remain as
+the replication factor.
+
+A removed node cannot return with its data directory, nor a known node with an
+empty one unless it has --rejoin. Either exits with the reason.`
+}
+
 type nodeListCmd struct {
 	clusterView `embed:""`
+}
+
+// Help returns the details that --help prints.
+func (*nodeListCmd) Help() string {
+	return `The list includes nodes that await admission. A new node is a learner until it
+has caught up and been healthy for 5 s. Shards are then rebalanced onto it.`
 }
 
 func (c *nodeListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -76,6 +92,16 @@ type nodeAddCmd struct {
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
+// Help returns the details that --help prints.
+func (*nodeAddCmd) Help() string {
+	return `The invitation is valid once, for that node, for one hour. "quorate node add"
+issues another. A new node can reuse a removed node's address.
+
+A node that joins a cluster that requires authentication requires it too. If
+the cluster does not, a node with a key still requires tokens, unless its API
+is on loopback or it has --insecure-listen.`
+}
+
 func (c *nodeAddCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if _, err := api.Address(c.Peer, api.PeerPort); err != nil && c.Peer != "" {
 		return usageError{fmt.Errorf("--peer %w", err)}
@@ -108,6 +134,16 @@ type nodeJoinCmd struct {
 	TLSKey  string `name:"tls-key" placeholder:"FILE" help:"Private key (PEM) for --tls-cert." env:"QUORATE_TLS_KEY"`
 }
 
+// Help returns the details that --help prints.
+func (*nodeJoinCmd) Help() string {
+	return `The new host verifies the cluster with the CA fingerprint in the invitation
+before it sends anything, and then downloads the cluster key and the members'
+addresses. The new host must be able to reach the members' API addresses.
+
+A node that is not yet a member cannot forward requests to members that
+require client certificates.`
+}
+
 // Run reads an invitation from standard input and uses it to initialize the data directory.
 func (c *nodeJoinCmd) Run(ctx context.Context, con console) error {
 	b, err := io.ReadAll(io.LimitReader(con.in, maxInvitation))
@@ -130,6 +166,12 @@ const maxInvitation = 64 << 10
 
 type nodePromoteCmd struct{ nodeChange }
 
+// Help returns the details that --help prints.
+func (*nodePromoteCmd) Help() string {
+	return `A removal can be cancelled until "quorate node list" shows the node as
+removed.`
+}
+
 func (c *nodePromoteCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	return c.change(ctx, con, cl, "promote", func(*api.ClusterNode) bool { return true })
 }
@@ -141,6 +183,12 @@ func (c *nodeMaintainCmd) Run(ctx context.Context, con console, cl *client.Clien
 }
 
 type nodeDrainCmd struct{ nodeChange }
+
+// Help returns the details that --help prints.
+func (*nodeDrainCmd) Help() string {
+	return `Only one node can drain at a time, but removals can run concurrently. If a
+node dies while it is receiving replicas, remove it too.`
+}
 
 func (c *nodeDrainCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	return c.change(ctx, con, cl, "drain", func(n *api.ClusterNode) bool { return n.Hosts == 0 })

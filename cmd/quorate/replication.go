@@ -18,6 +18,24 @@ type replicationCmd struct {
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
+// Help returns the details that --help prints.
+func (*replicationCmd) Help() string {
+	return `The change runs online, one replica at a time in each shard, and continues
+after a node failure. "quorate status" and "quorate doctor" show its progress,
+and how many failures the cluster survives right now.
+
+The setting is replicated, audited as replication_set and included in backups.
+"quorate apply" can set it too.
+
+Raising it requires five full members. Lowering it requires that all members
+are reachable. A cluster with fewer nodes than the factor, after a removal or
+a restore, has one replica per node, and "quorate doctor" warns.
+
+The control shard has five voters in any cluster of five or more nodes, or
+three if five would give one zone a majority. Every other node holds a
+non-voting copy.`
+}
+
 // replicationPoll is the polling interval of --wait.
 const replicationPoll = 500 * time.Millisecond
 

@@ -107,6 +107,26 @@ type startCmd struct {
 	logFlags           `embed:""`
 }
 
+// Help returns the details that --help prints.
+func (*startCmd) Help() string {
+	return `A node can start before the network is up, and notifies its peers within
+seconds when its address appears or changes. Host names are resolved
+repeatedly, so a container can restart with a new IP address.
+
+Before bootstrapping a cluster, a node waits up to 10 s for each node in
+--join. With "--bootstrap-expect 1", a node that is not in its own list waits
+until a listed node responds.
+
+Each node records its authentication mode and key fingerprint in security.json
+in its data directory. After a restart without --auth, it still requires
+tokens. After one without --tls-ca, it requires tokens instead of client
+certificates. If cluster.key is missing or different, it starts only if
+--cluster-key provides the correct key.
+
+Without a cluster key, --auth on a non-loopback address requires --tls-cert,
+so that tokens are not sent in plain text.`
+}
+
 // pprofPort is the default port for --pprof.
 const pprofPort = 6060
 

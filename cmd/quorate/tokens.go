@@ -17,6 +17,18 @@ type tokenCmd struct {
 	Revoke tokenRevokeCmd `cmd:"" help:"Revoke tokens and close the sessions that use them."`
 }
 
+// Help returns the details that --help prints.
+func (*tokenCmd) Help() string {
+	return `These paths need no token: /healthz, /readyz, /ca.pem, /openapi.json,
+/llms.txt, /llms-full.txt, /wwa/v1/health, /wwa/v1/openapi.json, /wwa/llms.txt
+and /.well-known/agent-card.json, which lists no skills for anonymous callers.
+
+Any role can follow changes to tasks, agents, nodes, leaders, reservations,
+messages and pitfalls at "GET /v1/events". All other records (tokens, keys,
+credentials and their use, webhooks, rules and other configuration), and
+everything under /v1/audit, require auditor or admin.`
+}
+
 type tokenCreateCmd struct {
 	apiFlags `embed:""`
 	Name     string   `required:"" help:"Holder's name, as recorded in the audit log. Tokens with the same name count as one person."`
@@ -25,6 +37,16 @@ type tokenCreateCmd struct {
 	Agent    []string `placeholder:"ID" help:"Agent IDs that the token may act as; * is a wildcard. Default: all."`
 	TTL      lifetime `name:"ttl" placeholder:"90d" help:"Token lifetime. Default: no expiry."`
 	JSON     bool     `name:"json" help:"Print JSON."`
+}
+
+// Help returns the details that --help prints.
+func (*tokenCreateCmd) Help() string {
+	return `A token can have several roles: "--role submitter,approver". "--agent
+'builder-*'" restricts the agent IDs that a token can act as. It does not
+restrict what the token can read; use --fleet for that.
+
+The audit log records the token's name as the actor. Headers and "by" fields
+cannot override it. A person who submitted or runs a task cannot approve it.`
 }
 
 // lifetime is a duration that also accepts days.
@@ -70,6 +92,11 @@ func (c *tokenCreateCmd) Run(ctx context.Context, con console, cl *client.Client
 
 type tokenListCmd struct {
 	clusterView `embed:""`
+}
+
+// Help returns the details that --help prints.
+func (*tokenListCmd) Help() string {
+	return `Shows each token's name, expiry time and last use.`
 }
 
 func (c *tokenListCmd) Run(ctx context.Context, con console, cl *client.Client) error {

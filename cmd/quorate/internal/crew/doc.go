@@ -16,4 +16,39 @@
 //   - Only a turn or a review calls a model, and each must be admitted by the budget.
 //
 // Run owns all goroutines: a worker for the slots, a worker for the merge queue, and their handlers.
+//
+// # Named gates
+//
+// Named gates that match crew:BACKLOG run before the merge, on a child task crew-gate. Its result has
+// into, cost, summary, change and the unmerged commit. A refusal goes back to the agent three times, and
+// then to you, as does an hour without a verdict. The gates also judge the final result; a refusal then
+// needs you, and names the merged commit. run rejects a gate that matches only crew-merge.
+//
+// # Budget
+//
+// --budget counts the backlog's costs on every host since the run began. A host that joins a running crew
+// counts from that crew's start. A run that is restarted within 24 hours after a crash or an error
+// continues the same count.
+//
+// # Several hosts
+//
+//   - Any host can continue a task, in a new conversation. If a host dies, the changes of its last turn
+//     stay on its disk. Its next run saves them on a branch, crew-task/TASK-COMMIT if the task has moved
+//     on.
+//   - While the remote is unreachable, tasks wait and use no attempt.
+//   - Clones that name the remote differently, such as through a mirror, need the same "--backlog NAME".
+//
+// # Merged work
+//
+// Each clone that runs a crew also keeps the merged commits under refs/quorate-crew/merged/. Git is
+// checked before each turn, by history, trailers and content:
+//
+//   - You squash, rebase or reword the target, and delete it: add still recognizes its tasks.
+//   - A restored backup has a merged task as unfinished: It completes without a turn.
+//   - No branch has a merged change: The terminal reports it as dropped. Only --again repeats it.
+//   - The target lacks a dependency: The task needs you, and resumes once the target has it.
+//   - A failed dependency is retried or closed: The run retries its dependants.
+//
+// A reworded squash can go unrecognized if you edited the same lines, or with git before 2.38. "quorate
+// task signal TASK proceed anyway" overrides the check.
 package crew

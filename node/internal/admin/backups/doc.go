@@ -18,4 +18,21 @@
 //
 // The control shard stores the latest success and the latest failure of each node's schedule, and of
 // all other backups together. Metrics and the health check read them from the local replica.
+//
+// Each outcome is audited as backup or backup_failed, and logged as "backup complete" or "backup failed".
+// "quorate doctor", the quorate_l5_backup_* metrics and two alerts report the last backup and failures,
+// also after a restart.
+//
+// # Retries and old files
+//
+//   - A backup starts when the directory's newest one is an interval old or missing, and the cluster has a
+//     quorum. Missed backups are skipped, and a restart causes no extra one.
+//   - A clock correction causes at most one extra backup.
+//   - After a failure, the node retries after 10 seconds, and doubles the delay up to an hour or the
+//     interval.
+//   - While backups omit damaged payloads, the newest one that omits none is kept in addition to
+//     --backup-keep.
+//   - The node neither counts nor deletes manual backups, renamed or unrelated files, files that do not
+//     verify (it logs a warning), or backups of other clusters, including the one that this cluster was
+//     restored from.
 package backups

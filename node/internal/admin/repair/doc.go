@@ -18,4 +18,41 @@
 //   - At most [MaxRepairs] swaps happen in a [Window].
 //
 // The files that a node needs to reach its peers cannot come from them, so [Mirror] keeps spare copies.
+//
+// # Detection
+//
+// A node verifies checksums when it reads, and a background scrub reads its log, tables and journals. A
+// bad sector (EIO, EBADMSG) counts as damage.
+//
+// To detect divergence, replicas compare digests. A digest covers the audit log, the task counts by state,
+// the finished tasks and every row changed since the previous digest.
+//
+// # Repair by kind of file
+//
+//   - Audit records: The node fetches them from its peers.
+//   - The tail of the Raft log: The node drops it, and does not vote until it has the entries from its
+//     peers.
+//   - identity.json, security.json, cluster.key: The node restores its spare copy from repair/. A key
+//     without one comes from --cluster-key.
+//   - Anything else in log/, state/ or marks: The node replaces its replicas: it takes a new Raft ID,
+//     moves the data to damaged/ and copies it from its peers.
+//
+// A replacement waits until every shard has a quorum without the node, so it needs three replicas, and
+// damaged nodes take turns. A waiting node that votes gives up its leaderships. One that waits as a
+// gateway is not ready. Its old Raft ID must then be disconnected for 10 seconds, so a damaged copy of a
+// running node's directory stops with node_id_taken. "quorate start" restarts itself for a replacement; on
+// Windows it exits.
+//
+// "restore --from-survivor" accepts damaged/. The node deletes it a minute after the repair, or earlier if
+// free space falls below --disk-reserve (at least 16 MiB). It does not count toward --disk-budget. If new
+// damage interrupts the copy, that store goes to damaged/RAFT_ID/.
+//
+// # Without peers
+//
+// A task with a damaged payload fails with payload_damaged. An effect, or another task whose rules must
+// read the damaged input, is cancelled with that reason. The step of an effect with a damaged result
+// succeeds with null. Payloads that share its 16 KiB block are lost too. Other tasks, lists, cancellation
+// and backups keep working. Damage to other rows needs a restore; in tables that an earlier release wrote,
+// they can share a block with a payload. Until then, leases skip a waiting task whose row is damaged, but
+// a change to it, such as its due time or a cancellation, stops the node.
 package repair

@@ -9,4 +9,20 @@
 //
 // A section that fails to load shows an error in its place, so an empty list always means that
 // there are no items.
+//
+// # Pages
+//
+//   - A task's page shows its steps (50 to a page), children, files, log and live output. Retry and Fork
+//     can start from a step. With more than 1,000 steps, click Follow live output.
+//   - The overview omits a failed child once its parent has completed.
+//   - A question with a string, boolean, number, enum or object schema gets matching form fields; any
+//     other is answered as JSON.
+//   - Data that a failed node makes unavailable is marked.
+//
+// # OIDC claims
+//
+// The groups claim holds one group name, or a list of them. By default, the token's name is the claim
+// email if email_verified is true or "true", and otherwise sub. Both claims can be configured as a name or
+// a path. If the ID token lacks a claim, the node requests userinfo, and rejects the sign-in if that fails
+// or has another sub. If the claim is still missing, the node logs a warning.
 package console

@@ -18,4 +18,16 @@
 //
 // If nothing responds at the --local address, "quorate connect" installs "quorate local" as a user service that starts
 // at login, or else prints the command. If another provider is configured, the command only prints the lines to add.
+//
+// # Settings files
+//
+//   - Claude Code: MCP in ~/.claude.json, hooks in ~/.claude/settings.json.
+//   - Codex: MCP in ~/.codex/config.toml, hooks in ~/.codex/hooks.json.
+//   - Antigravity: MCP in ~/.gemini/config/mcp_config.json, hooks in ~/.gemini/config/hooks.json.
+//   - Gemini CLI: MCP in ~/.gemini/settings.json, hooks in the same file.
+//   - Cursor: MCP in ~/.cursor/mcp.json, hooks in ~/.cursor/hooks.json.
+//   - opencode: MCP in ~/.config/opencode/opencode.json, hooks in ~/.config/opencode/plugins/quorate.js.
+//
+// Without systemd or launchd, as in a container, "quorate connect" prints the command that starts the
+// node.
 package connect

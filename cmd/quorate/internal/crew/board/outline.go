@@ -186,7 +186,7 @@ func (p *parser) collect(o *outline, e *evidence) {
 	}
 }
 
-// chooseSplit applies the rule that docs/crew.md#the-backlog-file describes.
+// chooseSplit applies the rule that docs/reference/backlog-file.md describes.
 func (p *parser) chooseSplit(root *outline) (string, error) {
 	var e evidence
 	p.collect(root, &e)

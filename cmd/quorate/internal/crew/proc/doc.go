@@ -7,4 +7,7 @@
 // Agents start their shell tools in other process groups and sessions. On Linux those are found by
 // an environment variable that they inherit (strays_linux.go). Other Unix systems kill only the
 // child's process group. Windows is not supported.
+//
+// A child is stopped with SIGTERM, and SIGKILL 5 seconds later. The inherited variable is named
+// QUORATE_PROC_*, and a daemon that clears its environment escapes.
 package proc
