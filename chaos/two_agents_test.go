@@ -26,7 +26,7 @@ import (
 // shellCode matches the shell scripts in a docs page.
 var shellCode = regexp.MustCompile("(?s)```sh\n(#!/bin/sh\n.*?)```")
 
-// TestTwoAgentsInShell runs the first scripts of docs/agents.md unmodified. It kills and restarts a
+// TestTwoAgentsInShell runs the scripts of docs/agents.md unmodified. It kills and restarts a
 // shard leader before each request, which must not change any response.
 func TestTwoAgentsInShell(t *testing.T) {
 	t.Parallel()
@@ -38,8 +38,7 @@ func TestTwoAgentsInShell(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	section, _, _ := strings.Cut(string(page), "\n## Any command")
-	scripts := shellCode.FindAllStringSubmatch(section, -1)
+	scripts := shellCode.FindAllStringSubmatch(string(page), -1)
 	if len(scripts) != 2 {
 		t.Fatalf("docs/agents.md has %d scripts", len(scripts))
 	}

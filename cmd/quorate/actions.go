@@ -142,6 +142,14 @@ type taskApproveCmd struct {
 	Digest  string `help:"The request_digest that you reviewed. Default: the task's current digest."`
 }
 
+func (*taskApproveCmd) Help() string {
+	return `If the cluster requires authentication, the caller's token or client certificate identifies the approver. Otherwise the cluster trusts the names in the request.
+
+The requester is then --agent, or QUORATE_AGENT_ID (set inside an agent's command), or the operating system user. The approver is --by or QUORATE_ACTOR, and otherwise comes from the same sources.
+
+ann, Ann and ann@host count as the same person. On a machine with a single user account, a second person approves with "--by NAME".`
+}
+
 // Run approves a task. A digest identifies the exact request that is approved.
 func (c *taskApproveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if c.Digest == "" {
@@ -199,6 +207,16 @@ type taskRollbackCmd struct {
 	JSON        bool   `name:"json" help:"Print JSON."`
 }
 
+func (*taskRollbackCmd) Help() string {
+	return `The cluster undoes each step before the steps that it depends on. Independent steps are undone newest first.
+
+It also undoes steps that started and then failed, timed out or were cancelled, because they may have had an effect. It skips a failed exactly_once step, because that failure means that the effect did not happen. It waits for a running step to finish and then undoes it. It records and counts the steps that cannot be undone.
+
+A step is in the state rolling_back while its rollback task runs, and rolled_back afterwards.
+
+To know whether a step ever started, the cluster replicates the lease of every task with a rollback or approvers, at any guarantee level.`
+}
+
 // Run rolls back a task or a session.
 func (c *taskRollbackCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if (c.ID == "") == (c.Session == "") {
@@ -214,6 +232,14 @@ func (c *taskRollbackCmd) Run(ctx context.Context, con console, cl *client.Clien
 
 type actionCmd struct {
 	Run actionRunCmd `cmd:"" help:"Declare an action, run a command once the cluster allows it, and report the outcome."`
+}
+
+func (*actionCmd) Help() string {
+	return `If the cluster does not acknowledge a lease renewal in time, "action run" stops its command before the lease expires.
+
+If "action run" dies, the command and its child processes die too. Children that start their own session (setsid) survive.
+
+With a verifier, a failed exactly_once command exits with 5 rather than 1, because the effect may have happened; Go's Client.Action returns ErrInDoubt. Run the action again after verification: it returns the result or makes the next attempt.`
 }
 
 type actionRunCmd struct {

@@ -37,6 +37,12 @@ type agentCmd struct {
 	Autonomy agentAutonomyCmd `cmd:"" help:"Show or set the trust tier that agents need to work without approval."`
 }
 
+func (*agentCmd) Help() string {
+	return `An agent registers with an ID and capabilities, or with a Works With Agents capability manifest in JSON or YAML. The cluster stores all manifest fields. It shows identity_sig as unverified, because the specification does not define which data is signed; register a signing key for a verifiable identity.
+
+A heartbeat reports the agent's status: healthy, degraded, busy, stuck, offline or draining. The status affects ranking. A host with many agents can batch their heartbeats: POST /v1/agents/heartbeats {"heartbeats":[{"agent_id":"a1","load":0.3}]}.`
+}
+
 type agentRunCmd struct {
 	apiFlags   `embed:""`
 	ID         string        `required:"" help:"Agent ID."`
@@ -60,6 +66,16 @@ type agentRunCmd struct {
 
 	exitCodeFlags   `embed:""`
 	agentStateFlags `embed:""`
+}
+
+func (*agentRunCmd) Help() string {
+	return `The command's environment has QUORATE_TASK_ID, QUORATE_EPOCH, QUORATE_ATTEMPT, QUORATE_IDEMPOTENCY_KEY, QUORATE_ACTION, QUORATE_TARGET, QUORATE_AGENT_ID, QUORATE_FLEET_ID, QUORATE_AFFINITY (empty without a key), QUORATE_OUTCOME_FILE and QUORATE_STEP_SOCKET. A traced task adds TRACEPARENT and TRACESTATE.
+
+Output that is not JSON is stored as a JSON string, with invalid UTF-8 replaced by U+FFFD. It can be UTF-8 or UTF-16, with or without a byte-order mark; JSON in any other encoding fails the task.
+
+The command runs in its own session. Its child processes are killed when it exits, and it is killed when the agent exits. If the command or a script's interpreter does not exist, the agent exits at startup with code 2.
+
+Unacknowledged outcomes are kept in quorate/agents below $STATE_DIRECTORY, $XDG_STATE_HOME or ~/.local/state, readable only by the user. If that is not writable, the agent warns and uses memory.`
 }
 
 // Run runs the agent until it receives a signal, then drains its running tasks.
@@ -122,6 +138,16 @@ type agentListCmd struct {
 	onePage  `embed:""`
 }
 
+func (*agentListCmd) Help() string {
+	return `An agent whose last five tasks failed is suspended, and backs off from each capability for which a better agent exists. The verdicts fail and unknown, lost leases and refusals by a gate count as failures, but permanent failures and releases do not.
+
+During backoff, the agent gets one trial task after each pause. The pause starts at 5 s and doubles up to 30 s, as long as the other agents complete tasks.
+
+The backoff ends when an attempt succeeds, the agent registers another version, or no better agent remains.
+
+"quorate task why" and "quorate agent list" (state draining) show the end of the backoff and the agent's last error.`
+}
+
 func (c *agentListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	f := api.AgentFilter{State: c.State, FleetID: c.Fleet, Limit: c.Limit, Cursor: c.Cursor}
 	var err error
@@ -159,6 +185,16 @@ type agentGetCmd struct {
 	JSON     bool   `name:"json" help:"Print JSON."`
 }
 
+func (*agentGetCmd) Help() string {
+	return `An agent's record has three lists of capabilities:
+
+capabilities: The capabilities that the manifest declares.
+
+available_capabilities: The capabilities for which the agent can receive tasks now.
+
+authorised_capabilities: An optional allowlist that an administrator sets with PUT /v1/registry/ID/permit {"capabilities":["deploy:staging"]}.`
+}
+
 func (c *agentGetCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	a, err := cl.Agent(ctx, c.ID)
 	if err != nil || c.JSON {
@@ -189,6 +225,14 @@ type agentAddCmd struct {
 	JSON     bool     `name:"json" help:"Print JSON."`
 
 	Dedicated bool `help:"Give the agent only its fleet's tasks. Implied by a closed fleet and by a fleet's token."`
+}
+
+func (*agentAddCmd) Help() string {
+	return `--a2a takes the agent's origin, its endpoint or the URL of its card. Each skill on the agent's card becomes the capability SKILL:*. --can overrides this list.
+
+A private address must be on the allowlist. The cluster rejects its own address, because tasks would loop. Deregistering the agent cancels its remote tasks and reassigns them.
+
+A fleet's administrator can add remote agents, which are dedicated to the fleet and whose hosts must be on the allowlist. The fleet's tokens cannot replace or deregister one that a cluster administrator added.`
 }
 
 func (c *agentAddCmd) Run(ctx context.Context, con console, cl *client.Client) error {

@@ -82,6 +82,16 @@ type handoffGiveCmd struct {
 	JSON        bool          `name:"json" help:"Print JSON."`
 }
 
+func (*handoffGiveCmd) Help() string {
+	return `An offer names an agent (to_agent in the API), a person (to_person) or a capability (to_capability), by default the task's own. People do not renew leases, so their lease lasts a day.
+
+For a capability, the receiver is the best-ranked agent that has it and takes handoffs. If that agent refuses or does not respond within 30 s, the offer goes to the next best.
+
+The receiving agent must be healthy and have the task's capability. Its manifest must list every tool in the context's tools_required.
+
+If no agent responds, the sender continues with the task. If the sender's lease expires first, the next agent to get the task also gets the handoff context. Once a task has been offered, its lease is replicated at every guarantee level.`
+}
+
 func (c *handoffGiveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	o, err := c.offer(con.in)
 	if err != nil {
@@ -203,6 +213,16 @@ type handoffAcceptCmd struct {
 	replyFlags `embed:""`
 	Later      bool          `help:"Queue the handoff to accept later. The sender keeps working until then."`
 	Lease      time.Duration `help:"Lease duration when accepting as a person. Default: one day."`
+}
+
+func (*handoffAcceptCmd) Help() string {
+	return `An agent with "takes_handoffs": true in its manifest accepts offers automatically with its next request for work. The lease contains the context in "handoff".
+
+Other agents read their inbox and respond with "accept", or with "refuse" and a reason.
+
+"accept" with "queue": true queues the task for later. An agent at its concurrency limit queues it automatically.
+
+The task's reservations pass directly to the receiver with a higher epoch, and queued ones keep their place. The response to "accept" lists them in "reservations".`
 }
 
 // Run accepts an offer and prints the task and its handoff context.

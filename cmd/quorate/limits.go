@@ -44,6 +44,16 @@ type limitCmd struct {
 	Remove limitRemoveCmd `cmd:"" help:"Delete limits. Tasks that name a deleted limit wait until it exists again."`
 }
 
+func (*limitCmd) Help() string {
+	return `A task takes a slot and reserves a start when it becomes ready. The start counts for one window from when an agent leases the task, and is returned if the task ends before any lease.
+
+A reserved start does not age, so agents that return after an outage get at most one window's worth of tasks at once.
+
+The slot is freed when the task completes, fails, expires, is released, is cancelled or times out. Each later attempt is a new start. A steal or a handoff keeps the slot, and is not a start.
+
+A suspended task frees its slot and needs one to resume, which is not a start. An unknown exactly_once task keeps its slot until its outcome is known, because the effect may still be running.`
+}
+
 type limitSetCmd struct {
 	callerFlags `embed:""`
 	Name        string        `arg:"" help:"Limit name."`
@@ -53,6 +63,16 @@ type limitSetCmd struct {
 	Starts      int           `env:"-" placeholder:"N" help:"Maximum starts within --per, over all keys."`
 	StartsEach  int           `env:"-" placeholder:"N" help:"Maximum starts within --per with one key."`
 	Per         time.Duration `env:"-" placeholder:"DURATION" help:"Length of the sliding window for --starts and --starts-each."`
+}
+
+func (*limitSetCmd) Help() string {
+	return `Set at least one figure; one that is omitted or 0 restricts nothing. --starts and --starts-each require --per. The limit applies only to its fleet's tasks.
+
+New figures apply to waiting tasks at once. After you lower a figure, ready tasks wait again, and running tasks finish. A new rate or a longer window does not count starts that the old figures did not keep.
+
+Writing needs the role submitter. If an admin last wrote a limit, other roles get limit_set_by_admin when they change or delete it, so an operator can override an application's figures. Writing the same figures succeeds, and deleting the limit ends the override.
+
+A restore loses the starts after the backup, so a limit with a rate allows no start for one window. Changing its figures ends that pause.`
 }
 
 func (c *limitSetCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -94,6 +114,10 @@ type limitGetCmd struct {
 	Fleet       string `help:"Fleet of the limit. Default: the token's fleet, or default."`
 }
 
+func (*limitGetCmd) Help() string {
+	return `Reading needs the role viewer. The API has PUT, GET and DELETE /v1/limits/{name}?fleet_id=, and GET /v1/limits. A PUT replaces all figures. There and in "quorate apply" (kind: limit), the fields are running, running_each, starts, starts_each, per_seconds and fleet_id.`
+}
+
 func (c *limitGetCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	l, err := cl.Limit(ctx, c.Fleet, c.Name)
 	if err != nil || c.JSON {
@@ -105,6 +129,10 @@ func (c *limitGetCmd) Run(ctx context.Context, con console, cl *client.Client) e
 type limitListCmd struct {
 	clusterView `embed:""`
 	Fleet       string `env:"-" help:"Filter by fleet."`
+}
+
+func (*limitListCmd) Help() string {
+	return `"quorate task why ID" names the figure that a task waits for. "quorate limit list" shows each limit's usage: running, waiting, recent_starts and the number of active keys. It marks a limit that tasks wait for but that does not exist as "missing", and "quorate doctor" warns of it. The metrics are quorate_l5_limit_running, quorate_l5_limit_waiting and quorate_l5_limit_recent_starts.`
 }
 
 func (c *limitListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -119,6 +147,10 @@ type limitRemoveCmd struct {
 	callerFlags `embed:""`
 	Name        []string `arg:"" help:"Limit names."`
 	Fleet       string   `help:"Fleet of the limits. Default: the token's fleet, or default."`
+}
+
+func (*limitRemoveCmd) Help() string {
+	return `Deleting a limit stops its tasks from starting, and forgets its recent starts. To let a backlog run, raise the figures instead.`
 }
 
 func (c *limitRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {

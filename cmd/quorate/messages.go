@@ -19,6 +19,18 @@ type messageCmd struct {
 	Read messageReadCmd `cmd:"" help:"Print your unread messages and mark them as read."`
 }
 
+func (*messageCmd) Help() string {
+	return `Every message belongs to a fleet, shown as its fleet_id. A name has a separate inbox in each fleet, with its own message IDs and limits.
+
+A fleet's token reads, deletes and sends only that fleet's messages. To it, an agent of another fleet is an unknown_recipient.
+
+While a shared agent or a pool agent holds a fleet's task, it can exchange messages about that task with the fleet.
+
+An agent token without a fleet has no access to the messages of a closed fleet.
+
+Other tokens without a fleet read a name's inboxes in all fleets. --fleet (fleet_id in the API) selects one.`
+}
+
 // correspondent identifies the sender or reader. Inside an agent's command it defaults to that
 // agent.
 type correspondent struct {
@@ -57,6 +69,14 @@ type messageSendCmd struct {
 	JSON          bool   `name:"json" help:"Print JSON."`
 }
 
+func (*messageSendCmd) Help() string {
+	return `A message to an agent belongs to the fleet of the related task if the agent holds it, and otherwise to the agent's fleet.
+
+A message to a person belongs to the first fleet that applies: --fleet; the task's; the token's; the sending agent's; the fleet that all tokens with the person's name have; default.
+
+A message can refer to a task with task_id, and to the message that it replies to with correlation_id. Messages are deduplicated by message_id.`
+}
+
 func (c *messageSendCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	payload, err := json.Marshal(map[string]string{"text": c.Text})
 	if err != nil {
@@ -84,6 +104,14 @@ type messageReadCmd struct {
 	Fleet         string `env:"-" help:"Read only the inbox in this fleet. Default: every fleet that the token may access."`
 	Keep          bool   `help:"Leave the messages unread."`
 	JSON          bool   `name:"json" help:"Print JSON."`
+}
+
+func (*messageReadCmd) Help() string {
+	return `Without --by, the command uses your operating system user name. If your token has another name, pass that name as --by.
+
+The inbox contains both messages and handoff offers. Over HTTP, pass the response's "seen" value to the next request to wait for new items.
+
+An approver token can mark its own messages as read. A submitter or agent token can also mark those of the agents that it may act as.`
 }
 
 // Run prints messages, and then marks them read.

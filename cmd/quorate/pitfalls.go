@@ -17,6 +17,14 @@ type pitfallCmd struct {
 	Remove pitfallRemoveCmd `cmd:"" help:"Delete pitfalls."`
 }
 
+func (*pitfallCmd) Help() string {
+	return `Similar reports are merged and counted, unless their error codes differ. Codes include TS2307, ENOENT, "exit status 137" and HTTP statuses, but not line numbers, ports or IDs. A search finds any code. Secrets in a report are redacted.
+
+A pitfall belongs to the token's fleet, or to --fleet, or to "default". A search returns only the fleets that the token may access.
+
+written_by and fix_by identify the authors, and "quorate pitfall remove ID" deletes an incorrect pitfall. The HTTP API is at /v1/pitfalls.`
+}
+
 type pitfallReportCmd struct {
 	apiFlags `embed:""`
 	Tool     string `arg:"" help:"Tool name, such as git."`

@@ -21,6 +21,12 @@ type reservationCmd struct {
 	Rule    reservationRuleCmd    `cmd:"" help:"Show or set whether reservations conflict across working trees and fleets."`
 }
 
+func (*reservationCmd) Help() string {
+	return `A reservation belongs to the token's fleet, or to --fleet, or to "default". Named resources are scoped to their fleet. Lists and releases cover only the fleets that the token may access. An agent token without a fleet has no access to a closed fleet. A caller that may not access every fleet sees only that another fleet's reservation exists and when it expires.
+
+"quorate reserve", "quorate release" and "quorate reservations" are aliases for hold, release and list.`
+}
+
 // resourceFlags selects the files or named resource of a reservation. The repository defaults to that of
 // the current git working tree.
 type resourceFlags struct {
@@ -47,6 +53,16 @@ type reservationHoldCmd struct {
 	For           time.Duration `default:"10m" help:"Duration of the reservation. Repeat the command to renew it."`
 	Wait          time.Duration `help:"How long to wait in the queue. Default: fail immediately on a conflict."`
 	JSON          bool          `name:"json" help:"Print JSON."`
+}
+
+func (*reservationHoldCmd) Help() string {
+	return `The command exits with 1 if another agent holds the resource, or still holds it when --wait expires. Inside a command started by "quorate agent run", --agent is optional, and reservations are released when the task finishes.
+
+A repository is identified by its origin URL in lower case, without scheme, user, port or .git. A repository without an origin is identified as HOST:PATH.
+
+Paths are relative to the root of the working tree, normalized and case-insensitive. "./a", "a//b/../a" and "A" all refer to the file "a". A directory ends with a slash.
+
+In a glob pattern, "*" matches any text and "?" matches one character within a path segment. "**" matches any number of directories, and {a,b} matches either alternative. Two patterns conflict if any file could match both.`
 }
 
 // request builds a reservation request from the flags.
@@ -225,6 +241,10 @@ type reservationRuleCmd struct {
 	Across   *bool  `name:"across-fleets" negatable:"" help:"Make file reservations conflict with those of other fleets that also set this option."`
 	Remove   bool   `help:"Remove the fleet's setting, so that the default applies."`
 	JSON     bool   `name:"json" help:"Print JSON."`
+}
+
+func (*reservationRuleCmd) Help() string {
+	return `File reservations conflict across two fleets only if both fleets opt in with "quorate reservation rule --fleet F --across-fleets". Use "--fleet '*'" to set the default for fleets without their own rule.`
 }
 
 // Run prints or sets a fleet's reservation rule.

@@ -19,6 +19,14 @@ type scheduleCmd struct {
 	Remove scheduleRemoveCmd `cmd:"" help:"Delete schedules. Their tasks are kept."`
 }
 
+func (*scheduleCmd) Help() string {
+	return `The viewer role reads schedules. The submitter and agent roles write them in their fleet, with two exceptions that return schedule_protected:
+
+The level of a schedule's owner decides who can change, pause or delete it. Storing it unchanged succeeds.
+
+Resuming or deleting a paused schedule also needs the level of the admin who paused it.`
+}
+
 // scheduleFlags are shared by the commands that name schedules.
 type scheduleFlags struct {
 	callerFlags `embed:""`
@@ -44,6 +52,14 @@ type schedulePutCmd struct {
 	JSON          bool `name:"json" help:"Print JSON."`
 }
 
+func (*schedulePutCmd) Help() string {
+	return `The cron fields are second (optional), minute, hour, day of month, month (1-12 or jan-dec) and day of week (0-7 or sun-sat; 0 and 7 are Sunday).
+
+A field is "*" or a list of values, ranges and steps, such as "1,15", "mon-fri" and "*/10". If neither day field is "*", a day matches if either does. "?" means "*", and is allowed only in the day fields. "L", "W" and "#" are not supported. An expression that never fires, such as "0 0 30 2 *", is rejected.
+
+The descriptors are @yearly, @annually, @monthly, @weekly, @daily, @midnight, @hourly and "@every DURATION". "@every 90s" counts from the moment when the expression was stored, and takes whole seconds up to 366 days.`
+}
+
 func (c *schedulePutCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	submit := submitCmd{What: c.What, Input: c.Input, Description: c.Description, Guarantee: c.Guarantee, Priority: c.Priority,
 		Lease: c.Lease, MaxRetries: c.MaxRetries, termFlags: c.termFlags}
@@ -65,6 +81,10 @@ type scheduleListCmd struct {
 	apiFlags `embed:""`
 	onePage  `embed:""`
 	Fleet    string `help:"Only this fleet's schedules."`
+}
+
+func (*scheduleListCmd) Help() string {
+	return `A task that a quota or a full node rejects is submitted again every second, for up to 30 s or until the next time is due. A rejection does not pause the schedule. "quorate doctor" warns while a schedule's last task was rejected, and quorate_l5_schedule_times_total counts the outcomes.`
 }
 
 func (c *scheduleListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -100,6 +120,22 @@ type scheduleGetCmd struct {
 	scheduleFlags `embed:""`
 	Name          string `arg:"" help:"Schedule name."`
 	JSON          bool   `name:"json" help:"Print JSON."`
+}
+
+func (*scheduleGetCmd) Help() string {
+	return `Every time is fired, skipped or rejected. A fired entry has the task's ID. A rejected entry has the error code of a rule, a quota or a full node. The reasons for a skip are:
+
+overlap: The previous task was unfinished. The entry has its ID.
+
+missed: The time passed during an outage. An entry counts at most 1,000 times at once, and then has at_least.
+
+paused: Recorded when the schedule resumes.
+
+changed: The expression or zone was replaced before the time could fire.
+
+restored: The time lies between a backup and the start of the restored cluster. The old cluster may have fired it, so it is skipped whatever --missed says.
+
+The schedule keeps the counts and its last 20 entries; consecutive times with the same reason share an entry. Times that create no task also get a schedule_skip audit record.`
 }
 
 func (c *scheduleGetCmd) Run(ctx context.Context, con console, cl *client.Client) error {

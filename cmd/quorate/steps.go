@@ -24,9 +24,13 @@ type stepCmd struct {
 }
 
 func (*stepCmd) Help() string {
-	return `Use it in a script that "agent run" starts. The command's standard output is saved with the task and then printed. When the task runs again, on any agent, the saved output is printed and the command does not run.
+	return `Use it in a script that "agent run" starts, on the same host and in the same container. Outside "agent run", it exits with 2 and runs nothing. It needs no address or token: a Unix socket serves only this attempt's steps.
 
-A command that fails is not saved, and its exit code is passed on. The exit code is 65 if the output exceeds 1 MiB or another step with this name is running.`
+Standard output is printed once a quorum has stored it, as a JSON string, or as {"base64": "…"} if it is not UTF-8. A replay prints the same bytes without running the command. Standard input and standard error pass through unsaved. With pipefail, pass large input as a file, because a replay would break the pipe.
+
+A command that fails is not saved; its output and exit code are passed on. Repeating its command line is another try of the same step.
+
+Output above 1 MiB as JSON (768 KiB if binary) closes the pipe, saves the step as failed and exits with 65. Steps can run in parallel, but a name that is still running also gives 65. Inside step "build", a step is named build/NAME.`
 }
 
 func (c *stepCmd) Run(ctx context.Context, con console) error {

@@ -19,6 +19,12 @@ type taskFileCmd struct {
 	JSON        bool   `name:"json" help:"Print the file's size, digest and type as JSON. Without --output, download nothing."`
 }
 
+func (*taskFileCmd) Help() string {
+	return `The command resumes at another node after a failure, and checks the digest.
+
+GET /v1/tasks/ID/files/NAME works at any node, with the viewer role or a ticket. The ETag is the SHA-256 digest. The route supports HEAD, If-Match, If-None-Match, If-Range and a single Range, so "curl -C -" resumes. A request for several ranges gets the whole file.`
+}
+
 // Run downloads a file.
 func (c *taskFileCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	f, content, err := cl.OpenFile(ctx, c.ID, c.Name)

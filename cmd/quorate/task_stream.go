@@ -20,6 +20,14 @@ type taskStreamCmd struct {
 	After   string `env:"-" placeholder:"EVENT" help:"Resume after the event with this ID, as printed by --json."`
 }
 
+func (*taskStreamCmd) Help() string {
+	return `Text goes to standard output; step names, resets and questions go to standard error. The exit code is 1 unless the task completes. Printed text cannot be taken back, so a program should use --json, or Go's Client.Stream.
+
+The stream works behind nginx with default settings. A slow reader delays nobody else: it gets larger events, and is disconnected if it accepts no data for 30 seconds.
+
+A step may stream 1 MiB (step_too_large); its saved value has the same limit, including JSON escapes. An attempt may have 64 unfinished steps that have sent text (too_many_open_streams); readers get further steps when their values are saved. A node with too many readers returns too_many_streams.`
+}
+
 // Run prints text to standard output, and all else to standard error. It fails unless the task completes.
 func (c *taskStreamCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	p := streamPrinter{con: con, terminal: isTerminal(con.out)}
@@ -98,6 +106,16 @@ type taskTicketCmd struct {
 	oneTask `embed:""`
 	TTL     time.Duration `name:"ttl" env:"-" default:"15m" help:"Lifetime of the ticket, at most 24h."`
 	Origin  string        `env:"-" placeholder:"URL" help:"Web origin whose pages may use the ticket, such as https://app.example.com."`
+}
+
+func (*taskTicketCmd) Help() string {
+	return `Anyone who may read the task may create a ticket, also with POST /v1/tasks/ID/tickets, which takes ttl_seconds (at least 1) and origin, and returns url, ticket and expires_at. For a file, replace /stream in the URL with /files/NAME.
+
+A ticket is valid at every node. The URL names the request's host, so a proxy must pass on Host or X-Forwarded-Host. Let a proxy or DNS name cover all nodes, because an EventSource reconnects to the same URL.
+
+The ticket, and every response that uses it, also ends when its creator's token expires or is revoked.
+
+Only pages of --origin can read the responses; any other Origin header gets 403. A cluster without authentication needs a ticket for CORS too.`
 }
 
 // Run prints the URL of the task's stream.

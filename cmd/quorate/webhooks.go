@@ -27,6 +27,18 @@ type webhookCmd struct {
 	Discard   webhookDiscardCmd   `cmd:"" help:"Delete dead letters."`
 }
 
+func (*webhookCmd) Help() string {
+	return `A fleet's administrator can add webhooks that receive only that fleet's events. They are listed with fleet_managed.
+
+A webhook that a cluster administrator added with --fleet is listed to the fleet's administrators, but they cannot change, test or delete it, or redeliver its events (managed_by_cluster). Add it with --fleet-managed to let them.
+
+A cluster administrator takes over a fleet's webhook by changing its URL, or with --replace.
+
+Names are unique in the cluster.
+
+A webhook that was added before ledger format 4 keeps event IDs that are unique only in its cluster; remove it and add it again to change that.`
+}
+
 type webhookAddCmd struct {
 	apiFlags `embed:""`
 	Name     string   `arg:"" help:"Webhook name."`
@@ -46,6 +58,14 @@ type webhookAddCmd struct {
 	Overlap  *time.Duration `placeholder:"DURATION" help:"How long events also carry a signature by the replaced secret; 0 ends that at once. Default: 24h."`
 
 	FleetManaged bool `help:"Let the fleet's administrators change and delete the webhook."`
+}
+
+func (*webhookAddCmd) Help() string {
+	return `An update keeps the webhook's secret, delivery position and retry period. It also keeps the filters that you omit, unless you pass --replace ("replace": true in the API). Either --event or --state replaces both of these filters. Filters have no wildcards. The API accepts a webhook as it lists it, and ignores read-only fields.
+
+A generated secret works as it is in a Standard Webhooks library, as does your own if it is whsec_ followed by base64. Any other secret is used as raw bytes, with a warning: give a library whsec_ followed by the base64 of that secret.
+
+Signing secrets are encrypted with the cluster key. A cluster without a key stores them in plain text, and "add" warns about that.`
 }
 
 func (c *webhookAddCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -177,6 +197,16 @@ type webhookAllowCmd struct {
 	Remove   bool     `help:"Remove the hosts from the allowlist."`
 }
 
+func (*webhookAllowCmd) Help() string {
+	return `The address is checked on each connection, after DNS resolution.
+
+Hosts for A2A push notifications must always be on the allowlist, even if they are public, because callers choose them. So must the hosts of a fleet's own webhooks and remote agents.
+
+A listed private host can also be a credential's origin, even that of a fleet-managed credential.
+
+Behind an egress proxy, public hosts may need to be listed too.`
+}
+
 // Run adds hosts to the allowlist or removes them.
 func (c *webhookAllowCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if c.Remove {
@@ -191,6 +221,14 @@ func (c *webhookAllowCmd) Run(ctx context.Context, con console, cl *client.Clien
 type webhookFailedCmd struct {
 	clusterView `embed:""`
 	Name        string `arg:"" help:"Webhook name."`
+}
+
+func (*webhookFailedCmd) Help() string {
+	return `The responses 400, 413, 415 and 422 make an event a dead letter after five attempts. A 410 disables the webhook, and its events wait until you run "webhook add" or "webhook redeliver".
+
+Retry-After delays the event for up to a day. A shared rate limit also pauses the shard's other events, unless the receiver has accepted one since that event first failed.
+
+"webhook list" and the metrics count retries and dead letters. "quorate doctor" reports dead letters, a disabled webhook, and an event that has failed for five minutes.`
 }
 
 func (c *webhookFailedCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -229,6 +267,12 @@ func (c *eventSelection) apply(ctx context.Context, con console, format string, 
 
 type webhookRedeliverCmd struct {
 	eventSelection `embed:""`
+}
+
+func (*webhookRedeliverCmd) Help() string {
+	return `A redelivered event gets a new retry period. It may arrive after later events of its task. It is dropped if it no longer matches the webhook's filters.
+
+The API has GET /v1/webhooks/NAME/failed, and POST /v1/webhooks/NAME/redeliver and …/discard with event_ids or "all".`
 }
 
 func (c *webhookRedeliverCmd) Run(ctx context.Context, con console, cl *client.Client) error {

@@ -35,6 +35,84 @@
 //
 // Package durabletest runs a handler without a cluster.
 //
+// # Rules for steps
+//
+//   - Values pass through encoding/json. An input of the wrong type fails its task once the other workers have
+//     tried.
+//   - A suspension cancels the context, and the wait returns an error that wraps [client.ErrSuspended] and
+//     [context.Canceled].
+//   - A call's identity is its input, which no other goroutine may modify meanwhile. [Do] has none, and outside
+//     strict mode neither has an input with a map, so pass Identity(key) if such a call repeats a name. Strict
+//     mode requires that; Identity(nil) matches by position. An interrupted range over a map can fail with
+//     step_differs; sort the keys or use Map.
+//   - Concurrent goroutines must use different step names. Their saved order relies on a head start of at most
+//     20 ms; First is exact.
+//   - In strict mode, a value that loses data in JSON, such as unexported fields, fails the task before it is
+//     saved.
+//   - StartChild is Start, and returns the child's ID.
+//   - A wait whose context has a deadline keeps the lease, because a suspension would lose the deadline. For a
+//     long wait, use Timeout or First.
+//   - Pass on the context that a step's function gets, because inner steps take their names from it. If the
+//     function has used that context and it was cancelled, the result is not saved. An error after a deadline
+//     that you set is saved.
+//   - Map returns a Result with Value and Err for each item. KeyBy(f) gives each child a key.
+//   - The functions of Stream and File write to an io.Writer. A file is held in memory until it is stored.
+//   - Steps also work in a client.Handler, under Client.Work or an embedded node. There, the first step of an
+//     attempt costs one extra request, and a waiting handler keeps its slot until it is suspended. An
+//     exactly_once handler therefore needs a free slot for its children.
+//
+// # Effects, limits and schedules
+//
+// An effect takes its verifier as an argument. Limits and schedules are options:
+//
+//	pay := durable.Effect(app, "pay:refund", refund, find, durable.Approvers(1)) // find returns (result, happened, err)
+//	one := durable.Task(app, "export:data", export, durable.Limit{Key: "customer", Each: 2, Rate: "10/m"})
+//	durable.Task(app, "export:all", night, durable.Cron("30 2 * * *", "Europe/Berlin"))
+//
+// # Install from Git
+//
+// Point the module path at a clone:
+//
+//	git config --global url.file://$HOME/quorate.insteadOf https://github.com/quorate/quorate
+//	GOPRIVATE=github.com/quorate go get github.com/quorate/quorate/node/client/durable@main
+//
+// # Connections
+//
+// These rules also hold in Python and TypeScript.
+//
+//   - Pinning. No request, and so no token, is sent before the server's chain is verified against the
+//     fingerprint. A CA with an http:// address is an error.
+//   - Key rotation. The pin moves to a new CA that the pinned one has signed, and the saved login is updated.
+//   - Failover. One address is enough, because nodes list their peers; discover=False (Go: OnlyURLs) turns that
+//     off. Every request carries a key or an epoch, so a retry has no second effect. A lease whose response was
+//     lost is returned without using an attempt, except for an effect on a worker with a fixed agent_id.
+//   - Diagnostics. Each connection failure is logged with its cause, at most every 30 s per node: to the logger
+//     quorate, to console.warn or to slog. A wrong CA or token raises an error at once.
+//   - Reverse proxies. The SDKs use only HTTP/1.1, and work behind nginx with its default settings, whose
+//     request limit is 1 MB. They do not bypass a proxy that sets a Server or Via header.
+//   - Renewals use HTTP/1.1, also beside a stream, so a reverse proxy must pass both. One that gets no response
+//     is also sent to the next node within a second.
+//   - An exactly_once handler starts only after a node has confirmed its lease.
+//
+// # Handlers of the underlying client
+//
+// [client.Client.Work] gets tasks over a single stream (quorate.v1.Work, using Connect or gRPC), and batches
+// renewals and completions.
+//
+//   - To hand off, call HandOver; to receive, set the manifest's Handoffs and read task.Handoff.
+//   - A timeout, a cancellation, EOF, a broken connection or a panic is an unknown outcome. Wrap errors with
+//     %w, because a timeout formatted with %v looks like an ordinary failure.
+//   - context.Cause returns the reason for a stop, and a Batch handler checks Task.Revoked. The results of
+//     Perform, Batch and Action functions are reported unchanged even after a stop.
+//   - A handler that still runs 500 ms after its attempt timeout loses its slot. Its outcome is reported when it
+//     returns.
+//   - With a WorkConfig.Store, a worker keeps its outcomes through an outage or a reboot, as "quorate agent run"
+//     does.
+//
+// client.Config{Lines: true}, which the CLI uses, sends the same messages over a framed protocol that needs less
+// CPU time than HTTP/2. The client falls back to HTTP/2 if a node or proxy does not support it, and to long
+// polls behind a reverse proxy that passes neither.
+//
 // # Transport
 //
 // The worker uses only HTTP/1.1 requests, which any reverse proxy passes. [client.Client.Work] uses

@@ -11,6 +11,70 @@
 
 `quorate help sdks` and `quorate help sdk-steps` are the manual.
 Connection failures and failed attempts go to the logger "quorate".
+
+Other ways to install
+---------------------
+    pip wheel ~/quorate/node/client/python && pip install -U quorate-*.whl
+    pip install -U "git+file://$HOME/quorate#subdirectory=node/client/python"
+
+Two commits between releases have the same version; switch between them with `pip install --force-reinstall`.
+
+Handlers and async code
+-----------------------
+- A plain Python handler runs on its own thread. An `async def` handler gets an `AsyncContext`, whose `save`,
+  `reserve` and `hand_off` are async.
+- Python also has `handle.ticket(origin=…)`, `app.tasks(**filters)` and `app.request(method, path, body)` for
+  any idempotent route.
+- Async Python code calls `submit_async`, `result_async`, `cancel_async`, `status_async` and `logs_async`.
+  `await app.run_async()` runs a worker on the current event loop.
+- The stop signal cancels an async handler, and interrupts the SDK's own waits.
+- A suspension cancels an async handler's asyncio task. In a plain handler, the wait raises
+  `quorate.Suspended`, which passes through `except Exception`.
+- An effect's handler and verifier may take only the input. A single parameter is the context only if it is
+  annotated as one, or has no annotation and is named `t`, `ctx` or `context`.
+
+Types
+-----
+- Inputs and results are converted according to the handler's annotations. An input of the wrong type fails
+  its task once the other workers have tried.
+- A value is converted to the function's return annotation. For a lambda, a signal or an answer, pass
+  `returns=TYPE`. `ask` derives its schema from that type.
+- Annotations may use dataclasses, Pydantic models, enums, unions, generics, aliases, `NamedTuple`,
+  `TypedDict`, `set`, `datetime`, `date`, `time`, `timedelta`, `Decimal`, `UUID` and `bytes`. A value that
+  would come back changed, such as a subclass or a `SecretStr`, fails the task with `invalid_value` before it
+  is saved. In strict mode, so do an untyped numeric key and an excluded field. Untyped Pydantic fields come
+  back as plain JSON.
+
+Steps
+-----
+- In a plain handler, operations block. A step's function may be plain or async in either kind of handler; an
+  async handler runs a plain one on a thread. `asyncio.gather` and `TaskGroup` run steps concurrently.
+- Two branches (asyncio tasks or threads) that overlap in time must not share a step name, because a replay
+  could number them in another order. The task fails even if the two steps do not overlap. A name can be
+  reused in a loop and after `gather`, but not by a handler that ran steps of its own beside the branch that
+  used it. To see branches, the SDK wraps the event loop's task factory; it sees a thread from its first step.
+- A durable timeout is `timeout=` or `t.first`. `asyncio.timeout` and `asyncio.wait_for` start again on every
+  replay. While one is pending, the task keeps its lease; on another event loop than asyncio's own, such as
+  uvloop, it is suspended and the timeout is lost.
+- A call's identity includes the small data that its function has captured, as in `lambda: read(url)`. The
+  function itself, captured variables above 256 items or 64 KB, and objects other than dataclasses, Pydantic
+  models and flat records without methods are ignored. If only they tell two calls apart, strict mode requires
+  `identity=`. `identity=None` matches by position.
+- A thread belongs to the step that started it; the SDK wraps `Thread.start` and `ThreadPoolExecutor.submit`
+  to see that. Work that reaches a thread through a queue needs `contextvars.copy_context()`. Between threads,
+  the saved order relies on a short head start; `t.first` is exact.
+- `StepError` has the original's `error_type`, `cause` and `traceback`, as text.
+- `stream` takes a function that returns an iterator of `str`, plain or async. `file` also takes text, bytes,
+  a `Path` or an open file.
+- An iterator cannot be restarted, so its error fails the attempt. Pass a function to have it retried like a
+  step.
+- Async code calls `signal_async`, `answer_async`, `steps_async`, `stream_async` and `file_async`. `answer`
+  raises `LookupError` if the question has not been asked.
+
+Single-handler worker
+---------------------
+The module `quorate_worker` is included for existing programs, and its source documents it. It reads
+`QUORATE_TOKEN`. For TLS, save the output of `quorate cluster ca` and name that file in `SSL_CERT_FILE`.
 """
 
 from ._app import App

@@ -6,6 +6,13 @@
 
 Model calls are the steps model, model~2 and so on. Function and MCP tools are the steps tool/CALL_ID.
 This module needs the package openai-agents.
+
+- A question `manager` inside a tool is the step `tool/CALL_ID/manager`. Each value may have up to 1 MiB.
+- A model call is tried three times, and a tool once. The error is then saved and raised as `StepError`, and
+  `quorate task retry` calls it again.
+- `run_streamed` replaces `Runner.run_streamed`. To send its text to the task's readers, iterate over it in a
+  generator for `t.stream`. A stream that breaks midway fails the attempt.
+- A finished tool's changes to the run's context are not replayed, and a `session` fails the task.
 """
 
 import asyncio

@@ -6,4 +6,10 @@
 //
 // A write copies the figures before it returns. The home shard's leader also compares the two regularly,
 // which completes a write whose node failed in between, and repairs a restored cluster.
+//
+// # Consequences
+//
+//   - While the home shard has no leader, none of the limit's tasks gets a slot.
+//   - A freed slot reaches the next task through several log commits, so very short tasks do not keep every slot
+//     busy.
 package limit

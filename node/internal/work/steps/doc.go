@@ -4,4 +4,50 @@
 // The ledger makes every decision that depends on one task's state. This package matches effects across a task tree
 // (adopt.go), validates requests, applies policy to children through package tasks, checks who answers a question, and
 // lets readers wait for changes.
+//
+// # Protocol
+//
+// The task's holder sends up to 256 steps. All are saved, or none, and the request is safe to repeat. A former
+// holder gets stale_lease.
+//
+//	POST /v1/tasks/ID/steps
+//	{"agent_id":"a1","epoch":1048577,"steps":[{"name":"plan","value":["x","y"]},{"name":"read","error":"not found"}]}
+//
+//	{"steps":[{"seq":1,"name":"plan","kind":"value","state":"done","value":["x","y"],…},…]}
+//
+// A step is open, done or failed. Its error_code is the SDKs' StepError code. Besides value and file, there are
+// four kinds:
+//
+//   - child: {"name":"read/0","task":{"action":"research","target":"read","input":"x"}}
+//   - sleep: {"name":"pause","due_in_seconds":3600}; due_at takes a time instead
+//   - signal: {"name":"paid#1","signal":true}
+//   - question: {"name":"angle","question":{"text":"Which angle?","to":"editor","schema":{"enum":["a","b"]}}}
+//
+// A due time on a signal or a question is its timeout. A duration ends at its announced time after downtime, and
+// survives a correction of the clock. If a child exceeds the fleet's quota, the other steps are saved and the
+// task is deferred.
+//
+//   - A lease over HTTP has the first page of the task's steps in kept_steps. While a page has "more", read GET
+//     /v1/tasks/ID/steps?after=NEXT. A lease from the streaming API or MCP has none, so its holder lists them.
+//   - Each change gives a step a new seq. With &wait=30s, the request waits for the next change or for the
+//     task's end.
+//   - POST /v1/steps saves the steps of several tasks, and returns one verdict for each.
+//   - POST /v1/tasks/ID/suspend with {"agent_id":…,"epoch":…,"names":["angle"],"need":1} leaves the task
+//     submitted and suspended until "need" of the named steps have finished.
+//   - If a lease or listing has "step_protocol": 2, a request may name the saved children that the run has not
+//     reached (unreached) or has passed since (reached), and the waits that it has given up (withdrawn). Request
+//     a child that is listed as unreached again before using it. POST /v1/tasks/ID/continue takes agent_id,
+//     epoch and input.
+//
+// # Matching effects
+//
+// A call takes over an identical effect that the run has not reached.
+//
+//   - The search covers the unreached children of the task and of its 31 nearest ancestors, at any depth. An
+//     unreached child that is still running creates no effect until its parent reaches it, unless it is
+//     detached.
+//   - An approval request lists earlier effects with the same capability, from the 128 nearest tasks of the
+//     tree.
+//
+// Digests, renamed effects, continuing and forks need ledger format 4.
 package steps

@@ -7,4 +7,28 @@
 // A node keeps no state for a reader. Each event carries a [cursor] that describes all that the reader has
 // received, and the next events are a function of that cursor, the task's steps and the buffered text. Any replica
 // can therefore continue a stream, and a slow reader only reads larger pieces less often.
+//
+// # Writing a stream
+//
+// The task's holder posts each piece to POST /v1/tasks/ID/logs:
+//
+//		{"agent_id": "writer", "epoch": 7, "step": "draft", "offset": 0, "text": "Hello"}
+//
+//	 1. offset counts the UTF-8 bytes that this run of the step has sent, and makes the request safe to repeat.
+//	    Without it, the text is appended. An overlap that differs from the stored text is rejected.
+//	 2. The response is {"next": 5}. If "next" is below what you have sent, the cluster has lost text: send it
+//	    again from "next".
+//	 3. To run the step again in the same attempt, add 1 to "run", which starts at 0, and start at offset 0. A new
+//	    attempt starts again without that.
+//	 4. Save the whole text as the step's value, a JSON string, with "streamed": true in POST /v1/tasks/ID/steps.
+//
+// Text for a finished step is ignored. A step's text is separate from the task's log.
+//
+// # Storage and limits
+//
+// The leader responds to a write once another connected replica has a copy. Only the saved value is durable.
+// Erasing a task deletes its text on every node.
+//
+// A node keeps 64 MiB of text, or 1/16 of its memory budget but at least 2 MiB, for an hour after the last
+// piece. Beyond that, it drops the least recently written text, and asks the writer for it again.
 package streams

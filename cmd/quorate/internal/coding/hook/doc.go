@@ -152,4 +152,20 @@
 //   - If the response that starts an approved command is lost, the command is denied and the approval
 //     stays valid. The task is running, and other vendors' agents are denied, until the same agent next
 //     ends a turn or checks a command.
+//
+// # Under agent run
+//
+// If "quorate agent run" starts a connected coding agent, the hook works for the runner's agent and task:
+//
+//   - It creates no agent or task of its own, and never renews or settles the runner's lease.
+//   - It reserves files for the task, until the task ends. Concurrent tasks of one runner block each other like
+//     separate agents.
+//   - Proxied model calls are charged to the task. With --max above 1, Claude Code, Codex and Gemini CLI name
+//     their task in X-Quorate-Task. opencode reads its own token from a file, so its calls are not charged to
+//     the task.
+//
+// A coding agent's token cannot act as the runner. If a coding agent is connected to the same cluster, "agent
+// run" therefore stores a token for it in your configuration directory until it exits. With the role admin, it
+// creates a token that can act only as --id, and revokes it on exit. With any other role, it stores its own
+// token, so give the runner only the role agent.
 package hook

@@ -1,4 +1,4 @@
-// The examples of docs/sdks.md#agent-frameworks, with the real providers, through SIGKILL.
+// The examples of docs/frameworks.md, with the real providers, through SIGKILL.
 
 import { readdirSync, readFileSync } from "node:fs";
 import { App } from "quorate";
@@ -7,9 +7,8 @@ import { eventually, example, follow, stepNames, suspendedOn, unique } from "./h
 import { mock } from "./mock.ts";
 
 test("the manual shows exactly the examples", () => {
-  const sections = readFileSync("../../../../docs/sdks.md", "utf8").split(/^## /m);
-  const section = sections.find((text) => text.startsWith("Agent frameworks\n")) ?? "";
-  const shown = [...section.matchAll(/^```ts\n(.*?)^```/gms)].map((match) => match[1]);
+  const page = readFileSync("../../../../docs/frameworks.md", "utf8");
+  const shown = [...page.matchAll(/^```ts\n(.*?)^```/gms)].map((match) => match[1]);
   expect(shown.sort()).toEqual(readdirSync("examples").map((name) => readFileSync(`examples/${name}`, "utf8")).sort());
 });
 

@@ -1,6 +1,11 @@
 // Makes the model and tool calls of the Vercel AI SDK durable steps. `quorate help frameworks` is the manual.
 //
 //   const { text } = await generateText({ ...durable(t, { model, tools }), prompt });
+//
+// - A tool that yields preliminary results passes on only its last one.
+// - Embeddings and images are not wrapped. Call them inside `t.step`.
+//
+// calls.ts lists the steps, and the rules that the adapters share.
 
 import { gateway, type LanguageModel, type LanguageModelMiddleware, type ToolSet, wrapLanguageModel } from "ai";
 import type { Frame } from "../frame.js";

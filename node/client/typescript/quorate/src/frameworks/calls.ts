@@ -3,6 +3,28 @@
 // They differ from t.step in how they fail. A framework retries a model call itself, and a task's next attempt should
 // call the model again, so a failure is not saved at once and a retry gets the same name. The failure is saved only when
 // the handler continues with another model call, because a replay must then take the same path.
+//
+// # Steps
+//
+// - `model`, `model~2`, …: A model's response, with its usage and provider metadata. The request is not saved.
+// - `model/text`, `model~2/text`, …: The text of a streamed response. Readers of the task's token stream get it
+//   as it arrives.
+// - `tool/CALL_ID`: A tool's result, or the error that the model was given. An ID of more than 64 characters is
+//   hashed. Two calls with one ID in one response fail the task.
+// - `tool/CALL_ID/NAME`: A step, question, sleep or child inside that tool. Answer a tool's question `manager`
+//   as `tool/CALL_ID/manager`.
+// - `part/HASH`: A part of a result of more than 384 KiB. A result may have up to 16 MiB.
+//
+// # Rules
+//
+// - Tools start only after the model's response is saved, so the replay knows every tool call. A tool cannot
+//   wait for a signal.
+// - A failed model call is not saved, so the framework's retries and the next attempt call the model again. If
+//   the handler catches the error and makes a different model call, the error is saved first, so that a replay
+//   takes the same path.
+// - A stop, a cancellation or a lost lease never reaches the model as a tool's error.
+// - Values keep their dates, bytes, URLs, maps, sets and errors. An error keeps its name, message, cause and
+//   data fields, but not a custom class. Other class instances become plain objects, in the first run too.
 
 import { createHash } from "node:crypto";
 import { ReleaseError } from "../errors.js";

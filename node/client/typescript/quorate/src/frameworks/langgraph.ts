@@ -1,6 +1,35 @@
 // A LangGraph.js checkpointer that stores threads in a Quorate cluster. `quorate help frameworks` is the manual.
 //
 //   const graph = builder.compile({ checkpointer: new QuorateSaver(app) });
+//
+// It passes LangGraph's validation suite for checkpointers.
+//
+// # Options
+//
+// `new QuorateSaver(app, options)` uses the app's connection and fleet, by default those of `new App()`.
+//
+// - `name` separates the threads of different applications in one fleet. The default is `default`.
+// - `agentId` is the agent ID that all processes with this `name` must share. The default is `langgraph`. Set it
+//   if the token is restricted to agent names.
+// - `serde` is the serializer, by default LangGraph's.
+//
+// # Storage
+//
+// A thread is a task `langgraph.thread:NAME`, and its checkpoints and writes are steps. Beyond 256 KiB, it
+// continues in tasks `langgraph.segment:NAME` of about 4 MiB each. Reading the latest checkpoint loads only the
+// first and the last of them. Large values are stored in chunks, so a growing list of messages is not stored
+// again for each checkpoint.
+//
+// - Lifetime: The tasks stay open until the thread is deleted, so retention and pruning do not apply. An idle
+//   one is `ready`, is given to no worker, and counts towards the fleet's quota of waiting tasks.
+// - Listing: `saver.threads()` yields the thread IDs. `quorate task list --action langgraph.thread` shows their
+//   tasks.
+// - Deletion: `saver.deleteThread(id)` cancels the tasks, and the ID can be used again at once. Their data is
+//   deleted by retention.
+// - Size: One checkpoint, or the writes of one node, may have 32 MiB. A thread may have about 9,500 segments. A
+//   write beyond either limit throws.
+// - Memory: A checkpointer caches up to 1,000 threads and 64 MiB, besides the thread in use. Every read checks
+//   the cluster for changes.
 
 import { isDeepStrictEqual } from "node:util";
 import {

@@ -1,6 +1,17 @@
 // Makes the model and tool calls of the OpenAI Agents SDK durable steps. `quorate help frameworks` is the manual.
 //
 //   const result = await durableRunner(t).run(agent, input);
+//
+// - An agent that is used as a tool is one step. Use `durableAgent(t, agent).asTool(…)` to make each of its tool
+//   calls a step too. It must ask with `t.ask`, not with `needsApproval`.
+// - To handle `needsApproval` in other agents, ask with `t.ask`, call `result.state.approve`, and run the state
+//   again.
+// - A replay appends to a persistent `Session` again. Load the history in a step before the run, and store it in
+//   a step afterwards.
+// - Sandbox agents fail the task.
+// - A replayed stream has the text and the final response, but not the provider's raw events.
+//
+// calls.ts lists the steps, and the rules that the adapters share.
 
 import {
   type Agent, type FunctionTool, Handoff, invokeFunctionTool, type Model, type ModelRequest, type RunConfig, Runner, RunState,
