@@ -1,4 +1,4 @@
-# Prometheus alert rules. docs/monitoring.md#alerts-and-dashboard explains each alert and how to respond.
+# Prometheus alert rules. docs/reference/alert-rules.md explains each alert and how to respond.
 # Add this file to rule_files in prometheus.yml, and scrape /metrics on every node's API address.
 groups:
   - name: quorate

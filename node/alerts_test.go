@@ -48,7 +48,7 @@ var alertCases = []struct {
 
 var onN1 = map[string]string{"instance": "n1", "job": "quorate"}
 
-// Every alert and dashboard query uses metrics that a node exports, and docs/monitoring.md explains
+// Every alert and dashboard query uses metrics that a node exports, and docs/reference/alert-rules.md explains
 // every alert. If promtool is installed, the queries are also evaluated.
 func TestAlertsAndDashboard(t *testing.T) {
 	t.Parallel()
@@ -76,11 +76,11 @@ func TestAlertsAndDashboard(t *testing.T) {
 	if err := json.Unmarshal([]byte(readDoc(t, "dashboard.json")), &board); err != nil {
 		t.Fatal(err)
 	}
-	queries, page := map[string]string{}, readDoc(t, "monitoring.md")
+	queries, page := map[string]string{}, readDoc(t, "reference/alert-rules.md")
 	for _, r := range rules.Groups[0].Rules {
 		queries[r.Alert] = r.Expr
 		if !strings.Contains(page, "| `"+r.Alert+"` | "+r.Labels.Severity+" |") {
-			t.Errorf("docs/monitoring.md does not explain %s (%s)", r.Alert, r.Labels.Severity)
+			t.Errorf("docs/reference/alert-rules.md does not explain %s (%s)", r.Alert, r.Labels.Severity)
 		}
 	}
 	if len(queries) != len(alertCases) {
