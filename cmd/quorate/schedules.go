@@ -24,7 +24,9 @@ func (*scheduleCmd) Help() string {
 
 The level of a schedule's owner decides who can change, pause or delete it. Storing it unchanged succeeds.
 
-Resuming or deleting a paused schedule also needs the level of the admin who paused it.`
+Resuming or deleting a paused schedule also needs the level of the admin who paused it.
+
+Over HTTP, PUT /v1/schedules/{name} creates or replaces a schedule. GET returns it with next_at, upcoming, recent, counts and any warning. DELETE keeps its tasks. Both take ?fleet_id=, as does the list at GET /v1/schedules, with limit and cursor. POST /v1/schedules/{name}/pause and /resume take an optional fleet_id in the body.`
 }
 
 // scheduleFlags are shared by the commands that name schedules.

@@ -61,6 +61,18 @@
 //     attempt costs one extra request, and a waiting handler keeps its slot until it is suspended. An
 //     exactly_once handler therefore needs a free slot for its children.
 //
+// # Outside strict mode
+//
+//   - A credential does not identify a call. That is a field named like api_key, access_token, secret or
+//     password, or text that starts with "sk-" or "Bearer ".
+//   - If a call finds that an earlier call has received its saved value, the calls of that name match by
+//     position, with a warning. It is step_differs only if the value is empty or repeats an argument that only
+//     this call has.
+//   - Give other rotating arguments an identity: a replay that passes the saved arguments in another order
+//     counts as reordered.
+//   - A child's result that does not fit is a StepError with the code invalid_value, except an effect's. If it
+//     is uncaught, other workers get the task.
+//
 // # Effects, limits and schedules
 //
 // An effect takes its verifier as an argument. Limits and schedules are options:

@@ -40,10 +40,10 @@ Types
 - A value is converted to the function's return annotation. For a lambda, a signal or an answer, pass
   `returns=TYPE`. `ask` derives its schema from that type.
 - Annotations may use dataclasses, Pydantic models, enums, unions, generics, aliases, `NamedTuple`,
-  `TypedDict`, `set`, `datetime`, `date`, `time`, `timedelta`, `Decimal`, `UUID` and `bytes`. A value that
-  would come back changed, such as a subclass or a `SecretStr`, fails the task with `invalid_value` before it
-  is saved. In strict mode, so do an untyped numeric key and an excluded field. Untyped Pydantic fields come
-  back as plain JSON.
+  `TypedDict`, `set`, `datetime`, `date`, `time`, `timedelta`, `Decimal`, `UUID` and `bytes`. Untyped Pydantic
+  fields come back as plain JSON.
+- In strict mode, a value that would come back changed fails the task with `invalid_value` before it is saved.
+  Examples are a subclass, a `SecretStr`, an untyped numeric key and an excluded field.
 
 Steps
 -----
@@ -75,6 +75,24 @@ Single-handler worker
 ---------------------
 The module `quorate_worker` is included for existing programs, and its source documents it. It reads
 `QUORATE_TOKEN`. For TLS, save the output of `quorate cluster ca` and name that file in `SSL_CERT_FILE`.
+
+Outside strict mode
+-------------------
+- A credential does not identify a call. That is a parameter named like `api_key`, `access_token`, `secret` or
+  `password`, or text that starts with "sk-" or "Bearer ".
+- If a call finds that an earlier call has received its saved value, the calls of that name match by position,
+  with a warning. It is `step_differs` only if the value is empty or repeats an argument that only this call
+  has.
+- Give other rotating arguments an identity: a replay that passes the saved arguments in another order counts
+  as reordered.
+- A child's result that does not fit is a `StepError` with the code `invalid_value`, except an effect's. If it
+  is uncaught, other workers get the task.
+- A value that changes in JSON, such as a subclass, a rounded field or an `init=False` field, logs a warning.
+  It fails only if it would be read as another member of a union, if a date, set or similar value has no
+  annotation, or if a step's value or an input contains a `SecretStr`.
+- JSON that does not fit an annotation such as `date`, `UUID`, `set`, `Annotated` or `NewType` is passed
+  unchanged, with a warning.
+- A step on a thread of unknown origin logs a warning, and fails the task only if its name is repeated.
 """
 
 from ._app import App
