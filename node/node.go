@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
-	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -66,19 +65,6 @@ type Node struct {
 	wg     sync.WaitGroup
 	closed sync.Once
 }
-
-// Version returns the version of this binary.
-func Version() string {
-	if version != "" {
-		return version
-	}
-	if bi, ok := debug.ReadBuildInfo(); ok && bi.Main.Version != "" {
-		return bi.Main.Version
-	}
-	return "devel"
-}
-
-var version string // set by the linker
 
 // Open starts a node and returns once it is listening. The node forms or joins a cluster in the
 // background. Open fails if the data directory is locked by another process, belongs to another
