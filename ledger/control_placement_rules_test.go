@@ -2,9 +2,10 @@ package ledger
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 // placedCluster returns three founders with the given number of task shards, and then adds one node at a time.
@@ -96,7 +97,7 @@ func TestGrowthWithZonesAddsNoReplicaSet(t *testing.T) {
 
 func TestPlacementSurvivesRandomChanges(t *testing.T) {
 	for seed := range uint64(400) {
-		r := rand.New(rand.NewPCG(seed, 0))
+		r := testseed.Rand(seed, 0)
 		zones := make([]byte, 4+r.IntN(10))
 		names := []string{"-", "-", "ab-", "abc", "aaabcd"}[seed%5]
 		for i := range zones {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 // limitRun applies random commands to three shards, and loses, repeats and reorders their messages.
@@ -22,7 +24,7 @@ func TestLimitUnderRandomFaults(t *testing.T) {
 	leases := 0
 	for seed := range uint64(20 * *seedsFlag) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			c := &limitRun{shardSet: newShardSet(t), r: rand.New(rand.NewPCG(seed, 1)), started: map[string][]int64{}}
+			c := &limitRun{shardSet: newShardSet(t), r: testseed.Rand(seed, 1), started: map[string][]int64{}}
 			for c.rule == (LimitRule{}) {
 				if c.rule = (LimitRule{c.r.Uint32N(5), c.r.Uint32N(3), c.r.Uint32N(7), c.r.Uint32N(3), 0}); c.rule.Starts+c.rule.StartsEach > 0 {
 					c.rule.WindowMillis = 100 + c.r.Int64N(1000)

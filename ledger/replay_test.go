@@ -9,6 +9,8 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 var (
@@ -251,7 +253,7 @@ func TestReplay(t *testing.T) {
 					t.Logf("replay: go test ./ledger -run TestReplay -seed %d -ops %d", seed, *opsFlag)
 				}
 			}()
-			testReplay(t, rand.New(rand.NewPCG(seed, 0)), *opsFlag)
+			testReplay(t, testseed.Rand(seed, 0), *opsFlag)
 		})
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 func fullStepCommands(id, parent TaskID, spec Spec) []Command {
@@ -51,7 +53,7 @@ type stepWorld struct {
 }
 
 func newStepWorld(t *testing.T, seed uint64) *stepWorld {
-	w := &stepWorld{t: t, r: rand.New(rand.NewPCG(seed, 0)), now: 1_000_000, saved: map[string]string{}}
+	w := &stepWorld{t: t, r: testseed.Rand(seed, 0), now: 1_000_000, saved: map[string]string{}}
 	for shard := uint32(1); shard <= 2; shard++ {
 		w.colds[shard] = newMemCold()
 		w.shards[shard], _ = newTestTasks(t, shard, w.colds[shard])

@@ -8,6 +8,8 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 // pagedTwin is a replica that pages out every waiting task after each command.
@@ -69,7 +71,7 @@ func readsOf(s *Tasks) []any {
 
 func TestPagingChangesNoDecision(t *testing.T) {
 	for seed := range uint64(*seedsFlag) {
-		r := rand.New(rand.NewPCG(seed, 1))
+		r := testseed.Rand(seed, 1)
 		log, at := randomLog(r, 600)
 		s, _ := newTestTasks(t, 1, newMemCold())
 		p := newPagedTwin(t, 1, newMemCold(), nil)

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/s2"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 // prose returns a compressible JSON string of n bytes.
@@ -333,7 +335,7 @@ func TestLargeRequestHash(t *testing.T) {
 // give the same tasks and audit records as the original, and leave no payload without a task.
 func TestReplayWithPayloads(t *testing.T) {
 	for seed := range uint64(*seedsFlag) {
-		r := rand.New(rand.NewPCG(seed, 1))
+		r := testseed.Rand(seed, 1)
 		log, at := randomLog(r, *opsFlag/4)
 		upgrade := len(log) / 4
 		log[upgrade] = (&Format{Version: Format3}).Append(nil)

@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 // loseRows deletes a random tenth of a shard's rows, and loads the repaired checkpoint.
@@ -42,7 +44,7 @@ func loseRows(t *testing.T, r *rand.Rand, s *Tasks, cold *memCold) {
 // After a repair, the rest of the log and the restore apply without a panic, whichever rows were lost.
 func TestRepairedCheckpointContinues(t *testing.T) {
 	for seed := range uint64(20) {
-		r := rand.New(rand.NewPCG(seed, 1))
+		r := testseed.Rand(seed, 1)
 		log, at := randomLog(r, 2000)
 		if seed%2 == 0 {
 			w := newStepWorld(t, seed)

@@ -2,16 +2,17 @@ package ledger
 
 import (
 	"bytes"
-	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 // A task is trimmed, pruned, erased and forgotten, with restarts at random points. Its key holds until the last step.
 func TestKeyOutlivesTrimAndPrune(t *testing.T) {
 	large := []byte(`"` + strings.Repeat("secret", 1000) + `"`)
 	for seed := range uint64(50) {
-		rng, cold := rand.New(rand.NewPCG(seed, 2)), newMemCold()
+		rng, cold := testseed.Rand(seed, 2), newMemCold()
 		s, at := NewTasks(1, cold, func([]byte) {}), At{Term: 1, TimeMillis: 1000}
 		restart := func() {
 			puts, deletes, meta := s.Freeze()

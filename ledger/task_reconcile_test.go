@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 // lossRun runs workflows on three shards, and cuts each shard's history at a different moment. The effects in the outside
@@ -21,7 +23,7 @@ type lossRun struct {
 }
 
 func newLossRun(t *testing.T, seed uint64) *lossRun {
-	return &lossRun{shardSet: newShardSet(t), r: rand.New(rand.NewPCG(seed, 7)), performed: map[string]bool{}, sent: map[kind]bool{}}
+	return &lossRun{shardSet: newShardSet(t), r: testseed.Rand(seed, 7), performed: map[string]bool{}, sent: map[kind]bool{}}
 }
 
 func TestLostHistoryAtRandomCuts(t *testing.T) {

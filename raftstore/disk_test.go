@@ -16,6 +16,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 // lone is a single-node cluster and the writes it acknowledged.
@@ -411,7 +413,7 @@ func (w *network) anywhere(command string) bool {
 func TestPowerCuts(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
-	rng := rand.New(rand.NewPCG(seed, 0))
+	rng := testseed.Rand(seed, 0)
 	w := newCluster(t, 3, 1, func(c *Config) { shortLog(c); c.CheckpointInterval = 20 * time.Millisecond })
 	var mu sync.Mutex
 	acked, next := map[string]string{}, 0

@@ -13,6 +13,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 // journalModel drives a journal as a shard does, with crashes, and tracks the expected contents.
@@ -126,7 +128,7 @@ func (m *journalModel) check() {
 // TestJournalSegments appends, checkpoints, trims, cuts, pins and crashes a journal at random.
 func TestJournalSegments(t *testing.T) {
 	for seed := range uint64(300) {
-		m := &journalModel{t: t, rnd: rand.New(rand.NewPCG(seed, 1)), fs: vfs.NewCrashableMem(), cp: checkpoint{index: 1, term: 1}}
+		m := &journalModel{t: t, rnd: testseed.Rand(seed, 1), fs: vfs.NewCrashableMem(), cp: checkpoint{index: 1, term: 1}}
 		if err := errors.Join(m.fs.MkdirAll("j", 0o755), syncDir(m.fs, "")); err != nil {
 			t.Fatal(err)
 		}

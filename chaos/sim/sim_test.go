@@ -8,11 +8,13 @@ import (
 	"runtime/debug"
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 var (
 	seeds = flag.Int("seeds", 200, "how many seeds to simulate")
-	first = flag.Uint64("seed", 1, "the first seed")
+	first = flag.Uint64("seed", 1+testseed.Value(), "the first seed")
 )
 
 func TestMain(m *testing.M) {

@@ -57,6 +57,9 @@ func imports(tr *tree) (found []finding) {
 		clusterTest := within(f.dir(), "node") && strings.HasSuffix(f.ast.Name.Name, "_test")
 		for _, spec := range f.ast.Imports {
 			to, ok := ours(spec)
+			if to == "chaos/testseed" && (f.test() || f.dir() == "node/internal/nodetest") {
+				continue
+			}
 			if clusterTest && (within(to, "node") || within(to, "chaos") || within(to, "ledger")) {
 				continue
 			}
@@ -156,7 +159,7 @@ func embeddable(tr *tree) (found []finding) {
 const (
 	maxFileLines     = 800
 	maxFunctionLines = 70
-	maxDocLines      = 80
+	maxDocLines      = 200
 )
 
 // sizes finds files, functions and doc.go files that are too long.

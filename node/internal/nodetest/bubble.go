@@ -4,8 +4,11 @@ import (
 	"runtime"
 	"runtime/debug"
 	"testing"
+	"testing/cryptotest"
 	"testing/synctest"
 	"time"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 const (
@@ -26,7 +29,8 @@ func Bubble(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	// Package peer and Pebble keep channels in global pools, and a channel must
 	// not cross a bubble's boundary. So no other test may run meanwhile.
-	t.Setenv("NODETEST", "1") // panics in a parallel test
+	t.Setenv("NODETEST", "1")                       // panics in a parallel test
+	cryptotest.SetGlobalRandom(t, testseed.Value()) // election timeouts, node IDs and generated keys
 	emptyPools()
 	defer emptyPools()
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // trades memory for a tenth of the CPU time

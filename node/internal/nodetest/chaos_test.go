@@ -11,12 +11,13 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/chaos"
+	"github.com/quorate/quorate/chaos/testseed"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
 var (
-	seed     = flag.Uint64("seed", 1, "seed of TestChaos; 0 picks one")
+	seed     = flag.Uint64("seed", 1+testseed.Value(), "seed of TestChaos; 0 picks one")
 	duration = flag.Duration("duration", time.Minute, "how long TestChaos injects faults, in virtual time")
 )
 

@@ -29,6 +29,7 @@
 //     so do not hold one across a sleep or a request.
 //   - Goroutines must end with t.Context; see [Cluster.Go].
 //
-// Goroutine scheduling and random numbers are not deterministic. A node cannot
+// Package testseed seeds crypto/rand, but goroutine scheduling and math/rand
+// are not deterministic. A node cannot
 // be suspended: Unplug looks the same to others, but its timers keep running.
 package nodetest

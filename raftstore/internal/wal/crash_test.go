@@ -14,9 +14,11 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
-var seed = flag.Uint64("seed", 0, "of TestCrashes; 0: some")
+var seed = flag.Uint64("seed", testseed.Value(), "seed of TestCrashes")
 
 // model is the expected content of a log after a number of batches.
 type model struct {
@@ -123,9 +125,6 @@ func bounds(e map[uint64]string) (first, last uint64) {
 // recover to a batch boundary and include every batch for which Wait returned.
 func TestCrashes(t *testing.T) {
 	s := *seed
-	if s == 0 {
-		s = rand.Uint64()
-	}
 	t.Logf("go test ./raftstore/internal/wal -run TestCrashes -seed %d", s)
 	rng := rand.New(rand.NewPCG(s, 1))
 	fs := vfs.NewCrashableMem()

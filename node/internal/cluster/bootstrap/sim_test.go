@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 var (
@@ -47,7 +49,7 @@ var errCrash = errors.New("crash")
 func addrOf(i int) string { return fmt.Sprint("addr", i) }
 
 func newSim(seed uint64, forgets bool) *sim {
-	s := &sim{rng: rand.New(rand.NewPCG(seed, 1)), forgets: forgets, commits: map[ID]bool{}}
+	s := &sim{rng: testseed.Rand(seed, 1), forgets: forgets, commits: map[ID]bool{}}
 	n := 4 + s.rng.IntN(2)
 	for i, raftID := range s.rng.Perm(n) {
 		nd := &simNode{disk: Identity{NodeID: fmt.Sprint("n", i), RaftID: uint64(raftID + 1), Cluster: "sim"}}

@@ -1,10 +1,11 @@
 package clock
 
 import (
-	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 // machineClock simulates a machine whose wall clock can be stepped.
@@ -156,7 +157,7 @@ func TestLongestJumpsAreKept(t *testing.T) {
 // future timestamp.
 func TestClockSteps(t *testing.T) {
 	for seed := range uint64(50) {
-		r := rand.New(rand.NewPCG(seed, 1))
+		r := testseed.Rand(seed, 1)
 		now := time.Unix(1_790_000_000, 0)
 		off := func() time.Duration { return time.Duration(r.Int64N(int64(100*time.Hour))) - 50*time.Hour }
 		nodes := make([]*machineClock, 3+2*r.IntN(2))

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/quorate/quorate/chaos/testseed"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/sched"
 )
@@ -13,7 +14,7 @@ import (
 // predates a steal, a leader change or the reuse of its slot.
 
 func TestStaleHandles(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testseed.Value()
 	if err := accountForHandles(seed, func(*Table) {}); err != nil {
 		t.Errorf("seed %d: %v", seed, err)
 	}

@@ -1,9 +1,10 @@
 package lease
 
 import (
-	"math/rand/v2"
 	"testing"
 	"unsafe"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 // TestWheelAgainstModel compares the wheel with a plain list, across rotations of both rings and
@@ -16,7 +17,7 @@ func TestWheelAgainstModel(t *testing.T) {
 
 func wheelAgainstModel(t *testing.T, seed uint64) {
 	const slots = 300
-	rng := rand.New(rand.NewPCG(seed, seed))
+	rng := testseed.Rand(seed, seed)
 	var w wheel
 	due := map[uint32]int64{}
 	now := int64(1_700_000_000_000)

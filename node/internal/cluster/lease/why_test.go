@@ -1,9 +1,9 @@
 package lease
 
 import (
-	"math/rand/v2"
 	"testing"
 
+	"github.com/quorate/quorate/chaos/testseed"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/sched"
 )
@@ -55,7 +55,7 @@ func TestAheadRaised(t *testing.T) {
 // The reported queue position matches the scheduler's order, across priorities and ages.
 func TestQueuePositionMatchesScheduler(t *testing.T) {
 	for seed := range uint64(30) {
-		rnd := rand.New(rand.NewPCG(seed, 1))
+		rnd := testseed.Rand(seed, 1)
 		now := int64(1_000_000)
 		var d *Table
 		s := sched.New(sched.Config{NowMillis: func() int64 { return now }})

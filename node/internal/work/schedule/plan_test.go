@@ -2,11 +2,11 @@ package schedule
 
 import (
 	"encoding/json"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/chaos/testseed"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 )
@@ -113,7 +113,7 @@ func TestJumpOfYears(t *testing.T) {
 
 func TestNoTimeFiresTwiceUnderAnyClock(t *testing.T) {
 	for seed := range uint64(60) {
-		rng := rand.New(rand.NewPCG(seed, 0))
+		rng := testseed.Rand(seed, 0)
 		b := newBench(t, "*/10 * * * *", api.OverlapAllow, []string{api.MissedLast, api.MissedAll, api.MissedNone}[seed%3])
 		now := int64(0)
 		for range 200 {

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/chaos/testseed"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 )
@@ -66,7 +66,7 @@ func saved(seq int, name, value string) api.Step {
 // that changes replicas in the middle of any batch has a prefix of some run at all times, and the values in the end.
 func TestReaderSurvivesAnyFault(t *testing.T) {
 	for seed := range uint64(40) {
-		rng := rand.New(rand.NewPCG(seed, 0))
+		rng := testseed.Rand(seed, 0)
 		replicas := []*buffers{newBuffers(0, time.Now), newBuffers(0, time.Now)}
 		r, runs := newReader(t), map[string][]string{"a": {""}, "b": {""}, "c": {""}}
 		var done []api.Step
