@@ -63,7 +63,9 @@ func (d *stateDB) isOnlyCopy(shard uint32) bool {
 }
 
 // IncompleteSnapshots counts the backups and snapshots that have omitted damaged rows since the store was opened.
-func (s *Store) IncompleteSnapshots() uint64 { return s.state.incomplete.Load() }
+func (s *Store) IncompleteSnapshots() uint64 { return s.state.incompleteSnapshots() }
+
+func (d *stateDB) incompleteSnapshots() uint64 { return d.incomplete.Load() }
 
 // streamRows passes a shard's rows, as the iterator sees them, to put. The only copy of a shard omits unreadable rows
 // of DescendingKind, each of which affects only its owner. Any other damage is an error.

@@ -25,7 +25,7 @@ type disk struct {
 	cfg      Config
 	fs       vfs.FS
 	logDB    *wal.Log
-	state    *stateDB
+	state    stateStore
 	marks    *marks
 	purges   *purgeQueue
 	present  []uint32 // shards with a local replica, ascending
@@ -75,26 +75,28 @@ func openDisk(cfg Config, fatal func(error)) (d *disk, err error) {
 	if d.purges, err = openPurgeQueue(d.logDB); err != nil {
 		return d, err
 	}
-	db, opts, err := openPebble("state", d.path("state"), cfg.FS, cache, d.tuneState, cfg.Logger, fatal)
+	tune := func(o *pebble.Options) { tuneState(o, &d.cfg) }
+	db, opts, err := openPebble("state", d.path("state"), cfg.FS, cache, tune, cfg.Logger, fatal)
 	if err != nil {
 		return d, asDamage(err)
 	}
-	d.state = &stateDB{db: db, opts: opts, fs: d.fs, staging: staging, tops: tops{}, narrow: cfg.DiskBudgetBytes > 0}
+	state := &stateDB{db: db, opts: opts, fs: d.fs, staging: staging, tops: tops{}, narrow: cfg.DiskBudgetBytes > 0}
 	if cfg.OnDamage != nil {
-		d.state.tolerantID = cfg.RaftID
+		state.tolerantID = cfg.RaftID
 	}
+	d.state = state
 	if err := d.identify(); err != nil {
 		return d, err
 	}
 	return d, d.salvage()
 }
 
-func (d *disk) tuneState(o *pebble.Options) {
+func tuneState(o *pebble.Options, cfg *Config) {
 	stateOptions(o)
-	o.MaxOpenFiles = int(min(max(d.cfg.CacheBytes/cacheBytesPerFile, minOpenFiles), maxOpenFiles))
-	if d.cfg.OnDamage != nil {
+	o.MaxOpenFiles = int(min(max(cfg.CacheBytes/cacheBytesPerFile, minOpenFiles), maxOpenFiles))
+	if cfg.OnDamage != nil {
 		o.EventListener.DataCorruption = func(info pebble.DataCorruptionInfo) {
-			d.cfg.OnDamage(fmt.Errorf("%s: %w", info.Path, readError(info.Details)))
+			cfg.OnDamage(fmt.Errorf("%s: %w", info.Path, readError(info.Details)))
 		}
 	}
 }

@@ -84,7 +84,7 @@ func (s *Store) reclaim(ctx context.Context, eager bool) error {
 		}
 	}
 	s.checkSpace()
-	compacted, err := s.compactGarbage(ctx, eager)
+	compacted, err := s.state.compactGarbage(ctx, s, eager)
 	if compacted {
 		brief, cancel := context.WithTimeout(ctx, purgePoll)
 		defer cancel()
@@ -94,9 +94,13 @@ func (s *Store) reclaim(ctx context.Context, eager bool) error {
 	return err
 }
 
+func (d *stateDB) addGarbage(bytes int64) { d.garbage.Add(bytes) }
+
+func (d *stateDB) garbageBytes() int64 { return d.garbage.Load() }
+
 // compactGarbage compacts the tables that shadow older rows, if that is worth its writes. The caller must hold watch.turn.
-func (s *Store) compactGarbage(ctx context.Context, eager bool) (compacted bool, err error) {
-	d, space := s.state, s.Space()
+func (d *stateDB) compactGarbage(ctx context.Context, s *Store, eager bool) (compacted bool, err error) {
+	space := s.Space()
 	d.life.RLock()
 	defer d.life.RUnlock()
 	if d.life.closed {

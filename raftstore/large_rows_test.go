@@ -15,7 +15,8 @@ import (
 func TestDescendingRowsAreWrittenOnce(t *testing.T) {
 	const rounds, perRound, size = 8, 8, 64 << 10
 	s := newCluster(t, 1, 1, nil).leader(0).store.Load()
-	d, sh := s.state, &shard{env: &s.env, id: 7}
+	const shard = 7
+	d := s.state.(*stateDB)
 	key := func(at uint64) []byte { return binary.BigEndian.AppendUint64([]byte{DescendingKind}, ^at) }
 	value := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(value) // it never fails
@@ -30,14 +31,14 @@ func TestDescendingRowsAreWrittenOnce(t *testing.T) {
 			}
 		}
 		c := checkpoint{index: round + 1, term: 1, conf: &pb.ConfState{}}
-		if err := d.write(fmt.Sprint("x", round), []*stateWrite{{shard: sh.id, changes: ch, c: c}}, nil); err != nil {
+		if err := d.write(fmt.Sprint("x", round), []*stateWrite{{shard: shard, changes: ch, c: c}}, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if got := d.db.Metrics().Levels[6].TableBytesIngested; got < (rounds-1)*perRound*size {
 		t.Errorf("%d B went to the lowest level, want %d", got, (rounds-1)*perRound*size)
 	}
-	if err := sh.compact([]KeyRange{{key(rounds/2*perRound - 1), key(0)}}); err != nil {
+	if err := d.compactRanges(t.Context(), shard, []KeyRange{{key(rounds/2*perRound - 1), key(0)}}); err != nil {
 		t.Fatal(err)
 	}
 	if total := d.db.Metrics().Total(); total.TablesSize > ((rounds/2-1)*perRound+1)*size || total.TableBytesCompacted > size {

@@ -1,14 +1,12 @@
 package raftstore
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/quorate/quorate/raftstore/internal/wal"
@@ -119,7 +117,7 @@ func (d *disk) dropReplica(l *shardLog) error {
 
 // clearState deletes an absent shard's state and moves its journal to removed/.
 func (d *disk) clearState(id uint32) error {
-	err := d.state.db.Excise(context.Background(), pebble.KeyRange{Start: shardPrefix(id), End: shardPrefix(id + 1)})
+	err := d.state.remove(id)
 	if err != nil {
 		return err
 	}

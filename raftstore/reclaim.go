@@ -1,6 +1,9 @@
 package raftstore
 
-import "errors"
+import (
+	"context"
+	"errors"
+)
 
 // KeyRange is the keys of a shard from First through Last. It is an alias, like [KV].
 type KeyRange = struct{ First, Last []byte }
@@ -29,7 +32,7 @@ func (s *shard) reclaim(ranges []KeyRange) {
 	}
 	ranges, r.queue, r.running = r.queue, nil, true
 	s.background(func() {
-		err := s.compact(ranges)
+		err := s.env.state.compactRanges(s.env.ctx, s.id, ranges)
 		if err != nil && s.env.ctx.Err() == nil && !errors.Is(err, ErrStopped) {
 			s.env.log.Warn("raftstore: cannot reclaim the space of deleted rows", "layer", "L5", "shard", s.id, "error", err)
 		}
@@ -40,15 +43,14 @@ func (s *shard) reclaim(ranges []KeyRange) {
 	})
 }
 
-func (s *shard) compact(ranges []KeyRange) error {
-	d := s.env.state
+func (d *stateDB) compactRanges(ctx context.Context, shard uint32, ranges []KeyRange) error {
 	d.life.RLock()
 	defer d.life.RUnlock()
 	for _, r := range ranges {
-		if d.life.closed || s.env.ctx.Err() != nil {
+		if d.life.closed || ctx.Err() != nil {
 			return ErrStopped
 		}
-		if err := d.compact(s.env.ctx, stateKey(s.id, r.First), append(stateKey(s.id, r.Last), 0)); err != nil && !errors.Is(err, ErrCorrupt) {
+		if err := d.compact(ctx, stateKey(shard, r.First), append(stateKey(shard, r.Last), 0)); err != nil && !errors.Is(err, ErrCorrupt) {
 			return err
 		}
 	}

@@ -30,7 +30,7 @@ func (s *Survivor) Replay(shard uint32, restore func(rows Reader, meta []byte) e
 	if err != nil {
 		return fmt.Errorf("raftstore: replay: %w", err)
 	}
-	if err := restore(stateReader{s.d.state, shard}, l.checkpoint.machine); err != nil {
+	if err := restore(s.d.state.reader(shard), l.checkpoint.machine); err != nil {
 		return err
 	}
 	var bad error

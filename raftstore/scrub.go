@@ -18,7 +18,7 @@ func (s *Store) Scrub(pace func(bytes int) error) error {
 		if err != nil {
 			break
 		}
-		damage := containPanic(func() error { return s.verifyTable(name, pace) })
+		damage := containPanic(func() error { return s.state.verifyTable(s.fs.PathJoin(s.path("state"), name), pace) })
 		if damage != nil && slices.Contains(s.state.tableNames(), name) { // otherwise a compaction has deleted it
 			err = fmt.Errorf("state: %s: %w", name, readError(damage))
 		}
@@ -44,8 +44,8 @@ func (d *stateDB) tableNames() (names []string) {
 	return slices.Compact(names)
 }
 
-func (s *Store) verifyTable(name string, pace func(int) error) error {
-	f, err := s.fs.Open(s.fs.PathJoin(s.path("state"), name))
+func (d *stateDB) verifyTable(path string, pace func(int) error) error {
+	f, err := d.fs.Open(path)
 	if err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (s *Store) verifyTable(name string, pace func(int) error) error {
 	if err != nil {
 		return errors.Join(err, f.Close())
 	}
-	table, err := sstable.NewReader(context.Background(), file, s.state.opts.MakeReaderOptions())
+	table, err := sstable.NewReader(context.Background(), file, d.opts.MakeReaderOptions())
 	if err != nil {
 		return errors.Join(err, file.Close())
 	}

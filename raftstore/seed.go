@@ -138,7 +138,7 @@ func (s *Seed) add(sh SeedShard) (info SeedInfo, err error) {
 		info = SeedInfo{Shard: id, Index: c.index, Term: c.term, Last: c.index, NewTerm: max(c.term, sh.term) + termRaise}
 		return info, s.writeLog(&info, sh)
 	}
-	g := &stagedSnapshot{fs: s.d.fs, tables: tableSet{d: s.d.state, name: fmt.Sprintf("seed-%d", id)}}
+	g := &stagedSnapshot{fs: s.d.fs, tables: s.d.state.stage(fmt.Sprintf("seed-%d", id))}
 	g.accept = func(h snapshotHeader) error {
 		if h.shard != id {
 			return fmt.Errorf("the stream belongs to shard %d: %w", h.shard, ErrMalformed)
@@ -167,7 +167,7 @@ func (s *Seed) add(sh SeedShard) (info SeedInfo, err error) {
 	if err := s.d.fs.Rename(g.journalPath, s.d.fs.PathJoin(s.d.path("journal"), segmentName(id, g.checkpoint.floor.journalBase))); err != nil {
 		return info, err
 	}
-	if err := s.d.state.replace(id, g.tables.paths); err != nil {
+	if err := g.tables.install(id); err != nil {
 		return info, err
 	}
 	c := g.checkpoint

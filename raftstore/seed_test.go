@@ -317,7 +317,7 @@ func TestGroupedCheckpoints(t *testing.T) {
 		}
 		for shard := range uint32(6) {
 			c, found, err := d.state.checkpoint(shard)
-			v, has, gerr := stateReader{d.state, shard}.Get([]byte("a"))
+			v, has, gerr := d.state.reader(shard).Get([]byte("a"))
 			if err != nil || gerr != nil || !found || c.index != uint64(10+round) || has != (shard%2 == 1) || has && v[0] != byte(round) {
 				t.Fatalf("round %d shard %d: %+v %v %v, %v %v %v", round, shard, c, found, err, v, has, gerr)
 			}

@@ -22,7 +22,7 @@ type shardEnv struct {
 	cfg     *Config
 	fs      vfs.FS
 	watch   *diskWatch
-	state   *stateDB
+	state   stateStore
 	purges  *purgeQueue
 	log     *slog.Logger
 	fatal   func(error)
@@ -46,7 +46,7 @@ type shard struct {
 	machine Machine
 	log     *shardLog
 	journal *journal // has its own lock
-	reader  stateReader
+	reader  Reader
 
 	frozen   checkpoint // checkpoint being written; index is 0 if none
 	cpTicks  int        // ticks since the last checkpoint started
@@ -80,7 +80,7 @@ type shard struct {
 // newShard creates a shard around a restored machine. It does not start it.
 func newShard(env *shardEnv, id uint32, l *shardLog, j *journal, m Machine) (*shard, error) {
 	s := &shard{
-		env: env, id: id, log: l, journal: j, machine: m, reader: stateReader{env.state, id},
+		env: env, id: id, log: l, journal: j, machine: m, reader: env.state.reader(id),
 		mail:    newMailbox(env.cfg.MailboxCommands, env.cfg.MailboxBytes, env.engine(id).signal),
 		streams: map[uint64]uint64{}, catching: map[uint64]catchUp{}, done: make(chan struct{}), digests: newDigests(env.cfg.RaftID, l.checkpoint.index), idleDigests: newDigests(env.cfg.RaftID, 0), held: announcements{}, beats: heartbeats{held: map[uint64]*pb.Message{}, answers: map[uint64]*pb.Message{}},
 	}
@@ -365,7 +365,7 @@ func (s *shard) writeCheckpoint(name string, changes Changes, c checkpoint) {
 		s.env.fatal(fmt.Errorf("shard %d: state checkpoint: %w", s.id, err))
 		return
 	}
-	s.env.state.garbage.Add(changes.FreedBytes)
+	s.env.state.addGarbage(changes.FreedBytes)
 	emptied := changes.Reclaim
 	if durable := changes.Durable; durable != nil {
 		changes = Changes{} // release the written rows first

@@ -107,7 +107,7 @@ func (s *Store) JournalBase(shard uint32) (size int64, sum uint32, err error) {
 // journal may grow or be replaced concurrently, but its prefix is identical on all replicas.
 func (s *shard) writeSnapshot(w io.Writer, term uint64, base journalBase) error {
 	defer s.journal.pin()() // pin before opening the view
-	return streamState(s.env.state, s.id, term, base, w, func(sw *snapshotWriter, from, size int64) error {
+	return s.env.state.stream(s.id, term, base, w, func(sw *snapshotWriter, from, size int64) error {
 		segs, have, err := s.journal.acquire()
 		if err != nil {
 			return err
@@ -120,10 +120,10 @@ func (s *shard) writeSnapshot(w io.Writer, term uint64, base journalBase) error 
 	})
 }
 
-// streamState streams a shard's state checkpoint and then calls journal. An iterator pins a
+// stream streams a shard's state checkpoint and then calls journal. An iterator pins a
 // consistent view of the checkpoint key and the state. A Pebble snapshot would not, because an
 // excise removes keys from it.
-func streamState(d *stateDB, shard uint32, term uint64, base journalBase, w io.Writer, journal func(sw *snapshotWriter, from, size int64) error) error {
+func (d *stateDB) stream(shard uint32, term uint64, base journalBase, w io.Writer, journal func(sw *snapshotWriter, from, size int64) error) error {
 	d.life.RLock()
 	defer d.life.RUnlock()
 	if d.life.closed {
@@ -197,7 +197,7 @@ type stagedSnapshot struct {
 	ownFloor    journalFloor // floor of the local journal that the stream extends
 	lineage     lineage      // verifies the stream against the local journal
 	fs          vfs.FS
-	tables      tableSet
+	tables      stagedState
 	journalPath string
 	journalFile vfs.File
 	keys        int
@@ -227,7 +227,7 @@ func (g *stagedSnapshot) begin(h snapshotHeader) error {
 	if err := g.tables.cut(); err != nil {
 		return err
 	}
-	g.journalPath = g.fs.PathJoin(g.tables.d.staging, g.tables.name+".qj")
+	g.journalPath = g.tables.journalPath()
 	f, err := g.fs.Create(g.journalPath, vfs.WriteCategoryUnspecified)
 	if err == nil {
 		g.journalFile = withPeriodicSync(f)
@@ -263,7 +263,9 @@ func (g *stagedSnapshot) discard() {
 	if g.journalPath != "" {
 		_ = g.fs.Remove(g.journalPath)
 	}
-	_ = g.tables.abort()
+	if g.tables != nil {
+		_ = g.tables.abort()
+	}
 }
 
 // offerArrived passes a received snapshot to raft, unless a checkpoint is in progress.
@@ -375,7 +377,7 @@ func (s *shard) replaceWith(g *stagedSnapshot, hs *pb.HardState) error {
 	if err := runInstallStep("journal"); err != nil {
 		return err
 	}
-	if err := s.env.state.replace(s.id, g.tables.paths); err != nil {
+	if err := g.tables.install(s.id); err != nil {
 		return err
 	}
 	if err := runInstallStep("replaced"); err != nil {

@@ -68,7 +68,7 @@ func (s *Store) spaceLoop() {
 	t := s.ticker(spaceInterval)
 	defer t.Stop()
 	for {
-		if s.checkSpace(); s.watch.level() >= SpaceTight || s.state.garbage.Load() >= minGarbageBytes {
+		if s.checkSpace(); s.watch.level() >= SpaceTight || s.state.garbageBytes() >= minGarbageBytes {
 			wake(s.watch.due)
 		}
 		select {

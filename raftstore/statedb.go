@@ -231,10 +231,24 @@ func (t *tableSet) checkpoints(writes []*stateWrite) error {
 	return t.cut()
 }
 
-// replace atomically replaces all of a shard's data with the given tables.
-func (d *stateDB) replace(shard uint32, paths []string) error {
-	_, err := d.db.IngestAndExcise(context.Background(), paths, nil, nil,
-		pebble.KeyRange{Start: shardPrefix(shard), End: shardPrefix(shard + 1)})
+func shardRange(shard uint32) pebble.KeyRange {
+	return pebble.KeyRange{Start: shardPrefix(shard), End: shardPrefix(shard + 1)}
+}
+
+// remove deletes all of a shard's data.
+func (d *stateDB) remove(shard uint32) error {
+	return d.db.Excise(context.Background(), shardRange(shard))
+}
+
+// stage returns an empty set of tables. name must be unique among writers.
+func (d *stateDB) stage(name string) stagedState { return &tableSet{d: d, name: name} }
+
+// journalPath returns the path at which to stage the journal that belongs to the tables.
+func (t *tableSet) journalPath() string { return t.d.fs.PathJoin(t.d.staging, t.name+".qj") }
+
+// install atomically replaces all of a shard's data with the tables.
+func (t *tableSet) install(shard uint32) error {
+	_, err := t.d.db.IngestAndExcise(context.Background(), t.paths, nil, nil, shardRange(shard))
 	return err
 }
 
@@ -401,6 +415,8 @@ type stateReader struct {
 	d     *stateDB
 	shard uint32
 }
+
+func (d *stateDB) reader(shard uint32) Reader { return stateReader{d, shard} }
 
 func (r stateReader) Get(key []byte) ([]byte, bool, error) {
 	r.d.life.RLock()

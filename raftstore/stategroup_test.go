@@ -85,7 +85,7 @@ func TestFailedGroup(t *testing.T) {
 // No checkpoint or row may be lost.
 func TestGroupOfChanges(t *testing.T) {
 	w := newCluster(t, 1, 1, nil)
-	d := w.nodes[1].store.Load().state
+	d := w.nodes[1].store.Load().state.(*stateDB)
 	const shards = 6
 	for round := uint64(1); round <= 3; round++ {
 		var writes []*stateWrite

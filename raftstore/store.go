@@ -135,7 +135,7 @@ func (s *Store) openShard(id uint32) (*shard, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := stateReader{s.state, id}
+	r := s.state.reader(id)
 	m, err := s.cfg.Machine(id, r, j)
 	if err == nil {
 		err = m.Restore(r, l.checkpoint.machine)
@@ -405,7 +405,7 @@ func (s *Store) Receive(from uint64, r io.Reader) error {
 			begins = h.checkpoint.floor.journalBase
 		}
 		g.lineage = sh.lineage(begins)
-		g.tables = tableSet{d: s.state, name: fmt.Sprintf("snapshot-%d", h.shard)}
+		g.tables = s.state.stage(fmt.Sprintf("snapshot-%d", h.shard))
 		return nil
 	}
 	defer func() {

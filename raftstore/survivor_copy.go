@@ -92,7 +92,7 @@ func (c *ShardCopy) row(key string) (value []byte, err error) {
 		return value, nil
 	}
 	err = containPanic(func() (err error) {
-		value, _, err = stateReader{c.state.store.d.state, c.shard}.Get([]byte(key))
+		value, _, err = c.state.store.d.state.reader(c.shard).Get([]byte(key))
 		return err
 	})
 	return value, err
@@ -190,7 +190,7 @@ func (c *ShardCopy) eachRow(fn func(key, value []byte) error) error {
 		return c.RemainingRows(fn)
 	}
 	var bad error
-	err := stateReader{c.state.store.d.state, c.shard}.Scan(nil, nil, func(key, value []byte) bool {
+	err := c.state.store.d.state.reader(c.shard).Scan(nil, nil, func(key, value []byte) bool {
 		bad = fn(key, value)
 		return bad == nil
 	})

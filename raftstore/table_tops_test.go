@@ -14,7 +14,7 @@ import (
 func stateFiles(t *testing.T) *stateDB {
 	w := newCluster(t, 1, 1, nil)
 	for _, n := range w.nodes {
-		return n.store.Load().state
+		return n.store.Load().state.(*stateDB)
 	}
 	return nil
 }
