@@ -13,11 +13,13 @@ import (
 // to the best waiting agent, local or remote. If none is waiting but another agent completed a task recently,
 // the retry waits for the next other agent that requests work.
 //
-// The delay depends on the failed agent's success rate. A reliable agent is eligible again almost at once,
-// and one that never succeeds only after MaxRetryWait. By then it is probably suspended; see
-// trust/suspension.go.
+// The delay depends on the failed agent's success rate. An agent that never succeeds is eligible again only after
+// MaxRetryWait. By then it is probably suspended; see trust/suspension.go. Even the best agent waits for
+// minRetryWait, because a failure enters its rate only when the task ends: in a burst, an agent that fails
+// every other task still looks perfect.
 const (
 	MaxRetryWait     = 10_000 // in ms; also the window in which a completion counts as recent
+	minRetryWait     = 1_000  // in ms
 	retryCheckMillis = 1_000  // ms between checks for another waiting agent
 	maxTried         = 8      // how many of the agents that failed a task are remembered
 )
@@ -118,7 +120,7 @@ func (d *Table) others(s *slot, agent string, nowMillis int64) (able bool, until
 		}
 	}
 	if works && x.until == 0 {
-		x.until = nowMillis + max(int64(MaxRetryWait*(1-why.Success)*(1-why.Success)), 1)
+		x.until = nowMillis + max(int64(MaxRetryWait*(1-why.Success)*(1-why.Success)), minRetryWait)
 	}
 	return able, x.until
 }

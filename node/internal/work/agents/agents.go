@@ -163,7 +163,7 @@ func (n *Agents) Session(ctx context.Context, id string, holding []api.Held, sen
 	for _, h := range holding {
 		if _, err := n.Renew(ctx, h.TaskID, api.Claim{AgentID: id, Epoch: h.Epoch}); err != nil {
 			if e := problem.From(err); e.Retry == api.RetryNo {
-				s.revoke(api.SessionEvent{Type: "revoked", TaskID: h.TaskID, Epoch: h.Epoch, Reason: e.Code})
+				s.revoke(api.SessionEvent{Type: "revoked", TaskID: h.TaskID, Epoch: h.Epoch, Reason: revocationReason(e.State, e.Code)})
 			} else {
 				reconciled = false
 			}

@@ -2,7 +2,6 @@ package agents
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -56,9 +55,13 @@ func (n *Agents) dropEnded(q leasesOfRequest, list []lease.Report) bool {
 		epochs[g.ID] = g.Epoch
 	}
 	var gone []lease.Revoked
-	for _, r := range slices.DeleteFunc(list, func(r lease.Report) bool { return epochs[r.ID] == r.Epoch || n.stillRunning(ctx, r) }) {
-		if n.Holds.Yield(r.ID, r.Agent, r.Epoch) {
-			gone = append(gone, lease.Revoked{ID: r.ID, Agent: r.Agent, Epoch: r.Epoch, Reason: "stale_lease"})
+	for _, r := range list {
+		if epochs[r.ID] == r.Epoch {
+			continue
+		}
+		state, running := n.stillRunning(ctx, r)
+		if !running && n.Holds.Yield(r.ID, r.Agent, r.Epoch) {
+			gone = append(gone, lease.Revoked{ID: r.ID, Agent: r.Agent, Epoch: r.Epoch, Reason: revocationReason(state, "stale_lease")})
 		}
 	}
 	n.Sessions.tell(gone)
@@ -66,10 +69,11 @@ func (n *Agents) dropEnded(q leasesOfRequest, list []lease.Report) bool {
 }
 
 // stillRunning reports whether a lease that the leader does not list may be that of a self-declared action in progress.
-func (n *Agents) stillRunning(ctx context.Context, r lease.Report) bool {
+// It also returns the state of the task, if that is known.
+func (n *Agents) stillRunning(ctx context.Context, r lease.Report) (state string, running bool) {
 	t, err := n.tasks.Task(ctx, r.ID.String(), 0) // the local replica may be missing or behind
 	if err != nil {
-		return problem.From(err).Retry != api.RetryNo
+		return "", problem.From(err).Retry != api.RetryNo
 	}
-	return t.State == ledger.StateRunning.String() && t.Epoch == r.Epoch
+	return t.State, t.State == ledger.StateRunning.String() && t.Epoch == r.Epoch
 }

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -171,6 +172,15 @@ func (s *sessions) tell(gone []lease.Revoked) {
 			x.revoke(api.SessionEvent{Type: "revoked", TaskID: g.ID.String(), Epoch: g.Epoch, Reason: g.Reason})
 		}
 	}
+}
+
+// revocationReason returns the state of a finished task, and otherwise code. An agent must get the same reason
+// whether its node learns of the end from the log or from the leader.
+func revocationReason(state, code string) string {
+	if s, err := ledger.ParseState(state); err == nil && s.Terminal() {
+		return state
+	}
+	return code
 }
 
 func (x *session) revoke(e api.SessionEvent) {

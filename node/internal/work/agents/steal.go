@@ -250,20 +250,25 @@ func (s *agentSlot) deliver(list []api.Lease) <-chan struct{} {
 	return p.taken
 }
 
-// takeDelivery dequeues the oldest delivery, unless it has more leases than the given maximum.
+// takeDelivery dequeues up to room leases of the oldest delivery. It must take the part that fits, because a lease
+// call does not wait while there is a delivery.
 func (s *agentSlot) takeDelivery(room int) []api.Lease {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.mu.parcels) == 0 || len(s.mu.parcels[0].leases) > room {
+	if len(s.mu.parcels) == 0 {
 		return nil
 	}
 	p := s.mu.parcels[0]
+	if len(p.leases) > room {
+		s.mu.parcels[0].leases = p.leases[room:]
+		return p.leases[:room:room]
+	}
 	s.mu.parcels = s.mu.parcels[1:]
 	close(p.taken)
 	return p.leases
 }
 
-// withdraw removes and returns a delivery that was not collected.
+// withdraw removes and returns the part of a delivery that was not collected.
 func (s *agentSlot) withdraw(taken <-chan struct{}) []api.Lease {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -296,6 +296,31 @@ func TestRetryPrefersAnotherAgent(t *testing.T) {
 	})
 }
 
+// An agent's success rate does not include the failures of unfinished tasks.
+func TestRetryAvoidsAnAgentWithAPerfectRecord(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		n := c.Nodes[0]
+		spec := api.TaskSpec{Action: "do", Target: "it", RetryPolicy: &api.RetryPolicy{InitialDelaySeconds: 0.01}}
+		for _, agent := range []string{"failing", "busy"} {
+			n.MustRegister(agent, "do:it")
+			for range 30 {
+				n.MustSubmit(spec)
+				n.MustSettle(agent, n.MustLease(agent), "complete")
+			}
+		}
+		c.Advance(settleTime)
+		id := n.MustSubmit(spec)
+		n.MustSettle("failing", n.MustLease("failing"), "fail")
+		got, err := n.Lease(t.Context(), api.LeaseRequest{AgentID: "failing", WaitSeconds: 0.5})
+		if err != nil || len(got.Tasks) > 0 {
+			t.Fatalf("the agent that failed the task got %d leases and the error %v, want neither", len(got.Tasks), err)
+		}
+		if l := n.MustLease("busy"); l.TaskID != id {
+			t.Errorf("the other agent got %s, want %s", l.TaskID, id)
+		}
+	})
+}
+
 // If no other agent is capable, the one that failed gets the retry as soon as it is due.
 func TestRetryWithOneAgent(t *testing.T) {
 	nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {

@@ -260,3 +260,25 @@ func TestStoppingNodeRejectsLeaseRequests(t *testing.T) {
 		}
 	})
 }
+
+func TestSessionNamesAnEarlierCancellation(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		n := c.Nodes[0]
+		n.MustRegister("a", "x:*")
+		n.MustSubmit(api.TaskSpec{Action: "x", Target: "y"})
+		l := n.MustLease("a")
+		if _, err := n.Cancel(t.Context(), l.TaskID, "test", "enough"); err != nil {
+			t.Fatal(err)
+		}
+		ctx, stop := context.WithTimeout(t.Context(), time.Second)
+		defer stop()
+		var last api.SessionEvent
+		err := n.Session(ctx, "a", []api.Held{{TaskID: l.TaskID, Epoch: l.Epoch}}, func(ev api.SessionEvent) error {
+			last = ev
+			return nil
+		})
+		if err != nil || last.Type != "revoked" || last.Reason != "cancelled" {
+			t.Errorf("got %+v, %v; want a revocation with the reason cancelled", last, err)
+		}
+	})
+}
