@@ -1,4 +1,4 @@
-package catalog
+package catalog_test
 
 import (
 	"bytes"
@@ -7,11 +7,11 @@ import (
 	"go/format"
 	"os"
 	"reflect"
-	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/server/catalog"
 )
 
 var update = flag.Bool("update", false, "rewrite the generated client methods")
@@ -20,7 +20,7 @@ const generatedClient = "../../../client/generated.go"
 
 func TestGeneratedClientIsCurrent(t *testing.T) {
 	var methods strings.Builder
-	for _, o := range New(nil).All {
+	for _, o := range catalog.New(nil).All {
 		if o.Client != "" {
 			methods.WriteString(clientMethod(t, &o))
 		}
@@ -49,8 +49,6 @@ import (
 		t.Errorf("%s is out of date (%v); run go generate ./node/internal/server/catalog", generatedClient, err)
 	}
 }
-
-var pathParameter = regexp.MustCompile(`\{(\w+)\}`)
 
 // clientMethod returns the source of the method that calls o. Its input must be ops.None, a string,
 // ops.ByID or a type of package api.

@@ -1,4 +1,4 @@
-package audit_test
+package clustertest_test
 
 import (
 	"bufio"
