@@ -6,6 +6,8 @@
 //   - logs use consistent layer and error attributes, and CLI output is escaped;
 //   - API errors come from the error catalogue;
 //   - files, functions and doc.go files stay within size limits;
+//   - the methods of Agents and Router, the types that embed Router, and unrelated assignments in the
+//     head of an if statement stay within the counts in testdata/structure.txt;
 //   - there are no debt markers, machine paths, unexplained skips or vague names.
 //
 // testdata/ratchet.txt lists exceptions to the size limits. An exception may only shrink, and must

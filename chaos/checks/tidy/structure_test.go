@@ -1,0 +1,150 @@
+package tidy
+
+import (
+	"fmt"
+	"go/ast"
+	"go/types"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const routePackage = "node/internal/cluster/route"
+
+// largeTypes may not gain methods.
+var largeTypes = []string{"node/internal/work/agents.Agents", routePackage + ".Router"}
+
+// structureRemedies has the advice for each kind of entry in testdata/structure.txt.
+var structureRemedies = map[string]string{
+	"methods":       "put new behaviour on a type of its own",
+	"embeds-router": "keep the router in a named field",
+	"if-assignment": "the condition does not read the assignment, so put it on its own line",
+}
+
+func TestStructureDoesNotGrow(t *testing.T) {
+	allowed := readRatchet(t, filepath.Join("testdata", "structure.txt"))
+	report(t, compareStructure(structure(load(t, root)), allowed))
+}
+
+// structure returns the lines of the constructs whose number is limited, by KIND:PLACE.
+func structure(tr *tree) map[string][]int {
+	found := map[string][]int{}
+	embedders := routerEmbedders(tr)
+	for _, f := range tr.files {
+		if f.generated() {
+			continue
+		}
+		add := func(key string, n ast.Node) { found[key] = append(found[key], f.line(n.Pos())) }
+		ast.Inspect(f.ast, func(n ast.Node) bool {
+			switch n := n.(type) {
+			case *ast.FuncDecl:
+				receiver, _, isMethod := strings.Cut(functionName(n), ".")
+				if name := f.dir() + "." + receiver; isMethod && !f.test() && slices.Contains(largeTypes, name) {
+					add("methods:"+name, n)
+				}
+			case *ast.TypeSpec:
+				if name := f.dir() + "." + n.Name.Name; embedders[name] && !f.test() {
+					add("embeds-router:"+name, n)
+				}
+			case *ast.IfStmt:
+				if hasUnrelatedAssignment(n) {
+					add("if-assignment:"+f.name, n)
+				}
+			}
+			return true
+		})
+	}
+	return found
+}
+
+// routerEmbedders returns the struct types that embed route.Router, as PACKAGE.TYPE.
+func routerEmbedders(tr *tree) map[string]bool {
+	embedders := map[string]bool{}
+	for _, f := range tr.files {
+		router := routerName(f)
+		isRouter := func(field *ast.Field) bool {
+			return len(field.Names) == 0 && strings.TrimPrefix(types.ExprString(field.Type), "*") == router
+		}
+		for n := range ast.Preorder(f.ast) {
+			spec, ok := n.(*ast.TypeSpec)
+			if !ok {
+				continue
+			}
+			if s, ok := spec.Type.(*ast.StructType); ok && slices.ContainsFunc(s.Fields.List, isRouter) {
+				embedders[f.dir()+"."+spec.Name.Name] = true
+			}
+		}
+	}
+	return embedders
+}
+
+// routerName returns the name by which a file refers to route.Router.
+func routerName(f *file) string {
+	if f.dir() == routePackage {
+		return "Router"
+	}
+	for _, spec := range f.ast.Imports {
+		if path, _ := ours(spec); path == routePackage && spec.Name != nil {
+			return spec.Name.Name + ".Router"
+		}
+	}
+	return "route.Router"
+}
+
+// hasUnrelatedAssignment reports whether the head of an if statement assigns only values that its condition does not read.
+func hasUnrelatedAssignment(s *ast.IfStmt) bool {
+	var assigned []ast.Expr
+	switch init := s.Init.(type) {
+	case *ast.AssignStmt:
+		assigned = init.Lhs
+	case *ast.IncDecStmt:
+		assigned = []ast.Expr{init.X}
+	default:
+		return false
+	}
+	for n := range ast.Preorder(s.Cond) {
+		read, ok := n.(ast.Expr)
+		if ok && slices.ContainsFunc(assigned, func(x ast.Expr) bool { return types.ExprString(x) == types.ExprString(read) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// compareStructure finds counts that have grown, and limits that must be lowered so that the count cannot grow back.
+func compareStructure(counted map[string][]int, allowed map[string]int) (found []finding) {
+	for _, key := range slices.Sorted(maps.Keys(counted)) {
+		lines := counted[key]
+		if len(lines) <= allowed[key] {
+			continue
+		}
+		kind, _, _ := strings.Cut(key, ":")
+		text := fmt.Sprintf("%s %d exceeds the limit of %d: %s", key, len(lines), allowed[key], structureRemedies[kind])
+		if kind == "if-assignment" {
+			text += fmt.Sprintf("; see the lines %v", lines)
+		}
+		found = append(found, finding{text: text})
+	}
+	for _, key := range slices.Sorted(maps.Keys(allowed)) {
+		if count := len(counted[key]); count < allowed[key] {
+			found = append(found, finding{text: fmt.Sprintf("%s has shrunk to %d: lower or delete its entry in testdata/structure.txt", key, count)})
+		}
+	}
+	return found
+}
+
+func TestStructureFindsWhatIsPlanted(t *testing.T) {
+	counted := structure(load(t, filepath.Join("testdata", "structure")))
+	found := compareStructure(counted, map[string]int{"methods:node/internal/work/agents.Agents": 1, "if-assignment:deleted.go": 1})
+	want := []string{
+		"embeds-router:node/internal/work/agents.Agents 1 exceeds the limit of 0",
+		"if-assignment:node/internal/work/agents/agents.go 2 exceeds the limit of 0",
+		"methods:node/internal/work/agents.Agents 2 exceeds the limit of 1",
+		"if-assignment:deleted.go has shrunk to 0",
+	}
+	if !slices.EqualFunc(found, want, func(f finding, prefix string) bool { return strings.HasPrefix(f.text, prefix) }) {
+		t.Errorf("got %v, want %q", found, want)
+	}
+}
