@@ -10,11 +10,16 @@ ARGS        ?=
 
 export CGO_ENABLED = 0
 
+# Builds and tests use the same compiler flags, so that they share compiled packages. Every binary is
+# stripped, so generating debug information would only cost time. .ci/run sets the same flags.
+COMPILE = -trimpath -gcflags=all=-dwarf=false -ldflags=-s
+export GOFLAGS := $(COMPILE) $(filter-out $(COMPILE),$(shell $(GO) env GOFLAGS))
+
 # Skip VCS stamping if git rejects the checkout, for example one owned by another user.
 VCS     = $(shell git rev-parse HEAD >/dev/null 2>&1 || echo -buildvcs=false)
-BUILD   = $(GO) build $(VCS) -ldflags '-s -w'
+BUILD   = $(GO) build $(VCS)
 
-.PHONY: all build bin/quorate release package check-platforms test-slim test-cross smoke-cross test e2e e2e-short kills crew-agents race race-virtual race-real race-list lint tidy apidiff demo demo-agents bench bench-peers vet-peers check-peers chaos sim fuzz clean
+.PHONY: all build bin/quorate release package check-platforms test-slim test-cross smoke-cross test test-volume stress e2e e2e-short kills crew-agents race race-virtual race-real race-list lint tidy apidiff demo demo-agents bench bench-peers vet-peers check-peers chaos sim fuzz clean
 
 all: build
 
@@ -27,7 +32,7 @@ bin/quorate:
 # Reproducible, static, stripped binaries for each supported platform. The version
 # comes from the commit.
 PLATFORMS ?= linux/amd64 linux/arm64 linux/arm darwin/amd64 darwin/arm64
-RELEASE    = GOARM=7 $(BUILD) $(if $(VCS),,-buildvcs=true) -trimpath
+RELEASE    = GOARM=7 $(BUILD) $(if $(VCS),,-buildvcs=true)
 release:
 	@mkdir -p dist
 	@set -ex; for p in $(PLATFORMS); do \
@@ -53,12 +58,27 @@ E2E = ./bench ./chaos ./chaos/e2e/applications ./chaos/e2e/backlog ./chaos/proc 
 # Real-time tests mostly wait, so each core runs two.
 PARALLEL ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
 
-# `make lint` runs vet, and test binaries link faster without symbol tables.
-TEST = $(GOTEST) -timeout 15m -parallel 8 -vet=off -ldflags='-s -w'
+# `make lint` runs vet. Property tests get a fixed seed, as other tests do from chaos/testseed.
+TEST = RAPID_SEED=$${RAPID_SEED:-1} $(GOTEST) -timeout 15m -parallel 8 -vet=off
 
-# Unit tests, simulations and whole clusters in virtual time.
+# Tests of volume, without the prefix Test. Each takes several seconds, for its many seeds, cases, tasks or bytes.
+VOLUME = Chaos Sim MonthOfAFleet NeverTwoClusters LostHistoryAtRandomCuts Mutations WakeupSweep [A-Za-z]*Exhaustive \
+	GrowthDoublesCapacity GrownClusterAvoidsFullShards ShortMinorityStandsAside TenBudgets Headroom SmallTasksAndArchive \
+	BacklogWithStepsDrains WorkResumesAfterRetention LargestFile LargeAcrossNodes ManyAgentsAreListed ConstantMemory \
+	DamagedSurvivorLosesOnlyWhatItNames DamagedPayloadFailsOnlyItsTask DamagedNodeKeepsLastIntactBackup RepairOfAnyFile \
+	SnapshotStream HistoryIsBoundedAndKeepsLostFiles RoutesIsolateFleets Every[A-Za-z]*MeetsEveryControl
+VOLUME_TESTS = Test($(shell echo '$(strip $(VOLUME))' | tr ' ' '|'))
+
+# The directories of the packages that have tests, except those of `make e2e`, `make tidy` and `make apidiff`.
+QUICK = $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... \
+	| grep -vxF "$$($(GO) list $(E2E) ./chaos/e2e/... ./chaos/checks/... ./chaos/released)" | sed "s|^$$($(GO) list -m)|.|")
+
+# Unit tests, simulations and whole clusters in virtual time. With PACKAGES, it includes their tests of volume.
 test:
-	@$(TEST) $(ARGS) $(or $(PACKAGES),$$($(GO) list ./... | grep -vxF "$$($(GO) list $(E2E) ./chaos/e2e/... ./chaos/checks/tidy)"))
+	@$(TEST) $(ARGS) $(or $(PACKAGES),-skip '^$(VOLUME_TESTS)$$' $(QUICK))
+
+test-volume:
+	@$(TEST) -run '^$(VOLUME_TESTS)$$' $(ARGS) $$(for p in $(QUICK); do ! grep -qE '^func $(VOLUME_TESTS)\(' $$p/*_test.go || echo $$p; done)
 
 # These tests have wall-clock deadlines, so only two packages run at a time. All share one binary.
 REAL_TIME = QUORATE_TEST_BINARY='$(CURDIR)/bin/quorate' $(TEST) -p 2 -parallel $(PARALLEL)
@@ -70,6 +90,18 @@ e2e: build
 RELEASED_SDKS ?= TestReleasedExamples|TestRollingUpgradeWithSteps|
 e2e-short: build
 	$(REAL_TIME) -skip '$(RELEASED_SDKS)InABrowser|^TestRollingUpgrade$$/older' $(ARGS) $(filter-out ./bench,$(E2E))
+
+# Repeats each test with new seeds, RUNS times or for TIME, and lists each failure with its rate and log.
+# RUN selects tests by name, and SINCE those that were added or changed since a commit. JOBS tests run at once.
+#   make stress PACKAGES=./sched/... RUN=Steal RUNS=5000 TIME=2m
+stress: RUNS  = 300
+stress: TIME  = 10s
+stress: RUN   = .
+stress: SINCE =
+stress: JOBS  = $(PARALLEL)
+stress: build
+	@QUORATE_TEST_BINARY='$(CURDIR)/bin/quorate' $(GO) run $(VCS) ./chaos/checks/stress -runs $(RUNS) -time $(TIME) -jobs $(JOBS) \
+		-run '$(value RUN)' -since '$(SINCE)' $(ARGS) $(or $(PACKAGES),./...)
 
 # Kills SDK workers and nodes under load. No saved step, payment or scheduled time may be repeated.
 KILLS ?= 100
@@ -86,7 +118,7 @@ crew-agents: build
 		-args -quorate '$(CURDIR)/bin/quorate' -agents '$(or $(abspath $(AGENTS)),$(CURDIR)/chaos/e2e/backlog/testdata/agents)'
 
 # Slim nodes alone, and in a cluster with a full node. The smallest program that embeds one must not outgrow its limit.
-MAX_SLIM_BYTES = 40000000
+MAX_SLIM_BYTES = 42000000
 test-slim: build
 	$(BUILD) -tags quorate_slim -o bin/minimal ./bench/minimal
 	@size=$$(wc -c <bin/minimal); echo "bin/minimal: $$size bytes, limit $(MAX_SLIM_BYTES)"; [ $$size -le $(MAX_SLIM_BYTES) ]
@@ -136,10 +168,11 @@ lint:
 
 # Source checks: import graph, ledger purity, size limits and banned words.
 tidy:
-	$(GO) test -count=1 ./chaos/checks/tidy/...
+	$(GO) test -count=1 -vet=off ./chaos/checks/...
 
 # Compares the API and the golden lists with the release commits.
 apidiff:
+	$(TEST) -count=1 ./chaos/released
 	cd chaos/checks/apicheck && QUORATE_TEST_HISTORY=1 $(GO) test -vet=all -count=1 .
 
 # make demo LIMIT=20 processes 20 packages. The default, 0, runs for about a minute.

@@ -55,14 +55,19 @@ summary() {
   rm -rf "$scratch"
 }
 
-# changed_paths prints the paths that differ from the base commit, and untracked files.
-changed_paths() {
+# base_commit prints the commit that the change is compared with.
+base_commit() {
   local base=${CI_BASE:-}
   if [ -z "$base" ]; then
     base=$(git merge-base HEAD '@{upstream}' 2>/dev/null || git rev-parse HEAD)
     [ "$base" != "$(git rev-parse HEAD)" ] || base=HEAD~
   fi
-  git diff --name-only --no-renames "$base" --
+  echo "$base"
+}
+
+# changed_paths prints the paths that differ from the base commit, and untracked files.
+changed_paths() {
+  git diff --name-only --no-renames "$(base_commit)" --
   git ls-files --others --exclude-standard
 }
 

@@ -1,0 +1,10 @@
+// Stress repeats tests to find those that fail only sometimes. `make stress` runs it.
+//
+// A test that fails once in a hundred runs passes ten runs of the suite, but a suite with ten such tests often
+// fails. Stress therefore runs each test on its own, until it reaches a number of runs or a time limit. It does
+// not guess which tests are concurrent or randomized: map order alone makes any test random.
+//
+// The runs of a test are divided among processes. Each process gets a new seed (see package testseed) and the
+// next of several GOMAXPROCS values, and ends at its first failure. A panic or a hang thus counts as one failure,
+// and affects no other test. The report has each failing test's rate, log and replay command.
+package main
