@@ -25,7 +25,7 @@ func File[In any](ctx context.Context, name string, write func(context.Context, 
 	if err != nil {
 		return api.File{}, err
 	}
-	s, err := beginStep(ctx, name, "", true)
+	s, err := beginStep(ctx, name, &settings{identity: new(any)}, nil) // as with Identity(nil)
 	if err != nil {
 		return api.File{}, err
 	}

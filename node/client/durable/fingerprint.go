@@ -62,8 +62,22 @@ func digestText[T string | []byte](text T) uint64 {
 }
 
 type digester struct {
-	values int
-	noMaps bool
+	values        int
+	noMaps        bool
+	noCredentials bool
+	scalars       *[]any // if set, it receives the strings and integers
+}
+
+func (d *digester) collect(v reflect.Value) {
+	switch {
+	case d.scalars == nil:
+	case v.Kind() == reflect.String:
+		*d.scalars = append(*d.scalars, v.String())
+	case v.CanInt():
+		*d.scalars = append(*d.scalars, v.Int())
+	case v.CanUint():
+		*d.scalars = append(*d.scalars, v.Uint())
+	}
 }
 
 // value returns 0 for an empty value, and for one that is not data.
@@ -74,6 +88,10 @@ func (d *digester) value(v reflect.Value, depth int) (sum uint64) {
 	if d.values++; d.values > maxDigestValues {
 		return 0
 	}
+	if d.noCredentials && v.Kind() == reflect.String && isCredential(v.String()) {
+		return 0
+	}
+	d.collect(v)
 	switch kind := v.Kind(); {
 	case kind == reflect.String:
 		return digestText(v.String())
@@ -110,6 +128,9 @@ func (d *digester) fields(v reflect.Value, depth int) (sum uint64) {
 	}
 	for _, f := range l.fields {
 		if l.hasState && v.CanAddr() && !f.IsExported() && !f.Anonymous { // probably a pointer to a client
+			continue
+		}
+		if d.noCredentials && isCredentialField(f.Name) {
 			continue
 		}
 		if x := d.value(v.Field(f.Index[0]), depth+1); x != 0 {

@@ -16,6 +16,8 @@ type history struct {
 	below   map[string][]string // the steps whose names start with the key and a slash
 	repeats map[string][]int    // n for each saved KEY~n
 
+	fingerprints map[string]bool // of the calls of earlier runs, including unfinished ones
+
 	expected map[string]bool // children that this run may still reach
 	stale    map[string]bool // unreached children and withdrawn signals, whose requests must be sent again
 
@@ -28,7 +30,7 @@ type history struct {
 
 func newHistory() history {
 	return history{steps: map[string]api.Step{}, below: map[string][]string{}, repeats: map[string][]int{},
-		expected: map[string]bool{}, stale: map[string]bool{}}
+		expected: map[string]bool{}, stale: map[string]bool{}, fingerprints: map[string]bool{}}
 }
 
 // paths yields a/b/c, a/b and a.

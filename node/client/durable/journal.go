@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -66,6 +67,9 @@ func (r *run) readKept() (err error) {
 	r.replayed = r.mu.next
 	r.mu.newVersion = version != "" && version != page.Version
 	for name, s := range r.mu.steps {
+		for _, fingerprint := range append(strings.Fields(s.Scope), s.Fingerprint) {
+			r.mu.fingerprints[fingerprint] = true
+		}
 		// A handler skips the children before its checkpoint on purpose, so an identical call is a new one.
 		if c := r.Lease.Checkpoint; c == nil || r.strict || c.SavedAt != nil && s.OpenedAt.After(*c.SavedAt) {
 			r.mu.expect(name)
@@ -133,10 +137,8 @@ func (s *scope) post(withdrawn []string, requests ...api.StepRequest) error {
 		r.mu.Unlock()
 		return errFinished
 	}
-	if r.mu.queue = append(r.mu.queue, saves...); !r.mu.saving {
-		r.mu.saving = true
-		r.writers.Go(r.saveQueued)
-	}
+	s.saveThrottled()
+	r.enqueue(saves...)
 	r.mu.Unlock()
 	for _, pending := range saves {
 		<-pending.done
@@ -148,6 +150,15 @@ func (s *scope) post(withdrawn []string, requests ...api.StepRequest) error {
 		}
 	}
 	return nil
+}
+
+// enqueue starts to send requests. Call with the lock held.
+func (r *run) enqueue(saves ...*save) {
+	r.mu.queue = append(r.mu.queue, saves...)
+	if !r.mu.saving {
+		r.mu.saving = true
+		r.writers.Go(r.saveQueued)
+	}
 }
 
 func (r *run) saveQueued() {

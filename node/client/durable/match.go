@@ -24,11 +24,12 @@ type operation struct {
 // family is the uses of one name in a scope.
 type family struct {
 	base              string
-	saved             map[string][]string // names by identity, lowest first
-	givenAway         map[string]string   // steps that went to a call with other arguments, by fingerprint
-	reordered         bool                // a call has matched out of position, so arguments identify the calls
-	varies            bool                // an earlier run has replayed a member for other arguments, so they match by position
-	unclaimed, unused int                 // no lower number is
+	saved             map[string][]string        // names by identity, lowest first
+	givenAway         map[string]string          // steps that went to a call with other arguments, by fingerprint
+	recipients        map[string]map[string]bool // the words in the inputs of those calls, by step
+	reordered         bool                       // a call has matched out of position, so arguments identify the calls
+	varies            bool                       // the arguments vary between runs, so the calls match by position
+	unclaimed, unused int                        // no lower number is
 }
 
 func numbered(base string, n int) string {
@@ -54,7 +55,7 @@ func (s *scope) familyOf(name string) *family {
 	if f := in.families[name]; f != nil {
 		return f
 	}
-	f := &family{base: name, saved: map[string][]string{}, givenAway: map[string]string{}, unclaimed: 1}
+	f := &family{base: name, saved: map[string][]string{}, givenAway: map[string]string{}, recipients: map[string]map[string]bool{}, unclaimed: 1}
 	if in.parent != nil {
 		f.base = in.name + "/" + name
 	}
@@ -86,6 +87,7 @@ func (s *scope) match(op operation) (string, error) {
 		f.unclaimed++
 	}
 	lowest := numbered(f.base, f.unclaimed)
+	f.varies = f.varies || s.rotates(f)
 	if op.identity == "" || f.varies && op.kind == api.StepValue || s.isAnonymous(lowest, op.kind) {
 		return lowest, nil
 	}
@@ -143,6 +145,7 @@ func (s *scope) checkMismatch(f *family, name, fingerprint string) error {
 		return r.mismatch(name, "for a call with other arguments")
 	}
 	f.givenAway[saved] = name
+	f.recipients[name] = s.inputWords()
 	if step := r.mu.record(name); !step.Mismatched {
 		r.log.Warn("a saved step is replayed for a call with other arguments", "layer", "L1", "task", r.Lease.TaskID, "step", name, "hint", mismatchHint)
 		r.mu.mismatched = append(r.mu.mismatched, step.Name)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -51,7 +52,9 @@ type run struct {
 	poller      sync.WaitGroup
 	functions   atomic.Int32 // of steps, that are running
 
-	proxy atomic.Pointer[client.Proxy] // the last one that the handler got
+	proxy        atomic.Pointer[client.Proxy] // the last one that the handler got
+	misfit       atomic.Pointer[StepError]    // the last result of a child that another worker's code might read
+	limitHandled atomic.Bool                  // the handler has continued after a rate limit, which thus explains no later failure
 
 	mu struct {
 		sync.Mutex
@@ -70,9 +73,10 @@ type run struct {
 		turns                    map[string]*scope // by the names of their unfinished steps
 		expiredWaits, headStarts int
 
-		queue  []*save
-		saving bool
-		saved  bool // this run has written a step
+		throttled []throttledStep
+		queue     []*save
+		saving    bool
+		saved     bool // this run has written a step
 
 		busy       int // operations that neither wait nor have an operation inside them
 		waits      map[*wait]struct{}
@@ -225,6 +229,7 @@ func (r *run) Finish(s *api.Settlement) (report bool) {
 	r.mu.Lock()
 	r.mu.finished = true
 	r.reconsider()
+	r.finishThrottled(s)
 	r.mu.Unlock()
 	late := time.AfterFunc(lastSave, r.endRequests)
 	r.writers.Wait()
@@ -247,6 +252,8 @@ func (r *run) Finish(s *api.Settlement) (report bool) {
 		released := client.Failure(r.mu.release, nil)
 		released.TaskID, released.Epoch = s.TaskID, s.Epoch
 		*s = released
+	} else if e := r.misfit.Load(); e != nil && strings.Contains(s.Error, e.Error()) {
+		s.Unreadable = r.protocol2 && s.NoRetry && !r.isEffect()
 	}
 	return r.mu.suspending == nil && !continued
 }

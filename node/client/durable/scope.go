@@ -29,6 +29,7 @@ type scope struct {
 	name   string // the full name; empty for the handler
 
 	fingerprint string
+	input       any      // from which the fingerprint was derived; nil with [Identity]
 	enclosing   []string // the fingerprints of the functions around it, outermost first
 	steps       []string // the full names that its outcome consists of
 	taken       []string // the full names that count towards [StepCount]
@@ -63,6 +64,7 @@ func begin(ctx context.Context, claim func(*scope) error) (*scope, error) {
 	if parent == nil || parent.run != r {
 		parent = &r.mu.root
 	}
+	parent.saveThrottled()
 	s := &scope{run: r, parent: parent}
 	if parent.parent != nil {
 		s.enclosing = append(slices.Clip(parent.enclosing), cmp.Or(parent.fingerprint, "-"))
@@ -76,16 +78,24 @@ func begin(ctx context.Context, claim func(*scope) error) (*scope, error) {
 	return s, nil
 }
 
-// beginStep starts an operation that saves the outcome of a function. If explicit is set, the caller accepts that a
-// call without a fingerprint matches by position.
-func beginStep(ctx context.Context, name, fingerprint string, explicit bool) (*scope, error) {
+// beginStep starts an operation that saves the outcome of a function.
+func beginStep(ctx context.Context, name string, set *settings, input any) (*scope, error) {
+	explicit := set.identity != nil // the caller accepts that a call without a fingerprint matches by position
+	fingerprint := set.fingerprint(ctx, input)
+	reduced := fingerprint
+	if explicit || fingerprint == "" {
+		input = nil
+	} else {
+		reduced = digester{noCredentials: true}.of(input)
+	}
 	return begin(ctx, func(s *scope) (err error) {
 		if s.run.strict && fingerprint == "" && !explicit && s.parent.families[name] != nil && !s.parent.active[name] {
 			return s.run.failLocked(fmt.Errorf("the step name %q is repeated without an input, so a replay could swap the values; "+
 				"pass Identity with the data that the function uses, or Identity(nil) to match by position", name))
 		}
-		s.fingerprint = fingerprint
-		if s.name, err = s.claim(operation{name, api.StepValue, fingerprint}); err == nil {
+		s.input = input
+		s.fingerprint = s.run.chooseFingerprint(fingerprint, reduced)
+		if s.name, err = s.claim(operation{name, api.StepValue, s.fingerprint}); err == nil {
 			s.enter(s.name)
 		}
 		return err

@@ -26,7 +26,7 @@ const (
 type StepError struct {
 	Name string // the step's full name
 	// Code is empty for a function's error. It is "timed_out" for a signal or question, the final state
-	// or the rejection's code for a child, and "invalid_value" for a signal or answer of the wrong type.
+	// or the rejection's code for a child, and "invalid_value" for a signal, answer or result of the wrong type.
 	Code    string
 	Message string
 	TaskID  string // the child, if there is one
@@ -67,7 +67,7 @@ func Step[In, Out any](ctx context.Context, name string, fn func(context.Context
 	if err != nil {
 		return out, err
 	}
-	s, err := beginStep(ctx, name, set.fingerprint(ctx, in), set.identity != nil)
+	s, err := beginStep(ctx, name, &set, in)
 	if err != nil {
 		return out, err
 	}
@@ -181,7 +181,7 @@ func (s *scope) try(ctx context.Context, set *settings, fn func(context.Context)
 		if marks.Verdict == api.VerdictRelease || effect && marks.NotDone { // these are about the task
 			return nil, failure
 		}
-		if reason := deferral(failure); reason != nil && repeatable(r.Lease.Guarantee) {
+		if reason := deferral(failure); reason != nil && r.defersAtOnce() {
 			return nil, s.release(reason)
 		}
 		again := tries < retries && !marks.NoRetry && (r.attempt.inTest() && inside.Err() == nil || pause(inside, delay))
@@ -217,9 +217,12 @@ func (s *scope) saveOutcome(q api.StepRequest, failure error) error {
 		}
 		failure = err
 	}
-	q.Permanent = s.run.protocol2 && client.Failure(failure, nil).NoRetry
+	q.Permanent = s.run.protocol2 && (client.Failure(failure, nil).NoRetry || s.run.limitHandled.Load())
 	text := cmp.Or(failure.Error(), "the function failed")
 	q.Value, q.Streamed, q.Error = nil, false, strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "\uFFFD")
+	if s.keepThrottled(q, failure) {
+		return nil
+	}
 	return s.open(nil, q)
 }
 
@@ -243,7 +246,7 @@ func (r *run) checkKind(s api.Step, kind string) error {
 
 // outcome returns the value or the error of a finished step.
 func outcome[Out any](r *run, name, kind string) (Out, error) {
-	return decodeOutcome[Out](r, name, kind, kind == api.StepSignal || kind == api.StepQuestion)
+	return decodeOutcome[Out](r, name, kind, false)
 }
 
 // decodeOutcome is like outcome. A value of the wrong type is a [*StepError] if survivable, and otherwise ends the attempt.
@@ -264,6 +267,8 @@ func decodeOutcome[Out any](r *run, name, kind string, survivable bool) (out Out
 		return decoded, r.checkFields(s, decoded)
 	case err == nil:
 		return decoded, nil
+	case kind == api.StepValue && !r.strict:
+		return out, r.cannotRead(name, fmt.Errorf("step_differs: %w", err))
 	case !survivable || !r.mayReject(s):
 		return out, r.cannotRead(name, err)
 	default: // the sender's mistake, which the handler may want to survive

@@ -22,7 +22,7 @@ func Stream[In any](ctx context.Context, name string, write func(context.Context
 	if err != nil {
 		return "", err
 	}
-	s, err := beginStep(ctx, name, set.fingerprint(ctx, in), set.identity != nil)
+	s, err := beginStep(ctx, name, &set, in)
 	if err != nil {
 		return "", err
 	}

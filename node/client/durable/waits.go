@@ -57,7 +57,7 @@ func OnSignal(name string, options ...Option) Wait {
 }
 
 // Ask returns a person's answer to a question. Its options are [To], [Schema], [Timeout] and [Identity].
-// A replay that asks with another text fails the task, so that no answer goes to another question.
+// A replay that asks something else fails the task, so that no answer goes to another question.
 func Ask[T any](ctx context.Context, name, text string, options ...Option) (T, error) {
 	return awaitOne[T](ctx, OnAnswer(name, text, options...))
 }
@@ -144,7 +144,12 @@ func receive[T any](ctx context.Context, s *scope, name string, w Wait) (none T,
 	if err := s.run.await(ctx, 1, name); err != nil {
 		return none, err
 	}
-	out, failure := outcome[T](s.run, name, w.kind)
+	// A result that does not fit must not make an effect look failed.
+	survivable := w.kind != api.StepChild || !s.run.strict && !api.ExactlyOnce(w.request.Task.Guarantee)
+	out, failure := decodeOutcome[T](s.run, name, w.kind, survivable)
+	if e, ok := failure.(*StepError); ok && e.Code == "invalid_value" && w.kind == api.StepChild {
+		s.run.misfit.Store(e)
+	}
 	if err = s.deliver(); err == nil && w.kind == api.StepSignal {
 		err = s.run.consume(w.name, name)
 	}

@@ -15,6 +15,7 @@ from ._config import log
 from ._errors import Cancelled, QuorateError, ReleaseError, Suspended
 from ._frames import enclosing
 from ._link import io_loop, start
+from ._throttled import ThrottledSteps
 
 T = TypeVar("T")
 
@@ -64,6 +65,8 @@ class Attempt:
         self.abandoned = False  # the handler ignored the stop signal and lost its slot
         self.handler_loop: asyncio.AbstractEventLoop | None = None
         self.proxy_node: Node | None = None  # of the last proxy that the handler got
+        self.throttled = ThrottledSteps()
+        self.misfit: Exception | None = None  # raised for a child's result that another worker's code might read
         self.waits = 0
         self.time_limit = math.inf
         self._renewed = time.monotonic()
@@ -93,6 +96,10 @@ class Attempt:
             while frame:
                 frame.interrupted, frame = True, frame.parent
         return reason
+
+    def defers_at_once(self) -> bool:
+        """Returns whether a rate limit in a step defers the task before the handler can catch it."""
+        return self.repeatable and (self.strict or self.proxy_node is not None)
 
     def check(self) -> None:
         if reason := self.notice():

@@ -1,6 +1,7 @@
 """Converts between JSON and annotated Python values: dataclasses, enums, Pydantic models and containers of them."""
 
 import base64
+import contextvars
 import dataclasses
 import enum
 import functools
@@ -15,8 +16,11 @@ from decimal import Decimal
 from typing import Any
 from uuid import UUID
 
+from ._config import log
+
 MAX_VALUE_BYTES = 4 << 20  # the largest --max-payload
 TEXT_TYPES = (date, time, timedelta, Decimal, UUID, bytes, bytearray)  # only an annotation restores them
+_lenient = contextvars.ContextVar("quorate_lenient", default=False)  # see read
 _UNIONS = (typing.Union, types.UnionType)
 _COLLECTIONS: dict[Any, Any] = {list: list, Sequence: list, tuple: tuple, set: set, Set: set, frozenset: frozenset}
 _SCHEMA_TYPES: dict[type, str] = {
@@ -197,10 +201,43 @@ def field_hints(cls: Any, arguments: tuple[Any, ...] = ()) -> dict[str, Any]:
     return {name: _bind(hint, cls, arguments) for name, hint in hints.items()} if arguments else hints
 
 
+def read(hint: Any, value: Any, path: str, strict: bool) -> Any:
+    """Like decode. Outside strict mode, a part that does not fit a date, a set, an alias or the like stays plain JSON."""
+    try:
+        return decode(hint, value, path)
+    except ValueError as error:
+        if strict:
+            raise
+        reason = str(error)
+    token = _lenient.set(True)
+    try:
+        decoded = decode(hint, value, path)
+    finally:
+        _lenient.reset(token)
+    log.warning("%s does not fit its annotation, which strict mode would reject: %s", path, reason)
+    return decoded
+
+
+def _is_always_checked(hint: Any) -> bool:
+    origin = typing.get_origin(hint) or hint
+    if origin in (*_SCHEMA_TYPES, *_UNIONS, typing.Literal, list, Sequence, tuple, dict, Mapping):
+        return True
+    return dataclasses.is_dataclass(origin) or hasattr(origin, "model_validate") or isinstance(origin, enum.EnumType)
+
+
 def decode(hint: Any, value: Any, path: str) -> Any:
     """Builds a value of the annotated type, or raises ValueError. Types that it does not know pass unchecked."""
     if hint is Any:
         return value
+    try:
+        return _decode(hint, value, path)
+    except ValueError:
+        if not _lenient.get() or _is_always_checked(hint):
+            raise
+        return value
+
+
+def _decode(hint: Any, value: Any, path: str) -> Any:
     origin, arguments = split(hint)
     if origin in (str, int, float, bool, type(None)):
         _require(type(value) is origin or (origin is float and type(value) is int), hint, value, path)
@@ -275,7 +312,7 @@ def _decode_class(cls: Any, arguments: tuple[Any, ...], value: Any, path: str) -
         return _decode_text(cls, value)
     if dataclasses.is_dataclass(cls) and isinstance(cls, type):
         _require(isinstance(value, dict), cls, value, path)
-        hints = field_hints(cls, arguments)
+        hints = field_hints(cls, () if _lenient.get() else arguments)
         names = [f.name for f in dataclasses.fields(cls) if f.init and f.name in value]  # a newer submitter may send more
         return cls(**{name: decode(hints.get(name, Any), value[name], f"{path}.{name}") for name in names})
     if hasattr(cls, "_fields") and isinstance(value, list):  # a NamedTuple

@@ -207,7 +207,7 @@ class Context(_BaseContext, BlockingSteps):
 
     def save(self, state: object) -> None:
         """Stores a checkpoint on a quorum. Later attempts find it in `checkpoint`."""
-        block(self._save(_round_trip.encode(Any, state, "the checkpoint")))
+        block(self._save(_round_trip.encode(Any, state, "the checkpoint", self._attempt.strict)))
 
     @contextmanager
     def reserve(
@@ -251,7 +251,7 @@ class AsyncContext(_BaseContext, AsyncSteps):
 
     async def save(self, state: object) -> None:
         """See Context.save."""
-        await bridge(self._save(_round_trip.encode(Any, state, "the checkpoint")))
+        await bridge(self._save(_round_trip.encode(Any, state, "the checkpoint", self._attempt.strict)))
 
     @asynccontextmanager
     async def reserve(

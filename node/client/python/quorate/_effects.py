@@ -23,9 +23,9 @@ class EffectHandler(Handler):
         super().__init__(function, context_optional=True)
         self._verify_after = verify_after
 
-    def encode_result(self, result: Any) -> Any:
+    def encode_result(self, result: Any, strict: bool) -> Any:
         # The effect has happened, so a date as text is better than no result.
-        return _codec.encode(result) if self.result_type is Any else super().encode_result(result)
+        return _codec.encode(result) if self.result_type is Any else super().encode_result(result, strict)
 
     async def load_input(self, attempt: Attempt) -> Any:
         if not attempt.is_effect:
@@ -47,9 +47,9 @@ class VerifyHandler(Handler):
         super().__init__(function, context_optional=True)
         self._effect = effect
 
-    def encode_result(self, result: Any) -> Any:
+    def encode_result(self, result: Any, strict: bool) -> Any:
         try:
-            self._effect.encode_result(result.get("result"))
+            self._effect.encode_result(result.get("result"), strict)
         except _round_trip.ChangedError:
             result = result | {"result": {"result_not_encodable": True}}
         return _codec.encode(result)

@@ -151,7 +151,7 @@ def describe(error: BaseException) -> str:
 
 def describe_in_full(error: BaseException) -> str:
     """Returns the text that a failed step saves, and that StepError parses."""
-    *_, root = _causes(error)
+    *_, root = causes(error)
     text = describe(error) + ("" if root is error else _CAUSE + describe(root)) + _TRACEBACK
     frames = [f for f in traceback.extract_tb(error.__traceback__) if os.path.dirname(f.filename) != os.path.dirname(__file__)]
     stack = "".join(traceback.format_list(frames)).rstrip().encode(errors="replace")
@@ -159,7 +159,7 @@ def describe_in_full(error: BaseException) -> str:
     return text + stack[-room:].decode(errors="ignore") if stack and room > 0 else describe(error)
 
 
-def _causes(error: BaseException) -> Iterator[BaseException]:
+def causes(error: BaseException) -> Iterator[BaseException]:
     pending = [error]
     for _ in range(MAX_CAUSES):
         if not pending:
@@ -175,7 +175,7 @@ def rate_limit(error: BaseException) -> ReleaseError | None:
     """Recognizes a 429 response with a reset time of more than a second, in the errors of the common HTTP clients."""
     if isinstance(error, PermanentError | ReleaseError | NotDoneError):  # the handler has decided
         return None
-    for cause in _causes(error):
+    for cause in causes(error):
         with suppress(Exception):  # not an HTTP error, or no valid reset time
             response: Any = getattr(cause, "response", cause)
             if (getattr(response, "status_code", None) or response.status) == 429 and (delay := _reset(response.headers)) > 1:

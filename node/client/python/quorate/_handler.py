@@ -53,8 +53,8 @@ class Handler:
         """Returns the handler's input as JSON. An exception fails the attempt."""
         return attempt.lease.get("input")
 
-    def encode_result(self, result: Any) -> Any:
-        return _round_trip.encode(self.result_type, result, "the result")
+    def encode_result(self, result: Any, strict: bool) -> Any:
+        return _round_trip.encode(self.result_type, result, "the result", strict, may_mask=True)
 
     def settle(self, attempt: Attempt, result: Any, error: BaseException | None) -> Settlement:
         if error is None and (attempt.noticed or attempt.fatal or attempt.ending):
@@ -64,7 +64,7 @@ class Handler:
         if error is not None:
             return failure(attempt, error)
         try:
-            return {"verdict": "complete", "result": self.encode_result(result)}
+            return {"verdict": "complete", "result": self.encode_result(result, attempt.strict)}
         except _codec.UnfinishedError as unfinished:
             return failure(attempt, PermanentError(f"the result is not JSON: {unfinished}"))
         except _codec.TooLargeError as large:
@@ -96,7 +96,7 @@ class Handler:
             raise ReleaseError(f"the handler was not started: {reason}", not_done=True)
         attempt.input_type = self.input_type
         try:
-            arguments = t, _codec.decode(self.input_type, input, "input")
+            arguments = t, _codec.read(self.input_type, input, "input", attempt.strict)
         except ValueError as error:
             attempt.unreadable = True
             raise self.invalid_input(f"invalid input: {error} (invalid_value)") from None
@@ -163,7 +163,9 @@ def failure(attempt: Attempt, error: BaseException) -> Settlement:
     elif isinstance(attempt.ending, dict):
         return attempt.ending
     elif not attempt.is_effect:
-        attempt.ending = attempt.ending or (rate_limit(error) if attempt.repeatable else None)
+        attempt.ending = (
+            attempt.ending or attempt.throttled.uncaught(error) or (rate_limit(error) if attempt.repeatable else None)
+        )
         error = attempt.ending or error
     while isinstance(error, ExceptionGroup) and error.split(PermanentError)[1] is None:  # from a TaskGroup
         error = error.exceptions[0]
@@ -183,7 +185,7 @@ def failure(attempt: Attempt, error: BaseException) -> Settlement:
             "task %s failed in attempt %d: %s", attempt.id, attempt.lease["attempt"], text, exc_info=None if expected else error
         )
     verdict = "unknown" if attempt.is_effect and not not_done else "fail"
-    if attempt.unreadable and attempt.protocol >= 2 and verdict == "fail":
+    if (attempt.unreadable or error is attempt.misfit) and attempt.protocol >= 2 and verdict == "fail":
         settlement["unreadable"] = True
     return {**settlement, "verdict": verdict, "no_retry": final and not reason}
 

@@ -13,7 +13,7 @@ from collections.abc import Hashable, Iterator
 from typing import Any
 
 from ._config import log
-from ._identity import TAG
+from ._identity import TAG, words
 from ._lineage import Point
 
 MAX_SCOPE_BYTES = 256
@@ -50,6 +50,7 @@ class History:
         self.known: dict[str, Json] = {}
         self.below: dict[str, list[str]] = {}  # the steps whose names start with the key and a slash
         self.repeats: dict[str, set[int]] = {}  # n for each saved KEY~n
+        self.fingerprints: set[str] = set()  # of all saved calls, including unfinished ones
         self.mismatched: set[str] = set()
         self.unreached: set[str] = set()
         self.reached: set[str] = set()
@@ -63,6 +64,7 @@ class History:
 
     def add(self, step: Json) -> None:
         name = step["name"]
+        self.fingerprints.update((step.get("fingerprint", ""), *step.get("scope", "").split()))
         for path in () if name in self.known else _paths(name):
             if path != name:
                 self.below.setdefault(path, []).append(name)
@@ -102,6 +104,8 @@ class _Family:
         self.base = base
         self.saved: dict[Hashable, deque[str]] = defaultdict(deque)  # by identity, lowest first
         self.given_away: dict[str, str] = {}  # steps that went to a call with other arguments, by fingerprint
+        self.recipients: dict[str, set[str]] = {}  # the words in the arguments of those calls, by step
+        self.rotates = False  # an argument has returned to an earlier value, as a host of a pool does
         self.reordered = False  # a call has matched out of position, so arguments evidently identify the calls
         self.marked: set[str] = set()  # mismatched in earlier runs, so their arguments vary
         self.unclaimed = self.unused = 1  # no lower number is
@@ -152,14 +156,16 @@ class Names:
         self.signals[name] += 1
         return self._take(f"{self.prefix}{name}#{self.signals[name]}")
 
-    def claim(self, written: str, kind: str, identity: Hashable, in_race: bool) -> str:
-        """Returns the full name of a call's step. Raises DiffersError."""
+    def claim(self, written: str, kind: str, identity: Hashable, in_race: bool, arguments: object = None) -> str:
+        """Returns the full name of a call's step. arguments is None for an explicit identity. Raises DiffersError."""
         family = self._family(written)
         while family.name(family.unclaimed) in self._claimed:
             family.unclaimed += 1
         lowest = family.name(family.unclaimed)
         # A step of an older or another SDK, or a loser that was never saved, must not yield to a later identical call.
         if not identity or (self._is_anonymous(lowest, kind) if self.history.has(lowest) else in_race):
+            return self._take(lowest)
+        if kind == "value" and arguments is not None and self._rotates(family, str(identity), arguments):
             return self._take(lowest)
         if kind == "value" and lowest in family.marked:
             return self._take(lowest)
@@ -176,6 +182,8 @@ class Names:
             return self._take(name)
         if kind == "value":
             self._give_away(family, lowest)
+            if self.history.has(lowest):
+                family.recipients[lowest] = words(arguments)
         return self._take(lowest)
 
     def claim_items(self, written: str, base: str, kind: str, fingerprints: list[str]) -> list[str]:
@@ -261,6 +269,22 @@ class Names:
         if step.get("name") == name:
             return str(step.get("fingerprint", ""))
         return next(iter(step.get("scope", "").split()[len(self.enclosing) :]), "")
+
+    def _rotates(self, family: _Family, fingerprint: str, arguments: object) -> bool:
+        """Returns whether the calls match by position, because their arguments evidently vary between runs.
+
+        If an earlier call has received this call's outcome, either the calls were reordered or an argument rotates. The
+        outcome shows a reordering if it repeats an argument that only this call has, or if it is empty, which means that
+        the earlier call's side effect was skipped.
+        """
+        if not family.rotates and (name := family.given_away.get(fingerprint)):
+            step = self.history.known.get(name, {})
+            outcome = step.get("error", "").partition("\n")[0] or step.get("value")
+            own = words(arguments) - family.recipients.get(name, set())
+            family.rotates = outcome is not None and own.isdisjoint(words(outcome))
+            if family.rotates:
+                log.warning("the calls of step %r match by position; if their order varies, sort them or use t.map", name)
+        return family.rotates or bool(family.marked)
 
     def _check_swap(self, family: _Family, fingerprint: str) -> None:
         if not family.marked and (name := family.given_away.get(fingerprint)):

@@ -5,6 +5,7 @@ import enum
 import functools
 import hashlib
 import json
+import re
 import types
 from collections import deque
 from collections.abc import ItemsView, KeysView, Mapping, ValuesView
@@ -19,6 +20,8 @@ MAX_CAPTURED_ITEMS = 256  # a larger variable is ignored, or `lambda: rows[i]` w
 TEXT_PER_ITEM = 256  # characters that count as one item
 _SCALARS = (str, int, float, type(None))
 _MUTABLE = (dict, list, set, deque)
+_CREDENTIAL_NAME = re.compile(r"(api_?key|(access|api|auth|bearer)_?token|secret|password|credentials?)$", re.IGNORECASE)
+_CREDENTIAL_TEXT = re.compile(r"sk[-_]|Bearer ")
 _MUTATORS = {"add", "append", "clear", "discard", "extend", "insert", "pop", "popleft", "remove", "setdefault", "update"}
 
 
@@ -34,13 +37,42 @@ def of_call(function: object, args: tuple[Any, ...], options: Mapping[str, Any])
     """A call is identified by the option identity, or else by its arguments and the data that its function has captured."""
     if "identity" in options:
         return "" if options["identity"] is None else of_value([options["identity"]])
+    parts = parts_of(function, args)
+    return of_value(parts) if parts else ""
+
+
+def parts_of(function: object, args: tuple[Any, ...]) -> tuple[Any, ...]:
     while isinstance(function, functools.partial):
         args = (*function.args, *args, *sorted(function.keywords.items()))
         function = function.func
     if type(function) is not types.FunctionType or function.__closure__ or "<locals>" in function.__qualname__:
         with suppress(Exception):  # see of_value
             args = (*args, *constants(function)) if args else tuple(filter(_is_small_data, _captured(function)))
-    return of_value(args) if args else ""
+    return args
+
+
+def credentials(function: Any, args: tuple[Any, ...]) -> list[str]:
+    """Returns the arguments and captured variables that are API keys or the like, by their names or prefixes."""
+    named = [("", value) for value in args]
+    if code := getattr(function, "__code__", None):
+        named += zip(code.co_varnames[isinstance(function, types.MethodType) : code.co_argcount], args, strict=False)
+        with suppress(ValueError, AttributeError):  # a variable has no value yet
+            named += zip(code.co_freevars, (cell.cell_contents for cell in function.__closure__ or ()), strict=True)
+    return [value for name, value in named if isinstance(value, str) and _is_credential(name, value)]
+
+
+def _is_credential(name: str, value: str) -> bool:
+    if name in ("key", "token") and re.match("key|tok|secret|api", value, re.IGNORECASE):  # not just the key of a dict
+        return True
+    return bool(_CREDENTIAL_NAME.search(name) or _CREDENTIAL_TEXT.match(value))
+
+
+def words(value: object) -> set[str]:
+    """Returns the words and numbers in a value's JSON."""
+    try:
+        return set(re.findall(r"\w+", _canonical(value)))
+    except Exception:  # see of_value
+        return set()
 
 
 def constants(function: object) -> list[Any]:

@@ -41,10 +41,15 @@ def start(coroutine: Coroutine[Any, Any, T]) -> concurrent.futures.Future[T]:
 class Link:
     """An app's connection settings, and its Cluster in each process."""
 
-    def __init__(self, settings: Settings, fleet: str | None, patience: float, discover: bool) -> None:
+    def __init__(self, settings: Settings, fleet: str | None, patience: float, discover: bool, strict: bool) -> None:
         self.fleet = fleet
+        self._strict = strict
         self._arguments = settings, Trust(settings), patience, discover
         self._clusters: dict[int, Cluster] = {}
+
+    @property
+    def strict(self) -> bool:
+        return self._strict or test_cluster.get() is not None
 
     @property
     def cluster(self) -> Cluster:

@@ -5,6 +5,7 @@ from contextlib import contextmanager, suppress
 
 from . import _lineage
 from ._attempt import Attempt
+from ._config import log
 from ._errors import PermanentError
 from ._frames import Frame, enclosing, racing
 from ._history import DiffersError, Names
@@ -21,6 +22,7 @@ class Operations:
     def __init__(self, attempt: Attempt, store: StepStore, runner: BlockingRunner | AsyncRunner) -> None:
         self._attempt, self._store, self._runner = attempt, store, runner
         self.count = 0
+        self._ambiguous: dict[str, str] = {}  # errors for the names that must not be used again; see _admit_stray
         self.functions: set[Frame] = set()  # the steps whose functions are running
         self._caught_up = False  # the latest operation is new
 
@@ -41,14 +43,17 @@ class Operations:
         return parent.inner
 
     @contextmanager
-    def open(self, name: str, kind: str, identity: Hashable = "", items: list[str] | None = None) -> Iterator[Frame]:
-        """items has the fingerprints of a map's items."""
+    def open(
+        self, name: str, kind: str, identity: Hashable = "", items: list[str] | None = None, arguments: object = None
+    ) -> Iterator[Frame]:
+        """items has the fingerprints of a map's items, and arguments the data from which the identity was derived."""
         parent, branch, is_signal = self.parent(), racing.get(), kind == "signal"
         if parent:
             parent.has_inner = True
         written = f"{self.valid(name)}#" if is_signal else self.valid(name)
         with self._store.lock:
             names = self._names(parent)
+            self._store.save_throttled(names.prefix)
             if written in names.active:
                 raise self._store.fatal(f"two concurrent steps are named {name!r}; give each its own name, or use t.map")
             point = _lineage.advance(self._attempt.stopped)
@@ -61,9 +66,11 @@ class Operations:
                 raise self._store.fatal(f"step {names.prefix[:-1]!r} waits for the signal {name!r}; wait outside the step")
             frame = Frame(parent, names, "", written, branch)
             frame.kind, frame.signal = kind, name if is_signal else ""
+            if not parent and written in self._ambiguous:
+                raise self._store.fatal(self._ambiguous[written])
             if not parent and origin() is not self._attempt:
                 self._admit_stray(frame)
-            self._claim(frame, identity, items)
+            self._claim(frame, identity, items, arguments)
             names.active.add(written)
             names.last_use[written] = frame.point = point
             if branch and (parent is None or parent.branch is not branch):
@@ -87,18 +94,23 @@ class Operations:
     def _admit_stray(self, frame: Frame) -> None:
         frame.is_stray = True
         if running := next((other for other in self.functions if not other.is_stray), None):
-            raise self._store.fatal(
+            message = (
                 f"step {frame.written!r} runs on a thread that may or may not work for step {running.name!r}; "
                 "use a ThreadPoolExecutor, or run the work in contextvars.copy_context()"
             )
+            # A replay that skips the running step would give this one's value to the next use of its name.
+            if self._attempt.strict or frame.written in frame.names.last_use:
+                raise self._store.fatal(message)
+            self._ambiguous[frame.written] = message
+            log.warning("%s", message)
 
-    def _claim(self, frame: Frame, identity: Hashable, items: list[str] | None) -> None:
+    def _claim(self, frame: Frame, identity: Hashable, items: list[str] | None, arguments: object) -> None:
         names, in_race = frame.names, frame.branch is not None
         try:
             if frame.signal:
                 frame.name = names.claim_signal(frame.signal)
             elif items is None:
-                frame.name = names.claim(frame.written, frame.kind, identity, in_race)
+                frame.name = names.claim(frame.written, frame.kind, identity, in_race, arguments)
             else:
                 frame.name = names.claim(frame.written, "map", frozenset(filter(None, items)), in_race)
             frame.steps = [frame.name] if items is None else names.claim_items(frame.written, frame.name, frame.kind, items)

@@ -10,7 +10,7 @@ import mimetypes
 import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, NoReturn
@@ -63,6 +63,7 @@ class Steps:
         self._runs: Counter[str] = Counter()  # of each streamed step
         self._unreceived: set[str] = set()  # signals that this run has awaited without getting their values
         self._withdrawn: set[str] = set()  # signals that are unread again, whatever `known` says
+        self._effects: set[str] = set()  # the steps that call effects, which must not look failed once they have happened
         self.operations = Operations(attempt, self._store, self._runner)
         self._check = self.operations.check
         attempt.close_steps = self._store.close
@@ -73,11 +74,24 @@ class Steps:
             _discard(function)
             raise self._store.fatal(f"step {name!r} needs a function, as in t.step(name, function, argument), not its result")
         hint = hint or _codec.returned(function)
-        with self.operations.open(name, "value", _identity.of_call(function, args, options)) as frame:
+        with self._open_call(name, function, args, options) as frame:
             self._require_distinct(frame, function, args, options)
             await self._step(frame, function, args, hint, retry)
             await self._turn(frame)
             return self._value(frame.name, hint)
+
+    def _open_call(self, name: str, work: object, args: tuple[Any, ...], options: StepOptions) -> AbstractContextManager[Frame]:
+        """Outside strict mode, a credential does not identify a call. A saved call keeps the fingerprint that it has."""
+        if "identity" in options:
+            return self.operations.open(name, "value", _identity.of_call(work, args, options))
+        parts, saved = _identity.parts_of(work, args), self._store.history.fingerprints
+        fingerprint = _identity.of_value(parts) if parts else ""
+        if fingerprint not in saved and (secrets := _identity.credentials(work, args)):
+            parts = tuple(part for part in parts if not (isinstance(part, str) and part in secrets))
+            reduced = _identity.of_value(parts)
+            if not self._attempt.strict or reduced in saved:
+                fingerprint = reduced
+        return self.operations.open(name, "value", fingerprint, arguments=parts)
 
     def _require_distinct(self, frame: Frame, function: object, args: tuple[Any, ...], options: StepOptions) -> None:
         if not self._attempt.strict or "identity" in options:
@@ -93,15 +107,19 @@ class Steps:
         def save(value: object, took: float) -> Future:
             encoded = _step_value(value)
             try:
-                _round_trip.check(hint, value, encoded, "its value", self._attempt.strict)
+                _round_trip.check(hint, value, encoded, "its value", self._attempt.strict, exact=self._attempt.strict)
             except Exception as error:  # outside strict mode, a handler may catch invalid data, such as a model's output
-                if not (self._attempt.strict or isinstance(error, _round_trip.ChangedError) or frame.has_inner):
+                if not (self._attempt.strict or isinstance(error, _round_trip.ChangedError) or self._contains_effect(frame)):
                     return self._store.save([self._request(frame, error=f"{INVALID_VALUE}: {error}", took_seconds=took)])[0]
                 raise self._store.fatal(f"step {frame.name!r} cannot be saved (invalid_value): {error}") from error
             return self._store.save([self._request(frame, value=encoded, took_seconds=took)])[0]
 
         if not await self._kept(frame.name, "value"):
             await self._perform(frame, lambda: function(*args), not is_async(function), save, retry)
+
+    def _contains_effect(self, frame: Frame) -> bool:
+        with self._store.lock:
+            return any(name.startswith(f"{frame.name}/") for name in self._effects)
 
     async def stream(self, name: str, source: Any, args: tuple[Any, ...], options: StepOptions) -> str:
         retry, runs = self._retry(name, options, callable(source)), list[TextStream]()
@@ -116,7 +134,7 @@ class Steps:
         def save(_: object, took: float) -> Future:
             return runs[0].finish(self._request(frame, value=_step_value(runs[0].text()), took_seconds=took, streamed=True))
 
-        with self.operations.open(name, "value", _identity.of_call(source, args, options)) as frame:
+        with self._open_call(name, source, args, options) as frame:
             if callable(source):
                 self._require_distinct(frame, source, args, options)
             if await self._kept(frame.name, "value"):
@@ -178,6 +196,7 @@ class Steps:
                 raise Cancelled(self._attempt.reason())
             if self._attempt.fatal and frame.has_inner:  # it may have caught that error
                 raise PermanentError(self._attempt.fatal)
+            self._store.save_throttled(f"{frame.name}/")
             return save(value, time.monotonic() - began)
 
         for tries in itertools.count(1):
@@ -190,7 +209,7 @@ class Steps:
                 break
             except Exception as error:
                 self._check()
-                if self._attempt.repeatable and (release := rate_limit(error)):
+                if self._attempt.defers_at_once() and (release := rate_limit(error)):
                     await self._defer(release)
                 final = isinstance(error, PermanentError)
                 if isinstance(error, ReleaseError | NotDoneError | RestartError) or not (final or retry.repeatable):
@@ -203,12 +222,23 @@ class Steps:
                     node = self._attempt.proxy_node
                     if node and not final and self._attempt.repeatable and await self._join(start(self._attempt.is_down(node))):
                         await self._defer(ReleaseError(f"the proxy was unavailable: {text}", after=1))
-                    request = self._request(frame, error=describe_in_full(error), took_seconds=time.monotonic() - began)
-                    await self._save(request | ({"permanent": True} if final and self._attempt.protocol >= 2 else {}))
+                    await self._fail(frame, error, time.monotonic() - began)
                     return
             await self._runner.wait(timeout=delay)
             delay = min(2 * delay, max(MAX_RETRY_SECONDS, retry.delay))
         await self._join(saved)
+
+    async def _fail(self, frame: Frame, error: Exception, took: float) -> None:
+        attempt = self._attempt
+        request = self._request(frame, error=describe_in_full(error), took_seconds=took)
+        permanent = request | ({"permanent": True} if attempt.protocol >= 2 else {})  # the cluster does not defer the task
+        with self._store.lock:
+            self._check()
+            if attempt.repeatable and not attempt.defers_at_once() and attempt.throttled.add(permanent, error):
+                self._store.learn([request | {"kind": "value", "state": "failed", "seq": 0}])
+                return
+        self._store.save_throttled(f"{frame.name}/")
+        await self._save(permanent if isinstance(error, PermanentError) or attempt.throttled.handled else request)
 
     def _reason_to_yield(self, frame: Frame, tries: int) -> ReleaseError | None:
         """A run ends only between top-level steps, because an enclosing function would have to run again."""
@@ -296,7 +326,7 @@ class Steps:
         rest: Any = {option: value for option, value in options.items() if option != "detached"}
         try:
             check_options(options, CallOptions)
-            spec = task._spec(input, rest)
+            spec = task._spec(input, rest, self._attempt.strict)
             _codec.dump({**spec, "input": options.get("detached")})  # the options must be JSON too
         except (TypeError, ValueError, OverflowError, RecursionError) as error:
             raise self._store.fatal(f"step {name!r} cannot call {task.capability}: {error}") from error
@@ -305,6 +335,9 @@ class Steps:
         return {"task": spec, "detached": options.get("detached", False), "fingerprint": fingerprint}
 
     async def _open_children(self, frame: Frame, task: Task[Any, Any], children: list[Json]) -> None:
+        if "guarantee" in task._terms:
+            with self._store.lock:
+                self._effects.update(frame.steps)
         new = [
             self._request(frame, name=name, **child)
             for name, child in zip(frame.steps, children, strict=True)
@@ -418,6 +451,7 @@ class Steps:
             if branch is not winner and (waits := [f.name for f in branch.frames if f.kind in ("signal", "question")]):
                 self._leave(branch)
                 withdrawn += waits
+        self._store.save_throttled(frame.names.prefix)
         await self._save(self._request(frame, value=winner.frames[0].name), withdrawn=withdrawn)
         with self._store.lock:
             self._withdrawn.update(withdrawn)
@@ -445,7 +479,7 @@ class Steps:
             raise self._store.fatal("continue_with was called in a step or an effect; call it in a task's handler itself")
         try:
             encoded = _codec.encode(input)
-            _round_trip.check(attempt.input_type, input, encoded, "the input")
+            _round_trip.check(attempt.input_type, input, encoded, "the input", attempt.strict)
         except (TypeError, ValueError, RecursionError) as error:
             raise self._store.fatal(f"cannot continue: {error}") from error
         with self._store.lock:
@@ -532,12 +566,15 @@ class Steps:
         if frame and frame.names.prefix:  # another try of the enclosing step reads it again
             value = copy.deepcopy(value)
         try:
-            return _codec.decode(hint, value, "its value")
+            return _codec.read(hint, value, "its value", self._attempt.strict)
         except ValueError as invalid:
             if lenient:
                 return StepError(name, str(invalid), INVALID_VALUE)
             if self._may_reject(self._store.known[name]):
                 raise StepError(name, str(invalid), INVALID_VALUE) from None
+            if self._store.known[name]["kind"] == "child" and name not in self._effects and not self._attempt.strict:
+                self._attempt.misfit = StepError(name, str(invalid), INVALID_VALUE)
+                raise self._attempt.misfit from None
             self._attempt.unreadable |= not self._attempt.fatal
             raise self._store.fatal(
                 f"step {name!r} has succeeded, but this code cannot read it (invalid_value): {invalid}"

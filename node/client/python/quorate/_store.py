@@ -151,6 +151,7 @@ class StepStore:
             await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
         if self._attempt.reason() == STOPPED:
             await self._flush(self._threads, keeper, loop.time() + grace)
+        self.save_throttled("")
         if self._attempt.protocol >= 2 and (self.history.mismatched or self.history.reached or self._has_new_version):
             self._enqueue([_Group()])
         await self._flush(self._writes, keeper, loop.time() + LAST_SAVE_SECONDS)
@@ -180,6 +181,14 @@ class StepStore:
             groups[-1].requests.append(request)
             groups[-1].size += size
         return self._enqueue(groups)
+
+    def save_throttled(self, prefix: str) -> None:
+        """Saves the failures that the code with this prefix has passed, ahead of its later steps; see ThrottledSteps."""
+        with self.lock:
+            if isinstance(self._attempt.ending, ReleaseError):  # the next run repeats them
+                return
+            if requests := self._attempt.throttled.take(prefix):
+                self.save(requests)
 
     def _enqueue(self, groups: list[_Group]) -> list[Future]:
         with self.lock:

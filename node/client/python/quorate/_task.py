@@ -228,7 +228,7 @@ class Handle(Generic[Out]):
         try:
             if task.get("evicted"):
                 raise ValueError("retention has deleted its result")
-            return cast(Out, _codec.decode(self._result_type(), task.get("result"), "its result"))
+            return cast(Out, _codec.read(self._result_type(), task.get("result"), "its result", self._link.strict))
         except ValueError as error:
             raise ValueError(f"task {self.id} has completed, but {error}") from error
 
@@ -269,11 +269,11 @@ class Task(Generic[In, Out]):
         """Returns the handle of a task that was submitted earlier."""
         return Handle(self._link, task_id, self._result_type)
 
-    def _spec(self, input: object, options: SubmitOptions) -> dict[str, Any]:
+    def _spec(self, input: object, options: SubmitOptions, strict: bool = False) -> dict[str, Any]:
         if "*" in (self._terms["action"], self._terms["target"]):
             raise ValueError(f"cannot submit to the wildcard {self.capability}; use app.remote with a full capability")
         if self._input_type and input is not None:  # a schedule has none, and is declared before forward references exist
-            encoded = _round_trip.encode(self._input_type(), input, "the input")
+            encoded = _round_trip.encode(self._input_type(), input, "the input", strict or self._link.strict)
         else:
             encoded = _codec.encode(input)
         spec = {"input": encoded, **self._terms}

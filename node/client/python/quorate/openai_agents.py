@@ -117,9 +117,8 @@ class _Adapter:
             return original
 
         async def call(context: ToolContext[Any], arguments: str) -> Any:
-            return _tool_output(
-                await invoke_function_tool(function_tool=_deferrable(original), context=context, arguments=arguments)
-            )
+            tool = _deferrable(original, self._t)
+            return _tool_output(await invoke_function_tool(function_tool=tool, context=context, arguments=arguments))
 
         async def invoke(context: ToolContext[Any], arguments: str) -> Any:
             return await self._t.step(f"tool/{context.tool_call_id}", call, context, arguments, retries=0, identity=arguments)
@@ -129,12 +128,13 @@ class _Adapter:
         return tool
 
 
-def _deferrable(tool: FunctionTool) -> FunctionTool:
-    """Returns a copy that raises a rate limit, which defers the task, instead of reporting it to the model."""
+def _deferrable(tool: FunctionTool, t: AsyncContext) -> FunctionTool:
+    """Returns a copy that raises a rate limit if that defers the task, instead of reporting it to the model."""
     explain = resolve_function_tool_failure_error_function(tool)
 
     def on_error(context: Any, error: Exception) -> Any:
-        return explain(context, error) if explain and not rate_limit(error) else None
+        defers = t._attempt.defers_at_once() and rate_limit(error)
+        return explain(context, error) if explain and not defers else None
 
     return set_function_tool_failure_error_function(copy.copy(tool), on_error)
 

@@ -92,7 +92,7 @@ class Run(Generic[Out]):
 
     def __init__(self, app: App, task: Task[In, Out], input: In | None = None) -> None:
         self._app, self._cluster = app, MemoryCluster()
-        self._root = self._cluster.create(task._spec(input, {}))
+        self._root = self._cluster.create(task._spec(input, {}, strict=True))
         self._handle = task.handle(self._root.id)
         self._answers: dict[str, list[Any]] = {}
         self._results: dict[str, Callable[[Any], object]] = {}  # by step name or capability

@@ -5,11 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/json"
-	"regexp"
 	"slices"
-	"strconv"
-	"strings"
-	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -73,9 +69,9 @@ func (s *Service) compareQuestions(ctx context.Context, c *ledger.SaveSteps, sav
 			continue
 		}
 		switch q := decodeQuestion(n.Value); {
-		case q.To != was.Question.To || !sameExceptTime(was.Question.Text, q.Text, was.OpenedAt):
+		case q.To != was.Question.To || !sameQuestion(was.Question.Text, q.Text, was.OpenedAt, spec.TimeOf(s.LedgerMillis())):
 			return problem.StepDiffers.Errorf("step %.80q asked %.200q, and now asks %.200q or another person", n.Name, was.Question.Text, q.Text).
-				WithHint("ask the new question with `quorate task retry ID --from-step NAME` or under a new name; if both mean the same, compute the text in a step")
+				WithHint("ask the new question with `quorate task retry ID --from-step NAME` or under a new name; if both mean the same, compute the text in a step or pass an identity")
 		case q.Text != was.Question.Text && !was.Mismatched:
 			was.Mismatched, mark.Notes.Mismatched = true, append(mark.Notes.Mismatched, n.Name)
 		}
@@ -85,33 +81,6 @@ func (s *Service) compareQuestions(ctx context.Context, c *ledger.SaveSteps, sav
 	}
 	_, err := s.commit(ctx, c.ID, mark)
 	return err
-}
-
-// timestamp matches a time of day with seconds and an optional date, or a Unix time in seconds or a smaller unit.
-var timestamp = regexp.MustCompile(`\b(?:(?:\d{4}-\d\d-\d\d[T ])?\d\d?:\d\d:\d\d|1\d{9}(?:\d{3}){0,3}\b)(?:\.\d+)?`)
-
-// sameExceptTime reports whether two texts differ at most in timestamps that showed the current time when old was asked.
-func sameExceptTime(old, now string, asked time.Time) bool {
-	return slices.Equal(timestamp.Split(old, -1), timestamp.Split(now, -1)) &&
-		slices.EqualFunc(timestamp.FindAllString(old, -1), timestamp.FindAllString(now, -1), func(a, b string) bool { return a == b || showsTime(a, asked) })
-}
-
-// showsTime reports whether a timestamp is within a few seconds of t, in any time zone.
-func showsTime(stamp string, t time.Time) bool {
-	const tolerance, zoneStep, maxZone = 5 * time.Second, 30 * time.Minute, 14 * time.Hour
-	if !strings.Contains(stamp, ":") {
-		seconds, _ := strconv.ParseInt(stamp[:10], 10, 64)
-		return time.Unix(seconds, 0).Sub(t).Abs() < tolerance
-	}
-	if strings.HasSuffix(stamp, "0:00") { // more probably an appointment
-		return false
-	}
-	if !strings.Contains(stamp, "-") {
-		stamp = t.UTC().Format(time.DateOnly) + " " + stamp
-	}
-	shown, err := time.Parse(time.DateTime, strings.Replace(stamp, "T", " ", 1))
-	offset := shown.Sub(t)
-	return err == nil && offset.Abs() < 2*maxZone && (offset-offset.Round(zoneStep)).Abs() < tolerance
 }
 
 // questionsRequest asks a shard's leader for a page of open questions.

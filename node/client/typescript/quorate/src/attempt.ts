@@ -174,6 +174,11 @@ export class Attempt {
     return node;
   }
 
+  /** Whether a rate limit in a step defers the task before the handler can catch it. */
+  get defersAtOnce(): boolean {
+    return this.cluster.strict || this.proxyNode !== undefined;
+  }
+
   /** Whether the SDK may release the task in order to run its handler again. */
   get releasable(): boolean {
     return !this.isEffect && this.lease.guarantee !== "best_effort";

@@ -56,13 +56,14 @@ async function runHandler<In>(attempt: Attempt, handler: Handler<In, unknown>, i
     const result = await current.run(root, handler, attempt.context, input);
     settle = () => success(attempt, result);
   } catch (e) {
-    const deferred = deferral(attempt, e);
+    const deferred = attempt.journal?.throttled.uncaught(e) ?? deferral(attempt, e);
     if (deferred) return root.journal.waits.park(root, deferred);
     settle = () => failure(attempt, e);
   }
   const { journal } = attempt;
   if (!journal) return settle();
   journal.waits.close();
+  journal.throttled.save("");
   await journal.settled();
   if (journal.waits.ending) return journal.waits.park(root, journal.waits.ending);
   return journal.fatal ? failure(attempt, journal.fatal) : settle();

@@ -6,6 +6,7 @@ import { PermanentError, QuorateError } from "./errors.js";
 import { History } from "./history.js";
 import { Order } from "./order.js";
 import type { Step } from "./step-types.js";
+import { ThrottledSteps } from "./throttled.js";
 import type { Signal } from "./timers.js";
 import { Waits } from "./waits.js";
 
@@ -48,6 +49,7 @@ export class Journal {
   /** An error that fails the task even if the handler catches it. */
   fatal?: PermanentError;
   readonly history = new History();
+  readonly throttled: ThrottledSteps = new ThrottledSteps(this);
   private readonly steps = this.history.steps;
   /** The cluster has yet to record that this worker's version has run the task. */
   private newVersion: boolean;
@@ -151,7 +153,7 @@ export class Journal {
     await this.save("", [], { withdrawn }).catch(() => {}); // a rejection sets `fatal`
   }
 
-  /** Keeps a step that another route has stored. */
+  /** Keeps a step that another route has stored, or that is saved later. */
   remember(step: Step): Step {
     this.learn(step);
     return step;

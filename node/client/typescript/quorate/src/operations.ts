@@ -122,7 +122,7 @@ export function ask<T>(frame: Frame, name: string, text: string, o: AskOptions &
     const resend = (kept: Step): boolean => {
       const identified = fingerprint && kept.fingerprint?.startsWith(tag);
       if (identified ? kept.fingerprint === fingerprint : questionIdentity(kept.question ?? question) === questionIdentity(question)) return false;
-      if (!identified && !attempt.cluster.strict && attempt.protocol2) return true; // the cluster tolerates a timestamp
+      if (!identified && !attempt.cluster.strict && attempt.protocol2) return true; // the cluster tolerates a timestamp or a signed link
       throw journal.fail(differs(step, "for another question"));
     };
     return new OpenWait<T>(frame, step, () => open(frame, step, "question", fields, resend), (lost) => {

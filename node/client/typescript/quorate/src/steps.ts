@@ -128,10 +128,10 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
         inner.close();
         await journal.ready(); // a stop is not the step's failure
         if (e instanceof ReleaseError || e instanceof NotDoneError) throw e; // these are about the task
-        const deferred = deferral(attempt, e) ?? (run >= tries.retries && await outage(attempt, e));
+        const deferred = (attempt.defersAtOnce && deferral(attempt, e)) || (run >= tries.retries && await outage(attempt, e));
         if (deferred) return deferred;
         if (tries.once && !(e instanceof PermanentError)) throw e;
-        if (run >= tries.retries || e instanceof PermanentError) return await saveError(frame, name, describeFully(e), took(), e instanceof PermanentError);
+        if (run >= tries.retries || e instanceof PermanentError) return await saveError(frame, name, describeFully(e), took(), e);
         if (!attempt.cluster.inMemory) await pause(Math.min(tries.delayMs * 2 ** run, Math.max(tries.delayMs, maxRetryDelayMs)), attempt.stopping);
         await journal.ready();
         continue;
@@ -139,6 +139,7 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
       inner.close();
       // After a stop, a function that could see it may have returned early.
       if (attempt.signalRead || inner.nested) await journal.ready();
+      journal.throttled.save(inner.prefix);
       return await work.store(value, took());
     }
   } finally {
@@ -146,9 +147,14 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
   }
 }
 
-async function saveError(frame: Frame, name: string, error: string, took: number, isPermanent = false): Promise<Step> {
-  const permanent = (isPermanent && frame.attempt.protocol2) || undefined;
-  return (await frame.journal.save(name, [JSON.stringify({ ...frame.identify(name), error: error || "an empty value was thrown", permanent, took_seconds: took })]))[0];
+async function saveError(frame: Frame, name: string, error: string, took: number, thrown?: unknown): Promise<Step> {
+  const { journal, attempt } = frame;
+  const request = { ...frame.identify(name), error: error || "an empty value was thrown", took_seconds: took };
+  const unsaved = journal.throttled.add(request, thrown);
+  if (unsaved) return unsaved;
+  journal.throttled.save(`${name}/`);
+  const permanent = (attempt.protocol2 && (thrown instanceof PermanentError || journal.throttled.handled)) || undefined;
+  return (await journal.save(name, [JSON.stringify({ ...request, permanent })]))[0];
 }
 
 interface ValueOptions extends Parsed<unknown> {

@@ -58,6 +58,27 @@ describe("steps", { skip: !binary && "needs QUORATE_BINARY", timeout: 600_000, c
     }, { retries: 0 })), (task) => assert.rejects(run(task), /call 2/));
   });
 
+  const fallback = (t, model) => t.step("primary", model, { retries: 0 }).catch(() => t.step("fallback", () => "fallback"));
+  for (const [name, want, handler] of [
+    ["a caught rate limit runs the fallback in every run", "fallback", fallback],
+    ["a map returns a rate limit", "m/0", async (t, model) => (await t.map("m", model, [1], { retries: 0 }))[0].step],
+    ["an uncaught rate limit defers the task", "primary", (t, model) => t.step("outer", () => t.step("primary", model, { retries: 0 }))],
+    ["with the proxy, a rate limit defers the task at once", "primary", (t, model) => t.proxy("model") && fallback(t, model)],
+  ]) {
+    test(name, () => {
+      let calls = 0;
+      const model = () => {
+        if (++calls === 1) throw Object.assign(new Error("slow down"), { status: 429, headers: { "retry-after": "1.1" } });
+        return "primary";
+      };
+      return withWorker((app, id) => app.task(`limited:${id}`, async (t) => {
+        const result = await handler(t, model);
+        if (t.attempt === 1) throw new Error("replay");
+        return result;
+      }, { retryDelay: 1 }), async (task) => assert.equal(await run(task), want));
+    });
+  }
+
   test("a rejected submission does not affect the others of its batch", () => withWorker((app, id) => app.task(`echo:${id}`, (_, n) => n), async (echo) => {
     const key = randomUUID();
     await echo.submit(0, { key });

@@ -19,9 +19,6 @@
 //
 // - Tools start only after the model's response is saved, so the replay knows every tool call. A tool cannot
 //   wait for a signal.
-// - A failed model call is not saved, so the framework's retries and the next attempt call the model again. If
-//   the handler catches the error and makes a different model call, the error is saved first, so that a replay
-//   takes the same path.
 // - A stop, a cancellation or a lost lease never reaches the model as a tool's error.
 // - Values keep their dates, bytes, URLs, maps, sets and errors. An error keeps its name, message, cause and
 //   data fields, but not a custom class. Other class instances become plain objects, in the first run too.
@@ -125,9 +122,10 @@ async function perform(frame: Frame, step: string, saveError: boolean, call: () 
       inner.close();
       // A stop is not the call's outcome, even if the tool or its framework has caught it and returned a text.
       if (outcome.status === "rejected" || attempt.signalRead || inner.nested) await journal.ready();
-      const deferred = outcome.status === "rejected" && deferral(attempt, outcome.reason);
+      const deferred = outcome.status === "rejected" && attempt.defersAtOnce && deferral(attempt, outcome.reason);
       if (deferred) return journal.waits.park(frame, deferred);
       if (outcome.status === "rejected" && (!saveError || outcome.reason instanceof ReleaseError)) throw outcome.reason;
+      journal.throttled.save(inner.prefix);
       const took = Math.round(performance.now() - started) / 1000;
       await (outcome.status === "rejected" ? save(frame, step, "error", outcome.reason, took) : save(frame, step, "result", outcome.value, took));
     } finally {
