@@ -37,4 +37,94 @@
 //   - Fleet agents and submitters each own a connection. They stop on cancellation, after the drain.
 //   - Idle agents and Calls callers each own a connection. They stop when the measurement ends.
 //   - The clients in generate each own tokens and a histogram. They stop after the last response.
+//
+// # Method: fleets
+//
+// "quorate bench fleet" loads three node processes through the public API, as real agents do. Each agent has one slot
+// and its own connection. Each submitter has its own connection and sends one task with an idempotency key per
+// request. Both are spread evenly over the nodes. The values of --workload are:
+//
+//	workload  agents  submitters  input      task duration                 transport
+//	fleet     300     128         4 KiB      none                          Go client
+//	working   600     128         4 KiB      50–150 ms                     Go client
+//	large     100     32          64 KiB     none                          Go client
+//	http      300     128         4 KiB      none                          HTTP/JSON
+//	connect   10,000              128 bytes  until every agent has a task  Go client
+//
+// They are measured as follows:
+//
+//   - Inputs are excerpts of this manual and of Quorate's Go source. "--content words" uses random words, which
+//     compress poorly.
+//   - The loop is closed: at most two tasks per agent and one per submitter are open, so latency includes time in the
+//     queue. --rate uses an open loop instead.
+//   - Memory is the highest peak resident size of any node. Disk bytes are the mean that one node writes during the
+//     measured period, from /proc/PID/io.
+//   - The command fails if an acknowledged task is never completed.
+//   - connect starts all agents at once. It reports the time until all have a session, and until all run a task.
+//     --kill then sends SIGKILL to the control shard's leader, and reports the time until every agent has completed
+//     its task and runs another. Leases last ten minutes, so no agent opens a second connection to renew one. The
+//     limit on open files ("ulimit -Hn") must be at least 1.5 times the number of agents.
+//   - --secure enables TLS and tokens. --binary runs the nodes from another executable, such as an earlier release.
+//
+// JetStream has a file-backed work queue and one durable pull consumer. A submitter publishes synchronously with a
+// message ID. An agent keeps its subscription and pulls one message at a time. Like a Quorate agent, it requests the
+// next task while its acknowledgement is being confirmed.
+//
+// # Method: routing
+//
+// "quorate bench routing --seed 1" submits 3,000 tasks one at a time to six agents on three nodes. Three agents have
+// a stream and three long-poll. The seed draws each agent's success rate for three capabilities from 20 to 98 %, and
+// the best agent for the first capability falls to 0.3 times its rates half-way. Half of the failures are wrong
+// answers, which the submitter judges.
+//
+// Quorate, the oracle and round-robin face the same tasks. Run it on an idle machine: an agent that takes more than
+// 50 ms to ask for its next task loses that task to another one.
+//
+// # Method: durable steps
+//
+// Each run starts new servers on loopback, without TLS. One Node.js process runs the handlers and generates the load,
+// so it shares the cores with the servers. Every system fsyncs a step before the handler continues.
+//
+//   - Quorate. One node: fsync of the Raft log. Three nodes: three replicas, fsync on two. Settings that differ from
+//     the defaults: 1,024 slots in the worker.
+//   - DBOS. One node: PostgreSQL with fsync and synchronous_commit on. Three nodes: a primary and two standbys, fsync
+//     on the primary and one standby ("ANY 1"). Settings that differ from the defaults: 32 connections,
+//     notificationCoalesceMs 1, shared_buffers 512 MB, max_wal_size 4 GB.
+//   - Restate. One node: fsync of its log. Three nodes: a replication of 2, which its manual recommends, with fsync
+//     on both. Settings that differ from the defaults: one partition; suspension after 1 s of waiting, or at once for
+//     a sleep; no pause between reads of tokens.
+//
+// The measurements are:
+//
+//   - Steps a second: 256 tasks are open at a time. Each is submitted, runs 10 steps in sequence with 128-byte
+//     values, and returns its result to the submitter.
+//   - 20 children: From the submission of a task that waits for 20 concurrent children to its result.
+//   - Signal, held: From sending a signal to the next line of a handler that has waited for 20 ms.
+//   - Signal, suspended: The same after 1.5 s, when the handler has left the worker and runs again. DBOS never
+//     suspends.
+//   - Token to reader: From a token in a step's function to the reading client, at up to 50 tokens a second.
+//
+// # Method: edge footprint
+//
+//   - Device writes: One node submits, leases and completes a task with a random 1 KiB input every 5 s. The figure is
+//     the growth of the block device's write counter, so it includes the file system's journal. Point --dir at a
+//     device that nothing else writes to.
+//   - Idle traffic: Three secure nodes run without clients in their own network namespace. The figure is the growth
+//     of the loopback counter, scaled to a day. Each packet counts once, with its Ethernet, IP and TCP or UDP
+//     headers.
+//   - Program size: The size of --program, or of quorate itself.
+//   - Idle memory: The resident set of that program 15 s after it starts. It includes the mapped executable, which
+//     the kernel can evict.
+//
+// # Measure a change
+//
+//   - Run workloads in alternation, with medians, spreads and plots: "quorate bench suite --out DIR".
+//   - Check whether two results differ by more than noise: "quorate bench compare OLD NEW".
+//   - Plot latency against throughput, or a failover: "quorate bench curve --plot FILE",
+//     "quorate bench lifecycle --kill --plot FILE".
+//   - Profile the nodes: "quorate bench lifecycle --profile DIR", "quorate bench fleet --profile DIR".
+//   - Compare two builds on the working and http fleets: make bench-peers WORKLOAD=baseline ARGS="-baseline PATH".
+//   - Compare Quorate with other systems: "make bench-peers".
+//   - Measure embedding, MCP, A2A, handoffs or webhooks: "go test ./node -run xxx -bench NAME"; "-list Benchmark"
+//     prints the names.
 package bench

@@ -15,7 +15,7 @@
 //   - the ledgers of all nodes verify and are prefixes of one another.
 //
 // The cluster uses TLS and authentication. It also serves the application workload of package
-// workload, which package oracle checks; docs/guarantees.md#chaos-testing lists their rules and all faults. [RunOn]
+// workload, which package oracle checks; the sections below list their rules and all faults. [RunOn]
 // runs the same test on any [Cluster].
 //
 // Nodes are separate processes managed by package proc. The checker itself is tested with planted
@@ -35,4 +35,105 @@
 //	nemesis    Run    the fault schedule         the context
 //	sampler    Run    the spared node's metrics  the last fault
 //	watcher    Demo   counts per agent and node  the context, after the last task
+//
+// # Options of quorate chaos run
+//
+// The cluster has four task shards, or one with "--preset edge". "--load low" makes clients pause ten times as long.
+//
+// --grow kills the leaders of the control shard and of an old task shard at each stage of the growth and during each
+// removal. It also checks that task lists and an event stream are complete on six nodes.
+//
+// --spare never stops n1 while faults are injected, and omits the faults that stop all nodes. The report has that
+// node's median memory, goroutines and descriptors for each quarter of the run. Nodes get a memory budget of 32 MiB,
+// so that their caches fill early.
+//
+// # Workload
+//
+// Polling, streaming, "agent run", MCP and remote A2A workers perform tasks. The work includes approved exactly_once
+// effects, gates, long tasks with reservations, keyed limits, handoffs and fleet elections. The target ignores
+// idempotency keys, so it sees every repeat.
+//
+// Conversations use affinity keys, waits and child tasks. Their inputs and results have 64 KiB, both compressible and
+// random, and are compared at the worker, at the submitter, on every node and after the restore. After the last
+// fault, the run keeps an agent busy to force a lane steal. It reports lane hits and steals, and requires a steal if
+// the binary supports affinity.
+//
+// Nine callers, three at each node, exhaust one budget after another against a mock model provider that keeps its own
+// bill. Every second budget starts high and is lowered under load.
+//
+// Two phases follow the faults:
+//
+//  1. Restore. The reader of a backup pauses while parents call keyed children and effects in other shards. The
+//     workflows finish, and a failed effect is retried manually. The run then restores the backup, retries that
+//     effect again and runs every workflow to its end.
+//  2. Pruning, from "--duration 1m" on. Large results exceed a disk budget of 256 MiB, through a kill, a power cut
+//     and a freeze. Open tasks and the keys of pruned tasks must survive.
+//
+// With --from, the old release stores large tasks before the upgrade. The conversations begin when the upgrade has
+// finished, and two more leaders are killed.
+//
+// # Faults
+//
+//   - Processes: SIGKILL of one, two or all nodes; SIGTERM; a leader frozen with SIGSTOP.
+//   - Disks: a power cut of one or all nodes, which drops unsynced writes; a flipped bit in any file, or its
+//     truncation; a damaged end of the log; an older copy of a data directory; no free space.
+//   - Clocks: one or all nodes boot with a clock from 25 years behind to a year ahead, which is then corrected.
+//   - Network: a leader partitioned in one or both directions, or unplugged; its links to peers throttled to 1
+//     Mbit/s; a worker's link silent for 17 s; delayed duplicates of release and resign.
+//   - Target: acts and responds late or never; drops a request; unusual but valid A2A responses.
+//   - Input: a good task behind 12 failing ones.
+//   - Operations: key rotation; node replacement; finally, a restore from a backup that misses the last effects.
+//
+// "--preset edge" starts the nodes with "--preset edge --disk-policy prune", makes full disks and thin links last 12
+// to 18 s, and omits key rotation and node replacement. The run then does only what a service manager would: it
+// starts a node that has stopped.
+//
+// --faults selects among kill, kill2, kill3, stop, pause, power, power3, flip, truncate, damage, copy, full, clock,
+// clock3, partition, oneway, unplug, thin, rotate and replace.
+//
+// For power cuts, each node has an ext4 file system on a loop device, which the run shuts down without a flush. This
+// works with any --binary. Files are damaged on one node at a time. Once every node has had three damaged files, the
+// run clears the next victim's repair history, as if a day had passed.
+//
+// With the right to mount, a full disk is a tmpfs volume that shrinks to its contents. Otherwise, a file size limit
+// makes the node's writes fail. Clocks are set through "quorate start --clock-offset-file FILE", which adds the
+// duration in that file to the system clock.
+//
+// # Rules and their violations
+//
+//   - effect, once, key, after_end: An effect or a task is repeated, or the final state contradicts the target.
+//   - restarted: A task starts again within its lease, although it owns a reservation or its shard has kept its
+//     leader.
+//   - reserved, leader: Two agents hold one exclusive reservation, or lead one fleet.
+//   - epoch, stale: An epoch repeats or decreases, or a stale one is accepted.
+//   - crash: A node or an "agent run" process exits by itself. It is restarted, and the run continues.
+//   - clock: A short reservation does not expire while a clock is wrong.
+//   - stalled: A task is open two minutes after the last fault, or after one minute behind failing tasks.
+//   - unfinished: After the faults, the restore or pruning, any task is open and none has progressed for a minute.
+//   - idle: An idle, capable agent polls 90 times in vain for a ready task. Faults pause from the tenth poll on.
+//   - limit: Two tasks run at once under a limit of one for their key.
+//   - repair: A node with a damaged file exits four times, or is not intact after five minutes. It gets an empty
+//     disk, and the run continues.
+//   - pruned_key: The key of a pruned task creates a new task.
+//   - leak: With --spare and at least 20 minutes, the last quarter exceeds the second by 25% plus 16 MiB of resident
+//     memory, 8 MiB of heap, 30 goroutines or 20 descriptors.
+//   - restore_effect, event_id: A restored cluster repeats an effect or reuses an event ID.
+//   - restore_open, restore_key: A restored cluster serves callers without a token, or rotate-key does not return the
+//     key.
+//   - step: A saved step runs again or changes, or a task gets the wrong child result, signal, answer or file.
+//   - schedule: A scheduled time creates two tasks, or a schedule's count of fired times differs from its tasks.
+//   - overdraft, uncounted: The provider's bill exceeds a budget's limit, or what the budget counted, by more than
+//     the bound. In two rounds of three, calls cost more than their quotes.
+//   - approval, gate: An unapproved effect runs, or a failing result is accepted.
+//   - lost, result, completion, terminal, unrecorded, ledger, ledger_step: Something acknowledged is lost, or audit
+//     logs are inconsistent.
+//   - payload: An input, a result or an affinity key differs from the one that was sent.
+//   - operation, coverage: A valid request fails permanently, a kind of work never ran, or no task was stolen from a
+//     lane.
+//
+// # Tests
+//
+//	go test ./node/internal/nodetest -run TestChaos -seed 7   # virtual time; no disk faults, throttling, SIGSTOP or commands
+//	go test ./chaos -run NothingIsLost                        # processes, with the Python and TypeScript workers
+//	go test ./chaos -run MissingFsync                         # nodes whose fsync does nothing must fail the run
 package chaos

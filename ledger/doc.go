@@ -77,4 +77,99 @@
 // Both state machines share the files listed in chaos/checks/tidy, such as state.go, command.go,
 // wire.go and json.go. Released exported names, encodings and the decisions of a released [Format]
 // are stable. Most names are exported only for package node; export another only if node needs it.
+//
+// # Payload store
+//
+// An input, context or result of 2 KiB or more is kept in the shard's payload store, and the task refers to it.
+// Storage does not change a payload, but a JSON response may omit white space and escape characters such as <.
+//
+//   - From 8 KiB, the node that receives a payload compresses it with s2 if that saves an eighth. The Raft log, the
+//     other replicas and the store all get the compressed form.
+//   - The next state checkpoint writes the payload once and releases its memory. Later changes to the task do not
+//     rewrite it.
+//   - A task that is leased before that checkpoint is served from memory. Otherwise the node that delivers the task
+//     reads the payload from disk.
+//   - The store is part of the replicated state, so snapshots, backups, retention and erasure cover it.
+//   - Size limits, quotas, idempotency and audit digests use the uncompressed bytes.
+//
+// Descriptions, hook inputs, snapshots, task checkpoints and handoff contexts are part of the task's row.
+//
+//   - Payloads that a shard holds in memory until its next state checkpoint: 128 MiB, or a quarter of the memory
+//     budget; new tasks then wait.
+//
+// # Waiting tasks
+//
+// A task that is queued, delayed or suspended, or that waits for a limit, a dependency or an approval, costs disk
+// space and little memory.
+//
+//   - Once a state checkpoint has written the task, it enters its shard's cache (--task-cache). When the cache is
+//     full, the oldest tasks leave only an index entry in memory. A task that finishes before the checkpoint is never
+//     read from disk.
+//   - A lease or a change reads the task again, together with up to 31 tasks behind it in its queue. Results do not
+//     depend on the cache, so its size may differ between nodes.
+//   - Counts, quotas and a change of leader use only the index. A list reads the tasks that may match, and does not
+//     keep them. A restart reads every waiting task once to rebuild the index.
+//   - Each shard makes about 20,000 delayed tasks ready per second, so a larger number with one due time takes
+//     longer.
+//
+// Two rare events bring waiting tasks into memory until the next checkpoint, regardless of the memory budget. A
+// restore loads those with steps, limits, dependencies, approvals, hooks or the exactly_once guarantee. A clock step
+// loads those that sleep or wait for a retry.
+//
+// # Design decisions
+//
+//   - Large payloads are rows of their own (store_payload.go) in the state, not pointers into the Raft log or
+//     separate files. Snapshots, backups and atomic checkpoints cover them without further code. Pointers would keep
+//     old log files alive.
+//   - Payload keys descend with time and sort after all other rows. A checkpoint's tables overlap no older payload,
+//     so compaction does not rewrite it.
+//   - The ledger names the key ranges to compact (raftstore/reclaim.go) after evictions. Pebble would keep large
+//     values behind a few small deletions indefinitely.
+//   - Erasure replaces the files (raftstore/purge.go) that held the text, instead of deleting a per-task encryption
+//     key. The key would pass through the same log and tables, and every task would pay for encryption.
+//   - A payload is compressed once, with s2, by the node that receives it. Replicas check a plain submission's
+//     checksum and size without decoding it. Compressing or decoding on every replica costs more CPU time than the
+//     smaller writes save.
+//   - Open tasks and leases use custom hash tables. They are faster than Go maps for this workload.
+//   - Each hash table has 64 parts that grow independently, and the lease table grows in chunks. Resizing one large
+//     structure pauses the shard.
+//   - Task IDs within a batch are ascending. Ordered IDs need less CPU time to store than random IDs.
+//   - A waiting task keeps a 48-byte index entry on every replica, and a packed lease table slot on the leader.
+//     Without the entry, a new leader would read the whole backlog from disk before its first lease.
+//
+// # Add a command
+//
+// A replica stops if it does not know a command, or if it applies one differently from its peers. Every new command,
+// field, row and decision therefore belongs to a ledger format (ledger/format.go). A released format never changes.
+// Format 4 is released, so a new command, field, verb or outcome first needs Format5. TestReleasedFormatsAreFrozen
+// fails otherwise.
+//
+//  1. Define a type with the methods kind, Append and read, in a control_ file if the control shard applies it. Use a
+//     kind number that was never used. To add a field to a released command, define a new kind.
+//  2. Add its row to ledger/command.go, with the newest format. Shards with an older format then reject it on every
+//     replica.
+//  3. For a control command, name its apply function in that row, and store its objects in a controlTable that is
+//     listed last in Control.reset. For a task command, add a case to decideTxn in ledger/task_state_machine.go. A
+//     cross-shard message also needs a repair in ledger/task_reconcile.go.
+//  4. Apply it without a clock, randomness, I/O, floating point or map order. Write an audit record for every change.
+//     Add verbs to ledger/audit_record.go, and outcomes to the end of the list in ledger/outcome.go.
+//  5. To change how an existing command is applied, keep both behaviours:
+//     "if t.journal.rules >= Format3 { … } else { … }".
+//  6. Call route.Router.RequireFormat before you propose it. That returns upgrade_not_finished until every node runs
+//     the release.
+//  7. Add an example to fullCommands in ledger/codec_test.go, and record its bytes with
+//     "go test ./ledger -run CommandsV1 -golden". Add a script to ledger/testdata, and any new transition to
+//     docs/reference/task-states.md.
+//
+// # Tests
+//
+// "go test ./ledger -run Scripts -rewrite" regenerates the golden scripts; review the diff. After you change how the
+// ledger applies commands or writes checkpoints, run "go test ./ledger -run Replay -seeds 50".
+//
+//   - The documented state transitions match the ledger. Run "go test ./ledger -run TransitionsTable".
+//   - Replicas decide alike whichever waiting tasks they have in memory. Run "go test ./ledger -run Paging".
+//   - Waiting tasks keep large payloads on disk, and every reader gets the submitted bytes. Run
+//     "go test ./ledger ./node/internal/work/clustertest -run Payloads".
+//   - Costs equal the sum of the calls in every grouping, and expiry changes no total. Run
+//     "go test ./ledger -run Cost".
 package ledger

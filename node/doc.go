@@ -108,4 +108,63 @@
 //	joinLoop    Node             the node is a member, or on Close
 //	agents      Work             Work returns; Close waits up to 10 s
 //	background  core             its job finishes or times out, or on core.stop
+//
+// # Where decisions are made
+//
+//   - When does a task get a slot of its limit? ledger/limit_slot.go.
+//   - May a task run again? ledger/task_attempt.go.
+//   - Where are steps stored and decided? ledger/step.go; node/internal/work/steps serves them.
+//   - Where are large payloads stored? ledger/store_payload.go.
+//   - Which commands does a full node reject? node/internal/cluster/route/admission.go.
+//   - Where is disk space freed? raftstore/garbage.go; node/internal/admin/prune chooses the data to prune.
+//   - How does a service follow the ledger, also through a snapshot? node/internal/cluster/route/observer.go.
+//   - How is a damaged node repaired? node/internal/admin/repair.
+//   - Where does a lease expire? node/internal/cluster/lease/timers.go.
+//   - Where is an agent chosen? sched/match.go; by evidence and across nodes, node/internal/work/agents/routing.go.
+//   - Where do network timeouts come from? node/internal/cluster/timing; wait for a peer with Router.WithPeerTimeout.
+//   - When does a schedule fire? node/internal/work/schedule/plan.go.
+//   - Which RPCs do nodes exchange? node/internal/cluster/route/methods.go.
+//
+// Small utilities such as package files are below all other folders in the import order. Package a2awire, with the
+// A2A types, is beside ops and spec.
+//
+// # Add a service
+//
+//  1. Put its package in a folder that may import everything that it needs.
+//  2. Take its dependencies as constructor arguments, as in "streams.New(r, n.tasks)". For a service in a higher
+//     folder, take a function or a small interface. A constructor may subscribe to another service's events, but sets
+//     none of its fields and starts nothing.
+//  3. In node/core.go, call the constructor in createServices, after those of its dependencies. Only a true cycle is
+//     assigned later, in closeCycles.
+//  4. Add it to listServices, which is the start order. It needs a field in core only if another service or Node
+//     calls it.
+//
+// The node then uses whichever of these the service has:
+//
+//   - var Ops = &ops.Group{Tag: "…"}, listed in node/internal/server/catalog/catalog.go: Calls the operations'
+//     handlers on it.
+//   - Run(): Calls it once the replicas have started. It starts its loops and returns.
+//   - "Check(context.Context, route.AddCheck)": Includes its checks in "quorate doctor".
+//
+// A slim build runs every service, because any node may lead a shard. Import a large dependency only from a file with
+// "//go:build !quorate_slim", return slim.ErrOmitted in its counterpart, and add the dependency to
+// chaos/checks/tidy/slim_test.go.
+//
+// # Add a flag
+//
+//  1. Add a field to the command's struct in cmd/quorate. Its help text states the effect and the default. The
+//     environment variable and the configuration key are derived from its name.
+//  2. For "quorate start", pass it on in cmd/quorate/start.go, then document and validate the field in node.Config.
+//  3. Regenerate the reference pages in docs/reference.
+//
+// # Design decisions: the Go runtime
+//
+//   - The soft memory limit is three times the memory budget. A lower limit causes constant garbage collection. A
+//     higher limit uses more memory for little gain.
+//   - A node returns free heap memory to the system once it is quiet after a burst. The runtime would keep twice the
+//     live heap for minutes.
+//   - GOGC and GOMAXPROCS are not tuned for throughput, and the build does not use profile-guided optimization. None
+//     of these gave a reliable improvement.
+//   - The node uses plain fdatasync and the default kernel scheduling policy. Asynchronous fsync and SCHED_BATCH
+//     increase latency.
 package node

@@ -76,4 +76,48 @@
 //
 // The package does not route requests or decide membership. It knows peers only by raft ID, and the caller drives Change,
 // Create and Drop. Corruption of a log's last record within a second of a power loss is indistinguishable from a torn write.
+//
+// # Design decisions: the log
+//
+//   - The Raft log is a custom write-ahead log (internal/wal/doc.go), not Pebble. Each entry is written only once,
+//     which raises throughput and lowers tail latency.
+//   - Log files are pre-zeroed and recycled (internal/wal/reclaim.go). An fsync after an overwrite is faster than an
+//     fsync after an append.
+//   - Large entries are copied before they are written. Avoiding the copy saves almost no CPU time, and a file system
+//     may modify the buffer.
+//   - The Raft loop pipelines entries and does not wait for fsyncs. Waiting increases latency. A deeper pipeline than
+//     the current one gains nothing.
+//   - Entries are proposed as soon as there is work. A batching delay saves CPU time but increases latency.
+//   - Followers learn the commit index with the next append, or after 1 ms. This avoids one message per commit.
+//   - Followers apply each command immediately. Agents read task inputs from the follower that they are connected to,
+//     and delayed batches save little CPU time.
+//   - All shards share one timer tick. An idle node's CPU time comes mostly from wake-ups.
+//
+// # Design decisions: checkpoints and snapshots
+//
+//   - A checkpoint is encoded in parts of 64 tasks, yielding after each part. Larger parts hold the state lock long
+//     enough to delay command application.
+//   - Only the apply goroutine queues for the state lock; other goroutines retry. Command application is blocked much
+//     less often.
+//   - Replicas stagger their checkpoints (pace.go). Simultaneous checkpoints increase tail latency.
+//   - Pending checkpoints of all shards share one Pebble ingestion. With many shards, this lowers tail latency.
+//   - Tables are split by row type and time (table_tops.go), and keys are grouped into eras
+//     (ledger/store_checkpoint.go) of a million tasks. Compaction rewrites far less data.
+//   - Key tables are compacted rarely and searched through filters with 24 bits per key. Frequent compaction costs
+//     more CPU time, and smaller filters cause more disk reads. The cost is up to 512 open tables per node, or 128
+//     with a memory budget of 32 MiB or less.
+//   - Large files are written through the page cache, 512 KiB at a time. The log's fsyncs would otherwise wait for a
+//     large backlog of dirty pages. Direct I/O is slower.
+//   - Raft probes a follower without large entries (probe.go). It repeats a probe after every heartbeat response.
+//   - The sender yields after each chunk. This preserves more of a saturated leader's throughput.
+//   - Chunks that compress poorly are sent uncompressed. Compressing them costs CPU time and saves almost no
+//     bandwidth.
+//   - A returning replica receives only the missing part of the audit journal. The replica reports its journal's
+//     length and checksum, so the rest need not be resent.
+//
+// # Log retention
+//
+//   - Raft log kept for lagging replicas: 512 entries and 128 MiB per shard, or 1/32 of the disk budget in all; 4,096
+//     entries and four times the bytes for a replica that responds; an eighth of the bytes for other replicas while
+//     space is tight.
 package raftstore

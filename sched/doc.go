@@ -76,4 +76,22 @@
 //
 // To compare the scheduler with other queues, run
 // go test -run xxx -bench . ./sched. The lane type documents the alternative lane designs.
+//
+// # Design decisions
+//
+//   - Each agent has affinity lanes (affinity_lane.go) on the shard leader, which is their only producer. Their rings
+//     start with 4 slots and grow. The agent may be busy or on another node, so it cannot fill a lane itself. A fixed
+//     ring of 4 KiB would be too large for 10,000 agents and too small for a burst.
+//   - A task in a lane has no lease. Stealing it needs no recall and no new epoch.
+//   - When a task's wait ends, a ticket (affinity_take.go) for it joins the shared queues. Thieves find the oldest
+//     stealable task without searching the lanes, and priorities and fleet shares apply unchanged.
+//   - A steal copies a contiguous run of tasks. This is faster than moving the tasks one at a time.
+//   - Workers back off between steal attempts. Constant stealing slows down the queue's owner.
+//   - A full local queue moves its oldest 32 tasks to the shared queue. This is cheaper than moving each new task
+//     separately.
+//   - Drained queue blocks are reused (injector.go), and queues are marked empty lazily (fronts.go). Both reduce the
+//     cost of a submission.
+//   - Uniform batches have a separate fast path (push_run.go). They need no class, priority or ready time per task.
+//   - Worker scores and queue heads are stored in contiguous arrays. Scanning an array is faster than following
+//     pointers.
 package sched

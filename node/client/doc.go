@@ -65,4 +65,8 @@
 //
 // Work does not wait for a handler that has overrun its attempt time limit.
 // All other goroutines belong to net/http, and exit with their connections or on Close.
+//
+// # Lease renewals
+//
+// One worker renews at most 256 leases at a time.
 package client

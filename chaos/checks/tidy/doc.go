@@ -15,4 +15,47 @@
 //
 // To prove that the rules detect violations, the tests also run them on testdata/planted, a small
 // tree that breaks all of them.
+//
+// # Stages of the gate
+//
+// These rules are part of the first stage of .ci/run. The stages are:
+//
+//   - lint: "make lint tidy": gofmt, vet, staticcheck and the source rules; ESLint, tsc, Ruff and mypy. A full run
+//     adds: "make check-platforms vet-peers": type checks of other platforms and bench/peers.
+//   - compat: "make apidiff".
+//   - quick: "make test".
+//   - volume: "make test-volume", the tests with many seeds, cases, tasks or bytes.
+//   - e2e: "make e2e-short", "make kills KILLS=10", and the released SDKs if an SDK changed. A full run adds:
+//     "make e2e", and 100 kills.
+//   - stress: "make stress" on the tests that were added or changed.
+//   - race: The race detector on sched, raftstore, gossip, node/client and the changed packages, if there are at most
+//     six. A full run adds: "make race".
+//   - interop*: Standard tools, the OpenAPI linter, the MCP conformance suite, the A2A SDK and the agent frameworks.
+//   - tutorials*: The tutorials.
+//   - slim*: "make test-slim": a slim node, alone and beside a full one, and its size limit.
+//   - kubernetes*: The manifest, against an API server and in network namespaces.
+//   - release: Nothing. A full run adds: Packages, "make smoke-cross", the demo and a short benchmark.
+//
+// The gate runs a stage marked * only if its files have changed: since the commit in CI_BASE, or else since the
+// upstream branch, or else in the last commit. Uncommitted changes always count.
+//
+// # Other checks
+//
+//   - "make e2e": Tests real processes in real time: SIGKILL, disk faults, upgrades, the CLI, the SDKs and the
+//     console. A test skips itself if Node.js, Python, Chromium, curl or jq is missing.
+//   - "make e2e-short": Omits the benchmarks' tests, Chromium and upgrades from all but the latest release.
+//   - "make kills": Kills SDK workers and nodes 100 times. No saved step, payment or scheduled time may repeat. Needs
+//     Python and the TypeScript SDK's "npm ci".
+//   - "make sim SEEDS=10000": Simulates clusters with every kind of fault. A failing seed prints its replay command.
+//   - make chaos ARGS="--seed 42 --duration 5m": Runs a longer chaos test.
+//   - "make fuzz": Runs every fuzz target briefly.
+//   - "make bench", "make bench-peers": Runs the benchmarks.
+//   - "make release", "make package": Builds static binaries or Debian packages in dist/. PLATFORMS=linux/arm selects
+//     platforms for release.
+//   - "make test-cross": Runs the sched and ledger tests and "make smoke-cross", a three-node test, for arm and arm64
+//     under qemu-user.
+//   - "make demo-agents": Runs three scripted coding agents, and searches all files, logs and records for a leaked
+//     API key.
+//   - "go test ./node -run Browser -shots DIR": Drives the console in Chromium and saves screenshots. After
+//     "npm ci --prefix node/internal/server/console/check", it also checks accessibility.
 package tidy

@@ -55,4 +55,14 @@
 //	spool sync      Run      Run returns
 //	renewer         Perform  the command exits
 //	waiter, copies  command  the process exits and its output pipes are closed
+//
+// # Limits of saved outcomes
+//
+//   - Delay before "agent run" syncs an unacknowledged outcome to disk: 50 ms; none for exactly_once.
+//   - Lifetime of a saved outcome that is damaged, or gets 401, 403 or 404: 30 days, checked at the agent's start.
+//
+// # Tests
+//
+//   - A command and its child processes die when their wrapper is killed. Run
+//     "go test ./node/client/execagent -run WrapperKilled".
 package execagent

@@ -6,4 +6,15 @@
 //
 // The ledger writes the records, and package ledger/proof verifies them offline. This package never
 // changes a record.
+//
+// # Design decisions
+//
+//   - Hashing uses the standard library's SHA-256. Custom assembly saves little CPU time, and third parties rely on
+//     these hashes being correct.
+//   - Each record is its own Merkle leaf. One leaf per log entry would save little CPU time and would change the
+//     proof format.
+//
+// # Tests
+//
+//   - Audit records contain no secrets. Run "go test ./node/internal/audit -run NoSecret".
 package audit

@@ -3,4 +3,31 @@
 //
 // Each agent's settings are defined by one entry in Agents. The package only parses and generates
 // text. It does not read or write agents' files or contact the cluster.
+//
+// # Limits of searches
+//
+//   - End of a Claude Code transcript that is searched for a usage limit: 256 KiB.
+//   - Recent commits that the hook searches for a session's files: 200.
+//   - Dead sessions that one session start ends: 4.
+//   - Possible values of a variable, after which the rest count as one unknown value: 32.
+//   - Directory entries read for a line's wildcards, after which a wildcard covers its directory: 20,000.
+//
+// # Tests
+//
+//   - An approval passes one exact command once, also with parallel calls and lost responses. Only an observed
+//     success completes it. Run
+//     "go test ./cmd/quorate/internal/coding/hook ./cmd/quorate/internal/coding -run 'Effects|Outcome'".
+//   - Effects are found behind options, wrappers and substitutions, also without a cluster. An unparsable line is
+//     never harmless. Run "go test ./cmd/quorate/internal/coding/shell ./node/api/cmdpattern",
+//     "go test ./cmd/quorate/internal/coding/hook -run PatternsOf".
+//   - A snapshot changes only its own store. Later saves do not displace a lost file, and a restore first saves the
+//     files that it replaces. Run "go test ./cmd/quorate/internal/coding/snapshot".
+//   - Links, shell writes and Git commands cannot change another agent's uncommitted files. Run
+//     "go test ./cmd/quorate -run TestCluster/hook_protect".
+//   - Files are released when they are committed or their holder is dead, never before an approved write. Run
+//     "go test ./cmd/quorate -run TestCluster/hook_release".
+//   - A session task survives a crash or a usage limit, and is handed off with its redacted request and diff. Run
+//     "go test ./cmd/quorate -run 'TestCluster/hook_(limit|handoff|context)'".
+//   - Under "agent run", a coding agent is one agent with one task, and can commit its own files. Run
+//     "go test ./cmd/quorate -run TestCluster/hook_runner".
 package coding

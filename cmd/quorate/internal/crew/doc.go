@@ -51,4 +51,52 @@
 //
 // A reworded squash can go unrecognized if you edited the same lines, or with git before 2.38. "quorate
 // task signal TASK proceed anyway" overrides the check.
+//
+// # Design decisions
+//
+//   - A merge is an at_least_once child, not an exactly_once effect. Compare-and-swap and the commit's trailer
+//     already make it safe to repeat. An effect would need a person's approval for every merge.
+//   - A task's commits are squashed. Every commit in the target's history has then passed the tests, not only the
+//     merge commits.
+//   - A task keeps its slot while it is in the merge queue. Its conversation has the paths of that worktree, and a
+//     conflict returns to it at once.
+//   - The runner commits, not the agent. Codex's sandbox cannot write to a worktree's git directory, and a killed
+//     agent commits nothing.
+//   - A task's phase is in its checkpoint, instead of being replayed from steps. A later run may have other agents,
+//     reviewers and budgets.
+//
+// # Limits
+//
+//   - Output of failed tests that an agent gets: an excerpt of about 8 KiB.
+//   - An agent's message: 8 KiB.
+//   - A question: 12 KiB.
+//   - Stored output of failed tests: 2 MiB, excerpted from the last 32 MiB.
+//   - Stored output of a hook: 64 KiB of stderr.
+//   - Pauses for a failing target before one change is sent back: 3.
+//   - Trailers from an agent: 10.
+//   - Listed flags of a change: 50.
+//   - Wait for a change's quality gates: 1 hour.
+//   - An agent's output in the task's log: The last 32 KiB of each half second.
+//   - Diff in a review's prompt: 100 KiB.
+//   - Conflicting files of one merge that are listed and checked: 500.
+//   - Search for a squashed change: 5 branches; in each, the tip and the first 20 commits that touch its files; 200
+//     tasks in one squash.
+//
+// # Tests
+//
+// This package's tests use real git and a scripted driver.
+//
+//   - Only a tested commit reaches the target, and only a merge completes a task. Run
+//     TestFailingTestsFailTheTaskAndKeepItsWork, TestTargetThatMovesDuringTheTestsIsTestedAgain,
+//     TestOnlyAMergeCompletesATask.
+//   - A conflict returns to its conversation, and the user's checkout is unchanged. Run
+//     TestConflictReturnsToItsConversation.
+//   - Cost caps hold, and an unknown cost is not free. Run TestCostCapsStopATurn, TestUnknownCostIsNotFree,
+//     TestRestartAfterACrashKeepsTheBudget.
+//   - Unmerged work survives a crash and moves between hosts. Run TestWorkSurvivesACrash,
+//     TestInterruptedWorkContinuesInAnotherClone.
+//   - A crew's child processes end with their turn, and with a killed runner. Run
+//     "go test ./cmd/quorate/internal/crew/proc".
+//   - A backlog file loses no text, and adding it again adds only new tasks. Run
+//     "go test ./cmd/quorate/internal/crew/board".
 package crew

@@ -58,4 +58,15 @@
 // A withdrawal gives each task a verdict audit record, through DELETE /v1/tasks/ID/verdict. A certificate that was
 // earned on the set is revoked if the run was an "agent test". One that was revoked for bad results is restored, unless
 // the remaining evidence is bad too or the agent has changed. Older evidence that a long run displaced does not return.
+//
+// # Tests
+//
+//   - A case file's layout changes neither its cases nor its digest, and unsupported options are rejected. Run
+//     "go test ./cmd/quorate/internal/eval -run 'Layout|Unsupported'".
+//   - Comparisons are paired by case, and repeats add no certainty. Run
+//     "go test ./cmd/quorate/internal/eval -run Paired".
+//   - Errors, broken judges and unanswered cases are not wrong answers. Run
+//     "go test ./cmd/quorate/internal/eval -run 'Errors|Judge|Partial'".
+//   - A good, a poor and a useless agent each get the score, certificate and work that they deserve. Run
+//     "go test ./docs -run Tutorials/quality -args -quorate PATH".
 package eval

@@ -9,4 +9,9 @@
 // objects that differ from their stored form are then written to the cluster, one at a time.
 //
 // A secret never appears in a result, an export or an error.
+//
+// # Tests
+//
+//   - An invalid file changes nothing, and applying an export writes nothing. Run
+//     "go test ./node/internal/admin/clustertest" (test files apply*).
 package apply

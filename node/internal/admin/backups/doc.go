@@ -35,4 +35,15 @@
 //   - The node neither counts nor deletes manual backups, renamed or unrelated files, files that do not
 //     verify (it logs a warning), or backups of other clusters, including the one that this cluster was
 //     restored from.
+//
+// # Limits
+//
+//   - Restore history, which keeps the IDs of undelivered events stable: 32 restores: the first and the latest 31.
+//   - Losses of history that a shard remembers outside its audit log: The latest 32.
+//   - Shard backups that a node sends to other nodes at a time; likewise audit log verifications: 16.
+//
+// # Tests
+//
+//   - Scheduled backups follow their interval, and retention deletes only complete backups of the cluster. Run
+//     "go test ./node/internal/admin/clustertest" (test files backups*).
 package backups

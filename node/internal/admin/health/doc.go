@@ -2,4 +2,9 @@
 //
 // [Health] implements the status, doctor and why operations, and computes the metrics that are
 // collected at scrape time. It reads from the other services and never modifies them.
+//
+// # Tests
+//
+//   - Alert rules and dashboard queries match real metrics. They are also evaluated if promtool is installed. Run
+//     "go test ./node -run AlertsAndDashboard".
 package health

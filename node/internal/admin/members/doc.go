@@ -44,4 +44,39 @@
 //
 // A round trip is the minimum of the recent pings, so a slower link is noticed after 12 s with lan and 30
 // s with wan.
+//
+// # Design decisions
+//
+//   - The default is one task shard per four processors. More shards increase latency on small machines.
+//   - A cluster adds empty shards (ledger/shard_generations.go) and never splits one. A task's ID and audit records
+//     name its shard. Tasks finish, so it is enough to send new keys elsewhere.
+//   - An old shard commits a fence (ledger/task_fence.go). It then replays the keys that it has, and creates only
+//     those that it still owns. Any fenced replica can prove that a key is absent, without a quorum or a write.
+//   - The check for a key is exact, not only a Bloom filter. A false positive would record a rule's decision for a
+//     task ID that is never used.
+//   - New shards are announced (growth.go) only after they have leaders. Readiness and lists need every announced
+//     shard.
+//   - Every member stores the announcement before the first old shard is fenced. Otherwise each list, erasure, quota
+//     and task ID would need its own check for a stale shard count. The price is that a member that is down delays
+//     growth.
+//   - The keys of schedules and forks have owners that growth does not change. Both are created in a given shard, and
+//     a repetition must derive the same key.
+//   - A new shard inherits its parent's record of lost history. A restore or a salvaged log repeats the fences. An
+//     effect could otherwise run again without verification, or a key get a second task.
+//   - One extra node causes growth only after an hour. It cannot be told from a replacement, and growth cannot be
+//     undone.
+//   - There are at most 64 task shards. An event ID takes 70 characters per shard and must fit in an HTTP header.
+//
+// # Tests
+//
+//   - A key keeps its one task while the cluster adds shards. Run
+//     "go test ./node/internal/admin/clustertest -run Growth".
+//   - Replicas move away from a dead node. Run "go test ./node/internal/admin/clustertest -run TwoOfFive".
+//   - With replication factor 5, five nodes survive any two failures, and a change survives one. Run
+//     "go test ./node/internal/admin/clustertest -run 'FiveReplicas|Replication'".
+//   - A node that lost its disk rejoins, but never replaces a live node or forms a second cluster. Run
+//     "go test ./node/internal/admin/clustertest -run 'Rejoin|LostMajority'".
+//   - The Kubernetes manifest is valid, and its pods recover. Run ".ci/run kubernetes".
+//   - Node removals can run concurrently. Run "go test ./node ./node/internal/admin/clustertest -run Removal".
+//   - A new ledger format is used only after every node supports it. Run "go test ./node -run UpgradeWaitsForAll".
 package members

@@ -49,4 +49,18 @@
 //     checkpoint, and logs a warning.
 //   - A webhook that falls behind the pruned records counts them as lost.
 //   - With "--audit-level log" there are no hashes, and no checkpoint is signed.
+//
+// # Limits
+//
+//   - Steps and reservations after the disk headroom is used up: 4 KiB each, up to 9/8 of the budget and while 4 MiB
+//     are free.
+//   - Smallest input or step value that a completed task loses on a full disk: 256 bytes.
+//
+// # Tests
+//
+//   - Disk usage stays within the budget, a pruned audit log verifies, and a backlog leaves headroom. Run
+//     "go test ./node/internal/admin/prune ./node/internal/admin/clustertest" (test files prune*).
+//   - One node's shortage deletes and blocks nothing, keys outlive pruned tasks, and steps continue on a full disk.
+//     Run "go test ./node/internal/admin/clustertest -run 'Minority|Outlive|StepsDrains'".
+//   - The cluster survives a full or lost disk under load. Run "go test ./chaos -run 'DiskFull|LostDisk'".
 package prune

@@ -55,4 +55,10 @@
 // and backups keep working. Damage to other rows needs a restore; in tables that an earlier release wrote,
 // they can share a block with a payload. Until then, leases skip a waiting task whose row is damaged, but
 // a change to it, such as its due time or a cancellation, stops the node.
+//
+// # Limits
+//
+//   - Replacements of damaged replicas: 3 per node in 24 hours; the damaged data stays for 1 minute after the repair;
+//     a closed store is retried after 30 s, doubling up to 16 minutes.
+//   - Scrub: 8 MiB/s, from 5 s after a start; a pause lasts 100 times as long as a pass, from 1 minute to 24 hours.
 package repair

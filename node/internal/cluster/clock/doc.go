@@ -10,4 +10,11 @@
 //     timestamp, it continues from that timestamp.
 //   - A forward jump is recorded before it takes effect, so that [Clock.Timestamp] can hold it back until the
 //     shard has postponed its running durations.
+//
+// # Tests
+//
+//   - An incorrect clock does not affect leases or deadlines. Run
+//     "go test ./node/internal/work/agents/clustertest -run Clock".
+//   - A wrong boot clock or a correction stops no duration and ends no ownership. Run
+//     "go test ./node/internal/cluster/clock ./node/internal/cluster/clustertest" (test files clock*).
 package clock

@@ -6,4 +6,37 @@
 //
 // The package does no I/O and sends no requests. Its only background work is the timer that ends a task's
 // wait in a lane. Its callers feed it ledger events and granted leases.
+//
+// # How a lease survives a failure
+//
+// Writing every lease to the log would add a commit to every task. Most leases therefore start only in the leader's
+// table and on the agent's node. The table is lost with its leader, and the next leader must find the leases, or
+// their tasks would start twice. It has five sources:
+//
+//   - Committed (node/internal/work/agents/leaselog.go) to the log. Before the agent receives it, if the ledger must
+//     know the holder: for example with exactly_once, an approval, a rollback, a limit or an attempt timeout. It
+//     survives any failure that the log survives.
+//   - Pinned (pins.go): copied to the log, without an audit record. After 300 ms, or before a reservation or an
+//     extension is acknowledged. Its arrival at the agent's node must be confirmed, or a lost grant would block the
+//     task until it expired. It survives the same failures.
+//   - Reported (node/internal/work/agents/reports.go) to the new leader. After an election, each connected node lists
+//     its agents' leases. An agent whose node has failed lists them when it reconnects to another. It survives loss
+//     of the leader.
+//   - Witnessed (node/internal/work/agents/witness.go): copied to the peers' memory. After 20 ms, if the agent has no
+//     session, and so does not reconnect. It survives loss of a leader that is also the agent's node.
+//   - Saved (node/internal/work/agents/saved.go) in the node's held.json. Every 5 s, those older than that, unless
+//     the node has over 10,000; all on a clean shutdown. It survives a restart of the only node that knew the lease.
+//
+// A new leader first restores the committed and pinned leases. Renewals are not in the log, so a pinned lease
+// restarts with its full duration. On a LAN, it gives a failed node's agents 250 ms to reconnect, and a silent node a
+// second to report. It then queues the remaining tasks. Tasks submitted in its own term do not wait.
+//
+//   - An epoch begins with the Raft term, so a new leader's epochs exceed all earlier ones.
+//   - Reported, witnessed and saved leases are hints. The leader accepts one only if the task is still ready and has
+//     no newer epoch.
+//   - After a node has reported, it rejects late uncommitted grants (holds_admit.go) from earlier terms, so its
+//     report stays complete.
+//
+// If all five miss a lease, its holder's next renewal restores it, unless the task has been leased again. In that
+// case the task starts twice, but only one completion counts.
 package lease

@@ -60,4 +60,9 @@
 //	respond    a [Server]      the full queue has space again, or the connection is closed
 //
 // Close waits for all of them except respond, which no longer blocks at that point.
+//
+// # Design decisions
+//
+//   - Heartbeats share a connection with entries, behind a delay-based window (window.go). A second connection would
+//     bypass the socket buffer, but not the link's own queue.
 package peer

@@ -5,4 +5,15 @@
 // numbers of all inter-node RPCs. Higher-level services embed the Router.
 //
 // It neither builds the services' commands nor inspects task contents.
+//
+// # Design decisions
+//
+//   - The connection's reader goroutine proposes forwarded commands (forward.go). A goroutine per command increases
+//     latency.
+//   - best_effort completions are acknowledged only when they are durable. If a completion were lost, the next leader
+//     would run the task a second time.
+//
+// # Limits
+//
+//   - Early expiry of a timeout that concurrent calls share: 1 %.
 package route

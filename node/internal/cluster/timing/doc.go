@@ -41,4 +41,9 @@
 // --patience is under 10 s.
 //
 // If a link slows down abruptly under heavy load, the data already sent can delay heartbeats once.
+//
+// # Tests
+//
+//   - A large task on a thin link causes no election, leaders stay near the quorum, and mixed network profiles are
+//     stable. Run "go test ./node/internal/cluster/clustertest" (test files timing*).
 package timing

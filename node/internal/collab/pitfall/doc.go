@@ -14,4 +14,8 @@
 //
 // The tool, error and fix are written by agents and read by other agents. They are kept as plain
 // text and labeled with their author. Secrets are redacted before the text is stored.
+//
+// # Tests
+//
+//   - Pitfalls with different error codes are not merged. Run "go test ./node/internal/collab/pitfall -run Codes".
 package pitfall

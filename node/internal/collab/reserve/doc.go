@@ -6,4 +6,11 @@
 // their task or session finishes.
 //
 // The package never reads files or inspects a repository.
+//
+// # Tests
+//
+//   - Conflicting reservations are never granted together. Run "go test ./chaos/sim".
+//   - Reservation limits are enforced. Run "go test ./node/internal/collab/clustertest -run Reservation".
+//   - A task's reservation survives an immediate restart of a single node. Run
+//     "go test ./node/internal/collab/clustertest -run ImmediateRestart".
 package reserve

@@ -71,4 +71,29 @@
 //   - Restart after a crash or SIGKILL: Finished calls are recorded exactly once. Calls that were in flight are
 //     recorded with status 0, as estimates that can be corrected: a stream at its usage so far, and another call at its
 //     likely cost. The rest of the shares is returned.
+//
+// # Design decisions
+//
+//   - One command records a node's calls, charges them and resizes its shares. Spending and shares cannot disagree,
+//     and one batch number deduplicates both.
+//   - Calls reserve their likely cost. The worst case is often a thousand times higher, and would block an unspent
+//     budget.
+//   - The call journal is not synced. A sync would cost more than the call. The node's share covers what a power loss
+//     removes.
+//   - A node admits calls only within a second of catching up with the control shard. Otherwise a partitioned node
+//     would spend a share of a limit that has been lowered.
+//   - A task whose own budget is spent fails. That limit never resets, so a deferred task would wait forever.
+//
+// # Tests
+//
+//   - A call is charged to the task that its agent holds. Run
+//     "go test ./node/internal/egress/clustertest -run Charged".
+//   - Costs are exact, a call without usage is estimated, and metering uses bounded memory. Run
+//     "go test ./node/internal/egress/metering".
+//   - With the OpenAI, Anthropic, Google, Bedrock and Ollama SDKs, costs equal the bill of mock providers and of a
+//     mock gateway. Run npm ci --prefix chaos/e2e/interop/testdata/models && go test ./chaos/e2e/interop -run
+//     ModelSDKs -args -quorate "$PWD/bin/quorate".
+//   - A budget keeps its overdraft bound, and a killed node's calls are recorded once. Run
+//     "go test ./node/internal/egress/budget ./node/internal/egress/clustertest" (test files proxy*).
+//   - The chaos checker reports a planted overdraft. Run "go test ./chaos/internal/workload -run PlantedOverdraft".
 package budget

@@ -58,4 +58,22 @@
 // During the drain the node keeps its leases and shards, fails /readyz, and rejects new calls with 503 draining before
 // they reach the origin. "quorate local" and gateways send such a call to another node if its body has a known size of
 // at most 4 MiB.
+//
+// # Bounds on state
+//
+//   - Models of a credential that are held back: 256.
+//   - Running tasks that one rejected proxy call can defer: 1,024 per node.
+//   - Label combinations of the proxy's metrics: 500, and 50 for one credential. Further calls are counted under "*".
+//
+// # Tests
+//
+//   - A 429 holds back one model until a probe succeeds. A stopping node finishes and records its calls. Run
+//     "go test ./node/internal/egress/clustertest -run 'RateLimit|StopLets'".
+//   - An egress proxy does not weaken the address check. A redirect's target gets no secret. Run
+//     "go test ./node/internal/egress/dial ./node/internal/egress/clustertest -run 'EgressProxy|Redirects'".
+//   - Octokit, git and standardwebhooks work unchanged. Run ".ci/run interop".
+//   - Agents never see a credential's secret. Run
+//     "go test ./node ./node/internal/egress/clustertest -run Credentials".
+//   - A compressed response is redacted and charged, or rejected. Run
+//     "go test ./node/internal/egress/clustertest -run EncodedResponses".
 package proxy

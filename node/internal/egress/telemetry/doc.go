@@ -29,4 +29,16 @@
 //     in a partial success are not resent.
 //   - New spans are dropped while the queue is full. "quorate doctor" reports a failing export.
 //   - On SIGTERM, a node spends up to 5 s on sending its remaining spans.
+//
+// # Limits
+//
+// At most 16,384 spans wait for the collector. A batch is retried for 5 minutes, and the flush at shutdown may take 5
+// s.
+//
+// # Tests
+//
+//   - Trace context and progress cross A2A, remote agents and MCP. Run
+//     "go test ./node/internal/server/clustertest -run Cross".
+//   - Span export retries, and flushes at shutdown. Run
+//     "go test ./node/internal/egress/telemetry ./node/internal/egress/clustertest -run 'Retries|Span'".
 package telemetry

@@ -19,4 +19,15 @@
 //     records and hold no copy of the event.
 //   - A webhook retries up to 512 events per shard. During an outage, later events wait in the audit log. If the
 //     receiver accepts other events, the oldest failing one becomes a dead letter early, to make room.
+//
+// # Concurrency
+//
+// A node sends at most 32 concurrent requests to one webhook, of which 16 may be retries.
+//
+// # Tests
+//
+//   - Webhooks are signed and respect the allowlist. Run "go test ./node/internal/egress/webhook
+//     ./node/internal/egress/clustertest -run 'Webhook|Address|Signature'".
+//   - A failing webhook event holds up no other task's events. Dead letters survive kills and can be redelivered. Run
+//     "go test ./ledger ./node/internal/egress/clustertest -run 'Undelivered|Failing|DeadLetters|Pending|Retr'".
 package webhook

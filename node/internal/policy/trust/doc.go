@@ -61,4 +61,12 @@
 //     half.
 //   - The cluster is down: Uptime continues in each agent's last state. The time between a backup and its restore does
 //     not count.
+//
+// # Tests
+//
+//   - A wrong answer counts once, through a leader kill, deregistration and a restore. Autonomy can require evidence
+//     for the capability. Run "go test ./node/internal/policy/trust ./node/internal/policy/clustertest" (test files
+//     trust*).
+//   - Standing survives a month of outages and restarts, and a bad release is stopped. Run
+//     "go test ./node/internal/policy/trust -run MonthOfAFleet -v".
 package trust

@@ -31,4 +31,11 @@
 // reach 9 for all answers, or 18 for the latest. At 0.9, that takes four wrong answers from a new version, or eight in
 // a row after a good record. Evidence from all fleets counts, including "quorate eval". The version cannot be certified
 // again until its evidence recovers. A revocation writes an audit record and a warning in the log.
+//
+// # Tests
+//
+//   - A certificate covers one version and the cases that it passed, and only wrong answers revoke it. Run
+//     "go test ./node/internal/registry/clustertest" (test files certification*, standing*).
+//   - A blueprint's commands run only after the host's owner has allowed exactly those. Run
+//     "go test ./cmd/quorate -run 'Cluster.*/competence'".
 package certification

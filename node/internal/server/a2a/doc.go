@@ -49,4 +49,9 @@
 //   - The configuration is deleted when its task finishes, or when the token that created it is revoked,
 //     expires, or loses access because the fleet is closed. One that is added to a finished task gets one
 //     notification, and stays for up to a minute.
+//
+// # Tests
+//
+//   - A plain A2A message starts a task. Tasks and push notifications survive a node failure. Run
+//     "go test ./node/internal/server/clustertest -run 'Skill|A2ATask|PushNotifications'".
 package a2a

@@ -25,4 +25,16 @@
 // email if email_verified is true or "true", and otherwise sub. Both claims can be configured as a name or
 // a path. If the ID token lacks a claim, the node requests userinfo, and rejects the sign-in if that fails
 // or has another sub. If the claim is still missing, the node logs a warning.
+//
+// # Design decisions
+//
+//   - Console pages with the same view share one rendering. This reduces CPU use and allows more frequent updates.
+//
+// # Tests
+//
+//   - The console shows a backlog only to its fleet, and escapes the agents' text. Run
+//     "go test ./node/internal/server/clustertest -run Crew".
+//   - The console shows user text as text, and offers each role only the forms that it may send. Run
+//     "go test ./node/internal/server/console"; "go test ./node -run Browser".
+//   - Single sign-on maps groups to roles. Run "go test ./node/internal/server/console -run OIDC".
 package console

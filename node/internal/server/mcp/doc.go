@@ -6,4 +6,10 @@
 // work that another node started. Every call finishes within the clients' timeout.
 //
 // MCP agents send no heartbeats while they work, so each call extends the lease by 15 minutes.
+//
+// # Tests
+//
+//   - MCP tools and the MCP tasks extension work. Run "go test ./node/internal/server/clustertest -run TestMCP".
+//   - claim_task returns offers first through any node, and no session task of another repository. Run
+//     "go test ./node/internal/server/clustertest -run TestClaim".
 package mcp

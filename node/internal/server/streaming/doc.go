@@ -32,4 +32,21 @@
 //
 // Workers run the settlement and submission batches of all streams. A handler waits for its
 // goroutines and its batches, and the last handler waits for the workers.
+//
+// # Design decisions
+//
+//   - Go clients can use a framed protocol (node/api/line) instead of HTTP/2. It needs less than half the CPU time.
+//   - Hot-path messages use a hand-written codec (node/api/wire). It allocates half as often as JSON and generated
+//     protobuf code.
+//
+// # Reused resources
+//
+// A node keeps 256 idle goroutines for the requests of all streams. It reuses a buffer of up to 1 MiB for a framed
+// connection, and of up to 256 KiB for an HTTP response. These limits reject nothing.
+//
+// # Tests
+//
+//   - Connection and stream limits hold. Run "go test ./node -run ThousandIdle".
+//   - The limit on buffered request bytes is enforced. Run
+//     "go test ./node/internal/server/streaming ./node/internal/server/web -run Arriving".
 package streaming

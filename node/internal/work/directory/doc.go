@@ -5,4 +5,9 @@
 // node reports them to the control leader, which alone changes an agent's state.
 //
 // The package knows no task or lease. Package agents tells it which agents are connected or hold a lease.
+//
+// # Limits
+//
+//   - Age of the last heartbeat shown for a connected agent: 1 s; up to a third of the heartbeat interval if its node
+//     has 256 or more sessions.
 package directory

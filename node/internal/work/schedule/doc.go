@@ -24,4 +24,23 @@
 //   - The clocks go back by up to a day: The schedule waits until they reach its next time.
 //   - The clocks are more than a day behind the ledger, as after a boot without a battery clock: The schedule
 //     follows ledger time until they are synchronized.
+//
+// # Design decisions
+//
+//   - A schedule's definition is a resource in the control shard. apply, export, backups and the audit log need no
+//     further code. Schedules have their own space, because submitters write them.
+//   - Its progress is a row in the shard of its tasks (ledger/task_schedules.go), and one command creates a task and
+//     advances the row. Progress in the control shard would need two commits, joined by an idempotency key. Retention
+//     may delete that key after a minute, and a backup captures the two shards at different times, so a time could
+//     fire twice. Each firing would also write to the control shard.
+//   - The row is opaque to the ledger, and guarded by its version and the leader's term. Replicas need no calendar
+//     and no time zone database to agree.
+//   - robfig/cron only parses. cron.Times (cron/times.go) finds the times. The library skips a time in a daylight
+//     saving gap, and repeats one in the repeated hour.
+//
+// # Tests
+//
+//   - A scheduled time fires at most once and has a recorded outcome, through leader changes, partitions, retention,
+//     restores and wrong clocks. Run "go test ./node/internal/work/schedule/... ./node/internal/work/clustertest"
+//     (test files schedule*).
 package schedule

@@ -50,4 +50,35 @@
 //     tree.
 //
 // Digests, renamed effects, continuing and forks need ledger format 4.
+//
+// # Design decisions
+//
+//   - A step is a row of its task, found by name. A task per step would be evicted under its parent, and a task
+//     checkpoint is rewritten whole. Names let new code add and reorder steps.
+//   - Only a task's open steps stay in memory, and a suspended task has no slot in the lease table. A waiting task
+//     costs the same with 10,000 saved steps as with one.
+//   - A task with steps keeps its lease in the leader's memory, and each step names the epoch. A lease in the log
+//     would add a commit to every resumption.
+//   - Its next lease is read from the leader. A lagging replica would omit a saved step, which would then run again.
+//   - The parent's shard creates a child, by a cross-shard message if necessary. Creation is then fenced by the
+//     parent's epoch, and no child is orphaned by a crash.
+//   - No timer watches the steps of a running task. Its holder's long poll, and any command on the task, finish the
+//     steps that are due.
+//
+// # Tests
+//
+//   - A saved step keeps its value through crashes, leader changes, snapshots and reordered cross-shard messages. Run
+//     "go test ./ledger ./chaos/sim ./node/internal/work/clustertest" (test files steps*).
+//   - Every task ends and no effect repeats, wherever each shard's history is cut. Run
+//     "go test ./ledger ./node/internal/work/clustertest -run History".
+//   - An effect is not repeated by a retry or a restore of its parent. Run
+//     "go test ./node/internal/work/clustertest -run Effect".
+//   - A signal before its wait is kept, and only the addressee answers a question. Run
+//     "go test ./node/internal/work/clustertest -run 'Signals|Questions'".
+//   - A Go handler that ignores a suspension or changed code cannot complete its task, and an outage repeats no
+//     step's function. Run "go test ./node/client/durable/clustertest -run 'Suspension|FatalErrors|Outage'".
+//   - "quorate step" replays output byte for byte after a SIGKILL, and saves no failed command. Run
+//     "go test ./cmd/quorate -run 'Cluster/step'".
+//   - Backups, erase, retention, the disk budget and quotas cover step values and files. Run
+//     "go test ./node/internal/work/clustertest -run StepsAndFiles".
 package steps

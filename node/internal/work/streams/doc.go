@@ -31,4 +31,11 @@
 //
 // A node keeps 64 MiB of text, or 1/16 of its memory budget but at least 2 MiB, for an hour after the last
 // piece. Beyond that, it drops the least recently written text, and asks the writer for it again.
+//
+// # Tests
+//
+//   - A token stream loses and repeats nothing through node kills, and resets a step that runs again. Run
+//     "go test ./node/internal/work/clustertest -run 'Survives|Reset'".
+//   - A ticket reads one task, from one origin, until it expires or its token is revoked. Run
+//     "go test ./node/internal/work/clustertest -run 'Ticket|AccessEnds'".
 package streams

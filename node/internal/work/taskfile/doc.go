@@ -31,4 +31,9 @@
 // page with the console's origin. Every download therefore has "Content-Disposition: attachment",
 // "X-Content-Type-Options: nosniff" and a sandboxing Content-Security-Policy. A page can still show an image
 // with <img> and a ticket.
+//
+// # Tests
+//
+//   - An interrupted upload leaves no file, and a download resumes at another node. Run
+//     "go test ./node/internal/work/clustertest -run Interrupted".
 package taskfile

@@ -119,4 +119,30 @@
 // Stdout and stderr go to the task's log. The end of stdout, or else of stderr, is the agent's last
 // message. A program that writes nothing for --silence is stopped. Before a run, the crew checks the
 // line's syntax and that its first program exists, without running it.
+//
+// # Limits
+//
+//   - An agent's login check: 10 s; after that it counts as passed.
+//   - A string in the stream of Claude Code or Codex: A long one keeps its first 8 KiB and at least its last 64 KiB.
+//   - A line of that stream, after its strings were shortened: 8 MiB; a longer line is ignored.
+//   - Reset time of a usage limit: 40 days ahead; a later one counts as unknown.
+//   - A message from an ACP agent: 16 MiB; a longer update is skipped, and any other fails the turn.
+//   - The last line of JSON from --command: 256 KiB; with a longer one the cost is unknown.
+//   - An agent's last message: the last 8 KiB.
+//   - Denied tool calls of a turn: 20.
+//   - Time for an ACP agent to open a session in its login check: 2 min.
+//   - Time for an ACP agent to stop after a cancellation: 3 s.
+//   - Messages that an ACP agent has not read: 1,024.
+//   - Unfinished tool calls that are remembered: 256.
+//   - Codex subagents in one turn: 1,024. Beyond that the cost is unknown.
+//   - Models without a price in one turn: 64. Beyond that the cost is unknown.
+//
+// # Tests
+//
+//   - An ACP agent's permission request is allowed only once, and never for an edit outside the worktree or in a
+//     review. Run "go test ./cmd/quorate/internal/crew/driver -run 'ACPPermissions|InsideWorktree'".
+//   - A missing or invalid cost from an ACP agent or a --command program is unknown, not zero. Run
+//     "go test ./cmd/quorate/internal/crew/driver -run 'ACPCost|CommandOutcomes'".
+//   - A turn of Claude Code or Codex is finished only if its final line says so, and is charged once. Run
+//     "go test ./cmd/quorate/internal/crew/driver -run 'Endings|EachTurnOnce'".
 package driver
