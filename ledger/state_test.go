@@ -13,7 +13,7 @@ import (
 // transitionPattern matches a state transition in a golden script's output.
 var transitionPattern = regexp.MustCompile(`(?m)^(?:record|event) .*?([a-z_]+) -> ([a-z_]+) `)
 
-// TestTransitionsTable checks that the golden scripts and the table in docs/concepts.md contain the
+// TestTransitionsTable checks that the golden scripts and the table in docs/reference/task-states.md contain the
 // same transitions.
 func TestTransitionsTable(t *testing.T) {
 	shown := map[string]string{} // transition -> a script that shows it
@@ -28,15 +28,15 @@ func TestTransitionsTable(t *testing.T) {
 			}
 		}
 	}
-	told := documentedTransitions(t, string(must(os.ReadFile("../docs/concepts.md"))))
+	told := documentedTransitions(t, string(must(os.ReadFile("../docs/reference/task-states.md"))))
 	for _, turn := range slices.Sorted(maps.Keys(shown)) {
 		if !told[turn] {
-			t.Errorf("%s (%s) is missing from the table of transitions in docs/concepts.md", turn, shown[turn])
+			t.Errorf("%s (%s) is missing from the table of transitions in docs/reference/task-states.md", turn, shown[turn])
 		}
 	}
 	for _, turn := range slices.Sorted(maps.Keys(told)) {
 		if shown[turn] == "" {
-			t.Errorf("docs/concepts.md lists %s, but no script in testdata/tasks shows it", turn)
+			t.Errorf("docs/reference/task-states.md lists %s, but no script in testdata/tasks shows it", turn)
 		}
 	}
 }
@@ -46,7 +46,7 @@ func TestTransitionsTable(t *testing.T) {
 func documentedTransitions(t *testing.T, page string) map[string]bool {
 	_, rows, ok := strings.Cut(page, "| From | To | When |\n|---|---|---|\n")
 	if !ok {
-		t.Fatal("docs/concepts.md has no table of transitions")
+		t.Fatal("docs/reference/task-states.md has no table of transitions")
 	}
 	told := map[string]bool{}
 	for row := range strings.Lines(rows) {
