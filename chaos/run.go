@@ -243,7 +243,8 @@ func (r *run) onProcesses(ctx context.Context, rep *RunReport) (err error) {
 	if err := r.processes.noVolumes; err != nil && r.cfg.cutsPower() {
 		r.progress.Printf("no power cuts: %v", err)
 	}
-	return r.on(ctx, r.processes, rep)
+	err = r.on(ctx, r.processes, rep)
+	return errors.Join(err, r.cluster.ContainedPanics())
 }
 
 func (r *run) on(ctx context.Context, c Cluster, rep *RunReport) (err error) {

@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/liveness"
 	"github.com/quorate/quorate/node/internal/cluster/pki"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/egress/proxy"
 	"github.com/quorate/quorate/node/internal/server/catalog"
 	"github.com/quorate/quorate/node/internal/server/limiter"
@@ -55,7 +56,7 @@ func (n *Node) serve() {
 		handler = pki.WithCertCaller(handler)
 	}
 	n.server = &http.Server{
-		Handler:   n.expectPings(handler),
+		Handler:   contain.Handler(n.cfg.Logger, n.expectPings(handler)),
 		Protocols: protocols, HTTP2: n.cfg.http2Limits(),
 		ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
 		ErrorLog:    slog.NewLogLogger(n.cfg.Logger.With("layer", "L2").Handler(), slog.LevelWarn),

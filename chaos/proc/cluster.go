@@ -271,6 +271,7 @@ func (c *Cluster) Close() {
 	}
 	close(c.jobs)
 	c.joined.Wait()
+	c.failTestAfterPanic()
 	c.removeDir()
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
@@ -59,12 +60,30 @@ func Loop(ctx context.Context, log *slog.Logger, site string, fn func()) {
 	}
 }
 
+// Handler reports a panic of h, which package http would only log, and aborts the response.
+func Handler(log *slog.Logger, h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		defer func() {
+			p := recover()
+			if p == nil {
+				return
+			}
+			if p != http.ErrAbortHandler {
+				_ = Report(log, "HTTP server", p)
+			}
+			panic(http.ErrAbortHandler)
+		}()
+		h.ServeHTTP(w, r)
+	})
+}
+
 // Report logs and counts the panic value p, which the caller has just recovered in a deferred function. The
 // returned error omits p, because p may hold data from another client's request.
 func Report(log *slog.Logger, site string, p any) error {
 	c := capture(p)
 	Panics.Inc()
 	cmp.Or(log, slog.Default()).Error("contained a panic", "layer", "L1", "site", site, "panic", fmt.Sprint(c.value), "stack", string(c.stack))
+	failTest(site, c)
 	return fmt.Errorf("%s: %w", site, ErrPanic)
 }
 

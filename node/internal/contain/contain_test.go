@@ -27,6 +27,7 @@ func count(t *testing.T) float64 {
 func explode() { panic("private value") }
 
 func TestChildPanicFailsTheOperation(t *testing.T) {
+	Expect(t)
 	var out bytes.Buffer
 	before, siblingDone := count(t), false
 	err := Call(slog.New(slog.NewTextHandler(&out, nil)), "listing", func() error {
@@ -50,6 +51,7 @@ func TestChildPanicFailsTheOperation(t *testing.T) {
 }
 
 func TestLoopRestartsUntilCancelled(t *testing.T) {
+	Expect(t)
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*restartDelay+time.Millisecond)
 		defer cancel()

@@ -3,6 +3,8 @@ package peer
 import (
 	"context"
 	"testing"
+
+	"github.com/quorate/quorate/node/internal/contain"
 )
 
 type panicking struct{ *recorder }
@@ -24,6 +26,7 @@ func (panicking) Request(_ context.Context, _ uint64, method uint8, _ []byte) ([
 }
 
 func TestHandlerPanicFailsOneCall(t *testing.T) {
+	contain.Expect(t)
 	a, b := startNode(t, 1), startNode(t, 2)
 	b.SetHandler(panicking{b.recorder})
 	introduce(a, b)

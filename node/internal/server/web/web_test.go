@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 func TestBadInput(t *testing.T) {
+	contain.Expect(t)
 	f := &fake{}
 	h := newHandler(f, Config{})
 	task := `{"action":"vet","target":"go"`
