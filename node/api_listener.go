@@ -129,8 +129,8 @@ const socketFile = "admin.sock"
 
 // serveAdmin serves the handler h on the admin socket. The handler must not require authentication.
 func (n *Node) serveAdmin(h http.Handler) {
-	if n.cfg.FS != nil {
-		return // the data directory is not on disk
+	if !n.cfg.onDisk() {
+		return
 	}
 	path := filepath.Join(n.cfg.DataDir, socketFile)
 	l, err := socket.Listen(path)

@@ -44,7 +44,7 @@ func (c *Config) validateBackups(bad func(format string, args ...any)) {
 	}
 	data, _ := filepath.Abs(c.DataDir) // without a working directory, Rel fails
 	dir, _ := filepath.Abs(s.Dir)
-	if rel, err := filepath.Rel(data, dir); err == nil && filepath.IsLocal(rel) && c.FS == nil && (rel == "." || c.DiskBudgetBytes > 0) {
+	if rel, err := filepath.Rel(data, dir); err == nil && filepath.IsLocal(rel) && c.onDisk() && (rel == "." || c.DiskBudgetBytes > 0) {
 		bad("backup directory %s would use up the data directory's space: choose a directory outside %s", s.Dir, c.DataDir)
 	}
 }

@@ -283,6 +283,7 @@ func (c Config) withDefaults() Config {
 			*a.addr = full
 		}
 	}
+	c.FS = cmp.Or(c.FS, vfs.Default)
 	c.Join = seeds(c.Join)
 	c.applyEnrolment()
 	def(&c.Cluster, "quorate")
@@ -309,6 +310,9 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
+// onDisk reports whether the data directory is in the OS file system.
+func (c *Config) onDisk() bool { return c.FS == vfs.Default }
+
 // validate returns all configuration errors, joined.
 func (c Config) validate() error {
 	var errs []error
@@ -321,7 +325,7 @@ func (c Config) validate() error {
 	}
 	if c.DataDir == "" {
 		bad("data directory is missing: set --data-dir")
-	} else if fi, err := os.Stat(c.DataDir); c.FS == nil && err == nil && !fi.IsDir() {
+	} else if fi, err := os.Stat(c.DataDir); c.onDisk() && err == nil && !fi.IsDir() {
 		bad("data directory %s is a file", c.DataDir)
 	}
 	if c.NodeID != "" && (len(c.NodeID) > members.MaxNodeIDBytes || !members.NodeIDPattern.MatchString(c.NodeID)) {
@@ -379,7 +383,7 @@ func (c *Config) validateRetention(bad func(format string, args ...any)) {
 	if c.TaskRetention != 0 && c.TaskRetention < tasks.MinTaskRetention {
 		bad("task retention %v: want at least %v, or 0 to keep tasks forever", c.TaskRetention, tasks.MinTaskRetention)
 	}
-	if fi, err := os.Stat(c.ArchiveDir); c.FS == nil && c.ArchiveDir != filepath.Join(c.DataDir, "archive") && (err == nil && !fi.IsDir() || errors.Is(err, syscall.ENOTDIR)) {
+	if fi, err := os.Stat(c.ArchiveDir); c.onDisk() && c.ArchiveDir != filepath.Join(c.DataDir, "archive") && (err == nil && !fi.IsDir() || errors.Is(err, syscall.ENOTDIR)) {
 		bad("archive directory %s: it or one of its parents is a file", c.ArchiveDir)
 	}
 	if c.EffectKeyRetention > 0 && c.EffectKeyRetention < tasks.MinTaskRetention {

@@ -38,7 +38,7 @@ type disk struct {
 func openDisk(cfg Config, fatal func(error)) (d *disk, err error) {
 	d = &disk{cfg: cfg, fs: cfg.FS, fatal: fatal}
 	if d.fs == nil {
-		d.fs = vfs.Default // cfg.FS stays nil so that Pebble adds health checks
+		d.fs = vfs.Default
 	}
 	defer func() {
 		if err != nil {

@@ -69,7 +69,7 @@ func openPebble(name, dir string, fs vfs.FS, cache *pebble.Cache, tune func(*peb
 	opts.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
 	// Stronger settings use zstd, which is slow without cgo.
 	opts.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionFastest })
-	if opts.FS == nil {
+	if fs == nil || fs == vfs.Default {
 		opts.WithFSDefaults() // enables health checks
 	}
 	told := &bufferedFS{FS: opts.FS, unsynced: fatal}

@@ -1,6 +1,7 @@
 package files
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +15,11 @@ import (
 
 // FS is a file system. The zero value uses the OS file system.
 type FS struct{ FS vfs.FS }
+
+// IsOS reports whether f is the OS file system.
+func (f FS) IsOS() bool { return f.vfs() == vfs.Default }
+
+func (f FS) vfs() vfs.FS { return cmp.Or(f.FS, vfs.Default) }
 
 // File is a random-access file.
 type File interface {
@@ -45,7 +51,7 @@ func (f FS) MkdirAll(dir string) error {
 		return nil
 	}
 	var err error
-	if f.FS == nil {
+	if f.IsOS() {
 		err = os.MkdirAll(dir, 0o700)
 	} else {
 		err = f.FS.MkdirAll(dir, 0o700)
@@ -74,10 +80,7 @@ const lostAndFound = "lost+found"
 
 // List returns the names in a directory, except for lost+found.
 func (f FS) List(dir string) ([]string, error) {
-	fs := f.FS
-	if fs == nil {
-		fs = vfs.Default
-	}
+	fs := f.vfs()
 	names, err := fs.List(dir)
 	return slices.DeleteFunc(names, func(name string) bool { return name == lostAndFound }), err
 }
@@ -85,7 +88,7 @@ func (f FS) List(dir string) ([]string, error) {
 // Exists reports whether a file or directory exists.
 func (f FS) Exists(path string) (bool, error) {
 	var err error
-	if f.FS == nil {
+	if f.IsOS() {
 		_, err = os.Lstat(path)
 	} else {
 		_, err = f.FS.Stat(path)
@@ -98,7 +101,7 @@ func (f FS) Exists(path string) (bool, error) {
 
 // Read reads a whole file.
 func (f FS) Read(path string) ([]byte, error) {
-	if f.FS == nil {
+	if f.IsOS() {
 		return os.ReadFile(path)
 	}
 	x, err := f.FS.Open(path)
@@ -111,7 +114,7 @@ func (f FS) Read(path string) ([]byte, error) {
 
 // Remove removes a file.
 func (f FS) Remove(path string) error {
-	if f.FS == nil {
+	if f.IsOS() {
 		return os.Remove(path)
 	}
 	return f.FS.Remove(path)
@@ -124,10 +127,7 @@ func (f FS) Walk(dir string, fn func(path string, size int64)) error {
 	if err != nil || !there {
 		return err
 	}
-	fs := f.FS
-	if fs == nil {
-		fs = vfs.Default
-	}
+	fs := f.vfs()
 	names, err := f.List(dir)
 	if err != nil {
 		return err
@@ -160,7 +160,7 @@ func (f FS) Replace(path string, b []byte) error {
 		Sync() error
 	}
 	var err error
-	if f.FS == nil {
+	if f.IsOS() {
 		x, err = os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	} else {
 		b = slices.Clone(b) // a vfs.File may modify the buffer
@@ -181,7 +181,7 @@ func (f FS) Replace(path string, b []byte) error {
 // Rename durably renames a file within its directory, replacing any existing file.
 func (f FS) Rename(from, to string) error {
 	var err error
-	if f.FS == nil {
+	if f.IsOS() {
 		err = os.Rename(from, to)
 	} else {
 		err = f.FS.Rename(from, to)
@@ -199,7 +199,7 @@ func (f FS) SyncDir(dir string) error {
 		Close() error
 	}
 	var err error
-	if f.FS == nil {
+	if f.IsOS() {
 		d, err = os.Open(dir)
 	} else {
 		d, err = f.FS.OpenDir(dir)
@@ -215,7 +215,7 @@ var ErrLocked = errors.New("the file is locked")
 
 // Lock acquires an exclusive lock on path without blocking. Closing the result releases it.
 func (f FS) Lock(path string) (io.Closer, error) {
-	if f.FS != nil {
+	if !f.IsOS() {
 		c, err := f.FS.Lock(path)
 		if err != nil {
 			return nil, lockError(err)
@@ -239,7 +239,7 @@ func lockError(err error) error {
 
 // OpenReadWrite opens a file, creating it if necessary.
 func (f FS) OpenReadWrite(path string) (File, error) {
-	if f.FS == nil {
+	if f.IsOS() {
 		x, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 		if err != nil {
 			return nil, err

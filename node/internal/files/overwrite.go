@@ -16,10 +16,7 @@ const (
 // Overwrite is like [FS.Replace], but writes in place if the file already has the size of b and that is at most limit.
 // This costs the device one block instead of about a dozen.
 func (f FS) Overwrite(path string, b []byte, limit int) error {
-	fs := f.FS
-	if fs == nil {
-		fs = vfs.Default
-	}
+	fs := f.vfs()
 	if st, err := fs.Stat(path); err != nil || st.Size() != int64(len(b)) || len(b) > limit {
 		return f.Replace(path, b)
 	}

@@ -17,6 +17,11 @@
 // A failed test prints the end of the nodes' log; NODETEST_LOG=1 prints all of
 // it as it is written.
 //
+// Nodes have the defaults of `quorate start`, except for their disk and network, a
+// fixed number of shards and size of memory, and no minimum disk budget. They have
+// no admin socket, and do not restart themselves after a fatal error. Test those
+// with real processes (chaos/proc). A contained panic fails the test.
+//
 // Rules for tests:
 //
 //   - Use the clustertest package of the feature's folder, such as work/clustertest,

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/quorate/quorate/node"
@@ -71,6 +72,7 @@ func (n *Node) config() node.Config {
 	c, o := n.c, n.c.options
 	cfg := node.Config{NodeID: n.ID, DataDir: DataDir, FS: n.FS, APIAddr: n.addr(api.APIPort), ClusterKey: c.key,
 		BootstrapExpect: o.Nodes, Shards: o.Shards, Logger: slog.New(slog.NewTextHandler(n.process, nil))}
+	cfg.TaskRetention = 24 * time.Hour // as in `quorate start`; an embedded node keeps tasks forever
 	for _, other := range c.Nodes {
 		if other != n {
 			cfg.Join = append(cfg.Join, other.addr(api.GossipPort))

@@ -238,7 +238,7 @@ func (r *shardReader) Close() error {
 // count as being on one disk if their file systems have the same size.
 func (s *Service) checkSpace() error {
 	there, err := vfs.Default.GetDiskUsage(s.schedule.Dir)
-	if err != nil || s.Cfg.FS != nil || s.schedule.ReserveBytes <= 0 {
+	if err != nil || s.Cfg.FS != vfs.Default || s.schedule.ReserveBytes <= 0 {
 		return nil //nolint:nilerr // a full disk fails the write
 	}
 	here, err := vfs.Default.GetDiskUsage(s.Cfg.DataDir)

@@ -31,7 +31,7 @@ type Cluster interface {
 type Config struct {
 	Node    uint64 // raft ID
 	Cluster Cluster
-	FS      vfs.FS // nil: the operating system's
+	FS      vfs.FS
 	Dir     string // directory of the journal
 	Logger  *slog.Logger
 }
@@ -64,9 +64,6 @@ type Keeper struct {
 
 // New returns a Keeper. It touches no file until it is used.
 func New(cfg Config) *Keeper {
-	if cfg.FS == nil {
-		cfg.FS = vfs.Default
-	}
 	return &Keeper{Config: cfg, wake: make(chan struct{}, 1), shares: map[shareKey]*share{}, hot: map[shareKey]*share{},
 		history: history{}, running: map[string]bool{}}
 }

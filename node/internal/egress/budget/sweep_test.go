@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/quorate/quorate/ledger"
 )
 
@@ -24,7 +26,7 @@ func TestSweepKeepsAccountsOfUnfinishedTasks(t *testing.T) {
 			c.apply(&ledger.Spending{Node: 2, Number: 1<<60 + uint64(i), Updates: []ledger.ShareUpdate{charge(ledger.MeterTaskTokens, fmt.Sprintf("t%06d", i))}})
 		}
 		live := &testNode{c: c, ctx: c.t.Context()}
-		k := New(Config{Cluster: live})
+		k := New(Config{Cluster: live, FS: vfs.NewMem()})
 		for _, step := range []struct {
 			wait time.Duration
 			want int

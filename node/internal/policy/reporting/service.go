@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/files"
 	"github.com/quorate/quorate/node/internal/policy/compliance/report"
 	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -48,7 +49,7 @@ func (s *Service) Run() {
 
 // dir returns the directory for temporary files, or "" for the system's. A node often may write only to its own.
 func (s *Service) dir() string {
-	if s.log.Cfg.FS != nil {
+	if disk := (files.FS{FS: s.log.Cfg.FS}); !disk.IsOS() {
 		return ""
 	}
 	return filepath.Join(s.log.Cfg.DataDir, "reports")
