@@ -200,7 +200,7 @@ func (c *agentTestCmd) Run(ctx context.Context, con console, cl *client.Client) 
 		say(con.out, "\nagent %s is %s until %s: quorate agent certificate %s\n", c.ID, r.Earned.Tier, r.Earned.ExpiresAt.Format(time.DateOnly), c.ID)
 	}
 	if failed > 0 {
-		return api.Errorf(403, 6, "tests_failed", api.RetryNo, "agent %s failed %d of %d tests", c.ID, failed, len(r.Report.Tests)).WithHint("run `quorate help certification` for each test's requirements and a script that passes")
+		return api.Errorf(403, 6, "tests_failed", api.RetryNo, "agent %s failed %d of %d tests", c.ID, failed, len(r.Report.Tests)).WithHint("run `quorate help agent-tests` for each test's requirements and a script that passes")
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ type NewCredential struct {
 	FleetID string   `json:"fleet_id,omitempty" doc:"Restricts use to this fleet's tasks, or to agents registered in it"`
 	Agents  []string `json:"agents,omitempty" doc:"IDs of the agents that may use it, which may contain * wildcards; default all agents"`
 	While   string   `json:"while,omitempty" enum:"task,registered" doc:"task (default): usable while the agent holds a task; registered: usable while it is registered"`
-	Prices  []string `json:"prices,omitempty" doc:"Model prices per million tokens, for budgets and cost reports, as MODEL=IN/OUT/CACHED/WRITTEN; MODEL may contain * wildcards, and the last two prices are optional. The first match wins. docs/budgets.md#model-prices-and-metering lists further options"`
+	Prices  []string `json:"prices,omitempty" doc:"Model prices per million tokens, for budgets and cost reports, as MODEL=IN/OUT/CACHED/WRITTEN; MODEL may contain * wildcards, and the last two prices are optional. The first match wins. docs/reference/price-rules.md lists further options"`
 	CA      string   `json:"ca,omitempty" doc:"PEM CA certificates for verifying the origin; defaults to each node's system roots"`
 	Replace bool     `json:"replace,omitempty" doc:"Reset omitted settings to their defaults. Otherwise an existing credential keeps them"`
 	By      string   `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`

@@ -13,7 +13,7 @@ var catalogue = []string{"node/internal/problem", "node/api", "node/client", "cm
 
 func TestErrorsComeFromTheCatalogue(t *testing.T) { report(t, coded(load(t, root))) }
 
-// coded finds API errors constructed outside the catalogue, from which docs/errors.md is generated.
+// coded finds API errors constructed outside the catalogue, from which docs/reference/errors.md is generated.
 func coded(tr *tree) (found []finding) {
 	for _, f := range tr.files {
 		if f.test() || slices.ContainsFunc(catalogue, func(c string) bool { return within(f.dir(), c) }) {

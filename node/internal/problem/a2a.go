@@ -21,7 +21,7 @@ var (
 	UnknownRPCMethod = declare(entry{
 		code: "unknown_rpc_method", status: 404, layer: 2, retry: api.RetryNo,
 		meaning: "The node does not support this A2A 1.0 method.",
-		hint:    "see docs/integrations.md#a2a for the supported methods, such as SendMessage and GetTask",
+		hint:    "see docs/reference/a2a-mapping.md for the supported methods, such as SendMessage and GetTask",
 	})
 	RPCVersion = declare(entry{
 		code: "rpc_version", status: 400, layer: 2, retry: api.RetryNo,

@@ -117,7 +117,7 @@ var (
 	signatureRequired = declare(entry{
 		code: "signature_required", status: 403, layer: 2, retry: api.RetryNo,
 		meaning: "Changing an agent's key requires a signature by that key or an authenticated caller.",
-		hint:    "sign the message as described in docs/security.md and send it within a minute, or use a token for an administrator or for this agent",
+		hint:    "sign the message as described in docs/reference/signing-keys.md and send it within a minute, or use a token for an administrator or for this agent",
 	})
 )
 

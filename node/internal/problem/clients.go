@@ -64,7 +64,7 @@ var (
 	_ = declare(entry{
 		code: "tests_failed", status: 403, layer: 6, retry: api.RetryNo, local: true,
 		meaning: "The agent failed a test. It may still have qualified for a lower tier.",
-		hint:    "run quorate help certification for each test's requirements and a script that passes",
+		hint:    "run quorate help agent-tests for each test's requirements and a script that passes",
 	})
 	_ = declare(entry{
 		code: "checks_not_allowed", status: 403, layer: 6, retry: api.RetryNo, local: true,

@@ -2,7 +2,7 @@
 //
 // Each code has one entry, named after it, which gives the HTTP status, layer, retry policy, meaning
 // and fix. A service creates an error by calling Errorf on the entry, or a constructor if several
-// callers share the wording. docs/errors.md is generated from the entries. Codes created by packages
+// callers share the wording. docs/reference/errors.md is generated from the entries. Codes created by packages
 // that cannot import this one (node/api, node/client and the CLI) are declared in clients.go.
 //
 // Any package under node may import this one. It contains no policy.

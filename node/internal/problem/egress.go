@@ -58,7 +58,7 @@ var (
 	UpstreamTimeout = declare(entry{
 		code: "upstream_timeout", status: 504, layer: 2, retry: api.RetryLater,
 		meaning: "The credential's origin accepted the call but did not respond in time.",
-		hint:    "retry if the call is safe to repeat; see docs/limits.md for the timeouts",
+		hint:    "retry if the call is safe to repeat; see docs/reference/limits.md for the timeouts",
 	})
 	UpstreamAddressRefused = declare(entry{
 		code: "upstream_address_refused", status: 502, layer: 2, retry: api.RetryNo,
@@ -74,7 +74,7 @@ var (
 	callTooLarge = declare(entry{
 		code: "call_too_large", status: 413, layer: 2, retry: api.RetryNo,
 		meaning: "The body of the proxied call exceeds the size limit.",
-		hint:    "send it in parts; see docs/limits.md for the limit",
+		hint:    "send it in parts; see docs/reference/limits.md for the limit",
 	})
 	CallIncomplete = declare(entry{
 		code: "call_incomplete", status: 400, layer: 2, retry: api.RetryLater,

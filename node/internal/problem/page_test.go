@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-var goldenFlag = flag.Bool("golden", false, "write docs/errors.md")
+var goldenFlag = flag.Bool("golden", false, "write docs/reference/errors.md")
 
 const head = `# Errors
 
@@ -39,9 +39,9 @@ const head = `# Errors
 ` + "`go test ./node/internal/problem -run Page -golden`" + ` generates this page from the catalogue in ` + "`node/internal/problem`" + `.
 `
 
-// TestPageIsCurrent: docs/errors.md says what the catalogue says.
+// TestPageIsCurrent: docs/reference/errors.md says what the catalogue says.
 func TestPageIsCurrent(t *testing.T) {
-	const name = "../../../docs/errors.md"
+	const name = "../../../docs/reference/errors.md"
 	want := page(t)
 	if *goldenFlag {
 		if err := os.WriteFile(name, []byte(want), 0o644); err != nil {
@@ -50,7 +50,7 @@ func TestPageIsCurrent(t *testing.T) {
 	}
 	got, err := os.ReadFile(name)
 	if err != nil || string(got) != want {
-		t.Errorf("docs/errors.md is not what the catalogue gives (%v): go test ./node/internal/problem -run Page -golden", err)
+		t.Errorf("docs/reference/errors.md is not what the catalogue gives (%v): go test ./node/internal/problem -run Page -golden", err)
 	}
 }
 

@@ -14,7 +14,7 @@ var (
 	NotEarned = declare(entry{
 		code: "not_earned", status: 422, layer: 6, retry: api.RetryNo,
 		meaning: "The test results do not qualify for a certificate.",
-		hint:    "run quorate help certification for each test's requirements and a script that passes",
+		hint:    "run quorate help agent-tests for each test's requirements and a script that passes",
 	})
 	InvalidBlueprint = declare(entry{
 		code: "invalid_blueprint", status: 422, layer: 1, retry: api.RetryNo,

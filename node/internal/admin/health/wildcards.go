@@ -39,7 +39,7 @@ func (n *Health) checkWildcards(add route.AddCheck) {
 		add(7, "wildcards", "ok", "", "these patterns apply now, but earlier releases matched them literally: %s", firstFew(changed))
 	}
 	if len(literal) > 0 {
-		add(7, "literal wildcards", "warn", "use exact names; quorate help concepts lists where wildcards are supported", "* is not a wildcard in: %s", firstFew(literal))
+		add(7, "literal wildcards", "warn", "use exact names; quorate help wildcards lists where wildcards are supported", "* is not a wildcard in: %s", firstFew(literal))
 	}
 }
 

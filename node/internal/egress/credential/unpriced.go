@@ -169,7 +169,7 @@ func (n *Credentials) checkMetering(add route.AddCheck) {
 			add(2, "metering of credential "+x.Name, "warn", "run quorate credential put "+x.Name+" --keep --model-api API",
 				"it calls models but declares no API, so calls to unknown endpoints can pass a budget")
 		case r.EstimatedCalls >= minEstimatedCalls && r.EstimatedCalls > r.Calls/2:
-			add(2, "metering of credential "+x.Name, "warn", "add the prices of its tiers and tools, or use a gateway that states its cost; see quorate help budgets",
+			add(2, "metering of credential "+x.Name, "warn", "add the prices of its tiers and tools, or use a gateway that states its cost; see quorate help prices",
 				"%d of today's %d charges are estimates", r.EstimatedCalls, r.Calls)
 		}
 	}

@@ -59,7 +59,7 @@ type Price struct {
 //
 //	MODEL=IN/OUT[/CACHE_READ[/CACHE_WRITE[/CACHE_WRITE_1H]]] [OPTION=VALUE]...
 //
-// docs/budgets.md#model-prices-and-metering lists the options.
+// docs/reference/price-rules.md lists the options.
 func ParsePrice(rule string) (*Price, error) {
 	model, rest, _ := strings.Cut(rule, "=")
 	fields := strings.Fields(rest)

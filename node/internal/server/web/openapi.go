@@ -61,7 +61,7 @@ func openAPI(list []operation) []byte {
 	}
 	b, err := json.MarshalIndent(map[string]any{
 		"openapi": "3.1.0",
-		"info": map[string]any{"title": "Quorate", "version": "1", "description": "Coordination for fleets of AI agents. Errors are problem JSON; docs/errors.md in the source lists the codes and their fixes.",
+		"info": map[string]any{"title": "Quorate", "version": "1", "description": "Coordination for fleets of AI agents. Errors are problem JSON; docs/reference/errors.md in the source lists the codes and their fixes.",
 			"license": map[string]any{"name": "Apache 2.0", "identifier": "Apache-2.0"}},
 		"servers": []any{map[string]any{"url": "http://127.0.0.1:7700"}},
 		"paths":   paths,

@@ -84,7 +84,7 @@ func cachedPrices(fetch func(context.Context, string) (api.ModelPrice, error)) P
 	}
 }
 
-// ratesFor selects rates by the rules in docs/budgets.md#model-prices-and-metering.
+// ratesFor selects rates by the rules in docs/reference/price-rules.md.
 func ratesFor(rates []api.TokenRates, tier string, prompt uint64) (best api.TokenRates, ok bool) {
 	for _, r := range rates {
 		if r.ServiceTier == tier && (r.AboveTokens == 0 || prompt > r.AboveTokens) && (!ok || r.AboveTokens > best.AboveTokens) {
