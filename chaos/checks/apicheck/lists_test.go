@@ -1,6 +1,7 @@
 package apicheck
 
 import (
+	"fmt"
 	"go/token"
 	"go/types"
 	"os"
@@ -12,15 +13,19 @@ import (
 	"golang.org/x/exp/apidiff"
 
 	"github.com/quorate/quorate/chaos/internal/releases"
+	"github.com/quorate/quorate/ledger"
 )
 
-// TestGoldenListsKeepReleasedLines guards the routes, flags and peer messages,
+// TestGoldenListsKeepReleasedLines guards the routes, flags, peer messages and ledger encodings,
 // which apidiff does not see.
 func TestGoldenListsKeepReleasedLines(t *testing.T) {
 	for _, list := range []string{
 		"chaos/released/testdata/declarations.txt",
 		"chaos/released/testdata/routes.txt",
 		"cmd/quorate/testdata/released.txt",
+		"ledger/testdata/commands_v1.txt",
+		"ledger/testdata/records_v1.txt",
+		"ledger/testdata/records_v2.txt",
 		"node/testdata/released/messages.txt",
 	} {
 		b, err := os.ReadFile("../../../" + list)
@@ -38,6 +43,23 @@ func TestGoldenListsKeepReleasedLines(t *testing.T) {
 		}
 		if checked == 0 {
 			t.Errorf("no release has %s", list)
+		}
+	}
+}
+
+// The ledger's tests compare each format since 4 with its description, which must not even gain a line.
+func TestReleasedFormatsKeepTheirDescriptions(t *testing.T) {
+	for _, r := range releases.All {
+		if r.Format < ledger.Format4 {
+			continue
+		}
+		list := fmt.Sprintf("ledger/testdata/format%d.txt", r.Format)
+		b, err := os.ReadFile("../../../" + list)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !slices.Equal(strings.Split(strings.TrimSpace(string(b)), "\n"), r.Lines(t, list)) {
+			t.Errorf("%s differs from the file recorded for release %s: restore it, and add a new format", list, r.Commit)
 		}
 	}
 }

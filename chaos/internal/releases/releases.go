@@ -66,7 +66,8 @@ func (r Release) Source(t testing.TB) string {
 }
 
 // Binary builds the release and returns the path of its executable. With -trimpath the Go build cache
-// ignores the directory, so a second build only links.
+// ignores the directory, so a second build only links. The build inherits GOFLAGS and adds no compiler
+// flags, so it shares unchanged packages with the caller's own -trimpath builds.
 func (r Release) Binary(t testing.TB) string {
 	t.Helper()
 	dir := r.Source(t)
