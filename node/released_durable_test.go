@@ -30,25 +30,37 @@ const storedFleet = "trips"
 
 var storedNotes = strings.Repeat("a line of the notes\n", 100_000)
 
-// The backup was taken just before the nodes were killed.
+// Each backup was taken just before the nodes were killed.
 func TestReleasedBackupContinuesDurableWork(t *testing.T) {
 	t.Parallel()
+	t.Run("554ff1b", func(t *testing.T) { restoreReleasedBackup(t, "554ff1b").checkDurableWorkContinues() })
+	t.Run("e3ee4be", func(t *testing.T) { restoreReleasedBackup(t, "e3ee4be").checkFormat4WorkContinues() })
+	t.Run("e3ee4be-grown", func(t *testing.T) { restoreReleasedBackup(t, "e3ee4be-grown").checkGrownWorkContinues() })
+}
+
+func restoreReleasedBackup(t *testing.T, release string) *secureCluster {
+	t.Parallel()
 	source := t.TempDir()
-	unpack(t, "testdata/released/554ff1b.tar.zst", source)
+	unpack(t, "testdata/released/"+release+".tar.zst", source)
 	key, err := os.ReadFile(filepath.Join(source, "cluster.key"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &secureCluster{testCluster: &testCluster{t: t, dir: t.TempDir()}}
+	c := &secureCluster{testCluster: &testCluster{t: t, dir: source}}
 	t.Cleanup(c.close)
-	_, err = Restore(t.Context(), RestoreConfig{Backup: filepath.Join(source, "backup.qbk"), DataDir: filepath.Join(c.dir, "n1"),
+	restored := filepath.Join(source, "restored")
+	_, err = Restore(t.Context(), RestoreConfig{Backup: filepath.Join(source, "backup.qbk"), DataDir: restored,
 		Members: []RestoreMember{{NodeID: "n1", PeerAddr: "127.0.0.1:1"}}, ClusterKey: key, Now: time.Now()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.open(1, func(cfg *Config) { cfg.Cluster, cfg.ClusterKey = "released", key })
+	c.open(1, func(cfg *Config) {
+		cfg.Cluster = "released"
+		cfg.ClusterKey = key
+		cfg.DataDir = restored
+	})
 	c.admin = c.socket(0)
-	c.checkDurableWorkContinues()
+	return c
 }
 
 // checkDurableWorkContinues finishes the stored work with the current SDK.
@@ -107,7 +119,7 @@ func (c *secureCluster) checkDurableWorkContinues() {
 		t.Errorf("the file has %d bytes, want %d: %v", len(b), len(storedNotes), err)
 	}
 	c.eventually("the schedule fires", func() error {
-		page, err := c.admin.Tasks(ctx, api.TaskFilter{FleetID: storedFleet, Action: "tick"})
+		page, err := c.admin.Tasks(ctx, api.TaskFilter{FleetID: storedFleet, Action: "tick", States: []string{"ready"}})
 		if err == nil && len(page.Tasks) == 0 {
 			err = errors.New("no task")
 		}

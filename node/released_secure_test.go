@@ -16,26 +16,29 @@ import (
 	"github.com/quorate/quorate/node/api/socket"
 )
 
-// The data of three killed nodes of a release, with a cluster key, opens intact. Each archive
+// The data of the killed nodes of a release, with a cluster key, opens intact. Each archive
 // also has their API responses for tasks, certificates, gates, credentials, rules, tokens,
 // documents and records. A later build may only add to these responses. Each release continued
 // the cluster of the one before it.
 func TestReleasedSecureDataOpens(t *testing.T) {
 	t.Parallel()
 	for _, release := range []string{"2074e12", "688a257"} {
-		t.Run(release, func(t *testing.T) { openSecureData(t, release) })
+		t.Run(release, func(t *testing.T) { openSecureData(t, release, 3) })
 	}
-	t.Run("554ff1b", func(t *testing.T) { openSecureData(t, "554ff1b").checkDurableWorkContinues() })
+	t.Run("554ff1b", func(t *testing.T) { openSecureData(t, "554ff1b", 3).checkDurableWorkContinues() })
+	t.Run("e3ee4be", func(t *testing.T) { openSecureData(t, "e3ee4be", 3).checkFormat4WorkContinues() })
+	t.Run("e3ee4be-grown", func(t *testing.T) { openSecureData(t, "e3ee4be-grown", 5).checkGrownWorkContinues() })
 }
 
-func openSecureData(t *testing.T, release string) *secureCluster {
+func openSecureData(t *testing.T, release string, nodes int) *secureCluster {
 	t.Parallel()
 	c := &secureCluster{testCluster: &testCluster{t: t, dir: t.TempDir()}}
 	t.Cleanup(c.close)
 	unpack(t, "testdata/released/"+release+".tar.zst", c.dir)
 	var was struct {
-		Token   string         // bob's token, with the approver role
-		Answers map[string]any // by path
+		Token   string            // bob's token, with the approver role
+		Answers map[string]any    // by path
+		Zones   map[string]string // by node ID
 	}
 	key, err := os.ReadFile(filepath.Join(c.dir, "cluster.key"))
 	if err != nil {
@@ -50,9 +53,10 @@ func openSecureData(t *testing.T, release string) *secureCluster {
 	}
 	released := func(cfg *Config) {
 		cfg.Cluster, cfg.ClusterKey, cfg.AutoApprove = "released", key, []string{"deploy:auto"}
+		cfg.Zone = was.Zones[cfg.NodeID]
 	}
 	for range 2 { // the second round opens what this build wrote
-		c.open(3, released)
+		c.open(nodes, released)
 		c.awaitAPIAddrs()
 		for i := range c.nodes {
 			c.eventually(fmt.Sprintf("n%d answers as before", i+1), func() (err error) {
@@ -70,11 +74,32 @@ func openSecureData(t *testing.T, release string) *secureCluster {
 		}
 		c.close()
 	}
-	c.open(3, released)
+	c.open(nodes, released)
 	c.awaitAPIAddrs()
 	c.checkSecureDataIsUsable(was.Token)
-	c.equalLedgers()
+	c.checkReplicasAgree()
 	return c
+}
+
+// checkReplicasAgree compares the audit logs of each shard's replicas. A node may hold only some shards.
+func (c *secureCluster) checkReplicasAgree() {
+	c.t.Helper()
+	c.eventually("equal replicas", func() error {
+		heads := map[uint32]api.LedgerHead{}
+		for _, n := range c.nodes {
+			v, err := n.VerifyLedger(c.t.Context())
+			if err != nil || !v.OK {
+				c.t.Fatalf("verifying %s: %+v, %v", n.NodeID(), v.Bad, err)
+			}
+			for _, head := range v.Heads {
+				if want, ok := heads[head.Shard]; ok && head != want {
+					return fmt.Errorf("%s has %+v, want %+v", n.NodeID(), head, want)
+				}
+				heads[head.Shard] = head
+			}
+		}
+		return nil
+	})
 }
 
 // asked returns the response of node i to a request on its admin socket.
