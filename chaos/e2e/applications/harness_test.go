@@ -170,22 +170,29 @@ func findPython(t *testing.T) string {
 	return string(out)
 }
 
-// buildTypeScript compiles the SDK into a directory of its own, because other tests rebuild the checkout's copy.
-func buildTypeScript(t *testing.T, root, source string, names ...string) map[string][]string {
-	const project = "node/client/typescript/quorate"
-	sdk, dir := filepath.Join(root, project), t.TempDir()
-	tools := absolute(t, filepath.Join(checkout, project, "node_modules"))
-	tsc, typeRoots := filepath.Join(tools, ".bin/tsc"), filepath.Join(tools, "@types")
-	installed := filepath.Join(dir, "node_modules/quorate")
+const typeScriptProject = "node/client/typescript/quorate"
+
+// compileTypeScriptSDK compiles the SDK of the source tree at root into out. It returns the paths of the tools.
+func compileTypeScriptSDK(t *testing.T, root, out string) (tsc, typeRoots string) {
+	tools := absolute(t, filepath.Join(checkout, typeScriptProject, "node_modules"))
+	tsc, typeRoots = filepath.Join(tools, ".bin/tsc"), filepath.Join(tools, "@types")
 	if _, err := os.Stat(tsc); err != nil {
 		t.Skip("needs npm ci in node/client/typescript/quorate") // Node.js is not part of the Go toolchain
 	}
+	run(t, filepath.Join(root, typeScriptProject), nil, tsc, "--noCheck", "--typeRoots", typeRoots, "--outDir", out)
+	return tsc, typeRoots
+}
+
+// buildTypeScript compiles the SDK into a directory of its own, because other tests rebuild the checkout's copy.
+func buildTypeScript(t *testing.T, root, source string, names ...string) map[string][]string {
+	sdk, dir := filepath.Join(root, typeScriptProject), t.TempDir()
+	installed := filepath.Join(dir, "node_modules/quorate")
+	tsc, typeRoots := compileTypeScriptSDK(t, root, filepath.Join(installed, "dist"))
 	copyFile := func(from, to string) {
 		b, err := os.ReadFile(from)
 		must(t, err)
 		must(t, os.WriteFile(to, b, 0o600))
 	}
-	run(t, sdk, nil, tsc, "--noCheck", "--typeRoots", typeRoots, "--outDir", filepath.Join(installed, "dist"))
 	copyFile(filepath.Join(sdk, "package.json"), filepath.Join(installed, "package.json"))
 	must(t, os.WriteFile(filepath.Join(dir, "package.json"), []byte(`{"type":"module"}`), 0o600))
 	argv := []string{tsc, "--strict", "--skipLibCheck", "--module", "nodenext", "--typeRoots", typeRoots, "--types", "node"}

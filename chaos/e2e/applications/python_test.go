@@ -7,19 +7,21 @@ import (
 
 var frameworkPython = flag.String("python", "", "path of a Python that has the package openai-agents")
 
+const pythonTests = checkout + "/node/client/python/tests"
+
 func TestPythonSteps(t *testing.T) {
 	t.Parallel()
-	runPythonTests(t, findPython(t), "test_steps", "test_replay", "test_runner", "test_values", "test_history", "test_order", "test_strict")
+	runPythonSuite(t, currentBinary(t), pythonTests)
 }
 
 func TestPythonFrameworks(t *testing.T) {
 	if *frameworkPython == "" {
 		t.Skip("needs -python PATH") // the interop stage of CI installs the packages
 	}
-	runPythonTests(t, *frameworkPython, "test_frameworks")
+	runPythonTests(t, *frameworkPython, currentBinary(t), pythonTests, "test_frameworks")
 }
 
-func runPythonTests(t *testing.T, python string, modules ...string) {
-	env := startCluster(t, "--auto-approve", "pay:*").environment(t, "default")
-	run(t, "../../../node/client/python/tests", env, append([]string{python, "-m", "unittest"}, modules...)...)
+func runPythonTests(t *testing.T, python, binary, dir string, modules ...string) {
+	env := startClusterOf(t, binary, "--auto-approve", "pay:*").environment(t, "default")
+	run(t, dir, env, append([]string{python, "-m", "unittest"}, modules...)...)
 }

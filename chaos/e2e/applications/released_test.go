@@ -10,19 +10,29 @@ import (
 
 var latestRelease = releases.All[len(releases.All)-1]
 
-// TestReleasedExamples runs the examples of the latest release against this build: with that release's
+// sdkReleases are the releases that have SDKs.
+var sdkReleases = releases.All[slices.IndexFunc(releases.All, func(r releases.Release) bool { return r.Commit == "554ff1b" }):]
+
+// TestReleasedExamples runs the examples of each release against this build: with that release's
 // SDK, with the current SDK, and with the current SDK replaying the steps that the released one saved.
 func TestReleasedExamples(t *testing.T) {
 	t.Parallel()
-	root := latestRelease.Source(t)
 	c := startCluster(t)
+	for _, release := range sdkReleases {
+		t.Run(release.Commit, func(t *testing.T) { c.runReleasedExamples(t, release) })
+	}
+}
+
+func (c cluster) runReleasedExamples(t *testing.T, release releases.Release) {
+	root := release.Source(t)
 	inEachLanguage(t, func(t *testing.T, name string, build language) {
+		fleet := name + "-" + release.Commit
 		source := root + "/docs/examples/" + name
 		released := build(t, root, source, exampleNames...)
 		current := build(t, checkout, source, exampleNames...)
-		t.Run("released SDK", func(t *testing.T) { c.runExamples(t, name+"-released", released, released) })
-		t.Run("current SDK", func(t *testing.T) { c.runExamples(t, name+"-current", current, current) })
-		t.Run("upgraded SDK", func(t *testing.T) { c.runExamples(t, name+"-upgraded", released, current) })
+		t.Run("released SDK", func(t *testing.T) { c.runExamples(t, fleet+"-released", released, released) })
+		t.Run("current SDK", func(t *testing.T) { c.runExamples(t, fleet+"-current", current, current) })
+		t.Run("upgraded SDK", func(t *testing.T) { c.runExamples(t, fleet+"-upgraded", released, current) })
 	})
 }
 

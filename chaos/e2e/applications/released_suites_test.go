@@ -1,0 +1,74 @@
+package applications
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// TestReleasedSuites runs each release's own SDK tests against the current SDKs and server.
+//
+// No test is excluded, although the releases conflict outside strict mode in these:
+//   - TestFatalErrorsCannotBeIgnored expects step_differs (554ff1b) or invalid_value (e3ee4be) for a saved value of
+//     another type. The error has both codes.
+//   - test_a_proven_swap_fails and TestMismatchIsReportedUntilASwapIsProven (e3ee4be) fail a task that 554ff1b
+//     completes. They still apply, because that result is wrong.
+//   - test_a_losing_question_is_withdrawn_and_keeps_its_text (e3ee4be) applies for the same reason.
+func TestReleasedSuites(t *testing.T) {
+	t.Parallel()
+	binary := currentBinary(t)
+	for _, release := range sdkReleases {
+		t.Run(release.Commit, func(t *testing.T) {
+			clients := filepath.Join(release.Source(t), "node/client")
+			t.Run("python", func(t *testing.T) { runPythonSuite(t, binary, clients+"/python/tests") })
+			t.Run("typescript", func(t *testing.T) { runTypeScriptSuite(t, binary, clients+"/typescript/quorate") })
+			t.Run("go", func(t *testing.T) { runGoSuite(t, clients+"/durable") })
+		})
+	}
+}
+
+// filesOf returns the files that match a pattern. There must be one, so that a suite cannot pass by being empty.
+func filesOf(t *testing.T, pattern string) []string {
+	files, err := filepath.Glob(pattern)
+	if len(files) == 0 {
+		t.Fatalf("no file matches %s (%v)", pattern, err)
+	}
+	return files
+}
+
+// runPythonSuite runs the tests in dir, except those that need an agent framework.
+func runPythonSuite(t *testing.T, binary, dir string) {
+	var modules []string
+	for _, file := range filesOf(t, dir+"/test_*.py") {
+		if module := strings.TrimSuffix(filepath.Base(file), ".py"); module != "test_frameworks" {
+			modules = append(modules, module)
+		}
+	}
+	runPythonTests(t, findPython(t), binary, dir, modules...)
+}
+
+// runTypeScriptSuite compiles the current SDK into a released project, whose tests import ../dist.
+func runTypeScriptSuite(t *testing.T, binary, project string) {
+	compileTypeScriptSDK(t, checkout, filepath.Join(project, "dist"))
+	argv := slices.Concat([]string{"node", "--test"}, filesOf(t, project+"/test/*.test.mjs"))
+	run(t, project, []string{"QUORATE_BINARY=" + binary, "HOME=" + t.TempDir()}, argv...)
+}
+
+// runGoSuite replaces the tests of the current SDK with released ones. An overlay lets it use the build cache.
+func runGoSuite(t *testing.T, released string) {
+	current := absolute(t, checkout+"/node/client/durable")
+	replace := map[string]string{}
+	for _, pattern := range []string{"/*_test.go", "/*/*_test.go"} {
+		for _, file := range filesOf(t, current+pattern) {
+			replace[file] = ""
+		}
+		for _, file := range filesOf(t, released+pattern) {
+			replace[current+strings.TrimPrefix(file, released)] = file
+		}
+	}
+	overlay := filepath.Join(t.TempDir(), "overlay.json")
+	must(t, os.WriteFile(overlay, encode(map[string]any{"Replace": replace}), 0o600))
+	run(t, current, nil, "go", "test", "-vet=off", "-overlay", overlay, "./...")
+}
