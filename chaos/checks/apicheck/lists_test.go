@@ -34,6 +34,10 @@ func TestGoldenListsKeepReleasedLines(t *testing.T) {
 		}
 		now, checked := slices.Sorted(strings.SplitSeq(string(b), "\n")), 0
 		for _, r := range releases.All {
+			// Earlier fixtures were committed beside unreleased encodings. e3ee4be has all the released ones.
+			if strings.HasPrefix(list, "ledger/") && r.Format < ledger.Format4 {
+				continue
+			}
 			for _, line := range r.Lines(t, list) {
 				checked++
 				if _, found := slices.BinarySearch(now, line); !found {
