@@ -19,7 +19,7 @@ export GOFLAGS := $(COMPILE) $(filter-out $(COMPILE),$(shell $(GO) env GOFLAGS))
 VCS     = $(shell git rev-parse HEAD >/dev/null 2>&1 || echo -buildvcs=false)
 BUILD   = $(GO) build $(VCS)
 
-.PHONY: all build bin/quorate release package check-platforms test-slim test-cross smoke-cross test test-volume stress e2e e2e-short kills crew-agents race race-virtual race-real race-list lint tidy apidiff demo demo-agents bench bench-peers vet-peers check-peers chaos sim fuzz clean
+.PHONY: all build bin/quorate release package check-platforms test-slim test-cross smoke-cross test test-volume stress e2e e2e-short kills crew-agents race race-virtual race-real race-list lint tidy reference apidiff demo demo-agents bench bench-peers vet-peers check-peers chaos sim fuzz clean
 
 all: build
 
@@ -169,6 +169,10 @@ lint:
 # Source checks: import graph, ledger purity, size limits and banned words.
 tidy:
 	$(GO) test -count=1 -vet=off ./chaos/checks/...
+
+# Regenerates the pages of docs/reference that are marked DO NOT EDIT.
+reference:
+	$(TEST) -count=1 -run '^TestReference' ./cmd/quorate ./node/internal/admin/health ./node/internal/problem ./node/internal/server/catalog ./node/internal/server/mcp -args -golden
 
 # Compares the API and the golden lists with the release commits.
 apidiff:

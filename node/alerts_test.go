@@ -61,6 +61,7 @@ func TestAlertsAndDashboard(t *testing.T) {
 			Rules []struct {
 				Alert, Expr string
 				Labels      struct{ Severity string }
+				Annotations map[string]string
 			}
 		}
 	}
@@ -77,7 +78,9 @@ func TestAlertsAndDashboard(t *testing.T) {
 		t.Fatal(err)
 	}
 	queries, page := map[string]string{}, readDoc(t, "reference/alert-rules.md")
+	annotations := map[string]map[string]string{}
 	for _, r := range rules.Groups[0].Rules {
+		annotations[r.Alert] = r.Annotations
 		queries[r.Alert] = r.Expr
 		if !strings.Contains(page, "| `"+r.Alert+"` | "+r.Labels.Severity+" |") {
 			t.Errorf("docs/reference/alert-rules.md does not explain %s (%s)", r.Alert, r.Labels.Severity)
@@ -104,7 +107,7 @@ func TestAlertsAndDashboard(t *testing.T) {
 			}
 		}
 	}
-	t.Run("promtool", func(t *testing.T) { promtool(t, seriesOf(got), drawn) })
+	t.Run("promtool", func(t *testing.T) { promtool(t, seriesOf(got), drawn, annotations) })
 }
 
 func readDoc(t *testing.T, name string) string {
@@ -134,7 +137,7 @@ func seriesOf(scrape string) map[string]string {
 
 // promtool evaluates the rules and queries on metrics that are constant for a day. Every query must
 // return data, and each alert must fire only when its metrics change.
-func promtool(t *testing.T, healthy map[string]string, queries []string) {
+func promtool(t *testing.T, healthy map[string]string, queries []string, annotations map[string]map[string]string) {
 	program, err := exec.LookPath("promtool")
 	if err != nil {
 		t.Skip("promtool is not installed: apt-get install prometheus") // optional tool
@@ -161,10 +164,12 @@ func promtool(t *testing.T, healthy map[string]string, queries []string) {
 		quiet = append(quiet, object{"eval_time": "25h", "alertname": a.name, "exp_alerts": []object{}})
 		labels := map[string]string{"severity": regexp.MustCompile(`(?s)` + a.name + `\n.*?severity: (\w+)`).FindStringSubmatch(readDoc(t, "alerts.yaml"))[1]}
 		maps.Copy(labels, a.labels)
+		expanded := maps.Clone(annotations[a.name])
+		expanded["summary"] = a.summary
 		series := maps.Clone(healthy)
 		maps.Copy(series, a.metrics)
 		tests = append(tests, object{"interval": interval, "input_series": input(series), "alert_rule_test": []object{{"eval_time": "25h", "alertname": a.name,
-			"exp_alerts": []object{{"exp_labels": labels, "exp_annotations": map[string]string{"summary": a.summary}}}}}})
+			"exp_alerts": []object{{"exp_labels": labels, "exp_annotations": expanded}}}}})
 	}
 	tests = append(tests, object{"interval": interval, "input_series": input(healthy), "promql_expr_test": asked, "alert_rule_test": quiet})
 	b, err := json.Marshal(object{"rule_files": []string{rules}, "evaluation_interval": interval, "tests": tests}) // JSON is YAML

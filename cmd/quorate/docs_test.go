@@ -2,8 +2,6 @@ package main
 
 import (
 	"errors"
-	"flag"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -19,8 +17,6 @@ import (
 	"github.com/quorate/quorate/docs"
 )
 
-var rewrite = flag.Bool("rewrite", false, "update generated files instead of comparing them")
-
 // newGrammar returns the command-line parser. It calls helped after printing help.
 func newGrammar(t *testing.T, helped func(int)) *kong.Kong {
 	t.Helper()
@@ -29,57 +25,6 @@ func newGrammar(t *testing.T, helped func(int)) *kong.Kong {
 		t.Fatal(err)
 	}
 	return k
-}
-
-// TestConfigurationPage checks that the flag table in docs/api.md#configuration is up to date.
-func TestConfigurationPage(t *testing.T) {
-	const path, begin, end = "../../docs/api.md", "<!-- flags of start: generated -->\n", "<!-- end -->"
-	page, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	head, rest, ok := strings.Cut(string(page), begin)
-	table, tail, closed := strings.Cut(rest, end)
-	if !ok || !closed {
-		t.Fatalf("%s lacks the markers for the flag table", path)
-	}
-	want := flagTable(newGrammar(t, nil), "start")
-	switch {
-	case table == want:
-	case *rewrite:
-		if err := os.WriteFile(path, []byte(head+begin+want+end+tail), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	default:
-		t.Error("docs/api.md#configuration is out of date: go test ./cmd/quorate -run ConfigurationPage -rewrite")
-	}
-}
-
-// flagTable returns a Markdown table of a command's flags.
-func flagTable(k *kong.Kong, command string) string {
-	var b strings.Builder
-	b.WriteString("| Flag | Environment | Default | Meaning |\n|---|---|---|---|\n")
-	for _, f := range find(k.Model.Node, command).Flags {
-		if f.Hidden || f.Name == "help" {
-			continue
-		}
-		name, def := "--"+f.Name, f.Default
-		switch {
-		case f.PlaceHolder != "" && strings.Trim(f.PlaceHolder[:1], "0123456789") == "": // a numeric placeholder is the default
-			def = f.PlaceHolder
-		case f.PlaceHolder != "":
-			name += " " + f.PlaceHolder
-		}
-		env := ""
-		if len(f.Envs) > 0 {
-			env = "`" + strings.Join(f.Envs, "`, `") + "`"
-		}
-		if def != "" {
-			def = "`" + def + "`"
-		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", name, env, def, strings.ReplaceAll(f.Help, "|", `\|`))
-	}
-	return b.String()
 }
 
 // find returns the command at a path of names, or nil.
@@ -95,7 +40,7 @@ func find(n *kong.Node, names ...string) *kong.Node {
 }
 
 var (
-	codeBlock = regexp.MustCompile("(?ms)^```\n(.*?)^```$")
+	codeBlock = regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```$")
 	codeSpan  = regexp.MustCompile("`([^`\n]+)`")
 	// unfinished matches parse errors about missing flags or values.
 	unfinished = regexp.MustCompile(`^missing flags|got "EOL"`)
@@ -108,8 +53,12 @@ func TestCommandsInDocs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	reference, err := filepath.Glob("../../docs/reference/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
 	parsed, g := 0, newDocsGrammar(t)
-	for _, path := range append(pages, "../../README.md") {
+	for _, path := range slices.Concat(pages, reference, []string{"../../README.md"}) {
 		page, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
@@ -122,7 +71,10 @@ func TestCommandsInDocs(t *testing.T) {
 			}
 		}
 		for _, m := range codeBlock.FindAllStringSubmatch(string(page), -1) {
-			for line := range strings.Lines(strings.ReplaceAll(m[1], "&&", "\n")) {
+			if m[1] != "" {
+				continue // a program, a script or a tutorial
+			}
+			for line := range strings.Lines(strings.ReplaceAll(m[2], "&&", "\n")) {
 				check(strings.TrimSpace(line), false)
 			}
 		}

@@ -11,7 +11,7 @@
 //
 //  1. Declare an entry in the matching file of node/internal/problem. Services call its Errorf, as in
 //     problem.BadParameter.Errorf(…), never api.Errorf. Add a constructor only if several callers share the wording.
-//  2. Regenerate the reference page with "go test ./node/internal/problem -run Page -golden".
+//  2. Regenerate the reference page with "make reference".
 //
 // node/api, node/client and cmd/quorate cannot import that package. They call api.Errorf, and their codes are listed
 // in its clients.go.

@@ -3,17 +3,14 @@ package problem
 import (
 	"cmp"
 	"encoding/json"
-	"flag"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/refpage"
 )
-
-var goldenFlag = flag.Bool("golden", false, "write docs/reference/errors.md")
 
 const head = `# Errors
 
@@ -35,23 +32,10 @@ const head = `# Errors
 | ` + "`no`" + ` | Change the request. The same request will fail again. |
 | ` + "`later`" + ` | Retry after a delay. The request had no effect. |
 | ` + "`same_key`" + ` | Retry with the same idempotency key or epoch. The request may have taken effect, but is never applied twice. If it had no key, check the outcome before you retry. |
-
-` + "`go test ./node/internal/problem -run Page -golden`" + ` generates this page from the catalogue in ` + "`node/internal/problem`" + `.
 `
 
-// TestPageIsCurrent: docs/reference/errors.md says what the catalogue says.
-func TestPageIsCurrent(t *testing.T) {
-	const name = "../../../docs/reference/errors.md"
-	want := page(t)
-	if *goldenFlag {
-		if err := os.WriteFile(name, []byte(want), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	got, err := os.ReadFile(name)
-	if err != nil || string(got) != want {
-		t.Errorf("docs/reference/errors.md is not what the catalogue gives (%v): go test ./node/internal/problem -run Page -golden", err)
-	}
+func TestReferenceErrors(t *testing.T) {
+	refpage.Check(t, "../../../docs/reference/errors.md", page(t))
 }
 
 func page(t *testing.T) string {

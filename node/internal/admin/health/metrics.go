@@ -248,7 +248,7 @@ func (g gauges) waits(gauge gaugeFunc, queue map[string]*lease.TableCounts) {
 
 // Metrics of queued tasks and of agents.
 var (
-	descQueue    = prometheus.NewDesc("quorate_l5_queue_length", "Queued, leased or delayed tasks per capability in the shards that this node leads. Beyond 32 actions or 8 targets per action, the rest are grouped under a wildcard (*).", []string{"capability", "phase"}, nil)
+	descQueue    = prometheus.NewDesc("quorate_l5_queue_length", "Queued, leased or delayed tasks per capability in the shards that this node leads. Beyond 32 actions or 8 targets per action, the rest are grouped as *:* or ACTION:*.", []string{"capability", "phase"}, nil)
 	descOldest   = prometheus.NewDesc("quorate_l5_oldest_waiting_seconds", "Time since the oldest unassigned task became ready, in the shards that this node leads.", nil, nil)
 	descUnserved = prometheus.NewDesc("quorate_l5_tasks_without_agent", "Ready tasks without a healthy, capable agent, in the shards that this node leads.", nil, nil)
 	descApproval = prometheus.NewDesc("quorate_l7_oldest_approval_seconds", "Age of the oldest task awaiting approval, in the shards that this node leads.", nil, nil)

@@ -126,8 +126,8 @@ func (n *Credentials) checkBudgets(add route.AddCheck) {
 }
 
 var (
-	descLimit = prometheus.NewDesc("quorate_l2_budget_limit", "A limit of a budget. Only the control shard's leader reports it.", []string{"budget", "limit"}, nil)
-	descUsed  = prometheus.NewDesc("quorate_l2_budget_used", "The amount of a budget's limit that is used; for a limit per agent or task, the highest.", []string{"budget", "limit"}, nil)
+	descLimit = prometheus.NewDesc("quorate_l2_budget_limit", "A limit of a budget, such as money_per_day. Only the control shard's leader reports it.", []string{"budget", "limit"}, nil)
+	descUsed  = prometheus.NewDesc("quorate_l2_budget_used", "The amount of a budget's limit that is used; for a limit per agent or task, the highest. Only the control shard's leader reports it.", []string{"budget", "limit"}, nil)
 )
 
 // budgetMetrics exports one series per limit of a budget, so [ledger.MaxBudgets] bounds their number.

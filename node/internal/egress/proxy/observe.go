@@ -59,17 +59,17 @@ type usageMetrics struct {
 }
 
 func newUsageMetrics(r prometheus.Registerer) *usageMetrics {
-	counter := func(name, help string, more ...string) *prometheus.CounterVec {
-		v := prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, append([]string{"fleet", "credential", "model"}, more...))
+	counter := func(name, help string, labels ...string) *prometheus.CounterVec {
+		v := prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
 		r.MustRegister(v)
 		return v
 	}
 	m := &usageMetrics{series: map[usageLabels]*usageSeries{}, byCredential: map[string]int{},
-		calls:     counter("quorate_l2_proxy_calls_total", "Calls that this node proxied."),
-		tokens:    counter("quorate_l2_proxy_tokens_total", "Model tokens of the calls that this node proxied; direction is input or output.", "direction"),
-		cost:      counter("quorate_l2_proxy_cost_total", "Cost of the calls that this node proxied, in the currency of the prices."),
-		estimated: counter("quorate_l2_proxy_estimated_cost_total", "The part of that cost whose usage the origin did not report."),
-		unpriced:  counter("quorate_l2_proxy_unpriced_cost_total", "The part of that cost whose model has no price.")}
+		calls:     counter("quorate_l2_proxy_calls_total", "Calls that this node proxied.", "fleet", "credential", "model"),
+		tokens:    counter("quorate_l2_proxy_tokens_total", "Model tokens of the calls that this node proxied; direction is input or output.", "fleet", "credential", "model", "direction"),
+		cost:      counter("quorate_l2_proxy_cost_total", "Cost of the calls that this node proxied, in the currency of the prices.", "fleet", "credential", "model"),
+		estimated: counter("quorate_l2_proxy_estimated_cost_total", "The part of the proxied calls' cost whose usage the origin did not report.", "fleet", "credential", "model"),
+		unpriced:  counter("quorate_l2_proxy_unpriced_cost_total", "The part of the proxied calls' cost whose model has no price.", "fleet", "credential", "model")}
 	m.of(usageLabels{meter.Other, meter.Other, meter.Other}) // the metrics exist before the first call
 	return m
 }

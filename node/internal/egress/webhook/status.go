@@ -77,8 +77,8 @@ func (n *Service) Check(_ context.Context, add route.AddCheck) {
 }
 
 var (
-	failedDesc   = prometheus.NewDesc("quorate_l2_webhook_failed_events", "Events that a webhook has not accepted, by state: retrying or dead.", []string{"webhook", "state"}, nil)
-	lostDesc     = prometheus.NewDesc("quorate_l2_webhook_lost_events_total", "Events that can no longer be delivered to a webhook.", []string{"webhook"}, nil)
+	failedDesc   = prometheus.NewDesc("quorate_l2_webhook_failed_events", "Events that a webhook has not accepted, by state: retrying or dead. All nodes report the same value.", []string{"webhook", "state"}, nil)
+	lostDesc     = prometheus.NewDesc("quorate_l2_webhook_lost_events_total", "Events that can no longer be delivered to a webhook. All nodes report the same value.", []string{"webhook"}, nil)
 	disabledDesc = prometheus.NewDesc("quorate_l2_webhook_disabled", "1 if a webhook is disabled because its receiver responded with 410.", []string{"webhook"}, nil)
 )
 

@@ -1,0 +1,86 @@
+package catalog_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/refpage"
+	"github.com/quorate/quorate/node/internal/server/catalog"
+)
+
+const kindsIntroduction = `# Kinds of apply and export
+
+These are the kinds of object in [configuration files](../apply.md), in the order in which they are written. Their fields are those of the [HTTP API](../api.md). Status fields are ignored, and are not listed here.
+`
+
+// kindSummaries links each kind to its guide, and states the rules that its declaration does not show.
+var kindSummaries = map[string]string{
+	"autonomy":       "A fleet's [trust requirement](../trust.md).",
+	"binding":        "The [rule packs](../compliance.md) of a fleet, each as `ID@version`. `packs: []` unbinds the fleet.",
+	"budget":         "A [budget](../budgets.md).",
+	"certification":  "The [certificates](../certification.md) that a fleet requires. Requirements that expire are not managed.",
+	"credential":     "A [credential](../credentials.md) for outbound calls.",
+	"fleet":          "A declared [fleet](../fleets.md).",
+	"fleet_settings": "The settings for all [fleets](../fleets.md).",
+	"gate":           "A [quality gate](../quality.md).",
+	"growth":         "The limit on [adding shards](../scaling.md#growth-add-shards). It is exported once it has been set.",
+	"limit":          "A [concurrency or rate limit](../rate-limits.md).",
+	"pack": "A [rule pack](../compliance.md). Its name is the `ID@version` in its text, and versions are immutable. " +
+		"Give one of `text`, `text_file` and `builtin`, such as `soc2-basics@1.1.0`, or `soc2-basics` for the latest version.",
+	"record_retention": "The retention of a fleet's [audit records](../audit.md).",
+	"replication":      "The [replication factor](../scaling.md#replication-factor). It is exported once it has been set.",
+	"reservation_rule": "A fleet's rules for [reservations](../reservations.md).",
+	"retention":        "The [retention](../disk.md) of a fleet's finished tasks and idempotency keys.",
+	"schedule":         "A [schedule](../schedules.md). An omitted `paused` keeps the stored value.",
+	"webhook":          "A [webhook](../webhooks.md).",
+	"webhook_host":     "An entry of the webhooks' [host allowlist](../webhooks.md#host-allowlist).",
+}
+
+func TestReferenceApplyKinds(t *testing.T) {
+	var b strings.Builder
+	b.WriteString(kindsIntroduction)
+	for _, kind := range catalog.New(nil).Kinds() {
+		summary := kindSummaries[kind.Name]
+		if summary == "" {
+			t.Errorf("add the kind %s to kindSummaries", kind.Name)
+		}
+		fmt.Fprintf(&b, "\n## Kind %s\n\n%s\n\n- %s\n", kind.Name, summary, strings.Join(kindRules(kind), "\n- "))
+		b.WriteString(refpage.Header("Field", "Meaning"))
+		for _, field := range text.Fields(kind.Type) {
+			if !slices.Contains(kind.ReadOnly, field.Key) && field.Key != kind.Secret {
+				b.WriteString(refpage.Row(refpage.Code(field.Key), field.Tag.Get("doc")))
+			}
+		}
+	}
+	refpage.Check(t, "../../../../docs/reference/apply-kinds.md", b.String())
+}
+
+// kindRules returns a sentence for each rule in a kind's declaration.
+func kindRules(kind *ops.Managed) []string {
+	rules := []string{"A cluster has only one."}
+	if len(kind.Key) > 0 {
+		rules[0] = "Identified by " + refpage.Code(kind.Key...) + "."
+	}
+	for _, pair := range kind.Defaults {
+		field, source := pair[0], pair[1]
+		if source == "" {
+			rules = append(rules, fmt.Sprintf("`%s` is required.", field))
+		} else {
+			rules = append(rules, fmt.Sprintf("`%s` defaults to `%s`.", field, source))
+		}
+	}
+	for _, field := range kind.Explicit {
+		rules = append(rules, fmt.Sprintf("A file must state `%s` if the stored object has it.", field))
+	}
+	if kind.Secret != "" {
+		rules = append(rules, fmt.Sprintf("Give its secret as `%s_env` or `%[1]s_file`.", kind.Secret))
+	}
+	if kind.Remove == "" {
+		rules = append(rules, "It is never pruned.")
+	}
+	return rules
+}
