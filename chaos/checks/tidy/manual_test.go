@@ -7,32 +7,105 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/chaos/internal/releases"
 )
 
+// Limits in words, as counted by wc -w.
 const (
-	maxPages     = 35
-	maxPageWords = 6000 // as counted by wc -w
+	maxGuideWords   = 45000
+	maxPageWords    = 2500  // one page of the guide
+	maxWrittenWords = 68000 // all Markdown that is not generated
+	maxOpeningWords = 120   // before the first example of a guide page
 )
+
+// manualIndex lists the pages. It is not part of the guide.
+const manualIndex = "docs/README.md"
+
+var (
+	guidePage     = regexp.MustCompile(`^docs/[a-z0-9-]+\.md$`)
+	generatedPage = regexp.MustCompile(`(?m)^<!-- .*DO NOT EDIT.* -->$`)
+	// historyPage matches the pages that may name a release or a format.
+	historyPage = regexp.MustCompile(`^docs/(upgrades|benchmarks|contributing|reference/upgrade-.*)\.md$`)
+)
+
+// writtenPages returns the Markdown files that are not generated, by path from the root.
+func writtenPages(t *testing.T) map[string]string {
+	t.Helper()
+	pages := map[string]string{}
+	err := fs.WalkDir(os.DirFS(root), ".", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil || name == ".":
+			return err
+		case d.IsDir() && d.Name() == "node_modules":
+			return fs.SkipDir
+		case d.IsDir():
+			return enter(root, filepath.Join(root, name), d.Name())
+		case !strings.HasSuffix(name, ".md"):
+			return nil
+		}
+		text, err := os.ReadFile(filepath.Join(root, name))
+		if !generatedPage.Match(text) {
+			pages[name] = string(text)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return pages
+}
 
 func TestManualIsShort(t *testing.T) {
-	pages, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
-	if err != nil || len(pages) == 0 || len(pages) > maxPages {
-		t.Errorf("the manual has %d pages; the limit is %d (%v)", len(pages), maxPages, err)
-	}
-	for _, p := range pages {
-		page, err := os.ReadFile(p)
-		if err != nil {
-			t.Fatal(err)
+	guide, written := 0, 0
+	for name, text := range writtenPages(t) {
+		words := len(strings.Fields(text))
+		written += words
+		if !guidePage.MatchString(name) {
+			continue
 		}
-		words := len(strings.Fields(string(page)))
-		if words > maxPageWords && filepath.Base(p) != "errors.md" { // generated, with a row per code
-			t.Errorf("%s has %d words; the limit is %d", p, words, maxPageWords)
+		guide += words
+		if words > maxPageWords {
+			t.Errorf("%s has %d words; the limit is %d", name, words, maxPageWords)
+		}
+	}
+	t.Logf("%d words in the guide, %d in all written Markdown", guide, written)
+	if guide == 0 || guide > maxGuideWords {
+		t.Errorf("the guide has %d words, want 1 to %d", guide, maxGuideWords)
+	}
+	if written > maxWrittenWords {
+		t.Errorf("the written Markdown has %d words; the limit is %d", written, maxWrittenWords)
+	}
+}
+
+func TestGuidePagesOpenWithAnExample(t *testing.T) {
+	for name, text := range writtenPages(t) {
+		opening, _, found := strings.Cut(text, "\n```")
+		early := found && len(strings.Fields(opening)) <= maxOpeningWords
+		if guidePage.MatchString(name) && !early {
+			t.Errorf("%s has no code block within its first %d words", name, maxOpeningWords)
+		}
+	}
+}
+
+func TestManualStatesThePresent(t *testing.T) {
+	pattern := `\b[Ff]ormats? \d`
+	for _, release := range releases.All {
+		pattern += "|" + release.Commit
+	}
+	history := regexp.MustCompile(pattern)
+	for name, text := range writtenPages(t) {
+		if !within(name, "docs") || name == manualIndex || historyPage.MatchString(name) {
+			continue
+		}
+		if found := history.FindString(text); found != "" {
+			t.Errorf("%s names %q; move the fact to docs/upgrades.md", name, found)
 		}
 	}
 }
 
 var (
-	manualReference = regexp.MustCompile(`\b(docs/[a-z0-9-]+\.md)(?:#([\w-]+))?`)
+	manualReference = regexp.MustCompile(`\b(docs/(?:reference/)?[a-z0-9-]+\.md)(?:#([\w-]+))?`)
 	sourceFile      = regexp.MustCompile(`\.(go|py|ts|js|html|json|yaml|txt|sh|service)$`)
 )
 
