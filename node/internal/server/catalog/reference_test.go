@@ -2,6 +2,7 @@ package catalog_test
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -43,7 +44,8 @@ var kindSummaries = map[string]string{
 func TestReferenceApplyKinds(t *testing.T) {
 	var b strings.Builder
 	b.WriteString(kindsIntroduction)
-	for _, kind := range catalog.New(nil).Kinds() {
+	table := catalog.New(nil)
+	for _, kind := range table.Kinds() {
 		summary := kindSummaries[kind.Name]
 		if summary == "" {
 			t.Errorf("add the kind %s to kindSummaries", kind.Name)
@@ -52,7 +54,7 @@ func TestReferenceApplyKinds(t *testing.T) {
 		b.WriteString(refpage.Header("Field", "Meaning"))
 		for _, field := range text.Fields(kind.Type) {
 			if !slices.Contains(kind.ReadOnly, field.Key) && field.Key != kind.Secret {
-				b.WriteString(refpage.Row(refpage.Code(field.Key), field.Tag.Get("doc")))
+				b.WriteString(refpage.Row(refpage.Code(field.Key), fieldMeaning(field, table.Named(kind.Put).In)))
 			}
 		}
 	}
@@ -83,4 +85,16 @@ func kindRules(kind *ops.Managed) []string {
 		rules = append(rules, "It is never pruned.")
 	}
 	return rules
+}
+
+// fieldMeaning returns a field's description. It prefers the one in the request that writes the object.
+func fieldMeaning(field text.Field, request reflect.Type) string {
+	if request != nil {
+		for _, written := range text.Fields(request) {
+			if doc := written.Tag.Get("doc"); written.Key == field.Key && doc != "" {
+				return doc
+			}
+		}
+	}
+	return field.Tag.Get("doc")
 }
