@@ -3,7 +3,7 @@ package docs
 
 import "embed"
 
-// Pages holds the Markdown pages, by file name.
+// Pages holds the Markdown pages, by path. README.md lists them.
 //
-//go:embed *.md
+//go:embed *.md reference/*.md
 var Pages embed.FS

@@ -372,6 +372,9 @@ func (s *session) run(steps []step) error {
 	return nil
 }
 
+// waitReason matches the lines that a command prints only if it is slow.
+var waitReason = regexp.MustCompile(`(?m)^(waiting for|retrying after an error:) .*\n`)
+
 // execute runs a command in the main shell and checks its output and exit status.
 func (s *session) execute(st step) (got string, err error) {
 	sh, timeout := s.shell(""), time.After(stepTimeout)
@@ -380,7 +383,7 @@ func (s *session) execute(st step) (got string, err error) {
 		if got, err = sh.read(timeout, func(out string) bool { return strings.Contains(out, exitMarker) }); err != nil {
 			return got, err
 		}
-		got, status, _ := strings.Cut(got, exitMarker)
+		got, status, _ := strings.Cut(waitReason.ReplaceAllString(got, ""), exitMarker)
 		if failed := status != "0\n"; failed == strings.Contains("\n"+st.text, "\nquorate: ") && s.accept(st.text, got) {
 			return got, nil
 		}

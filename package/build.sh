@@ -20,7 +20,9 @@ install -D -m 644 package/quorate.service "$shared/lib/systemd/system/quorate.se
 install -D -m 644 package/quorate.yaml "$shared/etc/quorate/quorate.yaml"
 install -m 644 package/debian/copyright "$doc/copyright"
 install -m 644 package/debian/overrides "$shared/usr/share/lintian/overrides/quorate"
-install -m 644 docs/*.md "$doc"
+install -m 644 docs/*.md docs/*.svg docs/*.png docs/alerts.yaml docs/dashboard.json "$doc"
+install -D -m 644 -t "$doc/reference" docs/reference/*.md
+install -D -m 644 -t "$doc/examples" docs/examples/README.md
 "$quorate" manual "$shared/usr/share/man/man1"
 gzip -9n "$shared"/usr/share/man/man1/*
 for shell in bash:bash-completion/completions/quorate zsh:zsh/vendor-completions/_quorate fish:fish/vendor_completions.d/quorate.fish; do

@@ -148,7 +148,9 @@ func (c *blueprintVerifyCmd) runChecks(ctx context.Context, cl *client.Client) (
 	if err != nil {
 		return "", err
 	}
+	done := explainTaskWait(ctx, cl, v.TaskID)
 	t, err := cl.Wait(ctx, v.TaskID)
+	done()
 	if err == nil && t.State != "completed" {
 		err = notRun("agent %s did not run the checks: task %s is %s: %s", c.Agent, t.TaskID, t.State, dash(t.LastError))
 	}

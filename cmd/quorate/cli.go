@@ -71,7 +71,7 @@ type cli struct {
 	Hook       hookCmd       `cmd:"" help:"Handle coding agent and git hooks."`
 	Completion completionCmd `cmd:"" help:"Print a shell completion script."`
 	Version    versionCmd    `cmd:"" help:"Print the version."`
-	Help       helpCmd       `cmd:"" help:"Show help for a command, a documentation page or an error code."`
+	Help       helpCmd       `cmd:"" help:"Search the manual, or show a page, a command or an error code."`
 
 	Complete completeCmd `cmd:"" hidden:"" help:"List completions for the last word. Used by the shell completion scripts."`
 	Manual   manualCmd   `cmd:"" hidden:"" help:"Generate man pages."`

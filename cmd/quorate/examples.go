@@ -276,5 +276,5 @@ var examples = map[string][]string{
 		"quorate completion fish | source",
 	},
 	"version": {"quorate version --json"},
-	"help":    {"quorate help task why", "quorate help concepts", "quorate help no_leader"},
+	"help":    {"quorate help task why", "quorate help concepts", "quorate help no_leader", "quorate help 'dead letter'", "quorate help --all start"},
 }

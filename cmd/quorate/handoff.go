@@ -50,6 +50,7 @@ func (f *heldFlags) fill(ctx context.Context, cl *client.Client, task string) er
 		return nil
 	}
 	t, err := cl.Task(ctx, task, 0)
+	defer explainWait(ctx, "an agent to lease task %s", task)()
 	for end := time.Now().Add(holderTimeout); err == nil && f.AgentID+t.AgentID == "" && t.CompletedAt == nil && time.Now().Before(end) && ctxtime.Sleep(ctx, holderTimeout/20); {
 		t, err = cl.Task(ctx, task, 0)
 	}
@@ -115,6 +116,7 @@ func (c *handoffGiveCmd) Run(ctx context.Context, con console, cl *client.Client
 	if err != nil {
 		release()
 	}
+	defer explainWait(ctx, "the recipient to accept or refuse handoff %s", h.HandoffID)()
 	for err == nil && c.Wait && h.Open() && ctx.Err() == nil {
 		h, err = cl.Handoff(ctx, h.HandoffID, time.Minute)
 	}

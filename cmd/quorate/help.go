@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -40,7 +41,7 @@ func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 	if command == nil {
 		command = ctx.Model.Node
 		writeOverview(&b, command)
-	} else if err := kong.DefaultHelpPrinter(options, ctx); err != nil {
+	} else if err := printBriefHelp(options, ctx, &b); err != nil {
 		return err
 	}
 	if list := examplesOf(command); len(list) > 0 {
@@ -94,7 +95,8 @@ func (versionFlag) BeforeReset(app *kong.Kong) error {
 }
 
 type helpCmd struct {
-	Topic []string `arg:"" optional:"" help:"Command (task why), documentation page (concepts) or error code (no_leader). Omit it to list the pages."`
+	Topic []string `arg:"" optional:"" help:"Command (task why), page (concepts), section (retries/retry-a-step), error code (no_leader) or words to search for. Omit it to list the pages."`
+	All   bool     `env:"-" help:"Show a command's whole description, and every flag with its environment variable."`
 }
 
 // helpOn rewrites "help COMMAND" to "COMMAND --help".
@@ -113,20 +115,38 @@ func helpOn(parser *kong.Kong, args []string) []string {
 	return append(slices.Clone(args[1:]), "--help")
 }
 
-// Run shows a documentation page, the description of an error code, or the list of pages.
-func (c *helpCmd) Run(con console) error {
+// Run shows the list of pages, a page, a section or an error code, and otherwise searches the manual.
+func (c *helpCmd) Run(con console, app *kong.Kong) error {
+	if c.All {
+		return printFullHelp(app, c.Topic)
+	}
+	searcher := newSearcher(con.out)
 	if len(c.Topic) == 0 {
-		say(con.out, "Use `quorate help COMMAND` for a command's flags and `quorate help CODE` for an error code.\nUse `quorate help PAGE` to read a page below. A name in parentheses shows one section.\n")
-		_, err := io.WriteString(con.out, manual.Contents(docs.Pages, columns(con.out)))
+		say(con.out, "Use `quorate help WORD...` to search, or to read a page below.\nIt also takes a command, a section's heading or an error code.\n")
+		_, err := io.WriteString(con.out, searcher.Contents())
 		return err
 	}
-	name := strings.ToLower(strings.Join(c.Topic, "-"))
-	text, found := manual.Topic(docs.Pages, name, columns(con.out))
+	query := strings.Join(c.Topic, " ")
+	text, found := manual.Topic(docs.Pages, strings.ToLower(strings.Join(strings.Fields(query), "-")), searcher.Width)
 	if !found {
-		return usageError{fmt.Errorf("no help on %q: not a command, page or error code; run `quorate help` to list the pages", strings.Join(c.Topic, " "))}
+		text, found = searcher.Search(query)
+	}
+	if !found {
+		return usageError{fmt.Errorf("no help on %q; try fewer or other words, or run `quorate help` to list the pages", query)}
 	}
 	_, err := io.WriteString(con.out, text)
 	return err
+}
+
+// newSearcher returns a searcher of the embedded manual whose output fits w.
+func newSearcher(w io.Writer) manual.Searcher {
+	s := manual.Searcher{Pages: docs.Pages, Width: columns(w)}
+	for f := range reflect.TypeFor[cli]().Fields() { // kong's model may contain only the selected command
+		if _, isCommand := f.Tag.Lookup("cmd"); isCommand {
+			s.Commands = append(s.Commands, strings.ToLower(f.Name))
+		}
+	}
+	return s
 }
 
 // columns returns the width at which to wrap text for w.

@@ -6,6 +6,9 @@ import (
 	"testing"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/manual"
+	"github.com/quorate/quorate/docs"
 )
 
 // helpOf returns the output of a command's --help.
@@ -84,6 +87,39 @@ func TestOverview(t *testing.T) {
 			if strings.Contains(commands, "\n  "+sub.Path()+" ") == sub.Hidden {
 				t.Errorf("%s (hidden %t) in the help of %s:\n%s", sub.Path(), sub.Hidden, c.Name, commands)
 			}
+		}
+	}
+}
+
+func TestCommandHelpIsShort(t *testing.T) {
+	const maxRows = 80
+	unwanted := regexp.MustCompile(`=(U?INT|FLOAT)\b|--patience=|--config=`)
+	for _, c := range newGrammar(t, nil).Model.Leaves(true) {
+		help := helpOf(t, commandName(c))
+		if rows := strings.Count(help, "\n"); rows > maxRows {
+			t.Errorf("%s: %d lines, want at most %d; add it to mainFlags or briefParagraphs", c.Path(), rows, maxRows)
+		}
+		if found := unwanted.FindString(help); found != "" {
+			t.Errorf("%s: the help contains %q, a Go type or a shared flag's description", c.Path(), found)
+		}
+		for _, f := range c.Flags {
+			if !f.Hidden && !strings.Contains(strings.ReplaceAll(help, "[no-]", ""), "--"+f.Name) {
+				t.Errorf("%s: the help does not name --%s", c.Path(), f.Name)
+			}
+		}
+		for name := range strings.FieldsSeq(mainFlags[c.Path()]) {
+			if !hasFlag(c.Flags, name) {
+				t.Errorf("%s: mainFlags lists the unknown flag --%s", c.Path(), name)
+			}
+		}
+	}
+}
+
+func TestCommandHelpNamesItsPage(t *testing.T) {
+	for _, c := range newGrammar(t, nil).Model.Children {
+		_, isPage := manual.Topic(docs.Pages, c.Name+".md", 80)
+		if isPage && !strings.Contains(helpOf(t, c.Name), " help "+c.Name+".md\n") {
+			t.Errorf("the help of %s does not name the page %[1]s.md", c.Name)
 		}
 	}
 }

@@ -70,6 +70,7 @@ func (c *rotateKeyCmd) Run(ctx context.Context, con console, cl *client.Client) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Wait)
 	defer cancel()
+	defer explainWait(ctx, "every node to switch to the new key")()
 	for x.Stage != api.KeyDone && ctxtime.Sleep(ctx, rotationPoll) {
 		if now, err := cl.KeyRotation(ctx); err == nil {
 			x = now

@@ -28,10 +28,15 @@ const followWait = 30 * time.Second
 // Run prints a task's log. Attempt headers go to standard error.
 func (c *taskLogsCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	p := logPrinter{con: con}
+	done := explainTaskWait(ctx, cl, c.ID)
+	defer done()
 	for after, wait := "", time.Duration(0); ; wait = followWait {
 		l, err := cl.Log(ctx, c.ID, after, wait)
 		if err != nil {
 			return err
+		}
+		if len(l.Attempts) > 0 {
+			done()
 		}
 		if after = l.Next; c.JSON && c.Follow {
 			err = json.NewEncoder(con.out).Encode(l)

@@ -47,7 +47,7 @@ func newParser(out, errw io.Writer, exit func(int), ignore ...string) (*kong.Kon
 	return kong.New(new(cli), kong.Name("quorate"), kong.Description("Coordination for fleets of AI agents."),
 		kong.Writers(out, errw), kong.Exit(exit), kong.UsageOnError(),
 		kong.Help(printHelp), kong.ConfigureHelp(kong.HelpOptions{Compact: true}), kong.DefaultEnvars("QUORATE"),
-		kong.Configuration(yamlConfig), trimLists(), valueMappers(), kong.IgnoreFields(ignore...))
+		kong.Configuration(yamlConfig), trimLists(), valueMappers(), numberPlaceholders(), kong.IgnoreFields(ignore...))
 }
 
 // otherCommands returns patterns for the fields of cli that are not needed to parse args. Building
@@ -117,8 +117,7 @@ func run(args []string, in io.Reader, out, errw io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal kills the process
-	k.BindTo(ctx, (*context.Context)(nil))
-	return report(errw, printsJSON(k), k.Run(console{in, out, errw}))
+	return report(errw, flagIsSet(k, "json"), runCommand(ctx, k, console{in, out, errw}))
 }
 
 // usageError is an error in the command line. It results in exit code 2.
@@ -182,10 +181,10 @@ func problem(err error) *api.Error {
 	return api.Errorf(500, 1, "failed", api.RetryNo, "%v", err)
 }
 
-// printsJSON reports whether the parsed command has --json set.
-func printsJSON(k *kong.Context) bool {
+// flagIsSet reports whether a boolean flag of the parsed command is true.
+func flagIsSet(k *kong.Context, name string) bool {
 	for _, f := range k.Flags() {
-		if f.Name == "json" {
+		if f.Name == name {
 			b, _ := k.FlagValue(f).(bool)
 			return b
 		}

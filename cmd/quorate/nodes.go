@@ -232,6 +232,7 @@ func (c *nodeChange) await(ctx context.Context, cl *client.Client, verb string, 
 	if err != nil {
 		return n, err
 	}
+	defer explainWait(ctx, "the cluster to %s node %s", verb, c.ID)()
 	for deadline := time.Now().Add(c.Wait); c.Wait > 0 && !done(&n); {
 		if time.Now().After(deadline) {
 			return n, api.Errorf(504, 5, "still_under_way", api.RetryLater, "node %s is still %s after %v", c.ID, n.State, c.Wait).

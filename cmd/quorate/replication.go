@@ -46,6 +46,9 @@ func (c *replicationCmd) Run(ctx context.Context, con console, cl *client.Client
 			return err
 		}
 	}
+	if c.Wait > 0 {
+		defer explainWait(ctx, "every shard to have its replicas")()
+	}
 	for deadline := time.Now().Add(c.Wait); ; {
 		v, err := cl.Cluster(ctx)
 		if err != nil {

@@ -123,6 +123,9 @@ func (c *reservationHoldCmd) Run(ctx context.Context, con console, cl *client.Cl
 // awaitReservation repeats the request until the reservation is granted or wait expires. Repeating the
 // request keeps its position in the queue.
 func awaitReservation(ctx context.Context, cl *client.Client, r api.NewReservation, wait time.Duration) (api.Reservation, error) {
+	if wait > 0 {
+		defer explainWait(ctx, "a conflicting reservation to end; `quorate reservation list` shows its holder")()
+	}
 	end := time.Now().Add(wait)
 	for {
 		v, err := cl.Reserve(ctx, r, min(time.Until(end), time.Duration(r.TTLSeconds*float64(time.Second))/2))

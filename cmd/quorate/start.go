@@ -33,8 +33,10 @@ type logFlags struct {
 	LogFormat string `enum:"text,json" default:"text" help:"Log format: text or json."`
 }
 
-func (f logFlags) logger(w io.Writer) *slog.Logger {
-	var level slog.Level
+func (f logFlags) logger(w io.Writer) *slog.Logger { return f.adjustableLogger(w, new(slog.LevelVar)) }
+
+// adjustableLogger sets level to --log-level, and returns a logger that follows later changes of level.
+func (f logFlags) adjustableLogger(w io.Writer, level *slog.LevelVar) *slog.Logger {
 	_ = level.UnmarshalText([]byte(f.LogLevel)) // validated by the enum tag
 	opts := &slog.HandlerOptions{Level: level}
 	if f.LogFormat == "json" {
@@ -261,14 +263,10 @@ func (c *devCmd) Run(ctx context.Context, con console) error {
 	if c.LogLevel == "info" {
 		c.LogLevel = "warn" // info logs from several nodes are too noisy
 	}
+	var level slog.LevelVar
+	log := c.adjustableLogger(con.err, &level)
 	var nodes []*node.Node
-	defer func() {
-		for _, n := range nodes {
-			if err := n.Close(); err != nil {
-				say(con.err, "quorate: %v\n", err)
-			}
-		}
-	}()
+	defer func() { stopDevCluster(con, nodes, &level) }()
 	fatal, broken := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
 	defer watching.Wait()
@@ -277,7 +275,7 @@ func (c *devCmd) Run(ctx context.Context, con console) error {
 	for i := range c.Nodes {
 		name := "node" + strconv.Itoa(i+1)
 		cfg := node.Config{DataDir: filepath.Join(dir, name), NodeID: name, APIAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0",
-			Join: join, BootstrapExpect: c.Nodes, Shards: c.Shards, AutoApprove: c.AutoApprove, SampleLeases: cmp.Or(c.SampleLeases, -1), Logger: c.logger(con.err)}
+			Join: join, BootstrapExpect: c.Nodes, Shards: c.Shards, AutoApprove: c.AutoApprove, SampleLeases: cmp.Or(c.SampleLeases, -1), Logger: log}
 		if i == 0 {
 			cfg.APIAddr = fmt.Sprint("127.0.0.1:", c.APIPort)
 		}
@@ -301,6 +299,7 @@ func (c *devCmd) Run(ctx context.Context, con console) error {
 		say(con.out, "%s  http://%s\n", n.NodeID(), n.APIAddr())
 	}
 	if awaitReady(fatal, nodes) {
+		say(con.out, "console: http://%s/ui/\n", nodes[0].APIAddr())
 		say(con.out, "ready: export QUORATE_API=http://%s; stop with Ctrl-C\n", nodes[0].APIAddr())
 		<-fatal.Done()
 	}
@@ -308,6 +307,19 @@ func (c *devCmd) Run(ctx context.Context, con console) error {
 		return nil // stopped by a signal
 	}
 	return context.Cause(fatal)
+}
+
+// stopDevCluster stops every node. A node cannot know that the whole cluster is stopping, and would
+// warn of its lost peers and quorum, so only errors are logged from now on, except at the debug level.
+func stopDevCluster(con console, nodes []*node.Node, level *slog.LevelVar) {
+	if level.Level() > slog.LevelDebug {
+		level.Set(slog.LevelError)
+	}
+	for _, n := range nodes {
+		if err := n.Close(); err != nil {
+			say(con.err, "quorate: %v\n", err)
+		}
+	}
 }
 
 func awaitReady(ctx context.Context, nodes []*node.Node) bool {

@@ -202,7 +202,9 @@ type awaitedTask struct {
 // complete.
 func (b *batcher) waitForAll(ctx context.Context) (incomplete int, err error) {
 	for _, g := range b.awaited {
+		done := explainTaskWait(ctx, b.cl, g.id)
 		t, err := b.cl.Wait(ctx, g.id)
+		done()
 		if err != nil {
 			return incomplete, err
 		}

@@ -32,7 +32,12 @@ A step may stream 1 MiB (step_too_large); its saved value has the same limit, in
 func (c *taskStreamCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	p := streamPrinter{con: con, terminal: isTerminal(con.out)}
 	var end *api.StreamEnd
+	done := explainTaskWait(ctx, cl, c.ID)
+	defer done()
 	err := cl.Stream(ctx, c.ID, c.After, func(e api.StreamEvent) error {
+		if e.Type == api.StreamEventText || e.Type == api.StreamEventQuestion {
+			done()
+		}
 		if end = e.End; c.Step != "" && e.Name != c.Step && end == nil {
 			return nil
 		} else if c.JSON {

@@ -75,7 +75,9 @@ func (c *submitCmd) Run(ctx context.Context, con console, cl *client.Client) err
 		say(con.out, "%s\n", v.TaskID)
 		return nil
 	}
+	done := explainTaskWait(ctx, cl, v.TaskID)
 	t, err := cl.Wait(ctx, v.TaskID)
+	done()
 	if errors.Is(err, context.Canceled) {
 		return problem(err).WithHint("task %s is still submitted; `quorate task why %[1]s` shows what it is waiting for", v.TaskID)
 	}
@@ -166,6 +168,9 @@ type taskGetCmd struct {
 }
 
 func (c *taskGetCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	if c.Wait > 0 {
+		defer explainTaskWait(ctx, cl, c.ID)()
+	}
 	t, err := cl.Task(ctx, c.ID, c.Wait)
 	return showTask(con, t, err, c.JSON)
 }

@@ -67,6 +67,9 @@ type backoff struct {
 
 // again waits for the next round. It returns false if ctx is done or the retry timeout has expired.
 func (r *backoff) again(ctx context.Context, err error) bool {
+	if err != nil {
+		retrywatch.Report(ctx, err)
+	}
 	now := time.Now()
 	if r.since.IsZero() || r.since.After(now) {
 		r.since = now
@@ -89,6 +92,12 @@ func (r *backoff) again(ctx context.Context, err error) bool {
 	case <-t.C:
 		return true
 	}
+}
+
+// WithRetryObserver returns a context whose calls pass each retryable error to observe before they
+// pause, for example to tell a user why a call is slow. Concurrent calls may call observe at once.
+func WithRetryObserver(ctx context.Context, observe func(error)) context.Context {
+	return retrywatch.With(ctx, observe)
 }
 
 // call performs one operation, with retries and failover, until it gets a final response. within is
@@ -124,7 +133,6 @@ func (c *Client) call(ctx context.Context, within time.Duration, method, path st
 				return err
 			}
 		}
-		retrywatch.Report(ctx, last)
 		if !r.again(ctx, last) {
 			return ended(ctx, last)
 		}

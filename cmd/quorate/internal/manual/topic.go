@@ -1,7 +1,6 @@
 package manual
 
 import (
-	"fmt"
 	"io/fs"
 	"regexp"
 	"strings"
@@ -11,15 +10,11 @@ import (
 // Topic renders a documentation page, a section of one or the description of an error code as plain
 // text, wrapped at width columns.
 func Topic(pages fs.FS, name string, width int) (text string, found bool) {
-	if page := source(pages, strings.TrimSuffix(name, ".md")); page != "" {
+	if page := lookup(pages, name); page != "" {
 		return render(page, width), true
 	}
-	errors, err := fs.ReadFile(pages, "errors.md")
-	if err != nil {
-		return "", false
-	}
 	r := renderer{width: width}
-	for row := range strings.Lines(string(errors)) {
+	for row := range strings.Lines(source(pages, "errors")) {
 		switch {
 		case !strings.HasPrefix(row, "|"):
 			r.header = nil
@@ -33,55 +28,10 @@ func Topic(pages fs.FS, name string, width int) (text string, found bool) {
 	return "", false
 }
 
-// source returns the Markdown of a page or of an alias's section, or "" if there is neither.
-func source(pages fs.FS, name string) string {
-	for _, a := range aliases {
-		if a.name == name {
-			return section(source(pages, a.page), a.heading)
-		}
-	}
-	page, _ := fs.ReadFile(pages, name+".md") // empty if there is no such page
-	return string(page)
-}
-
-// section returns the second-level section with the given heading, or "" if the page has none.
-func section(page, heading string) string {
-	var b strings.Builder
-	code, inside := false, false
-	for l := range strings.Lines(page) {
-		if strings.HasPrefix(l, "```") {
-			code = !code
-		}
-		if !code && strings.HasPrefix(l, "## ") {
-			inside = l == "## "+heading+"\n"
-		}
-		if inside {
-			b.WriteString(l)
-		}
-	}
-	return b.String()
-}
-
-// Contents lists the pages by group, each with its title and aliases, wrapped at width columns.
-func Contents(pages fs.FS, width int) string {
+// Wrap wraps text at width columns, and indents every line but the first.
+func Wrap(text string, width int) string {
 	r := renderer{width: width}
-	for _, g := range groups {
-		r.WriteString("\n" + g.title + "\n")
-		for _, name := range g.pages {
-			title, _, _ := strings.Cut(strings.TrimPrefix(source(pages, name), "# "), "\n")
-			var sections []string
-			for _, a := range aliases {
-				if a.page == name {
-					sections = append(sections, a.name)
-				}
-			}
-			if len(sections) > 0 {
-				title += " (" + strings.Join(sections, ", ") + ")"
-			}
-			label := fmt.Sprintf("  %-22s  ", name)
-			r.wrap(label, strings.Repeat(" ", len(label)), title)
-		}
-	}
+	r.wrap("", "  ", text)
 	return r.String()
 }
 
@@ -114,7 +64,9 @@ func render(page string, width int) string {
 			r.WriteString("    " + l + "\n")
 			continue
 		}
-		l = plain(l)
+		if !strings.HasPrefix(l, "|") { // a row is split first, because a cell may contain an escaped "|"
+			l = plain(l)
+		}
 		switch {
 		case strings.HasPrefix(l, "|---"):
 		case strings.HasPrefix(l, "|") && r.header == nil:

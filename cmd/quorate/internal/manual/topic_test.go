@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/quorate/quorate/docs"
 )
@@ -18,38 +19,52 @@ var releasedTopics = strings.Fields(`
 	monitoring networks operations outbound platforms policy prices quality rate-limits reservations retries
 	reverse-proxy sagas schedules sdk-steps sdks security steps streams testing threat-model troubleshooting
 	trust tutorial-cluster tutorial-coding-agents tutorial-embedding tutorial-go tutorial-python tutorial-quality
-	tutorial-teams tutorial-typescript upgrades webhooks`)
+	tutorial-teams tutorial-typescript upgrades webhooks coordination integrations tasks`)
 
 func TestReleasedTopicsResolve(t *testing.T) {
 	for _, name := range releasedTopics {
 		for _, typed := range []string{name, name + ".md"} {
 			if _, found := Topic(docs.Pages, typed, 80); !found {
-				t.Errorf("quorate help %s shows nothing; if its heading changed, update aliases in contents.go", typed)
+				t.Errorf("quorate help %s shows nothing", typed)
 			}
 		}
 	}
 }
 
-func TestGroupsListEveryPageOnce(t *testing.T) {
-	var listed []string
-	for _, g := range groups {
-		for _, name := range g.pages {
-			listed = append(listed, name+".md")
+func TestIndexListsEveryPageOnce(t *testing.T) {
+	listed := []string{"README.md"}
+	for _, e := range entries(docs.Pages) {
+		page, err := fs.ReadFile(docs.Pages, e.path)
+		if err != nil || string(page) != source(docs.Pages, e.name) || slices.Contains(listed, e.path) {
+			t.Errorf("docs/README.md: %s is not the unique name of %s (%v)", e.name, e.path, err)
 		}
+		listed = append(listed, e.path)
 	}
-	slices.Sort(listed)
-	pages, err := fs.Glob(docs.Pages, "*.md")
-	if err != nil || !slices.Equal(listed, pages) {
-		t.Errorf("groups lists %v, but the pages are %v (%v)", listed, pages, err)
+	err := fs.WalkDir(docs.Pages, ".", func(path string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() && !slices.Contains(listed, path) {
+			t.Errorf("docs/README.md does not list %s", path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 
-func TestSection(t *testing.T) {
-	const first = "## One\n```\n## Two\n```\n### Part\n"
-	const page = "# Page\n" + first + "## Two\ntext\n"
-	for heading, want := range map[string]string{"One": first, "Two": "## Two\ntext\n", "Part": "", "On": ""} {
-		if got := section(page, heading); got != want {
-			t.Errorf("section %q = %q, want %q", heading, got, want)
+func TestLookup(t *testing.T) {
+	const page = "# Page\n## One\n```\n## Two\n```\n### Part\n## Two\ntext\n## Two\nagain\n"
+	pages := fstest.MapFS{"reference/p.md": {Data: []byte(page)}}
+	for topic, want := range map[string]string{
+		"p":                  page,
+		"p/one":              "# One\n```\n## Two\n```\n# Part\n",
+		"p/part":             "# Part\n",
+		"reference/p.md#two": "# Two\ntext\n",
+		"p/two-1":            "# Two\nagain\n",
+		"p/on":               "",
+		"../p":               "",
+	} {
+		if got := lookup(pages, topic); got != want {
+			t.Errorf("lookup(%q) = %q, want %q", topic, got, want)
 		}
 	}
 }

@@ -1,0 +1,122 @@
+package manual
+
+import (
+	"cmp"
+	"io/fs"
+	"math"
+	"slices"
+	"strings"
+)
+
+// The weights of a term by its place. Any number of occurrences in the body weigh less than bodyWeight.
+const (
+	bodyWeight    = 2.0
+	headingWeight = 1.5 // doubled if the query covers the whole heading
+	summaryWeight = 1.0 // in the page's name or summary, for its first section
+	pageWeight    = 0.4 // the same, for its other sections
+	typicalTerms  = 80  // length of a typical section
+)
+
+// A hit is a section that is ranked against a query.
+type hit struct {
+	section
+	page                               entry
+	headingTerms, bodyTerms, pageTerms []string
+	score                              float64
+}
+
+// rank returns the sections that contain more than half of the query's terms, best first.
+func rank(pages fs.FS, query string) []*hit {
+	var all []*hit
+	for _, e := range entries(pages) {
+		about := terms(e.name + " " + e.summary)
+		for _, s := range sections(source(pages, e.name)) {
+			all = append(all, &hit{section: s, page: e, headingTerms: terms(s.heading), bodyTerms: terms(plain(s.body)), pageTerms: about})
+		}
+	}
+	want := terms(query)
+	rarity := make([]float64, len(want)) // inverse document frequency
+	for i, term := range want {
+		matches := 1.0
+		for _, h := range all {
+			if h.weight(term, want) > 0 {
+				matches++
+			}
+		}
+		rarity[i] = math.Log(1 + float64(len(all))/matches)
+	}
+	for _, h := range all {
+		h.score = h.relevance(want, rarity) * h.boost(query, want)
+	}
+	all = slices.DeleteFunc(all, func(h *hit) bool { return h.score == 0 })
+	slices.SortStableFunc(all, func(a, b *hit) int { return cmp.Compare(b.score, a.score) })
+	return all
+}
+
+// count returns the number of elements of list that are in want.
+func count(list []string, want ...string) (n float64) {
+	for _, term := range list {
+		if slices.Contains(want, term) {
+			n++
+		}
+	}
+	return n
+}
+
+// weight measures how prominent one of the wanted terms is. As in BM25, repetition has diminishing
+// returns, and counts less in a long section.
+func (h *hit) weight(term string, want []string) float64 {
+	n := count(h.bodyTerms, term)
+	weight := bodyWeight * n / (n + 0.8 + 0.4*float64(len(h.bodyTerms))/typicalTerms)
+	if slices.Contains(h.headingTerms, term) {
+		weight += headingWeight * (1 + count(h.headingTerms, want...)/float64(len(h.headingTerms)))
+	}
+	switch {
+	case !slices.Contains(h.pageTerms, term):
+		return weight
+	case h.level == 1:
+		return weight + summaryWeight
+	}
+	return weight + pageWeight
+}
+
+// relevance sums the terms' weights, with a penalty for missing terms.
+func (h *hit) relevance(want []string, rarity []float64) float64 {
+	var sum, covered, total float64
+	found := 0
+	for i, term := range want {
+		total += rarity[i]
+		if w := h.weight(term, want); w > 0 {
+			sum += w * rarity[i]
+			covered += rarity[i]
+			found++
+		}
+	}
+	if 2*found <= len(want) {
+		return 0
+	}
+	return sum * covered / total
+}
+
+// boost returns the factor that favors an exact heading, a flag's row, a page's name, a phrase and the guide.
+func (h *hit) boost(query string, want []string) float64 {
+	factor := 1.0
+	phrase := strings.Join(want, " ")
+	switch {
+	case strings.Contains(h.anchor, "-") && anchorOf(h.heading) == anchorOf(query):
+		factor = 10
+	case strings.Contains(query, "-") && strings.Contains(h.body, "| `--"+strings.TrimLeft(query, "-")):
+		factor = 8
+	case h.level == 1 && slices.Equal(terms(h.page.name), want):
+		factor = 2
+	case len(want) > 1 && strings.Contains(strings.Join(slices.Concat(h.headingTerms, h.bodyTerms), " "), phrase):
+		factor = 1.3
+	}
+	switch {
+	case h.page.name == "commands", h.page.group == "Contribute":
+		return factor * 0.55
+	case h.page.group == "Reference", h.level > 1 && strings.HasPrefix(h.page.name, "tutorial-"):
+		return factor * 0.7
+	}
+	return factor
+}

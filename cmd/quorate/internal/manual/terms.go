@@ -1,0 +1,51 @@
+package manual
+
+import (
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// stopWords is sorted.
+var stopWords = strings.Fields(`a an and are as at be by can do does for from how i if in is it its me multi my of on or
+	quorate s should that the there this to was we what when where which will with you your`)
+
+// synonyms maps irregular forms, abbreviations and other systems' terms to the manual's words.
+var synonyms = map[string]string{
+	"activities": "step", "activity": "step", "auth": "authentication", "cancellation": "cancel",
+	"children": "child", "config": "configuration", "configure": "configuration", "dedupe": "idempotency",
+	"deduplicate": "idempotency", "deduplication": "idempotency", "dlq": "dead letter", "golang": "go",
+	"idempotent": "idempotency", "installation": "install", "javascript": "typescript", "job": "task",
+	"jobs": "task", "k8s": "kubernetes", "max": "maximum", "multitenancy": "tenant", "prioritize": "priority",
+	"ssl": "tls", "tenancy": "tenant",
+}
+
+// terms returns the stems of the words in text, without stop words.
+func terms(text string) (list []string) {
+	separator := func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }
+	for w := range strings.FieldsFuncSeq(strings.ToLower(text), separator) {
+		if synonym, ok := synonyms[w]; ok {
+			list = append(list, terms(synonym)...)
+		} else if _, stop := slices.BinarySearch(stopWords, w); !stop {
+			list = append(list, stem(w))
+		}
+	}
+	return list
+}
+
+// stem removes English inflections, so that "retry", "retries" and "retried" are equal.
+func stem(w string) string {
+	const shortest = 3
+	for _, suffix := range []string{"s", "ing", "ed", "e"} {
+		if rest, ok := strings.CutSuffix(w, suffix); ok && len(rest) >= shortest {
+			w = rest
+		}
+	}
+	if n := len(w); n > shortest && w[n-1] == w[n-2] {
+		return w[:n-1]
+	}
+	if rest, ok := strings.CutSuffix(w, "y"); ok {
+		return rest + "i"
+	}
+	return w
+}
