@@ -34,6 +34,13 @@ const (
 // bodySlack.
 func (s *server) oneLimit() int64 { return int64(2*s.cfg.MaxPayloadBytes + bodySlack) }
 
+// minBodyBytes fits the values whose limits do not depend on the payload limit, such as a signal, a checkpoint or a
+// price table.
+const minBodyBytes = 2*api.MaxStepValueBytes + bodySlack
+
+// bodyLimit returns the body size limit of a request that is neither a submission nor a batch.
+func (s *server) bodyLimit() int64 { return max(s.oneLimit(), minBodyBytes) }
+
 // authorize authenticates the request and authorizes it for o.
 func (s *server) authorize(r *http.Request, o *ops.Operation) (ctx context.Context, leave func(), err error) {
 	if s.cfg.Authenticator == nil {
@@ -60,7 +67,7 @@ func (s *server) requireAuth(o *ops.Operation, next http.Handler) http.Handler {
 }
 
 func (s *server) handler(o operation) http.Handler {
-	limit := s.oneLimit()
+	limit := s.bodyLimit()
 	if o.Size != ops.One {
 		limit = int64(s.cfg.MaxBatchBytes)
 	}
@@ -371,10 +378,10 @@ func callerOf(r *http.Request) api.Caller {
 	return api.Caller{Name: ops.HostOf(r.RemoteAddr), Known: api.KnownAddress}
 }
 
-// withCaller adds the caller to the request context and limits the body to oneLimit.
+// withCaller adds the caller to the request context and limits the body to bodyLimit.
 func (s *server) withCaller(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r.Body = http.MaxBytesReader(w, r.Body, s.oneLimit())
+		r.Body = http.MaxBytesReader(w, r.Body, s.bodyLimit())
 		next.ServeHTTP(w, r.WithContext(api.WithCaller(r.Context(), callerOf(r))))
 	})
 }

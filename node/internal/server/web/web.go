@@ -120,7 +120,7 @@ func New(node Node, table *ops.Table, cfg Config) http.Handler {
 		mux.Handle("/mcp", s.requireAuth(&ops.Operation{Name: "use_tools", Scope: ops.View, Bound: true}, s.withCaller(withCutoff(withTombstones(withTrace(cfg.MCP))))))
 	}
 	if cfg.A2A != nil {
-		rpc := s.requireAuth(&ops.Operation{Name: "use_a2a", Scope: ops.View, Bound: true}, s.withCallerAndLimit(s.oneLimit(), withTombstones(withTrace(cfg.A2A))))
+		rpc := s.requireAuth(&ops.Operation{Name: "use_a2a", Scope: ops.View, Bound: true}, s.withCallerAndLimit(s.bodyLimit(), withTombstones(withTrace(cfg.A2A))))
 		mux.Handle("/a2a", rpc)
 		mux.Handle("/a2a/{$}", rpc)
 		mux.Handle("GET "+cardPath, cfg.A2A)

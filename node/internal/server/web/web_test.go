@@ -108,7 +108,7 @@ func TestLimits(t *testing.T) {
 		{"one task", "/v1/tasks", single(oneMax), 201, ""},
 		{"one task", "/v1/tasks", single(oneMax + 1), 413, "payload_too_large"},
 		{"complete", "/v1/tasks/t/complete", pad(`{"agent_id":"a","epoch":1,"result":"`, `"}`, oneMax), 200, ""},
-		{"complete", "/v1/tasks/t/complete", pad(`{"agent_id":"a","epoch":1,"result":"`, `"}`, oneMax+1), 413, "payload_too_large"},
+		{"complete", "/v1/tasks/t/complete", pad(`{"agent_id":"a","epoch":1,"result":"`, `"}`, minBodyBytes+1), 413, "payload_too_large"},
 		{"batch bytes", "/v1/tasks", "[" + single(100_000) + "," + single(200_000-100_000-3) + "]", 200, ""},
 		{"batch bytes", "/v1/tasks", "[" + single(100_000) + "," + single(200_000-100_000-2) + "]", 413, "payload_too_large"},
 		{"batch", "/v1/tasks", array(api.MaxBatch), 200, ""},
