@@ -46,14 +46,14 @@ check-platforms:
 
 # Debian packages for both architectures, and dist/image, the build context for
 # package/Containerfile. Needs dpkg-deb. An untagged commit gets a date-based version.
-PACKAGE_VERSION ?= $(shell git describe --exact-match --match 'v[0-9]*' 2>/dev/null | sed 's/^v//;s/-/~/g' | grep . || TZ=UTC git log -1 --date=format-local:%Y%m%d%H%M%S --format=0~%cd.%h)
+PACKAGE_VERSION ?= $$(package/version.sh)
 package: PLATFORMS = linux/amd64 linux/arm64
 package: release
-	package/build.sh '$(PACKAGE_VERSION)'
+	version=$(PACKAGE_VERSION) && package/build.sh "$$version"
 	@ls -l dist/*.deb
 
 # Packages whose tests run clusters and workers in real time, on real sockets and disks.
-E2E = ./bench ./chaos ./chaos/e2e/applications ./chaos/e2e/backlog ./chaos/e2e/thresholds ./chaos/proc ./cmd/quorate ./cmd/quorate/internal/crew ./node ./node/client ./node/client/execagent ./node/client/internal/workertest ./node/client/internal/conformance
+E2E = ./bench ./chaos ./chaos/e2e/applications ./chaos/e2e/backlog ./chaos/e2e/install ./chaos/e2e/thresholds ./chaos/proc ./cmd/quorate ./cmd/quorate/internal/crew ./node ./node/client ./node/client/execagent ./node/client/internal/workertest ./node/client/internal/conformance
 
 # Real-time tests mostly wait, so each core runs two.
 PARALLEL ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
@@ -87,7 +87,7 @@ e2e: build
 
 # Omits the benchmarks' tests, the console in Chromium, upgrades from all but the latest release,
 # and RELEASED_SDKS: the tests that build the released SDKs.
-RELEASED_SDKS ?= TestReleasedExamples|TestRollingUpgradeWithSteps|
+RELEASED_SDKS ?= TestReleasedSuites|TestReleasedExamples|TestRollingUpgradeWithSteps|
 e2e-short: build
 	$(REAL_TIME) -skip '$(RELEASED_SDKS)InABrowser|^TestRollingUpgrade$$/older' $(ARGS) $(filter-out ./bench,$(E2E))
 

@@ -408,7 +408,9 @@ func (n *Node) PeerUp(id uint64) {
 // PeerDown implements peer.Handler.
 func (n *Node) PeerDown(id uint64) {
 	if c := n.core.Load(); c != nil {
-		n.cfg.Logger.Warn("peer lost", "layer", "L2", "peer", c.NodeName(id))
+		if n.ctx.Err() == nil { // a node that stops closes its connections itself
+			n.cfg.Logger.Warn("peer lost", "layer", "L2", "peer", c.NodeName(id))
+		}
 		c.agents.PeerDown(id)
 		c.Store.PeerDown(id)
 	}

@@ -45,9 +45,6 @@ type threshold struct {
 }
 
 func TestThresholds(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts real processes")
-	}
 	binary, err := proc.Build(t.Context(), t.TempDir())
 	if err != nil {
 		t.Fatal(err)

@@ -75,7 +75,7 @@ func anchorOf(heading string) string {
 }
 
 // lookup returns the Markdown of PAGE, or of PAGE/ANCHOR with its subsections, or "". It also accepts
-// the target of a link, such as reference/PAGE.md#ANCHOR.
+// the target of a Markdown link.
 func lookup(pages fs.FS, topic string) string {
 	topic = strings.TrimPrefix(strings.TrimPrefix(topic, "docs/"), "reference/")
 	name, anchor, _ := strings.Cut(strings.Replace(topic, "#", "/", 1), "/")

@@ -30,7 +30,7 @@ func (m mockNode) dial(context.Context, string, string) (net.Conn, error) {
 	go func() {
 		defer far.Close()
 		if _, err := http.ReadRequest(bufio.NewReader(far)); err == nil {
-			time.Sleep(m.latency)
+			time.Sleep(m.latency) // a slow node, in virtual time
 			fmt.Fprintf(far, "HTTP/1.0 %d Status\r\n\r\n%s", m.status, m.body)
 		}
 	}()
