@@ -2,13 +2,14 @@ package ledger
 
 import (
 	"bytes"
-	"math/rand/v2"
 	"testing"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 // TestPlainRecords checks that directly encoded records match those encoded from a Record.
 func TestPlainRecords(t *testing.T) {
-	r := rand.New(rand.NewPCG(3, 4))
+	r := testseed.Rand(3, 4)
 	var got []byte
 	s := NewTasks(7, newMemCold(), func(b []byte) { got = bytes.Clone(b) })
 	s.journal.restore(formats{recordVersion2, Format1}, NewChain(7))

@@ -4,10 +4,11 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 const firstCostDay = 20_000
@@ -65,7 +66,7 @@ func costTask(n int) TaskID { return NewTaskID(uint32(1+n%3), int64(n), uint64(n
 
 // Every grouping and filter agrees with a direct sum over the calls, whether rows are in memory, frozen or on disk.
 func TestCostsEqualTheSumOfTheCalls(t *testing.T) {
-	f, r := newCostFixture(t, Format3), rand.New(rand.NewPCG(1, 2))
+	f, r := newCostFixture(t, Format3), testseed.Rand(1, 2)
 	name := func(prefix string) string { return prefix + strings.Repeat("x", r.IntN(3)) }
 	var calls []Call
 	for round := range 30 {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"math/rand/v2"
 	"reflect"
 	"slices"
 	"testing"
@@ -102,7 +101,7 @@ func (p *pagedTwin) must(t *testing.T, c Command) {
 func pagedBacklog(t *testing.T) (*pagedTwin, []TaskID) {
 	p, ids := newPagedTwin(t, 1, newMemCold(), nil), make([]TaskID, 4*maxStubRun)
 	p.must(t, &Format{Version: FormatNow})
-	for _, i := range rand.New(rand.NewPCG(1, 1)).Perm(len(ids)) {
+	for _, i := range testseed.Rand(1, 1).Perm(len(ids)) {
 		spec := testSpec()
 		ids[i], spec.Key = NewTaskID(1, 1, uint64(i)), fmt.Sprint(i)
 		p.must(t, submitOf(ids[i], spec))
@@ -167,7 +166,7 @@ func TestPackedBriefsKeepAnyTime(t *testing.T) {
 	const now = 1_790_000_000_000
 	times := []int64{0, 1, -1, now - 1, now, now + 5, now + maxDelayMillis, math.MaxInt64, math.MinInt64}
 	var packer BriefPacker
-	r := rand.New(rand.NewPCG(1, 1))
+	r := testseed.Rand(1, 1)
 	for range 20_000 {
 		b := Brief{ID: NewTaskID(1, now, r.Uint64()), Fleet: "f", Epoch: r.Uint64N(3)}
 		for _, millis := range b.times() {

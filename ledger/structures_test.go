@@ -1,15 +1,16 @@
 package ledger
 
 import (
-	"math/rand/v2"
 	"runtime"
 	"slices"
 	"testing"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 // TestTableAndOrder compares the hash tables and the ordered index with plain maps and slices.
 func TestTableAndOrder(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 2))
+	r := testseed.Rand(1, 2)
 	var s slab
 	byID := newTable(&s, false)
 	o := order{places: &s}

@@ -3,8 +3,9 @@ package ledger
 import (
 	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"testing"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 func effectWithSecret(key string, id TaskID) *Declare {
@@ -16,7 +17,7 @@ func effectWithSecret(key string, id TaskID) *Declare {
 // Key lookups must not depend on when checkpoints and restarts occur relative to eviction, expiry
 // and reuse.
 func TestTombstonesAcrossCheckpoints(t *testing.T) {
-	rng, cold := rand.New(rand.NewPCG(1, 2)), newMemCold()
+	rng, cold := testseed.Rand(1, 2), newMemCold()
 	s, at := NewTasks(1, cold, func([]byte) {}), At{Term: 1, TimeMillis: 1000}
 	apply := func(c Command) Outcome {
 		at.Index, at.TimeMillis = at.Index+1, at.TimeMillis+1

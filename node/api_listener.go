@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/auth/authn"
 	"github.com/quorate/quorate/node/internal/cluster/pki"
+	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/egress/proxy"
 	"github.com/quorate/quorate/node/internal/ops"
 )
@@ -142,7 +143,7 @@ func (n *Node) serveAdmin(h http.Handler) {
 		who := api.Caller{Name: cmp.Or(text.Header(r.Header.Get("X-Quorate-Actor"), MaxNameBytes), "admin"), Known: api.KnownSocket, Roles: []string{api.RoleAdmin}}
 		h.ServeHTTP(w, r.WithContext(api.WithCaller(r.Context(), who)))
 	})
-	n.socket = &http.Server{Handler: named, Protocols: n.server.Protocols, HTTP2: n.server.HTTP2, ReadHeaderTimeout: n.server.ReadHeaderTimeout,
+	n.socket = &http.Server{Handler: contain.Handler(n.cfg.Logger, named), Protocols: n.server.Protocols, HTTP2: n.server.HTTP2, ReadHeaderTimeout: n.server.ReadHeaderTimeout,
 		IdleTimeout: n.server.IdleTimeout, MaxHeaderBytes: n.server.MaxHeaderBytes, ErrorLog: n.server.ErrorLog, BaseContext: n.server.BaseContext}
 	n.wg.Go(func() { _ = n.socket.Serve(l) }) // returns when the node closes
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -154,7 +153,7 @@ func TestDamagedLog(t *testing.T) {
 	if size < 100<<10 {
 		t.Fatalf("%s has %d bytes", wal, size)
 	}
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := testseed.Rand(1, 2)
 	refused := 0
 	for range 60 {
 		fs := copyFS(disk)
@@ -250,7 +249,7 @@ func TestDamagedState(t *testing.T) {
 		return st.CheckpointIndex == st.Applied
 	})
 	disk := l.clone()
-	rng := rand.New(rand.NewPCG(3, 4))
+	rng := testseed.Rand(3, 4)
 	refused := 0
 	tables := files(t, disk, "/data/state", ".sst")
 	for range 40 {
@@ -411,7 +410,7 @@ func (w *network) anywhere(command string) bool {
 // TestPowerCuts crashes whole clusters at random moments under load, with part of the unsynced data surviving.
 // Everything acknowledged must survive.
 func TestPowerCuts(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
+	seed := testseed.Value()
 	t.Logf("seed %d", seed)
 	rng := testseed.Rand(seed, 0)
 	w := newCluster(t, 3, 1, func(c *Config) { shortLog(c); c.CheckpointInterval = 20 * time.Millisecond })

@@ -3,15 +3,16 @@ package raftstore
 import (
 	"bytes"
 	"encoding/binary"
-	"math/rand/v2"
 	"reflect"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 func TestPurgeJobCoversEveryRange(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
+	random := testseed.Rand(1, 2)
 	key := func(n uint32) []byte { return binary.BigEndian.AppendUint32(nil, n) }
 	var job purgeJob
 	var asked []KeyRange

@@ -4,10 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 func mustClass(t testing.TB, s *Scheduler, fleet, capability string) Class {
@@ -114,7 +115,7 @@ func TestNoFleetStarves(t *testing.T) {
 	}
 	quiet := mustClass(t, s, "quiet", "vet:1")
 	w := s.AddWorker(WorkerConfig{Capabilities: []string{"vet:*"}})
-	buf, rng := make([]Handle, 4), rand.New(rand.NewPCG(3, 3))
+	buf, rng := make([]Handle, 4), testseed.Rand(3, 3)
 	for round := range 200 {
 		now += int64(rng.IntN(50))
 		for _, c := range classes {

@@ -2,7 +2,6 @@ package sched
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -10,6 +9,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/quorate/quorate/chaos/testseed"
 )
 
 // laneModel pairs a lane with a reference slice.
@@ -339,7 +340,7 @@ func TestLanePinned(t *testing.T) {
 // TestLaneTimes checks that each handle keeps its ready time, although a lane skips writing times
 // when all slots share one.
 func TestLaneTimes(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 2))
+	r := testseed.Rand(1, 2)
 	l := newLane()
 	var want []item
 	next, millis, laps := Handle(0), int64(1), 0

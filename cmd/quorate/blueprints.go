@@ -25,7 +25,7 @@ type blueprintCmd struct {
 func (*blueprintCmd) Help() string {
 	return `Agents receive a qualified action, such as deploy@small:web, unchanged. A capability's max_concurrent limit counts qualified tasks separately.
 
-Whatever restricts or filters "deploy" covers it: rule and manifest triggers, reports, replays, gates, certificate requirements, and the "action" filter of task lists, bulk cancellation, the audit log and webhooks. Permissions do not: --auto-approve and a manifest's auto_approve need deploy@small:*.
+Whatever restricts or filters "deploy" covers it: rule and manifest triggers, reports, replays, gates, certificate requirements, and the "action" filter of task lists, the console's bulk actions, the audit log and webhooks. Permissions do not: --auto-approve and a manifest's auto_approve need deploy@small:*.
 
   - A setting that names deploy@small applies to neither "deploy" nor deploy@large.
   - A rule's validation of "action" or "verb" must hold for both the plain and the qualified form. If it names the qualified form, as in task.action == "deploy@small", it is checked against that form only.

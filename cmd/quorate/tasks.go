@@ -32,7 +32,7 @@ type submitCmd struct {
 	Deadline      time.Duration `help:"Time out the task if it has not finished within this duration."`
 	Delay         time.Duration `help:"Delay before the task may start."`
 	Lease         time.Duration `help:"Lease duration. The agent loses the task unless it renews within this time."`
-	MaxRetries    *int          `help:"Maximum number of retries after the first attempt."`
+	MaxRetries    *int          `help:"Maximum number of retries after the first attempt. Default: 3."`
 	Fleet         string        `help:"Fleet (tenant) that owns the task."`
 	Session       string        `help:"Session ID."`
 	affinityFlags `embed:""`

@@ -13,6 +13,13 @@ import (
 	"strings"
 )
 
+// drivers lists the Go tests that run the concurrent tests which are written in other languages.
+var drivers = []struct{ files, dir, test string }{
+	{"cmd/quorate/testdata/cluster/", "./cmd/quorate", "TestCluster"},
+	{"node/client/python/tests/", "./chaos/e2e/applications", "TestPythonSteps"},
+	{"node/client/internal/conformance/testdata/", "./node/client/internal/conformance", "TestConformance"},
+}
+
 // changedTests returns the names of the tests that differ from a commit, by package directory. Uncommitted and
 // untracked files count.
 func changedTests(ctx context.Context, commit string) (map[string][]string, error) {
@@ -26,6 +33,11 @@ func changedTests(ctx context.Context, commit string) (map[string][]string, erro
 	}
 	changed := map[string][]string{}
 	for name := range strings.SplitSeq(tracked+untracked, "\x00") {
+		for _, d := range drivers {
+			if strings.HasPrefix(name, d.files) {
+				changed[d.dir] = append(changed[d.dir], d.test)
+			}
+		}
 		if !strings.HasSuffix(name, "_test.go") || strings.Contains(name, "testdata/") {
 			continue
 		}

@@ -19,7 +19,7 @@ const (
 	// A process runs a test for about batchTime, and at most maxBatch times. Smaller batches would spend their
 	// time on starting processes, and larger ones would try few seeds.
 	batchTime = time.Second
-	maxBatch  = 100
+	maxBatch  = 5
 	// maxLogs is the number of failures of one test whose logs are kept.
 	maxLogs = 5
 	// pipeWait is how long a test's leftover subprocesses may keep its output open.

@@ -6,13 +6,13 @@ import (
 	"flag"
 	"fmt"
 	"math/bits"
-	"math/rand/v2"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/chaos/testseed"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/internal/files"
 )
@@ -133,7 +133,7 @@ func TestIndex(t *testing.T) {
 	if next, _ := x.Next(); next != 3*BlockRecords+1 {
 		t.Fatalf("indexed up to %d", next)
 	}
-	rnd := rand.New(rand.NewPCG(1, 1))
+	rnd := testseed.Rand(1, 1)
 	have := make([]map[Term]bool, 3*BlockRecords)
 	for i := range have {
 		have[i] = termsOf(t, j.record(i))

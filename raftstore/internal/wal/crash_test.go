@@ -192,7 +192,7 @@ func testDamage(t *testing.T, boot uint64) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := testseed.Rand(1, 2)
 	m := newModel()
 	var before *model
 	for n := 1; n < 20; n++ {

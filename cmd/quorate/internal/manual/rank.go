@@ -25,7 +25,7 @@ type hit struct {
 	score                              float64
 }
 
-// rank returns the sections that contain more than half of the query's terms, best first.
+// rank returns the sections that contain more than half of the query's terms, or one in their heading, best first.
 func rank(pages fs.FS, query string) []*hit {
 	var all []*hit
 	for _, e := range entries(pages) {
@@ -92,7 +92,7 @@ func (h *hit) relevance(want []string, rarity []float64) float64 {
 			found++
 		}
 	}
-	if 2*found <= len(want) {
+	if 2*found <= len(want) && count(h.headingTerms, want...) == 0 {
 		return 0
 	}
 	return sum * covered / total
@@ -119,4 +119,12 @@ func (h *hit) boost(query string, want []string) float64 {
 		return factor * 0.7
 	}
 	return factor
+}
+
+// missing returns the words of a query that the section does not contain.
+func (h *hit) missing(query string) []string {
+	return slices.DeleteFunc(strings.Fields(query), func(word string) bool {
+		want := terms(word)
+		return !slices.ContainsFunc(want, func(term string) bool { return h.weight(term, want) == 0 })
+	})
 }

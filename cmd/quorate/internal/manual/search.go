@@ -30,6 +30,9 @@ func (s Searcher) Search(query string) (text string, found bool) {
 		return "", false
 	}
 	text = s.show(hits[0], query)
+	if missing := hits[0].missing(query); len(missing) > 0 {
+		text = "The best match lacks: " + strings.Join(missing, " ") + "\n\n" + text
+	}
 	further := hits[1:]
 	if len(further) > 0 && further[0].score >= closeScore*hits[0].score {
 		both := text + "\n" + s.show(further[0], query)

@@ -40,7 +40,7 @@ func TestSearchShowsTheAnswer(t *testing.T) {
 }
 
 func TestSearchWithoutMatch(t *testing.T) {
-	for _, query := range []string{"", "?", "how do I", "zzyzx", "task zzyzx"} {
+	for _, query := range []string{"", "?", "how do I", "zzyzx"} {
 		if got, found := (Searcher{Pages: docs.Pages, Width: 80}).Search(query); found {
 			t.Errorf("%q found %s", query, got)
 		}
@@ -67,5 +67,12 @@ func TestExcerptKeepsTheMatchingRow(t *testing.T) {
 	}
 	if !strings.HasPrefix(got, header) || !strings.HasSuffix(got, row) {
 		t.Errorf("the excerpt lacks the header or the matching row:\n%s", got)
+	}
+}
+
+func TestSearchNamesTheMissingWords(t *testing.T) {
+	got, _ := Searcher{Pages: docs.Pages, Width: 80}.Search("the zzyzx timeouts")
+	if !strings.HasPrefix(got, "The best match lacks: zzyzx\n") || !strings.Contains(got, "--attempt-timeout") {
+		t.Errorf("got this text, want the missing word and the section about timeouts:\n%s", got)
 	}
 }

@@ -17,7 +17,8 @@ var synonyms = map[string]string{
 	"deduplicate": "idempotency", "deduplication": "idempotency", "dlq": "dead letter", "golang": "go",
 	"idempotent": "idempotency", "installation": "install", "javascript": "typescript", "job": "task",
 	"jobs": "task", "k8s": "kubernetes", "max": "maximum", "multitenancy": "tenant", "prioritize": "priority",
-	"ssl": "tls", "tenancy": "tenant",
+	"ssl": "tls", "tenancy": "tenant", "licence": "license", "terminate": "cancel", "abort": "cancel",
+	"timezone": "time zone", "namespace": "fleet", "namespaces": "fleet", "timer": "sleep", "timers": "sleep",
 }
 
 // terms returns the stems of the words in text, without stop words.

@@ -2,15 +2,15 @@ package lease
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/chaos/testseed"
 	"github.com/quorate/quorate/ledger"
 )
 
 func TestHoldingsIndexLeasesByAgent(t *testing.T) {
-	h, r := NewHoldings(time.Now), rand.New(rand.NewPCG(1, 2))
+	h, r := NewHoldings(time.Now), testseed.Rand(1, 2)
 	for step := range uint64(3000) {
 		id, agent := ledger.NewTaskID(1, 1000, r.Uint64N(40)), fmt.Sprint(r.IntN(4))
 		switch r.IntN(12) {

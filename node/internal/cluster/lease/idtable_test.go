@@ -2,15 +2,15 @@ package lease
 
 import (
 	"maps"
-	"math/rand/v2"
 	"testing"
 
+	"github.com/quorate/quorate/chaos/testseed"
 	"github.com/quorate/quorate/ledger"
 )
 
 // The table behaves like a map under random operations.
 func TestIDTable(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 2))
+	r := testseed.Rand(1, 2)
 	var x idTable[uint32]
 	want := map[ledger.TaskID]uint32{}
 	same := func() {

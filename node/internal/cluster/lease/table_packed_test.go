@@ -2,18 +2,18 @@ package lease
 
 import (
 	"math"
-	"math/rand/v2"
 	"reflect"
 	"slices"
 	"testing"
 
+	"github.com/quorate/quorate/chaos/testseed"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/sched"
 )
 
 // tableTrace runs random operations on a table, and returns their results and the final slots.
 func tableTrace(unpacked int) (trace []any) {
-	r, now, queue := rand.New(rand.NewPCG(1, 2)), int64(1_000_000), []sched.Handle{0}
+	r, now, queue := testseed.Rand(1, 2), int64(1_000_000), []sched.Handle{0}
 	d := NewTable(1, func(list []Ready) {
 		for _, x := range list {
 			trace, queue = append(trace, x), append(queue, x.Handle)

@@ -3,10 +3,10 @@ package agents
 import (
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/chaos/testseed"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
@@ -14,7 +14,7 @@ import (
 
 // A contest record is short, and omits only candidates that cannot win under any weights.
 func TestContestKeepsWinners(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := testseed.Rand(1, 2)
 	whole := 0
 	for round := range 200 {
 		var c leaseSample

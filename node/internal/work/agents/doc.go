@@ -28,7 +28,7 @@
 //     been queued for 10 ms, unless it finishes a task more often than that. The node counts as slots the most tasks
 //     that the agent has run at once, or its max_concurrent_tasks until it first returns a recalled task.
 //   - Agents on other nodes also fetch or steal queued tasks.
-//   - A retry avoids the agent that failed the task for up to 10 s, if another capable agent is healthy. The lower
+//   - A retry avoids the agent that failed the task for 1 to 10 s, if another capable agent is healthy. The lower
 //     the agent's success rate, the longer it is avoided.
 //
 // Priorities and fleet weights hold across shards and nodes only once all nodes run e3ee4be or later.
