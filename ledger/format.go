@@ -15,7 +15,8 @@ const (
 	Format2   = 2       // adds tokens, reservations, handoffs, gates and more
 	Format3   = 3       // effects are repeated only on evidence; adds the payload store
 	Format4   = 4       // lost history is reconciled across shards; keys outlive pruned tasks
-	FormatNow = Format4 // the newest format that this package supports
+	Format5   = 5       // undo steps and dead letters; a retry acts on the workflow
+	FormatNow = Format5 // the newest format that this package supports
 )
 
 const kindFormat kind = 46

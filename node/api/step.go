@@ -21,6 +21,12 @@ const (
 // only if its [Lease] or a [StepPage] names it, because an older node rejects them.
 const StepProtocol = 2
 
+// StepProtocol3 is the version since ledger format 5. It adds undo steps, uncaught errors, backoffs and code digests.
+const StepProtocol3 = 3
+
+// UndoSuffix ends the name of an undo step, before any "~n". The rest is the name of the step that it undoes.
+const UndoSuffix = "!undo"
+
 // Kinds of a [Step].
 const (
 	StepValue    = "value"    // written by the task's holder
@@ -29,6 +35,7 @@ const (
 	StepSignal   = "signal"   // sent by any submitter; the nth signal NAME is the step NAME#n
 	StepQuestion = "question" // answered by a person
 	StepFile     = "file"     // its value is a [File]
+	StepUndo     = "undo"     // names the task that undoes another step; done once it is saved
 )
 
 // States of a [Step]. A step that is done or failed never changes, unless a retry of its task deletes it.
@@ -42,12 +49,12 @@ const (
 type Step struct {
 	Seq         uint64          `json:"seq" doc:"Orders the changes of a task's steps. A step gets a new number when it finishes"`
 	Name        string          `json:"name"`
-	Kind        string          `json:"kind" enum:"value,child,sleep,signal,question,file"`
+	Kind        string          `json:"kind" enum:"value,child,sleep,signal,question,file,undo"`
 	State       string          `json:"state" enum:"open,done,failed"`
 	Value       json.RawMessage `json:"value,omitempty" doc:"Present if the step is done, unless the task was erased"`
-	Error       string          `json:"error,omitempty" doc:"Why the step failed"`
+	Error       string          `json:"error,omitempty" doc:"Why the step failed; for a sleep, the error of the try before this backoff"`
 	ErrorCode   string          `json:"error_code,omitempty" doc:"timed_out or withdrawn for a signal or question; for a child, its final state or the code with which it was rejected"`
-	TaskID      string          `json:"task_id,omitempty" doc:"The child task"`
+	TaskID      string          `json:"task_id,omitempty" doc:"The child task, or an undo task that has started"`
 	Question    *Question       `json:"question,omitempty"`
 	DueAt       *time.Time      `json:"due_at,omitempty" doc:"When a sleep ends, or a signal or question times out"`
 	Unread      bool            `json:"unread,omitempty" doc:"A signal that no handler has waited for yet"`
@@ -62,6 +69,9 @@ type Step struct {
 	Unreached     bool   `json:"unreached,omitempty" doc:"A child that the handler has not reached since a retry or a change of its code. Request it again before using its outcome"`
 	Mismatched    bool   `json:"mismatched,omitempty" doc:"A replay gave this step's outcome to a call with other arguments"`
 	ReaddressedTo string `json:"readdressed_to,omitempty" doc:"For an open question: the person who answers it in place of its addressee"`
+
+	Retryable bool `json:"retryable,omitempty" doc:"The next attempt runs this failed step again if its error is not caught"`
+	Undone    bool `json:"undone,omitempty" doc:"A rollback has undone this step, or is undoing it"`
 }
 
 // Question is a request for a person's answer.
@@ -76,7 +86,7 @@ type Question struct {
 type StepRequest struct {
 	Name         string          `json:"name"`
 	Value        json.RawMessage `json:"value,omitempty" doc:"Any JSON, including null"`
-	Error        string          `json:"error,omitempty" doc:"Saves a failure as the step's outcome"`
+	Error        string          `json:"error,omitempty" doc:"Saves a failure as the step's outcome. With a due time, it opens a sleep as the backoff after a failed try; step protocol 3"`
 	Task         *TaskSpec       `json:"task,omitempty" doc:"Creates a child task in this task's fleet, or finds it by its idempotency key"`
 	Question     *Question       `json:"question,omitempty"`
 	Signal       bool            `json:"signal,omitempty" doc:"Waits for a signal. The name is NAME#n for the nth signal NAME"`
@@ -88,6 +98,9 @@ type StepRequest struct {
 	Fingerprint  string          `json:"fingerprint,omitempty" doc:"Up to 64 bytes that identify the call, so that a replay can recognize it. Before step protocol 2, only with task"`
 	Scope        string          `json:"scope,omitempty" doc:"Up to 256 bytes that identify the calls that enclose this one. Step protocol 2"`
 	Permanent    bool            `json:"permanent,omitempty" doc:"With error: save it even if a budget or rate limit would defer the task. Step protocol 2"`
+
+	Retryable bool `json:"retryable,omitempty" doc:"With error: the next attempt runs the step again if the error is not caught. Step protocol 3"`
+	Undo      bool `json:"undo,omitempty" doc:"With task: run it only if this task fails, is cancelled or times out. The name is STEP!undo. Step protocol 3"`
 }
 
 // StepsRequest saves or opens steps of a held task: all of them or none. A step that exists is returned unchanged.
@@ -101,6 +114,9 @@ type StepsRequest struct {
 	Mismatched []string `json:"mismatched,omitempty" doc:"The saved steps whose outcome this run gave to a call with other arguments. Step protocol 2"`
 	Withdrawn  []string `json:"withdrawn,omitempty" doc:"The signals and questions that the handler no longer waits for. Step protocol 2"`
 	Replaying  bool     `json:"replaying,omitempty" doc:"This run has not reached the last step of the earlier runs. A new effect without a key is then rejected if a finished step or a child has called an identical one. Step protocol 2"`
+
+	Uncaught []string `json:"uncaught,omitempty" doc:"Up to 256 failed steps whose errors end this attempt. Send it before the settlement. Step protocol 3"`
+	Code     string   `json:"code,omitempty" doc:"Up to 32 bytes that identify the worker's code, if the task's listing has another value. Step protocol 3"`
 }
 
 // StepsBatch saves steps of several tasks.
@@ -135,6 +151,10 @@ type StepPage struct {
 
 	StepProtocol int    `json:"step_protocol,omitempty" doc:"In a listing, the version of the step protocol; absent before version 2"`
 	Version      string `json:"version,omitempty" doc:"In a listing, the latest code version that has run the task"`
+
+	Code      string `json:"code,omitempty" doc:"In a listing, the digest of the latest code that has saved a step"`
+	CodeSince uint64 `json:"code_since,omitempty" doc:"In a listing, the last seq before that code took over, or before a rollback was retried"`
+	Round     int    `json:"round,omitempty" doc:"In a listing, 2 after the first retry of a rollback, then 3 and so on. A handler appends ~ROUND to the task's key"`
 }
 
 // SuspendRequest ends a lease without using an attempt. The task waits until enough steps have finished.
@@ -157,6 +177,7 @@ type ContinueRequest struct {
 type ForkRequest struct {
 	FromStep string `json:"from_step,omitempty" doc:"The copy runs this step and all later ones again. By default it keeps the steps that a retry would keep"`
 	Key      string `json:"key,omitempty" doc:"Idempotency key. A repeated request returns the same copy"`
+	Force    bool   `json:"force,omitempty" doc:"Fork although other steps ran after the failure"`
 	By       string `json:"by,omitempty" doc:"The caller's name, if the cluster has no authentication"`
 }
 

@@ -115,6 +115,8 @@ type TaskFilter struct {
 
 	// Partial omits the shards that have no leader, instead of failing. The page names them.
 	Partial bool `query:"partial"`
+
+	DeadLetters bool `query:"dead_letters"` // only dead letters
 }
 
 // Page sizes of every list.

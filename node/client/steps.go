@@ -26,6 +26,16 @@ func (c *Client) RetryFrom(ctx context.Context, id, step string) (api.Task, erro
 	return post[api.Task](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/retry", map[string]string{"from_step": step})
 }
 
+// ForceRetry is like [Client.Retry], but also retries a failure that its workflow has gone past.
+func (c *Client) ForceRetry(ctx context.Context, id string) (api.Task, error) {
+	return post[api.Task](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/retry", map[string]bool{"force": true})
+}
+
+// Dismiss takes a task off the list of dead letters. Its state is unchanged.
+func (c *Client) Dismiss(ctx context.Context, id string) (api.Task, error) {
+	return post[api.Task](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/dismiss", struct{}{})
+}
+
 // Fork copies a task with the steps before in.FromStep, and returns the copy. The copy does not repeat the
 // original's effects.
 func (c *Client) Fork(ctx context.Context, id string, in api.ForkRequest) (api.Task, error) {
