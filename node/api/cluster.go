@@ -24,6 +24,8 @@ type Cluster struct {
 	Agents    map[string]int `json:"agents_by_state"`
 	Steals    Steals         `json:"steals" doc:"Tasks that idle agents stole from other agents since the nodes started"`
 
+	DeadLetters *int `json:"dead_letters,omitempty" doc:"Number of tasks that are dead letters; absent in older releases. Before ledger format 5, it counts every failed task"`
+
 	Authentication string `json:"authentication,omitempty" enum:"none,certificate,token" doc:"Authentication mode recorded in the responding node's data directory"`
 
 	Replication *ReplicationStatus `json:"replication,omitempty"`
@@ -140,7 +142,7 @@ type Doctor struct {
 	Checks  []DoctorCheck `json:"checks"`
 }
 
-// CheckDeadLetters is the name of the check for permanently failed tasks.
+// CheckDeadLetters is the name of the check for tasks that are dead letters.
 const CheckDeadLetters = "dead letters"
 
 // CheckPeers is the name of the check for unreachable nodes.

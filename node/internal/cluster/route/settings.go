@@ -36,6 +36,8 @@ type Settings struct {
 	HasPolicy          bool  // a Policy is configured
 	Unhashed           bool  // audit records are stored but not hashed
 
+	DefaultRetention bool // the operator has not set TaskRetention, so dead letters stay longer
+
 	Sampler *spec.Sampler // nil if the node exports no spans
 
 	HealthyFor time.Duration
