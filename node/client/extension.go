@@ -91,3 +91,17 @@ func (k *leaseClock) finishExtension(s *api.Settlement) bool {
 	e := k.extension.Load()
 	return e == nil || (*e).Finish(s)
 }
+
+// failureObserver is an [Extension] that needs a handler's error, of which a settlement has only the text.
+type failureObserver interface{ HandlerFailed(context.Context, error) }
+
+// notifyExtension passes on the error of the handler that was given ctx.
+func notifyExtension(ctx context.Context, err error) {
+	k, _ := ctx.Value(leaseClockKey{}).(*leaseClock)
+	if k == nil || k.extension.Load() == nil {
+		return
+	}
+	if observer, ok := (*k.extension.Load()).(failureObserver); ok {
+		observer.HandlerFailed(ctx, err)
+	}
+}

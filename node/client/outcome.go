@@ -72,6 +72,8 @@ func (h Handler) settlement(ctx context.Context, t *Task) api.Settlement {
 	result, err := h(ctx, t)
 	if err == nil {
 		err = observedStop(ctx)
+	} else {
+		notifyExtension(ctx, err)
 	}
 	return settlementOf(result, err, api.ExactlyOnce(t.Guarantee))
 }
