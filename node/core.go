@@ -239,7 +239,7 @@ func listServices(n *core, cfg Config) {
 		n.audit, n.members, n.tokenService, n.keys, n.secrets, n.proxy, n.webhooks,
 		n.remote, n.limits, n.handoffs, n.reserve, n.pitfalls, n.messages, n.leaders, n.rules, n.quality, n.blueprints, n.ids, n.registry,
 		n.certificates, n.health, n.backups}
-	n.services = append(n.services, n.streams, n.files, n.tasks.Quotas, prune.New(n.Router, n.tasks, n.audit, n.health.MeasureDisk))
+	n.services = append(n.services, n.streams, n.files, n.tasks.Quotas, n.tasks.Declarations, prune.New(n.Router, n.tasks, n.audit, n.health.MeasureDisk))
 	n.services = append(n.services, schedule.New(n.Router, n.resources, n.fleets, n.tasks))
 	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)}, offboard.New(n.Router, n.fleets, n.tasks, n.steps))
 	n.services = append(n.services, reporting.New(n.audit, n.rules))

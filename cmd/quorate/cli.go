@@ -32,8 +32,9 @@ type cli struct {
 	Action actionCmd `cmd:"" help:"Run a side effect without repeating it."`
 	Agent  agentCmd  `cmd:"" help:"Run and manage agents."`
 
-	Crew     crewCmd     `cmd:"" help:"Have coding agents implement, test and merge a backlog."`
-	Schedule scheduleCmd `cmd:"" help:"Submit tasks on a cron schedule."`
+	Crew        crewCmd        `cmd:"" help:"Have coding agents implement, test and merge a backlog."`
+	Schedule    scheduleCmd    `cmd:"" help:"Submit tasks on a cron schedule."`
+	Declaration declarationCmd `cmd:"" help:"List and delete handlers' options."`
 
 	Reservation reservationCmd `cmd:"" help:"Reserve files and resources."`
 	Handoff     handoffCmd     `cmd:"" help:"Transfer a running task."`

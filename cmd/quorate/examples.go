@@ -277,4 +277,7 @@ var examples = map[string][]string{
 	},
 	"version": {"quorate version --json"},
 	"help":    {"quorate help task why", "quorate help concepts", "quorate help no_leader", "quorate help 'dead letter'", "quorate help --all start"},
+
+	"declaration list":   {"quorate declaration list"},
+	"declaration remove": {"quorate declaration remove send:mail"},
 }

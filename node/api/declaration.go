@@ -1,6 +1,9 @@
 package api
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"time"
+)
 
 // Declaration holds the options that a handler declares for its capability. They fill the fields of a [TaskSpec] that a
 // submission leaves unset.
@@ -11,7 +14,7 @@ type Declaration struct {
 	RetryPolicy           *RetryPolicy    `json:"retry_policy,omitempty"`
 	LeaseSeconds          float64         `json:"lease_seconds,omitempty"`
 	AttemptTimeoutSeconds float64         `json:"attempt_timeout_seconds,omitempty"`
-	DeadlineSeconds       float64         `json:"deadline_seconds,omitempty" doc:"The deadline, counted from the submission"`
+	DeadlineSeconds       float64         `json:"deadline_seconds,omitempty" doc:"The deadline, counted from the submission or from not_before"`
 	Priority              string          `json:"priority,omitempty" enum:"low,normal,high,critical"`
 	Guarantee             string          `json:"guarantee,omitempty" schema:"Guarantee"`
 	Verify                json.RawMessage `json:"verify,omitempty" schema:"Hook"`
@@ -30,4 +33,18 @@ type DeclareHandlersRequest struct {
 // DeclareHandlersResult is the response to a [DeclareHandlersRequest].
 type DeclareHandlersResult struct {
 	Warnings []string `json:"warnings,omitempty" doc:"The options that do not take effect, each with its cause"`
+}
+
+// StoredDeclaration is the declaration of a capability in a fleet.
+type StoredDeclaration struct {
+	FleetID string `json:"fleet_id"`
+	Declaration
+	Warnings  []string  `json:"warnings,omitempty" doc:"The options that do not take effect, each with its cause"`
+	UpdatedBy string    `json:"updated_by" doc:"The agent that last changed the declaration"`
+	UpdatedAt time.Time `json:"updated_at"`
+}
+
+// DeclarationList holds declarations, sorted by fleet and capability.
+type DeclarationList struct {
+	Declarations []StoredDeclaration `json:"declarations"`
 }

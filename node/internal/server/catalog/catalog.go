@@ -29,6 +29,7 @@ import (
 	"github.com/quorate/quorate/node/internal/registry/certification"
 	"github.com/quorate/quorate/node/internal/registry/identity"
 	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/declaration"
 	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/handoff"
 	"github.com/quorate/quorate/node/internal/work/limit"
@@ -43,7 +44,7 @@ import (
 // used to describe them.
 func New(find func(reflect.Type) (any, error)) *ops.Table {
 	return ops.NewTable(find, tasks.Ops, steps.Ops, streams.Ops, taskfile.Ops, agents.Ops, directory.Ops, eligibility.Ops, remote.Ops, handoff.Ops,
-		schedule.Ops, limit.Ops, reserve.Ops, pitfall.Ops, message.Ops, election.Ops, audit.Ops, health.Ops,
+		schedule.Ops, limit.Ops, declaration.Ops, reserve.Ops, pitfall.Ops, message.Ops, election.Ops, audit.Ops, health.Ops,
 		members.Ops, fleet.Ops, rules.Ops, quality.Ops, reporting.Ops, blueprint.Ops, authn.Ops, keyring.Ops, credential.Ops, webhook.Ops, identity.Ops, registry.Ops, certification.Ops,
 		apply.Ops, offboard.Ops, backups.Ops)
 }

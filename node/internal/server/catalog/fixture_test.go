@@ -153,6 +153,7 @@ func (s *site) newFixture(fleet string) *fixture {
 	own("", "POST /v1/messages", `{"message_id":"m1","sender":{"agent_id":%q},"recipient":{"agent_id":%q},"message":{"payload":%q}}`, peer, agent, secret)
 	own("", "POST /v1/messages", `{"message_id":"m1","sender":{"agent_id":%q},"recipient":{"person":"ann"},"message":{"payload":%q}}`, peer, secret)
 	own("", "POST /v1/coordination/elect-leader?wait=4s", `{"agent_id":%q,"lease_seconds":3600}`, agent)
+	own("", "POST /v1/declarations", `{"agent_id":%q,"declarations":[{"action":"charge","target":"card","limit":%q}]}`, agent, secret)
 	s.configure(own, fleet, name)
 	token := own("id", "POST /v1/tokens", `{"name":"%s-viewer","roles":["viewer"]}`, secret)
 
@@ -167,9 +168,10 @@ func (s *site) newFixture(fleet string) *fixture {
 			"agent_id": agent, "me": agent, "from_agent": agent, "to_agent": peer, "to": peer, "recipient": agent, "session_id": session, "contextId": session,
 			"reservation_id": reservation, "name": name, "credential": name, "message_ids": []string{"m1"}, "idempotency_key": "key", "key": "key",
 			"after": []string{done}, "parent_task_id": done, "task": spec, "tasks": []any{spec}, "held": []any{object{"task_id": held, "epoch": epoch}},
-			"outcomes":   []any{object{"task_id": held, "epoch": epoch, "verdict": "complete"}},
-			"heartbeats": []any{object{"agent_id": agent, "state": "draining"}},
-			"content":    "---\nid: " + name + "\nname: n\nmodel: m\nos: [linux]\n---\n",
+			"outcomes":     []any{object{"task_id": held, "epoch": epoch, "verdict": "complete"}},
+			"heartbeats":   []any{object{"agent_id": agent, "state": "draining"}},
+			"content":      "---\nid: " + name + "\nname: n\nmodel: m\nos: [linux]\n---\n",
+			"declarations": []any{object{"action": "charge", "target": "card", "priority": "low"}},
 			// These only make a request valid.
 			"action": "pay", "target": "card", "do": "pay:card", "can": []string{"charge:*"}, "capabilities": []string{"charge:*"}, "url": s.mock,
 			"steps": []any{object{"name": "step", "value": 1}}, "tool": "psql", "about": "psql", "error": "e", "trap": "e", "fix": "f", "cure": "f", "as": "completed", "evidence": "e", "tier": "trusted",

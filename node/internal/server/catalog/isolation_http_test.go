@@ -33,7 +33,8 @@ var pathParameter = regexp.MustCompile(`\{\w+\}`)
 func (f *fixture) requests(o *ops.Operation, agent string) (all []request) {
 	paths, queries := []string{o.Path}, []string{""}
 	if parameter := pathParameter.FindString(o.Path); parameter != "" {
-		names, ok := map[string][]string{"{fleet}": {f.fleet, "*"}, "{n}": {"1", "3", "5", "6", "7"}, "{name}": {f.values["name"].(string), "shared-pack@1"}}[parameter]
+		names, ok := map[string][]string{"{fleet}": {f.fleet, "*"}, "{capability}": {"charge:card"},
+			"{n}": {"1", "3", "5", "6", "7"}, "{name}": {f.values["name"].(string), "shared-pack@1"}}[parameter]
 		if paths = nil; !ok {
 			names = append(slices.Clone(f.names), "ann")
 		}

@@ -16,6 +16,9 @@ import (
 func (d *openAPIChecker) agents() {
 	d.call(200, "register_agent", "POST /v1/agents/register", `{"agent_id":"a","capabilities":["do:it",{"action":"look","target":"*","confidence":0.5}]}`)
 	d.call(400, "register_agent", "POST /v1/agents/register", `{"agent_id":7}`)
+	d.call(200, "declare_handlers", "POST /v1/declarations", `{"agent_id":"a","declarations":[{"action":"do","target":"it","limit":"missing"}]}`)
+	d.call(200, "list_declarations", "GET /v1/declarations", "")
+	d.call(204, "remove_declaration", "DELETE /v1/declarations/do:it", "")
 	d.call(200, "heartbeat", "POST /v1/agents/a/heartbeat", `{"load":0.5}`)
 	d.call(200, "list_agents", "GET /v1/agents?action=do&target=it", "")
 	d.call(200, "get_agent", "GET /v1/agents/a", "")

@@ -59,18 +59,49 @@ func (n *Tasks) compareLocal(ctx context.Context, q compareRequest) (compareResp
 	if asked := spec.DeclaredSpec(c); q.Child {
 		t.Spec.Parent, t.Spec.Session = asked.Parent, asked.Session
 	}
+	ignoreOptions(&t.Task, c, n.Declarations.Covers(t.Spec.Fleet, t.Spec.Action, t.Spec.Target))
 	if t.Trimmed != nil && !evicted { // compare it like a tombstone
-		terms := termsOf(&t.Task)
-		ledger.StripPayloads(&t.Spec, &terms)
-		t.Txn, t.Fingerprint, evicted = &ledger.Txn{Terms: terms}, *t.Trimmed, true
+		t.Fingerprint, evicted = *t.Trimmed, true
 	}
 	if evicted {
+		terms := termsOf(&t.Task)
+		ledger.StripPayloads(&t.Spec, &terms)
+		t.Txn = &ledger.Txn{Terms: terms}
 		differs := differingFromTombstone(&t, c)
 		return compareResponse{Same: differs == "", Digest: t.RequestHash[:], Differs: differs}, nil
 	}
 	differs := differing(&t.Task, c)
 	_, said := api.PerformanceIn(t.Spec.Context)
 	return compareResponse{Same: differs == "", Digest: t.RequestHash[:], Differs: differs, More: differs == commandField && !said}, nil
+}
+
+// ignoreOptions gives t, a copy of a stored task, the options of c that a deploy may have changed. Those that only tune
+// the attempts never make a different request. The others do, unless the capability has a declaration.
+func ignoreOptions(t *ledger.Task, c ledger.Command, declared bool) {
+	asked := spec.DeclaredSpec(c)
+	var terms ledger.Terms
+	if d, ok := c.(*ledger.Declare); ok {
+		terms = d.Terms
+	}
+	if terms.Self { // an action has no handler
+		return
+	}
+	was := termsOf(t)
+	t.Spec.Retry = asked.Retry
+	t.Spec.LeaseMillis = asked.LeaseMillis
+	t.Spec.Priority = asked.Priority
+	was.AttemptMillis = terms.AttemptMillis
+	if declared {
+		t.Spec.DeadlineMillis = asked.DeadlineMillis
+		t.Spec.Guarantee = asked.Guarantee
+		t.Spec.Verify = asked.Verify
+		t.Spec.Approval = asked.Approval
+		t.Spec.Compliance = asked.Compliance
+		was.Limit = terms.Limit
+	}
+	if t.Txn != nil || was.AttemptMillis != 0 || was.Limit != nil {
+		t.Txn = &ledger.Txn{Terms: was}
+	}
 }
 
 const commandField = "the command"

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/policy/quality"
 	"github.com/quorate/quorate/node/internal/policy/rules"
+	"github.com/quorate/quorate/node/internal/work/declaration"
 	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/quota"
 )
@@ -32,6 +33,9 @@ type Tasks struct {
 	full        fullShards
 	expiryFrom  sync.Map // by shard, the ledger.TaskID after which expireTombstones continues
 
+	// Declarations holds the options of handlers.
+	Declarations *declaration.Service
+
 	// The node sets these fields, because their services depend on this one. RenewActionLease renews the lease
 	// of an action. AppendStream stores a log chunk that names a step, and ForgetStreams deletes this node's
 	// streamed text of a task.
@@ -45,6 +49,7 @@ type Tasks struct {
 func New(r *route.Router, decide *rules.Rules, e *eligibility.Service, judge *quality.Quality, quotas *quota.Service, log *audit.Audit, tracker *directory.Tracker) *Tasks {
 	n := &Tasks{Router: r, Quotas: quotas, rules: decide, eligibility: e, quality: judge, audit: log, tracker: tracker,
 		waiters: newWaiters(), outputs: newOutputs(r.Cfg.MemoryBudgetBytes, r.Cfg.Now)}
+	n.Declarations = declaration.New(r, decide.Fleets)
 	n.registerHandlers()
 	return n
 }

@@ -22,6 +22,7 @@ func (n *Tasks) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitV
 
 // SubmitWithin is like Submit, but proposes each admitted task inside the command that envelope returns.
 func (n *Tasks) SubmitWithin(ctx context.Context, specs []api.TaskSpec, envelope Envelope) ([]api.SubmitVerdict, error) {
+	specs = n.Declarations.ApplyAll(specs)
 	keyless := n.anyShard()
 	verdicts, err := n.submitOnce(ctx, specs, keyless, envelope)
 	if err == nil && envelope == nil {
@@ -36,6 +37,10 @@ func (n *Tasks) SubmitWithin(ctx context.Context, specs []api.TaskSpec, envelope
 	})
 	return verdicts, err
 }
+
+// ApplyDeclaration completes a task of a fleet with the options that its handler has declared. It is idempotent, and sets
+// no key. Callers of [Tasks.SubmitChildren] call it first, because a child's default key depends on its guarantee.
+func (n *Tasks) ApplyDeclaration(fleet string, s *api.TaskSpec) { n.Declarations.Apply(fleet, s) }
 
 func (n *Tasks) submitOnce(ctx context.Context, specs []api.TaskSpec, keyless uint32, envelope Envelope) ([]api.SubmitVerdict, error) {
 	b, err := n.newBuilder(ctx, len(specs), "tasks")
@@ -150,6 +155,7 @@ func (e Envelope) enclose(cmds []ledger.Command) []ledger.Command {
 // CheckSpec returns an error if a task is malformed or its fleet is not declared. It evaluates no rule or
 // quota, and changes nothing.
 func (n *Tasks) CheckSpec(ctx context.Context, s api.TaskSpec) *api.Error {
+	n.ApplyDeclaration(s.FleetID, &s)
 	now := n.LedgerMillis()
 	task := new(ledger.Spec)
 	terms, _, e := n.parseTask(task, &s, "", now)

@@ -17,15 +17,16 @@ type taskTemplate struct {
 	stencil *ledger.Stencil
 }
 
-// alike reports whether two tasks are plain and differ only in input and idempotency key.
+// alike reports whether two tasks are plain and differ only in input and idempotency key. Tasks that got their retry
+// policy from one declaration share the pointer.
 func alike(a, b *api.TaskSpec) bool {
 	return a.Action == b.Action && a.Target == b.Target && a.FleetID == b.FleetID && a.Description == b.Description && a.Priority == b.Priority &&
 		a.Guarantee == b.Guarantee && a.LeaseSeconds == b.LeaseSeconds && a.Reversible == b.Reversible && a.SessionID == b.SessionID && a.Traceparent == b.Traceparent &&
-		a.Tracestate == b.Tracestate && a.CreatorTaskID == b.CreatorTaskID && plainTask(a) && plainTask(b)
+		a.Tracestate == b.Tracestate && a.CreatorTaskID == b.CreatorTaskID && a.RetryPolicy == b.RetryPolicy && plainTask(a) && plainTask(b)
 }
 
 func plainTask(s *api.TaskSpec) bool {
-	return s.Deadline == nil && s.NotBefore == nil && s.RetryPolicy == nil && s.Limit == nil && s.ParentTaskID == "" && s.OnDependencyFailure == "" && s.AttemptTimeoutSeconds == 0 &&
+	return s.Deadline == nil && s.NotBefore == nil && s.Limit == nil && s.ParentTaskID == "" && s.OnDependencyFailure == "" && s.AttemptTimeoutSeconds == 0 &&
 		!spec.HasAffinity(s) && len(s.After)+len(s.Context)+len(s.Rollback)+len(s.Verify)+len(s.Approval)+len(s.Compliance)+len(s.Snapshot)+len(s.Gate) == 0
 }
 
