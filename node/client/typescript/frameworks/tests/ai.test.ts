@@ -5,9 +5,10 @@ import { APICallError, generateText, stepCountIs, streamText, tool, ToolLoopAgen
 import { MockLanguageModelV4 } from "ai/test";
 import { App, type Context, ReleaseError } from "quorate";
 import { durable } from "quorate/ai";
+import { runTask } from "quorate/testing";
 import { describe, expect, test, type TestContext } from "vitest";
 import { z } from "zod";
-import { eventually, follow, perform, quiet, replayed, stepNames, suspendedOn, unique, work } from "./helpers.ts";
+import { eventually, follow, hotel, perform, quiet, replayed, stepNames, suspendedOn, unique, work } from "./helpers.ts";
 import { mock, type Reply } from "./mock.ts";
 
 const loop = { prompt: "go", stopWhen: stepCountIs(10) };
@@ -87,6 +88,42 @@ for (const [name, generate] of Object.entries({ generateText, streamText: stream
     });
     expect([first, replay]).toEqual([[true, 400, "an apology"], [true, 400, "an apology"]]);
     expect(calls).toHaveLength(2);
+  });
+
+  test("a tool's undo task survives a replay, and a retry runs the tool again", async (c) => {
+    const { model } = await openai(c, [calling("book"), { status: 400 }, { status: 400 }, { text: "ok" }]);
+    const { app, book, books } = hotel();
+    const handle = await perform(c, async (t) => (await generate({ ...durable(t, { model, tools: { book: toolOf(() => book(t)) } }), ...loop })).text, { retries: 1 }, app);
+    await expect(handle.result()).rejects.toThrow("rolled_back");
+    await handle.retry();
+    expect([await handle.result(), books]).toEqual(["ok", ["booked", "cancelled", "booked"]]);
+  });
+
+  test("a model's failure is final once the handler has compensated for it", async (c) => {
+    const { calls, model } = await openai(c, [{ status: 400 }, { text: "ok" }]);
+    const handle = await perform(c, (t) => generate({ ...durable(t, { model }), ...loop }).then(({ text }) => text, async (e) => {
+      if (APICallError.isInstance(e)) await t.step("refund", () => t.sleep("bank", "3s"));
+      throw e;
+    }), { retries: 3 });
+    await expect(handle.result()).rejects.toThrow("is failed");
+    await expect(handle.retry()).rejects.toThrow(/retry_needs_choice.*refund/);
+    await handle.retry(undefined, { force: true });
+    expect([await handle.result(), calls.length]).toEqual(["ok", 2]);
+  });
+
+  test("a deploy may edit the prompt of a waiting conversation", async (c) => {
+    const { calls, model } = await openai(c, [calling("ask"), { text: "ok" }]);
+    const version = (prompt: string) => {
+      const app = new App();
+      return { app, task: app.task("test:prompt", async (t) => {
+        const { steps } = await generate({ ...durable(t, { model, tools: { ask: toolOf(() => t.ask("q", "Why?")) } }), ...loop, prompt });
+        return steps.map((step) => step.text);
+      }) };
+    };
+    const { app, task } = version("before");
+    const run = await runTask(app, task, undefined);
+    await run.resume({ app: version("after").app, answers: { "tool/ask/q": "because" } });
+    expect([run.result(), calls.length]).toEqual([["", "ok"], 2]);
   });
 
   test("tools sleep, call an effect and run a nested agent that asks", async (c) => {
@@ -203,7 +240,8 @@ test.concurrent("changed code and misuse get clear errors", async (c) => {
     await before(t);
     throw new Error("deploy");
   }, { retries: 1 });
-  await expect((await changed((t) => t.step("model", () => "mine"))).result()).rejects.toThrow("was not saved by a framework adapter");
-  await expect((await changed((t) => generateText({ ...durable(t, { model }), prompt: "go" }))).result()).rejects.toThrow("was not streamed");
+  const [own, unstreamed] = await Promise.all([changed((t) => t.step("model", () => "mine")), changed((t) => generateText({ ...durable(t, { model }), prompt: "go" }))]);
+  await eventually(async () => expect((await own.status()).error).toContain("was not saved by a framework adapter"));
+  await eventually(async () => expect((await unstreamed.status()).error).toContain("was not streamed"));
   expect(() => durable({} as Context, { model })).toThrow("inside a handler");
 });

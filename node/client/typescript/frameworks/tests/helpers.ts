@@ -48,6 +48,14 @@ export async function replayed<Out>(test: TestContext, handler: (t: Context) => 
   return { first: results[0], replay: results[1], handle, names: await stepNames(handle) };
 }
 
+/** Returns a tool's function that books a room, and the app that has its undo task. */
+export function hotel(): { app: App; books: string[]; book(t: Context): Promise<number> } {
+  const app = new App({ logger: quiet, strict: true });
+  const books: string[] = [];
+  const cancel = app.task(`cancel:${unique()}`, () => books.push("cancelled"));
+  return { app, books, book: (t) => t.undo("book", cancel).then(() => books.push("booked")) };
+}
+
 export async function stepNames(handle: Handle<unknown>): Promise<string[]> {
   return (await handle.steps()).map((step) => step.name).sort();
 }

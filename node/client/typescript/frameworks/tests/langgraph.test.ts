@@ -6,7 +6,7 @@ import { emptyCheckpoint } from "@langchain/langgraph-checkpoint";
 import { App, type TaskStatus } from "quorate";
 import { QuorateSaver } from "quorate/langgraph";
 import { expect, test } from "vitest";
-import { admin, eventually, unique } from "./helpers.ts";
+import { admin, eventually, hotel, perform, unique } from "./helpers.ts";
 
 const app = new App();
 const config = { configurable: { thread_id: "thread" } };
@@ -158,4 +158,23 @@ test.for(["sync", "async", "exit"] as const)("a graph with a fan-out, a subgraph
   expect((await graph().invoke(null, await graph().updateState(interrupted, { reply: "fork" }, "inner"))).log).toEqual([...items, "fork"]);
   expect((await graph().getState(original)).values.log).toEqual([...items, "a b"]);
   expect(runs).toBe(30);
+});
+
+test("a graph in a handler retries a node's step, and starts again after a rollback", async (c) => {
+  const { app: worker, book, books } = hotel();
+  const checkpointer = savers()();
+  let calls = 0;
+  const model = () => (++calls > 6 ? "ok" : Promise.reject(new Error("overloaded")));
+  const handle = await perform(c, async (t) => {
+    const graph = new StateGraph(Annotation.Root({ room: Annotation<number>, text: Annotation<string> }))
+      .addNode("book", async () => ({ room: await t.step("book", () => book(t)) }))
+      .addNode("reply", async () => ({ text: await t.step("model", model, { retryDelay: 1 }) }))
+      .addEdge(START, "book").addEdge("book", "reply").compile({ checkpointer });
+    const thread = { configurable: { thread_id: t.key }, durability: "sync" as const };
+    return (await graph.invoke((await graph.getState(thread)).createdAt ? null : { room: 0 }, thread)).text;
+  }, { retries: 1 }, worker);
+  await expect(handle.result()).rejects.toThrow("rolled_back");
+  expect(calls).toBe(6);
+  await handle.retry();
+  expect([await handle.result(), books]).toEqual(["ok", ["booked", "cancelled", "booked"]]);
 });

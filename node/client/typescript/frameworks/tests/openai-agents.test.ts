@@ -5,7 +5,7 @@ import { App, type Context } from "quorate";
 import { durableAgent, durableRunner } from "quorate/openai-agents";
 import { describe, expect, test, type TestContext } from "vitest";
 import { z } from "zod";
-import { eventually, perform, quiet, replayed, stepNames, suspendedOn, unique, work } from "./helpers.ts";
+import { eventually, hotel, perform, quiet, replayed, stepNames, suspendedOn, unique, work } from "./helpers.ts";
 import { mock, type Reply } from "./mock.ts";
 
 setTracingDisabled(true);
@@ -71,6 +71,24 @@ for (const stream of [false, true]) describe.concurrent(`stream: ${stream}`, () 
     const { first, replay } = await replayed(c, async (t) => [await run(t, agent).catch((e) => e.message), (await run(t, agent, "apologize")).finalOutput]);
     expect(first).toEqual([expect.stringContaining("once"), "an apology"]);
     expect([replay, calls.length, runs]).toEqual([first, 2, 1]);
+  });
+
+  test("a tool's undo task survives a replay, and a retry runs the tool again", async (c) => {
+    const { run } = await openai(c, [calling("book"), { status: 500 }, { status: 500 }, { text: "ok" }]);
+    const { app, book, books } = hotel();
+    const handle = await perform(c, async (t) => (await run(t, new Agent({ name: "A", tools: [toolOf("book", () => book(t))] }))).finalOutput, { retries: 1 }, app);
+    await expect(handle.result()).rejects.toThrow("rolled_back");
+    await handle.retry();
+    expect([await handle.result(), books]).toEqual(["ok", ["booked", "cancelled", "booked"]]);
+  });
+
+  test("a tool's step that times out runs again in the next attempt", async (c) => {
+    const { run } = await openai(c, [calling("a"), { text: "ok" }]);
+    const handle = await perform(c, async (t) => {
+      const a = toolOf("a", () => t.step("s", () => t.attempt > 1 || new Promise(() => {}), { timeout: 10, retryDelay: 1 }), { errorFunction: null });
+      return (await run(t, new Agent({ name: "A", tools: [a] }))).finalOutput;
+    }, { retries: 1 });
+    expect(await handle.result()).toBe("ok");
   });
 
   test("an agent that is a tool asks", async (c) => {

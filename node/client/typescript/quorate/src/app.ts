@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { hostname } from "node:os";
 import { Cluster } from "./cluster.js";
+import { codeDigest } from "./code.js";
 import { resolve } from "./config.js";
 import { current } from "./frame.js";
 import { handleOf } from "./handle.js";
@@ -26,6 +27,8 @@ export class App {
   private readonly fleet?: string;
   private readonly performers = new Map<string, Performer>();
   private readonly declarations: Pick<Declaration<unknown, unknown>, "publish">[] = [];
+  /** The options and the source of each handler. */
+  private readonly handlers: { declared: Record<string, unknown>; source: string }[] = [];
   private readonly workers = new Set<Worker>();
 
   constructor(options: AppOptions = {}) {
@@ -39,7 +42,7 @@ export class App {
 
   /** Declares the handler of "action:target". It may run more than once for a task. */
   task<In = void, Out = unknown>(capability: string, handler: Handler<In, Out>, options: DeclareOptions<NotInferred<In>> = {}): Task<In, Out> {
-    return this.add(new Declaration<In, Out>(this.cluster, this.fleet, capability, options, {}), [[capability, taskPerformer(handler, options.parse)]]);
+    return this.add(new Declaration<In, Out>(this.cluster, this.fleet, capability, options, {}), [[capability, taskPerformer(handler, options.parse)]], handler);
   }
 
   /** Declares a side effect that is never repeated without evidence that it did not happen.
@@ -58,12 +61,13 @@ export class App {
     const task = new Declaration(this.cluster, this.fleet, capability, defaults, terms);
     const performers: [string, Performer][] = [[capability, effectPerformer(handler, milliseconds(verifyAfter) / 1000, options.parse)]];
     if (verify) performers.push([`${action}.verify:${target}`, verifyPerformer(verify, options.parse)]);
-    return this.add(task, performers);
+    return this.add(task, performers, handler);
   }
 
   /** Declares a capability whose handler runs in another program. */
   remote<In = unknown, Out = unknown>(capability: string, options: DeclareOptions<In> = {}): Task<In, Out> {
-    return this.add(new Declaration<In, Out>(this.cluster, this.fleet, capability, options, {}), [], options.cron !== undefined);
+    const task = new Declaration<In, Out>(this.cluster, this.fleet, capability, options, {});
+    return options.cron === undefined ? task as Task<In, Out> : this.add(task, []);
   }
 
   /** Returns the handle of any task. */
@@ -80,12 +84,12 @@ export class App {
     return this.cluster.call(method, path, { body, waitMs: milliseconds(options.wait ?? 0), signal: options.signal });
   }
 
-  private add<In, Out>(task: Declaration<In, Out>, performers: [string, Performer][], forWorker = true): Task<In, Out> {
-    if (!forWorker) return task as Task<In, Out>;
+  private add<In, Out>(task: Declaration<In, Out>, performers: [string, Performer][], handler?: unknown): Task<In, Out> {
     if (this.workers.size > 0) throw new Error("the app is already running; declare every handler and schedule before run");
     for (const [capability] of performers) if (this.performers.has(capability)) throw new Error(`${capability} already has a handler`);
     for (const [capability, performer] of performers) this.performers.set(capability, performer);
     this.declarations.push(task);
+    if (handler) this.handlers.push({ declared: task.declared(), source: String(handler) });
     return task as Task<In, Out>;
   }
 
@@ -99,6 +103,8 @@ export class App {
     const worker = new Worker(this.cluster, new Map(this.performers), {
       agentId: agentId || `${name || hostname().replace(/[^\w.-]/g, "-")}-${randomBytes(6).toString("hex")}`,
       generatedId: !agentId, fleet: this.fleet, name, version, slots, drainMs: milliseconds(drain),
+      code: codeDigest([version ?? "", ...this.handlers.map(({ source }) => source)], process.argv[1]),
+      declarations: this.handlers.map(({ declared }) => declared),
       publish: async (stopped) => { for (const task of this.declarations) await task.publish(stopped); },
     });
     const stop = (): void => worker.stop();

@@ -65,8 +65,12 @@ export class Attempt {
   draining = false;
   /** The cluster accepts the fields and routes of step protocol 2. */
   protocol2: boolean;
+  /** It also accepts those of step protocol 3. */
+  protocol3: boolean;
   /** The worker's code version. */
   version?: string;
+  /** The digest of the worker's code. */
+  code?: string;
   /** The node of the handler's last proxy call. */
   proxyNode?: Node;
   context?: Context;
@@ -92,6 +96,7 @@ export class Attempt {
     this.path = `/v1/tasks/${lease.task_id}`;
     this.isEffect = lease.guarantee === "exactly_once" || lease.guarantee === "atp-3";
     this.protocol2 = (lease.step_protocol ?? 0) >= 2;
+    this.protocol3 = (lease.step_protocol ?? 0) >= 3;
     this.ended = new Scope(workerEnded);
     this.held = new Scope(this.ended);
     this.log = new TaskLog(this);
@@ -176,7 +181,7 @@ export class Attempt {
 
   /** Whether a rate limit in a step defers the task before the handler can catch it. */
   get defersAtOnce(): boolean {
-    return this.cluster.strict || this.proxyNode !== undefined;
+    return this.cluster.strict || this.proxyNode !== undefined || !this.protocol3;
   }
 
   /** Whether the SDK may release the task in order to run its handler again. */

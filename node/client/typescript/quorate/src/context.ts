@@ -4,13 +4,14 @@ import { type Attempt, reasons } from "./attempt.js";
 import { longPollMs } from "./cluster.js";
 import { PermanentError, QuorateError, UnavailableError, WaitTimeoutError } from "./errors.js";
 import { type Frame, frameOf } from "./frame.js";
-import { ask, call as callTask, continueWith, first, mapTask, signal as waitForSignal, sleep, start } from "./operations.js";
+import { ask, call as callTask, continueWith, first, mapTask, signal as waitForSignal, sleep, start, undo } from "./operations.js";
 import { milliseconds, requireKnown, seconds, toJSON } from "./options.js";
 import { describe } from "./outcome.js";
 import { proxyOf } from "./proxy.js";
 import type { Steps } from "./step-types.js";
 import { file, mapFunction, step, stream } from "./steps.js";
 import { Declaration } from "./task.js";
+import { Scope } from "./timers.js";
 import type { Context, Duration, HandoffOptions, Reservation, Resource } from "./types.js";
 
 const reservationSeconds = 24 * 3600; // the maximum; a reservation also ends with its attempt
@@ -38,6 +39,7 @@ function stepsOf(root: Frame): Steps {
       : mapFunction(frameOf(root), name, each as () => unknown, items, options))) as Steps["map"],
     call: (name, task, ...[input, options]) => callTask(frameOf(root), name, task, input, options),
     start: (name, task, ...[input, options]) => start(frameOf(root), name, task, input, options),
+    undo: (name, task, ...[input]) => undo(frameOf(root), name, task, input),
     sleep: (name, time) => sleep(frameOf(root), name, time),
     signal: (name, options) => waitForSignal(frameOf(root), name, options),
     ask: (name, text, options) => ask(frameOf(root), name, text, options),
@@ -52,22 +54,27 @@ export function contextOf(root: Frame): Context {
   const { lease } = attempt;
   let { version = 0, state: checkpoint } = lease.checkpoint ?? {};
   let saving: Promise<unknown> = Promise.resolve();
-  let abortSignal: AbortSignal | undefined;
+  const round = attempt.journal?.round ?? 1;
+  const key = (lease.idempotency_key ?? lease.task_id) + (round > 1 ? `~${round}` : "");
   const signal = (): AbortSignal => {
     attempt.watching = attempt.signalRead = true;
     attempt.reason();
-    return (abortSignal ??= abortSignalOf(attempt));
+    const frame = frameOf(root).expiry ? frameOf(root) : root;
+    return (frame.abortSignal ??= abortSignalOf(frame));
   };
   return {
     ...stepsOf(root),
     id: lease.task_id, agentId: attempt.claim.agent_id, capability: `${lease.action}:${lease.target}`,
-    attempt: lease.attempt, epoch: lease.epoch, key: lease.idempotency_key ?? lease.task_id, context: lease.context,
+    attempt: lease.attempt, epoch: lease.epoch, key, context: lease.context,
     fleet: lease.fleet_id ?? "", session: lease.session_id ?? "", parent: lease.parent_task_id ?? "",
     affinity: lease.affinity ?? "", traceparent: lease.traceparent ?? "", pitfalls: lease.pitfalls ?? [],
     handoff: lease.handoff && { writtenBy: lease.handoff.written_by, context: lease.handoff.context ?? {} },
     get checkpoint() { return checkpoint; },
     get abortSignal() { return signal(); },
-    check: () => { if (attempt.reason()) signal().throwIfAborted(); },
+    check() {
+      if (attempt.reason()) signal().throwIfAborted();
+      frameOf(root).expiry?.throwIfAborted();
+    },
     get stepCount() { return root.stepCount; },
     continueWith: (input) => continueWith(frameOf(root), input),
     proxy: (credential) => proxyOf(attempt, credential),
@@ -75,6 +82,7 @@ export function contextOf(root: Frame): Context {
       if (!attempt.journal || !frameOf(root).names.replaying) attempt.log.write(`${format(...values)}\n`);
     },
     async save(value) {
+      frameOf(root).expiry?.throwIfAborted();
       // The version is explicit, so that a delayed duplicate cannot replace a newer checkpoint.
       const body = { ...attempt.claim, state: toJSON(value), version: ++version };
       const saved = saving.then(() => call(attempt, "POST", `${attempt.path}/checkpoint`, body));
@@ -95,8 +103,8 @@ export function contextOf(root: Frame): Context {
 }
 
 /** The signal is accurate even directly after synchronous code, during which no timer fires. */
-function abortSignalOf(attempt: Attempt): AbortSignal {
-  const { signal } = attempt.stopping;
+function abortSignalOf({ attempt, expiry }: Frame): AbortSignal {
+  const { signal } = expiry ? new Scope(attempt.stopping, expiry) : attempt.stopping;
   const aborted = (): boolean => {
     attempt.reason();
     return Reflect.get(AbortSignal.prototype, "aborted", signal);

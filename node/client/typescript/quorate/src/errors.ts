@@ -75,7 +75,8 @@ export class PermanentError extends Error {
   override name = "PermanentError";
 }
 
-/** A step's saved failure, which every replay throws again. Uncaught, it fails the task without further attempts. */
+/** A step's saved failure. If the handler catches it, every replay throws it again. Otherwise the task's next attempt
+ * runs the step's function again, unless its error was permanent or the step has its own retries. */
 export class StepError extends PermanentError {
   override name = "StepError";
 
@@ -84,7 +85,7 @@ export class StepError extends PermanentError {
     return /^([A-Z][\w$]*)(?::| \[|$)/.exec(this.error)?.[1] ?? "";
   }
 
-  /** `code` is "timed_out" for a signal or a question, the final state or rejection code for a child, and otherwise empty. */
+  /** `code` is "timed_out" for a function, a signal or a question, the final state or rejection code for a child, and otherwise empty. */
   constructor(readonly step: string, readonly error: string, readonly code = "", readonly taskId = "") {
     super(`step "${step}" failed${code && ` (${code})`}${error && `: ${error}`}`);
   }

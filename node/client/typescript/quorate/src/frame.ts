@@ -6,16 +6,18 @@ import { mapIdentity, tag } from "./identity.js";
 import { Journal } from "./journal.js";
 import { type CallKind, Names } from "./names.js";
 import { typeName } from "./options.js";
+import type { Scope } from "./timers.js";
 
-const maxNameBytes = 256;
+export const maxNameBytes = 256;
 const maxScopeBytes = 256;
 
 export const current = new AsyncLocalStorage<Frame>();
 
-/** Returns the innermost running step of the attempt that the calling code belongs to, or the root. */
+/** Returns the innermost running step of the attempt that the calling code belongs to, or the root.
+ * A function that has timed out keeps its frame, which rejects further operations. */
 export function frameOf(root: Frame): Frame {
   let frame = current.getStore();
-  while (frame?.closed) frame = frame.parent;
+  while (frame?.closed && !frame.expiry?.aborted) frame = frame.parent;
   return frame?.attempt === root.attempt ? frame : root;
 }
 
@@ -34,11 +36,18 @@ export class Frame {
   closed = false;
   /** The steps that the code has reached, with those inside its finished steps. */
   stepCount = 0;
+  /** Aborts when the timeout of this try, or of an enclosing one, has passed. */
+  expiry?: Scope;
+  abortSignal?: AbortSignal;
+  /** Tells a framework's adapter that the code has started an operation of its own. */
+  onOperation?: () => void;
   private tables?: Table;
   private matcher?: Names;
   private blocked = 0;
 
-  constructor(readonly attempt: Attempt, readonly parent?: Frame, readonly prefix = "") {}
+  constructor(readonly attempt: Attempt, readonly parent?: Frame, readonly prefix = "") {
+    this.expiry = parent?.expiry;
+  }
 
   get journal(): Journal {
     return (this.attempt.journal ??= new Journal(this.attempt));
@@ -60,6 +69,7 @@ export class Frame {
       throw this.journal.fail(`two concurrent operations are named "${this.prefix}${name}"; give each its own name, or use t.map`);
     }
     active.add(name);
+    if (kind !== "adapter") this.onOperation?.();
     return this.reserve(this.names.claim(this.prefix + name, kind, identity), identity);
   }
 
@@ -68,6 +78,12 @@ export class Frame {
     const map = this.claim(name, "map", fingerprints.some(Boolean) ? mapIdentity(fingerprints) : "");
     this.stepCount--; // the map itself is no step
     return this.names.claimItems(this.prefix + name, map, kind, fingerprints).map((item, i) => this.reserve(item, fingerprints[i]));
+  }
+
+  /** Like claim, but several undo steps of one name may be saved concurrently. */
+  claimUndo(name: string, fingerprint: string): string {
+    this.table(name);
+    return this.reserve(this.names.claim(`${this.prefix}${name}!undo`, "undo", fingerprint), "");
   }
 
   release(name: string): void {
@@ -96,6 +112,7 @@ export class Frame {
     if (this.parent) {
       throw this.journal.fail(`the function of step "${this.prefix.slice(0, -1)}" waits for the signal "${name}"; wait outside the step, or use t.ask`);
     }
+    this.onOperation?.();
     const numbers = signals.get(name) ?? { taken: 0, free: [] };
     signals.set(name, numbers);
     const n = numbers.free.sort((a, b) => a - b).shift() ?? ++numbers.taken;
@@ -116,6 +133,7 @@ export class Frame {
   }
 
   private table(name: unknown): Table {
+    this.expiry?.throwIfAborted();
     if (typeof name !== "string" || name === "") {
       throw this.journal.fail(`the first argument of a durable operation is its name, a non-empty string, not ${name === "" ? '""' : `a value of type ${typeName(name)}`}`);
     }
@@ -127,7 +145,7 @@ export class Frame {
     if (/[\p{Cc}\p{Cs}]/u.test(full)) throw this.journal.fail(`the step name ${JSON.stringify(full)} contains a control character or invalid Unicode`);
     if (identity.startsWith(tag) && !identity.includes("\n")) this.tables?.fingerprints.set(full, identity); // not the text of a question
     this.stepCount++;
-    if (!this.journal.waits.ending) this.journal.throttled.save(this.prefix);
+    this.journal.failures.begin(full);
     return full;
   }
 }

@@ -55,12 +55,13 @@ export function handleOf<Out>(cluster: Cluster, id: string): Handle<Out> {
       if (!asked && !(await status()).completed_at) throw new RangeError(`task ${id} has not asked "${name}"; wait for its question event, or see handle.steps()`);
       await send(cluster, path, name, value, options);
     },
-    async retry(fromStep) {
-      await cluster.call("POST", `${path}/retry`, { body: { from_step: fromStep } });
+    async retry(fromStep, options = {}) {
+      requireKnown(options, ["force"]);
+      await cluster.call("POST", `${path}/retry`, { body: { from_step: fromStep, force: options.force || undefined } });
     },
     async fork(fromStep, options = {}) {
-      requireKnown(options, ["key"]);
-      const body = { from_step: fromStep, key: options.key || `auto-${randomUUID()}` };
+      requireKnown(options, ["key", "force"]);
+      const body = { from_step: fromStep, force: options.force || undefined, key: options.key || `auto-${randomUUID()}` };
       return handleOf(cluster, (await cluster.call<TaskStatus>("POST", `${path}/fork`, { body })).task_id);
     },
     async ticket(options = {}) {

@@ -5,6 +5,7 @@ import { contextOf } from "./context.js";
 import { decode } from "./decode.js";
 import { NotDoneError, PermanentError, ReleaseError } from "./errors.js";
 import { current, Frame } from "./frame.js";
+import { warnOfUnmatchedUndos } from "./operations.js";
 import { typeName } from "./options.js";
 import { describe, failure, type Settlement, success } from "./outcome.js";
 import { deferral } from "./proxy.js";
@@ -14,7 +15,7 @@ import type { EffectFunction, Handler } from "./types.js";
 /** Performs an attempt. It never throws. */
 export type Performer = (attempt: Attempt) => Promise<Settlement>;
 
-export function performerFor(performers: ReadonlyMap<string, Performer>, { action, target }: { action: string; target: string }): Performer | undefined {
+export function performerFor<P>(performers: ReadonlyMap<string, P>, { action, target }: { action: string; target: string }): P | undefined {
   return [`${action}:${target}`, `${action}:*`, `*:${target}`, "*:*"].map((name) => performers.get(name)).find(Boolean);
 }
 
@@ -39,8 +40,10 @@ export function taskPerformer<In>(handler: Handler<In, unknown>, parse?: Validat
     });
     const { journal } = attempt;
     if (!journal || settlement.unreadable) return settlement;
+    if (settlement.verdict === "complete") warnOfUnmatchedUndos(journal);
+    else if (attempt.isEffect) await journal.waits.abandoned; // a report would tell the cluster that the effect can no longer happen
     const known = journal.fatal;
-    await journal.report(settlement.verdict === "complete");
+    await journal.report(settlement);
     return journal.fatal === known || attempt.isEffect ? settlement : failure(attempt, journal.fatal);
   };
 }
@@ -48,25 +51,37 @@ export function taskPerformer<In>(handler: Handler<In, unknown>, parse?: Validat
 async function runHandler<In>(attempt: Attempt, handler: Handler<In, unknown>, input: In): Promise<Settlement> {
   const root = new Frame(attempt);
   let settle: () => Settlement;
+  let threw = false;
   try {
     const reason = attempt.reason();
     if (reason) throw new ReleaseError(`the handler was not started: ${reason}`, { notDone: true });
     if (attempt.lease.kept_steps) await root.journal.load();
     attempt.context = contextOf(root);
     const result = await current.run(root, handler, attempt.context, input);
+    if (result instanceof Error) noteUncaught(attempt, result); // `return` in place of `throw`
     settle = () => success(attempt, result);
   } catch (e) {
-    const deferred = attempt.journal?.throttled.uncaught(e) ?? deferral(attempt, e);
+    const deferred = noteUncaught(attempt, e) ?? deferral(attempt, e);
     if (deferred) return root.journal.waits.park(root, deferred);
+    threw = true;
     settle = () => failure(attempt, e);
   }
   const { journal } = attempt;
   if (!journal) return settle();
   journal.waits.close();
-  journal.throttled.save("");
+  // Running functions finish first, so that the next attempt does not repeat them and no undo task overtakes them.
+  const drains = journal.failures.uncaught || (threw && journal.history.hasUndo);
+  if (drains && !attempt.reason()) return journal.waits.park(root, settle());
   await journal.settled();
   if (journal.waits.ending) return journal.waits.park(root, journal.waits.ending);
   return journal.fatal ? failure(attempt, journal.fatal) : settle();
+}
+
+/** Records the failed steps that have ended the handler. Returns the release of the task if a rate limit has failed them. */
+function noteUncaught({ journal, protocol3, isEffect }: Attempt, thrown: unknown): Settlement | undefined {
+  if (!journal || !protocol3 || isEffect) return undefined;
+  journal.failures.uncaught = journal.failures.causeOf(thrown);
+  return journal.failures.uncaught?.deferral;
 }
 
 /** A function with exactly one parameter takes only the input, so that existing code can be an effect or a verifier. */

@@ -31,6 +31,9 @@ export class History {
   readonly unreceived = new Set<string>();
   /** The last step of the earlier runs and the finished steps around it, until this run reaches one of them. */
   last: string[] = [];
+  /** Other code than this worker's has saved the steps up to this sequence number. */
+  otherCodeSeq = 0;
+  hasUndo = false;
 
   findLast(names: string[]): void {
     const opened = (name: string): number => Date.parse(this.steps.get(name)?.opened_at ?? "") || 0;
@@ -45,6 +48,7 @@ export class History {
       if (path !== step.name) append(this.below, path, step.name);
     }
     this.steps.set(step.name, step);
+    this.hasUndo ||= step.kind === "undo";
   }
 
   /** Whether the name belongs to a step, to an unfinished step with inner ones, or to a map. */
@@ -54,6 +58,12 @@ export class History {
 
   inside(name: string): Step[] {
     return (this.below.get(name) ?? []).map((inner) => this.steps.get(inner) as Step);
+  }
+
+  /** Returns the highest number that follows the prefix in a name inside the step, or 0. */
+  highest(step: string, prefix: string): number {
+    const names = (this.below.get(step) ?? []).filter((name) => name.startsWith(prefix));
+    return Math.max(0, ...names.map((name) => Number(name.slice(prefix.length)) || 0));
   }
 
   /** Returns the step or, if it is unfinished, an inner step whose scope identifies it. */

@@ -28,6 +28,11 @@
 //   `first` takes them directly, without `then` or `await`.
 // - A step's function is a closure, so pass its data as `{ identity }`. In strict mode a repeated name needs
 //   one; `null` matches by position.
+// - A step's `timeout` abandons its function, whose later operations throw. Read `t.abortSignal` inside the function
+//   to stop its work. The time starts again after a suspension.
+// - To wrap a `StepError` and still have its step retried, pass it as `cause` or in an `AggregateError`.
+// - A deploy is a change of `version`, a handler's source, the entry script or a file that it imports by a relative
+//   path. Set `version` if prompts come from elsewhere.
 // - `parse`, a function or a Standard Schema, checks and converts an input or an operation's value. It gets an
 //   integer beyond 2^53 as a string; otherwise that logs a warning, or fails in strict mode.
 // - `StepError` has the original's `errorName`, `cause` and `stack`. A question that loses `first` is withdrawn

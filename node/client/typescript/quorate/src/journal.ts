@@ -3,10 +3,11 @@
 import type { Attempt } from "./attempt.js";
 import { type Cluster, isThrottled, longPollMs } from "./cluster.js";
 import { PermanentError, QuorateError } from "./errors.js";
+import { Failures } from "./failures.js";
 import { History } from "./history.js";
 import { Order } from "./order.js";
+import { type Settlement, UnreadableError } from "./outcome.js";
 import type { Step } from "./step-types.js";
-import { ThrottledSteps } from "./throttled.js";
 import type { Signal } from "./timers.js";
 import { Waits } from "./waits.js";
 
@@ -21,6 +22,9 @@ export interface StepPage {
   state?: string;
   step_protocol?: number;
   version?: string;
+  code?: string;
+  code_since?: number;
+  round?: number;
 }
 
 interface SaveOptions {
@@ -28,6 +32,8 @@ interface SaveOptions {
   children?: boolean;
   /** The signals and questions that the handler no longer waits for. */
   withdrawn?: string[];
+  /** The failed steps whose errors end the attempt. */
+  uncaught?: string[];
 }
 
 /** Encoded step requests that take effect together. */
@@ -49,10 +55,18 @@ export class Journal {
   /** An error that fails the task even if the handler catches it. */
   fatal?: PermanentError;
   readonly history = new History();
-  readonly throttled: ThrottledSteps = new ThrottledSteps(this);
+  readonly failures = new Failures(this.history);
+  /** 2 after the first retry of a rollback, then 3 and so on. */
+  readonly round: number;
+  /** The names that the handler has passed to t.undo outside any step. */
+  readonly undoTargets: string[] = [];
+  /** Resolves when the saves that must precede new work have ended. */
+  barrier?: Promise<unknown>;
   private readonly steps = this.history.steps;
   /** The cluster has yet to record that this worker's version has run the task. */
   private newVersion: boolean;
+  /** The cluster has yet to record the digest of this worker's code. */
+  private newCode: boolean;
   /** Every change up to this sequence number is in `steps`. */
   private cursor = 0;
   private complete = true;
@@ -70,6 +84,9 @@ export class Journal {
     if (lease.kept_steps) this.read(lease.kept_steps);
     this.complete = !lease.kept_steps?.more;
     this.newVersion = Boolean(attempt.version && lease.kept_steps && lease.kept_steps.version !== attempt.version);
+    this.newCode = lease.kept_steps?.code !== attempt.code;
+    this.history.otherCodeSeq = lease.kept_steps?.code_since ?? 0;
+    this.round = lease.kept_steps?.round ?? 1;
     lease.kept_steps = undefined;
   }
 
@@ -94,6 +111,11 @@ export class Journal {
     return this.fatal;
   }
 
+  /** Ends the attempt, because this code does not fit the saved steps. The cluster then looks for a worker whose code does. */
+  mismatch(message: string): Error {
+    return this.fail(message, this.attempt.protocol3 ? UnreadableError : PermanentError);
+  }
+
   get(name: string): Step | undefined {
     return this.steps.get(name);
   }
@@ -102,13 +124,14 @@ export class Journal {
   kept(name: string, kind: Step["kind"]): Step | undefined {
     const step = this.steps.get(name);
     if (!step || step.kind === kind || (kind === "file" && step.kind === "value" && step.state === "failed")) return step;
-    throw this.fail(`step_differs: step "${name}" is saved as a ${step.kind}, but the handler now uses it as a ${kind}; rename the step, or give the changed code a new target`);
+    throw this.mismatch(`step_differs: step "${name}" is saved as a ${step.kind}, but the handler now uses it as a ${kind}; rename the step, or give the changed code a new target`);
   }
 
   /** Resolves when it is the step's turn to return to the handler; see Order. Until then, the task is not suspended. */
   async turn(step: Step, opened = false): Promise<Step> {
     this.waits.busy(1);
     await this.order.turn(step, opened);
+    this.failures.receive(step.seq);
     this.waits.busy(-1);
     return step;
   }
@@ -120,7 +143,7 @@ export class Journal {
     this.overtaken ||= (page.steps ?? []).some((step) => saving.has(step.name));
     this.read(page);
     this.order.resume();
-    if (!page.more && ["completed", "failed", "cancelled", "timed_out", "rolled_back"].includes(page.state ?? "")) this.attempt.stop(`the task is ${page.state}`);
+    if (!page.more && ["completed", "failed", "cancelled", "timed_out", "rolling_back", "rolled_back"].includes(page.state ?? "")) this.attempt.stop(`the task is ${page.state}`);
   }
 
   /** Returns the authoritative step for each request. Saves that start in one turn of the event loop,
@@ -139,21 +162,29 @@ export class Journal {
     opening.then(done, done);
   }
 
+  /** Like track, but no new step starts before the save has ended. */
+  precede(save: Promise<unknown>): void {
+    this.track(save);
+    this.barrier = Promise.allSettled([this.barrier, save]);
+  }
+
   /** Resolves when no request is left. */
   async settled(): Promise<void> {
     await Promise.allSettled([...this.opening, this.saving]);
   }
 
   /** Sends the findings that no save has carried, before the attempt ends. */
-  async report(completed: boolean): Promise<void> {
+  async report(settlement: Settlement): Promise<void> {
     const { attempt, history } = this;
     if (!attempt.protocol2 || attempt.reason()) return;
-    const withdrawn = completed ? [...history.unreceived].filter((name) => !history.givenUp.has(name) && !this.get(name)?.unread) : [];
-    if (!this.newVersion && history.mismatched.size === 0 && history.reached.size === 0 && withdrawn.length === 0) return;
-    await this.save("", [], { withdrawn }).catch(() => {}); // a rejection sets `fatal`
+    const withdrawn = settlement.verdict === "complete" ? [...history.unreceived].filter((name) => !history.givenUp.has(name) && !this.get(name)?.unread) : [];
+    const uncaught = this.failures.names(settlement);
+    const findings = history.mismatched.size + history.reached.size + withdrawn.length + uncaught.length;
+    if (!this.newVersion && findings === 0) return;
+    await this.save("", [], { withdrawn, uncaught }).catch(() => {}); // a rejection sets `fatal`
   }
 
-  /** Keeps a step that another route has stored, or that is saved later. */
+  /** Keeps a step that another route has stored. */
   remember(step: Step): Step {
     this.learn(step);
     return step;
@@ -162,6 +193,7 @@ export class Journal {
   /** Translates a request's failure into the error for the handler. */
   rejection(name: string, e: unknown): unknown {
     if (e instanceof QuorateError && leaseErrors.includes(e.code)) this.attempt.stop(`the lease was lost: ${e.message}`);
+    else if (e instanceof QuorateError && e.code === "step_differs") return this.mismatch(`step "${name}" was rejected: ${e.message}`);
     else if (e instanceof QuorateError && e.status !== 401 && e.status < 500) return this.fail(`step "${name}" was rejected: ${e.message}`);
     else if (e instanceof QuorateError) this.attempt.stop(`step "${name}" could not be saved: ${e.message}`);
     this.attempt.watching = true;
@@ -184,10 +216,12 @@ export class Journal {
       this.read(page);
       this.complete = !page.more;
     }
+    if (this.newCode && this.attempt.protocol3) this.history.otherCodeSeq = this.cursor;
   }
 
   private read(page: StepPage): void {
     this.attempt.protocol2 ||= (page.step_protocol ?? 0) >= 2;
+    this.attempt.protocol3 ||= (page.step_protocol ?? 0) >= 3;
     for (const step of page.steps ?? []) this.learn(step);
     this.cursor = Math.max(this.cursor, page.next);
   }
@@ -237,7 +271,7 @@ export class Journal {
   }
 
   private async post(saves: Save[]): Promise<Step[]> {
-    const { cluster, path, claim, lease, held, protocol2 } = this.attempt;
+    const { cluster, path, claim, lease, held, protocol2, protocol3 } = this.attempt;
     const { history } = this;
     const requests = saves.flatMap((save) => save.requests);
     const children = saves.some((save) => save.children);
@@ -249,16 +283,19 @@ export class Journal {
     const reached = list(history.reached);
     const mismatched = list(history.mismatched);
     const withdrawn = saves.some((save) => save.withdrawn) ? list(saves.flatMap((save) => save.withdrawn ?? [])) : undefined;
+    const uncaught = saves.find((save) => save.uncaught?.length)?.uncaught;
+    const code = protocol3 && this.newCode ? this.attempt.code : undefined;
     const skipsSteps = !cluster.strict && lease.checkpoint !== undefined;
     const replaying = (protocol2 && children && history.last.length > 0 && !skipsSteps) || undefined;
     for (const name of unreached ?? []) history.givenUp.add(name);
-    const head = { agent_id: claim.agent_id, epoch: claim.epoch, unreached, reached, mismatched, withdrawn, replaying }; // a spread is slow
+    const head = { agent_id: claim.agent_id, epoch: claim.epoch, unreached, reached, mismatched, withdrawn, replaying, uncaught, code }; // a spread is slow
     const fields = `${JSON.stringify(head).slice(1, -1)},"steps":[${requests.join(",")}]}`;
     const page = await cluster.steps.add({
       json: `{"task_id":${JSON.stringify(lease.task_id)},${fields}`, weight: requests.length || 1,
       alone: () => cluster.call("POST", `${path}/steps`, { raw: `{${fields}`, patienceMs: Infinity, signal: held, failIfThrottled: children }),
     });
     this.newVersion = false;
+    if (code) this.newCode = false;
     for (const step of page.steps ?? []) history.givenUp.delete(step.name);
     for (const name of unreached ?? []) history.expected.delete(name);
     for (const name of reached ?? []) history.reached.delete(name);

@@ -6,28 +6,57 @@ import { isDeepStrictEqual } from "node:util";
 import type { Attempt, Lease } from "./attempt.js";
 import { type CallOptions, Cluster, type Node } from "./cluster.js";
 import { QuorateError } from "./errors.js";
+import { questionIdentity } from "./identity.js";
 import type { StepPage } from "./journal.js";
+import { repeatUncaught, retry } from "./memory-retry.js";
+import { nextUndo } from "./memory-undo.js";
 import type { Settlement } from "./outcome.js";
 import type { Step } from "./step-types.js";
 
 const maxSteps = 10_000;
 const defaultRetries = 3;
-const kinds = { value: "value", error: "value", task: "child", question: "question", signal: "signal" } as const;
+const maxBackoffSeconds = 60;
+const kinds = { undo: "undo", task: "child", question: "question", signal: "signal", due_in_seconds: "sleep", due_at: "sleep" } as const;
 
 export interface Spec extends Pick<Lease, "action" | "target" | "input" | "context" | "guarantee" | "idempotency_key"> {
   verify?: { action?: string };
   retry_policy?: { max_retries?: number; initial_delay_seconds?: number };
   not_before?: string;
   deadline?: string;
+  deadline_seconds?: number;
 }
 
 type StepRequest = Partial<Step> & { name: string; task?: Spec; detached?: boolean; due_in_seconds?: number };
 
+interface StepsRequest {
+  steps: StepRequest[];
+  unreached?: string[];
+  reached?: string[];
+  mismatched?: string[];
+  withdrawn?: string[];
+  uncaught?: string[];
+  code?: string;
+}
+
 const rejection = (code: string, detail: string, status = 409): QuorateError => new QuorateError({ code, detail, status });
 const sameRequest = (a: Spec, b: Spec): boolean => (["action", "target", "input", "idempotency_key"] as const).every((key) => isDeepStrictEqual(a[key], b[key]));
 
+/** Returns whether the second input is the first with further fields, at any depth. */
+function addsFields(a: unknown, b: unknown): boolean {
+  if (Object(a) !== a || Object(b) !== b) return a === b;
+  if (Array.isArray(a) ? a.length !== (b as unknown[]).length : Array.isArray(b)) return false;
+  return Object.entries(a as object).every(([key, value]) => addsFields(value, Object(b)[key]));
+}
+
+/** Returns whether a replay's request still means the saved child. */
+function fits(saved: Spec, spec: Spec, otherCode: boolean): boolean {
+  if (!sameRequest(saved, { ...spec, input: saved.input })) return false;
+  if (spec.idempotency_key || sameRequest(saved, spec)) return true;
+  return otherCode && (saved.guarantee !== "exactly_once" || addsFields(saved.input, spec.input) || addsFields(spec.input, saved.input));
+}
+
 export class MemoryTask {
-  state: "ready" | "running" | "suspended" | "unknown" | "completed" | "failed" | "cancelled" | "timed_out" = "ready";
+  state: "ready" | "running" | "suspended" | "unknown" | "completed" | "failed" | "cancelled" | "timed_out" | "rolling_back" | "rolled_back" = "ready";
   /** How its last attempt ended. */
   outcome: Partial<Settlement> = {};
   /** In the order of their sequence numbers. */
@@ -43,12 +72,67 @@ export class MemoryTask {
   attempts = 1;
   failures = 0;
   readyAt: number;
-  readonly deadline: number;
+  deadline: number;
+  code?: string;
+  codeSince = 0;
+  round = 1;
+  /** As its last attempt has reported them. */
+  uncaught: string[] = [];
+  /** The latest undo task of its rollback. */
+  undoing?: MemoryTask;
+  /** The step whose undo task this is. */
+  undoStep?: string;
+  /** An ancestor has undone it, so a retry creates another task. */
+  undone = false;
+  /** Its parent's end has cancelled it. */
+  released = false;
+  /** It is retried when its parent's replay reaches it. */
+  resumes = false;
+  /** The submitted key, with a suffix if earlier tasks with that key were undone. */
+  readonly key?: string;
+  /** For each step, the last sequence number before its creation. */
+  private readonly created = new Map<string, number>();
 
   constructor(private readonly cluster: MemoryCluster, readonly id: string, readonly spec: Spec) {
     const virtual = (time: string): number => cluster.now + Date.parse(time) - Date.now(); // the SDK has used the real clock
     this.readyAt = spec.not_before ? virtual(spec.not_before) : 0;
-    this.deadline = spec.deadline ? virtual(spec.deadline) : Infinity;
+    this.deadline = spec.deadline ? virtual(spec.deadline) : cluster.now + 1000 * (spec.deadline_seconds ?? Infinity);
+    const earlier = cluster.tasks.filter((task) => task.undone && task.spec.idempotency_key === spec.idempotency_key).length;
+    this.key = spec.idempotency_key && spec.idempotency_key + (earlier > 0 ? `~${earlier + 1}` : "");
+  }
+
+  /** The handler's t.key. */
+  get roundKey(): string {
+    return (this.key ?? this.id) + (this.round > 1 ? `~${this.round}` : "");
+  }
+
+  /** Its handler may still run. */
+  get live(): boolean {
+    return !this.finished && this.state !== "rolling_back";
+  }
+
+  /** The steps in the order of their creation. */
+  get ordered(): Step[] {
+    return [...this.steps.values()].sort((a, b) => this.began(a) - this.began(b));
+  }
+
+  began(step: Step): number {
+    return this.created.get(step.name) ?? 0;
+  }
+
+  /** Returns the steps of a call or a map, with the inner ones. */
+  within(name: string): Step[] {
+    return [...this.steps.values()].filter((step) => `${step.name}/`.startsWith(`${name}/`));
+  }
+
+  /** Returns the step's child, if this task owns it. */
+  childOf({ task_id: id }: Step): MemoryTask | undefined {
+    return id ? this.cluster.tasks.find((task) => task.id === id && task.owner?.task === this) : undefined;
+  }
+
+  delete(name: string): void {
+    this.steps.delete(name);
+    this.files.delete(name);
   }
 
   get capability(): string {
@@ -60,7 +144,7 @@ export class MemoryTask {
   }
 
   get finished(): boolean {
-    return ["completed", "failed", "cancelled", "timed_out"].includes(this.state);
+    return ["completed", "failed", "cancelled", "timed_out", "rolled_back"].includes(this.state);
   }
 
   get open(): Step[] {
@@ -73,11 +157,12 @@ export class MemoryTask {
   }
 
   page(after: number): StepPage {
-    return { steps: [...this.steps.values()].filter((step) => step.seq > after), next: this.seq };
+    return { steps: [...this.steps.values()].filter((step) => step.seq > after), next: this.seq, code: this.code, code_since: this.codeSince, round: this.round };
   }
 
   /** Creates or finishes a step. */
   change(name: string, fields: Partial<Step>): void {
+    if (!this.steps.has(name) || fields.state === "open") this.created.set(name, this.seq);
     const at = new Date(this.cluster.now).toISOString();
     const step = { name, opened_at: at, ...this.steps.get(name), ...fields, at, seq: ++this.seq } as Step;
     this.steps.delete(name);
@@ -111,12 +196,15 @@ export class MemoryCluster extends Cluster {
   readonly events = new EventEmitter().setMaxListeners(0);
   now = Date.now();
 
-  constructor() {
+  /** `declared` returns the options of the handler for a task. */
+  constructor(private readonly declared: (spec: Spec) => Partial<Spec>) {
     super({ urls: ["http://quorate.invalid"], token: "", ca: "", cert: "", key: "", caFromLogin: false, defaultAddress: false }, 0, false, { warn() {} });
   }
 
   create(spec: Spec): MemoryTask {
-    const task = new MemoryTask(this, `task-${this.tasks.length + 1}`, spec);
+    const declared = this.declared(spec);
+    const filled = { ...declared, ...spec, retry_policy: { ...declared.retry_policy, ...spec.retry_policy } };
+    const task = new MemoryTask(this, `task-${this.tasks.length + 1}`, filled);
     this.tasks.push(task);
     return task;
   }
@@ -159,7 +247,7 @@ export class MemoryCluster extends Cluster {
     task.change(name, fields);
     if (!task.holder || task.isEffect) return;
     task.holder.draining = true;
-    task.failures = 0;
+    if (!fields.error && fields.kind !== "undo") task.failures = 0;
   }
 
   private store(task: MemoryTask, name: string, bytes: Buffer, type?: string): object {
@@ -169,8 +257,12 @@ export class MemoryCluster extends Cluster {
     return value;
   }
 
-  private save(task: MemoryTask, body: { steps: StepRequest[]; unreached?: string[]; reached?: string[];
-  mismatched?: string[]; withdrawn?: string[] }): object {
+  private save(task: MemoryTask, body: StepsRequest): object {
+    task.uncaught = body.uncaught ?? task.uncaught;
+    if (body.code && body.code !== task.code) {
+      task.code = body.code;
+      task.codeSince = task.seq;
+    }
     for (const name of body.mismatched ?? []) task.mark(name, { mismatched: true });
     for (const name of body.reached ?? []) task.mark(name, { unreached: undefined });
     for (const name of body.unreached ?? []) {
@@ -178,35 +270,50 @@ export class MemoryCluster extends Cluster {
     }
     for (const request of body.steps) {
       const { name, due_in_seconds: seconds } = request;
-      const kind = Object.entries(kinds).find(([field]) => field in request)?.[1] ?? "sleep";
+      const kind = Object.entries(kinds).find(([field]) => field in request)?.[1] ?? "value";
       const due = seconds === undefined ? request.due_at : new Date(this.now + seconds * 1000).toISOString();
-      const state = "value" in request ? "done" : "error" in request ? "failed" : "open";
+      const outcome = "error" in request ? "failed" : "done";
+      const state = kind === "value" || kind === "undo" ? outcome : "open";
+      const asked = task.steps.get(name)?.question;
+      if (asked && questionIdentity(asked) !== questionIdentity(request.question ?? asked)) throw rejection("step_differs", `step "${name}" was saved for another question`);
+      if (kind === "undo" && task.undoStep) throw rejection("invalid_step", "an undo task cannot have undo steps");
       if (!task.steps.has(name)) this.add(task, name, { ...request, kind, state, due_at: due });
       if (kind === "signal") task.mark(name, { unread: false, due_at: due });
-      if (request.task) this.attach(task, request, request.task);
+      if (request.task && kind === "child") this.attach(task, request, request.task);
     }
     task.withdraw(body.withdrawn);
     return { steps: body.steps.map(({ name }) => task.steps.get(name)) };
   }
 
   private attach(task: MemoryTask, { name, fingerprint, detached }: StepRequest, spec: Spec): void {
-    const saved = this.tasks.find(({ id }) => id === task.steps.get(name)?.task_id);
-    if (saved && !sameRequest(saved.spec, spec)) throw rejection("step_differs", `step "${name}" was saved with another capability, input or key`);
-    task.mark(name, { unreached: undefined, fingerprint });
-    if (saved?.owner?.task === task && saved.owner.step === name) return;
-    let child = this.tasks.find((each) => spec.idempotency_key && each.spec.idempotency_key === spec.idempotency_key);
-    if (child && !sameRequest(child.spec, spec)) return task.change(name, { state: "failed", error: "another task has this key", error_code: "idempotency_key_reused" });
+    const step = task.steps.get(name) as Step;
+    const saved = this.tasks.find(({ id }) => id === step.task_id);
+    const same = saved && fits(saved.spec, spec, task.began(step) < task.codeSince);
+    const replaceable = step.unreached && !(saved?.isEffect && saved.state === "completed");
+    if (saved && !same && !replaceable) throw rejection("step_differs", `step "${name}" was saved with another capability, input or key`);
+    task.mark(name, { unreached: undefined, fingerprint: step.fingerprint ?? fingerprint });
+    if (same && saved.owner?.task === task && saved.owner.step === name) {
+      if (saved.resumes) this.link(task, name, saved);
+      return;
+    }
+    let child = this.tasks.find((each) => spec.idempotency_key && each.spec.idempotency_key === spec.idempotency_key && !each.undone);
+    if (child && !(child.owner?.task === task ? fits(child.spec, spec, false) : sameRequest(child.spec, spec))) return task.change(name, { state: "failed", error: "another task has this key", error_code: "idempotency_key_reused" });
     if (!child) {
       child = this.tasks.find((each) => this.canAdopt(task, each) && sameRequest(each.spec, spec)) ?? this.create(spec);
       child.owner = { task, step: name, detached };
     }
-    task.change(name, { state: "open", task_id: child.id });
+    this.link(task, name, child);
+  }
+
+  private link(task: MemoryTask, name: string, child: MemoryTask): void {
+    if (child.resumes) retry(child);
+    task.change(name, { state: "open", task_id: child.id, error: undefined, error_code: undefined });
     if (child.finished) this.report(child);
   }
 
   /** A task adopts its own unreached children that still run, and the effects at or below an unreached child of it or of an ancestor. */
   private canAdopt(task: MemoryTask, child: MemoryTask): boolean {
-    if (child.finished && !child.isEffect) return false;
+    if (child.undone || (child.finished && !child.isEffect)) return false;
     const up = (from: MemoryTask): MemoryTask[] => [from, ...(child.isEffect && from.owner ? up(from.owner.task) : [])];
     return up(child).some(({ owner }) => owner?.task.steps.get(owner.step)?.unreached && up(task).includes(owner.task));
   }
@@ -219,9 +326,10 @@ export class MemoryCluster extends Cluster {
   }
 
   finish(task: MemoryTask, state: MemoryTask["state"], outcome: Partial<Settlement>): void {
-    Object.assign(task, { state, outcome });
+    const fails = task.live && state !== "completed" && !outcome.unreadable;
+    Object.assign(task, { state: fails && nextUndo(task) ? "rolling_back" : state, outcome });
     task.holder?.stop(`the task is ${state}`);
-    this.report(task);
+    if (task.finished) this.report(task);
     this.cancelChildren(task);
     this.events.emit("change");
     const effect = task.verifies;
@@ -233,9 +341,11 @@ export class MemoryCluster extends Cluster {
 
   private cancelChildren(task: MemoryTask): void {
     for (const child of this.tasks) {
-      if (child.owner?.task !== task || child.owner.detached || child.finished) continue;
+      if (child.owner?.task !== task || child.owner.detached || !child.live) continue;
       const shared = this.tasks.some((other) => other !== task && !other.finished && other.open.some((step) => step.task_id === child.id));
-      if (!shared) this.finish(child, "cancelled", { error: "its parent no longer needs it" });
+      if (shared) continue;
+      child.released = true;
+      this.finish(child, "cancelled", { error: "its parent no longer needs it" });
     }
   }
 
@@ -249,13 +359,16 @@ export class MemoryCluster extends Cluster {
     if (task.isEffect && !s.not_done) {
       task.state = "unknown";
       if (!spec.verify?.action) return;
-      const context = { verify: task.id, idempotency_key: spec.idempotency_key ?? task.id, input: spec.input };
+      const context = { verify: task.id, idempotency_key: task.roundKey, input: spec.input };
       Object.assign(this.create({ action: spec.verify.action, target: spec.target, context }), { verifies: task, readyAt: task.readyAt });
     } else if (s.verdict === "fail") {
-      if (s.no_retry || task.failures >= (spec.retry_policy?.max_retries ?? defaultRetries)) return this.finish(task, "failed", s);
-      task.readyAt += 1000 * (spec.retry_policy?.initial_delay_seconds ?? 1) * 2 ** task.failures++;
+      const { max_retries: retries = defaultRetries, initial_delay_seconds: delay = 1 } = spec.retry_policy ?? {};
+      if (s.no_retry || task.failures >= retries || !repeatUncaught(task)) return this.finish(task, "failed", s);
+      task.readyAt += 1000 * Math.min(delay * 2 ** task.failures++, Math.max(delay, maxBackoffSeconds));
       task.attempts++;
       for (const step of task.steps.values()) if (task.isEffect && step.state === "failed") task.steps.delete(step.name);
+    } else if (!repeatUncaught(task)) {
+      this.finish(task, "failed", s);
     }
   }
 
@@ -273,7 +386,7 @@ export class MemoryCluster extends Cluster {
 
   /** Moves the clock to the next due time. Returns false if there is none up to the limit. */
   advance(limit: number): boolean {
-    const live = this.tasks.filter((task) => !task.finished);
+    const live = this.tasks.filter((task) => task.live);
     const due = (step: Step): number => (step.due_at ? Date.parse(step.due_at) : Infinity);
     const next = Math.min(...live.flatMap((task) => [task.deadline, task.readyAt > this.now ? task.readyAt : Infinity, ...task.open.map(due)]));
     if (Math.min(next, limit) === Infinity) return false;
@@ -282,7 +395,7 @@ export class MemoryCluster extends Cluster {
       for (const step of task.open.filter((each) => due(each) <= this.now)) {
         task.change(step.name, step.kind === "sleep" ? { state: "done" } : { state: "failed", error: "the wait has timed out", error_code: "timed_out" });
       }
-      if (task.deadline <= this.now) this.finish(task, "timed_out", { error: "its deadline has passed" });
+      if (task.live && task.deadline <= this.now) this.finish(task, "timed_out", { error: "its deadline has passed" });
     }
     return next <= limit;
   }

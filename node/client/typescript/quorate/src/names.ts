@@ -6,8 +6,12 @@
 import { append, type History, paths } from "./history.js";
 import { mapIdentity, questionIdentity, tag } from "./identity.js";
 import type { Journal } from "./journal.js";
+import type { Step } from "./step-types.js";
 
-export type CallKind = "value" | "question" | "child" | "effect" | "map";
+/** The identity of an adapter's call consists of its arguments, which a deploy may change. That of a value is explicit. */
+export type CallKind = "value" | "adapter" | "question" | "child" | "effect" | "map" | "undo";
+
+const isFunction = (kind: CallKind): boolean => kind === "value" || kind === "adapter";
 
 /** The uses of one name. */
 interface Family {
@@ -43,6 +47,7 @@ export class Names {
     this.history = journal.history;
     for (const step of prefix ? this.history.inside(prefix.slice(0, -1)) : this.history.steps.values()) {
       if (step.unreached || step.unread) continue;
+      if (prefix && step.name.startsWith(`${prefix}!`)) continue; // a record of an earlier try
       if (step.kind === "child") this.history.expected.add(step.name);
       if (!/^part\/\w{32}$/.test(step.name)) this.ahead.push(step.name); // no call claims the parts of an adapter's large value
     }
@@ -58,6 +63,11 @@ export class Names {
 
   isRepeated(base: string): boolean {
     return this.claimed.has(base) || this.families.has(base);
+  }
+
+  /** Returns the fingerprints of the saved items of the next map with this name. */
+  savedItems(base: string): Set<string> {
+    return new Set(this.history.items(this.unclaimed(base), this.depth).values());
   }
 
   take(name: string): string {
@@ -79,20 +89,23 @@ export class Names {
     while (this.claimed.has(member(base, family.unclaimed))) family.unclaimed++;
     const lowest = member(base, family.unclaimed);
     if (!identity || this.isAnonymous(lowest, kind)) return this.take(lowest);
-    const { cluster, lease } = this.journal.attempt;
-    if (kind === "value" && !cluster.strict && this.history.record(lowest)?.mismatched) return this.take(lowest);
+    const { cluster, lease, protocol3 } = this.journal.attempt;
+    // A marked step has served a call with other content, whose exact match would be a later repeat of that call.
+    if (history.record(lowest)?.mismatched) {
+      if (isFunction(kind) && !cluster.strict) return this.take(lowest);
+      if (kind !== "value" && kind !== "map" && protocol3) return this.takeByPosition(family, lowest, kind, identity);
+    }
     const exact = this.match(family.saved, identity);
     if (exact) {
       family.reordered ||= exact !== lowest;
       return exact;
     }
     let name = lowest;
-    if (family.reordered && (kind === "value" || kind === "question")) {
+    if (family.reordered && (isFunction(kind) || kind === "question")) {
       while (this.claimed.has(name) || this.history.has(name)) name = member(base, family.unused++);
       if (name !== lowest) cluster.warn(`task ${lease.task_id} runs "${name}" as a new step, although no call has matched the saved step "${lowest}"`);
     }
-    if (kind === "value") this.giveAway(family, name, identity);
-    return this.take(name);
+    return this.takeByPosition(family, name, kind, identity);
   }
 
   /** Returns a name for each item of the map, which has claimed its own name from the family `base`. */
@@ -117,8 +130,7 @@ export class Names {
         name = own[next] ?? `${map}/${next}`;
         next++;
       } while (this.claimed.has(name) || (areNew && saved.has(name)));
-      if (kind === "value") this.giveAway(this.family(base), name, fingerprints[i]);
-      return this.take(name);
+      return kind === "value" ? this.takeByPosition(this.family(base), name, kind, fingerprints[i]) : this.take(name);
     });
   }
 
@@ -134,7 +146,7 @@ export class Names {
     if (!history.has(name)) return false;
     const known = (fingerprint: string): boolean => fingerprint.startsWith(tag) || /^\w+$/.test(fingerprint); // a child's has no tag
     if (kind === "map") return ![...history.items(name, depth).values()].every(known);
-    return kind === "value" && !known(history.fingerprint(name, depth));
+    return isFunction(kind) && !known(history.fingerprint(name, depth));
   }
 
   private match(saved: Map<string, string[]>, identity: string): string {
@@ -163,20 +175,31 @@ export class Names {
     return family;
   }
 
-  /** Checks that a call without a match may have this name. */
-  private giveAway(family: Family, name: string, identity: string): void {
+  /** Gives the name to a call without a match, unless that would swap outcomes. The cluster compares children and questions. */
+  private takeByPosition(family: Family, name: string, kind: CallKind, identity: string): string {
     const { history, journal } = this;
-    const swapped = family.givenAway.get(identity);
-    if (swapped && !family.varies) throw journal.fail(differs(swapped, "for this call, but an earlier call with another identity has received its outcome"));
+    if (kind === "map" || kind === "undo") return this.take(name);
     const step = history.record(name);
-    if (!step || step.unreached) return; // the cluster checks an unreached child when it is requested again
-    const fingerprint = history.fingerprint(name, this.depth);
-    if (!fingerprint.startsWith(tag)) return;
+    const saved = history.fingerprint(name, this.depth) || (step?.question ? questionIdentity(step.question) : "");
+    if (saved === identity) return this.take(name);
+    const swapped = family.givenAway.get(identity);
+    const mayVary = family.varies && isFunction(kind) && !journal.attempt.cluster.strict;
+    if (swapped && !mayVary) throw journal.mismatch(differs(swapped, "for this call, but an earlier call with another identity has received its outcome"));
+    if (!step || step.unreached) return this.take(name); // the cluster checks an unreached child when it is requested again
+    family.givenAway.set(saved, name);
+    if (isFunction(kind) && saved.startsWith(tag)) this.tolerate(name, step, kind);
+    return this.take(name);
+  }
+
+  /** Marks the step of a function whose identity differs, or throws. */
+  private tolerate(name: string, step: Step, kind: CallKind): void {
+    const { history, journal } = this;
+    const { cluster, lease } = journal.attempt;
+    const deployed = kind === "adapter" && (step.seq <= history.otherCodeSeq || step.mismatched);
     const message = differs(name, "for a call with another identity");
-    if (journal.attempt.cluster.strict) throw journal.fail(message);
-    family.givenAway.set(fingerprint, name);
+    if (cluster.strict && !deployed) throw journal.mismatch(message);
     if (step.mismatched) return;
     history.mismatched.add(step.name);
-    journal.attempt.cluster.warn(`task ${journal.attempt.lease.task_id} uses an outcome that strict mode would reject: ${message}`);
+    if (!deployed) cluster.warn(`task ${lease.task_id} uses an outcome that strict mode would reject: ${message}`);
   }
 }

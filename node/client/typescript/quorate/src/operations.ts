@@ -1,11 +1,11 @@
-// Steps that others finish: children, sleeps, signals and questions, and races between them.
+// Steps that others finish: children, undo tasks, sleeps, signals and questions, and races between them.
 
 import { createHash } from "node:crypto";
 import { isThrottled } from "./cluster.js";
 import { requireValidator } from "./decode.js";
 import type { Frame } from "./frame.js";
 import { fingerprintOf, questionIdentity, tag } from "./identity.js";
-import { maxBatchChars, maxStepBatch } from "./journal.js";
+import { type Journal, maxBatchChars, maxStepBatch } from "./journal.js";
 import { differs } from "./names.js";
 import { requireKnown, seconds, submitOptionNames, toJSON, typeName } from "./options.js";
 import { describe, release, stepErrorOf } from "./outcome.js";
@@ -17,7 +17,7 @@ import type { Duration, Handle } from "./types.js";
 
 const callOptionNames = [...submitOptionNames.filter((name) => name !== "parent"), "detached", "parse"];
 const throttledMs = { pause: 250, hold: 2000, release: 2000 }; // for children that the cluster does not admit yet
-const upgradeMs = 60_000; // between tries to continue on a cluster that cannot do so
+const upgradeMs = 60_000; // between tries of an operation that the cluster does not support yet
 
 /** A promise that waits only once it is awaited, so that the loser of a race does not keep the handler suspended. */
 class OpenWait<T> implements Wait<T> {
@@ -93,6 +93,7 @@ function attempted<T>(frame: Frame, name: string, make: () => OpenWait<T>): Open
 async function open(frame: Frame, name: string, kind: Step["kind"], fields: () => object, resend?: (kept: Step) => boolean): Promise<boolean> {
   const { journal } = frame;
   const request = argument(frame, name, () => JSON.stringify({ ...frame.identify(name), ...fields() }));
+  if (journal.barrier && !journal.get(name)) await journal.barrier;
   await (journal.waits.boundary(frame, false) ?? journal.ready());
   const kept = journal.kept(name, kind);
   if (kept && !resend?.(kept)) return false;
@@ -122,8 +123,9 @@ export function ask<T>(frame: Frame, name: string, text: string, o: AskOptions &
     const resend = (kept: Step): boolean => {
       const identified = fingerprint && kept.fingerprint?.startsWith(tag);
       if (identified ? kept.fingerprint === fingerprint : questionIdentity(kept.question ?? question) === questionIdentity(question)) return false;
-      if (!identified && !attempt.cluster.strict && attempt.protocol2) return true; // the cluster tolerates a timestamp or a signed link
-      throw journal.fail(differs(step, "for another question"));
+      const clusterDecides = attempt.protocol3 || (attempt.protocol2 && !attempt.cluster.strict);
+      if (!identified && clusterDecides) return true; // it tolerates a timestamp, a signed link or a corrected typo
+      throw journal.mismatch(differs(step, "for another question"));
     };
     return new OpenWait<T>(frame, step, () => open(frame, step, "question", fields, resend), (lost) => {
       frame.release(name);
@@ -153,7 +155,7 @@ export function signal<T>(frame: Frame, name: string, o: { timeout?: Duration } 
 
 /** The fields of a child's request. */
 interface Child {
-  task: object;
+  task: Record<string, unknown>;
   detached?: boolean;
   fingerprint: string;
 }
@@ -177,13 +179,13 @@ async function openChildren(frame: Frame, task: unknown, names: string[], childr
     if (journal.kept(name, "child") && journal.history.reach(name, children[i].fingerprint)) return [];
     return { name, request: JSON.stringify({ ...frame.identify(name), ...children[i] }) };
   });
+  if (journal.barrier && missing.length > 0) await journal.barrier;
   await (journal.waits.boundary(frame, false) ?? journal.ready());
   if (missing.length === 0) return;
+  if (!children[0].task.idempotency_key) (task as Declaration<unknown, unknown>).warnOfMissingKey(attempt.cluster);
   journal.waits.busy(1);
   try {
-    await (task as Declaration<unknown, unknown>).putLimit(attempt.lease.fleet_id, { patienceMs: Infinity, signal: attempt.held })?.catch((e: unknown) => {
-      throw journal.rejection(missing[0].name, e);
-    });
+    await putLimit(frame, task, missing[0].name);
     for (let start = 0, end = 0; start < missing.length; start = end) {
       for (let chars = 0; end < missing.length && end - start < maxStepBatch; end++) {
         chars += missing[end].request.length;
@@ -191,12 +193,26 @@ async function openChildren(frame: Frame, task: unknown, names: string[], childr
       }
       await saveChildren(frame, missing[start].name, missing.slice(start, end).map((child) => child.request));
     }
+    names.forEach((name, i) => markAccepted(journal, name, children[i].fingerprint));
   } catch (e) {
     if (!isThrottled(e)) throw e;
     return journal.waits.park(frame, release(describe(e), Math.max(throttledMs.release, e.problem.retry_after_ms ?? 0)));
   } finally {
     journal.waits.busy(-1);
   }
+}
+
+function putLimit({ journal, attempt }: Frame, task: unknown, step: string): Promise<unknown> | undefined {
+  return (task as Declaration<unknown, unknown>).putLimit(attempt.lease.fleet_id, { patienceMs: Infinity, signal: attempt.held })?.catch((e: unknown) => {
+    throw journal.rejection(step, e);
+  });
+}
+
+/** Marks a step that the cluster has accepted for a request with another fingerprint; see Names.claim. */
+function markAccepted(journal: Journal, name: string, fingerprint: string): void {
+  const step = journal.get(name);
+  if (!journal.attempt.protocol3 || !step?.fingerprint || step.mismatched) return;
+  if (step.fingerprint !== fingerprint) journal.history.mismatched.add(name);
 }
 
 /** While the request is throttled, the handler frees its slot, because the tasks that fill the quota may need it. */
@@ -237,6 +253,48 @@ export function start<Out>(frame: Frame, name: string, task: unknown, input: unk
   return started;
 }
 
+/** Later steps wait for the save, so a missing `await` cannot leave one without its undo task. */
+export function undo(frame: Frame, name: string, task: unknown, input: unknown): Promise<void> {
+  const { journal, attempt } = frame;
+  if (!attempt.protocol3 && !attempt.isEffect) {
+    return journal.waits.park(frame, release("t.undo needs step protocol 3; finish upgrading the cluster", upgradeMs));
+  }
+  const saved = saveUndo(frame, name, task, input);
+  journal.precede(saved);
+  const done = saved.then(async (step) => { await journal.turn(step); });
+  done.catch(() => {}); // see `named`
+  return done;
+}
+
+/** It saves the step even if the attempt is ending, because the work that it undoes may have finished. */
+async function saveUndo(frame: Frame, name: string, task: unknown, input: unknown): Promise<Step> {
+  const { journal, attempt } = frame;
+  const { barrier } = journal;
+  if (attempt.isEffect) throw journal.fail("invalid_step: t.undo cannot be called in an effect; call it in the workflow that calls the effect");
+  const child = childOf(frame, name, task, input, { deadline: undefined }); // a declared deadline would count from now
+  const step = frame.claimUndo(name, child.fingerprint);
+  if (!frame.parent) journal.undoTargets.push(name);
+  await journal.ready();
+  const kept = journal.kept(step, "undo");
+  if (kept?.fingerprint === child.fingerprint && !kept.unreached) return kept;
+  journal.waits.busy(1);
+  try {
+    await barrier; // undo tasks run in the reverse order of their saves
+    await putLimit(frame, task, step);
+    const [saved] = await journal.save(step, [JSON.stringify({ ...frame.identify(step), ...child, undo: true })]);
+    markAccepted(journal, step, child.fingerprint);
+    return saved;
+  } finally {
+    journal.waits.busy(-1);
+  }
+}
+
+export function warnOfUnmatchedUndos({ undoTargets, history, attempt }: Journal): void {
+  const name = undoTargets.find((target) => !history.has(target));
+  if (name === undefined) return;
+  attempt.cluster.warn(`task ${attempt.lease.task_id} calls t.undo("${name}"), but has no step of that name, so a retry after a rollback would need --from-step`);
+}
+
 export function mapTask<In>(frame: Frame, name: string, task: Declaration<unknown, unknown>, items: Iterable<In>, options: MapCallOptions<In> & Parsed<unknown> = {}): Promise<unknown[]> {
   return named(frame, name, async () => {
     const full = frame.prefix + name;
@@ -268,7 +326,7 @@ export function first(frame: Frame, name: string, waits: Readonly<Record<string,
     const names = entries.map(([, wait]) => wait.step);
     const race = await journal.turn(await decide(frame, full, entries.map(([, wait]) => wait)));
     const won = entries.find(([, wait]) => wait.step === race.value);
-    if (!won) throw journal.fail(`step_differs: the race "${full}" was won by ${JSON.stringify(race.value)}, which is not among ${names.join(", ")}; rename the race`);
+    if (!won) throw journal.mismatch(`step_differs: the race "${full}" was won by ${JSON.stringify(race.value)}, which is not among ${names.join(", ")}; rename the race`);
     for (const [, wait] of entries) wait.leave(wait !== won[1]);
     return { winner: won[0], value: await won[1] };
   });
@@ -301,6 +359,7 @@ async function decide(frame: Frame, name: string, waits: OpenWait<unknown>[]): P
 
 export function continueWith(frame: Frame, input: unknown): Promise<never> {
   const { journal, attempt } = frame;
+  frame.expiry?.throwIfAborted();
   if (frame.parent || attempt.isEffect) throw journal.fail("t.continueWith cannot be called in a step or an effect; call it in a task's handler");
   const json = argument(frame, "continueWith", () => toJSON(input));
   if (attempt.watching) journal.check(); // the handler may have skipped work

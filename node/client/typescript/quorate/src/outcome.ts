@@ -9,6 +9,7 @@ const maxErrorChars = 1000; // fits the 4 KiB that a node keeps
 const maxCauses = 8;
 const causeMark = "\n\nCaused by: ";
 const stackMark = "\n\nThrown:\n";
+export const timedOutMark = "timed_out: ";
 export const minDelaySeconds = 0.001; // without a delay, a released best_effort task would fail
 const maxDelaySeconds = 365 * 24 * 3600;
 
@@ -26,7 +27,7 @@ export interface Settlement {
   withdrawn?: string[];
 }
 
-/** This code cannot read a saved value, but another worker's may. */
+/** This code does not fit the saved steps, but another worker's may. */
 export class UnreadableError extends PermanentError {}
 
 export function release(error: string, afterMs: number): Settlement {
@@ -57,9 +58,16 @@ export function failure(attempt: Attempt, thrown: unknown): Settlement {
   }
   if (thrown instanceof UnreadableError && attempt.protocol2 && !attempt.isEffect) return { verdict: "fail", error, no_retry: true, unreadable: true };
   // If an effect did not happen, the cluster deletes its failed steps, so another attempt runs their functions again.
-  const repeatable = attempt.isEffect && attempt.protocol2 && thrown instanceof StepError && !thrown.code && !thrown.error.includes("PermanentError");
-  const final = (thrown instanceof PermanentError && !repeatable) || (notDone && !thrown.retry);
+  const repeatable = attempt.isEffect && attempt.protocol2 && isTransient(thrown);
+  const cause = thrown === attempt.journal?.fatal ? undefined : attempt.journal?.failures.uncaught;
+  const final = cause ? !cause.retryable : (thrown instanceof PermanentError && !repeatable) || (notDone && !thrown.retry);
   return { verdict: attempt.isEffect && !notDone ? "unknown" : "fail", error, not_done: notDone, no_retry: final && !reason };
+}
+
+/** Returns whether a step's function has failed with an error that is not permanent. */
+function isTransient(thrown: unknown): boolean {
+  if (!(thrown instanceof StepError)) return false;
+  return thrown.code ? thrown.error.startsWith(timedOutMark) : !thrown.error.includes("PermanentError");
 }
 
 /** An effect completes even if its result cannot be stored, because it has happened. */
@@ -86,7 +94,8 @@ export function describeFully(thrown: unknown): string {
 export function stepErrorOf(step: Step): StepError {
   const [head, stack] = (step.error ?? "").split(stackMark);
   const [text, ...causes] = head.split(causeMark);
-  const error = new StepError(step.name, text, step.error_code, step.task_id);
+  const code = step.error_code ?? (text.startsWith(timedOutMark) ? "timed_out" : "");
+  const error = new StepError(step.name, text, code, step.task_id);
   if (causes.length > 0) Object.defineProperty(error, "cause", { value: causes.join("\n"), writable: true, configurable: true });
   if (stack) error.stack = `${error}\n${stack}`;
   return error;

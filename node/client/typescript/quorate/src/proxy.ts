@@ -3,6 +3,7 @@
 import { Readable } from "node:stream";
 import type { Attempt } from "./attempt.js";
 import { NotDoneError, PermanentError, QuorateError, ReleaseError } from "./errors.js";
+import { current } from "./frame.js";
 import { causesOf, describe, release, type Settlement } from "./outcome.js";
 import { Scope } from "./timers.js";
 import type { ProxySettings } from "./types.js";
@@ -37,7 +38,7 @@ async function forward(attempt: Attempt, path: string, request: Request, signal:
   const sent: Record<string, string> = {};
   request.headers.forEach((value, name) => { sent[name] = value; });
   sent["accept-encoding"] = "identity";
-  const scope = new Scope(signal, attempt.held);
+  const scope = new Scope(signal, attempt.held, current.getStore()?.expiry);
   attempt.proxyNode = attempt.cluster.current;
   const response = await attempt.proxyNode.request(request.method, path, sent, body, scope);
   response.once("close", () => setImmediate(() => scope.close()));

@@ -4,10 +4,12 @@ import type { StepError } from "./errors.js";
 import type { Duration, Handle, SubmitOptions, Task, TaskState } from "./types.js";
 
 export interface StepOptions {
-  /** Tries beyond the first, before the error is saved. Default: 2, and 0 in an effect's handler. */
+  /** Tries beyond the first, in place of the task's retries. Default: 2 in each attempt of the task, and 0 in an effect's handler. */
   retries?: number;
-  /** The first backoff, which then doubles. Default: 200 ms. */
+  /** The first backoff, which then doubles. One of more than a second suspends the task. Default: 200 ms. */
   retryDelay?: Duration;
+  /** Limits one try. The function is then abandoned, so read t.abortSignal inside it to stop its work. */
+  timeout?: Duration;
 }
 
 export interface Identified {
@@ -85,7 +87,7 @@ export interface StoredFile {
 export interface Step {
   readonly seq: number;
   readonly name: string;
-  readonly kind: "value" | "child" | "sleep" | "signal" | "question" | "file";
+  readonly kind: "value" | "child" | "sleep" | "signal" | "question" | "file" | "undo";
   readonly state: "open" | "done" | "failed";
   readonly value?: unknown;
   readonly error?: string;
@@ -99,6 +101,8 @@ export interface Step {
   readonly scope?: string;
   readonly unreached?: boolean;
   readonly mismatched?: boolean;
+  readonly retryable?: boolean;
+  readonly undone?: boolean;
   readonly by?: string;
   readonly opened_at: string;
   readonly at: string;
@@ -125,6 +129,9 @@ export interface Steps {
   call<In, Out>(name: string, task: Task<In, Out>, ...args: CallArguments<In, CallOptions & Parsed<Out>>): Wait<Out>;
   /** Creates a child task, once, and returns its handle without waiting for it. */
   start<In, Out>(name: string, task: Task<In, Out>, ...args: CallArguments<In>): Promise<Handle<Out>>;
+  /** Saves the task that undoes the step `name` if this task fails for good, is cancelled or times out. Undo tasks run newest first.
+   * Call it before the step; the task must succeed if there is nothing to undo. Inside a step or a tool, it undoes that one. */
+  undo<In>(name: string, task: Task<In, unknown>, ...args: undefined extends In ? [input?: In] : [input: In]): Promise<void>;
   /** Waits for a duration or until a time, by the cluster's clock. */
   sleep(name: string, time: Duration | Date): Wait<null>;
   /** Waits for the next signal with this name. One that was sent earlier is queued. */

@@ -1,28 +1,29 @@
 // Steps whose values the handler computes: step, stream, file, and map over a function.
 
+import { withoutAddedFields } from "./added-fields.js";
 import { decode, requireValidator, validate } from "./decode.js";
 import { NotDoneError, PermanentError, ReleaseError, StepError } from "./errors.js";
 import { contentTypeOf, pieces, readFile, upload } from "./files.js";
-import { current, Frame } from "./frame.js";
+import { Frame } from "./frame.js";
 import { fingerprintOf } from "./identity.js";
 import { encode, milliseconds, requireKnown, typeName } from "./options.js";
 import { describe, describeFully, type Settlement, stepErrorOf, UnreadableError } from "./outcome.js";
 import { deferral, outage } from "./proxy.js";
 import type { Chunks, FileOptions, Identified, MapOptions, Parsed, Step, StepOptions, StoredFile, Validator } from "./step-types.js";
-import { pause } from "./timers.js";
 import { TokenSender } from "./tokens.js";
+import { backOff, resumeBackoff, runTry, type Tries } from "./tries.js";
 
 export const maxStepValueBytes = 1 << 20;
 const defaultRetries = 2;
 const defaultRetryDelayMs = 200;
-const maxRetryDelayMs = 30_000;
 const defaultConcurrency = 8;
-const stepOptionNames = ["retries", "retryDelay"];
+const stepOptionNames = ["retries", "retryDelay", "timeout"];
+const emptyError = "an empty value was thrown";
 
 /** How a step is computed and stored. */
 interface Work<T> {
   kind: Step["kind"];
-  compute(): T | PromiseLike<T>;
+  compute(inner: Frame): T | PromiseLike<T>;
   store(value: T, tookSeconds: number): Promise<Step>;
 }
 
@@ -40,7 +41,7 @@ export async function outcomeOf(frame: Frame, step: Step, parse?: Validator<unkn
       if (!step.mismatched) history.mismatched.add(step.name);
       return new StepError(step.name, describe(e), "invalid_value");
     }
-    throw frame.journal.fail(`invalid_value: this code cannot read the value of step "${step.name}": ${describe(e)}`, UnreadableError);
+    throw frame.journal.fail(`invalid_value: this code cannot read the value of step "${step.name}" (step_differs): ${describe(e)}`, UnreadableError);
   }
 }
 
@@ -87,23 +88,19 @@ function requireCount(option: string, value: number, least: number): number {
   return value;
 }
 
-interface Tries {
-  retries: number;
-  delayMs: number;
-  /** Only a new attempt can start the work again, so a transient error fails this attempt and is not saved. */
-  once?: boolean;
-}
-
 function triesOf(frame: Frame, o: StepOptions & Parsed<unknown>, ...more: string[]): Tries {
   requireKnown(o, [...stepOptionNames, ...more]);
   requireValidator(o.parse);
   const retries = o.retries ?? (frame.attempt.isEffect ? 0 : defaultRetries); // a second try could repeat the effect
-  return { retries: requireCount("retries", retries, 0), delayMs: milliseconds(o.retryDelay ?? defaultRetryDelayMs) };
+  const timeoutMs = o.timeout === undefined ? undefined : milliseconds(o.timeout);
+  if (timeoutMs === 0) throw new RangeError("timeout is 0; it must be positive, or omitted for no limit");
+  return { retries: requireCount("retries", retries, 0), explicit: retries === o.retries, delayMs: milliseconds(o.retryDelay ?? defaultRetryDelayMs), timeoutMs };
 }
 
 /** Returns the finished step, which it computes and saves unless it is kept. */
 async function perform<T>(frame: Frame, name: string, tries: Tries, work: Work<T>): Promise<Step> {
   const { journal } = frame;
+  if (journal.barrier && !journal.get(name)) await journal.barrier;
   await journal.ready();
   const outcome = journal.kept(name, work.kind) ?? await (journal.waits.boundary(frame, true) ?? execute(frame, name, tries, work));
   if ("verdict" in outcome) return journal.waits.park(frame, outcome);
@@ -119,27 +116,26 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
   const took = (): number => Math.round(performance.now() - started) / 1000;
   journal.waits.busy(1);
   try {
-    for (let run = 0; ; run++) {
+    for (let run = journal.history.below.has(name) ? await resumeBackoff(frame, name) : 0; ; run++) {
       const inner = new Frame(attempt, frame, `${name}/`);
       let value: T;
       try {
-        value = await current.run(inner, work.compute);
+        value = await runTry(inner, work.compute, tries.timeoutMs);
       } catch (e) {
         inner.close();
         await journal.ready(); // a stop is not the step's failure
+        frame.expiry?.throwIfAborted();
         if (e instanceof ReleaseError || e instanceof NotDoneError) throw e; // these are about the task
         const deferred = (attempt.defersAtOnce && deferral(attempt, e)) || (run >= tries.retries && await outage(attempt, e));
         if (deferred) return deferred;
         if (tries.once && !(e instanceof PermanentError)) throw e;
-        if (run >= tries.retries || e instanceof PermanentError) return await saveError(frame, name, describeFully(e), took(), e);
-        if (!attempt.cluster.inMemory) await pause(Math.min(tries.delayMs * 2 ** run, Math.max(tries.delayMs, maxRetryDelayMs)), attempt.stopping);
-        await journal.ready();
+        if (run >= tries.retries || e instanceof PermanentError) return await saveError(frame, name, describeFully(e), took(), classify(frame, name, tries, e));
+        await backOff(frame, name, tries, run + 1, describe(e) || emptyError);
         continue;
       }
       inner.close();
       // After a stop, a function that could see it may have returned early.
       if (attempt.signalRead || inner.nested) await journal.ready();
-      journal.throttled.save(inner.prefix);
       return await work.store(value, took());
     }
   } finally {
@@ -147,14 +143,29 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
   }
 }
 
-async function saveError(frame: Frame, name: string, error: string, took: number, thrown?: unknown): Promise<Step> {
-  const { journal, attempt } = frame;
-  const request = { ...frame.identify(name), error: error || "an empty value was thrown", took_seconds: took };
-  const unsaved = journal.throttled.add(request, thrown);
-  if (unsaved) return unsaved;
-  journal.throttled.save(`${name}/`);
-  const permanent = (attempt.protocol2 && (thrown instanceof PermanentError || journal.throttled.handled)) || undefined;
-  return (await journal.save(name, [JSON.stringify({ ...request, permanent })]))[0];
+interface ErrorFlags {
+  /** The cluster saves the error even if a rate limit would defer the task. */
+  permanent?: true;
+  retryable?: true;
+}
+
+/** Decides what happens if the handler does not catch the error of a step's last try. */
+function classify({ journal: { failures }, attempt }: Frame, name: string, tries: Tries, thrown: unknown): ErrorFlags {
+  const permanent = (attempt.protocol2 && thrown instanceof PermanentError) || undefined;
+  if (!attempt.protocol3 || attempt.isEffect) return { permanent };
+  const inner = failures.causeOf(thrown);
+  const deferred = inner?.deferral ?? deferral(attempt, thrown);
+  if (deferred) {
+    failures.deferrals.set(name, deferred);
+    return { permanent: true, retryable: true };
+  }
+  const retryable = inner ? inner.retryable : !permanent && !tries.explicit;
+  const passedLimit = failures.deferrals.size > 0; // the limit then does not explain this failure
+  return { permanent: passedLimit || permanent, retryable: retryable || undefined };
+}
+
+export async function saveError(frame: Frame, name: string, error: string, took: number, flags?: ErrorFlags): Promise<Step> {
+  return (await frame.journal.save(name, [JSON.stringify({ ...frame.identify(name), error: error || emptyError, took_seconds: took, ...flags })]))[0];
 }
 
 interface ValueOptions extends Parsed<unknown> {
@@ -213,7 +224,7 @@ export function mapFunction<In>(frame: Frame, name: string, run: (item: In) => u
       return { tries: triesOf(frame, options, "concurrency", "identity", "parse"), list: listOf(items), concurrency };
     });
     const { parse, identity = (item: In) => item } = options;
-    const fingerprints = argument(frame, frame.prefix + name, () => list.map((item) => (identity === null ? "" : fingerprintOf([identity(item)]))));
+    const fingerprints = argument(frame, frame.prefix + name, () => (identity === null ? list.map(() => "") : itemFingerprints(frame, name, list.map((item) => identity(item)))));
     const names = frame.claimItems(name, "value", fingerprints);
     const outcomes = new Array<unknown>(list.length);
     let next = 0;
@@ -232,6 +243,12 @@ export function mapFunction<In>(frame: Frame, name: string, run: (item: In) => u
   });
 }
 
+function itemFingerprints(frame: Frame, map: string, identities: unknown[]): string[] {
+  const fingerprints = identities.map((identity) => fingerprintOf([identity]));
+  const saved = frame.journal.history.otherCodeSeq > 0 ? frame.names.savedItems(frame.prefix + map) : undefined;
+  return saved?.size ? withoutAddedFields(identities, fingerprints, saved) : fingerprints;
+}
+
 export function listOf<In>(items: Iterable<In>): In[] {
   if (typeof items === "string" || typeof items?.[Symbol.iterator] !== "function") {
     throw new TypeError(`the items must be an array or another iterable, not a value of type ${typeName(items)}`);
@@ -245,7 +262,7 @@ export function stream(frame: Frame, name: string, run: () => Chunks | PromiseLi
     const tries = argument(frame, full, () => (requireFunction(run), triesOf(frame, options, "identity")));
     return valueOf(frame, await perform(frame, full, tries, {
       kind: "value",
-      compute: () => relay(frame, full, run),
+      compute: (inner) => relay(inner, full, run),
       store: (text, took) => saveValue(frame, full, text, took, { streamed: true }),
     }));
   });
@@ -258,6 +275,7 @@ async function relay(frame: Frame, name: string, run: () => Chunks | PromiseLike
   try {
     for await (const piece of pieces(await run())) {
       if (frame.attempt.held.aborted) frame.journal.check(); // nobody can use the rest
+      frame.expiry?.throwIfAborted();
       sender.write(typeof piece === "string" ? piece : decoder.decode(piece, { stream: true }));
       if (sender.size > maxStepValueBytes) throw new PermanentError(`its text is too large: it exceeds ${maxStepValueBytes} bytes; store it with t.file`);
     }

@@ -7,7 +7,7 @@ import { QuorateError, UnavailableError } from "./errors.js";
 import { current } from "./frame.js";
 import { handleOf } from "./handle.js";
 import { limitFields, limitKey } from "./limits.js";
-import { requireKnown, specFields, submitOptionNames, taskOptionNames, toJSON } from "./options.js";
+import { requireKnown, seconds, specFields, submitOptionNames, taskOptionNames, toJSON } from "./options.js";
 import type { Signal } from "./timers.js";
 import type { DeclareOptions, Handle, Limit, SubmitOptions, TaskOptions } from "./types.js";
 
@@ -27,6 +27,7 @@ export class Declaration<In, Out> {
   private readonly schedule?: object;
   /** A validator restores the input, so it may contain instances of classes. */
   private readonly parsed: boolean;
+  private warnedOfKey = false;
 
   constructor(private readonly cluster: Cluster, private readonly fleet: string | undefined, readonly capability: string, options: DeclareOptions<In>, private readonly terms: object) {
     [this.action, this.target] = splitCapability(capability);
@@ -62,6 +63,23 @@ export class Declaration<In, Out> {
     };
   }
 
+  /** Returns the API's Declaration: the options that the cluster applies for every submitter. */
+  declared(): Record<string, unknown> {
+    const { deadline, ...defaults } = this.defaults;
+    const key = this.limit?.by.key;
+    return {
+      action: this.action, target: this.target, ...this.terms, ...specFields(defaults), deadline_seconds: seconds(deadline),
+      limit: this.limit && this.capability, limit_key_field: typeof key === "string" ? key : undefined,
+    };
+  }
+
+  /** Warns once that a workflow calls this effect without a key. */
+  warnOfMissingKey(cluster: Cluster): void {
+    if (!this.isEffect || this.warnedOfKey) return;
+    this.warnedOfKey = true;
+    cluster.warn(`the effect ${this.capability} is called without a key, so a deploy that changes the step's name and input would repeat it; pass { key }`);
+  }
+
   readonly submit = async (input?: In, options: SubmitOptions = {}): Promise<Handle<Out>> => {
     requireKnown(options, submitOptionNames);
     const key = options.key ?? `auto-${randomUUID()}`;
@@ -90,6 +108,9 @@ export class Declaration<In, Out> {
 
   /** Stores the limit and the schedule, when a worker starts. */
   async publish(signal: Signal): Promise<void> {
+    if (typeof this.limit?.by.key === "function") {
+      this.cluster.warn(`the limit key of ${this.capability} is a function, so the tasks of other submitters share one key; name a field of the input instead`);
+    }
     await this.putLimit(this.fleet, { patienceMs: Infinity, signal });
     if (this.schedule) await this.put("schedule", this.schedule, { patienceMs: Infinity, signal });
   }

@@ -2,6 +2,9 @@
 //
 //   const run = await runTask(app, refund, order, { answers: { ok: true }, results: { "pay:refund": "receipt" } });
 //   assert.equal(run.result(), "receipt");
+//
+// A replay that differs from its steps fails the run, where a cluster would wait for a worker with other code. Unlike
+// a cluster, the runner tolerates no change in a question's text. A step's `timeout` passes in real time.
 
 import { once } from "node:events";
 import type { App } from "./app.js";
@@ -9,6 +12,8 @@ import { Attempt } from "./attempt.js";
 import { TaskFailedError } from "./errors.js";
 import { type Performer, performerFor } from "./handlers.js";
 import { MemoryCluster, type MemoryTask, type Spec } from "./memory.js";
+import { checkRetry, retry, type RetryChoice } from "./memory-retry.js";
+import { continueRollback } from "./memory-undo.js";
 import { milliseconds, requireKnown, toJSON } from "./options.js";
 import { describe } from "./outcome.js";
 import type { Step } from "./step-types.js";
@@ -16,6 +21,7 @@ import type { Declaration } from "./task.js";
 import { Scope } from "./timers.js";
 import type { Duration, Task } from "./types.js";
 
+const optionNames = ["signals", "answers", "results", "within", "app"];
 const maxRuns = 1000; // of one task in one call, so that an endless workflow fails its test
 
 export interface TestOptions {
@@ -23,7 +29,7 @@ export interface TestOptions {
   signals?: Readonly<Record<string, readonly unknown[]>>;
   /** By the full step name of a question of the task or a descendant. */
   answers?: Readonly<Record<string, unknown>>;
-  /** Replaces children, by step name or capability, with a result, an Error or a function of the input. */
+  /** Replaces children and undo tasks, by step name or capability, with a result, an Error or a function of the input. */
   results?: Readonly<Record<string, unknown>>;
   /** How much virtual time may pass. By default every sleep ends and every timeout expires. */
   within?: Duration;
@@ -31,7 +37,7 @@ export interface TestOptions {
 
 /** A task that has finished, or that waits for something that the test has not supplied. */
 export interface TestRun<Out> {
-  readonly state: "waiting" | "completed" | "failed" | "cancelled" | "timed_out";
+  readonly state: "waiting" | "completed" | "failed" | "cancelled" | "timed_out" | "rolled_back";
   readonly error: string;
   readonly steps: readonly Step[];
   /** The names of the open steps. */
@@ -46,6 +52,10 @@ export interface TestRun<Out> {
   file(name: string): Uint8Array | undefined;
   /** Supplies more and continues, with the handlers of `app` if it is given. It updates and returns this run. */
   resume(options?: TestOptions & { app?: App }): Promise<TestRun<Out>>;
+  /** Like resume, but first cancels the waiting task, so that its undo tasks run. */
+  cancel(options?: TestOptions): Promise<TestRun<Out>>;
+  /** Like resume, but first retries the task as `quorate task retry` does. It must have ended without completing. */
+  retry(options?: TestOptions & { app?: App; fromStep?: string; force?: boolean }): Promise<TestRun<Out>>;
 }
 
 /** Runs the task and its children until nothing more can happen. */
@@ -56,22 +66,49 @@ export async function runTask<In, Out>(app: App, task: Task<In, Out>, input: In,
 }
 
 class Runner<Out> {
-  private readonly cluster = new MemoryCluster();
+  private readonly cluster: MemoryCluster = new MemoryCluster((spec) => this.declared(spec));
   private readonly began = this.cluster.now;
   private readonly root: MemoryTask;
   private readonly answers = new Map<string, unknown>();
   private readonly results = new Map<string, unknown>();
   private readonly run = {};
   private epoch = 0;
+  private deploys = 0;
 
   constructor(private app: App, spec: Spec) {
     this.root = this.cluster.create(spec);
   }
 
   async resume(o: TestOptions & { app?: App } = {}): Promise<TestRun<Out>> {
-    requireKnown(o, ["signals", "answers", "results", "within", "app"]);
+    requireKnown(o, optionNames);
+    if (this.root.finished) throw new Error(`the task is ${this.root.state}, so it cannot be resumed; pass within to stop before a timeout`);
+    return this.proceed(o);
+  }
+
+  private async cancel(o: TestOptions = {}): Promise<TestRun<Out>> {
+    requireKnown(o, optionNames);
+    if (!this.root.live) throw new Error(`the task is ${this.root.state}, so it cannot be cancelled; pass within to stop before a timeout`);
+    this.cluster.finish(this.root, "cancelled", { error: "the test has cancelled the task" });
+    return this.proceed(o);
+  }
+
+  private async retry(o: TestOptions & RetryChoice = {}): Promise<TestRun<Out>> {
+    requireKnown(o, [...optionNames, "fromStep", "force"]);
+    const { root } = this;
+    if (!root.finished || root.state === "completed") throw new Error(`the task is ${root.state}, so it cannot be retried`);
+    checkRetry(root, o);
+    retry(root, o.fromStep);
+    return this.proceed(o);
+  }
+
+  private declared(spec: Spec): Partial<Spec> {
+    const byCapability = new Map(this.app["handlers"].map(({ declared }) => [`${declared.action}:${declared.target}`, declared]));
+    return toJSON(performerFor(byCapability, spec) ?? {}) as Partial<Spec>;
+  }
+
+  private async proceed(o: TestOptions & { app?: App }): Promise<TestRun<Out>> {
     const { cluster, root } = this;
-    if (root.finished) throw new Error(`the task is ${root.state}, so it cannot be resumed; pass within to stop before a timeout`);
+    if (o.app && o.app !== this.app) this.deploys++;
     this.app = o.app ?? this.app;
     for (const [name, value] of Object.entries(o.answers ?? {})) this.answers.set(name, toJSON(value));
     for (const [name, value] of Object.entries(o.results ?? {})) this.results.set(name, value);
@@ -83,13 +120,14 @@ class Runner<Out> {
     const runs = new Map<MemoryTask, number>();
     for (;;) {
       await this.idle();
-      if (this.answer()) continue;
+      if (this.answer() || cluster.tasks.some((each) => continueRollback(cluster, each))) continue;
+      const ended = root.finished && cluster.tasks.every((each) => each.state !== "rolling_back");
       const task = cluster.tasks.find((each) => this.isReady(each) && this.performer(each));
       if (task) {
         runs.set(task, (runs.get(task) ?? 0) + 1);
         if (runs.get(task) === maxRuns) throw new Error(`${task.capability} has run ${maxRuns} times; pass within to limit an endless workflow`);
         void this.perform(task, this.performer(task) as Performer);
-      } else if (root.finished || !cluster.advance(limit)) {
+      } else if (ended || !cluster.advance(limit)) {
         return Object.assign(this.run, this.view());
       }
     }
@@ -107,7 +145,7 @@ class Runner<Out> {
 
   /** Returns whether it has answered a question. */
   private answer(): boolean {
-    for (const task of this.cluster.tasks.filter((each) => !each.finished)) {
+    for (const task of this.cluster.tasks.filter((each) => each.live)) {
       const question = task.open.find((step) => step.kind === "question" && this.answers.has(step.name));
       if (!question) continue;
       task.change(question.name, { state: "done", value: this.answers.get(question.name) });
@@ -122,7 +160,8 @@ class Runner<Out> {
   }
 
   private performer(task: MemoryTask): Performer | undefined {
-    const key = task.owner && [task.owner.step, task.capability].find((name) => this.results.has(name));
+    const step = task.owner?.step ?? task.undoStep;
+    const key = step && [step, task.capability].find((name) => this.results.has(name));
     if (!key) return performerFor(this.app["performers"], task.spec);
     const supplied = this.results.get(key);
     return async ({ lease }) => {
@@ -140,9 +179,11 @@ class Runner<Out> {
     const { cluster } = this;
     const lease = structuredClone({
       ...task.spec, task_id: task.id, parent_task_id: task.owner?.task.id, epoch: ++this.epoch, attempt: task.attempts,
-      lease_seconds: Infinity, step_protocol: 2, kept_steps: task.page(0), checkpoint: task.checkpoint,
+      lease_seconds: Infinity, idempotency_key: task.key, step_protocol: 3, kept_steps: task.page(0), checkpoint: task.checkpoint,
     });
     const attempt = new Attempt(cluster, "test", lease, performance.now(), () => cluster.events.emit("attempt"), new Scope());
+    attempt.code = String(this.deploys);
+    task.uncaught = [];
     task.holder = attempt;
     task.state = "running";
     const settlement = await performer(attempt);
@@ -150,7 +191,7 @@ class Runner<Out> {
     attempt.end();
     task.holder = undefined;
     const replay = attempt.draining && ["complete", "continue", "suspend"].includes(settlement.verdict);
-    if (!task.finished) cluster.settle(task, replay ? { verdict: "release" } : settlement);
+    if (task.live) cluster.settle(task, replay ? { verdict: "release" } : settlement);
     cluster.events.emit("attempt");
   }
 
@@ -158,12 +199,15 @@ class Runner<Out> {
     const { root, cluster } = this;
     const state = (root.finished ? root.state : "waiting") as TestRun<Out>["state"];
     const error = root.outcome.error ?? "";
-    const waitingFor = root.finished ? [] : root.open.map((step) => step.name);
+    const isUndoing = (step: Step): boolean => !root.finished && step.name === root.undoing?.undoStep;
+    const waitingFor = root.live ? root.open.map((step) => step.name) : root.ordered.filter(isUndoing).map((step) => step.name);
     return {
       state, error, waitingFor, steps: [...root.steps.values()], unreadSignals: root.unread, elapsed: cluster.now - this.began,
       effects: cluster.tasks.filter((task) => task.isEffect).map((task) => ({ capability: task.capability, input: task.spec.input, state: task.state })),
       file: (name) => root.files.get(name),
       resume: (options) => this.resume(options),
+      cancel: (options) => this.cancel(options),
+      retry: (options) => this.retry(options),
       result() {
         if (state === "waiting") throw new Error(`the task is waiting (${waitingFor.join(", ") || error}); supply signals, answers or results, or allow more time`);
         if (state !== "completed") throw new TaskFailedError(root.id, state, error);

@@ -27,7 +27,7 @@ export interface AppOptions {
   discover?: boolean;
   /** Default: console. */
   logger?: Logger;
-  /** Fails a task whose replay differs from its saved steps, or whose values JSON would change. Default: whether QUORATE_STRICT is 1. */
+  /** Rejects a replay that differs from its saved steps, and values that JSON would change. Default: whether QUORATE_STRICT is 1. */
   strict?: boolean;
 }
 
@@ -46,7 +46,7 @@ export interface RunOptions {
   signal?: AbortSignal;
 }
 
-/** Defaults for the tasks that are submitted through a declaration. */
+/** Defaults for a capability's tasks. Those of a handler apply to every submitter once its worker has started. */
 export interface TaskOptions {
   retries?: number;
   retryDelay?: Duration;
@@ -177,10 +177,11 @@ export interface Handle<Out> {
   steps(): Promise<Step[]>;
   /** Returns the content of a file that the task has stored. */
   file(name: string): Promise<Uint8Array>;
-  /** Runs the task again from its failure or from the given step, or wakes it if it is suspended. Effects are not repeated. */
-  retry(fromStep?: string): Promise<void>;
+  /** Runs the task again from its failure or from the given step, or wakes it if it is suspended. Only undone effects are repeated.
+   * If other steps ran after the failure, it needs a step, or `force` to continue from the failure. */
+  retry(fromStep?: string, options?: { force?: boolean }): Promise<void>;
   /** Returns a copy of the task that runs the step and all later ones again. Effects are not repeated. */
-  fork(fromStep?: string, options?: { key?: string }): Promise<Handle<Out>>;
+  fork(fromStep?: string, options?: { key?: string; force?: boolean }): Promise<Handle<Out>>;
   /** Creates a URL with which a browser reads the task's stream and files without a token. */
   ticket(options?: { origin?: string; ttl?: Duration }): Promise<{ url: string; ticket: string; expires_at: string }>;
 }
@@ -220,7 +221,7 @@ export interface Context extends Steps {
   readonly attempt: number;
   /** The lease's fencing token. */
   readonly epoch: number;
-  /** The idempotency key, which is the same in every attempt. A verifier gets the effect's key. */
+  /** The idempotency key, which is the same in every attempt. The retry of a rollback appends ~2, ~3 and so on. A verifier gets the effect's key. */
   readonly key: string;
   /** The submitted context. For a verifier, it describes the effect. */
   readonly context: unknown;
@@ -234,7 +235,8 @@ export interface Context extends Steps {
   readonly checkpoint: unknown;
   /** Notes from a previous holder. Treat them as data, not as instructions. */
   readonly handoff?: { readonly writtenBy: string; readonly context: Readonly<Record<string, unknown>> };
-  /** Aborts with a CancelledError when the handler must stop. A handler that has read it cannot complete its task after that. */
+  /** Aborts with a CancelledError when the handler must stop. A handler that has read it cannot complete its task after that.
+   * If it is read inside a step's function, it also aborts at the step's timeout. */
   readonly abortSignal: AbortSignal;
   /** Throws if the handler must stop. It is accurate even directly after synchronous code; call it before a side effect. */
   check(): void;

@@ -4,7 +4,7 @@ import type { Frame } from "./frame.js";
 import type { Journal } from "./journal.js";
 import { failure, release, type Settlement } from "./outcome.js";
 
-const holdMs = 1000; // a handler that only waits keeps its lease this long
+export const holdMs = 1000; // a handler that only waits keeps its lease this long
 
 /** How many of a waiter's steps must finish. */
 export type Need = "one" | "all";
@@ -23,6 +23,9 @@ export class Waits {
   suspended = false;
   /** How the attempt ends once its running steps are saved, whatever the handler does meanwhile. */
   ending?: Settlement;
+  /** Resolves when the functions that have timed out have returned. */
+  abandoned?: Promise<unknown>;
+  private onQuiet?: () => void;
   private readonly waiters = new Set<Waiter>();
   private readonly byName = new Map<string, Waiter[]>();
   /** Requests in flight, and steps whose functions run and do not wait themselves. */
@@ -47,6 +50,7 @@ export class Waits {
     if (need === "all" ? open.size === 0 : open.size < new Set(names).size) return;
     const near = ![...open].every((name) => this.isFarSleep(name));
     await new Promise<void>((wake) => this.add({ open, need, frame, near, wake }));
+    frame.expiry?.throwIfAborted();
     await this.journal.ready();
   }
 
@@ -77,6 +81,18 @@ export class Waits {
     for (const waiter of this.waiters) this.remove(waiter);
   }
 
+  /** Ends the waits of a function that has timed out. */
+  abandon(running: Promise<unknown>): void {
+    this.abandoned = Promise.allSettled([this.abandoned, running]);
+    for (const waiter of this.waiters) if (waiter.frame.expiry?.aborted) this.remove(waiter);
+  }
+
+  /** Resolves when no step's function runs any more. */
+  async quiet(): Promise<void> {
+    if (this.running > 0) await new Promise<void>((resolve) => { this.onQuiet = resolve; });
+    await this.abandoned;
+  }
+
   /** The handler has ended, so waits that it left behind must not suspend the task. */
   close(): void {
     this.closed = true;
@@ -85,13 +101,14 @@ export class Waits {
 
   busy(change: number): void {
     this.running += change;
+    if (this.running === 0) this.onQuiet?.();
     if (this.waiters.size > 0 || this.ending) this.review();
   }
 
   private add(waiter: Waiter): void {
     if (!this.listening) this.journal.attempt.stopping.addEventListener("abort", () => this.interrupt());
     this.listening = true;
-    if (this.journal.fatal || this.journal.attempt.reason()) return waiter.wake();
+    if (this.journal.fatal || this.journal.attempt.reason() || waiter.frame.expiry?.aborted) return waiter.wake();
     this.waiters.add(waiter);
     this.near += Number(waiter.near);
     for (const name of waiter.open) this.byName.set(name, [...(this.byName.get(name) ?? []), waiter]);

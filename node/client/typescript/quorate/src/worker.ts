@@ -4,6 +4,7 @@
 import { Attempt, type Lease, reasons } from "./attempt.js";
 import { Batcher } from "./batch.js";
 import type { Cluster } from "./cluster.js";
+import { declareHandlers } from "./declare.js";
 import { QuorateError, ReleaseError } from "./errors.js";
 import { type Performer, performerFor } from "./handlers.js";
 import { describe, failure, minDelaySeconds, type Settlement, withoutResult } from "./outcome.js";
@@ -22,6 +23,8 @@ export interface WorkerOptions {
   fleet?: string;
   name?: string;
   version?: string;
+  code: string;
+  declarations: object[];
   slots: number;
   drainMs: number;
   /** Stores the declarations' limits and schedules. */
@@ -59,6 +62,7 @@ export class Worker {
     try {
       await this.o.publish(this.stopping);
       await this.register(this.stopping);
+      await declareHandlers(this.cluster, this.o.agentId, this.o.declarations, this.stopping);
     } catch (e) {
       if (this.stopping.aborted) return;
       throw e;
@@ -120,6 +124,7 @@ export class Worker {
         for (const lease of tasks) {
           const attempt = new Attempt(this.cluster, this.o.agentId, lease, asked, () => this.slotsChanged(), signal);
           attempt.version = this.o.version;
+          attempt.code = this.o.code;
           this.held.set(attempt, Promise.resolve(attempt).then((a) => this.perform(a)));
         }
       } catch (e) {
@@ -159,15 +164,24 @@ export class Worker {
       }
       await attempt.log.close();
       if (attempt.reason() !== reasons.handedOff) await this.report(attempt, settlement);
+      if (attempt.reason()) void this.confirmStop(attempt);
     } catch (e) {
       if (attempt.isEffect) this.unsettled.add(nameOf(attempt.lease));
       const expected = this.ended.aborted || (e instanceof QuorateError && e.status === 409); // cancelled or reassigned
-      if (!expected) this.cluster.warn(`the outcome of task ${attempt.lease.task_id} was discarded: ${describe(e)}`);
+      if (expected) void this.confirmStop(attempt);
+      else this.cluster.warn(`the outcome of task ${attempt.lease.task_id} was discarded: ${describe(e)}`);
     } finally {
       attempt.end();
       this.held.delete(attempt);
       this.slotsChanged();
     }
+  }
+
+  /** Tells the cluster that no step of an ended lease runs any more, so that its undo tasks need not wait for a lease period. */
+  private async confirmStop({ journal, path, claim }: Attempt): Promise<void> {
+    if (!journal?.history.hasUndo) return;
+    await journal.waits.quiet();
+    await this.cluster.call("POST", `${path}/suspend`, { body: claim, patienceMs: 0, signal: this.ended }).catch(() => {}); // it is rejected as stale
   }
 
   private async supervise(attempt: Attempt): Promise<Settlement> {

@@ -1,16 +1,13 @@
 // Behaviour that only this SDK has, on a development cluster. The conformance suite covers what all SDKs share.
 
 import assert from "node:assert/strict";
-import { execFile, spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { EventEmitter, once } from "node:events";
-import { createInterface } from "node:readline";
 import { after, before, describe, test } from "node:test";
-import { promisify } from "node:util";
 import { Cluster } from "../dist/cluster.js";
 import { App, currentContext, StepError } from "../dist/index.js";
+import { binary, startCluster } from "./cluster.mjs";
 
-const binary = process.env.QUORATE_BINARY;
 let cluster, api;
 
 /** Runs `check` while a worker has the handlers that `declare` adds. It returns the declarations. */
@@ -38,12 +35,10 @@ function barrier(count) {
 
 describe("steps", { skip: !binary && "needs QUORATE_BINARY", timeout: 600_000, concurrency: 4 }, () => {
   before(async () => {
-    cluster = spawn(binary, ["dev", "--api-port", "0"], { env: {}, stdio: ["ignore", "pipe", "inherit"] });
-    for await (const line of createInterface(cluster.stdout)) if ((api = /QUORATE_API=([^;]+)/.exec(line)?.[1])) break;
-    assert.ok(api, "quorate dev has exited");
-    cluster.stdout.resume();
+    cluster = await startCluster();
+    api = cluster.api;
   });
-  after(() => (cluster.kill(), once(cluster, "exit")));
+  after(() => cluster.stop());
 
   test("a failure is saved only if the proxy is up", ({ mock }) => {
     const { send } = Cluster.prototype;
@@ -282,7 +277,7 @@ describe("steps", { skip: !binary && "needs QUORATE_BINARY", timeout: 600_000, c
   });
 
   test("a fan-out at its fleet's quota finishes", async () => {
-    await promisify(execFile)(binary, ["fleet", "put", "small", "--max-waiting-tasks", "4", "--api", api], { env: {} });
+    await cluster.cli("fleet", "put", "small", "--max-waiting-tasks", "4");
     const app = new App({ api, fleet: "small", patience: 0, logger: { warn() {} } });
     const page = app.task("crawl:page", (_, n) => n);
     const site = app.task("crawl:site", (t) => t.map("page", page, [1, 2, 3]));

@@ -8,9 +8,9 @@
 // calls.ts lists the steps, and the rules that the adapters share.
 
 import { gateway, type LanguageModel, type LanguageModelMiddleware, type ToolSet, wrapLanguageModel } from "ai";
-import type { Frame } from "../frame.js";
+import { type Frame, frameOf } from "../frame.js";
 import type { Context } from "../types.js";
-import { callCaughtTool, callModel, type ModelRequest, rootOf, type StreamFormat, streamModel } from "./calls.js";
+import { callCaughtTool, callModel, callSignal, type ModelRequest, rootOf, type StreamFormat, streamModel } from "./calls.js";
 
 type Model = ReturnType<typeof wrapLanguageModel>;
 type Params = Parameters<Model["doStream"]>[0];
@@ -96,7 +96,7 @@ function durableTool(root: Frame, name: string, tool: ToolSet[string]): ToolSet[
   const { execute } = tool;
   if (!execute) return tool;
   const durableExecute: typeof execute = (input: unknown, options: Parameters<typeof execute>[1]) => callCaughtTool(root, options.toolCallId, [name, input], async () => {
-    const abortSignal = AbortSignal.any([root.attempt.held.signal, ...(options.abortSignal ? [options.abortSignal] : [])]);
+    const abortSignal = callSignal(frameOf(root), options.abortSignal);
     const output: unknown = await Reflect.apply(execute, tool, [input, { ...options, abortSignal }]);
     if (!(Symbol.asyncIterator in Object(output))) return output;
     let last: unknown;

@@ -2,7 +2,7 @@
 //
 // They differ from t.step in how they fail. A framework retries a model call itself, and a task's next attempt should
 // call the model again, so a failure is not saved at once and a retry gets the same name. The failure is saved only when
-// the handler continues with another model call, because a replay must then take the same path.
+// the handler continues with another model call or a step of its own, because a replay must then take the same path.
 //
 // # Steps
 //
@@ -13,6 +13,7 @@
 //   hashed. Two calls with one ID in one response fail the task.
 // - `tool/CALL_ID/NAME`: A step, question, sleep or child inside that tool. Answer a tool's question `manager`
 //   as `tool/CALL_ID/manager`.
+// - `model/!failed3`, `model/!error3`: The third try of a call has failed, and the handler has started a step of its own.
 // - `part/HASH`: A part of a result of more than 384 KiB. A result may have up to 16 MiB.
 //
 // # Rules
@@ -24,14 +25,15 @@
 //   data fields, but not a custom class. Other class instances become plain objects, in the first run too.
 
 import { createHash } from "node:crypto";
-import { ReleaseError } from "../errors.js";
+import { PermanentError, ReleaseError } from "../errors.js";
 import { current, Frame, frameOf } from "../frame.js";
 import { fingerprintOf } from "../identity.js";
-import { failure } from "../outcome.js";
+import { describeFully, failure } from "../outcome.js";
 import { deferral } from "../proxy.js";
 import type { Step } from "../step-types.js";
-import { saveValue } from "../steps.js";
+import { saveError, saveValue } from "../steps.js";
 import { TokenSender } from "../tokens.js";
+import { runTry } from "../tries.js";
 import type { Context } from "../types.js";
 import { pack, unpack } from "./values.js";
 
@@ -54,6 +56,8 @@ interface Failed {
   name: string;
   step: string;
   error: unknown;
+  /** How often it has been tried in this run. */
+  tries: number;
   request?: { model: object; digest: string };
 }
 
@@ -82,7 +86,7 @@ function kept(frame: Frame, name: string): { result: unknown } | { error: unknow
   }
   if ("result" in saved) return { result: unpack(saved.result) };
   if ("error" in saved) return { error: unpack(saved.error) };
-  throw frame.journal.fail(`step_differs: step "${name}" was not saved by a framework adapter; rename the handler's own step, or give the changed code a new target`);
+  throw frame.journal.mismatch(`step_differs: step "${name}" was not saved by a framework adapter; rename the handler's own step, or give the changed code a new target`);
 }
 
 /** A value that cannot be stored is saved as an error, so that the call does not run again. */
@@ -109,8 +113,9 @@ async function save(frame: Frame, name: string, field: "result" | "error", value
 }
 
 /** Returns the saved result, or throws the saved error. It first runs the call, unless its step is kept. */
-async function perform(frame: Frame, step: string, saveError: boolean, call: () => PromiseLike<unknown>): Promise<unknown> {
+async function perform(frame: Frame, step: string, savesError: boolean, call: () => PromiseLike<unknown>): Promise<unknown> {
   const { journal, attempt } = frame;
+  if (journal.barrier && !journal.get(step)) await journal.barrier;
   await journal.ready();
   if (!journal.kept(step, "value")) {
     await journal.waits.boundary(frame, true);
@@ -118,14 +123,14 @@ async function perform(frame: Frame, step: string, saveError: boolean, call: () 
     const inner = new Frame(attempt, frame, `${step}/`);
     journal.waits.busy(1);
     try {
-      const [outcome] = await Promise.allSettled([current.run(inner, async () => call())]);
+      const [outcome] = await Promise.allSettled([runTry(inner, async () => call())]);
       inner.close();
+      frame.expiry?.throwIfAborted();
       // A stop is not the call's outcome, even if the tool or its framework has caught it and returned a text.
       if (outcome.status === "rejected" || attempt.signalRead || inner.nested) await journal.ready();
       const deferred = outcome.status === "rejected" && attempt.defersAtOnce && deferral(attempt, outcome.reason);
       if (deferred) return journal.waits.park(frame, deferred);
-      if (outcome.status === "rejected" && (!saveError || outcome.reason instanceof ReleaseError)) throw outcome.reason;
-      journal.throttled.save(inner.prefix);
+      if (outcome.status === "rejected" && (!savesError || outcome.reason instanceof ReleaseError)) throw outcome.reason;
       const took = Math.round(performance.now() - started) / 1000;
       await (outcome.status === "rejected" ? save(frame, step, "error", outcome.reason, took) : save(frame, step, "result", outcome.value, took));
     } finally {
@@ -133,10 +138,51 @@ async function perform(frame: Frame, step: string, saveError: boolean, call: () 
     }
   }
   await journal.turn(journal.get(step) as Step);
-  frame.stepCount += journal.history.inside(step).filter((inner) => inner.name !== `${step}/text`).length; // the text is saved later
+  frame.stepCount += journal.history.inside(step).filter((inner) => !/^(text$|!)/.test(inner.name.slice(step.length + 1))).length; // those are saved later
   const outcome = kept(frame, step) ?? { result: undefined };
   if ("error" in outcome) throw outcome.error;
   return outcome.result;
+}
+
+/** Remembers a failure, which is saved if the code goes past it. */
+function noteFailure(frame: Frame, failed: Failed): void {
+  failures.set(frame, [...(failures.get(frame) ?? []), failed]);
+  const { attempt, journal } = frame;
+  if (!attempt.protocol3 || attempt.isEffect) return;
+  frame.onOperation = () => {
+    frame.onOperation = undefined;
+    if (attempt.reason() || journal.fatal || journal.waits.ending) return;
+    for (const each of failures.get(frame) ?? []) journal.precede(saveFailedTry(frame, each));
+  };
+}
+
+/** Saves a failed step inside the call, so that the cluster knows which steps ran after the failure. The call's own name
+ * stays free, because the new step may belong to another branch while the framework is about to try again. */
+async function saveFailedTry(frame: Frame, { step, tries, error }: Failed): Promise<void> {
+  const { attempt, journal } = frame;
+  if (journal.get(step) || journal.failures.causeOf(error) || error instanceof ReleaseError) return;
+  const inner = new Frame(attempt, frame, `${step}/`);
+  const name = `${step}/!failed${tries}`;
+  journal.failures.stepNames.set(error, name);
+  journal.failures.receive(Infinity); // the code has the error before it is saved
+  await save(inner, `${step}/!error${tries}`, "error", error, 0);
+  await saveError(inner, name, describeFully(error), 0, { permanent: true, retryable: !(error instanceof PermanentError) || undefined });
+}
+
+/** Throws the saved error if an earlier run has gone past this try of an unfinished call. */
+async function replayFailedTry(frame: Frame, step: string, tries: number): Promise<void> {
+  const { journal } = frame;
+  const last = journal.get(step) ? 0 : journal.history.highest(step, `${step}/!failed`);
+  if (tries > last) return;
+  const { name } = await journal.turn(journal.get(frame.names.take(`${step}/!failed${last}`)) as Step);
+  const { error } = kept(frame, `${step}/!error${last}`) as { error: unknown };
+  journal.failures.stepNames.set(error, name);
+  throw error;
+}
+
+/** Aborts when nobody can use a call's outcome: the lease is lost, an enclosing step has timed out, or `signal` has aborted. */
+export function callSignal({ attempt, expiry }: Frame, signal?: AbortSignal): AbortSignal {
+  return AbortSignal.any([attempt.held.signal, expiry?.signal, signal].filter((each) => each !== undefined));
 }
 
 function toolStep(callId: string): string {
@@ -150,7 +196,7 @@ export async function callCaughtTool(root: Frame, callId: string, identity: unkn
   const { journal, attempt } = frame;
   const name = toolStep(callId);
   try {
-    return await perform(frame, frame.claim(name, "value", fingerprintOf(identity)), true, call);
+    return await perform(frame, frame.claim(name, "adapter", fingerprintOf(identity)), true, call);
   } catch (e) {
     if (!journal.fatal && !attempt.reason() && !(e instanceof ReleaseError)) throw e;
     journal.waits.close();
@@ -166,11 +212,12 @@ export async function callCaughtTool(root: Frame, callId: string, identity: unkn
 export async function callTool(root: Frame, callId: string, identity: unknown, call: () => PromiseLike<unknown>): Promise<unknown> {
   const frame = frameOf(root);
   const name = toolStep(callId);
-  const step = frame.claim(name, "value", fingerprintOf(identity));
+  const step = frame.claim(name, "adapter", fingerprintOf(identity));
   try {
+    await replayFailedTry(frame, step, 1);
     return await perform(frame, step, false, call);
   } catch (error) {
-    failures.set(frame, [...(failures.get(frame) ?? []), { name, step, error }]);
+    noteFailure(frame, { name, step, error, tries: 1 });
     throw error;
   } finally {
     frame.release(name);
@@ -182,7 +229,7 @@ function userMessages(conversation: unknown): unknown {
   return Array.isArray(conversation) ? conversation.filter((message) => message.role === "user").map((message) => message.content) : conversation;
 }
 
-/** Runs a model call. It is aborted when the lease is lost, because nobody could use its response. */
+/** Runs one try of a model call. */
 async function modelStep<T>(frame: Frame, request: ModelRequest, run: (step: string, signal: AbortSignal) => Promise<T>): Promise<T> {
   const identify = (): Failed["request"] => ({ model: request.model, digest: digest(JSON.stringify(pack(request.content))) });
   const failed = failures.get(frame) ?? [];
@@ -190,7 +237,8 @@ async function modelStep<T>(frame: Frame, request: ModelRequest, run: (step: str
   const previous = failed.find((f) => f.request);
   const retry = previous?.request?.model === request.model && previous.request.digest === identify()?.digest;
   if (previous && !retry) frame.release(previous.name);
-  const step = retry ? previous.step : frame.claim("model", "value", fingerprintOf(userMessages(request.content[0])));
+  const step = retry ? previous.step : frame.claim("model", "adapter", fingerprintOf(userMessages(request.content[0])));
+  const tries = retry ? previous.tries + 1 : 1;
   try {
     await frame.journal.ready();
     for (const f of failed) {
@@ -198,11 +246,12 @@ async function modelStep<T>(frame: Frame, request: ModelRequest, run: (step: str
       await save(frame, f.step, "error", f.error, 0);
       if (frame.attempt.streamRuns?.has(`${f.step}/text`)) await saveValue(frame, `${f.step}/text`, "", 0, { streamed: true }); // readers discard the partial text
     }
-    const result = await run(step, AbortSignal.any([frame.attempt.held.signal, ...(request.signal ? [request.signal] : [])]));
+    await replayFailedTry(frame, step, tries);
+    const result = await run(step, callSignal(frame, request.signal));
     frame.release("model");
     return result;
   } catch (error) {
-    failures.set(frame, [...(failures.get(frame) ?? []), { name: "model", step, error, request: identify() }]);
+    noteFailure(frame, { name: "model", step, error, tries, request: identify() });
     throw error;
   }
 }
@@ -228,7 +277,7 @@ export function callModel<T>(root: Frame, request: ModelRequest, call: (signal: 
 
 function fieldOf(frame: Frame, step: string, saved: unknown, field: "response" | "stream"): unknown {
   if (field in Object(saved)) return (saved as Record<string, unknown>)[field];
-  throw frame.journal.fail(`step_differs: step "${step}" is saved as a model call that was ${field === "stream" ? "not " : ""}streamed; give the changed code a new target`);
+  throw frame.journal.mismatch(`step_differs: step "${step}" is saved as a model call that was ${field === "stream" ? "not " : ""}streamed; give the changed code a new target`);
 }
 
 /** How a framework streams a response. */

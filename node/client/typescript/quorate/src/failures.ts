@@ -1,0 +1,80 @@
+// Traces an error to the failed steps that caused it, which decide whether another attempt can help.
+
+import { NotDoneError, PermanentError, ReleaseError, StepError } from "./errors.js";
+import { type History, paths } from "./history.js";
+import type { Settlement } from "./outcome.js";
+import type { Step } from "./step-types.js";
+
+const maxUncaught = 256; // names in one request
+
+export interface Cause {
+  steps: Step[];
+  /** Every step is retryable, and the code has not declared the error permanent. */
+  retryable: boolean;
+  /** The release of the task, if a rate limit has failed one of the steps. */
+  deferral?: Settlement;
+}
+
+export class Failures {
+  /** By the name of each step that a rate limit has failed in this run. */
+  readonly deferrals = new Map<string, Settlement>();
+  /** The failed step of each error that an adapter has thrown in place of a StepError. */
+  readonly stepNames = new Map<unknown, string>();
+  /** For each step that this run has begun, the sequence number of the latest outcome that its code had received by then. */
+  private readonly began = new Map<string, number>();
+  private received = 0;
+  /** The cause of the error that has ended the handler. */
+  uncaught?: Cause;
+
+  constructor(private readonly history: History) {}
+
+  begin(name: string): void {
+    if (!this.history.steps.has(name)) this.began.set(name, this.received);
+  }
+
+  receive(seq: number): void {
+    this.received = Math.max(this.received, seq);
+  }
+
+  /** Finds the outermost failed steps among the error, its causes and the members of an AggregateError. */
+  causeOf(thrown: unknown): Cause | undefined {
+    const steps: Step[] = [];
+    const errors = new Set([thrown]);
+    let permanent = thrown instanceof NotDoneError && !thrown.retry;
+    for (const error of errors) {
+      const step = this.history.steps.get(error instanceof StepError ? error.step : this.stepNames.get(error) ?? "");
+      if (step?.state === "failed") {
+        steps.push(step);
+        continue;
+      }
+      permanent ||= error instanceof PermanentError;
+      for (const inner of wrapped(error)) errors.add(inner);
+    }
+    if (steps.length === 0) return undefined;
+    const retryable = !permanent && steps.every((step) => step.retryable);
+    const defers = retryable && !(thrown instanceof ReleaseError);
+    return { steps, retryable, deferral: defers ? steps.map((step) => this.deferrals.get(step.name)).find(Boolean) : undefined };
+  }
+
+  /** Returns the failed steps that end the attempt. Promise.all throws only the first error, so later failures count too.
+   * They are followed by the steps of other branches that were saved after the first failure, but do not react to it. */
+  names({ verdict }: Settlement): string[] {
+    const { uncaught, history } = this;
+    if (!uncaught) return [];
+    if (verdict !== "fail" && !(verdict === "release" && uncaught.retryable)) return [];
+    const first = Math.min(...uncaught.steps.map((step) => step.seq));
+    const isEnclosed = (step: Step): boolean => [...paths(step.name)].slice(1).some((path) => history.steps.has(path));
+    const later = [...history.steps.values()].filter((step) => step.seq > first);
+    const failed = later.filter((step) => step.state === "failed" && step.retryable && !isEnclosed(step));
+    const enclosing = new Set(uncaught.steps.flatMap((step) => [...paths(step.name)]));
+    const isConcurrent = (step: Step): boolean => [...paths(step.name)].some((path) => !enclosing.has(path) && (this.began.get(path) ?? first) < first);
+    const concurrent = later.filter((step) => step.state !== "failed" && isConcurrent(step));
+    return [...new Set([...uncaught.steps, ...failed, ...concurrent].map((step) => step.name))].slice(0, maxUncaught);
+  }
+}
+
+/** The AI SDK's RetryError has its cause in `lastError`, and the OpenAI Agents SDK's ToolCallError in `error`. */
+function wrapped(thrown: unknown): unknown[] {
+  const { cause, lastError, error } = Object(thrown);
+  return [cause ?? lastError ?? error, ...(thrown instanceof AggregateError ? thrown.errors : [])];
+}

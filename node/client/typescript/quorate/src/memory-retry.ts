@@ -1,0 +1,99 @@
+// The test runner's retries: which steps run again in the next attempt, and after a manual retry.
+
+import { QuorateError } from "./errors.js";
+import type { MemoryTask } from "./memory.js";
+import type { Step } from "./step-types.js";
+
+export interface RetryChoice {
+  /** Runs this step or map again, and all later steps. */
+  fromStep?: string;
+  /** Continues from the failure, although other steps ran after it. */
+  force?: boolean;
+}
+
+const mapOf = (name: string): string => name.replace(/\/\d+$/, "/");
+const isBackoff = (step: Step): boolean => /\/!try\d+$/.test(step.name);
+const refusal = (code: string, detail: string): QuorateError => new QuorateError({ code, detail, status: 409 });
+
+/** Returns the work among `steps` that began after the code had seen the failure. A map returns with its last item. */
+function workAfter(task: MemoryTask, failure: Step, steps: Step[]): Step[] {
+  const seen = Math.max(...task.ordered.filter((step) => mapOf(step.name) === mapOf(failure.name)).map((step) => step.seq));
+  const isPassive = (step: Step): boolean => step.kind === "undo" || isBackoff(step) || Boolean(step.unread ?? step.unreached);
+  const succeeded = steps.filter((step) => step.state !== "failed" && !isPassive(step));
+  return succeeded.filter((step) => task.began(step) >= seen && !task.uncaught.includes(step.name));
+}
+
+/** Returns the failures that have ended the last attempt, with those inside them, and the work that followed. */
+function plan(task: MemoryTask): { failures: Step[]; later: Step[] } {
+  const all = task.ordered;
+  const failed = all.filter((step) => step.state === "failed" && !step.unreached);
+  const named = task.uncaught.map(mapOf);
+  const last = task.outcome.verdict === "fail" ? failed.filter((step) => step.kind === "value" || step.kind === "child").slice(-1) : [];
+  const outer = named.length > 0 ? failed.filter((step) => named.includes(mapOf(step.name))) : last;
+  const failures = [...outer];
+  const later = outer.flatMap((step) => workAfter(task, step, all));
+  for (const { name, error } of outer) {
+    for (const inner of failed.filter((step) => step.name.startsWith(`${name}/`))) {
+      const work = workAfter(task, inner, task.within(name));
+      if (work.length > 0 && !error?.includes(`"${inner.name}"`)) continue; // the function has handled it
+      failures.push(inner);
+      later.push(...work);
+    }
+  }
+  return { failures, later };
+}
+
+/** Signals and effects are facts, so they stay for the next run to find. */
+function drop(task: MemoryTask, steps: Step[]): void {
+  for (const step of steps) {
+    const child = task.childOf(step);
+    const isLeaf = child?.state === "completed" && !child.isEffect && child.steps.size === 0;
+    for (const inner of task.within(step.name).filter(isBackoff)) task.delete(inner.name);
+    if (step.seq <= task.checkpointSeq) task.checkpoint = undefined;
+    if (step.kind === "signal" && step.state === "done") task.mark(step.name, { unread: true });
+    else if (child && !child.undone && !isLeaf) task.mark(step.name, { unreached: true, fingerprint: undefined });
+    else task.delete(step.name);
+  }
+}
+
+/** Deletes the uncaught failures for the next attempt. Returns false if other steps ran after them. */
+export function repeatUncaught(task: MemoryTask): boolean {
+  if (task.uncaught.length === 0) return true;
+  const { failures, later } = plan(task);
+  if (later.length === 0) drop(task, failures.filter((step) => step.retryable));
+  return later.length === 0;
+}
+
+/** Throws if the retry needs a choice, because of the task or a failed child. */
+export function checkRetry(task: MemoryTask, choice: RetryChoice): void {
+  if (task.undoing && task.undoing.state !== "completed") throw refusal("not_supported", "the test runner cannot retry a rollback that has failed");
+  if (choice.fromStep && task.within(choice.fromStep).length === 0) throw new RangeError(`the task has no step "${choice.fromStep}"`);
+  if (choice.fromStep || choice.force || task.isEffect) return;
+  const { failures, later } = plan(task);
+  const names = later.filter((step) => !step.undone).map((step) => step.name);
+  if (names.length > 0) throw refusal("retry_needs_choice", `${names.join(", ")} ran after the failure of "${failures[0].name}"; pass fromStep or force`);
+  for (const child of failures.flatMap((step) => task.childOf(step) ?? [])) checkRetry(child, choice);
+}
+
+/** Makes a finished task ready. It runs again from its failure, its first undone step or the given step, whichever is first. */
+export function retry(task: MemoryTask, fromStep?: string): void {
+  const { failures, later } = plan(task);
+  const all = task.ordered;
+  const undone = all.filter((step) => step.undone);
+  const starts = [...undone.filter((step) => step.kind !== "undo" || step.task_id), ...(fromStep ? task.within(fromStep) : [])];
+  const rewound = starts.length > 0 ? all.slice(all.findIndex((step) => starts.includes(step))) : [];
+  const cancelled = all.filter((step) => task.childOf(step)?.released);
+  const dropped = [...new Set([...failures, ...later, ...undone, ...rewound, ...cancelled])];
+  for (const step of dropped) {
+    const child = task.childOf(step);
+    if (child?.finished) child.resumes = child.state !== "completed" || step.undone === true;
+    task.mark(step.name, { undone: undefined });
+  }
+  drop(task, dropped);
+  if (undone.length > 0) {
+    task.round++;
+    task.codeSince = task.seq;
+  }
+  task.attempts++;
+  Object.assign(task, { state: "ready", outcome: {}, failures: 0, readyAt: 0, deadline: Infinity, resumes: false, released: false, undoing: undefined });
+}

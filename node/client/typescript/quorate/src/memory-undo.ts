@@ -1,0 +1,89 @@
+// The test runner's rollbacks: which undo tasks run, and which steps they undo.
+
+import type { MemoryCluster, MemoryTask, Spec } from "./memory.js";
+import type { Step } from "./step-types.js";
+
+const undoRetries = 20;
+
+const withoutRepeat = (name: string): string => name.replace(/~\d+$/, "");
+
+/** Returns the newest undo step that has not run. Those of a completed child count in the child's place. */
+export function nextUndo(task: MemoryTask): { task: MemoryTask; step: Step } | undefined {
+  for (const step of task.ordered.reverse()) {
+    if (step.kind === "undo" && !step.undone) return { task, step };
+    const child = task.childOf(step);
+    const inner = child?.state === "completed" && !child.owner?.detached && nextUndo(child);
+    if (inner) return inner;
+  }
+  return undefined;
+}
+
+/** Returns the call that an undo step names: the latest one without an undo step, or else the next one. */
+function targetOf(task: MemoryTask, undo: Step): string | undefined {
+  const base = withoutRepeat(undo.name).replace(/!undo$/, "");
+  const seen = new Set<string>();
+  const free: string[] = [];
+  const waiting: Step[] = [];
+  for (const step of task.ordered) {
+    const call = step.name.split("/", base.split("/").length).join("/");
+    if (withoutRepeat(step.name) === `${base}!undo`) {
+      const earlier = free.pop();
+      if (!earlier) waiting.push(step);
+      else if (step === undo) return earlier;
+    } else if (withoutRepeat(call) === base && !seen.has(call)) {
+      seen.add(call);
+      const earlier = waiting.shift();
+      if (earlier === undo) return call;
+      if (!earlier && task.steps.get(call)?.state !== "failed") free.push(call);
+    }
+  }
+  return undefined;
+}
+
+function didNotHappen(task: MemoryTask, step: Step | undefined): boolean {
+  return step?.kind === "child" && step.state === "failed" && (!step.task_id || task.childOf(step)?.isEffect === true);
+}
+
+function markUndone(task: MemoryTask, steps: Step[]): void {
+  for (const step of steps) {
+    if (step.kind === "undo" || didNotHappen(task, step)) continue;
+    task.mark(step.name, { undone: true });
+    const child = task.childOf(step);
+    if (!child) continue;
+    child.undone = true;
+    markUndone(child, child.ordered);
+  }
+}
+
+/** Creates the task of an undo step, unless there is certainly nothing to undo. */
+function startUndo(cluster: MemoryCluster, task: MemoryTask, undo: Step): MemoryTask | undefined {
+  const target = targetOf(task, undo);
+  const own = task.steps.get(target ?? "");
+  task.mark(undo.name, { undone: true });
+  if (didNotHappen(task, own)) return undefined;
+  if (target) markUndone(task, task.within(target));
+  for (let at = task; at.state === "completed" && at.owner; at = at.owner.task) at.owner.task.mark(at.owner.step, { undone: true });
+  const context = { rollback: task.id, step: target ?? undo.name.replace("!undo", ""), idempotency_key: task.roundKey, result: own?.value };
+  const started = cluster.create({ ...(undo as Step & { task: Spec }).task, context });
+  started.spec.retry_policy = { max_retries: undoRetries, ...started.spec.retry_policy };
+  started.undoStep = undo.name;
+  task.mark(undo.name, { task_id: started.id });
+  return started;
+}
+
+/** Takes the next action of a task's rollback, and returns false if there is none now. */
+export function continueRollback(cluster: MemoryCluster, task: MemoryTask): boolean {
+  if (task.state !== "rolling_back" || task.holder) return false;
+  const { undoing, outcome } = task;
+  const isAwaited = (other: MemoryTask): boolean => other === undoing || (other.owner?.task === task && other.state === "rolling_back");
+  if (cluster.tasks.some((other) => isAwaited(other) && !other.finished)) return false;
+  const next = nextUndo(task);
+  if (undoing && undoing.state !== "completed") {
+    cluster.finish(task, "failed", { error: `rollback_failed: ${undoing.undoStep}: ${undoing.outcome.error}; the task had failed with: ${outcome.error}` });
+  } else if (next) {
+    task.undoing = startUndo(cluster, next.task, next.step);
+  } else {
+    cluster.finish(task, "rolled_back", outcome);
+  }
+  return true;
+}
