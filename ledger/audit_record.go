@@ -149,6 +149,7 @@ const (
 	VerbStepOpen = "step_open" // a child, sleep, signal or question is awaited
 	VerbSuspend  = "suspend"
 	VerbResume   = "resume"
+	VerbDismiss  = "dismiss"
 
 	VerbVerdict = "verdict" // Actor judged the result of Agent; Evidence has the reason
 
@@ -314,7 +315,7 @@ var verbs = []string{
 	VerbCertificateEnd, VerbOutletPut, VerbOutletRemove, VerbChecked, VerbGatePut, VerbGateRemove,
 	VerbBlueprintPut, VerbBlueprintRemove, VerbRestorePoint, VerbAgentOwner, VerbBackup, VerbBackupFailed,
 	VerbFleetAutonomy, VerbFleetRequirements, VerbFleetReservations, VerbResourcePut, VerbResourceDelete,
-	VerbStep, VerbStepOpen, VerbSuspend, VerbResume, VerbOwnerChange, VerbChargeAdjust,
+	VerbStep, VerbStepOpen, VerbSuspend, VerbResume, VerbOwnerChange, VerbChargeAdjust, VerbDismiss,
 }
 
 // KnownVerb reports whether verb is a valid audit record verb.

@@ -230,6 +230,11 @@ var commands = [256]commandInfo{
 	kindReaddress:        onTxn[Readdress](Format4),
 	kindAttributed:       onTxn[Attributed](Format4), // also of the control shard
 
+	kindSaveStepsFormat5: onTxn[SaveSteps](Format5),
+	kindUndoChild:        onTxn[UndoChild](Format5),
+	kindDismiss:          onTxn[Dismiss](Format5),
+	kindRetryForChild:    onTxn[RetryForChild](Format5),
+
 	// Lost history
 	kindReconcile: onTxn[Reconcile](Format4),
 

@@ -12,11 +12,14 @@ import (
 //
 //	step.go           the summary in the task's row, the steps' own rows, each fleet's total size,
 //	                  erasure and eviction
+//	step_commands.go  the commands of holders and senders
 //	step_apply.go     values, timers, signals, answers and suspension
 //	step_children.go  child tasks, which may be in other shards
 //	step_files.go     files
 //	step_history.go   unreached children, withdrawn waits and code versions
 //	step_rewind.go    retries
+//	step_recovery.go  uncaught errors
+//	step_undo.go      undo steps
 //	step_continue.go  continuation with a new input
 //	step_fork.go      copies
 //	step_read.go      queries
@@ -44,10 +47,11 @@ const (
 	StepSignal                       // a [Signal], or its due time
 	StepQuestion                     // an [AnswerStep], or its due time
 	StepFile                         // the last [FilePart]
+	StepUndo                         // the task's holder; since format 5
 	stepKindEnd
 )
 
-var stepKindNames = []string{"", "value", "child", "sleep", "signal", "question", "file"}
+var stepKindNames = []string{"", "value", "child", "sleep", "signal", "question", "file", "undo"}
 
 func (k StepKind) String() string { return word(stepKindNames, uint8(k)) }
 
@@ -87,7 +91,7 @@ type Step struct {
 	Millis      int64 // time of its latest change
 	Unread      bool  // a signal that the holder has not waited for
 	Streamed    bool
-	Detached    bool // the child outlives its parent
+	Detached    bool // the child outlives its parent, or the undo step belongs to the original of this fork
 	Effect      bool // the child is exactly_once
 	Awaited     bool // the task is suspended on this open step; not stored in the step's row
 
@@ -97,6 +101,15 @@ type Step struct {
 	Rewound    bool // it is unreached because of a retry
 	Mismatched bool
 
+	// Since format 5.
+	Retryable bool // see [NewStep]
+	Undone    bool // a rollback has reached the step
+	Resume    bool // the call that reaches this rewound child retries it
+	Restart   bool // a person has asked for a new run of this rewound child
+
+	undoable    bool   // the child has completed with undo steps
+	childRound  uint32 // see UndoChild.Round
+	unbound     bool   // see RetryPlan.Unbound
 	reached     uint32 // see order
 	unreachedAt uint32
 	request     [32]byte      // identifies the child's request
@@ -156,18 +169,30 @@ func packFlags(on ...bool) (flags uint8) {
 	return flags
 }
 
+// stepStateBits is the width of a step's state. The flags of format 5 share its byte.
+const stepStateBits = 2
+
+// backoff reports whether the step is the wait between two tries of the function around it.
+func (s *Step) backoff() bool { return s.Kind == StepSleep && s.Retryable }
+
 // appendRow appends: kind u8, state u8, flags u8, first, name, by, the times opened, changed and due, error,
 // code, value, and the value's payload. A child continues with its ID, request hash and fingerprint, a signal
 // with its key, a question with its content, and a file with its upload and parts. If flagged, the fingerprint, scope, reached and unreachedAt follow.
 func (s *Step) appendRow(dst []byte) []byte {
 	identified := s.reached != 0 || s.unreachedAt != 0 || hasIdentity(s.Kind, s.Fingerprint, s.Scope)
-	dst = append(dst, uint8(s.Kind), uint8(s.State), packFlags(s.Unread, s.Streamed, s.Detached, s.Effect, s.Unreached, s.Rewound, s.Mismatched, identified))
+	state := uint8(s.State) | packFlags(s.Retryable, s.Undone, s.Resume, s.Restart, s.undoable, s.unbound)<<stepStateBits
+	dst = append(dst, uint8(s.Kind), state, packFlags(s.Unread, s.Streamed, s.Detached, s.Effect, s.Unreached, s.Rewound, s.Mismatched, identified))
 	dst = appendString(appendString(appendUint(dst, uint64(s.First)), s.Name), s.By)
 	dst = appendInt(appendInt(appendInt(dst, s.OpenMillis), s.Millis), s.DueMillis)
 	dst = s.stored.append(appendBytes(appendString(appendString(dst, s.Error), s.Code), s.Value))
 	switch s.Kind {
 	case StepChild:
 		dst = appendString(append(append(dst, s.Child[:]...), s.request[:]...), s.Fingerprint)
+		if s.undoable || s.Undone {
+			dst = appendUint(dst, uint64(s.childRound))
+		}
+	case StepUndo:
+		dst = append(dst, s.Child[:]...)
 	case StepSignal:
 		dst = appendString(dst, s.key)
 	case StepQuestion:
@@ -194,6 +219,10 @@ func hasIdentity(k StepKind, fingerprint, scope string) bool {
 func decodeStep(seq uint32, b []byte) (*Step, error) {
 	r := reader{b: b, alias: true}
 	s := &Step{Seq: seq, Kind: StepKind(r.u8()), State: StepState(r.u8())}
+	for k, flag := range [...]*bool{&s.Retryable, &s.Undone, &s.Resume, &s.Restart, &s.undoable, &s.unbound} {
+		*flag = s.State>>(stepStateBits+k)&1 != 0
+	}
+	s.State &= 1<<stepStateBits - 1
 	flags := r.u8()
 	if s.Kind == 0 || s.Kind >= stepKindEnd || s.State == 0 || s.State >= stepStateEnd {
 		r.fail("unknown kind or state of a step")
@@ -209,6 +238,11 @@ func decodeStep(seq uint32, b []byte) (*Step, error) {
 		r.fixed(s.Child[:])
 		r.fixed(s.request[:])
 		s.Fingerprint = r.text()
+		if s.undoable || s.Undone {
+			s.childRound = r.uint32()
+		}
+	case StepUndo:
+		r.fixed(s.Child[:])
 	case StepSignal:
 		s.key = r.text()
 	case StepQuestion:
@@ -275,6 +309,7 @@ type stepSet struct {
 	earliest  int64        // see entry.earliest
 	lost      []string     // steps that childLost deleted, and that the holder may still take for open
 	history   *StepHistory // nil if it is zero
+	recovery  *Recovery    // may be nil if it is zero
 
 	// These fields are derived.
 	due    int64     // earliest due time among the open steps; 0: none
@@ -300,6 +335,7 @@ type dueBasis struct {
 type parentStep struct {
 	StepRef
 	released bool
+	detached bool // since format 5
 }
 
 // hasSteps reports whether the task has, or has had, a step.
@@ -389,6 +425,9 @@ func (x *stepSet) rowSize() int {
 	if x.history != nil {
 		n += 87 + len(x.history.Versions)
 	}
+	if x.recovery != nil {
+		n += x.recovery.rowSize()
+	}
 	for _, name := range x.lost {
 		n += 5 + len(name)
 	}
@@ -400,20 +439,20 @@ func (x *stepSet) rowSize() int {
 
 // append appends: seq, count, unread, slots, need, rewinds, forgiven, flags u8, bytes, file bytes, epoch, sum, the open steps (count,
 // then seq, kind u8, flags u8 and due time each), the parents (count, then a StepRef and a flag each) and the path, if flagged.
-// A third flag, since format 4, adds earliest and lost, a fourth the fingerprint of a trimmed task, and a fifth the history.
+// A third flag, since format 4, adds earliest and lost, a fourth the fingerprint of a trimmed task, a fifth the history and a sixth the recovery state.
 func (x *stepSet) append(dst []byte) []byte {
 	for _, n := range [...]uint32{x.seq, x.count, x.unread, x.slots, x.need, x.rewinds, x.forgiven} {
 		dst = appendUint(dst, uint64(n))
 	}
 	afterLoss := x.earliest != 0 || len(x.lost) > 0
-	dst = appendInt(appendInt(append(dst, packFlags(x.path != nil, x.restored, afterLoss, x.trimmed != nil, x.history != nil)), x.bytes), x.fileBytes)
+	dst = appendInt(appendInt(append(dst, packFlags(x.path != nil, x.restored, afterLoss, x.trimmed != nil, x.history != nil, x.recovery != nil)), x.bytes), x.fileBytes)
 	dst = appendUint(appendUint(appendUint(dst, x.epoch), x.sum), uint64(len(x.open)))
 	for _, o := range x.open {
 		dst = appendInt(append(appendUint(dst, uint64(o.seq)), uint8(o.kind), packFlags(o.awaited, o.relative, o.clockBehind)), o.due)
 	}
 	dst = appendUint(dst, uint64(len(x.parents)))
 	for i := range x.parents {
-		dst = appendBool(x.parents[i].appendFields(dst), x.parents[i].released)
+		dst = append(x.parents[i].appendFields(dst), packFlags(x.parents[i].released, x.parents[i].detached))
 	}
 	if x.path != nil {
 		dst = append(dst, x.path[:]...)
@@ -427,13 +466,16 @@ func (x *stepSet) append(dst []byte) []byte {
 	if x.history != nil {
 		dst = x.history.append(dst)
 	}
+	if x.recovery != nil {
+		dst = x.recovery.append(dst)
+	}
 	return dst
 }
 
 func readStepSet(r *reader) *stepSet {
 	x := &stepSet{seq: r.uint32(), count: r.uint32(), unread: r.uint32(), slots: r.uint32(), need: r.uint32(), rewinds: r.uint32(), forgiven: r.uint32()}
 	flags := r.u8()
-	if flags >= 1<<5 {
+	if flags >= 1<<6 {
 		r.fail("unknown flags")
 	}
 	owned, restored, afterLoss, trimmed := flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0
@@ -451,7 +493,11 @@ func readStepSet(r *reader) *stepSet {
 	for range r.count(len(TaskID{})) {
 		var p parentStep
 		p.readFields(r)
-		p.released = r.bool()
+		flags := r.u8()
+		if flags >= 1<<2 {
+			r.fail("unknown flags of a parent")
+		}
+		p.released, p.detached = flags&1 != 0, flags&2 != 0
 		x.parents = append(x.parents, p)
 	}
 	if x.restored = restored; owned {
@@ -467,6 +513,9 @@ func readStepSet(r *reader) *stepSet {
 	}
 	if flags&16 != 0 {
 		x.history = readStepHistory(r)
+	}
+	if flags&32 != 0 {
+		x.recovery = readRecovery(r)
 	}
 	if x.seq > 0 {
 		x.filter = [2]uint64{1<<64 - 1, 1<<64 - 1}
@@ -698,6 +747,9 @@ func (t *Tasks) unlinkStep(e *entry, s *Step) {
 	}
 	if s.Mismatched {
 		x.history.Mismatched--
+	}
+	if s.pendingUndo() {
+		x.recovery.Undos--
 	}
 	x.sum = mix(x.sum, uint64(s.Seq))
 }

@@ -9,241 +9,6 @@ import (
 	"strings"
 )
 
-// Since format 3.
-const (
-	kindSaveSteps kind = iota + 50
-	kindSuspend
-	kindSignal
-	kindAnswerStep
-	kindFilePart
-	kindRetryFrom
-	kindSpawn
-	kindChildReport
-	kindChildRelease
-)
-
-// Claim names the lease under which a holder acts.
-type Claim struct {
-	ID    TaskID
-	Agent string
-	Epoch uint64
-	Node  string // node that the agent is connected to
-}
-
-func (c *Claim) appendFields(dst []byte) []byte {
-	return appendString(appendUint(appendString(append(dst, c.ID[:]...), c.Agent), c.Epoch), c.Node)
-}
-
-func (c *Claim) readFields(r *reader) {
-	r.fixed(c.ID[:])
-	c.Agent, c.Epoch, c.Node = r.string(), r.uint(), r.string()
-}
-
-// NewStep is one step of a [SaveSteps]. A value is finished at once, and the other kinds are opened.
-type NewStep struct {
-	Name        string
-	Kind        StepKind // not StepFile
-	Value       []byte   // of a StepValue, or the content of a StepQuestion
-	Error, Code string   // a failed StepValue, or a StepChild that was rejected before it was created
-	Millis      int64    // the due time, 0 for none; for a StepValue, how long its work took
-	Relative    bool     // the due time counts from now, and may be 0
-	ClockBehind bool     // with Relative: the clock is known to be wrong; since format 4
-	Streamed    bool
-	Detached    bool
-	Effect      bool
-	Task        []byte   // the encoded Submit or Declare that creates the child
-	Child       TaskID   // an existing child, in place of Task
-	Request     [32]byte // identifies the child's request; a repeated step must have the same
-	Fingerprint string
-
-	// Since format 4. A child may also have a Value, the result of an effect that was evicted.
-	Scope       string
-	Replaces    bool   // the child retires an unreached step of its name
-	RetryMillis int64  // see Spawn
-	Place       string // if set, it replaces the name in [ChildPath]
-}
-
-func (s *NewStep) needsFormat4() bool {
-	return s.Replaces || s.Place != "" || s.RetryMillis != 0 || hasIdentity(s.Kind, s.Fingerprint, s.Scope)
-}
-
-func (s *NewStep) append(dst []byte) []byte {
-	dst = append(appendString(dst, s.Name), uint8(s.Kind), packFlags(s.Relative, s.Streamed, s.Detached, s.Effect, s.ClockBehind))
-	dst = appendInt(appendString(appendString(appendBytes(dst, s.Value), s.Error), s.Code), s.Millis)
-	if s.Kind != StepChild {
-		return dst
-	}
-	return appendString(append(append(appendBytes(dst, s.Task), s.Child[:]...), s.Request[:]...), s.Fingerprint)
-}
-
-func (s *NewStep) read(r *reader) {
-	s.Name, s.Kind = r.text(), StepKind(r.u8())
-	flags := r.u8()
-	if flags >= 1<<5 {
-		r.fail("unknown flags of a step")
-	}
-	s.Relative, s.Streamed, s.Detached, s.Effect = flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0
-	s.ClockBehind = flags&16 != 0
-	s.Value, s.Error, s.Code, s.Millis = r.bytes(), r.text(), r.text(), r.int()
-	if s.Kind == StepChild {
-		s.Task = r.bytes()
-		r.fixed(s.Child[:])
-		r.fixed(s.Request[:])
-		s.Fingerprint = r.text()
-	}
-}
-
-// SaveSteps adds steps to a held task: all of them or none. It leaves existing steps unchanged, except that
-// it marks a signal as read and a child as reached. See [SavedSteps] for its outcome.
-type SaveSteps struct {
-	Claim
-	Steps []NewStep
-	Notes StepNotes // since format 4; applied after Steps
-}
-
-func (c *SaveSteps) kind() kind {
-	newer := !c.Notes.Empty()
-	for i := 0; i < len(c.Steps) && !newer; i++ {
-		newer = c.Steps[i].needsFormat4()
-	}
-	if newer {
-		return kindSaveStepsFormat4
-	}
-	return kindSaveSteps
-}
-
-// Append implements Command.
-func (c *SaveSteps) Append(dst []byte) []byte {
-	k := c.kind()
-	dst = appendUint(c.appendFields(appendHead(dst, k)), uint64(len(c.Steps)))
-	for i := range c.Steps {
-		dst = c.Steps[i].append(dst)
-	}
-	if k == kindSaveSteps {
-		return dst
-	}
-	for i := range c.Steps {
-		s := &c.Steps[i]
-		if s.Kind != StepChild {
-			dst = appendString(dst, s.Fingerprint)
-		}
-		dst = appendInt(appendBool(appendString(dst, s.Scope), s.Replaces), s.RetryMillis)
-		dst = appendString(dst, s.Place)
-	}
-	return c.Notes.append(dst)
-}
-
-func (c *SaveSteps) read(r *reader) {
-	c.readFields(r)
-	if n := r.count(7); n > 0 {
-		c.Steps = make([]NewStep, n)
-	}
-	for i := range c.Steps {
-		c.Steps[i].read(r)
-	}
-	if r.err != nil || kind(r.b[1]) == kindSaveSteps {
-		return
-	}
-	for i := range c.Steps {
-		s := &c.Steps[i]
-		if s.Kind != StepChild {
-			s.Fingerprint = r.text()
-		}
-		s.Scope, s.Replaces, s.RetryMillis, s.Place = r.text(), r.bool(), r.int(), r.text()
-	}
-	c.Notes.read(r)
-	if c.kind() == kindSaveSteps {
-		r.fail("the steps belong to another command")
-	}
-}
-
-// Suspend ends a lease without using an attempt. The task is submitted until Need of the named steps have
-// finished.
-type Suspend struct {
-	Claim
-	Names []string
-	Need  uint32
-}
-
-func (*Suspend) kind() kind { return kindSuspend }
-
-// Append implements Command.
-func (c *Suspend) Append(dst []byte) []byte {
-	return appendUint(appendStrings(c.appendFields(appendHead(dst, kindSuspend)), c.Names), uint64(c.Need))
-}
-
-func (c *Suspend) read(r *reader) {
-	c.readFields(r)
-	names := r.names
-	r.names = nil // step names rarely repeat
-	c.Names, c.Need = readStrings(r), r.uint32()
-	r.names = names
-}
-
-// Signal finishes the first unfinished step among Name#1, Name#2 and so on, and creates it if necessary.
-// The outcome's Detail is that step's name. If Name is a question, the outcome is [IsQuestion].
-type Signal struct {
-	ID    TaskID
-	Name  string
-	Key   string // required; a repeated name and key change nothing
-	By    string
-	Value []byte
-}
-
-func (*Signal) kind() kind { return kindSignal }
-
-// Append implements Command.
-func (c *Signal) Append(dst []byte) []byte {
-	dst = appendString(appendString(append(appendHead(dst, kindSignal), c.ID[:]...), c.Name), c.Key)
-	return appendBytes(appendString(dst, c.By), c.Value)
-}
-
-func (c *Signal) read(r *reader) {
-	r.fixed(c.ID[:])
-	c.Name, c.Key, c.By, c.Value = r.text(), r.text(), r.string(), r.bytes()
-}
-
-// AnswerStep answers a question. The proposer has checked the caller and the value against the question
-// that [Step].First identifies.
-type AnswerStep struct {
-	ID    TaskID
-	Name  string
-	First uint32
-	By    string
-	Value []byte
-}
-
-func (*AnswerStep) kind() kind { return kindAnswerStep }
-
-// Append implements Command.
-func (c *AnswerStep) Append(dst []byte) []byte {
-	dst = appendUint(appendString(append(appendHead(dst, kindAnswerStep), c.ID[:]...), c.Name), uint64(c.First))
-	return appendBytes(appendString(dst, c.By), c.Value)
-}
-
-func (c *AnswerStep) read(r *reader) {
-	r.fixed(c.ID[:])
-	c.Name, c.First, c.By, c.Value = r.text(), r.uint32(), r.string(), r.bytes()
-}
-
-// RetryFrom is a [Retry] that also deletes the named step and all later ones, except effects and signals.
-type RetryFrom struct {
-	Retry
-	Step string
-}
-
-func (*RetryFrom) kind() kind { return kindRetryFrom }
-
-// Append implements Command.
-func (c *RetryFrom) Append(dst []byte) []byte {
-	return appendString(appendString(append(appendHead(dst, kindRetryFrom), c.ID[:]...), c.By), c.Step)
-}
-
-func (c *RetryFrom) read(r *reader) {
-	c.Retry.read(r)
-	c.Step = r.text()
-}
-
 // decideSteps applies a step command. ok is false for any other command.
 func (t *Tasks) decideSteps(c Command) (o Outcome, ok bool) {
 	switch c := c.(type) {
@@ -277,6 +42,12 @@ func (t *Tasks) decideSteps(c Command) (o Outcome, ok bool) {
 		return t.claimChild(c), true
 	case *DiscardEffect:
 		return t.discardEffect(c), true
+	case *UndoChild:
+		return t.undoChild(c), true
+	case *Dismiss:
+		return t.dismiss(c), true
+	case *RetryForChild:
+		return t.retryForChild(c), true
 	}
 	return Outcome{}, false
 }
@@ -302,7 +73,7 @@ func (s *NewStep) flaw() string {
 	switch {
 	case s.Name == "" || max(len(s.Name), len(s.Code), len(s.Fingerprint), len(s.Scope)) > maxNameBytes || len(s.Error) > maxErrorBytes:
 		return "its name is missing, or a text is too long"
-	case s.Kind == 0 || s.Kind >= StepFile || s.Millis < 0 || s.Millis > maxDelayMillis && (s.Relative || s.Kind == StepValue):
+	case s.Kind == 0 || s.Kind == StepFile || s.Kind >= stepKindEnd || s.Millis < 0 || s.Millis > maxDelayMillis && (s.Relative || s.Kind == StepValue):
 		return "its kind or time is out of range"
 	case s.Kind == StepValue && (len(s.Value) == 0) == (s.Error == ""):
 		return "it needs either a value or an error"
@@ -312,6 +83,10 @@ func (s *NewStep) flaw() string {
 		return "the question is missing or too long"
 	case s.Kind == StepChild && s.Error == "" && childID(s.Task, s.Child).IsZero():
 		return "the child is missing or invalid"
+	case s.Kind == StepUndo && (s.Error != "" || decodeUndo(s.Value) == nil):
+		return "the undo task is invalid, or has a rollback of its own"
+	case s.Retryable && (s.Error == "" || s.Kind != StepValue && s.Kind != StepSleep):
+		return "only an error can be retryable"
 	}
 	return ""
 }
@@ -350,10 +125,14 @@ func (t *Tasks) checkSteps(e *entry, list []NewStep) ([]*Step, Outcome) {
 		if names != nil {
 			names[s.Name] = true
 		}
-		switch found[k] = t.stepNamed(e, s.Name); {
-		case found[k] == nil && len(s.Value) > MaxStepValueBytes:
+		found[k] = t.stepNamed(e, s.Name)
+		isNew := found[k] == nil || s.Kind == StepUndo && t.replacesUndo(e, found[k], s)
+		switch {
+		case s.Kind == StepUndo && (e.guarantee == ExactlyOnce || e.x != nil && e.x.Role != RoleNone):
+			return nil, e.rejectStep(Invalid, "step %.80q: an effect or an undo task cannot have undo steps; declare them in the calling workflow", s.Name)
+		case isNew && len(s.Value) > MaxStepValueBytes:
 			return nil, e.rejectStep(StepTooLarge, "the value of step %.80q has %d bytes; the limit is %d", s.Name, len(s.Value), MaxStepValueBytes)
-		case found[k] == nil:
+		case isNew:
 			steps, bytes = steps+1, bytes+int64(len(s.Value)+len(s.Error))
 		case found[k].Kind != s.Kind:
 			return nil, e.rejectStep(StepDiffers, "step %.80q was saved as a %s and is now a %s", s.Name, found[k].Kind, s.Kind)
@@ -376,22 +155,26 @@ func (t *Tasks) saveSteps(c *SaveSteps) Outcome {
 	}
 	x, added := e.stepSet(), 0
 	before := x.seq
+	e.noteRun(c.Epoch, &c.Notes)
 	for k, s := range found {
+		n := &c.Steps[k]
 		switch {
 		case s == nil:
-			added++
-			t.addStep(i, e, &c.Claim, &c.Steps[k], c.Steps[k].Name)
-		case c.Steps[k].Replaces && s.Unreached:
-			added++
-			t.replaceChild(i, e, s, &c.Claim, &c.Steps[k])
+			t.addStep(i, e, &c.Claim, n, n.Name)
+		case n.Replaces && s.Unreached, t.replacesUndo(e, s, n):
+			t.replaceChild(i, e, s, &c.Claim, n)
 		default:
-			t.reach(i, e, s, &c.Steps[k])
+			t.reach(i, e, s, n)
+			continue
+		}
+		added++
+		x.epoch = c.Epoch
+		if n.Error == "" && n.Kind != StepUndo || t.journal.rules < Format5 {
+			e.progressed(c.Epoch)
 		}
 	}
 	t.applyNotes(i, e, &c.Notes)
-	if t.touch(i, e); added > 0 {
-		e.progressed(c.Epoch)
-	}
+	t.touch(i, e)
 	t.expireSteps(i, e)
 	o = e.outcome(OK, added == 0)
 	o.Detail = savedSteps{x.seq, added == len(found) && int(x.seq-before) == added, t.now}.encode()
@@ -451,7 +234,7 @@ func (t *Tasks) dueTime(n *NewStep) int64 {
 // addStep creates a validated step. A child's path ends in place.
 func (t *Tasks) addStep(i uint32, e *entry, c *Claim, n *NewStep, place string) {
 	s := &Step{Name: n.Name, Kind: n.Kind, OpenMillis: t.now, Streamed: n.Streamed, Detached: n.Detached, Effect: n.Effect,
-		Fingerprint: n.Fingerprint, Scope: n.Scope, request: n.Request}
+		Fingerprint: n.Fingerprint, Scope: n.Scope, request: n.Request, Error: n.Error, Retryable: n.Retryable}
 	t.rec = Record{Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch}
 	if n.Kind == StepValue {
 		s.OpenMillis, s.By = max(t.now-n.Millis, e.created), c.Agent
@@ -459,8 +242,12 @@ func (t *Tasks) addStep(i uint32, e *entry, c *Claim, n *NewStep, place string) 
 	if n.Kind == StepChild && len(n.Value) > 0 && t.journal.rules >= Format4 {
 		s.Child = n.Child
 	}
-	if n.Kind == StepValue || n.Error != "" || !s.Child.IsZero() {
-		s.Error, s.Code = n.Error, n.Code
+	if n.Kind == StepUndo {
+		e.recoveryForUpdate().Undos++
+	}
+	failed := n.Error != "" && !s.backoff()
+	if n.Kind == StepValue || n.Kind == StepUndo || failed || !s.Child.IsZero() {
+		s.Code = n.Code
 		t.finishStep(i, e, s, n.Value)
 		return
 	}
@@ -494,7 +281,10 @@ func (t *Tasks) finishStep(i uint32, e *entry, s *Step, value []byte) {
 	if o := x.removeOpen(s.Seq); o.awaited && x.need > 0 {
 		x.need--
 	}
-	if s.State, s.Value = StepDone, value; s.Error != "" {
+	s.State, s.Value = StepDone, value
+	if s.backoff() {
+		t.countStepBytes(e, -int64(len(s.Error)), 0) // openStep has counted it
+	} else if s.Error != "" {
 		s.State = StepFailed
 	}
 	if len(value) >= StoredPayloadBytes {
@@ -519,7 +309,7 @@ func (t *Tasks) recordStep(e *entry, verb string, s *Step, value []byte) {
 // expireSteps finishes the open steps whose due time has passed, and reports whether there were any.
 func (t *Tasks) expireSteps(i uint32, e *entry) bool {
 	x := e.steps
-	if x == nil || x.due == 0 || x.due > t.now || e.state.Terminal() {
+	if x == nil || x.due == 0 || x.due > t.now || e.state.Terminal() || e.undoing() {
 		return false
 	}
 	var due []uint32
@@ -682,7 +472,7 @@ func (t *Tasks) signal(c *Signal) Outcome {
 	if s := t.stepNamed(e, c.Name); s != nil && s.Kind == StepQuestion {
 		return e.outcome(IsQuestion, false)
 	}
-	if e.state.Terminal() {
+	if e.state.Terminal() || e.undoing() {
 		return e.outcome(TaskFinished, false)
 	}
 	s, n := t.nextSignal(e, c.Name)
@@ -742,7 +532,7 @@ func (t *Tasks) answerStep(c *AnswerStep) Outcome {
 		return e.rejectStep(AlreadyAnswered, "question %.80q was withdrawn: its handler no longer waits for an answer", c.Name)
 	case s.State == StepFailed:
 		return e.rejectStep(AlreadyAnswered, "question %.80q has timed out", c.Name)
-	case e.state.Terminal():
+	case e.state.Terminal() || e.undoing():
 		return e.outcome(TaskFinished, false)
 	}
 	if o = e.checkRoom(0, int64(len(c.Value))); o.Code != OK {

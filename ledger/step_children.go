@@ -63,6 +63,7 @@ func (t *Tasks) releaseChild(e *entry, s *Step) {
 // requestChild sends a Spawn for a step of e. The child's path ends in place.
 func (t *Tasks) requestChild(e *entry, c *Spawn, place string, detached bool) {
 	c.Path, c.Restored = ChildPath(e.id, e.steps.summary(), place), t.inLostHistory(e)
+	c.detached = detached && t.journal.rules >= Format5
 	if c.Restored && t.journal.rules >= Format4 {
 		c.earliest = e.earliest()
 		if !detached || t.repeatsLost(e) { // the doubt ends only between independent tasks
@@ -124,7 +125,7 @@ func (t *Tasks) spawn(c *Spawn) Outcome {
 func (t *Tasks) adopt(i uint32, e *entry, c *Spawn, created bool) {
 	x := e.stepSet()
 	if k := x.parentIndex(c.StepRef); k < 0 {
-		x.parents = append(x.parents, parentStep{StepRef: c.StepRef})
+		x.parents = append(x.parents, parentStep{StepRef: c.StepRef, detached: c.detached && t.journal.rules >= Format5})
 	}
 	if t.touch(i, e); created {
 		x.path, x.restored = new(c.Path), c.Restored
@@ -153,6 +154,9 @@ func (t *Tasks) rejectChild(c *Spawn, code Code, detail string) {
 // reportOf returns the report of a finished task.
 func (t *Tasks) reportOf(e *entry, to StepRef) *ChildReport {
 	r := &ChildReport{StepRef: to, Child: e.id, State: StepDone, Agent: e.agent, coauthors: t.coauthors(e)}
+	if e.state == StateCompleted && e.hasUndos() && mustRead(decodeSpec(e.spec)).Parent == to.Parent {
+		r.undoRound = e.recovery().Rollbacks + 1
+	}
 	if e.state != StateCompleted {
 		r.State, r.Code, r.Error = StepFailed, e.state.String(), cut(e.err, maxErrorBytes)
 		if r.Error == "" {
@@ -194,6 +198,9 @@ func (t *Tasks) childReport(c *ChildReport) Outcome {
 		}
 		return Outcome{Code: NotDue, ID: c.Parent}
 	}
+	if c.Code == childShared && !e.undoing() {
+		return e.outcome(OK, true)
+	}
 	if s.State != StepOpen && !e.lostSuccessor(s, c) || c.State == StepOpen && !s.Child.IsZero() {
 		o := e.outcome(OK, true)
 		unwanted := s.State == StepFailed || s.State == StepDone && s.Effect || e.state.Terminal() && !s.Detached && s.State == StepOpen
@@ -207,6 +214,7 @@ func (t *Tasks) childReport(c *ChildReport) Outcome {
 	}
 	if c.Code == historyLost && t.journal.rules >= Format4 {
 		t.childLost(i, e, s)
+		t.afterChild(i, e)
 		return e.outcome(OK, false)
 	}
 	if s.Child = c.Child; c.State != StepOpen {
@@ -216,7 +224,8 @@ func (t *Tasks) childReport(c *ChildReport) Outcome {
 	o := e.steps.removeOpen(s.Seq)
 	t.publishStep(i, e, s)
 	o.seq = s.Seq
-	if e.steps.addOpen(o); e.state.Terminal() && !s.Detached {
+	e.steps.addOpen(o)
+	if (e.state.Terminal() || e.undoing()) && !s.Detached {
 		t.sendRelease(&ChildRelease{c.StepRef, c.Child})
 	}
 	return e.outcome(OK, false)
@@ -242,10 +251,16 @@ func (t *Tasks) childFinished(i uint32, e *entry, s *Step, c *ChildReport) {
 		s.Error, value = fmt.Sprintf("task %s completed, but its result of %d bytes exceeds the size limits of steps", c.Child, len(value)), nil
 	}
 	t.noteAuthor(e, c.coauthors...)
+	if c.undoRound > 0 && !s.Detached {
+		s.undoable = true
+		s.childRound = c.undoRound - 1
+		e.recoveryForUpdate().Undos++
+	}
 	was := e.suspended()
 	t.rec = Record{}
 	t.finishStep(i, e, s, value)
 	t.resume(i, e, was)
+	t.afterChild(i, e)
 }
 
 func (t *Tasks) sendRelease(c *ChildRelease) {
@@ -276,6 +291,9 @@ func (t *Tasks) childRelease(c *ChildRelease) Outcome {
 		}
 	}
 	if t.touch(i, e); x.path == nil || slices.ContainsFunc(x.parents, func(p parentStep) bool { return !p.released }) {
+		if e.guarantee != ExactlyOnce && t.journal.rules >= Format5 {
+			t.sendReport(&ChildReport{StepRef: c.StepRef, Child: e.id, State: StepFailed, Code: childShared, Error: "the child goes on, because others need it"})
+		}
 		return e.outcome(OK, false)
 	}
 	reason := "its parent " + c.Parent.String() + ReleasedSuffix
@@ -298,6 +316,12 @@ func (t *Tasks) stepsFinished(i uint32, e *entry) {
 	for _, p := range parents {
 		t.sendReport(t.reportOf(e, p.StepRef))
 	}
+	t.releaseChildren(e)
+}
+
+// releaseChildren releases a task's open children.
+func (t *Tasks) releaseChildren(e *entry) {
+	x := e.steps
 	if x.past().Rewrites > 0 { // retired steps are not listed as open
 		t.eachStep(e, func(s *Step) { t.releaseChild(e, s) })
 		return
@@ -340,6 +364,8 @@ type Spawn struct {
 	earliest int64 // if Restored: see entry.earliest; since format 4
 
 	RetryMillis int64 // retry the child if it finished at exactly this time; since format 4
+
+	detached bool // since format 5
 }
 
 func (*Spawn) kind() kind { return kindSpawn }
@@ -347,7 +373,7 @@ func (*Spawn) kind() kind { return kindSpawn }
 // Append implements Command.
 func (c *Spawn) Append(dst []byte) []byte {
 	dst = append(appendBytes(c.appendFields(appendHead(dst, kindSpawn)), c.Task), c.Child[:]...)
-	dst = append(append(dst, c.Path[:]...), packFlags(c.Restored, c.earliest != 0, c.RetryMillis != 0))
+	dst = append(append(dst, c.Path[:]...), packFlags(c.Restored, c.earliest != 0, c.RetryMillis != 0, c.detached))
 	if c.earliest != 0 {
 		dst = appendInt(dst, c.earliest)
 	}
@@ -363,14 +389,14 @@ func (c *Spawn) read(r *reader) {
 	r.fixed(c.Child[:])
 	r.fixed(c.Path[:])
 	flags := r.u8()
-	c.Restored = flags&1 != 0
+	c.Restored, c.detached = flags&1 != 0, flags&8 != 0
 	if flags&2 != 0 {
 		c.earliest = r.int()
 	}
 	if flags&4 != 0 {
 		c.RetryMillis = r.int()
 	}
-	if flags != packFlags(c.Restored, c.earliest != 0, c.RetryMillis != 0) {
+	if flags != packFlags(c.Restored, c.earliest != 0, c.RetryMillis != 0, c.detached) {
 		r.fail("unknown flags, or a time is zero")
 	}
 }
@@ -385,6 +411,7 @@ type ChildReport struct {
 	Agent       string
 
 	coauthors []string // since format 4
+	undoRound uint32   // 1 + UndoChild.Round if the child has undo steps; since format 5
 }
 
 func (*ChildReport) kind() kind { return kindChildReport }
@@ -393,8 +420,11 @@ func (*ChildReport) kind() kind { return kindChildReport }
 func (c *ChildReport) Append(dst []byte) []byte {
 	dst = append(append(c.appendFields(appendHead(dst, kindChildReport)), c.Child[:]...), uint8(c.State))
 	dst = appendString(appendString(appendString(appendBytes(dst, c.Value), c.Error), c.Code), c.Agent)
-	if len(c.coauthors) > 0 {
+	if len(c.coauthors) > 0 || c.undoRound > 0 {
 		dst = appendStrings(dst, c.coauthors)
+	}
+	if c.undoRound > 0 {
+		dst = appendUint(dst, uint64(c.undoRound))
 	}
 	return dst
 }
@@ -404,10 +434,17 @@ func (c *ChildReport) read(r *reader) {
 	r.fixed(c.Child[:])
 	c.State = StepState(r.u8())
 	c.Value, c.Error, c.Code, c.Agent = r.bytes(), r.text(), r.text(), r.string()
+	if r.err != nil || len(r.rest()) == 0 {
+		return
+	}
+	c.coauthors = readStrings(r)
+	empty := len(c.coauthors) == 0
 	if r.err == nil && len(r.rest()) > 0 {
-		if c.coauthors = readStrings(r); len(c.coauthors) == 0 {
-			r.fail("no coauthors")
-		}
+		c.undoRound = r.uint32()
+		empty = c.undoRound == 0
+	}
+	if empty {
+		r.fail("the last field is empty")
 	}
 }
 

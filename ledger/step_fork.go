@@ -64,6 +64,8 @@ func (t *Tasks) fork(c *Fork) Outcome {
 		return source.rejectStep(Invalid, "from_step: the task has no step %.80q", c.Step)
 	case source.guarantee == ExactlyOnce || source.ended == endErased || source.trimmed() != nil:
 		return source.rejectStep(Invalid, "the task is an effect, or its payloads were erased or pruned")
+	case source.recovery().UndoCause != 0 && source.state != StateRolledBack:
+		return source.rejectStep(Invalid, "the task's rollback has not finished")
 	case len(source.steps.past().Forks()) >= MaxForks:
 		return source.rejectStep(Invalid, "the task has %d forks, which is the limit; fork one of them", MaxForks)
 	case source.steps.past().Continuations != c.Continuations:
@@ -163,6 +165,11 @@ func (t *Tasks) inheritSteps(e, source *entry) {
 
 // copyStep stores a step of source in e, under the same Seq.
 func (t *Tasks) copyStep(i uint32, e, source *entry, s *Step, content map[slot][]byte) {
+	s.undoable = false
+	if s.Kind == StepUndo { // the original keeps the duty to undo the work that both share
+		s.Undone = true
+		s.Detached = true
+	}
 	for _, p := range s.payloads() {
 		*p = t.storePayload(e, content[p.slot])
 	}

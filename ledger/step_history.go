@@ -92,11 +92,15 @@ type StepNotes struct {
 	Unreached  []string // children
 	Mismatched []string // steps whose outcome went to a call with other arguments
 	Withdrawn  []string // signals and questions that the handler no longer waits for
+
+	// Since format 5, and only in a [SaveSteps].
+	Code     string   // see [Recovery]
+	Uncaught []string // the failed steps that end the attempt
 }
 
 // Empty reports whether the notes say nothing.
 func (n *StepNotes) Empty() bool {
-	return n.Version == "" && len(n.Unreached)+len(n.Mismatched)+len(n.Withdrawn) == 0
+	return n.Version == "" && n.Code == "" && len(n.Uncaught)+len(n.Unreached)+len(n.Mismatched)+len(n.Withdrawn) == 0
 }
 
 func (n *StepNotes) append(dst []byte) []byte {
@@ -186,6 +190,7 @@ func (t *Tasks) reach(i uint32, e *entry, s *Step, n *NewStep) {
 	switch {
 	case s.Unreached:
 		s.Unreached, s.Rewound, s.Fingerprint = false, false, cmp.Or(n.Fingerprint, s.Fingerprint)
+		s.Resume, s.Restart = false, false
 	case s.Unread && s.State == StepOpen:
 		s.DueMillis = t.dueTime(n)
 		e.steps.setDue(s.Seq, s.DueMillis, dueBasis{n.Relative, n.ClockBehind})

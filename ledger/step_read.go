@@ -21,6 +21,7 @@ type StepSummary struct {
 
 	Unread uint32 // signals that no handler has received
 	StepHistory
+	Recovery
 }
 
 func (x *stepSet) summary() StepSummary {
@@ -29,6 +30,9 @@ func (x *stepSet) summary() StepSummary {
 	}
 	s := StepSummary{Seq: x.seq, Count: x.count, Need: x.need, Rewinds: x.rewinds, Bytes: x.bytes, FileBytes: x.fileBytes, DueMillis: x.due, Owned: x.path != nil}
 	s.Unread, s.StepHistory = x.unread, x.past()
+	if x.recovery != nil {
+		s.Recovery = *x.recovery
+	}
 	if s.Owned {
 		s.Path = *x.path
 	}
@@ -71,6 +75,9 @@ func (t *Tasks) Steps(q StepQuery) (p StepPage, err error) {
 	size := 0
 	add := func(s *Step, failure error) {
 		if err = failure; s != nil {
+			if s.Kind == StepUndo { // its value is a command
+				s.Value, s.stored = nil, stepPayload{}
+			}
 			t.attachStep(e.id, s)
 			p.Steps, size = append(p.Steps, *s), size+int(s.size())
 		}
@@ -158,7 +165,7 @@ type Question struct {
 // the given task and Seq, and examines a bounded number of tasks. If more is true, call it again with next and nextSeq.
 func (t *Tasks) Questions(fleet string, after TaskID, afterSeq uint32) (list []Question, next TaskID, nextSeq uint32, more bool, err error) {
 	visit := func(e *entry, from uint32) (full bool) {
-		if e == nil || e.steps == nil || e.state.Terminal() || fleet != "" && e.class.fleet != fleet {
+		if e == nil || e.steps == nil || e.state.Terminal() || e.undoing() || fleet != "" && e.class.fleet != fleet {
 			return false
 		}
 		for _, o := range e.steps.open {

@@ -16,32 +16,90 @@ import (
 //   - A failure that the handler went past stays, so that the replay takes the same branch. See failuresToRepeat.
 //   - Signals and effects are facts about the world. A rewound signal becomes unread, and an effect unreached.
 
+// rewindRules selects the failures that a rewind repeats.
+type rewindRules uint8
+
+const (
+	rewindFormat4  rewindRules = iota // also for the steps of an effect
+	rewindWorkflow                    // a requested retry, since format 5
+	rewindUncaught                    // the next attempt
+)
+
 // rewind decides which steps of a task run again.
 type rewind struct {
-	steps   []*Step            // by Seq
-	inner   map[string][]*Step // by the name of the finished step that encloses them; "" for the handler
-	dropped map[*Step]bool
-	cause   string // the error that ended the task, if it has failed
+	rules    rewindRules
+	steps    []*Step            // by Seq
+	inner    map[string][]*Step // by the name of the finished step that encloses them; "" for the handler
+	cause    string             // the error that ended the task, if it has failed
+	uncaught map[string]bool    // see StepNotes; by mapOf
+	from     uint32             // see dropFrom
+
+	dropped  map[*Step]bool
+	resumed  map[*Step]bool // see Step.Resume
+	failures []*Step        // those that run again
+	later    []*Step        // the work that began after one of them
+	passed   *Step          // the failure before the first of later
 }
 
-// planRewind drops the steps that the run reached at change from or later, unless it is 0, and the failures that ended the task.
-func (t *Tasks) planRewind(e *entry, from uint32) *rewind {
-	w := &rewind{inner: map[string][]*Step{}, dropped: map[*Step]bool{}}
-	functions := map[string]bool{}
-	t.eachStep(e, func(s *Step) {
-		if !s.hidden() {
-			w.steps = append(w.steps, s)
-			functions[s.Name] = s.Kind == StepValue
+// allSteps returns a task's steps by Seq, including the hidden ones.
+func (t *Tasks) allSteps(e *entry) (steps []*Step, err error) {
+	for seq, last := e.steps.past().base, e.steps.summary().Seq; seq < last; seq++ {
+		s, err := t.stepAt(e, seq+1)
+		if err != nil {
+			return nil, err
 		}
-	})
-	for _, s := range w.steps {
+		if s != nil {
+			steps = append(steps, s)
+		}
+	}
+	return steps, nil
+}
+
+func (t *Tasks) visibleSteps(e *entry) ([]*Step, error) {
+	steps, err := t.allSteps(e)
+	return slices.DeleteFunc(steps, (*Step).hidden), err
+}
+
+// newRewind returns a plan that drops nothing yet.
+func newRewind(steps []*Step, e *entry, rules rewindRules) *rewind {
+	w := &rewind{rules: rules, steps: steps, inner: map[string][]*Step{}, uncaught: map[string]bool{}, dropped: map[*Step]bool{}, resumed: map[*Step]bool{}}
+	for _, name := range e.uncaught() {
+		w.uncaught[mapOf(name)] = true
+	}
+	functions := map[string]bool{}
+	for _, s := range steps {
+		functions[s.Name] = s.Kind == StepValue
+	}
+	for _, s := range steps {
 		outer := parentName(s.Name)
 		for outer != "" && !functions[outer] {
 			outer = parentName(outer)
 		}
 		w.inner[outer] = append(w.inner[outer], s)
-		released := e.state.Terminal() && s.Kind == StepChild && s.State == StepOpen && !s.Detached
-		w.dropped[s] = released || from > 0 && s.order() >= from
+	}
+	return w
+}
+
+// released reports whether the task's end has cancelled the child of a step, which has yet to report that.
+func (e *entry) released(s *Step) bool {
+	return e.state.Terminal() && s.Kind == StepChild && s.State == StepOpen && !s.Detached
+}
+
+// isWork reports whether a step shows that the run has gone on.
+func (s *Step) isWork() bool {
+	passive := s.Unread || s.Unreached || s.Code == StepWithdrawn
+	return !passive && s.Kind != StepUndo && !s.backoff()
+}
+
+// planRewind drops the steps that the run reached at change from or later, unless it is 0, and the failures that ended the task.
+func (t *Tasks) planRewind(e *entry, from uint32) *rewind {
+	steps := mustRead(t.visibleSteps(e))
+	if t.journal.rules >= Format5 && e.guarantee != ExactlyOnce {
+		return planRetry(steps, e, from)
+	}
+	w := newRewind(steps, e, rewindFormat4)
+	for _, s := range steps {
+		w.dropped[s] = e.released(s) || from > 0 && s.order() >= from
 	}
 	if from == 0 && (e.state == StateFailed || e.guarantee == ExactlyOnce) {
 		w.cause = cmp.Or(e.err, "failed")
@@ -78,14 +136,25 @@ func (w *rewind) sweep(function string) {
 		seen[mapOf(s.Name)] = s.Seq
 	}
 	cut := uint32(math.MaxUint32)
-	for _, s := range w.failuresToRepeat(list, seen) {
+	var first *Step
+	for _, s := range w.failuresToRepeat(function, seen) {
 		w.dropped[s] = true
-		cut = min(cut, seen[mapOf(s.Name)])
+		w.failures = append(w.failures, s)
+		if at := seen[mapOf(s.Name)]; at < cut {
+			cut = at
+			first = s
+		}
 	}
 	for _, s := range list {
 		switch {
 		case w.began(s) >= cut:
 			w.dropAll(s)
+			if s.isWork() {
+				w.later = append(w.later, s)
+				w.passed = cmp.Or(w.passed, first)
+			}
+		case s.backoff() && parentName(s.Name) == function: // the function's tries start again
+			w.dropped[s] = true
 		case w.dropped[s] && len(w.inner[s.Name]) > 0:
 			w.sweep(s.Name)
 		}
@@ -99,17 +168,20 @@ func (w *rewind) dropAll(s *Step) {
 	}
 }
 
-// failuresToRepeat returns the failures that the task's error names, and those after which no surviving step began. If
-// there are none, the handler may have failed because of its last failure. That one is then repeated, unless it
+// failuresToRepeat returns the failures that the task's error names, and those after which no surviving step began. In
+// format 4, if there are none, the handler may have failed because of its last failure. That one is then repeated, unless it
 // has led to a child, a question or a signal.
-func (w *rewind) failuresToRepeat(list []*Step, seen map[string]uint32) []*Step {
+func (w *rewind) failuresToRepeat(function string, seen map[string]uint32) []*Step {
 	var failures []*Step
 	var progress, interaction, last uint32
-	for _, s := range list {
+	for _, s := range w.inner[function] {
 		switch {
-		case w.dropped[s] || s.Unread || s.Unreached || s.Code == StepWithdrawn:
+		case w.dropped[s] || !s.isWork():
 		case s.State == StepFailed:
 			failures, last = append(failures, s), max(last, seen[mapOf(s.Name)])
+			if s.hasChild() && w.rules != rewindFormat4 {
+				interaction = max(interaction, w.began(s))
+			}
 		case s.Kind == StepChild || s.Kind == StepSignal || s.Kind == StepQuestion:
 			interaction = max(interaction, w.began(s))
 		default:
@@ -117,13 +189,25 @@ func (w *rewind) failuresToRepeat(list []*Step, seen map[string]uint32) []*Step 
 		}
 	}
 	fatal := slices.DeleteFunc(slices.Clone(failures), func(s *Step) bool {
-		named := strings.Contains(w.cause, `"`+s.Name+`"`) || strings.Contains(w.cause, "'"+s.Name+"'")
-		return !named && seen[mapOf(s.Name)] <= max(progress, interaction)
+		passed := seen[mapOf(s.Name)] <= max(progress, interaction)
+		if w.rules == rewindUncaught {
+			return !s.Retryable || !w.names(function, s) && (passed || function == "")
+		}
+		return !w.names(function, s) && passed
 	})
-	if len(fatal) > 0 || w.cause == "" || last <= interaction {
+	if w.rules != rewindFormat4 || len(fatal) > 0 || w.cause == "" || last <= interaction {
 		return fatal
 	}
 	return slices.DeleteFunc(failures, func(s *Step) bool { return seen[mapOf(s.Name)] < last })
+}
+
+// names reports whether the task's error is due to a failed step of a function. A holder lists only the outermost ones,
+// and older SDKs list none.
+func (w *rewind) names(function string, s *Step) bool {
+	if function == "" && (len(w.uncaught) > 0 || w.rules == rewindUncaught) {
+		return w.uncaught[mapOf(s.Name)]
+	}
+	return strings.Contains(w.cause, `"`+s.Name+`"`) || strings.Contains(w.cause, "'"+s.Name+"'")
 }
 
 // applyRewind removes the dropped steps from a task that is not suspended.
@@ -134,7 +218,10 @@ func (t *Tasks) applyRewind(i uint32, e *entry, w *rewind) {
 	if slices.ContainsFunc(list, func(s *Step) bool { return s.State == StepDone || s.hasChild() }) {
 		e.steps.rewinds++
 	}
-	if strings.Contains(w.cause, "step_differs") { // a mark would tell the next run that a proven swap is harmless
+	if w.rules == rewindWorkflow {
+		t.forgetEarlierRetry(i, e, w)
+	}
+	if strings.Contains(w.cause, mismatchCode) { // a mark would tell the next run that a proven swap is harmless
 		for _, s := range w.steps {
 			if s.Mismatched && s.Kind != StepSignal {
 				s.Mismatched = false
@@ -150,7 +237,12 @@ func (t *Tasks) applyRewind(i uint32, e *entry, w *rewind) {
 		switch {
 		case s.Kind == StepSignal && s.State == StepDone:
 			t.markUnread(i, e, s)
+		case s.Kind == StepUndo && !s.Undone: // the work that it covers still stands
+			s.Unreached = true
+			t.writeStep(i, e, s)
 		case s.hasChild():
+			s.Resume = w.resumed[s] || s.Resume && s.Unreached
+			s.Restart = w.from > 0 && s.order() >= w.from
 			t.rewindChild(i, e, s)
 		default:
 			t.deleteStep(e, s)
@@ -161,14 +253,14 @@ func (t *Tasks) applyRewind(i uint32, e *entry, w *rewind) {
 
 func (t *Tasks) rewindChild(i uint32, e *entry, s *Step) {
 	t.releaseChild(e, s)
-	if !s.Effect && (s.Child.IsZero() || t.isLeaf(s.Child) && !s.Unreached && t.stepNamed(e, ClaimName(s.Child)) == nil) {
+	if !s.Effect && (s.Child.IsZero() || !s.Resume && t.isLeaf(s.Child) && !s.Unreached && t.stepNamed(e, ClaimName(s.Child)) == nil) {
 		t.deleteStep(e, s)
 		return
 	}
 	s.Unreached, s.Rewound = true, true
 	e.steps.historyForUpdate().Rewrites++
 	switch {
-	case !s.Effect:
+	case !s.Effect || s.Undone:
 		t.retire(i, e, s)
 	case s.State == StepFailed:
 		t.reopenEffect(i, e, s)

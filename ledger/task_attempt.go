@@ -142,6 +142,7 @@ func (t *Tasks) inquiryAfter(e *entry, c *EndAttempt) Inquiry {
 // caller sets t.rec.
 func (t *Tasks) nextAttempt(i uint32, e *entry, q Inquiry, settled bool) {
 	var to State
+	plan := t.planNextAttempt(e, &q)
 	if q.Uncounted {
 		e.ended, e.notBefore = q.Observed.ending(), q.RetryMillis
 		to = t.waitingState(e)
@@ -152,6 +153,9 @@ func (t *Tasks) nextAttempt(i uint32, e *entry, q Inquiry, settled bool) {
 		}
 	}
 	t.failed(i, e, to, settled)
+	if plan != nil && !e.state.Terminal() && e.state != StateRollingBack {
+		t.applyRewind(i, e, plan)
+	}
 	if e.guarantee == ExactlyOnce && e.hasSteps() && !e.state.Terminal() && t.journal.rules >= Format4 {
 		t.applyRewind(i, e, t.planRewind(e, 0)) // the effect did not happen, and its saved error would end every attempt
 	}

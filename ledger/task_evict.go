@@ -78,6 +78,7 @@ func (t *Tasks) evictEach(c *Evict, txns bool, evicting func(k int, e *entry)) O
 		evicting(k, e)
 		t.counts[e.state]--
 		t.endedSum -= e.sum()
+		t.countDeadLetter(e, -1)
 		if e.key != ([16]byte{}) {
 			t.byKey.remove(i)
 			if e.flags&flagKeyRow != 0 {
@@ -244,6 +245,9 @@ func (t *Tasks) putTombstone(e *entry, fingerprint [32]byte) {
 	if e.trimmed() != nil {
 		fingerprint = *e.trimmed() // the proposer may have read the task while it was trimmed
 		kept.steps = nil           // the tombstone has the fingerprint, and is marked only if it is pruned
+		if r := e.recovery(); r.UndoCause != 0 {
+			kept.steps = &stepSet{recovery: &r}
+		}
 	}
 	kept.spec, kept.result, kept.stored, kept.err, kept.x = s.Append(nil), nil, nil, "", &Txn{Terms: terms}
 	t.putTombstoneRow(prefixTombstone, e.id, kept.appendRow(fingerprint[:]))

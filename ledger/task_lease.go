@@ -229,6 +229,10 @@ func (t *Tasks) end(i uint32, e *entry, to State, held *Interrupt) {
 	t.record(e, e.state, StateRunning)
 	t.rec = rec
 	t.rec.Agent, t.rec.Epoch = held.Agent, held.Epoch
+	if e.hasUndos() {
+		e.steps.epoch = held.Epoch
+		to = t.divertToUndo(e, to)
+	}
 	from := t.setState(i, e, to)
 	t.record(e, StateRunning, to)
 	t.emitEvent(e, from, "", false)

@@ -358,7 +358,7 @@ func (t *Tasks) checkClaim(id TaskID, c claim) (uint32, *entry, Outcome) {
 	case e.x != nil && (e.state == StateAwaitingApproval || len(e.x.Waits) > 0):
 		return 0, nil, t.refuse(e, BadState, c) // the task cannot be leased yet
 	case c.epoch == e.epoch && c.verb == VerbComplete && t.acceptsLate(e, c.agent, c.epoch):
-	case c.epoch <= e.epoch, e.suspended():
+	case c.epoch <= e.epoch, e.suspended(), e.undoing():
 		return 0, nil, t.refuse(e, StaleLease, c)
 	case e.state.Terminal():
 		return 0, nil, t.refuse(e, BadState, c)
@@ -370,6 +370,9 @@ func (t *Tasks) checkClaim(id TaskID, c claim) (uint32, *entry, Outcome) {
 func (t *Tasks) refuse(e *entry, code Code, c claim) Outcome {
 	t.rec = Record{Verb: VerbRefused, Agent: c.agent, Actor: c.node, Epoch: c.epoch, Code: code, Detail: c.verb}
 	t.record(e, e.state, e.state)
+	if c.verb == VerbSuspend && e.undoing() && c.epoch >= e.steps.epoch {
+		t.holderStopped(e.id)
+	}
 	return e.outcome(code, false)
 }
 
@@ -442,7 +445,7 @@ func (t *Tasks) expire(c *Expire) Outcome {
 		return Outcome{Code: NotFound, ID: c.ID}
 	case e.x != nil && e.logged():
 		return t.expireLogged(i, e, c)
-	case e.state.Terminal() || c.Epoch <= e.epoch || e.suspended():
+	case e.state.Terminal() || c.Epoch <= e.epoch || e.suspended() || e.undoing():
 		return e.outcome(NotDue, false)
 	}
 	t.endAttempt(e, c.Agent, c.Epoch, endExpired)
@@ -550,7 +553,7 @@ func (t *Tasks) cancel(c *Cancel, held *Interrupt) Outcome {
 	switch {
 	case e == nil:
 		return Outcome{Code: NotFound, ID: c.ID}
-	case e.state == StateCancelled:
+	case e.state == StateCancelled, e.recovery().UndoCause == StateCancelled && !e.stuck():
 		return e.outcome(OK, true)
 	case e.state.Terminal() || e.state == StateUnknown || e.state == StateRollingBack:
 		return e.outcome(BadState, false)
@@ -579,6 +582,9 @@ func (e *entry) retryable() bool {
 	if e.ended == endErased || e.x != nil && (e.x.Stuck || e.x.Role == RoleSaga) {
 		return false
 	}
+	if r := e.recovery(); e.state == StateRolledBack {
+		return r.UndoCause != 0 && r.UndoCause != StateRolledBack && !r.Undone && e.trimmed() == nil
+	}
 	return e.state == StateFailed || e.state == StateTimedOut || e.state == StateCancelled
 }
 
@@ -595,14 +601,21 @@ func (t *Tasks) retry(c *Retry, fromStep uint32) Outcome {
 	switch {
 	case e == nil:
 		return Outcome{Code: NotFound, ID: c.ID}
-	case e.suspended() && t.journal.rules >= Format4:
+	case e.suspended() && t.journal.rules >= Format4, e.waitsForCode() && t.journal.rules >= Format5:
 		return t.wake(i, e, c.By, fromStep)
+	case e.recovery().forChild && fromStep == 0 && (e.state == StateCompleted || !e.state.Terminal() && !e.undoing()):
+		return e.outcome(OK, true)
 	case !e.retryable(), !t.awaited(e):
 		return e.outcome(BadState, false)
 	}
 	if i == 0 { // reload from the checkpoint
 		i, e = t.keep(e)
 	}
+	return t.requeue(i, e, c.By, fromStep)
+}
+
+// requeue implements the retry of a finished, in-memory task.
+func (t *Tasks) requeue(i uint32, e *entry, by string, fromStep uint32) Outcome {
 	var plan *rewind
 	if e.steps != nil {
 		e.steps.forgiven = 0
@@ -632,13 +645,14 @@ func (t *Tasks) retry(c *Retry, fromStep uint32) Outcome {
 		e.x.waitFor(v.after)
 	}
 	to := t.waitingState(e)
-	t.rec = Record{Verb: VerbRetry, Actor: c.By}
+	t.rec = Record{Verb: VerbRetry, Actor: by}
 	t.move(i, e, to, false)
 	if t.journal.rules < Format4 {
 		t.retryStepsFormat3(i, e, fromStep)
 	} else if plan != nil {
 		t.applyRewind(i, e, plan)
 	}
+	e.resetRecovery()
 	if e.x != nil {
 		for _, id := range slices.Clone(e.x.Waits) {
 			t.await(e, id)

@@ -124,7 +124,7 @@ func (t *Tasks) trim(c *Trim) Outcome {
 			t.trimSpec(e)
 		}
 		t.eachStep(e, func(s *Step) {
-			if s.State == StepDone && !s.hidden() && s.Kind != StepFile && s.Kind != StepQuestion && s.ValueBytes() >= minTrimBytes {
+			if s.State == StepDone && !s.hidden() && s.Kind != StepFile && s.Kind != StepUndo && s.Kind != StepQuestion && s.ValueBytes() >= minTrimBytes {
 				t.payloads.freedBytes += int64(len(s.Value))
 				t.clearStep(e, s, t.payloads.noteErased)
 				t.writeStep(i, e, s)

@@ -33,6 +33,7 @@ func links() []link {
 		{messages: []kind{kindSagaAsk}, task: (*Tasks).reconcileSagaRequest},
 		{messages: []kind{kindLimitUse, kindLimitGrant, kindLimitRecount, kindLimitHolders}, shard: (*Tasks).reconcileSlots},
 		{task: (*Tasks).reconcileHooks},
+		{messages: []kind{kindUndoChild}, task: (*Tasks).reconcileUndo},
 	}
 }
 
@@ -339,7 +340,7 @@ func (t *Tasks) reconcileHooks(e *entry, _ *gap) {
 	switch {
 	case e.state == StateUnknown && e.x.Asked && !e.x.Inquiry.Happened && t.missing(e.x.Verify):
 		e.x.Verify = t.hook(e, RoleVerify)
-	case e.state == StateRollingBack && t.missing(e.x.Rollback):
+	case e.state == StateRollingBack && !e.undoing() && t.missing(e.x.Rollback):
 		e.x.Rollback = t.hook(e, RoleRollback)
 	default:
 		return

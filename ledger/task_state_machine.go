@@ -432,6 +432,7 @@ func (t *Tasks) move(i uint32, e *entry, to State, settled bool) {
 		t.doubt(i, e)
 		return
 	}
+	to = t.divertToUndo(e, to)
 	if e.x != nil && e.x.Terms.Limit != nil {
 		to = t.withSlot(e, to)
 	}
@@ -451,6 +452,7 @@ func (t *Tasks) setState(i uint32, e *entry, to State) (from State) {
 		t.counts[from]--
 		if from.Terminal() {
 			t.endedSum -= e.sum()
+			t.countDeadLetter(e, -1)
 		}
 	}
 	e.state, e.updated, e.completed = to, t.now, 0
@@ -463,6 +465,9 @@ func (t *Tasks) setState(i uint32, e *entry, to State) (from State) {
 		e.completed = t.now
 		t.endedSum += e.sum()
 		t.coldMillis = max(t.coldMillis, e.id.Millis())
+		if to != StateCompleted {
+			t.noteFailure(e)
+		}
 	}
 	t.touch(i, e)
 	if to != StateSubmitted && e.suspended() {

@@ -150,6 +150,9 @@ func (t *Tasks) resolve(c *Resolve) Outcome {
 		return Outcome{Code: NotFound, ID: c.ID}
 	}
 	stuck := e.x != nil && e.x.Stuck && e.state == StateFailed && c.As != ResolveNotDone
+	if e.recovery().UndoCause != 0 && c.As == ResolveCompleted { // other steps may be undone already
+		stuck = false
+	}
 	t.rec = Record{Actor: c.By, Epoch: e.epoch, Detail: VerbResolve}
 	if e.x == nil || e.state != StateUnknown && !stuck {
 		return t.recordRejection(e, BadState)
@@ -203,6 +206,10 @@ const maxEchoBytes = 64 << 10
 // rest of the command has run.
 func (t *Tasks) notifyFinished(id TaskID) {
 	i, e := t.find(id)
+	if e != nil && e.undoing() {
+		t.advanceUndo(i, e)
+		return
+	}
 	if e == nil || !e.state.Terminal() {
 		return // the same command reopened the task
 	}
@@ -240,12 +247,17 @@ func (t *Tasks) notifyFinished(id TaskID) {
 	if e.requestsSaga() {
 		t.sendToShard(t.shard, &SagaAsk{Fleet: e.class.fleet, Session: e.session(), Cause: id})
 	}
+	t.answerUndoRequests(e)
 }
 
 // requestsSaga reports whether the end of a declared task rolls back its session.
 func (e *entry) requestsSaga() bool {
 	x := e.x
-	return (e.state == StateFailed || e.state == StateTimedOut && e.epoch > 0) && x.Terms.OnFailureAll && !x.Stuck && x.Saga.IsZero()
+	state := e.state
+	if state == StateRolledBack {
+		state = e.recovery().UndoCause
+	}
+	return (state == StateFailed || state == StateTimedOut && e.epoch > 0) && x.Terms.OnFailureAll && !x.Stuck && x.Saga.IsZero()
 }
 
 func (e *entry) session() string {

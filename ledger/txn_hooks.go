@@ -32,8 +32,8 @@ func (t *Tasks) hooksIn(x *Txn, roles ...Role) (hooks []TaskID, open bool) {
 			}
 			hooks, open = append(hooks, id), open || !h.state.Terminal()
 			id = h.x.hook(role)
-			if role == RoleRollback && !h.x.Check.IsZero() { // a named gate has the rollback's result checked
-				checks, running := t.hooksIn(h.x, RoleCheck)
+			if role == RoleRollback { // a named gate has the rollback's result checked, and an undo task may be an effect
+				checks, running := t.hooksIn(h.x, RoleCheck, RoleVerify)
 				hooks, open = append(hooks, checks...), open || running
 			}
 		}
@@ -133,6 +133,12 @@ func (t *Tasks) rollback(c *Rollback) Outcome {
 	switch {
 	case e.state == StateRollingBack || e.state == StateRolledBack:
 		return e.outcome(OK, true)
+	case e.undoesOnRequest():
+		if i == 0 {
+			i, e = t.keep(e)
+		}
+		t.undoSteps(i, e, c.By, t.reason(e, c.Reason))
+		return e.outcome(OK, false)
 	case e.x == nil || !e.x.Terms.Rollback.Declared() || e.ended == endErased: // erasing deletes the rollback's input
 		return t.recordRejection(e, Irreversible)
 	case e.x.Stuck || e.state != StateCompleted && e.state != StateUnknown && !e.endedAfterLease():
@@ -186,26 +192,32 @@ func (t *Tasks) hookAt(e *entry, role Role, h *Hook, notBefore int64) TaskID {
 	if role == RoleVerify && x.Rounds > 1 && t.journal.rules >= Format3 {
 		s.Key += fmt.Sprintf("-%d", x.Rounds) // a new key, so that a verifier cannot return a cached answer
 	}
-	fresh := entry{id: id, class: t.names.class([]byte(s.Fleet), []byte(s.Action), []byte(s.Target)), spec: s.Append(nil),
-		request: RequestHash(&s), created: t.now, notBefore: notBefore, leaseMs: s.LeaseMillis, priority: s.Priority, guarantee: s.Guarantee,
-		x: &Txn{Role: role, Of: e.id, Terms: Terms{Salt: x.Terms.Salt}}, flags: flagRelated}
+	hook := &Txn{Role: role, Of: e.id, Terms: Terms{Salt: x.Terms.Salt}}
 	if t.journal.rules >= Format4 {
-		fresh.x.Terms.Classification = x.Terms.Classification
+		hook.Terms.Classification = x.Terms.Classification
 	}
 	switch role { // link to the previous hook task of this role
 	case RoleVerify:
-		fresh.x.Verify = x.Verify
+		hook.Verify = x.Verify
 	case RoleCheck:
-		fresh.x.Check, fresh.x.Approvals = x.Check, t.authors(e, h)
-		fresh.x.Next = uint32(len(fresh.x.Approvals) - 1)
+		hook.Check, hook.Approvals = x.Check, t.authors(e, h)
+		hook.Next = uint32(len(hook.Approvals) - 1)
 	default:
-		fresh.x.Rollback = x.Rollback
+		hook.Rollback = x.Rollback
 	}
-	i, p := t.keep(&fresh)
+	t.createHook(id, &s, hook, notBefore)
+	return id
+}
+
+// createHook stores a new hook task.
+func (t *Tasks) createHook(id TaskID, s *Spec, x *Txn, notBefore int64) (uint32, *entry) {
+	i, p := t.keep(&entry{id: id, class: t.names.class([]byte(s.Fleet), []byte(s.Action), []byte(s.Target)), spec: s.Append(nil),
+		request: RequestHash(s), created: t.now, notBefore: notBefore, leaseMs: s.LeaseMillis, priority: s.Priority, guarantee: s.Guarantee,
+		x: x, flags: flagRelated})
 	t.storeSpecFields(p)
 	t.rec = Record{Verb: VerbSubmit, Actor: s.SubmittedBy, RequestDigest: p.request, Detail: s.Description}
 	t.move(i, p, t.waitingState(p), false)
-	return id
+	return i, p
 }
 
 // hookID returns an unused task ID that is the same on every replica.
@@ -256,11 +268,12 @@ func (t *Tasks) rollbackFinished(u *entry) {
 	}
 	t.rec = Record{Verb: VerbRolledBack, Agent: u.agent, Epoch: e.epoch, Detail: "by " + u.id.String(), ResultDigest: digest(t.resultOf(u))}
 	if u.state == StateCompleted {
+		e.restoreError()
 		t.setStuck(e, false)
 		t.move(i, e, StateRolledBack, false)
 		return
 	}
-	e.err = cut("rollback_failed: "+u.err, maxErrorBytes)
+	e.err = e.rollbackError(u.err)
 	t.rec.Detail = cut(fmt.Sprintf("rollback_failed: %s is %s: %s", u.id, u.state, t.errorDetail(u.err)), maxDetailBytes)
 	t.setStuck(e, true)
 	t.move(i, e, StateFailed, false)

@@ -1,0 +1,180 @@
+package ledger
+
+import (
+	"slices"
+	"strings"
+)
+
+// Since format 5.
+const (
+	kindSaveStepsFormat5 kind = iota + 205
+	kindUndoChild
+	kindDismiss
+	kindRetryForChild
+)
+
+// Limits of [StepNotes].
+const (
+	MaxUncaught  = 256
+	MaxCodeBytes = 32
+)
+
+// Recovery is the state with which a task survives failures and deploys. It is zero before format 5.
+type Recovery struct {
+	Code      string // digest of the latest code that has saved a step
+	CodeSince uint32 // the steps up to this Seq are from other code, or from before a rollback
+	Undos     uint32 // undo steps, and completed children with some, that have not started
+	Rollbacks uint32 // rollbacks that a retry has followed
+	UndoCause State  // the state that a rollback of the steps has replaced; 0: there is no such rollback
+	Undone    bool   // an undo step of an ancestor covers the whole task, which never runs again
+	Awaited   bool   // another task has received its failure
+	Dismissed bool
+
+	forChild      bool   // see RetryForChild
+	uncaught      string // names of the failures that end the attempt of uncaughtEpoch, separated by NUL
+	uncaughtEpoch uint64
+	undo          undoProgress
+}
+
+func (r *Recovery) append(dst []byte) []byte {
+	u := &r.undo
+	dst = append(dst, packFlags(r.Undone, r.Awaited, r.Dismissed, r.forChild, u.planned, u.busy), uint8(r.UndoCause))
+	for _, n := range [...]uint32{r.CodeSince, r.Undos, r.Rollbacks} {
+		dst = appendUint(dst, uint64(n))
+	}
+	dst = appendUint(appendString(appendString(dst, r.Code), r.uncaught), r.uncaughtEpoch)
+	if r.UndoCause == 0 {
+		return dst
+	}
+	return appendString(appendString(appendInt(dst, u.activeMillis), u.queue), u.requests)
+}
+
+func readRecovery(in *reader) *Recovery {
+	flags := in.u8()
+	r := &Recovery{Undone: flags&1 != 0, Awaited: flags&2 != 0, Dismissed: flags&4 != 0, forChild: flags&8 != 0,
+		UndoCause: State(in.u8()), CodeSince: in.uint32(), Undos: in.uint32(), Rollbacks: in.uint32(),
+		Code: strings.Clone(in.text()), uncaught: strings.Clone(in.text()), uncaughtEpoch: in.uint()}
+	if r.UndoCause != 0 {
+		r.undo = undoProgress{activeMillis: in.int(), queue: strings.Clone(in.text()), requests: strings.Clone(in.text())}
+	}
+	r.undo.planned = flags&16 != 0
+	r.undo.busy = flags&32 != 0
+	if flags >= 1<<6 || len(r.undo.queue)%undoItemBytes != 0 {
+		in.fail("invalid state of a rollback")
+	}
+	return r
+}
+
+func (r *Recovery) rowSize() int {
+	return 60 + len(r.Code) + len(r.uncaught) + len(r.undo.queue) + len(r.undo.requests)
+}
+
+// recovery returns a copy of the task's recovery state.
+func (e *entry) recovery() Recovery {
+	if e.steps == nil || e.steps.recovery == nil {
+		return Recovery{}
+	}
+	return *e.steps.recovery
+}
+
+// recoveryForUpdate returns the recovery state, which it creates if necessary.
+func (e *entry) recoveryForUpdate() *Recovery {
+	x := e.stepSet()
+	if x.recovery == nil {
+		x.recovery = new(Recovery)
+	}
+	return x.recovery
+}
+
+// noteRun stores a holder's code digest and uncaught failures. It precedes the steps of the same command.
+func (e *entry) noteRun(epoch uint64, n *StepNotes) {
+	if n.Code != "" && n.Code != e.recovery().Code {
+		r := e.recoveryForUpdate()
+		r.Code = cut(n.Code, MaxCodeBytes)
+		r.CodeSince = e.steps.seq
+	}
+	if len(n.Uncaught) > 0 {
+		r := e.recoveryForUpdate()
+		r.uncaught = strings.Join(n.Uncaught[:min(len(n.Uncaught), MaxUncaught)], "\x00")
+		r.uncaughtEpoch = epoch
+	}
+}
+
+// uncaught returns the failed steps that ended the task's latest attempt, if its holder has named them.
+func (e *entry) uncaught() []string {
+	r := e.recovery()
+	if r.uncaught == "" || r.uncaughtEpoch != e.epoch {
+		return nil
+	}
+	return strings.Split(r.uncaught, "\x00")
+}
+
+// mismatchCode is part of the error of a run that contradicts its saved steps.
+const mismatchCode = "step_differs"
+
+// waitsForCode reports whether the task was released because a worker's code could not replay it.
+func (e *entry) waitsForCode() bool {
+	waits := e.state == StateSubmitted || e.state == StateReady
+	unreadable := strings.Contains(e.err, mismatchCode) || strings.Contains(e.err, "invalid_value")
+	return waits && unreadable && e.ended == endReleased && e.hasSteps()
+}
+
+// planNextAttempt returns the rewind that lets the next attempt repeat the uncaught failures, or nil. If other steps
+// ran after them, it changes q so that no attempt follows.
+func (t *Tasks) planNextAttempt(e *entry, q *Inquiry) *rewind {
+	if t.journal.rules < Format5 || !e.hasSteps() || e.guarantee == ExactlyOnce {
+		return nil
+	}
+	if len(e.uncaught()) == 0 && !strings.Contains(e.err, mismatchCode) {
+		return nil
+	}
+	w := newRewind(mustRead(t.visibleSteps(e)), e, rewindUncaught)
+	w.cause = e.err
+	w.sweep("")
+	if slices.ContainsFunc(w.later, func(s *Step) bool { return s.State != StepFailed || s.hasChild() }) {
+		q.NoRetry = true
+		q.Uncounted = false
+	}
+	return w
+}
+
+// RetryForChild is a [Retry] of a workflow that was requested for one of its failed children. Callers used to retry the
+// child and then the parent, so a Retry then succeeds even if the workflow is running or has completed by then.
+type RetryForChild struct{ Retry }
+
+func (*RetryForChild) kind() kind { return kindRetryForChild }
+
+// Append implements Command.
+func (c *RetryForChild) Append(dst []byte) []byte {
+	return appendString(append(appendHead(dst, kindRetryForChild), c.ID[:]...), c.By)
+}
+
+func (t *Tasks) retryForChild(c *RetryForChild) Outcome {
+	if _, e := t.find(c.ID); e != nil && !e.state.Terminal() { // the retry of another child came first
+		return e.outcome(OK, true)
+	}
+	o := t.retry(&c.Retry, 0)
+	if o.Code == OK && !o.Replayed {
+		_, e := t.find(c.ID)
+		e.recoveryForUpdate().forChild = true
+	}
+	return o
+}
+
+// resetRecovery begins a task's next run after a retry.
+func (e *entry) resetRecovery() {
+	if e.steps == nil || e.steps.recovery == nil {
+		return
+	}
+	was := e.recovery()
+	r := e.steps.recovery
+	*r = Recovery{Code: was.Code, CodeSince: was.CodeSince, Undos: was.Undos, Rollbacks: was.Rollbacks, Awaited: was.Awaited}
+	if was.UndoCause == 0 {
+		return
+	}
+	r.Rollbacks++
+	r.CodeSince = e.steps.seq // the arguments of the remaining steps may contain the former key
+	if e.x != nil {
+		e.x.Saga = TaskID{}
+	}
+}

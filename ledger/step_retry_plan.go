@@ -1,0 +1,186 @@
+package ledger
+
+import (
+	"slices"
+	"strings"
+)
+
+// RetryPlan describes what a [Retry] would do to a task's steps, so that a node can refuse an unsafe one.
+type RetryPlan struct {
+	Retryable bool
+	Children  []TaskID // the children whose failures ended the task
+	Pending   []TaskID // the failed children that an earlier retry covers, and that the run has yet to reach
+	Detached  []TaskID // the detached children that have not completed
+
+	Failure string   // a failed step that the run has gone past
+	Later   []string // the steps that ran after Failure
+	Kept    bool     // the task's error does not name Failure, so the retry would keep it
+	Unbound string   // an undo step that has run, but whose call is unknown
+}
+
+// RetryPlan returns the plan for a task. It is zero if the task does not exist.
+func (t *Tasks) RetryPlan(id TaskID) (p RetryPlan, err error) {
+	e, err := t.peekEntry(id)
+	if e == nil || err != nil {
+		return p, wrapCold(t.shard, err)
+	}
+	all, err := t.allSteps(e)
+	if err != nil {
+		return p, wrapCold(t.shard, err)
+	}
+	p.Retryable = e.retryable()
+	reached := reachedChildren(all)
+	for _, s := range all {
+		switch {
+		case s.unbound:
+			p.Unbound = s.Name
+		case s.Detached && s.State != StepDone:
+			p.Detached = append(p.Detached, s.Child)
+		case s.Resume && !reached[s.Child] && e.state != StateCompleted:
+			p.Pending = append(p.Pending, s.Child)
+		}
+	}
+	if p.Retryable && e.guarantee != ExactlyOnce {
+		p.addFailures(e, planRetry(slices.DeleteFunc(all, (*Step).hidden), e, 0))
+	}
+	return p, nil
+}
+
+func (p *RetryPlan) addFailures(e *entry, w *rewind) {
+	for _, s := range w.steps {
+		if w.resumed[s] && !s.Child.IsZero() {
+			p.Children = append(p.Children, s.Child)
+		}
+	}
+	failure, later := w.passed, w.later
+	if len(w.failures) == 0 && w.cause != "" && e.ended == endFailed {
+		failure, later = w.lastFailure()
+		p.Kept = true
+	}
+	for _, s := range later {
+		decidesRace := s.holdsValue(appendQuoted(nil, failure.Name)) // it only records that the failed step came first
+		if s.State != StepFailed && !s.Undone && !decidesRace {
+			p.Failure = failure.Name
+			p.Later = append(p.Later, s.Name)
+		}
+	}
+}
+
+// lastFailure returns the handler's last failed function or child, and the steps that began after it.
+func (w *rewind) lastFailure() (failure *Step, later []*Step) {
+	var seen uint32
+	for _, s := range w.inner[""] {
+		if s.State == StepFailed && !s.Unreached && (s.Kind == StepValue || s.Kind == StepChild) {
+			failure = s
+		}
+		if failure != nil && mapOf(s.Name) == mapOf(failure.Name) {
+			seen = s.Seq
+		}
+	}
+	for _, s := range w.inner[""] {
+		if failure != nil && w.began(s) >= seen && s.isWork() {
+			later = append(later, s)
+		}
+	}
+	return failure, later
+}
+
+// planRetry is planRewind by the rules of format 5.
+func planRetry(steps []*Step, e *entry, from uint32) *rewind {
+	w := newRewind(steps, e, rewindWorkflow)
+	if e.state == StateFailed || e.recovery().UndoCause == StateFailed {
+		w.cause = "failed: " + e.err
+	}
+	w.sweep("")
+	for _, s := range steps {
+		w.resumed[s] = e.released(s)
+	}
+	for _, s := range w.failures {
+		w.resumed[s] = true
+	}
+	if from > 0 {
+		w.dropFrom(from)
+	}
+	for _, s := range steps {
+		w.dropped[s] = w.dropped[s] || w.resumed[s]
+	}
+	if e.recovery().UndoCause != 0 {
+		w.dropUndone()
+	}
+	return w
+}
+
+// dropFrom replaces the plan with one that starts at the step that a person has chosen.
+func (w *rewind) dropFrom(from uint32) {
+	w.from = from
+	chosen := "\x00"
+	for _, s := range w.steps {
+		if s.order() == from {
+			chosen = callName(s) + "/"
+		}
+	}
+	if w.passed != nil && w.passed.order() < from { // the person keeps that failure
+		clear(w.dropped)
+		for _, s := range w.failures {
+			w.resumed[s] = s.order() >= from
+		}
+	}
+	for _, s := range w.steps {
+		if s.order() < from {
+			continue
+		}
+		w.dropped[s] = true
+		w.resumed[s] = w.resumed[s] || s.State == StepFailed && strings.HasPrefix(s.Name+"/", chosen)
+		w.sweep(s.Name)
+	}
+}
+
+// dropUndone drops the first step that was undone, and all later ones. A handled failure stays if a child after it
+// still stands, because that child may have replaced it.
+func (w *rewind) dropUndone() {
+	var first, standing uint32
+	for _, s := range w.steps {
+		switch {
+		case s.Unreached, s.Kind == StepUndo && s.Child.IsZero(): // it did not run
+		case s.Undone && (first == 0 || s.order() < first):
+			first = s.order()
+		case !s.Undone && s.Kind == StepChild && s.State == StepDone:
+			standing = max(standing, s.order())
+		}
+	}
+	for _, s := range w.steps {
+		handled := s.State == StepFailed && s.Seq < standing
+		if s.Kind == StepUndo && !s.Detached || first > 0 && s.order() >= first && !handled {
+			w.dropped[s] = true
+			w.resumed[s] = w.resumed[s] || s.Undone && s.State == StepDone
+		}
+	}
+}
+
+// reachedChildren returns the children that the latest run has called.
+func reachedChildren(steps []*Step) map[TaskID]bool {
+	reached := map[TaskID]bool{}
+	for _, s := range steps {
+		if s.hasChild() && !s.Unreached {
+			reached[s.Child] = true
+		}
+	}
+	return reached
+}
+
+// forgetEarlierRetry clears the marks of an earlier retry that the run has acted on, and those of a rollback.
+func (t *Tasks) forgetEarlierRetry(i uint32, e *entry, w *rewind) {
+	reached := reachedChildren(w.steps)
+	t.eachStep(e, func(s *Step) {
+		if s.hidden() && (s.Resume || s.Restart) && reached[s.Child] {
+			s.Resume, s.Restart = false, false
+			t.writeStep(i, e, s)
+		}
+	})
+	for _, s := range w.steps {
+		if s.Undone && s.Kind != StepUndo && !w.dropped[s] {
+			s.Undone = false
+			t.writeStep(i, e, s)
+		}
+	}
+}

@@ -1,0 +1,162 @@
+package ledger
+
+import "strings"
+
+// UndoChild is the cross-shard message with which a rollback descends to a finished child, and its response. The child
+// runs its own undo steps. Since format 5.
+type UndoChild struct {
+	Parent, Child TaskID
+	Whole         bool   // an undo task of the parent has undone the child, with all effects below it
+	Done          bool   // this is the response
+	Round         uint32 // the child's [Recovery].Rollbacks when it completed
+}
+
+func (*UndoChild) kind() kind { return kindUndoChild }
+
+// Append implements Command.
+func (c *UndoChild) Append(dst []byte) []byte {
+	dst = append(append(appendHead(dst, kindUndoChild), c.Parent[:]...), c.Child[:]...)
+	return appendUint(appendBool(appendBool(dst, c.Whole), c.Done), uint64(c.Round))
+}
+
+func (c *UndoChild) read(r *reader) {
+	r.fixed(c.Parent[:])
+	r.fixed(c.Child[:])
+	c.Whole, c.Done, c.Round = r.bool(), r.bool(), r.uint32()
+}
+
+func (t *Tasks) sendUndoChild(c *UndoChild) {
+	shard := c.Child.Shard()
+	if c.Done {
+		shard = c.Parent.Shard()
+	}
+	if shard != t.shard {
+		t.sendToShard(shard, c)
+		return
+	}
+	t.undoChild(c)
+}
+
+func (t *Tasks) undoChild(c *UndoChild) Outcome {
+	if c.Done {
+		return t.childUndone(c)
+	}
+	i, e := t.find(c.Child)
+	if e == nil && c.Whole {
+		t.undoTombstone(c.Child)
+	}
+	if e == nil || !e.needsUndo(c) {
+		t.sendUndoChild(&UndoChild{Parent: c.Parent, Child: c.Child, Whole: c.Whole, Round: c.Round, Done: true})
+		return Outcome{ID: c.Child}
+	}
+	if i == 0 {
+		i, e = t.keep(e)
+	}
+	r := e.recoveryForUpdate()
+	if request := string(appendBytes(nil, c.Append(nil))); !strings.Contains(r.undo.requests, request) {
+		r.undo.requests += request
+	}
+	t.touch(i, e)
+	if e.state.Terminal() && !e.stuck() {
+		r.Undone = r.Undone || c.Whole
+		r.undo.planned = false
+		t.undoSteps(i, e, "ledger", "step of "+c.Parent.String())
+	}
+	return e.outcome(OK, false)
+}
+
+// needsUndo reports whether the response to a request must wait for a rollback of the task.
+func (e *entry) needsUndo(c *UndoChild) bool {
+	switch r := e.recovery(); {
+	case !c.Whole && c.Round != r.Rollbacks: // a late duplicate; the task has been retried since
+		return false
+	case e.stuck() || !e.state.Terminal():
+		return r.UndoCause != 0
+	default:
+		return e.hasUndos() || c.Whole && !r.Undone
+	}
+}
+
+// answerUndoRequests handles the requests that have waited for a task's rollback.
+func (t *Tasks) answerUndoRequests(e *entry) {
+	if e.state != StateRolledBack || e.recovery().undo.requests == "" {
+		return
+	}
+	u := &e.steps.recovery.undo
+	r := newReader([]byte(u.requests))
+	u.requests = ""
+	for len(r.rest()) > 0 {
+		t.undoChild(mustRead(DecodeCommand(r.bytes())).(*UndoChild))
+	}
+}
+
+// undoTombstone marks an evicted task as undone, so that its key no longer stands for an effect that has happened.
+func (t *Tasks) undoTombstone(id TaskID) {
+	var w row
+	fingerprint, found, err := t.readTombstone(id, &w)
+	if !mustRead(found, err) || w.e.state != StateCompleted {
+		return
+	}
+	e := new(w.entry(t.names))
+	*e.recoveryForUpdate() = Recovery{UndoCause: StateCompleted, Undone: true}
+	e.state = StateRolledBack
+	t.putTombstoneRow(prefixTombstone, id, e.appendRow(fingerprint[:]))
+}
+
+// awaitedUndoChild returns the request whose response a rollback waits for, or nil.
+func (t *Tasks) awaitedUndoChild(e *entry) *UndoChild {
+	u := e.recovery().undo
+	if !e.undoing() || !u.busy {
+		return nil
+	}
+	s := mustRead(t.stepAt(e, u.first().seq))
+	if s == nil || s.Kind != StepChild {
+		return nil
+	}
+	return &UndoChild{Parent: e.id, Child: s.Child, Whole: u.first().target == wholeChild, Round: s.childRound}
+}
+
+func (t *Tasks) childUndone(c *UndoChild) Outcome {
+	i, e := t.find(c.Parent)
+	if e == nil {
+		return Outcome{Code: NotDue, ID: c.Parent}
+	}
+	request := *c
+	request.Done = false
+	if awaited := t.awaitedUndoChild(e); awaited == nil || *awaited != request {
+		return e.outcome(OK, true)
+	}
+	e.steps.recovery.undo.pop()
+	t.touch(i, e)
+	t.todo = append(t.todo, e.id)
+	return e.outcome(OK, false)
+}
+
+// afterChild continues the rollback that has waited for a child. It starts one if the child has completed with undo
+// steps although its parent had ended.
+func (t *Tasks) afterChild(i uint32, e *entry) {
+	switch {
+	case e.undoing() && !t.hasAttachedChild(e):
+		t.todo = append(t.todo, e.id)
+	case e.retryable() && e.state != StateRolledBack && e.hasUndos():
+		t.undoSteps(i, e, "ledger", "a child has completed")
+	}
+}
+
+// childShared is the code of a [ChildReport] about a released child that goes on, because others need it.
+const childShared = "shared"
+
+// reconcileUndo repeats the action that a rollback waits for.
+func (t *Tasks) reconcileUndo(e *entry, g *gap) {
+	if !e.undoing() {
+		return
+	}
+	switch c := t.awaitedUndoChild(e); {
+	case c != nil && g.affects(c.Child):
+		t.sendToShard(c.Child.Shard(), c)
+	case c == nil && e.recovery().undo.busy && t.missing(e.x.Rollback):
+		t.startUndoItem(t.find(e.id))
+	default:
+		t.todo = append(t.todo, e.id)
+	}
+}

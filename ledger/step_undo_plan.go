@@ -1,0 +1,258 @@
+package ledger
+
+import (
+	"cmp"
+	"encoding/binary"
+	"math"
+	"slices"
+	"strings"
+)
+
+// A retry must repeat exactly the work that was undone, so each undo step is bound to a call: a step, or a map or
+// function with all steps inside it. NAME!undo belongs to the latest call NAME that has no undo, and otherwise to the
+// next one. If no call has that name, it belongs to the call before it, provided that the run has gone on to something
+// else. Where the binding stays in doubt, the undo still runs, but a retry needs a person's choice.
+
+const undoSuffix = "!undo"
+
+// withoutRepeat returns a name without the "~n" of a repeated call.
+func withoutRepeat(name string) string {
+	if base, found := strings.CutSuffix(strings.TrimRight(name, "0123456789"), "~"); found {
+		return base
+	}
+	return name
+}
+
+// undoneName returns the name of the call that an undo step names.
+func undoneName(name string) string { return strings.TrimSuffix(withoutRepeat(name), undoSuffix) }
+
+// undoItem is one action of a rollback: an undo step with the Seq of its call, or a child step.
+type undoItem struct{ seq, target uint32 }
+
+const (
+	undoItemBytes = 8
+	wholeChild    = math.MaxUint32 // as the target of a child step: see UndoChild.Whole
+)
+
+func (x undoItem) append(dst []byte) []byte {
+	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(dst, x.seq), x.target)
+}
+
+func (u *undoProgress) first() undoItem {
+	b := []byte(u.queue[:undoItemBytes])
+	return undoItem{binary.BigEndian.Uint32(b), binary.BigEndian.Uint32(b[4:])}
+}
+
+func (u *undoProgress) pop() {
+	u.queue = u.queue[undoItemBytes:]
+	u.busy = false
+}
+
+// undoCall is a call that an undo step can cover.
+type undoCall struct {
+	own   *Step   // nil for a map or an unfinished function
+	steps []*Step // including own
+	bound bool
+}
+
+func (c *undoCall) failed() bool { return c.own != nil && c.own.State == StepFailed }
+
+// undoFamily is the calls and undo steps with one name.
+type undoFamily struct {
+	free      []*undoCall
+	waiting   []*Step
+	called    bool
+	irregular bool // not every call has exactly one undo step before it
+}
+
+// undoBinding relates the undo steps of a task to its calls.
+type undoBinding struct {
+	calls    map[string]*undoCall
+	families map[string]*undoFamily
+	target   map[*Step]*undoCall
+}
+
+func (b *undoBinding) family(name string) *undoFamily {
+	if b.families[name] == nil {
+		b.families[name] = new(undoFamily)
+	}
+	return b.families[name]
+}
+
+func (b *undoBinding) bind(undo *Step, c *undoCall) {
+	b.target[undo] = c
+	c.bound = true
+}
+
+// bindUndos binds the undo steps among steps, which are in the order of the run. ranToEnd says that the handler itself has ended the task.
+func bindUndos(steps []*Step, ranToEnd bool) *undoBinding {
+	b := &undoBinding{calls: map[string]*undoCall{}, families: map[string]*undoFamily{}, target: map[*Step]*undoCall{}}
+	scopes := map[string][]*Step{}
+	var names []string
+	for _, s := range steps {
+		if s.hidden() || s.Unread || s.backoff() {
+			continue
+		}
+		if s.Kind == StepUndo {
+			b.addUndo(s)
+		} else {
+			b.addStep(s)
+		}
+		scope := parentName(callName(s))
+		if scopes[scope] == nil {
+			names = append(names, scope)
+		}
+		scopes[scope] = append(scopes[scope], s)
+	}
+	for _, scope := range names {
+		b.bindByPosition(scopes[scope], ranToEnd || b.finished(scope))
+	}
+	return b
+}
+
+// callName returns the name of a step, or of its map.
+func callName(s *Step) string { return strings.TrimSuffix(mapOf(s.Name), "/") }
+
+// finished reports whether the step with a name is saved.
+func (b *undoBinding) finished(name string) bool {
+	return b.calls[name] != nil && b.calls[name].own != nil
+}
+
+func (b *undoBinding) addUndo(s *Step) {
+	f := b.family(undoneName(s.Name))
+	for len(f.free) > 0 {
+		c := f.free[len(f.free)-1]
+		f.free = f.free[:len(f.free)-1]
+		if !c.failed() {
+			b.bind(s, c)
+			return
+		}
+	}
+	f.waiting = append(f.waiting, s)
+}
+
+func (b *undoBinding) addStep(s *Step) {
+	for name := s.Name; name != ""; name = parentName(name) {
+		if b.calls[name] == nil {
+			b.addCall(name)
+		}
+		b.calls[name].steps = append(b.calls[name].steps, s)
+	}
+	b.calls[s.Name].own = s
+}
+
+func (b *undoBinding) addCall(name string) {
+	c, f := new(undoCall), b.family(withoutRepeat(name))
+	b.calls[name] = c
+	f.called = true
+	f.irregular = f.irregular || len(f.waiting) != 1
+	if len(f.waiting) == 0 {
+		f.free = append(f.free, c)
+		return
+	}
+	b.bind(f.waiting[0], c)
+	f.waiting = f.waiting[1:]
+}
+
+// bindByPosition binds the undo steps of one function that name no call, and marks those that stay in doubt.
+func (b *undoBinding) bindByPosition(list []*Step, ranToEnd bool) {
+	unbound := func(k int) *undoCall {
+		if k < 0 || k >= len(list) || list[k].Kind != StepValue && list[k].Kind != StepChild {
+			return nil
+		}
+		if c := b.calls[callName(list[k])]; c != nil && !c.bound && !c.failed() {
+			return c
+		}
+		return nil
+	}
+	var unnamed []int
+	for k, s := range list {
+		if s.Kind != StepUndo || b.family(undoneName(s.Name)).called {
+			continue
+		}
+		unnamed = append(unnamed, k)
+		wentOn := ranToEnd
+		if k+1 < len(list) {
+			wentOn = list[k+1].Kind != StepUndo
+		}
+		if c := unbound(k - 1); c != nil && wentOn {
+			b.bind(s, c)
+		}
+	}
+	for _, k := range unnamed {
+		list[k].unbound = unbound(k-1) != nil || unbound(k+1) != nil && list[k+1].Kind == StepChild
+	}
+}
+
+// didNotHappen reports whether a step is an effect that has failed, or a child that was rejected.
+func (s *Step) didNotHappen() bool {
+	return s.Kind == StepChild && s.State == StepFailed && (s.Effect || s.Child.IsZero())
+}
+
+// needless reports whether an undo step certainly has nothing to undo.
+func (b *undoBinding) needless(undo *Step) bool {
+	c := b.target[undo]
+	return c != nil && c.own != nil && c.own.didNotHappen() && !b.family(undoneName(undo.Name)).irregular
+}
+
+// mayBeRunning reports whether the work that an undo step covers may be in a function that has not returned.
+func (b *undoBinding) mayBeRunning(undo *Step) bool {
+	if c := b.target[undo]; c != nil {
+		return c.own == nil && c.steps[0].Kind != StepChild
+	}
+	return !undo.hidden() && !b.finished(parentName(undo.Name))
+}
+
+// planUndo fills the queue of a rollback whose children have finished.
+func (t *Tasks) planUndo(i uint32, e *entry) {
+	r := e.steps.recovery
+	var steps []*Step
+	r.Undos = 0 // counted again, because damage may have deleted a step
+	t.eachStep(e, func(s *Step) {
+		steps = append(steps, s)
+		if s.pendingUndo() {
+			r.Undos++
+		}
+	})
+	slices.SortStableFunc(steps, func(a, b *Step) int { return cmp.Compare(a.order(), b.order()) })
+	b := bindUndos(steps, e.ended == endFailed && r.UndoCause == StateFailed || r.UndoCause == StateCompleted)
+	var queue []byte
+	running := false
+	for _, s := range slices.Backward(steps) {
+		switch c := b.target[s]; {
+		case !s.pendingUndo():
+		case s.Kind == StepChild:
+			queue = undoItem{seq: s.Seq}.append(queue)
+		case b.needless(s):
+			t.markUndone(i, e, s)
+		default:
+			running = running || b.mayBeRunning(s)
+			t.writeStep(i, e, s)
+			c = cmp.Or(c, new(undoCall))
+			queue = undoItem{s.Seq, cmp.Or(c.own, new(Step)).Seq}.append(queue)
+			queue = t.coverSteps(i, e, c.steps, queue)
+		}
+	}
+	if r.Undone {
+		queue = t.coverSteps(i, e, steps, queue)
+	}
+	if !running {
+		r.undo.activeMillis = 0
+	}
+	r.undo.planned = true
+	r.undo.queue = string(queue)
+}
+
+// coverSteps marks steps as undone, and appends their children to the queue.
+func (t *Tasks) coverSteps(i uint32, e *entry, steps []*Step, queue []byte) []byte {
+	for _, s := range steps {
+		switch {
+		case s.Kind == StepUndo, s.State == StepOpen, s.didNotHappen():
+		case s.Kind == StepChild:
+			queue = undoItem{s.Seq, wholeChild}.append(queue)
+		case !s.hidden():
+			t.markUndone(i, e, s)
+		}
+	}
+	return queue
+}
