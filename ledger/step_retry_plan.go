@@ -10,7 +10,8 @@ type RetryPlan struct {
 	Retryable bool
 	Children  []TaskID // the children whose failures ended the task
 	Pending   []TaskID // the failed children that an earlier retry covers, and that the run has yet to reach
-	Detached  []TaskID // the detached children that have not completed
+	Attached  []TaskID // the children that are not detached and have not completed
+	Awaited   bool     // see [Recovery]
 
 	Failure string   // a failed step that the run has gone past
 	Later   []string // the steps that ran after Failure
@@ -28,15 +29,16 @@ func (t *Tasks) RetryPlan(id TaskID) (p RetryPlan, err error) {
 	if err != nil {
 		return p, wrapCold(t.shard, err)
 	}
-	p.Retryable = e.retryable()
+	p.Retryable, p.Awaited = e.retryable(), e.recovery().Awaited
 	reached := reachedChildren(all)
 	for _, s := range all {
-		switch {
-		case s.unbound:
+		if s.unbound {
 			p.Unbound = s.Name
-		case s.Detached && s.State != StepDone:
-			p.Detached = append(p.Detached, s.Child)
-		case s.Resume && !reached[s.Child] && e.state != StateCompleted:
+		}
+		if s.hasChild() && !s.Detached && s.State != StepDone {
+			p.Attached = append(p.Attached, s.Child)
+		}
+		if s.Resume && !reached[s.Child] && e.state != StateCompleted {
 			p.Pending = append(p.Pending, s.Child)
 		}
 	}

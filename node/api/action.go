@@ -94,7 +94,7 @@ type TaskTxn struct {
 
 	DeadLetter bool   `json:"dead_letter,omitempty" doc:"The task has failed or timed out, no workflow was waiting for it, and nobody has dismissed it"`
 	Undos      int    `json:"undos,omitempty" doc:"Number of undo steps, and of completed children with undo steps, that a rollback has yet to start"`
-	UndoCause  string `json:"undo_cause,omitempty" enum:"failed,cancelled,timed_out,completed" doc:"If the task's steps are being undone or were undone: the state that it would otherwise have"`
+	UndoCause  string `json:"undo_cause,omitempty" enum:"failed,cancelled,timed_out,completed,rolled_back" doc:"If the task's steps are being undone or were undone: the state that it would otherwise have"`
 }
 
 // ActionRequest declares an intent, which the declaring agent then performs itself.

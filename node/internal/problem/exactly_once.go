@@ -98,6 +98,8 @@ func stateHint(s ledger.State, id ledger.TaskID) string {
 		return fmt.Sprintf("its outcome is in doubt; run quorate task why %s to see the verifier, or settle it with quorate task resolve", id)
 	case s == ledger.StateRollingBack:
 		return fmt.Sprintf("it is being rolled back; follow it with quorate task watch %s", id)
+	case s == ledger.StateFailed, s == ledger.StateTimedOut:
+		return fmt.Sprintf("it has finished; run quorate task get %s to see the outcome, or quorate task dismiss if it needs no retry", id)
 	case s.Terminal():
 		return fmt.Sprintf("it has finished; run quorate task get %s to see the outcome", id)
 	}

@@ -22,6 +22,16 @@ var (
 		meaning: "The request depends on a child that is still being created, or that its parent's changed code has not reached.",
 		hint:    "repeat the request later; a child that its parent never reaches is cancelled when the parent ends",
 	})
+	RetryNeedsChoice = declare(entry{
+		code: "retry_needs_choice", status: 409, layer: 4, retry: api.RetryNo,
+		meaning: "Other steps ran after the failure, and may have undone the work before it. Nothing was retried.",
+		hint:    "if that work still stands, repeat the request with --force or --from-step; otherwise submit it again with new keys",
+	})
+	FailureHandled = declare(entry{
+		code: "failure_handled", status: 409, layer: 4, retry: api.RetryNo,
+		meaning: "The task is a child whose workflow has gone past its failure, or was cancelled. Nothing was retried.",
+		hint:    "retry the workflow if it has failed; --force runs the child alone, even if another step has replaced it",
+	})
 	StepTooLarge = declare(entry{
 		code: "step_too_large", status: 413, layer: 4, retry: api.RetryNo,
 		meaning: "A step's value or file, or all of a task's together, exceed a size limit.",

@@ -67,6 +67,7 @@ var (
 		MethodLanes:           230, MethodLastHolder: 231,
 		MethodIdentity:     144,
 		MethodFormats:      130,
+		MethodRetryPlan:    134,
 		MethodMatchesKey:   131,
 		MethodAgentPage:    132,
 		MethodRelatedTasks: 135,

@@ -35,10 +35,9 @@ func (n *Agents) fetchBodies(ctx context.Context, got []lease.Grant) []api.Lease
 			break
 		}
 	}
-	if n.FormatOf(spec.ControlShard) >= ledger.Format4 {
-		for i := range out {
-			out[i].StepProtocol = api.StepProtocol
-		}
+	protocol := steps.ProtocolOf(n.FormatOf(spec.ControlShard))
+	for i := range out {
+		out[i].StepProtocol = protocol
 	}
 	if s := n.Cfg.Sampler; s != nil {
 		for i, g := range got {

@@ -179,7 +179,12 @@ func (a *adoption) adopt(ctx context.Context, n *ledger.NewStep, old *childRow, 
 // A handler repeats a finished child, or a failed effect, by calling it under a new name.
 func (a *adoption) reusable(ctx context.Context, p *pool, c *candidate, name string, keyed bool) (bool, error) {
 	rewound, sameName := p.rewound[c.branch], familyOf(a.by.ID, name) == c.family()
+	undone, err := a.undone(ctx, c.ID)
 	switch {
+	case err != nil, undone && c.Effect:
+		return false, err
+	case rewound && !c.Effect && (undone || p.resume[c.ID] && !keyed):
+		return a.continues(ctx, p, c)
 	case keyed, c.Effect && (c.Done || rewound), sameName && !rewound:
 		return true, nil
 	case !c.Effect && p.owner != a.by.ID:
@@ -197,6 +202,19 @@ func (a *adoption) reusable(ctx context.Context, p *pool, c *candidate, name str
 	// A second run beside a child that goes on would race it to its effects. A rewind cancels only the task's own,
 	// attached children.
 	return !t.Finished && (!rewound || c.Detached || t.Parent != a.by.ID), nil
+}
+
+// continues reports whether a rewound child that is no effect goes on with its steps, instead of being replaced by a new task.
+func (a *adoption) continues(ctx context.Context, p *pool, c *candidate) (bool, error) {
+	if p.owner != a.by.ID || !p.resume[c.ID] || p.restart[c.ID] {
+		return false, nil
+	}
+	t, err := a.summaryOf(ctx, c.ID)
+	if isGone(err) {
+		return false, nil
+	}
+	stopping := c.Open && !t.Finished // its cancellation is under way
+	return t.Parent == a.by.ID && !t.Undone && !stopping, err
 }
 
 // findPool returns the first pool that contains a task, or nil.
@@ -226,7 +244,7 @@ func (a *adoption) attach(ctx context.Context, p *pool, c *candidate, n *ledger.
 	switch {
 	case err != nil && !isGone(err):
 		return err
-	case p.rewound[c.branch] && resumable(&t):
+	case p.rewound[c.branch] && resumable(&t), p.resume[c.ID] && needsRetry(&t):
 		n.RetryMillis = t.CompletedAt.UnixMilli()
 	case old != nil && old.ID == c.ID && bytes.Equal(old.Request, n.Request[:]):
 		n.Replaces = false
@@ -266,6 +284,12 @@ func resumable(t *api.Task) bool {
 		return t.State == "cancelled"
 	}
 	return stopped(t) && (t.ApproversNeeded > 0 || strings.HasSuffix(t.LastError, ledger.ReleasedSuffix))
+}
+
+// needsRetry reports whether a child that a retry covers must run again. For a cancelled effect, see resumable.
+func needsRetry(t *api.Task) bool {
+	cancelledEffect := t.State == "cancelled" && api.ExactlyOnce(t.Guarantee)
+	return t.CompletedAt != nil && t.State != "completed" && !cancelledEffect
 }
 
 // checkReplacement rejects a new child under the name of a saved one, unless a retry or another call has freed the name.

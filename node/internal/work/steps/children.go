@@ -28,13 +28,34 @@ func (s *Service) commitWithChildren(ctx context.Context, c *ledger.SaveSteps, a
 		return o, err
 	}
 	have.Traceparent = s.Cfg.Sampler.Span(c.ID, 0, have.Traceparent) // children belong below the span of their parent
+	for _, step := range asked.Steps {
+		if step.Task != nil {
+			s.tasks.ApplyDeclaration(have.Fleet, step.Task)
+		}
+	}
+	if err := s.recognizeCalls(ctx, c, asked, &have); err != nil {
+		return o, err
+	}
 	specs, at, err := s.newChildren(ctx, c, asked, &have)
 	if err != nil {
 		return o, err
 	}
+	return s.submitChildren(ctx, c, specs, at, have.Salted)
+}
+
+// submitChildren admits the specs of the steps of c at the given indexes, and commits c.
+func (s *Service) submitChildren(ctx context.Context, c *ledger.SaveSteps, specs []api.TaskSpec, at []int, salted bool) (o ledger.Outcome, _ error) {
 	var deferred *api.Error
-	bad, err := s.tasks.SubmitChildren(ctx, specs, have.Salted, func(children []tasks.Child) (err error) {
-		if err := s.retryReleased(ctx, c, at, children); err != nil {
+	var advanced bool
+	rounds := keyRounds{}
+	commit := func(children []tasks.Child) (err error) {
+		if advanced, err = s.advanceKeys(ctx, rounds, specs, children); advanced {
+			return problem.StepDiffers.Errorf("a child was undone") // returns the quota's shares
+		}
+		if err == nil {
+			err = s.retryReleased(ctx, c, at, children)
+		}
+		if err != nil {
 			return err
 		}
 		deferred = addChildren(c, at, children)
@@ -42,16 +63,19 @@ func (s *Service) commitWithChildren(ctx context.Context, c *ledger.SaveSteps, a
 			o, err = s.commit(ctx, c.ID, c)
 		}
 		return err
-	})
-	if bad >= 0 {
-		e := *problem.From(err)
-		e.Detail = fmt.Sprintf("step %.80q: %s", c.Steps[at[bad]].Name, e.Detail)
-		return o, &e
 	}
-	if err == nil && deferred != nil {
-		return o, deferred
+	for {
+		advanced = false
+		switch bad, err := s.tasks.SubmitChildren(ctx, specs, salted, commit); {
+		case bad >= 0:
+			return o, inStep(c.Steps[at[bad]].Name, err)
+		case advanced:
+		case err == nil && deferred != nil:
+			return o, deferred
+		default:
+			return o, err
+		}
 	}
-	return o, err
 }
 
 // newChildren completes the steps of c whose children exist. It returns the specs of the others, and their indexes.

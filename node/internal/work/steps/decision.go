@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/node/api/backlog"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // decide delivers a person's decision about a crew's task. Unlike other signals, it is denied to agents, and
@@ -30,7 +31,7 @@ func (s *Service) decide(ctx context.Context, id ledger.TaskID, r *api.SignalReq
 		return api.Step{}, CheckName(r.Name)
 	}
 	if t.CompletedAt != nil {
-		if _, err := s.tasks.Retry(ops.As(ctx, r.By), t.TaskID); err != nil {
+		if _, err := s.tasks.Retry(ops.As(ctx, r.By), t.TaskID, tasks.RetryChoice{Force: true}); err != nil {
 			return api.Step{}, err
 		}
 	}

@@ -17,10 +17,26 @@ import (
 // protocol2 reports whether every shard accepts the commands of [api.StepProtocol].
 func (s *Service) protocol2() bool { return s.FormatOf(spec.ControlShard) >= ledger.Format4 }
 
+func (s *Service) protocol3() bool { return s.FormatOf(spec.ControlShard) >= ledger.Format5 }
+
+// ProtocolOf returns the version of the step protocol that a ledger format offers, or 0 for the first.
+func ProtocolOf(format uint8) int {
+	switch {
+	case format >= ledger.Format5:
+		return api.StepProtocol3
+	case format >= ledger.Format4:
+		return api.StepProtocol
+	}
+	return 0
+}
+
 // parseNotes validates what a request reports besides its steps, and adds the code version of its agent.
 func (s *Service) parseNotes(ctx context.Context, r *api.StepsRequest) (ledger.StepNotes, error) {
-	notes := ledger.StepNotes{Unreached: r.Unreached, Mismatched: r.Mismatched, Withdrawn: r.Withdrawn}
-	for _, names := range [...][]string{r.Unreached, r.Reached, r.Mismatched, r.Withdrawn} {
+	notes := ledger.StepNotes{Unreached: r.Unreached, Mismatched: r.Mismatched, Withdrawn: r.Withdrawn, Uncaught: r.Uncaught, Code: r.Code}
+	if len(r.Code) > ledger.MaxCodeBytes || len(r.Uncaught) > ledger.MaxUncaught {
+		return notes, problem.InvalidStep.Errorf("code exceeds %d bytes, or uncaught %d names", ledger.MaxCodeBytes, ledger.MaxUncaught)
+	}
+	for _, names := range [...][]string{r.Unreached, r.Reached, r.Mismatched, r.Withdrawn, r.Uncaught} {
 		if err := checkNames(names); err != nil {
 			return notes, err
 		}

@@ -61,7 +61,7 @@ func decodeQuestion(b []byte) *api.Question {
 }
 
 // compareQuestions withholds the saved steps of a request if one is another question than the request asks.
-func (s *Service) compareQuestions(ctx context.Context, c *ledger.SaveSteps, saved []api.Step) error {
+func (s *Service) compareQuestions(ctx context.Context, c *ledger.SaveSteps, saved []api.Step, otherCode []bool) error {
 	mark := &ledger.SaveSteps{Claim: c.Claim}
 	for i, n := range c.Steps {
 		was := &saved[i]

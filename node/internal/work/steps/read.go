@@ -53,6 +53,10 @@ type readResponse struct {
 	Rewrites      uint32          `json:"rewrites,omitempty"`
 	Continuations uint32          `json:"continuations,omitempty"`
 	Relatives     []ledger.TaskID `json:"relatives,omitempty"`
+
+	// Since format 5; see ledger.Recovery.
+	Undos  uint32 `json:"undos,omitempty"`
+	Undone bool   `json:"undone,omitempty"`
 }
 
 // Render converts a step to its API form.
@@ -61,6 +65,7 @@ func Render(s *ledger.Step) api.Step {
 		ErrorCode: s.Code, DueAt: spec.TimePtr(s.DueMillis), Unread: s.Unread, Streamed: s.Streamed, Awaited: s.Awaited, Fingerprint: s.Fingerprint,
 		By: s.By, OpenedAt: spec.TimeOf(s.OpenMillis), At: spec.TimeOf(s.Millis), Question: decodeQuestion(s.Question)}
 	out.Scope, out.Unreached, out.Mismatched = s.Scope, s.Unreached, s.Mismatched
+	out.Retryable, out.Undone = s.Retryable && s.Kind == ledger.StepValue, s.Undone
 	if s.Kind == ledger.StepQuestion && s.State != ledger.StepDone {
 		out.ReaddressedTo, out.By = s.By, ""
 	}
@@ -105,6 +110,7 @@ func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err erro
 	}
 	r = readResponse{Seq: p.Seq, Need: p.Need, DueMillis: p.DueMillis, Finished: p.State.Terminal(), Fleet: p.Fleet,
 		StepPage: api.StepPage{Steps: make([]api.Step, len(p.Steps)), Next: uint64(p.Next), More: p.Next < p.Seq, State: p.State.String(), Version: p.Version()}}
+	r.addRecovery(&p.Recovery)
 	for i := range p.Steps {
 		if q.NoValues || q.SmallValues && len(p.Steps[i].Value) > maxOutlineValue {
 			p.Steps[i].Value = nil
@@ -126,6 +132,14 @@ func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err erro
 		err = r.addTree(m, q.ID, &p)
 	}
 	return r, err
+}
+
+func (r *readResponse) addRecovery(x *ledger.Recovery) {
+	r.Code, r.CodeSince = x.Code, uint64(x.CodeSince)
+	r.Undos, r.Undone = x.Undos, x.Undone
+	if x.Rollbacks > 0 {
+		r.Round = int(x.Rollbacks) + 1
+	}
 }
 
 // addTree adds a task's parent and children.
@@ -155,7 +169,9 @@ func Kept(m *route.TaskMachine, t *ledger.Task, budget *int) (*api.StepPage, err
 	case t.Steps.Seq == 0:
 		return nil, nil
 	case *budget <= 0:
-		return &api.StepPage{Steps: []api.Step{}, More: true}, nil
+		r := readResponse{StepPage: api.StepPage{Steps: []api.Step{}, More: true}}
+		r.addRecovery(&t.Steps.Recovery)
+		return &r.StepPage, nil
 	}
 	r, err := readReplica(m, &readRequest{ID: t.ID})
 	for i := range r.Steps {
@@ -267,9 +283,7 @@ func (s *Service) List(ctx context.Context, id string, after uint64, wait time.D
 	}
 	q := readRequest{ID: tid, After: uint32(min(after, 1<<32-1))}
 	r, err := s.await(ctx, q, min(wait, lease.MaxWait), func(r *readResponse) bool { return len(r.Steps) > 0 || r.More })
-	if s.protocol2() {
-		r.StepProtocol = api.StepProtocol
-	}
+	r.StepProtocol = ProtocolOf(s.FormatOf(spec.ControlShard))
 	return r.StepPage, err
 }
 

@@ -32,9 +32,11 @@ func kindOf(r *api.StepRequest) (kind ledger.StepKind) {
 			kind = [...]ledger.StepKind{ledger.StepValue, ledger.StepValue, ledger.StepChild, ledger.StepSignal, ledger.StepQuestion}[k]
 		}
 	}
-	switch {
-	case given == 0 && (r.DueAt != nil || r.DueInSeconds != nil):
+	switch timed := r.DueAt != nil || r.DueInSeconds != nil; {
+	case timed && (given == 0 || given == 1 && r.Error != ""):
 		return ledger.StepSleep
+	case given == 1 && r.Undo && r.Task != nil:
+		return ledger.StepUndo
 	case given == 1:
 		return kind
 	}
@@ -44,12 +46,20 @@ func kindOf(r *api.StepRequest) (kind ledger.StepKind) {
 // misplaced returns the name of a field that has no meaning for the kind, or "".
 func misplaced(r *api.StepRequest, kind ledger.StepKind) string {
 	switch timed := r.DueAt != nil || r.DueInSeconds != nil; {
-	case timed && (kind == ledger.StepValue || kind == ledger.StepChild):
+	case timed && (kind == ledger.StepValue || r.Task != nil):
 		return "a due time"
 	case kind != ledger.StepValue && (r.Streamed || r.TookSeconds != 0):
 		return "streamed or took_seconds"
 	case kind != ledger.StepChild && r.Detached:
 		return "detached"
+	case kind != ledger.StepUndo && r.Undo:
+		return "undo"
+	case kind == ledger.StepUndo && (r.Task.IdempotencyKey != "" || len(r.Task.Context) > 0):
+		return "a key or a context"
+	case kind == ledger.StepUndo && (len(r.Task.After) > 0 || r.Task.NotBefore != nil):
+		return "a dependency or a delay"
+	case r.Retryable && r.Error == "":
+		return "retryable without an error"
 	}
 	return ""
 }
@@ -73,12 +83,14 @@ func (s *Service) parseStep(r *api.StepRequest) (n ledger.NewStep, e *api.Error)
 	if len(r.Fingerprint) > maxFingerprintBytes || len(r.Scope) > maxScopeBytes {
 		return n, invalid(r, "the fingerprint exceeds %d bytes, or the scope %d", maxFingerprintBytes, maxScopeBytes)
 	}
+	n.Error = spec.SanitizeText(spec.Abbreviate(r.Error, maxErrorBytes))
+	n.Retryable = r.Retryable || n.Kind == ledger.StepSleep && n.Error != ""
 	switch n.Kind {
 	case ledger.StepValue:
 		if r.TookSeconds < 0 || r.TookSeconds > api.MaxStepWait.Seconds() {
 			return n, invalid(r, "took_seconds %g is out of range", r.TookSeconds)
 		}
-		n.Value, n.Error, n.Millis = r.Value, spec.SanitizeText(spec.Abbreviate(r.Error, maxErrorBytes)), int64(r.TookSeconds*1000)
+		n.Value, n.Millis = r.Value, int64(r.TookSeconds*1000)
 		return n, checkValue(r.Name, r.Value)
 	case ledger.StepChild:
 		return n, childDigest(r, &n)

@@ -29,6 +29,9 @@ func (s *Service) save(ctx context.Context, c *ledger.SaveSteps, r *api.StepsReq
 	if s.throttled(c, r.Steps) {
 		return api.StepPage{}, s.deferTask(ctx, c)
 	}
+	if err := s.admitUndos(ctx, c, r.Steps); err != nil {
+		return api.StepPage{}, err
+	}
 	var o ledger.Outcome
 	var err error
 	if hasChildren(c) {
@@ -65,7 +68,7 @@ func (s *Service) SaveMany(ctx context.Context, b Batch) (api.StepsBatchResult, 
 		switch c, err := s.parse(ctx, t.TaskID, &t.StepsRequest); {
 		case err != nil:
 			set(i, api.StepPage{}, err)
-		case hasChildren(c) || len(t.Reached) > 0 || s.throttled(c, t.Steps) || s.tasks.Quotas.LimitsSteps():
+		case hasChildren(c), slices.ContainsFunc(c.Steps, isUndo), len(t.Reached) > 0, s.throttled(c, t.Steps) || s.tasks.Quotas.LimitsSteps():
 			slow.Go(func() { p, err := s.save(ctx, c, &t.StepsRequest); set(i, p, err) })
 		default:
 			cmds[i] = c
@@ -124,6 +127,10 @@ func (s *Service) parse(ctx context.Context, id string, r *api.StepsRequest) (*l
 	if size > maxRequestBytes && len(r.Steps) > 1 {
 		return nil, problem.StepTooLarge.Errorf("the steps of the request have %d bytes; the limit is %d", size, maxRequestBytes).WithHint("send fewer steps at once")
 	}
+	newer := func(n ledger.NewStep) bool { return n.Retryable || isUndo(n) }
+	if r.Code != "" || len(r.Uncaught) > 0 || slices.ContainsFunc(c.Steps, newer) {
+		return c, s.RequireFormat(ctx, ledger.Format5, "step protocol 3")
+	}
 	return c, nil
 }
 
@@ -149,7 +156,7 @@ func (s *Service) response(ctx context.Context, c *ledger.SaveSteps, o ledger.Ou
 		page := api.StepPage{Steps: make([]api.Step, len(c.Steps)), State: o.State.String()}
 		for i, n := range c.Steps {
 			x := ledger.Step{Seq: seq - uint32(len(c.Steps)-1-i), Name: n.Name, Kind: n.Kind, State: ledger.StepDone, Value: n.Value, Error: n.Error,
-				By: c.Agent, OpenMillis: millis - n.Millis, Millis: millis, Streamed: n.Streamed, Fingerprint: n.Fingerprint, Scope: n.Scope}
+				By: c.Agent, OpenMillis: millis - n.Millis, Millis: millis, Streamed: n.Streamed, Fingerprint: n.Fingerprint, Scope: n.Scope, Retryable: n.Retryable}
 			if n.Error != "" {
 				x.State = ledger.StepFailed
 			}
@@ -165,7 +172,11 @@ func (s *Service) response(ctx context.Context, c *ledger.SaveSteps, o ledger.Ou
 		err = problem.Stale(c.ID, c.Epoch)
 	}
 	if err == nil {
-		err = s.compareQuestions(ctx, c, r.Steps)
+		otherCode := make([]bool, len(r.Steps))
+		for i, first := range r.First {
+			otherCode[i] = r.fromOtherCode(first, "")
+		}
+		err = s.compareQuestions(ctx, c, r.Steps, otherCode)
 	}
 	if err != nil {
 		return api.StepPage{}, err

@@ -29,11 +29,16 @@ type childRow struct {
 	Rewound     bool          `json:"rewound,omitempty"`
 	Detached    bool          `json:"detached,omitempty"`
 	UnreachedAt uint32        `json:"unreached_at,omitempty"`
+	Open        bool          `json:"open,omitempty"`
+	First       uint32        `json:"first,omitempty"`
+	Resume      bool          `json:"resume,omitempty"`
+	Restart     bool          `json:"restart,omitempty"`
 }
 
 func childRowOf(s *ledger.Step) childRow {
 	request := s.Request()
-	return childRow{s.Name, s.Child, request[:], s.State == ledger.StepDone, s.Effect, s.Unreached, s.Rewound, s.Detached, s.UnreachedAt()}
+	return childRow{s.Name, s.Child, request[:], s.State == ledger.StepDone, s.Effect, s.Unreached, s.Rewound, s.Detached, s.UnreachedAt(),
+		s.State == ledger.StepOpen, s.First, s.Resume, s.Restart}
 }
 
 // childrenOf returns all child steps of a task, including the retired ones, and its place in its tree.
@@ -76,6 +81,8 @@ type pool struct {
 	branchOf  map[ledger.TaskID]ledger.TaskID // of every task in the pool
 	rewound   map[ledger.TaskID]bool          // by branch
 	detached  map[ledger.TaskID]bool          // by branch
+	resume    map[ledger.TaskID]bool          // the tasks that a call retries if they have failed; see ledger.Step.Resume
+	restart   map[ledger.TaskID]bool          // by branch
 	evicted   ledger.TaskID                   // a task whose effects are no longer known
 }
 
@@ -123,7 +130,8 @@ func (s *Service) poolOf(ctx context.Context, id ledger.TaskID, summary *readRes
 		return p, nil
 	}
 	p := &pool{owner: id, byRequest: map[string][]*candidate{}, byName: map[string][]*candidate{}, below: map[ledger.TaskID][]*candidate{},
-		branchOf: map[ledger.TaskID]ledger.TaskID{}, rewound: map[ledger.TaskID]bool{}, detached: map[ledger.TaskID]bool{}}
+		branchOf: map[ledger.TaskID]ledger.TaskID{}, rewound: map[ledger.TaskID]bool{}, detached: map[ledger.TaskID]bool{},
+		resume: map[ledger.TaskID]bool{}, restart: map[ledger.TaskID]bool{}}
 	for queue := []*candidate{{childRow: childRow{ID: id}}}; len(queue) > 0; queue = queue[1:] {
 		rows, at, err := s.childrenOf(ctx, queue[0].ID)
 		if isGone(err) {
@@ -131,6 +139,9 @@ func (s *Service) poolOf(ctx context.Context, id ledger.TaskID, summary *readRes
 			continue
 		}
 		if err != nil {
+			return nil, err
+		}
+		if err := s.followRetry(ctx, p, queue[0], &at); err != nil {
 			return nil, err
 		}
 		next, err := p.add(queue[0], rows, &at)
@@ -146,7 +157,33 @@ func (s *Service) poolOf(ctx context.Context, id ledger.TaskID, summary *readRes
 	return p, nil
 }
 
-// indexWithoutKeys also lists the effects that have keys under their requests without them.
+// followRetry extends a retry to the failed children of a task in the pool, in case a new task replaces that one. It
+// waits for a cancelled task's rollback, because its effects are about to be undone.
+func (s *Service) followRetry(ctx context.Context, p *pool, c *candidate, at *readResponse) error {
+	if !p.rewound[c.branch] {
+		return nil
+	}
+	cancelling := !at.Finished && at.Undos > 0 && !c.Detached && at.Parent == c.parent && c.Open
+	if at.State == "rolling_back" && c.Open || cancelling {
+		if _, claimed, err := s.claimOn(ctx, p, c.branch); err != nil || claimed != nil {
+			return err
+		}
+		return problem.StepUnreached.Errorf("task %s of an earlier run is being rolled back", c.ID)
+	}
+	if !p.resume[c.ID] || !at.Finished || at.Seq == 0 {
+		return nil
+	}
+	plan, err := s.tasks.RetryPlan(ctx, c.ID)
+	for _, id := range plan.Children {
+		p.resume[id] = true
+	}
+	return err
+}
+
+// keyRequest identifies an effect by its key alone.
+func keyRequest(action, target, key string) string { return action + "\x00" + target + "\x00" + key }
+
+// indexWithoutKeys also lists the effects that have keys under their requests without them, and under their keys alone.
 func (s *Service) indexWithoutKeys(ctx context.Context, p *pool) error {
 	for _, list := range p.below {
 		for _, c := range list {
@@ -156,6 +193,10 @@ func (s *Service) indexWithoutKeys(ctx context.Context, p *pool) error {
 			}
 			if request := requestDigest(t.Action, t.Target, "", t.Input); err == nil && request != [32]byte(c.Request) {
 				p.byRequest[string(request[:])] = append(p.byRequest[string(request[:])], c)
+			}
+			if key := givenKey(&t); key != "" && !stopped(&t) && s.protocol3() {
+				key = keyRequest(t.Action, t.Target, key)
+				p.byRequest[key] = append(p.byRequest[key], c)
 			}
 		}
 	}
@@ -172,6 +213,7 @@ func (p *pool) matching(request [32]byte, t *api.TaskSpec) []*candidate {
 				list = append(list, c)
 			}
 		}
+		list = append(list, p.byRequest[keyRequest(t.Action, t.Target, t.IdempotencyKey)]...)
 	}
 	return list
 }
@@ -216,6 +258,8 @@ func (p *pool) add(parent *candidate, rows []childRow, at *readResponse) (next [
 			c.branch = c.ID
 			p.rewound[c.ID] = p.rewound[c.ID] || c.Rewound
 			p.detached[c.ID] = c.Detached
+			p.resume[c.ID] = p.resume[c.ID] || c.Resume
+			p.restart[c.ID] = p.restart[c.ID] || c.Restart
 		} else {
 			c.generation = parent.generation + at.Continuations
 		}

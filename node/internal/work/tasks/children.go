@@ -21,6 +21,8 @@ type Child struct {
 	Error     *api.Error
 	Effect    bool // it is exactly_once
 	Cancelled bool // the state of Existing
+
+	RolledBack ledger.TaskID // the task that has its key, whatever its request, if that task is rolled back
 }
 
 // Rejected reports whether the child was permanently rejected, by a rule or because its key belongs to another request.
@@ -75,6 +77,9 @@ func (n *Tasks) submitChildrenOnce(ctx context.Context, specs []api.TaskSpec, sa
 		compareFirst: true,
 		verdict: func(i int, c ledger.Command, a route.CommandResult) api.SubmitVerdict {
 			v := n.existingChild(ctx, c, a)
+			if a.Outcome.State == ledger.StateRolledBack {
+				children[i].RolledBack = a.Outcome.ID
+			}
 			if v.Error == nil {
 				children[i].Existing, children[i].Cancelled = a.Outcome.ID, a.Outcome.State == ledger.StateCancelled
 			}
@@ -91,6 +96,28 @@ func (n *Tasks) submitChildrenOnce(ctx context.Context, specs []api.TaskSpec, sa
 		},
 	})
 	return malformed, err
+}
+
+// CheckUndo returns the command of an undo task of parent, if the checks and rules for a child admit it. Like every hook,
+// the task is exempt from quotas, and the rules' decision is recorded before its lease.
+func (n *Tasks) CheckUndo(ctx context.Context, parent ledger.TaskID, s api.TaskSpec, salted bool) (ledger.Command, error) {
+	b, err := n.newBuilder(ctx, 1, "children")
+	if err != nil {
+		return nil, err
+	}
+	b.owners = n.ownersOf(ctx, nil) // no task is created yet
+	b.child, b.salted, b.keyless = true, salted, parent.Shard()
+	c, ruled, e := n.checkedCommand(ctx, &b, new(ledger.Submit), &s, 0, nil)
+	if e == nil {
+		return c, nil
+	}
+	if ruled != nil {
+		ruled.ID = parent
+		if a := n.Do(ctx, parent.Shard(), []ledger.Command{ruled})[0]; a.Err != nil {
+			return nil, a.Err
+		}
+	}
+	return nil, e
 }
 
 // mayRepeat reports whether the key of a child that failed a check with e may belong to a stored task.

@@ -30,6 +30,9 @@ func (n *Tasks) Fork(ctx context.Context, id string, r api.ForkRequest) (api.Tas
 		return api.Task{}, problem.InvalidStep.Errorf("task %s is an effect, a declared action or a hook, which cannot be forked", id).
 			WithHint("fork the task that called it, or submit a new task")
 	}
+	if err := n.checkChoice(ctx, source, RetryChoice{FromStep: r.FromStep, Force: r.Force}); err != nil {
+		return api.Task{}, err
+	}
 	s := requestOf(&t)
 	if t.ReadyAt == nil { // it has never passed its dependencies
 		s.After, s.OnDependencyFailure = t.After, t.OnDependencyFailure

@@ -42,7 +42,7 @@ type ReasonBody struct {
 // RetryBody is the body of a retry.
 type RetryBody struct {
 	ReasonBody
-	FromStep string `json:"from_step,omitempty" doc:"Also run this step and all later ones again. Effects and received signals are kept"`
+	RetryChoice
 }
 
 // FollowInput requests a task. The request waits until the task differs from Seen.
@@ -85,10 +85,12 @@ var (
 		ops.Submit, ops.IntoFleet("Body.FleetID"), ops.WithID(sessions.CancelSession))
 	EraseOp = ops.Declare(Ops, "erase", "POST /v1/tasks/{id}/erase", "Permanently erase the text of a finished task and its children, with their logs, messages and reasons. Nodes remove it from their files within ten minutes.",
 		ops.Operate, ops.Of("ID", erasable), withReason((*Tasks).Erase))
-	_ = ops.Declare(Ops, "retry", "POST /v1/tasks/{id}/retry", "Retry a failed, cancelled or timed-out task, or wake a suspended one. The failed steps that ended it run again, with the steps computed from them.",
+	_ = ops.Declare(Ops, "retry", "POST /v1/tasks/{id}/retry", "Retry a task that has ended without completing, with its workflow, or wake a suspended one. The failed steps and children that ended it run again, and so does the work that was undone.",
 		ops.Submit, ops.OfTask("ID"), ops.WithID(func(n *Tasks, ctx context.Context, id string, b RetryBody) (api.Task, error) {
-			return n.RetryFrom(ops.As(ctx, b.By), id, b.FromStep)
+			return n.Retry(ops.As(ctx, b.By), id, b.RetryChoice)
 		}))
+	_ = ops.Declare(Ops, "dismiss", "POST /v1/tasks/{id}/dismiss", "Take a task off the list of dead letters. Its state is unchanged.",
+		ops.Submit, ops.OfTask("ID"), withReason((*Tasks).Dismiss))
 	_ = ops.Declare(Ops, "task_log", "GET /v1/tasks/{id}/logs", "Get a task's log output. To follow it, set ?wait= and pass the previous response's next value as ?after=. The last 64 KiB per task are kept in memory for up to a day.",
 		ops.View, ops.OfTask("ID"), func(n *Tasks, ctx context.Context, in logInput) (api.TaskLog, error) {
 			return n.Log(ctx, in.ID, in.After, in.Wait)

@@ -88,7 +88,7 @@ func (n *Tasks) withinQuota(ctx context.Context, id ledger.TaskID, retry func() 
 	if err != nil {
 		return api.Task{}, err
 	}
-	if !n.Quotas.Limits(t.FleetID) || t.State != "failed" && t.State != "cancelled" && t.State != "timed_out" {
+	if !n.Quotas.Limits(t.FleetID) || t.CompletedAt == nil || t.State == "completed" {
 		return retry() // the ledger rejects a retry in any other state
 	}
 	size := retryOverhead + len(t.FleetID) + len(t.Action) + len(t.Target) + len(t.Description) + len(t.IdempotencyKey) + len(t.SessionID) + len(t.Affinity) +

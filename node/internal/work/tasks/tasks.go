@@ -110,37 +110,6 @@ func (n *Tasks) Cancel(ctx context.Context, id, reason string) (api.Task, error)
 	return n.change(ctx, tid, &ledger.Cancel{ID: tid, By: by, Reason: spec.SanitizeText(reason)})
 }
 
-// Retry requeues a task that finished without completing, and resets its attempts.
-func (n *Tasks) Retry(ctx context.Context, id string) (api.Task, error) {
-	return n.RetryFrom(ctx, id, "")
-}
-
-// RetryFrom is like Retry. If step is not empty, that step and the later ones run again.
-func (n *Tasks) RetryFrom(ctx context.Context, id, step string) (api.Task, error) {
-	tid, by, err := n.taskAndCaller(ctx, id)
-	if err != nil {
-		return api.Task{}, err
-	}
-	if err := n.mayRetry(ctx, tid); err != nil {
-		return api.Task{}, err
-	}
-	var c ledger.Command = &ledger.Retry{ID: tid, By: by}
-	if step != "" {
-		if err := n.RequireFormat(ctx, ledger.Format3, "from_step"); err != nil {
-			return api.Task{}, err
-		}
-		c = &ledger.RetryFrom{Retry: ledger.Retry{ID: tid, By: by}, Step: step}
-	}
-	t, err := n.withinQuota(ctx, tid, func() (api.Task, error) { return n.change(ctx, tid, c) })
-	if e := problem.FromOrNil(err); e != nil && e.Code == "bad_state" && slices.Contains([]string{"failed", "cancelled", "timed_out"}, e.State) {
-		e.Detail += ": it was erased, its rollback failed, or it belongs to a rollback or check that is over"
-		return t, e.WithHint("submit a new task, or resolve a failed rollback with `quorate task resolve`")
-	} else if e != nil && e.Code == "bad_state" && e.State == "completed" {
-		return t, e.WithHint("a result is final; run a copy with `quorate task fork %s --from-step NAME`", id)
-	}
-	return t, err
-}
-
 // listRequest requests a page of tasks from a shard's leader.
 type listRequest struct {
 	Shard  uint32         `json:"shard"`
@@ -214,6 +183,12 @@ func (n *Tasks) list(ctx context.Context, f api.TaskFilter, hidden []string) (ap
 		}
 		f.States[i] = state.String()
 	}
+	if f.DeadLetters && len(f.States) == 0 {
+		f.States = []string{"failed", "timed_out"} // an older leader ignores the filter, and these are its dead letters
+		if n.FormatOf(spec.ControlShard) >= ledger.Format5 {
+			f.States = append(f.States, "rolled_back")
+		}
+	}
 	if f.ParentTaskID != "" {
 		parent, err := ledger.ParseTaskID(f.ParentTaskID)
 		if err != nil {
@@ -286,6 +261,9 @@ func (n *Tasks) queryOf(shard uint32, f *api.TaskFilter) ledger.Query {
 
 // Matches reports whether a rendered task passes the state, agent, parent and time conditions of f.
 func Matches(f *api.TaskFilter, t *api.Task) bool {
+	if f.DeadLetters && !t.DeadLetter {
+		return false
+	}
 	return (len(f.States) == 0 || slices.Contains(f.States, t.State)) && (f.AgentID == "" || t.AgentID == f.AgentID) &&
 		(f.ParentTaskID == "" || t.ParentTaskID == f.ParentTaskID) && (f.Before.IsZero() || t.CreatedAt.Before(f.Before))
 }
@@ -445,6 +423,7 @@ func (n *Tasks) registerHandlers() {
 	n.OnNotice(route.NotifyOutput, n.outputGrew)
 	route.Handle(n.Router, route.MethodDerived, n.derivedHere)
 	route.Handle(n.Router, route.MethodMatchesKey, n.compareLocal)
+	route.Handle(n.Router, route.MethodRetryPlan, n.retryPlanHere)
 	route.Handle(n.Router, route.MethodRetention, n.retentionsHere)
 	route.Handle(n.Router, route.MethodRelatedTasks, n.relatedLocal)
 }

@@ -238,8 +238,10 @@ func (n *Tasks) steps(ctx context.Context, fleet, session string) (steps []ledge
 	return steps, fixed, nil
 }
 
-// undoable reports whether a task declares a rollback.
-func undoable(t *api.Task) bool { return len(t.Rollback) > 0 && string(t.Rollback) != "null" }
+// undoable reports whether a task declares a rollback or has undo steps.
+func undoable(t *api.Task) bool {
+	return t.Undos > 0 || len(t.Rollback) > 0 && string(t.Rollback) != "null"
+}
 
 // newestSteps truncates steps to the maximum that one saga can hold. If it drops any, the result part is a
 // note to put before the saga's description. A further rollback undoes the dropped steps.
@@ -317,7 +319,7 @@ func renderCheckpoint(s *ledger.Saved) *api.Checkpoint {
 // adds those fields too.
 func renderTxn(out *api.Task, t *ledger.Task) {
 	out.RequestDigest, out.Erased = hex.EncodeToString(t.RequestHash[:]), t.Erased
-	out.Pruned = t.Pruned
+	out.Pruned, out.DeadLetter = t.Pruned, t.DeadLetter()
 	renderSteps(out, &t.Steps)
 	x := t.Txn
 	if x == nil {

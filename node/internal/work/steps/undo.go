@@ -1,0 +1,107 @@
+package steps
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/tasks"
+)
+
+// undoRetries is the default for an undo task, which often meets the outage that has failed its workflow. It lasts
+// about a quarter of an hour.
+const undoRetries = 20
+
+func isUndo(n ledger.NewStep) bool { return n.Kind == ledger.StepUndo }
+
+// admitUndos applies the cluster's policy to the tasks of the undo steps of c, and stores each in its step.
+func (s *Service) admitUndos(ctx context.Context, c *ledger.SaveSteps, asked []api.StepRequest) error {
+	if !slices.ContainsFunc(c.Steps, isUndo) {
+		return nil
+	}
+	have, err := s.read(ctx, readRequest{ID: c.ID, Names: namesOf(c), NoValues: true, Inherited: true})
+	if err != nil {
+		return err
+	}
+	for i := range c.Steps {
+		if !isUndo(c.Steps[i]) {
+			continue
+		}
+		s.tasks.ApplyDeclaration(have.Fleet, asked[i].Task)
+		t, e := childSpec(c.ID, &asked[i], "", &have)
+		if e != nil {
+			return e
+		}
+		var policy api.RetryPolicy
+		if t.RetryPolicy != nil {
+			policy = *t.RetryPolicy
+		}
+		if policy.MaxRetries == nil {
+			policy.MaxRetries = new(undoRetries)
+		}
+		t.RetryPolicy = &policy
+		task, err := s.tasks.CheckUndo(ctx, c.ID, t, have.Salted)
+		if err != nil {
+			return inStep(c.Steps[i].Name, err)
+		}
+		c.Steps[i].Value = task.Append(nil)
+	}
+	return nil
+}
+
+// inStep adds the name of a step to an error.
+func inStep(name string, err error) *api.Error {
+	e := *problem.From(err)
+	e.Detail = fmt.Sprintf("step %.80q: %s", name, e.Detail)
+	return &e
+}
+
+// undone reports whether a rollback of steps has reached a task, which may have been evicted since.
+func (s *Service) undone(ctx context.Context, id ledger.TaskID) (bool, error) {
+	if !s.protocol3() {
+		return false, nil
+	}
+	t, err := s.tasks.Task(spec.WithTombstones(ctx), id.String(), 0)
+	if isGone(err) {
+		return false, nil
+	}
+	return t.UndoCause != "", err
+}
+
+// keyRounds finds the keys of children whose earlier tasks were undone: KEY~2, then KEY~3 and so on. Every caller
+// with that key arrives at the same one, so the work is repeated once.
+type keyRounds map[int]keyRound
+
+type keyRound struct {
+	key     string
+	retries int
+}
+
+// advanceKeys gives the next key to each child that was found undone, and reports whether there was one.
+func (s *Service) advanceKeys(ctx context.Context, rounds keyRounds, specs []api.TaskSpec, children []tasks.Child) (advanced bool, _ error) {
+	for i, child := range children {
+		if child.RolledBack.IsZero() {
+			continue
+		}
+		undone, err := s.undone(ctx, child.RolledBack)
+		if err != nil {
+			return false, err
+		}
+		if !undone {
+			continue
+		}
+		r, found := rounds[i]
+		if !found {
+			r.key = specs[i].IdempotencyKey
+		}
+		r.retries++
+		rounds[i] = r
+		specs[i].IdempotencyKey = fmt.Sprintf("%s~%d", r.key, r.retries+1)
+		advanced = true
+	}
+	return advanced, nil
+}

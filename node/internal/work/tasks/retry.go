@@ -1,0 +1,243 @@
+package tasks
+
+// Users run workflows, but failures belong to single tasks. Retrying one of them alone can pay twice, or complete an order
+// that was refunded. Since format 5, a retry therefore reads the ledger's plans along the tree first:
+//
+//   - Upwards: a child is retried only if its failure ended each of its ancestors, and the topmost one is retried with it.
+//   - Downwards: no failed child that the retry covers may have gone on after its own failure.
+//
+// Each run then retries its failed children when it reaches them; see package steps.
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// maxNamedSteps limits the steps that a refusal lists.
+const maxNamedSteps = 10
+
+// RetryChoice is a caller's explicit decision about a retry.
+type RetryChoice struct {
+	FromStep string `json:"from_step,omitempty" doc:"Also run this step and all later ones again. Effects and received signals are kept"`
+	Force    bool   `json:"force,omitempty" doc:"Retry a failure although its workflow has gone past it"`
+}
+
+// Retry requeues a task that finished without completing, with the workflow that its failure has ended.
+func (n *Tasks) Retry(ctx context.Context, id string, choice RetryChoice) (api.Task, error) {
+	tid, by, err := n.taskAndCaller(ctx, id)
+	if err != nil {
+		return api.Task{}, err
+	}
+	retry := ledger.Retry{ID: tid, By: by}
+	if n.FormatOf(spec.ControlShard) < ledger.Format5 {
+		return n.retryAlone(ctx, retry, choice.FromStep)
+	}
+	t, err := n.readTask(ctx, tid)
+	if err != nil {
+		return t, err
+	}
+	if t.RollbackFailed && t.UndoCause != "" && choice.FromStep == "" {
+		return n.retryUndo(ctx, &t, by)
+	}
+	if t.CompletedAt == nil || t.State == "completed" || t.Role != "" {
+		return n.retryAlone(ctx, retry, choice.FromStep)
+	}
+	if err := n.checkChoice(ctx, tid, choice); err != nil {
+		return api.Task{}, err
+	}
+	return n.retryWithWorkflow(ctx, &t, retry, choice)
+}
+
+// retryUndo continues a workflow's failed rollback.
+func (n *Tasks) retryUndo(ctx context.Context, t *api.Task, by string) (api.Task, error) {
+	id, err := n.TaskID(t.RollbackTaskID)
+	if err != nil {
+		return api.Task{}, err
+	}
+	return n.retryAlone(ctx, ledger.Retry{ID: id, By: by}, "")
+}
+
+func (n *Tasks) retryWithWorkflow(ctx context.Context, t *api.Task, retry ledger.Retry, choice RetryChoice) (api.Task, error) {
+	w, err := n.workflowOf(ctx, *t, retry.ID)
+	switch {
+	case err != nil:
+		return api.Task{}, err
+	case w.passedBy != "" && !choice.Force:
+		return api.Task{}, problem.FailureHandled.TaskErrorf(t.TaskID, "workflow %s has gone past the failure of task %s, or no longer needs the task", w.passedBy, t.TaskID).
+			WithHint("see `quorate task why %s`; only if no other step has replaced this task, run it alone with --force", w.passedBy)
+	case w.passedBy != "", w.root == retry.ID:
+		return n.retryAlone(ctx, retry, choice.FromStep)
+	case w.retrying:
+		return *t, nil
+	}
+	if err := n.checkChoice(ctx, w.root, choice); err != nil {
+		return api.Task{}, err
+	}
+	if w.rolledBack && choice.FromStep != "" {
+		return api.Task{}, problem.RetryNeedsChoice.TaskErrorf(t.TaskID, "the work before task %s was undone, so it cannot run from one of its own steps", t.TaskID).
+			WithHint("run `quorate task retry %s`", w.root)
+	}
+	if !w.rolledBack { // otherwise it must wait for the steps before it
+		if *t, err = n.retryAlone(ctx, retry, choice.FromStep); err != nil {
+			return api.Task{}, err
+		}
+	}
+	root, err := n.commitRetry(ctx, w.root, &ledger.RetryForChild{Retry: ledger.Retry{ID: w.root, By: retry.By}})
+	if err != nil || w.rolledBack {
+		return root, err
+	}
+	return *t, nil
+}
+
+// workflow describes the ancestors of a failed task.
+type workflow struct {
+	root       ledger.TaskID // the topmost task that the failure has ended, or the task itself
+	rolledBack bool          // an ancestor has undone its steps
+	retrying   bool          // root is running again, and will retry the task
+	passedBy   string        // the ancestor that has gone past the failure
+}
+
+func (n *Tasks) workflowOf(ctx context.Context, t api.Task, id ledger.TaskID) (workflow, error) {
+	w := workflow{root: id}
+	for t.CreatedByStep && !w.retrying {
+		parent, err := n.TaskID(t.ParentTaskID)
+		if err != nil {
+			return w, err
+		}
+		own, err := n.RetryPlan(ctx, w.root)
+		if err != nil {
+			return w, err
+		}
+		plan, err := n.RetryPlan(ctx, parent)
+		if err != nil || !own.Awaited && !slices.Contains(plan.Attached, w.root) {
+			return w, err
+		}
+		if !slices.Contains(plan.Children, w.root) && !slices.Contains(plan.Pending, w.root) {
+			w.passedBy = t.ParentTaskID
+			return w, nil
+		}
+		if t, err = n.readTask(ctx, parent); err != nil {
+			return w, err
+		}
+		if !t.CreatedByStep && (t.State == "cancelled" || t.UndoCause == "cancelled") { // only its own retry takes that back
+			w.passedBy = t.TaskID
+			return w, nil
+		}
+		w.root = parent
+		w.retrying = t.CompletedAt == nil
+		w.rolledBack = w.rolledBack || t.UndoCause != "" || !slices.Contains(plan.Children, id)
+		id = parent
+	}
+	return w, nil
+}
+
+// checkChoice rejects a retry or fork without a choice, if the task or a failed child of it needs one.
+func (n *Tasks) checkChoice(ctx context.Context, id ledger.TaskID, choice RetryChoice) error {
+	if choice != (RetryChoice{}) || n.FormatOf(spec.ControlShard) < ledger.Format5 {
+		return nil
+	}
+	seen := map[ledger.TaskID]bool{id: true}
+	for queue := []ledger.TaskID{id}; len(queue) > 0; queue = queue[1:] {
+		plan, err := n.RetryPlan(ctx, queue[0])
+		if err != nil {
+			return err
+		}
+		if e := choiceFor(queue[0].String(), &plan); e != nil {
+			return e
+		}
+		for _, child := range plan.Children {
+			if !seen[child] {
+				seen[child] = true
+				queue = append(queue, child)
+			}
+		}
+	}
+	return nil
+}
+
+// choiceFor returns the error that asks for a choice about a task's retry, or nil if it needs none.
+func choiceFor(id string, p *ledger.RetryPlan) *api.Error {
+	const ifUndone = "submit the work again with new keys"
+	switch {
+	case !p.Retryable:
+		return nil
+	case len(p.Later) > 0:
+		names := strings.Join(p.Later[:min(len(p.Later), maxNamedSteps)], ", ")
+		if len(p.Later) > maxNamedSteps {
+			names += fmt.Sprintf(" and %d more", len(p.Later)-maxNamedSteps)
+		}
+		e := problem.RetryNeedsChoice.TaskErrorf(id, "after step %q of task %s had failed, these steps ran: %s", p.Failure, id, names)
+		if p.Kept {
+			return e.WithHint("if they undid earlier work, %s; otherwise `quorate task retry %s --force` keeps all steps, and --from-step %q repeats the failed one", ifUndone, id, p.Failure)
+		}
+		return e.WithHint("if they undid earlier work, %s; if that work still stands, run `quorate task retry %s --force`", ifUndone, id)
+	case p.Unbound != "":
+		return problem.RetryNeedsChoice.TaskErrorf(id, "undo step %q of task %s names no saved step, so the ledger cannot tell what it undid", p.Unbound, id).
+			WithHint("if it names a step that had not finished, run `quorate task retry %s --force`; otherwise %s", id, ifUndone)
+	}
+	return nil
+}
+
+// RetryPlan reads the plan of a task's retry. It needs ledger format 5.
+func (n *Tasks) RetryPlan(ctx context.Context, id ledger.TaskID) (ledger.RetryPlan, error) {
+	return route.OnLeader(ctx, n.Router, id.Shard(), route.MethodRetryPlan, id, n.retryPlanHere)
+}
+
+func (n *Tasks) retryPlanHere(ctx context.Context, id ledger.TaskID) (plan ledger.RetryPlan, err error) {
+	m, err := n.CurrentShard(ctx, id.Shard())
+	if err != nil {
+		return plan, err
+	}
+	m.View(func(t *ledger.Tasks) { plan, err = t.RetryPlan(id) })
+	if err != nil {
+		return plan, problem.Internal(err)
+	}
+	return plan, nil
+}
+
+// retryAlone retries one task. If step is not empty, that step and the later ones run again.
+func (n *Tasks) retryAlone(ctx context.Context, c ledger.Retry, step string) (api.Task, error) {
+	if step == "" {
+		return n.commitRetry(ctx, c.ID, &c)
+	}
+	if err := n.RequireFormat(ctx, ledger.Format3, "from_step"); err != nil {
+		return api.Task{}, err
+	}
+	return n.commitRetry(ctx, c.ID, &ledger.RetryFrom{Retry: c, Step: step})
+}
+
+func (n *Tasks) commitRetry(ctx context.Context, id ledger.TaskID, c ledger.Command) (api.Task, error) {
+	if err := n.mayRetry(ctx, id); err != nil {
+		return api.Task{}, err
+	}
+	t, err := n.withinQuota(ctx, id, func() (api.Task, error) { return n.change(ctx, id, c) })
+	switch e := problem.FromOrNil(err); {
+	case e == nil || e.Code != "bad_state":
+	case slices.Contains([]string{"failed", "cancelled", "timed_out"}, e.State):
+		e.Detail += ": it was erased, its rollback failed, or it belongs to a rollback or check that is over"
+		return t, e.WithHint("submit a new task, or resolve a failed rollback with `quorate task resolve`")
+	case e.State == "completed":
+		return t, e.WithHint("a result is final; run a copy with `quorate task fork %s --from-step NAME`", id)
+	}
+	return t, err
+}
+
+// Dismiss takes a task off the list of dead letters.
+func (n *Tasks) Dismiss(ctx context.Context, id, reason string) (api.Task, error) {
+	tid, by, err := n.taskAndCaller(ctx, id)
+	if err == nil {
+		err = n.RequireFormat(ctx, ledger.Format5, "dismissing a dead letter")
+	}
+	if err != nil {
+		return api.Task{}, err
+	}
+	return n.change(ctx, tid, &ledger.Dismiss{ID: tid, By: by, Reason: spec.SanitizeText(reason)})
+}
