@@ -95,7 +95,7 @@ type StepNotes struct {
 
 	// Since format 5, and only in a [SaveSteps].
 	Code     string   // see [Recovery]
-	Uncaught []string // the failed steps that end the attempt
+	Uncaught []string // the failed steps that end the attempt, and the steps that ran beside them
 }
 
 // Empty reports whether the notes say nothing.

@@ -147,7 +147,7 @@ func (w *rewind) sweep(function string) {
 	}
 	for _, s := range list {
 		switch {
-		case w.began(s) >= cut:
+		case w.began(s) >= cut && !w.uncaught[mapOf(s.Name)]:
 			w.dropAll(s)
 			if s.isWork() {
 				w.later = append(w.later, s)

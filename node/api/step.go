@@ -115,7 +115,7 @@ type StepsRequest struct {
 	Withdrawn  []string `json:"withdrawn,omitempty" doc:"The signals and questions that the handler no longer waits for. Step protocol 2"`
 	Replaying  bool     `json:"replaying,omitempty" doc:"This run has not reached the last step of the earlier runs. A new effect without a key is then rejected if a finished step or a child has called an identical one. Step protocol 2"`
 
-	Uncaught []string `json:"uncaught,omitempty" doc:"Up to 256 failed steps whose errors end this attempt. Send it before the settlement. Step protocol 3"`
+	Uncaught []string `json:"uncaught,omitempty" doc:"Up to 256 names: the failed steps whose errors end this attempt, and the steps that began before the handler received them. Send it before the settlement. Step protocol 3"`
 	Code     string   `json:"code,omitempty" doc:"Up to 32 bytes that identify the worker's code, if the task's listing has another value. Step protocol 3"`
 }
 
