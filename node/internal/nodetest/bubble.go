@@ -29,8 +29,8 @@ func Bubble(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	// Package peer and Pebble keep channels in global pools, and a channel must
 	// not cross a bubble's boundary. So no other test may run meanwhile.
-	t.Setenv("NODETEST", "1")                       // panics in a parallel test
-	cryptotest.SetGlobalRandom(t, testseed.Value()) // election timeouts, node IDs and generated keys
+	t.Setenv("NODETEST", "1")                  // panics in a parallel test
+	cryptotest.SetGlobalRandom(t, nextSeed(t)) // election timeouts, node IDs and generated keys
 	emptyPools()
 	defer emptyPools()
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // trades memory for a tenth of the CPU time
@@ -45,6 +45,16 @@ func Bubble(t *testing.T, test func(*testing.T)) {
 		t.Cleanup(func() { time.Sleep(drainTime) })
 		test(t)
 	})
+}
+
+// bubbles counts the bubbles of each test. They never run in parallel.
+var bubbles = map[*testing.T]uint64{}
+
+// nextSeed returns another seed for each bubble of a test, so that its clusters differ.
+func nextSeed(t *testing.T) uint64 {
+	t.Cleanup(func() { delete(bubbles, t) })
+	bubbles[t]++
+	return testseed.Value() + bubbles[t] - 1
 }
 
 // emptyPools clears every sync.Pool, which takes two collections.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/contain"
 )
 
 const (
@@ -91,6 +92,9 @@ var attemptCases = map[string]struct {
 func TestAttemptOutcomes(t *testing.T) {
 	for name, x := range attemptCases {
 		t.Run(name, func(t *testing.T) {
+			if name == "panic" {
+				contain.Expect(t)
+			}
 			synctest.Test(t, func(t *testing.T) {
 				m := &mockAgent{down: x.down, scripts: map[string]string{"SendMessage": x.send, "ListTasks": x.list, "GetTask": x.get}}
 				c := newMockCluster(x.spec)
