@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // Submit submits tasks and returns one verdict per task, in order.
