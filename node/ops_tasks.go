@@ -46,7 +46,7 @@ func (n *Node) Erase(ctx context.Context, id, by, reason string) (api.Task, erro
 
 // Retry requeues a task that finished without completing.
 func (n *Node) Retry(ctx context.Context, id, by string) (api.Task, error) {
-	return on(n, func(c *core) (api.Task, error) { return c.tasks.Retry(as(ctx, by), id) })
+	return on(n, func(c *core) (api.Task, error) { return c.tasks.Retry(as(ctx, by), id, tasks.RetryChoice{}) })
 }
 
 // Declare records intents for actions that the declaring agents perform themselves.
