@@ -58,8 +58,8 @@ export class Journal {
   readonly failures = new Failures(this.history);
   /** 2 after the first retry of a rollback, then 3 and so on. */
   readonly round: number;
-  /** The names that the handler has passed to t.undo outside any step. */
-  readonly undoTargets: string[] = [];
+  /** The undo step of each name that the handler has passed to t.undo outside any step. */
+  readonly undoTargets = new Map<string, string>();
   /** Resolves when the saves that must precede new work have ended. */
   barrier?: Promise<unknown>;
   private readonly steps = this.history.steps;

@@ -83,7 +83,8 @@ export function retry(task: MemoryTask, fromStep?: string): void {
   const starts = [...undone.filter((step) => step.kind !== "undo" || step.task_id), ...(fromStep ? task.within(fromStep) : [])];
   const rewound = starts.length > 0 ? all.slice(all.findIndex((step) => starts.includes(step))) : [];
   const cancelled = all.filter((step) => task.childOf(step)?.released);
-  const dropped = [...new Set([...failures, ...later, ...undone, ...rewound, ...cancelled])];
+  const handled = task.uncaught.length === 0 && later.length > 0 && !task.isEffect;
+  const dropped = [...new Set([...(handled ? [] : [...failures, ...later]), ...undone, ...rewound, ...cancelled])];
   for (const step of dropped) {
     const child = task.childOf(step);
     if (child?.finished) child.resumes = child.state !== "completed" || step.undone === true;

@@ -6,6 +6,9 @@ import type { Step } from "./step-types.js";
 const undoRetries = 20;
 
 const withoutRepeat = (name: string): string => name.replace(/~\d+$/, "");
+const undoneName = (name: string): string => withoutRepeat(name).replace(/!undo$/, "");
+const callOf = (step: Step): string => step.name.replace(/\/\d+$/, "");
+const scopeOf = (name: string): string => name.replace(/\/?[^/]*$/, "");
 
 /** Returns the newest undo step that has not run. Those of a completed child count in the child's place. */
 export function nextUndo(task: MemoryTask): { task: MemoryTask; step: Step } | undefined {
@@ -20,7 +23,7 @@ export function nextUndo(task: MemoryTask): { task: MemoryTask; step: Step } | u
 
 /** Returns the call that an undo step names: the latest one without an undo step, or else the next one. */
 function targetOf(task: MemoryTask, undo: Step): string | undefined {
-  const base = withoutRepeat(undo.name).replace(/!undo$/, "");
+  const base = undoneName(undo.name);
   const seen = new Set<string>();
   const free: string[] = [];
   const waiting: Step[] = [];
@@ -37,7 +40,27 @@ function targetOf(task: MemoryTask, undo: Step): string | undefined {
       if (!earlier && task.steps.get(call)?.state !== "failed") free.push(call);
     }
   }
-  return undefined;
+  return seen.size === 0 ? callBefore(task, undo) : undefined;
+}
+
+/** An undo step that names no call belongs to the one before it, if the run has gone on. */
+function callBefore(task: MemoryTask, undo: Step): string | undefined {
+  const scope = task.ordered.filter((step) => scopeOf(callOf(step)) === scopeOf(undo.name));
+  const before: Step | undefined = scope[scope.indexOf(undo) - 1];
+  const next: Step | undefined = scope[scope.indexOf(undo) + 1];
+  const wentOn = next ? next.kind !== "undo" : task.outcome.verdict === "fail" || task.steps.has(scopeOf(undo.name));
+  const isWork = before?.state === "done" && ["value", "child"].includes(before.kind);
+  return wentOn && isWork ? callOf(before) : undefined;
+}
+
+/** Frees the name of an undo step whose function runs again with another input. The earlier undo task still runs. */
+export function retireUndo(task: MemoryTask, name: string, fingerprint?: string): void {
+  const saved = task.steps.get(name);
+  const isRepeated = scopeOf(name) !== "" && !task.steps.has(undoneName(name));
+  if (!saved || saved.fingerprint === fingerprint || !isRepeated) return;
+  const retired = `${scopeOf(name)}/!${saved.seq}!undo`;
+  task.delete(name);
+  task.change(retired, { ...saved, name: retired });
 }
 
 function didNotHappen(task: MemoryTask, step: Step | undefined): boolean {

@@ -9,7 +9,7 @@ import { QuorateError } from "./errors.js";
 import { questionIdentity } from "./identity.js";
 import type { StepPage } from "./journal.js";
 import { repeatUncaught, retry } from "./memory-retry.js";
-import { nextUndo } from "./memory-undo.js";
+import { nextUndo, retireUndo } from "./memory-undo.js";
 import type { Settlement } from "./outcome.js";
 import type { Step } from "./step-types.js";
 
@@ -277,6 +277,7 @@ export class MemoryCluster extends Cluster {
       const asked = task.steps.get(name)?.question;
       if (asked && questionIdentity(asked) !== questionIdentity(request.question ?? asked)) throw rejection("step_differs", `step "${name}" was saved for another question`);
       if (kind === "undo" && task.undoStep) throw rejection("invalid_step", "an undo task cannot have undo steps");
+      if (kind === "undo") retireUndo(task, name, request.fingerprint);
       if (!task.steps.has(name)) this.add(task, name, { ...request, kind, state, due_at: due });
       if (kind === "signal") task.mark(name, { unread: false, due_at: due });
       if (request.task && kind === "child") this.attach(task, request, request.task);

@@ -273,7 +273,7 @@ async function saveUndo(frame: Frame, name: string, task: unknown, input: unknow
   if (attempt.isEffect) throw journal.fail("invalid_step: t.undo cannot be called in an effect; call it in the workflow that calls the effect");
   const child = childOf(frame, name, task, input, { deadline: undefined }); // a declared deadline would count from now
   const step = frame.claimUndo(name, child.fingerprint);
-  if (!frame.parent) journal.undoTargets.push(name);
+  if (!frame.parent) journal.undoTargets.set(name, step);
   await journal.ready();
   const kept = journal.kept(step, "undo");
   if (kept?.fingerprint === child.fingerprint && !kept.unreached) return kept;
@@ -289,10 +289,15 @@ async function saveUndo(frame: Frame, name: string, task: unknown, input: unknow
   }
 }
 
+/** An undo step that names no step belongs to the one before it, but only if another step follows. */
 export function warnOfUnmatchedUndos({ undoTargets, history, attempt }: Journal): void {
-  const name = undoTargets.find((target) => !history.has(target));
-  if (name === undefined) return;
-  attempt.cluster.warn(`task ${attempt.lease.task_id} calls t.undo("${name}"), but has no step of that name, so a retry after a rollback would need --from-step`);
+  for (const [name, step] of undoTargets) {
+    if (history.has(name)) continue;
+    const seq = history.steps.get(step)?.seq ?? 0;
+    const work = [...history.steps.values()].filter(({ kind }) => kind !== "undo");
+    if (work.some((other) => other.seq < seq) && work.some((other) => other.seq > seq)) continue;
+    return attempt.cluster.warn(`task ${attempt.lease.task_id} calls t.undo("${name}"), but has no step of that name, so a retry after a rollback may need --from-step`);
+  }
 }
 
 export function mapTask<In>(frame: Frame, name: string, task: Declaration<unknown, unknown>, items: Iterable<In>, options: MapCallOptions<In> & Parsed<unknown> = {}): Promise<unknown[]> {

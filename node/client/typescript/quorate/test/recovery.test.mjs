@@ -205,6 +205,18 @@ cases.set("an effect that did not happen is not undone, and one retry covers it"
   assert.deepEqual([(await w.retry()).result, w.books], [7, ["pay key"]]);
 });
 
+cases.set("each try of a function keeps its undo task, and one with another name undoes the step before it", async (w) => {
+  const [charge, boot] = [failing(0), failing(1)];
+  const ship = failing(1, new PermanentError("no courier"));
+  await w.run(async (t, { refund }) => {
+    await t.undo("refund", refund, await t.step("charge", charge));
+    await t.step("box", () => t.undo("create", refund, `box ${boot.calls}`).then(boot), quick);
+    await t.step("ship", ship);
+  });
+  assert.deepEqual(w.books, ["refund box 1", "refund box 0", "refund 1"]);
+  assert.deepEqual([(await w.retry()).state, charge.calls], ["completed", 2]);
+});
+
 async function twoSandboxes(t, { refund }) {
   await Promise.all(["a", "b"].map((name) => t.undo("create", refund, name)));
   await t.map("create", (name) => name, ["a", "b"]);
