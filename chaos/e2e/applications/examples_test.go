@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/quorate/quorate/node/api"
@@ -35,6 +36,10 @@ func TestExamples(t *testing.T) {
 	inEachLanguage(t, func(t *testing.T, name string, build language) {
 		programs := build(t, checkout, checkout+"/docs/examples/"+name, exampleNames...)
 		c.runExamples(t, name, programs, programs)
+		if name == "python" {
+			argv := build(t, checkout, checkout+"/docs/examples/python", "order")["order"]
+			t.Run("order", func(t *testing.T) { saga(example{t, c, "saga", c.environment(t, "saga"), argv, argv}) })
+		}
 	})
 }
 
@@ -133,6 +138,39 @@ func refund(e example) {
 	equal(e.T, "payments", m.paymentsOf("order-1"), 1)
 	equal(e.T, "payments of the denied refund", m.paymentsOf("fraud-1"), 0)
 	equal(e.T, "judgements", m.callsOf("judge: order-1"), 1)
+}
+
+// saga lets an order fail during an outage of the warehouse, and retries it on another worker.
+func saga(e example) {
+	var ships atomic.Bool
+	var requests []string
+	m := startMock(e.T, nil)
+	m.mux.HandleFunc("POST /shop/{action}", func(w http.ResponseWriter, r *http.Request) {
+		in := read[struct{ Key, Order string }](r)
+		if r.PathValue("action") == "ship" && !ships.Load() {
+			http.Error(w, "the warehouse is unavailable", http.StatusServiceUnavailable)
+			return
+		}
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		requests = append(requests, r.PathValue("action")+" "+in.Key)
+		respond(w, map[string]string{"receipt": receipt(in.Order)})
+	})
+	worker := e.startWorker(e.first, m)
+	input := encode(map[string]any{"id": "order-1", "cents": 900})
+	id := e.submit(e.T, api.TaskSpec{FleetID: e.fleet, Action: "place", Target: "order", Input: input, IdempotencyKey: "k"})
+	eventually(e.T, "the order to be rolled back", func() bool {
+		return decode[api.Task](e.T, e.get(e.T, "/v1/tasks/"+id)).State == "rolled_back"
+	})
+	worker.kill()
+	ships.Store(true)
+	e.startWorker(e.second, m)
+	_, err := e.admin.Retry(e.Context(), id)
+	must(e.T, err)
+	equal(e.T, "result", decode[string](e.T, e.result(e.T, id).Result), receipt("order-1"))
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	equal(e.T, "requests", strings.Join(slices.Compact(requests), ", "), "charge k, recall k, refund k, charge k~2, ship k~2")
 }
 
 func export(e example) {

@@ -1,4 +1,4 @@
-// Command mock is a model and a bank for trying the examples by hand. It prints each payment.
+// Command mock is a model, a bank and a shop for trying the examples by hand. It prints each payment.
 package main
 
 import (
@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 func main() {
@@ -18,6 +19,7 @@ func main() {
 	var b bank
 	http.HandleFunc("POST /refunds", b.pay)
 	http.HandleFunc("GET /refunds/{order}", b.find)
+	http.Handle("POST /shop/{action}", new(shop))
 	http.HandleFunc("GET /jobs", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, `[{"customer":"acme","rows":2},{"customer":"globex","rows":3}]`)
 	})
@@ -66,6 +68,27 @@ func (b *bank) find(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	respond(w, "receipt", receipt)
+}
+
+// A shop prints each request. It cannot ship until it has made a refund, so the first order is rolled back.
+type shop struct{ ships atomic.Bool }
+
+func (s *shop) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var in struct{ Key, Order string }
+	if err := json.NewDecoder(r.Body).Decode(&in); err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	action := r.PathValue("action")
+	if action == "ship" && !s.ships.Load() {
+		http.Error(w, "the warehouse is unavailable", http.StatusServiceUnavailable)
+		return
+	}
+	if action == "refund" {
+		s.ships.Store(true)
+	}
+	fmt.Println(action, in.Key)
+	respond(w, "receipt", "receipt for "+in.Order)
 }
 
 func respond(w http.ResponseWriter, field string, value any) {

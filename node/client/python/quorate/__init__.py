@@ -56,10 +56,15 @@ Steps
 - A durable timeout is `timeout=` or `t.first`. `asyncio.timeout` and `asyncio.wait_for` start again on every
   replay. While one is pending, the task keeps its lease; on another event loop than asyncio's own, such as
   uvloop, it is suspended and the timeout is lost.
-- A call's identity includes the small data that its function has captured, as in `lambda: read(url)`. The
-  function itself, captured variables above 256 items or 64 KB, and objects other than dataclasses, Pydantic
-  models and flat records without methods are ignored. If only they tell two calls apart, strict mode requires
-  `identity=`. `identity=None` matches by position.
+- The small data that a function has captured, as in `lambda: read(url)`, tells repeated calls apart, but may
+  differ in a replay. Pass data as arguments to have strict mode compare it. Objects other than dataclasses,
+  Pydantic models and flat records without methods are ignored. If only such arguments, or functions that
+  capture nothing, tell two calls apart, strict mode requires `identity=`. `identity=None` matches by position.
+- Arguments are compared within one version of the code: the worker's `version`, and the source of the
+  application's modules that are loaded when it starts. Change `version` if you edit a prompt in another file.
+- A step's `timeout` cancels an async function. A plain one runs on a thread of its own and continues, but
+  `t.check()` and step operations raise `Cancelled` in it, and its result is ignored.
+- `raise … from error` leaves a `StepError` uncaught, and so does an `ExceptionGroup`.
 - A thread belongs to the step that started it; the SDK wraps `Thread.start` and `ThreadPoolExecutor.submit`
   to see that. Work that reaches a thread through a queue needs `contextvars.copy_context()`. Between threads,
   the saved order relies on a short head start; `t.first` is exact.
@@ -78,13 +83,8 @@ The module `quorate_worker` is included for existing programs, and its source do
 
 Outside strict mode
 -------------------
-- A credential does not identify a call. That is a parameter named like `api_key`, `access_token`, `secret` or
-  `password`, or text that starts with "sk-" or "Bearer ".
-- If a call finds that an earlier call has received its saved value, the calls of that name match by position,
-  with a warning. It is `step_differs` only if the value is empty or repeats an argument that only this call
-  has.
-- Give other rotating arguments an identity: a replay that passes the saved arguments in another order counts
-  as reordered.
+- A call without an exact match may differ in an API key: a parameter named like `api_key` or `access_token`,
+  or "sk-" or "Bearer " with at least 20 more characters. Give other rotating arguments an identity.
 - A child's result that does not fit is a `StepError` with the code `invalid_value`, except an effect's. If it
   is uncaught, other workers get the task.
 - A value that changes in JSON, such as a subclass, a rounded field or an `init=False` field, logs a warning.

@@ -14,7 +14,8 @@ from typing import Any, Literal, Protocol, TypeVar, Unpack, overload
 from urllib.parse import urlencode
 
 from ._attempt import block, bridge
-from ._config import resolve
+from ._code import code_digest
+from ._config import log, resolve
 from ._context import AsyncContext, Context
 from ._effects import EffectHandler, Verdict, VerifyHandler
 from ._handler import Handler
@@ -58,7 +59,7 @@ class App:
         fleet: The fleet to submit to and to work for. Default: the token's.
         patience: How long a request is retried; 0 retries forever. Default: QUORATE_PATIENCE or 30 seconds.
         discover: Whether to fail over to nodes that the cluster lists.
-        strict: Whether a task fails if a replay calls a saved step with other arguments. Default: QUORATE_STRICT=1.
+        strict: Whether a replay stops if the same code calls a saved step with other arguments. Default: QUORATE_STRICT=1.
     """
 
     def __init__(
@@ -256,6 +257,9 @@ class App:
     async def _put_rules(self) -> None:
         for task in self._tasks:
             await task._put_limit(self._link.fleet, forever=True)
+            if task._limit and callable(task._limit.key):
+                message = "the limit of %s has a function as its key, so other submitters' tasks share one key; name a field"
+                log.warning(message, task.capability)
         for name, schedule in self._schedules.items():
             await put_rule(self._link.cluster, "schedule", name, self._link.fleet, schedule, forever=True)
 
@@ -324,7 +328,17 @@ class App:
         prefix = name or re.sub(r"[^\w.-]", "-", socket.gethostname())
         worker_id = agent_id or f"{prefix}-{secrets.token_hex(6)}"
         options = WorkerOptions(
-            worker_id, not agent_id, self._link.fleet, slots, seconds(drain), self._put_rules, version, self._strict, name
+            worker_id,
+            not agent_id,
+            self._link.fleet,
+            slots,
+            seconds(drain),
+            self._put_rules,
+            version,
+            self._strict,
+            name,
+            code=code_digest(version, [handler.module for handler in self._handlers.values()]),
+            declarations=[task._declaration() for task in self._tasks],
         )
         worker = Worker(self._link.cluster, dict(self._handlers), options, asyncio.get_running_loop())
         self._workers.add(worker)

@@ -8,14 +8,13 @@ import threading
 import time
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
-from typing import Any, TypeVar
+from typing import Any, Protocol, TypeVar
 
 from ._cluster import Cluster, Node
 from ._config import log
-from ._errors import Cancelled, QuorateError, ReleaseError, Suspended
-from ._frames import enclosing
+from ._errors import Cancelled, QuorateError, ReleaseError, StepError, Suspended
+from ._frames import enclosing, expiries
 from ._link import io_loop, start
-from ._throttled import ThrottledSteps
 
 T = TypeVar("T")
 
@@ -28,12 +27,18 @@ LAST_LOG_SECONDS = 8  # the longest that the final upload delays an outcome
 
 STOPPED = "the agent was stopped"
 TIMED_OUT = "attempt_timeout: the attempt exceeded its time limit"
+TRY_TIMED_OUT = "the step's function exceeded its timeout"
 LEASE_LOST = "no node acknowledged a renewal of the lease"
 HANDED_OFF = "the task was handed off"
 SUSPENDED = "the task was suspended until an awaited step finishes"
 YIELDED = "the task continues in another run of its handler"
 
 current: contextvars.ContextVar["Attempt | None"] = contextvars.ContextVar("quorate_attempt", default=None)
+
+
+class StepsInProgress(Protocol):
+    async def close(self, grace: float, keeper: asyncio.Task[None], completes: bool) -> None: ...
+    async def report_stop(self) -> None: ...
 
 
 class Attempt:
@@ -57,15 +62,16 @@ class Attempt:
         self.protocol: int = lease.get("step_protocol") or (lease.get("kept_steps") or {}).get("step_protocol", 1)
         self.strict = False
         self.version: str | None = None
+        self.code = ""  # see code_digest
         self.input_type: Any = Any
         self.draining = False  # the worker is stopping, so no further step starts
         self.replay_due = False  # the test runner wants a replay as soon as no function runs
-        self.close_steps: Callable[[float, asyncio.Task[None]], Coroutine[Any, Any, None]] | None = None
+        self.steps: StepsInProgress | None = None
         self.offering = False  # a handoff is open; its acceptance looks like a lost lease
         self.abandoned = False  # the handler ignored the stop signal and lost its slot
         self.handler_loop: asyncio.AbstractEventLoop | None = None
         self.proxy_node: Node | None = None  # of the last proxy that the handler got
-        self.throttled = ThrottledSteps()
+        self.uncaught: list[StepError] = []  # the errors that have ended the handler
         self.misfit: Exception | None = None  # raised for a child's result that another worker's code might read
         self.waits = 0
         self.time_limit = math.inf
@@ -90,16 +96,19 @@ class Attempt:
 
     def notice(self) -> str | None:
         """Returns the reason to user code, whose result then cannot be trusted to be complete."""
+        frame = enclosing.get()
+        if frame and frame.has_expired():
+            return TRY_TIMED_OUT
         if reason := self.reason():
             self.noticed = True
-            frame = enclosing.get()
             while frame:
                 frame.interrupted, frame = True, frame.parent
         return reason
 
     def defers_at_once(self) -> bool:
         """Returns whether a rate limit in a step defers the task before the handler can catch it."""
-        return self.repeatable and (self.strict or self.proxy_node is not None)
+        may_catch = self.protocol >= 3 and not self.strict and self.proxy_node is None
+        return self.repeatable and not may_catch
 
     def check(self) -> None:
         if reason := self.notice():
@@ -179,7 +188,8 @@ class Attempt:
             if error.retry != "no" or error.status >= 500 or self.offering:
                 return
             state = error.args[0].get("state")
-            self.stop(f"the task is {state}" if state in ("cancelled", "timed_out") else f"the lease was lost: {error}")
+            has_ended = state in ("cancelled", "timed_out", "rolling_back")
+            self.stop(f"the task is {state}" if has_ended else f"the lease was lost: {error}")
             renewed = False
         if not decided.done():
             decided.set_result(renewed)
@@ -258,7 +268,7 @@ def block(coroutine: Coroutine[Any, Any, T], interruptible: bool = True) -> T:
     future = start(coroutine)
     try:
         if attempt and interruptible:
-            either: list[concurrent.futures.Future[Any]] = [future, attempt.stopped]
+            either: list[concurrent.futures.Future[Any]] = [future, attempt.stopped, *expiries()]
             concurrent.futures.wait(either, return_when=concurrent.futures.FIRST_COMPLETED)
             if not future.done():
                 attempt.check()

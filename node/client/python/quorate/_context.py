@@ -17,7 +17,7 @@ from ._attempt import HANDED_OFF, Attempt, block, bridge
 from ._cluster import LONG_POLL_SECONDS
 from ._config import log
 from ._errors import PermanentError, QuorateError, UnavailableError, WaitTimeoutError
-from ._frames import enclosing
+from ._frames import enclosing, expiries
 from ._options import Duration, seconds
 from ._step_methods import AsyncSteps, BlockingSteps
 
@@ -70,9 +70,14 @@ class _BaseContext:
         self.epoch: int = lease["epoch"]
         """The lease's fencing token."""
         self.key: str = lease.get("idempotency_key", self.id)
-        """The idempotency key, which is the same in every attempt. A verifier gets the effect's key."""
+        """The idempotency key. It is the same in every attempt, until the retry of a rollback appends ~2, ~3 and so on.
+
+        A verifier gets the effect's key.
+        """
+        if (number := (lease.get("kept_steps") or {}).get("round", 1)) > 1:
+            self.key += f"~{number}"
         self.context: Any = lease.get("context")
-        """The submitted context. For a verifier, it describes the effect."""
+        """The submitted context. For a verifier, it describes the effect, and for an undo task the step that it undoes."""
         self.fleet: str = lease.get("fleet_id", "")
         self.session: str = lease.get("session_id", "")
         self.parent: str = lease.get("parent_task_id", "")
@@ -118,6 +123,8 @@ class _BaseContext:
             raise
 
     async def _save(self, state: Any) -> None:
+        if any(expiry.done() for expiry in expiries()):  # another try may have saved a newer state
+            return
         async with self._saving:
             self._version += 1  # explicit, so that a delayed duplicate cannot replace a newer checkpoint
             body = {**self._attempt.claim, "version": self._version, "state": state}
@@ -202,7 +209,7 @@ class Context(_BaseContext, BlockingSteps):
 
     def pause(self, duration: Duration) -> None:
         """Like time.sleep, but raises Cancelled as soon as the handler must stop. The task keeps its slot."""
-        concurrent.futures.wait([self._attempt.stopped], _seconds(duration))
+        concurrent.futures.wait([self._attempt.stopped, *expiries()], _seconds(duration), concurrent.futures.FIRST_COMPLETED)
         self.check()
 
     def save(self, state: object) -> None:

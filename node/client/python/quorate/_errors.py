@@ -14,6 +14,7 @@ from ._options import Duration, seconds
 MAX_ERROR_CHARS = 1000  # fits the 4 KiB that a node keeps
 MAX_STEP_ERROR_BYTES = 4000
 MAX_CAUSES = 16
+TIMED_OUT_PREFIX = "timed_out: "
 _TRACEBACK = "\nTraceback (most recent call last):\n"
 _CAUSE = "\nCaused by: "
 
@@ -74,7 +75,7 @@ class SavedError(Exception):
 
 
 class StepError(PermanentError):
-    """A step has failed. Every replay raises the same error, so the task fails unless the handler catches it."""
+    """A step has failed. If the handler catches the error and goes on, every replay raises it again."""
 
     def __init__(self, step: str, message: str, code: str = "", task_id: str = "") -> None:
         super().__init__(step, message, code, task_id)
@@ -93,17 +94,26 @@ class StepError(PermanentError):
         """Empty for a function's error. For a child, its final state or the code with which it was rejected."""
         self.task_id = task_id
         """The child task, if there is one."""
+        self.retryable = False
+        """Whether the task's next attempt runs the step again if this error is not caught. Otherwise the task fails."""
+        self._deferral: ReleaseError | None = None  # replaces that attempt after a rate limit
+        self._began = 0  # when its operation began, on the clock of _lineage
+        self._concurrent: list[str] = []  # the operations that were in progress when it was raised
 
     def __str__(self) -> str:
         return (
             f"step {self.step!r} failed"
             + (f" ({self.code})" if self.code else "")
-            + (f": {self.message}" if self.message else "")
+            + (f": {self.message.removeprefix(TIMED_OUT_PREFIX)}" if self.message else "")
         )
 
 
 class StepTimeoutError(StepError):
-    """A signal, a question or a child has timed out."""
+    """A function, a signal, a question or a child has timed out."""
+
+
+class TryTimeoutError(TimeoutError):
+    """One try of a step's function has exceeded its timeout."""
 
 
 class NotDoneError(Exception):
@@ -143,6 +153,8 @@ class RestartError(Exception):
 
 
 def describe(error: BaseException) -> str:
+    if isinstance(error, TryTimeoutError):
+        return f"{TIMED_OUT_PREFIX}{error}"
     try:
         return f"{type(error).__name__}: {error}"[:MAX_ERROR_CHARS].encode(errors="replace").decode()
     except Exception:  # its __str__ failed
@@ -151,7 +163,7 @@ def describe(error: BaseException) -> str:
 
 def describe_in_full(error: BaseException) -> str:
     """Returns the text that a failed step saves, and that StepError parses."""
-    *_, root = causes(error)
+    *_, root = _causes(error)
     text = describe(error) + ("" if root is error else _CAUSE + describe(root)) + _TRACEBACK
     frames = [f for f in traceback.extract_tb(error.__traceback__) if os.path.dirname(f.filename) != os.path.dirname(__file__)]
     stack = "".join(traceback.format_list(frames)).rstrip().encode(errors="replace")
@@ -159,7 +171,7 @@ def describe_in_full(error: BaseException) -> str:
     return text + stack[-room:].decode(errors="ignore") if stack and room > 0 else describe(error)
 
 
-def causes(error: BaseException) -> Iterator[BaseException]:
+def _causes(error: BaseException) -> Iterator[BaseException]:
     pending = [error]
     for _ in range(MAX_CAUSES):
         if not pending:
@@ -175,7 +187,7 @@ def rate_limit(error: BaseException) -> ReleaseError | None:
     """Recognizes a 429 response with a reset time of more than a second, in the errors of the common HTTP clients."""
     if isinstance(error, PermanentError | ReleaseError | NotDoneError):  # the handler has decided
         return None
-    for cause in causes(error):
+    for cause in _causes(error):
         with suppress(Exception):  # not an HTTP error, or no valid reset time
             response: Any = getattr(cause, "response", cause)
             if (getattr(response, "status_code", None) or response.status) == 429 and (delay := _reset(response.headers)) > 1:

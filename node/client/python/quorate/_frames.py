@@ -43,7 +43,18 @@ class Frame:
         self.ended = False
         self.blocked = 0  # unfinished waits in it and in the operations inside it
         self.interrupted = False  # its function has seen the stop signal, so its value may be incomplete
+        # One for each enclosing try that has a timeout.
+        self.expiries: tuple[concurrent.futures.Future[Any], ...] = parent.expiries if parent else ()
+
+    def has_expired(self) -> bool:
+        return bool(self.expiries) and any(expiry.done() for expiry in self.expiries)
 
 
 enclosing: contextvars.ContextVar[Frame | None] = contextvars.ContextVar("quorate_frame", default=None)
 racing: contextvars.ContextVar[Branch | None] = contextvars.ContextVar("quorate_branch", default=None)
+
+
+def expiries() -> tuple[concurrent.futures.Future[Any], ...]:
+    """Returns the futures that are done when a try that encloses the caller has timed out."""
+    frame = enclosing.get()
+    return frame.expiries if frame else ()

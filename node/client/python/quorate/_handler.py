@@ -13,10 +13,11 @@ from . import _codec, _round_trip
 from ._attempt import HANDED_OFF, STOPPED, Attempt, current
 from ._config import log
 from ._context import AsyncContext, Context
-from ._errors import Cancelled, NotDoneError, PermanentError, ReleaseError, StepError, describe, rate_limit
+from ._errors import TIMED_OUT_PREFIX, Cancelled, NotDoneError, PermanentError, ReleaseError, StepError, describe, rate_limit
 from ._link import test_cluster
 from ._runners import is_async
 from ._threads import track_threads
+from ._uncaught import Uncaught
 
 MIN_DELAY, MAX_DELAY = 0.001, 365 * 24 * 3600  # without a delay, a released best_effort task would fail
 
@@ -38,6 +39,7 @@ class Handler:
         )
         self._arguments = count
         self._function, self._parameters = function, list(signature.parameters)
+        self.module: str = getattr(function, "__module__", None) or ""
         self._is_async = is_async(function)
 
     @cached_property
@@ -158,21 +160,22 @@ def _accepts(signature: inspect.Signature, count: int) -> bool:
 def failure(attempt: Attempt, error: BaseException) -> Settlement:
     """Only NotDoneError and ReleaseError(not_done=True) state that an effect did not happen."""
     reason = attempt.reason()
+    uncaught = Uncaught(error)
     if attempt.fatal:
         reason, error = None, PermanentError(attempt.fatal)
     elif isinstance(attempt.ending, dict):
         return attempt.ending
     elif not attempt.is_effect:
-        attempt.ending = (
-            attempt.ending or attempt.throttled.uncaught(error) or (rate_limit(error) if attempt.repeatable else None)
-        )
-        error = attempt.ending or error
+        error = _begin_ending(attempt, error, uncaught)
     while isinstance(error, ExceptionGroup) and error.split(PermanentError)[1] is None:  # from a TaskGroup
         error = error.exceptions[0]
     text = reason if reason and not isinstance(error, Exception) else describe(error)
     not_done = error.not_done if isinstance(error, ReleaseError) else isinstance(error, NotDoneError)
     final = isinstance(error, PermanentError) or (isinstance(error, NotDoneError) and not error.retry)
-    if attempt.is_effect and attempt.protocol >= 2 and isinstance(error, StepError) and not error.code:
+    from_function = isinstance(error, StepError) and (not error.code or error.message.startswith(TIMED_OUT_PREFIX))
+    if attempt.uncaught and not attempt.fatal:
+        final = not uncaught.is_retryable()
+    elif attempt.is_effect and attempt.protocol >= 2 and from_function:
         final = attempt.step_refused  # if the effect did not happen, the cluster deletes its failed steps
     settlement = {"error": text, "not_done": not_done}
     if isinstance(error, ReleaseError):
@@ -188,6 +191,19 @@ def failure(attempt: Attempt, error: BaseException) -> Settlement:
     if (attempt.unreadable or error is attempt.misfit) and attempt.protocol >= 2 and verdict == "fail":
         settlement["unreadable"] = True
     return {**settlement, "verdict": verdict, "no_retry": final and not reason}
+
+
+def _begin_ending(attempt: Attempt, error: BaseException, uncaught: Uncaught) -> BaseException:
+    """Returns the error to report. After a rate limit or a step's error, running functions finish and no others start."""
+    if attempt.protocol >= 3:
+        attempt.uncaught = uncaught.errors
+    if isinstance(attempt.ending, ReleaseError):
+        return attempt.ending
+    release = None
+    if attempt.repeatable and not isinstance(error, ReleaseError):
+        release = uncaught.deferral() or rate_limit(error)
+    attempt.ending = release or (ReleaseError("the handler has ended") if attempt.uncaught else None)
+    return release or error
 
 
 def without_result(attempt: Attempt, flaw: str, detail: str) -> Settlement:

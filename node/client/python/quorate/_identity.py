@@ -1,5 +1,10 @@
-"""Fingerprints of calls. A fingerprint is the same in every process, and anything that is not data counts as a constant."""
+"""Fingerprints of calls. A fingerprint is the same in every process, and anything that is not data counts as a constant.
 
+`py:DIGEST` covers all of a call's data. If a part of the data only tells repeated calls apart, as a captured variable
+does, the fingerprint is `py2:DIGEST.CORE`, and CORE covers the rest. Version 0.1 matches that form by position.
+"""
+
+import dataclasses
 import dis
 import enum
 import functools
@@ -8,7 +13,7 @@ import json
 import re
 import types
 from collections import deque
-from collections.abc import ItemsView, KeysView, Mapping, ValuesView
+from collections.abc import Hashable, ItemsView, KeysView, Mapping, ValuesView
 from contextlib import suppress
 from pathlib import PurePath
 from typing import Any
@@ -16,81 +21,126 @@ from typing import Any
 from ._codec import TEXT_TYPES, as_json, fields_of
 
 TAG = "py:"
+_SPLIT_TAG = "py2:"
 MAX_CAPTURED_ITEMS = 256  # a larger variable is ignored, or `lambda: rows[i]` would hash all rows for each row
 TEXT_PER_ITEM = 256  # characters that count as one item
 _SCALARS = (str, int, float, type(None))
 _MUTABLE = (dict, list, set, deque)
-_CREDENTIAL_NAME = re.compile(r"(api_?key|(access|api|auth|bearer)_?token|secret|password|credentials?)$", re.IGNORECASE)
-_CREDENTIAL_TEXT = re.compile(r"sk[-_]|Bearer ")
+_API_KEY_NAME = re.compile(r"(api_?key|(access|api|auth|bearer)_?token)$", re.IGNORECASE)
+_API_KEY_TEXT = re.compile(r"(sk[-_]|Bearer )\S{20,}$")
 _MUTATORS = {"add", "append", "clear", "discard", "extend", "insert", "pop", "popleft", "remove", "setdefault", "update"}
 
+Variables = dict[tuple[int, str], Any]  # by the position of their first use, and their name
 
-def of_value(value: object) -> str:
+
+@dataclasses.dataclass(slots=True)
+class Identity:
+    """The digests by which a replay recognizes a call."""
+
+    exact: Hashable = ""
+    core: str = ""  # without captured variables and fields that have their defaults; empty if nothing else remains
+    former: str = ""  # the fingerprint in version 0.1, if the call has captured variables
+    is_explicit: bool = False  # the option identity or a map's item, which counts under any code
+    has_api_key: bool = False  # core omits only an API key, which may rotate
+
+    def fingerprint(self) -> str:
+        if not isinstance(self.exact, str):
+            return ""
+        if self.core in ("", self.exact) and self.former in ("", self.exact):
+            return self.exact
+        return f"{_SPLIT_TAG}{self.exact.removeprefix(TAG)}.{self.core.removeprefix(TAG)}"
+
+    def matches(self, exact: Hashable) -> bool:
+        return bool(exact) and exact in (self.exact, self.former)
+
+
+def split(fingerprint: str) -> tuple[str, str]:
+    """Returns the exact digest and the core of a saved fingerprint."""
+    if not fingerprint.startswith(_SPLIT_TAG):
+        return fingerprint, fingerprint
+    exact, _, core = fingerprint.removeprefix(_SPLIT_TAG).partition(".")
+    return TAG + exact, core and TAG + core
+
+
+def of_value(value: object, defaults: bool = True) -> str:
     """Returns "" if the value cannot be read, as when another thread is changing it."""
     try:
-        return TAG + hashlib.sha256(_canonical(value).encode()).hexdigest()[:16]
+        return TAG + hashlib.sha256(_canonical(value, defaults).encode()).hexdigest()[:16]
     except Exception:
         return ""
 
 
 def of_call(function: object, args: tuple[Any, ...], options: Mapping[str, Any]) -> str:
+    return identify(function, args, options, strict=True).fingerprint()
+
+
+def identify(function: object, args: tuple[Any, ...], options: Mapping[str, Any], strict: bool) -> Identity:
     """A call is identified by the option identity, or else by its arguments and the data that its function has captured."""
     if "identity" in options:
-        return "" if options["identity"] is None else of_value([options["identity"]])
-    parts = parts_of(function, args)
-    return of_value(parts) if parts else ""
-
-
-def parts_of(function: object, args: tuple[Any, ...]) -> tuple[Any, ...]:
+        return Identity() if options["identity"] is None else of_item(options["identity"], {})
+    keywords: dict[str, Any] = {}
     while isinstance(function, functools.partial):
         args = (*function.args, *args, *sorted(function.keywords.items()))
+        keywords |= function.keywords
         function = function.func
-    if type(function) is not types.FunctionType or function.__closure__ or "<locals>" in function.__qualname__:
-        with suppress(Exception):  # see of_value
-            args = (*args, *constants(function)) if args else tuple(filter(_is_small_data, _captured(function)))
-    return args
+    variables = captured(function, constant=bool(args))
+    identity = _combine(args, variables)
+    if not strict and (keys := _api_keys(function, args, keywords | {name: value for (_, name), value in variables.items()})):
+        parts = [*args[: len(args) - len(keywords)], *keywords.values(), *variables.values()]
+        identity.core = of_value([None if isinstance(part, str) and part in keys else part for part in parts])
+        identity.has_api_key = True
+    return identity
 
 
-def credentials(function: Any, args: tuple[Any, ...]) -> list[str]:
-    """Returns the arguments and captured variables that are API keys or the like, by their names or prefixes."""
-    named = [("", value) for value in args]
+def of_item(item: object, variables: Variables) -> Identity:
+    identity = _combine((item,), variables)
+    identity.is_explicit = True
+    if not isinstance(item, _SCALARS):
+        identity.core = of_value([item], defaults=False)
+    return identity
+
+
+def _combine(args: tuple[Any, ...], variables: Variables) -> Identity:
+    core = of_value(args) if args else ""
+    if not variables:
+        return Identity(core, core)
+    former = of_value([*args, *variables.values()])
+    if not args and len(variables) == 1:
+        return Identity(former, core, former)
+    # Python orders the variables by name, so a renaming could turn f(a, b) into the saved f(b, a).
+    return Identity(of_value({core: [variables[key] for key in sorted(variables)]}), core, former)
+
+
+def _api_keys(function: Any, args: tuple[Any, ...], variables: Mapping[str, Any]) -> list[str]:
+    named = [*variables.items(), *(("", value) for value in args)]
     if code := getattr(function, "__code__", None):
         named += zip(code.co_varnames[isinstance(function, types.MethodType) : code.co_argcount], args, strict=False)
-        with suppress(ValueError, AttributeError):  # a variable has no value yet
-            named += zip(code.co_freevars, (cell.cell_contents for cell in function.__closure__ or ()), strict=True)
-    return [value for name, value in named if isinstance(value, str) and _is_credential(name, value)]
+    return [
+        value for name, value in named if isinstance(value, str) and (_API_KEY_NAME.search(name) or _API_KEY_TEXT.match(value))
+    ]
 
 
-def _is_credential(name: str, value: str) -> bool:
-    if name in ("key", "token") and re.match("key|tok|secret|api", value, re.IGNORECASE):  # not just the key of a dict
-        return True
-    return bool(_CREDENTIAL_NAME.search(name) or _CREDENTIAL_TEXT.match(value))
-
-
-def words(value: object) -> set[str]:
-    """Returns the words and numbers in a value's JSON."""
+def captured(function: object, constant: bool) -> Variables:
+    """Returns a function's small captured data. constant omits the containers that a loop may be filling with its results."""
+    if type(function) is types.FunctionType and not function.__closure__ and "<locals>" not in function.__qualname__:
+        return {}
+    omitted = _MUTABLE if constant else ()
     try:
-        return set(re.findall(r"\w+", _canonical(value)))
+        return {
+            key: value for key, value in _variables(function).items() if not isinstance(value, omitted) and _is_small_data(value)
+        }
     except Exception:  # see of_value
-        return set()
-
-
-def constants(function: object) -> list[Any]:
-    """Returns a function's captured data, without the containers that a loop may be filling with its results."""
-    try:
-        return [value for value in _captured(function) if not isinstance(value, _MUTABLE) and _is_small_data(value)]
-    except Exception:  # see of_value
-        return []
+        return {}
 
 
 def opaque_parts(function: Any, args: tuple[Any, ...]) -> list[Any]:
-    """Returns the parts of a call that its fingerprint ignores."""
+    """Returns the function and the arguments that a call's fingerprint ignores. A closure may differ in any way."""
     while isinstance(function, functools.partial):
         args = (*function.args, *args, *function.keywords.values())
         function = function.func
-    parts = [function, *(value for value in args if not is_data(value))]
-    with suppress(Exception):  # see of_value
-        parts += [value for value in _captured(function) if not _is_small_data(value) or (args and isinstance(value, _MUTABLE))]
+    if isinstance(function, types.MethodType):
+        args = (function.__self__, *args)
+    parts = [None if getattr(function, "__closure__", None) else function, *(value for value in args if not is_data(value))]
     return [_instructions(part) if isinstance(part, types.FunctionType | types.MethodType) else part for part in parts]
 
 
@@ -139,12 +189,26 @@ def _is_record(value: object) -> bool:
     return all(name.startswith("__") for name in dir(type(value))) and all(isinstance(x, _SCALARS) for x in names.values())
 
 
+def _data_without_defaults(value: Any) -> Any:
+    data = _data(value)
+    declared = getattr(type(value), "__dataclass_fields__", None) or getattr(type(value), "model_fields", None)
+    if not (declared and isinstance(data, dict)):
+        return data
+    return {name: field for name, field in data.items() if not (name in declared and _is_default(declared[name], field))}
+
+
+def _is_default(declared: Any, value: object) -> bool:
+    default = declared.default_factory() if declared.default_factory in _MUTABLE else declared.default
+    return are_same([value], [default])
+
+
 _encoder = json.JSONEncoder(default=_data, sort_keys=True, separators=(",", ":"))
+_core_encoder = json.JSONEncoder(default=_data_without_defaults, sort_keys=True, separators=(",", ":"))
 
 
-def _canonical(value: object) -> str:
+def _canonical(value: object, defaults: bool = True) -> str:
     try:
-        return _encoder.encode(value)
+        return (_encoder if defaults else _core_encoder).encode(value)
     except (TypeError, ValueError):  # keys that json cannot sort or write, or a cycle
         return _encoder.encode(_flatten(value, {}))
 
@@ -162,22 +226,33 @@ def _flatten(value: Any, seen: dict[int, object]) -> Any:
     return _flatten(tuple(value) if isinstance(value, list) else _data(value), seen)
 
 
-def _captured(function: Any) -> list[Any]:
+def _variables(function: Any) -> Variables:
     """Omits the variables that the function may change, because a replay skips that change."""
-    values = []
+    values: Variables = {}
     if isinstance(function, types.MethodType):
-        values.append(function.__self__)
+        values[-1, ""] = function.__self__
         function = function.__func__
     if not isinstance(function, types.FunctionType) or hasattr(function, "__wrapped__"):
-        return []
-    assigned, mutates = _writes(function.__code__)
-    for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
+        return {}
+    code = function.__code__
+    assigned, mutates = _writes(code)
+    for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
         if name not in assigned:
             with suppress(ValueError):  # it has no value yet
-                values.append(cell.cell_contents)
+                values[_first_uses(code).get(name, 0), name] = cell.cell_contents
     if "<locals>" in function.__qualname__:  # as in `lambda who=who:`
-        values += [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()]
-    return [value for value in values if not mutates or (type(value).__hash__ is not None and not _is_record(value))]
+        defaults = *(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()
+        values |= {(len(code.co_freevars) + i, ""): value for i, value in enumerate(defaults)}
+    return {
+        k: value for k, value in values.items() if not mutates or (type(value).__hash__ is not None and not _is_record(value))
+    }
+
+
+@functools.lru_cache(maxsize=1024)
+def _first_uses(code: types.CodeType) -> dict[str, int]:
+    names = [i.argval for i in dis.get_instructions(code) if i.opname == "LOAD_DEREF"]
+    names += [name for inner in code.co_consts if isinstance(inner, types.CodeType) for name in _first_uses(inner)]
+    return {name: position for position, name in enumerate(dict.fromkeys(n for n in names if n in code.co_freevars))}
 
 
 @functools.lru_cache(maxsize=1024)

@@ -7,22 +7,24 @@ import json
 import math
 import time
 from collections.abc import Iterator
-from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 from urllib.parse import parse_qs, unquote, urlsplit
 
 from . import _codec
-from ._attempt import Attempt
 from ._cluster import Cluster, Node, Raw
 from ._config import Settings
 from ._errors import QuorateError
-from ._history import Json
-from ._steps import MAX_STEPS
+from ._history import Json, question_identity
+from ._memory_record import Record
+from ._memory_recovery import Rewind, bind_undos, is_same_call, steps_of, undone_name
+from ._operations import MAX_STEPS
 from ._store import FINAL_STATES
 from ._tls import Trust
 
-_KINDS = {"value": "value", "error": "value", "task": "child", "question": "question", "signal": "signal"}
+UNDO_RETRIES = 20
+MAX_BACKOFF_SECONDS = 60
+_KINDS = {"value": "value", "took_seconds": "value", "undo": "undo", "task": "child", "question": "question", "signal": "signal"}
 
 
 def _rejection(code: str, detail: str, status: int = 409) -> QuorateError:
@@ -37,73 +39,6 @@ def _timestamp(text: str | None, default: float) -> float:
     return datetime.fromisoformat(text).timestamp() if text else default
 
 
-@dataclass(eq=False)
-class Record:
-    """A task."""
-
-    id: str
-    spec: Json
-    ready_at: float
-    deadline: float
-    parent: "Record | None" = None
-    step: str = ""  # of the parent
-    detached: bool = False
-    state: str = "ready"  # or running, suspended, unknown or a final state
-    result: Any = None
-    error: str = ""
-    steps: dict[str, Json] = field(default_factory=dict)
-    due: dict[str, float] = field(default_factory=dict)  # of open steps
-    files: dict[str, bytes] = field(default_factory=dict)
-    logs: dict[int, str] = field(default_factory=dict)  # by epoch
-    checkpoint: Json = field(default_factory=dict)
-    checkpoint_seq: int = 0  # a handler skips the steps up to here on purpose
-    suspension: Json = field(default_factory=dict)  # the request that left it suspended or unknown
-    seq: int = 0
-    attempts: int = 1
-    failures: int = 0
-    holder: Attempt | None = None
-    waiters: list[tuple["Record", str]] = field(default_factory=list)
-    verifies: "Record | None" = None
-
-    @property
-    def capability(self) -> str:
-        return f"{self.spec['action']}:{self.spec['target']}"
-
-    @property
-    def is_effect(self) -> bool:
-        return self.spec.get("guarantee") == "exactly_once"
-
-    def change(self, name: str, /, **fields: Any) -> None:
-        """Creates or finishes a step, and wakes the task if it has waited for that."""
-        self.seq += 1
-        self.steps[name] = self.steps.pop(name, {"name": name}) | fields | {"seq": self.seq}
-        self.due.pop(name, None)
-        self.wake()
-
-    def wake(self) -> None:
-        if self.state == "suspended":
-            finished = sum(self.steps[name]["state"] != "open" for name in self.suspension["names"])
-            if finished >= self.suspension["need"]:
-                self.state = "ready"
-
-    def signal(self, name: str, value: Any) -> None:
-        names = (f"{name}#{number}" for number in itertools.count(1))
-        step = next(step for step in names if step not in self.steps or self.steps[step]["state"] == "open")
-        self.change(step, kind="signal", state="done", value=value, **({} if step in self.steps else {"unread": True}))
-
-    def unread_signals(self) -> list[tuple[str, Any]]:
-        unread = [step for step in self.steps.values() if step.get("unread") and step["state"] == "done"]
-        return [(step["name"].rpartition("#")[0], step["value"]) for step in unread]
-
-    def withdraw(self, names: list[str]) -> None:
-        for step in (self.steps[name] for name in names if name in self.steps):
-            if step["kind"] == "question" and step["state"] == "open":
-                self.change(step["name"], state="failed", error="the question was withdrawn", error_code="withdrawn")
-            elif step["kind"] == "signal" and step["state"] != "failed":
-                step["unread"] = True
-                self.due.pop(step["name"], None)
-
-
 class MemoryCluster(Cluster):
     in_memory = True
 
@@ -113,6 +48,7 @@ class MemoryCluster(Cluster):
         self.tasks: dict[str, Record] = {}
         self.began = self.now = float(math.floor(time.time()))
         self.changed = asyncio.Event()
+        self.declarations: dict[str, Json] = {}  # by capability
         self._keys: dict[str, Record] = {}
 
     def notify(self) -> None:
@@ -120,17 +56,25 @@ class MemoryCluster(Cluster):
         self.changed = asyncio.Event()
 
     def create(self, spec: Json, **fields: Any) -> Record:
+        spec = self._declared(spec)
         ahead = self.now - time.time()  # the SDK has converted durations with the real clock
         ready_at = _timestamp(spec.get("not_before"), -math.inf) + ahead
         task = Record(f"task-{len(self.tasks) + 1}", spec, ready_at, _timestamp(spec.get("deadline"), math.inf) + ahead, **fields)
+        if "deadline" not in spec and not task.is_undo:
+            task.deadline = self.now + spec.get("deadline_seconds", math.inf)
         self.tasks[task.id] = task
         if key := spec.get("idempotency_key"):
             self._keys[key] = task
         return task
 
+    def _declared(self, spec: Json) -> Json:
+        declared = self.declarations.get(f"{spec['action']}:{spec['target']}", {})
+        return declared | spec | {"retry_policy": declared.get("retry_policy", {}) | spec.get("retry_policy", {})}
+
     def page(self, task: Record, after: int = 0) -> Any:
         steps = [step for step in task.steps.values() if step["seq"] > after]
-        return json.loads(_codec.dump({"steps": steps, "next": task.seq, "state": task.state}))
+        recovery = {"code": task.code, "code_since": task.code_since, "round": task.round}
+        return json.loads(_codec.dump({"steps": steps, "next": task.seq, "state": task.state, **recovery}))
 
     async def send(self, node: Node, method: str, path: str, body: Any, wait: float = 0) -> Any:
         url = urlsplit(path)
@@ -165,9 +109,10 @@ class MemoryCluster(Cluster):
         if route == "steps" or route.startswith("files/"):
             seq = task.seq
             response = self._save(task, body) if route == "steps" else self._store(task, unquote(route.partition("/")[2]), body)
-            if task.seq > seq and not task.is_effect:
-                task.holder.replay_due = True
-                task.failures = 0
+            for step in [step for step in task.steps.values() if step["seq"] > seq and not task.is_effect]:
+                task.holder.replay_due |= not step.get("retryable")
+                if "error" not in step and step["kind"] != "undo":
+                    task.failures = 0
             return response
         if route == "checkpoint":
             task.checkpoint, task.checkpoint_seq = _codec.encode(body), task.seq
@@ -192,13 +137,18 @@ class MemoryCluster(Cluster):
         return file
 
     def _save(self, task: Record, body: Json) -> Json:
+        if body.get("code", task.code) != task.code:
+            task.code = body["code"]
+            task.code_since = task.seq
+        task.uncaught = body.get("uncaught", task.uncaught)
         for name in body.get("mismatched", ()):
             task.steps[name]["mismatched"] = True
         for name in body.get("reached", ()):
-            task.steps[name].pop("unreached", None)
+            if task.steps[name].pop("unreached", False):
+                task.steps[name]["fingerprint"] = task.steps[name].pop("hidden_fingerprint")
         for name in body.get("unreached", ()):
-            if task.steps[name]["seq"] > task.checkpoint_seq:
-                task.steps[name] |= {"unreached": True, "fingerprint": ""}
+            if task.steps[name]["seq"] > task.checkpoint_seq and not task.steps[name].get("unreached"):
+                task.steps[name] |= {"unreached": True, "fingerprint": "", "hidden_fingerprint": task.steps[name]["fingerprint"]}
         for request in body["steps"]:
             self._save_step(task, request)
         task.withdraw(body.get("withdrawn", []))
@@ -206,18 +156,22 @@ class MemoryCluster(Cluster):
 
     def _save_step(self, task: Record, request: Json) -> None:
         name, kind = request["name"], next((kind for key, kind in _KINDS.items() if key in request), "sleep")
+        if kind == "undo" and task.is_undo:
+            raise _rejection("invalid_step", "an undo task cannot have undo steps")
+        if kind == "undo" and "/" in name and name in task.steps and undone_name(request) not in task.steps:
+            task.replaced_undos.append(task.steps.pop(name))
         if name not in task.steps:
             if len(task.steps) >= MAX_STEPS:
                 raise _rejection("too_many_steps", f"a task has at most {MAX_STEPS} steps")
-            state = "done" if "value" in request else "failed" if "error" in request else "open"
-            task.change(name, kind=kind, state=state, **_codec.encode(request))
+            state = "done" if "value" in request or kind == "undo" else "failed" if kind == "value" else "open"
+            task.change(name, kind=kind, state=state, first=task.seq + 1, **_codec.encode(request))
             if kind == "child":
                 self._attach(task, request)
         step = task.steps[name]
-        if step["kind"] != kind or _request_of(step.get("task", {})) != _request_of(request.get("task", {})):
-            raise _rejection("step_differs", f"step {name!r} was saved with another kind, capability, input or key")
+        if step["kind"] != kind or not self._is_repeated(task, step, request):
+            raise _rejection("step_differs", f"step {name!r} was saved with another kind, capability, input, key or question")
         if step.pop("unreached", False):
-            step["fingerprint"] = request["fingerprint"]
+            step["fingerprint"] = step.pop("hidden_fingerprint")
             child = self.tasks.get(step.get("task_id", ""))
             if child and (child.parent, child.step) != (task, name):  # another step has adopted it
                 task.change(name, state="open")
@@ -228,10 +182,21 @@ class MemoryCluster(Cluster):
         if step["state"] == "open" and due < math.inf:
             step["due_at"] = datetime.fromtimestamp(task.due.setdefault(name, due), UTC).isoformat()
 
+    def _is_repeated(self, task: Record, step: Json, request: Json) -> bool:
+        """A question must keep its text, because only a real cluster recognizes a corrected typo."""
+        if step["kind"] == "child":
+            return is_same_call(step["name"], self._declared(step["task"]), request["task"], step["first"] <= task.code_since)
+        return step["kind"] != "question" or question_identity(step["question"]) == question_identity(request["question"])
+
     def _attach(self, task: Record, request: Json) -> None:
         name, spec = request["name"], request["task"]
-        child = self._keys.get(spec.get("idempotency_key", ""))
-        if child and _request_of(child.spec) != _request_of(spec):
+        if child := self._take_rewound(task, name, spec):
+            self._await_child(task, name, child)
+            return
+        rounds = itertools.count(2)
+        while (child := self._keys.get(spec.get("idempotency_key", ""))) and child.is_undone:
+            spec = spec | {"idempotency_key": f"{request['task']['idempotency_key']}~{next(rounds)}"}
+        if child and _request_of(child.spec) != _request_of(spec) and child not in self._unreached(task):
             task.change(name, state="failed", error="another task has this key", error_code="idempotency_key_reused")
             return
         if not child:
@@ -239,6 +204,24 @@ class MemoryCluster(Cluster):
                 spec
             )
             child.parent, child.step, child.detached = task, name, request["detached"]
+        self._await_child(task, name, child)
+
+    def _take_rewound(self, task: Record, name: str, spec: Json) -> Record | None:
+        """Returns the call's child from before a retry. A failed one is retried, and a completed effect is not repeated."""
+        for child in [self.tasks[task_id] for task_id in task.rewound]:
+            if child.is_undone or not is_same_call(name, child.spec, spec, other_code=False):
+                continue
+            task.rewound.remove(child.id)
+            child.step = name
+            if child.state in FINAL_STATES and child.state != "completed":
+                self.retry_task(child, "", force=True)
+            elif child.state == "completed" and not (child.is_effect or "idempotency_key" in spec):
+                Rewind(child, is_requested=True, start=0).apply()
+                child.state = "ready"
+            return child
+        return None
+
+    def _await_child(self, task: Record, name: str, child: Record) -> None:
         task.steps[name]["task_id"] = child.id
         child.waiters.append((task, name))
         self._report(child)
@@ -248,13 +231,13 @@ class MemoryCluster(Cluster):
         ancestor: Record | None = task
         while ancestor:
             for child in self._children(ancestor):
-                if ancestor.steps[child.step].get("unreached"):
+                if ancestor.steps.get(child.step, {}).get("unreached"):
                     yield from [child] if ancestor is task and child.state not in ("completed", "failed") else []
                     yield from self._effects(child)
             ancestor = ancestor.parent
 
     def _children(self, task: Record) -> list[Record]:
-        return [child for child in self.tasks.values() if child.parent is task]
+        return [child for child in self.tasks.values() if child.parent is task and not child.is_undo]
 
     def _effects(self, task: Record) -> list[Record]:
         return [task] if task.is_effect else [effect for child in self._children(task) for effect in self._effects(child)]
@@ -270,6 +253,8 @@ class MemoryCluster(Cluster):
                 parent.change(name, state="failed", error=child.error, error_code=child.state)
 
     def finish(self, task: Record, state: str, result: Any = None, error: str = "") -> None:
+        if state != "completed" and self._has_undos(task):
+            state = "rolling_back"
         task.state, task.result, task.error = state, result, error
         if task.holder:
             task.holder.stop(f"the task is {state}")
@@ -284,14 +269,92 @@ class MemoryCluster(Cluster):
     def _cancel_children(self, task: Record) -> None:
         for child in self._children(task):
             is_shared = any(parent is not task and parent.state not in FINAL_STATES for parent, _ in child.waiters)
-            if not (child.detached or is_shared or child.state in FINAL_STATES):
+            if not (child.detached or is_shared or child.state in (*FINAL_STATES, "rolling_back")):
                 self.finish(child, "cancelled", error="its parent no longer needs it")
+
+    def _has_undos(self, task: Record) -> bool:
+        if any(step["kind"] == "undo" and not step.get("undone") for step in task.steps.values()):
+            return True
+        return any(self._has_undos(child) for child in self._children(task) if child.state == "completed" and not child.detached)
+
+    def roll_back(self) -> bool:
+        """Takes the next action of a rollback. Returns False if none is due."""
+        for task in [task for task in self.tasks.values() if task.state == "rolling_back"]:
+            awaited = [task.undoing] if task.undoing else [child for child in self._children(task) if not child.detached]
+            if any(other.state not in FINAL_STATES for other in awaited):
+                continue
+            if task.undoing and task.undoing.state == "failed":
+                task.state = "failed"
+                task.error = f"rollback_failed: {task.undoing.error}; the task had ended with: {task.error}"
+            else:
+                task.undoing = self._next_undo(task)
+                task.state = "rolling_back" if task.undoing else "rolled_back"
+            self._report(task)
+            return True
+        return False
+
+    def _next_undo(self, task: Record) -> Record | None:
+        for step, call in reversed(bind_undos(task)):
+            child = self.tasks.get(step.get("task_id", ""))
+            if child and child.state == "completed" and not child.detached and self._has_undos(child):
+                step["undone"] = True
+                child.state = "rolling_back"
+                return child
+            if step["kind"] != "undo" or step.get("undone"):
+                continue
+            step["undone"] = True
+            target = task.steps.get(call, {})
+            if target.get("error_code") and "task" in target and "guarantee" in self._declared(target["task"]):
+                continue  # the effect did not happen
+            self._cover(steps_of(task, call))
+            key = task.spec.get("idempotency_key", task.id) + (f"~{task.round}" if task.round > 1 else "")
+            context = {"rollback": task.id, "step": undone_name(step), "idempotency_key": key}
+            if "value" in target:
+                context["result"] = target["value"]
+            return self.create(step["task"] | {"context": context}, parent=task, step=step["name"], is_undo=True)
+        return None
+
+    def _cover(self, steps: list[Json]) -> None:
+        for step in [step for step in steps if step["kind"] != "undo"]:
+            step["undone"] = True
+            if child := self.tasks.get(step.get("task_id", "")):
+                child.is_undone = True
+                self._cover(list(child.steps.values()))
+
+    def retry_task(self, task: Record, from_step: str, force: bool) -> None:
+        if task.state not in FINAL_STATES or task.state == "completed":
+            raise _rejection("bad_state", f"the task is {task.state}")
+        if task.undoing:  # its rollback has failed
+            self.retry_task(task.undoing, "", force)
+            task.state = "rolling_back"
+            task.error = task.error.rpartition("the task had ended with: ")[2]
+            return
+        first = steps_of(task, from_step)
+        if from_step and not first:
+            raise _rejection("invalid_step", f"the task has no step {from_step!r}", 400)
+        if not (from_step or force) and (later := self._later_steps(task)):
+            raise _rejection("retry_needs_choice", f"{', '.join(later)} ran after the failure; pass from_step or force")
+        first += [step for step in task.steps.values() if step.get("undone")]
+        Rewind(task, is_requested=True, start=min((step["began"] for step in first), default=math.inf)).apply()
+        if task.state == "rolled_back":
+            task.round += 1
+            task.code_since = task.seq
+            task.replaced_undos = []
+        if first:
+            task.checkpoint = {}
+        task.state, task.error, task.failures, task.deadline = "ready", "", 0, math.inf
+        task.attempts += 1
+
+    def _later_steps(self, task: Record) -> list[str]:
+        named = [child for child in self._children(task) if child.step in task.uncaught]
+        return Rewind(task, is_requested=True).later + [name for child in named for name in self._later_steps(child)]
 
     def _continue(self, task: Record, body: Json) -> None:
         task.withdraw(body["withdrawn"])
         self._cancel_children(task)
         for child in self._children(task):
             child.parent = None
+        task.replaced_undos, task.rewound = [], []
         unread = task.unread_signals()
         task.steps, task.due, task.files, task.checkpoint = {}, {}, {}, {}
         task.state, task.spec = "ready", task.spec | {"input": body["input"]}
@@ -308,20 +371,36 @@ class MemoryCluster(Cluster):
                 verifier = self.create({"action": action, "target": task.spec["target"], "context": context}, verifies=task)
                 verifier.ready_at = self.now + delay
             return
+        task.error = body["error"]
+        if body.get("unreadable") and "step_differs" in task.error:  # a cluster would wait for other code, and undo nothing
+            self._fail_test(task)
+            return
+        rewind = Rewind(task, is_requested=False)
+        is_last = body.get("no_retry") or task.failures >= policy.get("max_retries", UNDO_RETRIES if task.is_undo else 3)
+        if rewind.later or (route == "fail" and is_last):
+            self.finish(task, "failed", error=task.error)
+            return
+        rewind.apply()
+        task.error = ""
         if route == "fail":
-            if body.get("no_retry") or task.failures >= policy.get("max_retries", 3):
-                self.finish(task, "failed", error=body["error"])
-                return
-            delay = max(delay, policy.get("initial_delay_seconds", 1) * 2**task.failures)
+            initial = policy.get("initial_delay_seconds", 1)
+            delay = max(delay, initial, min(initial * 2**task.failures, MAX_BACKOFF_SECONDS))
             task.attempts += 1
             task.failures += 1
         if task.is_effect:
             task.steps = {name: step for name, step in task.steps.items() if step["state"] != "failed"}
         task.state, task.ready_at = "ready", self.now + delay
 
+    def _fail_test(self, task: Record) -> None:
+        """Fails the task and its ancestors, which must not catch the error."""
+        task.state = "failed"
+        if task.parent:
+            task.parent.error = task.error
+            self._fail_test(task.parent)
+
     def advance(self, limit: float) -> bool:
         """Moves the clock to the next due time. Returns False if there is none up to the limit."""
-        live = [task for task in self.tasks.values() if task.state not in FINAL_STATES]
+        live = [task for task in self.tasks.values() if task.state not in (*FINAL_STATES, "rolling_back")]
         times = [task.ready_at for task in live if task.ready_at > self.now]
         earliest = min(times + [due for task in live for due in (task.deadline, *task.due.values())], default=math.inf)
         if earliest > limit or earliest == math.inf:
@@ -334,6 +413,6 @@ class MemoryCluster(Cluster):
                     task.change(name, state="done")
                 else:
                     task.change(name, state="failed", error="the wait has timed out", error_code="timed_out")
-            if task.deadline <= self.now:
+            if task.deadline <= self.now and task.state not in FINAL_STATES:
                 self.finish(task, "timed_out", error="its deadline has passed")
         return True

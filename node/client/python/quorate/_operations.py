@@ -1,18 +1,23 @@
-"""Begins and ends step operations: it finds the enclosing step, claims the names and queues the outcome."""
+"""The common parts of all step operations: finding the enclosing step, claiming the names, saving and waiting."""
 
-from collections.abc import Hashable, Iterator
+import time
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from datetime import datetime
+from typing import Any
 
 from . import _lineage
-from ._attempt import Attempt
+from ._attempt import TRY_TIMED_OUT, Attempt
 from ._config import log
-from ._errors import PermanentError
-from ._frames import Frame, enclosing, racing
-from ._history import DiffersError, Names
+from ._errors import Cancelled, PermanentError, ReleaseError, ThrottledError
+from ._frames import Frame, enclosing, promise, racing
+from ._history import DiffersError, Json, Names, scope_of
+from ._identity import Identity
 from ._runners import AsyncRunner, BlockingRunner
-from ._store import StepStore
+from ._store import IDLE_SECONDS, Future, StepStore
 from ._threads import origin
 
+MAX_STEPS = 10_000
 MAX_NAME_BYTES = 256
 
 
@@ -24,6 +29,8 @@ class Operations:
         self.count = 0
         self._ambiguous: dict[str, str] = {}  # errors for the names that must not be used again; see _admit_stray
         self.functions: set[Frame] = set()  # the steps whose functions are running
+        self.latest: dict[_lineage.Point, Frame] = {}  # the operations that their own branch has not gone past
+        self._returned: Future | None = None
         self._caught_up = False  # the latest operation is new
 
     def parent(self) -> Frame | None:
@@ -43,25 +50,20 @@ class Operations:
         return parent.inner
 
     @contextmanager
-    def open(
-        self, name: str, kind: str, identity: Hashable = "", items: list[str] | None = None, arguments: object = None
-    ) -> Iterator[Frame]:
-        """items has the fingerprints of a map's items, and arguments the data from which the identity was derived."""
+    def open(self, name: str, kind: str, identity: Identity | str = "", items: list[Identity] | None = None) -> Iterator[Frame]:
+        """items identifies the items of a map."""
         parent, branch, is_signal = self.parent(), racing.get(), kind == "signal"
         if parent:
             parent.has_inner = True
         written = f"{self.valid(name)}#" if is_signal else self.valid(name)
         with self._store.lock:
+            if parent and parent.has_expired():
+                self.check()
+                raise Cancelled(TRY_TIMED_OUT)  # on a thread that the function has started
             names = self._names(parent)
-            self._store.save_throttled(names.prefix)
-            if written in names.active:
-                raise self._store.fatal(f"two concurrent steps are named {name!r}; give each its own name, or use t.map")
             point = _lineage.advance(self._attempt.stopped)
-            if written in names.last_use and not point.follows(names.last_use[written]):
-                raise self._store.fatal(
-                    f"two concurrent branches use the step name {name!r}, so a replay could swap their results; "
-                    "give each its own name, or use t.map"
-                )
+            if kind != "undo":  # it has no result to swap
+                self._require_order(names, name, written, point)
             if is_signal and names.prefix:
                 raise self._store.fatal(f"step {names.prefix[:-1]!r} waits for the signal {name!r}; wait outside the step")
             frame = Frame(parent, names, "", written, branch)
@@ -70,9 +72,10 @@ class Operations:
                 raise self._store.fatal(self._ambiguous[written])
             if not parent and origin() is not self._attempt:
                 self._admit_stray(frame)
-            self._claim(frame, identity, items, arguments)
+            self._claim(frame, identity, items)
             names.active.add(written)
             names.last_use[written] = frame.point = point
+            self._advance(frame, point)
             if branch and (parent is None or parent.branch is not branch):
                 branch.frames.append(frame)
                 if not branch.started.done():
@@ -81,7 +84,7 @@ class Operations:
                     branch.started.set_result(None)
             else:
                 frame.is_ordered = bool(frame.steps)
-            self._reach(frame, items or [frame.fingerprint])
+            self._reach(frame, [item.fingerprint() for item in items] if items else [frame.fingerprint])
             self.reorder(frame)
         try:
             with self.inside(frame):
@@ -90,6 +93,23 @@ class Operations:
             if frame.is_ordered and not names.prefix:  # a replay skips inner steps, so they count when the outer one ends
                 with self._store.lock:
                     self.count += sum(len(self._store.history.below.get(step, ())) for step in frame.steps if kind == "value")
+
+    def _require_order(self, names: Names, name: str, written: str, point: _lineage.Point) -> None:
+        if written in names.active:
+            raise self._store.fatal(f"two concurrent steps are named {name!r}; give each its own name, or use t.map")
+        if written in names.last_use and not point.follows(names.last_use[written]):
+            raise self._store.fatal(
+                f"two concurrent branches use the step name {name!r}, so a replay could swap their results; "
+                "give each its own name, or use t.map"
+            )
+
+    def _advance(self, frame: Frame, point: _lineage.Point) -> None:
+        previous = point.previous
+        while previous and previous.branch is None:  # the creation of an asyncio task
+            previous = previous.previous
+        if previous and previous.ended < point.began:
+            self.latest.pop(previous, None)
+        self.latest[point] = frame
 
     def _admit_stray(self, frame: Frame) -> None:
         frame.is_stray = True
@@ -104,19 +124,19 @@ class Operations:
             self._ambiguous[frame.written] = message
             log.warning("%s", message)
 
-    def _claim(self, frame: Frame, identity: Hashable, items: list[str] | None, arguments: object) -> None:
+    def _claim(self, frame: Frame, identity: Identity | str, items: list[Identity] | None) -> None:
         names, in_race = frame.names, frame.branch is not None
         try:
             if frame.signal:
                 frame.name = names.claim_signal(frame.signal)
             elif items is None:
-                frame.name = names.claim(frame.written, frame.kind, identity, in_race, arguments)
+                frame.name = names.claim(frame.written, frame.kind, identity, in_race)
             else:
-                frame.name = names.claim(frame.written, "map", frozenset(filter(None, items)), in_race)
+                frame.name = names.claim_map(frame.written, items, in_race)
             frame.steps = [frame.name] if items is None else names.claim_items(frame.written, frame.name, frame.kind, items)
         except DiffersError as error:
-            raise self._store.fatal(str(error)) from None
-        frame.fingerprint = identity if isinstance(identity, str) else ""
+            raise self._store.differs(str(error)) from None
+        frame.fingerprint = identity if isinstance(identity, str) else identity.fingerprint()
         for name in frame.steps:
             self.valid(name)
 
@@ -153,6 +173,17 @@ class Operations:
         finally:
             with self._store.lock:
                 self.functions.discard(frame)
+                if self._returned and not self.functions:
+                    self._returned.set_result(None)
+                    self._returned = None
+
+    def unreturned(self) -> list[Future]:
+        """Returns futures that are done when no step's function runs."""
+        with self._store.lock:
+            if not self.functions:
+                return self._store.threads()
+            self._returned = self._returned or promise()
+            return [self._returned, *self._store.threads()]
 
     @contextmanager
     def inside(self, frame: Frame) -> Iterator[None]:
@@ -182,3 +213,39 @@ class Operations:
         self._runner.check()
         if self._attempt.fatal:
             raise PermanentError(self._attempt.fatal)
+
+    async def defer(self, release: ReleaseError) -> None:
+        """Ends only with the attempt, so that the handler cannot mistake the release for a failure."""
+        self._store.defer(enclosing.get(), release)
+        await self._runner.wait(promise())
+
+    async def join(self, future: Future) -> Any:
+        await self._runner.wait(future)
+        if future.cancelled():  # the attempt has ended
+            self.check()
+        if isinstance(error := future.exception(), ThrottledError):
+            await self.defer(error)
+        return future.result()
+
+    def request(self, frame: Frame, **fields: Any) -> Json:
+        identity = (
+            {"fingerprint": frame.fingerprint, "scope": scope_of(frame.names.enclosing)} if self._attempt.protocol >= 2 else {}
+        )
+        if self._attempt.cluster.in_memory and (point := frame.point or (frame.parent and frame.parent.point)):
+            fields["began"] = point.began  # virtual time does not order the steps
+        return {"name": frame.name, **{key: value for key, value in identity.items() if value}, **fields}
+
+    async def save(self, *requests: Json, withdrawn: Sequence[str] = ()) -> None:
+        with self._store.lock:  # a branch that has lost opens nothing after its withdrawal
+            self.check()
+            groups = self._store.save(list(requests), withdrawn)
+        for saved in groups:
+            await self.join(saved)
+
+    async def sleep(self, frame: Frame, name: str) -> None:
+        """Waits for the end of a saved sleep."""
+        due_at = self._store.known[name].get("due_at")
+        is_long = due_at is not None and datetime.fromisoformat(due_at).timestamp() - time.time() > IDLE_SECONDS
+        # Only the handler's own sleep shows that it has nothing else to do.
+        with self._store.watch(frame, [name], is_map=False, is_long_sleep=is_long and self._runner.in_handler()) as done:
+            await self.join(done)

@@ -23,7 +23,7 @@ def seconds(duration: Duration) -> float:
 
 
 class TaskOptions(TypedDict, total=False):
-    """Defaults for the tasks that are submitted through a declaration."""
+    """Defaults for the tasks of a capability. Those of a handler apply to every submitter."""
 
     retries: int
     retry_delay: Duration
@@ -64,12 +64,14 @@ class MapOptions(_Placement, total=False):
     key: Callable[[Any], str]
     detached: bool
     concurrency: int
+    timeout: Duration
     identity: Callable[[Any], object] | None
 
 
 class StepOptions(TypedDict, total=False):
     """How often a step's function is tried beyond the first time (default 2), and the first backoff (default 0.2 s).
 
+    Without retries, an uncaught error also uses the task's attempts. timeout limits one try.
     A replay recognizes a call by its arguments. identity replaces them, and None matches by position alone.
     In a map, it is a function of the item.
     """
@@ -77,6 +79,7 @@ class StepOptions(TypedDict, total=False):
     identity: object
     retries: int
     retry_delay: Duration
+    timeout: Duration
 
 
 def check_options(options: Mapping[str, object], allowed: type) -> None:

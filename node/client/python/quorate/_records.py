@@ -10,7 +10,7 @@ class Step:
     """A named, write-once result of a task."""
 
     name: str
-    kind: Literal["value", "child", "sleep", "signal", "question", "file"]
+    kind: Literal["value", "child", "sleep", "signal", "question", "file", "undo"]
     state: Literal["open", "done", "failed"]
     value: Any = None
     error: str = ""

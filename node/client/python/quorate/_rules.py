@@ -1,14 +1,14 @@
-"""Limits and schedules, which a declaration stores in the cluster under the name of its capability."""
+"""Limits, schedules and options, which a declaration stores in the cluster under the name of its capability."""
 
 import json
 import math
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote
 
-from ._cluster import Cluster
+from ._cluster import Cluster, Node
 from ._config import log
 from ._errors import QuorateError
 from ._options import seconds
@@ -16,7 +16,7 @@ from ._options import seconds
 
 @dataclass(frozen=True, kw_only=True)
 class Limit:
-    """A concurrency and rate limit for the tasks that are submitted through a declaration, across all workers."""
+    """A concurrency and rate limit for the tasks of a capability, across all workers."""
 
     key: str | Callable[[Any], object] | None = None
     """A field of the input, or a function of the input. `each` and `rate` apply to each of its values."""
@@ -77,3 +77,25 @@ async def put_rule(cluster: Cluster, kind: str, name: str, fleet: str | None, fi
             raise
         remedy = f"use a token with the role submitter, or have an admin store it with `quorate {kind}`"
         log.warning("the declared %s %s was not stored: %s; %s", kind, name, error, remedy)
+
+
+async def declare(cluster: Cluster, agent_id: str, declarations: Sequence[Mapping[str, Any]]) -> bool:
+    """Stores the options of a worker's handlers. Returns False if that must wait for the end of the cluster's upgrade."""
+
+    async def request(node: Node) -> bool:
+        try:
+            response = await cluster.send(node, "POST", "/v1/declarations", {"agent_id": agent_id, "declarations": declarations})
+        except QuorateError as error:
+            if error.code == "upgrade_not_finished":
+                return False
+            raise
+        for warning in response.get("warnings") or ():
+            log.warning("%s", warning)
+        return True
+
+    try:
+        return await cluster.retry(request, math.inf)
+    except QuorateError as error:
+        report = log.info if error.status in (404, 405) else log.warning  # an older node lacks the route
+        report("the handlers' options apply only to submitters that import them: %s", error)
+        return True

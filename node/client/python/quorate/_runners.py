@@ -15,7 +15,7 @@ from typing import Any, TypeVar, cast
 
 from ._attempt import Attempt, running_loop
 from ._errors import Cancelled, PermanentError
-from ._frames import promise, racing
+from ._frames import expiries, promise, racing
 from ._store import Future, StepStore
 
 T = TypeVar("T")
@@ -74,7 +74,7 @@ class BlockingRunner:
     async def wait(self, *futures: Future, timeout: float | None = None) -> None:
         """Returns when one of the futures is done, or after the timeout."""
         branch = racing.get()
-        stops = [self._attempt.stopped, *([branch.lost] if branch else [])]
+        stops = [self._attempt.stopped, *expiries(), *([branch.lost] if branch else [])]
         concurrent.futures.wait([*futures, *stops], timeout, concurrent.futures.FIRST_COMPLETED)
         if not any(future.done() for future in futures):
             self.check()

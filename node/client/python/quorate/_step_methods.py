@@ -1,14 +1,15 @@
 """The typed step methods of both contexts. Steps implements them."""
 
 import asyncio
+import concurrent.futures
 import os
 import threading
-from collections.abc import AsyncIterable, Awaitable, Callable, Iterable, Mapping
+from collections.abc import AsyncIterable, Awaitable, Callable, Generator, Iterable, Mapping
 from datetime import datetime
 from typing import Any, NoReturn, TypeAlias, TypeVar, TypeVarTuple, Unpack, cast, overload
 
-from ._attempt import Attempt
-from ._errors import StepError
+from ._attempt import Attempt, running_loop
+from ._errors import Cancelled, StepError
 from ._lineage import track_tasks
 from ._options import CallOptions, Duration, MapOptions, StepOptions
 from ._records import File
@@ -25,6 +26,11 @@ Text: TypeAlias = Iterable[str] | AsyncIterable[str]
 Content: TypeAlias = bytes | os.PathLike[str] | Iterable[str | bytes] | AsyncIterable[str | bytes]
 
 _creating = threading.Lock()
+
+
+class _Done:
+    def __await__(self) -> Generator[Any, None, None]:
+        yield from ()
 
 
 class _HasSteps:
@@ -72,7 +78,7 @@ class BlockingSteps(_HasSteps):
         """Calls the function and saves its result, or returns the result that an earlier run has saved.
 
         The result passes through JSON, and is converted to `returns` or to the function's return annotation.
-        A function that fails on every try raises StepError, now and on every replay.
+        A function that fails on every try raises StepError. If that is not caught, the next attempt runs the step again.
         """
         return drive(self._steps.step(name, function, args, returns, options))
 
@@ -99,6 +105,13 @@ class BlockingSteps(_HasSteps):
     def start(self, name: str, task: Task[In, Any], input: In | None = None, /, **options: Unpack[CallOptions]) -> str:
         """Creates a child and returns its ID, or "" if it was rejected. Unless it is detached, it ends with this task."""
         return str(drive(self._steps.call(name, task, input, options, wait=False)))
+
+    def undo(self, name: str, task: Task[In, Any], input: In | None = None, /) -> None:
+        """Says which task undoes the step `name` if this task fails for good, is cancelled or times out.
+
+        Call it before that step. The undo tasks run newest first, and must succeed if there is nothing to undo.
+        """
+        drive(self._steps.undo(name, task, input))
 
     def sleep(self, name: str, until: Duration | datetime, /) -> None:
         """Waits for a duration, counted from the first run, or until a time. The cluster's clock decides."""
@@ -225,6 +238,18 @@ class AsyncSteps(_HasSteps):
     async def start(self, name: str, task: Task[In, Any], input: In | None = None, /, **options: Unpack[CallOptions]) -> str:
         """See Context.start."""
         return str(await self._steps.call(name, task, input, options, wait=False))
+
+    def undo(self, name: str, task: Task[In, Any], input: In | None = None, /) -> Awaitable[None]:
+        """See Context.undo. A plain step function or tool cannot await, so on its thread the call blocks instead."""
+        operation = self._steps.undo(name, task, input)
+        loop = self._steps_arguments[0].handler_loop
+        if running_loop() or not loop:
+            return operation
+        try:
+            asyncio.run_coroutine_threadsafe(operation, loop).result()
+        except concurrent.futures.CancelledError:
+            raise Cancelled("the undo was interrupted") from None
+        return _Done()
 
     async def sleep(self, name: str, until: Duration | datetime, /) -> None:
         """See Context.sleep."""

@@ -9,51 +9,37 @@ import math
 import mimetypes
 import time
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import replace
 from datetime import datetime
 from typing import Any, NoReturn
 
 from . import _codec, _identity, _round_trip
 from ._attempt import YIELDED, Attempt
-from ._config import log
 from ._content import MAX_STEP_BYTES, FileContent, TextStream, feed
+from ._ending import Ending
 from ._errors import (
-    Cancelled,
-    NotDoneError,
+    TIMED_OUT_PREFIX,
     PermanentError,
     QuorateError,
     ReleaseError,
-    RestartError,
     StepError,
     StepTimeoutError,
-    ThrottledError,
-    describe,
-    describe_in_full,
-    rate_limit,
 )
 from ._frames import Branch, Frame, enclosing, promise, racing
-from ._history import DiffersError, Json, question_identity
-from ._link import start
-from ._operations import Operations
+from ._history import UNDO, DiffersError, Json, question_identity
+from ._identity import Identity
+from ._operations import MAX_STEPS, Operations
 from ._options import CallOptions, Duration, MapOptions, StepOptions, check_options, seconds
 from ._records import File
 from ._runners import AsyncRunner, BlockingRunner, is_async
-from ._store import IDLE_SECONDS, Future, StepStore
+from ._store import Future, StepStore
 from ._task import Task
+from ._tries import Policy, Tries
 
-MAX_STEPS = 10_000
 MAX_CONCURRENCY = 1024
-MAX_RETRY_SECONDS = 30
 INVALID_VALUE = "invalid_value"
-
-
-@dataclass(frozen=True)
-class _Retry:
-    retries: int
-    delay: float
-    repeatable: bool = True  # false for an iterator, which only another attempt at the task can create again
 
 
 class Steps:
@@ -64,9 +50,11 @@ class Steps:
         self._unreceived: set[str] = set()  # signals that this run has awaited without getting their values
         self._withdrawn: set[str] = set()  # signals that are unread again, whatever `known` says
         self._effects: set[str] = set()  # the steps that call effects, which must not look failed once they have happened
+        self._displaced: dict[tuple[str, str], Json] = {}  # undos that met another saved one, by name and its fingerprint
         self.operations = Operations(attempt, self._store, self._runner)
         self._check = self.operations.check
-        attempt.close_steps = self._store.close
+        self._tries = Tries(attempt, self._store, self._runner, self.operations)
+        attempt.steps = Ending(attempt, self._store, self.operations)
 
     async def step(self, name: str, function: Callable[..., Any], args: tuple[Any, ...], hint: Any, options: StepOptions) -> Any:
         retry = self._retry(name, options)
@@ -80,18 +68,16 @@ class Steps:
             await self._turn(frame)
             return self._value(frame.name, hint)
 
+    async def framework_step(self, name: str, function: Callable[[], Any], content: object, retry_at_once: bool = True) -> Any:
+        """Like step with default options, for an agent framework's call. content stands for its arguments."""
+        retry = self._retry(name, {})
+        with self.operations.open(name, "value", _identity.of_value([content])) as frame:
+            await self._step(frame, function, (), Any, retry if retry_at_once else replace(retry, retries=0))
+            await self._turn(frame)
+            return self._value(frame.name, Any)
+
     def _open_call(self, name: str, work: object, args: tuple[Any, ...], options: StepOptions) -> AbstractContextManager[Frame]:
-        """Outside strict mode, a credential does not identify a call. A saved call keeps the fingerprint that it has."""
-        if "identity" in options:
-            return self.operations.open(name, "value", _identity.of_call(work, args, options))
-        parts, saved = _identity.parts_of(work, args), self._store.history.fingerprints
-        fingerprint = _identity.of_value(parts) if parts else ""
-        if fingerprint not in saved and (secrets := _identity.credentials(work, args)):
-            parts = tuple(part for part in parts if not (isinstance(part, str) and part in secrets))
-            reduced = _identity.of_value(parts)
-            if not self._attempt.strict or reduced in saved:
-                fingerprint = reduced
-        return self.operations.open(name, "value", fingerprint, arguments=parts)
+        return self.operations.open(name, "value", _identity.identify(work, args, options, self._attempt.strict))
 
     def _require_distinct(self, frame: Frame, function: object, args: tuple[Any, ...], options: StepOptions) -> None:
         if not self._attempt.strict or "identity" in options:
@@ -103,19 +89,21 @@ class Steps:
                 "so it could swap their values; pass identity=VALUE, or identity=None to match by position"
             )
 
-    async def _step(self, frame: Frame, function: Callable[..., Any], args: tuple[Any, ...], hint: Any, retry: _Retry) -> None:
+    async def _step(self, frame: Frame, function: Callable[..., Any], args: tuple[Any, ...], hint: Any, retry: Policy) -> None:
         def save(value: object, took: float) -> Future:
             encoded = _step_value(value)
             try:
                 _round_trip.check(hint, value, encoded, "its value", self._attempt.strict, exact=self._attempt.strict)
             except Exception as error:  # outside strict mode, a handler may catch invalid data, such as a model's output
                 if not (self._attempt.strict or isinstance(error, _round_trip.ChangedError) or self._contains_effect(frame)):
-                    return self._store.save([self._request(frame, error=f"{INVALID_VALUE}: {error}", took_seconds=took)])[0]
+                    return self._store.save(
+                        [self.operations.request(frame, error=f"{INVALID_VALUE}: {error}", took_seconds=took)]
+                    )[0]
                 raise self._store.fatal(f"step {frame.name!r} cannot be saved (invalid_value): {error}") from error
-            return self._store.save([self._request(frame, value=encoded, took_seconds=took)])[0]
+            return self._store.save([self.operations.request(frame, value=encoded, took_seconds=took)])[0]
 
         if not await self._kept(frame.name, "value"):
-            await self._perform(frame, lambda: function(*args), not is_async(function), save, retry)
+            await self._tries.perform(frame, lambda: function(*args), not is_async(function), save, retry)
 
     def _contains_effect(self, frame: Frame) -> bool:
         with self._store.lock:
@@ -132,7 +120,9 @@ class Steps:
             return feed(source(*args) if callable(source) else source, runs[0].write)
 
         def save(_: object, took: float) -> Future:
-            return runs[0].finish(self._request(frame, value=_step_value(runs[0].text()), took_seconds=took, streamed=True))
+            return runs[0].finish(
+                self.operations.request(frame, value=_step_value(runs[0].text()), took_seconds=took, streamed=True)
+            )
 
         with self._open_call(name, source, args, options) as frame:
             if callable(source):
@@ -140,7 +130,7 @@ class Steps:
             if await self._kept(frame.name, "value"):
                 _discard(source)
             else:
-                await self._perform(frame, work, _blocks(source), save, retry)
+                await self._tries.perform(frame, work, _blocks(source), save, retry)
             await self._turn(frame)
             return str(self._value(frame.name, str))
 
@@ -160,7 +150,7 @@ class Steps:
             if await self._kept(frame.name, "file"):
                 _discard(source)
             else:
-                await self._perform(frame, work, _blocks(source), lambda *_: contents[0].finish(), retry)
+                await self._tries.perform(frame, work, _blocks(source), lambda *_: contents[0].finish(), retry)
             await self._turn(frame)
             file: File = self._value(frame.name, File)
             return file
@@ -173,94 +163,59 @@ class Steps:
         except (TypeError, ValueError, OverflowError, RecursionError) as error:
             raise self._store.fatal(f"step {name!r} has an invalid argument: {error}") from error
 
-    def _retry(self, name: str, options: StepOptions, repeatable: bool = True) -> _Retry:
+    def _retry(self, name: str, options: StepOptions, repeatable: bool = True) -> Policy:
         with self._arguments(name):
             check_options(options, StepOptions)
             retries = options.get("retries", 0 if self._attempt.is_effect else 2)  # another try could repeat the effect
             if not isinstance(retries, int) or retries < 0:
                 raise ValueError(f"retries is {retries!r}; it must be an integer of at least 0")
-            return _Retry(retries, seconds(options.get("retry_delay", 0.2)), repeatable)
+            timeout = None if options.get("timeout") is None else seconds(options["timeout"])
+            if timeout == 0:
+                raise ValueError("timeout is 0; use a positive duration, or omit it")
+            return Policy(retries, seconds(options.get("retry_delay", 0.2)), timeout, "retries" not in options, repeatable)
 
     def _timeout(self, name: str, timeout: Duration | None) -> Json:
         with self._arguments(name):
             return {} if timeout is None else {"due_in_seconds": seconds(timeout)}
 
-    async def _perform(
-        self, frame: Frame, work: Callable[[], Any], blocks: bool, save: Callable[[Any, float], Future], retry: _Retry
-    ) -> None:
-        """Tries a step's function until its value or its error is saved."""
-        began, delay = time.monotonic(), retry.delay
-
-        def accept(value: object) -> Future:
-            if frame.interrupted or self._attempt.noticed_outside_steps:
-                raise Cancelled(self._attempt.reason())
-            if self._attempt.fatal and frame.has_inner:  # it may have caught that error
-                raise PermanentError(self._attempt.fatal)
-            self._store.save_throttled(f"{frame.name}/")
-            return save(value, time.monotonic() - began)
-
-        for tries in itertools.count(1):
-            self._check()
-            if release := self._reason_to_yield(frame, tries):
-                await self._defer(release)
-            try:
-                with self.operations.running(frame):
-                    saved = await self._runner.call(work, blocks, accept)
-                break
-            except Exception as error:
-                self._check()
-                if self._attempt.defers_at_once() and (release := rate_limit(error)):
-                    await self._defer(release)
-                final = isinstance(error, PermanentError)
-                if isinstance(error, ReleaseError | NotDoneError | RestartError) or not (final or retry.repeatable):
-                    raise
-                self._attempt.step_refused |= final and not isinstance(error, StepError)
-                text = describe(error)
-                message = "step %r of task %s failed in try %d: %s"
-                log.warning(message, frame.name, self._attempt.id, tries, text, exc_info=None if final else error)
-                if final or tries > retry.retries:
-                    node = self._attempt.proxy_node
-                    if node and not final and self._attempt.repeatable and await self._join(start(self._attempt.is_down(node))):
-                        await self._defer(ReleaseError(f"the proxy was unavailable: {text}", after=1))
-                    await self._fail(frame, error, time.monotonic() - began)
-                    return
-            await self._runner.wait(timeout=delay)
-            delay = min(2 * delay, max(MAX_RETRY_SECONDS, retry.delay))
-        await self._join(saved)
-
-    async def _fail(self, frame: Frame, error: Exception, took: float) -> None:
-        attempt = self._attempt
-        request = self._request(frame, error=describe_in_full(error), took_seconds=took)
-        permanent = request | ({"permanent": True} if attempt.protocol >= 2 else {})  # the cluster does not defer the task
-        with self._store.lock:
-            self._check()
-            if attempt.repeatable and not attempt.defers_at_once() and attempt.throttled.add(permanent, error):
-                self._store.learn([request | {"kind": "value", "state": "failed", "seq": 0}])
-                return
-        self._store.save_throttled(f"{frame.name}/")
-        await self._save(permanent if isinstance(error, PermanentError) or attempt.throttled.handled else request)
-
-    def _reason_to_yield(self, frame: Frame, tries: int) -> ReleaseError | None:
-        """A run ends only between top-level steps, because an enclosing function would have to run again."""
-        attempt = self._attempt
-        if tries > 1 or frame.names.prefix or not attempt.repeatable:
-            return None
-        if attempt.draining or attempt.ending or (attempt.replay_due and not self.operations.functions):
-            return ReleaseError("the worker has stopped between two steps")
-        return None
-
     async def call(self, name: str, task: Task[Any, Any], input: object, options: CallOptions, wait: bool = True) -> Any:
-        if not isinstance(task, Task):
-            raise self._store.fatal(f"step {name!r} needs a task from app.task, app.effect or app.remote")
         child = self._child(name, task, input, options)
         with self.operations.open(name, "child", child["fingerprint"]) as frame:
             await self._open_children(frame, task, [child])
             if not wait:  # whether it has failed by now differs between runs
                 while (step := self._store.known[frame.name])["state"] == "open" and not step.get("task_id"):
-                    await self._save(self._request(frame, **child))  # the node waits for the child's shard
+                    await self.operations.save(self.operations.request(frame, **child))  # the node waits for the child's shard
                 return step.get("task_id", "")
             await self._finished(frame)
             return self._value(frame.name, task._result_type())
+
+    async def undo(self, name: str, task: Task[Any, Any], input: object) -> None:
+        child = self._child(name, task, input, {})
+        child["task"].pop("deadline", None)  # it would count from now
+        if self._attempt.is_effect:
+            raise self._store.fatal(f"invalid_step: an effect cannot declare the undo of {name!r}; declare it in its caller")
+        with self.operations.open(self.operations.valid(name) + UNDO, "undo", child["fingerprint"]) as frame:
+            if self._attempt.protocol < 3:
+                await self.operations.defer(ReleaseError("undo needs step protocol 3; finish the cluster's upgrade", after="1m"))
+            child = self._undo_to_save(frame, child)
+            kept = await self._kept(frame.name, "undo")
+            if not kept or kept.get("unreached") or kept.get("fingerprint") != child["fingerprint"]:
+                await self._put_limit(task)
+                await self.operations.save(
+                    self.operations.request(frame, undo=True, task=child["task"], fingerprint=child["fingerprint"])
+                )
+            await self._turn(frame)
+
+    def _undo_to_save(self, frame: Frame, child: Json) -> Json:
+        """The cluster keeps a saved undo of the handler. If another has taken this one's step, that other is still unsaved."""
+        with self._store.lock:
+            kept = self._store.known.get(frame.name)
+            if frame.names.prefix or (kept and kept.get("fingerprint") == frame.fingerprint):
+                return child
+            child = self._displaced.pop((frame.written, frame.fingerprint), child)
+            if kept and not kept.get("unreached"):
+                self._displaced[frame.written, kept.get("fingerprint", "")] = child
+            return child
 
     async def map(self, name: str, target: Any, items: Iterable[Any], options: MapOptions) -> list[Any]:
         if not (isinstance(target, Task) or callable(target)):
@@ -282,7 +237,7 @@ class Steps:
             self._child(f"{name}/{i}", task, item, options | ({"key": key(item)} if key else {})) for i, item in enumerate(items)
         ]
         kind = "effect" if "guarantee" in task._terms else "child"
-        with self.operations.open(name, kind, items=[child["fingerprint"] for child in children]) as frame:
+        with self.operations.open(name, kind, items=[Identity(child["fingerprint"]) for child in children]) as frame:
             await self._open_children(frame, task, children)
             await self._finished(frame, is_map=frame.branch is None)
             hint = task._result_type()
@@ -298,8 +253,8 @@ class Steps:
             raise self._store.fatal(f"the identity of map {name!r} is {identity!r}; use a function of the item")
         if self._attempt.strict and "identity" not in options and len(items) > 1 and not all(map(_identity.is_data, items)):
             raise self._store.fatal(f"a replay cannot tell the items of map {name!r} apart; use dataclasses, or pass identity=")
-        bound = [] if "identity" in options else _identity.constants(function)
-        fingerprints = [_identity.of_value([identity(item), *bound]) if identity else "" for item in items]
+        variables = {} if "identity" in options else _identity.captured(function, constant=True)
+        identities = [_identity.of_item(identity(item), variables) if identity else Identity() for item in items]
         retry, hint = self._retry(name, options), _codec.returned(function)
         indexes = iter(range(len(items)))
 
@@ -309,20 +264,22 @@ class Steps:
                     if (i := next(indexes, None)) is None:
                         return
                 frame = Frame(parent, parent.names, parent.steps[i], "", parent.branch)
-                frame.fingerprint = fingerprints[i]
+                frame.fingerprint = identities[i].fingerprint()
                 with self.operations.inside(frame):
                     await self._step(frame, function, (items[i],), hint, retry)
 
-        with self.operations.open(name, "value", items=fingerprints) as parent, ExitStack() as lanes:
+        with self.operations.open(name, "value", items=identities) as parent, ExitStack() as lanes:
             started = [self._runner.spawn(lane()) for _ in range(min(concurrency, len(items)))]
             for _, cancel in started:
                 lanes.callback(cancel)
             for done, _ in started:
-                await self._join(done)
+                await self.operations.join(done)
             await self._turn(parent)
             return [self._error(step) or self._value(step, hint) for step in parent.steps]
 
     def _child(self, name: str, task: Task[Any, Any], input: object, options: CallOptions) -> Json:
+        if not isinstance(task, Task):
+            raise self._store.fatal(f"step {name!r} needs a task from app.task, app.effect or app.remote")
         rest: Any = {option: value for option, value in options.items() if option != "detached"}
         try:
             check_options(options, CallOptions)
@@ -338,21 +295,35 @@ class Steps:
         if "guarantee" in task._terms:
             with self._store.lock:
                 self._effects.update(frame.steps)
+            if any("idempotency_key" not in child["task"] for child in children):
+                task._warn_about_missing_key()
         new = [
-            self._request(frame, name=name, **child)
+            self.operations.request(frame, name=name, **child)
             for name, child in zip(frame.steps, children, strict=True)
             if self._store.known.get(name, {}).get("fingerprint") != child["fingerprint"]
         ]
         await self._runner.interleave()
         if not new:
             return
+        if self._attempt.uncaught and not frame.names.prefix:
+            await self.operations.defer(ReleaseError("the handler has ended"))
+        await self._put_limit(task)
+        await self.operations.save(*new)
+        with self._store.lock:
+            for request in new:
+                step = self._store.known[request["name"]]
+                if step.get("fingerprint", "") not in ("", request["fingerprint"]):
+                    frame.names.note_accepted(frame.written, step["name"], step["fingerprint"], request["fingerprint"])
+        self.operations.reorder(frame)  # the response may have replaced a finished step with an open one
+
+    async def _put_limit(self, task: Task[Any, Any]) -> None:
         if task._limit and not self._attempt.cluster.in_memory:
             try:
-                await self._join(self._store.background(task._put_limit(self._attempt.lease.get("fleet_id"), forever=True)))
+                await self.operations.join(
+                    self._store.background(task._put_limit(self._attempt.lease.get("fleet_id"), forever=True))
+                )
             except QuorateError as error:
                 raise self._store.fatal(f"the limit of {task.capability} is invalid: {error}") from error
-        await self._save(*new)
-        self.operations.reorder(frame)  # the response may have replaced a finished step with an open one
 
     async def sleep(self, name: str, until: Duration | datetime) -> None:
         if isinstance(until, datetime) and until.utcoffset() is None:
@@ -361,11 +332,9 @@ class Steps:
             due: Json = {"due_at": until.isoformat()} if isinstance(until, datetime) else {"due_in_seconds": seconds(until)}
         with self.operations.open(name, "sleep") as frame:
             if not await self._kept(frame.name, "sleep"):
-                await self._save(self._request(frame, **due))
-            due_at = self._store.known[frame.name].get("due_at")
-            is_long = due_at is not None and datetime.fromisoformat(due_at).timestamp() - time.time() > IDLE_SECONDS
-            # Only the handler's own sleep shows that it has nothing else to do.
-            await self._finished(frame, is_long_sleep=is_long and self._runner.in_handler())
+                await self.operations.save(self.operations.request(frame, **due))
+            await self.operations.sleep(frame, frame.name)
+            await self._turn(frame)
             self._value(frame.name, Any)
 
     async def signal(self, name: str, hint: Any, timeout: Duration | None) -> Any:
@@ -376,7 +345,7 @@ class Steps:
                 self._check()
                 self._unreceived.add(frame.name)
             if not kept or kept.get("unread") or frame.name in self._withdrawn:
-                await self._save(self._request(frame, signal=True, **due))
+                await self.operations.save(self.operations.request(frame, signal=True, **due))
             await self._finished(frame)
             with self._store.lock:
                 self._unreceived.discard(frame.name)
@@ -388,26 +357,28 @@ class Steps:
             question["schema"] = question["schema"] or _codec.schema(hint or Any)  # the cluster rejects an unusable answer
             question = _codec.encode({key: value for key, value in question.items() if value})
 
-        with self.operations.open(
-            name, "question", question_identity(question) if identity is None else _identity.of_value([identity])
-        ) as frame:
+        call = Identity(question_identity(question) if identity is None else _identity.of_value([identity]))
+        with self.operations.open(name, "question", call) as frame:
             kept = await self._kept(frame.name, "question")
             if not kept or self._is_reworded(frame, kept, question):
-                await self._save(self._request(frame, question=question, **due))
+                await self.operations.save(self.operations.request(frame, question=question, **due))
+                if kept:
+                    with self._store.lock:
+                        frame.names.note_accepted(frame.written, frame.name, question_identity(kept["question"]), call.exact)
             await self._finished(frame)
             return self._value(frame.name, hint or Any)
 
     def _is_reworded(self, frame: Frame, kept: Json, question: Json) -> bool:
-        """Returns whether the cluster must decide if this is the saved question. Fails the task if it is not."""
+        """Returns whether the cluster must decide if this is the saved question. Ends the attempt if it cannot be."""
         saved = kept.get("question") or question  # an erased task has none
         if frame.fingerprint and kept.get("fingerprint", "").startswith(_identity.TAG):
             if kept["fingerprint"] == frame.fingerprint and saved.get("to") == question.get("to"):
                 return False
         elif question_identity(saved) == question_identity(question):
             return False
-        elif self._attempt.protocol >= 2 and not self._attempt.strict:
+        elif self._attempt.protocol >= (3 if self._attempt.strict else 2):
             return True
-        raise self._store.fatal(str(DiffersError(frame.name, "as a question with another text, addressee or identity")))
+        raise self._store.differs(str(DiffersError(frame.name, "as a question with another text, addressee or identity")))
 
     async def first(self, name: str, contenders: Mapping[str, Callable[[], Any] | Awaitable[Any]]) -> tuple[str, Any]:
         if not contenders:
@@ -417,6 +388,7 @@ class Steps:
             racing.set(branch)
             return await self._runner.enter(contenders[branch.label])
 
+        began = time.monotonic()
         with self.operations.open(name, "first") as frame, ExitStack() as stack:
             saved = self._value(frame.name, str) if await self._kept(frame.name, "value") else ""
             branches = [Branch(label, saved) for label in contenders]
@@ -431,10 +403,10 @@ class Steps:
                         raise self._store.fatal(f"branch {branch.label!r} of first {name!r} is not a step operation")
             finally:
                 starting.set_result(None)
-            saved = saved or await self._decide(frame, branches)
+            saved = saved or await self._decide(frame, branches, began)
             winner = next((branch for branch in branches if branch.frames[0].name == saved), None)
             if winner is None:
-                raise self._store.fatal(f"step_differs: {saved!r} was first in step {frame.name!r}, but is no longer a branch")
+                raise self._store.differs(f"step_differs: {saved!r} was first in step {frame.name!r}, but is no longer a branch")
             for branch in branches:
                 if branch is not winner:
                     self._leave(branch, unread=True)
@@ -442,7 +414,7 @@ class Steps:
             await self._turn(frame)
             return winner.label, winner.outcome.result()
 
-    async def _decide(self, frame: Frame, branches: list[Branch]) -> str:
+    async def _decide(self, frame: Frame, branches: list[Branch], began: float) -> str:
         """Saves the winner, and withdraws the signals and questions that have lost."""
         await self._runner.wait(*(branch.outcome for branch in branches))
         winner = min(branches, key=self._finishing_order)
@@ -451,8 +423,10 @@ class Steps:
             if branch is not winner and (waits := [f.name for f in branch.frames if f.kind in ("signal", "question")]):
                 self._leave(branch)
                 withdrawn += waits
-        self._store.save_throttled(frame.names.prefix)
-        await self._save(self._request(frame, value=winner.frames[0].name), withdrawn=withdrawn)
+        request = self.operations.request(frame, value=winner.frames[0].name)
+        if self._store.known.get(request["value"], {}).get("retryable"):  # the race is not a step that began after the failure
+            request["took_seconds"] = time.monotonic() - began
+        await self.operations.save(request, withdrawn=withdrawn)
         with self._store.lock:
             self._withdrawn.update(withdrawn)
         return winner.frames[0].name
@@ -492,56 +466,40 @@ class Steps:
         self._check()
         raise AssertionError("the attempt has not stopped")
 
-    async def _defer(self, release: ReleaseError) -> None:
-        """Ends only with the attempt, so that the handler cannot mistake the release for a failure."""
-        self._store.defer(enclosing.get(), release)
-        await self._runner.wait(promise())
-
-    async def _join(self, future: Future) -> Any:
-        await self._runner.wait(future)
-        if future.cancelled():  # the attempt has ended
-            self._check()
-        if isinstance(error := future.exception(), ThrottledError):
-            await self._defer(error)
-        return future.result()
-
     async def _kept(self, name: str, kind: str) -> Json | None:
         await self._runner.interleave()
         step = self._store.known.get(name)
         if step and step["kind"] != kind and (kind, step["kind"], step["state"]) != ("file", "value", "failed"):
-            raise self._store.fatal(f"step_differs: step {name!r} was saved as a {step['kind']}, not a {kind}; use another name")
+            raise self._store.differs(
+                f"step_differs: step {name!r} was saved as a {step['kind']}, not a {kind}; use another name"
+            )
         return step
 
-    def _request(self, frame: Frame, **fields: Any) -> Json:
-        identity = {"fingerprint": frame.fingerprint, "scope": frame.names.scope()} if self._attempt.protocol >= 2 else {}
-        return {"name": frame.name, **{key: value for key, value in identity.items() if value}, **fields}
-
-    async def _save(self, *requests: Json, withdrawn: Sequence[str] = ()) -> None:
-        with self._store.lock:  # a branch that has lost opens nothing after its withdrawal
-            self._check()
-            groups = self._store.save(list(requests), withdrawn)
-        for saved in groups:
-            await self._join(saved)
-
-    async def _finished(self, frame: Frame, is_map: bool = False, is_long_sleep: bool = False) -> None:
-        with self._store.watch(frame, frame.steps, is_map, is_long_sleep) as done:
-            await self._join(done)
+    async def _finished(self, frame: Frame, is_map: bool = False) -> None:
+        with self._store.watch(frame, frame.steps, is_map, is_long_sleep=False) as done:
+            await self.operations.join(done)
         await self._turn(frame)
 
     async def _turn(self, frame: Frame) -> None:
         with self._store.lock:
             granted = self._store.order.request(frame)
         if granted:
-            await self._join(granted)
+            await self.operations.join(granted)
 
     def _error(self, name: str) -> StepError | None:
         step = self._store.known[name]
         if step["state"] != "failed":
             return None
-        code = step.get("error_code") or (INVALID_VALUE if step.get("error", "").startswith(f"{INVALID_VALUE}: ") else "")
-        return (StepTimeoutError if code == "timed_out" else StepError)(
-            name, step.get("error", ""), code, step.get("task_id", "")
-        )
+        message = step.get("error", "")
+        has_code = message.startswith((f"{INVALID_VALUE}: ", TIMED_OUT_PREFIX))
+        code = step.get("error_code") or (message.partition(":")[0] if has_code else "")
+        error = (StepTimeoutError if code == "timed_out" else StepError)(name, message, code, step.get("task_id", ""))
+        error.retryable = step.get("retryable", False)
+        error._deferral = self._tries.rate_limits.get(name)
+        if (frame := enclosing.get()) and frame.point:
+            error._began = frame.point.began
+            error._concurrent = self._store.in_progress()
+        return error
 
     def _may_reject(self, step: Json) -> bool:
         """A signal or answer that does not fit is a StepError, or any sender could fail the task.
@@ -577,7 +535,7 @@ class Steps:
                 raise self._attempt.misfit from None
             self._attempt.unreadable |= not self._attempt.fatal
             raise self._store.fatal(
-                f"step {name!r} has succeeded, but this code cannot read it (invalid_value): {invalid}"
+                f"step_differs: step {name!r} has succeeded, but this code cannot read it (invalid_value): {invalid}"
             ) from None
 
 

@@ -6,7 +6,7 @@ import math
 import threading
 import time
 from collections import deque
-from collections.abc import Coroutine, Iterator, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
@@ -15,7 +15,7 @@ from . import _codec
 from ._attempt import STOPPED, SUSPENDED, YIELDED, Attempt
 from ._cluster import LONG_POLL_SECONDS, Node
 from ._errors import PermanentError, QuorateError, ReleaseError, ThrottledError
-from ._frames import Frame, promise
+from ._frames import Frame, expiries, promise
 from ._history import History, Json, Names
 from ._lineage import clock
 from ._link import start
@@ -29,6 +29,7 @@ TEST_IDLE_SECONDS = 0.1  # the same in the test runner
 THROTTLED_SECONDS = 2.0  # of repeating a child beyond the quota before the task is released, and the least delay then
 SETTLE_SECONDS = 0.02  # for callbacks that became ready while the handlers' loop was blocked
 LAST_SAVE_SECONDS = 8  # the longest that unsaved values delay an outcome
+TEST_FINISH_SECONDS = 2  # for running functions after an uncaught error in the test runner; otherwise one lease period
 FINAL_STATES = ("completed", "failed", "cancelled", "timed_out", "rolled_back")
 
 Future = concurrent.futures.Future[Any]
@@ -41,6 +42,7 @@ class _Group:
     requests: list[Json] = field(default_factory=list)
     size: int = 0
     withdrawn: Sequence[str] = ()
+    uncaught: Sequence[str] = ()
     saved: Future = field(default_factory=promise)
 
 
@@ -79,6 +81,9 @@ class StepStore:
         kept = attempt.lease.pop("kept_steps", None) or {}
         self._learn_page(kept)
         self.order.replayed = self._cursor
+        self._has_new_code = attempt.protocol >= 3 and attempt.code != kept.get("code", "")
+        self.history.code_since = self._cursor if self._has_new_code else kept.get("code_since", 0)
+        self._has_expired_try = False
         self.names = Names(self.history)
         self._has_new_version = bool(kept and attempt.version and attempt.version != kept.get("version"))
 
@@ -86,6 +91,11 @@ class StepStore:
         """Fails the task permanently, even if the handler catches the returned error."""
         self._attempt.fatal = self._attempt.fatal or reason
         return PermanentError(reason)
+
+    def differs(self, reason: str) -> PermanentError:
+        """Like fatal, but leaves the task to a worker whose code matches its steps. The reason contains step_differs."""
+        self._attempt.unreadable |= self._attempt.protocol >= 3 and not self._attempt.fatal
+        return self.fatal(reason)
 
     def begin(self, frame: Frame) -> None:
         with self.lock:
@@ -124,7 +134,36 @@ class StepStore:
 
     def track_thread(self, future: Future) -> Future:
         """Like track_write, for a function that continues even if its caller was cancelled."""
-        return self._track(self._threads, future, busy=True)
+        self._track(self._threads, future, busy=True)
+        for expiry in expiries():
+            expiry.add_done_callback(lambda _: self._ignore(future))
+        return future
+
+    def _ignore(self, future: Future) -> None:
+        with self.lock:
+            self._busy.discard(future)
+            self._changed()
+
+    def track_timed(self, future: Future) -> None:
+        """Like track_thread, for a try whose own frame shows whether it is busy."""
+        self._track(self._threads, future)
+
+    def in_progress(self) -> list[str]:
+        with self.lock:
+            return [frame.name for frame in (*self._busy, *self._waits) if isinstance(frame, Frame)]
+
+    def threads(self) -> list[Future]:
+        with self.lock:
+            return list(self._threads)
+
+    def expire(self, expiry: Future) -> None:
+        """Ends the operations of a try that has timed out, although its function may continue."""
+        with self.lock:
+            self._has_expired_try = True
+            expiry.set_result(None)
+            for frames in self._waits, self._busy:  # ending a wait makes the frames around it busy
+                for frame in [frame for frame in frames if isinstance(frame, Frame) and expiry in frame.expiries]:
+                    self.end(frame)
 
     def _track(self, futures: set[Future], future: Future, busy: bool = False) -> Future:
         def forget(_: object) -> None:
@@ -142,16 +181,31 @@ class StepStore:
         future.add_done_callback(forget)
         return future
 
-    async def close(self, grace: float, keeper: asyncio.Task[None]) -> None:
+    async def finish_functions(self, grace: float, keeper: asyncio.Task[None], completes: bool) -> None:
+        """Waits for the functions that the handler has left running, as far as the end of the attempt allows."""
+        attempt = self._attempt
+        if isinstance(attempt.ending, ReleaseError):
+            self.defer(None, attempt.ending)
+            # A function may be waiting for the step that has failed.
+            patience = TEST_FINISH_SECONDS if attempt.cluster.in_memory else attempt.lease["lease_seconds"]
+            timeout = min(patience, attempt.time_limit - time.monotonic()) if attempt.uncaught else None
+            either: list[asyncio.Future[Any]] = [asyncio.wrap_future(attempt.stopped), keeper]
+            await asyncio.wait(either, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
+        if attempt.is_effect and self._has_expired_try and not completes:  # a report says that it can no longer happen
+            with attempt.waiting():
+                await all_done(self.threads())
+        elif attempt.reason() == STOPPED:
+            await self._flush(self._threads, keeper, asyncio.get_running_loop().time() + grace)
+
+    async def close(self, keeper: asyncio.Task[None], uncaught: Callable[[], list[str]]) -> None:
         """Saves the values of finished functions while the lease lasts, then ends all requests."""
         loop = asyncio.get_running_loop()
-        if isinstance(self._attempt.ending, ReleaseError):  # a rate limit outside steps lets the running ones finish
-            self.defer(None, self._attempt.ending)
-            either: list[asyncio.Future[Any]] = [asyncio.wrap_future(self._attempt.stopped), keeper]
-            await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
-        if self._attempt.reason() == STOPPED:
-            await self._flush(self._threads, keeper, loop.time() + grace)
-        self.save_throttled("")
+        if self._attempt.unreadable:  # the marks would mislead the code that matches the steps
+            self.history.mismatched.clear()
+        if self._attempt.uncaught:
+            await self._flush(self._writes, keeper, loop.time() + LAST_SAVE_SECONDS)
+            if names := uncaught():
+                self._enqueue([_Group(uncaught=names[:MAX_BATCH])])
         if self._attempt.protocol >= 2 and (self.history.mismatched or self.history.reached or self._has_new_version):
             self._enqueue([_Group()])
         await self._flush(self._writes, keeper, loop.time() + LAST_SAVE_SECONDS)
@@ -167,9 +221,7 @@ class StepStore:
                 future = next(iter(futures), None)
             if future is None:
                 return
-            waiter = asyncio.wrap_future(future)
-            waiter.add_done_callback(lambda done: done.cancelled() or done.exception())  # the handler gets the error
-            await asyncio.wait([waiter, keeper], timeout=left, return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait([_waiter(future), keeper], timeout=left, return_when=asyncio.FIRST_COMPLETED)
 
     def save(self, requests: list[Json], withdrawn: Sequence[str] = ()) -> list[Future]:
         """Sends the requests at once, or with the next batch. When all futures are done, `known` has the steps."""
@@ -181,14 +233,6 @@ class StepStore:
             groups[-1].requests.append(request)
             groups[-1].size += size
         return self._enqueue(groups)
-
-    def save_throttled(self, prefix: str) -> None:
-        """Saves the failures that the code with this prefix has passed, ahead of its later steps; see ThrottledSteps."""
-        with self.lock:
-            if isinstance(self._attempt.ending, ReleaseError):  # the next run repeats them
-                return
-            if requests := self._attempt.throttled.take(prefix):
-                self.save(requests)
 
     def _enqueue(self, groups: list[_Group]) -> list[Future]:
         with self.lock:
@@ -217,13 +261,13 @@ class StepStore:
 
     async def _send(self, batch: list[_Group]) -> None:
         steps = [request for group in batch for request in group.requests]
-        has_child = any("task" in request for request in steps)
-        notes = self._notes(batch[0].withdrawn, has_child)
+        has_child = any(map(_is_child, steps))
+        notes = self._notes(batch, has_child)
         try:
             page = await self._post({**self._attempt.claim, "steps": steps, **notes}, has_child)
         except ThrottledError as throttled:
             for group in batch:
-                if any("task" in request for request in group.requests):
+                if any(map(_is_child, group.requests)):
                     group.saved.set_exception(throttled)
                 else:
                     await self._send([group])
@@ -237,7 +281,7 @@ class StepStore:
                 self.reject(group.saved, group.requests[0]["name"] if group.requests else "", error)
             return
         with self.lock:
-            self._has_new_version = False
+            self._has_new_version = self._has_new_code = False
             self.history.mismatched.difference_update(notes.get("mismatched", ()))
             self.history.unreached.difference_update(notes.get("unreached", ()))
             self.history.reached.difference_update(notes.get("reached", ()))
@@ -246,17 +290,19 @@ class StepStore:
         for group in batch:
             group.saved.set_result(None)
 
-    def _notes(self, withdrawn: Sequence[str], has_child: bool) -> Json:
+    def _notes(self, batch: list[_Group], has_child: bool) -> Json:
         if self._attempt.protocol < 2:
             return {}
         skips_steps = not self._attempt.strict and self._attempt.lease.get("checkpoint") is not None
         with self.lock:
             notes = {
-                "replaying": has_child and self.history.last and not skips_steps,
+                "replaying": has_child and bool(self.history.last) and not skips_steps,
                 "unreached": self.history.mark_unreached() if has_child else [],
                 "reached": sorted(self.history.reached),
                 "mismatched": sorted(self.history.mismatched),
-                "withdrawn": [name for name in withdrawn if name in self.known],
+                "withdrawn": [name for name in batch[0].withdrawn if name in self.known],
+                "uncaught": [name for group in batch for name in group.uncaught],
+                "code": self._has_new_code and self._attempt.code,
             }
         return {kind: names for kind, names in notes.items() if names}
 
@@ -283,7 +329,9 @@ class StepStore:
 
     def reject(self, future: Future, name: str, error: QuorateError) -> None:
         if _is_invalid(error):
-            future.set_exception(self.fatal(str(error) if error.code == "step_differs" else f"step {name!r}: {error}"))
+            future.set_exception(
+                self.differs(str(error)) if error.code == "step_differs" else self.fatal(f"step {name!r}: {error}")
+            )
             return
         self._attempt.stop(f"the lease was lost: {error}" if error.status == 409 else f"cannot save step {name!r}: {error}")
         with self.lock:
@@ -318,7 +366,7 @@ class StepStore:
         except QuorateError as error:
             self._attempt.stop(f"cannot read the task's steps: {error}")
             return None
-        if page.get("state") in FINAL_STATES:
+        if page.get("state") in (*FINAL_STATES, "rolling_back"):
             self._attempt.stop(f"the task is {page['state']}")
             return None
         self._learn_page(page)
@@ -396,6 +444,21 @@ class StepStore:
                 need = len(self._awaited) if all(wait.is_map for wait in self._waits.values()) else 1
                 self._attempt.ending = {"verdict": "suspend", "names": list(self._awaited), "need": need}
                 self._attempt.stop(SUSPENDED)
+
+
+def _waiter(future: Future) -> asyncio.Future[Any]:
+    waiter = asyncio.wrap_future(future)
+    waiter.add_done_callback(lambda done: done.cancelled() or done.exception())  # the handler gets the error
+    return waiter
+
+
+async def all_done(futures: list[Future]) -> None:
+    if futures:
+        await asyncio.wait([_waiter(future) for future in futures])
+
+
+def _is_child(request: Json) -> bool:
+    return "task" in request and "undo" not in request
 
 
 def _is_invalid(error: QuorateError) -> bool:

@@ -11,6 +11,7 @@ from urllib.parse import quote
 from . import _codec, _round_trip
 from ._attempt import block, bridge, current
 from ._cluster import LONG_POLL_SECONDS, Node
+from ._config import log
 from ._errors import OutcomeUnknownError, QuorateError, TaskFailedError, UnavailableError, WaitTimeoutError
 from ._events import EventReader
 from ._link import Link, start
@@ -50,19 +51,22 @@ class Handle(Generic[Out]):
     async def cancel_async(self, reason: str = "") -> str:
         return await bridge(self._cancel(reason))
 
-    def retry(self, from_step: str = "") -> None:
-        """Runs a failed task again, or wakes a suspended one. from_step also repeats that step and all later ones."""
-        block(self._retry(from_step))
+    def retry(self, from_step: str = "", *, force: bool = False) -> None:
+        """Runs a failed task again, or wakes a suspended one. from_step also repeats that step and all later ones.
 
-    async def retry_async(self, from_step: str = "") -> None:
-        await bridge(self._retry(from_step))
+        If other steps ran after the failure, it needs from_step, or force to continue from the failure.
+        """
+        block(self._retry(from_step, force))
 
-    def fork(self, from_step: str = "", *, key: str | None = None) -> "Handle[Out]":
+    async def retry_async(self, from_step: str = "", *, force: bool = False) -> None:
+        await bridge(self._retry(from_step, force))
+
+    def fork(self, from_step: str = "", *, key: str | None = None, force: bool = False) -> "Handle[Out]":
         """Starts a copy of the task with the steps before from_step. The copy does not repeat the task's effects."""
-        return block(self._fork(from_step, key))
+        return block(self._fork(from_step, key, force))
 
-    async def fork_async(self, from_step: str = "", *, key: str | None = None) -> "Handle[Out]":
-        return await bridge(self._fork(from_step, key))
+    async def fork_async(self, from_step: str = "", *, key: str | None = None, force: bool = False) -> "Handle[Out]":
+        return await bridge(self._fork(from_step, key, force))
 
     def ticket(self, *, origin: str = "", ttl: Duration = "15m") -> Ticket:
         """Returns a signed URL of the task's stream, for pages of the given web origin."""
@@ -131,17 +135,19 @@ class Handle(Generic[Out]):
         finally:
             start(reader.close())
 
-    async def _retry(self, from_step: str) -> None:
+    async def _retry(self, from_step: str, force: bool) -> None:
         doubted = asyncio.Event()
-        body = {"from_step": from_step} if from_step else {}
+        body = {field: value for field, value in {"from_step": from_step, "force": force}.items() if value}
         try:
             await self._link.cluster.call("POST", f"{self._path}/retry", body, on_doubt=doubted.set)
         except QuorateError as error:
             if error.code != "bad_state" or not doubted.is_set():  # otherwise, only the response was lost
                 raise
 
-    async def _fork(self, from_step: str, key: str | None) -> "Handle[Out]":
-        body = {"from_step": from_step, "key": key or f"auto-{uuid.uuid4().hex}"}
+    async def _fork(self, from_step: str, key: str | None, force: bool) -> "Handle[Out]":
+        body: dict[str, Any] = {"from_step": from_step, "key": key or f"auto-{uuid.uuid4().hex}"}
+        if force:
+            body["force"] = True
         try:
             task = await self._link.cluster.call("POST", f"{self._path}/fork", body)
         except UnavailableError as error:
@@ -257,6 +263,7 @@ class Task(Generic[In, Out]):
         self._input_type = input_type
         self._limit = limit
         self._limited_fleets: set[str | None] = set()
+        self._has_warned = False
 
     def submit(self, input: In | None = None, /, **options: Unpack[SubmitOptions]) -> Handle[Out]:
         """Returns once a quorum has stored the task. With the same key and input, it returns the existing task."""
@@ -282,6 +289,21 @@ class Task(Generic[In, Out]):
         if self._limit:
             spec["limit"] = {"name": self.capability, "key": self._limit._key_of(input, spec["input"])}
         return {k: v for k, v in (spec | spec_fields({**self._defaults, **options}, SubmitOptions)).items() if v is not None}
+
+    def _declaration(self) -> dict[str, Any]:
+        declaration = self._terms | spec_fields(self._defaults, TaskOptions)
+        if declaration.pop("deadline", None):
+            declaration["deadline_seconds"] = seconds(self._defaults["deadline"])
+        if self._limit:
+            declaration["limit"] = self.capability
+            if isinstance(self._limit.key, str):
+                declaration["limit_key_field"] = self._limit.key
+        return declaration
+
+    def _warn_about_missing_key(self) -> None:
+        if not self._has_warned:
+            self._has_warned = True
+            log.warning("the effect %s is called without a key, so changed code could repeat it; pass key=", self.capability)
 
     def _submission(self, input: object, options: SubmitOptions) -> dict[str, Any]:
         attempt = current.get()

@@ -24,7 +24,7 @@ def origin() -> Frame | Attempt | None:
         return found
     reference = getattr(threading.current_thread(), "_quorate_starter", None)
     starter: Frame | Attempt | None = reference() if reference else None
-    return None if isinstance(starter, Frame) and starter.ended else starter
+    return None if isinstance(starter, Frame) and starter.ended and not starter.has_expired() else starter
 
 
 def _run_job(submitter: Frame | Attempt, function: Any, /, *args: Any, **options: Any) -> Any:

@@ -6,7 +6,7 @@ It uses only HTTP/1.1 requests, which any reverse proxy passes. All methods run 
 import asyncio
 import math
 import time
-from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
@@ -18,6 +18,7 @@ from ._config import log
 from ._errors import Cancelled, QuorateError, ReleaseError
 from ._handler import MIN_DELAY, Handler, Settlement, failure, without_result
 from ._http import NETWORK_ERRORS
+from ._rules import declare
 
 MAX_HELD = 1024  # tasks, including those whose handlers wait
 POLL_SECONDS = 2  # short, because a stop waits for the poll: cancelling it could lose a lease
@@ -25,6 +26,7 @@ STOP_SECONDS = 1  # for a handler to return after its stop signal
 LAST_REPORT_SECONDS = 10  # after a stop, for outcomes that no node has acknowledged
 SESSION_SILENCE_SECONDS = 15  # three pings
 SESSION_RETRY_SECONDS = 0.2
+DECLARE_SECONDS = 5  # between tries while the cluster's upgrade is not finished
 
 
 @dataclass(frozen=True)
@@ -38,6 +40,8 @@ class WorkerOptions:
     version: str | None = None
     strict: bool = False
     name: str | None = None
+    code: str = ""
+    declarations: Sequence[Mapping[str, Any]] = ()
 
 
 class Worker:
@@ -63,7 +67,7 @@ class Worker:
         if not registration.done():
             registration.cancel()
             return
-        registration.result()
+        declaring = asyncio.create_task(self._keep_declaring(registration.result()))
         log.info("agent %s is ready for %s", self._id, ", ".join(self._handlers))
         session, poller = asyncio.create_task(self._keep_session()), asyncio.create_task(self._poll())
         try:
@@ -76,12 +80,18 @@ class Worker:
                 poller.result()
                 await self._deregister()
         finally:
-            for task in (session, poller, *self._held.values()):
+            for task in (declaring, session, poller, *self._held.values()):
                 task.cancel()
 
-    async def _start(self) -> None:
+    async def _start(self) -> bool:
         await self._options.prepare()
         await self._register()
+        return await declare(self._cluster, self._id, self._options.declarations)
+
+    async def _keep_declaring(self, is_done: bool) -> None:
+        while not is_done:
+            await asyncio.sleep(DECLARE_SECONDS)
+            is_done = await declare(self._cluster, self._id, self._options.declarations)
 
     async def _register(self) -> None:
         manifest = {"agent_id": self._id, "capabilities": list(self._handlers), "takes_handoffs": True}
@@ -140,6 +150,7 @@ class Worker:
     def accept(self, lease: dict[str, Any], slots_changed: Callable[[], None]) -> tuple[Attempt, asyncio.Task[None]]:
         attempt = Attempt(self._cluster, self._id, lease, slots_changed)
         attempt.strict, attempt.version = self._options.strict, self._options.version
+        attempt.code = self._options.code
         self._held[attempt] = asyncio.create_task(self._perform(attempt))
         return attempt, self._held[attempt]
 
@@ -178,9 +189,9 @@ class Worker:
             else:
                 keeper = asyncio.create_task(attempt.keep_lease(started=attempt.is_effect))
                 settlement = await self._supervise(attempt)
-                if attempt.close_steps:
+                if attempt.steps:
                     known = attempt.fatal
-                    await attempt.close_steps(STOP_SECONDS / 2, keeper)
+                    await attempt.steps.close(STOP_SECONDS / 2, keeper, settlement["verdict"] == "complete")
                     if attempt.fatal != known and not attempt.is_effect:  # the cluster has rejected the last request
                         settlement = failure(attempt, Cancelled())
             await attempt.log.close()
@@ -238,6 +249,8 @@ class Worker:
                 self._unsettled.add((attempt.id, attempt.lease["epoch"]))
             report = log.info if error.status == 409 else log.warning  # cancelled or reassigned
             report("the outcome of task %s was discarded: %s", attempt.id, error)
+            if error.status == 409 and attempt.steps:
+                await attempt.steps.report_stop()
 
     async def _settle(self, lease: Mapping[str, Any], settlement: Settlement) -> None:
         body = {"agent_id": self._id, "epoch": lease["epoch"], **settlement}

@@ -8,8 +8,9 @@ Model calls are the steps model, model~2 and so on. Function and MCP tools are t
 This module needs the package openai-agents.
 
 - A question `manager` inside a tool is the step `tool/CALL_ID/manager`. Each value may have up to 1 MiB.
-- A model call is tried three times, and a tool once. The error is then saved and raised as `StepError`, and
-  `quorate task retry` calls it again.
+- A model call is tried three times, and a tool once. An error that ends the run uses an attempt of the task,
+  and the next attempt makes that call again.
+- A tool calls `t.undo` to say what undoes it. A list of its own would be empty in a replay, which skips the tool.
 - `run_streamed` replaces `Runner.run_streamed`. To send its text to the task's readers, iterate over it in a
   generator for `t.stream`. A stream that breaks midway fails the attempt.
 - A finished tool's changes to the run's context are not replayed, and a `session` fails the task.
@@ -18,6 +19,7 @@ This module needs the package openai-agents.
 import asyncio
 import copy
 import dataclasses
+import functools
 from collections.abc import AsyncIterator, Callable
 from typing import Any
 
@@ -121,7 +123,8 @@ class _Adapter:
             return _tool_output(await invoke_function_tool(function_tool=tool, context=context, arguments=arguments))
 
         async def invoke(context: ToolContext[Any], arguments: str) -> Any:
-            return await self._t.step(f"tool/{context.tool_call_id}", call, context, arguments, retries=0, identity=arguments)
+            work = functools.partial(call, context, arguments)
+            return await self._t._steps.framework_step(f"tool/{context.tool_call_id}", work, arguments, retry_at_once=False)
 
         tool = copy.copy(original)
         tool.on_invoke_tool, tool.timeout_seconds = invoke, None  # the timeout applies inside the step, which saves it
@@ -173,16 +176,15 @@ class _Model(Model):
                 "usage": serialize_usage(response.usage),
             }
 
-        saved = await self._t.step("model", call, identity=_conversation(*args, **options))
+        saved = await self._t._steps.framework_step("model", call, _conversation(*args, **options))
         return ModelResponse(
             Response.model_construct(output=saved["output"]).output, deserialize_usage(saved["usage"]), saved["id"]
         )
 
     async def stream_response(self, *args: Any, **options: Any) -> AsyncIterator[Any]:
         events: asyncio.Queue[Any] = asyncio.Queue()
-        step = asyncio.create_task(
-            self._t.step("model", self._relay, args, options, events.put_nowait, identity=_conversation(*args, **options))
-        )
+        relay = functools.partial(self._relay, args, options, events.put_nowait)
+        step = asyncio.create_task(self._t._steps.framework_step("model", relay, _conversation(*args, **options)))
         step.add_done_callback(lambda _: events.put_nowait(None))
         live = False
         try:

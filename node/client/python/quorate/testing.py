@@ -5,7 +5,8 @@
 
 The handler runs in strict mode, and is replayed from the top after each saved step, which exposes code that a crash
 would break. Children and effects without a supplied result run their declared handlers, one at a time and without
-approval. When nothing else can happen, a virtual clock jumps to the next sleep or timeout.
+approval. When nothing else can happen, a virtual clock jumps to the next sleep, backoff or timeout.
+Uncaught errors use the task's attempts, and undo tasks run as on a cluster. A step_differs fails the task at once.
 """
 
 import asyncio
@@ -25,7 +26,8 @@ from . import _codec
 from ._app import App
 from ._attempt import Attempt, block
 from ._errors import describe
-from ._memory import MemoryCluster, Record
+from ._memory import MemoryCluster
+from ._memory_record import Record
 from ._options import Duration, seconds
 from ._records import Step
 from ._store import FINAL_STATES
@@ -92,6 +94,8 @@ class Run(Generic[Out]):
 
     def __init__(self, app: App, task: Task[In, Out], input: In | None = None) -> None:
         self._app, self._cluster = app, MemoryCluster()
+        self._deploys = 0
+        self._declare()
         self._root = self._cluster.create(task._spec(input, {}, strict=True))
         self._handle = task.handle(self._root.id)
         self._answers: dict[str, list[Any]] = {}
@@ -116,9 +120,23 @@ class Run(Generic[Out]):
         self._results[child if isinstance(child, str) else child.capability] = outcome if callable(outcome) else lambda _: outcome
         return self
 
+    def cancel(self, reason: str = "") -> Self:
+        """Cancels the task, unless it has ended. Its undo tasks run in `resume`."""
+        if self._root.state not in (*FINAL_STATES, "rolling_back"):
+            self._cluster.finish(self._root, "cancelled", error=reason or "the task was cancelled")
+        return self
+
+    def retry(self, from_step: str = "", *, force: bool = False) -> Self:
+        """Like Handle.retry, for a task that has ended without completing. It runs in `resume`."""
+        self._cluster.retry_task(self._root, from_step, force)
+        return self
+
     def resume(self, app: App | None = None, *, within: Duration | None = None) -> Self:
         """Continues until the task ends or waits. Another app stands for a deploy, and `within` limits the virtual time."""
-        self._app = app or self._app
+        if app and app is not self._app:
+            self._app = app
+            self._deploys += 1
+        self._declare()
         block(self._run(math.inf if within is None else self._cluster.now + seconds(within)))
         return self
 
@@ -132,8 +150,12 @@ class Run(Generic[Out]):
 
     @property
     def state(self) -> str:
-        """One of waiting, completed, failed and timed_out."""
+        """One of waiting, completed, failed, cancelled, timed_out and rolled_back."""
         return self._root.state if self._root.state in FINAL_STATES else "waiting"
+
+    @property
+    def attempts(self) -> int:
+        return self._root.attempts
 
     @property
     def error(self) -> str:
@@ -170,15 +192,18 @@ class Run(Generic[Out]):
     def logs(self) -> str:
         return "".join(self._root.logs.values())
 
+    def _declare(self) -> None:
+        self._cluster.declarations |= {task.capability: task._declaration() for task in self._app._tasks}
+
     async def _run(self, limit: float) -> None:
-        options = WorkerOptions("test", False, None, 1, 0, lambda: asyncio.sleep(0), strict=True)
+        options = WorkerOptions("test", False, None, 1, 0, lambda: asyncio.sleep(0), strict=True, code=f"deploy-{self._deploys}")
         worker = Worker(self._cluster, self._app._handlers, options, _handler_loop(os.getpid()))
         if not worker.handler(self._root.spec["action"], self._root.spec["target"]):
             raise ValueError(f"the app has no handler for {self._root.capability}")
         runs: dict[Record, int] = {}
         while True:
             await self._settle()
-            if self._deliver():
+            if self._deliver() or self._cluster.roll_back():
                 continue
             if task := self._next_ready(worker):
                 runs[task] = runs.get(task, 0) + 1
@@ -207,7 +232,7 @@ class Run(Generic[Out]):
         """Applies the supplied answers and results. Returns whether any was due."""
         delivered = False
         for task in self._cluster.tasks.values():
-            if task.state in FINAL_STATES:
+            if task.state in (*FINAL_STATES, "rolling_back"):
                 continue
             for name, values in self._answers.items():
                 if values and (step := task.steps.get(name)) and (step["kind"], step["state"]) == ("question", "open"):
@@ -252,7 +277,7 @@ class Run(Generic[Out]):
             "epoch": next(self._epochs),
             "attempt": task.attempts,
             "lease_seconds": 24 * 3600,  # outlasts a breakpoint
-            "step_protocol": 2,
+            "step_protocol": 3,
             "kept_steps": self._cluster.page(task),
         }
         task.state = "running"

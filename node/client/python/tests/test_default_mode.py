@@ -38,8 +38,8 @@ class Stamped:
     at: int = field(init=False, default_factory=time.perf_counter_ns)
 
 
-def replay(t: quorate.Context, attempt: int = 1) -> None:
-    if t.attempt <= attempt:
+def replay(t: quorate.Context) -> None:
+    if t.attempt == 1:
         raise KeyError("replay")
 
 
@@ -95,24 +95,14 @@ class Values(test_steps.Case):
 
 class Replays(test_steps.Case):
     async def test_a_rotating_credential(self) -> None:
-        keys, numbers = itertools.cycle("ab"), itertools.count()
+        keys = itertools.cycle("ab")
 
         def handler(t: quorate.Context) -> list[str]:
-            results = [t.step("poll", lambda api_key: f"{api_key} {next(numbers)}", next(keys)) for _ in range(3)]
+            results = [t.step("poll", lambda api_key, page: f"{api_key} {page}", next(keys), page) for page in range(3)]
             replay(t)
             return results
 
         self.assertEqual(await self.result(handler), ["a 0", "b 1", "a 2"])
-
-    async def test_a_rotating_host(self) -> None:
-        hosts, numbers = itertools.cycle("ab"), itertools.count()
-
-        def poll(t: quorate.Context, turn: int) -> int:
-            number = t.step("poll", lambda host: next(numbers), next(hosts))
-            replay(t, turn)
-            return number
-
-        self.assertEqual(await self.result(lambda t: [poll(t, turn) for turn in (1, 2, 3)]), [0, 1, 2])
 
     async def test_a_question_with_a_signed_link(self) -> None:
         handle = await self.submit(self.task(lambda t: t.ask("ok", f"Send https://files.test/1?sig={uuid.uuid4()}?")))

@@ -21,6 +21,7 @@ import test_steps
 import test_values
 from test_steps import TIMEOUT
 
+import quorate
 from quorate import openai_agents, testing
 
 # The mock model's text and tool calls, by the number of tool results in its input.
@@ -215,3 +216,47 @@ class RateLimits(test_runner.Case):
 
         run = testing.run(self.app, self.task(handler))
         self.assertEqual((run.result(), run.elapsed.seconds, self.calls), ("found", 720, {"model": 3, "found": 2}))
+
+
+class Recovery(test_runner.Case):
+    def respond(self, request: httpx.Request) -> httpx.Response:
+        """Calls two tools in turn, and is then overloaded for self.calls["outage"] requests."""
+        done = sum(message["role"] == "tool" for message in json.loads(request.content)["messages"])
+        if done == 2 and self.calls["outage"]:
+            self.calls["outage"] -= 1
+            return httpx.Response(529)
+        call = {"id": f"c{done}", "type": "function", "function": {"name": ["hotel", "car", ""][done], "arguments": "{}"}}
+        message = {"content": "booked"} if done == 2 else {"tool_calls": [call]}
+        return httpx.Response(200, json={"choices": [{"index": 0, "message": {"role": "assistant", **message}}]})
+
+    def trip(self, outage: int) -> tuple[testing.Run[str], list[str]]:
+        events: list[str] = []
+        cancel = self.task(lambda t, what: events.append(f"cancel {what}"))
+
+        async def handler(t: quorate.AsyncContext) -> str:
+            @agents.function_tool
+            async def hotel() -> None:
+                await t.undo("book", cancel, "hotel")
+                events.append("hotel")
+
+            @agents.function_tool
+            def car() -> None:
+                t.undo("book", cancel, "car")
+                events.append("car")
+
+            http = httpx.AsyncClient(transport=httpx.MockTransport(self.respond))
+            client = openai.AsyncOpenAI(base_url="http://model.invalid", api_key="none", http_client=http, max_retries=0)
+            agent = agents.Agent(name="clerk", model=agents.OpenAIChatCompletionsModel("mock", client), tools=[hotel, car])
+            return (await openai_agents.run(t, agent, "book", run_config=agents.RunConfig(tracing_disabled=True))).final_output
+
+        self.calls["outage"] = outage
+        return self.start(handler), events
+
+    def test_an_outage_repeats_no_tool(self) -> None:
+        run, events = self.trip(outage=7)
+        self.assertEqual((run.result(), run.attempts, events), ("booked", 3, ["hotel", "car"]))
+
+    def test_tools_are_undone_and_repeated(self) -> None:
+        run, events = self.trip(outage=12)
+        self.assertEqual((run.state, events), ("rolled_back", ["hotel", "car", "cancel car", "cancel hotel"]))
+        self.assertEqual((run.retry().resume().result(), events[4:]), ("booked", ["hotel", "car"]))

@@ -19,6 +19,9 @@ class Replays(test_steps.Case):
         return value
 
     async def replay(self, old, new):
+        return await (await self.start_replay(old, new)).result_async(TIMEOUT)
+
+    async def start_replay(self, old, new):
         def handler(t):
             if t.attempt > 1:
                 return new(t)
@@ -26,16 +29,16 @@ class Replays(test_steps.Case):
             raise KeyError("replay")
 
         self.handle = await self.submit(self.task(handler))
-        return await self.handle.result_async(TIMEOUT)
+        return self.handle
 
     async def test_a_varying_argument_is_reported(self):
         self.assertEqual(await self.replay(lambda t: t.step("s", str, 1), lambda t: t.step("s", str, 2)), "1")
         page = await self.app.request_async("GET", f"/v1/tasks/{self.handle.id}/steps")
         self.assertTrue(page["steps"][0]["mismatched"])
 
-    async def test_a_proven_swap_fails(self):
-        with self.assertRaisesRegex(quorate.TaskFailedError, "step_differs"):
-            await self.replay(lambda t: t.step("s", str, "a"), lambda t: [t.step("s", str, x) for x in "na"])
+    async def test_a_proven_swap_waits(self):
+        handle = await self.start_replay(lambda t: t.step("s", str, "a"), lambda t: [t.step("s", str, x) for x in "na"])
+        await self.assert_differs(handle)
 
     async def test_a_step_without_a_fingerprint_keeps_its_position(self):
         def old(t):
@@ -48,8 +51,8 @@ class Replays(test_steps.Case):
         def old(t):
             t.first("race", answer=lambda: t.ask("ok", "Send it?"), late=lambda: t.sleep("late", 0.1))
 
-        with self.assertRaisesRegex(quorate.TaskFailedError, "step_differs"):
-            await self.replay(old, lambda t: t.ask("ok", "Delete it?"))
+        handle = await self.start_replay(old, lambda t: t.ask("ok", "Delete it?"))
+        await self.assert_differs(handle)
         self.assertIn(("ok", "withdrawn"), [(step.name, step.error_code) for step in await self.handle.steps_async()])
 
     async def test_a_renamed_effect_happens_once(self):

@@ -69,6 +69,14 @@ class Case(unittest.IsolatedAsyncioTestCase):
 
         await self.until(condition)
 
+    async def assert_differs(self, handle: quorate.Handle) -> None:
+        async def condition() -> bool:
+            status = await handle.status_async()
+            self.assertNotIn("completed_at", status)
+            return "step_differs" in status.get("error", "")
+
+        await self.until(condition)
+
     async def assert_fails(self, handler, text):
         await self.assert_task_fails(self.task(handler), text)
 

@@ -1,0 +1,77 @@
+"""Ends the steps of an attempt, and tells the cluster which errors were uncaught and when the undo tasks may start."""
+
+import asyncio
+import itertools
+from contextlib import suppress
+
+from ._attempt import Attempt
+from ._config import log
+from ._errors import QuorateError, StepError
+from ._frames import Frame
+from ._history import UNDO
+from ._operations import Operations
+from ._store import StepStore, all_done
+
+
+class Ending:
+    """Runs on the I/O loop."""
+
+    def __init__(self, attempt: Attempt, store: StepStore, operations: Operations) -> None:
+        self._attempt = attempt
+        self._store = store
+        self._operations = operations
+
+    async def close(self, grace: float, keeper: asyncio.Task[None], completes: bool) -> None:
+        if completes:
+            self._check_undo_names()
+        await self._store.finish_functions(grace, keeper, completes)
+        await self._store.close(keeper, self._uncaught)
+
+    def _check_undo_names(self) -> None:
+        """An undo whose name no step has belongs to the step before it, unless that has an undo of its own."""
+        with self._store.lock:
+            used = dict(self._store.names.last_use)
+        for previous, name in itertools.pairwise([UNDO, *used]):
+            step = name.removesuffix(UNDO)
+            is_named = step in used or self._store.history.has(step)
+            if not is_named and (previous.endswith(UNDO) or previous + UNDO in used):
+                message = "the undo %r of task %s names no step, so a retry after a rollback would need --from-step"
+                log.warning(message, step, self._attempt.id)
+
+    def _uncaught(self) -> list[str]:
+        """Includes the concurrent failures that no branch has gone past, because asyncio.gather raises only the first."""
+        errors = self._attempt.uncaught
+        known = self._store.known
+        began = min(error._began for error in errors)
+        with self._store.lock:
+            names = [error.step for error in errors if known.get(error.step, {}).get("state") == "failed"]
+            for point, frame in self._operations.latest.items():
+                if names and point.ended > began and not self._is_passed(frame):
+                    names += [name for name in frame.steps if known.get(name, {}).get("retryable")][:1]  # one stands for its map
+            if names:
+                names += self._concurrent(min(errors, key=lambda error: known.get(error.step, {}).get("seq", 0)))
+        return list(dict.fromkeys(names))
+
+    def _concurrent(self, error: StepError) -> list[str]:
+        """Returns the steps that were saved after a failure, but began before the handler knew of it."""
+        history = self._store.history
+        seq = history.known.get(error.step, {}).get("seq", 0)
+        steps = [history.known.get(name) for outer in error._concurrent for name in (outer, *history.below.get(outer, ()))]
+        return [step["name"] for step in steps if step and step["seq"] > seq and step["state"] != "failed"]
+
+    def _is_passed(self, frame: Frame | None) -> bool:
+        """Returns whether the operation is inside a step or race that has succeeded."""
+        while frame and self._store.known.get(frame.name, {}).get("state") != "done":
+            frame = frame.parent
+        return frame is not None
+
+    async def report_stop(self) -> None:
+        """Follows a refused settlement. The cluster refuses this request too, and starts the undo tasks without more delay."""
+        attempt = self._attempt
+        with self._store.lock:
+            if not any(step["kind"] == "undo" for step in self._store.known.values()):
+                return
+        with attempt.waiting(), suppress(QuorateError, TimeoutError):
+            async with asyncio.timeout(attempt.lease["lease_seconds"]):
+                await all_done(self._operations.unreturned())
+                await attempt.cluster.call("POST", f"/v1/tasks/{attempt.id}/suspend", attempt.claim)

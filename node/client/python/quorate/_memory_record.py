@@ -1,0 +1,86 @@
+"""A task of the test runner's cluster."""
+
+import itertools
+from dataclasses import dataclass, field
+from typing import Any
+
+from ._attempt import Attempt
+from ._history import Json
+from ._lineage import clock
+
+
+@dataclass(eq=False)
+class Record:
+    """A task."""
+
+    id: str
+    spec: Json
+    ready_at: float
+    deadline: float
+    parent: "Record | None" = None
+    step: str = ""  # of the parent
+    detached: bool = False
+    state: str = "ready"  # or running, suspended, unknown, rolling_back or a final state
+    result: Any = None
+    error: str = ""
+    steps: dict[str, Json] = field(default_factory=dict)
+    due: dict[str, float] = field(default_factory=dict)  # of open steps
+    files: dict[str, bytes] = field(default_factory=dict)
+    logs: dict[int, str] = field(default_factory=dict)  # by epoch
+    checkpoint: Json = field(default_factory=dict)
+    checkpoint_seq: int = 0  # a handler skips the steps up to here on purpose
+    suspension: Json = field(default_factory=dict)  # the request that left it suspended or unknown
+    seq: int = 0
+    attempts: int = 1
+    failures: int = 0
+    holder: Attempt | None = None
+    waiters: list[tuple["Record", str]] = field(default_factory=list)
+    verifies: "Record | None" = None
+    code: str = ""
+    code_since: int = 0
+    uncaught: list[str] = field(default_factory=list)
+    rewound: list[str] = field(default_factory=list)  # the children whose steps a retry has deleted
+    round: int = 1
+    replaced_undos: list[Json] = field(default_factory=list)  # of earlier tries of a step's function
+    undoing: "Record | None" = None  # the undo task or child that its rollback waits for
+    is_undo: bool = False
+    is_undone: bool = False  # by an undo task of an ancestor
+
+    @property
+    def capability(self) -> str:
+        return f"{self.spec['action']}:{self.spec['target']}"
+
+    @property
+    def is_effect(self) -> bool:
+        return self.spec.get("guarantee") == "exactly_once"
+
+    def change(self, name: str, /, **fields: Any) -> None:
+        """Creates or finishes a step, and wakes the task if it has waited for that."""
+        self.seq += 1
+        now = next(clock)
+        self.steps[name] = self.steps.pop(name, {"name": name, "began": now}) | fields | {"seq": self.seq, "changed": now}
+        self.due.pop(name, None)
+        self.wake()
+
+    def wake(self) -> None:
+        if self.state == "suspended":
+            finished = sum(self.steps[name]["state"] != "open" for name in self.suspension["names"])
+            if finished >= self.suspension["need"]:
+                self.state = "ready"
+
+    def signal(self, name: str, value: Any) -> None:
+        names = (f"{name}#{number}" for number in itertools.count(1))
+        step = next(step for step in names if step not in self.steps or self.steps[step]["state"] == "open")
+        self.change(step, kind="signal", state="done", value=value, **({} if step in self.steps else {"unread": True}))
+
+    def unread_signals(self) -> list[tuple[str, Any]]:
+        unread = [step for step in self.steps.values() if step.get("unread") and step["state"] == "done"]
+        return [(step["name"].rpartition("#")[0], step["value"]) for step in unread]
+
+    def withdraw(self, names: list[str]) -> None:
+        for step in (self.steps[name] for name in names if name in self.steps):
+            if step["kind"] == "question" and step["state"] == "open":
+                self.change(step["name"], state="failed", error="the question was withdrawn", error_code="withdrawn")
+            elif step["kind"] == "signal" and step["state"] != "failed":
+                step["unread"] = True
+                self.due.pop(step["name"], None)

@@ -1,0 +1,33 @@
+"""Finds the failed steps behind an error that has ended a handler or a step's function."""
+
+from ._errors import NotDoneError, PermanentError, ReleaseError, StepError
+
+
+class Uncaught:
+    def __init__(self, error: BaseException) -> None:
+        self.errors: list[StepError] = []  # the outermost one of each chain of causes
+        self._is_permanent = False  # by the handler's own decision
+        pending = [(error, False)]
+        seen: set[int] = set()
+        while pending:
+            error, permanent = pending.pop()
+            if id(error) in seen:
+                continue
+            seen.add(id(error))
+            if isinstance(error, StepError):
+                self.errors.append(error)
+                continue
+            permanent |= isinstance(error, PermanentError) or (isinstance(error, NotDoneError) and not error.retry)
+            self._is_permanent |= permanent
+            if isinstance(error, BaseExceptionGroup):
+                pending += [(member, permanent) for member in reversed(error.exceptions)]
+            elif cause := error.__cause__ or (error.__context__ if permanent else None):
+                pending.append((cause, permanent))
+
+    def is_retryable(self) -> bool:
+        return not self._is_permanent and all(error.retryable for error in self.errors)
+
+    def deferral(self) -> ReleaseError | None:
+        """Returns the longest wait that a rate limit of the failed steps asks for."""
+        releases = [error._deferral for error in self.errors if error._deferral and self.is_retryable()]
+        return max(releases, key=lambda release: release.after, default=None)
