@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
 
@@ -27,7 +28,7 @@ type Config struct {
 	// Client, if set, is used instead of a new one. Connection's address and credentials, Patience and
 	// OnlyURLs must then be zero.
 	Client *client.Client
-	// Strict fails a task if a replay calls a saved step with another input, or if a value loses data in JSON.
+	// Strict stops a task if the code that saved a step replays it with another input, or if a value loses data in JSON.
 	// Otherwise these are warnings. QUORATE_STRICT=1 sets it too, also under [client.Client.Work].
 	Strict bool
 }
@@ -41,9 +42,12 @@ type App struct {
 	strict bool
 	*reporter
 
+	testVersion string // makes each app other code for the test runner
+
 	mu struct {
 		sync.Mutex
-		performers map[string]performer // by capability
+		performers map[string]performer              // by capability
+		options    map[string]func() api.Declaration // by capability; nil for a verifier
 		running    int
 		setup      []func(context.Context) error // puts a limit or a schedule, when a worker starts
 	}
@@ -54,6 +58,8 @@ func New(cfg Config) (app *App, err error) {
 	app = &App{client: cfg.Client, fleet: cfg.Fleet, reporter: newReporter(cmp.Or(cfg.Logger, slog.Default()))}
 	app.strict = cfg.Strict || strictByDefault()
 	app.mu.performers = map[string]performer{}
+	app.mu.options = map[string]func() api.Declaration{}
+	app.testVersion = randomName()
 	if app.client == nil {
 		app.client, err = cfg.newClient()
 	} else if len(cfg.URLs) > 0 || cfg.Token != "" || cfg.CA != "" || cfg.Login != "" || cfg.Patience != 0 || cfg.OnlyURLs {
@@ -86,7 +92,7 @@ func (app *App) onStart(put func(context.Context) error) {
 	app.mu.setup = append(app.mu.setup, put)
 }
 
-func (app *App) add(capability string, p performer) {
+func (app *App) add(capability string, options func() api.Declaration, p performer) {
 	app.mu.Lock()
 	defer app.mu.Unlock()
 	if app.mu.running > 0 {
@@ -96,4 +102,5 @@ func (app *App) add(capability string, p performer) {
 		panic("durable: " + capability + " already has a handler")
 	}
 	app.mu.performers[capability] = p
+	app.mu.options[capability] = options
 }

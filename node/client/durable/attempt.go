@@ -32,6 +32,7 @@ type Attempt struct {
 	Number                  int    // starts at 1
 	Epoch                   uint64 // the lease's fencing token
 	// Key is the idempotency key, which is the same in every attempt. A verifier gets the effect's key.
+	// After the retry of a rollback, it has a suffix such as ~2; see [Undo].
 	Key string
 	// Context is the submitted context. For a verifier, it describes the effect.
 	Context                                       json.RawMessage
@@ -47,10 +48,12 @@ type Attempt struct {
 	slotsChanged func()
 	version      string
 	draining     func() bool
-	reportIdle   func(seq uint64) // set by the test runner
-	waits        atomic.Int32     // open waits for other tasks, during which the handler needs no slot
-	abandoned    atomic.Bool      // the handler ignored its context and lost its slot
-	verifyAfter  atomic.Int64     // see VerifyAfter
+	reportIdle   func(seq uint64)    // set by the test runner
+	waits        atomic.Int32        // open waits for other tasks, during which the handler needs no slot
+	abandoned    atomic.Bool         // the handler ignored its context and lost its slot
+	revoked      atomic.Bool         // the cluster has refused a renewal
+	steps        atomic.Pointer[run] // set once the handler uses steps
+	verifyAfter  atomic.Int64        // see VerifyAfter
 
 	mu struct {
 		sync.Mutex // held while a checkpoint is saved
@@ -63,7 +66,10 @@ func newAttempt(app *App, agent string, l api.Lease, slotsChanged func()) *Attem
 		Key: l.IdempotencyKey, Context: l.Context, Fleet: l.FleetID, Session: l.SessionID, Parent: l.ParentTaskID,
 		Affinity: l.Affinity, Traceparent: l.Traceparent, Pitfalls: l.Pitfalls, Handoff: l.Handoff,
 		app: app, lease: l, slotsChanged: slotsChanged}
-	a.log.replaying = l.KeptSteps != nil && len(l.KeptSteps.Steps) > 0
+	if l.KeptSteps != nil {
+		a.log.replaying = len(l.KeptSteps.Steps) > 0
+		a.Key = numbered(a.Key, l.KeptSteps.Round)
+	}
 	if l.Checkpoint != nil {
 		a.mu.checkpoint = *l.Checkpoint
 	}

@@ -17,6 +17,7 @@ func init() {
 		return declared.(submittable).submission(input, options.([]Option))
 	}
 	bridge.Handler = func(app any, action, target string) bridge.Attempt { return app.(*App).testHandler(action, target) }
+	bridge.Declaration = func(app any, capability string) api.Declaration { return app.(*App).declaration(capability) }
 }
 
 func (d *Declared[In, Out]) submission(input any, options []Option) (*App, api.TaskSpec, error) {
@@ -38,6 +39,7 @@ func (app *App) testHandler(action, target string) bridge.Attempt {
 	return func(ctx context.Context, c *client.Client, l api.Lease, idle func(uint64)) {
 		a := newAttempt(&App{client: c, reporter: app.reporter, strict: true}, "test", l, func() {})
 		a.reportIdle = idle
+		a.version = app.testVersion
 		_ = a.perform(ctx, ctx, p) // the runner has seen every rejection
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -20,6 +21,7 @@ type Declared[In, Out any] struct {
 	defaults    []Option
 	verifyAfter time.Duration
 	limit       *declaredLimit // nil if there is none
+	keyWarning  *sync.Once     // about a call of an effect without a key
 }
 
 // Remote declares a capability whose handler runs in another program. Like [Task] and [Effect], it
@@ -37,7 +39,7 @@ func declare[In, Out any](app *App, capability string, base api.TaskSpec, u use,
 	if err := s.set(u, defaults); err != nil {
 		panic(err.Error())
 	}
-	d := &Declared[In, Out]{app, base, u, defaults, s.verifyAfter, s.limit}
+	d := &Declared[In, Out]{app, base, u, defaults, s.verifyAfter, s.limit, new(sync.Once)}
 	if d.limit != nil {
 		app.onStart(func(ctx context.Context) error { return d.putLimit(ctx, app.fleet) })
 	}
@@ -55,7 +57,7 @@ func declare[In, Out any](app *App, capability string, base api.TaskSpec, u use,
 // Task declares the handler of "action:target". It may run more than once for a task.
 func Task[In, Out any](app *App, capability string, handler func(context.Context, In) (Out, error), defaults ...Option) *Declared[In, Out] {
 	d := declare[In, Out](app, capability, api.TaskSpec{}, forHandler, defaults)
-	app.add(capability, func(ctx context.Context, a *Attempt) (any, error) { return call(ctx, a.lease.Input, handler) })
+	app.add(capability, d.declaration, func(ctx context.Context, a *Attempt) (any, error) { return call(ctx, a.lease.Input, handler) })
 	return d
 }
 
@@ -66,7 +68,7 @@ func Task[In, Out any](app *App, capability string, handler func(context.Context
 func Effect[In, Out any](app *App, capability string, handler func(context.Context, In) (Out, error),
 	verify func(context.Context, In) (result Out, happened bool, err error), defaults ...Option) *Declared[In, Out] {
 	d := declare[In, Out](app, capability, api.TaskSpec{Guarantee: "exactly_once"}, forHandler, defaults)
-	app.add(capability, func(ctx context.Context, a *Attempt) (any, error) {
+	app.add(capability, d.declaration, func(ctx context.Context, a *Attempt) (any, error) {
 		if !a.isEffect() {
 			return nil, unfit(errors.New("this capability is an effect; submit it with the guarantee exactly_once"))
 		}
@@ -76,7 +78,7 @@ func Effect[In, Out any](app *App, capability string, handler func(context.Conte
 	hook := api.Hook{Person: "*"}
 	if verify != nil {
 		hook = api.Hook{Action: d.base.Action + ".verify"}
-		app.add(hook.Action+":"+d.base.Target, verifier(verify))
+		app.add(hook.Action+":"+d.base.Target, nil, verifier(verify))
 	}
 	d.base.Verify, _ = json.Marshal(hook) // has only strings
 	return d

@@ -25,12 +25,14 @@
 //	angle, err := durable.Ask[string](ctx, "angle", "Which angle?")
 //
 // After a crash, a handoff or a long wait, the handler runs again from the top, and finished steps
-// return their saved results. Handle a [*StepError] if you can, and return every other error.
+// return their saved results. Handle a [*StepError] if you can, and return every other error. Wrap it
+// with %w, so that the next attempt runs its step again. [Undo] says which task undoes a step.
 //
 //   - A step's result is returned only after a quorum has stored it, and is decoded from the stored JSON.
 //   - If a step cannot be saved or the task is suspended, the handler's context ends and it cannot
 //     complete the task, so no attempt takes a path that a replay would not take.
-//   - Changed code and concurrent operations with one name fail the task, whatever the handler returns.
+//   - Concurrent operations with one name fail the task, whatever the handler returns.
+//   - If a replay does not match its steps, the task goes to the other workers, and then waits for one that fits.
 //   - A replay matches steps by name and input, and returns concurrent outcomes in their saved order.
 //
 // Package durabletest runs a handler without a cluster.
@@ -43,8 +45,10 @@
 //     [context.Canceled].
 //   - A call's identity is its input, which no other goroutine may modify meanwhile. [Do] has none, and outside
 //     strict mode neither has an input with a map, so pass Identity(key) if such a call repeats a name. Strict
-//     mode requires that; Identity(nil) matches by position. An interrupted range over a map can fail with
+//     mode requires that; Identity(nil) matches by position. An interrupted range over a map can stop with
 //     step_differs; sort the keys or use Map.
+//   - A step that other code has saved may have another input, but in strict mode not another Identity or map
+//     item. The executable and RunConfig.Version identify the code.
 //   - Concurrent goroutines must use different step names. Their saved order relies on a head start of at most
 //     20 ms; First is exact.
 //   - In strict mode, a value that loses data in JSON, such as unexported fields, fails the task before it is
@@ -63,13 +67,11 @@
 //
 // # Outside strict mode
 //
-//   - A credential does not identify a call. That is a field named like api_key, access_token, secret or
-//     password, or text that starts with "sk-" or "Bearer ".
-//   - If a call finds that an earlier call has received its saved value, the calls of that name match by
-//     position, with a warning. It is step_differs only if the value is empty or repeats an argument that only
-//     this call has.
-//   - Give other rotating arguments an identity: a replay that passes the saved arguments in another order
-//     counts as reordered.
+//   - A call with another input gets the value at its position, with a warning. If a later call has the saved
+//     input, that is step_differs, unless the two differ only in a field named APIKey or in a long text that
+//     starts with "sk-" or "Bearer ".
+//   - Give a call with a rotating argument an identity: a replay that passes the saved arguments in another
+//     order counts as reordered.
 //   - A child's result that does not fit is a StepError with the code invalid_value, except an effect's. If it
 //     is uncaught, other workers get the task.
 //
@@ -134,5 +136,5 @@
 //
 // Run waits for its poller and its session. It also waits for every attempt, except one whose handler
 // ignores its context or whose outcome no node has acknowledged ten seconds after a stop. An attempt
-// waits for the goroutines that save and follow its steps.
+// waits for the goroutines that save and follow its steps, but not for a function that has outlasted its Timeout.
 package durable

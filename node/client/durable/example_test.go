@@ -158,3 +158,48 @@ func Example_unitTest() {
 	// sent <nil>
 	// completed after 72h0m0s
 }
+
+// Shipping fails for good, so the charge is undone. The retry charges again, under a new key.
+func ExampleUndo() {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	app, err := durable.New(durable.Config{Strict: true})
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	charge := durable.Effect(app, "charge:order", func(ctx context.Context, _ string) (bool, error) {
+		fmt.Println("charging with the key", durable.Current(ctx).Key)
+		return true, nil
+	}, nil)
+	refund := durable.Task(app, "refund:order", func(_ context.Context, order string) (bool, error) {
+		fmt.Println("refunding", order)
+		return true, nil
+	})
+	outage := errors.New("the carrier is down")
+	ship := func(context.Context, string) (string, error) { return "shipped", outage }
+	place := durable.Task(app, "place:order", func(ctx context.Context, order string) (string, error) {
+		if err := durable.Undo(ctx, "charge", refund, order); err != nil {
+			return "", err
+		}
+		if _, err := durable.Call(ctx, "charge", charge, order, durable.Key(order)); err != nil {
+			return "", err
+		}
+		return durable.Step(ctx, "ship", ship, order, durable.Timeout(30*time.Second))
+	})
+
+	run := durabletest.New(ctx, place, "A-17")
+	_, err = run.Result()
+	fmt.Println(err)
+	outage = nil
+	if err := run.Retry(""); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(run.Result())
+	// Output:
+	// charging with the key A-17
+	// refunding A-17
+	// task task-1 is rolled_back: step "ship" failed: the carrier is down
+	// charging with the key A-17~2
+	// shipped <nil>
+}

@@ -40,24 +40,27 @@ func (s *scope) storeFile(ctx context.Context, set *settings, write func(context
 	if s.replays() {
 		return outcome[api.File](r, s.name, api.StepFile)
 	}
-	began, content := time.Now(), new(fileContent)
-	failure, err := s.try(ctx, set, func(ctx context.Context) error {
-		content = new(fileContent)
+	began := time.Now()
+	last, err := s.try(ctx, set, func(ctx context.Context) (any, error) {
+		content := new(fileContent)
 		err := write(ctx, content)
-		return cmp.Or(content.err, err, ctx.Err()) // a source that was cut off may look finished
+		return content.bytes, cmp.Or(content.err, err, ctx.Err()) // a source that was cut off may look finished
 	})
-	if err == nil && failure == nil {
-		var file api.File
-		file, err = r.upload(s.name, set.contentType, content.bytes)
+	if err != nil {
+		return api.File{}, err
+	}
+	q := api.StepRequest{Name: s.name}
+	if last.failure == nil {
+		file, err := r.upload(s.name, set.contentType, last.value.([]byte))
 		if _, large := errors.AsType[tooLarge](err); !large {
 			return file, err
 		}
-		failure, err = err, nil
+		last.failure = err
+	} else {
+		r.classify(&q, set, last.failure)
 	}
-	if err == nil {
-		err = s.saveOutcome(api.StepRequest{Name: s.name, TookSeconds: time.Since(began).Seconds()}, failure)
-	}
-	if err != nil {
+	q.TookSeconds = time.Since(began).Seconds()
+	if err := s.saveOutcome(q, last.failure); err != nil {
 		return api.File{}, err
 	}
 	return outcome[api.File](r, s.name, api.StepFile)

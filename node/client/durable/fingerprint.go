@@ -65,19 +65,6 @@ type digester struct {
 	values        int
 	noMaps        bool
 	noCredentials bool
-	scalars       *[]any // if set, it receives the strings and integers
-}
-
-func (d *digester) collect(v reflect.Value) {
-	switch {
-	case d.scalars == nil:
-	case v.Kind() == reflect.String:
-		*d.scalars = append(*d.scalars, v.String())
-	case v.CanInt():
-		*d.scalars = append(*d.scalars, v.Int())
-	case v.CanUint():
-		*d.scalars = append(*d.scalars, v.Uint())
-	}
 }
 
 // value returns 0 for an empty value, and for one that is not data.
@@ -88,11 +75,9 @@ func (d *digester) value(v reflect.Value, depth int) (sum uint64) {
 	if d.values++; d.values > maxDigestValues {
 		return 0
 	}
-	if d.noCredentials && v.Kind() == reflect.String && isCredential(v.String()) {
-		return 0
-	}
-	d.collect(v)
 	switch kind := v.Kind(); {
+	case kind == reflect.String && d.noCredentials && credentialText.MatchString(v.String()):
+		return 0
 	case kind == reflect.String:
 		return digestText(v.String())
 	case kind == reflect.Bool && v.Bool():

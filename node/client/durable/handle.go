@@ -90,20 +90,39 @@ func (h *Handle[Out]) Cancel(ctx context.Context, reason string) (state string, 
 }
 
 // Retry runs a task that has not completed again, or wakes a suspended one. Unless fromStep is empty, that
-// step and all later ones run again too. Effects are not repeated.
+// step and all later ones run again too. Effects are repeated only if they were undone.
+//
+// If other steps ran after the failure, the error has the code retry_needs_choice. Pass fromStep, or use [Handle.ForceRetry].
 func (h *Handle[Out]) Retry(ctx context.Context, fromStep string) error {
 	_, err := h.app.clientFor(ctx).RetryFrom(h.app.traced(ctx), h.ID, fromStep)
+	return err
+}
+
+// ForceRetry continues from a failure although the workflow has gone past it. Use it only if the work before the
+// failure still stands.
+func (h *Handle[Out]) ForceRetry(ctx context.Context) error {
+	_, err := h.app.clientFor(ctx).ForceRetry(h.app.traced(ctx), h.ID)
 	return err
 }
 
 // Fork copies the task with the steps before fromStep, or with those that a retry keeps if that is empty.
 // The copy does not repeat the original's effects. Its only option is [Key].
 func (h *Handle[Out]) Fork(ctx context.Context, fromStep string, options ...Option) (*Handle[Out], error) {
-	set, err := stepSettings(fromStep, forSend, options)
+	return h.fork(ctx, api.ForkRequest{FromStep: fromStep}, options)
+}
+
+// ForceFork is like [Handle.ForceRetry], in a copy of the task. Its only option is [Key].
+func (h *Handle[Out]) ForceFork(ctx context.Context, options ...Option) (*Handle[Out], error) {
+	return h.fork(ctx, api.ForkRequest{Force: true}, options)
+}
+
+func (h *Handle[Out]) fork(ctx context.Context, in api.ForkRequest, options []Option) (*Handle[Out], error) {
+	set, err := stepSettings(in.FromStep, forSend, options)
 	if err != nil {
 		return nil, err
 	}
-	t, err := h.app.clientFor(ctx).Fork(h.app.traced(ctx), h.ID, api.ForkRequest{FromStep: fromStep, Key: set.spec.IdempotencyKey})
+	in.Key = set.spec.IdempotencyKey
+	t, err := h.app.clientFor(ctx).Fork(h.app.traced(ctx), h.ID, in)
 	if err != nil {
 		return nil, err
 	}

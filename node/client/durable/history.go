@@ -16,7 +16,7 @@ type history struct {
 	below   map[string][]string // the steps whose names start with the key and a slash
 	repeats map[string][]int    // n for each saved KEY~n
 
-	fingerprints map[string]bool // of the calls of earlier runs, including unfinished ones
+	codeSince uint64 // other code has saved the steps up to this sequence number
 
 	expected map[string]bool // children that this run may still reach
 	stale    map[string]bool // unreached children and withdrawn signals, whose requests must be sent again
@@ -25,12 +25,14 @@ type history struct {
 	unreached  []string
 	reached    []string
 	mismatched []string
+	uncaught   []string
 	newVersion bool
+	newCode    string
 }
 
 func newHistory() history {
 	return history{steps: map[string]api.Step{}, below: map[string][]string{}, repeats: map[string][]int{},
-		expected: map[string]bool{}, stale: map[string]bool{}, fingerprints: map[string]bool{}}
+		expected: map[string]bool{}, stale: map[string]bool{}}
 }
 
 // paths yields a/b/c, a/b and a.
@@ -117,6 +119,15 @@ func (h *history) reach(names ...string) {
 			delete(h.stale, name)
 		}
 	}
+}
+
+// markMismatched notes that another call has received the outcome of name, and reports whether no earlier run has.
+func (h *history) markMismatched(name string) bool {
+	step := h.record(name)
+	if !step.Mismatched {
+		h.mismatched = append(h.mismatched, step.Name)
+	}
+	return !step.Mismatched
 }
 
 // markUnreached returns the children whose effects a new child may take over.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -57,19 +56,22 @@ func (r *run) readKept() (err error) {
 			return fmt.Errorf("durable: cannot read the task's steps: %w", err)
 		}
 	}
-	r.protocol2 = max(r.Lease.StepProtocol, page.StepProtocol) >= 2
+	protocol := max(r.Lease.StepProtocol, page.StepProtocol)
 	version := ""
-	if page.Next > 0 && r.Version != nil {
+	if r.Version != nil {
 		version = r.Version()
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.protocol2 = protocol >= api.StepProtocol
+	r.protocol3 = protocol >= api.StepProtocol3
+	r.round = page.Round
 	r.replayed = r.mu.next
-	r.mu.newVersion = version != "" && version != page.Version
+	r.mu.newVersion = page.Next > 0 && version != "" && version != page.Version
+	if r.protocol3 {
+		r.compareCode(&page, version)
+	}
 	for name, s := range r.mu.steps {
-		for _, fingerprint := range append(strings.Fields(s.Scope), s.Fingerprint) {
-			r.mu.fingerprints[fingerprint] = true
-		}
 		// A handler skips the children before its checkpoint on purpose, so an identical call is a new one.
 		if c := r.Lease.Checkpoint; c == nil || r.strict || c.SavedAt != nil && s.OpenedAt.After(*c.SavedAt) {
 			r.mu.expect(name)
@@ -137,7 +139,6 @@ func (s *scope) post(withdrawn []string, requests ...api.StepRequest) error {
 		r.mu.Unlock()
 		return errFinished
 	}
-	s.saveThrottled()
 	r.enqueue(saves...)
 	r.mu.Unlock()
 	for _, pending := range saves {
@@ -206,7 +207,7 @@ func (r *run) send(batch []*save) {
 	}
 }
 
-func isChild(q api.StepRequest) bool { return q.Task != nil }
+func isChild(q api.StepRequest) bool { return q.Task != nil && !q.Undo }
 
 // requestFor returns the request for a batch, with the run's findings at this moment.
 func (r *run) requestFor(batch []*save) api.StepsRequest {
@@ -219,6 +220,10 @@ func (r *run) requestFor(batch []*save) api.StepsRequest {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		in.Mismatched, in.Reached = r.mu.mismatched, r.mu.reached
+		in.Code = r.mu.newCode
+		if len(batch) == 0 { // after the last save
+			in.Uncaught = r.mu.uncaught
+		}
 		if slices.ContainsFunc(in.Steps, isChild) {
 			in.Unreached = r.mu.markUnreached()
 			in.Replaying = r.replaying() && (r.strict || r.Lease.Checkpoint == nil) // after a checkpoint, a handler skips steps
@@ -232,6 +237,7 @@ func (r *run) acknowledge(in api.StepsRequest) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.saved, r.mu.newVersion = true, false
+	r.mu.newCode = ""
 	r.mu.mismatched = r.mu.mismatched[min(len(in.Mismatched), len(r.mu.mismatched)):]
 	r.mu.reached = r.mu.reached[min(len(in.Reached), len(r.mu.reached)):]
 	r.mu.unreached = r.mu.unreached[len(in.Unreached):]
@@ -243,17 +249,19 @@ func (r *run) acknowledge(in api.StepsRequest) {
 	}
 }
 
-// sendFindings reports mismatches and the code version before the lease ends, if no save has done so.
+// sendFindings reports uncaught errors, mismatches and the code version before the lease ends, if no save has done so.
 func (r *run) sendFindings() {
 	r.mu.Lock()
-	due := (r.mu.newVersion || len(r.mu.mismatched)+len(r.mu.reached) > 0) && r.protocol2
+	found := r.mu.newVersion || len(r.mu.mismatched)+len(r.mu.reached)+len(r.mu.uncaught) > 0
+	declined := r.protocol3 && r.mu.unreadable // the next worker must find the steps as they were
+	due := found && r.protocol2 && !declined
 	r.mu.Unlock()
 	if due {
 		in := r.requestFor(nil)
 		if _, err := r.saveSteps(in); err == nil {
 			r.acknowledge(in)
 		} else if e := rejection(err); e != nil && e.Code == "step_differs" { // the outcome depends on no other error
-			_ = r.fail(errors.New(describe(e)))
+			_ = r.decline(errors.New(describe(e)))
 		}
 	}
 }
@@ -309,7 +317,9 @@ func (r *run) refused(name string, err error) error {
 		r.Stop(fmt.Errorf("%w: %v", client.ErrRevoked, err))
 	case e.Status == http.StatusRequestEntityTooLarge && e.Code != "too_many_steps":
 		return tooLarge{e}
-	case e.Status == http.StatusBadRequest || e.Status == http.StatusUnprocessableEntity || e.Code == "step_differs" || e.Code == "too_many_steps":
+	case e.Code == "step_differs":
+		return r.decline(fmt.Errorf("step %q: %s", name, describe(e)))
+	case e.Status == http.StatusBadRequest || e.Status == http.StatusUnprocessableEntity || e.Code == "too_many_steps":
 		return r.fail(fmt.Errorf("step %q: %s", name, describe(e)))
 	default:
 		r.Stop(fmt.Errorf("durable: step %q was not saved: %s", name, describe(e)))

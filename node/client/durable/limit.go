@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -33,7 +34,8 @@ type Limit struct {
 type declaredLimit struct {
 	Limit
 	fields api.Limit
-	stored sync.Map // the fleets in which it exists
+	stored sync.Map    // the fleets in which it exists
+	warned atomic.Bool // about KeyFunc
 }
 
 func (l Limit) apply(s *settings) error {

@@ -73,6 +73,7 @@ func (d *Declared[In, Out]) mapItems(ctx context.Context, named *scope, items []
 		if waits[i] = d.wait(itemName(name, i), item, forChildren, options); waits[i].err != nil {
 			return nil, waits[i].err
 		}
+		waits[i].name = name // the items are one family
 		fingerprints[i] = waits[i].request.Fingerprint
 	}
 	effect := len(waits) > 0 && api.ExactlyOnce(waits[0].request.Task.Guarantee)

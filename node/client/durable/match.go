@@ -24,12 +24,18 @@ type operation struct {
 // family is the uses of one name in a scope.
 type family struct {
 	base              string
-	saved             map[string][]string        // names by identity, lowest first
-	givenAway         map[string]string          // steps that went to a call with other arguments, by fingerprint
-	recipients        map[string]map[string]bool // the words in the inputs of those calls, by step
-	reordered         bool                       // a call has matched out of position, so arguments identify the calls
-	varies            bool                       // the arguments vary between runs, so the calls match by position
-	unclaimed, unused int                        // no lower number is
+	saved             map[string][]string     // names by identity, lowest first
+	givenAway         map[string]reassignment // by the identity with which the step was saved
+	displaced         map[string]Wait         // undos that are not saved, by the fingerprint at their position
+	reordered         bool                    // a call has matched out of position, so arguments identify the calls
+	varies            bool                    // the arguments vary between runs, so the calls match by position
+	unclaimed, unused int                     // no lower number is
+}
+
+// reassignment is a saved step whose outcome went to a call with another identity.
+type reassignment struct {
+	step      string
+	recipient string // see [scope.withoutCredentials]
 }
 
 func numbered(base string, n int) string {
@@ -55,7 +61,7 @@ func (s *scope) familyOf(name string) *family {
 	if f := in.families[name]; f != nil {
 		return f
 	}
-	f := &family{base: name, saved: map[string][]string{}, givenAway: map[string]string{}, recipients: map[string]map[string]bool{}, unclaimed: 1}
+	f := &family{base: name, saved: map[string][]string{}, givenAway: map[string]reassignment{}, unclaimed: 1}
 	if in.parent != nil {
 		f.base = in.name + "/" + name
 	}
@@ -87,24 +93,36 @@ func (s *scope) match(op operation) (string, error) {
 		f.unclaimed++
 	}
 	lowest := numbered(f.base, f.unclaimed)
-	f.varies = f.varies || s.rotates(f)
-	if op.identity == "" || f.varies && op.kind == api.StepValue || s.isAnonymous(lowest, op.kind) {
+	if op.identity == "" || s.isAnonymous(lowest, op.kind) {
 		return lowest, nil
+	}
+	// A call that a deploy has changed keeps its position, or it would take the step of its own repetition.
+	edited := r.mu.record(lowest).Mismatched && r.mu.fromOtherCode(lowest) && op.kind != kindMap
+	if edited || f.varies && op.kind == api.StepValue {
+		return lowest, s.checkPosition(f, lowest, op)
 	}
 	if exact := r.firstUnclaimed(f.saved, op.identity); exact != "" {
 		f.reordered = f.reordered || exact != lowest
 		return exact, nil
 	}
-	if f.reordered && (op.kind == api.StepValue || op.kind == api.StepQuestion) {
+	if f.reordered && op.kind != api.StepChild && op.kind != kindMap {
 		for r.mu.used[lowest] || r.mu.has(lowest) {
 			f.unused++
 			lowest = numbered(f.base, f.unused)
 		}
 	}
-	if op.kind == api.StepValue {
-		return lowest, s.checkMismatch(f, lowest, op.identity)
+	return lowest, s.checkPosition(f, lowest, op)
+}
+
+// checkPosition decides whether op may take name. The cluster compares children and questions.
+func (s *scope) checkPosition(f *family, name string, op operation) error {
+	switch op.kind {
+	case api.StepValue:
+		return s.checkMismatch(f, name, op.identity)
+	case api.StepChild, api.StepQuestion:
+		return s.checkSwap(f, op.identity)
 	}
-	return lowest, nil
+	return nil
 }
 
 // isAnonymous reports whether name was saved without a comparable fingerprint, as by another SDK. It
@@ -131,24 +149,53 @@ func (r *run) firstUnclaimed(saved map[string][]string, identity string) string 
 	return ""
 }
 
-// checkMismatch decides whether a call that has matched no step may take name.
+// checkSwap returns an error if another call has received the outcome that was saved for this identity.
+func (s *scope) checkSwap(f *family, identity string) error {
+	given, swapped := f.givenAway[identity]
+	if !swapped || given.recipient != "" && given.recipient == s.withoutCredentials() {
+		return nil
+	}
+	return s.run.mismatch(given.step, "for this call, but a call with other arguments has received its outcome")
+}
+
+// noteReassigned records if the cluster has answered w with a child or question that was saved for another call.
+func (s *scope) noteReassigned(w *Wait, before *api.Step) {
+	saved, asked := before.Fingerprint, w.request.Fingerprint
+	switch {
+	case before.Question != nil:
+		saved = questionIdentity(before.Question)
+		asked = questionIdentity(w.request.Question)
+	case before.Kind != api.StepChild, w.request.Task.IdempotencyKey != "": // calls with one key share their child
+		return
+	case before.TaskID == "", before.TaskID != s.run.mu.steps[before.Name].TaskID:
+		return
+	}
+	if saved != "" && saved != asked {
+		s.familyOf(w.name).givenAway[saved] = reassignment{step: before.Name}
+		s.run.mu.markMismatched(before.Name)
+	}
+}
+
+// checkMismatch decides whether a call may take name because of its position.
 func (s *scope) checkMismatch(f *family, name, fingerprint string) error {
 	r := s.run
-	if swapped := f.givenAway[fingerprint]; swapped != "" {
-		return r.mismatch(swapped, "for this call, but a call with other arguments has received its outcome")
-	}
 	saved := r.mu.fingerprintOf(name, len(s.enclosing))
-	if fingerprint == "" || !isOurs(saved) {
+	if fingerprint == "" || fingerprint == saved {
+		return nil
+	}
+	if err := s.checkSwap(f, fingerprint); err != nil || !isOurs(saved) {
+		return err
+	}
+	f.givenAway[saved] = reassignment{name, s.withoutCredentials()}
+	if s.input != nil && r.mu.fromOtherCode(name) { // an explicit identity and a map's item hold under any code
+		r.mu.markMismatched(name)
 		return nil
 	}
 	if r.strict {
 		return r.mismatch(name, "for a call with other arguments")
 	}
-	f.givenAway[saved] = name
-	f.recipients[name] = s.inputWords()
-	if step := r.mu.record(name); !step.Mismatched {
+	if r.mu.markMismatched(name) {
 		r.log.Warn("a saved step is replayed for a call with other arguments", "layer", "L1", "task", r.Lease.TaskID, "step", name, "hint", mismatchHint)
-		r.mu.mismatched = append(r.mu.mismatched, step.Name)
 	}
 	return nil
 }

@@ -9,8 +9,9 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Option configures a task, a step or a wait. At a declaration, it sets the default for the tasks that
-// are submitted through it. An option that does not apply where it is given is an error.
+// Option configures a task, a step or a wait. At a handler's declaration, it sets the default for every
+// submitter, and at a [Remote] for the tasks that are submitted through it. [Delay] and [KeyBy] never
+// apply to other submitters. An option that does not apply where it is given is an error.
 type Option interface{ apply(*settings) error }
 
 // use is a set of places where options are given.
@@ -38,6 +39,7 @@ type settings struct {
 	use         use
 	spec        api.TaskSpec // for a step, only its retry policy is set
 	verifyAfter time.Duration
+	deadline    time.Duration
 	limit       *declaredLimit
 	schedule    api.Schedule
 	keyOf       func(input any) string
@@ -98,7 +100,7 @@ func KeyBy[In any](key func(In) string) Option {
 }
 
 // Retries sets the number of attempts beyond the first: of a task (default 3), or of a step's function
-// (default 2).
+// (default 2). A step with this option does not use the task's attempts.
 func Retries(n int) Option {
 	return option{forTask | forFunction, "the option Retries applies only to a task or a step's function", func(s *settings) error {
 		if retryPolicy(&s.spec).MaxRetries = &n; n < 0 {
@@ -108,7 +110,7 @@ func Retries(n int) Option {
 	}}
 }
 
-// RetryDelay sets the delay before the first retry.
+// RetryDelay sets the delay before the first retry. A step waits for more than a second as in [Sleep].
 func RetryDelay(d time.Duration) Option {
 	return option{forTask | forFunction, "the option RetryDelay applies only to a task or a step's function", func(s *settings) error {
 		if retryPolicy(&s.spec).InitialDelaySeconds = d.Seconds(); d < 0 {
@@ -137,7 +139,11 @@ func AttemptTimeout(d time.Duration) Option {
 
 // Deadline limits the time from the submission to the end of the task.
 func Deadline(d time.Duration) Option {
-	return specOption("Deadline", func(s *api.TaskSpec) { s.Deadline = new(time.Now().Add(d)) })
+	return option{forTask, "the option Deadline applies only to a task", func(s *settings) error {
+		s.deadline = d
+		s.spec.Deadline = new(time.Now().Add(d))
+		return nil
+	}}
 }
 
 // Delay postpones the start of the task.

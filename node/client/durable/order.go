@@ -89,7 +89,7 @@ func (s *scope) leave() {
 	o := &s.parent.order
 	if len(o.ready) > 0 && o.ready[0] == s {
 		o.ready = o.ready[1:]
-	} else if len(s.steps) > 0 && s.turn.pending == 0 {
+	} else if s.turn.seq > 0 {
 		o.ready = slices.DeleteFunc(o.ready, func(other *scope) bool { return other == s })
 	}
 	if len(o.ready) > 0 {
@@ -126,7 +126,7 @@ func (s *scope) overtakes(skip bool) bool {
 // awaitTurn blocks until s may return its outcome. It releases the lock while it waits.
 func (s *scope) awaitTurn() {
 	r, o := s.run, &s.parent.order
-	if s.turn.pending > 0 || s.turn.seq == 0 { // an uploaded file, an empty map, or a throttledStep
+	if s.turn.pending > 0 || s.turn.seq == 0 { // an uploaded file, or an empty map
 		return
 	}
 	queued := func() bool {
@@ -194,6 +194,6 @@ func (s *scope) waitWhile(limit time.Duration, blocked func() bool) {
 // without goroutines thus never waits, however it was changed. It is slow, so call it only before a wait.
 func inBranch() bool {
 	stack := debug.Stack()
-	return !slices.ContainsFunc([]string{"/durable.(*Attempt).run(", "/durable.(*scope).try(", "/node/client.(*worker)."},
+	return !slices.ContainsFunc([]string{"/durable.(*Attempt).run(", "/durable.(*scope).invoke(", "/node/client.(*worker)."},
 		func(caller string) bool { return bytes.Contains(stack, []byte(caller)) })
 }

@@ -76,7 +76,7 @@ func TestLimitKey(t *testing.T) {
 }
 
 func TestMisplacedOptions(t *testing.T) {
-	for name, o := range map[string]Option{"Timeout": Timeout(time.Second), "key": Key("k"), "Lease": Lease(time.Second), "limit": Limit{Running: 1}, "Concurrency": Concurrency(2)} {
+	for name, o := range map[string]Option{"timeout": Timeout(0), "key": Key("k"), "Lease": Lease(time.Second), "limit": Limit{Running: 1}, "Concurrency": Concurrency(2)} {
 		_, err := Do(t.Context(), "a", func(context.Context) (int, error) { return 0, nil }, o)
 		if err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s in a step: %v", name, err)

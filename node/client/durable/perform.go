@@ -125,6 +125,9 @@ func (a *Attempt) run(ctx *handlerContext, p performer, outcome chan<- api.Settl
 		outcome <- s
 	}()
 	result, err := p(ctx, a)
+	if r := a.steps.Load(); r != nil && err != nil {
+		r.HandlerFailed(ctx.Context, err)
+	}
 	cause := context.Cause(ctx.Context)
 	if err == nil && (ctx.observed.Load() || errors.Is(cause, errHandedOff)) { // it may have returned without doing the work
 		err = cause
@@ -144,6 +147,7 @@ func (a *Attempt) watch(ctx context.Context) {
 			if e.State == "cancelled" || e.State == "timed_out" {
 				err = fmt.Errorf("the task is %s", e.State)
 			}
+			a.revoked.Store(true)
 			a.stop(fmt.Errorf("%w: %v", client.ErrRevoked, err))
 		}
 	}

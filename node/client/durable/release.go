@@ -22,7 +22,11 @@ func (s *scope) admit() error {
 	r := s.run
 	r.mu.Lock()
 	releasing := r.mu.release != nil
+	failing := r.mu.failing
 	r.mu.Unlock()
+	if failing && len(s.enclosing) == 0 {
+		return errFinished
+	}
 	if len(s.enclosing) == 0 && repeatable(r.Lease.Guarantee) && (releasing || r.Draining != nil && r.Draining()) {
 		return s.release(errDraining)
 	}
@@ -70,6 +74,11 @@ func (s *scope) deliver() error {
 	defer r.mu.Unlock()
 	s.freeNames(false)
 	s.awaitTurn()
+	for _, name := range s.steps {
+		if r.mu.steps[name].State == api.StepFailed {
+			r.mu.received[name] = len(r.mu.claims)
+		}
+	}
 	if s.turn.end.After(r.lastOpened) { // no earlier run has got further
 		r.attempt.endReplay()
 	}

@@ -39,6 +39,8 @@ type run struct {
 
 	// These are set when the kept steps have been read.
 	protocol2  bool
+	protocol3  bool
+	round      int       // see [api.StepPage]
 	replayed   uint64    // the last sequence number of earlier runs
 	last       api.Step  // the last one that they opened and reached
 	lastOpened time.Time // when they opened their last step
@@ -52,9 +54,8 @@ type run struct {
 	poller      sync.WaitGroup
 	functions   atomic.Int32 // of steps, that are running
 
-	proxy        atomic.Pointer[client.Proxy] // the last one that the handler got
-	misfit       atomic.Pointer[StepError]    // the last result of a child that another worker's code might read
-	limitHandled atomic.Bool                  // the handler has continued after a rate limit, which thus explains no later failure
+	proxy  atomic.Pointer[client.Proxy] // the last one that the handler got
+	misfit atomic.Pointer[StepError]    // the last result of a child that another worker's code might read
 
 	mu struct {
 		sync.Mutex
@@ -70,18 +71,23 @@ type run struct {
 		unreceived map[string]bool // signal steps that were claimed but not consumed
 		stepCount  int
 
+		claims      []string         // full names, in the order of their calls
+		received    map[string]int   // the number of claims when each failure was returned
+		undoTargets []string         // the names that the handler itself has passed to [Undo]
+		rateLimits  map[string]error // the release for each step that a rate limit has failed in this run
+
 		turns                    map[string]*scope // by the names of their unfinished steps
 		expiredWaits, headStarts int
 
-		throttled []throttledStep
-		queue     []*save
-		saving    bool
-		saved     bool // this run has written a step
+		queue  []*save
+		saving bool
+		saved  bool // this run has written a step
 
 		busy       int // operations that neither wait nor have an operation inside them
 		waits      map[*wait]struct{}
 		awaited    map[string]*wait
 		polling    bool
+		changed    chan struct{} // set by waitUntil, and closed by reconsider
 		idle       *time.Timer   // set while the handler only waits
 		suspending chan struct{} // set once the suspension is decided; closed if it is refused
 		keepLease  bool          // the task cannot be suspended
@@ -90,6 +96,8 @@ type run struct {
 		unreadable bool            // other code may not have the fatal error
 		release    error           // releases the task, whatever the handler returns
 		nextInput  json.RawMessage // set by [Continue]
+		handlerErr error
+		failing    bool // the handler has returned a step's error, and only running steps continue
 		finished   bool
 	}
 }
@@ -105,6 +113,9 @@ func runOf(ctx context.Context) (*run, error) {
 		return nil, errors.New("durable: this worker cannot save steps; use App.Run, Client.Work or Node.Work")
 	}
 	if !r.loading.Swap(true) {
+		if r.attempt != nil {
+			r.attempt.steps.Store(r)
+		}
 		context.AfterFunc(r.Context, r.limitRequests)
 		if err := r.readKept(); err != nil {
 			r.Stop(err) // without its kept steps, the handler could only repeat work
@@ -130,6 +141,8 @@ func newRun(h client.Holder, a *Attempt) *run {
 	r.mu.unreceived, r.mu.turns = map[string]bool{}, map[string]*scope{}
 	r.mu.used, r.mu.signals, r.mu.streams = map[string]bool{}, map[string]int{}, map[string]int{}
 	r.mu.waits, r.mu.awaited = map[*wait]struct{}{}, map[string]*wait{}
+	r.mu.received = map[string]int{}
+	r.mu.rateLimits = map[string]error{}
 	r.mu.root.run, r.mu.keepLease = r, api.ExactlyOnce(h.Lease.Guarantee)
 	return r
 }
@@ -149,7 +162,7 @@ func (r *run) stopped(ctx context.Context) error {
 			return stopError(c)
 		}
 	}
-	return nil
+	return expiredTry(ctx)
 }
 
 // stopError returns an error that wraps both the error and the cause of an ended context.
@@ -176,17 +189,31 @@ func (r *run) fail(err error) error {
 	return r.failLocked(err)
 }
 
-// differs fails a task whose code no longer matches a kept step.
+// declineLocked is like failLocked for a mismatch. The cluster then gives the task to a worker with other code.
+func (r *run) declineLocked(err error) error {
+	if r.mu.fatal == nil {
+		r.mu.unreadable = r.protocol3
+	}
+	return r.failLocked(err)
+}
+
+func (r *run) decline(err error) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.declineLocked(err)
+}
+
+// differs declines a task whose code no longer matches a kept step.
 func (r *run) differs(name, format string, args ...any) error {
-	return r.fail(fmt.Errorf("step_differs: step %q %s; unless it is an effect, give the changed step a new name, or run `quorate task retry %s --from-step NAME`",
+	return r.decline(fmt.Errorf("step_differs: step %q %s; unless it is an effect, give the changed step a new name, or run `quorate task retry %s --from-step NAME`",
 		name, fmt.Sprintf(format, args...), r.Lease.TaskID))
 }
 
 const mismatchHint = "compute varying values in a step, sort the keys of a map or use Map, pass Identity if the difference is harmless, or use another name"
 
-// mismatch fails a task in which a call would get the outcome of another. Call with the lock held.
+// mismatch declines a task in which a call would get the outcome of another. Call with the lock held.
 func (r *run) mismatch(name, how string) error {
-	return r.failLocked(fmt.Errorf("step_differs: step %q was saved %s; %s", name, how, mismatchHint))
+	return r.declineLocked(fmt.Errorf("step_differs: step %q was saved %s; %s", name, how, mismatchHint))
 }
 
 // replaying reports whether the run has yet to reach the last step of the earlier runs. Call with the lock held.
@@ -221,7 +248,7 @@ func (r *run) cannotRead(name string, err error) error {
 	if r.mu.fatal == nil {
 		r.mu.unreadable = r.protocol2
 	}
-	return r.failLocked(fmt.Errorf("invalid_value: step %q has succeeded, but this code cannot read its value (%v); use a type that fits, and retry the task", name, err))
+	return r.failLocked(fmt.Errorf("invalid_value: step %q has succeeded, but this code cannot read its value (step_differs: %v); use a type that fits", name, err))
 }
 
 // Finish implements [client.Extension].
@@ -229,7 +256,10 @@ func (r *run) Finish(s *api.Settlement) (report bool) {
 	r.mu.Lock()
 	r.mu.finished = true
 	r.reconsider()
-	r.finishThrottled(s)
+	r.noteUncaught(s)
+	if s.Verdict == api.VerdictComplete && r.Context.Err() == nil {
+		r.checkUndoTargets()
+	}
 	r.mu.Unlock()
 	late := time.AfterFunc(lastSave, r.endRequests)
 	r.writers.Wait()
@@ -238,6 +268,7 @@ func (r *run) Finish(s *api.Settlement) (report bool) {
 	late.Stop()
 	r.endRequests()
 	r.poller.Wait()
+	r.reportStopped()
 
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -29,7 +29,7 @@ type scope struct {
 	name   string // the full name; empty for the handler
 
 	fingerprint string
-	input       any      // from which the fingerprint was derived; nil with [Identity]
+	input       any      // from which the fingerprint was derived; nil with [Identity], and for a map
 	enclosing   []string // the fingerprints of the functions around it, outermost first
 	steps       []string // the full names that its outcome consists of
 	taken       []string // the full names that count towards [StepCount]
@@ -64,7 +64,9 @@ func begin(ctx context.Context, claim func(*scope) error) (*scope, error) {
 	if parent == nil || parent.run != r {
 		parent = &r.mu.root
 	}
-	parent.saveThrottled()
+	if r.mu.failing && parent.parent == nil {
+		return nil, errFinished
+	}
 	s := &scope{run: r, parent: parent}
 	if parent.parent != nil {
 		s.enclosing = append(slices.Clip(parent.enclosing), cmp.Or(parent.fingerprint, "-"))
@@ -82,11 +84,8 @@ func begin(ctx context.Context, claim func(*scope) error) (*scope, error) {
 func beginStep(ctx context.Context, name string, set *settings, input any) (*scope, error) {
 	explicit := set.identity != nil // the caller accepts that a call without a fingerprint matches by position
 	fingerprint := set.fingerprint(ctx, input)
-	reduced := fingerprint
 	if explicit || fingerprint == "" {
 		input = nil
-	} else {
-		reduced = digester{noCredentials: true}.of(input)
 	}
 	return begin(ctx, func(s *scope) (err error) {
 		if s.run.strict && fingerprint == "" && !explicit && s.parent.families[name] != nil && !s.parent.active[name] {
@@ -94,7 +93,7 @@ func beginStep(ctx context.Context, name string, set *settings, input any) (*sco
 				"pass Identity with the data that the function uses, or Identity(nil) to match by position", name))
 		}
 		s.input = input
-		s.fingerprint = s.run.chooseFingerprint(fingerprint, reduced)
+		s.fingerprint = fingerprint
 		if s.name, err = s.claim(operation{name, api.StepValue, s.fingerprint}); err == nil {
 			s.enter(s.name)
 		}
@@ -187,6 +186,7 @@ func (s *scope) claim(op operation) (full string, err error) {
 // take marks a full name as used by s.
 func (s *scope) take(full string) string {
 	s.run.mu.used[full] = true
+	s.run.mu.claims = append(s.run.mu.claims, full)
 	s.taken = append(s.taken, full)
 	for outer := s.parent; outer.parent != nil; outer = outer.parent {
 		outer.claimed = append(outer.claimed, full)

@@ -14,24 +14,22 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-const (
-	defaultStepRetries = 2
-	defaultStepDelay   = 200 * time.Millisecond // doubles with each try
-	maxStepDelay       = 30 * time.Second
-	maxErrorBytes      = 4 << 10
-)
+const maxErrorBytes = 4 << 10
 
-// StepError is the saved failure of a step. Every replay returns the same one. A handler that returns
-// it fails its task permanently.
+// StepError is the saved failure of a step. If the handler goes on, every replay returns the same one.
+//
+// If the handler returns a function's StepError, also wrapped with %w, the task uses an attempt, and the next attempt
+// runs that step again. The task fails for good if the error was [client.Permanent], the step has its own [Retries],
+// or it is a child or a wait.
 type StepError struct {
 	Name string // the step's full name
-	// Code is empty for a function's error. It is "timed_out" for a signal or question, the final state
+	// Code is empty for a function's error. It is "timed_out" after a [Timeout], the final state
 	// or the rejection's code for a child, and "invalid_value" for a signal, answer or result of the wrong type.
 	Code    string
 	Message string
 	TaskID  string // the child, if there is one
 
-	retryable bool // a function of an effect has failed, and may run again if the effect did not happen
+	retryable bool // a function has failed, and may run again in the next attempt
 }
 
 func (e *StepError) Error() string {
@@ -43,7 +41,17 @@ func (e *StepError) Error() string {
 
 var errPermanent = client.Permanent(nil)
 
-// Unwrap marks the error as permanent.
+// savedError returns the error of a failed step.
+func savedError(s *api.Step) *StepError {
+	e := &StepError{Name: s.Name, Code: s.ErrorCode, Message: s.Error, TaskID: s.TaskID, retryable: s.Retryable}
+	if message, ok := strings.CutPrefix(s.Error, timedOutCode+": "); ok && s.Kind == api.StepValue {
+		e.Code = timedOutCode
+		e.Message = message
+	}
+	return e
+}
+
+// Unwrap marks the error as permanent, unless another attempt can run the step again.
 func (e *StepError) Unwrap() error {
 	if e.retryable {
 		return nil
@@ -56,7 +64,7 @@ func (e *StepError) Unwrap() error {
 // A replay finds a call's step among these by its input; see [Identity] and [Config.Strict]. The input is
 // read for that, so no other goroutine may modify it. Concurrent goroutines must use different names.
 //
-// A failing fn is tried three times (see [Retries] and [RetryDelay]), or once if its error is
+// A failing fn is tried three times (see [Retries], [RetryDelay] and [Timeout]), or once if its error is
 // [client.Permanent]. Its error is then saved and returned as a [*StepError]. Any other error means
 // that the handler must return: its context has ended, or fn has returned [client.Release]. If fn has
 // used its context and that was cancelled, its result is not saved, because it may be incomplete.
@@ -112,18 +120,18 @@ func compute[Out any](ctx context.Context, s *scope, set *settings, streamed boo
 		return outcome[Out](r, s.name, api.StepValue)
 	}
 	began := time.Now()
-	var value Out
-	failure, err := s.try(ctx, set, func(ctx context.Context) (err error) {
-		value, err = fn(ctx)
-		return err
-	})
+	last, err := s.try(ctx, set, func(ctx context.Context) (any, error) { return fn(ctx) })
 	if err != nil {
 		return out, err
 	}
+	value, _ := last.value.(Out) // fails for a nil interface, and after a timeout
+	failure := last.failure
 	retryable := failure != nil && r.isEffect() && r.protocol2 && r.attempt != nil && !client.Failure(failure, nil).NoRetry
 	q := api.StepRequest{Name: s.name, Fingerprint: s.fingerprint, Streamed: streamed, TookSeconds: time.Since(began).Seconds()}
 	if failure == nil {
 		q.Value, failure = encodeValue(value)
+	} else {
+		r.classify(&q, set, failure)
 	}
 	if failure == nil {
 		if value, err = roundTrip(s, value, q.Value); err != nil { // fn has succeeded, so this must not look like its failure
@@ -137,8 +145,8 @@ func compute[Out any](ctx context.Context, s *scope, set *settings, streamed boo
 		return value, nil
 	}
 	out, err = outcome[Out](r, s.name, api.StepValue)
-	if e, ok := err.(*StepError); ok {
-		e.retryable = retryable
+	if e, ok := err.(*StepError); ok && retryable {
+		e.retryable = true
 	}
 	return out, err
 }
@@ -156,57 +164,6 @@ func encodeValue(v any) (json.RawMessage, error) {
 
 var errValueTooLarge = fmt.Errorf("its value is too large: the limit is %d bytes of JSON; store it with File", api.MaxStepValueBytes)
 
-// try calls fn until it succeeds or has no tries left. It returns the failure to save, or an error
-// if nothing must be saved.
-func (s *scope) try(ctx context.Context, set *settings, fn func(context.Context) error) (failure, err error) {
-	if err := s.admit(); err != nil {
-		return nil, err
-	}
-	r, effect := s.run, s.run.isEffect()
-	r.functions.Add(1)
-	defer r.functions.Add(-1)
-	retries, delay := set.stepRetries(effect)
-	inside, cancel := context.WithCancelCause(s.context(ctx))
-	defer cancel(nil)
-	defer context.AfterFunc(r.Context, func() { cancel(context.Cause(r.Context)) })() // ctx may be detached from the handler's
-	for tries := 0; ; tries++ {
-		watched := &handlerContext{Context: inside, lease: r.Context}
-		if failure = fn(watched); failure == nil {
-			if watched.observed.Load() { // it may have returned early
-				return nil, r.cancelled(ctx)
-			}
-			return nil, nil
-		}
-		marks := client.Failure(failure, nil)
-		if marks.Verdict == api.VerdictRelease || effect && marks.NotDone { // these are about the task
-			return nil, failure
-		}
-		if reason := deferral(failure); reason != nil && r.defersAtOnce() {
-			return nil, s.release(reason)
-		}
-		again := tries < retries && !marks.NoRetry && (r.attempt.inTest() && inside.Err() == nil || pause(inside, delay))
-		if err := r.cancelled(ctx); err != nil {
-			return nil, err
-		}
-		if !again && !marks.NoRetry && r.proxyDown() {
-			return nil, s.release(client.Release(fmt.Errorf("the proxy was unavailable: %w", failure), minDeferral))
-		}
-		if !again {
-			return failure, nil
-		}
-		s.restart()
-		delay = max(min(2*delay, maxStepDelay), delay)
-	}
-}
-
-// cancelled is like stopped, except for the caller's own deadline, which is part of a step's outcome.
-func (r *run) cancelled(ctx context.Context) error {
-	if r.Context.Err() == nil && !errors.Is(ctx.Err(), context.Canceled) {
-		return nil
-	}
-	return r.stopped(ctx)
-}
-
 // saveOutcome saves q's value, or the failure if there is one. A value that is rejected for its size
 // becomes the step's failure, so that the function does not run again.
 func (s *scope) saveOutcome(q api.StepRequest, failure error) error {
@@ -217,13 +174,14 @@ func (s *scope) saveOutcome(q api.StepRequest, failure error) error {
 		}
 		failure = err
 	}
-	q.Permanent = s.run.protocol2 && (client.Failure(failure, nil).NoRetry || s.run.limitHandled.Load())
-	text := cmp.Or(failure.Error(), "the function failed")
-	q.Value, q.Streamed, q.Error = nil, false, strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "\uFFFD")
-	if s.keepThrottled(q, failure) {
-		return nil
-	}
+	q.Value, q.Streamed, q.Error = nil, false, errorText(failure)
 	return s.open(nil, q)
+}
+
+// errorText returns a failure in the form in which it is saved.
+func errorText(failure error) string {
+	text := cmp.Or(failure.Error(), "the function failed")
+	return strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "\uFFFD")
 }
 
 // open is like post for requests that have no smaller form.
@@ -235,7 +193,7 @@ func (s *scope) open(withdrawn []string, requests ...api.StepRequest) error {
 	return err
 }
 
-// checkKind fails the task if a kept step has another kind than the code expects.
+// checkKind ends the attempt if a kept step has another kind than the code expects.
 func (r *run) checkKind(s api.Step, kind string) error {
 	failedFile := kind == api.StepFile && s.Kind == api.StepValue && s.State == api.StepFailed
 	if s.Kind != kind && !failedFile {
@@ -256,7 +214,7 @@ func decodeOutcome[Out any](r *run, name, kind string, survivable bool) (out Out
 		return out, err
 	}
 	if s.State == api.StepFailed {
-		return out, &StepError{Name: name, Code: s.ErrorCode, Message: s.Error, TaskID: s.TaskID}
+		return out, savedError(&s)
 	}
 	if len(s.Value) == 0 {
 		return out, nil
@@ -267,8 +225,6 @@ func decodeOutcome[Out any](r *run, name, kind string, survivable bool) (out Out
 		return decoded, r.checkFields(s, decoded)
 	case err == nil:
 		return decoded, nil
-	case kind == api.StepValue && !r.strict:
-		return out, r.cannotRead(name, fmt.Errorf("step_differs: %w", err))
 	case !survivable || !r.mayReject(s):
 		return out, r.cannotRead(name, err)
 	default: // the sender's mistake, which the handler may want to survive

@@ -13,9 +13,15 @@ import (
 )
 
 // Timeout limits the wait for a signal or an answer, counted from the first attempt that reached it.
+//
+// For a step's function, it limits each try. The function's context then ends, and the try fails with the code
+// "timed_out". A function that ignores its context is abandoned, except in an [Effect], and its result is discarded.
 func Timeout(d time.Duration) Option {
-	const where = "the option Timeout applies only to a signal or a question; a task has Deadline, and a step's function has its context"
-	return option{forSignal | forQuestion, where, func(s *settings) error {
+	const where = "the option Timeout applies only to a signal or a question, or to a step's function; a task has Deadline"
+	return option{forSignal | forQuestion | forFunction, where, func(s *settings) error {
+		if d <= 0 && s.use&forFunction != 0 {
+			return fmt.Errorf("the timeout %v leaves the function no time; use a positive one, or omit the option", d)
+		}
 		if s.timeout = new(d.Seconds()); d < 0 || d > api.MaxStepWait {
 			return fmt.Errorf("the timeout %v is out of range; use 0 to 366 days", d)
 		}
@@ -106,6 +112,10 @@ func stepSettings(name string, u use, options []Option) (s settings, err error) 
 		}
 	}
 	return s, nil
+}
+
+func (s *settings) hasRetries() bool {
+	return s.spec.RetryPolicy != nil && s.spec.RetryPolicy.MaxRetries != nil
 }
 
 func (s *settings) stepRetries(effect bool) (retries int, delay time.Duration) {

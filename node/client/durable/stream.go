@@ -33,6 +33,7 @@ func Stream[In any](ctx context.Context, name string, write func(context.Context
 		var sender sync.WaitGroup
 		defer sender.Wait()
 		defer stop()
+		defer context.AfterFunc(ctx, stop)() // write may be abandoned
 		piece := s.run.firstPiece(s.name)
 		sender.Go(func() { s.run.sendTokens(sending, w, piece) })
 		err := write(ctx, in, w)

@@ -137,10 +137,15 @@ func (r *run) poll() {
 // reconsider frees the handler's slot and schedules its suspension while it only waits, and undoes
 // both otherwise. Call with the lock held, after a change of busy or waits.
 func (r *run) reconsider() {
+	if r.mu.changed != nil {
+		close(r.mu.changed)
+		r.mu.changed = nil
+	}
 	if r.mu.release != nil && r.mu.busy == 0 {
 		_ = r.interrupt(r.mu.release) // the blocked operations return it
 	}
-	idle := r.mu.busy == 0 && len(r.mu.waits) > 0 && !r.mu.finished
+	returned := r.mu.finished || r.mu.failing
+	idle := r.mu.busy == 0 && len(r.mu.waits) > 0 && !returned
 	if idle == (r.mu.idle != nil) {
 		return
 	}
@@ -167,6 +172,27 @@ func (r *run) reconsider() {
 		r.mu.idle, change = nil, -1
 	}
 	r.attempt.countWait(change)
+}
+
+// waitUntil reports whether a condition on the operations in progress holds before ctx ends. It calls holds with the
+// lock held.
+func (r *run) waitUntil(ctx context.Context, holds func() bool) bool {
+	r.mu.Lock()
+	for !holds() {
+		if r.mu.changed == nil {
+			r.mu.changed = make(chan struct{})
+		}
+		changed := r.mu.changed
+		r.mu.Unlock()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
+		r.mu.Lock()
+	}
+	r.mu.Unlock()
+	return true
 }
 
 // patience returns how long the handler waits before it is suspended. Call with the lock held.

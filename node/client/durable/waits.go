@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -20,6 +21,7 @@ type Wait struct {
 	request    api.StepRequest
 	prepare    func(ctx context.Context, fleet string) error // if set, runs before the request is sent
 	check      func() error                                  // if set, runs before that in strict mode
+	keyWarning *sync.Once                                    // of a child's declaration
 	err        error
 }
 
@@ -57,7 +59,7 @@ func OnSignal(name string, options ...Option) Wait {
 }
 
 // Ask returns a person's answer to a question. Its options are [To], [Schema], [Timeout] and [Identity].
-// A replay that asks something else fails the task, so that no answer goes to another question.
+// A replay that asks something else stops the task, so that no answer goes to another question.
 func Ask[T any](ctx context.Context, name, text string, options ...Option) (T, error) {
 	return awaitOne[T](ctx, OnAnswer(name, text, options...))
 }
@@ -119,7 +121,7 @@ func (d *Declared[In, Out]) wait(name string, in In, u use, options []Option) Wa
 	}
 	spec := &set.spec
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %s", spec.Action, spec.Target, spec.IdempotencyKey, spec.Input))
-	return Wait{name: name, kind: api.StepChild, prepare: d.putLimit, check: func() error { return checkPayload("input", in) },
+	return Wait{name: name, kind: api.StepChild, prepare: d.putLimit, keyWarning: d.keyWarning, check: func() error { return checkPayload("input", in) },
 		request: api.StepRequest{Task: spec, Detached: set.detached, Fingerprint: hex.EncodeToString(sum[:16])}}
 }
 
@@ -202,7 +204,7 @@ func (r *run) isSaved(name string, w *Wait) (bool, error) {
 		}
 	case questionIdentity(kept.Question) == questionIdentity(q.Question):
 		return true, nil
-	case r.protocol2 && !r.strict: // the cluster decides
+	case r.protocol3 || r.protocol2 && !r.strict: // the cluster decides
 		return false, nil
 	}
 	return false, r.mismatch(name, "as a question with another text, addressee or identity")
@@ -212,6 +214,7 @@ func (r *run) isSaved(name string, w *Wait) (bool, error) {
 func (s *scope) ensure(ctx context.Context, names []string, waits []Wait) error {
 	r := s.run
 	var requests []api.StepRequest
+	resent := map[int]api.Step{}
 	for i, w := range waits {
 		if saved, err := r.isSaved(names[i], &w); err != nil {
 			return err
@@ -231,6 +234,10 @@ func (s *scope) ensure(ctx context.Context, names []string, waits []Wait) error 
 				return err
 			}
 		}
+		if before, saved := r.step(names[i]); saved && r.protocol3 {
+			resent[i] = before
+		}
+		r.warnWithoutKey(&w)
 		w.request.Name = names[i]
 		requests = append(requests, w.request)
 	}
@@ -242,8 +249,23 @@ func (s *scope) ensure(ctx context.Context, names []string, waits []Wait) error 
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	for i, before := range resent {
+		s.noteReassigned(&waits[i], &before)
+	}
 	s.enter(s.steps...) // the response may have replaced a finished step with an open one
 	return nil
+}
+
+// warnWithoutKey logs the first call of each effect that has no key.
+func (r *run) warnWithoutKey(w *Wait) {
+	spec := w.request.Task
+	if w.kind != api.StepChild || !api.ExactlyOnce(spec.Guarantee) || spec.IdempotencyKey != "" {
+		return
+	}
+	w.keyWarning.Do(func() {
+		r.log.Warn("an effect is called without a key, so changed code could repeat it", "layer", "L1",
+			"capability", spec.Action+":"+spec.Target, "hint", "pass Key or KeyBy, with an order's ID for example")
+	})
 }
 
 // Winner is the wait that finished first.

@@ -53,7 +53,8 @@ type worker struct {
 	cfg        RunConfig
 	id         string
 	performers map[string]performer
-	changed    chan struct{} // capacity 1: a slot may be free. The poller reads it, and then finish
+	undeclared []api.Declaration // the cluster has yet to store them
+	changed    chan struct{}     // capacity 1: a slot may be free. The poller reads it, and then finish
 
 	mu struct {
 		sync.Mutex
@@ -73,7 +74,7 @@ func (app *App) Run(ctx context.Context, cfg RunConfig) error {
 	w.mu.held, w.mu.unsettled = map[*Attempt]struct{}{}, map[api.Held]bool{}
 	app.mu.Lock()
 	w.performers = maps.Clone(app.mu.performers)
-	setup := append(slices.Clone(app.mu.setup), w.register)
+	setup := append(slices.Clone(app.mu.setup), w.register, w.declare)
 	app.mu.running++
 	app.mu.Unlock()
 	defer func() {
@@ -88,6 +89,9 @@ func (app *App) Run(ctx context.Context, cfg RunConfig) error {
 		return fmt.Errorf("durable: %d slots: want 1 to %d", cfg.Slots, maxHeld)
 	case cfg.AgentID != "" && cfg.Name != "":
 		return errors.New("durable: set either AgentID or Name")
+	}
+	for _, capability := range slices.Sorted(maps.Keys(w.performers)) {
+		w.undeclared = append(w.undeclared, app.declaration(capability))
 	}
 	for _, do := range setup {
 		if _, err := persist(ctx, app, func(ctx context.Context) (any, error) { return nil, do(ctx) }); ctx.Err() != nil {
@@ -107,6 +111,7 @@ func (w *worker) run(ctx context.Context) error {
 	defer background.Wait()
 	defer end()
 	background.Go(func() { w.keepSession(alive) })
+	background.Go(func() { w.declareAfterUpgrade(stopping) })
 	afterStop := func(delay time.Duration) context.Context {
 		ctx, cancel := context.WithCancel(alive)
 		background.Go(func() {

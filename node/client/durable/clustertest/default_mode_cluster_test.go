@@ -54,27 +54,20 @@ func TestReturnedRateLimitDefersTheTask(t *testing.T) {
 	})
 }
 
-func TestRotatingInputMatchesByPosition(t *testing.T) {
-	for prefix, firstReplay := range map[string]int{"host": 0, "sk-": 2} {
-		t.Run(prefix, func(t *testing.T) {
-			var calls, uses counter
-			poll := func(context.Context, string) (int32, error) { return calls.Add(1), nil }
-			completes(t, "[1,2,3]", func(ctx context.Context) (any, error) {
-				var results []int32
-				for i := range 3 {
-					n, err := durable.Step(ctx, "poll", poll, fmt.Sprint(prefix, uses.Add(1)%2))
-					if err == nil && i >= firstReplay {
-						err = replay(ctx)
-					}
-					if err != nil {
-						return nil, err
-					}
-					results = append(results, n)
-				}
-				return results, nil
-			})
-		})
-	}
+func TestRotatingKeyProvesNoSwap(t *testing.T) {
+	var calls, uses counter
+	poll := func(context.Context, string) (int32, error) { return calls.Add(1), nil }
+	completes(t, "[1,2,3]", func(ctx context.Context) (any, error) {
+		var results []int32
+		for range 3 {
+			n, err := durable.Step(ctx, "poll", poll, fmt.Sprint("sk-0123456789abcdef", uses.Add(1)%2))
+			if err := cmp.Or(err, replay(ctx)); err != nil {
+				return nil, err
+			}
+			results = append(results, n)
+		}
+		return results, nil
+	})
 }
 
 func TestChildResultOfAnotherTypeCanBeHandled(t *testing.T) {

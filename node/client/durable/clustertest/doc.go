@@ -1,3 +1,2 @@
-// Package clustertest tests the steps of package durable in a client.Handler, on clusters in virtual
-// time. It has only tests. Package conformance tests them under durable.App.
+// Package clustertest tests package durable on clusters in virtual time. It has only tests.
 package clustertest

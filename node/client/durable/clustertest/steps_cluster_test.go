@@ -193,7 +193,12 @@ func TestFatalErrorsCannotBeIgnored(t *testing.T) {
 					mistake(ctx)
 					return "ignored", nil
 				}))
-				task := c.AwaitState(c.Submit(job), "failed")
+				id := c.Submit(job)
+				if word == "step_differs" || word == "invalid_value" {
+					awaitMismatch(c, id, word)
+					return
+				}
+				task := c.AwaitState(id, "failed")
 				if task.Attempts != 2 || task.StepCount != 1 || calls.Load() != 1 || !strings.Contains(task.LastError, word) {
 					t.Fatalf("%d attempts, %d steps, %d calls: %s", task.Attempts, task.StepCount, calls.Load(), task.LastError)
 				}

@@ -88,6 +88,7 @@ func (c *cluster) create(spec api.TaskSpec) *task {
 	if spec.Deadline != nil {
 		t.Deadline = new(c.now.Add(time.Until(*spec.Deadline)))
 	}
+	t.applyDeclaration()
 	if spec.IdempotencyKey != "" {
 		c.byKey[spec.IdempotencyKey] = t
 	}
@@ -117,6 +118,9 @@ func (c *cluster) run(limit time.Time) error {
 func (c *cluster) proceed(t *task) bool {
 	if t.finished() {
 		return false
+	}
+	if t.State == rollingBack {
+		return t.advanceRollback()
 	}
 	if t.Deadline != nil && !t.Deadline.After(c.now) {
 		t.finish("timed_out", nil, "its deadline has passed")
@@ -150,9 +154,10 @@ func (c *cluster) start(t *task, attempt bridge.Attempt) {
 	}
 	t.Epoch++
 	t.State, t.suspension, t.idleAt, t.leasedAt = running, nil, 0, t.seq
+	t.uncaught = nil
 	lease := t.AsLease()
 	lease.IdempotencyKey = t.key()
-	lease.KeptSteps, lease.StepProtocol = new(t.page(0)), api.StepProtocol
+	lease.KeptSteps, lease.StepProtocol = new(t.page(0)), api.StepProtocol3
 	ctx, stop := context.WithCancel(c.ctx)
 	t.stop = stop
 	go func() {
@@ -177,7 +182,7 @@ func (c *cluster) advanceClock(limit time.Time) bool {
 		}
 	}
 	for _, t := range c.tasks {
-		if t.finished() {
+		if t.finished() || t.State == rollingBack {
 			continue
 		}
 		consider(&t.readyAt)

@@ -131,6 +131,9 @@ func appendLog(t *task, _ *http.Request, p api.LogPiece) any {
 }
 
 func suspend(t *task, _ *http.Request, in api.SuspendRequest) any {
+	if t.State != running {
+		return reject(http.StatusConflict, "stale_lease", "the task is "+t.State)
+	}
 	t.State = ready
 	if t.seq == t.leasedAt { // otherwise the handler is replayed first
 		t.suspension = &in

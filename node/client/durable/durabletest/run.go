@@ -49,7 +49,7 @@ func (r *Run[Out]) Answer(name string, value any) *Run[Out] {
 	return r
 }
 
-// Supply replaces the handler of the children with this full step name or capability. If outcome is an
+// Supply replaces the handler of the children and undo tasks with this full step name or capability. If outcome is an
 // error, they fail with it. Otherwise it is their result.
 func (r *Run[Out]) Supply(stepOrCapability string, outcome any) *Run[Out] {
 	defer r.c.lock()()
@@ -63,7 +63,7 @@ func (r *Run[Out]) Proxy(credential string, h http.Handler) *Run[Out] {
 	return r
 }
 
-// Deploy makes the run resume with the handlers of app.
+// Deploy makes the run resume with the handlers of app. Each app counts as other code.
 func (r *Run[Out]) Deploy(app *durable.App) *Run[Out] {
 	defer r.c.lock()()
 	r.c.app = app
@@ -71,6 +71,33 @@ func (r *Run[Out]) Deploy(app *durable.App) *Run[Out] {
 		t.suspension = nil
 	}
 	return r
+}
+
+// Cancel cancels the task, unless it has ended. The next Result or Advance runs its undo tasks.
+func (r *Run[Out]) Cancel(reason string) *Run[Out] {
+	defer r.c.lock()()
+	if !r.root.finished() && r.root.State != rollingBack {
+		r.root.finish(cancelled, nil, reason)
+	}
+	return r
+}
+
+// Retry is [durable.Handle.Retry] for a task that has ended without completing.
+func (r *Run[Out]) Retry(fromStep string) error {
+	defer r.c.lock()()
+	return r.root.requestRetry(fromStep, false)
+}
+
+// ForceRetry is like [Run.Retry], but also retries a failure that the workflow has gone past.
+func (r *Run[Out]) ForceRetry() error {
+	defer r.c.lock()()
+	return r.root.requestRetry("", true)
+}
+
+// Attempts returns the number of the task's latest attempt.
+func (r *Run[Out]) Attempts() int {
+	defer r.c.lock()()
+	return r.root.Attempts
 }
 
 // Advance runs the task while d of virtual time passes. With 0, it runs until the task waits.

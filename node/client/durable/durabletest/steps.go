@@ -14,7 +14,8 @@ import (
 
 type step struct {
 	api.Step
-	spec *api.TaskSpec // of a child
+	spec  *api.TaskSpec // of a child or an undo
+	order uint64        // its first Seq
 }
 
 // change creates or finishes a step.
@@ -22,6 +23,7 @@ func (t *task) change(s *step, state string) {
 	t.seq++
 	s.Seq, s.State, s.At = t.seq, state, t.c.timestamp()
 	s.OpenedAt = cmp.Or(s.OpenedAt, s.At)
+	s.order = cmp.Or(s.order, s.Seq)
 	t.steps[s.Name] = s
 	t.c.notify()
 }
@@ -51,7 +53,7 @@ func (t *task) openSteps() []*step {
 }
 
 func (t *task) page(after uint64) api.StepPage {
-	page := api.StepPage{Next: t.seq}
+	page := api.StepPage{Next: t.seq, Code: t.code, CodeSince: t.codeSince, Round: t.rollbacks + 1}
 	for _, s := range t.list(func(s *step) bool { return s.Seq > after }) {
 		page.Steps = append(page.Steps, s.Step)
 	}
@@ -59,6 +61,11 @@ func (t *task) page(after uint64) api.StepPage {
 }
 
 func (t *task) save(in api.StepsRequest) (page api.StepPage, e *api.Error) {
+	if in.Code != "" && in.Code != t.code {
+		t.code = in.Code
+		t.codeSince = t.seq
+	}
+	t.uncaught = in.Uncaught
 	for _, name := range in.Mismatched {
 		t.steps[name].Mismatched = true
 	}
@@ -89,9 +96,15 @@ func (t *task) saveStep(q api.StepRequest) *api.Error {
 		return reject(http.StatusBadRequest, "invalid_step", "the due time is more than a year ahead")
 	case s == nil && len(t.steps) >= api.MaxSteps:
 		return reject(http.StatusConflict, "too_many_steps", "the task has reached its limit of steps")
+	case q.Undo && t.isUndo:
+		return reject(http.StatusBadRequest, "invalid_step", "an undo task cannot have undo steps")
 	case s == nil:
 		t.createStep(q)
-	case q.Task != nil && !sameRequest(s.spec, q.Task):
+	case q.Undo:
+		t.saveUndoAgain(s, q)
+	case q.Question != nil && (q.Question.Text != s.Question.Text || q.Question.To != s.Question.To):
+		return reject(http.StatusConflict, "step_differs", "it was saved as a question with another text or addressee")
+	case q.Task != nil && !t.sameChild(s, q.Task):
 		return reject(http.StatusConflict, "step_differs", "it was saved with another capability, input or key")
 	case s.Unreached:
 		s.Unreached, s.Fingerprint = false, q.Fingerprint
@@ -106,14 +119,16 @@ func (t *task) saveStep(q api.StepRequest) *api.Error {
 
 func (t *task) createStep(q api.StepRequest) {
 	s := &step{spec: q.Task, Step: api.Step{Name: q.Name, Kind: api.StepSleep, Value: q.Value, Error: q.Error, Question: q.Question,
-		DueAt: q.DueAt, Streamed: q.Streamed, Fingerprint: q.Fingerprint, Scope: q.Scope}}
+		DueAt: q.DueAt, Streamed: q.Streamed, Fingerprint: q.Fingerprint, Scope: q.Scope, Retryable: q.Retryable}}
 	t.change(s, api.StepOpen)
 	s.OpenedAt = s.At.Add(-time.Duration(q.TookSeconds * float64(time.Second)))
-	if !t.isEffect() {
+	if !t.isEffect() && q.Error == "" && !q.Undo {
 		t.failures = 0
 	}
 	switch {
-	case q.Error != "":
+	case q.Undo:
+		s.Kind, s.State = api.StepUndo, api.StepDone
+	case q.Error != "" && q.DueAt == nil:
 		s.Kind, s.State = api.StepValue, api.StepFailed
 	case q.Value != nil:
 		s.Kind, s.State = api.StepValue, api.StepDone

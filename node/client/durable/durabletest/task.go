@@ -13,11 +13,14 @@ import (
 )
 
 const (
-	ready     = "ready"
-	running   = "running"
-	unknown   = "unknown"
-	completed = "completed"
-	failed    = "failed"
+	ready       = "ready"
+	running     = "running"
+	unknown     = "unknown"
+	completed   = "completed"
+	failed      = "failed"
+	cancelled   = "cancelled"
+	rollingBack = "rolling_back"
+	rolledBack  = "rolled_back"
 
 	defaultRetries         = 3
 	defaultMaxDelaySeconds = 60
@@ -37,6 +40,16 @@ type task struct {
 	waiters  []*task
 	verifies *task
 	noRetry  bool // of the attempt whose outcome is unknown
+
+	code      string
+	codeSince uint64
+	uncaught  []string // of the latest run
+	retired   []*step  // undo steps whose name a later one has taken
+	rollback  *rollback
+	rollbacks int // that a retry has followed
+	isUndo    bool
+	undone    bool // an ancestor's undo covers it, so no call gets it again
+	rewound   bool // a retry has deleted its step
 
 	readyAt        time.Time
 	suspension     *api.SuspendRequest
@@ -71,6 +84,11 @@ func (t *task) isSuspended() bool {
 func (t *task) settle(s api.Settlement) {
 	t.LastError = s.Error
 	policy := cmp.Or(t.RetryPolicy, &api.RetryPolicy{})
+	retries := defaultRetries
+	if t.isUndo {
+		retries = defaultUndoRetries
+	}
+	again, safe := t.repeatable()
 	switch {
 	case s.Verdict == api.VerdictComplete:
 		t.finish(completed, s.Result, "")
@@ -78,9 +96,12 @@ func (t *task) settle(s api.Settlement) {
 	case t.isEffect() && !s.NotDone:
 		t.verify(s)
 		return
-	case s.Verdict == api.VerdictRelease:
+	case s.Unreadable: // a cluster would wait for other code, and undo nothing
+		t.end(failed, nil, s.Error)
+		return
+	case s.Verdict == api.VerdictRelease && safe:
 		t.readyAt = t.c.after(math.Round(s.RetryAfterSeconds*100) / 100) // a replay's minimal delay takes no time
-	case s.NoRetry || t.failures >= *cmp.Or(policy.MaxRetries, new(defaultRetries)):
+	case s.NoRetry || !safe || t.failures >= *cmp.Or(policy.MaxRetries, &retries):
 		t.finish(failed, nil, s.Error)
 		return
 	default:
@@ -90,6 +111,7 @@ func (t *task) settle(s api.Settlement) {
 		t.Attempts++
 	}
 	t.State = ready
+	t.rewind(again)
 	for name, s := range t.steps {
 		if t.isEffect() && s.State == api.StepFailed {
 			delete(t.steps, name)
@@ -107,7 +129,16 @@ func (t *task) verify(s api.Settlement) {
 	}
 }
 
+// finish ends the task, or first undoes its steps.
 func (t *task) finish(state string, result json.RawMessage, reason string) {
+	if state != completed && t.nextUndo() != nil {
+		t.beginRollback(reason)
+	} else {
+		t.end(state, result, reason)
+	}
+}
+
+func (t *task) end(state string, result json.RawMessage, reason string) {
 	t.State, t.Result, t.LastError, t.CompletedAt = state, result, reason, new(t.c.now)
 	if t.stop != nil {
 		t.stop()
@@ -144,13 +175,22 @@ func (t *task) children() []*task {
 	return slices.DeleteFunc(slices.Clone(t.c.tasks), func(child *task) bool { return child.parent != t })
 }
 
-func (t *task) cancelChildren() {
+// owns reports whether a child is unfinished, and ends together with t.
+func (t *task) owns(child *task) bool {
+	shared := slices.ContainsFunc(child.waiters, func(other *task) bool { return other != t && !other.finished() })
+	return !child.detached && !shared && !child.finished()
+}
+
+// cancelChildren reports whether it has cancelled any. A rollback needs the outcome of an effect that has started.
+func (t *task) cancelChildren() (changed bool) {
 	for _, child := range t.children() {
-		shared := slices.ContainsFunc(child.waiters, func(other *task) bool { return other != t && !other.finished() })
-		if !child.detached && !shared && !child.finished() {
-			child.finish("cancelled", nil, "its parent no longer needs it")
+		inDoubt := t.State == rollingBack && child.isEffect() && child.State != ready
+		if t.owns(child) && child.State != rollingBack && !inDoubt {
+			child.finish(cancelled, nil, "its parent no longer needs it")
+			changed = true
 		}
 	}
+	return changed
 }
 
 func sameRequest(a, b *api.TaskSpec) bool {
@@ -159,19 +199,31 @@ func sameRequest(a, b *api.TaskSpec) bool {
 
 // attach finds, adopts or creates the child of a step.
 func (t *task) attach(s *step, detached bool) {
-	child := t.c.byKey[s.spec.IdempotencyKey]
-	if child != nil && !sameRequest(&child.TaskSpec, s.spec) {
+	spec := *s.spec
+	child := t.c.byKey[spec.IdempotencyKey]
+	for n := 1; child != nil && child.undone; n++ {
+		spec.IdempotencyKey = roundKey(s.spec.IdempotencyKey, n)
+		child = t.c.byKey[spec.IdempotencyKey]
+	}
+	if child != nil && child.parent == t && sameFields(child.Input, spec.Input) {
+		spec.Input = child.Input
+	}
+	if child != nil && !sameRequest(&child.TaskSpec, &spec) {
 		t.fail(s, "idempotency_key_reused", "another task has this key")
 		return
 	}
 	if child == nil {
-		if i := slices.IndexFunc(t.c.tasks, func(old *task) bool { return sameRequest(&old.TaskSpec, s.spec) && t.mayAdopt(old) }); i >= 0 {
+		if i := slices.IndexFunc(t.c.tasks, func(old *task) bool { return sameRequest(&old.TaskSpec, &spec) && t.mayAdopt(old) }); i >= 0 {
 			child = t.c.tasks[i]
 		} else {
-			child = t.c.create(*s.spec)
+			child = t.c.create(spec)
 		}
 		child.parent, child.ParentTaskID, child.stepName, child.detached = t, t.TaskID, s.Name, detached
 	}
+	if child.isResumable() {
+		child.retry("")
+	}
+	child.rewound = false
 	s.TaskID = child.TaskID
 	child.waiters = append(child.waiters, t)
 	if child.finished() {
@@ -181,8 +233,11 @@ func (t *task) attach(s *step, detached bool) {
 
 // mayAdopt reports whether old is an unreached child of t, or an effect at or below an unreached child of t or an ancestor.
 func (t *task) mayAdopt(old *task) bool {
+	if old.undone {
+		return false
+	}
 	if !old.isEffect() {
-		return old.parent == t && old.isUnreached() && !old.finished()
+		return old.parent == t && old.isUnreached() && (!old.finished() || old.isResumable())
 	}
 	for ; old != nil && !t.descendsFrom(old); old = old.parent {
 		if old.isUnreached() && t.descendsFrom(old.parent) {
@@ -197,8 +252,15 @@ func (t *task) descendsFrom(ancestor *task) bool {
 }
 
 func (t *task) isUnreached() bool {
-	return t.parent != nil && t.parent.steps[t.stepName] != nil && t.parent.steps[t.stepName].Unreached
+	if t.parent == nil {
+		return false
+	}
+	s := t.parent.steps[t.stepName]
+	return t.rewound || s != nil && s.Unreached
 }
+
+// isResumable reports whether the retry of its workflow retries t when the replay reaches it.
+func (t *task) isResumable() bool { return t.rewound && t.finished() && t.State != completed }
 
 func (t *task) continueWith(in api.ContinueRequest) {
 	t.withdraw(in.Withdrawn)
@@ -209,6 +271,7 @@ func (t *task) continueWith(in api.ContinueRequest) {
 	unread := t.unreadSignals()
 	clear(t.steps)
 	clear(t.files)
+	t.retired = nil
 	t.State, t.Input, t.Checkpoint = ready, in.Input, nil
 	for _, s := range unread {
 		t.signal(s.Name, s.Value)

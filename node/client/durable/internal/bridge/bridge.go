@@ -17,4 +17,6 @@ var (
 	Submission func(declared, input, options any) (app any, spec api.TaskSpec, err error)
 	// Handler takes a *durable.App. It returns nil if that has no handler for the capability.
 	Handler func(app any, action, target string) Attempt
+	// Declaration takes a *durable.App. It returns the options of its handler for the capability, if there is one.
+	Declaration func(app any, capability string) api.Declaration
 )

@@ -1,0 +1,166 @@
+package durable
+
+// A step's failure is saved before the handler sees it, so that a replay takes the same branch. If the handler returns
+// the failure, the run names the step as uncaught, and the cluster deletes it before the next attempt.
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+// stepErrors returns the step errors that err wraps or joins.
+func stepErrors(err error) (found []*StepError) {
+	switch e := err.(type) {
+	case *StepError:
+		return []*StepError{e}
+	case interface{ Unwrap() error }:
+		return stepErrors(e.Unwrap())
+	case interface{ Unwrap() []error }:
+		for _, cause := range e.Unwrap() {
+			found = append(found, stepErrors(cause)...)
+		}
+	}
+	return found
+}
+
+// defersAtOnce reports whether a rate limit in a step defers the task before the handler can see it.
+func (r *run) defersAtOnce() bool {
+	catchable := r.protocol3 && !r.strict && r.proxy.Load() == nil
+	return repeatable(r.Lease.Guarantee) && !catchable
+}
+
+// classify sets the fields of q that say how a function's failure is retried.
+func (r *run) classify(q *api.StepRequest, set *settings, failure error) {
+	permanent := client.Failure(failure, nil).NoRetry // also if an inner step is not retryable
+	q.Permanent = r.protocol2 && permanent
+	if !r.protocol3 || permanent || r.isEffect() {
+		return
+	}
+	inner, release := stepErrors(failure), deferral(failure)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, e := range inner {
+		if release == nil {
+			release = r.mu.rateLimits[e.Name]
+		}
+	}
+	limited := release != nil && repeatable(r.Lease.Guarantee)
+	if limited {
+		r.mu.rateLimits[q.Name] = release
+	}
+	q.Retryable = limited || len(inner) > 0 || !set.hasRetries()
+	q.Permanent = len(r.mu.rateLimits) > 0 // the cluster must not defer the task for a limit that the handler sees
+}
+
+// HandlerFailed notes the error of the handler that was given ctx. After a step's error, it lets the running steps
+// finish, because the next attempt would repeat them.
+func (r *run) HandlerFailed(ctx context.Context, err error) {
+	r.mu.Lock()
+	r.mu.handlerErr = err
+	r.mu.failing = len(stepErrors(err)) > 0 && r.protocol3 && !r.isEffect()
+	r.reconsider()
+	r.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, maxReleaseWait)
+	defer cancel()
+	r.waitUntil(ctx, func() bool { return !r.mu.failing || r.mu.busy == 0 })
+}
+
+// returnedFailures returns the names of the failed steps whose errors the handler has returned. Call with the lock held.
+func (r *run) returnedFailures(s *api.Settlement) (names []string) {
+	for _, e := range stepErrors(r.mu.handlerErr) {
+		if r.mu.steps[e.Name].State == api.StepFailed {
+			names = append(names, e.Name)
+		}
+	}
+	if r.mu.handlerErr == nil { // a panic or a [client.WorkConfig.Perform] leaves only the text
+		for name, step := range r.mu.steps {
+			if step.State == api.StepFailed && strings.Contains(s.Error, savedError(&step).Error()) {
+				names = append(names, name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// failuresBeside returns the retryable failures that ran at the same time as the named ones, and that no work has
+// followed. A group of goroutines returns only one error, so the next attempt would otherwise replay the others.
+func (h *history) failuresBeside(names []string) (others []string) {
+	since := h.steps[names[0]].OpenedAt
+	for name, step := range h.steps {
+		if step.State != api.StepFailed && !step.Unread && !strings.Contains(name, backoffInfix) {
+			since = slices.MaxFunc([]time.Time{since, step.OpenedAt}, time.Time.Compare)
+		}
+	}
+	for name, step := range h.steps {
+		overlaps := step.At.Sub(since) > time.Millisecond // saved times are rounded
+		if step.Retryable && overlaps && step.State == api.StepFailed {
+			others = append(others, name)
+		}
+	}
+	slices.Sort(others)
+	return slices.DeleteFunc(others, func(name string) bool { return slices.Contains(names, name) || h.isEnclosed(name) })
+}
+
+// concurrentSteps returns the steps that were saved after one of the failures, but began before the handler had received
+// any. The cluster would take them for a reaction. Call with the lock held.
+func (r *run) concurrentSteps(failures []string) (names []string) {
+	claims, first := len(r.mu.claims), r.mu.steps[failures[0]].Seq
+	for _, name := range failures {
+		if received, ok := r.mu.received[name]; ok {
+			claims = min(claims, received)
+		}
+		first = min(first, r.mu.steps[name].Seq)
+	}
+	if _, ok := r.mu.received[failures[0]]; !ok { // a rejected child of Start
+		return nil
+	}
+	for _, name := range slices.Backward(r.mu.claims[:claims]) {
+		if step := r.mu.steps[name]; step.Seq > first && step.State != api.StepFailed && !r.mu.isEnclosed(name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// isEnclosed reports whether a finished function contains the step.
+func (h *history) isEnclosed(name string) bool {
+	for path := range paths(name) {
+		if path != name && h.steps[path].Kind == api.StepValue {
+			return true
+		}
+	}
+	return false
+}
+
+// noteUncaught adds the steps that end the attempt to the run's findings. Call with the lock held.
+func (r *run) noteUncaught(s *api.Settlement) {
+	failed := s.Verdict != api.VerdictComplete && r.Context.Err() == nil
+	overridden := r.mu.release != nil || r.mu.suspending != nil
+	supported := r.protocol3 && !r.isEffect()
+	if !failed || overridden || !supported {
+		return
+	}
+	names := r.returnedFailures(s)
+	final := slices.ContainsFunc(names, func(name string) bool { return !r.mu.steps[name].Retryable })
+	if len(names) == 0 || final && !s.NoRetry { // the handler was interrupted, and its replay must get the same error
+		return
+	}
+	names = append(names, r.mu.failuresBeside(names)...)
+	names = append(names, r.concurrentSteps(names)...)
+	r.mu.uncaught = names[:min(len(names), api.MaxStepBatch)]
+	if s.NoRetry || s.Verdict == api.VerdictRelease { // the handler has decided
+		return
+	}
+	s.Verdict = api.VerdictFail
+	for _, name := range names {
+		if release := r.mu.rateLimits[name]; release != nil {
+			r.mu.release = release
+		}
+	}
+}
