@@ -49,10 +49,12 @@ function addsFields(a: unknown, b: unknown): boolean {
 }
 
 /** Returns whether a replay's request still means the saved child. */
-function fits(saved: Spec, spec: Spec, otherCode: boolean): boolean {
-  if (!sameRequest(saved, { ...spec, input: saved.input })) return false;
-  if (spec.idempotency_key || sameRequest(saved, spec)) return true;
-  return otherCode && (saved.guarantee !== "exactly_once" || addsFields(saved.input, spec.input) || addsFields(spec.input, saved.input));
+function fits(saved: Spec, spec: Spec, mayChange: boolean): boolean {
+  if (saved.action !== spec.action || saved.target !== spec.target) return false;
+  const [savedKey, key] = [saved, spec].map((each) => each.idempotency_key?.replace(/~\d+/g, "")); // without the rounds
+  if (savedKey && key) return savedKey === key;
+  if (mayChange && saved.guarantee !== "exactly_once") return true;
+  return savedKey === key && (addsFields(saved.input, spec.input) || addsFields(spec.input, saved.input));
 }
 
 export class MemoryTask {
@@ -289,7 +291,8 @@ export class MemoryCluster extends Cluster {
   private attach(task: MemoryTask, { name, fingerprint, detached }: StepRequest, spec: Spec): void {
     const step = task.steps.get(name) as Step;
     const saved = this.tasks.find(({ id }) => id === step.task_id);
-    const same = saved && fits(saved.spec, spec, task.began(step) < task.codeSince);
+    const mayChange = task.began(step) < task.codeSince && !/\/\d+$/.test(name); // by a deploy, unless it is a map's item
+    const same = saved && (saved.resumes && saved.state !== "completed" ? sameRequest(saved.spec, spec) : fits(saved.spec, spec, mayChange));
     const replaceable = step.unreached && !(saved?.isEffect && saved.state === "completed");
     if (saved && !same && !replaceable) throw rejection("step_differs", `step "${name}" was saved with another capability, input or key`);
     task.mark(name, { unreached: undefined, fingerprint: step.fingerprint ?? fingerprint });
