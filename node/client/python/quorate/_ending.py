@@ -21,10 +21,13 @@ class Ending:
         self._store = store
         self._operations = operations
 
-    async def close(self, grace: float, keeper: asyncio.Task[None], completes: bool) -> None:
-        if completes:
+    async def close(self, grace: float, keeper: asyncio.Task[None], verdict: str) -> None:
+        if verdict == "complete":
             self._check_undo_names()
-        await self._store.finish_functions(grace, keeper, completes)
+        await self._store.finish_functions(grace, keeper, completes=verdict == "complete")
+        if verdict == "fail" and self._has_undo():  # the settlement may start the rollback
+            self._attempt.stop("the handler has failed")
+            await self._await_functions()
         await self._store.close(keeper, self._uncaught)
 
     def _check_undo_names(self) -> None:
@@ -68,10 +71,17 @@ class Ending:
     async def report_stop(self) -> None:
         """Follows a refused settlement. The cluster refuses this request too, and starts the undo tasks without more delay."""
         attempt = self._attempt
-        with self._store.lock:
-            if not any(step["kind"] == "undo" for step in self._store.known.values()):
-                return
-        with attempt.waiting(), suppress(QuorateError, TimeoutError):
-            async with asyncio.timeout(attempt.lease["lease_seconds"]):
-                await all_done(self._operations.unreturned())
+        if self._has_undo() and await self._await_functions():
+            with suppress(QuorateError):
                 await attempt.cluster.call("POST", f"/v1/tasks/{attempt.id}/suspend", attempt.claim)
+
+    def _has_undo(self) -> bool:
+        with self._store.lock:
+            return any(step["kind"] == "undo" for step in self._store.known.values())
+
+    async def _await_functions(self) -> bool:
+        """Returns whether all functions have returned in time, including the tries that have timed out."""
+        if running := self._operations.unreturned():
+            with self._attempt.waiting(), suppress(TimeoutError):
+                await asyncio.wait_for(all_done(running), self._store.finish_seconds())
+        return all(future.done() for future in running)

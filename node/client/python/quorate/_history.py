@@ -181,6 +181,8 @@ class Names:
         if not call.exact or (self._is_anonymous(lowest, kind) if self.history.has(lowest) else in_race):
             self._keep_positions(family, call)
             return self._take(lowest)
+        if not family.saved:  # no earlier run has used the name
+            return self._take(lowest)
         name = ""
         if lowest in family.marked and not (self.history.strict and call.is_explicit):
             name = self._take(lowest)

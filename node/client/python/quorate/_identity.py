@@ -85,7 +85,9 @@ def identify(function: object, args: tuple[Any, ...], options: Mapping[str, Any]
         function = function.func
     variables = captured(function, constant=bool(args))
     identity = _combine(args, variables)
-    if not strict and (keys := _api_keys(function, args, keywords | {name: value for (_, name), value in variables.items()})):
+    if strict or str not in map(type, (*args, *keywords.values(), *variables.values())):
+        return identity
+    if keys := _api_keys(function, args, keywords | {name: value for (_, name), value in variables.items()}):
         parts = [*args[: len(args) - len(keywords)], *keywords.values(), *variables.values()]
         identity.core = of_value([None if isinstance(part, str) and part in keys else part for part in parts])
         identity.has_api_key = True

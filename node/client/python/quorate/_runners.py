@@ -52,6 +52,8 @@ async def resolve(value: Any) -> Any:
 
 
 def is_async(function: Callable[..., Any]) -> bool:
+    if inspect.isfunction(function) and not vars(function):  # the general case costs a tenth of a step
+        return bool(function.__code__.co_flags & (inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR))
     candidates = function, inspect.unwrap(function), type(function).__call__
     return any(inspect.iscoroutinefunction(f) or inspect.isasyncgenfunction(f) for f in candidates)
 

@@ -181,14 +181,16 @@ class StepStore:
         future.add_done_callback(forget)
         return future
 
+    def finish_seconds(self) -> float:
+        """Limits the wait for running functions after a failure, because one may be waiting for the step that has failed."""
+        return TEST_FINISH_SECONDS if self._attempt.cluster.in_memory else float(self._attempt.lease["lease_seconds"])
+
     async def finish_functions(self, grace: float, keeper: asyncio.Task[None], completes: bool) -> None:
         """Waits for the functions that the handler has left running, as far as the end of the attempt allows."""
         attempt = self._attempt
         if isinstance(attempt.ending, ReleaseError):
             self.defer(None, attempt.ending)
-            # A function may be waiting for the step that has failed.
-            patience = TEST_FINISH_SECONDS if attempt.cluster.in_memory else attempt.lease["lease_seconds"]
-            timeout = min(patience, attempt.time_limit - time.monotonic()) if attempt.uncaught else None
+            timeout = min(self.finish_seconds(), attempt.time_limit - time.monotonic()) if attempt.uncaught else None
             either: list[asyncio.Future[Any]] = [asyncio.wrap_future(attempt.stopped), keeper]
             await asyncio.wait(either, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
         if attempt.is_effect and self._has_expired_try and not completes:  # a report says that it can no longer happen

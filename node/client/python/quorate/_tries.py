@@ -34,7 +34,7 @@ MAX_RETRY_SECONDS = 30
 MAX_DOUBLINGS = 64  # keeps the delay within the range of a float
 
 
-@dataclass(frozen=True)
+@dataclass(slots=True)
 class Policy:
     retries: int
     delay: float

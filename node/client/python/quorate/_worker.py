@@ -191,7 +191,7 @@ class Worker:
                 settlement = await self._supervise(attempt)
                 if attempt.steps:
                     known = attempt.fatal
-                    await attempt.steps.close(STOP_SECONDS / 2, keeper, settlement["verdict"] == "complete")
+                    await attempt.steps.close(STOP_SECONDS / 2, keeper, settlement["verdict"])
                     if attempt.fatal != known and not attempt.is_effect:  # the cluster has rejected the last request
                         settlement = failure(attempt, Cancelled())
             await attempt.log.close()

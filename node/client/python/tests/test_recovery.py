@@ -208,6 +208,16 @@ class Scenarios:
 
         self.assertEqual((self.run_flow(handler, deadline=8), self.events), ("rolled_back", ["undo b", "undo a"]))
 
+    def test_an_undo_waits_for_a_try_that_has_timed_out(self) -> None:
+        undone = threading.Event()
+        undo = self.task("undo", lambda t: [self.note("undo"), undone.set()])
+
+        def handler(t: Context) -> None:
+            t.undo("charge", undo)
+            t.step("charge", lambda: [undone.wait(1), self.note("charge")], timeout=0.05, retries=0)
+
+        self.assertEqual((self.run_flow(handler), self.events), ("rolled_back", ["charge", "undo"]))
+
     def test_reordered_undos_are_all_kept(self) -> None:
         undo = self.undo_task()
 
