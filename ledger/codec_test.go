@@ -244,6 +244,9 @@ func commandName(c Command) string {
 	if c.kind() == kindSaveStepsFormat4 {
 		return "SaveStepsFormat4"
 	}
+	if c.kind() == kindSaveStepsFormat5 {
+		return "SaveStepsFormat5"
+	}
 	if c.kind() == kindSpendingFormat4 {
 		return "SpendingFormat4"
 	}

@@ -309,10 +309,13 @@ func (t *Tasks) childRelease(c *ChildRelease) Outcome {
 // stepsFinished reports a finished task to its parents and releases its open children.
 func (t *Tasks) stepsFinished(i uint32, e *entry) {
 	x := e.steps
+	t.noteStepChange(e.id)
+	if e.undoFailed() { // a parent would take its work for undone
+		return
+	}
 	parents := x.parents
 	x.parents = nil
 	t.touch(i, e)
-	t.noteStepChange(e.id)
 	for _, p := range parents {
 		t.sendReport(t.reportOf(e, p.StepRef))
 	}

@@ -20,18 +20,23 @@ func fullStepCommands(id, parent TaskID, spec Spec) []Command {
 		&AnswerStep{ID: id, Name: "angle", First: 300, By: "bob", Value: []byte(`1`)},
 		&FilePart{by, "all.csv", 1 << 40, 300, []byte("a,b"), []byte(`{}`)},
 		&RetryFrom{Retry{id, "bob"}, "plan"},
-		&Spawn{ref, task, id, parent, true, 0, 0},
-		&ChildReport{ref, id, StepFailed, []byte(`1`), "e", "c", "w1", nil},
+		&Spawn{ref, task, id, parent, true, 0, 0, false},
+		&ChildReport{ref, id, StepFailed, []byte(`1`), "e", "c", "w1", nil, 0},
 		&ChildRelease{ref, id},
 		&Reconcile{Shard: 2, FromMillis: 1000, ToMillis: 2000},
 		&SaveSteps{by, []NewStep{{Name: "a/b", Kind: StepValue, Value: []byte(`1`), Fingerprint: "f", Scope: "s", Replaces: true, RetryMillis: 7}},
-			StepNotes{"v1", []string{"a"}, []string{"b"}, []string{"c"}}},
+			StepNotes{"v1", []string{"a"}, []string{"b"}, []string{"c"}, "", nil}},
 		&Continue{by, []byte(`1`), StepNotes{Version: "v1"}},
 		&Fork{parent, 1, "plan", task},
 		&ClaimChild{parent, id, []byte(`1`), []byte(`2`)},
 		&DiscardEffect{id},
 		&Readdress{id, "ok", "bob", "ann"},
 		&Attributed{Principal{"ann", "t", "web", LevelFleet, []string{"root"}}, true, &Retry{id, "ann"}},
+		&SaveSteps{by, []NewStep{{Name: "a", Kind: StepValue, Error: "e", Retryable: true}, {Name: "a!undo", Kind: StepUndo, Value: task}},
+			StepNotes{Code: "c0de", Uncaught: []string{"a"}}},
+		&UndoChild{parent, id, true, true, 300},
+		&Dismiss{id, "ann", "known"},
+		&RetryForChild{Retry{id, "ann"}},
 	}
 }
 
@@ -50,6 +55,7 @@ type stepWorld struct {
 	saved  map[string]string // the outcome of each finished step, by task, name and First
 
 	rewrites bool // use the commands of format 4
+	undos    bool // and those of format 5
 }
 
 func newStepWorld(t *testing.T, seed uint64) *stepWorld {
@@ -157,6 +163,9 @@ func (w *stepWorld) command(x Task) Command {
 	if len(list) > 0 {
 		some = list[w.r.IntN(len(list))]
 	}
+	if w.undos && w.r.IntN(3) == 0 {
+		return w.recover(x, by, some)
+	}
 	if w.rewrites && w.r.IntN(5) == 0 {
 		return w.rewrite(x, by, some)
 	}
@@ -203,14 +212,14 @@ func (w *stepWorld) rewrite(x Task, by Claim, some Step) Command {
 		return &SaveSteps{Claim: by, Steps: []NewStep{{Name: some.Name, Kind: StepChild, Child: child.ID, Replaces: true, RetryMillis: child.CompletedMillis}}}
 	}
 	delete(w.saved, fmt.Sprint(x.ID, some.Name, some.First)) // a withdrawn timeout opens again
-	return &SaveSteps{Claim: by, Notes: StepNotes{fmt.Sprint(w.r.IntN(30)), names, names, names}}
+	return &SaveSteps{Claim: by, Notes: StepNotes{fmt.Sprint(w.r.IntN(30)), names, names, names, "", nil}}
 }
 
-// hiddenBytes returns the size of a task's hidden rows.
+// hiddenBytes returns the size of a task's hidden rows and undo tasks.
 func (w *stepWorld) hiddenBytes(id TaskID) (n int64) {
 	if e := must(w.shards[id.Shard()].peekEntry(id)); e != nil {
 		w.shards[id.Shard()].eachStep(e, func(s *Step) {
-			if s.hidden() {
+			if s.hidden() || s.Kind == StepUndo {
 				n += s.size()
 			}
 		})
@@ -223,6 +232,7 @@ func (w *stepWorld) check(id TaskID) {
 	x, _ := w.task(id)
 	list, sum := w.steps(id)
 	want, awaited := StepSummary{Seq: sum.Seq, Count: uint32(len(list)), Need: sum.Need, Rewinds: sum.Rewinds, Owned: sum.Owned, Path: sum.Path}, uint32(0)
+	want.Recovery = sum.Recovery
 	want.StepHistory, want.Bytes = sum.StepHistory, w.hiddenBytes(id)
 	for _, s := range list {
 		if s.Unread && s.State == StepDone {

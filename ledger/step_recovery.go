@@ -1,7 +1,6 @@
 package ledger
 
 import (
-	"slices"
 	"strings"
 )
 
@@ -38,7 +37,7 @@ type Recovery struct {
 
 func (r *Recovery) append(dst []byte) []byte {
 	u := &r.undo
-	dst = append(dst, packFlags(r.Undone, r.Awaited, r.Dismissed, r.forChild, u.planned, u.busy), uint8(r.UndoCause))
+	dst = append(dst, packFlags(r.Undone, r.Awaited, r.Dismissed, r.forChild, u.planned, u.busy, u.childActive), uint8(r.UndoCause))
 	for _, n := range [...]uint32{r.CodeSince, r.Undos, r.Rollbacks} {
 		dst = appendUint(dst, uint64(n))
 	}
@@ -59,7 +58,8 @@ func readRecovery(in *reader) *Recovery {
 	}
 	r.undo.planned = flags&16 != 0
 	r.undo.busy = flags&32 != 0
-	if flags >= 1<<6 || len(r.undo.queue)%undoItemBytes != 0 {
+	r.undo.childActive = flags&64 != 0
+	if flags >= 1<<7 || len(r.undo.queue)%undoItemBytes != 0 {
 		in.fail("invalid state of a rollback")
 	}
 	return r
@@ -131,7 +131,7 @@ func (t *Tasks) planNextAttempt(e *entry, q *Inquiry) *rewind {
 	w := newRewind(mustRead(t.visibleSteps(e)), e, rewindUncaught)
 	w.cause = e.err
 	w.sweep("")
-	if slices.ContainsFunc(w.later, func(s *Step) bool { return s.State != StepFailed || s.hasChild() }) {
+	if len(w.later) > 0 {
 		q.NoRetry = true
 		q.Uncounted = false
 	}
@@ -172,6 +172,7 @@ func (e *entry) resetRecovery() {
 	if was.UndoCause == 0 {
 		return
 	}
+	e.err = ""
 	r.Rollbacks++
 	r.CodeSince = e.steps.seq // the arguments of the remaining steps may contain the former key
 	if e.x != nil {

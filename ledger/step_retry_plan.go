@@ -61,7 +61,8 @@ func (p *RetryPlan) addFailures(e *entry, w *rewind) {
 	}
 	for _, s := range later {
 		decidesRace := s.holdsValue(appendQuoted(nil, failure.Name)) // it only records that the failed step came first
-		if s.State != StepFailed && !s.Undone && !decidesRace {
+		ran := s.State != StepFailed || len(w.uncaught) > 0 && !s.didNotHappen()
+		if ran && !s.Undone && !decidesRace {
 			p.Failure = failure.Name
 			p.Later = append(p.Later, s.Name)
 		}
@@ -93,6 +94,7 @@ func planRetry(steps []*Step, e *entry, from uint32) *rewind {
 	if e.state == StateFailed || e.recovery().UndoCause == StateFailed {
 		w.cause = "failed: " + e.err
 	}
+	w.interrupted = w.cause == "" || e.ended == endExpired
 	w.sweep("")
 	for _, s := range steps {
 		w.resumed[s] = e.released(s)

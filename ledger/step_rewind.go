@@ -27,12 +27,13 @@ const (
 
 // rewind decides which steps of a task run again.
 type rewind struct {
-	rules    rewindRules
-	steps    []*Step            // by Seq
-	inner    map[string][]*Step // by the name of the finished step that encloses them; "" for the handler
-	cause    string             // the error that ended the task, if it has failed
-	uncaught map[string]bool    // see StepNotes; by mapOf
-	from     uint32             // see dropFrom
+	rules       rewindRules
+	steps       []*Step            // by Seq
+	inner       map[string][]*Step // by the name of the finished step that encloses them; "" for the handler
+	cause       string             // the error that ended the task, if it has failed
+	uncaught    map[string]bool    // see StepNotes; by mapOf
+	from        uint32             // see dropFrom
+	interrupted bool               // the handler did not end the task, and may have been handling its last failure
 
 	dropped  map[*Step]bool
 	resumed  map[*Step]bool // see Step.Resume
@@ -83,6 +84,12 @@ func newRewind(steps []*Step, e *entry, rules rewindRules) *rewind {
 // released reports whether the task's end has cancelled the child of a step, which has yet to report that.
 func (e *entry) released(s *Step) bool {
 	return e.state.Terminal() && s.Kind == StepChild && s.State == StepOpen && !s.Detached
+}
+
+// stoppedByParent reports whether a child has failed only because its parent had ended.
+func (s *Step) stoppedByParent() bool {
+	cancelledEffect := s.Effect && s.Code == StateCancelled.String() // it keeps the error of its last attempt
+	return cancelledEffect || s.Code == childShared || strings.HasSuffix(s.Error, ReleasedSuffix)
 }
 
 // isWork reports whether a step shows that the run has gone on.
@@ -179,7 +186,7 @@ func (w *rewind) failuresToRepeat(function string, seen map[string]uint32) []*St
 		case w.dropped[s] || !s.isWork():
 		case s.State == StepFailed:
 			failures, last = append(failures, s), max(last, seen[mapOf(s.Name)])
-			if s.hasChild() && w.rules != rewindFormat4 {
+			if w.rules != rewindFormat4 && (s.hasChild() || len(w.uncaught) > 0) { // it may have taken effect
 				interaction = max(interaction, w.began(s))
 			}
 		case s.Kind == StepChild || s.Kind == StepSignal || s.Kind == StepQuestion:
@@ -192,6 +199,9 @@ func (w *rewind) failuresToRepeat(function string, seen map[string]uint32) []*St
 		passed := seen[mapOf(s.Name)] <= max(progress, interaction)
 		if w.rules == rewindUncaught {
 			return !s.Retryable || !w.names(function, s) && (passed || function == "")
+		}
+		if w.interrupted {
+			return passed || !s.stoppedByParent()
 		}
 		return !w.names(function, s) && passed
 	})

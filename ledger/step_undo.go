@@ -24,6 +24,7 @@ import (
 type undoProgress struct {
 	planned      bool   // the children have finished, and queue is set
 	busy         bool   // the first item of queue has started
+	childActive  bool   // activeMillis is for the holder of a cancelled child
 	activeMillis int64  // until then, the stopped holder may still be running a step
 	queue        string // encoded undoItems
 	requests     string // the encoded UndoChild messages that wait for the end
@@ -42,6 +43,9 @@ func (e *entry) hasUndos() bool {
 func (e *entry) undoing() bool { return e.state == StateRollingBack && e.recovery().UndoCause != 0 }
 
 func (e *entry) stuck() bool { return e.x != nil && e.x.Stuck }
+
+// undoFailed reports whether the rollback of the task's steps waits for a person.
+func (e *entry) undoFailed() bool { return e.stuck() && e.recovery().UndoCause != 0 }
 
 // replacesUndo reports whether a holder's undo step is a further one, although its name is taken. That is so if its
 // input differs because the work that it covers has run again.
@@ -199,7 +203,7 @@ func (e *entry) rollbackError(reason string) string {
 
 // restoreError reverts rollbackError.
 func (e *entry) restoreError() {
-	if _, own, found := strings.Cut(e.err, undoErrorSeparator); found && e.stuck() && e.recovery().UndoCause != 0 {
+	if _, own, found := strings.Cut(e.err, undoErrorSeparator); found && e.undoFailed() {
 		e.err = own
 	}
 }
@@ -277,6 +281,9 @@ func (t *Tasks) createUndoTask(e *entry, step *Step, c *Declare) TaskID {
 func (t *Tasks) holderStopped(id TaskID) {
 	i, e := t.find(id)
 	u := &e.steps.recovery.undo
+	if u.childActive {
+		return
+	}
 	until := u.activeMillis
 	u.activeMillis = 0
 	t.touch(i, e)

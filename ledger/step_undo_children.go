@@ -146,8 +146,15 @@ func (t *Tasks) afterChild(i uint32, e *entry) {
 // childShared is the code of a [ChildReport] about a released child that goes on, because others need it.
 const childShared = "shared"
 
-// reconcileUndo repeats the action that a rollback waits for.
+// reconcileUndo tells a shard which of its effects were undone, and repeats the action that a rollback waits for.
 func (t *Tasks) reconcileUndo(e *entry, g *gap) {
+	if !g.own && e.everUndone() {
+		t.eachStep(e, func(s *Step) {
+			if s.Effect && s.Undone && g.affects(s.Child) {
+				t.sendToShard(g.Shard, &UndoChild{Parent: e.id, Child: s.Child, Whole: true})
+			}
+		})
+	}
 	if !e.undoing() {
 		return
 	}
@@ -160,3 +167,6 @@ func (t *Tasks) reconcileUndo(e *entry, g *gap) {
 		t.todo = append(t.todo, e.id)
 	}
 }
+
+// everUndone reports whether a rollback of the task's steps has begun in any of its runs.
+func (e *entry) everUndone() bool { return e.recovery().UndoCause != 0 || e.recovery().Rollbacks > 0 }

@@ -166,8 +166,12 @@ func (b *undoBinding) bindByPosition(list []*Step, ranToEnd bool) {
 		return nil
 	}
 	var unnamed []int
+	byName := slices.ContainsFunc(list, func(s *Step) bool { return b.target[s] != nil })
 	for k, s := range list {
 		if s.Kind != StepUndo || b.family(undoneName(s.Name)).called {
+			continue
+		}
+		if byName && k == len(list)-1 && !ranToEnd { // like the others, it names a step, which was interrupted
 			continue
 		}
 		unnamed = append(unnamed, k)
@@ -187,6 +191,12 @@ func (b *undoBinding) bindByPosition(list []*Step, ranToEnd bool) {
 // didNotHappen reports whether a step is an effect that has failed, or a child that was rejected.
 func (s *Step) didNotHappen() bool {
 	return s.Kind == StepChild && s.State == StepFailed && (s.Effect || s.Child.IsZero())
+}
+
+// mayStillRun reports whether a step is a child that was stopped without waiting for its holder.
+func (s *Step) mayStillRun() bool {
+	stopped := s.Code == StateCancelled.String() || s.Code == StateTimedOut.String()
+	return s.Kind == StepChild && !s.Effect && stopped
 }
 
 // needless reports whether an undo step certainly has nothing to undo.
@@ -229,6 +239,7 @@ func (t *Tasks) planUndo(i uint32, e *entry) {
 			running = running || b.mayBeRunning(s)
 			t.writeStep(i, e, s)
 			c = cmp.Or(c, new(undoCall))
+			r.undo.childActive = r.undo.childActive || slices.ContainsFunc(c.steps, (*Step).mayStillRun)
 			queue = undoItem{s.Seq, cmp.Or(c.own, new(Step)).Seq}.append(queue)
 			queue = t.coverSteps(i, e, c.steps, queue)
 		}
@@ -236,7 +247,9 @@ func (t *Tasks) planUndo(i uint32, e *entry) {
 	if r.Undone {
 		queue = t.coverSteps(i, e, steps, queue)
 	}
-	if !running {
+	if r.undo.childActive {
+		r.undo.activeMillis = t.now + min(e.leaseMs, maxDelayMillis)
+	} else if !running {
 		r.undo.activeMillis = 0
 	}
 	r.undo.planned = true

@@ -61,7 +61,7 @@ func (t *Tasks) noteFailure(e *entry) {
 	isChild := e.steps != nil && slices.ContainsFunc(e.steps.parents, func(p parentStep) bool {
 		return !p.detached && (!p.released || e.steps.path != nil)
 	})
-	if isHook || isChild {
+	if isHook || isChild && !e.undoFailed() {
 		e.recoveryForUpdate().Awaited = true
 	}
 	t.countDeadLetter(e, 1)

@@ -115,7 +115,7 @@ func (t *Tasks) reconcile(c Reconcile, tasks []TaskID) {
 
 // linked reports whether a task may have a link that needs repair.
 func (e *entry) linked() bool {
-	if !e.state.Terminal() {
+	if !e.state.Terminal() || e.everUndone() {
 		return e.x != nil || e.steps != nil
 	}
 	return e.steps != nil && len(e.steps.open) > 0 || e.outlived() || e.x != nil && (e.x.Role == RoleSaga || e.requestsSaga())

@@ -190,7 +190,7 @@ func (c *lossRun) handle(task Task, claim Claim) {
 	switch action := task.Spec.Action; {
 	case action == "verify":
 		result = fmt.Sprint(c.performed[c.task(task.Txn.Of).Spec.Key])
-	case !c.calm && c.r.IntN(5) == 0:
+	case !c.calm && c.r.IntN(5) == 0 && action != "refund":
 		c.must(shard, &EndAttempt{Fail: Fail{ID: task.ID, Agent: "w", Epoch: claim.Epoch}, Observed: ObservedFailure, NotDone: true})
 		return
 	case action == "pay":
@@ -198,6 +198,12 @@ func (c *lossRun) handle(task Task, claim Claim) {
 			c.t.Fatalf("effect %s (%s) runs twice", task.Spec.Key, task.ID)
 		}
 		c.performed[task.Spec.Key] = true
+	}
+	if task.Spec.Action == "branch" && task.ID[15]%2 == 0 {
+		spec := testSpec()
+		spec.Action = "refund"
+		refund := NewStep{Name: "pay" + undoSuffix, Kind: StepUndo, Value: submitOf(task.ID, spec).Append(nil)}
+		c.must(shard, &SaveSteps{Claim: claim, Steps: []NewStep{refund}})
 	}
 	for _, name := range map[string][]string{"root": {"branch", "pay"}, "branch": {"pay", "leaf"}}[task.Spec.Action] {
 		if c.child(claim, name, name == "leaf").State == StepOpen && name != "leaf" {

@@ -158,7 +158,11 @@ func TestEffectThatNeverRanIsCorrected(t *testing.T) {
 			must(h.cl.Approve(t.Context(), right, api.Judgement{By: "lead"}))(t)
 			take(c, "bank", "pay:bank").complete("1")
 			h.retry("later", "judge")
-			c.ExpectCode("step_differs", nodetest.Err(h.try(amount("91"))))
+			if key == "" {
+				c.ExpectCode("step_differs", nodetest.Err(h.try(amount("91"))))
+			} else {
+				expect(t, "the effect with the same key", h.call(amount("91")), right)
+			}
 			h.complete("1")
 		}
 	})
@@ -181,9 +185,10 @@ func TestRetryLeavesOneHistory(t *testing.T) {
 		// "!" marks a failure, "&" a step that began before its predecessor ended, and "$" an effect.
 		for _, x := range []struct{ steps, why, from, left string }{
 			{"a !ask letter !archive", "step 'archive' failed", "", "a ask letter"},
-			{"a !ask letter", "the archive is down", "", "a"},
-			{"!card $invoice", "the archive is down", "", "card invoice"},
-			{"a !b notify", `step "b" failed`, "", "a"},
+			{"a !ask letter", "the archive is down", "force", "a ask letter"},
+			{"a !ask letter", "the archive is down", "ask", "a"},
+			{"!card $invoice", "the archive is down", "force", "card invoice"},
+			{"a !b notify", `step "b" failed`, "force", "a"},
 			{"!a &b", `step "a" failed`, "", "b"},
 			{"m/0 !m/1 m/2", "one item failed", "", "m/0 m/2"},
 			{"m/0/x !m/0/y !m/0 m/1/x m/1", "one item failed", "", "m/0/x m/1 m/1/x"},
@@ -205,7 +210,14 @@ func TestRetryLeavesOneHistory(t *testing.T) {
 				}
 				h.save(r)
 			}
-			h.retry(x.why, x.from)
+			if x.from == "force" {
+				h.fail(x.why)
+				c.ExpectCode("retry_needs_choice", nodetest.Err(h.cl.Retry(t.Context(), h.TaskID)))
+				must(h.cl.ForceRetry(t.Context(), h.TaskID))(t)
+				h.Lease = c.Lease(h.agent)
+			} else {
+				h.retry(x.why, x.from)
+			}
 			expect(t, "the rest of "+x.steps, h.names(), x.left)
 			h.complete("1")
 		}
@@ -354,7 +366,7 @@ func TestContinuedChildKeepsItsEffects(t *testing.T) {
 				expect(t, "the month's payment", loop.call(paying("pay", "5")), paid[month])
 			}
 			loop.fail("failed")
-			h.retry("failed", "")
+			h.retry("failed", "loop")
 		}
 		h.complete("1")
 		must(h.cl.Erase(t.Context(), h.TaskID, ""))(t)

@@ -50,6 +50,7 @@ func (s *Service) recognizeCalls(ctx context.Context, c *ledger.SaveSteps, asked
 		}
 		if sameCall(row, &saved, asked.Steps[i].Task, have.fromOtherCode(row.First, asked.Code), have.Round > 0) {
 			n.Request = [32]byte(row.Request)
+			n.Fingerprint = "" // the saved one stays, so that the run can still prove a swap
 		}
 	}
 	return nil
