@@ -102,6 +102,23 @@ func TestDeclarationMakesAChildAnEffect(t *testing.T) {
 	})
 }
 
+func TestDeclarationHoldsForAnUndoTask(t *testing.T) {
+	nodetest.Run(t, declaringCluster, func(t *testing.T, c *nodetest.Cluster) {
+		m := newMailer(c)
+		m.declare(mailOptions(`"lease_seconds":7,"deadline_seconds":5`))
+		m.submit(`"action":"run","target":"order"`)
+		l := c.Lease("mailer")
+		steps := []api.StepRequest{{Name: "pay", Value: []byte("1")}, {Name: "pay!undo", Undo: true, Task: new(mailWith[api.TaskSpec](""))}}
+		check(m.SaveSteps(t.Context(), l.TaskID, api.StepsRequest{AgentID: "mailer", Epoch: l.Epoch, Steps: steps}))(t)
+		c.Advance(10 * time.Second) // the declared deadline must not count from here
+		c.Settle("mailer", l, api.Settlement{Verdict: api.VerdictFail, NoRetry: true})
+		undo := c.Lease("mailer")
+		expect(t, "the undo task's lease", undo.LeaseSeconds, 7)
+		c.Settle("mailer", undo, api.Settlement{Verdict: api.VerdictComplete})
+		c.AwaitState(l.TaskID, "rolled_back")
+	})
+}
+
 func TestDeclarationFillsOnlyUnsetFields(t *testing.T) {
 	nodetest.Run(t, declaringCluster, func(t *testing.T, c *nodetest.Cluster) {
 		m := newMailer(c)
