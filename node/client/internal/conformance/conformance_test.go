@@ -63,6 +63,7 @@ type fixture struct {
 
 	programs programs
 	world    *world // if set, it responds to the functions of steps and to children
+	shop     shop   // likewise, for its orders
 }
 
 func newFixture(t *testing.T, c cluster, s sdk) *fixture {

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/quorate/quorate/chaos/testseed"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -60,7 +61,7 @@ type editor struct {
 }
 
 func newEditor(f *fixture, seed int) *editor {
-	e := &editor{Rand: rand.New(rand.NewPCG(uint64(seed), 0)), programs: &f.programs, prefix: fmt.Sprint("s", seed, "-")}
+	e := &editor{Rand: testseed.Rand(uint64(seed), 0), programs: &f.programs, prefix: fmt.Sprint("s", seed, "-")}
 	for range 5 {
 		e.code = append(e.code, e.statement())
 	}
@@ -137,7 +138,7 @@ func expected(code []op, paid map[string]int) (outcomes []any) {
 }
 
 // Each workflow is edited between suspensions, and is woken, retried or forked. It gives the result of its last code or
-// fails with step_differs, and makes no payment more often than one version of its code asks for.
+// waits with step_differs, and makes no payment more often than one version of its code asks for.
 func editedWorkflows(f *fixture) {
 	f.world = newWorld()
 	f.startBoth(append(f.direct(), "SLOTS=16", "QUORATE_STRICT=1"))
@@ -166,7 +167,7 @@ func editAndRun(w flow, e *editor) (completed bool) {
 	most, task := map[string]int{}, w.paused("pause0")
 	var want []any
 	var due map[string]int
-	for round := 1; round <= rounds && task.CompletedAt == nil; round++ {
+	for round := 1; round <= rounds && task.Suspended; round++ {
 		for range 3 {
 			e.edit()
 		}
@@ -189,7 +190,7 @@ func editAndRun(w flow, e *editor) (completed bool) {
 		w.completes(encode(want))
 	} else {
 		w.Log(task.LastError)
-		w.contains("the error", task.LastError, "step_differs")
+		w.waitsForOtherCode()
 	}
 	for item, limit := range most {
 		if n := w.world.payments(item); n > limit || completed && n < due[item] {
@@ -204,11 +205,14 @@ func encode(v any) string {
 	return string(b)
 }
 
-// paused waits until the flow has finished, or is suspended at a signal.
+// paused waits until the flow has finished, waits for other code, or is suspended at a signal.
 func (w flow) paused(signal string) (task api.Task) {
 	eventually(w.T, "task "+w.id+" to wait for "+signal, func() bool {
 		task = w.task(w.id)
-		return task.CompletedAt != nil || task.Suspended && slices.ContainsFunc(w.allSteps(), func(s api.Step) bool { return s.Awaited && s.Name == signal+"#1" })
+		if task.CompletedAt != nil || differs(task) {
+			return true
+		}
+		return task.Suspended && slices.ContainsFunc(w.allSteps(), func(s api.Step) bool { return s.Awaited && s.Name == signal+"#1" })
 	})
 	return task
 }

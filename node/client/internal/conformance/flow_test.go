@@ -21,10 +21,12 @@ type op struct {
 	Key      string          `json:"key,omitempty"`
 	To       string          `json:"to,omitempty"`
 	Of       []op            `json:"of,omitempty"`
+	Else     []op            `json:"else,omitempty"`
 	Retries  *int            `json:"retries,omitempty"`
 	Seconds  float64         `json:"seconds,omitempty"`
 	Schema   json.RawMessage `json:"schema,omitempty"`
 	Catch    bool            `json:"catch,omitempty"`
+	Raise    bool            `json:"raise,omitempty"`
 	Detached bool            `json:"detached,omitempty"`
 }
 
@@ -173,6 +175,28 @@ func (w flow) fails(attempts int, words ...string) {
 	for _, word := range words {
 		w.contains("error", task.LastError, word)
 	}
+}
+
+// differs reports whether a task waits for other code, because its worker has found a mismatch.
+func differs(task api.Task) bool {
+	waiting := task.State == "ready" || task.State == "submitted" && !task.Suspended
+	return waiting && strings.Contains(task.LastError, "step_differs")
+}
+
+// waitsForOtherCode checks that a mismatch stops the flow without failing it, with these words in its error.
+func (w flow) waitsForOtherCode(words ...string) {
+	w.Helper()
+	task := w.paused("")
+	if !differs(task) {
+		w.Fatalf("task %s is %s, want it to wait with step_differs: %s", w.id, task.State, task.LastError)
+	}
+	for _, word := range words {
+		w.contains("error", task.LastError, word)
+	}
+	eventually(w.T, "task why to show the mismatch", func() bool {
+		why, err := w.cluster.admin.Why(w.Context(), w.id)
+		return err == nil && strings.Contains(encode(why), "step_differs")
+	})
 }
 
 // has checks the steps that the client lists, in any order.

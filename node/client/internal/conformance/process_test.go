@@ -22,6 +22,13 @@ const stepTimeout = 3 * time.Minute
 type call struct {
 	Kind, ID, Key, Agent, Item, Checkpoint, Handoff string
 
+	Epoch   uint64
+	Context struct { // of a verifier or an undo task
+		Verify string
+		Epoch  uint64
+		Key    string `json:"idempotency_key"`
+	}
+
 	process      *process
 	values       chan []byte
 	instructions chan map[string]any
@@ -68,7 +75,7 @@ func (f *fixture) start(role string, calls chan<- *call, env []string) *process 
 			c.values <- body
 		} else if err := json.Unmarshal(body, c); err == nil && c.Kind == "flow" {
 			c.send("run", f.programs.run(c.Item))
-		} else if err == nil && !f.world.respond(c) {
+		} else if err == nil && !f.world.respond(c) && !f.shop.respond(c) {
 			calls <- c
 		}
 		select {

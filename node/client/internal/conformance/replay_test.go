@@ -36,7 +36,7 @@ func changedQuestion(f *fixture) {
 	w.suspended("ok")
 	w.deploy(ask("ok", "Delete the account?").caught())
 	w.send("answer", "ok", "yes")
-	w.fails(1, "step_differs")
+	w.waitsForOtherCode()
 }
 
 // Outside strict mode, reordered calls keep their values, and a changed argument is reported.
@@ -58,10 +58,17 @@ func provenSwap(f *fixture) {
 	c := f.next("body")
 	w.deploy(bill("x"), bill("a"))
 	c.send("throw", "release")
-	w.fails(1, "step_differs")
-	_, err := f.cluster.admin.Retry(f.Context(), w.id)
-	must(f.T, err)
-	f.await(w.id, "failed")
+	w.waitsForOtherCode()
+	for _, cancelFirst := range []bool{false, true} {
+		if cancelFirst {
+			f.equal("state", f.client.do("cancel", w.id), "cancelled")
+		}
+		runs := w.runs()
+		_, err := f.cluster.admin.Retry(f.Context(), w.id)
+		must(f.T, err)
+		eventually(f.T, "another run", func() bool { return w.runs() > runs })
+		w.waitsForOtherCode()
+	}
 }
 
 // An argument that changes between runs, such as a date, makes no finished step run again.
@@ -88,7 +95,7 @@ func insertedPayment(f *fixture) {
 		if first.Kind == "effect" {
 			w.deploy(first, checkout)
 			c.send("throw", "release")
-			w.fails(1, "step_differs")
+			w.waitsForOtherCode()
 			continue
 		}
 		w.deploy(first, checkout, child("pay", "effect"))
@@ -107,7 +114,7 @@ func unwrappedPayment(f *fixture) {
 	c := f.next("body")
 	w.deploy(op{Do: "nest", Name: "checkout", Of: []op{step("reserve")}}, child("pay", "effect"), step("mail"))
 	c.send("throw", "release")
-	w.fails(1, "may repeat the identical effect")
+	w.waitsForOtherCode("may repeat the identical effect")
 }
 
 func handledFailure(f *fixture) {
@@ -166,6 +173,7 @@ func testRunner(f *fixture) {
 	f.startBoth(append(f.direct(), "QUORATE_STRICT=1"))
 	keyed := func(name string) op { return op{Do: "call", Name: name, Kind: "effect", Item: "fee", Key: f.target} }
 	f.programs.set("next", []op{signal("go"), child("fee", "effect")})
+	undo := op{Do: "undo", Name: "a", Kind: "effect", Item: "fee"}
 	list := [][]op{
 		{step("a"), step("a"), step("a~3"), step("a"), {Do: "nest", Name: "n", Of: []op{step("a"), step("a")}}},
 		{step("bad1").caught(), child("bad2", "task").caught(), {Do: "map", Name: "m", Items: []string{"x", "bad3"}}},
@@ -175,6 +183,8 @@ func testRunner(f *fixture) {
 		{keyed("a"), keyed("b"), child("fee", "effect"), child("fee", "effect")},
 		{signal("go"), child("fee", "effect"), {Do: "continue", Item: "next"}},
 		{{Do: "all", Of: []op{step("a"), child("b", "task")}}, {Do: "stream", Name: "s"}, {Do: "file", Name: "f"}},
+		{undo, step("a"), step("b")},
+		{undo, step("a"), undo, step("a"), step("bad5")},
 	}
 	for seed := range 4 {
 		e := newEditor(f, seed)

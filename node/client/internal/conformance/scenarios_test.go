@@ -26,7 +26,7 @@ var scenarios = map[string]func(*fixture){
 	"nginx":          behindNginx,
 	"untrusted":      untrustedServers,
 
-	"steps":               inTurn(nil, repeatedNames, stepRetries, changedCode, badValues, concurrentNames),
+	"steps":               inTurn(nil, repeatedNames, stepRetries, uncaughtErrors, retryNeedsChoice, changedCode, badValues, concurrentNames),
 	"step crashes":        stepsSurvive,
 	"lost step responses": lostStepResponses,
 	"children":            inTurn(nil, fanOut, cancelledChildren, effectsAsChildren),
@@ -36,6 +36,7 @@ var scenarios = map[string]func(*fixture){
 	"replays":             inTurn(nil, savedOrder, changedQuestion, variedArguments, provenSwap, variedLoop, insertedPayment, unwrappedPayment, handledFailure, failedStepOfEffect, continuation),
 	"deploys":             deploys,
 	"edited workflows":    editedWorkflows,
+	"failed workflows":    failedWorkflows,
 	"test runner":         testRunner,
 	"schedules": func(f *fixture) {
 		schedules(f)

@@ -60,6 +60,47 @@ func stepRetries(f *fixture) {
 	w.completes(`["kept","uncaught"]`)
 }
 
+// An uncaught error uses the task's attempts, unless its step has retries of its own.
+func uncaughtErrors(f *fixture) {
+	w := f.flow(step("kept"), step("down"))
+	f.pass("kept")
+	for range 3 {
+		f.at("down").send("throw", "error")
+	}
+	c := f.at("down")
+	f.equal("attempts", f.task(w.id).Attempts, 2)
+	c.send("return", "down")
+	w.completes(`["kept","down"]`)
+
+	limited := step("limited")
+	limited.Retries = new(1)
+	w = f.flow(limited)
+	for range 2 {
+		f.at("limited").send("throw", "error")
+	}
+	w.fails(1, "limited", "broken")
+}
+
+// A failure after which another step ran is retried only by choice.
+func retryNeedsChoice(f *fixture) {
+	w := f.flow(step("kept"), op{Do: "try", Of: []op{step("ship")}, Else: []op{step("apology")}, Raise: true})
+	f.pass("kept")
+	for range 3 {
+		f.at("ship").send("throw", "error")
+	}
+	f.pass("apology")
+	w.fails(1, "ship")
+	_, err := f.cluster.admin.Retry(f.Context(), w.id)
+	f.equal("retry", errorCode(err), "retry_needs_choice")
+	f.contains("the refusal", err.Error(), "apology")
+	_, err = f.cluster.admin.Fork(f.Context(), w.id, api.ForkRequest{})
+	f.equal("fork", errorCode(err), "retry_needs_choice")
+	_, err = f.cluster.admin.ForceRetry(f.Context(), w.id)
+	must(f.T, err)
+	f.pass("ship")
+	w.completes(`["kept",["ship"]]`)
+}
+
 func changedCode(f *fixture) {
 	w := f.flow(step("a"), step("b"), step("c"), body)
 	f.pass("a", "b", "c")
@@ -78,7 +119,7 @@ func changedCode(f *fixture) {
 		c := f.next("body")
 		w.deploy(changed)
 		c.send("throw", "release")
-		w.fails(1, "step_differs", changed.Name)
+		w.waitsForOtherCode(changed.Name)
 		w.has("plan:value:done kid:child:done")
 	}
 }

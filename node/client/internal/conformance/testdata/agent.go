@@ -87,6 +87,8 @@ func hello(ctx context.Context, kind string, o order) map[string]any {
 	t, checkpoint := durable.Current(ctx), ""
 	must(0, t.Checkpoint(&checkpoint))
 	hello := map[string]any{"kind": kind, "id": t.ID, "key": t.Key, "agent": t.AgentID, "item": o.Item, "checkpoint": checkpoint}
+	hello["epoch"] = t.Epoch
+	hello["context"] = t.Context
 	if t.Handoff != nil {
 		hello["handoff"] = must(t.Handoff.Pack()).Description
 	}

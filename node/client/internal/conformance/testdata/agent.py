@@ -1,6 +1,7 @@
 """The conformance suite's interpreter. Arguments: sync or async, worker or client, the control URL, the target."""
 
 import asyncio
+import contextlib
 import contextvars
 import json
 import os
@@ -11,16 +12,17 @@ import time
 import urllib.request
 import uuid
 from dataclasses import dataclass
+from typing import Any
 
 import quorate
 from quorate import testing
 
 style, role, control, target = sys.argv[1:]
 ERRORS = {
-    "error": KeyError("broken"),
-    "permanent": quorate.PermanentError("broken"),
-    "not_done": quorate.NotDoneError("broken"),
-    "release": quorate.ReleaseError("broken"),
+    "error": KeyError,
+    "permanent": quorate.PermanentError,
+    "not_done": quorate.NotDoneError,
+    "release": quorate.ReleaseError,
 }
 
 
@@ -36,14 +38,26 @@ def ask(run, value):
     return instruction["op"], instruction.get("arg")
 
 
+async def ask_async(run: str, value: object) -> Any:
+    """With FINISH_REQUESTS, a cancelled function leaves no request in flight, as in the other interpreters."""
+    response = asyncio.get_running_loop().run_in_executor(None, ask, run, value)
+    try:
+        return await asyncio.shield(response)
+    finally:
+        while "FINISH_REQUESTS" in os.environ and not response.done():
+            with contextlib.suppress(asyncio.CancelledError):
+                await asyncio.wait([response])
+
+
 def hello(kind, t, order):
     handoff = t.handoff.context["task_description"] if t.handoff else ""
-    return dict(kind=kind, id=t.id, key=t.key, agent=t.agent_id, item=order.item, checkpoint=t.checkpoint, handoff=handoff)
+    attempt = dict(id=t.id, key=t.key, epoch=t.epoch, context=t.context, agent=t.agent_id, checkpoint=t.checkpoint)
+    return dict(attempt, kind=kind, item=order.item, handoff=handoff)
 
 
 def finish(op, arg):
     if op == "throw":
-        raise ERRORS[arg]
+        raise ERRORS[arg]("broken")
     return {"return": arg, "unencodable": float("nan"), "happened": quorate.Verdict(True, arg), "absent": False}[op]
 
 
@@ -74,7 +88,7 @@ def interpret(t, run, value):
 
 async def interpret_async(t, run, value):
     while True:
-        op, arg = await asyncio.to_thread(ask, run, value)
+        op, arg = await ask_async(run, value)
         if op == "log":
             value = t.log(arg)
         elif op == "save":
@@ -113,7 +127,7 @@ def chunks(t, item):
         yield arg
         op, arg = ask(run, None)
     if op == "throw":
-        raise ERRORS[arg]
+        raise ERRORS[arg]("broken")
 
 
 async def chunks_async(t, item):
@@ -134,11 +148,17 @@ def begin(t, o):
     def fn(item):
         return handler("step")(t, Order(item))
 
+    def children() -> Any:
+        options = {"key": lambda order: o["key"] + order.item} if "key" in o else {}
+        return t.map(name, tasks[o["kind"]], map(Order, o["items"]), **options)
+
     return {
         "step": lambda: t.step(name, fn, item, **given(o, retries="retries")),
         "nest": lambda: t.step(name, evaluate_all, t, o["of"]),
         "body": lambda: handler("body")(t, Order(item)),
-        "map": lambda: t.map(name, tasks[o["kind"]], map(Order, o["items"])) if "kind" in o else t.map(name, fn, o["items"]),
+        "map": lambda: children() if "kind" in o else t.map(name, fn, o["items"]),
+        "try": lambda: try_else(t, o) if plain else try_else_async(t, o),
+        "undo": lambda: t.undo(name, tasks[o["kind"]], Order(item)),
         "call": lambda: t.call(name, tasks[o["kind"]], Order(item), **given(o, key="key", detached="detached")),
         "sleep": lambda: t.sleep(name, o["seconds"]),
         "signal": lambda: t.signal(name, **given(o, timeout="seconds")),
@@ -152,24 +172,46 @@ def begin(t, o):
     }[o["do"]]()
 
 
-def outcome(value):
+def try_else(t: quorate.Context, operation: dict[str, Any]) -> Any:
+    try:
+        return evaluate_program(t, operation["of"])
+    except quorate.StepError:
+        outcomes = evaluate_program(t, operation["else"])
+        if operation.get("raise"):
+            raise
+        return outcomes
+
+
+async def try_else_async(t: quorate.AsyncContext, operation: dict[str, Any]) -> Any:
+    try:
+        return await evaluate_program_async(t, operation["of"])
+    except quorate.StepError:
+        outcomes = await evaluate_program_async(t, operation["else"])
+        if operation.get("raise"):
+            raise
+        return outcomes
+
+
+def outcome(value: Any, raises: bool = False) -> Any:
     if isinstance(value, quorate.StepError):
+        if raises:
+            raise value
         return {"code": value.code, "error": str(value)}
     if isinstance(value, quorate.File):
         return [value.name, value.size, value.sha256]
-    return [outcome(v) for v in value] if isinstance(value, list) else value
+    return [outcome(v, raises) for v in value] if isinstance(value, list) else value
 
 
 def evaluate(t, operation):
     try:
-        return outcome(begin(t, operation))
+        return outcome(begin(t, operation), "raise" in operation)
     except quorate.StepError if operation.get("catch") else () as error:  # noqa: B030
         return outcome(error)
 
 
 async def evaluate_async(t, operation):
     try:
-        return outcome(await begin(t, operation))
+        return outcome(await begin(t, operation), "raise" in operation)
     except quorate.StepError if operation.get("catch") else () as error:  # noqa: B030
         return outcome(error)
 

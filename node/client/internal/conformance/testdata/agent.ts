@@ -9,8 +9,8 @@ const [role, control, target] = process.argv.slice(2);
 interface Order { item: string }
 interface Submission extends Order { kind: keyof typeof tasks; key?: string; lease?: number; attempt_timeout?: number }
 interface Operation {
-  do: string; name: string; item: string; items: string[]; of: Operation[]; kind?: keyof typeof tasks;
-  key?: string; to?: string; schema?: object; seconds?: number; retries?: number; detached?: boolean; catch?: boolean;
+  do: string; name: string; item: string; items: string[]; of: Operation[]; else: Operation[]; kind?: keyof typeof tasks;
+  key?: string; to?: string; schema?: object; seconds?: number; retries?: number; detached?: boolean; catch?: boolean; raise?: boolean;
 }
 
 const errors: Record<string, Error> = {
@@ -46,7 +46,8 @@ async function interpret(t: q.Context, run: string, value: unknown): Promise<unk
 
 function hello(kind: string, t: q.Context, order: Order): object {
   if (typeof order.item !== "string") throw new q.PermanentError("invalid input"); // TypeScript has no types at run time
-  return { kind, id: t.id, key: t.key, agent: t.agentId, item: order.item, checkpoint: t.checkpoint, handoff: t.handoff?.context.task_description };
+  const { id, key, epoch, context, checkpoint } = t;
+  return { kind, id, key, epoch, context, checkpoint, agent: t.agentId, item: order.item, handoff: t.handoff?.context.task_description };
 }
 
 function handler<Out>(kind: string): q.Handler<Order, Out> {
@@ -85,7 +86,9 @@ async function evaluate(t: q.Context, o: Operation): Promise<unknown> {
       case "step": return await t.step(o.name, () => fn(o.item), { retries: o.retries, identity: o.item });
       case "nest": return await t.step(o.name, () => inOrder(t, o.of), { identity: o.of });
       case "body": return await handler("body")(t, { item: o.item });
-      case "map": return (await (o.kind ? t.map(o.name, tasks[o.kind], o.items.map((item) => ({ item }))) : t.map(o.name, fn, o.items))).map(outcome);
+      case "map": return await fanOut(t, o, fn);
+      case "try": return await tryElse(t, o);
+      case "undo": return await t.undo(o.name, tasks[o.kind ?? "task"], { item: o.item }).then(() => null);
       case "all": return await Promise.all(o.of.map((each) => evaluate(t, each)));
       case "stream": return await t.stream(o.name, () => chunks(t, o.item));
       case "continue": return await t.continueWith({ item: o.item });
@@ -107,6 +110,25 @@ async function evaluate(t: q.Context, o: Operation): Promise<unknown> {
   } catch (e) {
     if (o.catch && e instanceof q.StepError) return outcome(e);
     throw e;
+  }
+}
+
+async function fanOut(t: q.Context, o: Operation, fn: (item: string) => unknown): Promise<unknown[]> {
+  const key = o.key ? (order: Order): string => o.key + order.item : undefined;
+  const results = await (o.kind ? t.map(o.name, tasks[o.kind], o.items.map((item) => ({ item })), { key }) : t.map(o.name, fn, o.items));
+  const failure = results.find((result) => result instanceof q.StepError);
+  if (failure && o.raise) throw failure;
+  return results.map(outcome);
+}
+
+async function tryElse(t: q.Context, o: Operation): Promise<unknown[]> {
+  try {
+    return await inOrder(t, o.of);
+  } catch (e) {
+    if (!(e instanceof q.StepError)) throw e;
+    const outcomes = await inOrder(t, o.else);
+    if (o.raise) throw e;
+    return outcomes;
   }
 }
 

@@ -20,11 +20,11 @@ import (
 type operation struct {
 	Do, Name, Item, Kind, Key, To string
 	Items                         []string
-	Of                            []operation
+	Of, Else                      []operation
 	Retries                       *int
 	Seconds                       *float64
 	Schema                        json.RawMessage
-	Catch, Detached               bool
+	Catch, Raise, Detached        bool
 }
 
 func declareFlows(app *durable.App) {
@@ -107,6 +107,10 @@ func (o operation) perform(ctx context.Context) (any, error) {
 		return durable.Step(ctx, o.Name, function, o.Item, o.options()...)
 	case "nest":
 		return durable.Step(ctx, o.Name, sequence, o.Of)
+	case "try":
+		return o.try(ctx)
+	case "undo":
+		return nil, durable.Undo(ctx, o.Name, tasks[o.Kind], order{o.Item})
 	case "body":
 		return handler("body")(ctx, order{o.Item})
 	case "map":
@@ -132,6 +136,20 @@ func (o operation) perform(ctx context.Context) (any, error) {
 	return []any{file.Name, file.Size, file.SHA256}, err
 }
 
+// try runs Else if a step of Of fails. With Raise, it then returns that step's error.
+func (o operation) try(ctx context.Context) (any, error) {
+	outcomes, failure := sequence(ctx, o.Of)
+	if _, ok := errors.AsType[*durable.StepError](failure); !ok {
+		return outcomes, failure
+	}
+	outcomes, err := sequence(ctx, o.Else)
+	if err == nil && o.Raise {
+		return nil, failure
+	}
+	return outcomes, err
+}
+
+// fanOut runs a map. Key is the prefix of its children's keys. With Raise, it returns the first error of an item.
 func (o operation) fanOut(ctx context.Context) (outcomes []any, err error) {
 	work, orders := durable.Func(handler("step")), make([]order, len(o.Items))
 	for i, item := range o.Items {
@@ -140,8 +158,15 @@ func (o operation) fanOut(ctx context.Context) (outcomes []any, err error) {
 	if o.Kind != "" {
 		work = tasks[o.Kind]
 	}
-	results, err := durable.Map(ctx, o.Name, work, orders)
+	var options []durable.Option
+	if o.Key != "" {
+		options = append(options, durable.KeyBy(func(each order) string { return o.Key + each.Item }))
+	}
+	results, err := durable.Map(ctx, o.Name, work, orders, options...)
 	for _, r := range results {
+		if err == nil && o.Raise {
+			err = r.Err
+		}
 		if e, ok := errors.AsType[*durable.StepError](r.Err); ok {
 			r.Value = errorOutcome(e)
 		}
