@@ -96,13 +96,14 @@ groups:
           description: "A task has waited an hour for approval."
           response: "Run `quorate task list --state awaiting_approval`."
       - alert: QuorateDeadLetters
-        expr: sum(quorate_l5_tasks{state="failed"}) > 0
+        # A node of an older release reports only its failed tasks.
+        expr: sum(quorate_l5_dead_letters or ignoring (state) quorate_l5_tasks{state="failed"}) > 0
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $value }} tasks have failed permanently."
-          description: "Tasks have exhausted their retries. They remain listed until they are retried or their retention expires."
-          response: "Run `quorate task list --state failed`, then `quorate task retry`."
+          description: "Tasks have failed or timed out, and no workflow was waiting for them. By default, they stay for 14 days."
+          response: "Run `quorate task list --dead-letters`, then `quorate task retry` or `quorate task dismiss`."
       - alert: QuorateAgentsSilent
         expr: sum by (state) (quorate_l3_agents{state=~"unresponsive|offline"}) > 0
         for: 15m

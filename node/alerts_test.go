@@ -36,7 +36,7 @@ var alertCases = []struct {
 	{"QuorateNoAgent", "4 waiting tasks have no healthy, capable agent.", nil, map[string]string{"quorate_l5_tasks_without_agent": "4"}},
 	{"QuorateTasksWait", "A task has waited for an agent for 1h 0m 0s.", nil, map[string]string{"quorate_l5_oldest_waiting_seconds": "3600"}},
 	{"QuorateApprovalWaits", "A task has waited for approval for 2h 0m 0s.", nil, map[string]string{"quorate_l7_oldest_approval_seconds": "7200"}},
-	{"QuorateDeadLetters", "5 tasks have failed permanently.", nil, map[string]string{`quorate_l5_tasks{state="failed"}`: "5"}},
+	{"QuorateDeadLetters", "5 tasks have failed permanently.", nil, map[string]string{"quorate_l5_dead_letters": "5", `quorate_l5_tasks{state="failed"}`: "9"}},
 	{"QuorateAgentsSilent", "6 agents are offline.", map[string]string{"state": "offline"}, map[string]string{`quorate_l3_agents{state="offline"}`: "6"}},
 	{"QuorateBackupOld", "The last backup is 1d 0h 0m 0s old.", nil, map[string]string{"quorate_l5_backup_age_seconds": "86400", "quorate_l5_backup_interval_seconds": "3600"}},
 	{"QuorateDataDamaged", "n1 has damaged data that it has not repaired.", onN1, map[string]string{"quorate_l5_data_damaged": "1"}},

@@ -176,6 +176,10 @@ type Config struct {
 	// idempotency keys, unless the fleet has its own retention (SetRetention). Audit records are
 	// not affected. At least MinTaskRetention; default 0, forever.
 	TaskRetention time.Duration
+	// PresetRetention is the TaskRetention that a preset such as [Edge] has filled in. While the two are equal,
+	// TaskRetention counts as a default, and dead letters are kept for at least 14 days. Clear it to apply
+	// TaskRetention to them too.
+	PresetRetention time.Duration
 	// EffectKeyRetention is the minimum time for which the idempotency key of an exactly_once task is
 	// kept, even after the task is deleted. At least MinTaskRetention; default 90 days; negative, forever.
 	EffectKeyRetention time.Duration
@@ -237,7 +241,7 @@ type Config struct {
 // cluster has three nodes.
 func Edge() Config {
 	return Config{Shards: 1, MemoryBudgetBytes: 32 << 20, DiskBudgetBytes: 1 << 30, DiskReserveBytes: 64 << 20,
-		TaskRetention: 24 * time.Hour, MaxPayloadBytes: 256 << 10}
+		TaskRetention: 24 * time.Hour, PresetRetention: 24 * time.Hour, MaxPayloadBytes: 256 << 10}
 }
 
 // ranking returns the scheduler's configuration.
@@ -419,6 +423,6 @@ func (c *Config) settings() *route.Settings {
 		Timing: c.timing(), AgentInterval: c.AgentInterval, RepairAfter: c.RepairAfter, TaskRetention: c.TaskRetention, EffectKeyRetention: c.EffectKeyRetention, SampleLeases: c.SampleLeases,
 		MemoryBudgetBytes: c.MemoryBudgetBytes, TaskMemoryBytes: c.taskMemory(), TaskCacheBytes: c.taskCache(),
 		HasPolicy: c.Policy != nil, Unhashed: c.AuditLevel == audit.AuditLog,
-		PruneDisk: c.DiskPolicy == DiskPrune, Zone: c.Zone,
+		PruneDisk: c.DiskPolicy == DiskPrune, Zone: c.Zone, DefaultRetention: c.TaskRetention == c.PresetRetention,
 		HealthyFor: c.healthyFor, PingAfter: c.pingAfter, HoldFormat: uint8(c.HoldFormat), Reads: c.reads, Archives: c.archives, Dial: c.hooks.Dial}
 }

@@ -140,7 +140,11 @@ func printStatus(con console, v *api.Cluster) {
 	}
 	printDisks(con, v.Nodes)
 	printSteals(con, v.Steals)
-	say(w, "\ntasks   %s\nagents  %s\n", counts(v.Tasks), counts(v.Agents))
+	say(w, "\ntasks   %s\n", counts(v.Tasks))
+	if dead := valueOr(v.DeadLetters, 0); dead > 0 {
+		say(w, "        %s: quorate task list --dead-letters\n", plural(dead, "dead letter", "dead letters"))
+	}
+	say(w, "agents  %s\n", counts(v.Agents))
 }
 
 // printDisks prints each node's disk usage by component.

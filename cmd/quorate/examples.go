@@ -51,7 +51,7 @@ var examples = map[string][]string{
 	"crew close":  {"quorate crew close TASK"},
 	"crew reply":  {`quorate crew reply "$TASK" "Use euros"`},
 
-	"task list": {"quorate task list --state awaiting_approval", "quorate task list --last 10"},
+	"task list": {"quorate task list --state awaiting_approval", "quorate task list --dead-letters", "quorate task list --last 10"},
 	"task get":  {`quorate task get "$TASK" --json`},
 	"task cancel": {
 		`quorate task cancel "$TASK" --reason 'no longer needed'`,
@@ -59,6 +59,7 @@ var examples = map[string][]string{
 	},
 	"task fork":      {`quorate task fork "$TASK" --from-step plan`},
 	"task retry":     {`quorate task retry "$TASK"`, `quorate task retry "$TASK" --from-step plan`},
+	"task dismiss":   {`quorate task dismiss "$TASK"`},
 	"task steps":     {`quorate task steps "$TASK"`},
 	"task signal":    {`quorate task signal "$TASK" paid '{"cents":1200}' --key invoice-17`},
 	"task questions": {"quorate task questions --to ann"},

@@ -70,7 +70,7 @@ type startCmd struct {
 	MemoryBudget       *int64         `type:"bytes" placeholder:"BYTES" help:"Memory budget used to size caches, memtables and queues. 0 sizes them for throughput, and gives unfinished tasks a quarter of the cgroup's or host's memory."`
 	TaskCache          int64          `type:"bytes" placeholder:"BYTES" help:"Memory per shard for waiting tasks that are also on disk. 0 selects up to 4 MiB."`
 	Preset             string         `enum:"none,edge" default:"none" help:"Defaults to apply: none or edge. edge suits small devices: 32 MiB memory budget, 1 GiB disk budget, one task shard and one day of task retention. Other flags override it."`
-	TaskRetention      *time.Duration `placeholder:"24h" help:"How long to keep finished tasks and their idempotency keys (minimum 1m); 0 keeps them forever. Override it per fleet with quorate ledger retention."`
+	TaskRetention      *time.Duration `placeholder:"24h" help:"How long to keep finished tasks and their idempotency keys (minimum 1m); 0 keeps them forever. If unset, dead letters stay for 14 days. Override it per fleet with quorate ledger retention."`
 	EffectKeyRetention time.Duration  `default:"2160h" help:"Minimum time to keep the idempotency keys of exactly_once tasks (at least 1m); 0 keeps them forever."`
 	ArchiveDir         string         `type:"path" placeholder:"DIR" help:"Directory for expired audit records (see quorate ledger retention --records). Default: archive in the data directory."`
 	BackupDir          string         `type:"path" placeholder:"DIR" help:"Write backups of the whole cluster to this directory on a schedule. Default: no scheduled backups."`
@@ -157,9 +157,12 @@ func servePprof(addr string) error {
 func (c *startCmd) config(log *slog.Logger) node.Config {
 	// e holds the defaults for unset flags. An explicit flag overrides the preset, even if its
 	// value equals the normal default.
-	e := node.Config{MaxPayloadBytes: 1 << 20, DiskReserveBytes: 256 << 20, TaskRetention: 24 * time.Hour}
+	e := node.Config{MaxPayloadBytes: 1 << 20, DiskReserveBytes: 256 << 20, TaskRetention: 24 * time.Hour, PresetRetention: 24 * time.Hour}
 	if c.Preset == "edge" {
 		e = node.Edge()
+	}
+	if c.TaskRetention != nil {
+		e.PresetRetention = 0
 	}
 	return node.Config{DataDir: c.DataDir, NodeID: c.NodeID, Zone: c.Zone, APIAddr: c.API, PeerAddr: c.Peer, GossipAddr: c.Gossip,
 		CallDrain: cmp.Or(c.CallDrain, -1), Join: c.Join, Advertise: c.Advertise, BootstrapExpect: c.BootstrapExpect, Cluster: c.Cluster, Shards: valueOr(c.Shards, e.Shards), AgentInterval: c.AgentInterval, RepairAfter: cmp.Or(c.RepairAfter, -1),
@@ -167,7 +170,7 @@ func (c *startCmd) config(log *slog.Logger) node.Config {
 		NetworkProfile: c.NetworkProfile, HeartbeatInterval: c.HeartbeatInterval, ElectionTimeout: c.ElectionTimeout,
 		DiskReserveBytes: valueOr(c.DiskReserve, e.DiskReserveBytes), DiskBudgetBytes: valueOr(c.DiskBudget, e.DiskBudgetBytes), DiskPolicy: c.DiskPolicy,
 		MemoryBudgetBytes: valueOr(c.MemoryBudget, e.MemoryBudgetBytes), TaskCacheBytes: c.TaskCache, AuditLevel: c.AuditLevel, ArchiveDir: c.ArchiveDir,
-		BackupDir: c.BackupDir, BackupInterval: nonZero(c.BackupInterval), BackupKeep: nonZero(c.BackupKeep), HoldFormat: c.HoldFormat,
+		BackupDir: c.BackupDir, BackupInterval: nonZero(c.BackupInterval), BackupKeep: nonZero(c.BackupKeep), HoldFormat: c.HoldFormat, PresetRetention: e.PresetRetention,
 		TaskRetention: valueOr(c.TaskRetention, e.TaskRetention), EffectKeyRetention: cmp.Or(c.EffectKeyRetention, -1), TLSCert: c.TLSCert, TLSKey: c.TLSKey, TLSCA: c.TLSCA, Auth: c.Auth, NoAuth: c.NoAuth, AcceptNewKey: c.AcceptNewKey,
 		OIDCIssuer: c.OIDCIssuer, OIDCClient: c.OIDCClient, OIDCSecretFile: c.OIDCSecret, OIDCGroups: c.OIDCGroup, OIDCGroupsClaim: c.OIDCGroupsClaim, OIDCNameClaim: c.OIDCNameClaim,
 		OTLPEndpoint: c.OTLPEndpoint, OTLPHeaders: c.OTLPHeader, OTLPEnv: os.Getenv, InsecureListen: c.InsecureListen, AllowHosts: c.AllowHost, AutoApprove: c.AutoApprove, Logger: log}

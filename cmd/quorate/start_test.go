@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -37,6 +38,9 @@ func TestFlagsOverridePreset(t *testing.T) {
 		if got.MaxPayloadBytes != want.MaxPayloadBytes || got.DiskReserveBytes != want.DiskReserveBytes || got.DiskBudgetBytes != want.DiskBudgetBytes ||
 			got.MemoryBudgetBytes != want.MemoryBudgetBytes || got.Shards != want.Shards || got.TaskRetention != want.TaskRetention {
 			t.Errorf("%s: %+v, want %+v", tc.name, got, want)
+		}
+		if set := slices.Contains(tc.args, "--task-retention"); set != (got.PresetRetention == 0) {
+			t.Errorf("%s: PresetRetention is %v; want 0 exactly if the flag is given", tc.name, got.PresetRetention)
 		}
 		if got.SampleLeases != 100 {
 			t.Errorf("%s: SampleLeases is %d, want 100", tc.name, got.SampleLeases)

@@ -279,8 +279,12 @@ func (g *statusSnapshot) problems(to io.Writer) (list [][2]string) {
 			add(yellow, "quorate agent run --help", "%s: %s, but no agent has this capability", short(q.Capability, 30), plural(q.Queued, "task queued", "tasks queued"))
 		}
 	}
-	if k := g.Tasks["failed"]; k > 0 {
-		add(yellow, "quorate task list --state failed", "%s permanently", plural(k, "task failed", "tasks failed"))
+	failed, filter := g.Tasks["failed"], "--state failed" // an older node does not count dead letters
+	if g.DeadLetters != nil {
+		failed, filter = *g.DeadLetters, "--dead-letters"
+	}
+	if failed > 0 {
+		add(yellow, "quorate task list "+filter, "%s permanently", plural(failed, "task failed", "tasks failed"))
 	}
 	if k := g.Agents[api.AgentUnresponsive]; k > 0 {
 		add(yellow, "quorate agent list", "%s unresponsive", plural(k, "agent is", "agents are"))

@@ -58,6 +58,8 @@ func (c *taskStepsCmd) Run(ctx context.Context, con console, cl *client.Client) 
 // stepMark returns a prefix for a step that needs attention.
 func stepMark(s api.Step) string {
 	switch {
+	case s.Undone && s.Kind != api.StepUndo:
+		return "(undone) "
 	case s.Mismatched:
 		return "(mismatched) "
 	case s.Unreached:
@@ -68,11 +70,22 @@ func stepMark(s api.Step) string {
 
 // stepDetail returns a step's outcome, or what it waits for.
 func stepDetail(s api.Step) string {
+	backoff := s.Kind == api.StepSleep && s.Error != ""
 	switch {
 	case s.State == api.StepFailed && s.ErrorCode != "":
 		return strings.TrimSuffix(s.ErrorCode+": "+s.Error, ": ")
 	case s.State == api.StepFailed:
 		return s.Error
+	case s.Kind == api.StepUndo && s.TaskID != "":
+		return "started by a rollback"
+	case s.Kind == api.StepUndo && s.Undone:
+		return "skipped: nothing to undo"
+	case s.Kind == api.StepUndo:
+		return "not started"
+	case backoff && s.State == api.StepOpen && s.DueAt != nil:
+		return "next try at " + s.DueAt.Format(time.RFC3339) + " after: " + s.Error
+	case backoff:
+		return "backoff after: " + s.Error
 	case s.Unread && s.State == api.StepDone:
 		return "unread: " + string(s.Value)
 	case s.State == api.StepDone:
@@ -106,6 +119,8 @@ func historyRows(t *api.Task) (rows [][]string) {
 	for _, x := range t.SimilarEffects {
 		rows = append(rows, []string{"similar", formatSimilar(x)})
 	}
+	add(t.DeadLetter, "dead letter", "yes; see `quorate task why %s`", t.TaskID)
+	add(t.UndoCause != "", "undo cause", "%s; see `quorate task why %s`", t.UndoCause, t.TaskID)
 	add(len(t.Versions) > 0, "versions", "%s", text.Shown(strings.Join(t.Versions, ", ")))
 	add(t.ForkedFrom != "", "forked from", "%s", t.ForkedFrom)
 	add(t.Continuations > 0, "continued", "%s", plural(t.Continuations, "time", "times"))
@@ -122,19 +137,26 @@ func formatSimilar(x api.SimilarEffect) string {
 	return fmt.Sprintf("%s (step %q) is %s, with %s", x.TaskID, x.Step, x.State, input)
 }
 
-var errEmptyFromStep = errors.New("--from-step is empty; check for an unset shell variable")
+var (
+	errEmptyFromStep    = errors.New("--from-step is empty; check for an unset shell variable")
+	errForceAndFromStep = errors.New("--force continues from the failure, and --from-step from the given step; choose one")
+)
 
 type taskForkCmd struct {
 	oneTask  `embed:""`
 	FromStep *string `env:"-" placeholder:"NAME" help:"Run this step and all later ones again. By default the copy keeps the steps that a retry would keep."`
 	Key      keyFlag `env:"-" placeholder:"KEY" help:"Idempotency key. A repeated command returns the same copy."`
+	Force    bool    `env:"-" help:"Continue from the failure although other steps ran after it. Check first that they have not replaced it or refunded earlier work."`
 }
 
 func (c *taskForkCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if c.FromStep != nil && *c.FromStep == "" {
 		return usageError{errEmptyFromStep}
 	}
-	t, err := cl.Fork(ctx, c.ID, api.ForkRequest{FromStep: *cmp.Or(c.FromStep, new(string)), Key: string(c.Key)})
+	if c.Force && c.FromStep != nil {
+		return usageError{errForceAndFromStep}
+	}
+	t, err := cl.Fork(ctx, c.ID, api.ForkRequest{FromStep: *cmp.Or(c.FromStep, new(string)), Key: string(c.Key), Force: c.Force})
 	return showTask(con, t, err, c.JSON)
 }
 

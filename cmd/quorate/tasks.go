@@ -132,7 +132,8 @@ type taskCmd struct {
 	Get       taskGetCmd       `cmd:"" help:"Show a task."`
 	List      taskListCmd      `cmd:"" help:"List tasks."`
 	Cancel    cancelCmd        `cmd:"" help:"Cancel a task, a task tree or a session."`
-	Retry     taskRetryCmd     `cmd:"" help:"Requeue a failed, cancelled or timed-out task, or wake a suspended one."`
+	Retry     taskRetryCmd     `cmd:"" help:"Retry a task that did not complete, or wake a suspended one."`
+	Dismiss   taskDismissCmd   `cmd:"" help:"Take a task off the list of dead letters."`
 	Fork      taskForkCmd      `cmd:"" help:"Run a copy of a task from a step, without repeating its effects."`
 	Watch     taskWatchCmd     `cmd:"" help:"Follow a task until it finishes."`
 	Why       taskWhyCmd       `cmd:"" help:"Explain a task's state and what it is waiting for."`
@@ -178,24 +179,50 @@ func (c *taskGetCmd) Run(ctx context.Context, con console, cl *client.Client) er
 type taskRetryCmd struct {
 	oneTask  `embed:""`
 	FromStep *string `env:"-" placeholder:"NAME" help:"Also run this step and all later ones again. An effect with the same input is not repeated."`
+	Force    bool    `env:"-" help:"Retry a failure although its workflow has gone past it. Check first that the later steps have not replaced it or refunded earlier work."`
 }
 
 func (*taskRetryCmd) Help() string {
-	return `The failed steps that ended the task run again, with the steps that were computed from them. A suspended task replays its handler now, for example after a deploy has removed the step that it waits for.
+	return `A retry acts on the whole workflow: the failed steps and children that ended it run again. If other steps ran after the failure, the command names them and changes nothing; then choose --from-step or --force.
+
+A task that was rolled back runs again from its first undone step, and repeats the undone effects under new keys. If an undo task has failed, a retry of its workflow continues the rollback.
+
+A suspended task replays its handler now, for example after a deploy has removed the step that it waits for.
 
 To run a completed task again, use "task fork".`
 }
 
 func (c *taskRetryCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	if c.FromStep == nil {
+	switch {
+	case c.Force && c.FromStep != nil:
+		return usageError{errForceAndFromStep}
+	case c.Force:
+		t, err := cl.ForceRetry(ctx, c.ID)
+		return showTask(con, t, err, c.JSON)
+	case c.FromStep == nil:
 		t, err := cl.Retry(ctx, c.ID)
 		return showTask(con, t, err, c.JSON)
-	}
-	if *c.FromStep == "" {
+	case *c.FromStep == "":
 		return usageError{errEmptyFromStep}
 	}
 	t, err := cl.RetryFrom(ctx, c.ID, *c.FromStep)
 	return showTask(con, t, err, c.JSON)
+}
+
+type taskDismissCmd struct {
+	oneTask `embed:""`
+}
+
+func (*taskDismissCmd) Help() string {
+	return `The task keeps its state, but "doctor" and the alerts no longer count it. The ordinary retention applies again, counted from the failure, so an old task is deleted soon.`
+}
+
+func (c *taskDismissCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	t, err := cl.Dismiss(ctx, c.ID)
+	if err != nil || c.JSON {
+		return asJSON(con, t, err)
+	}
+	return say(con.out, "dismissed %s\n", t.TaskID)
 }
 
 type taskWatchCmd struct {
@@ -264,6 +291,7 @@ type taskListCmd struct {
 	Session  string   `help:"Filter by session."`
 	Parent   string   `env:"-" placeholder:"ID" help:"List only the children of this task."`
 	Failed   bool     `name:"rollback-failed" help:"List only tasks with an unresolved rollback failure."`
+	Dead     bool     `name:"dead-letters" env:"-" help:"List only dead letters: tasks that failed or timed out while no workflow was waiting for them, and that nobody has dismissed."`
 	Partial  bool     `env:"-" help:"Skip shards that have no leader, instead of failing."`
 	onePage  `embed:""`
 	Last     int `placeholder:"N" help:"List the newest N tasks (1 to 1000), newest first. By default the list starts with the oldest."`
@@ -271,7 +299,7 @@ type taskListCmd struct {
 
 func (c *taskListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	f := api.TaskFilter{States: c.State, FleetID: c.Fleet, Action: c.Action, Target: c.Target, AgentID: c.Agent,
-		SessionID: c.Session, ParentTaskID: c.Parent, RollbackFailed: c.Failed, Partial: c.Partial, Limit: c.Limit, Cursor: c.Cursor}
+		SessionID: c.Session, ParentTaskID: c.Parent, RollbackFailed: c.Failed, DeadLetters: c.Dead, Partial: c.Partial, Limit: c.Limit, Cursor: c.Cursor}
 	if c.Last != 0 {
 		f.Last, f.Limit = c.Last, 0
 	}
@@ -356,6 +384,12 @@ type cancelCmd struct {
 	Fleet       string  `help:"Fleet of the session."`
 	Reason      string  `help:"Reason to record in the audit log."`
 	JSON        bool    `name:"json" help:"Print JSON."`
+}
+
+func (*cancelCmd) Help() string {
+	return `A workflow with undo steps is rolling_back while they run, and ends as rolled_back. "task watch" waits for that.
+
+A finished task cannot be cancelled. To clear a dead letter, use "task dismiss".`
 }
 
 // Run cancels a task, a task tree or a session.

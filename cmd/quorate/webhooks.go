@@ -44,7 +44,7 @@ type webhookAddCmd struct {
 	Name     string   `arg:"" help:"Webhook name."`
 	URL      string   `arg:"" name:"url" help:"URL that receives the events."`
 	Event    []string `placeholder:"VERB" help:"Send only these events, named as in quorate ledger log, such as complete, fail or approve. Default: all."`
-	State    []string `placeholder:"STATE" help:"Send only events in which a task enters one of these states, such as failed or awaiting_approval."`
+	State    []string `placeholder:"STATE" help:"Send only events in which a task enters one of these states, such as failed or awaiting_approval. A workflow that fails, times out or is cancelled matches that state although its undo steps make it rolling_back."`
 	Fleet    string   `help:"Send only events of this fleet. Default: the token's fleet."`
 	Action   string   `help:"Send only events of tasks with this action."`
 	Target   string   `help:"Send only events of tasks with this target."`

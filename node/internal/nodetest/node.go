@@ -73,6 +73,7 @@ func (n *Node) config() node.Config {
 	cfg := node.Config{NodeID: n.ID, DataDir: DataDir, FS: n.FS, APIAddr: n.addr(api.APIPort), ClusterKey: c.key,
 		BootstrapExpect: o.Nodes, Shards: o.Shards, Logger: slog.New(slog.NewTextHandler(n.process, nil))}
 	cfg.TaskRetention = 24 * time.Hour // as in `quorate start`; an embedded node keeps tasks forever
+	cfg.PresetRetention = cfg.TaskRetention
 	for _, other := range c.Nodes {
 		if other != n {
 			cfg.Join = append(cfg.Join, other.addr(api.GossipPort))

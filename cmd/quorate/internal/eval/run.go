@@ -246,12 +246,13 @@ func (e *evaluation) runCase(ctx context.Context, index int, s Subject, absent *
 		}
 	}
 	o.TaskID, o.AgentID, o.State, o.Result, o.Name = t.TaskID, t.AgentID, t.State, unescape(t.Result), cmp.Or(s.Name, t.AgentID)
+	cancelled := cmp.Or(t.UndoCause, t.State) == "cancelled"
 	switch {
 	case t.State == "completed":
 		e.score(ctx, c, &t, &o)
-	case t.State == "cancelled" && ctx.Err() != nil:
+	case cancelled && ctx.Err() != nil:
 		o.Reason = errEnded.Error()
-	case t.State == "cancelled" || t.AgentID == "":
+	case cancelled || t.AgentID == "":
 		o.Reason = stateReason(&t)
 	default:
 		o.Verdict, o.Reason = Failed, stateReason(&t)
@@ -261,7 +262,7 @@ func (e *evaluation) runCase(ctx context.Context, index int, s Subject, absent *
 
 // stateReason says why a task did not complete.
 func stateReason(t *api.Task) string {
-	if t.State == "failed" && t.LastError != "" {
+	if cmp.Or(t.UndoCause, t.State) == "failed" && t.LastError != "" {
 		return t.LastError
 	}
 	return strings.TrimSuffix("the task is "+t.State+": "+t.LastError, ": ")
@@ -290,7 +291,7 @@ func (e *evaluation) perform(ctx context.Context, spec api.TaskSpec) (api.Task, 
 	if t, err = e.Client.Cancel(e.cleanup, v.TaskID, errEnded.Error()); err != nil { // it may have finished meanwhile
 		t, err = e.Client.Task(e.cleanup, v.TaskID, 0)
 	}
-	if err != nil || t.CompletedAt == nil {
+	if err != nil || t.CompletedAt == nil && t.UndoCause == "" {
 		e.warn("warning: task %s could not be cancelled\n", v.TaskID)
 		return api.Task{TaskID: v.TaskID}, errEnded
 	}

@@ -36,11 +36,13 @@ func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 		d.Checks = append(d.Checks, api.DoctorCheck{Layer: layer, Name: name, Status: status, Detail: fmt.Sprintf(format, args...), Hint: hint})
 	}
 	n.checkExecution(ctx, &c, add)
+	n.checkMismatches(ctx, &c, add)
 	n.checkPeers(&c, add)
 	checkCertificates(&c, n.Cfg.Clock.Wall(), add)
 	n.checkNetwork(add)
 	checkDiscovery(&c, add)
 	checkCoordination(&c, add)
+	n.checkDeadLetters(&c, add)
 	checkReplicas(&c, add)
 	n.checkPlacement(&c, add)
 	checkTolerance(&c, add)
@@ -136,8 +138,7 @@ func checkDiscovery(c *api.Cluster, add route.AddCheck) {
 	add(3, "agents", "ok", "", "%d agents registered, none unresponsive", total)
 }
 
-// checkCoordination checks that every shard has a leader and up-to-date replicas, and reports
-// failed tasks.
+// checkCoordination checks that every shard has a leader and up-to-date replicas.
 func checkCoordination(c *api.Cluster, add route.AddCheck) {
 	var headless, lagging, stuck []string
 	for _, s := range c.Shards {
@@ -162,11 +163,6 @@ func checkCoordination(c *api.Cluster, add route.AddCheck) {
 	default:
 		add(5, "consensus", "ok", "", "%d shards, each with a leader and all replicas", len(c.Shards))
 	}
-	if k := c.Tasks["failed"]; k > 0 {
-		add(5, api.CheckDeadLetters, "warn", "see the errors with quorate task list --state failed; retry with quorate task retry ID", "%s failed permanently", countOf(k))
-		return
-	}
-	add(5, api.CheckDeadLetters, "ok", "", "none")
 }
 
 // These constants limit the time of the doctor's audit log check; a full verification has no limit. Callers

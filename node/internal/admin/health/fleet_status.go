@@ -74,10 +74,16 @@ func (n *Health) fleetStatsHere(_ context.Context, of scope) (stats, error) {
 			return s, problem.Internal(err)
 		}
 		for fleet, counts := range finished {
-			if caller.Sees(fleet) {
-				for state, k := range counts {
-					states[state] += k
-				}
+			if !caller.Sees(fleet) {
+				continue
+			}
+			for state, k := range counts.states {
+				states[state] += k
+			}
+			if n.FormatOf(st.Shard) < ledger.Format5 {
+				*s.DeadLetters += int(counts.states[ledger.StateFailed])
+			} else {
+				*s.DeadLetters += counts.deadLetters
 			}
 		}
 		for q, more := (ledger.Query{States: unfinishedStates}), true; more; {
@@ -118,14 +124,20 @@ const (
 	censusShare  = 50                     // a result is cached this many times as long as its scan took
 )
 
+// fleetCounts holds the counts of one fleet's finished tasks.
+type fleetCounts struct {
+	states      stateCounts
+	deadLetters int
+}
+
 // census counts the finished tasks of one shard by fleet.
 type census struct {
 	mu    sync.Mutex              // held while scanning
-	last  map[string]*stateCounts // result of the last complete scan; never modified
+	last  map[string]*fleetCounts // result of the last complete scan; never modified
 	until time.Time               // expiry of last
 
 	// The scan in progress, if partial is not nil.
-	partial map[string]*stateCounts
+	partial map[string]*fleetCounts
 	after   ledger.TaskID
 	tasks   int
 	spent   time.Duration
@@ -133,7 +145,7 @@ type census struct {
 
 // counts scans for at most about budget and returns the last complete result, which is nil until
 // the first scan has finished.
-func (c *census) counts(view func(func(*ledger.Tasks)), now func() time.Time, budget time.Duration) (_ map[string]*stateCounts, err error) {
+func (c *census) counts(view func(func(*ledger.Tasks)), now func() time.Time, budget time.Duration) (_ map[string]*fleetCounts, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	began := now()
@@ -141,20 +153,11 @@ func (c *census) counts(view func(func(*ledger.Tasks)), now func() time.Time, bu
 		return c.last, nil
 	}
 	if c.partial == nil {
-		c.partial, c.after, c.tasks, c.spent = map[string]*stateCounts{}, ledger.TaskID{}, 0, 0
-	}
-	count := func(fleet string, s ledger.State) {
-		if c.partial[fleet] == nil {
-			c.partial[fleet] = &stateCounts{}
-		}
-		c.partial[fleet][s]++
-		c.tasks++
+		c.partial, c.after, c.tasks, c.spent = map[string]*fleetCounts{}, ledger.TaskID{}, 0, 0
 	}
 	for {
 		var page ledger.Page
-		view(func(t *ledger.Tasks) {
-			page, err = t.Count(ledger.Query{States: finishedStates, After: c.after}, count)
-		})
+		view(func(t *ledger.Tasks) { page, err = c.countPage(t) })
 		if err != nil {
 			c.partial = nil
 			return nil, err
@@ -171,4 +174,29 @@ func (c *census) counts(view func(func(*ledger.Tasks)), now func() time.Time, bu
 		}
 		return c.last, nil
 	}
+}
+
+// countPage adds the next page of finished tasks to the scan in progress.
+func (c *census) countPage(t *ledger.Tasks) (ledger.Page, error) {
+	failures := ledger.Query{Peek: true, After: c.after, States: []ledger.State{ledger.StateFailed, ledger.StateTimedOut, ledger.StateRolledBack}}
+	page, err := t.Count(ledger.Query{States: finishedStates, After: c.after}, func(fleet string, s ledger.State) {
+		if c.partial[fleet] == nil {
+			c.partial[fleet] = &fleetCounts{}
+		}
+		c.partial[fleet].states[s]++
+		c.tasks++
+		if slices.Contains(failures.States, s) {
+			failures.Limit++
+		}
+	})
+	if err != nil || failures.Limit == 0 {
+		return page, err
+	}
+	list, err := t.List(failures) // the limit ends it within the page
+	for i := range list {
+		if list[i].DeadLetter() {
+			c.partial[list[i].Spec.Fleet].deadLetters++
+		}
+	}
+	return page, err
 }

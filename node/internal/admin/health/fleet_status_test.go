@@ -43,7 +43,7 @@ func TestCensusResumesAndCaches(t *testing.T) {
 				t.Fatal(err)
 			}
 			if c.partial == nil {
-				return counts["pay"][ledger.StateCancelled], requests
+				return counts["pay"].states[ledger.StateCancelled], requests
 			}
 		}
 	}

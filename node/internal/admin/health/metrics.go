@@ -38,6 +38,7 @@ var (
 	descTree     = prometheus.NewDesc("quorate_l7_audit_tree_bytes", "Size of the audit record hashes and of their index.", []string{"shard", "kind"}, nil)
 	descRecords  = prometheus.NewDesc("quorate_l7_audit_records", "Records in the audit chain.", []string{"shard"}, nil)
 	descTasks    = prometheus.NewDesc("quorate_l5_tasks", "Tasks in the shards that this node leads, by state.", []string{"state"}, nil)
+	descDead     = prometheus.NewDesc("quorate_l5_dead_letters", "Dead letters in the shards that this node leads. Before ledger format 5, every failed task counts.", nil, nil)
 	descAgreed   = prometheus.NewDesc("quorate_l5_shard_agreed_index", "Last log index at which a majority of replicas had matching state digests.", []string{"shard"}, nil)
 	descDiffer   = prometheus.NewDesc("quorate_l5_shard_replicas_differing", "Replicas whose state digest differs from this node's.", []string{"shard"}, nil)
 	descEqual    = prometheus.NewDesc("quorate_l5_shard_digests_equal_total", "State digests from other replicas that matched this node's.", []string{"shard"}, nil)
@@ -74,7 +75,7 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 	var states stateCounts
 	leads := false
 	queue := map[string]*lease.TableCounts{}
-	stuck := 0
+	stuck, deadLetters := 0, 0
 	for _, s := range n.Store.Status() {
 		shard := ShardName(s.Shard)
 		led := 0.0
@@ -82,6 +83,7 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 			led = 1
 			if m := n.TaskShard(s.Shard); m != nil {
 				leads = true
+				deadLetters += n.deadLetters(s.Shard, m)
 				m.View(func(t *ledger.Tasks) {
 					states.add(t)
 					stuck += len(t.Stuck())
@@ -121,6 +123,7 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 	for _, s := range steals.Nodes {
 		ch <- prometheus.MustNewConstMetric(descSteals, prometheus.CounterValue, float64(s.Tasks), s.From, s.To)
 	}
+	gauge(descDead, float64(deadLetters))
 	gauge(descStuck, float64(stuck))
 	gauge(descOthers, float64(len(n.Others())))
 	gauge(descPeers, float64(up))

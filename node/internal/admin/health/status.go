@@ -40,6 +40,7 @@ type stats struct {
 	Voters   map[uint32][]uint64   `json:"voters,omitempty"` // by shard, sorted, as this node has applied them; nil from older releases
 
 	CertificateExpiresAt *time.Time `json:"certificate_expires_at,omitempty"`
+	DeadLetters          *int       `json:"dead_letters,omitempty"` // nil from older releases
 }
 
 // queueStats is sent between nodes as JSON without tags, so its field names must not change.
@@ -76,6 +77,7 @@ func (c *stateCounts) overlay(leases map[string]*lease.TableCounts) {
 func (n *Health) nodeStats() stats {
 	s := stats{NodeID: n.ID.NodeID, Version: n.Cfg.Version, Tasks: map[string]int{}, Queue: map[string]queueStats{}, Disk: n.diskStatus()}
 	s.CertificateExpiresAt = n.certificate.Expiry()
+	s.DeadLetters = new(0)
 	s.Formats = n.FormatSupport()
 	s.Voters = map[uint32][]uint64{}
 	for _, st := range n.Store.Status() {
@@ -109,6 +111,7 @@ func (n *Health) statsHere(context.Context, struct{}) (stats, error) {
 	for _, st := range s.Led {
 		if m := n.TaskShard(st.Shard); m != nil {
 			m.View(states.add)
+			*s.DeadLetters += n.deadLetters(st.Shard, m)
 			n.LeaseTable(st.Shard).Counts(counts)
 		}
 	}
@@ -242,6 +245,7 @@ func (n *Health) Cluster(ctx context.Context) (api.Cluster, error) {
 		s.Moving = s.Moving || votersDisagree(&s, all)
 		c.Shards = append(c.Shards, s)
 	}
+	c.DeadLetters = new(sumDeadLetters(all))
 	n.clusterNodes(&c, all)
 	factor, _ := n.members.Replication()
 	c.Replication = replicationOf(&c, factor)

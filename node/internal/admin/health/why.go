@@ -62,10 +62,7 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 	case "unknown":
 		n.whyUnknown(ctx, &w, &t, id)
 	case "rolling_back":
-		w.Summary = "is being rolled back by " + t.RollbackTaskID
-		if t.Role == "saga" {
-			w.Summary = fmt.Sprintf("is rolling back its session: %d of %d steps", t.StepsDone, len(t.Steps))
-		}
+		n.whyRollingBack(ctx, &w, &t)
 	case "ready":
 		if t.SelfLeased {
 			w.Summary = "waits for its agent to declare it again"
@@ -79,15 +76,9 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 	case "assigned", "running":
 		n.whyAssigned(&w, &t, id)
 	default:
-		w.Summary = "ended: " + t.State
-		if t.LastError != "" {
-			w.Summary += ": " + t.LastError
-		}
-		if t.State == "failed" && t.StepCount > 0 {
-			w.Details = append(w.Details, "quorate task retry "+t.TaskID+" repeats the steps that ended it, also children that were cancelled with it and effects that never ran",
-				"it reuses the other saved steps; --from-step NAME computes them again")
-		}
+		n.whyEnded(ctx, &w, &t)
 	}
+	whyMismatched(&w, &t)
 	n.whyPaused(&w, id)
 	w.Details = append(w.Details, n.whyHistory(ctx, &t)...)
 	return w, err
@@ -445,6 +436,9 @@ func (n *Health) whySuspended(ctx context.Context, w *api.Why, id ledger.TaskID)
 }
 
 func describeAwaited(s *api.Step) string {
+	if s.Kind == api.StepSleep && s.Error != "" && s.DueAt != nil {
+		return describeBackoff(s)
+	}
 	text := fmt.Sprintf("%s %q", s.Kind, s.Name)
 	if s.TaskID != "" {
 		text += ", task " + s.TaskID

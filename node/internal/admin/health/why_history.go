@@ -31,7 +31,7 @@ func (n *Health) whyHistory(ctx context.Context, t *api.Task) (details []string)
 	}
 	if names := stepNames(all, func(s *api.Step) bool { return s.Mismatched }); names != "" {
 		add("a replay gave these steps' outcomes to calls with other types or arguments: %s", names)
-		add("use strict mode (QUORATE_STRICT=1) to fail such a replay, or the step option identity if an argument varies harmlessly")
+		add("use strict mode (QUORATE_STRICT=1) to stop such a replay, or the step option identity if an argument varies harmlessly")
 	}
 	if names := stepNames(all, repeatsIdentity()); names != "" {
 		add("a replay matches these repeated steps by position only: %s; if their order can vary, pass the step option identity", names)

@@ -162,6 +162,7 @@ func (n *Telemetry) take(r *api.Record) error {
 	task := tracedTask{id: id}
 	if t, ok, err := m.TaskWith(id, ledger.PayloadContext); err == nil && ok {
 		task.parent, task.state, _ = spec.TraceOf(t.Spec.Context)
+		task.undoCause = t.Steps.UndoCause
 		task.created = spec.TimeOf(t.CreatedMillis)
 	}
 	for _, s := range spansOf(&n.cfg.Sampler, r, task) {

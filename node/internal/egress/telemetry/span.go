@@ -89,6 +89,7 @@ type tracedTask struct {
 	id            ledger.TaskID
 	parent, state string // its traceparent and tracestate
 	created       time.Time
+	undoCause     ledger.State
 }
 
 // spansOf returns the spans that end with audit record r. Their IDs are derived, so a span that is exported twice has the same ID.
@@ -112,6 +113,9 @@ func spansOf(sampler *spec.Sampler, r *api.Record, t tracedTask) (list []*span) 
 		list = append(list, s)
 	}
 	if code, over := terminalStatus[r.To]; over && r.From != r.To && !t.created.IsZero() {
+		if r.To == "rolled_back" && t.undoCause != 0 {
+			code = terminalStatus[t.undoCause.String()]
+		}
 		s := &span{Trace: trace, ID: whole[36:52], State: t.state, Name: shortText("task " + r.Action), Kind: kindInternal, Start: t.created.UnixNano(), End: r.Time.UnixNano(),
 			Attributes: append(attributes("quorate.state", r.To), about...), Status: status{Code: code}}
 		if t.parent != "" {

@@ -41,7 +41,17 @@ func configOf(x *ledger.Outlet) *webhook {
 func (h *webhook) wants(fleet string, r *api.Record) bool {
 	is := func(want, have string) bool { return want == "" || want == have }
 	return is(fleet, r.FleetID) && (h.Action == "" || ledger.ActionCovers(h.Action, r.Action)) && is(h.Target, r.Target) && is(h.AgentID, r.AgentID) &&
-		(len(h.Events) == 0 || slices.Contains(h.Events, r.Verb)) && (len(h.States) == 0 || r.To != r.From && slices.Contains(h.States, r.To))
+		(len(h.Events) == 0 || slices.Contains(h.Events, r.Verb)) && (len(h.States) == 0 || enters(r, h.States))
+}
+
+// undoCauses maps the verbs that start a workflow's rollback to the state that it would have without undo steps.
+var undoCauses = map[string]string{ledger.VerbFail: "failed", ledger.VerbExpire: "failed", ledger.VerbTimeout: "timed_out", ledger.VerbCancel: "cancelled"}
+
+// enters reports whether a task enters one of the states. The cause of a rollback counts too, or adding an undo step
+// to a workflow would silence the events about its failures.
+func enters(r *api.Record, states []string) bool {
+	caused := r.To == "rolling_back" && slices.Contains(states, undoCauses[r.Verb])
+	return r.To != r.From && (caused || slices.Contains(states, r.To))
 }
 
 // retryPeriod returns how long an event is retried before it becomes a dead letter.

@@ -35,6 +35,10 @@ func TestStates(t *testing.T) {
 		{api.Task{State: "failed", LastError: "why"}, a2awire.StateFailed, true},
 		{api.Task{State: "timed_out"}, a2awire.StateFailed, true},
 		{api.Task{State: "rolled_back"}, a2awire.StateFailed, true},
+		{api.Task{State: "rolling_back", TaskTxn: api.TaskTxn{UndoCause: "cancelled"}}, a2awire.StateWorking, true},
+		{api.Task{State: "rolled_back", TaskTxn: api.TaskTxn{UndoCause: "cancelled"}}, a2awire.StateCanceled, true},
+		{api.Task{State: "rolled_back", TaskTxn: api.TaskTxn{UndoCause: "failed"}}, a2awire.StateFailed, true},
+		{api.Task{State: "failed", TaskTxn: api.TaskTxn{UndoCause: "cancelled", RollbackFailed: true}}, a2awire.StateFailed, true},
 		{api.Task{State: "cancelled"}, a2awire.StateCanceled, false},
 		{api.Task{State: "cancelled", LastError: "rejected by ann"}, a2awire.StateRejected, true},
 	} {

@@ -43,6 +43,13 @@ func statusOf(t *api.Task) a2awire.Status {
 		s.State = a2awire.StateCompleted
 	case "failed", "timed_out", "rolled_back":
 		s.State, say = a2awire.StateFailed, cmp.Or(t.LastError, strings.ReplaceAll(t.State, "_", " "))
+		if t.State == "rolled_back" && t.UndoCause == "cancelled" {
+			s.State = a2awire.StateCanceled
+		}
+	case "rolling_back":
+		if t.UndoCause != "" {
+			say = "The task has stopped, and its steps are being undone."
+		}
 	case "cancelled":
 		if s.State, say = a2awire.StateCanceled, t.LastError; strings.HasPrefix(t.LastError, rejectedBy) {
 			s.State = a2awire.StateRejected

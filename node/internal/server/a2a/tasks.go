@@ -101,7 +101,7 @@ const (
 var states = map[string][]string{
 	a2awire.StateSubmitted: {"submitted", "ready"}, a2awire.StateWorking: {"assigned", "running", "rolling_back", "unknown"},
 	a2awire.StateAuth: {"awaiting_approval", "unknown"}, a2awire.StateCompleted: {"completed"}, a2awire.StateFailed: {"failed", "timed_out", "rolled_back"},
-	a2awire.StateCanceled: {"cancelled"}, a2awire.StateRejected: {"cancelled"}, a2awire.StateInput: {"submitted", "ready", "assigned", "running"},
+	a2awire.StateCanceled: {"cancelled", "rolled_back"}, a2awire.StateRejected: {"cancelled"}, a2awire.StateInput: {"submitted", "ready", "assigned", "running"},
 }
 
 // pageCursor is a position in the task list. The field before selects a batch of tasks by creation time. The

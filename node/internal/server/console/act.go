@@ -3,7 +3,6 @@ package console
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -23,7 +22,8 @@ var actions = map[string]action{
 	"approve":  {"approve", []string{"by", "reason", "request_digest"}},
 	"reject":   {"reject", []string{"by", "reason", "request_digest"}},
 	"resolve":  {"resolve", []string{"by", "as", "evidence", "epoch"}},
-	"retry":    {"retry", []string{"by", "from_step"}},
+	"retry":    {"retry", []string{"by", "from_step", "force"}},
+	"dismiss":  {"dismiss", []string{"by"}},
 	"cancel":   {"cancel", []string{"by", "reason"}},
 	"rollback": {"rollback", []string{"by", "reason"}},
 }
@@ -32,7 +32,7 @@ var actions = map[string]action{
 var others = map[string]action{
 	"sessions/{id}/rollback":    {"rollback_session", []string{"by", "reason", "fleet_id", "skip_irreversible"}},
 	"reservations/{id}/release": {"release", []string{"reason"}},
-	"tasks/{id}/fork":           {"fork", []string{"by", "from_step"}},
+	"tasks/{id}/fork":           {"fork", []string{"by", "from_step", "force"}},
 	"nodes/{id}/drain":          {"drain_node", nil},
 	"schedules/{id}/pause":      {"pause_schedule", []string{"fleet_id"}},
 	"schedules/{id}/resume":     {"resume_schedule", []string{"fleet_id"}},
@@ -72,7 +72,10 @@ func (v *visit) do(a action, id string) (any, error) {
 	for _, f := range a.fields {
 		if s := v.r.PostForm.Get(f); s != "" {
 			query.Set(f, s)
-			if body[f] = s; f == "skip_irreversible" {
+			body[f] = s
+			if f == "force" {
+				body[f] = s == "true"
+			} else if f == "skip_irreversible" {
 				body[f] = true
 			} else if n, err := strconv.ParseUint(s, 10, 64); f == "epoch" && err == nil {
 				body[f] = n
@@ -106,21 +109,13 @@ func (v *visit) signed() context.Context {
 	return v.ctx
 }
 
-// retryMany retries the tasks listed in a form. It reports the number of failures and the first
-// error.
-func (v *visit) retryMany() (*page, error) {
+// actOnMany applies a bulk action to the tasks listed in a form.
+func (v *visit) actOnMany(do string) (*page, error) {
 	ids := v.r.PostForm["id"]
 	if len(ids) > api.MaxPage {
 		return nil, problem.BatchTooLarge.Errorf("%d tasks in one form; the limit is %d", len(ids), api.MaxPage)
 	}
-	refused, first := v.each(actions["retry"], ids)
-	if first == nil {
-		v.redirect(refererPath(v.r))
-		return nil, nil
-	}
-	e := *first
-	e.Detail = fmt.Sprintf("%d of %d tasks were not retried. First error: %s", refused, len(ids), e.Detail)
-	return &page{Name: "problem", View: "tasks", Title: "Some tasks were not retried", Body: &e, Status: http.StatusConflict}, nil
+	return v.applyBulk(do, ids, refererPath(v.r)), nil
 }
 
 // verifierOf returns the person named in a task's verify field, worded to be the subject of a sentence.

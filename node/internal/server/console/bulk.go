@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -24,8 +25,9 @@ const (
 
 // bulks maps each bulk action to the task states that it applies to.
 var bulks = map[string][]string{
-	"cancel": {"awaiting_approval", "running", "assigned", "ready", "submitted"},
-	"retry":  {"failed", "timed_out", "cancelled"},
+	"cancel":  {"awaiting_approval", "running", "assigned", "ready", "submitted"},
+	"retry":   {"failed", "timed_out", "cancelled", "rolled_back"},
+	"dismiss": deadLetterStates,
 }
 
 // selection is the set of tasks on a bulk action's confirmation page.
@@ -39,6 +41,8 @@ type selection struct {
 	More  bool // the filter matches more than maxBulkTasks tasks
 	Slow  bool // counting timed out
 	Err   *api.Error
+
+	Guarded bool // the cluster refuses to retry a handled failure
 }
 
 // Count returns the number of selected tasks.
@@ -50,6 +54,7 @@ func (v *visit) bulk() (*page, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.Guarded = v.frames.of(v).retriesWorkflows()
 	return &page{Name: "bulk", View: "tasks", Title: "Bulk action", Body: s}, nil
 }
 
@@ -57,13 +62,14 @@ func (v *visit) bulk() (*page, error) {
 func (v *visit) selected(q url.Values, at time.Time) (s selection, err error) {
 	states, ok := bulks[q.Get("do")]
 	if !ok {
-		return s, problem.BadParameter.Errorf("do=%s is invalid; use cancel or retry", cut(q.Get("do"), 40))
+		return s, problem.BadParameter.Errorf("do=%s is invalid; use cancel, retry or dismiss", cut(q.Get("do"), 40))
 	}
 	if x := unknownParam(q, "do", "at", "by", "reason"); x != "" {
 		return s, problem.BadParameter.Errorf("unknown filter %s", cut(x, 120))
 	}
 	f := taskFilter(q)
 	f.Last, f.Cursor, f.Limit = 0, "", api.MaxPage
+	f.DeadLetters = f.DeadLetters || q.Get("do") == "dismiss"
 	if chosen := f.States; chosen != nil {
 		states = slices.DeleteFunc(slices.Clone(states), func(x string) bool { return !slices.Contains(chosen, x) })
 	}
@@ -80,7 +86,10 @@ func (v *visit) selected(q url.Values, at time.Time) (s selection, err error) {
 		}
 		for i := range p.Tasks {
 			t := &p.Tasks[i]
-			if t.CreatedAt.After(at) || s.Do == "retry" && (t.UpdatedAt.After(at) || t.Role != "" || t.RollbackFailed) {
+			if t.CreatedAt.After(at) || s.Do != "cancel" && (t.UpdatedAt.After(at) || t.Role != "" || t.RollbackFailed) {
+				continue
+			}
+			if t.State == "rolled_back" && !t.DeadLetter { // someone has asked for the rollback, or accepted it
 				continue
 			}
 			if s.More = len(s.IDs) == maxBulkTasks; s.More {
@@ -109,18 +118,49 @@ func (v *visit) doBulk() (*page, error) {
 	if err := v.may(actions[s.Do].uses); err != nil {
 		return nil, err
 	}
-	refused, first := v.each(actions[s.Do], s.IDs)
-	if first == nil {
-		v.redirect(s.Back)
-		return nil, nil
-	}
-	e := *first
-	e.Detail = fmt.Sprintf("%d of %d tasks were not changed. First error: %s", refused, len(s.IDs), strings.TrimSuffix(e.Detail, "."))
-	return &page{Name: "problem", View: "tasks", Title: "Some tasks were not changed", Body: &e, Status: http.StatusConflict}, nil
+	return v.applyBulk(s.Do, s.IDs, s.Back), nil
 }
 
-// each applies an action to many tasks. It returns the number of failures and the first error.
-func (v *visit) each(a action, ids []string) (refused int, first *api.Error) {
+// refusalReasons describes the error codes with which the cluster refuses single tasks of a bulk action.
+var refusalReasons = map[string]string{
+	"failure_handled":    "Already handled by their workflow",
+	"retry_needs_choice": "In need of a choice on their own page",
+	"bad_state":          "In another state by now",
+}
+
+// applyBulk applies an action to every task that accepts it. It returns a page that counts the other tasks, or else
+// redirects to back.
+func (v *visit) applyBulk(do string, ids []string, back string) *page {
+	a := actions[do]
+	if do == "retry" {
+		a.fields = []string{"by"} // force and from_step are choices about one task
+	}
+	refusals := v.each(a, ids)
+	if len(refusals) == 0 {
+		v.redirect(back)
+		return nil
+	}
+	counts := map[string]int{}
+	e := *refusals[0]
+	e.Hint = "" // advice about one skipped task does not hold for the others
+	for _, refusal := range refusals {
+		reason, known := refusalReasons[refusal.Code]
+		if !known {
+			reason = "Other errors"
+			e = *refusal
+		}
+		counts[reason]++
+	}
+	summary := fmt.Sprintf("%d of %d tasks were skipped.", len(refusals), len(ids))
+	for _, reason := range slices.Sorted(maps.Keys(counts)) {
+		summary += fmt.Sprintf(" %s: %d.", reason, counts[reason])
+	}
+	e.Detail = summary + " For example: " + strings.TrimSuffix(e.Detail, ".")
+	return &page{Name: "problem", View: "tasks", Title: "Some tasks were skipped", Body: &e, Status: http.StatusConflict}
+}
+
+// each applies an action to many tasks, and returns the errors.
+func (v *visit) each(a action, ids []string) (refusals []*api.Error) {
 	var (
 		mu   sync.Mutex
 		all  contain.Group
@@ -131,9 +171,7 @@ func (v *visit) each(a action, ids []string) (refused int, first *api.Error) {
 			for id := range next {
 				if err := contain.Call(v.cfg.Logger, "console action", func() error { _, err := v.do(a, id); return err }); err != nil {
 					mu.Lock()
-					if refused++; first == nil {
-						first = problem.From(err)
-					}
+					refusals = append(refusals, problem.From(err))
 					mu.Unlock()
 				}
 			}
@@ -144,5 +182,5 @@ func (v *visit) each(a action, ids []string) (refused int, first *api.Error) {
 	}
 	close(next)
 	all.Wait()
-	return refused, first
+	return refusals
 }

@@ -87,7 +87,9 @@ func New(table *ops.Table, cfg Config) http.Handler {
 	mux.Handle("POST "+Prefix+"tasks/{id}/decide", s.formHandler("signal", (*visit).decide))
 	mux.Handle("POST "+Prefix+"submit", s.formHandler("submit", (*visit).submit))
 	mux.Handle("POST "+Prefix+"bulk", s.formHandler("list_tasks", (*visit).doBulk))
-	mux.Handle("POST "+Prefix+"retry", s.formHandler("retry", (*visit).retryMany))
+	for _, do := range []string{"retry", "dismiss"} {
+		mux.Handle("POST "+Prefix+do, s.formHandler(actions[do].uses, func(v *visit) (*page, error) { return v.actOnMany(do) }))
+	}
 	mux.HandleFunc("GET "+Prefix+"events", s.events)
 	mux.HandleFunc("GET "+Prefix+"proof", s.proof)
 	mux.HandleFunc("GET "+Prefix+"signin", s.signInPage)

@@ -53,6 +53,9 @@ func answer[T any](f *fake, v T) (T, error) {
 func (f *fake) Task(context.Context, string, time.Duration) (api.Task, error) { return f.one(), nil }
 
 func (f *fake) Tasks(_ context.Context, q api.TaskFilter) (api.TaskPage, error) {
+	if q.DeadLetters {
+		q.States = []string{"failed"}
+	}
 	if q.RollbackFailed || len(q.States) > 0 && !strings.Contains(strings.Join(q.States, " "), f.state) {
 		return answer(f, api.TaskPage{})
 	}
@@ -90,7 +93,7 @@ func (f *fake) Audit(context.Context, api.AuditFilter) (api.RecordPage, error) {
 }
 
 func (f *fake) Cluster(context.Context) (api.Cluster, error) {
-	return answer(f, api.Cluster{Cluster: evil, NodeID: evil, Tasks: map[string]int{f.state: 1}, Nodes: []api.NodeStatus{{NodeID: evil, State: "unreachable"}},
+	return answer(f, api.Cluster{Cluster: evil, NodeID: evil, Tasks: map[string]int{f.state: 1}, DeadLetters: new(1), Nodes: []api.NodeStatus{{NodeID: evil, State: "unreachable"}},
 		Queue: []api.QueueStatus{{Capability: evil + ":x", Queued: 3, OldestSeconds: 100}}, Shards: []api.ShardStatus{{Shard: 1, Leader: evil}}})
 }
 
@@ -168,7 +171,7 @@ func open(f *fake, d ops.Authenticator) http.Handler {
 }
 
 var everyPage = []string{"", "tasks", "tasks?state=all", "tasks/" + id, "tasks/" + id + "?scale=steps", "agents", "agents/a", "reservations", "cluster", "nothing", "signin",
-	"bulk?do=cancel", "bulk?do=retry&state=failed", "tasks?session=s", "tasks?agnet=a",
+	"bulk?do=cancel", "bulk?do=dismiss", "tasks?state=dead_letters", "bulk?do=retry&state=failed", "tasks?session=s", "tasks?agnet=a",
 	"submit", "crew", "costs", "costs?by=task&days=7", "schedules", "schedules/s", "tasks/" + id + "/steps/1", "tasks/" + id + "/steps/4", "tasks/" + id + "?find=" + url.QueryEscape("<script>")}
 
 var (

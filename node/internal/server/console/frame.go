@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/admin/health"
 	"github.com/quorate/quorate/node/internal/collab/reserve"
@@ -72,7 +73,6 @@ const (
 	maxFrames  = 64               // fleets with a cached frame
 	needShown  = 50               // items listed per category
 	stuckAfter = 10               // seconds that a task may wait without a capable agent
-	failedFor  = 24 * time.Hour   // how long a failed task needs attention
 )
 
 // frames caches one frame for each set of fleets that callers may access. The first request that finds a stale frame
@@ -88,7 +88,7 @@ type slot struct {
 	checked  time.Time
 	searched time.Time // when all similar effects were last loaded
 	listed   time.Time // when Needs.Failed was last loaded
-	failed   int       // number of failed tasks at that time
+	failed   int       // number of dead letters at that time
 }
 
 // forget clears the cache after a change.
@@ -184,14 +184,14 @@ func (s *slot) load(v *visit) *frame {
 	return f
 }
 
-// loadFailures sets f.Needs.Failed. The list expires even if no task has failed since, because a parent may have completed.
+// loadFailures sets f.Needs.Failed. The list expires even if the count is unchanged, because one task may have replaced another.
 func (s *slot) loadFailures(v *visit, f *frame) (e *api.Error) {
-	switch count := f.Cluster.Tasks["failed"]; {
+	switch count := f.deadLetters(); {
 	case f.ClusterErr != nil || count == 0:
 	case s.last != nil && count == s.failed && time.Since(s.listed) < doctorFor:
 		f.Needs.Failed = s.last.Needs.Failed
 	default:
-		f.Needs.Failed, e = failures(v)
+		f.Needs.Failed, e = failures(v, f.retriesWorkflows())
 		s.failed, s.listed = count, time.Now()
 	}
 	return e
@@ -228,20 +228,20 @@ func (n *needs) loadQuestions(v *visit) *api.Error {
 	return e
 }
 
-// failures groups the tasks that recently failed permanently.
-func failures(v *visit) (list []failure, e *api.Error) {
-	p, e := v.loadTasks(api.TaskFilter{States: []string{"failed"}, Last: api.DefaultPage})
-	parents := map[string]api.Task{}
+// deadLetters returns the number of dead letters, or 0 if the cluster's status is unavailable.
+func (f *frame) deadLetters() int { return *cmp.Or(f.Cluster.DeadLetters, new(0)) }
+
+// retriesWorkflows reports whether the cluster refuses to retry a failure that a workflow has handled.
+func (f *frame) retriesWorkflows() bool {
+	return f.Cluster.Format != nil && f.Cluster.Format.Current >= ledger.Format5
+}
+
+// failures groups the newest dead letters.
+func failures(v *visit, withChildren bool) (list []failure, e *api.Error) {
+	p, e := v.loadTasks(api.TaskFilter{DeadLetters: true, Last: api.DefaultPage})
 	for _, t := range p.Tasks {
-		if t.RollbackFailed || t.Role != "" || v.now.Sub(t.UpdatedAt) > failedFor {
+		if t.RollbackFailed || t.CreatedByStep && !withChildren { // a failed rollback has a section of its own
 			continue
-		}
-		if _, known := parents[t.ParentTaskID]; t.CreatedByStep && !known {
-			parent, _ := load(v, tasks.GetOp, ops.Wait{ID: t.ParentTaskID}) // on error, list the child
-			parents[t.ParentTaskID] = parent
-		}
-		if parent := parents[t.ParentTaskID]; t.CreatedByStep && parent.State == "completed" && !parent.UpdatedAt.Before(t.UpdatedAt) {
-			continue // the parent has handled the failure
 		}
 		i := slices.IndexFunc(list, func(f failure) bool { return f.Action == t.Action && f.Target == t.Target && f.Error == t.LastError })
 		if i < 0 {

@@ -203,7 +203,9 @@ var waits = map[string][2]string{api.StepChild: {"open", "held"}, api.StepSleep:
 func rowOf(t *api.Task, s *api.Step, now time.Time) stepRow {
 	r := stepRow{Name: s.Name, Link: link("tasks/" + t.TaskID + "/steps/" + strconv.FormatUint(s.Seq, 10)), Word: "done", Stroke: "run",
 		Awaited: s.Awaited, from: s.OpenedAt, to: s.At, open: s.State == api.StepOpen, step: s}
-	if s.Mismatched {
+	if s.Undone && s.Kind != api.StepUndo {
+		r.Mark = "undone"
+	} else if s.Mismatched {
 		r.Mark = "mismatched"
 	} else if s.Unreached {
 		r.Mark = "unreached"
@@ -227,6 +229,12 @@ func rowOf(t *api.Task, s *api.Step, now time.Time) stepRow {
 		}
 	case s.Kind == api.StepFile && json.Unmarshal(s.Value, &f) == nil:
 		r.Says = "file of " + size(f.Size)
+	case s.Kind == api.StepUndo && s.TaskID != "":
+		r.Word, r.Stroke, r.Says = "undo", "undo", "started by a rollback"
+	case s.Kind == api.StepUndo && s.Undone:
+		r.Word, r.Stroke, r.Says = "undo", "off", "skipped: nothing to undo"
+	case s.Kind == api.StepUndo:
+		r.Word, r.Stroke, r.Says = "undo", "off", "not started"
 	case s.Kind == api.StepSleep:
 		r.Says = "slept"
 	case s.Kind == api.StepQuestion || s.Kind == api.StepSignal:
@@ -238,6 +246,9 @@ func rowOf(t *api.Task, s *api.Step, now time.Time) stepRow {
 		r.Says = "a large or erased value"
 	default:
 		r.Says = textOf(s.Value)
+	}
+	if s.Kind == api.StepSleep && s.Error != "" {
+		r.Says += " after a failed try: " + s.Error
 	}
 	r.Took = max(r.to.Sub(r.from), 0)
 	return r

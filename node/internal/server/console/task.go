@@ -132,7 +132,15 @@ func (x taskPage) Missing() int { return x.ApproversNeeded - len(x.ApprovedBy) }
 
 // Again reports whether the task can be retried.
 func (x taskPage) Again() bool {
+	if x.UndoCause != "" {
+		return !x.Open()
+	}
 	return x.Suspended || slices.Contains([]string{"failed", "timed_out", "cancelled"}, x.State) && x.Role == "" && !x.RollbackFailed
+}
+
+// Forceable reports whether the task's workflow can have gone past its failure.
+func (x taskPage) Forceable() bool {
+	return !x.Open() && !x.RollbackFailed && (x.StepCount > 0 || x.CreatedByStep)
 }
 
 // Repeats reports whether a retry could repeat an external effect: the task is exactly_once and was
@@ -157,7 +165,7 @@ var sentences = map[string][2]string{
 	"stolen": {"stole it from %s", "turn"}, "approve": {"approved", "ask"}, "reject": {"rejected it", "off"},
 	"hold": {"A newer rule requires approval", "ask"}, "resolve": {"resolved it", "run"}, "doubt": {"left its outcome unknown", "doubt"},
 	"checkpoint": {"saved a checkpoint", "run"}, "snapshot": {"saved a snapshot before the effect", "run"}, "verified": {"verified the outcome", "run"},
-	"rollback": {"requested a rollback", "undo"}, "rolled_back": {"rolled it back", "undo"}, "dependency": {"A dependency finished", "wait"},
+	"rollback": {"requested a rollback", "undo"}, "rolled_back": {"rolled it back", "undo"}, "dependency": {"A dependency finished", "wait"}, "dismiss": {"dismissed it", "off"},
 	"compliance": {"Compliance rules were evaluated", "ask"}, "refused": {"was refused", ""}, "erase": {"erased its payload", "off"},
 	"step": {"finished a step", "run"}, "step_open": {"began to wait", "held"}, "suspend": {"suspended it", "back"}, "resume": {"Its wait ended", "wait"},
 	"saga": {"requested a rollback of the session", "undo"}, "handoff_offered": {"offered a handoff", "turn"}, "handoff_queued": {"queued the handoff", "turn"}, "handoff_accepted": {"accepted the handoff", "turn"},
@@ -165,7 +173,7 @@ var sentences = map[string][2]string{
 }
 
 // people lists the audit verbs whose actor is the caller rather than the agent.
-var people = []string{"submit", "approve", "reject", "resolve", "cancel", "retry", "rollback", "saga", "erase"}
+var people = []string{"submit", "approve", "reject", "resolve", "cancel", "retry", "rollback", "saga", "erase", "dismiss"}
 
 // digested is the prefix of a detail that contains an error's hash instead of its text.
 const digested = "error sha256:"

@@ -91,6 +91,11 @@ type group struct {
 	states    []string
 }
 
+// deadLettersKey selects the dead letters in place of a state.
+const deadLettersKey = "dead_letters"
+
+var deadLetterStates = []string{"failed", "timed_out", "rolled_back"}
+
 // groups lists the state tabs of the task list.
 var groups = []group{
 	{"in flight", "", openStates},
@@ -98,6 +103,7 @@ var groups = []group{
 	{"waiting", "ready", []string{"ready", "submitted"}},
 	{"to approve", "awaiting_approval", []string{"awaiting_approval"}},
 	{"in doubt", "unknown", []string{"unknown"}},
+	{"dead letters", deadLettersKey, deadLetterStates},
 	{"failed", "failed", []string{"failed", "timed_out"}},
 	{"done", "completed", []string{"completed"}},
 	{"all", "all", nil},
@@ -136,7 +142,7 @@ func (v *visit) tasks() (*page, error) {
 	if l.Session = f.SessionID; len(l.Tasks) > 0 {
 		l.Fleet = l.Tasks[0].FleetID
 	}
-	for _, do := range []string{"retry", "cancel"} {
+	for _, do := range []string{"retry", "dismiss", "cancel"} {
 		if f.States != nil && len(l.Tasks) > 0 && l.Unknown == "" && v.may(actions[do].uses) == nil && slices.ContainsFunc(f.States, func(x string) bool { return slices.Contains(bulks[do], x) }) {
 			l.Bulk = append(l.Bulk, [2]string{do, link("bulk", append(kept(q, "", q.Get("state")), "do", do)...)})
 		}
@@ -191,6 +197,7 @@ func taskFilter(q url.Values) api.TaskFilter {
 		return f
 	}
 	f.States = groups[i].states
+	f.DeadLetters = state == deadLettersKey
 	if state != "" && f.Cursor == "" {
 		f.Last = api.DefaultPage
 	}
@@ -202,6 +209,9 @@ func (v *visit) lead(l *taskList, q url.Values) {
 	state := q.Get("state")
 	for _, g := range groups {
 		x := choice{Name: g.name, Link: link("tasks", kept(q, "", g.key)...), Here: g.key == state, Count: v.frame.In(g.states)}
+		if g.key == deadLettersKey {
+			x.Count = v.frame.deadLetters()
+		}
 		if g.states == nil {
 			for _, n := range v.frame.Cluster.Tasks {
 				x.Count += n

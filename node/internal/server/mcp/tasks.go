@@ -55,9 +55,13 @@ func handleOf(t *api.Task, kind string) *handle {
 	if says := spec.ProgressText(progressOf(t)); says != "" {
 		h.Message += ": " + says
 	}
-	switch t.State {
+	state := t.State
+	if state == "rolled_back" && t.UndoCause == "cancelled" {
+		state = t.UndoCause
+	}
+	switch state {
 	case "cancelled":
-		h.Status = t.State
+		h.Status = state
 	case "completed", "failed", "timed_out", "rolled_back": // the extension treats a failed tool call as completed
 		h.Status = "completed"
 		if kind != "task" {
@@ -99,7 +103,7 @@ func (s *server) addTasksExtension(srv *sdk.Server) error {
 		}),
 		method("tasks/cancel", "cancel", func(ctx context.Context, id string) (sdk.Result, error) {
 			t, err := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: id})
-			if err == nil && t.CompletedAt == nil {
+			if err == nil && t.CompletedAt == nil && t.UndoCause == "" { // a task that is undoing its steps has stopped already
 				_, err = tasks.CancelOp.Call(ctx, s.table, ops.ID(id, tasks.ReasonBody{Reason: "by MCP"}))
 			}
 			return &done{ResultType: "complete"}, err

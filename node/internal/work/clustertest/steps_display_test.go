@@ -41,7 +41,6 @@ func TestConsoleShowsARunAndForksIt(t *testing.T) {
 		h.save(value("tool/c1", "1"), child("part", "1"))
 		take(c, "b", "run:part").fail("a handled error")
 		h.await("part")
-		expectText(t, consolePage(c, "", nil), "a handled error")
 		must(h.cl.SaveSteps(t.Context(), h.TaskID, api.StepsRequest{AgentID: h.agent, Epoch: h.Epoch, Mismatched: []string{"model"}}))(t)
 		must(h.signal("late", "1", ""))(t)
 		c.Post("/v1/tasks/"+h.TaskID+"/logs", fmt.Sprintf(`{"agent_id":"a","epoch":%d,"text":"<a line>"}`, h.Epoch))

@@ -12,7 +12,8 @@ import (
 // A retried parent resubmits its children with the same idempotency keys and relies on their stored
 // results. A task is therefore retained while any ancestor is unfinished. An ancestor that finished
 // without completing can still be retried, so retention then counts from that ancestor's finish
-// time. A task that has continued no longer needs the descendants that had finished by then, unless an ancestor of it does.
+// time, and lasts as long as its own if it is a dead letter.
+// A task that has continued no longer needs the descendants that had finished by then, unless an ancestor of it does.
 
 const (
 	stillNeeded        = math.MaxInt64
@@ -65,9 +66,14 @@ func (a *ancestry) neededUntil(id ledger.TaskID, finished int64) int64 {
 	return need.neededUntil
 }
 
+// mayUndo reports whether an unfinished workflow can still run a completed task's undo steps, which read its step values.
+func (a *ancestry) mayUndo(t ledger.Task) bool {
+	return t.Steps.Undos > 0 && a.neededUntil(t.Spec.Parent, t.CompletedMillis) == stillNeeded
+}
+
 // newAncestry returns an ancestry that reads from the cluster. An ancestor that cannot be read counts as
 // unfinished, and its shard is not read again in this round.
-func (n *Tasks) newAncestry() *ancestry {
+func (n *Tasks) newAncestry(p *retentionPolicy) *ancestry {
 	failures := map[uint32]error{} // a nil entry means that the local replica, if any, has caught up
 	return &ancestry{read: func(id ledger.TaskID) (x ancestor) {
 		shard := id.Shard()
@@ -79,7 +85,7 @@ func (n *Tasks) newAncestry() *ancestry {
 			err = n.WaitCaughtUp(n.Ctx, shard)
 		}
 		if err == nil {
-			x, err = n.readAncestor(id)
+			x, err = n.readAncestor(id, p)
 		}
 		if failures[shard] = err; err != nil {
 			return ancestor{neededUntil: stillNeeded}
@@ -90,7 +96,7 @@ func (n *Tasks) newAncestry() *ancestry {
 
 // readAncestor uses the local replica if it has the task. Only the leader can confirm that a task
 // does not exist.
-func (n *Tasks) readAncestor(id ledger.TaskID) (x ancestor, err error) {
+func (n *Tasks) readAncestor(id ledger.TaskID, p *retentionPolicy) (x ancestor, err error) {
 	t, err := n.readStored(api.WithStale(n.Ctx), id)
 	if err != nil {
 		t, err = n.readStored(n.Ctx, id)
@@ -105,7 +111,9 @@ func (n *Tasks) readAncestor(id ledger.TaskID) (x ancestor, err error) {
 		if t.ContinuedAt != nil {
 			x.continued = t.ContinuedAt.UnixMilli()
 		}
-	case t.State != ledger.StateCompleted.String() && t.State != ledger.StateRolledBack.String():
+	case t.DeadLetter:
+		x.neededUntil = t.CompletedAt.UnixMilli() + p.deadLetterExtension(t.FleetID)
+	case t.UndoCause != "", t.State != ledger.StateCompleted.String() && t.State != ledger.StateRolledBack.String():
 		x.neededUntil = t.CompletedAt.UnixMilli()
 	}
 	if t.ParentTaskID != "" {

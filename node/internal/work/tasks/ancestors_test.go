@@ -27,3 +27,17 @@ func TestEachAncestorIsReadOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAnUnfinishedWorkflowMayUndoAChild(t *testing.T) {
+	for _, until := range []int64{0, 7, stillNeeded} {
+		a := ancestry{read: func(ledger.TaskID) ancestor { return ancestor{neededUntil: until} }}
+		child := ledger.Task{Spec: ledger.Spec{Parent: ledger.NewTaskID(1, 1, 1)}}
+		if a.mayUndo(child) {
+			t.Errorf("needed until %d: a child without undo steps is kept", until)
+		}
+		child.Steps.Undos = 1
+		if got, want := a.mayUndo(child), until == stillNeeded; got != want {
+			t.Errorf("needed until %d: got %v, want %v", until, got, want)
+		}
+	}
+}

@@ -48,7 +48,7 @@ func (n *Tasks) Prune(shard uint32, age time.Duration, need int64) (tasks int, f
 	p := n.retentionPolicy()
 	p.pruning = &pruning{ageMillis: age.Milliseconds(), need: need}
 	for from := (ledger.TaskID{}); ; {
-		if from = n.evictEnded(shard, &p, now, from); from.IsZero() || p.pruning.done() || n.Ctx.Err() != nil {
+		if from = n.evictEnded(shard, p, now, from); from.IsZero() || p.pruning.done() || n.Ctx.Err() != nil {
 			break
 		}
 	}

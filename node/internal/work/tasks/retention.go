@@ -20,6 +20,9 @@ import (
 // any request, including retries.
 const MinTaskRetention = ledger.MinRetentionMillis * time.Millisecond
 
+// deadLetterRetention is how long a dead letter is kept if the operator has set no retention.
+const deadLetterRetention = 14 * 24 * time.Hour
+
 // Limits of retentionLoop.
 const (
 	retentionInterval  = 15 * time.Second
@@ -35,15 +38,17 @@ var finishedStates = []ledger.State{ledger.StateCompleted, ledger.StateFailed, l
 type retentionPolicy struct {
 	fleets     map[string]ledger.Retention
 	rest       ledger.Retention // default for fleets without their own setting
+	preset     bool             // the node's own retention is a default, not the operator's choice
 	clockJumps func(millis int64) int64
 
 	ancestors *ancestry
 	pruning   *pruning // if set, it replaces every retention
 }
 
-func (n *Tasks) retentionPolicy() retentionPolicy {
+func (n *Tasks) retentionPolicy() *retentionPolicy {
 	ms := n.Cfg.TaskRetention.Milliseconds()
-	p := retentionPolicy{fleets: map[string]ledger.Retention{}, rest: ledger.Retention{TaskMillis: ms, KeyMillis: ms}, clockJumps: n.Cfg.Clock.RecentJumps, ancestors: n.newAncestry()}
+	p := &retentionPolicy{fleets: map[string]ledger.Retention{}, rest: ledger.Retention{TaskMillis: ms, KeyMillis: ms}, clockJumps: n.Cfg.Clock.RecentJumps, preset: n.Cfg.DefaultRetention}
+	p.ancestors = n.newAncestry(p)
 	n.Control.View(func(c *ledger.Control) {
 		for _, x := range c.Retentions() {
 			p.fleets[x.Fleet] = x
@@ -61,10 +66,28 @@ func (p *retentionPolicy) keep(t *ledger.Task) int64 {
 		return p.pruning.ageMillis
 	}
 	keep := p.ofFleet(t.Spec.Fleet, t.Spec.Key != "")
-	if keep != 0 && inBacklog(t) && p.fleets[t.Spec.Fleet].Fleet == "" && p.rest.Fleet == "" { // an admin's setting has no exception
+	if t.DeadLetter() {
+		keep += p.deadLetterExtension(t.Spec.Fleet)
+	}
+	if keep != 0 && inBacklog(t) && !p.hasSetting(t.Spec.Fleet) {
 		return max(keep, p.withClockJumps(backlog.Retention.Milliseconds()))
 	}
 	return keep
+}
+
+// hasSetting reports whether an admin's setting covers a fleet. Such a setting has no exception.
+func (p *retentionPolicy) hasSetting(fleet string) bool {
+	return p.fleets[fleet].Fleet != "" || p.rest.Fleet != ""
+}
+
+// deadLetterExtension returns how many milliseconds longer than its other tasks a fleet keeps a dead letter.
+func (p *retentionPolicy) deadLetterExtension(fleet string) int64 {
+	keep := p.ofFleet(fleet, false)
+	chosen := !p.preset || p.hasSetting(fleet)
+	if keep == 0 || chosen || p.pruning != nil {
+		return 0
+	}
+	return max(p.withClockJumps(deadLetterRetention.Milliseconds())-keep, 0)
 }
 
 // inBacklog reports whether a task belongs to the record of a crew's backlog.
@@ -111,7 +134,7 @@ func (n *Tasks) retentionLoop() {
 		p := n.retentionPolicy()
 		for shard := range n.Shards() {
 			if leader, _ := n.Leaders.Of(shard); shard != spec.ControlShard && leader == n.ID.RaftID {
-				from[shard] = n.evictEnded(shard, &p, n.LedgerMillis(), from[shard])
+				from[shard] = n.evictEnded(shard, p, n.LedgerMillis(), from[shard])
 			}
 		}
 	})
@@ -121,7 +144,7 @@ func (n *Tasks) retentionLoop() {
 // task ID, and returns the ID at which the next call should continue.
 func (n *Tasks) Evict(shard uint32, now int64, from ledger.TaskID) (next ledger.TaskID) {
 	p := n.retentionPolicy()
-	return n.evictEnded(shard, &p, now, from)
+	return n.evictEnded(shard, p, now, from)
 }
 
 // evictEnded scans the tasks after the given ID and evicts the expired ones. IDs sort by creation time, so it

@@ -1,6 +1,10 @@
 package tasks
 
-import "github.com/quorate/quorate/ledger"
+import (
+	"slices"
+
+	"github.com/quorate/quorate/ledger"
+)
 
 // Trimmer deletes the inputs and step values of completed tasks; see [ledger.Trim]. It is not safe for concurrent use.
 type Trimmer struct {
@@ -18,6 +22,7 @@ func (x *Trimmer) Trim(shard uint32, need int64) (freed int64, err error) {
 	if m == nil || x.n.FormatOf(shard) < ledger.Format4 {
 		return 0, nil
 	}
+	ancestors := x.n.retentionPolicy().ancestors
 	for pages, more := 0, true; more && freed < need && pages < retentionIdlePages; pages++ {
 		q := ledger.Query{Peek: true, After: x.from[shard], Limit: retentionPage, States: []ledger.State{ledger.StateCompleted}}
 		var page ledger.Page
@@ -26,6 +31,7 @@ func (x *Trimmer) Trim(shard uint32, need int64) (freed int64, err error) {
 			return freed, err
 		}
 		limitSteps(&page)
+		page.Tasks = slices.DeleteFunc(page.Tasks, ancestors.mayUndo)
 		if c, bytes := trimCommand(&page, need-freed); bytes > 0 {
 			if err := x.n.Do(x.n.Ctx, shard, []ledger.Command{c})[0].Err; err != nil {
 				return freed, err
