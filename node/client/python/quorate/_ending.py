@@ -46,10 +46,12 @@ class Ending:
         errors = self._attempt.uncaught
         known = self._store.known
         began = min(error._began for error in errors)
+        raised = max(error._raised for error in errors)
         with self._store.lock:
             names = [error.step for error in errors if known.get(error.step, {}).get("state") == "failed"]
             for point, frame in self._operations.latest.items():
-                if names and point.ended > began and not self._is_passed(frame):
+                overlaps = point.began < raised and point.ended > began
+                if names and overlaps and not self._is_passed(frame):
                     names += [name for name in frame.steps if known.get(name, {}).get("retryable")][:1]  # one stands for its map
             if names:
                 names += self._concurrent(min(errors, key=lambda error: known.get(error.step, {}).get("seq", 0)))

@@ -97,7 +97,7 @@ class StepError(PermanentError):
         self.retryable = False
         """Whether the task's next attempt runs the step again if this error is not caught. Otherwise the task fails."""
         self._deferral: ReleaseError | None = None  # replaces that attempt after a rate limit
-        self._began = 0  # when its operation began, on the clock of _lineage
+        self._began = self._raised = 0  # the start and end of its operation, on the clock of _lineage
         self._concurrent: list[str] = []  # the operations that were in progress when it was raised
 
     def __str__(self) -> str:

@@ -17,7 +17,7 @@ from ._config import Settings
 from ._errors import QuorateError
 from ._history import Json, question_identity
 from ._memory_record import Record
-from ._memory_recovery import Rewind, bind_undos, is_same_call, steps_of, undone_name
+from ._memory_recovery import RELEASED, Rewind, bind_undos, is_same_call, steps_of, undone_name
 from ._operations import MAX_STEPS
 from ._store import FINAL_STATES
 from ._tls import Trust
@@ -243,7 +243,7 @@ class MemoryCluster(Cluster):
         return [task] if task.is_effect else [effect for child in self._children(task) for effect in self._effects(child)]
 
     def _report(self, child: Record) -> None:
-        while child.waiters and child.state in FINAL_STATES:
+        while child.waiters and child.state in FINAL_STATES and not child.undoing:  # a failed rollback waits for a person
             parent, name = child.waiters.pop()
             if parent.steps.get(name, {}).get("task_id") != child.id:
                 continue
@@ -253,6 +253,7 @@ class MemoryCluster(Cluster):
                 parent.change(name, state="failed", error=child.error, error_code=child.state)
 
     def finish(self, task: Record, state: str, result: Any = None, error: str = "") -> None:
+        task.was_interrupted = state in ("cancelled", "timed_out")
         if state != "completed" and self._has_undos(task):
             state = "rolling_back"
         task.state, task.result, task.error = state, result, error
@@ -270,7 +271,7 @@ class MemoryCluster(Cluster):
         for child in self._children(task):
             is_shared = any(parent is not task and parent.state not in FINAL_STATES for parent, _ in child.waiters)
             if not (child.detached or is_shared or child.state in (*FINAL_STATES, "rolling_back")):
-                self.finish(child, "cancelled", error="its parent no longer needs it")
+                self.finish(child, "cancelled", error=RELEASED)
 
     def _has_undos(self, task: Record) -> bool:
         if any(step["kind"] == "undo" and not step.get("undone") for step in task.steps.values()):
@@ -281,7 +282,7 @@ class MemoryCluster(Cluster):
         """Takes the next action of a rollback. Returns False if none is due."""
         for task in [task for task in self.tasks.values() if task.state == "rolling_back"]:
             awaited = [task.undoing] if task.undoing else [child for child in self._children(task) if not child.detached]
-            if any(other.state not in FINAL_STATES for other in awaited):
+            if any(other.state not in FINAL_STATES or other.undoing for other in awaited):
                 continue
             if task.undoing and task.undoing.state == "failed":
                 task.state = "failed"
@@ -340,6 +341,7 @@ class MemoryCluster(Cluster):
             task.round += 1
             task.code_since = task.seq
             task.replaced_undos = []
+        task.was_interrupted = False
         if first:
             task.checkpoint = {}
         task.state, task.error, task.failures, task.deadline = "ready", "", 0, math.inf

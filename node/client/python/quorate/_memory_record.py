@@ -40,6 +40,7 @@ class Record:
     code_since: int = 0
     uncaught: list[str] = field(default_factory=list)
     rewound: list[str] = field(default_factory=list)  # the children whose steps a retry has deleted
+    was_interrupted: bool = False  # by a cancellation or its deadline
     round: int = 1
     replaced_undos: list[Json] = field(default_factory=list)  # of earlier tries of a step's function
     undoing: "Record | None" = None  # the undo task or child that its rollback waits for

@@ -8,6 +8,8 @@ from typing import Any
 from ._history import BACKOFF, UNDO, Json
 from ._memory_record import Record
 
+RELEASED = "its parent no longer needs it"
+
 
 def _call_of(step: str) -> str:
     """Returns the name of a step, or of its map."""
@@ -49,7 +51,9 @@ class Rewind:
 
     def _sweep(self, function: str, start: float) -> None:
         steps = self._inner[function]
-        work = [step for step in steps if _is_work(step) and (step["state"] != "failed" or step["kind"] == "child")]
+        work = [step for step in steps if _is_work(step)]
+        if not self._task.uncaught:  # the handler's own error may stand for several failures
+            work = [step for step in work if step["state"] != "failed" or step["kind"] == "child"]
         progress = max((step["began"] for step in work), default=-1)
         failures = [step for step in steps if self._repeats(step, function, progress)]
         cut = min((step["changed"] for step in failures), default=math.inf)
@@ -67,6 +71,8 @@ class Rewind:
             return False
         if _call_of(step["name"]) in map(_call_of, self._task.uncaught) or (function and repr(step["name"]) in self._task.error):
             return True
+        if self._task.was_interrupted:  # the handler may have been handling its last failure
+            return step.get("error") == RELEASED
         return bool(function or self._is_requested) and step["changed"] > progress
 
     def apply(self) -> None:

@@ -30,6 +30,7 @@ from ._errors import (
 from ._frames import Branch, Frame, enclosing, promise, racing
 from ._history import UNDO, DiffersError, Json, question_identity
 from ._identity import Identity
+from ._lineage import clock
 from ._operations import MAX_STEPS, Operations
 from ._options import CallOptions, Duration, MapOptions, StepOptions, check_options, seconds
 from ._records import File
@@ -498,6 +499,7 @@ class Steps:
         error._deferral = self._tries.rate_limits.get(name)
         if (frame := enclosing.get()) and frame.point:
             error._began = frame.point.began
+            error._raised = next(clock)
             error._concurrent = self._store.in_progress()
         return error
 

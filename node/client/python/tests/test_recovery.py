@@ -171,6 +171,27 @@ class Scenarios:
         self.flow.retry(force=True)
         self.assertEqual((self.outcome(), self.events[-2:]), ("ship", ["refund", "ship"]))
 
+    def test_a_failed_refund_may_have_happened(self) -> None:
+        def handler(t: Context) -> str:
+            try:
+                return t.step("ship", self.flaky, "ship")
+            except quorate.StepError:
+                with suppress(quorate.StepError):
+                    t.step("refund", self.flaky, "refund")
+                raise
+
+        self.assertEqual(self.run_flow(handler), "failed")
+
+    def test_a_retry_keeps_the_fallback(self) -> None:
+        def handler(t: Context) -> str:
+            with suppress(quorate.StepError):
+                return t.step("card", self.flaky, "card")
+            return t.step("wire", self.flaky, "wire")
+
+        self.assertEqual(self.run_flow(handler, retries=0), "failed")
+        self.flow.retry()
+        self.assertEqual(self.outcome(), "wire")
+
     def test_a_retry_covers_a_failed_child(self) -> None:
         child = self.task("child", lambda t: t.step("a", self.note, "a") + t.step("b", self.flaky, "b", 1, retries=0))
         self.assertEqual(self.run_flow(lambda t: t.call("c", child)), "failed")
