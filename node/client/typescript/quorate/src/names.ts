@@ -21,8 +21,6 @@ interface Family {
   givenAway: Map<string, string>;
   /** A call has matched out of position, so identities evidently tell the calls apart. */
   reordered: boolean;
-  /** An earlier run has marked a member as mismatched, so an equal identity proves no swap. */
-  varies?: boolean;
   /** No lower number is unclaimed. */
   unclaimed: number;
   /** No lower number is both unclaimed and unsaved. */
@@ -92,8 +90,9 @@ export class Names {
     const { cluster, lease, protocol3 } = this.journal.attempt;
     // A marked step has served a call with other content, whose exact match would be a later repeat of that call.
     if (history.record(lowest)?.mismatched) {
-      if (isFunction(kind) && !cluster.strict) return this.take(lowest);
-      if (kind !== "value" && kind !== "map" && protocol3) return this.takeByPosition(family, lowest, kind, identity);
+      const isLenient = isFunction(kind) && !cluster.strict;
+      const isPinned = protocol3 && kind !== "value" && kind !== "map";
+      if (isLenient || isPinned) return this.takeByPosition(family, lowest, kind, identity);
     }
     const exact = this.match(family.saved, identity);
     if (exact) {
@@ -168,7 +167,6 @@ export class Names {
       if (!history.has(name)) continue;
       const step = history.steps.get(name);
       append(family.saved, history.fingerprint(name, depth), name);
-      family.varies ||= (step ? [step] : history.inside(name)).some((saved) => saved.mismatched);
       if (!step) append(family.saved, mapIdentity(history.items(name, depth).values()), name);
       if (step?.question) append(family.saved, questionIdentity(step.question), name);
     }
@@ -183,8 +181,7 @@ export class Names {
     const saved = history.fingerprint(name, this.depth) || (step?.question ? questionIdentity(step.question) : "");
     if (saved === identity) return this.take(name);
     const swapped = family.givenAway.get(identity);
-    const mayVary = family.varies && isFunction(kind) && !journal.attempt.cluster.strict;
-    if (swapped && !mayVary) throw journal.mismatch(differs(swapped, "for this call, but an earlier call with another identity has received its outcome"));
+    if (swapped) throw journal.mismatch(differs(swapped, "for this call, but an earlier call with another identity has received its outcome"));
     if (!step || step.unreached) return this.take(name); // the cluster checks an unreached child when it is requested again
     family.givenAway.set(saved, name);
     if (isFunction(kind) && saved.startsWith(tag)) this.tolerate(name, step, kind);

@@ -14,11 +14,17 @@ function replay(saved, marked) {
   const warnings = [];
   for (const [name, fingerprint] of Object.entries(saved)) history.add({ name, fingerprint, kind: "value", mismatched: name === marked });
   const attempt = { lease: {}, cluster: { warn: (text) => warnings.push(text) } };
-  return { names: new Names({ history, attempt }, "", 0), warnings };
+  return { names: new Names({ history, attempt, mismatch: (message) => new Error(message) }, "", 0), warnings };
 }
 
 test("a marked step matches by position", () => {
   assert.equal(replay({ s: "ts:a", "s~2": "ts:b" }, "s").names.claim("s", "value", "ts:b"), "s");
+});
+
+test("a mark does not excuse a swap", () => {
+  const { names } = replay({ s: "ts:a" }, "s");
+  names.claim("s", "value", "ts:b");
+  assert.throws(() => names.claim("s", "value", "ts:a"), /step_differs/);
 });
 
 test("a varying map item keeps its step", () => {
