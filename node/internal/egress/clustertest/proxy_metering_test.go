@@ -117,7 +117,7 @@ func TestEncodedResponses(t *testing.T) {
 		if status, body := m.post("/v1/chat/completions", `{"model":"m","max_tokens":10}`, "X-Coding", "compress"); status != 502 || !strings.Contains(body, "upstream_unreadable") {
 			t.Errorf("an unknown coding: %d %.200s", status, body)
 		}
-		m.awaitCosts(9, 8*0.0045+8*3e-6+10*15e-6)
+		m.awaitCosts(9, 8*0.0045+8*3e-6+15e-6) // the unreadable call took no time
 	})
 }
 
@@ -197,6 +197,7 @@ func TestBackgroundResponses(t *testing.T) {
 func TestCallsWithoutResponse(t *testing.T) {
 	runMetered(t, 1, func(_ http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
+		<-time.After(10 * time.Second) // the model works
 		panic(http.ErrAbortHandler)
 	}, func(t *testing.T, m metered) {
 		const request = `{"model":"m","max_tokens":10}`

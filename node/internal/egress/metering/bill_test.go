@@ -112,7 +112,6 @@ var markedBills = map[string]billCase{
 	"an oversized frame":         {call: bedrock + "converse-stream", response: frame("", strings.Repeat(" ", maxFrameBytes)) + frame("", `{`+converseUsage+`}}`), bill: 1},
 	"a short frame":              {call: bedrock + "converse-stream", response: strings.Repeat("\x00", 40), bill: 1},
 	"a cut Ollama stream":        {call: "POST /api/generate", response: strings.Repeat(`{"response":"a","done":false}`+"\n", 50), bill: 500},
-	"an error after the start":   {call: postResponses, response: sse(`{"response":{"id":"r"}}`, `{"error":{}}`), bill: 1},
 	"an unknown endpoint":        {call: "POST /v2/ask", request: `{"q":"a"}`, response: `{"answer":"b"}`, bill: 1},
 }
 

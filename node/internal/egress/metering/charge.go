@@ -21,7 +21,7 @@ func (m *Meter) Charge(sent bool) Charge {
 	switch {
 	case !reported && !m.billable:
 		return Charge{} // "model" may mean something else in this API
-	case !reported && (!sent || rejected(m.status) || r.onlyError()):
+	case !reported && (!sent || m.status >= 300), m.refused(r):
 		return c
 	case !reported && m.endpoint == batch:
 		return m.quote.Charge
@@ -90,17 +90,6 @@ func (p *Price) covers(u *usage, tier string) bool {
 	return !noTier && !noAudio && !noImage && (u.searches == 0 || p.hasSearch)
 }
 
-// onlyError reports whether a stream failed before the model began.
-func (r *response) onlyError() bool {
-	return r.failed && r.streamed() && r.chunks == 1 && r.textParts == 0
-}
-
-// rejected reports whether a status says that the origin did no billable work. A gateway's error does not: the
-// model behind it may have finished.
-func rejected(status int) bool {
-	return status >= 300 && status != 502 && status != 504 && (status < 520 || status > 524)
-}
-
 // price returns the price of the reported model, unless a better source or entry prices the requested one, such as a
 // rule for the name of a deployment.
 func (m *Meter) price(reported string) *Price {
@@ -135,7 +124,7 @@ func (m *Meter) estimate(r *response, u *usage) {
 	case whole && out == 0:
 		out = min(r.size/bytesPerToken, cmp.Or(p.limit, 4*unseenOut)) // it may be an image
 	case !whole && (out == 0 || !r.streamed()): // the origin may have generated all of it
-		out = max(out, m.output(p, unseenOut))
+		out = max(out, m.output(p, m.unseenOutput()))
 	}
 	u.out = max(u.out, min(max(out, 1), m.output(p, limit)))
 }

@@ -93,7 +93,6 @@ func TestEstimates(t *testing.T) {
 		"usage of zero":          {postChat, 200, `{"choices":[{"message":{"content":"1234"}}],"usage":{"prompt_tokens":0,"completion_tokens":0}}`, true, 1000, 1},
 		"implausible usage":      {postChat, 200, `{"usage":{"prompt_tokens":-5,"completion_tokens":1e300}}`, true, 1000, 14},
 		"a timeout":              {postChat, 0, "", false, 1000, unseenOut},
-		"a gateway timeout":      {postChat, 504, `{"error":"late"}`, true, 1000, unseenOut},
 		"a cut body":             {postChat, 200, `{"choices":[{"message":{"content":"12`, false, 1000, unseenOut},
 		"not JSON":               {postChat, 200, "<html>", true, 1000, unseenOut},
 		"embeddings":             {"POST /v1beta/models/m:embedContent", 200, `{"embedding":{"values":[1]}}`, true, 1000, 0},
@@ -151,7 +150,7 @@ func TestUnknownToolFeesAreMarked(t *testing.T) {
 }
 
 func TestFailedCallsAreFree(t *testing.T) {
-	for _, status := range []int{307, 400, 401, 429, 500, 503, 529} {
+	for _, status := range []int{307, 400, 401, 429, 500, 502, 503, 504, 520, 529} {
 		if c := charged(t, postChat, `{"model":"m"}`, status, `{"error":{"message":"no"}}`, true); c != (Charge{Model: "m"}) {
 			t.Errorf("%d: %+v", status, c)
 		}

@@ -41,8 +41,8 @@
 //     grounding, or a web search without a "search" price: The reported usage without that fee, marked as an estimate.
 //   - No usage, an unreadable response, a timeout, a cut connection, text after the last usage, or a caller that
 //     leaves: An estimate. If the caller leaves after the finish reason, the proxy first waits up to 2 s for the usage.
-//   - Status 502, 504 or 520 to 524 from the origin, which may hide a finished call: An estimate.
-//   - Any other error status, a redirect, a stream that holds only an error, or no connection to the origin: Nothing.
+//   - An error status, a redirect, an error event before any output, or a connection that is refused, or cut within 5 s
+//     and before a response: Nothing.
 //   - Listing models, counting tokens, or retrieving a stored response or batch: Nothing.
 //   - A background response or interaction: An estimate, at least the last settled usage of that credential and model,
 //     until its usage settles it.
@@ -50,7 +50,8 @@
 //     proxy turns Anthropic's results_url into a path, so that the SDKs download the results through it.
 //
 // An estimate uses the reported counts, and otherwise one token per four bytes of the request and of the generated
-// text. If the output did not arrive, it assumes the output limit, but at most 4,096 tokens.
+// text. If the output did not arrive, it assumes the output limit, but at most 4,096 tokens, and at most 500 for each
+// second of the call.
 //
 // A gateway states a call's cost as follows:
 //   - LiteLLM: The header x-litellm-response-cost, unless it is 0.

@@ -31,6 +31,7 @@ func (r *response) feedFrames(b []byte) {
 		}
 		head, payload := r.frame[:preludeBytes+headers], r.frame[preludeBytes+headers:size-checksumBytes]
 		r.failed = r.failed || bytes.Contains(head, []byte(":exception-type"))
+		r.requestFault = r.requestFault || r.failed && requestFault.Match(head)
 		var chunk struct{ Bytes []byte } // the model's own format, in base64
 		if bytes.Contains(head, []byte("chunk")) && json.Unmarshal(payload, &chunk) == nil {
 			payload = chunk.Bytes

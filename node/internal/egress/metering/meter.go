@@ -7,9 +7,10 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 )
 
-// unseenOut is the output in tokens per choice that is charged if the response did not arrive.
+// unseenOut is the most output in tokens per choice that is charged if the response did not arrive.
 const unseenOut = 1 << 12
 
 // Meter determines the quote and the charge of one call. It is not safe for concurrent use.
@@ -25,6 +26,9 @@ type Meter struct {
 
 	status   int
 	response *response // nil unless the body is read
+
+	disconnected bool
+	took         time.Duration // 0 until the call has ended
 }
 
 // New returns the meter for a call at a time in Unix milliseconds. path holds the decoded segments.

@@ -39,6 +39,8 @@ type response struct {
 	usageAt   int    // the chunk with the last usage object, or 0
 	failed    bool   // a chunk is an error
 
+	requestFault bool // the error blames the request
+
 	reported bool // a usage object that may be the last one has ended
 	certain  bool // it is the last one, or a finish reason has arrived
 	ended    bool // the body has ended without an error
@@ -127,7 +129,7 @@ func (r *response) open(s *scanner, object bool) {
 		r.usage.depth = s.depth + 1
 	case s.key.is("groundingChunks"): // Google's search or maps
 		r.usage.unknown = true
-	case s.depth == r.outer+1 && s.key.is("error"):
+	case s.key.is("error") && r.atResult():
 		r.failed = true
 	}
 }
@@ -157,6 +159,7 @@ func (r *response) value(s *scanner) {
 		r.usage.value(s)
 		return
 	}
+	r.readFailure(s)
 	if !t.quoted || t.size() == 0 {
 		if s.depth == 1 {
 			r.literal(s)

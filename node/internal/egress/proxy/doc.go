@@ -43,6 +43,8 @@
 //   - A 429 or 5xx response with a delay is a shared limit. Without a delay, it affects only its own request, and
 //     defers that request's task if the task then fails.
 //   - A 429 for an unpaid account or an oversized request, such as insufficient_quota, is an ordinary error.
+//   - A model call's provider is unavailable after a 5xx status other than 501, or if the connection fails or an error
+//     event arrives before any output. The caller gets the error, and a retryable failure of its task is deferred.
 //
 // A shared limit starts a hold. Calls that name no model share one hold. The probe is the first call after a delay of
 // up to a minute, or one call every 30 s during a longer delay. A probe is an ordinary call. The hold ends when the

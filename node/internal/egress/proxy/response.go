@@ -99,6 +99,10 @@ func (d *download) Read(p []byte) (int, error) {
 		return 0, errResponseTooLarge
 	}
 	c.meter.Feed(p[:n], err == io.EOF || c.got == d.length)
+	if err != nil && err != io.EOF {
+		c.connectionFailed(c.outgoing.Context())
+	}
+	c.reportOutage()
 	c.noteProgress()
 	c.awaitsUsage.Store(err == nil && c.meter.Answered())
 	return n, err

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"net/http"
 	"net/url"
@@ -53,6 +54,8 @@ type call struct {
 
 	journaled   metering.Charge // see noteProgress
 	awaitsUsage atomic.Bool     // see late_usage.go
+
+	outageReported bool
 }
 
 type callKey struct{}
@@ -67,7 +70,7 @@ func (n *Proxy) Serve(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	defer n.ended(c, r)
+	defer n.ended(c, r, n.Cfg.Now())
 	n.settleRequested(c)
 	ctx, cancel := c.originContext(context.WithValue(r.Context(), callKey{}, c))
 	defer cancel(nil)
@@ -161,6 +164,7 @@ func (n *Proxy) modifyResponse(r *http.Response) error {
 		return err
 	}
 	n.backOffIfBusy(c, r)
+	c.reportOutage()
 	cleanResponse(r.Header, c.secret)
 	c.status = r.StatusCode
 	c.timer.Reset(n.cfg.ChunkTimeout)
@@ -178,6 +182,7 @@ func failed(_ http.ResponseWriter, r *http.Request, err error) {
 		c.err = apiErr
 	case errors.Is(context.Cause(r.Context()), errOriginTimeout):
 		c.err = problem.UpstreamTimeout.Errorf("%s sent no data for %s", c.origin.Host, c.n.cfg.ResponseTimeout.String())
+		c.connectionFailed(r.Context())
 	case r.Context().Err() != nil:
 		if !errors.As(context.Cause(r.Context()), &apiErr) { // an API error as the cause means that the caller's token expired or was revoked
 			apiErr = problem.UpstreamFailed(c.origin.Host, errors.New("the caller disconnected"))
@@ -187,6 +192,9 @@ func failed(_ http.ResponseWriter, r *http.Request, err error) {
 		c.err = problem.UpstreamAddressRefused.Errorf("%s: %v", c.origin.Host, nonPublic)
 	default:
 		c.err = problem.UpstreamFailed(c.origin.Host, redactError(err, c.secret))
+		if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); !untrusted && c.outgoing == nil {
+			c.connectionFailed(r.Context())
+		}
 	}
 	c.status = c.err.(*api.Error).Status
 }
@@ -200,7 +208,8 @@ func redactError(err error, secret string) error {
 }
 
 // ended determines the charge of a call, whether or not it succeeded.
-func (n *Proxy) ended(c *call, r *http.Request) {
+func (n *Proxy) ended(c *call, r *http.Request, admitted time.Time) {
+	c.meter.End(n.Cfg.Now().Sub(admitted))
 	c.held.close()
 	charge, path := c.meter.Charge(c.outgoing != nil || c.wrote.Load()), c.pendingPath(ledger.Format4)
 	if id, pending := c.meter.Stored(); id != "" && !pending {

@@ -20,10 +20,12 @@ const (
 	recheckMillis = 3600_000
 )
 
-// throttleNotice notifies nodes that a call was rate limited until a known time.
+// throttleNotice notifies nodes that a call was rate limited until a known time, or has met an unavailable provider.
 type throttleNotice struct {
 	Caller heldTasksRequest `json:"caller"`
 	Limit  lease.Throttle   `json:"limit"`
+
+	Unavailable string `json:"unavailable,omitempty"` // the provider's host; since format 5
 }
 
 // callerTasks returns a query for the tasks that a call may have been made for. If several agents share the
@@ -55,14 +57,14 @@ func (n *Proxy) refused(c *call, err error) {
 // throttle marks the caller's tasks as throttled on every node. If such a task then fails, it is deferred
 // until untilMillis.
 func (n *Proxy) throttle(c *call, untilMillis int64, reason string) {
-	notice := throttleNotice{c.tasks, lease.Throttle{UntilMillis: untilMillis, Fleet: c.tasks.Fleet, Reason: reason}}
+	notice := throttleNotice{Caller: c.tasks, Limit: lease.Throttle{UntilMillis: untilMillis, Fleet: c.tasks.Fleet, Reason: reason}}
 	n.NotifyPeers(route.NotifyThrottled, notice)
 	n.markThrottled(0, notice)
 }
 
 func (n *Proxy) markThrottled(_ uint64, notice throttleNotice) {
 	q := notice.Caller
-	n.agents.NoteRejection(agents.Rejection{Caller: fmt.Sprint(q), Agents: n.agentsOf(q), TaskID: q.Task, Throttle: notice.Limit})
+	n.agents.NoteRejection(agents.Rejection{Caller: fmt.Sprint(q), Agents: n.agentsOf(q), TaskID: q.Task, Throttle: notice.Limit, Unavailable: notice.Unavailable})
 }
 
 // agentsOf returns a filter for the agents that a request selects. The filter takes no lock.

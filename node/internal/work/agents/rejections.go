@@ -11,12 +11,15 @@ import (
 // rejectionMillis is how long a node remembers a rejected call for the leases that it does not track.
 const rejectionMillis = 10 * 60_000
 
-// Rejection describes a proxied call that a budget or rate limit rejected.
+// Rejection describes a proxied call that a budget or rate limit rejected, or whose provider was unavailable.
 type Rejection struct {
 	Caller   string            // identifies Agents, so that a newer rejection replaces an older one
 	Agents   func(string) bool // selects the agents that may have made the call
 	TaskID   string            // empty: any task of those agents
 	Throttle lease.Throttle
+
+	// Unavailable is the host of an unavailable provider. Throttle then says how long the call explains a failure.
+	Unavailable string
 
 	millis int64
 }
@@ -30,21 +33,42 @@ type attemptKey struct {
 type rejections struct {
 	mu       sync.Mutex
 	byTask   map[string]map[string]*Rejection // by TaskID, then by Caller
+	older    map[string]map[string]*Rejection // byTask when it was last full
 	attempts map[attemptKey]*lease.Throttle
 }
 
 // NoteRejection marks the attempts that may have made a rejected call. If one of them then fails, it is deferred.
 func (n *Agents) NoteRejection(x Rejection) {
+	x.millis = n.LedgerMillis()
+	if x.Unavailable != "" {
+		n.outages.calls.add(&x)
+		return
+	}
 	for _, held := range n.Holds.HeldBy(x.Agents, maxThrottled) {
 		if x.TaskID == "" || x.TaskID == held.ID.String() {
 			n.Holds.SetThrottle(held.ID, &x.Throttle)
 		}
 	}
-	r := &n.rejections
+	n.rejections.add(&x)
+}
+
+func (r *rejections) add(x *Rejection) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	x.millis = n.LedgerMillis()
-	r.byTask = put(r.byTask, x.TaskID, put(r.byTask[x.TaskID], x.Caller, &x))
+	callers := put(r.callersOf(x.TaskID), x.Caller, x)
+	if len(r.byTask) >= maxRoutingEntries { // put would also forget the attempts that are about to fail
+		r.older = r.byTask
+		r.byTask = nil
+	}
+	r.byTask = put(r.byTask, x.TaskID, callers)
+}
+
+// callersOf returns the rejections with the given TaskID. Call with the lock held.
+func (r *rejections) callersOf(task string) map[string]*Rejection {
+	if callers, ok := r.byTask[task]; ok {
+		return callers
+	}
+	return r.older[task]
 }
 
 // maxThrottled limits the held tasks that a node examines for one rejected call.
@@ -54,7 +78,7 @@ const maxThrottled = 1024
 func (r *rejections) of(agent, task string, now int64) (list []*Rejection) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, callers := range []map[string]*Rejection{r.byTask[task], r.byTask[""]} {
+	for _, callers := range []map[string]*Rejection{r.callersOf(task), r.callersOf("")} {
 		for caller, x := range callers {
 			if now > min(x.millis+rejectionMillis, x.Throttle.UntilMillis+lease.ThrottleSlackMillis) {
 				delete(callers, caller)

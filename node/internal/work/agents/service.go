@@ -48,6 +48,7 @@ type Agents struct {
 	samples    sampler
 	router     router
 	rejections rejections
+	outages    outages
 
 	lender  lender
 	granter granter

@@ -138,6 +138,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 	}
 	if slices.ContainsFunc(list, func(s api.Settlement) bool { return s.Verdict != api.VerdictComplete }) { // the call would grow the stack
 		n.deferThrottled(ctx, agentID, list)
+		n.outages.deferFailures(ctx, n.tasks, agentID, list, n.LedgerMillis())
 	}
 	n.tracker.Seen(agentID)
 	slot := n.noteSettling(agentID, len(list))

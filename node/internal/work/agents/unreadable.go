@@ -6,6 +6,9 @@ package agents
 // A registered agent may never ask for work, so the task is withheld only for unreadableMillis at a time. If it then
 // fails again at an agent that has tried, it keeps waiting only for agents that demonstrably work. The reports are in
 // the leader's memory: after a failover or a suspension, each agent may try once more.
+//
+// If no agent is left, a task without steps fails, because its input is invalid. A task with steps was readable once, so
+// since format 5 it waits for other code: it is released for unreadableMillis, after which one agent tries again.
 
 import (
 	"context"
@@ -31,7 +34,7 @@ type unreadableReport struct {
 	NotDone bool          `json:"not_done,omitempty"`
 }
 
-// releaseUnreadable turns an unreadable failure into a release if another agent should try.
+// releaseUnreadable turns an unreadable failure into a release if another agent should try, now or later.
 func (n *Agents) releaseUnreadable(ctx context.Context, agent string, s *api.Settlement) error {
 	if s.Verdict != api.VerdictFail || n.FormatOf(spec.ControlShard) < ledger.Format4 {
 		return nil
@@ -41,13 +44,35 @@ func (n *Agents) releaseUnreadable(ctx context.Context, agent string, s *api.Set
 		return err
 	}
 	release, err := route.OnLeader(ctx, n.Router, id.Shard(), route.MethodUnreadable, unreadableReport{id, agent, s.Epoch, s.NotDone}, n.unreadableHere)
-	if release {
-		s.Verdict, s.NoRetry, s.Result = api.VerdictRelease, false, nil
+	if err != nil {
+		return err
 	}
-	return err
+	if !release {
+		t, err := n.tasks.Task(ctx, s.TaskID, 0)
+		if err != nil || !waitsForCode(&t, s.NotDone, n.FormatOf(spec.ControlShard)) {
+			return err
+		}
+		s.RetryAfterSeconds = unreadableMillis / 1000
+		s.Error += " (waiting for a worker that can read it; start one, or run quorate task retry " + s.TaskID + " --from-step NAME)"
+	}
+	s.Verdict = api.VerdictRelease
+	s.NoRetry = false
+	s.Result = nil
+	return nil
 }
 
-// unreadableHere runs on the shard's leader. It reports whether the task is to be released.
+// reassignable reports whether another agent may run a task after its holder's failure.
+func reassignable(t *api.Task, notDone bool) bool {
+	once := t.Guarantee == ledger.BestEffort.String() || api.ExactlyOnce(t.Guarantee) && len(t.Verify) == 0
+	return !t.SelfLeased && (!once || notDone)
+}
+
+// waitsForCode reports whether a task that no agent can read waits instead of failing.
+func waitsForCode(t *api.Task, notDone bool, format uint8) bool {
+	return format >= ledger.Format5 && t.StepCount > 0 && reassignable(t, notDone)
+}
+
+// unreadableHere runs on the shard's leader. It reports whether another agent should try now.
 func (n *Agents) unreadableHere(ctx context.Context, q unreadableReport) (bool, error) {
 	t, err := n.tasks.TaskHere(ctx, q.ID)
 	if err == nil {
@@ -61,11 +86,11 @@ func (n *Agents) unreadableHere(ctx context.Context, q unreadableReport) (bool, 
 		return false, problem.ErrNotLeader
 	}
 	old, class, held := d.UnreadableOf(q.ID, q.Agent, q.Epoch)
+	withheld := old.UntilMillis != 0
 	if old.Epoch == q.Epoch || !held { // a repeated report gets the same decision
-		return old.Epoch == q.Epoch, nil
+		return old.Epoch == q.Epoch && withheld, nil
 	}
-	once := t.Guarantee == ledger.BestEffort.String() || api.ExactlyOnce(t.Guarantee) && len(t.Verify) == 0
-	if t.SelfLeased || once && !q.NotDone {
+	if !reassignable(&t, q.NotDone) {
 		return false, nil
 	}
 	next := lease.Unreadable{Epoch: q.Epoch, UntilMillis: n.NowMillis() + unreadableMillis}
@@ -79,8 +104,12 @@ func (n *Agents) unreadableHere(ctx context.Context, q unreadableReport) (bool, 
 			untried = append(untried, a.ID)
 		}
 	}
-	overdue := slices.Contains(old.Agents, q.Agent) && n.NowMillis() >= old.UntilMillis
+	overdue := withheld && slices.Contains(old.Agents, q.Agent) && n.NowMillis() >= old.UntilMillis
 	if len(untried) == 0 || overdue && !n.anyWorks(ctx, untried) {
+		if waitsForCode(&t, q.NotDone, n.FormatOf(spec.ControlShard)) {
+			next.UntilMillis = 0 // an agent that registers during the delay gets a whole period to ask for the task
+			d.SetUnreadable(q.ID, next)
+		}
 		return false, nil
 	}
 	d.SetUnreadable(q.ID, next)

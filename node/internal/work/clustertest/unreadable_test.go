@@ -83,3 +83,57 @@ func TestRepeatedUnreadableReportDoesNotFailTheTask(t *testing.T) {
 		}
 	})
 }
+
+// mismatchedRun returns a task with a step that none of four workers can read, and counts their later leases.
+func mismatchedRun(c *nodetest.Cluster) (string, *atomic.Int64) {
+	h := start(c)
+	h.save(api.StepRequest{Name: "draft", Value: []byte("1")})
+	leases := startOldWorkers(c, 3)
+	h.settle(unreadable)
+	c.Advance(5 * time.Second)
+	expect(c.T(), "the leases of the other workers", leases.Swap(0), 3)
+	return h.TaskID, leases
+}
+
+func TestUnreadableRunWaitsForNewCode(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Shards: 4}, func(t *testing.T, c *nodetest.Cluster) {
+		id, leases := mismatchedRun(c)
+		c.Advance(2 * time.Minute)
+		expect(t, "the leases in two minutes", leases.Load(), 4)
+		why := must(c.Admin.Why(t.Context(), id))(t).Summary
+		if !strings.Contains(why, "invalid_value (waiting for a worker that can read it") {
+			t.Errorf("got %q, want the error and the remedy", why)
+		}
+		c.MoveLeaders(c.ShardOf(id))
+		c.Register("new", "run:job")
+		got := must(c.Nodes[1].Lease(t.Context(), api.LeaseRequest{AgentID: "new", WaitSeconds: 30}))(t).Tasks
+		if len(got) != 1 {
+			t.Fatalf("the new worker got no task in 30 s: %+v", c.Task(id))
+		}
+		c.Nodes[1].MustSettle("new", got[0], api.VerdictComplete)
+		expect(t, "attempts", c.AwaitState(id, "completed").Attempts, 1)
+	})
+}
+
+func TestRepeatedReportKeepsAnUnreadableRunWaiting(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Shards: 4}, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		h.save(api.StepRequest{Name: "draft", Value: []byte("1")})
+		h.settle(unreadable)
+		c.Settle("a", h.Lease, unreadable)
+		expect(t, "the state", c.Task(h.TaskID).State, "submitted")
+	})
+}
+
+func TestRetryFromAStepWakesAnUnreadableRun(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Shards: 4}, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		h.save(value("draft", "1"))
+		h.settle(unreadable)
+		began := time.Now()
+		must(h.cl.RetryFrom(t.Context(), h.TaskID, "draft"))(t)
+		c.Lease("a")
+		expect(t, "a prompt lease", time.Since(began) < 3*time.Second, true)
+		expect(t, "steps", c.Task(h.TaskID).StepCount, 0)
+	})
+}

@@ -1,8 +1,7 @@
 package steps
 
-// A handler builds a question's text again in every replay, so parts of it may vary although the question is the same.
-// Only parts that say when or how it was asked may vary: the clock, the signature of a link, and a tracing value. Any
-// other difference may be an amount, an order or a commit, and the saved answer must not apply to it.
+// A handler builds a question's text again in every replay. Only the current time and the credentials of a link may vary.
+// Any other difference may be an amount, an order or a commit, and the saved answer must not apply to it.
 
 import (
 	"regexp"
@@ -12,99 +11,67 @@ import (
 	"time"
 )
 
-const (
-	// signingParameters are the query parameters that authenticate a link, as opposed to naming its subject.
-	signingParameters = `x-(?:amz|goog)-[\w-]+|(?:(?:access|auth|csrf|approval|oauth)[_-]?)?(?:token|signature|nonce)|` +
-		`sig|sign|h?mac|jwt|otp|auth|exp|expiry|expires(?:_at)?|awsaccesskeyid|key-pair-id`
-	// timeParameters hold the validity of a link. Their names are ambiguous, so they may vary only beside a signature.
-	timeParameters = `se|st|ske|skt|t|ts|timestamp|iat`
-	// parameterValue ends before the punctuation of the surrounding sentence.
-	parameterValue = `[\w%+/=~.:-]*[\w%+/=~-]`
-)
+const signatureParameters = `sig|hmac|(?:x-amz-|x-goog-)?signature`
 
 var (
-	link             = regexp.MustCompile(`\bhttps?://\S+`)
-	signingParameter = regexp.MustCompile(`(?i)([?&#;](?:` + signingParameters + `)=)` + parameterValue)
-	timeParameter    = regexp.MustCompile(`([?&;](?:` + timeParameters + `)=)\d` + parameterValue)
-	tracingValue     = regexp.MustCompile(`(?i)([(\[](?:nonce|attempt|worker|(?:trace|request|correlation)[ _-]?id|trace)[:=# ]+)[\w.-]+`)
-	// timestamp matches a date, a time of day, both, or a Unix time in seconds or a smaller unit.
-	timestamp = regexp.MustCompile(`\b(?:(?:\d{4}-\d\d-\d\d[T ])?\d\d?:\d\d(?::\d\d)?|\d{4}-\d\d-\d\d|1\d{9}(?:\d{3}){0,3}\b)(?:\.\d+)?`)
+	signedLink = regexp.MustCompile(`(?i)\bhttps?://\S+[?&;](?:` + signatureParameters + `)=[\w%+/=~.-]{8}\S*`)
+	// signingParameter matches a link's signature, signer or validity, up to the punctuation of the surrounding sentence.
+	signingParameter = regexp.MustCompile(`(?i)([?&;](?:` + signatureParameters + `|policy|exp|expires|se|st|ske|skt|awsaccesskeyid|key-pair-id|` +
+		`x-(?:amz|goog)-(?:date|expires|credential|security-token))=)[\w%+/=~.:-]*[\w%+/=~-]`)
+	// accessToken matches a long opaque value where a link carries its credential. Elsewhere, such a value is an ID.
+	accessToken = regexp.MustCompile(`(\bhttps?://\S+?(?:[?&](?:\w+_)?token=|[?&]code=|/(?:approve|reject|confirm)/))([\w-]{16,})`)
+	// timestamp matches a time of day with seconds and an optional date, or a Unix time in seconds or a smaller unit.
+	timestamp = regexp.MustCompile(`\b(?:(?:\d{4}-\d\d-\d\d[T ])?\d\d?:\d\d:\d\d|1\d{9}(?:\d{3}){0,3}\b)(?:\.\d+)?`)
 )
 
-// sameQuestion reports whether the text old, of the time asked, and the text current, of the time now, are one question.
-func sameQuestion(old, current string, asked, now time.Time) bool {
+// sameQuestion reports whether the text old, of the time asked, and the text current are one question. If other code has
+// asked old, the wording may differ too; see sameWording.
+func sameQuestion(old, current string, asked time.Time, otherCode bool) bool {
 	old = withoutSignatures(old)
 	current = withoutSignatures(current)
-	sameTime := func(a, b string) bool { return a == b || showsTime(a, asked) || followsClock(a, b, asked, now) }
-	return slices.Equal(timestamp.Split(old, -1), timestamp.Split(current, -1)) &&
-		slices.EqualFunc(timestamp.FindAllString(old, -1), timestamp.FindAllString(current, -1), sameTime)
+	sameTime := func(a, b string) bool { return a == b || showsTime(a, asked) }
+	if !slices.EqualFunc(timestamp.FindAllString(old, -1), timestamp.FindAllString(current, -1), sameTime) {
+		return false
+	}
+	const anyTime = "00:00:00"
+	old = timestamp.ReplaceAllString(old, anyTime)
+	current = timestamp.ReplaceAllString(current, anyTime)
+	return old == current || otherCode && sameWording(old, current)
 }
 
-// withoutSignatures removes the values that sign a link or trace a request.
+// withoutSignatures removes the values that sign a link.
 func withoutSignatures(text string) string {
-	text = link.ReplaceAllStringFunc(text, func(url string) string {
-		if !signingParameter.MatchString(url) {
+	return signedLink.ReplaceAllStringFunc(text, func(url string) string { return signingParameter.ReplaceAllString(url, "$1") })
+}
+
+// withoutAccessTokens removes the access tokens of links. Unlike a signature, a token may also identify its subject.
+func withoutAccessTokens(text string) string {
+	return accessToken.ReplaceAllStringFunc(text, func(url string) string {
+		m := accessToken.FindStringSubmatch(url)
+		if readableID.MatchString(m[2]) {
 			return url
 		}
-		return timeParameter.ReplaceAllString(url, "$1")
+		return m[1]
 	})
-	return tracingValue.ReplaceAllString(signingParameter.ReplaceAllString(text, "$1"), "$1")
 }
 
-const (
-	clockTolerance = 5 * time.Second
-	zoneStep       = 30 * time.Minute
-	maxZone        = 14 * time.Hour
-	day            = 24 * time.Hour
-)
+// readableID matches values that are not random: a hexadecimal address, or words followed by numbers.
+var readableID = regexp.MustCompile(`^(?:0x[[:xdigit:]]+|(?:[a-z_-]*|[A-Z_-]*)[\d_-]*)$`)
 
-// parseTimestamp returns the time that a timestamp shows, and its precision, or 0. A time of day gets the date of near.
-func parseTimestamp(stamp string, near time.Time) (time.Time, time.Duration) {
-	if !strings.ContainsAny(stamp, ":-") {
-		seconds, _ := strconv.ParseInt(stamp[:10], 10, 64) // the pattern has matched ten digits
-		return time.Unix(seconds, 0), time.Second
+// showsTime reports whether a timestamp is within a few seconds of t, in any time zone.
+func showsTime(stamp string, t time.Time) bool {
+	const tolerance, zoneStep, maxZone = 5 * time.Second, 30 * time.Minute, 14 * time.Hour
+	if !strings.Contains(stamp, ":") {
+		seconds, _ := strconv.ParseInt(stamp[:10], 10, 64)
+		return time.Unix(seconds, 0).Sub(t).Abs() < tolerance
+	}
+	if strings.HasSuffix(stamp, "0:00") { // more probably an appointment
+		return false
 	}
 	if !strings.Contains(stamp, "-") {
-		stamp = near.UTC().Format(time.DateOnly) + " " + stamp
+		stamp = t.UTC().Format(time.DateOnly) + " " + stamp
 	}
-	for layout, precision := range map[string]time.Duration{time.DateTime: time.Second, "2006-01-02 15:04": time.Minute, time.DateOnly: day} {
-		if shown, err := time.Parse(layout, strings.Replace(stamp, "T", " ", 1)); err == nil {
-			return shown, precision
-		}
-	}
-	return time.Time{}, 0
-}
-
-// showsTime reports whether a timestamp with seconds is within a few seconds of t, in any time zone.
-func showsTime(stamp string, t time.Time) bool {
-	shown, precision := parseTimestamp(stamp, t)
+	shown, err := time.Parse(time.DateTime, strings.Replace(stamp, "T", " ", 1))
 	offset := shown.Sub(t)
-	switch {
-	case precision != time.Second, strings.HasSuffix(stamp, "0:00"): // more probably an appointment
-		return false
-	case !strings.Contains(stamp, ":"):
-		return offset.Abs() < clockTolerance
-	}
-	return offset.Abs() < 2*maxZone && (offset-offset.Round(zoneStep)).Abs() < clockTolerance
-}
-
-// followsClock reports whether a timestamp has advanced as the clock has, like "valid until" the present plus an hour.
-// A date alone must be the current one.
-func followsClock(old, current string, asked, now time.Time) bool {
-	from, precision := parseTimestamp(old, asked)
-	to, currentPrecision := parseTimestamp(current, now)
-	if precision == 0 || precision != currentPrecision {
-		return false
-	}
-	if precision == day {
-		return from.Equal(asked.Truncate(day)) && to.Equal(now.Truncate(day))
-	}
-	drift := to.Sub(from) - now.Sub(asked)
-	switch {
-	case !strings.Contains(old, ":") && from.Sub(asked).Abs() > 31*day: // more probably a serial number
-		return false
-	case strings.Contains(old, ":") && !strings.Contains(old, "-"):
-		drift -= drift.Round(day)
-	}
-	return drift.Abs() < precision+clockTolerance
+	return err == nil && offset.Abs() < 2*maxZone && (offset-offset.Round(zoneStep)).Abs() < tolerance
 }

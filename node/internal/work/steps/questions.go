@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/json"
+	"regexp"
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
@@ -63,13 +64,18 @@ func decodeQuestion(b []byte) *api.Question {
 // compareQuestions withholds the saved steps of a request if one is another question than the request asks.
 func (s *Service) compareQuestions(ctx context.Context, c *ledger.SaveSteps, saved []api.Step, otherCode []bool) error {
 	mark := &ledger.SaveSteps{Claim: c.Claim}
+	newCode := c.Notes.Code != "" // the replica that returned saved may not have applied this request yet
 	for i, n := range c.Steps {
 		was := &saved[i]
 		if n.Kind != ledger.StepQuestion || was.Question == nil || n.Fingerprint != "" && n.Fingerprint == was.Fingerprint {
 			continue
 		}
-		switch q := decodeQuestion(n.Value); {
-		case q.To != was.Question.To || !sameQuestion(was.Question.Text, q.Text, was.OpenedAt, spec.TimeOf(s.LedgerMillis())):
+		q := decodeQuestion(n.Value)
+		same, err := s.asksAgain(ctx, c.ID, was, q, otherCode[i] || newCode)
+		switch {
+		case err != nil:
+			return err
+		case !same:
 			return problem.StepDiffers.Errorf("step %.80q asked %.200q, and now asks %.200q or another person", n.Name, was.Question.Text, q.Text).
 				WithHint("ask the new question with `quorate task retry ID --from-step NAME` or under a new name; if both mean the same, compute the text in a step or pass an identity")
 		case q.Text != was.Question.Text && !was.Mismatched:
@@ -82,6 +88,27 @@ func (s *Service) compareQuestions(ctx context.Context, c *ledger.SaveSteps, sav
 	_, err := s.commit(ctx, c.ID, mark)
 	return err
 }
+
+// asksAgain reports whether q is the question of a saved step. In a loop, an access token must not vary, because it may be
+// all that tells the items apart.
+func (s *Service) asksAgain(ctx context.Context, id ledger.TaskID, was *api.Step, q *api.Question, otherCode bool) (bool, error) {
+	old := was.Question
+	switch {
+	case q.To != old.To:
+		return false, nil
+	case sameQuestion(old.Text, q.Text, was.OpenedAt, otherCode):
+		return true, nil
+	case !sameQuestion(withoutAccessTokens(old.Text), withoutAccessTokens(q.Text), was.OpenedAt, otherCode):
+		return false, nil
+	}
+	steps, err := s.Outline(ctx, id.String())
+	name := nameCounter.ReplaceAllString(was.Name, "")
+	repeats := func(x api.Step) bool { return x.Name != was.Name && nameCounter.ReplaceAllString(x.Name, "") == name }
+	return !slices.ContainsFunc(steps, repeats), err
+}
+
+// nameCounter matches the parts of a step's name that count repetitions or items.
+var nameCounter = regexp.MustCompile(`~?\d+`)
 
 // questionsRequest asks a shard's leader for a page of open questions.
 type questionsRequest struct {

@@ -26,7 +26,11 @@ const (
 
 // throttled reports whether c saves an error that a budget or rate limit has probably caused.
 func (s *Service) throttled(c *ledger.SaveSteps, asked []api.StepRequest) bool {
-	if !slices.ContainsFunc(asked, func(r api.StepRequest) bool { return r.Error != "" && !r.Permanent }) {
+	deferrable := func(r api.StepRequest) bool {
+		backoff := r.DueAt != nil || r.DueInSeconds != nil
+		return r.Error != "" && !r.Permanent && !backoff
+	}
+	if !slices.ContainsFunc(asked, deferrable) {
 		return false
 	}
 	limit := s.holds.ThrottleOf(c.ID, c.Epoch)

@@ -1,0 +1,142 @@
+package agents
+
+// The proxy tells every node when a model call meets an unavailable provider. If the attempt then ends with a retryable
+// failure, the node that gets the settlement turns it into a release. Steps are saved as usual, so a handler can still
+// catch the error.
+//
+// A request that always crashes its provider looks like an outage, so a task waits only for maxOutageWait. The start of
+// the wait is a part of the task's error, where it is visible and survives a failover.
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+const (
+	maxOutageWait  = 30 * time.Minute // without a new step; later failures use attempts
+	minOutageDelay = 2 * time.Second
+	maxOutageDelay = 30 * time.Second
+
+	outageMemory     = 10 * time.Minute // how long a node remembers a wait after its last failure
+	outageSkewMillis = 500              // tolerated between the clocks of the proxy's node and the shard's leader
+)
+
+// outageWait is one task's wait for a provider.
+type outageWait struct {
+	since   time.Time
+	steps   int  // the task's number of steps at that time
+	expired bool // maxOutageWait has passed
+	failed  time.Time
+}
+
+// outageNote matches the result of outageWait.note.
+var outageNote = regexp.MustCompile(`\((no longer )?deferred: \S+ is unavailable since ([^\s,]+)(?:, at step (\d+))?\)$`)
+
+// note returns the suffix of the task's error.
+func (w outageWait) note(host string) string {
+	text := fmt.Sprintf("deferred: %s is unavailable since %s", host, w.since.UTC().Format(time.RFC3339))
+	if w.steps > 0 {
+		text += fmt.Sprintf(", at step %d", w.steps)
+	}
+	if w.expired {
+		text = "no longer " + text
+	}
+	return " (" + text + ")"
+}
+
+// parseOutageWait returns the wait that a task's error describes.
+func parseOutageWait(text string) (outageWait, bool) {
+	m := outageNote.FindStringSubmatch(text)
+	if m == nil {
+		return outageWait{}, false
+	}
+	since, err := time.Parse(time.RFC3339, m[2])
+	steps, _ := strconv.Atoi(m[3]) // 0 if absent
+	return outageWait{since: since, steps: steps, expired: m[1] != ""}, err == nil
+}
+
+// delay doubles the time waited so far, with jitter so that tasks do not return to the provider together.
+func (w outageWait) delay(now time.Time) time.Duration {
+	d := min(max(now.Sub(w.since), minOutageDelay), maxOutageDelay)
+	return d - rand.N(d/4)
+}
+
+type taskReader interface {
+	Task(ctx context.Context, id string, wait time.Duration) (api.Task, error)
+}
+
+// outages defers the tasks whose model calls have met an unavailable provider.
+type outages struct {
+	calls rejections
+
+	mu    sync.Mutex
+	waits map[string]outageWait // by task ID; needed when a suspension or a rate limit has replaced the task's error
+}
+
+// deferFailures turns the retryable failures that an outage explains into releases.
+func (o *outages) deferFailures(ctx context.Context, tasks taskReader, agent string, list []api.Settlement, nowMillis int64) {
+	for i := range list {
+		s := &list[i]
+		failed := s.Verdict == api.VerdictFail || s.Verdict == api.VerdictUnknown && !s.NotDone
+		if !failed || s.NoRetry || s.RetryAfterSeconds < 0 {
+			continue
+		}
+		calls := o.calls.of(cmp.Or(s.AgentID, agent), s.TaskID, nowMillis)
+		if len(calls) == 0 {
+			continue
+		}
+		t, err := tasks.Task(ctx, s.TaskID, 0)
+		if err == nil && !api.ExactlyOnce(t.Guarantee) && t.Guarantee != ledger.BestEffort.String() {
+			o.deferFailure(s, &t, calls, spec.TimeOf(nowMillis))
+		}
+	}
+}
+
+// deferFailure defers a task if its attempt may have made one of the failed calls.
+func (o *outages) deferFailure(s *api.Settlement, t *api.Task, calls []*Rejection, now time.Time) {
+	began := cmp.Or(t.AssignedAt, t.ReadyAt, &t.CreatedAt).UnixMilli() // a new leader does not know the assignment's time
+	i := slices.IndexFunc(calls, func(x *Rejection) bool {
+		return x.millis+outageSkewMillis >= began && (x.Throttle.Fleet == "" || x.Throttle.Fleet == t.FleetID)
+	})
+	if i < 0 {
+		return
+	}
+	w := o.extend(t, now)
+	s.Error += w.note(calls[i].Unavailable)
+	if w.expired {
+		return
+	}
+	s.Verdict = api.VerdictRelease
+	s.Result = nil
+	s.RetryAfterSeconds = max(s.RetryAfterSeconds, w.delay(now).Seconds())
+}
+
+// extend adds a failure to a task's wait. A new wait begins if the task has gained a step, or was retried by hand.
+func (o *outages) extend(t *api.Task, now time.Time) outageWait {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	w, waiting := parseOutageWait(t.LastError)
+	if !waiting {
+		w = o.waits[t.TaskID]
+		waiting = now.Sub(w.failed) < outageMemory
+	}
+	retried := w.expired && t.Attempts == 0
+	if !waiting || retried || t.StepCount > w.steps {
+		w = outageWait{since: now, steps: t.StepCount}
+	}
+	w.failed = now
+	w.expired = now.Sub(w.since) >= maxOutageWait
+	o.waits = put(o.waits, t.TaskID, w)
+	return w
+}
