@@ -1,14 +1,19 @@
 package clustertest_test
 
 import (
+	"context"
+	"errors"
 	"io"
 	"net/http"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/client/durable"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
@@ -102,6 +107,10 @@ func TestRequestThatAlwaysFailsEnds(t *testing.T) {
 		if task.Attempts != 4 || time.Since(began) < 30*time.Minute || !strings.Contains(task.LastError, "no longer deferred") {
 			t.Errorf("after %v: got %+v, want four attempts after 30 minutes", time.Since(began), task)
 		}
+		m.ExpectCode("", nodetest.Err(m.Admin.Retry(t.Context(), task.TaskID)))
+		if got := m.failAttempt(m.attemptWith(""), false).Attempts; got != 0 {
+			t.Errorf("after a manual retry: got %d attempts, want a deferral", got)
+		}
 	})
 }
 
@@ -134,5 +143,46 @@ func TestCaughtOutageIsSaved(t *testing.T) {
 		if got := m.AwaitState(id, "completed").StepCount; got != 2 {
 			t.Errorf("got %d steps, want the failure and the fallback", got)
 		}
+	})
+}
+
+// callModel is a step function that calls the model through the proxy.
+func callModel(ctx context.Context) (int, error) {
+	p, err := durable.Proxy(ctx, "models")
+	if err != nil {
+		return 0, err
+	}
+	resp, err := p.HTTPClient.Post(p.BaseURL+"/v1/messages?key="+p.Token, "application/json", strings.NewReader(`{"model":"m"}`))
+	if err != nil {
+		return 0, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return 0, errors.New(resp.Status)
+	}
+	return resp.StatusCode, nil
+}
+
+func TestDefaultStepsOutlastAnOutage(t *testing.T) {
+	const tasks = 20
+	var recovered atomic.Bool
+	runMeteredWith(t, nodetest.Options{Shards: 4, Secure: true}, func(w http.ResponseWriter, r *http.Request) {
+		if !recovered.Load() {
+			r.Header.Set("X-Fault", "502")
+		}
+		faultyProvider(w, r)
+	}, func(t *testing.T, m metered) {
+		handler := func(ctx context.Context, _ *client.Task) (any, error) { return durable.Do(ctx, "model", callModel) }
+		m.StartWorker(m.Nodes[0].ClientWith(m.token), client.WorkConfig{Manifest: nodetest.Manifest("b2", 0, "ask:model"), Concurrency: 8, Handler: handler})
+		ids := m.Nodes[0].MustSubmitMany(tasks, api.TaskSpec{Action: "ask", Target: "model"})
+		m.Advance(2 * time.Minute)
+		recovered.Store(true)
+		m.Advance(32 * time.Second)
+		for _, id := range ids {
+			if task := m.Task(id); task.State != "completed" || task.Attempts != 1 {
+				t.Fatalf("got %s after %d attempts (%s), want completed after one", task.State, task.Attempts, task.LastError)
+			}
+		}
+		m.awaitCosts(tasks, tasks*0.0045)
 	})
 }

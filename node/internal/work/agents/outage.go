@@ -131,7 +131,7 @@ func (o *outages) extend(t *api.Task, now time.Time) outageWait {
 		w = o.waits[t.TaskID]
 		waiting = now.Sub(w.failed) < outageMemory
 	}
-	retried := w.expired && t.Attempts == 0
+	retried := w.expired && t.LeaseExpires != nil && t.Attempts == 1 // the count includes the current attempt
 	if !waiting || retried || t.StepCount > w.steps {
 		w = outageWait{since: now, steps: t.StepCount}
 	}

@@ -24,8 +24,8 @@ func TestOutageWaitBeginsAgain(t *testing.T) {
 	for name, x := range map[string]struct {
 		steps, attempts int
 		expired         bool
-	}{"no progress": {2, 1, true}, "a new step": {3, 1, false}, "a manual retry": {2, 0, false}} {
-		task := api.Task{Attempts: x.attempts, LastError: "529" + old.note("models.test:443")}
+	}{"no progress": {2, 2, true}, "a new step": {3, 2, false}, "a manual retry": {2, 1, false}} {
+		task := api.Task{Attempts: x.attempts, LeaseExpires: new(time.Time), LastError: "529" + old.note("models.test:443")}
 		task.StepCount = x.steps
 		if got := new(outages).extend(&task, old.since.Add(time.Hour)).expired; got != x.expired {
 			t.Errorf("%s: got expired %v, want %v", name, got, x.expired)
