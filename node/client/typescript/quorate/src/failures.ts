@@ -20,7 +20,7 @@ export class Failures {
   readonly deferrals = new Map<string, Settlement>();
   /** The failed step of each error that an adapter has thrown in place of a StepError. */
   readonly stepNames = new Map<unknown, string>();
-  /** For each step that this run has begun, the sequence number of the latest outcome that its code had received by then. */
+  /** For each step that this run has reached, the sequence number of the latest outcome that its code had received by then. */
   private readonly began = new Map<string, number>();
   private received = 0;
   /** The cause of the error that has ended the handler. */
@@ -29,7 +29,7 @@ export class Failures {
   constructor(private readonly history: History) {}
 
   begin(name: string): void {
-    if (!this.history.steps.has(name)) this.began.set(name, this.received);
+    this.began.set(name, this.received);
   }
 
   receive(seq: number): void {
@@ -56,20 +56,19 @@ export class Failures {
     return { steps, retryable, deferral: defers ? steps.map((step) => this.deferrals.get(step.name)).find(Boolean) : undefined };
   }
 
-  /** Returns the failed steps that end the attempt. Promise.all throws only the first error, so later failures count too.
-   * They are followed by the steps of other branches that were saved after the first failure, but do not react to it. */
+  /** Returns the first failure that ends the attempt, and the later steps that began before the code had received it.
+   * These include other branches' failures, because Promise.all throws only one. Any other step may be a reaction to it. */
   names({ verdict }: Settlement): string[] {
     const { uncaught, history } = this;
     if (!uncaught) return [];
     if (verdict !== "fail" && !(verdict === "release" && uncaught.retryable)) return [];
-    const first = Math.min(...uncaught.steps.map((step) => step.seq));
+    const first = uncaught.steps.reduce((a, b) => (b.seq < a.seq ? b : a));
+    const enclosing = new Set(paths(first.name));
+    const beganBefore = (path: string): boolean => !enclosing.has(path) && (this.began.get(path) ?? Infinity) < first.seq;
     const isEnclosed = (step: Step): boolean => [...paths(step.name)].slice(1).some((path) => history.steps.has(path));
-    const later = [...history.steps.values()].filter((step) => step.seq > first);
-    const failed = later.filter((step) => step.state === "failed" && step.retryable && !isEnclosed(step));
-    const enclosing = new Set(uncaught.steps.flatMap((step) => [...paths(step.name)]));
-    const isConcurrent = (step: Step): boolean => [...paths(step.name)].some((path) => !enclosing.has(path) && (this.began.get(path) ?? first) < first);
-    const concurrent = later.filter((step) => step.state !== "failed" && isConcurrent(step));
-    return [...new Set([...uncaught.steps, ...failed, ...concurrent].map((step) => step.name))].slice(0, maxUncaught);
+    const concurrent = [...history.steps.values()].filter((step) => step.seq > first.seq && [...paths(step.name)].some(beganBefore));
+    const failed = concurrent.filter((step) => uncaught.steps.some(({ name }) => name === step.name) || (step.retryable && !isEnclosed(step)));
+    return [first, ...failed, ...concurrent.filter((step) => step.state !== "failed")].map((step) => step.name).slice(0, maxUncaught);
   }
 }
 

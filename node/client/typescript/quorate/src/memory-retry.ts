@@ -19,8 +19,10 @@ const refusal = (code: string, detail: string): QuorateError => new QuorateError
 function workAfter(task: MemoryTask, failure: Step, steps: Step[]): Step[] {
   const seen = Math.max(...task.ordered.filter((step) => mapOf(step.name) === mapOf(failure.name)).map((step) => step.seq));
   const isPassive = (step: Step): boolean => step.kind === "undo" || isBackoff(step) || Boolean(step.unread ?? step.unreached);
-  const succeeded = steps.filter((step) => step.state !== "failed" && !isPassive(step));
-  return succeeded.filter((step) => task.began(step) >= seen && !task.uncaught.includes(step.name));
+  const isOutermost = (step: Step): boolean => !task.steps.has(step.name.replace(/\/?[^/]*$/, ""));
+  const mayHaveActed = (step: Step): boolean => step.state !== "failed" || (isOutermost(step) && isOutermost(failure));
+  const work = steps.filter((step) => mayHaveActed(step) && !isPassive(step));
+  return work.filter((step) => task.began(step) >= seen && !task.uncaught.includes(step.name));
 }
 
 /** Returns the failures that have ended the last attempt, with those inside them, and the work that followed. */

@@ -177,7 +177,8 @@ async function openChildren(frame: Frame, task: unknown, names: string[], childr
   const { journal, attempt } = frame;
   const missing = names.flatMap((name, i) => {
     if (journal.kept(name, "child") && journal.history.reach(name, children[i].fingerprint)) return [];
-    return { name, request: JSON.stringify({ ...frame.identify(name), ...children[i] }) };
+    const before = journal.get(name)?.fingerprint;
+    return { name, before, fingerprint: children[i].fingerprint, request: JSON.stringify({ ...frame.identify(name), ...children[i] }) };
   });
   if (journal.barrier && missing.length > 0) await journal.barrier;
   await (journal.waits.boundary(frame, false) ?? journal.ready());
@@ -193,7 +194,7 @@ async function openChildren(frame: Frame, task: unknown, names: string[], childr
       }
       await saveChildren(frame, missing[start].name, missing.slice(start, end).map((child) => child.request));
     }
-    names.forEach((name, i) => markAccepted(journal, name, children[i].fingerprint));
+    for (const { name, fingerprint, before } of missing) markAccepted(journal, name, fingerprint, before);
   } catch (e) {
     if (!isThrottled(e)) throw e;
     return journal.waits.park(frame, release(describe(e), Math.max(throttledMs.release, e.problem.retry_after_ms ?? 0)));
@@ -209,10 +210,11 @@ function putLimit({ journal, attempt }: Frame, task: unknown, step: string): Pro
 }
 
 /** Marks a step that the cluster has accepted for a request with another fingerprint; see Names.claim. */
-function markAccepted(journal: Journal, name: string, fingerprint: string): void {
+function markAccepted(journal: Journal, name: string, fingerprint: string, before?: string): void {
   const step = journal.get(name);
-  if (!journal.attempt.protocol3 || !step?.fingerprint || step.mismatched) return;
-  if (step.fingerprint !== fingerprint) journal.history.mismatched.add(name);
+  const saved = step?.fingerprint ?? before; // a response may still show the child as unreached, without its fingerprint
+  if (!journal.attempt.protocol3 || !saved || step?.mismatched) return;
+  if (saved !== fingerprint) journal.history.mismatched.add(name);
 }
 
 /** While the request is throttled, the handler frees its slot, because the tasks that fill the quota may need it. */

@@ -168,6 +168,14 @@ cases.set("a retry after the handler's own refund needs a choice", async (w) => 
   assert.deepEqual((await w.retry({ fromStep: "charge" })).result, [2, 4]);
 });
 
+cases.set("no attempt follows a refund that has failed, because it may have happened", async (w) => {
+  const ship = failing(3);
+  const { state } = await w.run((t) => t.step("ship", ship, quick).catch(async (e) => {
+    throw new AggregateError([e, await t.step("refund", failing(3), quick).catch((second) => second)]);
+  }));
+  assert.deepEqual([state, ship.calls], ["failed", 3]);
+});
+
 cases.set("force continues from the failure", async (w) => {
   const ship = failing(3);
   assert.equal((await w.run((t) => t.step("ship", ship, quick).finally(() => t.step("notify", () => 0)))).state, "failed");
