@@ -190,3 +190,24 @@ func TestApprovalOfACommandResumesItsTask(t *testing.T) {
 	f.expectItem(id, backlog.Merged, "")
 	f.expect("git diff --name-only main night; git branch --list 'crew-task/*'", "deployed\nother")
 }
+
+// The gate refuses the first change and accepts the next, whose tests keep failing in the merge queue.
+func TestRetryAfterAGatesRefusalNeedsNoChoice(t *testing.T) {
+	f := newFixture(t)
+	line := "touch a b"
+	f.agent("a", 1, func(_ context.Context, turn driver.Turn) driver.Outcome {
+		f.sh(turn.Dir, line)
+		line = "rm -f b; echo BROKEN >> a"
+		return finish("Done.", 0)
+	})
+	f.putGate("crew:*", api.Gate{Expression: "result.change.files == 1"})
+	id := f.add("change one file")
+	if err := f.try(); err != ErrTasksFailed {
+		t.Fatalf("the run returned %v, want a failed task", err)
+	}
+	line = "echo repaired > a"
+	_, err := f.Client.Retry(t.Context(), id)
+	f.must(err)
+	f.run()
+	f.expectItem(id, backlog.Merged, "")
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -104,6 +105,7 @@ func (j *job) outcome(ctx context.Context, err error) error {
 		return err
 	case marks.NoRetry:
 		j.note("failed: %s", display.Short(err.Error(), 300))
+		j.saveFailure(ctx, err)
 		return err
 	case errors.Is(err, repo.ErrRemote):
 		j.note("waits: %s", display.Short(err.Error(), 300))
@@ -122,7 +124,20 @@ func (j *job) outcome(ctx context.Context, err error) error {
 		return client.Release(err, 0)
 	}
 	j.note("%v", err)
+	j.saveFailure(ctx, err)
 	return err
+}
+
+// saveFailure saves err as a step if the task has gone past a failed one, such as a gate's refusal. The cluster would
+// otherwise blame that step and demand a choice for a retry, although a job always continues from its checkpoint.
+func (j *job) saveFailure(ctx context.Context, err error) {
+	failed := func(s api.Step) bool { return s.State == api.StepFailed && s.Kind != api.StepQuestion }
+	steps, _ := j.Client.AllSteps(ctx, j.attempt.ID) // without the step, a retry needs --force
+	if slices.ContainsFunc(steps, failed) && !failed(steps[len(steps)-1]) {
+		_, _ = durable.Do(ctx, fmt.Sprint("failure-", j.attempt.Epoch), func(context.Context) (any, error) {
+			return nil, client.Permanent(err)
+		})
+	}
 }
 
 // note prints a line about the task, and adds it to the task's log.
