@@ -53,6 +53,7 @@ type run struct {
 	writers     sync.WaitGroup // the saver and the suspension
 	poller      sync.WaitGroup
 	functions   atomic.Int32 // of steps, that are running
+	timed       atomic.Int32 // tries with a timeout that are running, including abandoned ones
 
 	proxy  atomic.Pointer[client.Proxy] // the last one that the handler got
 	misfit atomic.Pointer[StepError]    // the last result of a child that another worker's code might read
@@ -97,7 +98,7 @@ type run struct {
 		release    error           // releases the task, whatever the handler returns
 		nextInput  json.RawMessage // set by [Continue]
 		handlerErr error
-		failing    bool // the handler has returned a step's error, and only running steps continue
+		failing    bool // the handler has returned an error, and only running steps continue
 		finished   bool
 	}
 }

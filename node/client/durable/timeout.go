@@ -57,14 +57,14 @@ func (s *scope) invokeOrAbandon(ctx context.Context, tryEnded <-chan struct{}, f
 	var result *tryResult
 	var panicked string
 	returned := make(chan struct{})
-	r.functions.Add(1)
+	r.timed.Add(1)
 	go func() {
 		defer close(returned)
 		defer func() {
 			if result == nil {
 				panicked = fmt.Sprintf("%v\n%s", recover(), debug.Stack())
 			}
-			r.functions.Add(-1)
+			r.timed.Add(-1)
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			r.reconsider()

@@ -58,16 +58,23 @@ func (r *run) classify(q *api.StepRequest, set *settings, failure error) {
 }
 
 // HandlerFailed notes the error of the handler that was given ctx. After a step's error, it lets the running steps
-// finish, because the next attempt would repeat them.
+// finish, because the next attempt would repeat them. It does the same after any error that may start a rollback.
 func (r *run) HandlerFailed(ctx context.Context, err error) {
+	undos := r.hasUndos()
 	r.mu.Lock()
 	r.mu.handlerErr = err
-	r.mu.failing = len(stepErrors(err)) > 0 && r.protocol3 && !r.isEffect()
+	repeats := len(stepErrors(err)) > 0 && r.protocol3 && !r.isEffect()
+	r.mu.failing = repeats || undos
 	r.reconsider()
 	r.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, maxReleaseWait)
 	defer cancel()
 	r.waitUntil(ctx, func() bool { return !r.mu.failing || r.mu.busy == 0 })
+	if undos && !r.attempt.inTest() { // as long as the cluster waits for a stopped worker
+		ctx, cancel := context.WithTimeout(ctx, time.Duration(r.Lease.LeaseSeconds*float64(time.Second)))
+		defer cancel()
+		r.waitUntil(ctx, func() bool { return r.timed.Load() == 0 })
+	}
 }
 
 // returnedFailures returns the names of the failed steps whose errors the handler has returned. Call with the lock held.

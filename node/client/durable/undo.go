@@ -103,7 +103,7 @@ func (r *run) reportStopped() {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context), lastSave)
 	defer cancel()
-	if r.waitUntil(ctx, func() bool { return r.functions.Load() == 0 }) {
+	if r.waitUntil(ctx, func() bool { return r.functions.Load()+r.timed.Load() == 0 }) {
 		_, _ = r.store.Suspend(ctx, r.Lease.TaskID, api.SuspendRequest{AgentID: r.AgentID, Epoch: r.Lease.Epoch}) // it is refused as stale
 	}
 }

@@ -80,6 +80,22 @@ func TestCancellationUndoesARunningStep(t *testing.T) {
 	})
 }
 
+func TestRollbackWaitsForAnAbandonedFunction(t *testing.T) {
+	underBothWorkers(t, func(t *testing.T, p *program, serve func(func(context.Context) (any, error))) {
+		var books events
+		undo := durable.Task(p.App, "undo:x", books.record)
+		serve(func(ctx context.Context) (any, error) {
+			_ = durable.Undo(ctx, "charge", undo, "refund")
+			return durable.Do(ctx, "charge", func(ctx context.Context) (string, error) {
+				p.c.Advance(4 * time.Second)
+				return books.record(ctx, "charge")
+			}, durable.Timeout(time.Second), durable.Retries(0))
+		})
+		p.c.AwaitState(p.c.Submit(job), "rolled_back")
+		books.expect(t, "charge, refund")
+	})
+}
+
 func TestDeadlineUndoesWithoutTheWorker(t *testing.T) {
 	nodetest.Run(t, fourShards, func(t *testing.T, c *nodetest.Cluster) {
 		var sandbox events
