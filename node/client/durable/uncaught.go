@@ -95,40 +95,24 @@ func (r *run) returnedFailures(s *api.Settlement) (names []string) {
 	return slices.Compact(names)
 }
 
-// failuresBeside returns the retryable failures that ran at the same time as the named ones, and that no work has
-// followed. A group of goroutines returns only one error, so the next attempt would otherwise replay the others.
-func (h *history) failuresBeside(names []string) (others []string) {
-	since := h.steps[names[0]].OpenedAt
-	for name, step := range h.steps {
-		if step.State != api.StepFailed && !step.Unread && !strings.Contains(name, backoffInfix) {
-			since = slices.MaxFunc([]time.Time{since, step.OpenedAt}, time.Time.Compare)
-		}
-	}
-	for name, step := range h.steps {
-		overlaps := step.At.Sub(since) > time.Millisecond // saved times are rounded
-		if step.Retryable && overlaps && step.State == api.StepFailed {
-			others = append(others, name)
-		}
-	}
-	slices.Sort(others)
-	return slices.DeleteFunc(others, func(name string) bool { return slices.Contains(names, name) || h.isEnclosed(name) })
-}
-
-// concurrentSteps returns the steps that were saved after one of the failures, but began before the handler had received
-// any. The cluster would take them for a reaction. Call with the lock held.
+// concurrentSteps returns the steps that ran beside the failures: they began before the handler had received any, so
+// they are no reaction. That includes retryable failures which no step has followed, because a group of goroutines
+// returns only one of its errors. Call with the lock held.
 func (r *run) concurrentSteps(failures []string) (names []string) {
 	claims, first := len(r.mu.claims), r.mu.steps[failures[0]].Seq
 	for _, name := range failures {
-		if received, ok := r.mu.received[name]; ok {
-			claims = min(claims, received)
-		}
+		claims = min(claims, r.mu.received[name])
 		first = min(first, r.mu.steps[name].Seq)
 	}
-	if _, ok := r.mu.received[failures[0]]; !ok { // a rejected child of Start
-		return nil
-	}
 	for _, name := range slices.Backward(r.mu.claims[:claims]) {
-		if step := r.mu.steps[name]; step.Seq > first && step.State != api.StepFailed && !r.mu.isEnclosed(name) {
+		step := r.mu.steps[name]
+		concurrent := step.Seq > first
+		if step.State == api.StepFailed {
+			received, seen := r.mu.received[name]
+			followed := seen && received < len(r.mu.claims)
+			concurrent = step.Retryable && !followed && !slices.Contains(failures, name)
+		}
+		if concurrent && !r.mu.isEnclosed(name) {
 			names = append(names, name)
 		}
 	}
@@ -158,7 +142,6 @@ func (r *run) noteUncaught(s *api.Settlement) {
 	if len(names) == 0 || final && !s.NoRetry { // the handler was interrupted, and its replay must get the same error
 		return
 	}
-	names = append(names, r.mu.failuresBeside(names)...)
 	names = append(names, r.concurrentSteps(names)...)
 	r.mu.uncaught = names[:min(len(names), api.MaxStepBatch)]
 	if s.NoRetry || s.Verdict == api.VerdictRelease { // the handler has decided

@@ -56,6 +56,15 @@ func TestUncaughtErrorUsesTheTasksAttempts(t *testing.T) {
 			}
 			return cmp.Or(<-errs, <-errs)
 		}, "completed 2 9"},
+		"failed refund": {func(ctx context.Context, fn function) error {
+			_, err := durable.Do(ctx, "ship", fn)
+			_, _ = durable.Do(ctx, "refund", fn)
+			return err
+		}, "failed 1 6"},
+		"failed fallback": {func(ctx context.Context, fn function) error {
+			_, _ = durable.Do(ctx, "card", fn)
+			return nodetest.Err(durable.Do(ctx, "wire", fn))
+		}, "completed 2 8"},
 		"own retries": {func(ctx context.Context, fn function) error {
 			return nodetest.Err(durable.Do(ctx, "ship", fn, durable.Retries(1)))
 		}, "failed 1 2"},

@@ -45,13 +45,13 @@ func (t *task) functionOf(s *step) string {
 	return name
 }
 
-// workAfter returns the steps that began after a failure or its map had ended, and that have not failed themselves.
+// workAfter returns the steps that began after a failure or its map had ended.
 func (t *task) workAfter(failure *step) []*step {
 	call := t.list(func(s *step) bool { return callName(s.Name) == callName(failure.Name) })
 	last := call[len(call)-1]
 	return t.list(func(s *step) bool {
 		later := s.order > last.Seq && !s.OpenedAt.Before(last.At) && !slices.Contains(t.uncaught, s.Name)
-		stands := s.isWork() && s.State != api.StepFailed && !s.Undone
+		stands := s.isWork() && !s.Undone
 		decidesRace := string(s.Value) == string(t.c.encode(failure.Name))
 		sibling := t.functionOf(s) == t.functionOf(failure) && !decidesRace
 		return later && stands && sibling
