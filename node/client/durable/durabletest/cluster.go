@@ -203,6 +203,8 @@ func (c *cluster) missing() (list []string) {
 	for _, t := range c.tasks {
 		if t.State == unknown {
 			list = append(list, fmt.Sprintf("the outcome of the effect %s, which is unknown (%s)", t.capability(), t.LastError))
+		} else if t.rollbackFailed() {
+			list = append(list, fmt.Sprintf("the rollback of %s (%s)", t.capability(), t.LastError))
 		} else if t.State == ready && !t.isSuspended() {
 			list = append(list, "a handler of "+t.capability())
 		}

@@ -119,6 +119,9 @@ func TestFailedUndoStopsTheRollback(t *testing.T) {
 	run := startSaga(t, s)
 	stops(t, run, "failed", "rollback_failed")
 	equal(t, s.books, "[plan book charge]")
+	equal(t, run.Retry(""), nil)
+	stops(t, run, "rolled_back", "ship is down")
+	equal(t, s.books, "[plan book charge refund unbook]")
 }
 
 func TestOtherCodeMayChangeInputs(t *testing.T) {

@@ -134,7 +134,7 @@ func (t *task) requestRetry(fromStep string, force bool) error {
 // failed rollback, it continues the rollback.
 func (t *task) retry(fromStep string) {
 	t.CompletedAt = nil
-	if t.rollback != nil && t.State == failed {
+	if t.rollbackFailed() {
 		t.State = rollingBack
 		t.rollback.current.retry("")
 		return

@@ -160,6 +160,9 @@ func (t *task) end(state string, result json.RawMessage, reason string) {
 
 // report gives the outcome of a finished task to the steps that wait for it.
 func (t *task) report() {
+	if t.rollbackFailed() { // part of its work still stands, so its callers must not go on
+		return
+	}
 	for _, waiter := range t.waiters {
 		for _, s := range waiter.openSteps() {
 			if s.TaskID == t.TaskID && t.State == completed {

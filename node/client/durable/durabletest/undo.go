@@ -61,6 +61,8 @@ func (t *task) nextUndo() *step {
 	return nil
 }
 
+func (t *task) rollbackFailed() bool { return t.rollback != nil && t.State == failed }
+
 func (t *task) beginRollback(reason string) {
 	t.State = rollingBack
 	t.CompletedAt = nil
