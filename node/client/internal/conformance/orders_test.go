@@ -39,6 +39,8 @@ type order struct {
 	blockedRounds int
 	// undoBlocked says that an undo task fails for good in round 0.
 	undoBlocked bool
+
+	cancelled, undoFailed bool // how the last round ended
 }
 
 // An orderWriter generates an order.

@@ -17,11 +17,15 @@ import (
 
 var orderCount = flag.Int("orders", 30, "number of generated orders for each SDK")
 
+// lastRound leaves two retries after the last cancellation. The first keeps a failure that the cancelled handler may
+// have been handling, and can end with that failure.
+const lastRound = troubledRounds + 1
+
 // slowRequest is how long the shop works on a request during which its order is cancelled. An undo task that does not
 // wait for the running step overtakes it in that time.
 const slowRequest = 700 * time.Millisecond
 
-// An operator submits and cancels orders, and retries every task that did not complete, without ever forcing a retry.
+// An operator submits and cancels orders, and retries every task that did not complete.
 type operator struct {
 	*fixture
 	random *rand.Rand
@@ -44,9 +48,9 @@ func failedWorkflows(f *fixture) {
 		f.shop[o.name] = o.account
 	}
 	defer p.report()
-	f.startBoth(append(f.direct(), "SLOTS=10", "QUORATE_STRICT=1", "FINISH_REQUESTS=1"))
+	f.startBoth(append(f.direct(), "SLOTS=10", "QUORATE_STRICT=1", "FINISH_REQUESTS=1", "FLOW_LEASE=8")) // an undo may wait for one lease
 	var tasks []api.Task
-	for round := 0; round <= troubledRounds; round++ {
+	for round := 0; round <= lastRound; round++ {
 		p.startRound(round, tasks)
 		tasks = p.settle()
 		p.checkDeadLetters(tasks)
@@ -119,6 +123,13 @@ func (p *operator) retry(task api.Task) {
 	_, err := p.cluster.admin.Retry(p.Context(), task.TaskID)
 	o.note("retry of %s %s, which was %s: %v", item, task.TaskID, task.State, err)
 	p.counts["retry "+errorCode(err)]++
+	if o.cancelled && errorCode(err) == "retry_needs_choice" && strings.Contains(err.Error(), "names no saved step") {
+		if task.TaskID != o.id {
+			return
+		}
+		_, err = p.cluster.admin.ForceRetry(p.Context(), o.id) // as the hint advises for a step that had not finished
+		o.note("forced retry: %v", err)
+	}
 	allowed := []string{"ok", "bad_state"} // the retry of another task may have covered this one
 	if task.TaskID != o.id {
 		allowed = append(allowed, "failure_handled")
@@ -156,10 +167,10 @@ func (p *operator) list(filter api.TaskFilter) (tasks []api.Task) {
 	}
 }
 
-// unfinished returns the unfinished tasks, except the rollbacks that wait for the retry of a child's failed rollback.
+// unfinished returns the unfinished tasks, except those that wait for the retry of a child's failed rollback.
 func unfinished(tasks []api.Task) []api.Task {
 	return slices.DeleteFunc(slices.Clone(tasks), func(task api.Task) bool {
-		if task.State == "rolling_back" {
+		if task.State == "rolling_back" || task.Suspended {
 			return rollbackFailed(task, tasks)
 		}
 		return task.CompletedAt != nil
@@ -195,14 +206,14 @@ func (p *operator) settle() (tasks []api.Task) {
 	return tasks
 }
 
-// checkDeadLetters checks that the failed orders are dead letters, and that no other task is.
+// checkDeadLetters checks that failed orders and failed rollbacks are dead letters, and that no other task is.
 func (p *operator) checkDeadLetters(tasks []api.Task) {
 	letters := p.list(api.TaskFilter{DeadLetters: true})
 	for _, task := range tasks {
 		isOrder := slices.ContainsFunc(p.orders, func(o *order) bool { return o.id == task.TaskID })
 		listed := slices.ContainsFunc(letters, func(letter api.Task) bool { return letter.TaskID == task.TaskID })
 		failed := task.State == "failed" || task.State == "rolled_back" && task.UndoCause == "failed"
-		if want := isOrder && failed; listed != want {
+		if want := isOrder && failed || task.RollbackFailed; listed != want {
 			o, item := p.orderOf(task)
 			o.violate("%s %s is %s; listed as a dead letter: got %t, want %t", item, task.TaskID, task.State, listed, want)
 		}
@@ -212,17 +223,22 @@ func (p *operator) checkDeadLetters(tasks []api.Task) {
 // check compares the books with the order's task at the end of a round.
 func (o *order) check(round int, task api.Task, undoFailed bool) {
 	o.note("%s is %s after %d attempts: %s", o.id, task.State, task.Attempts, task.LastError)
-	undoMayFail := o.undoBlocked && round == 0
-	resumesRollback := o.undoBlocked && round == 1
+	if undoFailed && (!o.undoBlocked || round > 0) {
+		o.violate("a rollback has failed although its undo tasks work")
+	}
+	keptFailure := o.cancelled && o.blockedRounds > 0 && round < lastRound
+	needsSecondRetry := o.undoFailed || keptFailure
+	o.cancelled = task.State == "cancelled" || task.UndoCause == "cancelled"
+	o.undoFailed = undoFailed
 	disturbed := round < o.blockedRounds || o.cancels[round] != cancelPoint{}
 	balance, want := o.balance(), unsold
 	switch {
 	case task.State == "completed":
 		want = fulfilled
-	case !disturbed && !undoMayFail && !resumesRollback:
+	case !disturbed && !undoFailed && !needsSecondRetry:
 		o.violate("the order is %s although nothing stopped it, want completed", task.State)
 		return
-	case undoFailed && undoMayFail, o.recovery != byUndo && round < troubledRounds:
+	case undoFailed, o.recovery != byUndo && round < lastRound:
 		return // a retry has yet to finish the work
 	}
 	if balance != want {

@@ -307,11 +307,12 @@ def request(op, arg):
 
 
 app = quorate.App()
+flow_lease = float(os.environ.get("FLOW_LEASE", 60))
 tasks = {
     "task": app.task(f"job:{target}", retry_delay=0.01)(handler("task")),
     "effect": app.effect(f"pay:{target}", handler("effect"), verify=handler("verify"), retry_delay=0.01),
     "unverified": app.effect(f"wire:{target}", handler("effect"), approvers=1),
-    "flow": app.task(f"flow:{target}", retry_delay=0.01)(flow if style == "sync" else flow_async),
+    "flow": app.task(f"flow:{target}", retry_delay=0.01, lease=flow_lease)(flow if style == "sync" else flow_async),
     "flow_effect": app.effect(f"pay:{target}.flow", flow if style == "sync" else flow_async),
 }
 if rate := os.environ.get("LIMIT"):

@@ -178,12 +178,12 @@ async function request(op: string, arg: string): Promise<unknown> {
 }
 
 const app = new q.App();
-const { LIMIT, CRON, ZONE, VERSION, SLOTS = "2", DRAIN = "0.05" } = process.env;
+const { LIMIT, CRON, ZONE, VERSION, SLOTS = "2", DRAIN = "0.05", FLOW_LEASE = "60" } = process.env;
 const tasks: Record<"task" | "effect" | "unverified" | "flow" | "flow_effect" | "limited", q.Task<Order, unknown>> = {
   task: app.task(`job:${target}`, handler<string>("task"), { retryDelay: 10 }),
   effect: app.effect(`pay:${target}`, handler<string>("effect"), { verify: handler<q.Verdict<string>>("verify"), retryDelay: 10 }),
   unverified: app.effect(`wire:${target}`, handler<string>("effect"), { approvers: 1 }),
-  flow: app.task(`flow:${target}`, flow, { retryDelay: 10 }),
+  flow: app.task(`flow:${target}`, flow, { retryDelay: 10, lease: Number(FLOW_LEASE) * 1000 }),
   flow_effect: app.effect(`pay:${target}.flow`, flow),
   limited: LIMIT ? app.task(`limited:${target}`, handler<string>("task"), { limit: { key: "item", each: 1, rate: LIMIT } }) : app.remote(`limited:${target}`),
 };

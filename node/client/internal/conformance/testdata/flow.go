@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -28,7 +29,8 @@ type operation struct {
 }
 
 func declareFlows(app *durable.App) {
-	tasks["flow"] = durable.Task(app, "flow:"+target, flow, durable.RetryDelay(10*time.Millisecond))
+	lease := must(time.ParseDuration(cmp.Or(os.Getenv("FLOW_LEASE"), "60") + "s"))
+	tasks["flow"] = durable.Task(app, "flow:"+target, flow, durable.Lease(lease), durable.RetryDelay(10*time.Millisecond))
 	tasks["flow_effect"] = durable.Effect(app, "pay:"+target+".flow", flow, nil)
 	if rate := os.Getenv("LIMIT"); rate != "" {
 		tasks["limited"] = durable.Task(app, "limited:"+target, handler("task"), durable.Limit{Key: "item", Each: 1, Rate: rate})
