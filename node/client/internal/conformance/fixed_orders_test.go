@@ -28,8 +28,17 @@ var fixedOrders = []fixedOrder{
 		w.refuse(book, parcel).LostResponse = true
 		w.refuse(reverse, parcel)
 		w.undoBlocked = true
-		shipment := w.childWorkflow([]op{w.undo(parcel), w.step(book, parcel)})
-		return []op{w.undo(card), w.step(book, card), {Do: "call", Name: "ship", Kind: "flow", Item: shipment}}
+		return []op{w.undo(card), w.step(book, card), w.delegate(parcel, w.undo(parcel), w.step(book, parcel))}
+	}},
+	{"failed-effect-of-undone-child", byUndo, 0, func(w *orderWriter) []op {
+		w.refuse(book, card)
+		return []op{w.undo(card), w.delegate(card, w.operation(book, card, "effect")), w.undo(parcel), w.step(book, parcel)}
+	}},
+	{"undone-fallback", byUndo, 0, func(w *orderWriter) []op {
+		w.refuse(book, card)
+		w.refuse(book, parcel)
+		fallback := w.delegate(wire, w.undo(wire), w.step(book, wire))
+		return []op{{Do: "try", Of: []op{w.undo(card), w.step(book, card)}, Else: []op{fallback}}, w.undo(parcel), w.step(book, parcel)}
 	}},
 }
 
@@ -43,6 +52,11 @@ func (w *orderWriter) step(verb, line string) op { return w.operation(verb, line
 
 func (w *orderWriter) undo(line string) op {
 	return op{Do: "undo", Name: w.step(book, line).Name, Kind: "task", Item: w.request(reverse, line)}
+}
+
+// delegate returns the call of a child workflow that books a line.
+func (w *orderWriter) delegate(line string, code ...op) op {
+	return op{Do: "call", Name: w.step(book, line).Name, Kind: "flow", Item: w.childWorkflow(code)}
 }
 
 // refuse makes a request fail for good in round 0.
