@@ -36,8 +36,13 @@ func TestClosedConnectionIsNotARejection(t *testing.T) {
 	_ = l.Close()
 	start(t, "b", func(c *Config) { c.BindAddr = addr })
 	a.sees(t, "a", "b")
-	if silent := a.Silent(); len(silent) > 0 {
-		t.Errorf("still silent: %q", silent)
+	poll, timeout := time.Tick(time.Millisecond), time.After(time.Minute)
+	for len(a.Silent()) > 0 { // the member appears before the join returns
+		select {
+		case <-poll:
+		case <-timeout:
+			t.Fatalf("still silent: %q", a.Silent())
+		}
 	}
 	select {
 	case err := <-refused:

@@ -206,7 +206,11 @@ func TestSurvivor(t *testing.T) {
 		}
 	}
 	commit := lead.store.Load().Status()[0].Commit
-	eventually(t, "the survivor has the log", func() bool { return last.store.Load().Status()[0].Commit >= commit })
+	eventually(t, "the survivor has synced the log", func() bool { // its own commit index can be ahead of its disk
+		return slices.ContainsFunc(lead.store.Load().Status()[0].Followers, func(f FollowerStatus) bool {
+			return f.RaftID == last.cfg.RaftID && f.Match >= commit
+		})
+	})
 	cfg := last.cfg
 	cfg.FS = last.clone()
 	for _, n := range w.nodes {

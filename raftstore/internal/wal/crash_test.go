@@ -194,16 +194,18 @@ func testDamage(t *testing.T, boot uint64) {
 	}
 	rng := testseed.Rand(1, 2)
 	m := newModel()
-	var before *model
-	for n := 1; n < 20; n++ {
-		before = m.clone()
+	for n := 1; n < 20 || len(l.mu.segments) < 3; n++ {
 		var b Batch
 		m.step(rng, n, &b)
 		if err := l.Apply(&b); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := l.Close(); err != nil {
+	before := m.clone()
+	var last Batch // it trims nothing, because losing it would not bring a released file back
+	last.Set([]byte("last"), []byte("1"))
+	m.values["last"] = "1"
+	if err := errors.Join(l.Apply(&last), l.Close()); err != nil {
 		t.Fatal(err)
 	}
 	names, err := fs.List("log")
@@ -229,7 +231,7 @@ func testDamage(t *testing.T, boot uint64) {
 				lastGone++ // looks like a torn write
 			default:
 				if err := m.check(l); err != nil {
-					t.Fatalf("%s byte %d: opened with %v", name, at, err)
+					t.Fatalf("%s byte %d: opened with %v; without the last batch: %v", name, at, err, before.check(l))
 				}
 			}
 			if l != nil {

@@ -252,12 +252,13 @@ func TestNeverTwoClusters(t *testing.T) {
 
 // The simulation detects a planted bug: a promise that is not durable.
 func TestSimulationFindsForgottenPromises(t *testing.T) {
-	for seed := uint64(1); seed <= *seedsFlag; seed++ {
+	const maxSeeds = 100_000 // about one seed in a few thousand finds it
+	for seed := uint64(1); seed <= maxSeeds; seed++ {
 		s := newSim(seed, true)
 		if err := s.run(); len(s.commits) > 1 {
 			t.Logf("seed %d: %v", seed, err)
 			return
 		}
 	}
-	t.Fatalf("not found in %d seeds", *seedsFlag)
+	t.Fatalf("not found in %d seeds", maxSeeds)
 }

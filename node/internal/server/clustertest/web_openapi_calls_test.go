@@ -75,6 +75,7 @@ func (d *openAPIChecker) tasks() {
 	d.call(200, "release_task", "POST /v1/tasks/{task_id}/release", held+`}`)
 	d.call(200, "lease", "POST /v1/leases", `{"agent_id":"a","wait_seconds":10}`)
 	d.call(200, "fail", "POST /v1/tasks/{task_id}/fail", held+`,"error":"no"}`)
+	d.call(200, "dismiss", "POST /v1/tasks/{task_id}/dismiss", "{}")
 	d.call(200, "retry", "POST /v1/tasks/{task_id}/retry", "{}")
 	d.call(200, "lease", "POST /v1/leases", `{"agent_id":"a","wait_seconds":10}`)
 	d.call(200, "settle", "POST /v1/leases/settle", `{"agent_id":"a","outcomes":[{"task_id":"{task_id}","epoch":{epoch},"verdict":"complete"},{"task_id":"{task_id}","epoch":1,"verdict":"complete"}]}`)
