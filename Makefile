@@ -17,7 +17,9 @@ export GOFLAGS := $(COMPILE) $(filter-out $(COMPILE),$(shell $(GO) env GOFLAGS))
 
 # Skip VCS stamping if git rejects the checkout, for example one owned by another user.
 VCS     = $(shell git rev-parse HEAD >/dev/null 2>&1 || echo -buildvcs=false)
-BUILD   = $(GO) build $(VCS)
+# The compiler and the linker trade memory for less garbage collection.
+TOOLS   = -toolexec 'env GOGC=300'
+BUILD   = $(GO) build $(TOOLS) $(VCS)
 
 .PHONY: all build bin/quorate release package check-platforms test-slim test-cross smoke-cross test test-volume stress e2e e2e-short kills crew-agents race race-virtual race-real race-list lint tidy reference apidiff demo demo-agents bench bench-peers vet-peers check-peers chaos sim fuzz clean
 
@@ -59,7 +61,7 @@ E2E = ./bench ./chaos ./chaos/e2e/applications ./chaos/e2e/backlog ./chaos/e2e/i
 PARALLEL ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
 
 # `make lint` runs vet. Property tests get a fixed seed, as other tests do from chaos/testseed.
-TEST = RAPID_SEED=$${RAPID_SEED:-1} $(GOTEST) -timeout 15m -parallel 8 -vet=off
+TEST = RAPID_SEED=$${RAPID_SEED:-1} $(GOTEST) $(TOOLS) -timeout 15m -parallel 8 -vet=off
 
 # Tests of volume, without the prefix Test. Each takes several seconds, for its many seeds, cases, tasks or bytes.
 VOLUME = Chaos Sim MonthOfAFleet NeverTwoClusters LostHistoryAtRandomCuts Mutations WakeupSweep [A-Za-z]*Exhaustive \
@@ -144,7 +146,7 @@ smoke-cross: build
 # RACE_SHORT=1 also skips the scheduler's model checks, which start no goroutine.
 RACE_SKIP ?= ^Test($(if $(RACE_SHORT),.*Exhaustive|)Chaos|LargeAcrossNodes|ManyAgentsAreListed|OneKeyTenThousandTimes|TenBudgets|ShortMinorityStandsAside|GrowthDoublesCapacity|Model|Conformance|TypeScript.*|Python.*|.*InABrowser)$$
 RACE_PACKAGES = ./ledger/... ./raftstore/... ./sched/... ./gossip/... ./node/... ./cmd/quorate/internal/crew/...
-RACE          = CGO_ENABLED=1 $(GOTEST) -race -timeout 20m -parallel 4 -skip '$(RACE_SKIP)'
+RACE          = CGO_ENABLED=1 $(GOTEST) $(TOOLS) -race -timeout 20m -parallel 4 -skip '$(RACE_SKIP)'
 VIRTUAL_TIME  = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(RACE_PACKAGES) | awk '/testing\/synctest|\/nodetest/ {print $$1}'
 race: race-virtual race-real
 

@@ -141,7 +141,7 @@
 //
 // A replica stops if it does not know a command, or if it applies one differently from its peers. Every new command,
 // field, row and decision therefore belongs to a ledger format (ledger/format.go). A released format never changes.
-// Format 4 is released, so a new command, field, verb or outcome first needs Format5. TestReleasedFormatsAreFrozen
+// Format 4 is released, so a new command, field, verb or outcome belongs to Format5. TestReleasedFormatsAreFrozen
 // fails otherwise.
 //
 //  1. Define a type with the methods kind, Append and read, in a control_ file if the control shard applies it. Use a

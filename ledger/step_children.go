@@ -111,11 +111,14 @@ func (t *Tasks) spawn(c *Spawn) Outcome {
 		t.rejectChild(c, NotFound, "task "+id.String()+" no longer exists")
 	case id == c.Parent:
 		t.rejectChild(c, CircularWait, "a task cannot be its own child")
-	case e.state.Terminal():
+	case e.state.Terminal() && !e.undoFailed():
 		t.sendReport(t.reportOf(e, c.StepRef))
 	case e.steps != nil && len(e.steps.parents) >= maxWatchers:
 		t.rejectChild(c, TooManyDependents, tooManyDependentsDetail(id))
 	default:
+		if i == 0 {
+			i, e = t.keep(e)
+		}
 		t.adopt(i, e, c, created)
 	}
 	return Outcome{ID: id}

@@ -72,6 +72,7 @@ func (t *Tasks) fork(c *Fork) Outcome {
 		return source.rejectStep(Invalid, "the task has continued meanwhile; fork it again")
 	}
 	w := t.planRewind(source, from)
+	w.dropRepeatedUndos()
 	rows := w.steps[:len(w.steps):len(w.steps)]
 	t.eachStep(source, func(s *Step) {
 		if s.hidden() {

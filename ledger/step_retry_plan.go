@@ -7,11 +7,12 @@ import (
 
 // RetryPlan describes what a [Retry] would do to a task's steps, so that a node can refuse an unsafe one.
 type RetryPlan struct {
-	Retryable bool
-	Children  []TaskID // the children whose failures ended the task
-	Pending   []TaskID // the failed children that an earlier retry covers, and that the run has yet to reach
-	Attached  []TaskID // the children that are not detached and have not completed
-	Awaited   bool     // see [Recovery]
+	Retryable   bool
+	RollingBack bool     // a rollback of its steps is in progress or has failed
+	Children    []TaskID // the children whose failures ended the task
+	Pending     []TaskID // the failed children that an earlier retry covers, and that the run has yet to reach
+	Attached    []TaskID // the children that are not detached and have not completed
+	Awaited     bool     // see [Recovery]
 
 	Failure string   // a failed step that the run has gone past
 	Later   []string // the steps that ran after Failure
@@ -30,6 +31,7 @@ func (t *Tasks) RetryPlan(id TaskID) (p RetryPlan, err error) {
 		return p, wrapCold(t.shard, err)
 	}
 	p.Retryable, p.Awaited = e.retryable(), e.recovery().Awaited
+	p.RollingBack = e.undoing() || e.undoFailed()
 	reached := reachedChildren(all)
 	for _, s := range all {
 		if s.unbound {

@@ -53,8 +53,13 @@ func (t *Tasks) replacesUndo(e *entry, saved *Step, n *NewStep) bool {
 	if saved.Kind != StepUndo || saved.Fingerprint == n.Fingerprint {
 		return false
 	}
-	inFunction := parentName(saved.Name) != ""
-	return saved.Unreached || inFunction && t.stepNamed(e, undoneName(saved.Name)) == nil
+	function := parentName(saved.Name)
+	if saved.Unreached || function == "" {
+		return saved.Unreached
+	}
+	before := mustRead(t.stepAt(e, saved.First-1))
+	followsChild := before != nil && before.Kind == StepChild && parentName(before.Name) == function
+	return !followsChild && t.stepNamed(e, undoneName(saved.Name)) == nil
 }
 
 // divertToUndo returns the state that a task takes in place of a final one.
@@ -79,11 +84,11 @@ func (t *Tasks) beginUndo(e *entry, cause State) {
 	}
 	r := e.recoveryForUpdate()
 	if r.UndoCause == 0 && !e.state.Terminal() {
-		unloggedHolder := e.steps.epoch > e.epoch
-		if cause != StateFailed && (unloggedHolder || e.state == StateRunning) {
+		mayBeHeld := e.state == StateRunning || e.state == StateReady && !e.logged()
+		if mayBeHeld && (cause != StateFailed || e.err == ReasonAttemptTimeout.String()) {
 			r.undo.activeMillis = t.now + min(e.leaseMs, maxDelayMillis)
 		}
-		if unloggedHolder {
+		if e.steps.epoch > e.epoch { // ends a lease that is not in the log
 			e.epoch = e.steps.epoch
 			e.ended = endSettled
 		}
@@ -138,6 +143,7 @@ func (t *Tasks) advanceUndo(i uint32, e *entry) {
 		return
 	}
 	if u.queue == "" {
+		e.steps.recovery.Undos = 0 // it is higher only if damage has deleted a step
 		t.rec = Record{Verb: VerbRolledBack, Epoch: e.epoch}
 		t.move(i, e, StateRolledBack, false)
 		return

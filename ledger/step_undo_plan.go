@@ -61,6 +61,7 @@ func (c *undoCall) failed() bool { return c.own != nil && c.own.State == StepFai
 type undoFamily struct {
 	free      []*undoCall
 	waiting   []*Step
+	latest    *Step // the newest undo step
 	called    bool
 	irregular bool // not every call has exactly one undo step before it
 }
@@ -104,6 +105,11 @@ func bindUndos(steps []*Step, ranToEnd bool) *undoBinding {
 		}
 		scopes[scope] = append(scopes[scope], s)
 	}
+	for _, s := range steps {
+		if f := b.families[undoneName(s.Name)]; f != nil && f.latest == s { // it may also cover the calls without an undo
+			s.unbound = slices.ContainsFunc(f.free, func(c *undoCall) bool { return !c.failed() })
+		}
+	}
 	for _, scope := range names {
 		b.bindByPosition(scopes[scope], ranToEnd || b.finished(scope))
 	}
@@ -120,6 +126,7 @@ func (b *undoBinding) finished(name string) bool {
 
 func (b *undoBinding) addUndo(s *Step) {
 	f := b.family(undoneName(s.Name))
+	f.latest = s
 	for len(f.free) > 0 {
 		c := f.free[len(f.free)-1]
 		f.free = f.free[:len(f.free)-1]
@@ -146,6 +153,9 @@ func (b *undoBinding) addCall(name string) {
 	b.calls[name] = c
 	f.called = true
 	f.irregular = f.irregular || len(f.waiting) != 1
+	if tried := b.target[f.latest]; len(f.waiting) == 0 && tried != nil && tried.failed() && (tried.own.Effect || !tried.own.hasChild()) {
+		f.waiting = append(f.waiting, f.latest) // the handler tries the call again
+	}
 	if len(f.waiting) == 0 {
 		f.free = append(f.free, c)
 		return
@@ -195,7 +205,7 @@ func (s *Step) didNotHappen() bool {
 
 // mayStillRun reports whether a step is a child that was stopped without waiting for its holder.
 func (s *Step) mayStillRun() bool {
-	stopped := s.Code == StateCancelled.String() || s.Code == StateTimedOut.String()
+	stopped := s.Code == StateCancelled.String() || s.Code == StateTimedOut.String() || s.Error == ReasonAttemptTimeout.String()
 	return s.Kind == StepChild && !s.Effect && stopped
 }
 
@@ -224,7 +234,7 @@ func (t *Tasks) planUndo(i uint32, e *entry) {
 			r.Undos++
 		}
 	})
-	slices.SortStableFunc(steps, func(a, b *Step) int { return cmp.Compare(a.order(), b.order()) })
+	slices.SortStableFunc(steps, compareOrder)
 	b := bindUndos(steps, e.ended == endFailed && r.UndoCause == StateFailed || r.UndoCause == StateCompleted)
 	var queue []byte
 	running := false
@@ -240,6 +250,11 @@ func (t *Tasks) planUndo(i uint32, e *entry) {
 			t.writeStep(i, e, s)
 			c = cmp.Or(c, new(undoCall))
 			r.undo.childActive = r.undo.childActive || slices.ContainsFunc(c.steps, (*Step).mayStillRun)
+			for _, child := range c.steps {
+				if child.State == StepFailed && child.hasChild() && !child.Effect { // waits for the effects below it
+					queue = undoItem{child.Seq, wholeChild}.append(queue)
+				}
+			}
 			queue = undoItem{s.Seq, cmp.Or(c.own, new(Step)).Seq}.append(queue)
 			queue = t.coverSteps(i, e, c.steps, queue)
 		}
@@ -268,4 +283,21 @@ func (t *Tasks) coverSteps(i uint32, e *entry, steps []*Step, queue []byte) []by
 		}
 	}
 	return queue
+}
+
+func compareOrder(a, b *Step) int { return cmp.Compare(a.order(), b.order()) }
+
+// dropRepeatedUndos drops the undo steps of the calls that a fork makes itself, so that it declares them again.
+func (w *rewind) dropRepeatedUndos() {
+	b := bindUndos(slices.SortedStableFunc(slices.Values(w.steps), compareOrder), false)
+	repeated := func(s *Step) bool { return w.dropped[s] && !s.Effect }
+	for _, s := range w.steps {
+		if s.Kind != StepUndo {
+			continue
+		}
+		s.unbound = false
+		if c := b.target[s]; b.mayBeRunning(s) || c != nil && slices.ContainsFunc(c.steps, repeated) {
+			w.dropped[s] = true
+		}
+	}
 }

@@ -102,6 +102,8 @@ func TestUndoBinding(t *testing.T) {
 	for run, want := range map[string]string{ // a name with ! is an undo step, and one with - is an effect that failed
 		"a! a b b!":         "a b",
 		"a! a a! a~2-":      "a needless",
+		"a! a- a~2":         "a~2",
+		"a! a a~2":          "doubt",
 		"a- a~2 a!":         "a~2",
 		"a a! a! a~2-":      "a a~2",
 		"m! m/0 m/1":        "m/0+m/1",

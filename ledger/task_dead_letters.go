@@ -61,8 +61,8 @@ func (t *Tasks) noteFailure(e *entry) {
 	isChild := e.steps != nil && slices.ContainsFunc(e.steps.parents, func(p parentStep) bool {
 		return !p.detached && (!p.released || e.steps.path != nil)
 	})
-	if isHook || isChild && !e.undoFailed() {
-		e.recoveryForUpdate().Awaited = true
+	if isHook || isChild {
+		e.recoveryForUpdate().Awaited = !e.undoFailed()
 	}
 	t.countDeadLetter(e, 1)
 }

@@ -136,8 +136,11 @@ func mergeApprovals(own, declared json.RawMessage) json.RawMessage {
 		return own
 	}
 	a.Approvers = max(a.Approvers, d.Approvers)
-	if len(a.Allowed) == 0 {
-		a.Allowed = d.Allowed
+	if len(d.Allowed) > 0 { // a submitter may only narrow the list
+		a.Allowed = slices.DeleteFunc(a.Allowed, func(name string) bool { return !slices.Contains(d.Allowed, name) })
+		if len(a.Allowed) < max(a.Approvers, 1) {
+			a.Allowed = d.Allowed
+		}
 	}
 	merged, _ := json.Marshal(a) // cannot fail
 	return merged

@@ -97,6 +97,9 @@ func (s *Service) advanceKeys(ctx context.Context, rounds keyRounds, specs []api
 		r, found := rounds[i]
 		if !found {
 			r.key = specs[i].IdempotencyKey
+			if !child.Effect { // the earlier task has KEY~2 as its own key after a retry
+				r.key += "~1"
+			}
 		}
 		r.retries++
 		rounds[i] = r

@@ -170,10 +170,13 @@ func (s *Service) followRetry(ctx context.Context, p *pool, c *candidate, at *re
 		}
 		return problem.StepUnreached.Errorf("task %s of an earlier run is being rolled back", c.ID)
 	}
-	if !p.resume[c.ID] || !at.Finished || at.Seq == 0 {
+	if !p.resume[c.ID] && !at.Undone || !at.Finished || at.Seq == 0 {
 		return nil
 	}
 	plan, err := s.tasks.RetryPlan(ctx, c.ID)
+	if at.Undone { // nothing stands that could have replaced a failure
+		plan.Children = plan.Attached
+	}
 	for _, id := range plan.Children {
 		p.resume[id] = true
 	}

@@ -113,7 +113,7 @@ func (n *Tasks) readAncestor(id ledger.TaskID, p *retentionPolicy) (x ancestor, 
 		}
 	case t.DeadLetter:
 		x.neededUntil = t.CompletedAt.UnixMilli() + p.deadLetterExtension(t.FleetID)
-	case t.UndoCause != "", t.State != ledger.StateCompleted.String() && t.State != ledger.StateRolledBack.String():
+	case t.UndoCause != "", t.Undos > 0, t.State != ledger.StateCompleted.String() && t.State != ledger.StateRolledBack.String():
 		x.neededUntil = t.CompletedAt.UnixMilli()
 	}
 	if t.ParentTaskID != "" {

@@ -78,7 +78,7 @@ func (n *Tasks) retryWithWorkflow(ctx context.Context, t *api.Task, retry ledger
 	case w.retrying:
 		return *t, nil
 	}
-	if err := n.checkChoice(ctx, w.root, choice); err != nil {
+	if err := n.checkTree(ctx, w.root, retry.ID); err != nil {
 		return api.Task{}, err
 	}
 	if w.rolledBack && choice.FromStep != "" {
@@ -120,6 +120,9 @@ func (n *Tasks) workflowOf(ctx context.Context, t api.Task, id ledger.TaskID) (w
 		if err != nil || !own.Awaited && !slices.Contains(plan.Attached, w.root) {
 			return w, err
 		}
+		if plan.RollingBack {
+			return w, problem.Refused(ledger.Outcome{Code: ledger.BadState, State: ledger.StateRollingBack}, parent)
+		}
 		if !slices.Contains(plan.Children, w.root) && !slices.Contains(plan.Pending, w.root) {
 			w.passedBy = t.ParentTaskID
 			return w, nil
@@ -144,7 +147,12 @@ func (n *Tasks) checkChoice(ctx context.Context, id ledger.TaskID, choice RetryC
 	if choice != (RetryChoice{}) || n.FormatOf(spec.ControlShard) < ledger.Format5 {
 		return nil
 	}
-	seen := map[ledger.TaskID]bool{id: true}
+	return n.checkTree(ctx, id, ledger.TaskID{})
+}
+
+// checkTree implements checkChoice. It skips the descendant about which the caller has decided.
+func (n *Tasks) checkTree(ctx context.Context, id, decided ledger.TaskID) error {
+	seen := map[ledger.TaskID]bool{id: true, decided: true}
 	for queue := []ledger.TaskID{id}; len(queue) > 0; queue = queue[1:] {
 		plan, err := n.RetryPlan(ctx, queue[0])
 		if err != nil {
@@ -180,8 +188,8 @@ func choiceFor(id string, p *ledger.RetryPlan) *api.Error {
 		}
 		return e.WithHint("if they undid earlier work, %s; if that work still stands, run `quorate task retry %s --force`", ifUndone, id)
 	case p.Unbound != "":
-		return problem.RetryNeedsChoice.TaskErrorf(id, "undo step %q of task %s names no saved step, so the ledger cannot tell what it undid", p.Unbound, id).
-			WithHint("if it names a step that had not finished, run `quorate task retry %s --force`; otherwise %s", id, ifUndone)
+		return problem.RetryNeedsChoice.TaskErrorf(id, "undo step %q of task %s does not name exactly one saved step, so it is unknown what it undid", p.Unbound, id).
+			WithHint("if `quorate task steps` marks all finished work that it undid as undone, run `quorate task retry %s --force`; otherwise %s", id, ifUndone)
 	}
 	return nil
 }
