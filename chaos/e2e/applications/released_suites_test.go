@@ -29,6 +29,9 @@ func TestReleasedSuites(t *testing.T) {
 	}
 }
 
+// supersededGoTests expect a step's Timeout to be an error, and a mismatch to fail its task instead of waiting.
+const supersededGoTests = `^TestMisplacedOptions$|^TestFatalErrorsCannotBeIgnored$/^(step_differs|invalid_value)$`
+
 // filesOf returns the files that match a pattern. There must be one, so that a suite cannot pass by being empty.
 func filesOf(t *testing.T, pattern string) []string {
 	files, err := filepath.Glob(pattern)
@@ -70,5 +73,5 @@ func runGoSuite(t *testing.T, released string) {
 	}
 	overlay := filepath.Join(t.TempDir(), "overlay.json")
 	must(t, os.WriteFile(overlay, encode(map[string]any{"Replace": replace}), 0o600))
-	run(t, current, nil, "go", "test", "-vet=off", "-overlay", overlay, "./...")
+	run(t, current, nil, "go", "test", "-vet=off", "-overlay", overlay, "-skip", supersededGoTests, "./...")
 }

@@ -145,6 +145,7 @@ func TestUndoDescendsToChildren(t *testing.T) {
 		}
 		own, covered := run("")
 		expect(t, "the dead letters", deadLetters(c), h.TaskID)
+		expect(t, "the task that a retry of the child requeues", must(h.cl.Retry(t.Context(), own.TaskID))(t).TaskID, h.TaskID)
 		h.again()
 		resumed, replaced := run("~2")
 		expect(t, "the child with its own undo", resumed.TaskID, own.TaskID)

@@ -48,7 +48,7 @@ func withoutSignatures(text string) string {
 func withoutAccessTokens(text string) string {
 	return accessToken.ReplaceAllStringFunc(text, func(url string) string {
 		m := accessToken.FindStringSubmatch(url)
-		if readableID.MatchString(m[2]) {
+		if readableID.MatchString(m[2]) || strings.HasSuffix(m[1], "/") && objectID.MatchString(m[2]) {
 			return url
 		}
 		return m[1]
@@ -57,6 +57,10 @@ func withoutAccessTokens(text string) string {
 
 // readableID matches values that are not random: a hexadecimal address, or words followed by numbers.
 var readableID = regexp.MustCompile(`^(?:0x[[:xdigit:]]+|(?:[a-z_-]*|[A-Z_-]*)[\d_-]*)$`)
+
+// objectID matches the usual random IDs of records, which in a path probably name the subject: a UUID, a ULID, a
+// MongoDB ID or a commit.
+var objectID = regexp.MustCompile(`^(?:[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|[0-9A-Z]{26}|[0-9a-f]{24}|[0-9a-f]{40})$`)
 
 // showsTime reports whether a timestamp is within a few seconds of t, in any time zone.
 func showsTime(stamp string, t time.Time) bool {

@@ -51,6 +51,9 @@ func (s *Service) recognizeCalls(ctx context.Context, c *ledger.SaveSteps, asked
 		if sameCall(row, &saved, asked.Steps[i].Task, have.fromOtherCode(row.First, asked.Code), have.Round > 0) {
 			n.Request = [32]byte(row.Request)
 			n.Fingerprint = "" // the saved one stays, so that the run can still prove a swap
+			if !row.Rewound {
+				c.Notes.Mismatched = append(c.Notes.Mismatched, n.Name)
+			}
 		}
 	}
 	return nil

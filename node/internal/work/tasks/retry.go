@@ -117,7 +117,8 @@ func (n *Tasks) workflowOf(ctx context.Context, t api.Task, id ledger.TaskID) (w
 			return w, err
 		}
 		plan, err := n.RetryPlan(ctx, parent)
-		if err != nil || !own.Awaited && !slices.Contains(plan.Attached, w.root) {
+		attached := own.Awaited || t.UndoCause == "completed" || slices.Contains(plan.Attached, w.root)
+		if err != nil || !attached {
 			return w, err
 		}
 		if plan.RollingBack {
