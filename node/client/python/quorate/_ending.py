@@ -43,10 +43,10 @@ class Ending:
 
     def _uncaught(self) -> list[str]:
         """Includes the concurrent failures that no branch has gone past, because asyncio.gather raises only the first."""
-        errors = self._attempt.uncaught
+        raised = min((error._raised for error in self._attempt.uncaught if error._raised), default=0)
+        errors = [error for error in self._attempt.uncaught if error._began <= raised]  # a later step may be a refund
         known = self._store.known
         began = min(error._began for error in errors)
-        raised = max(error._raised for error in errors)
         with self._store.lock:
             names = [error.step for error in errors if known.get(error.step, {}).get("state") == "failed"]
             for point, frame in self._operations.latest.items():

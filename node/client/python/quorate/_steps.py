@@ -298,10 +298,11 @@ class Steps:
                 self._effects.update(frame.steps)
             if any("idempotency_key" not in child["task"] for child in children):
                 task._warn_about_missing_key()
+        before = {name: self._store.known.get(name, {}) for name in frame.steps}
         new = [
             self.operations.request(frame, name=name, **child)
             for name, child in zip(frame.steps, children, strict=True)
-            if self._store.known.get(name, {}).get("fingerprint") != child["fingerprint"]
+            if before[name].get("fingerprint") != child["fingerprint"]
         ]
         await self._runner.interleave()
         if not new:
@@ -313,6 +314,8 @@ class Steps:
         with self._store.lock:
             for request in new:
                 step = self._store.known[request["name"]]
+                if step.get("unreached"):  # a follower's response may still hide the fingerprint
+                    step = before[request["name"]]
                 if step.get("fingerprint", "") not in ("", request["fingerprint"]):
                     frame.names.note_accepted(frame.written, step["name"], step["fingerprint"], request["fingerprint"])
         self.operations.reorder(frame)  # the response may have replaced a finished step with an open one

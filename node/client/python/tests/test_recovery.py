@@ -175,9 +175,11 @@ class Scenarios:
         def handler(t: Context) -> str:
             try:
                 return t.step("ship", self.flaky, "ship")
-            except quorate.StepError:
-                with suppress(quorate.StepError):
+            except quorate.StepError as first:
+                try:
                     t.step("refund", self.flaky, "refund")
+                except quorate.StepError as second:
+                    raise ExceptionGroup("both", [first, second]) from None
                 raise
 
         self.assertEqual(self.run_flow(handler), "failed")
