@@ -167,7 +167,16 @@ func verifiedEffects(f *fixture) {
 	c.send("return", strings.Repeat("x", 1<<20))
 	f.expect(c.ID, `{"result_too_large":true}`, 1)
 
-	v, err := f.cluster.admin.Submit(f.Context(), api.TaskSpec{Action: "pay", Target: f.target, Input: json.RawMessage(`{"item":""}`)})
+	spec := api.TaskSpec{Action: "pay", Target: f.target, Input: json.RawMessage(`{"item":""}`)}
+	v, err := f.cluster.admin.Submit(f.Context(), spec)
+	must(f.T, err)
+	f.equal("the declared guarantee", f.task(v.TaskID).Guarantee, "exactly_once")
+	f.next("effect").send("throw", "error")
+	f.next("verify").send("happened", "receipt")
+	f.expect(v.TaskID, "receipt", 1)
+
+	spec.Guarantee = "at_least_once"
+	v, err = f.cluster.admin.Submit(f.Context(), spec)
 	must(f.T, err)
 	f.expect(v.TaskID, "error failed", 1) // at_least_once must not reach an effect's handler
 }
