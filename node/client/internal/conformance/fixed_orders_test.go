@@ -14,6 +14,10 @@ var fixedOrders = []fixedOrder{
 		return w.cardThenWire()
 	}},
 	{"cancelled-fallback", byRetry, 2, (*orderWriter).cardThenWire},
+	{"cancelled-wait", byRetry, 2, func(w *orderWriter) []op { // the handler must not take its own cancellation for the card's failure
+		payment := op{Do: "try", Of: []op{w.operation(book, card, "task")}, Else: []op{w.step(book, wire)}}
+		return []op{w.operation(book, invoice, "effect"), payment, w.step(book, parcel)}
+	}},
 	{"cancelled-refund", byRefund, 3, func(w *orderWriter) []op {
 		w.refuseUntilRefund().Permanent = true
 		return []op{w.step(book, card), {Do: "try", Of: []op{w.step(book, parcel)}, Else: []op{w.step(reverse, card)}, Raise: true}}

@@ -123,11 +123,12 @@ func (p *operator) retry(task api.Task) {
 	_, err := p.cluster.admin.Retry(p.Context(), task.TaskID)
 	o.note("retry of %s %s, which was %s: %v", item, task.TaskID, task.State, err)
 	p.counts["retry "+errorCode(err)]++
-	if o.cancelled && errorCode(err) == "retry_needs_choice" && strings.Contains(err.Error(), "names no saved step") {
+	// The cluster cannot always tell that an undo step names the unsaved step that a cancellation has interrupted.
+	if o.cancelled && errorCode(err) == "retry_needs_choice" && strings.Contains(err.Error(), api.UndoSuffix) {
 		if task.TaskID != o.id {
 			return
 		}
-		_, err = p.cluster.admin.ForceRetry(p.Context(), o.id) // as the hint advises for a step that had not finished
+		_, err = p.cluster.admin.ForceRetry(p.Context(), o.id) // as the hint advises
 		o.note("forced retry: %v", err)
 	}
 	allowed := []string{"ok", "bad_state"} // the retry of another task may have covered this one
