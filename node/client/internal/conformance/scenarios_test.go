@@ -17,7 +17,7 @@ var scenarios = map[string]func(*fixture){
 		}
 	},
 	"effects": func(f *fixture) {
-		f.startBoth(f.direct())
+		declaredEffects(f)
 		verifiedEffects(f)
 		unverifiedEffects(f)
 	},
@@ -166,19 +166,25 @@ func verifiedEffects(f *fixture) {
 	c = f.begin(payment)
 	c.send("return", strings.Repeat("x", 1<<20))
 	f.expect(c.ID, `{"result_too_large":true}`, 1)
+}
 
-	spec := api.TaskSpec{Action: "pay", Target: f.target, Input: json.RawMessage(`{"item":""}`)}
-	v, err := f.cluster.admin.Submit(f.Context(), spec)
-	must(f.T, err)
-	f.equal("the declared guarantee", f.task(v.TaskID).Guarantee, "exactly_once")
-	f.next("effect").send("throw", "error")
-	f.next("verify").send("happened", "receipt")
-	f.expect(v.TaskID, "receipt", 1)
-
-	spec.Guarantee = "at_least_once"
-	v, err = f.cluster.admin.Submit(f.Context(), spec)
-	must(f.T, err)
-	f.expect(v.TaskID, "error failed", 1) // at_least_once must not reach an effect's handler
+// declaredEffects starts the scenario's worker, whose declaration turns later plain submissions into effects.
+func declaredEffects(f *fixture) {
+	submit := func(guarantee string) string {
+		v, err := f.cluster.admin.Submit(f.Context(), api.TaskSpec{Action: "pay", Target: f.target, Guarantee: guarantee, Input: json.RawMessage(`{"item":""}`)})
+		must(f.T, err)
+		return v.TaskID
+	}
+	undeclared := submit("")
+	f.startBoth(f.direct())
+	f.expect(undeclared, "error failed", 1) // at_least_once must not reach an effect's handler
+	for _, guarantee := range []string{"", "at_least_once"} {
+		id := submit(guarantee)
+		f.equal("guarantee", f.task(id).Guarantee, "exactly_once")
+		f.next("effect").send("throw", "error")
+		f.next("verify").send("happened", "receipt")
+		f.expect(id, "receipt", 1)
+	}
 }
 
 func unverifiedEffects(f *fixture) {
