@@ -128,7 +128,14 @@ func (r *run) poll() {
 		if rejection(err) != nil {
 			r.Stop(fmt.Errorf("durable: cannot read the task's steps: %w", err))
 		}
-		if r.notePage(page); len(page.Steps) == 0 { // a finished task responds at once
+		switch page.State {
+		case "failed", "cancelled", "timed_out", "rolling_back", "rolled_back":
+			// The task's end has cancelled its children, and the handler must not act on those failures.
+			r.Stop(fmt.Errorf("%w: the task is %s", client.ErrRevoked, page.State))
+			return
+		}
+		r.notePage(page)
+		if len(page.Steps) == 0 { // a finished task responds at once
 			pause(r.requests, retryPause)
 		}
 	}

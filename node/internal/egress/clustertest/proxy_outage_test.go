@@ -52,6 +52,7 @@ func (m metered) attemptWith(fault string) api.Lease {
 // failAttempt reports a failure twice, as after a lost response.
 func (m metered) failAttempt(l api.Lease, permanent bool) api.Task {
 	m.T().Helper()
+	m.Advance(10 * time.Millisecond) // without latency, the report could overtake the proxy's notice to the other nodes
 	for i := range 2 {
 		s := api.Settlement{TaskID: l.TaskID, Epoch: l.Epoch, Verdict: api.VerdictFail, NoRetry: permanent, Error: "no answer"}
 		v, err := m.Nodes[len(m.Nodes)-1].Settle(m.T().Context(), "b1", []api.Settlement{s})

@@ -19,7 +19,7 @@ var inert = []string{
 	"start", "renew", "progress", "append_log", "put_file", "save_checkpoint", "save_snapshot", "refuse_handoff", "withdraw_handoff", // the holder stays the same
 	"register_agent", "deregister_agent", "heartbeat", "heartbeats", "register_identity", "rotate_identity", "revoke_identity", "register_entry",
 	"declare_capabilities", "rate_agent", "claim_trust", "submit_blueprint", "report_pitfall", "send_message", "read_messages",
-	"judge_task", // the task is already completed
+	"judge_task", "dismiss", // the task has already finished
 	"pause_schedule", "remove_schedule",
 	"declare_handlers",          // the rules see a task after its declaration is applied
 	"put_limit", "remove_limit", // they only delay tasks that the rules have admitted
