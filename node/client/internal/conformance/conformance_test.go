@@ -108,6 +108,10 @@ func TestConformance(t *testing.T) {
 		}
 	}
 	running.Wait()
+	for _, s := range sdks { // after the other scenarios, whose load would let its short leases expire
+		start("failed workflows/"+s.name, func(t *testing.T) { failedWorkflows(newFixture(t, c, s)) })
+	}
+	running.Wait()
 	t.Run("key rotation and node kill", func(t *testing.T) { clusterFaults(t, c, sdks) })
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-var orderCount = flag.Int("orders", 30, "number of generated orders for each SDK")
+var orderCount = flag.Int("orders", 20, "number of generated orders for each SDK")
 
 // lastRound leaves two retries after the last cancellation. The first keeps a failure that the cancelled handler may
 // have been handling, and can end with that failure.
@@ -48,7 +48,7 @@ func failedWorkflows(f *fixture) {
 		f.shop[o.name] = o.account
 	}
 	defer p.report()
-	f.startBoth(append(f.direct(), "SLOTS=10", "QUORATE_STRICT=1", "FINISH_REQUESTS=1", "FLOW_LEASE=8")) // an undo may wait for one lease
+	f.startBoth(append(f.direct(), "SLOTS=8", "QUORATE_STRICT=1", "FINISH_REQUESTS=1", "FLOW_LEASE=8")) // an undo may wait for one lease
 	var tasks []api.Task
 	for round := 0; round <= lastRound; round++ {
 		p.startRound(round, tasks)

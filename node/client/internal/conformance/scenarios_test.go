@@ -36,7 +36,6 @@ var scenarios = map[string]func(*fixture){
 	"replays":             inTurn(nil, savedOrder, changedQuestion, variedArguments, provenSwap, variedLoop, insertedPayment, unwrappedPayment, handledFailure, failedStepOfEffect, continuation),
 	"deploys":             deploys,
 	"edited workflows":    editedWorkflows,
-	"failed workflows":    failedWorkflows,
 	"test runner":         testRunner,
 	"schedules": func(f *fixture) {
 		schedules(f)
