@@ -68,7 +68,9 @@ VOLUME = Chaos Sim MonthOfAFleet NeverTwoClusters LostHistoryAtRandomCuts Mutati
 	GrowthDoublesCapacity GrownClusterAvoidsFullShards ShortMinorityStandsAside TenBudgets Headroom SmallTasksAndArchive \
 	BacklogWithStepsDrains WorkResumesAfterRetention LargestFile LargeAcrossNodes ManyAgentsAreListed ConstantMemory \
 	DamagedSurvivorLosesOnlyWhatItNames DamagedPayloadFailsOnlyItsTask DamagedNodeKeepsLastIntactBackup RepairOfAnyFile \
-	SnapshotStream HistoryIsBoundedAndKeepsLostFiles RoutesIsolateFleets Every[A-Za-z]*MeetsEveryControl
+	SnapshotStream HistoryIsBoundedAndKeepsLostFiles [A-Za-z]*IsolatesFleets RoutesIsolateFleets Every[A-Za-z]*Meets[A-Za-z]* \
+	DeclarationsAreLimitedInNumber OneKeyTenThousandTimes FloodOfWaitingTasksGoesToDisk ManyShardsShareSmallHost \
+	ConversationsStayWarm LimitsSkipGeneratedFilesFirst ErasedTextLeavesEveryFileAndAPI LimitUnderRandomFaults
 VOLUME_TESTS = Test($(shell echo '$(strip $(VOLUME))' | tr ' ' '|'))
 
 # The directories of the packages that have tests, except those of `make e2e`, `make tidy` and `make apidiff`.

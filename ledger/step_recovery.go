@@ -125,7 +125,7 @@ func (t *Tasks) planNextAttempt(e *entry, q *Inquiry) *rewind {
 	if t.journal.rules < Format5 || !e.hasSteps() || e.guarantee == ExactlyOnce {
 		return nil
 	}
-	if len(e.uncaught()) == 0 && !strings.Contains(e.err, mismatchCode) {
+	if len(e.uncaught()) == 0 && !strings.Contains(e.err, "step") { // as in mismatchCode, or a quoted error of a step
 		return nil
 	}
 	w := newRewind(mustRead(t.visibleSteps(e)), e, rewindUncaught)

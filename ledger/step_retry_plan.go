@@ -18,6 +18,9 @@ type RetryPlan struct {
 	Later   []string // the steps that ran after Failure
 	Kept    bool     // the task's error does not name Failure, so the retry would keep it
 	Unbound string   // an undo step that has run, but whose call is unknown
+
+	// Standing maps steps to an effect that a retry from them would keep, although Later or Unbound may have undone it.
+	Standing map[string]string
 }
 
 // RetryPlan returns the plan for a task. It is zero if the task does not exist.
@@ -68,6 +71,24 @@ func (p *RetryPlan) addFailures(e *entry, w *rewind) {
 			p.Failure = failure.Name
 			p.Later = append(p.Later, s.Name)
 		}
+	}
+	if len(p.Later) > 0 || p.Unbound != "" {
+		p.addStanding(w.steps)
+	}
+}
+
+func (p *RetryPlan) addStanding(steps []*Step) {
+	p.Standing = map[string]string{}
+	effect, beforeFailure := "", p.Unbound != ""
+	for _, s := range slices.Backward(slices.SortedStableFunc(slices.Values(steps), compareOrder)) {
+		if beforeFailure && s.Effect && s.State == StepDone && !s.Undone {
+			effect = s.Name
+		}
+		if effect != "" {
+			p.Standing[s.Name] = effect
+			p.Standing[callName(s)] = effect
+		}
+		beforeFailure = beforeFailure || s.Name == p.Failure
 	}
 }
 

@@ -212,9 +212,9 @@ func (w *rewind) failuresToRepeat(function string, seen map[string]uint32) []*St
 }
 
 // names reports whether the task's error is due to a failed step of a function. A holder lists only the outermost ones,
-// and older SDKs list none.
+// and none if its SDK is older or the handler has copied the text into another error.
 func (w *rewind) names(function string, s *Step) bool {
-	if function == "" && (len(w.uncaught) > 0 || w.rules == rewindUncaught) {
+	if function == "" && len(w.uncaught) > 0 {
 		return w.uncaught[mapOf(s.Name)]
 	}
 	return strings.Contains(w.cause, `"`+s.Name+`"`) || strings.Contains(w.cause, "'"+s.Name+"'")
@@ -231,7 +231,7 @@ func (t *Tasks) applyRewind(i uint32, e *entry, w *rewind) {
 	if w.rules == rewindWorkflow {
 		t.forgetEarlierRetry(i, e, w)
 	}
-	if strings.Contains(w.cause, mismatchCode) { // a mark would tell the next run that a proven swap is harmless
+	if strings.Contains(w.cause, mismatchCode) && e.recovery().Code == "" { // a mark would tell an older SDK that a proven swap is harmless
 		for _, s := range w.steps {
 			if s.Mismatched && s.Kind != StepSignal {
 				s.Mismatched = false

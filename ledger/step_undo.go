@@ -94,7 +94,7 @@ func (t *Tasks) beginUndo(e *entry, cause State) {
 		}
 	}
 	if r.UndoCause == 0 && e.err == "" && cause != StateCompleted {
-		e.err = "the task was " + strings.ReplaceAll(cause.String(), "_", " ")
+		e.err = "the task ended as " + cause.String()
 	}
 	r.UndoCause = cmp.Or(r.UndoCause, cause)
 	e.notBefore = 0

@@ -57,6 +57,13 @@ type undoCall struct {
 
 func (c *undoCall) failed() bool { return c.own != nil && c.own.State == StepFailed }
 
+// renamed reports whether a newer call, which has its own undo, has taken over all children of this one.
+func (c *undoCall) renamed(covered map[TaskID]*undoCall) bool {
+	return c != nil && !slices.ContainsFunc(c.steps, func(s *Step) bool {
+		return s.Child.IsZero() || covered[s.Child] == nil || covered[s.Child] == c
+	})
+}
+
 // undoFamily is the calls and undo steps with one name.
 type undoFamily struct {
 	free      []*undoCall
@@ -237,13 +244,13 @@ func (t *Tasks) planUndo(i uint32, e *entry) {
 	slices.SortStableFunc(steps, compareOrder)
 	b := bindUndos(steps, e.ended == endFailed && r.UndoCause == StateFailed || r.UndoCause == StateCompleted)
 	var queue []byte
-	running := false
+	running, covered := false, map[TaskID]*undoCall{}
 	for _, s := range slices.Backward(steps) {
 		switch c := b.target[s]; {
 		case !s.pendingUndo():
 		case s.Kind == StepChild:
 			queue = undoItem{seq: s.Seq}.append(queue)
-		case b.needless(s):
+		case b.needless(s), c.renamed(covered):
 			t.markUndone(i, e, s)
 		default:
 			running = running || b.mayBeRunning(s)
@@ -251,6 +258,7 @@ func (t *Tasks) planUndo(i uint32, e *entry) {
 			c = cmp.Or(c, new(undoCall))
 			r.undo.childActive = r.undo.childActive || slices.ContainsFunc(c.steps, (*Step).mayStillRun)
 			for _, child := range c.steps {
+				covered[child.Child] = c
 				if child.State == StepFailed && child.hasChild() && !child.Effect { // waits for the effects below it
 					queue = undoItem{child.Seq, wholeChild}.append(queue)
 				}

@@ -167,3 +167,19 @@ func TestRetryKeepsACaughtFailure(t *testing.T) {
 		expect(t, "the steps after the second failure", h.names(), "card")
 	})
 }
+
+func TestRetryFromARefundedEffectIsRefused(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		h.pay("charge", "1")
+		h.save(outage("ship"))
+		h.settle(api.Settlement{Verdict: api.VerdictFail, Error: "cannot order: step 'ship' failed"})
+		h.Lease = c.Lease(h.agent)
+		expect(t, "the steps after a quoted error", h.names(), "charge")
+		h.save(outage("ship"))
+		h.pay("refund", "2")
+		h.raise("ship")
+		c.ExpectCode("retry_needs_choice", nodetest.Err(h.cl.RetryFrom(t.Context(), h.TaskID, "charge")))
+		must(h.cl.RetryFrom(t.Context(), h.TaskID, "ship"))(t)
+	})
+}

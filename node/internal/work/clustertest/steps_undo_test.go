@@ -230,3 +230,17 @@ func TestParentWaitsForTheRollbackOfItsChild(t *testing.T) {
 		expect(t, "the undo task while the child may run", c.Task(c.Task(h.TaskID).RollbackTaskID).State, "submitted")
 	})
 }
+
+func TestRenamedEffectIsUndoneOnce(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		h.save(undo("charge"))
+		paid := h.pay("charge", "1")
+		h.save(undo("pay"))
+		expect(t, "the renamed effect", h.call(paying("pay", "1"), "charge"), paid)
+		h.fail("no")
+		h.expectUndos("pay")
+		h.again()
+		distinct(t, paid, h.call(paying("pay", "1")))
+	})
+}

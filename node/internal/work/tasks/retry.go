@@ -145,10 +145,19 @@ func (n *Tasks) workflowOf(ctx context.Context, t api.Task, id ledger.TaskID) (w
 
 // checkChoice rejects a retry or fork without a choice, if the task or a failed child of it needs one.
 func (n *Tasks) checkChoice(ctx context.Context, id ledger.TaskID, choice RetryChoice) error {
-	if choice != (RetryChoice{}) || n.FormatOf(spec.ControlShard) < ledger.Format5 {
+	if choice.Force || n.FormatOf(spec.ControlShard) < ledger.Format5 {
 		return nil
 	}
-	return n.checkTree(ctx, id, ledger.TaskID{})
+	if choice.FromStep == "" {
+		return n.checkTree(ctx, id, ledger.TaskID{})
+	}
+	plan, err := n.RetryPlan(ctx, id)
+	if effect := plan.Standing[choice.FromStep]; effect != "" {
+		e := choiceFor(id.String(), &plan)
+		e.Detail += fmt.Sprintf("; a retry from %q would not repeat the effect %q", choice.FromStep, effect)
+		return e
+	}
+	return err
 }
 
 // checkTree implements checkChoice. It skips the descendant about which the caller has decided.
