@@ -38,7 +38,7 @@ class Ending:
             step = name.removesuffix(UNDO)
             is_named = step in used or self._store.history.has(step)
             if not is_named and (previous.endswith(UNDO) or previous + UNDO in used):
-                message = "the undo %r of task %s names no step, so a retry after a rollback would need --from-step"
+                message = "the undo %r of task %s names no step; pass t.undo the name of the step that it undoes"
                 log.warning(message, step, self._attempt.id)
 
     def _uncaught(self) -> list[str]:

@@ -33,7 +33,7 @@ class Frame:
         self.parent, self.names, self.written, self.branch = parent, names, written, branch
         self.name = name
         self.steps = [name]  # for a map, its items
-        self.kind = self.fingerprint = ""
+        self.kind = self.fingerprint = self.word_sums = ""
         self.inner: Names | None = names  # names the operations inside this one; None until a function starts one
         self.point: Point | None = None  # None for an item of a map
         self.is_ordered = False

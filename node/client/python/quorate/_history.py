@@ -18,6 +18,7 @@ from typing import Any
 from ._config import log
 from ._identity import TAG, Identity, split
 from ._lineage import Point
+from ._moves import MoveDetector, decode_sums
 
 MAX_SCOPE_BYTES = 256
 BACKOFF = "/!try"  # between the name of a step and the number of its failed try
@@ -127,6 +128,7 @@ class _Family:
         self.received: dict[Hashable, list[str]] = defaultdict(list)  # the same steps, by the identity of that call
         self.reordered = False  # a call has matched out of position, so arguments evidently identify the calls
         self.marked: set[str] = set()  # mismatched in earlier runs, so they match by position
+        self.moves: MoveDetector | None = None  # set by the first call that needs it
         self.unclaimed = self.unused = 1  # no lower number is
 
     def name(self, number: int) -> str:
@@ -320,10 +322,20 @@ class Names:
         for digest in call.exact, call.former, call.core:
             if given := family.given_away.get(digest):
                 raise DiffersError(given, "for this call, but an earlier call with other arguments has received its outcome")
+        if call.word_sums and self.history.code_since:
+            self._check_moves(family, name, call)
         if not self.history.has(name):
             self._keep_positions(family, call)
         elif kind == "value" and self._fingerprint(name).startswith(TAG):
             self._give_away(family, name, call)
+
+    def _check_moves(self, family: _Family, name: str, call: Identity) -> None:
+        if family.moves is None:
+            members = map(family.name, {1, *self.history.repeats.get(family.base, ())})
+            steps = filter(self.history.is_from_other_code, filter(None, map(self.history.known.get, members)))
+            family.moves = MoveDetector({step["name"]: decode_sums(step.get("scope", "")) for step in steps})
+        if family.moves.detects_move(name, decode_sums(call.word_sums)):
+            raise DiffersError(family.moves.first, "in a loop whose arguments and order have both changed")
 
     def _keep_positions(self, family: _Family, call: Identity) -> None:
         """Marks the steps that equal calls have received, or in a replay the first of them would take this call's step."""

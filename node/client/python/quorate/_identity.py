@@ -19,6 +19,7 @@ from pathlib import PurePath
 from typing import Any
 
 from ._codec import TEXT_TYPES, as_json, fields_of
+from ._moves import MAX_ARGUMENTS, encode_sums
 
 TAG = "py:"
 _SPLIT_TAG = "py2:"
@@ -42,6 +43,7 @@ class Identity:
     former: str = ""  # the fingerprint in version 0.1, if the call has captured variables
     is_explicit: bool = False  # the option identity or a map's item, which counts under any code
     has_api_key: bool = False  # core omits only an API key, which may rotate
+    word_sums: str = ""  # see _moves
 
     def fingerprint(self) -> str:
         if not isinstance(self.exact, str):
@@ -85,6 +87,9 @@ def identify(function: object, args: tuple[Any, ...], options: Mapping[str, Any]
         function = function.func
     variables = captured(function, constant=bool(args))
     identity = _combine(args, variables)
+    if args:
+        with suppress(Exception):  # see of_value
+            identity.word_sums = encode_sums(map(_canonical, args[:MAX_ARGUMENTS]))
     if strict or str not in map(type, (*args, *keywords.values(), *variables.values())):
         return identity
     if keys := _api_keys(function, args, keywords | {name: value for (_, name), value in variables.items()}):

@@ -137,6 +137,7 @@ class Operations:
         except DiffersError as error:
             raise self._store.differs(str(error)) from None
         frame.fingerprint = identity if isinstance(identity, str) else identity.fingerprint()
+        frame.word_sums = "" if isinstance(identity, str) else identity.word_sums
         for name in frame.steps:
             self.valid(name)
 
@@ -228,9 +229,8 @@ class Operations:
         return future.result()
 
     def request(self, frame: Frame, **fields: Any) -> Json:
-        identity = (
-            {"fingerprint": frame.fingerprint, "scope": scope_of(frame.names.enclosing)} if self._attempt.protocol >= 2 else {}
-        )
+        scope = scope_of((*frame.names.enclosing, frame.word_sums) if frame.word_sums else frame.names.enclosing)
+        identity = {"fingerprint": frame.fingerprint, "scope": scope} if self._attempt.protocol >= 2 else {}
         if self._attempt.cluster.in_memory and (point := frame.point or (frame.parent and frame.parent.point)):
             fields["began"] = point.began  # virtual time does not order the steps
         return {"name": frame.name, **{key: value for key, value in identity.items() if value}, **fields}

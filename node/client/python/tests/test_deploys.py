@@ -104,6 +104,12 @@ class Scenarios:
     def test_a_swapped_child_differs(self) -> None:
         self.assert_differs(lambda t, x: t.call("c", self.child, x), "ba")
 
+    def test_an_edited_prompt_hides_no_swap(self) -> None:
+        def code(prompt: str, items: str) -> Any:
+            return lambda t: [t.step("s", self.count, prompt, item) for item in items]
+
+        self.assertEqual(self.change(code("old", "ab"), code("new", "ba")), "step_differs")
+
     def test_captured_variables_may_grow_and_vary(self) -> None:
         runs = itertools.count()
 
@@ -129,6 +135,49 @@ class OnCluster(Scenarios, harness.OnCluster):
         self.deploy()
         self.flow.answer("ok", "yes")
         self.assertEqual(self.outcome(), "yes")
+
+
+class EditedLoops(unittest.TestCase):
+    def deploy(self, *versions: list[tuple[Any, ...]]) -> list[str]:
+        """Makes the calls of each version twice, and returns the names of the last ones."""
+        history = History(strict=True)
+        for calls in versions:
+            history.code_since = len(history.known)
+            for _ in range(2):
+                names = Names(history)
+                claimed = [self.call(names, identify(print, args, {}, strict=True)) for args in calls]
+        return claimed
+
+    def call(self, names: Names, call: Identity) -> str:
+        name = names.claim("s", "value", call, False)
+        if not names.history.has(name):
+            step = {"name": name, "seq": len(names.history.known) + 1, "kind": "value", "state": "done"}
+            names.history.add(step | {"fingerprint": call.fingerprint(), "scope": call.word_sums})
+        return name
+
+    def test_a_moved_argument_differs(self) -> None:
+        for old, new in ("a", "ba"), ("ab", "b"), ("ab", "ba"), ("ab", "cab"), ("ab", "acb"):
+            with self.subTest(old=old, new=new), self.assertRaisesRegex(DiffersError, "step 's' "):
+                self.deploy([("old", x) for x in old], [("new", x) for x in new])
+
+    def test_items_that_move_inside_the_prompt_differ(self) -> None:
+        for old, new in ("ab", "ba"), ("ab", "cab"), ("abcd", "bcd"):
+            with self.subTest(old=old, new=new), self.assertRaisesRegex(DiffersError, "step 's' "):
+                self.deploy([(f"Price {x}",) for x in old], [(f"Find the price:\n{x}.",) for x in new])
+
+    def test_edits_alone_resume(self) -> None:
+        loops: dict[str, Callable[[str, int], tuple[Any, ...]]] = {
+            "argument": lambda prompt, i: (prompt, i),
+            "text": lambda prompt, i: (f"{prompt} {i}",),
+            "nested": lambda prompt, i: (prompt, i // 2, i % 2),
+            "two prompts": lambda prompt, i: (prompt if i % 2 else "review", i // 2),
+            "agent": lambda prompt, i: (prompt, [prompt, *["continue"] * i]),
+            "every message": lambda prompt, i: ([f"{prompt} {turn}" for turn in range(i + 1)],),
+        }
+        for name, prompts, turns in itertools.product(loops, ["pqr", "pqq", "pqp"], itertools.combinations(range(1, 7), 2)):
+            with self.subTest(name, prompts=prompts, turns=turns):
+                versions = [[loops[name](prompt, i) for i in range(n)] for prompt, n in zip(prompts, (*turns, 8), strict=True)]
+                self.assertEqual(self.deploy(*versions), ["s", *(f"s~{n}" for n in range(2, 9))])
 
 
 class Digests(unittest.TestCase):
