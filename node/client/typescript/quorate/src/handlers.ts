@@ -5,11 +5,13 @@ import { contextOf } from "./context.js";
 import { decode } from "./decode.js";
 import { NotDoneError, PermanentError, ReleaseError } from "./errors.js";
 import { current, Frame } from "./frame.js";
+import type { Journal } from "./journal.js";
 import { warnOfUnmatchedUndos } from "./operations.js";
 import { typeName } from "./options.js";
 import { describe, failure, type Settlement, success } from "./outcome.js";
 import { deferral } from "./proxy.js";
 import type { Validator } from "./step-types.js";
+import { settles } from "./timers.js";
 import type { EffectFunction, Handler } from "./types.js";
 
 /** Performs an attempt. It never throws. */
@@ -42,10 +44,17 @@ export function taskPerformer<In>(handler: Handler<In, unknown>, parse?: Validat
     if (!journal || settlement.unreadable) return settlement;
     if (settlement.verdict === "complete") warnOfUnmatchedUndos(journal);
     else if (attempt.isEffect) await journal.waits.abandoned; // a report would tell the cluster that the effect can no longer happen
+    else if (settlement.verdict === "fail") await awaitAbandoned(journal);
     const known = journal.fatal;
     await journal.report(settlement);
     return journal.fatal === known || attempt.isEffect ? settlement : failure(attempt, journal.fatal);
   };
+}
+
+/** A failure may start the undo tasks, which must not overtake a function that has timed out. Waits for at most one lease. */
+async function awaitAbandoned({ attempt, history, waits }: Journal): Promise<void> {
+  if (!waits.abandoned || !history.hasUndo || attempt.cluster.inMemory) return;
+  await settles(waits.abandoned, attempt.lease.lease_seconds * 1000, attempt.held);
 }
 
 async function runHandler<In>(attempt: Attempt, handler: Handler<In, unknown>, input: In): Promise<Settlement> {

@@ -298,7 +298,7 @@ export function warnOfUnmatchedUndos({ undoTargets, history, attempt }: Journal)
     const seq = history.steps.get(step)?.seq ?? 0;
     const work = [...history.steps.values()].filter(({ kind }) => kind !== "undo");
     if (work.some((other) => other.seq < seq) && work.some((other) => other.seq > seq)) continue;
-    return attempt.cluster.warn(`task ${attempt.lease.task_id} calls t.undo("${name}"), but has no step of that name, so a retry after a rollback may need --from-step`);
+    return attempt.cluster.warn(`task ${attempt.lease.task_id} calls t.undo("${name}"), but has no step of that name; pass the name of the step that it undoes`);
   }
 }
 

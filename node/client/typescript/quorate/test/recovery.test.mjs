@@ -304,6 +304,19 @@ describe("a cluster", { skip: !binary && "needs QUORATE_BINARY", timeout: 600_00
 
   for (const [name, check] of cases) test(name, (c) => check(onCluster(c, cluster.api)));
 
+  test("an undo task waits for a function that has timed out, for at most one lease", async (c) => {
+    const w = onCluster(c, cluster.api);
+    const { state } = await w.run(async (t, { refund }) => {
+      await t.undo("create", refund, "box");
+      await t.step("hang", () => new Promise(() => {}), { timeout: 10, retries: 0 }).catch(() => {});
+      await t.step("create", async () => {
+        await new Promise((resolve) => setTimeout(resolve, 1500)); // no event shows that the undo has not started
+        w.books.push("created");
+      }, { timeout: 10, retries: 0 });
+    }, { lease: "5s" });
+    assert.deepEqual([state, w.books.length, w.books[0]], ["rolled_back", 2, "created"]);
+  });
+
   test("an undo task waits for the step of a cancelled handler, but not for its lease", async (c) => {
     const w = onCluster(c, cluster.api);
     const { state } = await w.run(async (t, { app, refund }) => {
