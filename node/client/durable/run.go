@@ -206,8 +206,8 @@ func (r *run) decline(err error) error {
 
 // differs declines a task whose code no longer matches a kept step.
 func (r *run) differs(name, format string, args ...any) error {
-	return r.decline(fmt.Errorf("step_differs: step %q %s; unless it is an effect, give the changed step a new name, or run `quorate task retry %s --from-step NAME`",
-		name, fmt.Sprintf(format, args...), r.Lease.TaskID))
+	return r.decline(fmt.Errorf("step_differs: step %q %s; unless it is an effect, give the changed step a new name, or run `quorate task retry %s --from-step %q`",
+		name, fmt.Sprintf(format, args...), r.Lease.TaskID, name))
 }
 
 const mismatchHint = "compute varying values in a step, sort the keys of a map or use Map, pass Identity if the difference is harmless, or use another name"

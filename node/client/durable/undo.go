@@ -87,7 +87,7 @@ func (s *scope) exchangeUndo(w *Wait) {
 func (r *run) checkUndoTargets() {
 	for _, name := range r.mu.undoTargets {
 		if !r.mu.used[name] && !r.mu.has(name) {
-			r.log.Warn("an undo names no step, so a retry after its rollback may need --from-step", "layer", "L1",
+			r.log.Warn("an undo names no step", "layer", "L1",
 				"task", r.Lease.TaskID, "step", name, "hint", "pass Undo the name of the step that it undoes")
 		}
 	}
