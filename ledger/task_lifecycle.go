@@ -582,7 +582,8 @@ func (e *entry) retryable() bool {
 	if e.ended == endErased || e.x != nil && (e.x.Stuck || e.x.Role == RoleSaga) {
 		return false
 	}
-	if r := e.recovery(); e.state == StateRolledBack {
+	if e.state == StateRolledBack {
+		r := e.recovery()
 		return r.UndoCause != 0 && r.UndoCause != StateRolledBack && !r.Undone && e.trimmed() == nil
 	}
 	return e.state == StateFailed || e.state == StateTimedOut || e.state == StateCancelled

@@ -206,11 +206,7 @@ func TestSurvivor(t *testing.T) {
 		}
 	}
 	commit := lead.store.Load().Status()[0].Commit
-	eventually(t, "the survivor has synced the log", func() bool { // its own commit index can be ahead of its disk
-		return slices.ContainsFunc(lead.store.Load().Status()[0].Followers, func(f FollowerStatus) bool {
-			return f.RaftID == last.cfg.RaftID && f.Match >= commit
-		})
-	})
+	awaitSynced(t, lead, last, commit)
 	cfg := last.cfg
 	cfg.FS = last.clone()
 	for _, n := range w.nodes {
@@ -327,4 +323,13 @@ func TestGroupedCheckpoints(t *testing.T) {
 			}
 		}
 	}
+}
+
+// awaitSynced waits until a follower has an entry on its disk. Its own commit index can be ahead of that.
+func awaitSynced(t *testing.T, leader, follower *testNode, index uint64) {
+	eventually(t, "the follower has synced the log", func() bool {
+		return slices.ContainsFunc(leader.store.Load().Status()[0].Followers, func(f FollowerStatus) bool {
+			return f.RaftID == follower.cfg.RaftID && f.Match >= index
+		})
+	})
 }

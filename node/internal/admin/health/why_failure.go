@@ -35,7 +35,7 @@ func (n *Health) whyEnded(ctx context.Context, w *api.Why, t *api.Task) {
 	case t.State == "failed" && t.StepCount > 0 && !guarded:
 		add("quorate task retry %s repeats the steps that ended it; check first that no later step has refunded earlier work", t.TaskID)
 	case t.State == "failed" && t.StepCount > 0:
-		add("quorate task retry %s repeats the steps and children that ended it, and reuses the other saved steps", t.TaskID)
+		add("quorate task retry %s repeats the steps and children that ended it, and reuses the other saved steps; it asks first if steps ran after the failure", t.TaskID)
 		add("if other steps ran after the failure, that command names them and changes nothing")
 	}
 	if t.DeadLetter && t.CreatedByStep { // it is detached, or it failed before format 5

@@ -150,10 +150,7 @@ func (s *site) newFixture(fleet string) *fixture {
 
 	reservation := own("reservation_id", "POST /v1/reservations", `{"agent_id":%q,"name":%q,"session_id":%q,"reason":%q,"ttl_seconds":3600}`, agent, name, session, secret)
 	pitfall := own("pitfall_id", "POST /v1/pitfalls", `{"agent_id":%q,"tool":"psql","error":%q,"fix":%[2]q}`, agent, secret)
-	own("", "POST /v1/messages", `{"message_id":"m1","sender":{"agent_id":%q},"recipient":{"agent_id":%q},"message":{"payload":%q}}`, peer, agent, secret)
-	own("", "POST /v1/messages", `{"message_id":"m1","sender":{"agent_id":%q},"recipient":{"person":"ann"},"message":{"payload":%q}}`, peer, secret)
-	own("", "POST /v1/coordination/elect-leader?wait=4s", `{"agent_id":%q,"lease_seconds":3600}`, agent)
-	own("", "POST /v1/declarations", `{"agent_id":%q,"declarations":[{"action":"charge","target":"card","limit":%q}]}`, agent, secret)
+	addAgentData(own, agent, peer, secret)
 	s.configure(own, fleet, name)
 	token := own("id", "POST /v1/tokens", `{"name":"%s-viewer","roles":["viewer"]}`, secret)
 
@@ -344,3 +341,11 @@ func encode(v any) string {
 }
 
 var table = catalog.New(nil)
+
+// addAgentData gives an agent messages, a leadership and a declaration.
+func addAgentData(own func(field, route, body string, args ...any) string, agent, peer, secret string) {
+	own("", "POST /v1/messages", `{"message_id":"m1","sender":{"agent_id":%q},"recipient":{"agent_id":%q},"message":{"payload":%q}}`, peer, agent, secret)
+	own("", "POST /v1/messages", `{"message_id":"m1","sender":{"agent_id":%q},"recipient":{"person":"ann"},"message":{"payload":%q}}`, peer, secret)
+	own("", "POST /v1/coordination/elect-leader?wait=4s", `{"agent_id":%q,"lease_seconds":3600}`, agent)
+	own("", "POST /v1/declarations", `{"agent_id":%q,"declarations":[{"action":"charge","target":"card","limit":%q}]}`, agent, secret)
+}
