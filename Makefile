@@ -85,7 +85,7 @@ test-volume:
 	@$(TEST) -run '^$(VOLUME_TESTS)$$' $(ARGS) $$(for p in $(QUICK); do ! grep -qE '^func $(VOLUME_TESTS)\(' $$p/*_test.go || echo $$p; done)
 
 # These tests have wall-clock deadlines, so only two packages run at a time. All share one binary.
-REAL_TIME = QUORATE_TEST_BINARY='$(CURDIR)/bin/quorate' $(TEST) -p 2 -parallel $(PARALLEL)
+REAL_TIME = QUORATE_TEST_BINARY='$(CURDIR)/bin/quorate' $(TEST) -timeout 30m -p 2 -parallel $(PARALLEL)
 e2e: build
 	$(REAL_TIME) $(ARGS) $(or $(PACKAGES),$(E2E))
 
@@ -167,8 +167,8 @@ race-real:
 lint:
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go' | grep -v /testdata/)); \
 	if [ -n "$$unformatted" ]; then echo "gofmt would change:"; echo "$$unformatted"; exit 1; fi
-	$(GO) vet ./...
-	$(GO) run $(STATICCHECK) ./...
+	GOGC=300 $(GO) vet ./...
+	GOGC=300 $(GO) run $(STATICCHECK) ./...
 
 # Source checks: import graph, ledger purity, size limits and banned words.
 tidy:

@@ -72,7 +72,11 @@ func (r Release) Binary(t testing.TB) string {
 	t.Helper()
 	dir := r.Source(t)
 	binary := filepath.Join(dir, "released")
-	run(t, dir, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", binary, "./cmd/quorate")
+	argv := []string{"env", "GOGC=300", "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", binary, "./cmd/quorate"}
+	if _, err := exec.LookPath("flock"); err == nil { // concurrent tests would each compile the same packages
+		argv = append([]string{"flock", r.git(t, "rev-parse", "--show-toplevel")}, argv...)
+	}
+	run(t, dir, argv[0], argv[1:]...)
 	return binary
 }
 
