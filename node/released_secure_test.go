@@ -130,6 +130,9 @@ func lacks(at string, was, is any) error {
 	case map[string]any:
 		is, _ := is.(map[string]any)
 		for name, x := range was {
+			if name == "step_protocol" { // it rises with the ledger format
+				x = float64(api.StepProtocol3)
+			}
 			if err := lacks(at+" ."+name, x, is[name]); err != nil {
 				return err
 			}
