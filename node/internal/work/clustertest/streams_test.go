@@ -94,6 +94,12 @@ func TestStreamSurvivesKills(t *testing.T) {
 func TestCutOffNodeEndsItsStreams(t *testing.T) {
 	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
 		h, cut := hold(c), c.Follower(1)
+		c.Eventually("the addresses that the reader will discover", func() error {
+			if addrs := cut.Router().APIAddrs(); len(addrs) < len(c.Nodes) {
+				return fmt.Errorf("%s knows only %v", cut.ID, addrs)
+			}
+			return nil
+		})
 		r := h.follow(c.ClientOf(cut), "")
 		h.send("draft", "one")
 		r.expect("text draft one")

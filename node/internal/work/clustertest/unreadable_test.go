@@ -86,6 +86,7 @@ func TestRepeatedUnreadableReportDoesNotFailTheTask(t *testing.T) {
 
 // mismatchedRun returns a task with a step that none of four workers can read, and counts their later leases.
 func mismatchedRun(c *nodetest.Cluster) (string, *atomic.Int64) {
+	c.AwaitPlacement() // a new leader lets every worker try again
 	h := start(c)
 	h.save(api.StepRequest{Name: "draft", Value: []byte("1")})
 	leases := startOldWorkers(c, 3)
