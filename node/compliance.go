@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/policy/compliance/report"
 	"github.com/quorate/quorate/node/internal/policy/quality"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/dispatch"
 )
 
 // The configuration, summary and verification result of a compliance report.
@@ -78,11 +78,11 @@ func NewComplianceReplay(text []byte) (*ComplianceReplay, error) { return compli
 
 // RankingReplay re-evaluates sampled leases with different agent ranking weights; see
 // [Config.SampleLeases].
-type RankingReplay = agents.Replay
+type RankingReplay = dispatch.Replay
 
 // NewRankingReplay returns a replay with the given weights; see [Config.RankSuccess].
 func NewRankingReplay(success, load, trust float64) (*RankingReplay, error) {
-	return agents.NewReplay(success, load, trust)
+	return dispatch.NewReplay(success, load, trust)
 }
 
 // GateCheck is the compiled schema and expression of a quality gate.

@@ -117,7 +117,7 @@ func TestConcurrencyLimitAcrossPartition(t *testing.T) {
 	b.agents.Holds.SetAside("a", 1, 1)
 	sees := func(want int) {
 		c.eventually(fmt.Sprint(want, " seen beyond the cut"), func() error { // a late response counts as no capacity
-			if b.agents.QueryUsage(t.Context(), "a", u); u.Others != want {
+			if b.agents.Dispatcher.QueryUsage(t.Context(), "a", u); u.Others != want {
 				return fmt.Errorf("%d counted, %d reserved", u.Others, room)
 			}
 			return nil
@@ -146,7 +146,7 @@ func TestConcurrencyLimitOnOneNode(t *testing.T) {
 	k.agents.Holds.Drop(id, l.Epoch)
 	k.agents.Holds.ForgetPromises()
 	u := k.agents.Holds.UsageOf("a")
-	if k.agents.QueryUsage(t.Context(), "a", u); u.Others != 1 {
+	if k.agents.Dispatcher.QueryUsage(t.Context(), "a", u); u.Others != 1 {
 		t.Errorf("the lease table counts %d leases, want 1", u.Others)
 	}
 }

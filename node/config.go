@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/admin/members"
@@ -28,7 +27,7 @@ import (
 	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/testhook"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/dispatch"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 	"github.com/quorate/quorate/node/internal/yamlfile"
 	"github.com/quorate/quorate/sched"
@@ -298,7 +297,7 @@ func (c Config) withDefaults() Config {
 		c.Shards = min(max(runtime.GOMAXPROCS(0)/4, 1), maxDefaultShards)
 	}
 	c.RepairAfter = cmp.Or(c.RepairAfter, members.DefaultRepairAfter)
-	c.SampleLeases = cmp.Or(c.SampleLeases, agents.DefaultSampleLeases)
+	c.SampleLeases = cmp.Or(c.SampleLeases, dispatch.DefaultSampleLeases)
 	c.AgentInterval = cmp.Or(c.AgentInterval, 30*time.Second)
 	c.MaxPayloadBytes = cmp.Or(c.MaxPayloadBytes, 1<<20)
 	if c.Logger == nil {

@@ -187,7 +187,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) (err error) {
 	n.secrets = credential.New(r, n.fleets, cfg.ring, n.webhooks.AllowsPrivate, n.tasks.FleetOf)
 	n.proxy = proxy.New(r, n.fleets, n.secrets, n.agents, n.tasks, n.spans, cfg.proxy)
 
-	n.members = members.New(r, n.audit, n.agents.Depths)
+	n.members = members.New(r, n.audit, n.agents.Dispatcher.Depths)
 	n.health = health.New(r, n.fleets, n.audit, n.tasks, n.steps, n.limits, n.eligibility, n.agents, n.handoffs, n.members, cfg.certificate)
 	describer, _ := self.(backups.Node) // nil in a sandbox
 	n.backups = backups.New(r, n.resources, describer, cfg.backupSchedule(), n.trust.Flush)
@@ -218,8 +218,8 @@ func closeCycles(n *core, rank sched.Config) {
 	n.tasks.AppendStream, n.tasks.ForgetStreams = n.streams.Append, n.streams.Forget
 
 	// A waiting lease call reacts to new evidence and accepts handoffs.
-	n.trust.Changed = n.agents.EvidenceChanged
-	n.agents.LoadOffers, n.agents.AcceptOffer = n.handoffs.LoadOffers, n.handoffs.AcceptFor
+	n.trust.Changed = n.agents.Dispatcher.EvidenceChanged
+	n.agents.Dispatcher.LoadOffers, n.agents.Dispatcher.AcceptOffer = n.handoffs.LoadOffers, n.handoffs.AcceptFor
 
 	// Credentials show the proxy's holds, and remote agents run as destinations.
 	n.secrets.Holds, n.secrets.EndHolds = n.proxy.Holds, n.proxy.EndHolds
@@ -270,13 +270,13 @@ func (n *core) stop(ctx context.Context) error {
 	if !n.Draining.Swap(true) {
 		close(n.Leaving)
 	}
-	n.agents.WithdrawIdle()
+	n.agents.Dispatcher.WithdrawIdle()
 	n.proxy.Flush(ctx)
 	n.spans.CatchUp(ctx)
 	n.members.TransferLeaderships(ctx)
 	n.spans.Flush(ctx)
 	n.Stop()
-	n.agents.CloseSlots()
+	n.agents.Dispatcher.CloseSlots()
 	n.TasksWG.Wait()
 	return n.Store.Close()
 }
@@ -287,7 +287,7 @@ func (n *core) machine(shard uint32, r raftstore.Reader, j raftstore.Journal) (r
 		n.Control.Reset(r, j)
 		return n.Control, nil
 	}
-	d := n.agents.NewTable(shard)
+	d := n.agents.Dispatcher.NewTable(shard)
 	m := &route.TaskMachine{Shard: shard, LeaseTable: d, OutboxReady: n.OutboxReady, OnLead: n.onLead, OnFollow: n.onFollow, Waits: n.Counters.ApplyWaits}
 	m.Observers = []route.TaskObserver{&n.Applied, n.meter, n.tasks, n.streams, n.agents, n.handoffs, n.reserve}
 	m.Mu.Tasks, m.Reserved.Changed = ledger.NewTasks(shard, r, j.Append), n.reserve.Changed

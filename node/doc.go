@@ -120,7 +120,7 @@
 //   - How does a service follow the ledger, also through a snapshot? node/internal/cluster/route/observer.go.
 //   - How is a damaged node repaired? node/internal/admin/repair.
 //   - Where does a lease expire? node/internal/cluster/lease/timers.go.
-//   - Where is an agent chosen? sched/match.go; by evidence and across nodes, node/internal/work/agents/routing.go.
+//   - Where is an agent chosen? sched/match.go; by evidence and across nodes, node/internal/work/dispatch/routing.go.
 //   - Where do network timeouts come from? node/internal/cluster/timing; wait for a peer with Router.WithPeerTimeout.
 //   - When does a schedule fire? node/internal/work/schedule/plan.go.
 //   - Which RPCs do nodes exchange? node/internal/cluster/route/methods.go.

@@ -411,7 +411,7 @@ func (n *Node) PeerDown(id uint64) {
 		if n.ctx.Err() == nil { // a node that stops closes its connections itself
 			n.cfg.Logger.Warn("peer lost", "layer", "L2", "peer", c.NodeName(id))
 		}
-		c.agents.PeerDown(id)
+		c.agents.Dispatcher.PeerDown(id)
 		c.Store.PeerDown(id)
 	}
 }

@@ -60,7 +60,7 @@ func (n *Health) fleetStatsHere(_ context.Context, of scope) (stats, error) {
 			s.Sessions++
 		}
 	}
-	s.Steals.Agents = slices.DeleteFunc(n.agents.Counts.List().Agents, func(a api.AgentSteals) bool { return !visible(a.AgentID) })
+	s.Steals.Agents = slices.DeleteFunc(n.agents.Dispatcher.Counts.List().Agents, func(a api.AgentSteals) bool { return !visible(a.AgentID) })
 	var states stateCounts
 	leases := map[string]*lease.TableCounts{}
 	for _, st := range s.Led {

@@ -117,7 +117,7 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 			up++
 		}
 	}
-	steals := n.agents.Counts.List()
+	steals := n.agents.Dispatcher.Counts.List()
 	ch <- prometheus.MustNewConstMetric(descLaneHits, prometheus.CounterValue, float64(steals.LaneHits))
 	ch <- prometheus.MustNewConstMetric(descLaneSteals, prometheus.CounterValue, float64(steals.LaneSteals))
 	for _, s := range steals.Nodes {

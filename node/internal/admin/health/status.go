@@ -19,8 +19,8 @@ import (
 	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/directory"
+	"github.com/quorate/quorate/node/internal/work/dispatch"
 )
 
 // ShardName formats a shard number for responses and metric labels.
@@ -105,7 +105,7 @@ func (s *stats) setTasks(states *stateCounts, leases map[string]*lease.TableCoun
 
 func (n *Health) statsHere(context.Context, struct{}) (stats, error) {
 	s := n.nodeStats()
-	s.Sessions, s.Steals = n.agents.Sessions.Count(), n.agents.Counts.List()
+	s.Sessions, s.Steals = n.agents.Sessions.Count(), n.agents.Dispatcher.Counts.List()
 	var states stateCounts
 	counts := map[string]*lease.TableCounts{}
 	for _, st := range s.Led {
@@ -216,7 +216,7 @@ func (n *Health) Cluster(ctx context.Context) (api.Cluster, error) {
 	led := map[uint32]api.ShardStatus{}
 	queue := map[string]queueStats{}
 	for _, s := range all {
-		c.Steals = agents.AddSteals(c.Steals, s.Steals)
+		c.Steals = dispatch.AddSteals(c.Steals, s.Steals)
 		for _, sh := range s.Led {
 			if old, ok := led[sh.Shard]; !ok || old.Term < sh.Term {
 				led[sh.Shard] = sh

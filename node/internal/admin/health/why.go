@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/dispatch"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -148,8 +148,8 @@ func (n *Health) whyAssigned(w *api.Why, t *api.Task, id ledger.TaskID) {
 	here := term != 0 && given == term
 	if c == nil && !t.SelfLeased && here {
 		// The agent registered too recently to have been rated at assignment.
-		n.agents.Ranker.Refresh()
-		if c = n.agents.Ranker.Choose(n.eligibility.Scoped(t.FleetID, t.Action+":"+t.Target), t.AgentID); c == nil {
+		n.agents.Dispatcher.Ranker.Refresh()
+		if c = n.agents.Dispatcher.Ranker.Choose(n.eligibility.Scoped(t.FleetID, t.Action+":"+t.Target), t.AgentID); c == nil {
 			w.Details = append(w.Details, "the agent had just registered and is not rated yet")
 		} else {
 			w.Details = append(w.Details, "the agent had just registered and was rated after the assignment")
@@ -267,7 +267,7 @@ func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id le
 // atLimit describes the manifest limit that prevents an agent from taking another task with this
 // capability, or returns "". It counts the agent's leases on all nodes.
 func (n *Health) atLimit(ctx context.Context, a *ledger.Agent, capability string) string {
-	limits := agents.LimitsOf(a)
+	limits := dispatch.LimitsOf(a)
 	if !limits.Limited() {
 		return ""
 	}
@@ -305,7 +305,7 @@ func countOf(tasks int) string {
 func (n *Health) heldAnywhere(ctx context.Context, agent string) (held map[ledger.TaskID]string, unlisted int) {
 	held = map[ledger.TaskID]string{}
 	q := lease.UsageRequest{Agent: agent, Node: n.ID.RaftID, Look: true}
-	ctx, cancel := n.WithPeerTimeout(ctx, agents.UsageTimeout)
+	ctx, cancel := n.WithPeerTimeout(ctx, dispatch.UsageTimeout)
 	defer cancel()
 	enter := func(x lease.UsageReport, err error) {
 		if err != nil {
@@ -316,7 +316,7 @@ func (n *Health) heldAnywhere(ctx context.Context, agent string) (held map[ledge
 			held[t.ID] = t.Capability
 		}
 	}
-	enter(n.agents.UsageHere(ctx, q))
+	enter(n.agents.Dispatcher.UsageHere(ctx, q))
 	for _, v := range n.Others() {
 		if n.Peers.Up(v.RaftID) {
 			enter(route.CallPeer[lease.UsageRequest, lease.UsageReport](ctx, n.Router, v.RaftID, route.MethodAgentUsage, q))

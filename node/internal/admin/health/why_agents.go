@@ -96,7 +96,7 @@ func (n *Health) whyBackoff(ctx context.Context, w *api.Why, capability string) 
 		})
 	})
 	named := map[string]bool{}
-	for _, a := range n.agents.Activities(ctx, capable) {
+	for _, a := range n.agents.Dispatcher.Activities(ctx, capable) {
 		if named[a.Agent] || len(named) == maxWhyDetails || !sched.Matches(a.Withheld, capability) {
 			continue
 		}

@@ -13,7 +13,7 @@
 // table and on the agent's node. The table is lost with its leader, and the next leader must find the leases, or
 // their tasks would start twice. It has five sources:
 //
-//   - Committed (node/internal/work/agents/leaselog.go) to the log. Before the agent receives it, if the ledger must
+//   - Committed (node/internal/work/dispatch/leaselog.go) to the log. Before the agent receives it, if the ledger must
 //     know the holder: for example with exactly_once, an approval, a rollback, a limit or an attempt timeout. It
 //     survives any failure that the log survives.
 //   - Pinned (pins.go): copied to the log, without an audit record. After 300 ms, or before a reservation or an

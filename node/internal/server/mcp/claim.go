@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/directory"
+	"github.com/quorate/quorate/node/internal/work/dispatch"
 	"github.com/quorate/quorate/node/internal/work/handoff"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 	"github.com/quorate/quorate/sched"
@@ -218,7 +219,7 @@ func (s *server) claimByID(ctx context.Context, in *claimArgs, me *api.Agent, t 
 	case !sched.Matches(capabilitiesOf(&me.Manifest), do):
 		return nil, problem.BadParameter.Errorf("task %s needs the capability %s: add it to can", t.TaskID, do)
 	}
-	l, err := s.leaseOne(agents.WithSelection(ctx, agents.Selection{Capabilities: []string{do}, TaskID: t.TaskID}), in, knownTaskWait)
+	l, err := s.leaseOne(dispatch.WithSelection(ctx, dispatch.Selection{Capabilities: []string{do}, TaskID: t.TaskID}), in, knownTaskWait)
 	if err == nil && l != nil && l.TaskID != t.TaskID { // another node assigned this one during the wait
 		_, err = agents.SettleTask(ctx, s.table, api.Settlement{TaskID: l.TaskID, AgentID: in.Me, Epoch: l.Epoch, Verdict: api.VerdictRelease, NotDone: true})
 		l = nil
@@ -247,7 +248,7 @@ func (s *server) claimQueued(ctx context.Context, in *claimArgs, me *api.Agent) 
 		case len(only) == 0:
 			return s.orNoTask(s.acceptOffer(ctx, in, nil, waitOf(in, 0)))
 		}
-		leasing = agents.WithSelection(ctx, agents.Selection{Capabilities: only})
+		leasing = dispatch.WithSelection(ctx, dispatch.Selection{Capabilities: only})
 	}
 	l, err := s.leaseOne(leasing, in, wait)
 	switch {

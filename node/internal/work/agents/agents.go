@@ -11,57 +11,8 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/liveness"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/directory"
-	"github.com/quorate/quorate/sched"
+	"github.com/quorate/quorate/node/internal/work/dispatch"
 )
-
-// slotOf returns the agent's slot on this node, creating it on first use.
-func (n *Agents) slotOf(ctx context.Context, id string) (*agentSlot, error) {
-	n.AgentSlots.Lock()
-	s := n.AgentSlots.Of[id]
-	n.AgentSlots.Unlock()
-	if s != nil {
-		return s, nil
-	}
-	a, err := n.directory.AwaitLocal(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	s = &agentSlot{agent: id, home: n.fleets.HomeOf(&a), max: int(a.MaxTasks), limits: LimitsOf(&a), declared: directory.PriorOf(a.Capabilities), handoffs: takesHandoffs(&a)}
-	s.parked.list = &n.parked
-	s.mu.waiting = map[*sched.Worker]parkedCall{}
-	for _, c := range a.Capabilities {
-		s.caps = append(s.caps, c.Action+":"+c.Target)
-	}
-	n.AgentSlots.Lock()
-	defer n.AgentSlots.Unlock()
-	if old := n.AgentSlots.Of[id]; old != nil {
-		return old, nil
-	}
-	if home := n.fleets.LocalHome(id); home != s.home { // the agent has just moved to another fleet or deregistered
-		s.mu.closed = true
-		return s, nil
-	}
-	if len(n.AgentSlots.Of) >= lease.MaxAgents {
-		return nil, problem.Overloaded("the number of agents on one node")
-	}
-	n.AgentSlots.Of[id] = s
-	if s.handoffs {
-		n.Background(func() { n.LoadOffers(id) })
-	}
-	n.Holds.Limit(id, s.limits, func() { s.wake(lease.MaxAgents) })
-	return s, nil
-}
-
-// removeSlot removes an agent's slot and wakes its waiting lease calls.
-func (n *Agents) removeSlot(id string) {
-	n.AgentSlots.Lock()
-	s := n.AgentSlots.Of[id]
-	delete(n.AgentSlots.Of, id)
-	n.AgentSlots.Unlock()
-	if s != nil {
-		s.close()
-	}
-}
 
 // AgentsChanged handles agent events from the control shard on every node. Each shard leader expires
 // the leases of lost or removed agents.
@@ -76,7 +27,7 @@ func (n *Agents) AgentsChanged(events []ledger.AgentEvent) {
 		if e.From != 0 && (e.Reason == ledger.PermitChanged || e.Reason == ledger.CertificateChanged || e.Reason == registeredAgain) {
 			n.refreshAgent(e.ID)
 		} else if e.State != ledger.AgentHealthy {
-			n.drainLanes(e.ID)
+			n.Dispatcher.DrainLanes(e.ID)
 		}
 		switch e.State {
 		case ledger.AgentUnresponsive, ledger.AgentOffline, ledger.AgentGone:
@@ -84,7 +35,7 @@ func (n *Agents) AgentsChanged(events []ledger.AgentEvent) {
 				continue
 			}
 			pool := n.fleets.LastHome(e.ID).Pool()
-			n.removeSlot(e.ID)
+			n.Dispatcher.RemoveSlot(e.ID)
 			n.Holds.DropAgent(e.ID)
 			if e.State == ledger.AgentGone {
 				n.tracker.Forget(e.ID)
@@ -100,8 +51,8 @@ func (n *Agents) AgentsChanged(events []ledger.AgentEvent) {
 
 // refreshAgent discards the state that depends on an agent's manifest, permit or certificates.
 func (n *Agents) refreshAgent(id string) {
-	n.removeSlot(id) // the next lease sees the new capabilities
-	n.drainLanes(id)
+	n.Dispatcher.RemoveSlot(id) // the next lease sees the new capabilities
+	n.Dispatcher.DrainLanes(id)
 	if n.Sessions.Connected(id) {
 		n.Background(func() { n.checkHeartbeatInterval(id) })
 	}
@@ -198,21 +149,17 @@ func (n *Agents) Session(ctx context.Context, id string, holding []api.Held, sen
 	}
 }
 
-// Agent liveness timings.
-const (
-	sessionPing  = 5 * time.Second
-	sessionGrace = time.Second // time that an agent has to reconnect before it counts as lost
-)
+const sessionPing = 5 * time.Second
 
 // sessionEnded reports a lost connection to the control leader, unless the agent
-// reconnects within sessionGrace. A silent agent keeps its leases until they expire.
+// reconnects within dispatch.SessionGrace. A silent agent keeps its leases until they expire.
 func (n *Agents) sessionEnded(id string, s *session, silent bool) {
 	if !n.Sessions.close(id, s) || n.Closing() { // a newer session has replaced this one, or the node is stopping
 		return
 	}
 	ended := n.NowMillis()
 	n.Background(func() {
-		t := time.NewTimer(sessionGrace)
+		t := time.NewTimer(dispatch.SessionGrace)
 		defer t.Stop()
 		select {
 		case <-t.C:

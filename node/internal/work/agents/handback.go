@@ -2,12 +2,9 @@ package agents
 
 import (
 	"context"
-	"slices"
 
-	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/problem"
 )
 
 // These rules keep leases consistent across lost messages, node failures and failovers:
@@ -18,7 +15,7 @@ import (
 //   - After confirmMillis, the leader asks the node whether an open lease arrived
 //     ([Agents.askHeld]). Only a negative response ends the lease early, and the node then rejects
 //     that lease. If the node is unreachable, the lease lasts until it expires.
-//   - Returning a lease is retried against the current shard leader ([Agents.returnGrants]). It does
+//   - Returning a lease is retried against the current shard leader ([dispatch.Dispatcher.ReturnGrants]). It does
 //     not count as an attempt.
 
 // grantsConfirmed handles lease confirmations, which only older releases send. Most tasks finish
@@ -33,63 +30,6 @@ func (n *Agents) grantsConfirmed(body []byte) {
 			d.Confirm(g.ID, g.Epoch)
 		}
 	}
-}
-
-// returnGrants returns unstarted leases to their shards. It is synchronous only for in-memory leases of
-// shards that this node leads.
-func (n *Agents) returnGrants(gs []lease.Grant) { n.startReturns(gs) }
-
-// startReturns implements returnGrants. Each returned channel is closed when one shard's request has ended.
-func (n *Agents) startReturns(gs []lease.Grant) (pending []<-chan struct{}) {
-	byShard := map[uint32][]lease.WireGrant{}
-	for _, g := range gs {
-		shard := g.ID.Shard()
-		if d := n.LeaseTable(shard); d != nil {
-			if c, done := d.GiveBack(g.ID, g.Epoch); done && c == nil {
-				continue
-			}
-		}
-		byShard[shard] = append(byShard[shard], lease.WireGrant{ID: g.ID, Epoch: g.Epoch})
-	}
-	for shard, list := range byShard {
-		done := make(chan struct{})
-		pending = append(pending, done)
-		n.Background(func() {
-			defer close(done)
-			if _, err := route.OnLeader(n.Ctx, n.Router, shard, route.MethodReturnLeases, list, n.giveBackHere); err != nil && !n.Closing() {
-				n.Cfg.Logger.Warn("failed to return leases; they will expire normally", "layer", "L5", "shard", shard, "count", len(list), "error", err)
-			}
-		})
-	}
-	return pending
-}
-
-// giveBackHere runs on the shard leader and handles the leases sent by returnGrants.
-func (n *Agents) giveBackHere(ctx context.Context, list []lease.WireGrant) (struct{}, error) {
-	byShard := map[uint32][]ledger.Command{}
-	for _, g := range list {
-		d := n.LeaseTable(g.ID.Shard())
-		if d == nil {
-			return struct{}{}, problem.ErrNotLeader
-		}
-		c, done := d.GiveBack(g.ID, g.Epoch)
-		if !done {
-			return struct{}{}, problem.ErrNotLeader
-		}
-		if c != nil {
-			byShard[g.ID.Shard()] = append(byShard[g.ID.Shard()], c)
-		}
-	}
-	for shard, cmds := range byShard {
-		for part := range slices.Chunk(cmds, route.MaxForwarded) {
-			for _, a := range n.DoLocal(ctx, shard, part) {
-				if a.Err != nil {
-					return struct{}{}, a.Err
-				}
-			}
-		}
-	}
-	return struct{}{}, nil
 }
 
 // askHeld asks the agents' nodes whether unconfirmed leases arrived.
@@ -114,7 +54,7 @@ func (n *Agents) askHeld(list []lease.Unconfirmed) {
 				if d := n.LeaseTable(x.ID.Shard()); d != nil && holds[i] {
 					d.Confirm(x.ID, x.Epoch)
 				} else if !x.Early {
-					n.returnGrants([]lease.Grant{{ID: x.ID, Epoch: x.Epoch}})
+					n.Dispatcher.ReturnGrants([]lease.Grant{{ID: x.ID, Epoch: x.Epoch}})
 				}
 			}
 		})

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/directory"
+	"github.com/quorate/quorate/node/internal/work/dispatch"
 )
 
 // Ops holds the API operations of this package.
@@ -151,7 +152,7 @@ func settleHandler(verdict string) func(*ops.Table, context.Context, ops.ByID[se
 // settleAndLease settles a task and then calls [LeaseOp]. It validates the lease request first, so that an invalid one
 // changes nothing. Any later error of that request is part of the verdict, because the settlement has been committed.
 func settleAndLease(ctx context.Context, t *ops.Table, s api.Settlement, next api.LeaseRequest) (api.SettleVerdict, error) {
-	if err := checkLeaseRequest(&next); err != nil {
+	if err := dispatch.CheckLeaseRequest(&next); err != nil {
 		return api.SettleVerdict{}, err
 	}
 	v, err := SettleTask(ctx, t, s)

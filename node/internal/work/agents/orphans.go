@@ -106,7 +106,7 @@ func (s *sessions) Recall(agent string, list []api.Held) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	x := s.mu.of[agent]
-	if x == nil || !x.work {
+	if x == nil || x.stream == nil {
 		return false
 	}
 	for _, h := range list {

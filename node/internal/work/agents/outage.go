@@ -20,6 +20,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cache"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -137,6 +138,6 @@ func (o *outages) extend(t *api.Task, now time.Time) outageWait {
 	}
 	w.failed = now
 	w.expired = now.Sub(w.since) >= maxOutageWait
-	o.waits = put(o.waits, t.TaskID, w)
+	o.waits = cache.Put(o.waits, t.TaskID, w)
 	return w
 }

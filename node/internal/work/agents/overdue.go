@@ -29,7 +29,7 @@ func (n *Agents) dropOverdue() {
 	}
 	groups := map[leasesOfRequest][]lease.Report{}
 	hosted := func(shard uint32) bool { return n.TaskShard(shard) != nil }
-	for _, r := range n.Holds.Overdue(n.Sessions.working(), hosted, n.NowMillis()) {
+	for _, r := range n.Holds.Overdue(n.Sessions.Working(), hosted, n.NowMillis()) {
 		q := leasesOfRequest{r.ID.Shard(), r.Agent}
 		groups[q] = append(groups[q], r)
 	}

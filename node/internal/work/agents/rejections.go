@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cache"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 )
 
@@ -55,12 +56,12 @@ func (n *Agents) NoteRejection(x Rejection) {
 func (r *rejections) add(x *Rejection) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	callers := put(r.callersOf(x.TaskID), x.Caller, x)
-	if len(r.byTask) >= maxRoutingEntries { // put would also forget the attempts that are about to fail
+	callers := cache.Put(r.callersOf(x.TaskID), x.Caller, x)
+	if len(r.byTask) >= cache.MaxEntries { // put would also forget the attempts that are about to fail
 		r.older = r.byTask
 		r.byTask = nil
 	}
-	r.byTask = put(r.byTask, x.TaskID, callers)
+	r.byTask = cache.Put(r.byTask, x.TaskID, callers)
 }
 
 // callersOf returns the rejections with the given TaskID. Call with the lock held.
@@ -103,7 +104,7 @@ func (r *rejections) blame(id ledger.TaskID, epoch uint64, t *api.Task, suspects
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.attempts = put(r.attempts, attemptKey{id, epoch}, longest)
+	r.attempts = cache.Put(r.attempts, attemptKey{id, epoch}, longest)
 	return longest
 }
 

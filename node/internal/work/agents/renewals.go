@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -43,7 +44,7 @@ func (n *Agents) renewLoop() {
 			n.Holds.RenewNow()
 		}
 		wait := int64(maxRenewMillis)
-		if agents := n.Sessions.working(); len(agents) > 0 {
+		if agents := n.Sessions.Working(); len(agents) > 0 {
 			now := n.NowMillis()
 			due, next := n.Holds.ToRenew(agents, now)
 			for shard, list := range due {
@@ -227,9 +228,22 @@ func (n *Agents) claimInShard(ctx context.Context, shard uint32, all []lease.Ren
 			n.Holds.Add(q.ID, q.Agent, n.capabilityFor(q.Agent, q.ID), q.Epoch, a.LeaseMillis, n.NowMillis())
 			if q.Verb != "renew" {
 				n.Holds.Begin(q.ID, q.Epoch)
-				n.recalls.answered(q.ID, q.Epoch, false)
+				n.Dispatcher.Started(q.ID, q.Epoch)
 			}
 		}
 	}
 	return lost
+}
+
+// capabilityFor returns a task's capability, or "" if it is unknown or the agent has no
+// per-capability limits.
+func (n *Agents) capabilityFor(agent string, id ledger.TaskID) string {
+	m := n.TaskShard(id.Shard())
+	if m == nil || !n.Holds.PerCapability(agent) {
+		return ""
+	}
+	if t, ok, err := m.Peek(id); err == nil && ok {
+		return t.Spec.Action + ":" + t.Spec.Target
+	}
+	return ""
 }

@@ -15,7 +15,7 @@ import (
 // the memory of the shard's leader. After a failover, the new leader cannot tell a ready task from one that an
 // agent is running. If it reassigned both, every running task would run twice. A lease survives in five ways:
 //
-//   - Committed: the lease of an exactly_once task or a declared action is in the log from the start (leaselog.go).
+//   - Committed: the lease of an exactly_once task or a declared action is in the log from the start (package dispatch).
 //   - Pinned: any other lease is written to the log once it has lasted a while ([ledger.Pin]).
 //   - Reported: the new leader asks every connected node for the leases of its agents (this file).
 //   - Witnessed: peers keep a copy if the agent has no session through which to claim the lease (witness.go).
@@ -92,8 +92,7 @@ func (n *Agents) recoverLeases(shard uint32, term uint64) {
 				}
 				n.Cfg.Logger.Warn("node did not report its leases; its tasks may be reassigned", "layer", "L5", "shard", shard, "node", v.NodeID, "error", err)
 				// The node's announced queue depths and idle agents are stale; a task sent there would be stuck.
-				n.Depths.Set(v.RaftID, nil)
-				n.RemoteIdle.Set(v.RaftID, nil)
+				n.Dispatcher.ForgetAnnouncements(v.RaftID)
 				n.Background(func() { n.lateReport(v.RaftID, shard, term) })
 				return
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/directory"
+	"github.com/quorate/quorate/node/internal/work/dispatch"
 )
 
 // sessions holds the agent sessions on this node.
@@ -18,7 +19,7 @@ type sessions struct {
 	mu    struct {
 		sync.Mutex
 		of            map[string]*session
-		works         map[string]struct{} // cached result of working; nil if stale; never modified
+		works         map[string]struct{} // cached result of Working; nil if stale; never modified
 		opened, ticks uint64              // numbers of calls of enter and Due
 		away          map[string]int64    // when each recently disconnected agent reconnected to a peer; 0 if it has not
 	}
@@ -29,12 +30,9 @@ type session struct {
 	fenced     chan struct{} // closed when the session is replaced or terminated
 	why        error         // reason for termination; set before fenced is closed
 	opened     time.Time
-	work       bool // true for a work session, whose leases the node renews
+	stream     *dispatch.Stream // nil unless it is a work session, whose leases the node renews
 	turn       uint32
-	wanted     atomic.Int64 // number of additional tasks that the agent last requested
-	draining   atomic.Bool  // the agent takes no more tasks
-	reconciled atomic.Bool  // this node has recorded or revoked every lease that the agent listed
-	capacity   *capacity
+	reconciled atomic.Bool // this node has recorded or revoked every lease that the agent listed
 
 	// Liveness reporting, guarded by the lock of sessions.
 	serial    uint64 // spreads the sessions over the ticks
@@ -60,13 +58,15 @@ func newSessions(clock func() time.Time) *sessions {
 	return s
 }
 
-func (s *sessions) open(id string, turn uint32) *session { return s.enter(id, false, turn) }
+func (s *sessions) open(id string, turn uint32) *session { return s.enter(id, nil, turn) }
 
 // openWork opens a work session, whose leases the node renews automatically.
-func (s *sessions) openWork(id string, turn uint32) *session { return s.enter(id, true, turn) }
+func (s *sessions) openWork(id string, turn uint32, stream *dispatch.Stream) *session {
+	return s.enter(id, stream, turn)
+}
 
-func (s *sessions) enter(id string, work bool, turn uint32) *session {
-	x := &session{notify: make(chan struct{}, 1), fenced: make(chan struct{}), opened: s.clock(), work: work, turn: turn, capacity: newCapacity()}
+func (s *sessions) enter(id string, stream *dispatch.Stream, turn uint32) *session {
+	x := &session{notify: make(chan struct{}, 1), fenced: make(chan struct{}), opened: s.clock(), stream: stream, turn: turn}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if old := s.mu.of[id]; old != nil {
@@ -84,14 +84,14 @@ func (s *sessions) fence(x *session) {
 	s.mu.works = nil
 }
 
-// working returns the agents that have a work session. The caller must not modify the result.
-func (s *sessions) working() map[string]struct{} {
+// Working returns the agents that have a work session. The caller must not modify the result.
+func (s *sessions) Working() map[string]struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.works == nil {
 		s.mu.works = make(map[string]struct{}, len(s.mu.of))
 		for id, x := range s.mu.of {
-			if x.work {
+			if x.stream != nil {
 				s.mu.works[id] = struct{}{}
 			}
 		}
@@ -245,3 +245,20 @@ func (n *Agents) checkHeartbeatInterval(agent string) {
 	defer n.Sessions.mu.Unlock()
 	x.everyTick = x.everyTick || own
 }
+
+// Stream returns the dispatch state of an agent's work session on this node, or nil.
+func (s *sessions) Stream(agent string) *dispatch.Stream {
+	if x := s.of(agent); x != nil {
+		return x.stream
+	}
+	return nil
+}
+
+// Reconciled reports whether an agent has a session, and this node knows every lease that the agent listed in it.
+func (s *sessions) Reconciled(agent string) bool {
+	x := s.of(agent)
+	return x != nil && x.reconciled.Load()
+}
+
+// Prefetches reports whether an agent has a work stream to this node. Such an agent starts its tasks in order of arrival.
+func (n *Agents) Prefetches(agent string) bool { return n.Sessions.Stream(agent) != nil }

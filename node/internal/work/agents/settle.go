@@ -141,12 +141,12 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 		n.outages.deferFailures(ctx, n.tasks, agentID, list, n.LedgerMillis())
 	}
 	n.tracker.Seen(agentID)
-	slot := n.noteSettling(agentID, len(list))
-	defer n.noteSettled(slot, len(list))
+	holder := n.Dispatcher.BeginSettling(agentID, len(list))
+	defer n.Dispatcher.EndSettling(&holder)
 	cmds := make([]ledger.Command, len(list))
 	ends := make([]ledger.Complete, len(list)) // preallocated, because most settlements are completions; ID is always set
 	caller := api.CallerOf(ctx)
-	if slot != nil && n.directory.MayRun(&caller, agentID, slot.home) == nil {
+	if holder.Local && n.directory.MayRun(&caller, agentID, holder.Home) == nil {
 		n.scores.Reported(agentID, list)
 	}
 	approver := rules.ActsAndApproves(&caller)
@@ -169,7 +169,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 		}
 		ends[i].ID, cmds[i] = id, c
 	}
-	if slot != nil && slot.limits.Limited() {
+	if holder.Limited {
 		n.setSettling(list, ends, true)
 		defer n.setSettling(list, ends, false)
 	}

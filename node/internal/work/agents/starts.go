@@ -5,12 +5,14 @@ package agents
 // sends the report back, and this node makes an ordinary claim, which follows the leader or revokes the lease.
 
 import (
+	"encoding/binary"
 	"sync"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
 var startBuffers = sync.Pool{New: func() any { return new([]byte) }}
@@ -18,20 +20,22 @@ var startBuffers = sync.Pool{New: func() any { return new([]byte) }}
 // reportStart reports a claim that is only a start, without waiting. It returns false if the claim needs a request.
 func (n *Agents) reportStart(agent string, h *api.HeldClaim) bool {
 	id, err := ledger.ParseTaskID(h.TaskID)
-	if err != nil || !h.Start || h.Progress != nil || !n.lendsCredit() || !n.Holds.Start(id, agent, h.Epoch) {
+	if err != nil || !h.Start || h.Progress != nil || n.FormatOf(spec.ControlShard) < ledger.Format4 || !n.Holds.Start(id, agent, h.Epoch) {
 		return false
 	}
-	n.recalls.answered(id, h.Epoch, false)
+	n.Dispatcher.Started(id, h.Epoch)
 	leader, _ := n.Leaders.Of(id.Shard())
 	if leader == n.ID.RaftID {
 		return n.startHere(&lease.RenewRequest{ID: id, Agent: agent, Node: leader, Epoch: h.Epoch, Start: true})
 	}
 	buf := startBuffers.Get().(*[]byte)
 	defer startBuffers.Put(buf)
-	*buf = appendString(appendNumbers(append((*buf)[:0], id[:]...), h.Epoch), agent)
+	*buf = binary.AppendUvarint(append((*buf)[:0], id[:]...), h.Epoch)
+	*buf = append(binary.AppendUvarint(*buf, uint64(len(agent))), agent...)
 	return n.Peers.Notify(leader, route.NotifyStart, *buf) == nil
 }
 
+// readStart decodes NotifyStart: the task ID, the epoch as a uvarint, and the agent with a uvarint length.
 func readStart(body []byte) (q lease.RenewRequest, ok bool) {
 	r := route.NewReader(body[copy(q.ID[:], body):])
 	q.Epoch = r.Uvarint()

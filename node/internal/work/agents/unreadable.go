@@ -21,6 +21,7 @@ import (
 	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/dispatch"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -132,5 +133,5 @@ func (n *Agents) anyWorks(ctx context.Context, agents []string) bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc(n.Activities(ctx, agents), func(a Activity) bool { return a.Working })
+	return slices.ContainsFunc(n.Dispatcher.Activities(ctx, agents), func(a dispatch.Activity) bool { return a.Working })
 }

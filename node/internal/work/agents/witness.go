@@ -21,9 +21,9 @@ type witnesses struct {
 	wake  chan struct{} // capacity 1
 }
 
-// LeaseWithoutSession is [Agents.Lease] for agents without a session. It also copies their leases to the peers.
+// LeaseWithoutSession is [dispatch.Dispatcher.Lease] for agents without a session. It also copies their leases to the peers.
 func (n *Agents) LeaseWithoutSession(ctx context.Context, req api.LeaseRequest) (api.Leases, error) {
-	got, err := n.Lease(ctx, req)
+	got, err := n.Dispatcher.Lease(ctx, req)
 	if len(got.Tasks) == 0 || n.Sessions.Connected(req.AgentID) {
 		return got, err
 	}
@@ -72,9 +72,7 @@ func (n *Agents) witnessLoop() {
 
 // PeerUp resends state to a peer that has reconnected and may have restarted.
 func (n *Agents) PeerUp(id uint64) {
-	n.RemoteIdle.Again.Store(true)
-	route.Wake(n.lender.moved)
-	n.Stealer.PeerUp(id)
+	n.Dispatcher.PeerUp(id)
 	if list := n.Holds.Witnessed(); len(list) > 0 {
 		n.Background(func() { n.NotifyPeer(id, route.NotifyWitness, list) })
 	}

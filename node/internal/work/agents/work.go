@@ -10,7 +10,6 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
-	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/liveness"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/stream"
@@ -25,10 +24,6 @@ type work struct {
 	conn    *liveness.Conn
 	welcome api.WorkWelcome
 	lost    []api.SessionEvent // revocations for the leases in the hello message that have ended
-
-	// Owned by the caller of Take.
-	mayPrefetch bool // the agent has had more than one credit
-	foundNone   bool // the last lease call returned no task
 }
 
 var _ stream.Worker = (*work)(nil)
@@ -56,7 +51,7 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 		n.Cfg.Logger.Warn("agent reconnected without its resume token; fencing its older session", "layer", "L2", "agent", h.AgentID)
 	}
 	turn = n.Turns.next(h.AgentID, turn)
-	w := &work{n: n, agent: h.AgentID, session: n.Sessions.openWork(h.AgentID, turn), conn: liveness.From(ctx)}
+	w := &work{n: n, agent: h.AgentID, session: n.Sessions.openWork(h.AgentID, turn, n.Dispatcher.NewStream(h.AgentID)), conn: liveness.From(ctx)}
 	if resumed { // record the agent's leases first, so that a new leader does not reassign them
 		now := n.NowMillis()
 		for _, x := range h.Held {
@@ -155,15 +150,14 @@ const stalledPause = 100 * time.Millisecond
 func (w *work) Take(ctx context.Context, limit int) ([]api.Lease, error) {
 	for ctx.Err() == nil && w.n.Ctx.Err() == nil {
 		if w.conn.Stalled() {
-			w.session.wanted.Store(0)
+			w.session.stream.Stalled()
 			select {
 			case <-ctx.Done():
 			case <-time.After(stalledPause):
 			}
 			continue
 		}
-		w.session.wanted.Store(int64(limit))
-		got, err := w.lease(ctx, limit)
+		got, err := w.session.stream.Lease(ctx, limit)
 		if len(got.Tasks) == 0 && w.n.Closing() { // the session is about to move to another node
 			break
 		}
@@ -176,8 +170,7 @@ func (w *work) Take(ctx context.Context, limit int) ([]api.Lease, error) {
 			w.returnUnsent(got.Tasks)
 			return nil, nil
 		default:
-			w.session.wanted.Store(int64(max(limit-len(got.Tasks), 0)))
-			w.n.Stealer.handed()
+			w.session.stream.Sent(max(limit-len(got.Tasks), 0))
 			return got.Tasks, err
 		}
 	}
@@ -194,11 +187,10 @@ func (w *work) returnUnsent(leases []api.Lease) {
 
 // Settle reports the outcomes of held tasks.
 func (w *work) Settle(ctx context.Context, list []api.Settlement) ([]api.SettleVerdict, error) {
-	w.session.capacity.finished(len(list), w.n.Cfg.Now())
-	defer w.session.capacity.settled()
+	w.session.stream.Finished(list)
+	defer w.session.stream.Settled()
 	for i := range list {
 		list[i].AgentID = w.agent // a session cannot act as another agent
-		w.n.ended(w.agent, &list[i])
 	}
 	verdicts, err := w.n.settleOwn(ctx, w.agent, list)
 	for i := range list {
@@ -231,27 +223,15 @@ func (w *work) Claim(ctx context.Context, list []api.HeldClaim) ([]api.SessionEv
 		}
 	}
 	lost := w.n.claimOwn(ctx, w.agent, list)
-	w.session.capacity.started(w.n.Holds.Begun(w.agent))
+	w.session.stream.Started()
 	return lost, nil
 }
 
 // Return releases unstarted tasks without counting an attempt.
-func (w *work) Return(list []api.Held) {
-	var back []lease.Grant
-	for _, h := range list {
-		if id, err := w.n.tasks.ValidateClaim(h.TaskID, w.agent, h.Epoch); err == nil && w.n.Holds.Yield(id, w.agent, h.Epoch) {
-			if w.n.recalls.answered(id, h.Epoch, true) {
-				w.session.capacity.recalled()
-			} else {
-				back = append(back, lease.Grant{ID: id, Epoch: h.Epoch})
-			}
-		}
-	}
-	w.n.returnGrants(back)
-}
+func (w *work) Return(list []api.Held) { w.session.stream.Return(list) }
 
 // Drain records that the agent takes no more tasks in this session, so that none waits for it.
-func (w *work) Drain() { w.session.draining.Store(true) }
+func (w *work) Drain() { w.session.stream.Drain() }
 
 // Told returns a channel that is signalled when the Events method may have new events to return.
 func (w *work) Told() <-chan struct{} { return w.session.notify }
@@ -269,5 +249,5 @@ func (w *work) Leaving() <-chan struct{} { return w.n.Leaving }
 // Why returns the reason that the session ended.
 func (w *work) Why() error { return w.session.over(w.agent) }
 
-// Close ends the session. The agent is lost unless it reconnects to any node within sessionGrace.
+// Close ends the session. The agent is lost unless it reconnects to any node within dispatch.SessionGrace.
 func (w *work) Close() { w.n.sessionEnded(w.agent, w.session, w.conn.Silent()) }

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/dispatch"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -93,11 +93,11 @@ func (n *Handoffs) receive(ctx context.Context, h *api.Handoff, c *ledger.Handof
 		return g, err
 	}
 	if c.HeldMillis == 0 {
-		return n.agents.Receive(ctx, c.Agent, h.Capability, move)
+		return n.agents.Dispatcher.Receive(ctx, c.Agent, h.Capability, move)
 	}
 	g, err := move()
 	if err == nil {
-		l = n.agents.Show(ctx, g)
+		l = n.agents.Dispatcher.Show(ctx, g)
 	}
 	return l, false, err
 }
@@ -109,7 +109,7 @@ func (n *Handoffs) LoadOffers(agent string) {
 		return // the node is stopping or a shard has no leader; the offer stays unanswered
 	}
 	for i := range offers {
-		n.agents.Offer(agent, agents.Offered{Handoff: offers[i].HandoffID, Capability: offers[i].Capability})
+		n.agents.Dispatcher.Offer(agent, dispatch.Offered{Handoff: offers[i].HandoffID, Capability: offers[i].Capability})
 	}
 }
 

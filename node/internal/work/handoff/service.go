@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/directory"
+	"github.com/quorate/quorate/node/internal/work/dispatch"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -111,7 +112,7 @@ func (n *Handoffs) handleNotifications(_ uint64, list []notification) {
 	for _, x := range list {
 		n.notifiers.notify(append(x.For, x.Handoff)...)
 		if x.To != "" {
-			n.agents.Offer(x.To, agents.Offered{Handoff: x.Handoff, Capability: x.Capability})
+			n.agents.Dispatcher.Offer(x.To, dispatch.Offered{Handoff: x.Handoff, Capability: x.Capability})
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
-	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/dispatch"
 )
 
 // The tasks that a lease call skips are queued again by the time it returns.
@@ -20,7 +20,7 @@ func TestSelectionReturnsSkippedTasksFirst(t *testing.T) {
 		}
 		wanted := c.Submit(api.TaskSpec{Action: "fix", Target: "shop"})
 		leader, follower := c.Leader(1), c.Follower(1)
-		ctx := agents.WithSelection(t.Context(), agents.Selection{Capabilities: []string{"fix:shop"}, TaskID: wanted})
+		ctx := dispatch.WithSelection(t.Context(), dispatch.Selection{Capabilities: []string{"fix:shop"}, TaskID: wanted})
 		got, err := follower.Lease(ctx, api.LeaseRequest{AgentID: "a", WaitSeconds: 30})
 		if err != nil || len(got.Tasks) != 1 || got.Tasks[0].TaskID != wanted {
 			t.Fatalf("leased %+v, %v", got, err)

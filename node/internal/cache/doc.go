@@ -1,0 +1,2 @@
+// Package cache bounds maps whose entries may be forgotten at any time.
+package cache
