@@ -22,7 +22,7 @@ type schedNode struct {
 }
 
 func newSchedNode() *schedNode {
-	s := sched.New(sched.Config{})
+	s := sched.New(sched.Config{StrictPriority: true})
 	x := &schedNode{Scheduler: s, class: s.Class("vet:go"), worker: s.AddWorker(schedCaps), buf: make([]sched.Handle, 1)}
 	for range schedNodeAgents {
 		x.lanes = append(x.lanes, s.NewLanes())

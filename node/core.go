@@ -202,6 +202,8 @@ func closeCycles(n *core, rank sched.Config) {
 	// The router queues tasks, checks commands and reports to the services above it.
 	rank.NowMillis = n.LedgerMillis
 	rank.OnBacklog = func() { route.Wake(n.Backlog) }
+	rank.StrictPriority = true
+	rank.Stale = n.agents.Dispatcher.Stale
 	n.Sched = sched.New(rank)
 	n.Policy = n.tasks.LeaderPolicy()
 	n.Control.Observers = []route.AgentObserver{n.agents}

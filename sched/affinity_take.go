@@ -29,7 +29,9 @@ func (s *Scheduler) ticketClass(c *class) *class {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c.tickets.Load() == nil {
-		c.tickets.Store(s.addClass(className{c.fleet, c.name}, true))
+		tickets := s.addClass(className{c.fleet, c.name}, classKind{tickets: true, started: c.front.started, part: true})
+		c.addPart(tickets)
+		c.tickets.Store(tickets)
 	}
 	return c.tickets.Load()
 }
@@ -80,37 +82,43 @@ func (s *Scheduler) TakeOwnFor(ls *Lanes, caps []string, buf []Handle) int {
 // collectOwn takes handles from ls and the shared queues in order, until buf is full or ls has no
 // handle whose class the owner runs.
 func (s *Scheduler) collectOwn(ls *Lanes, runs func(*class) bool, mask *mask, buf []Handle, sh *shares) (n int) {
+	from := visible{mask: mask, lanes: ls, runs: runs}
 	for n < len(buf) {
-		c, own := choice{s: s, sh: sh}, (*affinityLane)(nil)
-		for _, l := range *ls.all.Load() {
-			if millis, ok := l.oldest(); ok && runs(l.class) && c.consider(l.class.front, l.class.id, nil, l.band, millis) {
-				own = l
-			}
-		}
-		if own == nil {
+		c := choice{s: s, sh: sh}
+		c.considerLanes(&from)
+		if c.best.front == nil {
 			break
 		}
 		if queued := (choice{s: s, sh: sh, now: c.now}); queued.pick(nil, mask) {
 			q := &queued.best
-			if c.best.shared = c.best.shared || q.shared; q.band == own.band {
+			c.best.shared = c.best.shared || q.shared
+			c.mixed = c.mixed || queued.mixed
+			if q.band == c.best.band {
 				c.best.millis -= s.cfg.AgingMillis
 			}
-			if c.consider(q.front, q.class, nil, q.band, q.millis) {
-				own = nil
-			}
+			c.consider(q.front, q.class, nil, q.band, q.millis)
 		}
-		room, k := buf[n:], 0
+		room := buf[n:]
 		if c.best.others {
 			room = room[:1]
 		}
-		if own != nil {
-			k, _ = own.take(room, own.tail.Load())
-		} else {
-			k = c.best.take(s, room)
-		}
-		if n += k; c.best.shared {
+		k := c.takeInOrder(&from, room)
+		n += k
+		if c.best.shared {
 			sh.charge(c.best.front, k)
 		}
 	}
 	return n
+}
+
+// considerLanes considers the consumer's affinity lanes.
+func (c *choice) considerLanes(from *visible) {
+	if from.lanes == nil {
+		return
+	}
+	for _, l := range *from.lanes.all.Load() {
+		if millis, ok := l.oldest(); ok && from.runs(l.class) && c.consider(l.class.front, l.class.id, nil, l.band, millis) {
+			c.best.own = l
+		}
+	}
 }

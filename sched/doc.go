@@ -24,8 +24,12 @@
 // # Ordering
 //
 // A worker first picks the fleet that it has served least relative to its weight (see shares).
-// Among that fleet's queues, the lowest ready time minus Band·AgingMillis wins. Each queue is
-// FIFO. A flood of critical tasks thus cannot exceed its fleet's share, and low bands never starve.
+// A flood of critical tasks thus cannot exceed its fleet's share. Each queue is FIFO, and there are
+// two orders among a fleet's queues. Low bands starve in neither.
+//
+//   - By default, the lowest ready time minus Band·AgingMillis wins.
+//   - With StrictPriority, which nodes use, the highest band wins at any age, and within it started
+//     work. One handle in 16 is the oldest (order.go). A Planner extends this to several schedulers.
 //
 // Ranking considers only waiting workers, with one score each. A node ranks by capability and
 // across nodes afterwards, and may pass the handle to another worker with Offer.

@@ -80,10 +80,8 @@ func (s *Scheduler) SetFleetWeights(weights map[string]int) {
 		return
 	}
 	s.mu.weights = maps.Clone(weights)
-	for name, c := range s.mu.names {
-		for cl := s.class(c); cl != nil; cl = cl.tickets.Load() {
-			cl.front.stride.Store(s.strideOf(name.fleet))
-		}
+	for _, c := range *s.classes.Load() {
+		c.front.stride.Store(s.strideOf(c.fleet))
 	}
 }
 

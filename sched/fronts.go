@@ -15,12 +15,19 @@ import "sync/atomic"
 // old hint in place would make the queue look old forever and starve lower bands
 // (TestNoStarvation).
 type front struct {
-	oldest [bands]atomic.Int64 // per band: oldest ready time<<1 | 1, or unsure, or 0 if empty
-	stride atomic.Uint64       // virtual-time cost of a handle; see shares
-	fleet  uint32
-	// tickets marks a class whose queues hold tickets for affinity lanes instead of handles.
-	tickets bool
-	_       [19]byte
+	oldest    [bands]atomic.Int64 // per band: oldest ready time<<1 | 1, or unsure, or 0 if empty
+	stride    atomic.Uint64       // virtual-time cost of a handle; see shares
+	fleet     uint32
+	overtaken overtakes
+	classKind
+	_ [13]byte
+}
+
+// classKind is zero for the classes that ClassOf returns.
+type classKind struct {
+	tickets bool // its queues hold tickets for affinity lanes instead of handles
+	started bool // see StartedClass
+	part    bool // its queues count as those of another class
 }
 
 const unsure = 2 // hint meaning that the queue must be inspected
@@ -140,7 +147,8 @@ func (w *Worker) takeSole(buf []Handle) (n int, sole bool) {
 // source is a candidate injector or lane, with the data used to select it.
 type source struct {
 	classQueue
-	lane   *lane // nil selects the injector
+	lane   *lane // if this and own are nil, the source is the injector
+	own    *affinityLane
 	millis int64 // ready time of its oldest handle
 	shared bool  // another fleet has work as well
 	others bool  // there were other candidates
@@ -149,6 +157,10 @@ type source struct {
 func (x *source) take(s *Scheduler, buf []Handle) int {
 	if x.lane != nil {
 		return x.lane.take(buf)
+	}
+	if x.own != nil {
+		n, _ := x.own.take(buf, x.own.tail.Load())
+		return n
 	}
 	if x.front.tickets {
 		if n, _ := x.classQueue.take(s, buf[:1]); n == 0 {
@@ -162,32 +174,56 @@ func (x *source) take(s *Scheduler, buf []Handle) int {
 
 // choice selects the next source for one consumer.
 type choice struct {
-	s    *Scheduler
-	sh   *shares
-	now  int64 // 0 until first needed
-	best source
+	s        *Scheduler
+	sh       *shares
+	now      int64 // 0 until first needed
+	best     source
+	mixed    bool   // under StrictPriority: the candidates differ in more than their ready times
+	oldestOf *front // if set, the choice is by age, within the fleet of this class
 }
 
-// consider replaces best if the candidate ranks higher, first by fleet virtual time and then by
-// priority, and reports whether it did.
+// visible holds the queues from which a consumer can take.
+type visible struct {
+	mask  *mask
+	sets  []*laneSet
+	lanes *Lanes            // may be nil
+	runs  func(*class) bool // selects among lanes
+}
+
+// consider replaces best if the candidate ranks higher, and reports whether it did.
 func (c *choice) consider(f *front, id Class, l *lane, b Band, millis int64) bool {
+	if !c.prefers(f, Position{b, f.started, millis}) {
+		return false
+	}
 	best := &c.best
+	best.classQueue = classQueue{f, id, b}
+	best.lane, best.own = l, nil
+	best.millis = millis
+	return true
+}
+
+// prefers compares a candidate with best, first by fleet virtual time and then by priority.
+func (c *choice) prefers(f *front, p Position) bool {
+	best := &c.best
+	if c.oldestOf != nil {
+		return f.fleet == c.oldestOf.fleet && (best.front == nil || p.older(best.position()))
+	}
 	if best.front == nil {
-		best.classQueue, best.lane, best.millis = classQueue{f, id, b}, l, millis
 		return true
 	}
 	best.others = true
+	strict := c.s.cfg.StrictPriority
+	c.mixed = c.mixed || strict && p.level() != best.position().level()
 	if f.fleet != best.front.fleet {
 		best.shared = true
-		mine, its := c.sh.of(f), c.sh.of(best.front)
-		if mine > its || mine == its && !c.before(b, millis) {
-			return false
+		if mine, its := c.sh.of(f), c.sh.of(best.front); mine != its {
+			return mine < its
 		}
-	} else if !c.before(b, millis) {
-		return false
 	}
-	best.classQueue, best.lane, best.millis = classQueue{f, id, b}, l, millis
-	return true
+	if strict {
+		return p.Compare(best.position()) < 0
+	}
+	return c.before(p.Band, p.ReadyMillis)
 }
 
 // before reports whether a candidate has priority over best. One band is equivalent to AgingMillis
@@ -206,11 +242,11 @@ func (c *choice) before(b Band, millis int64) bool {
 }
 
 // pick selects the best source among the worker's own lanes and the injectors of the classes in
-// mask. It returns false if all are empty. Within a fleet, the lowest ready time minus
-// band·AgingMillis wins.
+// mask. It returns false if all are empty.
 func (c *choice) pick(own []*laneSet, mask *mask) bool {
 	s := c.s
 	c.best = source{}
+	c.mixed = false
 	for _, ls := range own {
 		for b := range ls.bands {
 			if l := ls.bands[b].Load(); l != nil {

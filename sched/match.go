@@ -87,8 +87,21 @@ func (s *Scheduler) Waiting(id Class, limit int) (names []string) {
 	return names
 }
 
-// Queued returns the number of queued handles of a class. It is lock-free, and exact only when quiescent.
-func (s *Scheduler) Queued(id Class) int { return s.class(id).depth().Queued }
+// Queued returns the number of queued handles of a class and its derived classes. It is lock-free, and exact only when
+// quiescent.
+func (s *Scheduler) Queued(id Class) int {
+	c := s.class(id)
+	n := c.depth().Queued
+	for _, part := range *c.parts.Load() {
+		if !part.front.tickets {
+			n += part.depth().Queued
+		}
+	}
+	if started := c.started.Load(); started != nil && started != c {
+		n += s.Queued(started.id)
+	}
+	return n
+}
 
 // wakeWaiter wakes the best worker waiting for c and reports whether there was one. If that worker takes
 // other work and leaves c non-empty, it must wake the next waiter.
@@ -236,7 +249,7 @@ func (s *Scheduler) collect(w *Worker, own []*laneSet, mask *mask, buf []Handle,
 		} else if src.others {
 			room = room[:min(len(room), takeRun)]
 		}
-		k := src.take(s, room)
+		k := c.takeInOrder(&visible{mask: mask, sets: own}, room)
 		if n += k; src.shared {
 			sh.charge(src.front, k)
 		}

@@ -57,10 +57,11 @@ type Front struct {
 	Weight            int   // of the fleet
 	Queued            int   // exact only when quiescent
 	OldestMillis      int64 // ready time of the first handle
+	Started           bool  // see [Scheduler.StartedClass]
 }
 
 func (c *class) describe(b Band, queued int, millis int64) Front {
-	return Front{Fleet: c.fleet, Capability: c.name, Band: b, Weight: int(oneTurn / c.front.stride.Load()), Queued: queued, OldestMillis: millis}
+	return Front{Fleet: c.fleet, Capability: c.name, Band: b, Weight: int(oneTurn / c.front.stride.Load()), Queued: queued, OldestMillis: millis, Started: c.front.started}
 }
 
 // frontOf describes the injector of one band.
@@ -71,20 +72,19 @@ func (c *class) frontOf(b Band) Front {
 	return Front{}
 }
 
-// sharedFront is frontOf, including the released handles of affinity lanes. first is the class of the older queue.
+// sharedFront is frontOf, including partitions and the released handles of affinity lanes. first is the class of the
+// oldest queue.
 func (c *class) sharedFront(b Band) (f Front, first *class) {
-	f = c.frontOf(b)
-	tickets := c.tickets.Load()
-	if tickets == nil {
-		return f, c
+	f, first = c.frontOf(b), c
+	for _, part := range *c.parts.Load() {
+		x := part.frontOf(b)
+		queued := f.Queued + x.Queued
+		if x.Queued > 0 && (f.Queued == 0 || x.OldestMillis < f.OldestMillis) {
+			f, first = x, part
+		}
+		f.Queued = queued
 	}
-	released := tickets.frontOf(b)
-	if released.Queued > 0 && (f.Queued == 0 || released.OldestMillis < f.OldestMillis) {
-		released.Queued += f.Queued
-		return released, tickets
-	}
-	f.Queued += released.Queued
-	return f, c
+	return f, first
 }
 
 // Front describes the shared queue of a class and band. It returns the zero value if the queue is empty.
@@ -97,7 +97,7 @@ func (s *Scheduler) Front(id Class, b Band) Front {
 func (s *Scheduler) EachFront(fn func(Front)) {
 	s.announced.Store(false)
 	for _, c := range *s.classes.Load() {
-		for b := Band(0); b < bands && !c.front.tickets; b++ {
+		for b := Band(0); b < bands && !c.front.part; b++ {
 			if f, _ := c.sharedFront(b); f.Queued > 0 {
 				fn(f)
 			}
@@ -106,7 +106,7 @@ func (s *Scheduler) EachFront(fn func(Front)) {
 }
 
 // EachFront calls fn for every non-empty shared queue that the worker can run. The released handles of affinity
-// lanes count as a queue of their own.
+// lanes count as a queue of their own, as does each partition.
 func (w *Worker) EachFront(fn func(Front)) {
 	w.s.eachClass(&w.s.ready, &w.mask, func(id Class) bool {
 		for b := range Band(bands) {
@@ -138,6 +138,27 @@ func (s *Scheduler) TakeFront(id Class, b Band, buf []Handle) (n int) {
 		}
 		from := source{classQueue: classQueue{first.front, first.id, b}}
 		n += from.take(s, buf[n:])
+	}
+	return n
+}
+
+// TakeFront takes up to len(buf) handles, released or not, from the lanes of a class and band. It is lock-free.
+func (ls *Lanes) TakeFront(id Class, b Band, buf []Handle) (n int) {
+	for n < len(buf) {
+		var first *affinityLane
+		var oldest int64
+		for _, l := range *ls.all.Load() {
+			millis, ok := l.oldest()
+			matches := ok && l.class.id == id && l.band == min(b, bands-1)
+			if matches && (first == nil || millis < oldest) {
+				first, oldest = l, millis
+			}
+		}
+		if first == nil {
+			break
+		}
+		k, _ := first.take(buf[n:], first.tail.Load())
+		n += k
 	}
 	return n
 }

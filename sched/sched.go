@@ -41,6 +41,12 @@ type Config struct {
 	// AgingMillis is the waiting time that equals one band. A task precedes tasks of the next
 	// higher band that became ready more than this much later. The default is DefaultAgingMillis.
 	AgingMillis int64
+	// StrictPriority replaces aging: handles are taken in the order of [Position.Compare], except that one
+	// in OldestEvery is the oldest. AgingMillis then only limits the advantage of affinity lanes.
+	StrictPriority bool
+	// Stale, if set, reports whether a handle is no longer valid. Under StrictPriority, such a handle is
+	// discarded where it would count towards OldestEvery. Stale runs on the consumer's goroutine.
+	Stale func(Handle) bool
 	// WeightSuccess, WeightLoad and WeightTrust rank workers by
 	// success·ws + trust·wt − load·wl. Default, when all are 0: 1, 0.3 and 0.3.
 	WeightSuccess, WeightLoad, WeightTrust float64
@@ -120,6 +126,7 @@ type Scheduler struct {
 		kin     map[string]*class   // first class of each capability
 		fleets  map[string]uint32
 		weights map[string]int // from SetFleetWeights
+		derived int            // number of classes from derive
 		missed  int            // lookups that missed the published map
 		free    []uint32       // unused worker indexes
 		all     map[*Worker]struct{}
@@ -137,6 +144,9 @@ type class struct {
 	lanes atomic.Pointer[[]*laneSet]
 	// tickets is the companion class for steals from affinity lanes; nil until the first release.
 	tickets atomic.Pointer[class]
+	started atomic.Pointer[class]    // nil until StartedClass is called
+	parts   atomic.Pointer[[]*class] // tickets and the partitions
+	key     uint32                   // of a partition
 	_       [cacheLine]byte
 	bands   [bands]injector
 }
@@ -222,7 +232,7 @@ func (s *Scheduler) classSlow(n className) (Class, error) {
 			return 0, fmt.Errorf("%w: the limit is %d; fleet %q requested %q", ErrTooManyClasses, MaxClasses, n.fleet, n.capability)
 		}
 		n = className{strings.Clone(n.fleet), strings.Clone(n.capability)}
-		c = s.addClass(n, false).id
+		c = s.addClass(n, classKind{}).id
 		s.mu.names[n] = c
 	}
 	// Republish the map only after enough misses to pay for the copy. Interning n names stays O(n),
@@ -237,11 +247,13 @@ func (s *Scheduler) classSlow(n className) (Class, error) {
 
 // addClass creates a class. It updates the workers' masks before publishing the class, so that no
 // push can precede them. Call with the lock held.
-func (s *Scheduler) addClass(n className, tickets bool) *class {
+func (s *Scheduler) addClass(n className, kind classKind) *class {
 	old := *s.classes.Load()
 	id := Class(len(old))
 	c := &class{id: id, name: n.capability, fleet: n.fleet, front: s.fronts.add(id)}
-	c.front.fleet, c.front.tickets = s.fleetIndex(n.fleet), tickets
+	c.front.fleet = s.fleetIndex(n.fleet)
+	c.front.classKind = kind
+	c.parts.Store(&[]*class{})
 	c.front.stride.Store(s.strideOf(n.fleet))
 	if kin := s.mu.kin[c.name]; kin != nil {
 		c.name, c.first = kin.name, kin.first // share the string

@@ -247,7 +247,7 @@ func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id le
 	}
 	var q lease.QueueAhead
 	if d := n.LeaseTable(id.Shard()); d != nil {
-		q = d.Ahead(id, n.LedgerMillis())
+		q = d.Ahead(id)
 	}
 	if q.OtherFleets > 0 {
 		details = append(details, fmt.Sprintf("other fleets have %d ready tasks with this capability in this shard: workers are shared among fleets by weight, regardless of priority", q.OtherFleets))

@@ -63,6 +63,7 @@ type WireGrant struct {
 type Depth struct {
 	Fleet      string     `json:"f,omitempty"`
 	Band       sched.Band `json:"b,omitempty"`
+	Started    bool       `json:"s,omitempty"`
 	Weight     int        `json:"w,omitempty"` // of the fleet
 	Capability string     `json:"c"`
 	Queued     int        `json:"n"`

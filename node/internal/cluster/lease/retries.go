@@ -149,13 +149,12 @@ func (x *RetryList) Add(p WithheldRetry) {
 	}
 }
 
-// Take removes and returns the tasks that match caps and that the agent has not failed, up to the given
-// maximum number.
-func (x *RetryList) Take(agent string, caps []string, room int) (out []sched.Handle) {
+// Take removes and returns up to room tasks that the agent has not failed, and that accept selects.
+func (x *RetryList) Take(agent string, room int, accept func(Ready) bool) (out []sched.Handle) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for key, p := range x.of {
-		if len(out) < room && !slices.Contains(p.Without, agent) && sched.Matches(caps, p.Capability) {
+		if len(out) < room && !slices.Contains(p.Without, agent) && accept(p.Ready) {
 			out = append(out, p.Handle)
 			delete(x.of, key)
 		}

@@ -75,8 +75,15 @@ type Ready struct {
 	Fleet      string
 	Capability string
 	Band       sched.Band
+	Started    bool // it is a part of a workflow that has begun
+	Requeued   bool // it is queued with its shard's whole backlog, so it may be older than the queued tasks
 	Millis     int64
 	Prefer     *Preference // nil unless the task has an affinity key or a parent
+}
+
+// Position returns the task's place in the scheduler's order.
+func (r *Ready) Position() sched.Position {
+	return sched.Position{Band: r.Band, Started: r.Started, ReadyMillis: r.Millis}
 }
 
 // slot is one open task.
@@ -213,7 +220,7 @@ func (d *Table) Begin(term uint64) {
 		return
 	}
 	d.mu.fresh = true
-	out := d.unleased(func(s *slot) bool { return !s.old })
+	out := d.backlog(func(s *slot) bool { return !s.old })
 	d.mu.Unlock()
 	d.push(out)
 }
@@ -233,7 +240,7 @@ func (d *Table) Open(term uint64, reports []Report, nowMillis int64) {
 			d.restore(r, nowMillis)
 		}
 	}
-	out := d.unleased(func(s *slot) bool { return s.old || !d.mu.fresh })
+	out := d.backlog(func(s *slot) bool { return s.old || !d.mu.fresh })
 	d.mu.Unlock()
 	d.push(out)
 }
@@ -255,18 +262,6 @@ func (d *Table) RestoreLate(term uint64, reports []Report, nowMillis int64) {
 			}
 		}
 	}
-}
-
-// unleased returns the ready, unleased tasks for which the callback returns true. Call with the lock held.
-func (d *Table) unleased(which func(*slot) bool) []Ready {
-	places := d.selectSlots(func(s *slot) bool {
-		return s.brief.State == ledger.StateReady && s.lease.Agent == "" && !s.brief.Self && which(s)
-	})
-	out := make([]Ready, len(places))
-	for k, i := range places {
-		d.update(i, func() { out[k] = d.ready(i) })
-	}
-	return out
 }
 
 // restore reinstates a reported lease, unless the task has a newer epoch or is no longer ready.
@@ -314,7 +309,7 @@ func (d *Table) ready(i uint32) Ready {
 	}
 	d.mu.queued++
 	s.queued = d.mu.queued
-	r := Ready{Handle: d.handle(i, s.gen), Fleet: b.Fleet, Capability: d.Class(b), Band: s.band(), Millis: b.ReadyMillis}
+	r := Ready{Handle: d.handle(i, s.gen), Fleet: b.Fleet, Capability: d.Class(b), Band: s.band(), Started: s.started(), Millis: b.ReadyMillis}
 	if b.Affinity != "" || !b.Parent.IsZero() {
 		r.Prefer = d.prefer(s)
 	}

@@ -1,7 +1,10 @@
 package lease
 
 import (
+	"cmp"
+
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -61,4 +64,51 @@ func (d *Table) Withhold(id ledger.TaskID, agent string, epoch uint64, atMillis 
 		s.deferred, s.nextTry = true, atMillis
 		d.takeBack(i)
 	}
+}
+
+// Again requeues all waiting tasks after their scheduling classes have changed.
+func (d *Table) Again() {
+	d.mu.Lock()
+	var out []Ready
+	if d.mu.opened || d.mu.fresh {
+		out = d.backlog(func(s *slot) bool { return !s.deferred && (d.mu.opened || !s.old) })
+	}
+	d.mu.Unlock()
+	d.push(out)
+}
+
+// backlog returns new scheduler entries for the waiting tasks that match, oldest first. Call with the lock held.
+func (d *Table) backlog(match func(*slot) bool) []Ready {
+	type place struct {
+		readyMillis int64
+		queuedAgo   uint32 // orders the tasks of one millisecond
+		slot        uint32
+	}
+	var places []place
+	var scratch slot
+	for i := range uint32(len(d.mu.slots)) {
+		if s := d.view(i, &scratch); s.waits() && match(s) {
+			places = append(places, place{s.brief.ReadyMillis, uint32(d.mu.queued - s.queued), i})
+		}
+	}
+	sorting.Func(places, func(a, b place) int {
+		return cmp.Or(cmp.Compare(a.readyMillis, b.readyMillis), cmp.Compare(b.queuedAgo, a.queuedAgo), cmp.Compare(a.slot, b.slot))
+	})
+	out := make([]Ready, len(places))
+	for k, p := range places {
+		d.update(p.slot, func() {
+			d.mu.slots[p.slot].gen++ // makes the task's existing scheduler entry stale
+			out[k] = d.ready(p.slot)
+		})
+		out[k].Requeued = true
+	}
+	return out
+}
+
+// Stale reports whether a handle no longer refers to a waiting task.
+func (d *Table) Stale(h sched.Handle) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	i, ok := d.slotOf(h)
+	return !ok || !d.mu.slots[i].waits()
 }

@@ -29,6 +29,13 @@ func raises(b *ledger.Brief, nowMillis int64) (n uint8) {
 // band returns the slot's effective priority band.
 func (s *slot) band() sched.Band { return sched.Band(uint8(s.brief.Priority) + s.raised) }
 
+// started reports whether the task is a workflow that has saved a step, or the child of another task.
+func (s *slot) started() bool { return s.brief.HasSteps || !s.brief.Parent.IsZero() }
+
+func (s *slot) position() sched.Position {
+	return sched.Position{Band: s.band(), Started: s.started(), ReadyMillis: s.brief.ReadyMillis}
+}
+
 // waits reports whether the task is queued or deferred.
 func (s *slot) waits() bool {
 	return s.brief.State == ledger.StateReady && s.lease.Agent == "" && !s.leasing && !s.brief.Self
@@ -57,22 +64,4 @@ func (d *Table) RearmAll() {
 	for _, i := range d.selectSlots(func(*slot) bool { return true }) {
 		d.update(i, func() { d.rearm(i) })
 	}
-}
-
-// Again requeues all waiting tasks after their scheduling classes have changed.
-func (d *Table) Again() {
-	d.mu.Lock()
-	var out []Ready
-	if d.mu.opened || d.mu.fresh {
-		places := d.selectSlots(func(s *slot) bool { return s.waits() && !s.deferred && (d.mu.opened || !s.old) })
-		out = make([]Ready, len(places))
-		for k, i := range places {
-			d.update(i, func() {
-				d.mu.slots[i].gen++ // makes the task's existing scheduler entry stale
-				out[k] = d.ready(i)
-			})
-		}
-	}
-	d.mu.Unlock()
-	d.push(out)
 }

@@ -1,8 +1,9 @@
 package lease
 
 import (
+	"cmp"
+
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/sched"
 )
 
 // scanBatch is the number of slots scanned per lock acquisition.
@@ -16,19 +17,8 @@ type QueueAhead struct {
 	ShelvedTill int64 // when a deferred task is requeued; 0: not deferred
 }
 
-// key returns the value by which the scheduler compares the first tasks of its queues. Each priority band,
-// including those gained near a deadline, counts as a fixed amount of extra waiting time.
-func (s *slot) key(nowMillis int64) int64 {
-	return min(s.brief.ReadyMillis, nowMillis) - int64(s.band())*sched.DefaultAgingMillis
-}
-
-// Ahead returns the queue position of task id at nowMillis.
-//
-// Each band is a FIFO queue, and the scheduler takes the head with the smallest key. Let k be the
-// largest key from the head of id's queue up to id. In every other queue, the tasks before the
-// first key above k are ahead of id. The count is approximate: stale handles of boosted tasks also
-// delay a queue, but are not visible here.
-func (d *Table) Ahead(id ledger.TaskID, nowMillis int64) (q QueueAhead) {
+// Ahead returns the queue position of a task. The count leaves out the leases that go to the oldest task.
+func (d *Table) Ahead(id ledger.TaskID) (q QueueAhead) {
 	d.mu.Lock()
 	i, ok := d.find(id)
 	if !ok {
@@ -41,24 +31,10 @@ func (d *Table) Ahead(id ledger.TaskID, nowMillis int64) (q QueueAhead) {
 	if mine.deferred {
 		q.ShelvedTill = mine.nextTry
 	}
-	largest := mine.key(nowMillis)
 	d.rivals(&mine, func(s *slot) {
 		if s.brief.Fleet != mine.brief.Fleet {
 			q.OtherFleets++
-		} else if s.band() == mine.band() && s.queued < mine.queued {
-			largest = max(largest, s.key(nowMillis))
-		}
-	})
-	var stops [4]uint64 // for each band, the first position that is not ahead of the task; 0 if none
-	stops[mine.band()] = mine.queued
-	d.rivals(&mine, func(s *slot) {
-		b, key := s.band(), s.key(nowMillis)
-		if s.brief.Fleet == mine.brief.Fleet && b != mine.band() && (key > largest || key == largest && b < mine.band()) && (stops[b] == 0 || s.queued < stops[b]) {
-			stops[b] = s.queued
-		}
-	})
-	d.rivals(&mine, func(s *slot) {
-		if stop := stops[s.band()]; s.brief.Fleet == mine.brief.Fleet && (stop == 0 || s.queued < stop) {
+		} else if cmp.Or(s.position().Compare(mine.position()), cmp.Compare(s.queued, mine.queued)) < 0 {
 			q.Count++
 		}
 	})

@@ -20,7 +20,7 @@ func TestAhead(t *testing.T) {
 		}
 		d.Applied([]ledger.Event{{Brief: b}})
 	}
-	if n := d.Ahead(ledger.NewTaskID(1, 1018, 18), 2000).Count; n != 9 {
+	if n := d.Ahead(ledger.NewTaskID(1, 1018, 18)).Count; n != 9 {
 		t.Errorf("behind %d of its class, want 9", n)
 	}
 }
@@ -46,7 +46,7 @@ func TestAheadRaised(t *testing.T) {
 	}{{0, 5, 4}, {4000 + wheelTickMillis, 5, 4}, {6000 + wheelTickMillis, 0, 5}, {7000 + wheelTickMillis, 0, 5}} {
 		now = 1_000_000 + x.after
 		d.Due(now)
-		if low, last := d.Ahead(id(5), now).Count, d.Ahead(id(4), now).Count; low != x.raised || last != x.last {
+		if low, last := d.Ahead(id(5)).Count, d.Ahead(id(4)).Count; low != x.raised || last != x.last {
 			t.Errorf("after %d ms: behind %d and %d, want %d and %d", x.after, low, last, x.raised, x.last)
 		}
 	}
@@ -58,7 +58,7 @@ func TestQueuePositionMatchesScheduler(t *testing.T) {
 		rnd := testseed.Rand(seed, 1)
 		now := int64(1_000_000)
 		var d *Table
-		s := sched.New(sched.Config{NowMillis: func() int64 { return now }})
+		s := sched.New(sched.Config{StrictPriority: true})
 		d = NewTable(1, func(list []Ready) {
 			for _, r := range list {
 				c, err := s.ClassOf(r.Fleet, r.Capability)
@@ -71,16 +71,16 @@ func TestQueuePositionMatchesScheduler(t *testing.T) {
 		d.Now = func() int64 { return now }
 		d.Lead(1, func(func(ledger.Brief) bool) {})
 		d.Open(1, nil, now)
-		const tasks = 40
+		const tasks = sched.OldestEvery
 		for i := range tasks {
 			b := ledger.Brief{ID: ledger.NewTaskID(1, now, uint64(i)), Fleet: "f", Capability: "a:x", State: ledger.StateReady,
-				Priority: ledger.Priority(rnd.IntN(4)), CreatedMillis: now, ReadyMillis: now - rnd.Int64N(2)*rnd.Int64N(30_000)}
+				Priority: ledger.Priority(rnd.IntN(4)), CreatedMillis: now, ReadyMillis: now}
 			d.Applied([]ledger.Event{{Brief: b}})
 			now += rnd.Int64N(2000)
 		}
 		want := map[ledger.TaskID]int{}
 		for id := range d.mu.byID.all() {
-			want[id] = d.Ahead(id, now).Count
+			want[id] = d.Ahead(id).Count
 		}
 		buf := make([]sched.Handle, 1)
 		taken := 0

@@ -70,7 +70,7 @@ func (d *Dispatcher) queued() (list []lease.Depth) {
 // withRetries adds withheld retries to their queue in list.
 func (d *Dispatcher) withRetries(list []lease.Depth, queue lease.Depth) []lease.Depth {
 	for i := range list {
-		if q := &list[i]; q.Capability == queue.Capability && q.Fleet == queue.Fleet && q.Band == queue.Band {
+		if q := &list[i]; sameQueue(frontOf(q), frontOf(&queue)) {
 			q.Queued += queue.Queued
 			return list
 		}

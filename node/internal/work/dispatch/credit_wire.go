@@ -2,7 +2,7 @@ package dispatch
 
 // The binary messages of dispatch. Numbers are uvarints, and strings have a uvarint length.
 //
-//	NotifyCredit   ID, kind; unless it is a recall: max, band, success, load, trust, agent, names...
+//	NotifyCredit   ID, kind; unless it is a recall: max, band with flags, success, load, trust, agent, names...
 //	NotifyGrants   ledger time; for each credit: ID, tasks left in its queue, their oldest ready time, grants
 
 import (
@@ -25,14 +25,20 @@ const (
 
 // creditTerms holds the numbers in a credit.
 type creditTerms struct {
-	id   uint64
-	kind creditKind
-	max  int
-	band sched.Band       // for creditFront
-	rank lease.RankInputs // for creditStanding
+	id    uint64
+	kind  creditKind
+	max   int
+	queue sched.Source     // for creditFront; its capability and fleet are sent as names
+	rank  lease.RankInputs // for creditStanding
 }
 
 const rankScale = 1e6
+
+// Flags beside a credit's band. Older releases announce no queue for which they would be set.
+const (
+	flagStarted = 1 << (2 + iota)
+	flagLane
+)
 
 func appendString(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
@@ -50,7 +56,14 @@ func (t *creditTerms) append(b []byte, agent string, names []string) []byte {
 	if t.kind == creditRecall {
 		return b
 	}
-	b = appendNumbers(b, uint64(t.max), uint64(t.band), uint64(t.rank.Success*rankScale), uint64(t.rank.Load*rankScale), uint64(t.rank.Trust*rankScale))
+	band := uint64(t.queue.Band)
+	if t.queue.Started {
+		band |= flagStarted
+	}
+	if t.queue.Lane {
+		band |= flagLane
+	}
+	b = appendNumbers(b, uint64(t.max), band, uint64(t.rank.Success*rankScale), uint64(t.rank.Load*rankScale), uint64(t.rank.Trust*rankScale))
 	b = appendString(b, agent)
 	for _, name := range names {
 		b = appendString(b, name)
@@ -66,7 +79,10 @@ func (t *creditTerms) read(b []byte) (agent, names []byte, ok bool) {
 		return nil, nil, !r.Bad()
 	}
 	t.max = int(min(r.Uvarint(), lease.MaxLeases))
-	t.band = sched.Band(r.Uvarint())
+	band := r.Uvarint()
+	t.queue.Band = sched.Band(band % flagStarted)
+	t.queue.Started = band&flagStarted != 0
+	t.queue.Lane = band&flagLane != 0
 	t.rank.Success = float64(r.Uvarint()) / rankScale
 	t.rank.Load = float64(r.Uvarint()) / rankScale
 	t.rank.Trust = float64(r.Uvarint()) / rankScale

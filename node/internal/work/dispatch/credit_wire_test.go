@@ -5,10 +5,11 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/sched"
 )
 
 func FuzzCredit(f *testing.F) {
-	valid := (&creditTerms{id: 1 << 60, kind: creditFront, max: 7, band: 2}).append(nil, "a", []string{"x:y", ""})
+	valid := (&creditTerms{id: 1 << 60, kind: creditFront, max: 7, queue: sched.Source{Front: sched.Front{Band: 2, Started: true}, Lane: true}}).append(nil, "a", []string{"x:y", ""})
 	for i := range len(valid) + 1 {
 		f.Add(valid[:i])
 	}

@@ -37,7 +37,6 @@ const (
 type credit struct {
 	creditTerms
 	leader uint64
-	front  lease.Depth // for creditFront
 	lentAt int64
 	wake   chan struct{} // capacity 1; signalled when the credit ends or should be recalled
 	grants []lease.Grant // set before done is signalled
@@ -194,8 +193,8 @@ func (d *Dispatcher) redeem(from, id uint64, grants []lease.Grant, left lease.De
 	if c == nil || c.leader != from {
 		return false
 	}
-	if c.kind == creditFront {
-		d.Depths.update(from, &c.front, func(queue *lease.Depth) { queue.Queued, queue.Oldest = left.Queued, left.Oldest })
+	if c.kind == creditFront && !c.queue.Lane {
+		d.Depths.update(from, c.queue.Front, func(queue *lease.Depth) { queue.Queued, queue.Oldest = left.Queued, left.Oldest })
 	}
 	delayMillis = min(delayMillis, d.router.NowMillis()-c.lentAt) // whatever the difference between the clocks
 	for i := range grants {

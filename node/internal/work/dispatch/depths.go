@@ -34,13 +34,13 @@ func (d *depths) Set(id uint64, list []lease.Depth) {
 }
 
 // sources appends to list the queues that match caps, of all peers but except.
-func (d *depths) sources(list []source, caps []string, except uint64) []source {
+func (d *depths) sources(list []sched.Source, caps []string, except uint64) []sched.Source {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for id, queues := range d.mu.of {
 		for i := 0; i < len(queues) && id != except; i++ {
 			if x := &queues[i]; x.Queued > 0 && sched.Matches(caps, x.Capability) {
-				list = append(list, source{Depth: *x, node: id})
+				list = append(list, sched.Source{Front: frontOf(x), Scheduler: id})
 			}
 		}
 	}
@@ -48,12 +48,12 @@ func (d *depths) sources(list []source, caps []string, except uint64) []source {
 }
 
 // update changes what is known of one of a peer's queues.
-func (d *depths) update(id uint64, queue *lease.Depth, change func(*lease.Depth)) {
+func (d *depths) update(id uint64, queue sched.Front, change func(*lease.Depth)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	queues := d.mu.of[id]
 	for i := range queues {
-		if x := &queues[i]; x.Band == queue.Band && x.Capability == queue.Capability && x.Fleet == queue.Fleet {
+		if x := &queues[i]; sameQueue(frontOf(x), queue) {
 			change(x)
 		}
 	}
@@ -81,4 +81,17 @@ func (d *depths) spent(id uint64, caps []string) {
 	} else {
 		d.mu.of[id] = left
 	}
+}
+
+func depthOf(f sched.Front) lease.Depth {
+	return lease.Depth{Capability: f.Capability, Fleet: f.Fleet, Band: f.Band, Started: f.Started, Weight: f.Weight, Queued: f.Queued, Oldest: f.OldestMillis}
+}
+
+func frontOf(d *lease.Depth) sched.Front {
+	return sched.Front{Capability: d.Capability, Fleet: d.Fleet, Band: d.Band, Started: d.Started, Weight: d.Weight, Queued: d.Queued, OldestMillis: d.Oldest}
+}
+
+// sameQueue reports whether two fronts of one node describe the same queue.
+func sameQueue(a, b sched.Front) bool {
+	return a.Band == b.Band && a.Started == b.Started && a.Capability == b.Capability && a.Fleet == b.Fleet
 }

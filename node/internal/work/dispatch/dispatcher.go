@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/node/internal/policy/trust"
 	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/tasks"
+	"github.com/quorate/quorate/sched"
 )
 
 // SessionGrace is the time that an agent has to reconnect before it counts as lost.
@@ -67,6 +68,7 @@ type Dispatcher struct {
 	parked      parkedAgents
 	prefetchers prefetchers
 	Depths      *depths
+	planner     sched.Planner
 	lender      lender
 	stealer     *stealer
 	recalls     recalls

@@ -1,7 +1,9 @@
 package dispatch
 
 import (
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -13,23 +15,41 @@ func (d *Dispatcher) NewTable(shard uint32) *lease.Table {
 	return table
 }
 
-// pushReady queues ready tasks in the scheduler.
+// pushReady queues ready tasks in the scheduler. A waiting agent gets the first task that it can run, so the higher
+// priorities are queued first.
 func (d *Dispatcher) pushReady(list []lease.Ready) {
+	var bands uint
+	for i := range list {
+		bands |= 1 << list[i].Band
+	}
+	for band := sched.Band(ledger.PriorityCritical); bands != 0; band-- {
+		if bands&(1<<band) != 0 {
+			d.pushBand(list, band, true)
+			d.pushBand(list, band, false)
+		}
+		bands &^= 1 << band
+	}
+}
+
+// pushBand queues the started or the new tasks of one band.
+func (d *Dispatcher) pushBand(list []lease.Ready, band sched.Band, started bool) {
 	var preferring []lease.Ready
 	for i := range list {
-		r := &list[i]
-		if r.Prefer != nil {
+		switch r := &list[i]; {
+		case r.Band != band || r.Started != started:
+		case r.Prefer != nil:
 			preferring = append(preferring, *r)
-			continue
+		default:
+			d.queueFor(*r, "")
 		}
-		class, err := d.classOf(r)
-		if err != nil {
-			d.overflow(*r, err)
-			continue
-		}
-		d.router.Sched.Push(r.Handle, class, r.Band, r.Millis)
 	}
 	d.queuePreferring(preferring)
+}
+
+// Stale reports whether a handle no longer refers to a waiting task.
+func (d *Dispatcher) Stale(h sched.Handle) bool {
+	table := d.router.LeaseTable(lease.HandleShard(h))
+	return table == nil || table.Stale(h)
 }
 
 // classOf returns a task's scheduler class. As a fallback, it returns the class that all fleets share for the
@@ -38,6 +58,9 @@ func (d *Dispatcher) classOf(r *lease.Ready) (sched.Class, error) {
 	class, err := d.router.Sched.ClassOf(r.Fleet, r.Capability)
 	if err != nil {
 		class, err = d.router.Sched.ClassOf("", r.Capability)
+	}
+	if err == nil && r.Started && d.router.FormatOf(spec.ControlShard) >= ledger.Format5 { // older releases cannot ask for such a queue
+		class = d.router.Sched.StartedClass(class)
 	}
 	return class, err
 }

@@ -1,19 +1,16 @@
 package dispatch
 
 // Each shard leader's scheduler orders only its own tasks. If several nodes have tasks for an agent, its node applies the
-// scheduler's rule to the fronts of all their queues: first the fleet that the agent has served least for its weight,
-// then the lowest ready time less the credit for priority.
+// same order to the fronts of all their queues, with a [sched.Planner].
 //
 // Announced fronts may be outdated. A credit therefore names its queue and gets no task from any other, and the
 // response corrects that queue's front.
 
 import (
 	"context"
-	"math/rand/v2"
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/node/internal/cache"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/sched"
 )
@@ -25,106 +22,21 @@ const (
 	maxLatePlans = 16
 )
 
-// source is a queue from which a lease call can take tasks.
-type source struct {
-	lease.Depth
-	node   uint64
-	lane   bool  // it is one of the agent's own lanes
-	lead   int64 // its advantage over queues of the same priority, in ms
-	count  int   // tasks to take
-	credit *credit
-}
-
-func depthOf(f sched.Front) lease.Depth {
-	return lease.Depth{Capability: f.Capability, Fleet: f.Fleet, Band: f.Band, Weight: f.Weight, Queued: f.Queued, Oldest: f.OldestMillis}
-}
-
-// before orders two sources of one fleet.
-func (a *source) before(b *source) bool {
-	if a.Band == b.Band {
-		return a.Oldest-a.lead < b.Oldest-b.lead
-	}
-	return a.Oldest-int64(a.Band)*sched.DefaultAgingMillis < b.Oldest-int64(b.Band)*sched.DefaultAgingMillis
-}
-
-// fleetShares is one agent's state for start-time fair queueing, as in package sched.
-type fleetShares struct {
-	now  float64
-	next map[string]float64 // virtual time by fleet
-}
-
-func (f *fleetShares) of(s *source) float64 {
-	at, ok := f.next[s.Fleet]
-	if !ok { // at random, so that many agents that each take one task are fair too
-		at = f.now + rand.ExpFloat64()/float64(max(s.Weight, 1))
-		f.next = cache.Put(f.next, s.Fleet, at)
-	}
-	return max(at, f.now)
-}
-
-// best returns the index of the source for the next task, or -1. shared is true if another fleet has tasks too.
-func (f *fleetShares) best(list []source) (best int, shared bool) {
-	best = -1
-	for i := range list {
-		switch s := &list[i]; {
-		case s.count >= s.Queued:
-		case best < 0:
-			best = i
-		case s.Fleet != list[best].Fleet:
-			shared = true
-			if f.of(s) < f.of(&list[best]) {
-				best = i
-			}
-		case s.before(&list[best]):
-			best = i
-		}
-	}
-	return best, shared
-}
-
-// divide distributes room among the sources, and returns those that get a part, best first.
-func (f *fleetShares) divide(list []source, room int) []source {
-	chosen := 0
-	for room > 0 {
-		i, shared := f.best(list)
-		if i < 0 {
-			break
-		}
-		if i >= chosen {
-			list[chosen], list[i] = list[i], list[chosen]
-			i = chosen
-			chosen++
-		}
-		s := &list[i]
-		count := min(room, s.Queued-s.count)
-		if shared {
-			count = 1
-			f.now = f.of(s)
-			f.next[s.Fleet] = f.now + 1/float64(max(s.Weight, 1))
-		}
-		s.count += count
-		room -= count
-	}
-	if chosen > 0 {
-		list[0].count += room // the queue may have grown
-	}
-	return list[:chosen]
-}
-
 // take leases tasks from the queues of all nodes but except, without waiting for new ones.
 func (d *Dispatcher) take(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int, except uint64) []lease.Grant {
-	if hs := d.takeRetries(s.agent, caps, room); len(hs) > 0 {
-		if got := d.leaseHandles(nil, hs, s.agent, d.router.ID.RaftID, candidateScope{}); len(got) > 0 {
+	if d.withheld.Some.Load() {
+		rivals := d.Depths.sources(d.localSources(nil, s.agent, w, caps), caps, 0)
+		if got := d.leaseHandles(nil, d.takeRetries(s.agent, caps, room, rivals), s.agent, d.router.ID.RaftID, candidateScope{}); len(got) > 0 {
 			return got
 		}
 	}
 	for plans := 0; plans < maxLatePlans || ctx.Err() == nil && !d.router.Closing(); plans++ {
-		var few [4]source
-		list := d.Depths.sources(s.remoteLanes(few[:0], d.router.ID.RaftID, except), caps, except)
+		var few [4]sched.Source
+		list := d.Depths.sources(s.remoteLanes(few[:0], caps, d.router.ID.RaftID, except), caps, except)
 		if len(list) == 0 {
 			break
 		}
-		if got := d.takeBest(s, w, caps, room, d.localSources(list, s, w, caps)); len(got) > 0 {
+		if got := d.takeBest(s, w, caps, room, d.localSources(list, s.agent, w, caps)); len(got) > 0 {
 			return got
 		}
 	}
@@ -132,14 +44,14 @@ func (d *Dispatcher) take(ctx context.Context, s *agentSlot, w *sched.Worker, ca
 }
 
 // localSources appends this node's queues for an agent to list.
-func (d *Dispatcher) localSources(list []source, s *agentSlot, w *sched.Worker, caps []string) []source {
+func (d *Dispatcher) localSources(list []sched.Source, agent string, w *sched.Worker, caps []string) []sched.Source {
 	w.EachFront(func(f sched.Front) {
-		list = append(list, source{Depth: depthOf(f), node: d.router.ID.RaftID, lead: d.router.Cfg.Timing.RoundTrip(localLead).Milliseconds()})
+		list = append(list, sched.Source{Front: f, Scheduler: d.router.ID.RaftID, LeadMillis: d.router.Cfg.Timing.RoundTrip(localLead).Milliseconds()})
 	})
-	if ls := d.lanesOf(s.agent); ls != nil {
+	if ls := d.lanesOf(agent); ls != nil {
 		ls.EachFront(func(f sched.Front) {
 			if sched.Matches(caps, f.Capability) {
-				list = append(list, laneSource(d.router.ID.RaftID, depthOf(f)))
+				list = append(list, laneSource(d.router.ID.RaftID, f))
 			}
 		})
 	}
@@ -148,33 +60,30 @@ func (d *Dispatcher) localSources(list []source, s *agentSlot, w *sched.Worker, 
 
 // takeBest leases tasks from the best sources, of which the first is a peer's. A peer's source that has no task is
 // forgotten until it is announced again.
-func (d *Dispatcher) takeBest(s *agentSlot, w *sched.Worker, caps []string, room int, list []source) (got []lease.Grant) {
-	first := list[0].node
-	if !slices.ContainsFunc(list, func(x source) bool { return x.node != first }) {
+func (d *Dispatcher) takeBest(s *agentSlot, w *sched.Worker, caps []string, room int, list []sched.Source) (got []lease.Grant) {
+	first := list[0].Scheduler
+	if !slices.ContainsFunc(list, func(x sched.Source) bool { return x.Scheduler != first }) {
 		return d.takeFromPeer(s, first, caps, room)
 	}
 	s.mu.Lock()
-	list = s.mu.shares.divide(list, room)
+	list = d.planner.Plan(&s.mu.shares, list, room)
 	s.mu.Unlock()
+	credits := make([]*credit, 0, 4) // usually on the stack
 	for i := range list {
-		if x := &list[i]; x.node != d.router.ID.RaftID && !x.lane && d.lendsCredit() {
-			d.Depths.update(x.node, &x.Depth, func(queue *lease.Depth) { queue.Queued -= x.count })
-			x.credit = d.newCredit(x.node, creditFront, x.count)
-			x.credit.front, x.credit.band = x.Depth, x.Band
-			d.lend(x.credit, s.agent, []string{x.Capability, x.Fleet})
-		}
+		credits = append(credits, d.lendFor(s, &list[i]))
 	}
 	for i := range list {
 		var more []lease.Grant
 		switch x := &list[i]; {
-		case x.credit != nil:
-			more = d.awaitGrants(x.credit)
-		case x.node != d.router.ID.RaftID:
-			more = d.takeFromPeer(s, x.node, caps, x.count)
-		case x.lane:
-			more = d.takeHere(s, w, nil, x.count)
+		case credits[i] != nil:
+			more = d.awaitGrants(credits[i])
+			if x.Lane && len(more) == 0 {
+				s.reduceMark(x, x.Queued)
+			}
+		case x.Scheduler == d.router.ID.RaftID:
+			more = d.takeHere(s, w, x, x.Count)
 		default:
-			more = d.takeHere(s, w, &x.Depth, x.count)
+			more = d.takeFromPeer(s, x.Scheduler, caps, x.Count)
 		}
 		if len(got) == 0 {
 			got = more
@@ -183,6 +92,22 @@ func (d *Dispatcher) takeBest(s *agentSlot, w *sched.Worker, caps []string, room
 		}
 	}
 	return got
+}
+
+// lendFor sends a credit for a source's part of a plan. It returns nil for this node, and for an older release.
+func (d *Dispatcher) lendFor(s *agentSlot, x *sched.Source) *credit {
+	if x.Scheduler == d.router.ID.RaftID || x.Capability == "" || !d.lendsCredit() {
+		return nil
+	}
+	if x.Lane {
+		s.reduceMark(x, x.Count)
+	} else {
+		d.Depths.update(x.Scheduler, x.Front, func(queue *lease.Depth) { queue.Queued -= x.Count })
+	}
+	c := d.newCredit(x.Scheduler, creditFront, x.Count)
+	c.queue = *x
+	d.lend(c, s.agent, []string{x.Capability, x.Fleet})
+	return c
 }
 
 // takeFromPeer leases the tasks that a peer's scheduler chooses for an agent.
@@ -201,19 +126,30 @@ func (d *Dispatcher) takeFromPeer(s *agentSlot, peer uint64, caps []string, room
 	return got
 }
 
-// takeFront dequeues handles from one local queue.
-func (d *Dispatcher) takeFront(queue *lease.Depth, buf []sched.Handle) int {
-	class, err := d.router.Sched.ClassOf(queue.Fleet, queue.Capability)
+// classOfQueue returns the scheduler class of a local queue.
+func (d *Dispatcher) classOfQueue(queue *sched.Source) (sched.Class, error) {
+	return d.classOf(&lease.Ready{Fleet: queue.Fleet, Capability: queue.Capability, Started: queue.Started})
+}
+
+// takeFront dequeues handles from one local queue, which may be a lane of the agent.
+func (d *Dispatcher) takeFront(agent string, queue *sched.Source, buf []sched.Handle) int {
+	class, err := d.classOfQueue(queue)
 	if err != nil {
 		return 0
 	}
-	return d.router.Sched.TakeFront(class, queue.Band, buf)
+	if !queue.Lane {
+		return d.router.Sched.TakeFront(class, queue.Band, buf)
+	}
+	if ls := d.lanesOf(agent); ls != nil {
+		return d.tookFrom(ls, agent, ls.TakeFront(class, queue.Band, buf))
+	}
+	return 0
 }
 
-// takeRetries dequeues the retries that were kept from other agents.
-func (d *Dispatcher) takeRetries(agent string, caps []string, room int) []sched.Handle {
-	if !d.withheld.Some.Load() {
-		return nil
-	}
-	return d.withheld.Take(agent, caps, room)
+// takeRetries dequeues the retries that were withheld from other agents. They have already reached the front of their
+// queue, so they wait only if one of the rivals has a higher priority in the same fleet.
+func (d *Dispatcher) takeRetries(agent string, caps []string, room int, rivals []sched.Source) []sched.Handle {
+	return d.withheld.Take(agent, room, func(r lease.Ready) bool {
+		return sched.Matches(caps, r.Capability) && !slices.ContainsFunc(rivals, func(x sched.Source) bool { return x.Band > r.Band && x.Fleet == r.Fleet })
+	})
 }

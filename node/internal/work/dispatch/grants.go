@@ -181,7 +181,9 @@ func (d *Dispatcher) acceptCredit(from uint64, body []byte) {
 	c.creditTerms, c.from, c.names, c.recalled = terms, p, names, false
 	c.buf = slices.Grow(c.buf[:0], c.max)[:c.max]
 	p.credits[c.id] = c
-	if c.kind != creditFront {
+	if c.kind == creditFront {
+		c.queue.Capability, c.queue.Fleet = names[0], names[1]
+	} else {
 		if c.worker == nil {
 			c.worker = d.router.Sched.AddWorker(sched.WorkerConfig{Name: c.agent.name, Capabilities: names})
 		}
@@ -308,17 +310,24 @@ func (d *Dispatcher) takeForCredit(c *heldCredit) []sched.Handle {
 	if c.from.down || c.recalled && d.lanesOf(c.agent.name) == nil {
 		return nil
 	}
-	caps := c.names
-	if c.kind == creditFront {
-		caps = caps[:1]
-	}
-	if hs := d.takeRetries(c.agent.name, caps, c.max); len(hs) > 0 {
+	if hs := d.retriesForCredit(c); len(hs) > 0 {
 		return hs
 	}
 	if c.kind == creditFront {
-		return c.buf[:d.takeFront(&lease.Depth{Capability: c.names[0], Fleet: c.names[1], Band: c.band}, c.buf)]
+		return c.buf[:d.takeFront(c.agent.name, &c.queue, c.buf)]
 	}
 	return c.buf[:d.takeLocal(c.worker, c.agent.name, c.buf)]
+}
+
+func (d *Dispatcher) retriesForCredit(c *heldCredit) []sched.Handle {
+	switch agent := c.agent.name; {
+	case !d.withheld.Some.Load():
+		return nil
+	case c.kind == creditFront:
+		return d.takeRetries(agent, c.names[:1], c.max, []sched.Source{c.queue})
+	default:
+		return d.takeRetries(agent, c.names, c.max, d.localSources(nil, agent, c.worker, c.names))
+	}
 }
 
 // leaseMayBlock reports whether the lease of a queued task needs a commit or an evaluation of rules.
@@ -335,8 +344,8 @@ func (d *Dispatcher) leaseMayBlock(h sched.Handle) bool {
 func (d *Dispatcher) respond(c *heldCredit, grants []lease.WireGrant) {
 	var left sched.Front
 	if c.kind == creditFront {
-		if class, err := d.router.Sched.ClassOf(c.names[1], c.names[0]); err == nil {
-			left = d.router.Sched.Front(class, c.band)
+		if class, err := d.classOfQueue(&c.queue); err == nil {
+			left = d.router.Sched.Front(class, c.queue.Band)
 		}
 	}
 	if c.kind == creditFront && left.Queued == 0 && (len(grants) > 0 || !d.withheld.Some.Load()) {

@@ -40,10 +40,11 @@ type lanes struct {
 
 // laneNotice tells a node that an agent has tasks in its lanes on the sender.
 type laneNotice struct {
-	Agent   string      `json:"agent"`
-	Classes []string    `json:"classes"`
-	Named   bool        `json:"named,omitempty"` // a task names the agent in its affinity key
-	Front   lease.Depth `json:"front"`           // of the lane with the highest priority
+	Agent   string        `json:"agent"`
+	Classes []string      `json:"classes"`
+	Named   bool          `json:"named,omitempty"` // a task names the agent in its affinity key
+	Front   lease.Depth   `json:"front"`           // of the lane with the highest priority, for older releases
+	Fronts  []lease.Depth `json:"fronts,omitempty"`
 }
 
 type laneRequest struct {
@@ -99,6 +100,9 @@ func (d *Dispatcher) queueFor(r lease.Ready, owner string) {
 			d.announceLanes(owner, ls)
 			return
 		}
+	}
+	if r.Requeued {
+		class = d.router.Sched.Partition(class, lease.HandleShard(r.Handle))
 	}
 	d.router.Sched.Push(r.Handle, class, r.Band, r.Millis)
 }
@@ -184,6 +188,7 @@ func (d *Dispatcher) tellOwners(due map[string]*sched.Lanes) {
 		_, named := d.lanes.named.Load(agent)
 		q := ownerQuery{laneNotice: laneNotice{Agent: agent, Classes: due[agent].Capabilities(), Named: named}, places: places}
 		due[agent].EachFront(func(f sched.Front) {
+			q.Fronts = append(q.Fronts, depthOf(f))
 			if f.Band >= q.Front.Band {
 				q.Front = depthOf(f)
 			}
@@ -288,7 +293,7 @@ func (d *Dispatcher) wakeOwner(node uint64, notice laneNotice) ownerState {
 	case s == nil:
 		return ownerAbsent
 	}
-	s.markLanes(node, notice.Front)
+	s.markLanes(node, &notice)
 	if notice.Named {
 		d.scores.GrantTrial(notice.Agent)
 	}
@@ -305,33 +310,6 @@ func (d *Dispatcher) wakeOwner(node uint64, notice laneNotice) ownerState {
 		return ownerBusy
 	}
 	return ownerPolls
-}
-
-// markLanes records that the agent has lanes on a node. A lease call does not start to wait while there is a mark.
-func (s *agentSlot) markLanes(node uint64, front lease.Depth) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.mu.lanes = append(slices.DeleteFunc(s.mu.lanes, func(x source) bool { return x.node == node }), laneSource(node, front))
-}
-
-func (s *agentSlot) unmarkLanes(node uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.mu.lanes = slices.DeleteFunc(s.mu.lanes, func(x source) bool { return x.node == node })
-}
-
-func laneSource(node uint64, front lease.Depth) source {
-	front.Queued = max(front.Queued, 1) // older releases announce no front
-	return source{Depth: front, node: node, lane: true, lead: sched.DefaultAgingMillis}
-}
-
-// remoteLanes appends the marked lanes to list. It removes the marks of this node and of the leader at which the
-// caller's credit will stand, because those look at the agent's lanes anyway.
-func (s *agentSlot) remoteLanes(list []source, self, leader uint64) []source {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.mu.lanes = slices.DeleteFunc(s.mu.lanes, func(x source) bool { return x.node == self || x.node == leader })
-	return append(list, s.mu.lanes...)
 }
 
 // takeLocal dequeues handles for an agent's worker, including those in its lanes.

@@ -152,13 +152,13 @@ var handleLists = sync.Pool{New: func() any { return new([lease.MaxLeases]sched.
 const fewHandles = 128 // waiting calls up to this size do not use a pooled buffer
 
 // takeHere leases tasks from one local queue or, if from is nil, from all of them and the agent's local lanes.
-func (d *Dispatcher) takeHere(s *agentSlot, w *sched.Worker, from *lease.Depth, room int) []lease.Grant {
+func (d *Dispatcher) takeHere(s *agentSlot, w *sched.Worker, from *sched.Source, room int) []lease.Grant {
 	list := handleLists.Get().(*[lease.MaxLeases]sched.Handle)
 	defer handleLists.Put(list)
 	for {
 		var k int
 		if from != nil {
-			k = d.takeFront(from, list[:room])
+			k = d.takeFront(s.agent, from, list[:room])
 		} else {
 			k = d.takeLocal(w, s.agent, list[:room])
 		}
@@ -185,7 +185,7 @@ func (d *Dispatcher) park(ctx context.Context, s *agentSlot, w *sched.Worker, ca
 	s.wait(w, call)
 	defer s.unwait(w)
 	d.stealer.parked()
-	var few [1]source
+	var few [1]sched.Source
 	if len(d.Depths.sources(few[:0], call.caps, call.lentTo)) > 0 || call.lentTo != d.leaderForCall(ctx, true) {
 		return nil // that happened before this call was registered
 	}

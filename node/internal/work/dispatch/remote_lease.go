@@ -55,7 +55,7 @@ func (d *Dispatcher) leaseToPeer(q *stealRequest) []byte {
 	}
 	var out []lease.WireGrant
 	for buf := make([]sched.Handle, q.Max); len(out) == 0; {
-		hs := d.takeRetries(q.Agent, q.Caps, q.Max)
+		hs := d.takeRetries(q.Agent, q.Caps, q.Max, nil)
 		if len(hs) == 0 {
 			hs = buf[:d.takeRemote(q.Agent, q.Caps, buf)]
 		}

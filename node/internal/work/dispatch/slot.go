@@ -42,9 +42,9 @@ type agentSlot struct {
 		idle    []*sched.Worker
 		waiting map[*sched.Worker]parkedCall
 		parcels []delivery
-		lanes   []source // the best of the agent's lanes on each node that announced some
+		lanes   []sched.Source // see lane_marks.go
 		closed  bool
-		shares  fleetShares
+		shares  sched.FleetShares
 	}
 }
 
