@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/chaos/proc"
 	"github.com/quorate/quorate/node/api"
 	qclient "github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // AffinityConfig configures [Affinity]. Zero fields take their defaults.
@@ -35,6 +36,7 @@ type AffinityConfig struct {
 	// which every start is cold, and defaults to the same length.
 	Duration time.Duration
 	Seed     uint64 // determines the start, work and think times; default 1
+	Shards   int    // task shards; 0 uses the nodes' default
 	Secure   bool   // use TLS and token authentication
 	JSON     bool
 	Out      io.Writer
@@ -133,7 +135,7 @@ func Affinity(ctx context.Context, cfg AffinityConfig) (AffinityReport, error) {
 	if err != nil {
 		return AffinityReport{}, err
 	}
-	nodes := proc.Config{Binary: cfg.Binary, Shards: -1, Secure: cfg.Secure}
+	nodes := proc.Config{Binary: cfg.Binary, Shards: cmp.Or(cfg.Shards, -1), Secure: cfg.Secure}
 	return onNodes(ctx, nodes, output{asJSON: cfg.JSON, out: cfg.Out}, func(cluster *proc.Cluster) (AffinityReport, error) {
 		rep := AffinityReport{Agents: cfg.Agents, Steps: cfg.Steps, StepMillis: cfg.Step.Milliseconds(), ColdStartMillis: cfg.ColdStart.Milliseconds(),
 			Load: cfg.Load, Offered: cfg.stepsPerSecond(), Seconds: cfg.Duration.Seconds(), Secure: cfg.Secure, Cores: runtime.NumCPU(),

@@ -33,6 +33,7 @@ type FleetConfig struct {
 	Rate         int           // open-loop tasks per second; 0 saturates the cluster
 	Via          string        // "line" (default), "stream" or "http"; see [LifecycleConfig]
 	Limited      bool          // the manifests set max_concurrent_tasks to 1
+	Shards       int           // task shards; 0 uses the nodes' default
 	Secure       bool          // use TLS and token authentication
 	Kill         bool          // [Connect] only: kill the control shard's leader while all agents work
 	Duration     time.Duration // measured period; default 10 s, or 2 s for each steady state of [Connect]
@@ -82,7 +83,7 @@ func (c FleetConfig) withDefaults() (FleetConfig, error) {
 
 // onFleetNodes is like onNodes for a fleet benchmark. It also profiles the load generator.
 func onFleetNodes[R printer](ctx context.Context, cfg FleetConfig, measure func(*proc.Cluster, FleetQueue) (R, error)) (R, error) {
-	nodes := proc.Config{Binary: cfg.Binary, Shards: -1, Secure: cfg.Secure}
+	nodes := proc.Config{Binary: cfg.Binary, Shards: cmp.Or(cfg.Shards, -1), Secure: cfg.Secure}
 	return onNodes(ctx, nodes, output{cfg.Profile, cfg.JSON, cfg.Out}, func(cluster *proc.Cluster) (rep R, err error) {
 		q, err := newFleetQueue(ctx, cfg, cluster)
 		if err != nil {

@@ -24,6 +24,7 @@ type RoutingConfig struct {
 	Capabilities int    // default 3
 	Tasks        int    // default 3000
 	Seed         uint64 // determines the success rates, the tasks and their outcomes
+	Shards       int    // task shards; 0 uses the nodes' default
 	Secure       bool   // use TLS and token authentication
 	JSON         bool
 	Out          io.Writer
@@ -131,7 +132,7 @@ func Routing(ctx context.Context, cfg RoutingConfig) (RoutingReport, error) {
 	if err != nil {
 		return RoutingReport{}, err
 	}
-	nodes := proc.Config{Binary: cfg.Binary, Shards: -1, Secure: cfg.Secure}
+	nodes := proc.Config{Binary: cfg.Binary, Shards: cmp.Or(cfg.Shards, -1), Secure: cfg.Secure}
 	return onNodes(ctx, nodes, output{asJSON: cfg.JSON, out: cfg.Out}, func(cluster *proc.Cluster) (RoutingReport, error) {
 		agents, tasks := cfg.scenario()
 		rep := RoutingReport{Seed: cfg.Seed, Tasks: cfg.Tasks, Agents: agents}

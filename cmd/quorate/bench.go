@@ -235,6 +235,7 @@ type benchFleetCmd struct {
 	Rate         int           `help:"Tasks per second, open loop; 0 saturates the cluster."`
 	Via          string        `default:"" enum:",line,stream,http" help:"Transport: line (the Go client's framed connections), stream (the same over HTTP/2) or http."`
 	Limited      bool          `help:"Set max_concurrent_tasks to 1 in the agents' manifests."`
+	Shards       int           `help:"Number of task shards; 0 uses the node default."`
 	Secure       bool          `help:"Use a cluster key, which enables TLS and tokens."`
 	Kill         bool          `help:"With connect: kill a node with SIGKILL, and measure the time until all agents work again."`
 	Duration     time.Duration `help:"How long to measure. Default: 10s; with connect, 2s each for busy and idle agents."`
@@ -256,7 +257,7 @@ func (benchFleetCmd) Help() string {
 
 func (c *benchFleetCmd) Run(ctx context.Context, con console) (err error) {
 	cfg := bench.FleetConfig{Binary: c.Binary, Workload: c.Workload, Agents: c.Agents, Submitters: c.Submitters, PayloadBytes: c.Payload, Content: c.Content,
-		TaskDuration: c.TaskDuration, Rate: c.Rate, Via: c.Via, Limited: c.Limited, Secure: c.Secure, Kill: c.Kill, Duration: c.Duration, WarmUp: c.WarmUp,
+		TaskDuration: c.TaskDuration, Rate: c.Rate, Via: c.Via, Limited: c.Limited, Shards: c.Shards, Secure: c.Secure, Kill: c.Kill, Duration: c.Duration, WarmUp: c.WarmUp,
 		Profile: c.Profile, JSON: c.JSON, Out: con.out}
 	if c.Workload == bench.WorkloadConnect {
 		_, err = bench.Connect(ctx, cfg)
@@ -274,6 +275,7 @@ type benchAffinityCmd struct {
 	Load      int           `default:"95" help:"Offered load, as a percentage of the capacity if every start is cold."`
 	Duration  time.Duration `help:"Duration of each of the three measurements. Default: as long as the warm-up before it, which is one all-cold conversation."`
 	Seed      uint64        `default:"1" help:"Seed for the start, work and think times."`
+	Shards    int           `help:"Number of task shards; 0 uses the node default."`
 	Secure    bool          `help:"Use a cluster key, which enables TLS and tokens."`
 	JSON      bool          `name:"json" help:"Print JSON."`
 }
@@ -285,7 +287,7 @@ wait of 0, and with a wait of one cold start. It takes about 80 s by default.`
 
 func (c *benchAffinityCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Affinity(ctx, bench.AffinityConfig{Agents: c.Agents, Steps: c.Steps, Step: c.Step, ColdStart: c.ColdStart, Load: c.Load,
-		Duration: c.Duration, Seed: c.Seed, Secure: c.Secure, JSON: c.JSON, Out: con.out})
+		Duration: c.Duration, Seed: c.Seed, Shards: c.Shards, Secure: c.Secure, JSON: c.JSON, Out: con.out})
 	return err
 }
 
@@ -294,6 +296,7 @@ type benchRoutingCmd struct {
 	Capabilities int    `default:"3" help:"Number of capabilities. Every agent has all of them."`
 	Tasks        int    `default:"3000" help:"Number of tasks, submitted one at a time."`
 	Seed         uint64 `default:"1" help:"Seed for the success rates, the tasks and their outcomes."`
+	Shards       int    `help:"Number of task shards; 0 uses the node default."`
 	Secure       bool   `help:"Use a cluster key, which enables TLS and tokens."`
 	JSON         bool   `name:"json" help:"Print JSON."`
 }
@@ -306,7 +309,7 @@ success beside that of an oracle, which knows the rates, and of round-robin.`
 
 func (c *benchRoutingCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Routing(ctx, bench.RoutingConfig{Agents: c.Agents, Capabilities: c.Capabilities, Tasks: c.Tasks, Seed: c.Seed,
-		Secure: c.Secure, JSON: c.JSON, Out: con.out})
+		Shards: c.Shards, Secure: c.Secure, JSON: c.JSON, Out: con.out})
 	return err
 }
 
