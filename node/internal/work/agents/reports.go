@@ -170,6 +170,7 @@ func awaitReport(ctx context.Context, up func() bool, ask func() ([]heldReport, 
 
 func (n *Agents) heldHere(_ context.Context, q heldRequest) ([]heldReport, error) {
 	n.loadLeasesOnce()
+	route.Wake(n.Backlog) // if this report is late, the leader has forgotten the announced queues
 	out := []heldReport{}
 	for _, r := range n.Holds.Told(q.Shard, q.Term, n.ID.RaftID) {
 		out = append(out, heldReport{ID: r.ID, Agent: r.Agent, Epoch: r.Epoch, Theft: r.Theft, Hold: r.Hold})

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/node/internal/cluster/lease"
@@ -10,17 +11,40 @@ import (
 
 const (
 	depthInterval = 100 * time.Millisecond
+	// maxRepeatInterval limits the backoff between announcements of unchanged queues.
+	maxRepeatInterval = 30 * time.Second
 	// backlogGrace is how long local agents get to take queued tasks before peers are notified.
 	// Without it, most peer requests arrive just after a local agent has taken the task.
 	backlogGrace = 2 * time.Millisecond
 )
 
-// depthLoop announces the local queue depths to the peers. A new backlog is announced after backlogGrace if
-// local agents can serve it and no peer has one, and immediately otherwise. The announcement is repeated when its tasks become
-// unclaimed (prefetch.go), and then every depthInterval until the backlog is gone.
+// repeater spaces out the announcements of unchanged queues. They are repeated at all because a peer may have forgotten
+// a queue just after it was filled again, or have woken an agent that then took another task.
+type repeater struct {
+	interval time.Duration
+	next     time.Time
+}
+
+// due reports whether to send an announcement now.
+func (r *repeater) due(changed bool, now time.Time) bool {
+	if changed {
+		*r = repeater{}
+	}
+	if now.Before(r.next) {
+		return false
+	}
+	r.next = now.Add(r.interval)
+	r.interval = min(max(2*r.interval, depthInterval), maxRepeatInterval)
+	return true
+}
+
+// depthLoop announces the local queue depths to the peers. A new backlog is announced after backlogGrace if local
+// agents can serve it and no peer has one, and immediately otherwise. The queues are checked for changes when their
+// tasks become unclaimed (prefetch.go), and then every depthInterval until the backlog is gone.
 func (d *Dispatcher) depthLoop() {
 	var told []lease.Depth
 	var since map[string]time.Time
+	var repeats repeater
 	var again, grace <-chan time.Time
 	for {
 		var list []lease.Depth
@@ -28,6 +52,7 @@ func (d *Dispatcher) depthLoop() {
 		case <-d.router.Ctx.Done():
 			return
 		case <-d.router.Backlog:
+			repeats = repeater{}
 			if grace != nil {
 				continue
 			}
@@ -46,8 +71,9 @@ func (d *Dispatcher) depthLoop() {
 		}
 		var wait time.Duration
 		since, wait = d.markUnclaimed(list, since)
-		if len(list) > 0 || len(told) > 0 {
-			d.router.NotifyPeers(route.NotifyDepths, list) // repeated while the backlog lasts
+		changed := !slices.Equal(list, told) || d.withheld.Some.Load() // a peer forgets a retry that one of its agents cannot get
+		if (len(list) > 0 || len(told) > 0) && repeats.due(changed, time.Now()) {
+			d.router.NotifyPeers(route.NotifyDepths, list)
 		}
 		told, again = list, nil
 		if len(list) > 0 {

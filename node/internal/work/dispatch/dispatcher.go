@@ -149,6 +149,7 @@ func (d *Dispatcher) registerHandlers() {
 func (d *Dispatcher) PeerUp(id uint64) {
 	d.remoteIdle.Again.Store(true)
 	route.Wake(d.lender.moved)
+	route.Wake(d.router.Backlog)
 	d.stealer.PeerUp(id)
 }
 
