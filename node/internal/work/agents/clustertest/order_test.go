@@ -84,15 +84,31 @@ func TestCriticalTaskOvertakesAnOldBacklog(t *testing.T) {
 
 func TestOldestTaskGetsOneLeaseIn16(t *testing.T) {
 	forEachLayout(t, func(t *testing.T, q *queueOrder) {
-		q.add(2, "go", api.TaskSpec{Priority: "low", Description: " 1"})
-		q.add(1, "go", api.TaskSpec{Priority: "low", Description: " 2"})
-		q.add(12, "go", api.TaskSpec{Priority: "low", Description: " 3"})
-		q.add(50, "high", api.TaskSpec{Priority: "high"})
-		if len(q.Nodes) > 1 {
-			q.Leader(1).Kill()
-			q.Advance(5 * time.Second)
+		q.add(3, "oldest", api.TaskSpec{Priority: "low"})
+		q.add(3, "normal", api.TaskSpec{})
+		q.add(35, "high", api.TaskSpec{Priority: "high"})
+		q.expect(times(15, "high"), times(1, "oldest"), times(15, "high"), times(1, "oldest"), times(5, "high"))
+	})
+}
+
+// A former leader's stale handles make its queue look older than it is, which can misdirect one turn per node.
+func TestOrderSurvivesAFailover(t *testing.T) {
+	forEachLayout(t, func(t *testing.T, q *queueOrder) {
+		q.add(8, "go", api.TaskSpec{Priority: "low", Description: " old"})
+		q.add(40, "go", api.TaskSpec{Priority: "low", Description: " new"})
+		q.add(160, "high", api.TaskSpec{Priority: "high"})
+		q.Leader(1).Kill()
+		if len(q.Nodes) == 1 {
+			q.Nodes[0].Restart()
 		}
-		q.expect(times(15, "high"), times(1, "go 1"), times(15, "high"), times(1, "go 1"), times(15, "high"), times(1, "go 2"), times(5, "high"))
+		q.Advance(5 * time.Second)
+		counts := map[string]int{}
+		for _, target := range q.take(160, 1) {
+			counts[target]++
+		}
+		if counts["high"] != 150 || counts["go old"] != 8 {
+			t.Errorf("leased %v, want 150 high tasks and all 8 old ones", counts)
+		}
 	})
 }
 
