@@ -12,6 +12,6 @@ npm install --no-audit --no-fund --prefix "$tools" eslint@9.39.5 typescript-esli
 cp eslint.config.mjs "$tools"
 cd ../../..
 "$tools/node_modules/.bin/eslint" --config "$tools/eslint.config.mjs" node/client/typescript/src node/client/typescript/quorate/src node/client/typescript/quorate/test \
-  node/client/internal/conformance/testdata/agent.ts docs/examples/typescript bench/durable/src \
+  node/client/internal/conformance/testdata/agent.ts docs/examples/typescript bench/durable/src bench/sdk/src \
   node/client/typescript/frameworks/examples node/client/typescript/frameworks/tests chaos/e2e/interop/testdata/models chaos/e2e/interop/testdata/clients/*.mjs \
   chaos/checks/apicheck/testdata
