@@ -18,7 +18,6 @@ import (
 	"github.com/quorate/quorate/chaos/proc"
 	"github.com/quorate/quorate/node/api"
 	qclient "github.com/quorate/quorate/node/client"
-	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // AffinityConfig configures [Affinity]. Zero fields take their defaults.

@@ -49,7 +49,7 @@ func TestTakeFrontKeepsToItsQueue(t *testing.T) {
 	s.Push(2, class, 3, 5)
 	place, _ := s.NewLanes().Push(Item{Handle: 3, Class: class, Band: 2, ReadyMillis: 10}, 0)
 	place.Release()
-	if got, want := s.Front(class, 2), (Front{"f", "a:b", 2, 3, 2, 10}); got != want {
+	if got, want := s.Front(class, 2), (Front{Fleet: "f", Capability: "a:b", Band: 2, Weight: 3, Queued: 2, OldestMillis: 10}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	var buf [3]Handle

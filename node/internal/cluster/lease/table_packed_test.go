@@ -53,7 +53,7 @@ func tableTrace(unpacked int) (trace []any) {
 		case 6:
 			counts := map[string]*TableCounts{}
 			d.Counts(counts)
-			trace = append(trace, counts, d.Ahead(id, now), d.Tried(h), d.Retried.Load(), d.Preferring.Load())
+			trace = append(trace, counts, d.Ahead(id), d.Tried(h), d.Retried.Load(), d.Preferring.Load())
 		default:
 			now += 100
 			cmds, _ := d.Due(now)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cache"
 )
 
 func TestOutageWaitOutlastsAClearedError(t *testing.T) {
@@ -35,9 +36,9 @@ func TestOutageWaitBeginsAgain(t *testing.T) {
 
 func TestRecentRejectionsSurviveAFullCache(t *testing.T) {
 	var r rejections
-	for i := range 3 * maxRoutingEntries {
+	for i := range 3 * cache.MaxEntries {
 		r.add(&Rejection{TaskID: strconv.Itoa(i), Agents: func(string) bool { return true }})
-		if got := r.of("a", strconv.Itoa(max(i-maxRoutingEntries, 0)), 0); len(got) != 1 {
+		if got := r.of("a", strconv.Itoa(max(i-cache.MaxEntries, 0)), 0); len(got) != 1 {
 			t.Fatalf("after %d calls: got %d rejections, want 1", i, len(got))
 		}
 	}

@@ -56,6 +56,10 @@ func TestPrioritiesHoldAcrossNodes(t *testing.T) {
 		submitKeyed(t, c.Nodes[1], 20, api.TaskSpec{Priority: "high"})
 		submitKeyed(t, c.Nodes[2], 20, api.TaskSpec{Priority: "critical"})
 	}, func(t *testing.T, all []api.Lease) {
+		all = slices.DeleteFunc(all, func(l api.Lease) bool { return l.Priority == "low" })
+		if len(all) != 38 {
+			t.Errorf("%d of 40 leases are urgent, want all but the two for the oldest tasks", len(all))
+		}
 		for i, l := range all {
 			if want := []string{"critical", "high"}[i/20]; l.Priority != want {
 				t.Fatalf("lease %d is %s, want %s", i+1, l.Priority, want)
