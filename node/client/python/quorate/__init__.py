@@ -25,8 +25,8 @@ Handlers and async code
   `reserve` and `hand_off` are async.
 - Python also has `handle.ticket(origin=…)`, `app.tasks(**filters)` and `app.request(method, path, body)` for
   any idempotent route.
-- Async Python code calls `submit_async`, `result_async`, `cancel_async`, `status_async` and `logs_async`.
-  `await app.run_async()` runs a worker on the current event loop.
+- Async Python code calls `submit_async`, `submit_many_async`, `result_async`, `cancel_async`, `status_async`
+  and `logs_async`. `await app.run_async()` runs a worker on the current event loop.
 - The stop signal cancels an async handler, and interrupts the SDK's own waits.
 - A suspension cancels an async handler's asyncio task. In a plain handler, the wait raises
   `quorate.Suspended`, which passes through `except Exception`.
@@ -114,7 +114,7 @@ from ._errors import (
     UnavailableError,
     WaitTimeoutError,
 )
-from ._options import CallOptions, Duration, MapOptions, StepOptions, SubmitOptions, TaskOptions
+from ._options import CallOptions, Duration, MapOptions, StepOptions, SubmitManyOptions, SubmitOptions, TaskOptions
 from ._records import Event, File, Step, Ticket
 from ._rules import Limit
 from ._task import Handle, Task
@@ -145,6 +145,7 @@ __all__ = [
     "StepError",
     "StepOptions",
     "StepTimeoutError",
+    "SubmitManyOptions",
     "SubmitOptions",
     "Suspended",
     "Task",

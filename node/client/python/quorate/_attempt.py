@@ -19,7 +19,6 @@ from ._link import io_loop, start
 T = TypeVar("T")
 
 PROBE_SECONDS = 2.0
-RENEW_SECONDS = 1.0  # at most between renewals, which also detect a cancellation
 USABLE_LEASE = 0.9  # the rest is a margin for clock drift
 MAX_LOG_BYTES = 64 << 10
 LOG_SECONDS = 0.2  # between uploads
@@ -37,7 +36,7 @@ current: contextvars.ContextVar["Attempt | None"] = contextvars.ContextVar("quor
 
 
 class StepsInProgress(Protocol):
-    async def close(self, grace: float, keeper: asyncio.Task[None], verdict: str) -> None: ...
+    async def close(self, grace: float, lease_ended: asyncio.Future[None], verdict: str) -> None: ...
     async def report_stop(self) -> None: ...
 
 
@@ -75,7 +74,7 @@ class Attempt:
         self.misfit: Exception | None = None  # raised for a child's result that another worker's code might read
         self.waits = 0
         self.time_limit = math.inf
-        self._renewed = time.monotonic()
+        self.renewed = time.monotonic()  # when the last acknowledged renewal was sent
         self._lock = threading.Lock()
 
     def stop(self, reason: str) -> None:
@@ -90,7 +89,7 @@ class Attempt:
         now = time.monotonic()
         if now >= self.time_limit:
             self.stop(TIMED_OUT)
-        elif now >= self._usable_until():
+        elif now >= self.usable_until():
             self.stop(LEASE_LOST)
         return self.stopped.result() if self.stopped.done() else None
 
@@ -128,8 +127,8 @@ class Attempt:
             self.waits += change
         io_loop().call_soon_threadsafe(self._slots_changed)
 
-    def _usable_until(self) -> float:
-        return self._renewed + USABLE_LEASE * float(self.lease["lease_seconds"])
+    def usable_until(self) -> float:
+        return self.renewed + USABLE_LEASE * float(self.lease["lease_seconds"])
 
     async def load_steps(self) -> None:
         """Completes the lease's first page, because any saved step may match the handler's first call."""
@@ -141,35 +140,6 @@ class Attempt:
         except QuorateError as error:
             self.stop(f"cannot read the task's steps: {error}")
 
-    async def keep_lease(self, started: bool) -> None:
-        """Renews the lease until it is lost."""
-        interval = min(RENEW_SECONDS, self.lease["lease_seconds"] / 3)
-        while True:
-            await asyncio.sleep(interval if started else interval / 10)  # a short task needs no start report
-            if not await self.renew("renew" if started else "start"):
-                return
-            started = True
-
-    async def renew(self, verb: str) -> bool:
-        """Returns whether a node acknowledged in time. A slow request stays open while the next node is tried."""
-        hedge = min(max(self.lease["lease_seconds"] / 12, 0.05), 0.5)
-        decided: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
-        requests: dict[Node, asyncio.Task[None]] = {}
-        node = self.cluster.current
-        try:
-            while (left := self._usable_until() - time.monotonic()) > 0:
-                if node not in requests or requests[node].done():
-                    requests[node] = asyncio.create_task(self._renew_at(node, verb, decided))
-                await asyncio.wait([decided], timeout=min(hedge, left))
-                if decided.done():
-                    return decided.result()
-                node = self.cluster.after(node)
-        finally:
-            for request in requests.values():
-                request.cancel()
-        self.stop(LEASE_LOST)
-        return False
-
     async def is_down(self, node: Node) -> bool:
         """Tries one renewal, because a model client's error does not show whether Quorate or the provider has failed."""
         try:
@@ -177,22 +147,6 @@ class Attempt:
         except (QuorateError, TimeoutError) as error:
             return not (isinstance(error, QuorateError) and 400 <= error.status < 500)
         return False
-
-    async def _renew_at(self, node: Node, verb: str, decided: asyncio.Future[bool]) -> None:
-        sent = time.monotonic()
-        try:
-            await self.cluster.send(node, "POST", f"/v1/tasks/{self.id}/{verb}", self.claim)
-            self._renewed, self.cluster.current = max(self._renewed, sent), node
-            renewed = True
-        except QuorateError as error:
-            if error.retry != "no" or error.status >= 500 or self.offering:
-                return
-            state = error.args[0].get("state")
-            has_ended = state in ("cancelled", "timed_out", "rolling_back")
-            self.stop(f"the task is {state}" if has_ended else f"the lease was lost: {error}")
-            renewed = False
-        if not decided.done():
-            decided.set_result(renewed)
 
 
 class TaskLog:

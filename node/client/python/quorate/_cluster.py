@@ -50,6 +50,7 @@ class Node(Endpoint):
     skip_until = 0.0
     warned_at = -math.inf
     untrusted = False
+    is_responding = False  # its last request got a response
 
 
 class Cluster:
@@ -63,6 +64,7 @@ class Cluster:
         self._nodes = self._configured
         self._default = self._nodes[0] if settings.default_address else None
         self._reached = False
+        self._learned: tuple[Node, str] | None = None  # the last list of nodes, and its source
         self.current = self._nodes[0]
         self.headers = {"Content-Type": "application/json", "X-Quorate-Nodes": "?"}
         if settings.token:
@@ -77,6 +79,11 @@ class Cluster:
         start = self._nodes.index(node) + 1 if node in self._nodes else 0
         order, now = self._nodes[start:] + self._nodes[:start], time.monotonic()
         return next((n for n in order if n.skip_until <= now and n is not node), order[0])
+
+    def leave(self, node: Node) -> None:
+        """Moves on from a node that has failed, unless another request already has."""
+        if self.current is node:
+            self.current = self.after(node)
 
     async def call(
         self,
@@ -109,8 +116,7 @@ class Cluster:
                     if on_doubt and error.retry == "same_key":
                         on_doubt()
                     last = error
-                if self.current is node:
-                    self.current = self.after(node)
+                self.leave(node)
                 give_up = give_up or time.monotonic() + (self._patience if patience is None else patience)
                 if time.monotonic() >= give_up:
                     raise UnavailableError(last.args[0])
@@ -127,8 +133,13 @@ class Cluster:
             async with asyncio.timeout(wait + RESPONSE_SECONDS), node.request(method, path, headers, data) as response:
                 text = await response.read()
         except NETWORK_ERRORS as error:
-            raise self._unreachable(node, error) from error
+            raise self.unreachable(node, error) from error
+        return self.accept(node, response, text)
+
+    def accept(self, node: Node, response: Response, text: bytes) -> Any:
+        """Returns the value of a response, or raises its error."""
         self._reached, node.skip_until = True, 0
+        node.is_responding = True
         self._learn(node, response)
         try:
             return _decode(node, response.status, text)
@@ -157,10 +168,11 @@ class Cluster:
                         return
                     yield chunk
         except NETWORK_ERRORS as error:
-            raise self._unreachable(node, error) from error
+            raise self.unreachable(node, error) from error
 
-    def _unreachable(self, node: Node, error: Exception) -> QuorateError:
+    def unreachable(self, node: Node, error: Exception) -> QuorateError:
         node.skip_until = time.monotonic() + SKIP_SECONDS
+        node.is_responding = False
         node.close()
         node.untrusted = isinstance(error.__cause__, ssl.SSLError) and not isinstance(error.__cause__, ssl.SSLEOFError)
         problem = {"code": "no_answer", "retry": "later" if isinstance(error, ConnectError) else "same_key"}
@@ -181,11 +193,19 @@ class Cluster:
             node.warned_at = time.monotonic()
             log.warning("a request to %s failed: %s", node.url, error)
 
-    def _learn(self, node: Node, response: Response) -> None:
+    def has_news(self, node: Node, response: Response) -> bool:
+        """Returns whether the response may change the list of nodes. Any thread may call it."""
         listed = response.headers.get("x-quorate-nodes")
         proxied = "server" in response.headers or "via" in response.headers  # a node sets neither
         if not listed or proxied or not self._discover:
+            return False
+        return self._learned != (node, listed)
+
+    def _learn(self, node: Node, response: Response) -> None:
+        if not self.has_news(node, response):
             return
+        listed = response.headers["x-quorate-nodes"]
+        self._learned = node, listed
         known = {n.url: n for n in self._nodes}
         urls = [n.url for n in self._configured]
         urls += [f"{node.parts.scheme}://{a}" for a in listed.split(",") if _reachable(a, node.parts.hostname or "")]

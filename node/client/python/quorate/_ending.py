@@ -21,14 +21,14 @@ class Ending:
         self._store = store
         self._operations = operations
 
-    async def close(self, grace: float, keeper: asyncio.Task[None], verdict: str) -> None:
+    async def close(self, grace: float, lease_ended: asyncio.Future[None], verdict: str) -> None:
         if verdict == "complete":
             self._check_undo_names()
-        await self._store.finish_functions(grace, keeper, completes=verdict == "complete")
+        await self._store.finish_functions(grace, lease_ended, completes=verdict == "complete")
         if verdict == "fail" and self._has_undo():  # the settlement may start the rollback
             self._attempt.stop("the handler has failed")
             await self._await_functions()
-        await self._store.close(keeper, self._uncaught)
+        await self._store.close(lease_ended, self._uncaught)
 
     def _check_undo_names(self) -> None:
         """An undo whose name no step has belongs to the step before it, unless that has an undo of its own."""

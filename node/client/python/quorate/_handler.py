@@ -133,7 +133,7 @@ async def _until_stopped(attempt: Attempt, awaitable: Any) -> Any:
             attempt.noticed = True
             task.cancel(attempt.reason())
 
-    attempt.stopped.add_done_callback(lambda _: loop.is_closed() or loop.call_soon_threadsafe(cancel))
+    attempt.stopped.add_done_callback(lambda _: not running or loop.is_closed() or loop.call_soon_threadsafe(cancel))
     try:
         return await awaitable
     finally:

@@ -1,16 +1,16 @@
 """A minimal HTTP/1.1 client on asyncio streams, because http.client can be neither cancelled nor awaited."""
 
 import asyncio
-import time
+import socket
 from collections.abc import AsyncIterator, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
+from typing import Protocol
 from urllib.parse import urlsplit
 
+from ._pool import Pool
 from ._tls import Streams, Trust
 
 CONNECT_SECONDS = 5
-IDLE_SECONDS = 30  # shorter than the keep-alive timeouts of nodes and common proxies
-MAX_IDLE = 32
 _READ_BYTES = 64 << 10
 
 NETWORK_ERRORS = (OSError, EOFError, ValueError, asyncio.LimitOverrunError)
@@ -20,8 +20,14 @@ class ConnectError(OSError):
     """No connection was made, so no request was sent. __cause__ is the reason."""
 
 
+class Reader(Protocol):
+    async def readuntil(self, separator: bytes, /) -> bytes: ...
+    async def readexactly(self, count: int, /) -> bytes: ...
+    async def read(self, count: int, /) -> bytes: ...
+
+
 class Response:
-    def __init__(self, head: bytes, reader: asyncio.StreamReader) -> None:
+    def __init__(self, head: bytes, reader: Reader) -> None:
         first, *lines = head.decode("latin-1").strip().split("\r\n")
         version, status, *_ = first.split(" ")
         self.status = int(status)
@@ -51,23 +57,20 @@ class Response:
 
 
 class Endpoint:
-    """One address and its idle connections."""
+    """One address and its connections."""
 
     def __init__(self, url: str, trust: Trust) -> None:
         self.url, self.parts, self._trust = url, urlsplit(url), trust
-        self._idle: list[tuple[float, Streams]] = []
+        self._pool = Pool(self._connect)
+        self.sockets: list[tuple[float, socket.socket]] = []  # idle ones of _direct; any thread may append and pop
 
     def close(self) -> None:
-        while self._idle:
-            _, (_, writer) = self._idle.pop()
-            writer.transport.abort()
+        with suppress(IndexError):
+            while True:
+                self.sockets.pop()[1].close()
+        self._pool.close()
 
     async def _connect(self) -> Streams:
-        while self._idle:
-            since, (reader, writer) = self._idle.pop()
-            if time.monotonic() - since < IDLE_SECONDS and not reader.at_eof() and not writer.is_closing():
-                return reader, writer
-            writer.transport.abort()
         host = self.parts.hostname or ""
         try:
             async with asyncio.timeout(CONNECT_SECONDS):
@@ -77,23 +80,24 @@ class Endpoint:
         except NETWORK_ERRORS as error:
             raise ConnectError(describe(error)) from error
 
+    def head(self, method: str, path: str, headers: Mapping[str, str], length: int) -> bytes:
+        lines = [f"{method} {self.parts.path}{path} HTTP/1.1", f"Host: {self.parts.netloc}", f"Content-Length: {length}"]
+        lines += [f"{name}: {value}" for name, value in headers.items()]
+        return "\r\n".join([*lines, "", ""]).encode()
+
     @asynccontextmanager
     async def request(
         self, method: str, path: str, headers: Mapping[str, str], body: bytes | bytearray
     ) -> AsyncIterator[Response]:
-        reader, writer = await self._connect()
+        reader, writer = await self._pool.take(urgent=path.endswith(("/renew", "/start")))  # a lease must not expire in the queue
         response = None
         try:
-            lines = [f"{method} {self.parts.path}{path} HTTP/1.1", f"Host: {self.parts.netloc}", f"Content-Length: {len(body)}"]
-            lines += [f"{name}: {value}" for name, value in headers.items()]
-            writer.write(
-                "\r\n".join([*lines, "", ""]).encode() + body
-            )  # no drain: a rejection may arrive before the body is read
+            writer.write(self.head(method, path, headers, len(body)) + body)  # no drain: a rejection may precede the body's end
             response = Response(await reader.readuntil(b"\r\n\r\n"), reader)
             yield response
         finally:
-            if response and response.reusable and response.status != 413 and len(self._idle) < MAX_IDLE:
-                self._idle.append((time.monotonic(), (reader, writer)))
+            if response and response.reusable and response.status != 413:
+                self._pool.give((reader, writer))
             else:
                 writer.transport.abort()
 

@@ -81,7 +81,11 @@ class MemoryCluster(Cluster):
         task_id, _, route = url.path.removeprefix("/v1/tasks/").partition("/")
         if url.path.startswith("/v1/reservations"):
             return {"reservation_id": "reservation", "state": "held", "epoch": 1}
+        if path == "/v1/tasks" and isinstance(body, Raw):
+            return {"tasks": [self._submit(spec) for spec in json.loads(body.data)]}
         task = self.tasks.get(task_id)
+        if task and (method, route) == ("GET", ""):
+            return await self._status(task, wait)
         if task and (method, route) == ("GET", "steps"):
             after = int(parse_qs(url.query).get("after", ["0"])[0])
             while wait and task.seq <= after:
@@ -103,6 +107,20 @@ class MemoryCluster(Cluster):
             return {}
         self.notify()
         return json.loads(_codec.dump(self._write(task, route, body)))
+
+    def _submit(self, spec: Json) -> Json:
+        task = self._keys.get(spec["idempotency_key"]) or self.create(spec)
+        if _request_of(task.spec) != _request_of(spec):
+            return {"error": _rejection("idempotency_key_reused", "another task has this key", 422).args[0]}
+        return {"task_id": task.id}
+
+    async def _status(self, task: Record, wait: float) -> Json:
+        while wait and task.state not in FINAL_STATES:
+            await self.changed.wait()
+        status = {"task_id": task.id, "state": task.state, "result": _codec.encode(task.result), "error": task.error}
+        if task.state in FINAL_STATES:
+            status["completed_at"] = datetime.fromtimestamp(self.now, UTC).isoformat()
+        return status
 
     def _write(self, task: Record, route: str, body: Any) -> Json:
         assert task.holder

@@ -51,6 +51,13 @@ class SubmitOptions(_Placement, total=False):
     parent: str
 
 
+class SubmitManyOptions(_Placement, total=False):
+    """Options that all tasks of a batch share. key is a function of the input."""
+
+    key: Callable[[Any], str]
+    parent: str
+
+
 class CallOptions(_Placement, total=False):
     """Options of a child task. A detached child continues when its parent ends."""
 

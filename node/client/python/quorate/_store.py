@@ -185,45 +185,45 @@ class StepStore:
         """Limits the wait for running functions after a failure, because one may be waiting for the step that has failed."""
         return TEST_FINISH_SECONDS if self._attempt.cluster.in_memory else float(self._attempt.lease["lease_seconds"])
 
-    async def finish_functions(self, grace: float, keeper: asyncio.Task[None], completes: bool) -> None:
+    async def finish_functions(self, grace: float, lease_ended: asyncio.Future[None], completes: bool) -> None:
         """Waits for the functions that the handler has left running, as far as the end of the attempt allows."""
         attempt = self._attempt
         if isinstance(attempt.ending, ReleaseError):
             self.defer(None, attempt.ending)
             timeout = min(self.finish_seconds(), attempt.time_limit - time.monotonic()) if attempt.uncaught else None
-            either: list[asyncio.Future[Any]] = [asyncio.wrap_future(attempt.stopped), keeper]
+            either: list[asyncio.Future[Any]] = [asyncio.wrap_future(attempt.stopped), lease_ended]
             await asyncio.wait(either, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
         if attempt.is_effect and self._has_expired_try and not completes:  # a report says that it can no longer happen
             with attempt.waiting():
                 await all_done(self.threads())
         elif attempt.reason() == STOPPED:
-            await self._flush(self._threads, keeper, asyncio.get_running_loop().time() + grace)
+            await self._flush(self._threads, lease_ended, asyncio.get_running_loop().time() + grace)
 
-    async def close(self, keeper: asyncio.Task[None], uncaught: Callable[[], list[str]]) -> None:
+    async def close(self, lease_ended: asyncio.Future[None], uncaught: Callable[[], list[str]]) -> None:
         """Saves the values of finished functions while the lease lasts, then ends all requests."""
         loop = asyncio.get_running_loop()
         if self._attempt.unreadable:  # the marks would mislead the code that matches the steps
             self.history.mismatched.clear()
         if self._attempt.uncaught:
-            await self._flush(self._writes, keeper, loop.time() + LAST_SAVE_SECONDS)
+            await self._flush(self._writes, lease_ended, loop.time() + LAST_SAVE_SECONDS)
             if names := uncaught():
                 self._enqueue([_Group(uncaught=names[:MAX_BATCH])])
         if self._attempt.protocol >= 2 and (self.history.mismatched or self.history.reached or self._has_new_version):
             self._enqueue([_Group()])
-        await self._flush(self._writes, keeper, loop.time() + LAST_SAVE_SECONDS)
+        await self._flush(self._writes, lease_ended, loop.time() + LAST_SAVE_SECONDS)
         self._attempt.stop("the attempt has ended")
         with self.lock:
             requests = list(self._requests)
         for request in requests:
             request.cancel()
 
-    async def _flush(self, futures: set[Future], keeper: asyncio.Task[None], until: float) -> None:
-        while (left := until - asyncio.get_running_loop().time()) > 0 and not keeper.done():
+    async def _flush(self, futures: set[Future], lease_ended: asyncio.Future[None], until: float) -> None:
+        while (left := until - asyncio.get_running_loop().time()) > 0 and not lease_ended.done():
             with self.lock:
                 future = next(iter(futures), None)
             if future is None:
                 return
-            await asyncio.wait([_waiter(future), keeper], timeout=left, return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait([_waiter(future), lease_ended], timeout=left, return_when=asyncio.FIRST_COMPLETED)
 
     def save(self, requests: list[Json], withdrawn: Sequence[str] = ()) -> list[Future]:
         """Sends the requests at once, or with the next batch. When all futures are done, `known` has the steps."""

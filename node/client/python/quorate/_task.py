@@ -3,21 +3,22 @@
 import asyncio
 import math
 import uuid
-from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from contextlib import nullcontext
 from typing import Any, Generic, TypeVar, Unpack, cast
 from urllib.parse import quote
 
-from . import _codec, _round_trip
+from . import _codec, _direct, _round_trip
 from ._attempt import block, bridge, current
 from ._cluster import LONG_POLL_SECONDS, Node
 from ._config import log
 from ._errors import OutcomeUnknownError, QuorateError, TaskFailedError, UnavailableError, WaitTimeoutError
 from ._events import EventReader
 from ._link import Link, start
-from ._options import Duration, SubmitOptions, TaskOptions, seconds, spec_fields
+from ._options import Duration, SubmitManyOptions, SubmitOptions, TaskOptions, seconds, spec_fields
 from ._records import Event, Step, Ticket
 from ._rules import Limit, put_rule
+from ._submissions import Submissions
 
 In = TypeVar("In")
 Out = TypeVar("Out")
@@ -267,10 +268,33 @@ class Task(Generic[In, Out]):
 
     def submit(self, input: In | None = None, /, **options: Unpack[SubmitOptions]) -> Handle[Out]:
         """Returns once a quorum has stored the task. With the same key and input, it returns the existing task."""
-        return block(self._submit(self._submission(input, options)))
+        spec = self._submission(input, options)
+        if current.get() or self._lacks_limit(spec.get("fleet_id")):
+            return block(self._submit(spec))
+        try:
+            return self.handle(_direct.post(self._link.cluster, "/v1/tasks", spec)["task_id"])
+        except UnavailableError as error:
+            error.key = spec["idempotency_key"]
+            raise
 
     async def submit_async(self, input: In | None = None, /, **options: Unpack[SubmitOptions]) -> Handle[Out]:
         return await bridge(self._submit(self._submission(input, options)))
+
+    def submit_many(self, inputs: Iterable[In], /, **options: Unpack[SubmitManyOptions]) -> list[Handle[Out] | Exception]:
+        """Submits one task per input, in few requests. Returns for each, in order, its handle or the error of `submit`.
+
+            results = resize.submit_many(images, key=lambda image: image.id, priority="low")
+            failed = [result for result in results if isinstance(result, Exception)]
+
+        The batch is not atomic. After an UnavailableError the task may exist; submit it again with the error's key.
+        With key=, the whole call is safe to repeat.
+        """
+        return block(self._submit_many(self._submissions(inputs, options), self._fleet()))
+
+    async def submit_many_async(
+        self, inputs: Iterable[In], /, **options: Unpack[SubmitManyOptions]
+    ) -> list[Handle[Out] | Exception]:
+        return await bridge(self._submit_many(self._submissions(inputs, options), self._fleet()))
 
     def handle(self, task_id: str) -> Handle[Out]:
         """Returns the handle of a task that was submitted earlier."""
@@ -305,15 +329,47 @@ class Task(Generic[In, Out]):
             self._has_warned = True
             log.warning("the effect %s is called without a key, so changed code could repeat it; pass key=", self.capability)
 
+    def _fleet(self) -> str | None:
+        attempt = current.get()
+        return self._link.fleet or (attempt.lease.get("fleet_id") if attempt else None)
+
     def _submission(self, input: object, options: SubmitOptions) -> dict[str, Any]:
         attempt = current.get()
-        fleet = self._link.fleet or (attempt.lease.get("fleet_id") if attempt else None)
+        fleet = self._fleet()
         return {
             "idempotency_key": f"auto-{uuid.uuid4().hex}",
             **({"fleet_id": fleet} if fleet else {}),
             **({"creator_task_id": attempt.id} if attempt and attempt.protocol >= 2 else {}),
             **self._spec(input, options),
         }
+
+    def _submissions(self, inputs: Iterable[In], options: SubmitManyOptions) -> Submissions:
+        if isinstance(inputs, str | bytes | Mapping):
+            raise TypeError(f"inputs is a {type(inputs).__name__}; pass a list with the input of each task")
+        if "key" in options and not callable(options["key"]):
+            raise TypeError(f"key is {options['key']!r}; each task needs its own, so pass a function of the input")
+        key = options.pop("key", None)
+        shared = cast(SubmitOptions, options)
+        spec_fields(shared, SubmitOptions)  # a bad option fails the call, not each item
+        submissions = Submissions()
+        for input in inputs:
+            try:
+                submissions.add(self._submission(input, {**shared, "key": key(input)} if key else shared))
+            except Exception as error:
+                submissions.outcomes.append(error)
+        return submissions
+
+    async def _submit_many(self, submissions: Submissions, fleet: str | None) -> list[Handle[Out] | Exception]:
+        try:
+            if submissions.pending:
+                await self._put_limit(fleet)
+                await submissions.send(self._link.cluster)
+        except QuorateError as error:
+            submissions.give_up(error)
+        return [self.handle(outcome) if isinstance(outcome, str) else outcome for outcome in submissions.outcomes]
+
+    def _lacks_limit(self, fleet: str | None) -> bool:
+        return self._limit is not None and fleet not in self._limited_fleets
 
     async def _put_limit(self, fleet: str | None, forever: bool = False) -> None:
         if self._limit and fleet not in self._limited_fleets:

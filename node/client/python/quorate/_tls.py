@@ -9,7 +9,9 @@ import asyncio
 import functools
 import hashlib
 import re
+import socket
 import ssl
+import threading
 from typing import Any
 
 from ._config import Settings, log, save_fingerprint
@@ -39,6 +41,7 @@ class Trust:
         if self._pin and not re.fullmatch(r"sha256:[0-9a-f]{64}", self._pin):
             raise ConfigError(f"{settings.ca!r} is not a CA fingerprint: use sha256: followed by 64 hexadecimal digits")
         self._verifying: ssl.SSLContext | None = None
+        self._moving = threading.Lock()  # held while the pin moves; nobody waits for it, since a fork may copy it locked
         try:
             self._probing = self._pinning_context([])
             if not self._pin and any(url.startswith("https:") for url in settings.urls):
@@ -79,15 +82,33 @@ class Trust:
         pin = self._pin
         context = self._verifying or self._pinning_context(await self._fetch_anchors(host, port, pin))
         reader, writer = await asyncio.open_connection(host, port, ssl=context)
-        if pin == self._pin:  # no other connection has moved it meanwhile
-            self._verifying = context
-            self._follow(_chain(writer, "get_verified_chain"))
+        self._note_verified(context, writer.get_extra_info("ssl_object"))
         return reader, writer
+
+    def wrap(self, connection: socket.socket, host: str) -> ssl.SSLSocket:
+        """Verifies a blocking connection on any thread. `connect` must have succeeded before."""
+        context = self._verifying
+        if context is None:
+            connection.close()
+            raise UntrustedError("the cluster's CA is not known yet")
+        verified = context.wrap_socket(connection, server_hostname=host)
+        if self._pin:
+            self._note_verified(context, verified)
+        return verified
+
+    def _note_verified(self, context: ssl.SSLContext, connection: Any) -> None:
+        if self._moving.acquire(blocking=False):
+            try:
+                if self._verifying in (None, context):  # no other connection has moved the pin meanwhile
+                    self._verifying = context
+                    self._follow(_chain(connection, "get_verified_chain"))
+            finally:
+                self._moving.release()
 
     async def _fetch_anchors(self, host: str, port: int, pin: str) -> list[bytes]:
         _, writer = await asyncio.open_connection(host, port, ssl=self._probing)
         try:
-            authorities = _chain(writer, "get_unverified_chain")[1:]
+            authorities = _chain(writer.get_extra_info("ssl_object"), "get_unverified_chain")[1:]
         finally:
             writer.close()
         if not authorities:
@@ -106,8 +127,7 @@ class Trust:
                 save_fingerprint(old, new)
 
 
-def _chain(writer: asyncio.StreamWriter, method: str) -> list[bytes]:
-    connection: Any = writer.get_extra_info("ssl_object")
+def _chain(connection: Any, method: str) -> list[bytes]:
     if hasattr(connection, method):  # public since Python 3.13
         return list(getattr(connection, method)())
     return [ssl.PEM_cert_to_DER_cert(c.public_bytes()) for c in getattr(connection._sslobj, method)()]

@@ -4,6 +4,7 @@ It uses only HTTP/1.1 requests, which any reverse proxy passes. All methods run 
 """
 
 import asyncio
+import concurrent.futures
 import math
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
@@ -14,10 +15,12 @@ from urllib.parse import quote
 
 from ._attempt import HANDED_OFF, STOPPED, SUSPENDED, TIMED_OUT, YIELDED, Attempt
 from ._cluster import Cluster
+from ._completions import Completions
 from ._config import log
 from ._errors import Cancelled, QuorateError, ReleaseError
 from ._handler import MIN_DELAY, Handler, Settlement, failure, without_result
 from ._http import NETWORK_ERRORS
+from ._renewals import Renewals
 from ._rules import declare
 
 MAX_HELD = 1024  # tasks, including those whose handlers wait
@@ -53,6 +56,8 @@ class Worker:
         self._path = f"/v1/agents/{quote(self._id, safe='')}"
         self._held: dict[Attempt, asyncio.Task[None]] = {}
         self._slots_changed, self._stopping, self._hurry = asyncio.Event(), asyncio.Event(), asyncio.Event()
+        self._renewals = Renewals(cluster, self._id)
+        self._completions = Completions(cluster, self._id)
         self._lost_response = False
         self._unsettled: set[tuple[str, int]] = set()  # leases of effects whose outcome was not accepted
 
@@ -82,6 +87,8 @@ class Worker:
         finally:
             for task in (declaring, session, poller, *self._held.values()):
                 task.cancel()
+            self._renewals.close()
+            self._completions.close()
 
     async def _start(self) -> bool:
         await self._options.prepare()
@@ -182,16 +189,15 @@ class Worker:
                     await self._settle(task, release)
 
     async def _perform(self, attempt: Attempt) -> None:
-        keeper = None
+        lease = None if self._stopping.is_set() else self._renewals.keep(attempt)
         try:
-            if self._stopping.is_set() or (attempt.is_effect and not await attempt.renew("start")):
+            if lease is None or (attempt.is_effect and not await lease.started):
                 settlement = failure(attempt, ReleaseError("the handler was not started", not_done=True))
             else:
-                keeper = asyncio.create_task(attempt.keep_lease(started=attempt.is_effect))
                 settlement = await self._supervise(attempt)
                 if attempt.steps:
                     known = attempt.fatal
-                    await attempt.steps.close(STOP_SECONDS / 2, keeper, settlement["verdict"])
+                    await attempt.steps.close(STOP_SECONDS / 2, lease.ended, settlement["verdict"])
                     if attempt.fatal != known and not attempt.is_effect:  # the cluster has rejected the last request
                         settlement = failure(attempt, Cancelled())
             await attempt.log.close()
@@ -199,8 +205,8 @@ class Worker:
                 await self._report(attempt, settlement)
         finally:
             attempt.stop("the attempt has ended")
-            if keeper:
-                keeper.cancel()
+            if lease:
+                self._renewals.drop(lease)
             del self._held[attempt]
             self._slots_changed.set()
 
@@ -219,10 +225,12 @@ class Worker:
             await _first(attempt.load_steps(), asyncio.wait([asyncio.wrap_future(attempt.stopped)]))
         if limit := attempt.lease.get("attempt_timeout_seconds"):
             attempt.time_limit = time.monotonic() + limit
-        ended = asyncio.wrap_future(handler.start(attempt, input, self._handler_loop))
-        either: list[asyncio.Future[Any]] = [ended, asyncio.wrap_future(attempt.stopped)]
-        if not (await asyncio.wait(either, timeout=limit or None, return_when=asyncio.FIRST_COMPLETED))[0]:
-            attempt.stop(TIMED_OUT)
+        outcome = handler.start(attempt, input, self._handler_loop)
+        if not outcome.done():
+            await _ended_or_stopped(attempt, outcome, limit)
+        if outcome.done() and not outcome.cancelled():
+            return outcome.result()
+        ended = asyncio.wrap_future(outcome)
         if not (await asyncio.wait([ended], timeout=STOP_SECONDS))[0]:
             log.warning("the handler of task %s has not returned after its stop signal: %s", attempt.id, attempt.reason())
             if attempt.reason() in (STOPPED, SUSPENDED, YIELDED) and not attempt.is_effect:
@@ -257,7 +265,9 @@ class Worker:
         verb = body.pop("verdict")
         if verb == "unknown":
             verb, body["in_doubt"] = "fail", True
-        verdict = await self._cluster.call("POST", f"/v1/tasks/{lease['task_id']}/{verb}", body, patience=math.inf)
+        verdict = await self._completions.offer(lease, settlement) if verb == "complete" else None
+        if verdict is None:
+            verdict = await self._cluster.call("POST", f"/v1/tasks/{lease['task_id']}/{verb}", body, patience=math.inf)
         if verdict and verdict.get("reason"):
             log.warning("the result of task %s was rejected: %s", lease["task_id"], verdict["reason"])
 
@@ -280,6 +290,25 @@ class Worker:
             elif time.monotonic() - opened < 1:
                 await asyncio.sleep(SESSION_RETRY_SECONDS)
             node = self._cluster.current if self._cluster.current is not node else self._cluster.after(node)
+
+
+async def _ended_or_stopped(attempt: Attempt, outcome: concurrent.futures.Future[Settlement], limit: float | None) -> None:
+    """Stops the attempt after `limit` seconds. It avoids asyncio.wait, which costs more than a short handler."""
+    loop = asyncio.get_running_loop()
+    woken = asyncio.Event()
+
+    def wake(_: object) -> None:
+        if not woken.is_set():
+            loop.call_soon_threadsafe(woken.set)
+
+    outcome.add_done_callback(wake)
+    attempt.stopped.add_done_callback(wake)
+    timer = loop.call_later(limit, attempt.stop, TIMED_OUT) if limit else None
+    try:
+        await woken.wait()
+    finally:
+        if timer:
+            timer.cancel()
 
 
 async def _first(*awaitables: asyncio.Task[Any] | Coroutine[Any, Any, Any]) -> None:

@@ -1,0 +1,75 @@
+"""Submits many tasks in few requests. Every task has an idempotency key, so any request may be repeated."""
+
+from typing import Any
+
+from . import _batches, _codec
+from ._cluster import Cluster, Node, Raw
+from ._errors import QuorateError, UnavailableError
+
+
+class Submissions:
+    """Is filled on the caller's thread, and then sent on the I/O loop."""
+
+    def __init__(self) -> None:
+        self.outcomes: list[str | Exception] = []  # a task ID or an error for each item
+        self.pending: dict[int, bytes] = {}  # by index, as are the next two
+        self._keys: dict[int, str] = {}
+        self._errors: dict[int, QuorateError] = {}  # the last one that a retry may cure
+
+    def add(self, spec: dict[str, Any]) -> None:
+        index = len(self.outcomes)
+        self.pending[index] = _codec.dump(spec)
+        self._keys[index] = spec["idempotency_key"]
+        self.outcomes.append("")
+
+    async def send(self, cluster: Cluster) -> None:
+        """Raises UnavailableError once no item has been decided for the cluster's patience."""
+        while self.pending:
+            await cluster.retry(lambda node: self._send_pending(cluster, node))
+
+    def give_up(self, error: QuorateError) -> None:
+        for index in list(self.pending):
+            if isinstance(error, UnavailableError):
+                unknown = UnavailableError(self._errors.get(index, error).args[0])
+                unknown.key = self._keys[index]
+                self._decide(index, unknown)
+            else:
+                self._decide(index, error)
+
+    async def _send_pending(self, cluster: Cluster, node: Node) -> None:
+        """Raises an error only if it has decided no item."""
+        count = len(self.pending)
+        try:
+            for batch in _batches.split(list(self.pending.items())):
+                await self._send_batch(cluster, node, batch)
+        except QuorateError:
+            if len(self.pending) == count:
+                raise
+            cluster.leave(node)
+        if len(self.pending) == count:
+            raise self._errors[next(iter(self.pending))]
+
+    async def _send_batch(self, cluster: Cluster, node: Node, batch: list[tuple[int, bytes]]) -> None:
+        try:
+            response = await cluster.send(node, "POST", "/v1/tasks", Raw(_batches.array(batch), "application/json"))
+        except QuorateError as error:
+            if error.status not in (400, 413, 422):
+                raise
+            if len(batch) == 1:
+                self._decide(batch[0][0], error)
+                return
+            half = len(batch) // 2  # a proxy has a lower limit, or the node cannot decode one of the items
+            await self._send_batch(cluster, node, batch[:half])
+            await self._send_batch(cluster, node, batch[half:])
+            return
+        for (index, _), verdict in zip(batch, response["tasks"], strict=True):
+            if not verdict.get("error"):
+                self._decide(index, verdict["task_id"])
+            elif (rejection := QuorateError(verdict["error"])).retry == "no":
+                self._decide(index, rejection)
+            else:
+                self._errors[index] = rejection
+
+    def _decide(self, index: int, outcome: str | Exception) -> None:
+        self.outcomes[index] = outcome
+        del self.pending[index]
