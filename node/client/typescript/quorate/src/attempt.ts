@@ -1,14 +1,13 @@
 // One attempt at a leased task: its lease clock and its stop signal.
 
 import type { Cluster, Node } from "./cluster.js";
-import { CancelledError, QuorateError } from "./errors.js";
+import { CancelledError } from "./errors.js";
 import type { Journal, StepPage } from "./journal.js";
 import { TaskLog } from "./log.js";
 import type { Settlement } from "./outcome.js";
-import { pause, Scope, type Signal } from "./timers.js";
+import { Scope, type Signal } from "./timers.js";
 import type { Context } from "./types.js";
 
-const renewMs = 1000; // at most between renewals, which also detect a cancellation
 const usableLease = 0.9; // the rest is a margin for clock drift
 
 export const reasons = {
@@ -55,6 +54,8 @@ export class Attempt {
   readonly ended: Scope;
   /** Aborts when the lease is lost or the attempt has ended. Until then, finished steps are saved. */
   readonly held: Scope;
+  /** The cluster has acknowledged the start report. */
+  started = false;
   /** The handler has had access to the stop signal, or was interrupted, so it may have skipped work. */
   watching = false;
   /** The handler has the stop signal itself, so a step's function may have returned early too. */
@@ -126,57 +127,14 @@ export class Attempt {
     return this.leftMs() < this.lease.lease_seconds * 500;
   }
 
-  private leftMs(): number {
+  /** Returns how long the lease is certain to last. */
+  leftMs(): number {
     return this.renewed + usableLease * this.lease.lease_seconds * 1000 - performance.now();
   }
 
-  /** Reports the start, and returns whether the cluster acknowledged the lease. */
-  confirm(): Promise<boolean> {
-    this.renewed = performance.now(); // only bounds the wait; an acknowledgement sets the clock
-    return this.renew("start");
-  }
-
-  /** Renews the lease until it is lost or the attempt has ended. */
-  async keepLease(started: boolean): Promise<void> {
-    const interval = Math.min(renewMs, (this.lease.lease_seconds * 1000) / 3);
-    await pause(started ? interval : interval / 10, this.ended); // a short task needs no start report
-    for (let verb = started ? "renew" : "start"; await this.renew(verb); verb = "renew") await pause(interval, this.ended);
-  }
-
-  /** Returns whether a node acknowledged in time. A slow request stays open while the next node is tried. */
-  private async renew(verb: string): Promise<boolean> {
-    if (this.ended.aborted) return false;
-    const hedgeMs = Math.min(Math.max((this.lease.lease_seconds * 1000) / 12, 50), 500);
-    const decided = new Scope(this.ended);
-    const open = new Set<Node>();
-    for (let node = this.cluster.current; this.leftMs() > 0 && !decided.aborted; node = this.cluster.after(node)) {
-      if (!open.has(node)) {
-        open.add(node);
-        void this.renewAt(node, verb, decided).then((settled) => open.delete(settled));
-      }
-      await pause(Math.min(hedgeMs, this.leftMs()), decided);
-    }
-    decided.close();
-    if (decided.reason === true) return true;
-    this.stop(reasons.leaseLost);
-    return false;
-  }
-
-  private async renewAt(node: Node, verb: string, decided: Scope): Promise<Node> {
-    const sent = performance.now();
-    try {
-      await this.cluster.send(node, "POST", `${this.path}/${verb}`, { body: this.claim, signal: decided });
-      this.renewed = Math.max(this.renewed, sent);
-      this.cluster.current = node;
-      decided.abort(true);
-    } catch (e) {
-      if (e instanceof QuorateError && e.retry === "no" && e.status < 500 && !this.offering) {
-        const { state } = e.problem;
-        this.stop(state === "cancelled" || state === "timed_out" ? `the task is ${state}` : `the lease was lost: ${e.message}`);
-        decided.abort(false);
-      }
-    }
-    return node;
+  /** Restarts the lease clock at the time when an acknowledged request was sent. */
+  renewedAt(sent: number): void {
+    this.renewed = Math.max(this.renewed, sent);
   }
 
   /** Whether a rate limit in a step defers the task before the handler can catch it. */

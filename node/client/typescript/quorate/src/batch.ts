@@ -43,7 +43,7 @@ export class Batcher<T> {
   add(item: Item<T>): Promise<T> {
     if (this.unsupported || item.json.length > maxChars) return item.alone();
     return new Promise((resolve, reject) => {
-      this.queue.push({ ...item, resolve, reject });
+      this.queue.push({ json: item.json, weight: item.weight, alone: item.alone, resolve, reject });
       this.schedule();
     });
   }

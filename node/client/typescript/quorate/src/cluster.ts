@@ -44,6 +44,8 @@ export function isThrottled(e: unknown): e is QuorateError {
 /** One address and its idle connections. */
 export class Node extends http.Agent {
   skipUntil = 0;
+  /** It has rejected a batch of renewals, so until then each lease needs its own request. */
+  renewsSinglyUntil = 0;
   warnedAt = -Infinity;
   untrusted = false;
   readonly address: URL;
@@ -148,7 +150,8 @@ export class Cluster {
     });
   }
 
-  private async retry<T>(o: CallOptions, send: (node: Node) => Promise<T>): Promise<T> {
+  /** Like call, for a request that changes between tries. */
+  async retry<T>(o: CallOptions, send: (node: Node) => Promise<T>): Promise<T> {
     let giveUp: number | undefined;
     for (let tried = 1, backoff = backoffMs.min; ; tried++) {
       const node = this.current;

@@ -30,9 +30,30 @@ interface HandoffState {
   state: string;
 }
 
-/** Each operation belongs to the step whose function calls it, if any. */
-function stepsOf(root: Frame): Steps {
-  return {
+const stateKey = Symbol("state");
+
+interface WithState {
+  [stateKey]: () => { root: Frame; checkpoint: unknown }; // a function, which a deep freeze or a deep proxy does not enter
+}
+
+/** They are own properties, so that a program can spread the context. All contexts share the functions,
+ * because V8 turns an object with getters of its own into a slow dictionary. */
+const getters = Object.entries({
+  checkpoint(this: WithState) { return this[stateKey]().checkpoint; },
+  abortSignal(this: WithState) { return watch(this[stateKey]().root); },
+  stepCount(this: WithState) { return this[stateKey]().root.stepCount; },
+}).map(([name, get]) => ({ name, descriptor: { get, enumerable: true, configurable: true } }));
+
+/** Each operation belongs to the step whose function calls it, if any. No method uses `this`, so each can be destructured. */
+export function contextOf(root: Frame): Context {
+  const { attempt } = root;
+  const { lease } = attempt;
+  const state = { root, checkpoint: lease.checkpoint?.state };
+  let version = lease.checkpoint?.version ?? 0;
+  let saving: Promise<unknown> | undefined;
+  const round = attempt.journal?.round ?? 1;
+  const key = (lease.idempotency_key ?? lease.task_id) + (round > 1 ? `~${round}` : "");
+  const context: Omit<Context, "checkpoint" | "abortSignal" | "stepCount"> = {
     step: (name, run, options) => step(frameOf(root), name, run, options),
     map: ((name: string, each: unknown, items: Iterable<unknown>, options?: object) => (each instanceof Declaration
       ? mapTask(frameOf(root), name, each, items, options)
@@ -46,36 +67,15 @@ function stepsOf(root: Frame): Steps {
     first: ((name, waits) => first(frameOf(root), name, waits)) as Steps["first"],
     stream: (name, run, options) => stream(frameOf(root), name, run, options),
     file: (name, content, options) => file(frameOf(root), name, content, options),
-  };
-}
-
-export function contextOf(root: Frame): Context {
-  const { attempt } = root;
-  const { lease } = attempt;
-  let { version = 0, state: checkpoint } = lease.checkpoint ?? {};
-  let saving: Promise<unknown> = Promise.resolve();
-  const round = attempt.journal?.round ?? 1;
-  const key = (lease.idempotency_key ?? lease.task_id) + (round > 1 ? `~${round}` : "");
-  const signal = (): AbortSignal => {
-    attempt.watching = attempt.signalRead = true;
-    attempt.reason();
-    const frame = frameOf(root).expiry ? frameOf(root) : root;
-    return (frame.abortSignal ??= abortSignalOf(frame));
-  };
-  return {
-    ...stepsOf(root),
     id: lease.task_id, agentId: attempt.claim.agent_id, capability: `${lease.action}:${lease.target}`,
     attempt: lease.attempt, epoch: lease.epoch, key, context: lease.context,
     fleet: lease.fleet_id ?? "", session: lease.session_id ?? "", parent: lease.parent_task_id ?? "",
     affinity: lease.affinity ?? "", traceparent: lease.traceparent ?? "", pitfalls: lease.pitfalls ?? [],
     handoff: lease.handoff && { writtenBy: lease.handoff.written_by, context: lease.handoff.context ?? {} },
-    get checkpoint() { return checkpoint; },
-    get abortSignal() { return signal(); },
     check() {
-      if (attempt.reason()) signal().throwIfAborted();
+      if (attempt.reason()) watch(root).throwIfAborted();
       frameOf(root).expiry?.throwIfAborted();
     },
-    get stepCount() { return root.stepCount; },
     continueWith: (input) => continueWith(frameOf(root), input),
     proxy: (credential) => proxyOf(attempt, credential),
     log(...values) {
@@ -85,10 +85,10 @@ export function contextOf(root: Frame): Context {
       frameOf(root).expiry?.throwIfAborted();
       // The version is explicit, so that a delayed duplicate cannot replace a newer checkpoint.
       const body = { ...attempt.claim, state: toJSON(value), version: ++version };
-      const saved = saving.then(() => call(attempt, "POST", `${attempt.path}/checkpoint`, body));
+      const saved = Promise.resolve(saving).then(() => call(attempt, "POST", `${attempt.path}/checkpoint`, body));
       saving = saved.catch(() => {});
       await saved;
-      checkpoint = body.state;
+      state.checkpoint = body.state;
     },
     async reserve(resource, use) {
       const held = await reserve(attempt, resource);
@@ -98,8 +98,21 @@ export function contextOf(root: Frame): Context {
         await release(attempt, held.id, held.epoch);
       }
     },
-    handOff: (context = {}, options = {}) => handOff(attempt, context, options),
+    handOff: (notes = {}, options = {}) => handOff(attempt, notes, options),
   };
+  Object.defineProperty(context, stateKey, { value: () => state, configurable: true });
+  for (const { name, descriptor } of getters) Object.defineProperty(context, name, descriptor);
+  return context as Context;
+}
+
+/** Returns the stop signal, and records that the handler has it. */
+function watch(root: Frame): AbortSignal {
+  const { attempt } = root;
+  attempt.watching = true;
+  attempt.signalRead = true;
+  attempt.reason();
+  const frame = frameOf(root).expiry ? frameOf(root) : root;
+  return (frame.abortSignal ??= abortSignalOf(frame));
 }
 
 /** The signal is accurate even directly after synchronous code, during which no timer fires. */

@@ -18,7 +18,7 @@ import type { EffectFunction, Handler } from "./types.js";
 export type Performer = (attempt: Attempt) => Promise<Settlement>;
 
 export function performerFor<P>(performers: ReadonlyMap<string, P>, { action, target }: { action: string; target: string }): P | undefined {
-  return [`${action}:${target}`, `${action}:*`, `*:${target}`, "*:*"].map((name) => performers.get(name)).find(Boolean);
+  return performers.get(`${action}:${target}`) ?? performers.get(`${action}:*`) ?? performers.get(`*:${target}`) ?? performers.get("*:*");
 }
 
 function requireFunction(handler: unknown): void {

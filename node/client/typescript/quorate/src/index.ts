@@ -48,7 +48,8 @@
 //   `app.request(method, path, body)` calls any idempotent route with the app's TLS settings, token and
 //   failover.
 // - Submissions, steps and completions that start in one turn of the event loop share requests, also across
-//   tasks. Raise `slots` for many short tasks.
+//   tasks. Raise `slots` for many short tasks. A worker also renews all its leases in one request.
+// - `task.submitMany(orders, (order) => ({ key: order.id }))` returns a handle or an `Error` for each input.
 //
 // # Effects, limits and schedules
 //

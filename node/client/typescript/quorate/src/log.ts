@@ -5,10 +5,11 @@ import { pause, Scope, settles } from "./timers.js";
 const maxLogBytes = 64 << 10;
 const uploadMs = 200; // between uploads
 const lastUploadMs = 8000; // the longest that the final upload delays an outcome
+const empty = Buffer.alloc(0);
 
 /** Keeps the last maxLogBytes of an attempt's log, so that it can resend them to another node. */
 export class TaskLog {
-  private text = Buffer.alloc(0);
+  private text = empty;
   private start = 0;
   private sent = 0;
   private uploader?: Promise<void>;

@@ -5,7 +5,7 @@ import { EventEmitter, once } from "node:events";
 import { isDeepStrictEqual } from "node:util";
 import type { Attempt, Lease } from "./attempt.js";
 import { type CallOptions, Cluster, type Node } from "./cluster.js";
-import { QuorateError } from "./errors.js";
+import { type Problem, QuorateError } from "./errors.js";
 import { questionIdentity } from "./identity.js";
 import type { StepPage } from "./journal.js";
 import { repeatUncaught, retry } from "./memory-retry.js";
@@ -21,6 +21,7 @@ const kinds = { undo: "undo", task: "child", question: "question", signal: "sign
 export interface Spec extends Pick<Lease, "action" | "target" | "input" | "context" | "guarantee" | "idempotency_key"> {
   verify?: { action?: string };
   retry_policy?: { max_retries?: number; initial_delay_seconds?: number };
+  after?: string[];
   not_before?: string;
   deadline?: string;
   deadline_seconds?: number;
@@ -65,6 +66,8 @@ export class MemoryTask {
   readonly steps = new Map<string, Step>();
   readonly files = new Map<string, Uint8Array>();
   owner?: { task: MemoryTask; step: string; detached?: boolean };
+  /** A handler has created it with submit or submitMany. */
+  submitted = false;
   verifies?: MemoryTask;
   holder?: Attempt;
   checkpoint?: Lease["checkpoint"];
@@ -219,6 +222,7 @@ export class MemoryCluster extends Cluster {
   private async route(method: string, url: URL, o: CallOptions): Promise<unknown> {
     const [, , resource, id, verb = "", file] = url.pathname.split("/");
     if (resource === "reservations") return { reservation_id: "reservation", state: "held", epoch: 1 };
+    if (method === "POST" && url.pathname === "/v1/tasks") return this.submit(typeof o.raw === "string" ? JSON.parse(o.raw) : o.body);
     const task = this.tasks.find((each) => each.id === id);
     const unsupported = (): Error => rejection("not_supported", `the test runner does not support ${method} ${url.pathname}`, 404);
     if (!task) throw unsupported();
@@ -241,6 +245,23 @@ export class MemoryCluster extends Cluster {
         return {};
       default: throw unsupported();
     }
+  }
+
+  private submit(body: Spec | Spec[]): object {
+    if (Array.isArray(body)) return { tasks: body.map((spec) => this.admit(spec)) };
+    const verdict = this.admit(body);
+    if (verdict.error) throw new QuorateError(verdict.error);
+    return verdict;
+  }
+
+  private admit(spec: Spec): { task_id?: string; error?: Problem } {
+    if (spec.after?.length) return { error: { code: "not_supported", status: 404, detail: "the test runner does not support the option after" } };
+    const existing = this.tasks.find((each) => spec.idempotency_key && each.spec.idempotency_key === spec.idempotency_key);
+    if (existing && sameRequest(existing.spec, spec)) return { task_id: existing.id };
+    if (existing) return { error: { code: "idempotency_key_reused", status: 422, detail: "another task has this key" } };
+    const task = this.create(spec);
+    task.submitted = true;
+    return { task_id: task.id };
   }
 
   /** The handler then stops at its next step, as in a draining worker, and is replayed. */

@@ -7,9 +7,11 @@ import { QuorateError, UnavailableError } from "./errors.js";
 import { current } from "./frame.js";
 import { handleOf } from "./handle.js";
 import { limitFields, limitKey } from "./limits.js";
-import { requireKnown, seconds, specFields, submitOptionNames, taskOptionNames, toJSON } from "./options.js";
+import { requireKnown, seconds, specFields, submitOptionNames, taskOptionNames, toJSON, typeName } from "./options.js";
+import { describe } from "./outcome.js";
+import { failAll, type Submission, submitAll } from "./submit-many.js";
 import type { Signal } from "./timers.js";
-import type { DeclareOptions, Handle, Limit, SubmitOptions, TaskOptions } from "./types.js";
+import type { DeclareOptions, Handle, Limit, SubmitManyOptions, SubmitOptions, TaskOptions } from "./types.js";
 
 const scheduleOptionNames = ["cron", "zone", "overlap", "missed", "input"];
 
@@ -81,21 +83,59 @@ export class Declaration<In, Out> {
   }
 
   readonly submit = async (input?: In, options: SubmitOptions = {}): Promise<Handle<Out>> => {
-    requireKnown(options, submitOptionNames);
-    const key = options.key ?? `auto-${randomUUID()}`;
-    const attempt = current.getStore()?.attempt;
-    const fleet = this.fleet ?? attempt?.lease.fleet_id;
-    const creator = attempt?.protocol2 ? attempt.lease.task_id : undefined;
-    const raw = JSON.stringify({ ...this.spec(input as In, options), idempotency_key: key, fleet_id: fleet, creator_task_id: creator });
+    const { key, json: raw } = this.submission(input as In, options);
     const { cluster } = this;
     try {
-      await this.putLimit(fleet, {});
-      return this.handle((await cluster.submissions.add({ json: raw, weight: 1, alone: () => cluster.call("POST", "/v1/tasks", { raw }) })).task_id);
+      await this.putLimit(this.submitFleet, {});
+      const alone = (): Promise<{ task_id: string }> => cluster.call("POST", "/v1/tasks", { raw });
+      const underTest = current.getStore()?.attempt.cluster.inMemory; // it must not share a batch with real submissions
+      return this.handle((await (underTest ? alone() : cluster.submissions.add({ json: raw, weight: 1, alone }))).task_id);
     } catch (e) {
       if (e instanceof UnavailableError) e.key = key;
       throw e;
     }
   };
+
+  readonly submitMany = async (inputs: Iterable<In>, options: SubmitManyOptions<In> = {}): Promise<(Handle<Out> | Error)[]> => {
+    this.requireConcrete();
+    if (typeof inputs === "string") throw new TypeError("the inputs are one string; pass an array, or use submit");
+    if (typeof options !== "function") {
+      requireKnown(options, submitOptionNames);
+      if (options.key !== undefined) throw new TypeError("one key cannot identify several tasks; pass (input, index) => ({ key }) as the options");
+    }
+    const submissions = [...inputs].map((input, index): Submission => {
+      try {
+        const own = typeof options === "function" ? options(input, index) : options;
+        if (typeName(own) !== "Object") throw new TypeError(`the options function must return an object such as { key }, not ${typeName(own)}`);
+        return this.submission(input, own);
+      } catch (e) {
+        return { key: "", json: "", result: e instanceof Error ? e : new Error(describe(e), { cause: e }) };
+      }
+    });
+    const valid = submissions.filter(({ result }) => !result);
+    try {
+      if (valid.length > 0) await this.putLimit(this.submitFleet, {});
+      await submitAll(this.cluster, valid);
+    } catch (e) {
+      failAll(valid, e as Error);
+    }
+    return submissions.map(({ result }) => (typeof result === "string" ? this.handle(result) : result as Error));
+  };
+
+  private get submitFleet(): string | undefined {
+    return this.fleet ?? current.getStore()?.attempt.lease.fleet_id;
+  }
+
+  private submission(input: In, options: SubmitOptions): Submission {
+    requireKnown(options, submitOptionNames);
+    const key = options.key ?? `auto-${randomUUID()}`;
+    const attempt = current.getStore()?.attempt;
+    const spec = this.spec(input, options);
+    spec.idempotency_key = key;
+    spec.fleet_id = this.submitFleet;
+    spec.creator_task_id = attempt?.protocol2 ? attempt.lease.task_id : undefined;
+    return { key, json: JSON.stringify(spec) };
+  }
 
   readonly handle = (id: string): Handle<Out> => handleOf(this.cluster, id);
 

@@ -29,7 +29,7 @@ export interface TestOptions {
   signals?: Readonly<Record<string, readonly unknown[]>>;
   /** By the full step name of a question of the task or a descendant. */
   answers?: Readonly<Record<string, unknown>>;
-  /** Replaces children and undo tasks, by step name or capability, with a result, an Error or a function of the input. */
+  /** Replaces children, submitted tasks and undo tasks, by step name or capability, with a result, an Error or a function of the input. */
   results?: Readonly<Record<string, unknown>>;
   /** How much virtual time may pass. By default every sleep ends and every timeout expires. */
   within?: Duration;
@@ -160,7 +160,7 @@ class Runner<Out> {
   }
 
   private performer(task: MemoryTask): Performer | undefined {
-    const step = task.owner?.step ?? task.undoStep;
+    const step = task.owner?.step ?? task.undoStep ?? (task.submitted ? task.capability : undefined);
     const key = step && [step, task.capability].find((name) => this.results.has(name));
     if (!key) return performerFor(this.app["performers"], task.spec);
     const supplied = this.results.get(key);

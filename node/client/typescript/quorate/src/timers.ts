@@ -38,13 +38,20 @@ export function after(ms: number, call: () => void): () => void {
 }
 
 /** Returns whether the promise settled within `ms` and before the signal aborted. */
-export async function settles(promise: Promise<unknown>, ms: number, signal?: Signal): Promise<boolean> {
-  const scope = new Scope(signal);
-  try {
-    return await Promise.race([promise.then(() => true, () => true), pause(ms, scope).then(() => false)]);
-  } finally {
-    scope.close();
-  }
+export function settles(promise: Promise<unknown>, ms: number, signal?: Signal): Promise<boolean> {
+  return new Promise((resolve) => {
+    const end = (settled: boolean): void => {
+      cancel();
+      signal?.removeEventListener("abort", giveUp);
+      resolve(settled);
+    };
+    const giveUp = (): void => queueMicrotask(() => end(false)); // a promise that has already settled wins
+    const done = (): void => end(true);
+    const cancel = after(ms, giveUp);
+    promise.then(done, done);
+    if (signal?.aborted) giveUp();
+    else signal?.addEventListener("abort", giveUp);
+  });
 }
 
 /** A signal that also aborts with its parents. Unlike AbortSignal.any, it leaks nothing on a long-lived parent.

@@ -109,6 +109,9 @@ export interface SubmitOptions extends TaskOptions {
   traceparent?: string;
 }
 
+/** The options of all tasks, or a function that returns those of each task, such as its key. */
+export type SubmitManyOptions<In> = (SubmitOptions & { key?: undefined }) | ((input: In, index: number) => SubmitOptions);
+
 export type Handler<In, Out> = (t: Context, input: In) => Out | PromiseLike<Out>;
 
 /** An effect or a verifier. A function with exactly one parameter gets the input, and no context. */
@@ -140,6 +143,9 @@ export interface Task<In, Out> {
   readonly capability: string;
   /** Resolves once a quorum has stored the task. */
   submit(...args: undefined extends In ? [input?: In, options?: SubmitOptions] : [input: In, options?: SubmitOptions]): Promise<Handle<Out>>;
+  /** Submits one task per input, in batches, and returns a handle or an error for each, in order. It is not atomic.
+   * After an UnavailableError the task may exist; submit it again with the error's `key`. */
+  submitMany(inputs: Iterable<In>, options?: SubmitManyOptions<In>): Promise<(Handle<Out> | Error)[]>;
   /** Returns the handle of a task that was submitted earlier. */
   handle(id: string): Handle<Out>;
 }

@@ -8,9 +8,10 @@ import { declareHandlers } from "./declare.js";
 import { QuorateError, ReleaseError } from "./errors.js";
 import { type Performer, performerFor } from "./handlers.js";
 import { describe, failure, minDelaySeconds, type Settlement, withoutResult } from "./outcome.js";
+import { Renewer } from "./renewer.js";
 import { after, pause, Scope, settles, type Signal } from "./timers.js";
 
-export const maxHeld = 1024; // tasks, including those whose handlers wait
+export const maxHeld = 1024; // tasks, including those whose handlers wait; also the limit of a batch of renewals
 const pollMs = 2000; // short, because a stop waits for the poll: aborting it could lose a lease
 const stopMs = 1000; // for a handler to return after its stop signal
 const lastReportMs = 10_000; // after a stop, for outcomes that no node has acknowledged
@@ -44,12 +45,14 @@ export class Worker {
   private readonly ended = new Scope();
   private readonly path: string;
   private readonly completions: Batcher<Verdict>;
+  private readonly renewer: Renewer;
   private slotsChanged = (): void => {};
 
   constructor(private readonly cluster: Cluster, private readonly performers: ReadonlyMap<string, Performer>, private readonly o: WorkerOptions) {
     this.path = `/v1/agents/${encodeURIComponent(o.agentId)}`;
     const body = (items: string): string => `{"agent_id":${JSON.stringify(o.agentId)},"outcomes":[${items}]}`;
     this.completions = new Batcher(cluster, { path: "/v1/leases/settle", body, field: "outcomes" });
+    this.renewer = new Renewer(cluster, this.ended);
   }
 
   /** The first call starts the drain, and the second ends it. */
@@ -156,10 +159,10 @@ export class Worker {
     try {
       const confirm = attempt.isEffect || attempt.stale();
       let settlement: Settlement;
-      if (this.stopping.aborted || (confirm && !(await attempt.confirm()))) {
+      if (this.stopping.aborted || (confirm && !(await this.renewer.confirm(attempt)))) {
         settlement = failure(attempt, new ReleaseError("the handler was not started", { notDone: true }));
       } else {
-        void attempt.keepLease(confirm);
+        if (!confirm) this.renewer.keep(attempt);
         settlement = await this.supervise(attempt);
       }
       await attempt.log.close();
@@ -172,6 +175,7 @@ export class Worker {
       else this.cluster.warn(`the outcome of task ${attempt.lease.task_id} was discarded: ${describe(e)}`);
     } finally {
       attempt.end();
+      this.renewer.forget(attempt);
       this.held.delete(attempt);
       this.slotsChanged();
     }
