@@ -198,7 +198,12 @@ func (d *Dispatcher) replicaTask(g lease.Grant) (ledger.Task, bool, error) {
 	if m == nil || g.HasSteps {
 		return ledger.Task{}, false, nil
 	}
-	arrived := func(t *ledger.Task, ok bool) bool { return ok && (!g.Logged || t.Epoch >= g.Epoch) }
+	arrived := func(t *ledger.Task, ok bool) bool {
+		if g.Logged {
+			return ok && t.Epoch >= g.Epoch
+		}
+		return ok && (t.State == ledger.StateReady || t.State.Terminal()) // the replica may not have applied the end of a delay
+	}
 	t, ok, err := m.Task(id)
 	if err != nil || arrived(&t, ok) {
 		return t, true, err
