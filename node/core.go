@@ -272,7 +272,6 @@ func (n *core) stop(ctx context.Context) error {
 	if !n.Draining.Swap(true) {
 		close(n.Leaving)
 	}
-	n.agents.Dispatcher.WithdrawIdle()
 	n.proxy.Flush(ctx)
 	n.spans.CatchUp(ctx)
 	n.members.TransferLeaderships(ctx)

@@ -91,8 +91,8 @@ func (n *Agents) recoverLeases(shard uint32, term uint64) {
 					return // the node is stopping
 				}
 				n.Cfg.Logger.Warn("node did not report its leases; its tasks may be reassigned", "layer", "L5", "shard", shard, "node", v.NodeID, "error", err)
-				// The node's announced queue depths and idle agents are stale; a task sent there would be stuck.
-				n.Dispatcher.ForgetAnnouncements(v.RaftID)
+				// The node's announced queue depths are stale; a credit sent there would be stuck.
+				n.Dispatcher.Depths.Set(v.RaftID, nil)
 				n.Background(func() { n.lateReport(v.RaftID, shard, term) })
 				return
 			}

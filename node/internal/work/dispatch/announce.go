@@ -66,9 +66,6 @@ func (d *Dispatcher) depthLoop() {
 			list = d.queued()
 		}
 		grace = nil
-		if len(list) > 0 && d.assignQueuedRemote(list) {
-			list = d.queued()
-		}
 		var wait time.Duration
 		since, wait = d.markUnclaimed(list, since)
 		changed := !slices.Equal(list, told) || d.withheld.Some.Load() // a peer forgets a retry that one of its agents cannot get

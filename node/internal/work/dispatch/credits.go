@@ -238,7 +238,7 @@ func (d *Dispatcher) relend() {
 
 // PeerDown forgets a peer's announcements, and the credits in both directions.
 func (d *Dispatcher) PeerDown(id uint64) {
-	d.ForgetAnnouncements(id)
+	d.Depths.Set(id, nil)
 	d.granter.post(grantEvent{from: id, down: true})
 	l := &d.lender
 	l.mu.Lock()

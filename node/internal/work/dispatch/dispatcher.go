@@ -77,7 +77,6 @@ type Dispatcher struct {
 	Ranker        *ranker
 	Counts        stealCounts
 	granter       granter
-	remoteIdle    *remoteIdle
 	withheld      lease.RetryList // retries that wait for a different agent
 	searches      searches
 	samples       sampler
@@ -95,7 +94,7 @@ type Dispatcher struct {
 func New(r *route.Router, c Config) *Dispatcher {
 	d := &Dispatcher{router: r, rules: c.Rules, tasks: c.Tasks, scores: c.Scores, fleets: c.Rules.Fleets, directory: c.Directory,
 		tracker: c.Directory.Tracker, eligibility: c.Eligibility, holds: c.Holds, sessions: c.Sessions, attachPitfalls: c.AttachPitfalls,
-		stealer: newStealer(), remoteIdle: newRemoteIdle(), Depths: newDepths()}
+		stealer: newStealer(), Depths: newDepths()}
 	d.holds.Rested = d.stealer.parked
 	d.Ranker = &ranker{weights: c.Weights, view: d.viewAgents, serves: d.fleets.Serves, now: r.NowMillis}
 	d.slots.Of = map[string]*agentSlot{}
@@ -141,20 +140,12 @@ func (d *Dispatcher) registerHandlers() {
 	route.OnJSONNotice(d.router, route.NotifyDepths, d.heard)
 	d.router.OnNotice(route.NotifyIdle, d.stealer.idleHeard)
 	d.router.OnNotice(route.NotifyStealable, d.stealer.handleStealable)
-	d.router.OnNotice(route.NotifyIdleAgents, d.remoteIdle.handleAnnouncement)
 	route.OnJSONNotice(d.router, route.NotifyRemoteAssignment, d.onRemoteAssignment)
 }
 
 // PeerUp resends state to a peer that has reconnected and may have restarted.
 func (d *Dispatcher) PeerUp(id uint64) {
-	d.remoteIdle.Again.Store(true)
 	route.Wake(d.lender.moved)
 	route.Wake(d.router.Backlog)
 	d.stealer.PeerUp(id)
-}
-
-// ForgetAnnouncements discards the announcements of a peer that does not respond.
-func (d *Dispatcher) ForgetAnnouncements(id uint64) {
-	d.Depths.Set(id, nil)
-	d.remoteIdle.Set(id, nil)
 }

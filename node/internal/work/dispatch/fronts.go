@@ -145,11 +145,3 @@ func (d *Dispatcher) takeFront(agent string, queue *sched.Source, buf []sched.Ha
 	}
 	return 0
 }
-
-// takeRetries dequeues the retries that were withheld from other agents. They have already reached the front of their
-// queue, so they wait only if one of the rivals has a higher priority in the same fleet.
-func (d *Dispatcher) takeRetries(agent string, caps []string, room int, rivals []sched.Source) []sched.Handle {
-	return d.withheld.Take(agent, room, func(r lease.Ready) bool {
-		return sched.Matches(caps, r.Capability) && !slices.ContainsFunc(rivals, func(x sched.Source) bool { return x.Band > r.Band && x.Fleet == r.Fleet })
-	})
-}

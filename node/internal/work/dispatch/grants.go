@@ -18,6 +18,7 @@ import (
 )
 
 const (
+	remoteMargin    = 0.1         // by which a standing credit must outrank a local agent, as a fraction of the sum of the weights
 	maxMatchRounds  = 256         // after which a credit that finds only stale handles yields to the others
 	borrowedIdleFor = time.Minute // after which the workers of an agent without credits are closed
 	maxGrantsBytes  = 256 << 10   // after which a message of grants is sent within a turn

@@ -221,16 +221,11 @@ func (d *Dispatcher) awaitLocal(ctx context.Context, s *agentSlot, w *sched.Work
 	}
 	if k == 1 { // there is no backlog, so another agent may be the better choice
 		s.unlist(w) // it must not count as idle during the search
-		first := buf[0]
 		if d.passToBetter(buf[:1], s.agent) {
 			return nil
 		}
-		if better, node := d.betterRemote(first, s.agent); node != 0 {
-			d.router.Background(func() { d.assignRemote(first, better, node, s.agent) })
-			return nil
-		}
 	}
-	return d.leaseHandles(nil, buf[:k], s.agent, d.router.ID.RaftID, candidateScope{here: true, away: k == 1})
+	return d.leaseHandles(nil, buf[:k], s.agent, d.router.ID.RaftID, candidateScope{here: true})
 }
 
 // leaseHandles converts scheduler handles into leases. It may use the capacity of the empty list out.

@@ -49,7 +49,7 @@ func (d *Dispatcher) commitLeases(got []lease.Grant, agent string, node uint64) 
 		}
 		if stop || e != nil {
 			if e == nil && len(again) == 0 { // the agent is one of the task's approvers
-				d.reassign(id)
+				d.reassign(id, agent)
 			} else { // the current rules stop the task
 				d.unlease(shard, id)
 			}

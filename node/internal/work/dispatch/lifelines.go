@@ -172,7 +172,6 @@ func (d *Dispatcher) stealRound(waiting []*agentSlot) time.Duration {
 	sooner(d.offer(idle, caps))
 	d.stealFromPeers(idle)
 	d.sendLifeline(caps)
-	d.announceIdle(idle)
 	return wait
 }
 

@@ -88,22 +88,35 @@ func (d *Dispatcher) planSearch(hs []sched.Handle, agent string) (_ *search, pas
 	if len(hs) != 1 {
 		return nil, false
 	}
+	var tried []string
+	if table := d.router.LeaseTable(lease.HandleShard(hs[0])); table != nil && table.Retried.Load() > 0 {
+		tried = table.Tried(hs[0])
+	}
+	return d.planSearchFor(hs[0], agent, tried)
+}
+
+// planSearchFor is planSearch for a task that should avoid some agents. If agent is one of them, any other is better.
+func (d *Dispatcher) planSearchFor(h sched.Handle, agent string, avoid []string) (_ *search, passed bool) {
 	d.Ranker.Refresh()
-	c, table, w := d.Ranker.Current.Load(), d.router.LeaseTable(lease.HandleShard(hs[0])), &d.Ranker.weights
+	c, table, w := d.Ranker.Current.Load(), d.router.LeaseTable(lease.HandleShard(h)), &d.Ranker.weights
 	if c == nil || table == nil || len(c.cards) < 2 {
 		return nil, false
 	}
-	b, _ := table.QueuedTask(hs[0])
+	b, _ := table.QueuedTask(h)
 	card := c.Card(agent)
 	if b.Capability == "" || card == nil {
 		return nil, false
 	}
 	of := c.ranking(d.eligibility.ScopedCapability(&b), *w)
 	mine, _ := c.standing(card, of)
+	avoided := rules.Among(avoid, agent) && d.soleLeader() == 0 // otherwise all idle agents wait here, and are offered the task
+	if avoided {
+		mine = lease.RankInputs{Success: -1, Trust: -1, Load: 1}
+	}
 	if of.TopMerit <= w.Merit(mine)+routeMargin*(w.Success+w.Load+w.Trust) {
 		return nil, false
 	}
-	if _, p, ok := table.PreferenceOf(hs[0]); ok && (p.Key != "" || p.Owner != "") { // affinity decides
+	if _, p, ok := table.PreferenceOf(h); ok && !avoided && (p.Key != "" || p.Owner != "") { // affinity decides
 		return nil, false
 	}
 	name := d.eligibility.ClassFor(&b)
@@ -116,9 +129,9 @@ func (d *Dispatcher) planSearch(hs []sched.Handle, agent string) (_ *search, pas
 		return nil, false
 	}
 	if len(of.Best) == lease.RankKept && !b.Logged && !d.searches.allowLarge(d.router.NowMillis()) {
-		return nil, d.passToSample(&search{handle: hs[0], task: b, agent: agent, class: class, without: table.Tried(hs[0]), ratings: c, ranking: of, floor: mine})
+		return nil, d.passToSample(&search{handle: h, task: b, agent: agent, class: class, without: avoid, ratings: c, ranking: of, floor: mine})
 	}
-	s := &search{handle: hs[0], task: b, agent: agent, class: class, queued: queued, without: table.Tried(hs[0]), ratings: c, ranking: of, floor: mine}
+	s := &search{handle: h, task: b, agent: agent, class: class, queued: queued, without: avoid, ratings: c, ranking: of, floor: mine}
 	for i := range of.Best {
 		if r := &of.Best[i]; outranks(w, r.RankInputs, mine) && !slices.Contains(s.without, r.Agent) {
 			s.request.Agents = append(s.request.Agents, r.Agent)
@@ -259,7 +272,6 @@ func (d *Dispatcher) reroute(s *search) (passed bool) {
 // passTo gives a search's task to an idle agent, and reports whether that worked.
 func (d *Dispatcher) passTo(s *search, a idleAt) bool {
 	if a.node != d.router.ID.RaftID && d.soleLeader() != d.router.ID.RaftID { // otherwise its credit stands here
-		d.remoteIdle.take(a.agent)
 		d.router.Background(func() { d.assignRemote(s.handle, a.agent, a.node, s.agent) })
 		return true
 	}
@@ -334,36 +346,4 @@ func (d *Dispatcher) findIdle(q *idleRequest, firstOnly bool) (out searchResult)
 		out.absent = absent
 	}
 	return out
-}
-
-// filterRetries returns the handles that the agent may lease. For tasks that this agent has already failed,
-// it looks for another agent instead.
-func (d *Dispatcher) filterRetries(table *lease.Table, handles []sched.Handle, agent string, nowMillis int64) []sched.Handle {
-	if table.Retried.Load() == 0 {
-		return handles
-	}
-	handles, past := table.SplitRetries(handles, agent, nowMillis)
-	return d.findOthers(past, handles)
-}
-
-// findOthers offers other agents the retries that were withheld from one agent. If a retry finds no taker and
-// cannot wait, it is appended to the slice mine, which findOthers returns.
-func (d *Dispatcher) findOthers(list []lease.WithheldRetry, mine []sched.Handle) []sched.Handle {
-	for _, p := range list {
-		may := func(agent string) bool { return !slices.Contains(p.Without, agent) }
-		if class, err := d.classOf(&p.Ready); err == nil && d.router.Sched.Offer(p.Handle, class, may) {
-			continue
-		}
-		if agent, node := d.takeBestRemote(p.Capability, p.Without, lease.AnyScore); node != 0 {
-			d.router.Background(func() { d.assignRemote(p.Handle, agent, node, "") })
-			continue
-		}
-		if !p.Later {
-			mine = append(mine, p.Handle)
-			continue
-		}
-		d.withheld.Add(p)
-		route.Wake(d.router.Backlog) // notifies the peers
-	}
-	return mine
 }

@@ -34,8 +34,8 @@ const (
 
 // candidateScope describes which other agents were candidates for a lease.
 type candidateScope struct {
-	here, away bool   // whether agents waiting on this node, and on other nodes, were candidates
-	past       string // agent skipped in favour of a better one
+	here bool   // whether the agents that wait in the local scheduler were candidates
+	past string // agent skipped in favour of a better one
 }
 
 // leaseSample is the evidence in a sampled lease record.
@@ -138,13 +138,6 @@ func (d *Dispatcher) rivals(c *leaseSample, b *ledger.Brief, of candidateScope) 
 	for _, agent := range append(here, of.past) {
 		s, known := d.rankInputs(b, agent)
 		enter(agent, d.localSlot(agent) == nil, s, known)
-	}
-	if ratings := d.Ranker.Current.Load(); of.away && ratings != nil && capability == d.eligibility.ScopedCapability(b) {
-		ranking := ratings.ranking(capability, d.Ranker.weights)
-		for _, agent := range d.remoteIdle.List() {
-			s, able := ratings.able(ranking, agent)
-			enter(agent, true, s, able)
-		}
 	}
 }
 

@@ -202,7 +202,7 @@ func TestRankingReplay(t *testing.T) {
 func TestWaitingApproverIsSkipped(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
-			nodetest.Run(t, nodetest.Options{Nodes: nodes}, func(t *testing.T, c *nodetest.Cluster) {
+			nodetest.Run(t, nodetest.Options{Nodes: nodes, Shards: 4}, func(t *testing.T, c *nodetest.Cluster) {
 				c.AwaitPlacement()
 				n := c.Leader(1)
 				if nodes > 1 {
@@ -317,6 +317,22 @@ func TestRetryAvoidsAnAgentWithAPerfectRecord(t *testing.T) {
 		}
 		if l := n.MustLease("busy"); l.TaskID != id {
 			t.Errorf("the other agent got %s, want %s", l.TaskID, id)
+		}
+	})
+}
+
+// The other agent has never completed a task, so the retry would not wait for it if it were busy.
+func TestRetryFindsAnIdleAgentOnAnotherNode(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Shards: 4}, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitPlacement()
+		c.Register("failing", "do:it")
+		c.Register("idle", "do:it")
+		id := c.Submit(api.TaskSpec{Action: "do", Target: "it", RetryPolicy: &api.RetryPolicy{InitialDelaySeconds: 10}})
+		x := &contenders{Cluster: c, lead: c.Leader(c.ShardOf(id)), far: c.Follower(c.ShardOf(id))}
+		x.lead.MustSettle("failing", x.lead.MustLease("failing"), "fail")
+		x.wait(t.Context(), x.lead, "failing")
+		if got := <-x.wait(t.Context(), x.far, "idle"); got.TaskID != id || got.Attempt != 2 {
+			t.Errorf("the idle agent got %+v, want the second attempt of %s", got, id)
 		}
 	})
 }
