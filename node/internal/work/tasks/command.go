@@ -24,8 +24,8 @@ type builder struct {
 	salted                  bool            // digests are salted whatever the rules say
 	format                  affinityFormat
 
-	provenance []byte // of the tasks with the creator and parent of the following task
-	like       *api.TaskSpec
+	inherited inheritance // by the tasks with the creator and parent of the following task
+	like      *api.TaskSpec
 }
 
 // newBuilder validates the size and the caller of a request. items names its tasks in the error.
@@ -61,11 +61,12 @@ func (n *Tasks) checkedCommand(ctx context.Context, b *builder, plain *ledger.Su
 		return nil, nil, err
 	}
 	if b.like == nil || b.like.FleetID != s.FleetID || b.like.ParentTaskID != s.ParentTaskID || b.like.CreatorTaskID != s.CreatorTaskID {
-		provenance, err := n.provenanceFor(ctx, b, s, action != nil)
+		inherited, err := n.inheritanceFor(ctx, b, s, action != nil)
 		if err != nil {
 			return nil, nil, err
 		}
-		b.provenance, b.like = provenance, s
+		b.inherited = inherited
+		b.like = s
 	}
 	c, ruled, err := n.taskCommand(b, plain, s, i, action)
 	if err == nil && (b.child || action != nil) {
@@ -106,14 +107,17 @@ func (n *Tasks) taskCommand(b *builder, plain *ledger.Submit, s *api.TaskSpec, i
 	if err != nil {
 		return nil, nil, err
 	}
-	terms.Self, task.Provenance = action != nil, b.provenance
+	terms.Self, task.Provenance = action != nil, b.inherited.provenance
 	hashed := task
 	if b.child && task.Key != "" {
 		hashed = new(*task)
 		hashed.Parent, hashed.Session = ledger.TaskID{}, ""
 	}
 	id := b.taskID(n.shardOf(b, task), i)
-	hash := ledger.DeclareHash(hashed, &terms) // hash the request before rules modify it
+	hash := ledger.DeclareHash(hashed, &terms) // hash the request before inheritance and rules modify it
+	if s.Priority == "" && b.inherited.priority != "" {
+		task.Priority, _ = ledger.ParsePriority(b.inherited.priority) // a node has rendered it
+	}
 	if err = n.addClusterGates(&terms, task); err != nil {
 		return nil, nil, err
 	}

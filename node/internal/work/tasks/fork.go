@@ -43,7 +43,7 @@ func (n *Tasks) Fork(ctx context.Context, id string, r api.ForkRequest) (api.Tas
 		s.IdempotencyKey = fmt.Sprintf("fork-%x-%d", request[:16], i)
 	}
 	p := CallerProvenance(ctx)
-	if err := n.inherit(ctx, &p, source, t.FleetID, true); err != nil {
+	if _, err := n.inherit(ctx, &p, source, t.FleetID, true); err != nil {
 		return api.Task{}, err
 	}
 	verdicts, err := n.SubmitWithin(WithProvenance(ctx, &p), []api.TaskSpec{s}, func(_ int, task ledger.Command) ledger.Command {
@@ -82,7 +82,7 @@ func (n *Tasks) CheckInput(ctx context.Context, id ledger.TaskID, input json.Raw
 	s.Input, s.Gate = input, nil
 	b.by, b.keyless = t.SubmittedBy, id.Shard()
 	b.owners = n.ownersOf(ctx, nil) // no task is created
-	b.provenance = new(originOfTask(&t)).Encode()
+	b.inherited.provenance = new(originOfTask(&t)).Encode()
 	c, ruled, e := n.taskCommand(&b, new(ledger.Submit), &s, 0, nil)
 	if ruled != nil {
 		ruled.ID = id

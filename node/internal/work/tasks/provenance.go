@@ -28,10 +28,15 @@ func WithProvenance(ctx context.Context, p *ledger.Provenance) context.Context {
 	return context.WithValue(ctx, provenanceKey{}, p)
 }
 
-// provenanceFor returns the encoded provenance of a new task.
-func (n *Tasks) provenanceFor(ctx context.Context, b *builder, s *api.TaskSpec, action bool) ([]byte, *api.Error) {
+// inheritance holds the values that a new task gets from its caller, creator and parent.
+type inheritance struct {
+	provenance []byte // encoded
+	priority   string // of the parent; empty if there is none to inherit
+}
+
+func (n *Tasks) inheritanceFor(ctx context.Context, b *builder, s *api.TaskSpec, action bool) (inherited inheritance, _ *api.Error) {
 	if n.FormatOf(spec.ControlShard) < ledger.Format4 {
-		return nil, nil
+		return inherited, nil
 	}
 	p := CallerProvenance(ctx)
 	if roles := api.CallerOf(ctx).Roles; (b.child || action || s.CreatorTaskID != "") && slices.Equal(roles, []string{api.RoleAgent}) {
@@ -44,42 +49,50 @@ func (n *Tasks) provenanceFor(ctx context.Context, b *builder, s *api.TaskSpec, 
 		if from == "" {
 			continue
 		}
+		var priority string
 		id, err := ledger.ParseTaskID(from)
 		if err == nil {
-			err = n.inherit(ctx, &p, id, cmp.Or(s.FleetID, api.DefaultFleet), b.child)
+			priority, err = n.inherit(ctx, &p, id, cmp.Or(s.FleetID, api.DefaultFleet), b.child)
 		} else if i == 0 {
 			err = problem.Invalid("creator_task_id is not a task ID")
 		} else {
 			continue // parseTask reports it
 		}
 		if err != nil {
-			return nil, problem.From(err)
+			return inherited, problem.From(err)
+		}
+		// An action is never queued. Before format 5, a leader may reject a repeated key whose priority differs.
+		if from == s.ParentTaskID && !action && n.FormatOf(spec.ControlShard) >= ledger.Format5 {
+			inherited.priority = priority
 		}
 	}
 	if p.TooLarge() {
-		return nil, problem.Invalid(fmt.Sprintf("more than %d people or data classes are behind the task", ledger.MaxRequesters)).WithHint("submit it without a parent")
+		return inherited, problem.Invalid(fmt.Sprintf("more than %d people or data classes are behind the task", ledger.MaxRequesters)).WithHint("submit it without a parent")
 	}
-	return p.Encode(), nil
+	inherited.provenance = p.Encode()
+	return inherited, nil
 }
 
-// inherit adds to p what a task passes on. Without authentication, names count only along steps: one user has all roles.
-func (n *Tasks) inherit(ctx context.Context, p *ledger.Provenance, from ledger.TaskID, fleet string, byStep bool) error {
+// inherit adds to p what a task passes on, and returns its priority if that is known. Without authentication, names
+// count only along steps: one user has all roles.
+func (n *Tasks) inherit(ctx context.Context, p *ledger.Provenance, from ledger.TaskID, fleet string, byStep bool) (priority string, _ error) {
 	o, err := n.originOf(ctx, from)
 	caller := api.CallerOf(ctx)
 	if o.fleet != "" && o.fleet != fleet && !caller.Sees(o.fleet) { // it must not reveal that fleet's people
-		return err
+		return "", err
 	}
 	if !byStep && !caller.Proven() {
 		o.by, o.Requesters = "", nil
 	}
 	p.Inherit(from, &o.Provenance, o.by, o.class)
-	return err
+	return o.priority, err
 }
 
 // origin is the provenance of a stored or deleted task. It is zero if the cluster knows nothing of the task.
 type origin struct {
 	ledger.Provenance
 	fleet, by, class string
+	priority         string // empty after retention
 	creator          string // the task whose step or hook it is
 	unknown          string // an ancestor of which nothing is known
 }
@@ -123,7 +136,7 @@ func (n *Tasks) recordedOrigin(ctx context.Context, id ledger.TaskID) (origin, e
 }
 
 func originOfTask(t *api.Task) origin {
-	o := origin{fleet: t.FleetID, by: t.SubmittedBy, creator: t.AboutTaskID}
+	o := origin{fleet: t.FleetID, by: t.SubmittedBy, priority: t.Priority, creator: t.AboutTaskID}
 	if t.CreatedByStep {
 		o.creator = t.ParentTaskID
 	}
