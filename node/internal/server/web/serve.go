@@ -20,6 +20,7 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/liveness"
 	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -309,7 +310,7 @@ const (
 func (s *server) write(w http.ResponseWriter, status int, v any) {
 	buf := responses.Get().(*[]byte)
 	defer responses.Put(buf)
-	b, err := encodeJSON(*buf, v)
+	b, err := fastjson.Encode(*buf, v)
 	if err != nil {
 		s.fail(w, fmt.Errorf("encode response: %w", err))
 		return

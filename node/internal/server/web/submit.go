@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
@@ -48,7 +49,7 @@ func (s *server) submit(w http.ResponseWriter, r *http.Request) error {
 		return problem.BodyTooLarge("the body", limit)
 	}
 	spec := make([]api.TaskSpec, 1)
-	if err := decodeTask(b, &spec[0]); err != nil {
+	if err := fastjson.Decode(b, &spec[0]); err != nil {
 		return severalTasks(b, err)
 	}
 	if err := applyHeaderKey(r, &spec[0]); err != nil {
@@ -87,7 +88,7 @@ func severalTasks(b []byte, err error) error {
 // the whole request is rejected.
 func (s *server) submitMany(w http.ResponseWriter, r *http.Request, b []byte) error {
 	var specs []api.TaskSpec
-	if err := decode(b, &specs); err != nil {
+	if err := fastjson.Decode(b, &specs); err != nil {
 		return err
 	}
 	if len(specs) > api.MaxBatch {
@@ -190,7 +191,7 @@ func readChunk(in *bufio.Scanner, limit int) (c chunk, more bool) {
 		var err error
 		if len(line) > limit {
 			err = problem.BodyTooLarge("a line", int64(limit))
-		} else if err = decode(line, &spec); err == nil {
+		} else if err = fastjson.Decode(bytes.Clone(line), &spec); err == nil { // the scanner reuses its buffer
 			c.specs = append(c.specs, spec)
 		}
 		c.bad = append(c.bad, asError(err))

@@ -1,11 +1,13 @@
 package agents
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/directory"
@@ -74,17 +76,17 @@ var (
 			return SettleAnswer{v}, err
 		}, ops.Limit(ops.Many), ops.Decoder(decodeSettlements))
 	StartOp = ops.Declare(Ops, "start", "POST /v1/tasks/{id}/start", "Mark a held task as running.",
-		ops.Work, ops.OfLeasedTask("ID").As("Body.AgentID"), ops.WithID((*Agents).Start))
+		ops.Work, ops.OfLeasedTask("ID").As("Body.AgentID"), ops.WithID((*Agents).Start), ops.Decoder(decodeBody[api.Claim]))
 	RenewOp = ops.Declare(Ops, "renew", "POST /v1/tasks/{id}/renew", "Renew a lease.",
-		ops.Work, ops.OfLeasedTask("ID").As("Body.AgentID"), ops.WithID((*Agents).Renew))
+		ops.Work, ops.OfLeasedTask("ID").As("Body.AgentID"), ops.WithID((*Agents).Renew), ops.Decoder(decodeBody[api.Claim]))
 	ProgressOp = ops.Declare(Ops, "progress", "POST /v1/tasks/{id}/progress", "Report progress and renew the lease.",
 		ops.Work, ops.OfLeasedTask("ID").As("Body.AgentID"), ops.WithID((*Agents).Progress))
 	_ = ops.Declare(Ops, "complete", "POST /v1/tasks/{id}/complete", "Complete a held task.",
-		ops.Work, ops.ByHandler.As("Body.AgentID"), settleHandler(api.VerdictComplete))
+		ops.Work, ops.ByHandler.As("Body.AgentID"), settleHandler(api.VerdictComplete), ops.Decoder(decodeBody[settleOne]))
 	_ = ops.Declare(Ops, "fail", "POST /v1/tasks/{id}/fail", "Fail an attempt. The retry policy determines whether the task runs again. An exactly_once task with a verifier is verified first, unless not_done is set.",
-		ops.Work, ops.ByHandler.As("Body.AgentID"), settleHandler(api.VerdictFail))
+		ops.Work, ops.ByHandler.As("Body.AgentID"), settleHandler(api.VerdictFail), ops.Decoder(decodeBody[settleOne]))
 	_ = ops.Declare(Ops, "release_task", "POST /v1/tasks/{id}/release", "Return or defer a held task without using an attempt. An exactly_once task is verified first, unless not_done is set.",
-		ops.Work, ops.ByHandler.As("Body.AgentID"), settleHandler(api.VerdictRelease))
+		ops.Work, ops.ByHandler.As("Body.AgentID"), settleHandler(api.VerdictRelease), ops.Decoder(decodeBody[settleOne]))
 	_ = ops.Declare(Ops, "steal_work", "POST /v1/coordination/steal-work", "Steal queued tasks for an idle agent. Equivalent to a lease request that does not wait.",
 		ops.Work, ops.ByHandler, func(t *ops.Table, ctx context.Context, in theft) (api.Leases, error) {
 			return LeaseOp.Call(ctx, t, api.LeaseRequest{AgentID: cmp.Or(in.AgentID, in.Target), Max: in.Max})
@@ -102,14 +104,22 @@ var (
 		ops.Operate, directory.Runs(""), ops.NoOutput((*Agents).Disconnect))
 )
 
+// decodeBody is a faster [ops.DecodeStrict] for the requests that every task needs.
+func decodeBody[B any](b []byte, into *B) error {
+	if len(bytes.TrimSpace(b)) == 0 {
+		return nil
+	}
+	return fastjson.Decode(b, into)
+}
+
 func decodeLease(b []byte, into *api.LeaseRequest) error {
-	err := ops.DecodeStrict(b, into)
+	err := decodeBody(b, into)
 	into.WaitSeconds = min(into.WaitSeconds, ops.MaxWait.Seconds())
 	return err
 }
 
 func decodeSettlements(b []byte, into *SettleBody) error {
-	if err := ops.DecodeStrict(b, into); err != nil {
+	if err := decodeBody(b, into); err != nil {
 		return err
 	}
 	if n := len(into.Outcomes); n > api.MaxBatch {
