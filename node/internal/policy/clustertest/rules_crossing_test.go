@@ -16,7 +16,7 @@ import (
 // inert lists the operations that neither create, requeue, lease nor complete a task.
 var inert = []string{
 	"cancel", "cancel_tree", "cancel_session", "reject", // they end a task without a result
-	"start", "renew", "progress", "append_log", "put_file", "save_checkpoint", "save_snapshot", "refuse_handoff", "withdraw_handoff", // the holder stays the same
+	"start", "renew", "renew_leases", "progress", "append_log", "put_file", "save_checkpoint", "save_snapshot", "refuse_handoff", "withdraw_handoff", // the holder stays the same
 	"register_agent", "deregister_agent", "heartbeat", "heartbeats", "register_identity", "rotate_identity", "revoke_identity", "register_entry",
 	"declare_capabilities", "rate_agent", "claim_trust", "submit_blueprint", "report_pitfall", "send_message", "read_messages",
 	"judge_task", "dismiss", // the task has already finished

@@ -141,6 +141,7 @@ func TestTokenActsOnlyAsItsAgents(t *testing.T) {
 			{"POST", "/v1/coordination/steal-work", `{"target_agent":"pay-1"}`, 403},
 			{"POST", "/v1/coordination/elect-leader", `{"candidate_id":"pay-1"}`, 403},
 			{"POST", "/v1/leases/settle", `{"agent_id":"web-1","outcomes":[{"agent_id":"pay-1"}]}`, 403},
+			{"POST", "/v1/leases/renew", `{"agent_id":"pay-1","leases":[]}`, 403},
 			{"POST", reservation + "/renew", "", 403},
 			{"DELETE", reservation, "", 403},
 			{"DELETE", "/v1/reservations/malformed", "", 404},

@@ -43,6 +43,7 @@ func (d *openAPIChecker) tasks() {
 	d.call(200, "lease", "POST /v1/leases", `{"agent_id":"a","wait_seconds":10}`)
 	held := `{"agent_id":"a","epoch":{epoch}`
 	d.call(200, "start", "POST /v1/tasks/{task_id}/start", held+`}`)
+	d.call(200, "renew_leases", "POST /v1/leases/renew", `{"agent_id":"a","leases":[{"task_id":"{task_id}","epoch":{epoch}},{"task_id":"none","epoch":1}]}`)
 	d.call(200, "renew", "POST /v1/tasks/{task_id}/renew", held+`}`)
 	d.call(200, "progress", "POST /v1/tasks/{task_id}/progress", held+`,"progress":"half"}`)
 	d.call(200, "append_log", "POST /v1/tasks/{task_id}/logs", held+`,"text":"begun\n"}`)

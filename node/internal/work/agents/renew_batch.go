@@ -2,6 +2,7 @@ package agents
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -10,9 +11,12 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// slowRenewalWait is how long a batch waits for its other renewals after a successful one. A shard without a leader
-// must not delay the response until the leases in the other shards expire.
-const slowRenewalWait = time.Second
+// A shard without a leader must not delay the response until the leases in the other shards expire. A batch therefore
+// gives up on its open renewals once none has succeeded for a while. On a slow link or host, it waits longer.
+const (
+	minRenewalWait    = 250 * time.Millisecond
+	renewalWaitFactor = 3 // times the duration of the first successful renewal
+)
 
 // RenewBody lists leases of one agent.
 type RenewBody struct {
@@ -36,13 +40,13 @@ type RenewResponse struct {
 // RenewVerdict is a renewal or its error.
 type RenewVerdict struct {
 	TaskID    string     `json:"task_id"`
-	State     string     `json:"state,omitempty"`
+	State     string     `json:"state,omitempty" schema:"TaskState"`
 	ExpiresAt time.Time  `json:"expires_at,omitzero"`
 	Error     *api.Error `json:"error,omitempty" doc:"As from POST /v1/tasks/{id}/renew"`
 }
 
 var _ = ops.Declare(Ops, "renew_leases", "POST /v1/leases/renew", "Renew a batch of leases, and optionally mark their tasks as running. Returns one verdict per lease.",
-	ops.Work, ops.ByHandler.As("AgentID"), renewBatch, ops.Limit(ops.Many))
+	ops.Work, ops.ByHandler.As("AgentID"), renewBatch, ops.Limit(ops.Many), ops.Decoder(decodeBody[RenewBody]))
 
 func renewBatch(t *ops.Table, ctx context.Context, in RenewBody) (RenewResponse, error) {
 	if len(in.Leases) > api.MaxBatch {
@@ -52,6 +56,8 @@ func renewBatch(t *ops.Table, ctx context.Context, in RenewBody) (RenewResponse,
 	defer cancel()
 	slow := time.AfterFunc(ops.MaxWait, cancel)
 	defer slow.Stop()
+	began := time.Now()
+	wait := sync.OnceValue(func() time.Duration { return max(minRenewalWait, renewalWaitFactor*time.Since(began)) })
 	verdicts := make([]RenewVerdict, len(in.Leases))
 	var renewals contain.Group
 	for i, claim := range in.Leases {
@@ -61,10 +67,12 @@ func renewBatch(t *ops.Table, ctx context.Context, in RenewBody) (RenewResponse,
 				op = StartOp
 			}
 			r, err := op.Call(ctx, t, ops.ByID[api.Claim]{ID: claim.TaskID, Body: api.Claim{AgentID: in.AgentID, Epoch: claim.Epoch, LeaseSeconds: claim.LeaseSeconds}})
-			verdicts[i] = RenewVerdict{TaskID: claim.TaskID, State: r.State, ExpiresAt: r.ExpiresAt, Error: problem.FromOrNil(err)}
-			if err == nil {
-				slow.Reset(slowRenewalWait)
+			if err != nil {
+				verdicts[i] = RenewVerdict{TaskID: claim.TaskID, Error: problem.From(problem.OfRequest(ctx, err))}
+				return
 			}
+			verdicts[i] = RenewVerdict{TaskID: claim.TaskID, State: r.State, ExpiresAt: r.ExpiresAt}
+			slow.Reset(wait())
 		})
 	}
 	renewals.Wait()
