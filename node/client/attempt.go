@@ -48,7 +48,7 @@ func (c *Client) RunAttempt(ctx context.Context, a Attempt) (s api.Settlement, s
 		defer time.AfterFunc(limit, k.check).Stop()
 	}
 	if r.start = false; k.usable > 0 {
-		renewing.Go(func() { k.keep(detached, c.renewFunc(r)) })
+		renewing.Go(func() { k.keep(detached, c.renewals.origin, c.renewFunc(r)) })
 	}
 	s = api.Settlement{Verdict: api.VerdictUnknown, Error: "the function panicked or ended its goroutine"}
 	defer func() {

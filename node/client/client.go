@@ -30,6 +30,7 @@ type Client struct {
 	token      string
 	patience   time.Duration
 	lines      bool
+	renewals   *renewalBatcher
 	dialer     *dialFunc // a pointer keeps Client comparable
 }
 
@@ -84,6 +85,7 @@ func New(cfg Config) (*Client, error) {
 		cfg.MaxConns = 256
 	}
 	c := &Client{actor: cfg.Actor, trace: cfg.Traceparent, traceState: cfg.Tracestate, token: strings.Join(strings.Fields(cfg.Token), ""), patience: cfg.Patience, lines: cfg.Lines}
+	c.renewals = &renewalBatcher{origin: time.Now(), open: map[renewalKey]*renewalBatch{}}
 	scheme := "http"
 	if cfg.TLS != nil {
 		c.tls, scheme = cfg.TLS.Clone(), "https"

@@ -137,13 +137,14 @@ func (k *leaseClock) confirm(renew renewFunc) error {
 }
 
 // keep renews the lease until ctx is done. If the lease is lost, it cancels the handler's context.
-func (k *leaseClock) keep(ctx context.Context, renew renewFunc) {
+// Leases with the same origin and duration are renewed at the same times.
+func (k *leaseClock) keep(ctx context.Context, origin time.Time, renew renewFunc) {
 	for {
 		last := k.origin.Add(k.lastRenewal())
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(time.Until(last.Add(k.every))):
+		case <-time.After(time.Until(nextRenewal(origin, last, k.every))):
 		}
 		bounded, cancel := context.WithDeadline(ctx, last.Add(k.usable))
 		sent, err := renew(bounded)

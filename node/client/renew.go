@@ -132,14 +132,34 @@ func (n nodeRenewer) post(ctx context.Context, id, verb string, claim api.Claim)
 	return r, err
 }
 
+// batchRenewer is a nodeRenewer whose renewals join a batch if they can.
+type batchRenewer struct {
+	nodeRenewer
+	every time.Duration
+}
+
+// Renew implements Renewer. Its result may be empty.
+func (b batchRenewer) Renew(ctx context.Context, id string, claim api.Claim) (api.Renewal, error) {
+	err := b.c.renewInBatch(ctx, b.at, id, claim, b.every)
+	if errors.Is(err, errNotBatched) {
+		return b.nodeRenewer.Renew(ctx, id, claim)
+	}
+	return api.Renewal{}, err
+}
+
 // renewAnywhere sends r to the preferred node, and then to each of the others in turn.
 // It skips none: a node that was unreachable a moment ago may be the only one left.
 func (c *Client) renewAnywhere(ctx context.Context, preferred *atomic.Pointer[endpoint], r renewal) (time.Time, error) {
 	nodes := c.nodes.endpoints()
-	i := max(slices.Index(nodes, preferred.Load()), 0) - 1
+	first := max(slices.Index(nodes, preferred.Load()), 0)
+	i := first - 1
 	return r.send(ctx, func() Renewer {
 		i++
-		return nodeRenewer{c, nodes[i%len(nodes)], preferred}
+		via := nodeRenewer{c, nodes[i%len(nodes)], preferred}
+		if i == first {
+			return batchRenewer{via, r.every}
+		}
+		return via
 	})
 }
 
@@ -154,5 +174,5 @@ func (c *Client) renewFunc(r renewal) renewFunc {
 // hold the task.
 func (c *Client) KeepLease(ctx context.Context, id string, claim api.Claim, lasts time.Duration, sure time.Time, stop context.CancelCauseFunc) {
 	k := &leaseClock{cancel: stop, origin: sure.Add(-lasts), usable: lasts, every: max(lasts/renewDivisor, minRenewal)}
-	k.keep(ctx, c.renewFunc(renewal{task: id, claim: claim, every: k.every}))
+	k.keep(ctx, c.renewals.origin, c.renewFunc(renewal{task: id, claim: claim, every: k.every}))
 }

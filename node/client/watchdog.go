@@ -76,7 +76,7 @@ func (w *worker) sweep() {
 	}
 	for v, held := range due {
 		v.watched = false
-		w.renewers.Go(func() { v.keep(w.renewing, w.renewAll(held, v.every, false)) })
+		w.renewers.Go(func() { v.keep(w.renewing, w.origin, w.renewAll(held, v.every, false)) })
 	}
 }
 

@@ -141,14 +141,14 @@ func (a *Attempt) run(ctx *handlerContext, p performer, outcome chan<- api.Settl
 
 // watch stops the handler when the cluster refuses a renewal.
 func (a *Attempt) watch(ctx context.Context) {
-	for pause(ctx, watchInterval) {
-		_, err := a.app.client.Renew(a.app.traced(ctx), a.ID, api.Claim{AgentID: a.AgentID, Epoch: a.Epoch})
-		if e := rejection(err); e != nil && e.Status < http.StatusInternalServerError {
-			if e.State == "cancelled" || e.State == "timed_out" {
-				err = fmt.Errorf("the task is %s", e.State)
-			}
-			a.revoked.Store(true)
-			a.stop(fmt.Errorf("%w: %v", client.ErrRevoked, err))
-		}
+	e := a.app.client.WatchLease(a.app.traced(ctx), a.ID, api.Claim{AgentID: a.AgentID, Epoch: a.Epoch}, watchInterval)
+	if e == nil {
+		return
 	}
+	reason := e.Error()
+	if e.State == "cancelled" || e.State == "timed_out" {
+		reason = "the task is " + e.State
+	}
+	a.revoked.Store(true)
+	a.stop(fmt.Errorf("%w: %s", client.ErrRevoked, reason))
 }
