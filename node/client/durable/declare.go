@@ -137,30 +137,6 @@ func verifier[In, Out any](verify func(context.Context, In) (Out, bool, error)) 
 	}
 }
 
-// Submit returns once a quorum has stored the task. After an error that wraps [client.ErrNoAnswer],
-// the task may exist: submit again with the same [Key].
-func (d *Declared[In, Out]) Submit(ctx context.Context, in In, options ...Option) (*Handle[Out], error) {
-	s, err := d.settings(in, forSubmit, options)
-	if err == nil && d.app.strict {
-		err = checkPayload("input", in)
-	}
-	if err != nil {
-		return nil, err
-	}
-	s.spec.FleetID = cmp.Or(s.spec.FleetID, d.fleet(ctx))
-	if a := Current(ctx); a != nil && a.lease.StepProtocol >= 2 {
-		s.spec.CreatorTaskID = a.ID
-	}
-	if err := d.putLimit(d.app.traced(ctx), s.spec.FleetID); err != nil {
-		return nil, err
-	}
-	v, err := d.app.clientFor(ctx).Submit(d.app.traced(ctx), s.spec)
-	if err != nil {
-		return nil, err
-	}
-	return d.Handle(v.TaskID), nil
-}
-
 // fleet returns the fleet of a task that is submitted with ctx.
 func (d *Declared[In, Out]) fleet(ctx context.Context) string {
 	if a := Current(ctx); a != nil {

@@ -203,3 +203,34 @@ func ExampleUndo() {
 	// charging with the key A-17~2
 	// shipped <nil>
 }
+
+// Each input gets a handle or an error. Any program can call SubmitMany; here a handler does, in the test runner.
+func ExampleDeclared_SubmitMany() {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	app, err := durable.New(durable.Config{Strict: true})
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	invite := durable.Remote[string, any](app, "invite:guest")
+	party := durable.Task(app, "plan:party", func(ctx context.Context, guests []string) (any, error) {
+		for i, s := range invite.SubmitMany(ctx, guests, durable.KeyBy(strings.ToLower)) {
+			if s.Err != nil {
+				fmt.Println(guests[i], "was rejected")
+				continue
+			}
+			fmt.Println(guests[i], s.Handle.ID)
+		}
+		return nil, nil
+	})
+
+	if _, err := durabletest.New(ctx, party, []string{"Ada", "ADA", "Bob", "Ada"}).Result(); err != nil {
+		log.Fatal(err)
+	}
+	// Output:
+	// Ada task-2
+	// ADA was rejected
+	// Bob task-3
+	// Ada task-2
+}

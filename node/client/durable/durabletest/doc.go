@@ -9,7 +9,8 @@
 // to the next sleep or timeout; time.Now and the deadlines of contexts stay real.
 //
 // Children and effects without a supplied outcome run their declared handlers, one at a time. Approvals,
-// limits and the schemas of answers do not apply. Submissions, handles and handoffs in a handler fail.
+// limits and the schemas of answers do not apply. In a handler, SubmitMany creates tasks, but Submit, handles
+// and handoffs fail.
 //
 // Attempts, undo tasks and retries work as on a cluster, but a replay that does not match its steps fails the
 // task instead of waiting for other code. Any edit of a question without an identity is such a mismatch.

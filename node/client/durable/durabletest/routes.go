@@ -46,6 +46,7 @@ func (c *cluster) serve() (err error) {
 	route(c, "/", func(_ *task, r *http.Request, _ []byte) any {
 		return reject(http.StatusBadRequest, "bad_parameter", "the test runner does not support "+r.Method+" "+r.URL.Path)
 	})
+	route(c, "POST /v1/tasks", c.submitMany)
 	route(c, "GET /v1/tasks/{id}/steps", listSteps)
 	route(c, "POST /v1/tasks/{id}/steps", saveSteps)
 	route(c, "PUT /v1/tasks/{id}/files/{name}", putFile)
@@ -148,4 +149,23 @@ func (c *cluster) settle(_ *task, _ *http.Request, in struct{ Outcomes []api.Set
 		}
 	}
 	return map[string]any{"outcomes": make([]api.SettleVerdict, len(in.Outcomes))}
+}
+
+func (c *cluster) submitMany(_ *task, _ *http.Request, body []byte) any {
+	var specs []api.TaskSpec
+	if json.Unmarshal(body, &specs) != nil {
+		return reject(http.StatusBadRequest, "bad_parameter", "the test runner does not support POST /v1/tasks for a single task")
+	}
+	verdicts := make([]api.SubmitVerdict, len(specs))
+	for i, spec := range specs {
+		switch old := c.byKey[spec.IdempotencyKey]; {
+		case old == nil:
+			verdicts[i].TaskID = c.create(spec).TaskID
+		case sameRequest(&old.TaskSpec, &spec):
+			verdicts[i].TaskID = old.TaskID
+		default:
+			verdicts[i].Error = reject(http.StatusUnprocessableEntity, "idempotency_key_reused", "another task has this key")
+		}
+	}
+	return map[string]any{"tasks": verdicts}
 }
