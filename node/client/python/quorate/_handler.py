@@ -77,7 +77,10 @@ class Handler:
             return without_result(attempt, "result_not_encodable", f"it is not JSON: {invalid}")
 
     def start(self, attempt: Attempt, input: Any, loop: asyncio.AbstractEventLoop) -> concurrent.futures.Future[Settlement]:
-        """Runs the handler on the given loop, or on a new thread if it is not async."""
+        """Runs the handler on the given loop, or on a new thread if it is not async.
+
+        A pool would be faster, but would pass one task's threading.local values, such as a database session, to the next.
+        """
         scope = contextvars.Context()
         scope.run(current.set, attempt)
         if attempt.cluster.in_memory:

@@ -7,6 +7,7 @@ The handler runs in strict mode, and is replayed from the top after each saved s
 would break. Children and effects without a supplied result run their declared handlers, one at a time and without
 approval. When nothing else can happen, a virtual clock jumps to the next sleep, backoff or timeout.
 Uncaught errors use the task's attempts, and undo tasks run as on a cluster. A step_differs fails the task at once.
+The tasks of a handler's submit_many run in memory too.
 """
 
 import asyncio
