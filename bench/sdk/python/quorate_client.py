@@ -3,6 +3,7 @@
 from typing import Any
 
 import load
+
 import quorate
 
 app = quorate.App(f"http://127.0.0.1:{load.PORT}")
