@@ -8,6 +8,7 @@ import { parseJSON } from "./decode.js";
 import { type Problem, QuorateError, UnavailableError } from "./errors.js";
 import { current } from "./frame.js";
 import type { StepPage } from "./journal.js";
+import { Pacer } from "./pacer.js";
 import { after, pause, Scope, type Signal } from "./timers.js";
 import { ConnectError, Trust, UntrustedError } from "./tls.js";
 import type { Logger } from "./types.js";
@@ -46,6 +47,7 @@ export class Node extends http.Agent {
   skipUntil = 0;
   /** It has rejected a batch of renewals, so until then each lease needs its own request. */
   renewsSinglyUntil = 0;
+  readonly singleRenewals = new Pacer();
   warnedAt = -Infinity;
   untrusted = false;
   readonly address: URL;

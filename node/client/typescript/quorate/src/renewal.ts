@@ -18,6 +18,8 @@ export class Renewal {
   /** The undecided attempts, with the nodes that have an open request for each. */
   private readonly pending: Map<Attempt, Set<Node>>;
   private readonly finished: Scope;
+  /** Requests that wait for a Pacer. */
+  private unsent = 0;
 
   /** `onDecided` is called once for each attempt. */
   constructor(
@@ -50,9 +52,10 @@ export class Renewal {
     const leaseMs = 1000 * this.least((attempt) => attempt.lease.lease_seconds);
     const leftMs = (): number => Math.max(this.least((attempt) => attempt.leftMs()), 0);
     const until = performance.now() + leftMs() / 4;
-    for (let waitMs = Math.min(Math.max(leaseMs / 12, hedgeMs.min), hedgeMs.max); waitMs > 0; waitMs -= hedgeSliceMs) {
+    for (let waitMs = Math.min(Math.max(leaseMs / 12, hedgeMs.min), hedgeMs.max); waitMs > 0;) {
       await pause(Math.min(hedgeSliceMs, waitMs, leftMs()), this.finished);
       this.expire();
+      if (this.unsent === 0) waitMs -= hedgeSliceMs;
       if (this.pending.size === 0 || performance.now() >= until) return;
     }
   }
@@ -71,10 +74,9 @@ export class Renewal {
 
   private async send(node: Node, attempts: Attempt[]): Promise<void> {
     const sent = performance.now();
-    if (attempts.length <= 1 || sent < node.renewsSinglyUntil) {
-      for (const attempt of attempts) void this.sendAlone(node, attempt);
-      return;
-    }
+    if (attempts.length === 0) return;
+    if (sent < node.renewsSinglyUntil) return this.sendPaced(node, attempts);
+    if (attempts.length === 1) return this.sendAlone(node, attempts[0]);
     for (const attempt of attempts) {
       if (attempt.lease.lease_seconds >= shortLeaseSeconds) this.pending.get(attempt)?.add(node); // a short lease is retried alone, also at this node
     }
@@ -86,10 +88,21 @@ export class Renewal {
     } catch (e) {
       if (e instanceof QuorateError && e.retry === "no") { // an older node or a proxy; it says nothing about the leases
         node.renewsSinglyUntil = performance.now() + reprobeMs;
-        return this.send(node, attempts);
+        return this.sendPaced(node, attempts);
       }
     }
     attempts.forEach((attempt, i) => this.record(node, attempt, sent, verdicts[i]));
+  }
+
+  private sendPaced(node: Node, attempts: Attempt[]): void {
+    for (const attempt of attempts) {
+      this.pending.get(attempt)?.add(node);
+      this.unsent++;
+      node.singleRenewals.add(attempt.leftMs() / 8, () => {
+        this.unsent--;
+        void this.sendAlone(node, attempt);
+      });
+    }
   }
 
   private async sendAlone(node: Node, attempt: Attempt): Promise<void> {

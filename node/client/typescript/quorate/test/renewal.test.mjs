@@ -20,6 +20,8 @@ function verdicts({ path, ids }, errors = {}) {
   return {};
 }
 
+const releasedNode = ({ path }) => (path === batchPath ? Promise.reject(new QuorateError({ code: "no_route", status: 404 })) : {});
+
 function fixture({ mock }, respond = verdicts) {
   let now = 0;
   let leased = 0;
@@ -108,12 +110,21 @@ test("a rejection during a handoff stops the handler only afterwards", async (t)
 });
 
 test("a node without the route gets single requests, and a batch again after a minute", async (t) => {
-  const { keep, advance, requests } = fixture(t, ({ path }) => (path === batchPath ? Promise.reject(new QuorateError({ code: "no_route", status: 404 })) : {}));
+  const { keep, advance, requests } = fixture(t, releasedNode);
   const attempts = keep(2);
-  await advance(61_000, 100);
+  await advance(62_000, 100);
   assert.deepEqual(requests.slice(1, 4).map(({ path }) => path), ["/v1/tasks/t0/start", "/v1/tasks/t1/start", "/v1/tasks/t0/renew"]);
-  assert.deepEqual(requests.filter(({ path }) => path === batchPath).map(({ at }) => at), [100, 60_100]);
+  assert.deepEqual(requests.filter(({ path }) => path === batchPath).map(({ at }) => at), [100, 60_600]);
   assert.deepEqual(stops(attempts), [undefined, undefined]);
+});
+
+test("single requests are sent four a turn, unless that endangers a lease", async (t) => {
+  const { keep, advance, requests } = fixture(t, releasedNode);
+  const attempts = keep(100, 10);
+  await advance(1000, 500);
+  assert.equal(requests.length, 1 + 4);
+  await advance(20_000, 500);
+  assert.deepEqual(new Set(stops(attempts)), new Set([undefined]));
 });
 
 test("a slow node is left after half a second, and keeps its connection", async (t) => {
