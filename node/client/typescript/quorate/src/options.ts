@@ -43,7 +43,7 @@ export function specFields(o: SubmitOptions): Record<string, unknown> {
   };
 }
 
-const maxValueBytes = 4 << 20; // the largest --max-payload
+export const maxValueBytes = 4 << 20; // the largest --max-payload
 
 /** The value contains work that has not run. */
 export class UnfinishedError extends TypeError {}

@@ -7,7 +7,7 @@ import { QuorateError, UnavailableError } from "./errors.js";
 import { current } from "./frame.js";
 import { handleOf } from "./handle.js";
 import { limitFields, limitKey } from "./limits.js";
-import { requireKnown, seconds, specFields, submitOptionNames, taskOptionNames, toJSON, typeName } from "./options.js";
+import { encode, maxValueBytes, requireKnown, seconds, specFields, submitOptionNames, taskOptionNames, toJSON, typeName } from "./options.js";
 import { describe } from "./outcome.js";
 import { failAll, type Submission, submitAll } from "./submit-many.js";
 import type { Signal } from "./timers.js";
@@ -57,12 +57,21 @@ export class Declaration<In, Out> {
 
   /** Returns the API's TaskSpec, without a fleet. */
   spec(input: In, options: SubmitOptions): Record<string, unknown> {
+    const spec = this.specWithoutInput(input, options);
+    if (input !== undefined) spec.input = toJSON(input, this.exactInput);
+    return spec;
+  }
+
+  private specWithoutInput(input: In, options: SubmitOptions): Record<string, unknown> {
     this.requireConcrete();
-    const { strict } = current.getStore()?.attempt.cluster ?? this.cluster;
     return {
       action: this.action, target: this.target, ...this.terms, ...specFields({ ...this.defaults, ...options }), idempotency_key: options.key,
-      input: input === undefined ? undefined : toJSON(input, strict && !this.parsed), limit: this.limit && { name: this.capability, key: limitKey(this.limit.by, input) },
+      input: undefined, limit: this.limit && { name: this.capability, key: limitKey(this.limit.by, input) },
     };
+  }
+
+  private get exactInput(): boolean {
+    return (current.getStore()?.attempt.cluster ?? this.cluster).strict && !this.parsed;
   }
 
   /** Returns the API's Declaration: the options that the cluster applies for every submitter. */
@@ -130,11 +139,13 @@ export class Declaration<In, Out> {
     requireKnown(options, submitOptionNames);
     const key = options.key ?? `auto-${randomUUID()}`;
     const attempt = current.getStore()?.attempt;
-    const spec = this.spec(input, options);
+    const spec = this.specWithoutInput(input, options);
     spec.idempotency_key = key;
     spec.fleet_id = this.submitFleet;
     spec.creator_task_id = attempt?.protocol2 ? attempt.lease.task_id : undefined;
-    return { key, json: JSON.stringify(spec) };
+    const json = JSON.stringify(spec);
+    if (input === undefined) return { key, json };
+    return { key, json: `${json.slice(0, -1)},"input":${encode(input, maxValueBytes, this.exactInput)}}` }; // encodes the input only once
   }
 
   readonly handle = (id: string): Handle<Out> => handleOf(this.cluster, id);
