@@ -201,6 +201,8 @@ bench: build
 # raftstore, sched, or baseline (another build; add ARGS="-baseline PATH").
 # durable, durable-replicated and durable-waiting compare steps with DBOS and Restate;
 # they need Node.js 24, PostgreSQL and the npm registry.
+# sdk compares the TypeScript and Python SDKs with BullMQ and Celery over five rounds;
+# it needs Node.js 24, redis-server, the npm registry, and micromamba or pip.
 # DURATION: measured period per metric and round; use 30s for sustained load.
 # Peers that are not installed, such as redis-server, are skipped with a notice.
 #   make bench-peers WORKLOAD=raftstore PEERS=dragonboat,etcd JSON=1 DURATION=30s
@@ -210,8 +212,9 @@ JSON     ?=
 DURATION ?= 10s
 bench-peers: build
 	@$(if $(findstring durable,$(WORKLOAD)),bench/durable/install.sh >&2)
+	@$(if $(findstring sdk,$(WORKLOAD)),bench/sdk/install.sh >&2 && bench/sdk/install-celery.sh >&2)
 	@cd bench/peers && $(GO) build -mod=mod $(VCS) -o ../../bin/bench-peers .
-	@bin/bench-peers -workload '$(WORKLOAD)' -peers '$(PEERS)' -duration '$(DURATION)' $(if $(JSON),-json) $(ARGS)
+	@bin/bench-peers -workload '$(WORKLOAD)' -peers '$(PEERS)' -duration '$(DURATION)' $(if $(JSON),-json) $(if $(findstring sdk,$(WORKLOAD)),-rounds 5) $(ARGS)
 
 # Checks that bench/peers compiles against this module, which takes about a minute
 # with a cold build cache. check-peers also runs its tests.

@@ -104,6 +104,22 @@
 //     suspends.
 //   - Token to reader: From a token in a step's function to the reading client, at up to 50 tokens a second.
 //
+// # Method: SDKs
+//
+// "make bench-peers WORKLOAD=sdk" starts a new server for each run, on loopback and without TLS. One process submits
+// tasks of 1 KiB with one call each: Python one at a time, and Node.js 64 at a time. Another process then works them
+// off with 64 slots and a handler that only returns the task's index. The run fails unless every result is stored.
+//
+//   - Quorate has one node and default settings. Its TypeScript SDK combines concurrent calls into batches.
+//   - The peers use one Redis with "appendfsync always", and without snapshots or log rewrites.
+//   - BullMQ has its default settings.
+//   - Celery has late acknowledgements, unlimited prefetch, and no gossip or heartbeats. It runs with 64 threads, and
+//     with its default pool of one process per core. Quorate's Python SDK uses the same interpreter.
+//   - For each second of DURATION, a run measures 8,000 tasks in TypeScript and 600 in Python. Up to a quarter as many
+//     precede them as a warm-up, so start-up time is excluded.
+//   - CPU time is that of the client process. It is not reported for a pool of processes.
+//   - A ratio is the median of five paired rounds.
+//
 // # Method: edge footprint
 //
 //   - Device writes: One node submits, leases and completes a task with a random 1 KiB input every 5 s. The figure is

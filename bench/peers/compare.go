@@ -48,7 +48,8 @@ func compareFiles(out io.Writer, before, after string) error {
 	return t.Flush()
 }
 
-// changeInterval returns the 95% interval of the new ratio divided by the old one.
+// changeInterval returns the 95% interval of the new ratio divided by the old one. It resamples
+// the rounds unpaired, so drift in machine speed widens it.
 func changeInterval(before, after line) (lo, hi float64) {
 	return bench.Interval([][]float64{before.QuorateRuns, before.PeerRuns, after.QuorateRuns, after.PeerRuns},
 		func(m []float64) float64 { return m[2] / m[3] / (m[0] / m[1]) })

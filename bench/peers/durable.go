@@ -1,25 +1,15 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
-	"syscall"
-	"time"
 )
 
 // durableDriver is the TypeScript program that starts one system, runs its handlers and measures
 // it. The path is relative to the repository's root, like the default of -quorate.
 const durableDriver = "bench/durable/src/main.ts"
-
-// driverTimeout ends a run that hangs. It is in addition to the warm-up and the measured period.
-const driverTimeout = 30 * time.Minute
 
 const durableAbout = "tasks of 10 steps with 128-byte values in a closed loop, then the latencies of an idle system; handlers and load in one Node.js process"
 
@@ -58,7 +48,9 @@ var waitingWorkload = Workload{
 func durableContender(system, note string, args ...string) Contender {
 	return Contender{
 		Name: system, Note: note,
-		Run:     func(ctx context.Context, o Options) ([]Value, error) { return runDriver(ctx, o, system, args) },
+		Run: func(ctx context.Context, o Options) ([]Value, error) {
+			return runDriver(ctx, o, durableDriver, system, args)
+		},
 		Missing: func() error { return driverMissing(system) },
 	}
 }
@@ -72,28 +64,4 @@ func driverMissing(system string) error {
 		return fmt.Errorf("PostgreSQL is %w", errNotInstalled)
 	}
 	return nil
-}
-
-func runDriver(ctx context.Context, o Options, system string, args []string) ([]Value, error) {
-	const check = "process.exit(parseInt(process.versions.node) >= 24 ? 0 : 1)"
-	if exec.CommandContext(ctx, "node", "-e", check).Run() != nil {
-		return nil, errors.Join(ctx.Err(), errors.New("the workload needs Node.js 24 or later in PATH"))
-	}
-	ctx, cancel := context.WithTimeout(ctx, o.WarmUp+o.Duration+driverTimeout)
-	defer cancel()
-	ms := func(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
-	cmd := exec.CommandContext(ctx, "node", append([]string{"--expose-gc", "--no-deprecation", durableDriver, system,
-		"--quorate", o.Quorate, "--warm-up-ms", ms(o.WarmUp), "--duration-ms", ms(o.Duration)}, args...)...)
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // it then stops its servers
-	cmd.WaitDelay, cmd.Stderr = stopWait, os.Stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", durableDriver, errors.Join(ctx.Err(), err))
-	}
-	out = bytes.TrimSpace(out)
-	var values []Value // the last line; a library may have logged before it
-	if err := json.Unmarshal(out[bytes.LastIndexByte(out, '\n')+1:], &values); err != nil {
-		return nil, fmt.Errorf("output of %s: %w", durableDriver, err)
-	}
-	return values, nil
 }

@@ -19,7 +19,7 @@ type line struct {
 	Quorate    float64 `json:"quorate"`    // median over the rounds
 	PeerValue  float64 `json:"peer_value"` // median over the rounds
 	Unit       string  `json:"unit"`
-	Ratio      float64 `json:"ratio"`  // quorate / peer_value
+	Ratio      float64 `json:"ratio"`  // median of each round's quorate / peer
 	Better     string  `json:"better"` // "higher" or "lower"
 	QuorateMin float64 `json:"quorate_min"`
 	QuorateMax float64 `json:"quorate_max"`
@@ -97,8 +97,14 @@ func compare(workload, peer string, q, p *series) line {
 	}
 	l.QuorateMin, l.Quorate, l.QuorateMax = bench.Spread(q.values)
 	l.PeerMin, l.PeerValue, l.PeerMax = bench.Spread(p.values)
-	if l.PeerValue > 0 {
-		l.Ratio = l.Quorate / l.PeerValue
+	var ratios []float64
+	for round := range min(len(q.values), len(p.values)) {
+		if p.values[round] > 0 {
+			ratios = append(ratios, q.values[round]/p.values[round])
+		}
+	}
+	if len(ratios) > 0 {
+		_, l.Ratio, _ = bench.Spread(ratios)
 	}
 	return l
 }

@@ -42,7 +42,7 @@ func TestRoundsAndRatios(t *testing.T) {
 	if len(lines) != 2 {
 		t.Fatalf("%d lines: %+v; the metrics without a counterpart are left out", len(lines), lines)
 	}
-	if l := lines[0]; l.Peer != "a" || l.Quorate != 20 || l.PeerValue != 5 || l.Ratio != 4 || l.QuorateMin != 10 || l.QuorateMax != 30 || l.Rounds != 3 {
+	if l := lines[0]; l.Peer != "a" || l.Quorate != 20 || l.PeerValue != 5 || l.Ratio != 20.0/6 || l.QuorateMin != 10 || l.QuorateMax != 30 || l.Rounds != 3 {
 		t.Errorf("line %+v", l)
 	}
 	if l := lines[1]; l.Peer != "b" || l.Ratio != 0.5 || l.Better != "higher" {
