@@ -271,7 +271,7 @@ func (t *Tasks) createUndoTask(e *entry, step *Step, c *Declare) TaskID {
 	place := sha256.Sum256(fmt.Appendf(nil, "%d %s", r.Rollbacks, step.Name))
 	s.Key = fmt.Sprintf("undo-%s-%x", e.id, place[:8])
 	s.Description = "rollback of " + e.id.String()
-	s.Priority = max(s.Priority, PriorityHigh)
+	s.Priority = max(s.Priority, t.hookPriority(e))
 	s.Parent = e.id
 	s.DeadlineMillis, s.NotBeforeMillis, s.After = 0, 0, nil
 	e.x.Rounds++

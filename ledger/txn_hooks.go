@@ -183,7 +183,7 @@ func (t *Tasks) hookAt(e *entry, role Role, h *Hook, notBefore int64) TaskID {
 	x.Rounds++
 	id := t.hookID(e.id, x.Rounds)
 	s := Spec{Fleet: v.Fleet, Action: h.Action, Target: h.Target, Description: role.String() + " of " + e.id.String(), Input: h.Input,
-		Context: t.hookContext(e, role, &v), Priority: PriorityHigh, Guarantee: AtLeastOnce, LeaseMillis: h.LeaseMillis, Session: v.Session,
+		Context: t.hookContext(e, role, &v), Priority: t.hookPriority(e), Guarantee: AtLeastOnce, LeaseMillis: h.LeaseMillis, Session: v.Session,
 		Key: fmt.Sprintf("%s-%s-%d", role, e.id, e.epoch), Parent: e.id, SubmittedBy: "ledger", Provenance: t.hookProvenance(e, &v),
 		Retry: RetryPolicy{MaxRetries: h.MaxRetries, InitialDelayMillis: 1000, MaxDelayMillis: 60_000}}
 	if s.LeaseMillis == 0 {
@@ -207,6 +207,14 @@ func (t *Tasks) hookAt(e *entry, role Role, h *Hook, notBefore int64) TaskID {
 	}
 	t.createHook(id, &s, hook, notBefore)
 	return id
+}
+
+// hookPriority returns the priority of e's hooks, which must not wait behind tasks that e has overtaken.
+func (t *Tasks) hookPriority(e *entry) Priority {
+	if t.journal.rules < Format5 {
+		return PriorityHigh
+	}
+	return max(e.priority, PriorityHigh)
 }
 
 // createHook stores a new hook task.
