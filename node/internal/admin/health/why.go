@@ -57,6 +57,7 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 		} else if t.AgentID != "" && t.LastError != "" {
 			w.Summary += fmt.Sprintf(" (deferred by %s: %s)", t.AgentID, t.LastError)
 		}
+		n.whyPostponed(&w, id)
 	case "awaiting_approval":
 		whyUnapproved(&w, &t)
 	case "unknown":
@@ -82,6 +83,13 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 	n.whyPaused(&w, id)
 	w.Details = append(w.Details, n.whyHistory(ctx, &t)...)
 	return w, err
+}
+
+// whyPostponed explains a delay that lasts longer than its release asked for.
+func (n *Health) whyPostponed(w *api.Why, id ledger.TaskID) {
+	if d := n.LeaseTable(id.Shard()); d != nil && d.Ahead(id).Postponed {
+		w.Details = append(w.Details, "the delay is extended, because many tasks of this capability keep being released; they resume when one finishes")
+	}
 }
 
 // whyPaused names the pause that covers an unfinished task.
@@ -255,6 +263,10 @@ func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id le
 	switch {
 	case q.Leasing:
 		return "waits: its lease is being committed to the log", details
+	case q.Rationed:
+		return "waits: disk space is short, so few tasks may run again; free space or raise --disk-budget", details
+	case q.InLine:
+		return "waits: for its turn among the tasks of this capability that keep being released, for " + workers, details
 	case q.ShelvedTill > 0:
 		return fmt.Sprintf("waits until %s, when it is offered again: the last lease request was refused, or its class had no queue",
 			spec.TimeOf(q.ShelvedTill).Format(time.RFC3339)), details

@@ -24,8 +24,9 @@
 //     of the leader.
 //   - Witnessed (node/internal/work/agents/witness.go): copied to the peers' memory. After 20 ms, if the agent has no
 //     session, and so does not reconnect. It survives loss of a leader that is also the agent's node.
-//   - Saved (node/internal/work/agents/saved.go) in the node's held.json. Every 5 s, those older than that, unless
-//     the node has over 10,000; all on a clean shutdown. It survives a restart of the only node that knew the lease.
+//   - Saved (node/internal/work/agents/saved.go) in the node's held.json. Every 5 s, those older than that and not
+//     pinned, unless the node has over 10,000; all on a clean shutdown. It survives a restart of the only node
+//     that knew the lease.
 //
 // A new leader first restores the committed and pinned leases. Renewals are not in the log, so a pinned lease
 // restarts with its full duration. On a LAN, it gives a failed node's agents 250 ms to reconnect, and a silent node a
@@ -39,4 +40,8 @@
 //
 // If all five miss a lease, its holder's next renewal restores it, unless the task has been leased again. In that
 // case the task starts twice, but only one completion counts.
+//
+// # Tasks that run again and again
+//
+// waits.go keeps repeated releases out of the log, and ration.go limits all repeated attempts while the disk is short.
 package lease

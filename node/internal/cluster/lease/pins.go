@@ -23,6 +23,10 @@ func (d *Table) RestorePins(pins iter.Seq[ledger.Pin]) {
 	defer d.mu.Unlock()
 	now, offset := d.Now(), d.Offset()
 	for p := range pins {
+		if IsWaitPin(&p) {
+			d.restoreWait(p, now)
+			continue
+		}
 		d.restore(Report{ID: p.ID, Agent: p.Agent, Epoch: p.Epoch, Hold: p.HoldMillis}, now)
 		i, v := d.claim(p.ID, p.Agent, p.Epoch)
 		if v != ClaimValid {
@@ -41,6 +45,9 @@ func (d *Table) RestorePins(pins iter.Seq[ledger.Pin]) {
 // pin returns the command that replicates a slot's lease, and schedules a retry in case the command fails.
 // Call with the lock held.
 func (d *Table) pin(s *slot, nowMillis int64) *ledger.Pin {
+	if s.wait != nil {
+		s.wait.dropPin() // the ledger keeps one pin per task
+	}
 	l := &s.lease
 	l.pinAt, l.pinSent = nowMillis+ProposeAgainMs, true
 	c := &ledger.Pin{ID: s.brief.ID, Agent: l.Agent, Epoch: l.Epoch, HoldMillis: l.hold, AssignedMillis: l.Assigned + d.Offset()}
@@ -58,6 +65,7 @@ func (d *Table) PinForRenewal(id ledger.TaskID, agent string, nowMillis int64) *
 // PinForReservation returns the pin that must commit before the task's holder is granted
 // a reservation, or nil.
 func (d *Table) PinForReservation(id ledger.TaskID, agent string, nowMillis int64) *ledger.Pin {
+	d.Wrote(id, agent)
 	return d.pinIf(id, agent, nowMillis, func(*lease) bool { return true })
 }
 
@@ -81,6 +89,11 @@ func (d *Table) pinIf(id ledger.TaskID, agent string, nowMillis int64, needed fu
 func (d *Table) Pinned(c *ledger.Pin) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if i, ok := d.find(c.ID); ok {
+		if w := d.mu.slots[i].wait; w != nil && w.pin == c {
+			w.pinned = true
+		}
+	}
 	if i, v := d.claim(c.ID, c.Agent, c.Epoch); v == ClaimValid {
 		if l := &d.mu.slots[i].lease; l.hold <= c.HoldMillis && (l.began == 0 || c.StartedMillis != 0) {
 			l.pinAt = 0

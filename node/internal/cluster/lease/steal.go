@@ -54,6 +54,9 @@ func (d *Table) Move(q *MoveRequest, node string, nowMillis int64) (moved []Wire
 			s.lease = lease{Agent: q.To, node: q.Node, Epoch: s.epoch, Assigned: nowMillis, Expires: nowMillis + b.LeaseMillis,
 				confirmBy: nowMillis + confirmMillis, pinAt: nowMillis + pinAfterMillis}
 			s.lease.stealInfo = &StealInfo{q.From, q.FromLoad, q.ToLoad}
+			if s.wait != nil {
+				s.wait.dropPin() // as the command does
+			}
 			d.linkHolder(i, q.To)
 			s.why = d.Why(d.Scoped(b), q.To)
 			d.rearm(i)

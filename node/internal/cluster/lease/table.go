@@ -51,6 +51,8 @@ type Table struct {
 		byID      idTable[uint32] // each task's slot index + 1, until its slot is first packed
 		wheel     wheel
 		suspended suspended
+		waits     waits
+		ration    ration
 		leased    int
 		queued    uint64 // sequence number of the last task queued
 		holders   holderIndex
@@ -101,10 +103,11 @@ type slot struct {
 	leasing    bool            // a lease is being committed
 	why        *Choice         // why the latest holder was chosen; nil: unknown
 	raised     uint8           // number of priority bands that the task has gained as its deadline nears
-	deferred   bool            // the task is kept out of the queue until nextTry
+	deferred   bool            // the task is kept out of the queue until nextTry; see also setAside
 	queued     uint64          // sequence number in the scheduler's queue
 	tried      *failedAttempts // nil: no attempt failed in this term
 	affinity   *affinity       // nil: the task has no Preference, or was not queued yet
+	wait       *wait           // nil: the task is not in a run of releases
 	holderLink                 // current or pending holder
 }
 
@@ -126,6 +129,9 @@ type lease struct {
 	began   int64 // time of the first start report; 0 if there was none
 	pinAt   int64 // when to propose a pin; 0: the log is up to date
 	pinSent bool  // a pin was proposed, so the log may contain it
+	wrote   bool  // see Table.Wrote
+	// unproven marks a reported lease that an unwritten release may have ended. Until it is renewed, it uses no attempt.
+	unproven bool
 }
 
 // Lease table timings, in milliseconds.
@@ -188,6 +194,10 @@ func (d *Table) clear() {
 	m.term, m.fresh, m.opened, m.leased = 0, false, false, 0
 	m.wheel.reset()
 	m.suspended = suspended{}
+	m.waits.groups = map[groupKey]*waitGroup{}
+	m.waits.backedOff = map[*waitGroup]struct{}{}
+	m.waits.takePins()
+	m.ration.line = nil
 	var scratch slot
 	for i := range uint32(len(m.slots)) {
 		s := d.view(i, &scratch)
@@ -240,7 +250,7 @@ func (d *Table) Open(term uint64, reports []Report, nowMillis int64) {
 			d.restore(r, nowMillis)
 		}
 	}
-	out := d.backlog(func(s *slot) bool { return s.old || !d.mu.fresh })
+	out := d.backlog(func(s *slot) bool { return !s.deferred && (s.old || !d.mu.fresh) })
 	d.mu.Unlock()
 	d.push(out)
 }
@@ -274,6 +284,9 @@ func (d *Table) restore(r Report, nowMillis int64) {
 	if s.brief.State != ledger.StateReady || r.Epoch <= s.brief.Epoch || r.Epoch < s.lease.Epoch {
 		return
 	}
+	if s.wait != nil && r.Epoch <= s.wait.Epoch {
+		return
+	}
 	l := &s.lease
 	if l.Agent == "" {
 		d.mu.leased++
@@ -282,6 +295,12 @@ func (d *Table) restore(r Report, nowMillis int64) {
 		s.epoch, s.last = max(s.epoch, r.Epoch), r.Agent
 		*l = lease{Agent: r.Agent, Epoch: r.Epoch, Assigned: nowMillis, confirmed: true, pinAt: nowMillis}
 		d.linkHolder(i, r.Agent)
+		if s.wait != nil {
+			s.deferred = false
+			s.nextTry = 0
+			l.unproven = true
+			l.pinAt = 0
+		}
 	}
 	l.node, l.stealInfo = cmp.Or(r.Node, l.node), cmp.Or(r.Theft, l.stealInfo)
 	l.Expires = max(l.Expires, nowMillis+max(s.brief.LeaseMillis, r.Hold))
@@ -379,6 +398,12 @@ func (d *Table) Applied(events []ledger.Event) {
 	out := d.out[:0]
 	for k := range events {
 		e := &events[k]
+		if len(d.mu.waits.groups) > 0 && e.From != 0 {
+			out = d.waitApplied(e, out)
+		}
+		if e.State.Terminal() {
+			d.mu.ration.earn(creditsPerFinish)
+		}
 		if d.mu.suspended.update(&e.Brief); e.State.Terminal() || e.Suspended {
 			if i, ok := d.find(e.ID); ok {
 				if s := d.mu.slots[i]; s.epoch > e.Epoch {
@@ -418,7 +443,7 @@ func (d *Table) Applied(events []ledger.Event) {
 			d.rearm(i)
 		}
 		if e.State == ledger.StateReady && (d.mu.opened || d.mu.fresh) && !e.Self {
-			out = append(out, d.ready(i))
+			out = d.enqueueRationed(i, e, out)
 		}
 		d.packLater(i)
 	}

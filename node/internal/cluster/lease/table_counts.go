@@ -75,6 +75,7 @@ func (d *Table) countRun(from int, include func(fleet string) bool, into map[str
 	var c *TableCounts
 	var scratch slot
 	last := ""
+	now := d.Now()
 	for i := from; i < min(from+scanBatch, len(d.mu.slots)); i++ {
 		s := d.view(uint32(i), &scratch)
 		if s.brief.ID.IsZero() || include != nil && !include(s.brief.Fleet) {
@@ -95,7 +96,7 @@ func (d *Table) countRun(from int, include func(fleet string) bool, into map[str
 			} else if s.brief.State == ledger.StateReady {
 				c.Running++
 			}
-		case s.brief.State == ledger.StateReady:
+		case s.brief.State == ledger.StateReady && !s.delayed(now):
 			if c.Queued++; !s.brief.Self {
 				c.Offered++
 				c.Oldest = Earlier(c.Oldest, s.brief.ReadyMillis)

@@ -19,6 +19,7 @@ type Grant struct {
 	Action, Target string
 	Logged         bool // the lease is in the log or, if Epoch is 0, must still be committed to it
 	HasSteps       bool // the task must be read from the leader, because a replica may lack its latest steps
+	Repeated       bool // the task keeps being released; set only on the leader
 }
 
 // LeaseTo leases the tasks that the handles refer to, to an agent connected to the given node. It skips stale
@@ -60,6 +61,10 @@ func (d *Table) leaseTo(handles []sched.Handle, agent string, node uint64, nowMi
 		if why == nil || why.Of.Capability != s.brief.Capability || fleet != s.brief.Fleet {
 			why, fleet = d.Why(d.Scoped(&s.brief), agent), s.brief.Fleet
 		}
+		if s.wait != nil {
+			s.wait.endOffer()
+			requeue = d.advanceLine(s.wait.group, requeue)
+		}
 		if s.why = why; s.brief.Logged {
 			s.leasing = true
 			d.linkHolder(i, agent)
@@ -69,10 +74,13 @@ func (d *Table) leaseTo(handles []sched.Handle, agent string, node uint64, nowMi
 		s.epoch, s.last = max(s.epoch+1, d.mu.term<<EpochTermShift|1), agent
 		s.lease = lease{Agent: agent, node: node, Epoch: s.epoch, Assigned: nowMillis,
 			Expires: nowMillis + s.brief.LeaseMillis, confirmBy: nowMillis + confirmMillis, pinAt: nowMillis + pinAfterMillis}
+		if s.covered() {
+			s.lease.pinAt = 0
+		}
 		d.linkHolder(i, agent)
 		d.mu.leased++
 		d.rearm(i)
-		out = append(out, Grant{ID: s.brief.ID, Epoch: s.epoch, LeaseMillis: s.brief.LeaseMillis, Attempt: s.brief.Attempts + 1, HasSteps: s.brief.HasSteps})
+		out = append(out, Grant{ID: s.brief.ID, Epoch: s.epoch, LeaseMillis: s.brief.LeaseMillis, Attempt: s.brief.Attempts + 1, HasSteps: s.brief.HasSteps, Repeated: s.stalled()})
 	}
 	return out, requeue
 }
@@ -102,7 +110,7 @@ func (d *Table) claim(id ledger.TaskID, agent string, epoch uint64) (uint32, Cla
 		return i, ClaimValid
 	case s.brief.State == ledger.StateUnknown && s.brief.Holder == agent && s.brief.Epoch == epoch:
 		return i, claimUnknown // the holder was lost and has come back; the ledger decides
-	case s.lease.Agent != "" || epoch <= s.brief.Epoch || epoch < s.epoch:
+	case s.lease.Agent != "" || epoch <= s.brief.Epoch || epoch < s.epoch, s.releasedAt(epoch):
 		return i, ClaimStale
 	case epoch == s.epoch && agent == s.last: // the lease was given back, or was never confirmed
 	case !s.old || epoch>>EpochTermShift == 0 || epoch>>EpochTermShift >= d.mu.term:
@@ -138,6 +146,10 @@ func (d *Table) Renew(q *RenewRequest, nowMillis int64) (held, ClaimVerdict) {
 		return held{}, v
 	}
 	s := d.mu.slots[i]
+	if s.lease.unproven {
+		s.lease.unproven = false
+		s.lease.pinAt = nowMillis
+	}
 	lasts := max(s.brief.LeaseMillis, q.Hold, s.lease.Expires-nowMillis) // never shortens a lease
 	s.lease.Expires, s.lease.confirmed, s.lease.node = nowMillis+lasts, true, q.Node
 	if (q.Start || q.Progress != nil) && s.lease.Started == 0 {
@@ -206,13 +218,17 @@ func (d *Table) GiveBack(id ledger.TaskID, epoch uint64) (c ledger.Command, done
 }
 
 func (d *Table) takeBack(i uint32) Ready {
+	d.endLease(i)
+	return d.ready(i)
+}
+
+func (d *Table) endLease(i uint32) {
 	s := d.mu.slots[i]
 	s.lease = lease{}
 	d.unlinkHolder(i)
 	s.gen++
 	d.mu.leased--
 	d.rearm(i)
-	return d.ready(i)
 }
 
 // AdmitSettlement validates a completion or failure before it is proposed. For a valid claim, it returns
@@ -282,7 +298,7 @@ func (d *Table) Lost(agent string) []ledger.Command {
 			continue
 		}
 		for at := h.first; at != 0; at = d.mu.slots[at-1].next {
-			if s := d.mu.slots[at-1]; s.lease.Agent == agent && !s.ending {
+			if s := d.mu.slots[at-1]; s.lease.Agent == agent && !s.ending && !s.lease.unproven {
 				cmds = append(cmds, &ledger.Expire{ID: s.brief.ID, Agent: agent, Epoch: s.lease.Epoch, Reason: ledger.ReasonAgentLost})
 			}
 		}

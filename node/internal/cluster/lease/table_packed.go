@@ -31,6 +31,7 @@ type slotHistory struct {
 	why              *Choice
 	tried            *failedAttempts
 	affinity         *affinity
+	wait             *wait
 	deferred         bool
 }
 
@@ -92,6 +93,7 @@ func (d *Table) view(i uint32, scratch *slot) *slot {
 	}
 	s.epoch, s.inherited, s.nextTry, s.deferred = h.epoch, h.inherited, h.nextTry, h.deferred
 	s.last, s.why, s.tried, s.affinity = h.last, h.why, h.tried, h.affinity
+	s.wait = h.wait
 	return s
 }
 
@@ -135,7 +137,7 @@ func (d *Table) pack(i uint32) {
 		p.brief, _ = x.packer.Pack(s.brief)
 	}
 	*p = packedSlot{brief: p.brief, queued: uint32(s.queued), next: p.next, gen: s.gen, classes: uint16(s.classes), raised: s.raised, old: s.old}
-	if h := (slotHistory{s.epoch, s.inherited, s.nextTry, s.last, s.why, s.tried, s.affinity, s.deferred}); h != s.plainHistory() {
+	if h := (slotHistory{s.epoch, s.inherited, s.nextTry, s.last, s.why, s.tried, s.affinity, s.wait, s.deferred}); h != s.plainHistory() {
 		if x.history == nil {
 			x.history = map[uint32]*slotHistory{}
 		}

@@ -49,6 +49,9 @@ func (d *Table) rearm(i uint32) {
 	if s.deferred {
 		local(s.nextTry)
 	}
+	if s.wait != nil {
+		local(s.wait.offerEnds)
+	}
 	if due == 0 {
 		d.mu.wheel.disarm(i)
 		return
@@ -75,13 +78,17 @@ func (d *Table) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed)
 		propose := func(c ledger.Command) { cmds, s.nextTry = append(cmds, c), nowMillis+ProposeAgainMs }
 		switch {
 		case s.nextTry > nowMillis:
+		case passed(b.DeadlineMillis, ledgerMillis):
+			propose(&ledger.Timeout{ID: b.ID})
 		case s.deferred:
 			s.deferred = false
 			if b.State == ledger.StateReady && l.Agent == "" && !s.leasing {
-				back = append(back, d.ready(i))
+				back = d.enqueue(i, back)
 			}
-		case passed(b.DeadlineMillis, ledgerMillis):
-			propose(&ledger.Timeout{ID: b.ID})
+		case s.wait != nil && passed(s.wait.offerEnds, nowMillis):
+			back = d.offerExpired(i, back)
+		case l.unproven && !s.ending && l.Expires+leaseSlackMs <= nowMillis:
+			back = append(back, d.takeBack(i))
 		case l.Agent != "" && l.Expires+leaseSlackMs <= nowMillis:
 			propose(&ledger.Expire{ID: b.ID, Agent: l.Agent, Epoch: l.Epoch, Reason: ledger.ReasonLeaseExpired})
 		case passed(s.attemptDeadline(offset), nowMillis):
@@ -97,7 +104,9 @@ func (d *Table) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed)
 		case passed(l.pinAt, nowMillis):
 			cmds = append(cmds, d.pin(s, nowMillis))
 		case b.State == ledger.StateSubmitted && passed(b.NotBeforeMillis, ledgerMillis):
-			propose(&ledger.Due{ID: b.ID})
+			if !d.postpone(i, nowMillis) {
+				propose(&ledger.Due{ID: b.ID})
+			}
 		default:
 			if r, ok := d.raise(i, ledgerMillis); ok {
 				back = append(back, r)
@@ -105,6 +114,9 @@ func (d *Table) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed)
 		}
 		d.rearm(i)
 	})
+	d.startTrials(nowMillis)
+	back = d.spendCredits(nowMillis, back)
+	cmds = d.mu.waits.duePins(cmds, nowMillis)
 	cmds = d.mu.suspended.due(cmds, ledgerMillis)
 	d.mu.Unlock()
 	if len(back) > 0 {

@@ -27,10 +27,21 @@ func raises(b *ledger.Brief, nowMillis int64) (n uint8) {
 }
 
 // band returns the slot's effective priority band.
-func (s *slot) band() sched.Band { return sched.Band(uint8(s.brief.Priority) + s.raised) }
+func (s *slot) band() sched.Band {
+	if s.turn() == turnLast {
+		return sched.Band(ledger.PriorityLow)
+	}
+	return sched.Band(uint8(s.brief.Priority) + s.raised)
+}
 
-// started reports whether the task is a workflow that has saved a step, or the child of another task.
-func (s *slot) started() bool { return s.brief.HasSteps || !s.brief.Parent.IsZero() }
+// started reports whether the task is a workflow that has saved a step, or the child of another task. The turn
+// of a released task overrides that.
+func (s *slot) started() bool {
+	if t := s.turn(); t != turnOrdinary {
+		return t == turnFirst
+	}
+	return s.brief.HasSteps || !s.brief.Parent.IsZero()
+}
 
 func (s *slot) position() sched.Position {
 	return sched.Position{Band: s.band(), Started: s.started(), ReadyMillis: s.brief.ReadyMillis}

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/quorate/quorate/ledger"
 )
@@ -15,6 +16,9 @@ type QueueAhead struct {
 	OtherFleets int   // tasks of the same class in other fleets, at any position
 	Leasing     bool  // the task's lease is being committed
 	ShelvedTill int64 // when a deferred task is requeued; 0: not deferred
+	InLine      bool  // the task waits for its turn among tasks that keep being released
+	Rationed    bool  // the task waits for disk space
+	Postponed   bool  // the task's delay was extended, because many tasks keep being released
 }
 
 // Ahead returns the queue position of a task. The count leaves out the leases that go to the oldest task.
@@ -26,6 +30,10 @@ func (d *Table) Ahead(id ledger.TaskID) (q QueueAhead) {
 		return q
 	}
 	mine := *d.mu.slots[i]
+	position := mine.position()
+	q.Rationed = mine.isAside() && slices.Contains(d.mu.ration.line, d.handle(i, mine.gen))
+	q.InLine = mine.isAside() && !q.Rationed
+	q.Postponed = mine.wait != nil && slices.Contains(mine.wait.group.postponed, d.handle(i, mine.gen))
 	d.mu.Unlock()
 	q.Leasing = mine.leasing
 	if mine.deferred {
@@ -34,7 +42,7 @@ func (d *Table) Ahead(id ledger.TaskID) (q QueueAhead) {
 	d.rivals(&mine, func(s *slot) {
 		if s.brief.Fleet != mine.brief.Fleet {
 			q.OtherFleets++
-		} else if cmp.Or(s.position().Compare(mine.position()), cmp.Compare(s.queued, mine.queued)) < 0 {
+		} else if cmp.Or(s.position().Compare(position), cmp.Compare(s.queued, mine.queued)) < 0 {
 			q.Count++
 		}
 	})

@@ -12,6 +12,7 @@ type Witness struct {
 	Node        uint64        `json:"node"`
 	Epoch       uint64        `json:"epoch"`
 	LeaseMillis int64         `json:"lease_ms"`
+	Released    bool          `json:"released,omitempty"` // the lease has ended, which the log may never show; since format 5
 }
 
 // Witness stores copies of leases from other nodes, keeping at most [MaxSaved].
@@ -19,7 +20,9 @@ func (h *Holdings) Witness(list []Witness) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, x := range list {
-		if len(h.mu.witnessed) < MaxSaved && h.mu.witnessed[x.ID].Epoch < x.Epoch {
+		if x.Released {
+			h.dropWitness(&ledger.Event{Brief: ledger.Brief{ID: x.ID, Epoch: x.Epoch}})
+		} else if len(h.mu.witnessed) < MaxSaved && h.mu.witnessed[x.ID].Epoch < x.Epoch {
 			h.mu.witnessed[x.ID] = x
 		}
 	}
@@ -70,4 +73,12 @@ func (h *Holdings) DropWitness(id ledger.TaskID, epoch uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.dropWitness(&ledger.Event{Brief: ledger.Brief{ID: id, Epoch: epoch}})
+}
+
+// HasWitness reports whether this node has a copy of a task's lease.
+func (h *Holdings) HasWitness(id ledger.TaskID) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	_, ok := h.mu.witnessed[id]
+	return ok
 }

@@ -290,6 +290,11 @@ func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, buf []byte, don
 			done(raftstore.Result{Outcome: ledger.Outcome{Code: ledger.NotJudged, ID: x.ID}.Append(nil), Ref: uint32(i)})
 			continue
 		}
+		if end, ok := ledger.Unwrap(c).(*ledger.EndAttempt); ok {
+			if ps, ok = releaseInTable(n, shard, end, ps, uint32(i), done); ok {
+				continue
+			}
+		}
 		needsDisk, err := room.check(c)
 		if err == nil {
 			err = n.admit(shard, ledger.Unwrap(c), now)
@@ -318,6 +323,7 @@ func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, buf []byte, don
 		ps = append(ps, raftstore.Proposal{Command: raw, New: needsDisk, Async: isAsync(c), Ref: uint32(i), Done: done})
 	}
 	if len(ps) > 0 {
+		ps = withLazyPin(n.LeaseTable(shard), ps)
 		n.Store.Propose(shard, ps) // Propose copies the slice
 	}
 	clear(ps)
@@ -394,6 +400,7 @@ func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
 	case *ledger.Attach:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "checkpoint"
 		_, v = d.Renew(&lease.RenewRequest{ID: c.ID, Agent: c.Agent, Epoch: c.Epoch}, nowMillis)
+		d.Wrote(c.ID, c.Agent)
 	case *ledger.HandoffOffer:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, ledger.VerbHandoffOffered
 		c.AssignedMillis, c.StartedMillis, v = d.AdmitOffer(c.ID, c.Agent, c.Epoch, nowMillis)

@@ -14,6 +14,7 @@ func (n *Agents) timerLoop() {
 	n.Every(lease.TimerInterval, func() {
 		now := n.NowMillis()
 		for shard, r := range *n.Replicas.Of.Load() {
+			r.LeaseTable.SetHeadroom(route.Headroom(n.Store, shard))
 			due, asks := r.LeaseTable.Due(now)
 			var cmds, pins []ledger.Command
 			for _, c := range due {

@@ -5,7 +5,9 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/files"
 )
 
@@ -18,12 +20,12 @@ func (n *Agents) saveLoop() {
 	for {
 		select {
 		case <-t.C:
-			if list, sum := n.Holds.HeldSince(n.NowMillis()-lease.SaveInterval.Milliseconds(), lease.MaxSaved); sum != noted {
+			if list, sum := unpinnedLeases(n.Router, n.Holds); sum != noted {
 				noted = sum
-				n.saveLeases(lease.SavedLeases{Tasks: list})
+				n.saveLeases(list)
 			}
 		case <-n.Ctx.Done():
-			if list, sum := n.Holds.HeldSince(n.NowMillis(), math.MaxInt); sum != noted {
+			if list, sum := n.Holds.HeldSince(n.NowMillis(), math.MaxInt, nil); sum != noted {
 				n.saveLeases(lease.SavedLeases{Tasks: list})
 			}
 			return
@@ -70,4 +72,28 @@ func (n *Agents) validateSavedLeases(shard uint32, list []lease.RenewRequest) {
 			}
 		}
 	}
+}
+
+// unpinnedLeases returns the long-running leases that no pin in a local replica protects, and their checksum.
+func unpinnedLeases(r *route.Router, holds *lease.Holdings) (lease.SavedLeases, uint64) {
+	before := r.NowMillis() - lease.SaveInterval.Milliseconds()
+	if list, _ := holds.HeldSince(before, lease.MaxSaved, nil); len(list) == 0 {
+		return lease.SavedLeases{}, 0
+	}
+	pinned := map[ledger.TaskID]uint64{}
+	for _, replica := range *r.Replicas.Of.Load() {
+		if replica.Machine == nil {
+			continue
+		}
+		replica.Machine.View(func(t *ledger.Tasks) {
+			for p := range t.Pins {
+				pinned[p.ID] = p.Epoch
+				if lease.IsWaitPin(&p) {
+					pinned[p.ID] = math.MaxUint64
+				}
+			}
+		})
+	}
+	list, sum := holds.HeldSince(before, lease.MaxSaved, pinned)
+	return lease.SavedLeases{Tasks: list}, sum
 }

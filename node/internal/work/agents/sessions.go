@@ -219,13 +219,18 @@ func (x *session) takeEvents(limit int) ([]api.SessionEvent, error) {
 const sessionsPerTick = 256
 
 // Due returns the connected agents to report on this tick. Every agent is returned at least once in maxTurns calls.
-func (s *sessions) Due(maxTurns int) (ids []string) {
+// If sparing is true, they share one of those calls.
+func (s *sessions) Due(maxTurns int, sparing bool) (ids []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.ticks++
 	turns := uint64(min(len(s.mu.of)/sessionsPerTick+1, maxTurns))
 	for id, x := range s.mu.of {
-		if x.everyTick || (s.mu.ticks+x.serial)%turns == 0 || s.mu.ticks-x.reported >= turns {
+		due := (s.mu.ticks+x.serial)%turns == 0 || s.mu.ticks-x.reported >= turns
+		if sparing {
+			due = s.mu.ticks%uint64(maxTurns) == 0
+		}
+		if due || x.everyTick {
 			ids, x.reported = append(ids, id), s.mu.ticks
 		}
 	}

@@ -39,7 +39,7 @@ func TestSilentSessionsTakeTurnsInLivenessReports(t *testing.T) {
 	s := newSessions(time.Now)
 	s.open("own-interval", 1).everyTick = true
 	s.open("other", 1)
-	if ids := s.Due(turns); len(ids) != 2 {
+	if ids := s.Due(turns, false); len(ids) != 2 {
 		t.Errorf("reported %q of two sessions, want both", ids)
 	}
 	for i := range agents {
@@ -47,7 +47,7 @@ func TestSilentSessionsTakeTurnsInLivenessReports(t *testing.T) {
 	}
 	reports := map[string]int{}
 	for range turns {
-		ids := s.Due(turns)
+		ids := s.Due(turns, false)
 		if len(ids) > agents/turns+2 {
 			t.Errorf("one tick reported %d of %d sessions", len(ids), agents)
 		}

@@ -245,6 +245,9 @@ func (n *Agents) settleVerdict(v *api.SettleVerdict, s *api.Settlement, id ledge
 		}
 		return
 	}
+	if s.Verdict == api.VerdictRelease {
+		withdrawWitness(n.Router, n.Holds, id, s.Epoch)
+	}
 	v.Reason = a.Outcome.Detail
 	switch {
 	case v.Replayed:

@@ -5,9 +5,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // witnessAfter is the delay before a lease is copied to the peers. Most short tasks finish sooner
@@ -75,5 +77,13 @@ func (n *Agents) PeerUp(id uint64) {
 	n.Dispatcher.PeerUp(id)
 	if list := n.Holds.Witnessed(); len(list) > 0 {
 		n.Background(func() { n.NotifyPeer(id, route.NotifyWitness, list) })
+	}
+}
+
+// withdrawWitness deletes all copies of a released lease, because the release may not be in the log.
+func withdrawWitness(r *route.Router, holds *lease.Holdings, id ledger.TaskID, epoch uint64) {
+	if holds.HasWitness(id) && r.FormatOf(spec.ControlShard) >= ledger.Format5 {
+		holds.DropWitness(id, epoch)
+		r.NotifyPeers(route.NotifyWitness, []lease.Witness{{ID: id, Epoch: epoch, Released: true}})
 	}
 }

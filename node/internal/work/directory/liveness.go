@@ -10,7 +10,8 @@ import (
 
 // A node reports an agent to the control leader as soon as it opens a session, and on the next FlushSeen
 // after any other contact. It also keeps reporting agents that have a session but send nothing. If there are many
-// of those, they take turns, and each is reported at least three times per heartbeat interval.
+// of those, they take turns, and each is reported at least three times per heartbeat interval. With the
+// WAN profile, all are reported together, once per interval. The end of a session is always reported at once.
 
 // LivenessTick returns the interval at which to call FlushSeen.
 func (n *Directory) LivenessTick() time.Duration { return min(n.Cfg.AgentInterval/3, time.Second) }
@@ -36,8 +37,9 @@ func (n *Directory) connectLoop() {
 
 // Sessions is the set of agents that are connected to this node.
 type Sessions interface {
-	// Due returns the agents to report on this tick. It returns each at least once in maxTurns calls.
-	Due(maxTurns int) []string
+	// Due returns the agents to report on this tick. It returns each at least once in maxTurns calls, and
+	// no more often if sparing is true.
+	Due(maxTurns int, sparing bool) []string
 	Connected(agent string) bool
 }
 
@@ -46,10 +48,14 @@ type Sessions interface {
 func (n *Directory) FlushSeen(sessions Sessions, holders []string) {
 	r := n.Tracker
 	turns := max(int(n.Cfg.AgentInterval/3/n.LivenessTick()), 1)
+	sparing := n.Cfg.Timing.Distant()
+	if sparing {
+		turns *= 3
+	}
 	if leader, _ := n.Leaders.Of(spec.ControlShard); r.missed.Swap(false) || leader != r.reportedTo {
 		turns, r.reportedTo = 1, leader
 	}
-	r.seenAll(sessions.Due(turns))
+	r.seenAll(sessions.Due(turns, sparing))
 	list := n.freshReports()
 	list = append(list, n.silentHolders(list, sessions, holders)...)
 	if len(list) > 0 {

@@ -89,7 +89,7 @@ func (s *sampler) due(n, every int, nowMillis int64) bool {
 
 // sample returns an audit record for the first of the given leases, or nil if no sample is due.
 func (d *Dispatcher) sample(got []lease.Grant, agent string, node uint64, of candidateScope) *ledger.Ruled {
-	if !d.samples.due(len(got), d.router.Cfg.SampleLeases, d.router.NowMillis()) {
+	if !d.samples.due(len(got), d.router.Cfg.SampleLeases, d.router.NowMillis()) || got[0].Repeated {
 		return nil
 	}
 	id := got[0].ID

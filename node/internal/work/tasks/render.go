@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"encoding/json"
 	"strings"
 	"time"
@@ -46,6 +47,8 @@ func (n *Tasks) renderTask(t *ledger.Task) api.Task {
 			out.AgentID, out.Epoch, out.Attempts = l.Agent, epoch, int(t.Attempts)+1
 			out.LeaseExpires, out.Progress = spec.TimePtr(l.Expires), l.Progress
 			out.AssignedAt, out.StartedAt = leaseTime(l.Assigned, d.Offset()), leaseTime(l.Started, d.Offset())
+		} else if x, ok := d.DeferralOf(t.ID); ok {
+			state = renderDeferral(&out, &x)
 		}
 	}
 	for _, b := range []*json.RawMessage{&out.Input, &out.Context, &out.Result, &out.Verify, &out.Rollback, &out.Snapshot, &out.Progress} {
@@ -59,6 +62,19 @@ func (n *Tasks) renderTask(t *ledger.Task) api.Task {
 		out.L5 = l5Stolen
 	}
 	return out
+}
+
+// renderDeferral shows a release that is not in the log as if it were, and returns the task's state.
+func renderDeferral(out *api.Task, x *lease.Deferral) ledger.State {
+	out.AgentID = x.Agent
+	out.Epoch = x.Epoch
+	out.Result = x.Result
+	out.LastError = cmp.Or(x.Error, out.LastError) // a new leader does not know the error
+	if x.UntilMillis == 0 {
+		return ledger.StateReady
+	}
+	out.NotBefore = spec.TimePtr(x.UntilMillis)
+	return ledger.StateSubmitted
 }
 
 func renderSteps(out *api.Task, s *ledger.StepSummary) {

@@ -237,7 +237,7 @@ func (n *Tasks) list(ctx context.Context, f api.TaskFilter, hidden []string) (ap
 }
 
 // queryOf converts a filter to a ledger query. Only the lease table knows whether a ready task is
-// assigned or running, so results must also pass [Matches].
+// assigned, running or delayed, so results must also pass [Matches].
 func (n *Tasks) queryOf(shard uint32, f *api.TaskFilter) ledger.Query {
 	lq := ledger.Query{Peek: true, Fleet: f.FleetID, Action: f.Action, Target: f.Target, Session: f.SessionID}
 	if f.ParentTaskID != "" {
@@ -245,14 +245,18 @@ func (n *Tasks) queryOf(shard uint32, f *api.TaskFilter) ledger.Query {
 	}
 	for _, s := range f.States {
 		st, _ := ledger.ParseState(s)
-		if st == ledger.StateAssigned || st == ledger.StateRunning {
+		if st == ledger.StateAssigned || st == ledger.StateRunning || st == ledger.StateSubmitted {
 			lq.States = append(lq.States, ledger.StateReady)
 		}
 		lq.States = append(lq.States, st)
 	}
 	if d := n.LeaseTable(shard); d != nil && len(f.States) > 0 && !slices.Contains(f.States, ledger.StateReady.String()) {
+		wantsDelayed := slices.Contains(f.States, ledger.StateSubmitted.String())
 		lq.Ready = func(id *ledger.TaskID) bool { // skip queued tasks early, because few ready tasks are leased
 			_, _, held := d.Overlay(*id)
+			if !held && wantsDelayed {
+				_, held = d.DeferralOf(*id)
+			}
 			return held
 		}
 	}

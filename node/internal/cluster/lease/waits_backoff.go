@@ -1,0 +1,67 @@
+package lease
+
+// If a task's leases are in the log, as with exactly_once, every attempt costs writes. In a large group, such a task is
+// therefore postponed after a release for as long as it has waited so far. The group still tries one task every
+// trialMillis, and more for each that finishes. Tasks with deadlines are not postponed.
+
+import (
+	"slices"
+
+	"github.com/quorate/quorate/sched"
+)
+
+const (
+	backoffTasks     = 256 // in a group
+	maxBackoffMillis = 24 * 3600_000
+	trialMillis      = 50_000
+)
+
+// postpone reports whether a task whose written delay has ended must wait longer, and sets its timer.
+func (d *Table) postpone(i uint32, nowMillis int64) bool {
+	s := d.mu.slots[i]
+	if s.wait == nil || !s.brief.Logged || s.brief.DeadlineMillis > 0 {
+		return false
+	}
+	g := s.wait.group
+	if g.tasks < backoffTasks || s.wait.backoff <= nowMillis {
+		return false
+	}
+	if _, ok := d.mu.waits.backedOff[g]; !ok {
+		d.mu.waits.backedOff[g] = struct{}{}
+		g.nextTrial = nowMillis
+	}
+	if len(g.postponed) >= 2*g.tasks {
+		g.postponed = slices.DeleteFunc(g.postponed, func(h sched.Handle) bool { return h != d.handle(uint32(h), d.generation(uint32(h))) })
+	}
+	g.postponed = append(g.postponed, d.handle(i, s.gen))
+	s.nextTry = s.wait.backoff
+	return true
+}
+
+// endBackoff makes the task that was postponed first due.
+func (d *Table) endBackoff(g *waitGroup) {
+	for len(g.postponed) > 0 {
+		i, ok := d.slotOf(g.postponed[0])
+		g.postponed = g.postponed[1:]
+		if ok {
+			d.mu.slots[i].wait.backoff = 0
+			d.mu.slots[i].nextTry = 0
+			d.rearm(i)
+			return
+		}
+	}
+}
+
+// startTrials ends one backoff in each group whose trial is due.
+func (d *Table) startTrials(nowMillis int64) {
+	for g := range d.mu.waits.backedOff {
+		switch {
+		case g.nextTrial > nowMillis:
+		case len(g.postponed) == 0:
+			delete(d.mu.waits.backedOff, g)
+		default:
+			g.nextTrial = nowMillis + trialMillis
+			d.endBackoff(g)
+		}
+	}
+}

@@ -1,0 +1,121 @@
+package lease
+
+// Thousands of attempts that each run into a connect timeout would occupy the workers for hours. The tasks of a stalled
+// group therefore wait in its line after their delays, and are offered in order: the queue holds only as many as took
+// offerMillis together, and at least one. Each lease offers the next task, so no worker idles.
+//
+// A task from the line has the lowest priority at first. If it is not leased within yieldFactor times the duration of its
+// last attempt, it goes first in its own priority. Neither kind of task can thus starve the other.
+
+import "github.com/quorate/quorate/sched"
+
+const (
+	offerMillis = 1_000
+	yieldFactor = 8
+)
+
+// turn is the place of a released task in the scheduler's order.
+type turn uint8
+
+const (
+	turnOrdinary turn = iota
+	turnLast
+	turnFirst
+)
+
+func (s *slot) turn() turn {
+	if s.wait == nil || s.raised > 0 {
+		return turnOrdinary
+	}
+	return s.wait.turn
+}
+
+// enqueue appends the entry of a ready task to out, unless the task must wait in its group's line.
+func (d *Table) enqueue(i uint32, out []Ready) []Ready {
+	s := d.mu.slots[i]
+	if !s.stalled() || d.nearDeadline(s) {
+		return append(out, d.ready(i))
+	}
+	g := s.wait.group
+	s.wait.endOffer()
+	if len(g.line) == 0 && g.offeredMillis+s.wait.tookMillis < offerMillis {
+		return append(out, d.offer(i, turnOrdinary))
+	}
+	g.line = append(g.line, d.setAside(i))
+	return d.advanceLine(g, out)
+}
+
+// nearDeadline reports whether half of a task's time has passed. A critical task has no timer for that moment.
+func (d *Table) nearDeadline(s *slot) bool {
+	return s.brief.DeadlineMillis > 0 && raiseAt(&s.brief, 0) <= d.Now()+d.Offset()
+}
+
+// setAside keeps a ready task out of the queue until its handle is passed to takeAside, or its deadline nears.
+func (d *Table) setAside(i uint32) sched.Handle {
+	s := d.mu.slots[i]
+	s.deferred = true
+	s.nextTry = 0
+	s.gen++
+	d.rearm(i)
+	return d.handle(i, s.gen)
+}
+
+func (s *slot) isAside() bool { return s.deferred && s.nextTry == 0 && s.waits() }
+
+// takeAside removes the first task that is still set aside from a list.
+func (d *Table) takeAside(list *[]sched.Handle) (uint32, bool) {
+	for len(*list) > 0 {
+		i, ok := d.slotOf((*list)[0])
+		*list = (*list)[1:]
+		if ok && d.mu.slots[i].isAside() {
+			d.mu.slots[i].deferred = false
+			return i, true
+		}
+	}
+	return 0, false
+}
+
+// advanceLine offers as many of a group's tasks as the queue may hold.
+func (d *Table) advanceLine(g *waitGroup, out []Ready) []Ready {
+	for len(g.line) > 0 && g.offeredMillis < offerMillis {
+		out = d.offerNext(g, turnLast, out)
+	}
+	return out
+}
+
+func (d *Table) offerNext(g *waitGroup, t turn, out []Ready) []Ready {
+	if i, ok := d.takeAside(&g.line); ok {
+		out = append(out, d.offer(i, t))
+	}
+	return out
+}
+
+func (d *Table) offer(i uint32, t turn) Ready {
+	s := d.mu.slots[i]
+	w, now := s.wait, d.Now()
+	w.turn = t
+	w.offerEnds = now + yieldFactor*max(w.tookMillis, offerMillis)
+	w.group.offeredMillis += w.tookMillis
+	s.brief.ReadyMillis = now + d.Offset()
+	d.rearm(i)
+	return d.ready(i)
+}
+
+func (w *wait) endOffer() {
+	if w.offerEnds != 0 {
+		w.offerEnds = 0
+		w.group.offeredMillis -= w.tookMillis
+	}
+}
+
+// offerExpired promotes a task that no worker has taken. It also offers the next one, which may suit other workers.
+func (d *Table) offerExpired(i uint32, out []Ready) []Ready {
+	s := d.mu.slots[i]
+	s.wait.endOffer()
+	if s.wait.turn == turnLast && s.waits() {
+		s.wait.turn = turnFirst
+		s.gen++
+		out = append(out, d.ready(i))
+	}
+	return d.advanceLine(s.wait.group, out)
+}
