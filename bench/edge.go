@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/bench/internal/harness"
@@ -23,7 +24,7 @@ type EdgeConfig struct {
 	Program        string        // program that embeds a node, measured for size and memory; default is Binary
 	Dir            string        // directory on the device whose writes are counted; default is the temporary directory
 	NetworkProfile string        // lan or wan; default wan
-	Duration       time.Duration // of the write measurement and of the traffic measurement; default 1 min
+	Duration       time.Duration // of each measurement of writes or traffic; default 1 min
 	// Isolated means that this process is alone in a new network namespace. If it is false, Edge runs
 	// Binary again in such a namespace, where the system permits that.
 	Isolated bool
@@ -40,6 +41,9 @@ type EdgeReport struct {
 	DeviceKB  *float64 `json:"device_write_kb_per_task,omitempty"`
 	Device    string   `json:"device,omitempty"`
 	ProcessKB float64  `json:"process_write_kb_per_task"` // pages that the node dirtied
+
+	WaitingMB     float64 `json:"waiting_write_mb_per_day"` // pages that the node dirtied while tasks kept being released
+	ResumeSeconds float64 `json:"resume_seconds"`           // until the last of them ran, once they could finish
 
 	NetworkProfile string  `json:"network_profile"`
 	TrafficMB      float64 `json:"idle_traffic_mb_per_day"` // all three nodes; each packet counts once, with its headers
@@ -60,8 +64,8 @@ const (
 // maxEdgeSettle limits the wait for start-up activity to end before each measurement.
 const maxEdgeSettle = 15 * time.Second
 
-// Edge measures device writes per task, idle traffic, and the size and idle memory of a program. It
-// needs Linux.
+// Edge measures device writes per task, the writes of waiting tasks, idle traffic, and the size and idle memory of a
+// program. It needs Linux.
 func Edge(ctx context.Context, cfg EdgeConfig) (r EdgeReport, err error) {
 	if cfg, err = cfg.withDefaults(); err != nil {
 		return r, err
@@ -152,7 +156,10 @@ func (r *EdgeReport) measureOneNode(ctx context.Context, cfg EdgeConfig) error {
 	if err := runEdgeTask(ctx, q); err != nil { // the first task creates files
 		return err
 	}
-	return r.measureWrites(ctx, cfg.Duration, dir, p, q)
+	if err := r.measureWrites(ctx, cfg.Duration, dir, p, q); err != nil {
+		return err
+	}
+	return r.measureWaiting(ctx, cfg.Duration, p, q)
 }
 
 func (r *EdgeReport) measureWrites(ctx context.Context, duration time.Duration, dir string, p *proc.Process, q *qclient.Client) error {
@@ -209,7 +216,15 @@ func (r *EdgeReport) measureTraffic(ctx context.Context, cfg EdgeConfig) error {
 		return err
 	}
 	defer c.Close()
+	var agents sync.WaitGroup
+	defer agents.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	if err := startIdleAgents(ctx, c, &agents); err != nil {
+		return err
+	}
 	harness.Sleep(ctx, cfg.settle())
+	awaitSignature(ctx, cfg.Duration)
 	began := time.Now()
 	before, errBefore := loopbackBytes()
 	harness.Sleep(ctx, cfg.Duration)
@@ -231,7 +246,9 @@ func (r EdgeReport) print(out io.Writer) {
 		fmt.Fprintf(out, "  device writes  unknown, because --dir has no block device; the node dirtied %.0f KB per task\n", r.ProcessKB)
 	}
 	fmt.Fprintf(out, "                 one node, one 1 KiB task every 5 s, %d tasks\n", r.Tasks)
+	fmt.Fprintf(out, "  waiting tasks  the node dirtied %.0f MB a day for %d released tasks, which then finished in %.0f s\n", r.WaitingMB, edgeReleasedTasks, r.ResumeSeconds)
 	fmt.Fprintf(out, "  idle traffic   %.0f MB a day between three secure nodes, %s profile, with packet headers\n", r.TrafficMB, r.NetworkProfile)
+	fmt.Fprintf(out, "                 one idle agent at each, and %d queued tasks\n", edgeQueuedTasks)
 	if !r.Isolated {
 		fmt.Fprintln(out, "                 includes all loopback traffic of this host, because no network namespace could be created")
 	}

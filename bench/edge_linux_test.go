@@ -13,7 +13,7 @@ func TestEdge(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.Tasks != 1 || r.TrafficMB <= 0 || r.ProgramMB < 10 || r.OwnMiB <= 0 || r.RSSMiB <= r.OwnMiB || r.DeviceKB != nil && *r.DeviceKB < 1 {
+	if r.Tasks != 1 || r.ResumeSeconds <= 0 || r.TrafficMB <= 0 || r.ProgramMB < 10 || r.OwnMiB <= 0 || r.RSSMiB <= r.OwnMiB || r.DeviceKB != nil && *r.DeviceKB < 1 {
 		t.Errorf("%+v", r)
 	}
 }

@@ -49,7 +49,7 @@ func (e *entry) waits() bool {
 
 // pageable reports whether an unchanged task may leave memory. Pins and Handed need the entries of theirs.
 func (t *Tasks) pageable(e *entry) bool {
-	return t.cacheLimit > 0 && e.listed == 0 && e.waits() && (e.x == nil || len(e.x.Handoffs) == 0) && t.pins.byTask[e.id] == nil
+	return t.cacheLimit > 0 && e.listed == 0 && e.waits() && (e.x == nil || len(e.x.Handoffs) == 0) && !t.pins.hasLease(e.id)
 }
 
 // noteCached adds an entry to the cache, if it may be paged out.
@@ -156,7 +156,7 @@ func (t *Tasks) restoreOpen(w *row) {
 // pageInPinned completes Restore, which reads the pins after the tasks.
 func (t *Tasks) pageInPinned() error {
 	for _, id := range slices.SortedFunc(maps.Keys(t.pins.byTask), TaskID.Compare) {
-		if t.stubs.find(id) == nil {
+		if t.stubs.find(id) == nil || !t.pins.hasLease(id) {
 			continue
 		}
 		if _, err := t.pageIn(id); err != nil {
@@ -223,6 +223,6 @@ type Paging struct {
 // Paging returns the current figures.
 func (t *Tasks) Paging() Paging {
 	waiting := int(t.counts[StateReady] + t.counts[StateSubmitted] + t.counts[StateAwaitingApproval])
-	joined := max(waiting-t.stubs.count-len(t.cache.items)-len(t.pins.byTask), 0)
+	joined := max(waiting-t.stubs.count-len(t.cache.items)-t.pins.leases, 0)
 	return Paging{t.stubs.count, t.stubs.bytes, min(joined+t.cache.pagedIn, len(t.dirty))}
 }

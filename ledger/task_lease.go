@@ -25,6 +25,10 @@ type Pin struct {
 	StartedMillis  int64 // 0: the holder has not reported a start
 }
 
+// IsWait reports whether the pin stands for a run of releases that are not in the log, instead of one lease. Only the
+// shard's leader interprets its times. Since format 5.
+func (c *Pin) IsWait() bool { return c.AssignedMillis < 0 }
+
 func (*Pin) kind() kind { return kindPin }
 
 // Append implements Command.
@@ -76,6 +80,7 @@ func (c *Unpin) read(r *reader) {
 type pinTable struct {
 	byTask map[TaskID]*Pin
 	sum    uint64 // of the pins' hashes, for the shard's digest
+	leases int    // pins that are not waits
 }
 
 func (c *Pin) hash() uint64 {
@@ -88,11 +93,23 @@ func (p *pinTable) put(c *Pin) {
 	}
 	p.byTask[c.ID] = c
 	p.sum += c.hash()
+	if !c.IsWait() {
+		p.leases++
+	}
 }
 
 func (p *pinTable) remove(c *Pin) {
 	delete(p.byTask, c.ID)
 	p.sum -= c.hash()
+	if !c.IsWait() {
+		p.leases--
+	}
+}
+
+// hasLease reports whether a task has a pin that is not a wait.
+func (p *pinTable) hasLease(id TaskID) bool {
+	c := p.byTask[id]
+	return c != nil && !c.IsWait()
 }
 
 // holdOf returns the extended duration of a task's lease, or 0.
@@ -121,7 +138,7 @@ func (t *Tasks) pin(c *Pin) Outcome {
 	if c.Agent == "" || len(c.Agent) > maxNameBytes || c.HoldMillis < 0 || c.HoldMillis > maxDelayMillis {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: "the agent name is missing or too long, or the lease duration is out of range"}
 	}
-	_, e := t.find(c.ID)
+	i, e := t.find(c.ID)
 	if e == nil {
 		return Outcome{Code: NotFound, ID: c.ID}
 	}
@@ -135,6 +152,9 @@ func (t *Tasks) pin(c *Pin) Outcome {
 		}
 	}
 	t.pins.put(c)
+	if old != nil && !old.IsWait() {
+		t.noteCached(i, e)
+	}
 	t.extras = append(t.extras, extra{prefix: prefixPin, name: c.ID})
 	return e.outcome(OK, false)
 }
@@ -167,13 +187,21 @@ func (t *Tasks) dropPin(e *entry) {
 	}
 }
 
-// Pins yields the pinned leases that are still current, in no particular order.
+// Pins yields the pinned leases that are still current, and all waits, in no particular order.
 func (t *Tasks) Pins(yield func(Pin) bool) {
 	for _, p := range t.pins.byTask {
-		if i := t.byID.find((*[16]byte)(&p.ID)); i != 0 && p.current(t.slab.at(i)) && !yield(*p) {
+		i := t.byID.find((*[16]byte)(&p.ID))
+		current := p.IsWait() || i != 0 && p.current(t.slab.at(i))
+		if current && !yield(*p) {
 			return
 		}
 	}
+}
+
+// Pinned reports whether a task has a wait, or a pin with at least the given epoch.
+func (t *Tasks) Pinned(id TaskID, epoch uint64) bool {
+	p := t.pins.byTask[id]
+	return p != nil && (p.IsWait() || p.Epoch >= epoch)
 }
 
 // Interrupt is a [Cancel] or [Timeout] of a task whose lease exists only in the shard leader's

@@ -337,3 +337,6 @@ func (c *Cluster) Client(ctx context.Context, name string, roles ...string) (cli
 	cfg.TLS, err = authority.Pin(v.Authority)
 	return cfg, err
 }
+
+// AdminURL returns the client URL of the node's admin socket.
+func (n *Node) AdminURL() string { return "unix:" + n.socket() }

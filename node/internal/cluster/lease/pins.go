@@ -23,7 +23,7 @@ func (d *Table) RestorePins(pins iter.Seq[ledger.Pin]) {
 	defer d.mu.Unlock()
 	now, offset := d.Now(), d.Offset()
 	for p := range pins {
-		if IsWaitPin(&p) {
+		if p.IsWait() {
 			d.restoreWait(p, now)
 			continue
 		}

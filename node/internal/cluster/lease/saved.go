@@ -30,8 +30,7 @@ type heldTask struct {
 }
 
 // HeldSince returns the leases acquired at or before the given time, and a checksum that changes when they
-// do. It returns nothing if the node holds more than limit leases. It omits a lease if pinned has its epoch, or a
-// higher one.
+// do. It returns nothing if the node holds more than limit leases. It omits a lease if pinned has its epoch.
 func (h *Holdings) HeldSince(millis int64, limit int, pinned map[ledger.TaskID]uint64) (list []heldTask, sum uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -39,7 +38,7 @@ func (h *Holdings) HeldSince(millis int64, limit int, pinned map[ledger.TaskID]u
 		return nil, 0
 	}
 	for id, x := range h.mu.byTask.all() {
-		if x.since <= millis && pinned[id] < x.epoch {
+		if x.since <= millis && pinned[id] != x.epoch {
 			list = append(list, heldTask{ID: id, Agent: x.agent, Epoch: x.epoch, LeaseMillis: x.leaseMillis})
 			sum += (x.epoch + 1) * (hashID(&id) | 1)
 		}

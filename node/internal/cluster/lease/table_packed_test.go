@@ -67,7 +67,7 @@ func tableTrace(unpacked int) (trace []any) {
 }
 
 func TestPackingLosesNothing(t *testing.T) {
-	if fields := reflect.TypeFor[slot]().NumField(); fields != 18 {
+	if fields := reflect.TypeFor[slot]().NumField(); fields != 19 {
 		t.Errorf("a slot has %d fields: pack and view must handle the new ones", fields)
 	}
 	packed := tableTrace(-1)

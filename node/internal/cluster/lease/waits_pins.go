@@ -18,9 +18,6 @@ const (
 	lazyPinMillis = 60_000
 )
 
-// IsWaitPin reports whether a pin stands for a run of releases instead of one lease.
-func IsWaitPin(p *ledger.Pin) bool { return p.AssignedMillis < 0 }
-
 // pinWait makes sure that a wait pin covers the release of the current lease. It returns the pin to commit now, or nil.
 func (d *Table) pinWait(s *slot, delayMillis, nowMillis int64) *ledger.Pin {
 	w, x := s.wait, &d.mu.waits
@@ -102,7 +99,7 @@ func (d *Table) LazyPin() *ledger.Pin {
 // restoreWait restarts the delay of a wait pin from an earlier term.
 func (d *Table) restoreWait(p ledger.Pin, nowMillis int64) {
 	i, ok := d.find(p.ID)
-	if !ok {
+	if !ok || !d.mu.slots[i].waits() || p.Epoch <= d.mu.slots[i].brief.Epoch {
 		return
 	}
 	until := nowMillis + p.HoldMillis

@@ -77,22 +77,16 @@ func (n *Agents) validateSavedLeases(shard uint32, list []lease.RenewRequest) {
 // unpinnedLeases returns the long-running leases that no pin in a local replica protects, and their checksum.
 func unpinnedLeases(r *route.Router, holds *lease.Holdings) (lease.SavedLeases, uint64) {
 	before := r.NowMillis() - lease.SaveInterval.Milliseconds()
-	if list, _ := holds.HeldSince(before, lease.MaxSaved, nil); len(list) == 0 {
-		return lease.SavedLeases{}, 0
-	}
+	all, _ := holds.HeldSince(before, lease.MaxSaved, nil)
 	pinned := map[ledger.TaskID]uint64{}
-	for _, replica := range *r.Replicas.Of.Load() {
-		if replica.Machine == nil {
-			continue
-		}
-		replica.Machine.View(func(t *ledger.Tasks) {
-			for p := range t.Pins {
-				pinned[p.ID] = p.Epoch
-				if lease.IsWaitPin(&p) {
-					pinned[p.ID] = math.MaxUint64
+	for _, x := range all {
+		if m := r.TaskShard(x.ID.Shard()); m != nil {
+			m.View(func(t *ledger.Tasks) {
+				if t.Pinned(x.ID, x.Epoch) {
+					pinned[x.ID] = x.Epoch
 				}
-			}
-		})
+			})
+		}
 	}
 	list, sum := holds.HeldSince(before, lease.MaxSaved, pinned)
 	return lease.SavedLeases{Tasks: list}, sum

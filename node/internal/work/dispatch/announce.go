@@ -12,7 +12,7 @@ import (
 const (
 	depthInterval = 100 * time.Millisecond
 	// maxRepeatInterval limits the backoff between announcements of unchanged queues.
-	maxRepeatInterval = 30 * time.Second
+	maxRepeatInterval = 2 * time.Minute
 	// backlogGrace is how long local agents get to take queued tasks before peers are notified.
 	// Without it, most peer requests arrive just after a local agent has taken the task.
 	backlogGrace = 2 * time.Millisecond

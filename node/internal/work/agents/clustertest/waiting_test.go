@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
@@ -21,6 +23,8 @@ import (
 const uplinkDelay = 30 * time.Second
 
 var reading = api.TaskSpec{Action: "upload", Target: "reading"}
+
+var deleteUpload = json.RawMessage(`{"action":"delete","target":"reading"}`)
 
 // uplink is the worker of the embedding tutorial. It also counts the fsyncs of the first node.
 type uplink struct {
@@ -106,13 +110,16 @@ func TestNewWaitingTaskCostsOnlyItsSubmission(t *testing.T) {
 		c.Nodes[0].MustSubmitMany(100, reading)
 		startUploader(c, u.upload)
 		c.Advance(130 * time.Second)
-		before := u.syncs.Load()
-		for range 5 {
-			c.Submit(reading)
-			c.Advance(40 * time.Second)
+		cost := func(spec api.TaskSpec) int64 {
+			before := u.syncs.Load()
+			for range 9 {
+				c.Submit(spec)
+				c.Advance(20 * time.Second)
+			}
+			return u.syncs.Load() - before
 		}
-		if got := u.syncs.Load() - before; got != 5 {
-			t.Errorf("5 new tasks caused %d fsyncs, want 5", got)
+		if queued, released := cost(api.TaskSpec{Action: "no", Target: "agent"}), cost(reading); released > queued+4 { // one more signature of the log
+			t.Errorf("9 released tasks caused %d fsyncs, want about the %d of 9 queued ones", released, queued)
 		}
 	})
 }
@@ -143,7 +150,7 @@ func TestWaitingEffectsBackOff(t *testing.T) {
 	nodetest.Run(t, nodetest.Options{Nodes: 1, Config: u.config}, func(t *testing.T, c *nodetest.Cluster) {
 		var id string
 		for i := range tasks {
-			id = c.Submit(api.TaskSpec{Action: "upload", Target: "reading", Guarantee: "exactly_once", IdempotencyKey: fmt.Sprint(i)})
+			id = c.Submit(api.TaskSpec{Action: "upload", Target: "reading", Guarantee: "exactly_once", Reversible: true, Rollback: deleteUpload, IdempotencyKey: fmt.Sprint(i)})
 		}
 		startUploader(c, u.upload)
 		c.Advance(10 * time.Minute)
@@ -155,6 +162,25 @@ func TestWaitingEffectsBackOff(t *testing.T) {
 		if why, err := c.Admin.Why(t.Context(), id); err != nil || !strings.Contains(fmt.Sprint(why.Details), "extended") {
 			t.Errorf("why: %+v, %v; want an extended delay", why, err)
 		}
+		u.expectResumes(c, tasks)
+	})
+}
+
+func TestReleasedTasksLeaveMemory(t *testing.T) {
+	const tasks = 200
+	var u uplink
+	o := nodetest.Options{Nodes: 1, LogRetain: 16, Config: func(cfg *node.Config) { cfg.TaskCacheBytes = 4 << 10 }}
+	nodetest.Run(t, o, func(t *testing.T, c *nodetest.Cluster) {
+		c.Nodes[0].MustSubmitMany(tasks, reading)
+		startUploader(c, u.upload)
+		c.Advance(80 * time.Second)
+		c.RestartAll()
+		c.Advance(20 * time.Second)
+		c.Nodes[0].Router().TaskShard(1).View(func(x *ledger.Tasks) {
+			if paged, pins := x.Paging().Tasks, len(slices.Collect(x.Pins)); paged < tasks*3/4 || pins != tasks {
+				t.Errorf("of %d tasks, %d are paged out and %d have wait pins; want most and all", tasks, paged, pins)
+			}
+		})
 		u.expectResumes(c, tasks)
 	})
 }
@@ -243,7 +269,7 @@ func TestRepeatedAttemptsStopBeforeTheDiskIsFull(t *testing.T) {
 		cfg.DiskReserveBytes = 64 << 20
 	}}
 	nodetest.Run(t, o, func(t *testing.T, c *nodetest.Cluster) {
-		id := c.Submit(api.TaskSpec{Action: "upload", Target: "reading", Guarantee: "exactly_once", IdempotencyKey: "k"})
+		id := c.Submit(api.TaskSpec{Action: "upload", Target: "reading", Guarantee: "exactly_once", Reversible: true, Rollback: deleteUpload, IdempotencyKey: "k"})
 		var tries atomic.Int64
 		startUploader(c, func(context.Context, *client.Task) (any, error) {
 			tries.Add(1)
@@ -270,7 +296,7 @@ func TestIdleAgentsAddLittleTraffic(t *testing.T) {
 		c.AwaitPlacement()
 		c.Admin.Close()
 		megabytesADay := func() (sum float64) {
-			const span = 2 * time.Minute
+			const span = 5 * time.Minute
 			c.Advance(90 * time.Second)
 			for _, n := range c.Nodes {
 				sum -= float64(n.Host.Sent())
@@ -288,8 +314,8 @@ func TestIdleAgentsAddLittleTraffic(t *testing.T) {
 		c.Nodes[0].MustSubmitMany(100, reading)
 		all := megabytesADay()
 		t.Logf("three nodes send %.1f MB a day, and %.1f with agents and tasks", alone, all)
-		if all > alone+11 {
-			t.Error("agents and tasks may add 11 MB")
+		if all > alone*1.2 {
+			t.Error("agents and tasks may add a fifth")
 		}
 	})
 }

@@ -1,0 +1,144 @@
+package lease
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/sched"
+)
+
+// waitFixture is a table with one task, whose next release stalls its group.
+type waitFixture struct {
+	*Table
+	brief  ledger.Brief
+	now    int64
+	queued []Ready
+}
+
+func newWaitFixture(deadline int64) *waitFixture {
+	f := &waitFixture{now: 1000, brief: ledger.Brief{ID: ledger.NewTaskID(1, 1, 1), Capability: "a:b", State: ledger.StateReady,
+		Priority: ledger.PriorityHigh, LeaseMillis: 60_000, DeadlineMillis: deadline}}
+	f.Table = NewTable(1, func(list []Ready) { f.queued = append(f.queued, list...) })
+	f.Now = func() int64 { return f.now }
+	f.CanPin.Store(true)
+	f.lead(1, nil)
+	f.addReleases(f.mu.slots[0], stallReleases-1, f.now)
+	return f
+}
+
+func (f *waitFixture) lead(term uint64, pin *ledger.Pin, reports ...Report) {
+	f.Lead(term, func(yield func(ledger.Brief) bool) { yield(f.brief) })
+	f.RestorePins(func(yield func(ledger.Pin) bool) { _ = pin != nil && yield(*pin) })
+	f.Open(term, reports, f.now)
+}
+
+// lease leases the task, and returns a release of that lease.
+func (f *waitFixture) lease() *ledger.EndAttempt {
+	g := f.LeaseTo([]sched.Handle{f.queued[len(f.queued)-1].Handle}, "a", 1, f.now, nil)[0]
+	f.queued = nil
+	f.Confirm(g.ID, g.Epoch)
+	return &ledger.EndAttempt{Observed: ledger.ObservedRelease, DelayMillis: 30_000, Fail: ledger.Fail{ID: g.ID, Agent: "a", Epoch: g.Epoch}}
+}
+
+func (f *waitFixture) advance(millis int64) []ledger.Command {
+	f.now += millis
+	cmds, _ := f.Due(f.now)
+	return cmds
+}
+
+func TestReleasesThatAreWritten(t *testing.T) {
+	type release = *ledger.EndAttempt
+	for name, change := range map[string]func(*waitFixture, release){
+		"unwritten":   func(_ *waitFixture, c release) { c.DelayMillis = maxUnwrittenMillis },
+		"long delay":  func(_ *waitFixture, c release) { c.DelayMillis = maxUnwrittenMillis + 1 },
+		"no delay":    func(_ *waitFixture, c release) { c.DelayMillis = 0 },
+		"long result": func(_ *waitFixture, c release) { c.Result = make([]byte, maxUnwrittenBytes+1) },
+		"budget":      func(_ *waitFixture, c release) { c.Throttled = true },
+		"outage":      func(_ *waitFixture, c release) { c.Error = "503 (deferred: x is unavailable)" },
+		"not stalled": func(f *waitFixture, _ release) { f.mu.slots[0].wait.group.releases-- },
+		"saved step":  func(f *waitFixture, c release) { f.AdmitStep(c.ID, c.Agent, c.Epoch, f.now) },
+		"reservation": func(f *waitFixture, c release) { f.PinForReservation(c.ID, c.Agent, f.now) },
+	} {
+		f := newWaitFixture(0)
+		c := f.lease()
+		change(f, c)
+		if got := f.Release(c, f.now).Unwritten; got != (name == "unwritten") {
+			t.Errorf("%s: Unwritten is %t, want %t", name, got, !got)
+		}
+	}
+}
+
+func TestDeadlineEndsAnUnwrittenDelay(t *testing.T) {
+	f := newWaitFixture(5000)
+	c := f.lease()
+	c.Error = strings.Repeat("x", 2*maxUnwrittenBytes)
+	f.Release(c, f.now)
+	if x, _ := f.DeferralOf(c.ID); len(x.Error) != maxUnwrittenBytes {
+		t.Errorf("the table keeps %d bytes of the error, want %d", len(x.Error), maxUnwrittenBytes)
+	}
+	if cmds := f.advance(4100); len(cmds) != 1 || *cmds[0].(*ledger.Timeout) != (ledger.Timeout{ID: c.ID}) || len(f.queued) > 0 {
+		t.Errorf("commands %v and entries %v, want only a timeout", cmds, f.queued)
+	}
+}
+
+func TestSlowTaskYieldsAndThenGoesFirst(t *testing.T) {
+	f := newWaitFixture(0)
+	c := f.lease()
+	f.advance(offerMillis)
+	f.Release(c, f.now)
+	f.advance(c.DelayMillis + 1000)
+	f.advance(yieldFactor * offerMillis)
+	if len(f.queued) != 2 || f.queued[0].Band != sched.Band(ledger.PriorityLow) {
+		t.Fatalf("entries %+v, want two, the first with low priority", f.queued)
+	}
+	if r := f.queued[1]; r.Band != sched.Band(ledger.PriorityHigh) || !r.Started {
+		t.Errorf("second entry %+v, want it first among the high ones", r)
+	}
+}
+
+func TestWaitPinProtectsLaterLeases(t *testing.T) {
+	for _, reported := range []bool{false, true} {
+		f := newWaitFixture(0)
+		c := f.lease()
+		f.advance(2 * pinAfterMillis)
+		pin := f.Release(c, f.now).Pin
+		f.Pinned(pin)
+		f.advance(c.DelayMillis + 1000)
+		c = f.lease()
+		if cmds := f.advance(10_000); len(cmds) > 0 {
+			t.Errorf("a covered lease caused %v", cmds)
+		}
+		var reports []Report
+		if reported {
+			reports = []Report{{ID: c.ID, Agent: c.Agent, Epoch: c.Epoch}}
+		}
+		f.lead(2, pin, reports...)
+		f.advance(f.brief.LeaseMillis - 1000)
+		if len(f.queued) > 0 {
+			t.Errorf("reported %t: the task was queued while its lease could be valid", reported)
+		}
+		if cmds := f.advance(2000); len(cmds) > 0 || len(f.queued) != 1 {
+			t.Errorf("reported %t: commands %v and entries %v, want one entry and no expiry", reported, cmds, f.queued)
+		}
+	}
+}
+
+func TestRationCoversEveryRepeatedAttempt(t *testing.T) {
+	f := newWaitFixture(0)
+	f.SetHeadroom(HeadroomShort)
+	f.advance(0)
+	f.queued = nil
+	again := ledger.Event{Brief: f.brief, From: ledger.StateSubmitted}
+	again.Epoch = 1
+	for i := range uint64(2 * maxRationCredits) {
+		again.ID = ledger.NewTaskID(1, 2, i)
+		f.Applied([]ledger.Event{again})
+	}
+	again.State = ledger.StateCompleted
+	f.Applied([]ledger.Event{again})
+	f.advance(creditMillis)
+	if want := maxRationCredits + creditsPerFinish + 1; len(f.queued) != want {
+		t.Errorf("%d tasks were queued, want %d", len(f.queued), want)
+	}
+}
