@@ -87,8 +87,8 @@ func TestSlowTaskYieldsAndThenGoesFirst(t *testing.T) {
 	c := f.lease()
 	f.advance(offerMillis)
 	f.Release(c, f.now)
-	f.advance(c.DelayMillis + 1000)
-	f.advance(yieldFactor * offerMillis)
+	f.advance(c.DelayMillis + wheelTickMillis)
+	f.advance(yieldFactor*offerMillis + wheelTickMillis)
 	if len(f.queued) != 2 || f.queued[0].Band != sched.Band(ledger.PriorityLow) {
 		t.Fatalf("entries %+v, want two, the first with low priority", f.queued)
 	}
@@ -104,7 +104,7 @@ func TestWaitPinProtectsLaterLeases(t *testing.T) {
 		f.advance(2 * pinAfterMillis)
 		pin := f.Release(c, f.now).Pin
 		f.Pinned(pin)
-		f.advance(c.DelayMillis + 1000)
+		f.advance(c.DelayMillis + wheelTickMillis)
 		c = f.lease()
 		if cmds := f.advance(10_000); len(cmds) > 0 {
 			t.Errorf("a covered lease caused %v", cmds)

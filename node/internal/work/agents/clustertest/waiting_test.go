@@ -24,8 +24,6 @@ const uplinkDelay = 30 * time.Second
 
 var reading = api.TaskSpec{Action: "upload", Target: "reading"}
 
-var deleteUpload = json.RawMessage(`{"action":"delete","target":"reading"}`)
-
 // uplink is the worker of the embedding tutorial. It also counts the fsyncs of the first node.
 type uplink struct {
 	timeout                time.Duration // of a failing attempt
@@ -144,13 +142,13 @@ func TestSlowReleasesYieldToOtherTasks(t *testing.T) {
 	})
 }
 
-func TestWaitingEffectsBackOff(t *testing.T) {
+func TestTasksWithLoggedLeasesBackOff(t *testing.T) {
 	const tasks = 260
 	var u uplink
 	nodetest.Run(t, nodetest.Options{Nodes: 1, Config: u.config}, func(t *testing.T, c *nodetest.Cluster) {
 		var id string
 		for i := range tasks {
-			id = c.Submit(api.TaskSpec{Action: "upload", Target: "reading", Guarantee: "exactly_once", Reversible: true, Rollback: deleteUpload, IdempotencyKey: fmt.Sprint(i)})
+			id = c.Submit(api.TaskSpec{Action: "upload", Target: "reading", AttemptTimeoutSeconds: 60, IdempotencyKey: fmt.Sprint(i)})
 		}
 		startUploader(c, u.upload)
 		c.Advance(10 * time.Minute)
@@ -269,7 +267,7 @@ func TestRepeatedAttemptsStopBeforeTheDiskIsFull(t *testing.T) {
 		cfg.DiskReserveBytes = 64 << 20
 	}}
 	nodetest.Run(t, o, func(t *testing.T, c *nodetest.Cluster) {
-		id := c.Submit(api.TaskSpec{Action: "upload", Target: "reading", Guarantee: "exactly_once", Reversible: true, Rollback: deleteUpload, IdempotencyKey: "k"})
+		id := c.Submit(api.TaskSpec{Action: "upload", Target: "reading", AttemptTimeoutSeconds: 60, IdempotencyKey: "k"})
 		var tries atomic.Int64
 		startUploader(c, func(context.Context, *client.Task) (any, error) {
 			tries.Add(1)
