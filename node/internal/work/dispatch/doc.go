@@ -22,12 +22,11 @@
 //
 //   - A search asks all nodes about the best 32 agents that rank higher by a hundredth of the sum of the ranking
 //     weights. A node waits up to 50 ms for an agent that has just finished a task.
-//   - There is no search if a lease call takes several tasks, or if the queue has a task for each better agent. A
+//   - There is no search if a lease call takes several tasks, or if the queues have a task for each better agent. A
 //     node runs 32 searches at once, each for up to 250 ms, and 100 per second that find nobody.
 //   - Among 32 or more capable agents, a node searches 20 times a second, in bursts of 200. Other tasks go to the
 //     best of 32 agents that wait at the leader. A standing credit needs a lead of a tenth over a local agent.
-//   - Ranks are recomputed every 2 ms, or every 1 ms per five agents, but at least every second while tasks are
-//     leased.
+//   - Ranks are recomputed while tasks are leased: every 2 ms in a small fleet, and every second with 1,000 agents.
 //   - Idle agents on any node come before prefetching (prefetch.go).
 //   - A retry avoids the agent that failed the task for 1 to 10 s, if another capable agent is healthy. The lower
 //     the agent's success rate, the longer it is avoided.

@@ -212,10 +212,16 @@ func (c *ratings) able(of *lease.Ranking, agent string) (s lease.RankInputs, ok 
 	return c.standing(&c.cards[i], of)
 }
 
+// lifetimeMillis is short in a small fleet, where one result can change the best agent.
+func (c *ratings) lifetimeMillis() int64 {
+	agents := int64(len(c.cards))
+	return min(max(minRankFreshMs, agents/agentsPerFreshMs, agents-lease.RankKept), rankFreshMs)
+}
+
 // Refresh recomputes the ratings if they are stale. Call it with no lock held.
 func (r *ranker) Refresh() {
 	now := r.now()
-	if c := r.Current.Load(); c != nil && now-c.at < min(max(int64(len(c.cards))/agentsPerFreshMs, minRankFreshMs), rankFreshMs) {
+	if c := r.Current.Load(); c != nil && now-c.at < c.lifetimeMillis() {
 		return
 	}
 	if !r.making.TryLock() {

@@ -125,6 +125,10 @@ func (d *Dispatcher) planSearchFor(h sched.Handle, agent string, avoid []string)
 		return nil, false
 	}
 	queued := d.router.Sched.Queued(class)
+	var few [4]sched.Source
+	for _, x := range d.Depths.sources(few[:0], []string{name}, 0) {
+		queued += x.Queued
+	}
 	if queued >= len(of.Best) {
 		return nil, false
 	}
@@ -137,7 +141,9 @@ func (d *Dispatcher) planSearchFor(h sched.Handle, agent string, avoid []string)
 			s.request.Agents = append(s.request.Agents, r.Agent)
 		}
 	}
-	s.request.Class, s.request.Wait, s.request.Others = name, queued == 0, len(s.request.Agents) == lease.RankKept
+	s.request.Class = name
+	s.request.Others = len(s.request.Agents) == lease.RankKept
+	s.request.Wait = queued == 0
 	if !d.searches.begin(s, d.router.NowMillis()) {
 		return nil, false
 	}

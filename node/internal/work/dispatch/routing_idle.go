@@ -19,6 +19,7 @@ const (
 	returnMillis = 50    // how long after its last report an agent is expected back
 	activeMillis = 5_000 // how long after its last report an agent counts as busy rather than absent
 	idlePoll     = time.Millisecond
+	maxIdlePoll  = 10 * time.Millisecond
 	maxOtherIdle = 64 // waiting agents that a node checks besides the requested ones
 )
 
@@ -119,9 +120,13 @@ func (d *Dispatcher) idleHere(ctx context.Context, q idleRequest) (idleResponse,
 	if len(q.Agents) > lease.RankKept {
 		return idleResponse{}, problem.ErrShort
 	}
-	for until := d.router.NowMillis() + returnMillis; ; route.Sleep(ctx, idlePoll) {
-		if r, returning := d.idleNow(&q); !returning || !q.Wait || ctx.Err() != nil || d.router.NowMillis() >= until {
+	until := d.router.NowMillis() + returnMillis
+	for pause := idlePoll; ; pause = min(pause*3/2, maxIdlePoll) {
+		r, returning := d.idleNow(&q)
+		worthWaiting := returning && q.Wait && ctx.Err() == nil
+		if !worthWaiting || d.router.NowMillis() >= until {
 			return r, nil
 		}
+		route.Sleep(ctx, pause)
 	}
 }
