@@ -42,7 +42,7 @@
 //	                   records, handoff offers and the leases of offered tasks
 //	leader's memory    open leases with their expiry, start and progress (lease.Table)
 //	node's memory      its agents' connections, leases (lease.Holdings) and last contact
-//	                   (directory), and the peers' queue depths and idle agents (agents)
+//	                   (directory), and the peers' queue depths (dispatch)
 //
 // A lease table is lost when its leader fails. The new leader restores the leases that
 // were pinned in the log, and asks every reachable node for younger ones. It reassigns

@@ -41,8 +41,9 @@ func (p Position) older(q Position) bool {
 }
 
 const (
-	maxOvertakes = OldestEvery - 1
-	levelBits    = 16
+	maxOvertakes    = OldestEvery - 1
+	maxStalePerTurn = 4096 // after which an urgent handle goes first, so that a cancelled backlog does not delay it
+	levelBits       = 16
 )
 
 // overtakes counts the handles that were taken ahead of the oldest one. Its methods are lock-free.
@@ -110,11 +111,13 @@ func (s *Scheduler) takeContested(urgent, oldest *source, buf []Handle) int {
 		overtaken.add(at, n)
 		return n
 	}
-	n := s.takeValid(oldest, buf[:1])
-	if n == 0 { // the turn was not used
-		overtaken.add(at, maxOvertakes)
+	for range maxStalePerTurn {
+		if s.takeValid(oldest, buf[:1]) == 1 {
+			return 1
+		}
 	}
-	return n
+	overtaken.add(at, maxOvertakes) // the turn is still due
+	return s.takeValid(urgent, buf[:1])
 }
 
 // takeValid takes handles, and discards the stale ones.

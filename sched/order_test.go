@@ -98,6 +98,27 @@ func TestStaleHandlesNeitherUseNorCauseATurn(t *testing.T) {
 	}
 }
 
+func TestStaleBacklogDoesNotDelayUrgentHandles(t *testing.T) {
+	s := New(Config{StrictPriority: true, Stale: func(h Handle) bool { return h == 0 }})
+	class := s.Class("a:x")
+	s.PushRun(make([]Handle, 3*maxStalePerTurn), class, 0, 1)
+	s.PushRun(slices.Repeat([]Handle{1}, OldestEvery), class, 3, 2)
+	taken := s.TakeFor([]string{"a:x"}, make([]Handle, OldestEvery))
+	if left := s.Queued(class); taken != OldestEvery || left != 2*maxStalePerTurn {
+		t.Errorf("took %d handles and left %d, want %d and %d", taken, left, OldestEvery, 2*maxStalePerTurn)
+	}
+}
+
+func TestPlanListsUrgentSourcesFirst(t *testing.T) {
+	var planner Planner
+	for _, room := range []int{OldestEvery - 1, 100} { // the second plan begins with the oldest handle's turn
+		list := []Source{{Front: Front{Queued: 1000, OldestMillis: 1}}, {Front: Front{Band: 3, Queued: 20, OldestMillis: 2}}}
+		if plan := planner.Plan(new(FleetShares), list, room); plan[0].Band != 3 {
+			t.Errorf("the plan for %d handles is %+v, want the critical ones first", room, plan)
+		}
+	}
+}
+
 func TestDerivedClassesAreLimited(t *testing.T) {
 	s := New(Config{})
 	class := s.Class("a:x")

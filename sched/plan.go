@@ -1,7 +1,9 @@
 package sched
 
 import (
+	"cmp"
 	"math/rand/v2"
+	"slices"
 	"sync"
 )
 
@@ -76,7 +78,7 @@ type Planner struct {
 }
 
 // Plan divides room for that many handles among the sources. It reorders list, and returns the sources that get a
-// part, in the order of their first handles.
+// part, most urgent first.
 func (p *Planner) Plan(shares *FleetShares, list []Source, room int) []Source {
 	chosen := 0
 	for room > 0 {
@@ -97,6 +99,7 @@ func (p *Planner) Plan(shares *FleetShares, list []Source, room int) []Source {
 			chosen++
 		}
 	}
+	slices.SortStableFunc(list[:chosen], func(a, b Source) int { return cmp.Compare(b.Position().level(), a.Position().level()) })
 	if chosen > 0 {
 		list[0].Count += room // the queue may have grown
 	}

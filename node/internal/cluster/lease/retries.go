@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -144,23 +145,40 @@ func (x *RetryList) Add(p WithheldRetry) {
 		x.of = map[sched.Handle]WithheldRetry{}
 	}
 	if len(x.of) < maxRetryList {
-		x.of[p.Handle&^((1<<handleGenBits-1)<<handleSlotBits)] = p
+		x.of[withoutGeneration(p.Handle)] = p
 		x.Some.Store(true)
 	}
 }
 
-// Take removes and returns up to room tasks that the agent has not failed, and that accept selects.
+// Take removes and returns the first tasks that the agent has not failed and that accept selects, up to room.
 func (x *RetryList) Take(agent string, room int, accept func(Ready) bool) (out []sched.Handle) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for key, p := range x.of {
-		if len(out) < room && !slices.Contains(p.Without, agent) && accept(p.Ready) {
-			out = append(out, p.Handle)
-			delete(x.of, key)
+	var first []Ready
+	for _, p := range x.of {
+		at, _ := slices.BinarySearchFunc(first, p.Position(), func(r Ready, q sched.Position) int { return r.Position().Compare(q) })
+		if at < room && !slices.Contains(p.Without, agent) && accept(p.Ready) {
+			first = slices.Insert(first[:min(len(first), room-1)], at, p.Ready)
 		}
+	}
+	for i := range first {
+		out = append(out, first[i].Handle)
+		delete(x.of, withoutGeneration(first[i].Handle))
 	}
 	x.Some.Store(len(x.of) > 0)
 	return out
+}
+
+// Prune removes the retries whose handles are stale.
+func (x *RetryList) Prune(stale func(sched.Handle) bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	maps.DeleteFunc(x.of, func(_ sched.Handle, p WithheldRetry) bool { return stale(p.Handle) })
+	x.Some.Store(len(x.of) > 0)
+}
+
+func withoutGeneration(h sched.Handle) sched.Handle {
+	return h &^ ((1<<handleGenBits - 1) << handleSlotBits)
 }
 
 // Depths returns the number of waiting retries by queue.
@@ -168,9 +186,11 @@ func (x *RetryList) Depths() (list []Depth) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, p := range x.of {
-		i := slices.IndexFunc(list, func(d Depth) bool { return d.Capability == p.Capability && d.Fleet == p.Fleet && d.Band == p.Band })
+		i := slices.IndexFunc(list, func(d Depth) bool {
+			return d.Capability == p.Capability && d.Fleet == p.Fleet && d.Band == p.Band && d.Started == p.Started
+		})
 		if i < 0 {
-			i, list = len(list), append(list, Depth{Fleet: p.Fleet, Band: p.Band, Capability: p.Capability, Oldest: p.Millis})
+			i, list = len(list), append(list, Depth{Fleet: p.Fleet, Band: p.Band, Started: p.Started, Capability: p.Capability, Oldest: p.Millis})
 		}
 		list[i].Queued++
 		list[i].Oldest = min(list[i].Oldest, p.Millis)

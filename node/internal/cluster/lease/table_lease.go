@@ -1,7 +1,6 @@
 package lease
 
 import (
-	"math"
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
@@ -306,9 +305,6 @@ func (d *Table) Lost(agent string) []ledger.Command {
 	slices.Reverse(cmds) // oldest lease first
 	return cmds
 }
-
-// AnyScore is a score threshold that accepts every agent.
-func AnyScore(func(agent string) (float64, bool)) float64 { return math.Inf(-1) }
 
 // QueuedTask returns a handle's task and its last holder, or zero values if the task is not
 // queued.

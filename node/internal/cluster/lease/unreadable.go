@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/sched"
 )
 
 // Unreadable lists the agents whose code cannot read a task. It is immutable once it is in a table.
@@ -38,19 +37,6 @@ func (d *Table) SetUnreadable(id ledger.TaskID, u Unreadable) {
 	if i, ok := d.find(id); ok {
 		d.attemptsOf(d.mu.slots[i]).unreadable = u
 	}
-}
-
-// CannotRead returns the agents that cannot read a queued task. The caller must not modify the list.
-func (d *Table) CannotRead(h sched.Handle) []string {
-	if d.Retried.Load() == 0 {
-		return nil
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if i, ok := d.slotOf(h); ok && d.mu.slots[i].tried != nil {
-		return d.mu.slots[i].tried.unreadable.Agents
-	}
-	return nil
 }
 
 // avoided returns the agents that a task should not be offered to.

@@ -43,8 +43,9 @@ func (s *slot) started() bool {
 	return s.brief.HasSteps || !s.brief.Parent.IsZero()
 }
 
+// position orders the queued tasks of a table. Queues are FIFO, so a task that was queued again counts as young.
 func (s *slot) position() sched.Position {
-	return sched.Position{Band: s.band(), Started: s.started(), ReadyMillis: s.brief.ReadyMillis}
+	return sched.Position{Band: s.band(), Started: s.started(), ReadyMillis: int64(s.queued)}
 }
 
 // waits reports whether the task is queued or deferred.

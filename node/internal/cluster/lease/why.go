@@ -1,7 +1,6 @@
 package lease
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
@@ -42,7 +41,7 @@ func (d *Table) Ahead(id ledger.TaskID) (q QueueAhead) {
 	d.rivals(&mine, func(s *slot) {
 		if s.brief.Fleet != mine.brief.Fleet {
 			q.OtherFleets++
-		} else if cmp.Or(s.position().Compare(position), cmp.Compare(s.queued, mine.queued)) < 0 {
+		} else if s.position().Compare(position) < 0 {
 			q.Count++
 		}
 	})

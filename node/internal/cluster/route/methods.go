@@ -150,7 +150,7 @@ const (
 	NotifyClock            uint8 = 61 // the sender's clock reading
 	NotifyIdle             uint8 = 93
 	NotifyStealable        uint8 = 94
-	NotifyIdleAgents       uint8 = 95  // idle agents
+	NotifyIdleAgents       uint8 = 95  // only older releases send it
 	NotifyRemoteAssignment uint8 = 96  // leases assigned to an idle agent
 	NotifyWitness          uint8 = 97  // leases still held by agents without a session
 	NotifyBusy             uint8 = 184 // a credential's upstream service asked callers to back off

@@ -63,6 +63,7 @@ func (d *Dispatcher) depthLoop() {
 		case <-grace:
 			list = d.queued()
 		case <-again:
+			d.withheld.Prune(d.Stale)
 			list = d.queued()
 		}
 		grace = nil

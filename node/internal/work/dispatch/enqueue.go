@@ -18,6 +18,9 @@ func (d *Dispatcher) NewTable(shard uint32) *lease.Table {
 // pushReady queues ready tasks in the scheduler. A waiting agent gets the first task that it can run, so the higher
 // priorities are queued first.
 func (d *Dispatcher) pushReady(list []lease.Ready) {
+	if len(list) > 0 && list[0].Requeued {
+		d.clearPartitions(list)
+	}
 	var bands uint
 	for i := range list {
 		bands |= 1 << list[i].Band
@@ -28,6 +31,27 @@ func (d *Dispatcher) pushReady(list []lease.Ready) {
 			d.pushBand(list, band, false)
 		}
 		bands &^= 1 << band
+	}
+}
+
+// clearPartitions empties the partitions that a shard's backlog is about to enter. The rest of an earlier backlog would
+// hide the age of this one.
+func (d *Dispatcher) clearPartitions(backlog []lease.Ready) {
+	shard := lease.HandleShard(backlog[0].Handle)
+	table := d.router.LeaseTable(shard)
+	buf := make([]sched.Handle, lease.MaxLeases)
+	for i := range backlog {
+		class, err := d.classOf(&backlog[i])
+		if err != nil || table == nil {
+			continue
+		}
+		part := d.router.Sched.Partition(class, shard)
+		for count := len(buf); part != class && count == len(buf); {
+			count = d.router.Sched.TakeFront(part, backlog[i].Band, buf)
+			for _, h := range buf[:count] {
+				table.Requeue(h) // ignores a stale handle
+			}
+		}
 	}
 }
 

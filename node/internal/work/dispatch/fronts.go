@@ -25,7 +25,7 @@ const (
 // take leases tasks from the queues of all nodes but except, without waiting for new ones.
 func (d *Dispatcher) take(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int, except uint64) []lease.Grant {
 	if d.withheld.Some.Load() {
-		rivals := d.Depths.sources(d.localSources(nil, s.agent, w, caps), caps, 0)
+		rivals := d.Depths.sources(d.localSources(s.remoteLanes(nil, caps, d.router.ID.RaftID, 0), s.agent, w, caps), caps, 0)
 		if got := d.leaseHandles(nil, d.takeRetries(s.agent, caps, room, rivals), s.agent, d.router.ID.RaftID, candidateScope{}); len(got) > 0 {
 			return got
 		}

@@ -344,12 +344,13 @@ func (d *Dispatcher) leaseMayBlock(h sched.Handle) bool {
 // respond ends a credit.
 func (d *Dispatcher) respond(c *heldCredit, grants []lease.WireGrant) {
 	var left sched.Front
-	if c.kind == creditFront {
+	shared := c.kind == creditFront && !c.queue.Lane
+	if shared {
 		if class, err := d.classOfQueue(&c.queue); err == nil {
 			left = d.router.Sched.Front(class, c.queue.Band)
 		}
 	}
-	if c.kind == creditFront && left.Queued == 0 && (len(grants) > 0 || !d.withheld.Some.Load()) {
+	if shared && left.Queued == 0 && (len(grants) > 0 || !d.withheld.Some.Load()) {
 		c.from.emptied = true
 	}
 	d.appendResponse(c.from, c.id, left, grants)

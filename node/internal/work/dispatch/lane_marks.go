@@ -53,14 +53,20 @@ func (s *agentSlot) reduceMark(lane *sched.Source, count int) {
 	s.mu.lanes = slices.DeleteFunc(s.mu.lanes, func(x sched.Source) bool { return x.Queued <= 0 })
 }
 
-// remoteLanes appends the marked lanes to list. It removes the marks that do not match caps. It also removes those of
-// this node and of the leader at which the caller's credit will stand, because these look at the agent's lanes anyway.
+// remoteLanes appends the marked lanes that match caps to list. It removes the marks of this node and of the leader at
+// which the caller's credit will stand, because those look at the agent's lanes anyway.
 func (s *agentSlot) remoteLanes(list []sched.Source, caps []string, self, leader uint64) []sched.Source {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.lanes = slices.DeleteFunc(s.mu.lanes, func(x sched.Source) bool {
-		unusable := x.Capability != "" && !sched.Matches(caps, x.Capability)
-		return unusable || x.Scheduler == self || x.Scheduler == leader
-	})
-	return append(list, s.mu.lanes...)
+	s.mu.lanes = slices.DeleteFunc(s.mu.lanes, func(x sched.Source) bool { return x.Scheduler == self || x.Scheduler == leader })
+	for _, x := range s.mu.lanes {
+		if markMatches(x, caps) {
+			list = append(list, x)
+		}
+	}
+	return list
+}
+
+func markMatches(x sched.Source, caps []string) bool {
+	return x.Capability == "" || sched.Matches(caps, x.Capability)
 }

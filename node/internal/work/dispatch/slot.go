@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -97,7 +98,8 @@ func (s *agentSlot) wait(w *sched.Worker, p parkedCall) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.waiting[w] = p
-	if len(s.mu.parcels) > 0 || len(s.mu.lanes) > 0 || s.mu.closed { // deliver, markLanes or close may have run before this call was registered
+	marked := slices.ContainsFunc(s.mu.lanes, func(x sched.Source) bool { return markMatches(x, p.caps) })
+	if len(s.mu.parcels) > 0 || marked || s.mu.closed { // deliver, markLanes or close may have run before this call was registered
 		p.interrupt(w)
 	}
 }

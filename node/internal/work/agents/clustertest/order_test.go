@@ -112,6 +112,24 @@ func TestOrderSurvivesAFailover(t *testing.T) {
 	})
 }
 
+func TestOrderSurvivesPauses(t *testing.T) {
+	forEachLayout(t, func(t *testing.T, q *queueOrder) {
+		q.add(8, "go", api.TaskSpec{Description: " old"})
+		for range 12 {
+			q.add(1, "go", api.TaskSpec{Description: " new"})
+		}
+		for range 2 {
+			for shard := uint32(1); shard < q.Nodes[0].Router().Shards(); shard++ {
+				q.Leader(shard).Router().LeaseTable(shard).Again()
+			}
+		}
+		q.Advance(time.Second)
+		if got := q.take(8+len(q.Nodes), 1); len(slices.DeleteFunc(slices.Clone(got), func(s string) bool { return s != "go old" })) != 8 {
+			t.Errorf("leased %v, want all 8 old tasks among them", got)
+		}
+	})
+}
+
 func TestStartedWorkflowGoesFirst(t *testing.T) {
 	forEachLayout(t, func(t *testing.T, q *queueOrder) {
 		n := q.Nodes[0]
