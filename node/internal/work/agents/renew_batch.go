@@ -69,6 +69,9 @@ func renewBatch(t *ops.Table, ctx context.Context, in RenewBody) (RenewResponse,
 			r, err := op.Call(ctx, t, ops.ByID[api.Claim]{ID: claim.TaskID, Body: api.Claim{AgentID: in.AgentID, Epoch: claim.Epoch, LeaseSeconds: claim.LeaseSeconds}})
 			if err != nil {
 				verdicts[i] = RenewVerdict{TaskID: claim.TaskID, Error: problem.From(problem.OfRequest(ctx, err))}
+				if verdicts[i].Error.Code == "stale_lease" { // a leader has responded
+					slow.Reset(wait())
+				}
 				return
 			}
 			verdicts[i] = RenewVerdict{TaskID: claim.TaskID, State: r.State, ExpiresAt: r.ExpiresAt}
