@@ -8,7 +8,7 @@ import { handleOf } from "./handle.js";
 import { effectPerformer, type Performer, taskPerformer, verifyPerformer } from "./handlers.js";
 import { milliseconds, requireKnown } from "./options.js";
 import { Declaration, splitCapability } from "./task.js";
-import type { AppOptions, Context, DeclareOptions, EffectFunction, EffectInput, EffectOptions, Handle, Handler, RequestOptions, RunOptions, Task, Unambiguous } from "./types.js";
+import type { AppOptions, Context, DeclaredTask, DeclareOptions, EffectFunction, EffectInput, EffectOptions, Handle, Handler, RequestOptions, RunOptions, Unambiguous } from "./types.js";
 import { maxHeld, Worker } from "./worker.js";
 
 type NotInferred<T> = [T][T extends unknown ? 0 : never]; // NoInfer needs TypeScript 5.4
@@ -41,7 +41,7 @@ export class App {
   }
 
   /** Declares the handler of "action:target". It may run more than once for a task. */
-  task<In = void, Out = unknown>(capability: string, handler: Handler<In, Out>, options: DeclareOptions<NotInferred<In>> = {}): Task<In, Out> {
+  task<In = void, Out = unknown>(capability: string, handler: Handler<In, Out>, options: DeclareOptions<NotInferred<In>> = {}): DeclaredTask<In, Out> {
     return this.add(new Declaration<In, Out>(this.cluster, this.fleet, capability, options, {}), [[capability, taskPerformer(handler, options.parse)]], handler);
   }
 
@@ -50,8 +50,8 @@ export class App {
    * Both functions are either (t, input) => … or (input) => …, according to their number of parameters. */
   effect<F extends EffectFunction<never, unknown>>(
     capability: string, handler: F & Unambiguous<F>, options?: EffectOptions<EffectInput<F>, Awaited<ReturnType<F>>>,
-  ): Task<EffectInput<F>, Awaited<ReturnType<F>>>;
-  effect(capability: string, handler: EffectFunction<unknown, unknown>, options: EffectOptions<unknown, unknown> = {}): Task<unknown, unknown> {
+  ): DeclaredTask<EffectInput<F>, Awaited<ReturnType<F>>>;
+  effect(capability: string, handler: EffectFunction<unknown, unknown>, options: EffectOptions<unknown, unknown> = {}): DeclaredTask<unknown, unknown> {
     const { verify, verifyAfter = 0, approvers, ...defaults } = options;
     if (approvers !== undefined && !(approvers >= 1)) {
       throw new RangeError("approvers must be at least 1; to need none, omit it and run `quorate fleet put F --auto-approve`");
@@ -65,9 +65,9 @@ export class App {
   }
 
   /** Declares a capability whose handler runs in another program. */
-  remote<In = unknown, Out = unknown>(capability: string, options: DeclareOptions<In> = {}): Task<In, Out> {
+  remote<In = unknown, Out = unknown>(capability: string, options: DeclareOptions<In> = {}): DeclaredTask<In, Out> {
     const task = new Declaration<In, Out>(this.cluster, this.fleet, capability, options, {});
-    return options.cron === undefined ? task as Task<In, Out> : this.add(task, []);
+    return options.cron === undefined ? task as DeclaredTask<In, Out> : this.add(task, []);
   }
 
   /** Returns the handle of any task. */
@@ -84,13 +84,13 @@ export class App {
     return this.cluster.call(method, path, { body, waitMs: milliseconds(options.wait ?? 0), signal: options.signal });
   }
 
-  private add<In, Out>(task: Declaration<In, Out>, performers: [string, Performer][], handler?: unknown): Task<In, Out> {
+  private add<In, Out>(task: Declaration<In, Out>, performers: [string, Performer][], handler?: unknown): DeclaredTask<In, Out> {
     if (this.workers.size > 0) throw new Error("the app is already running; declare every handler and schedule before run");
     for (const [capability] of performers) if (this.performers.has(capability)) throw new Error(`${capability} already has a handler`);
     for (const [capability, performer] of performers) this.performers.set(capability, performer);
     this.declarations.push(task);
     if (handler) this.handlers.push({ declared: task.declared(), source: String(handler) });
-    return task as Task<In, Out>;
+    return task as DeclaredTask<In, Out>;
   }
 
   /** Performs tasks until stop(), SIGTERM or Ctrl-C. It throws if the cluster rejects the agent. */

@@ -143,11 +143,17 @@ export interface Task<In, Out> {
   readonly capability: string;
   /** Resolves once a quorum has stored the task. */
   submit(...args: undefined extends In ? [input?: In, options?: SubmitOptions] : [input: In, options?: SubmitOptions]): Promise<Handle<Out>>;
+  /** Returns the handle of a task that was submitted earlier. */
+  handle(id: string): Handle<Out>;
+  /** Never set. It lets the compiler infer In from a DeclaredTask. */
+  readonly "~task"?: Task<In, Out>;
+}
+
+/** A task that an App has declared. Further methods belong here, because programs write their own Task objects. */
+export interface DeclaredTask<In, Out> extends Task<In, Out> {
   /** Submits one task per input, in batches, and returns a handle or an error for each, in order. It is not atomic.
    * After an UnavailableError the task may exist; submit it again with the error's `key`. */
   submitMany(inputs: Iterable<In>, options?: SubmitManyOptions<In>): Promise<(Handle<Out> | Error)[]>;
-  /** Returns the handle of a task that was submitted earlier. */
-  handle(id: string): Handle<Out>;
 }
 
 export type TaskState =
