@@ -89,7 +89,7 @@ class Endpoint:
     async def request(
         self, method: str, path: str, headers: Mapping[str, str], body: bytes | bytearray
     ) -> AsyncIterator[Response]:
-        reader, writer = await self._pool.take(urgent=path.endswith(("/renew", "/start")))  # a lease must not expire in the queue
+        reader, writer = await self._pool.take(path)
         response = None
         try:
             writer.write(self.head(method, path, headers, len(body)) + body)  # no drain: a rejection may precede the body's end

@@ -17,12 +17,15 @@ DIALS = 2  # in progress while the event loop is late; otherwise, started per ti
 TICK_SECONDS = 0.002
 LATE_SECONDS = 0.01
 
+_Waiter = asyncio.Future[Streams | OSError | None]  # None is a turn to dial
+
 
 class Pool:
     def __init__(self, dial: Callable[[], Awaitable[Streams]]) -> None:
         self._dial = dial
         self._idle: deque[tuple[float, Streams]] = deque()
-        self._waiters: deque[asyncio.Future[Streams | OSError | None]] = deque()  # None is a turn to dial
+        self._waiters: deque[_Waiter] = deque()
+        self._long_polls: deque[_Waiter] = deque()  # served last, because each keeps its connection
         self._dialing = 0
         self._is_ticking = False
 
@@ -30,7 +33,7 @@ class Pool:
         while self._idle:
             _abort(self._idle.pop()[1])
 
-    async def take(self, urgent: bool = False) -> Streams:
+    async def take(self, path: str) -> Streams:
         while self._idle and time.monotonic() - self._idle[0][0] >= IDLE_SECONDS:
             _abort(self._idle.popleft()[1])
         while self._idle:
@@ -38,8 +41,8 @@ class Pool:
             if _is_open(streams):
                 return streams
             _abort(streams)
-        must_wait = self._waiters or self._dialing >= DIALS
-        if must_wait and (used := await self._wait(urgent)):
+        must_wait = self._waiters or self._long_polls or self._dialing >= DIALS
+        if must_wait and (used := await self._wait(path)):
             return used
         self._dialing += 1
         try:
@@ -57,9 +60,14 @@ class Pool:
         elif not self._wake(streams):
             self._idle.append((time.monotonic(), streams))
 
-    async def _wait(self, urgent: bool) -> Streams | None:
-        waiter: asyncio.Future[Streams | OSError | None] = asyncio.get_running_loop().create_future()
-        (self._waiters.appendleft if urgent else self._waiters.append)(waiter)
+    async def _wait(self, path: str) -> Streams | None:
+        waiter: _Waiter = asyncio.get_running_loop().create_future()
+        if path.endswith(("/renew", "/start")):  # a lease must not expire in the queue
+            self._waiters.appendleft(waiter)
+        elif "?wait=" in path:
+            self._long_polls.append(waiter)
+        else:
+            self._waiters.append(waiter)
         self._schedule_tick()
         try:
             outcome = await waiter
@@ -72,14 +80,14 @@ class Pool:
         return outcome
 
     def _wake(self, outcome: Streams | OSError | None) -> bool:
-        while self._waiters:
-            if not (waiter := self._waiters.popleft()).done():
+        while queue := self._waiters or self._long_polls:
+            if not (waiter := queue.popleft()).done():
                 waiter.set_result(outcome)
                 return True
         return False
 
     def _schedule_tick(self) -> None:
-        if self._waiters and not self._is_ticking:
+        if (self._waiters or self._long_polls) and not self._is_ticking:
             self._is_ticking = True
             asyncio.get_running_loop().call_later(TICK_SECONDS, self._tick, time.monotonic() + TICK_SECONDS)
 

@@ -192,8 +192,8 @@ class Connections(unittest.TestCase):
             raise OSError("timed out")
         return mock.Mock(at_eof=lambda: False), writer
 
-    async def request(self, urgent: bool = False) -> float:
-        streams = await self.pool.take(urgent)
+    async def request(self, path: str = "/v1/tasks") -> float:
+        streams = await self.pool.take(path)
         await asyncio.sleep(0.1)
         self.pool.give(streams)
         return self.clock.now
@@ -201,9 +201,18 @@ class Connections(unittest.TestCase):
     @simulated
     async def test_a_starved_worker_shares_connections_and_renews_first(self) -> None:
         self.clock.turn_seconds = 10 * _pool.LATE_SECONDS
-        *others, renewal = await asyncio.gather(*[self.request(urgent=i == 99) for i in range(100)])
+        *others, renewal = await asyncio.gather(*[self.request() for _ in range(99)], self.request("/v1/leases/renew"))
         self.assertLess(len(self.writers), 25)
         self.assertLessEqual(renewal, others[_pool.DIALS])
+
+    @simulated
+    async def test_a_completion_overtakes_long_polls(self) -> None:
+        self.clock.turn_seconds = 10 * _pool.LATE_SECONDS
+        polls = [asyncio.create_task(self.pool.take("/v1/tasks/1?wait=20s")) for _ in range(100)]
+        await asyncio.sleep(1)
+        await self.request("/v1/tasks/2/complete")
+        self.assertLess(self.clock.now, 4)
+        await asyncio.gather(*polls)
 
     @simulated
     async def test_a_slow_network_does_not_limit_the_dials(self) -> None:
@@ -223,13 +232,13 @@ class Connections(unittest.TestCase):
 
     @simulated
     async def test_a_cancelled_waiter_returns_its_connection(self) -> None:
-        streams = await self.pool.take()
+        streams = await self.pool.take("/v1/tasks")
         *_, waiter = [asyncio.create_task(self.request()) for _ in range(_pool.DIALS + 1)]
         await asyncio.sleep(0)
         self.pool.give(streams)
         waiter.cancel()
         await asyncio.wait([waiter])
-        self.assertIs(await self.pool.take(), streams)
+        self.assertIs(await self.pool.take("/v1/tasks"), streams)
 
 
 class Completions(unittest.TestCase):
