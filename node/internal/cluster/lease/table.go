@@ -197,7 +197,8 @@ func (d *Table) clear() {
 	m.waits.groups = map[groupKey]*waitGroup{}
 	m.waits.backedOff = map[*waitGroup]struct{}{}
 	m.waits.takePins()
-	m.ration.line = nil
+	m.waits.lined = map[*waitGroup]struct{}{}
+	clear(m.ration.lines[:])
 	var scratch slot
 	for i := range uint32(len(m.slots)) {
 		s := d.view(i, &scratch)

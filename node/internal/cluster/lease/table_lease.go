@@ -41,6 +41,7 @@ func (d *Table) leaseTo(handles []sched.Handle, agent string, node uint64, nowMi
 	if d.mu.term == 0 || !d.mu.opened && !d.mu.fresh {
 		return out, nil
 	}
+	var overtakers []groupKey
 	var why *Choice
 	fleet := "" // of the task that why explains
 	out = slices.Grow(out, len(handles))
@@ -59,6 +60,9 @@ func (d *Table) leaseTo(handles []sched.Handle, agent string, node uint64, nowMi
 		}
 		if why == nil || why.Of.Capability != s.brief.Capability || fleet != s.brief.Fleet {
 			why, fleet = d.Why(d.Scoped(&s.brief), agent), s.brief.Fleet
+		}
+		if len(d.mu.waits.lined) > 0 && !s.stalled() {
+			overtakers = append(overtakers, s.groupKey())
 		}
 		if s.wait != nil {
 			s.wait.endOffer()
@@ -81,7 +85,7 @@ func (d *Table) leaseTo(handles []sched.Handle, agent string, node uint64, nowMi
 		d.rearm(i)
 		out = append(out, Grant{ID: s.brief.ID, Epoch: s.epoch, LeaseMillis: s.brief.LeaseMillis, Attempt: s.brief.Attempts + 1, HasSteps: s.brief.HasSteps, Repeated: s.stalled()})
 	}
-	return out, requeue
+	return out, d.alternate(overtakers, agent, requeue)
 }
 
 // ClaimVerdict is the result of validating a claim to a lease.

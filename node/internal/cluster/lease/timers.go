@@ -88,7 +88,7 @@ func (d *Table) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed)
 		case s.wait != nil && passed(s.wait.offerEnds, nowMillis):
 			back = d.offerExpired(i, back)
 		case l.unproven && !s.ending && l.Expires+leaseSlackMs <= nowMillis:
-			back = append(back, d.takeBack(i))
+			back = d.expireUnproven(i, nowMillis, back)
 		case l.Agent != "" && l.Expires+leaseSlackMs <= nowMillis:
 			propose(&ledger.Expire{ID: b.ID, Agent: l.Agent, Epoch: l.Epoch, Reason: ledger.ReasonLeaseExpired})
 		case passed(s.attemptDeadline(offset), nowMillis):

@@ -28,7 +28,7 @@ func raises(b *ledger.Brief, nowMillis int64) (n uint8) {
 
 // band returns the slot's effective priority band.
 func (s *slot) band() sched.Band {
-	if s.turn() == turnLast {
+	if s.turn() == turnLast && s.brief.Priority != ledger.PriorityCritical {
 		return sched.Band(ledger.PriorityLow)
 	}
 	return sched.Band(uint8(s.brief.Priority) + s.raised)

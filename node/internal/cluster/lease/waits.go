@@ -6,7 +6,7 @@ package lease
 //   - A release is not written to the log. The task stays ready there, and this table keeps it out of the queue. Its
 //     wait pin tells the next leader (waits_pins.go).
 //   - Tasks whose delays have ended enter the queue a few at a time, so that other tasks get a worker (waits_line.go).
-//   - Tasks whose leases must be in the log are tried less often (waits_backoff.go).
+//   - Tasks whose leases must be in the log are tried less often on a small disk (waits_backoff.go).
 
 import (
 	"bytes"
@@ -28,6 +28,7 @@ const (
 type waits struct {
 	groups    map[groupKey]*waitGroup
 	backedOff map[*waitGroup]struct{} // the groups with postponed tasks
+	lined     map[*waitGroup]struct{} // the groups with tasks that yield or wait in line
 	pins      []*ledger.Pin           // wait pins to propose by pinsDue
 	pinsDue   int64
 	hasPins   atomic.Bool // read without the lock
@@ -38,14 +39,20 @@ type groupKey struct {
 	priority ledger.Priority
 }
 
+func (s *slot) groupKey() groupKey {
+	return groupKey{taskClass{s.brief.Fleet, s.brief.Capability}, s.brief.Priority}
+}
+
 // waitGroup holds the released tasks of one fleet, capability and priority.
 type waitGroup struct {
 	key           groupKey
 	tasks         int
 	releases      int
-	line          []sched.Handle // tasks whose delays have ended, oldest first; may be stale
-	offeredMillis int64          // sum of tookMillis of the offered tasks
-	postponed     []sched.Handle // see waits_backoff.go; may be stale
+	line          []sched.Handle      // tasks whose delays have ended, oldest first; may be stale
+	yielding      []sched.Handle      // tasks offered with turnLast, oldest first; may be stale
+	agents        map[string]struct{} // have released its tasks; at most maxGroupAgents
+	offeredMillis int64               // sum of tookMillis of the offered tasks
+	postponed     []sched.Handle      // see waits_backoff.go; may be stale
 	nextTrial     int64
 }
 
@@ -133,9 +140,10 @@ func fitsInMemory(c *ledger.EndAttempt) bool {
 // changedNothing reports whether the ledger has nothing to do at the end of the current attempt.
 func (s *slot) changedNothing() bool {
 	inLog := s.brief.Logged || s.lease.wrote || s.lease.stealInfo != nil
-	mayRewind := s.brief.HasSteps && s.wait.releases == 1
+	// The first release may rewind steps, and leaves the error that a timeout shows.
+	neededOnce := s.wait.releases == 1 && (s.brief.HasSteps || s.brief.DeadlineMillis > 0)
 	unreadable := s.tried != nil && len(s.tried.unreadable.Agents) > 0
-	return !inLog && !mayRewind && !unreadable
+	return !inLog && !neededOnce && !unreadable
 }
 
 func (s *slot) stalled() bool { return s.wait != nil && s.wait.group.releases >= stallReleases }
@@ -161,10 +169,21 @@ func (d *Table) deferWait(s *slot) {
 	}
 }
 
+// expireUnproven ends a reported lease that nobody has renewed. The task waits for the rest of its delay.
+func (d *Table) expireUnproven(i uint32, nowMillis int64, out []Ready) []Ready {
+	d.endLease(i)
+	if s := d.mu.slots[i]; s.releasedLast() && s.wait.UntilMillis > nowMillis {
+		d.deferWait(s)
+		return out
+	}
+	return d.enqueue(i, out)
+}
+
 func (d *Table) countRelease(s *slot, nowMillis int64) *wait {
 	w := d.addReleases(s, 1, nowMillis)
 	w.endOffer()
 	w.turn = turnOrdinary
+	w.group.addAgent(s.lease.Agent)
 	w.tookMillis = max(nowMillis-max(s.lease.Assigned, s.lease.Started), 0)
 	w.backoff = nowMillis + min(nowMillis-w.since, maxBackoffMillis)
 	return w
@@ -173,7 +192,7 @@ func (d *Table) countRelease(s *slot, nowMillis int64) *wait {
 // addReleases adds to a task's wait, which it creates if necessary.
 func (d *Table) addReleases(s *slot, count int, nowMillis int64) *wait {
 	if s.wait == nil {
-		key := groupKey{taskClass{s.brief.Fleet, s.brief.Capability}, s.brief.Priority}
+		key := s.groupKey()
 		g := d.mu.waits.groups[key]
 		if g == nil {
 			g = &waitGroup{key: key}
@@ -200,6 +219,7 @@ func (d *Table) forgetWait(s *slot) {
 	g.tasks--
 	if g.tasks == 0 {
 		delete(d.mu.waits.groups, g.key)
+		delete(d.mu.waits.lined, g)
 	}
 }
 
@@ -225,7 +245,7 @@ func (d *Table) waitApplied(e *ledger.Event, out []Ready) []Ready {
 	if e.State == ledger.StateCompleted || e.Suspended {
 		for range followersPerFinish {
 			d.endBackoff(w.group)
-			out = d.offerNext(w.group, turnFirst, out)
+			out = d.promoteNext(w.group, out)
 		}
 	}
 	return d.advanceLine(w.group, out)

@@ -1,20 +1,18 @@
 package lease
 
-// If a task's leases are in the log, as with exactly_once, every attempt costs writes. In a large group, such a task is
-// therefore postponed after a release for as long as it has waited so far. The group still tries one task every
-// trialMillis, and more for each that finishes. Tasks with deadlines are not postponed.
-
-import (
-	"slices"
-
-	"github.com/quorate/quorate/sched"
-)
+// If a task's leases are in the log, as with exactly_once, every attempt costs writes. On a small or short disk, such a
+// task of a large group is therefore postponed after a release for as long as it has waited so far. The group still tries
+// one task every trialMillis, and more for each that finishes. Tasks with deadlines are not postponed.
 
 const (
 	backoffTasks     = 256 // in a group
-	maxBackoffMillis = 24 * 3600_000
+	maxBackoffMillis = 3600_000
 	trialMillis      = 50_000
 )
+
+func (d *Table) backsOff(g *waitGroup) bool {
+	return g.tasks >= backoffTasks && d.mu.ration.headroom != HeadroomAmple
+}
 
 // postpone reports whether a task whose written delay has ended must wait longer, and sets its timer.
 func (d *Table) postpone(i uint32, nowMillis int64) bool {
@@ -23,17 +21,14 @@ func (d *Table) postpone(i uint32, nowMillis int64) bool {
 		return false
 	}
 	g := s.wait.group
-	if g.tasks < backoffTasks || s.wait.backoff <= nowMillis {
+	if !d.backsOff(g) || s.wait.backoff <= nowMillis {
 		return false
 	}
 	if _, ok := d.mu.waits.backedOff[g]; !ok {
 		d.mu.waits.backedOff[g] = struct{}{}
 		g.nextTrial = nowMillis
 	}
-	if len(g.postponed) >= 2*g.tasks {
-		g.postponed = slices.DeleteFunc(g.postponed, func(h sched.Handle) bool { return h != d.handle(uint32(h), d.generation(uint32(h))) })
-	}
-	g.postponed = append(g.postponed, d.handle(i, s.gen))
+	g.postponed = d.appendHandle(g.postponed, d.handle(i, s.gen), g.tasks)
 	s.nextTry = s.wait.backoff
 	return true
 }
@@ -52,9 +47,12 @@ func (d *Table) endBackoff(g *waitGroup) {
 	}
 }
 
-// startTrials ends one backoff in each group whose trial is due.
+// startTrials ends one backoff in each group whose trial is due, and all in a group that no longer backs off.
 func (d *Table) startTrials(nowMillis int64) {
 	for g := range d.mu.waits.backedOff {
+		for !d.backsOff(g) && len(g.postponed) > 0 {
+			d.endBackoff(g)
+		}
 		switch {
 		case g.nextTrial > nowMillis:
 		case len(g.postponed) == 0:

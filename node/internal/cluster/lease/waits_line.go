@@ -4,14 +4,21 @@ package lease
 // group therefore wait in its line after their delays, and are offered in order: the queue holds only as many as took
 // offerMillis together, and at least one. Each lease offers the next task, so no worker idles.
 //
-// A task from the line has the lowest priority at first. If it is not leased within yieldFactor times the duration of its
-// last attempt, it goes first in its own priority. Neither kind of task can thus starve the other.
+// A task from the line yields at first: it has the lowest priority, unless it is critical. For each other task that
+// overtakes the line, one goes first in its own priority, so the two kinds alternate however many workers there are. A
+// table does not see the leases of other shards, so a task also stops yielding after yieldFactor times the duration of
+// its last attempt.
 
-import "github.com/quorate/quorate/sched"
+import (
+	"slices"
+
+	"github.com/quorate/quorate/sched"
+)
 
 const (
-	offerMillis = 1_000
-	yieldFactor = 8
+	offerMillis    = 1_000
+	yieldFactor    = 8
+	maxGroupAgents = 4096
 )
 
 // turn is the place of a released task in the scheduler's order.
@@ -42,6 +49,7 @@ func (d *Table) enqueue(i uint32, out []Ready) []Ready {
 		return append(out, d.offer(i, turnOrdinary))
 	}
 	g.line = append(g.line, d.setAside(i))
+	d.mu.waits.lined[g] = struct{}{}
 	return d.advanceLine(g, out)
 }
 
@@ -98,10 +106,70 @@ func (d *Table) offer(i uint32, t turn) Ready {
 	w.group.offeredMillis += w.tookMillis
 	s.brief.ReadyMillis = now + d.Offset()
 	d.rearm(i)
-	return d.ready(i)
+	r := d.ready(i)
+	if t == turnLast {
+		w.group.yielding = d.appendHandle(w.group.yielding, r.Handle, w.group.tasks)
+	}
+	return r
+}
+
+// appendHandle appends to a list that has at most live valid handles. It removes the stale ones when they dominate.
+func (d *Table) appendHandle(list []sched.Handle, h sched.Handle, live int) []sched.Handle {
+	if len(list) >= 2*live {
+		list = slices.DeleteFunc(list, func(h sched.Handle) bool { return h != d.handle(uint32(h), d.generation(uint32(h))) })
+	}
+	return append(list, h)
+}
+
+func (g *waitGroup) addAgent(agent string) {
+	if g.agents == nil || len(g.agents) >= maxGroupAgents {
+		g.agents = map[string]struct{}{}
+	}
+	g.agents[agent] = struct{}{}
+}
+
+// overtakenBy reports whether an agent could have taken one of the group's tasks in place of another task.
+func (g *waitGroup) overtakenBy(other groupKey, agent string) bool {
+	if other.fleet != g.key.fleet || other.priority > g.key.priority {
+		return false
+	}
+	_, serves := g.agents[agent]
+	return serves || other.taskClass == g.key.taskClass
+}
+
+// alternate promotes one task of a line for each of an agent's new leases that has overtaken it.
+func (d *Table) alternate(leased []groupKey, agent string, out []Ready) []Ready {
+	for _, other := range leased {
+		for g := range d.mu.waits.lined {
+			if g.overtakenBy(other, agent) {
+				out = d.promoteNext(g, out)
+			}
+		}
+	}
+	return out
+}
+
+// promoteNext lets the group's next task go first in its priority.
+func (d *Table) promoteNext(g *waitGroup, out []Ready) []Ready {
+	for len(g.yielding) > 0 {
+		i, ok := d.slotOf(g.yielding[0])
+		g.yielding = g.yielding[1:]
+		if ok && d.mu.slots[i].turn() == turnLast {
+			d.mu.slots[i].wait.endOffer()
+			d.mu.slots[i].gen++
+			return append(out, d.offer(i, turnFirst))
+		}
+	}
+	if len(g.line) == 0 {
+		delete(d.mu.waits.lined, g)
+	}
+	return d.offerNext(g, turnFirst, out)
 }
 
 func (w *wait) endOffer() {
+	if w.turn == turnLast {
+		w.turn = turnOrdinary
+	}
 	if w.offerEnds != 0 {
 		w.offerEnds = 0
 		w.group.offeredMillis -= w.tookMillis
@@ -111,8 +179,9 @@ func (w *wait) endOffer() {
 // offerExpired promotes a task that no worker has taken. It also offers the next one, which may suit other workers.
 func (d *Table) offerExpired(i uint32, out []Ready) []Ready {
 	s := d.mu.slots[i]
+	yielded := s.wait.turn == turnLast
 	s.wait.endOffer()
-	if s.wait.turn == turnLast && s.waits() {
+	if yielded && s.waits() {
 		s.wait.turn = turnFirst
 		s.gen++
 		out = append(out, d.ready(i))

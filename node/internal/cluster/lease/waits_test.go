@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 
@@ -57,6 +58,10 @@ func TestReleasesThatAreWritten(t *testing.T) {
 		"budget":      func(_ *waitFixture, c release) { c.Throttled = true },
 		"outage":      func(_ *waitFixture, c release) { c.Error = "503 (deferred: x is unavailable)" },
 		"not stalled": func(f *waitFixture, _ release) { f.mu.slots[0].wait.group.releases-- },
+		"first with a deadline": func(f *waitFixture, _ release) {
+			f.mu.slots[0].wait.releases = 0
+			f.mu.slots[0].brief.DeadlineMillis = 100_000
+		},
 		"saved step":  func(f *waitFixture, c release) { f.AdmitStep(c.ID, c.Agent, c.Epoch, f.now) },
 		"reservation": func(f *waitFixture, c release) { f.PinForReservation(c.ID, c.Agent, f.now) },
 	} {
@@ -140,5 +145,152 @@ func TestRationCoversEveryRepeatedAttempt(t *testing.T) {
 	f.advance(creditMillis)
 	if want := maxRationCredits + creditsPerFinish + 1; len(f.queued) != want {
 		t.Errorf("%d tasks were queued, want %d", len(f.queued), want)
+	}
+}
+
+// add applies an event for each of n new tasks, and returns their slots. With a from state, they have run before.
+func (f *waitFixture) add(n int, b ledger.Brief, from ledger.State) (slots []uint32) {
+	for range n {
+		b.ID = ledger.NewTaskID(1, 2, uint64(len(f.mu.slots)))
+		b.Epoch = 1
+		f.Applied([]ledger.Event{{Brief: b, From: from}})
+		i, _ := f.find(b.ID)
+		slots = append(slots, i)
+	}
+	return slots
+}
+
+// leaseQueued leases all queued tasks to an agent.
+func (f *waitFixture) leaseQueued(agent string) []Grant {
+	var handles []sched.Handle
+	for _, r := range f.queued {
+		handles = append(handles, r.Handle)
+	}
+	f.queued = nil
+	return f.LeaseTo(handles, agent, 1, f.now, nil)
+}
+
+// newLineFixture returns a table with a line of slow tasks, of which one is queued.
+func newLineFixture(p ledger.Priority) *waitFixture {
+	f := newWaitFixture(0)
+	f.queued = nil
+	f.brief.Priority = p
+	for _, i := range f.add(20, f.brief, 0) {
+		f.addReleases(f.mu.slots[i], stallReleases, f.now)
+	}
+	for _, g := range f.leaseQueued("a") {
+		f.Release(&ledger.EndAttempt{Observed: ledger.ObservedRelease, DelayMillis: 1, Fail: ledger.Fail{ID: g.ID, Agent: "a", Epoch: g.Epoch}}, f.now+2000)
+	}
+	f.advance(3000)
+	return f
+}
+
+func TestLineAlternatesWithTheTasksThatOvertakeIt(t *testing.T) {
+	for _, c := range []struct {
+		agent, capability string
+		priority          ledger.Priority
+		promoted          int
+	}{
+		{"new", "a:b", ledger.PriorityHigh, 10},
+		{"a", "c:d", ledger.PriorityNormal, 10},
+		{"new", "c:d", ledger.PriorityNormal, 0},
+		{"a", "a:b", ledger.PriorityCritical, 0},
+	} {
+		f := newLineFixture(ledger.PriorityHigh)
+		f.queued = nil
+		f.add(10, ledger.Brief{State: ledger.StateReady, Capability: c.capability, Priority: c.priority}, 0)
+		f.leaseQueued(c.agent)
+		if len(f.queued) != c.promoted {
+			t.Errorf("%d tasks were promoted, want %+v", len(f.queued), c)
+		}
+		for _, r := range f.queued {
+			if r.Band != sched.Band(ledger.PriorityHigh) || !r.Started {
+				t.Errorf("entry %+v, want it first among the high ones", r)
+			}
+		}
+	}
+}
+
+func TestGroupRemembersFewAgents(t *testing.T) {
+	var g waitGroup
+	for i := range maxGroupAgents + 1 {
+		g.addAgent(strconv.Itoa(i))
+	}
+	if len(g.agents) > maxGroupAgents {
+		t.Errorf("%d agents, want at most %d", len(g.agents), maxGroupAgents)
+	}
+}
+
+func TestCriticalLineKeepsItsPriority(t *testing.T) {
+	if q := newLineFixture(ledger.PriorityCritical).queued; len(q) != 1 || q[0].Band != sched.Band(ledger.PriorityCritical) {
+		t.Errorf("entries %+v, want one critical", q)
+	}
+}
+
+func TestTaskThatIsGivenBackStopsYielding(t *testing.T) {
+	f := newLineFixture(ledger.PriorityHigh)
+	c := f.lease()
+	f.GiveBack(c.ID, c.Epoch)
+	if len(f.queued) != 1 || f.queued[0].Band != sched.Band(ledger.PriorityHigh) {
+		t.Errorf("entries %+v, want one high", f.queued)
+	}
+}
+
+func TestStaleReportDoesNotCancelADelay(t *testing.T) {
+	f := newWaitFixture(0)
+	c := f.lease()
+	c.DelayMillis = maxUnwrittenMillis
+	pin := f.Release(c, f.now).Pin
+	f.lead(2, pin, Report{ID: c.ID, Agent: c.Agent, Epoch: pin.Epoch + 1})
+	for want := range 2 {
+		f.advance(maxUnwrittenMillis/2 + 1000)
+		if len(f.queued) != want {
+			t.Errorf("%d entries at %d ms, want %d", len(f.queued), f.now, want)
+		}
+	}
+}
+
+func TestTrialsWithoutHeadroomBackOffAndGoByPriority(t *testing.T) {
+	f := newWaitFixture(0)
+	f.SetHeadroom(HeadroomNone)
+	f.queued = nil
+	f.add(100, f.brief, ledger.StateSubmitted)
+	f.brief.Priority = ledger.PriorityCritical
+	f.add(100, f.brief, ledger.StateSubmitted)
+	for range 12 * maxCreditMillis / creditMillis {
+		f.advance(creditMillis)
+	}
+	var bands string
+	for _, r := range f.queued {
+		bands += strconv.Itoa(int(r.Band))
+	}
+	if want := "3333333333323333"; bands != want { // six in the first 63 minutes, then one an hour
+		t.Errorf("the trials of 12 hours had the priorities %s, want %s", bands, want)
+	}
+}
+
+func TestBackoffNeedsASmallDiskAndALargeGroup(t *testing.T) {
+	for name, end := range map[string]func(*waitFixture){
+		"ample disk":      func(f *waitFixture) { f.SetHeadroom(HeadroomAmple) },
+		"longest backoff": func(f *waitFixture) { f.now += maxBackoffMillis },
+		"small group":     func(f *waitFixture) { f.forgetWait(f.mu.slots[0]) },
+	} {
+		f := newWaitFixture(0)
+		f.SetHeadroom(HeadroomSmall)
+		b := f.brief
+		b.State = ledger.StateSubmitted
+		b.Logged = true
+		b.NotBeforeMillis = f.now + 500
+		for _, i := range f.add(backoffTasks-1, b, 0) {
+			f.addReleases(f.mu.slots[i], 1, f.now-2*maxBackoffMillis)
+			f.countRelease(f.mu.slots[i], f.now)
+		}
+		if due := len(f.advance(1000)) + len(f.advance(1000)); due != 1 {
+			t.Errorf("%s: %d tasks were due before, want one trial", name, due)
+		}
+		end(f)
+		if due := len(f.advance(500)) + len(f.advance(500)); due < backoffTasks-2 {
+			t.Errorf("%s: %d tasks were due, want all others", name, due)
+		}
 	}
 }

@@ -30,7 +30,7 @@ func (d *Table) Ahead(id ledger.TaskID) (q QueueAhead) {
 	}
 	mine := *d.mu.slots[i]
 	position := mine.position()
-	q.Rationed = mine.isAside() && slices.Contains(d.mu.ration.line, d.handle(i, mine.gen))
+	q.Rationed = mine.isAside() && slices.Contains(d.mu.ration.lines[mine.brief.Priority], d.handle(i, mine.gen))
 	q.InLine = mine.isAside() && !q.Rationed
 	q.Postponed = mine.wait != nil && slices.Contains(mine.wait.group.postponed, d.handle(i, mine.gen))
 	d.mu.Unlock()

@@ -15,13 +15,16 @@ type Witness struct {
 	Released    bool          `json:"released,omitempty"` // the lease has ended, which the log may never show; since format 5
 }
 
-// Witness stores copies of leases from other nodes, keeping at most [MaxSaved].
+// Witness stores copies of leases from other nodes, keeping at most [MaxSaved]. It forgets released leases.
 func (h *Holdings) Witness(list []Witness) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, x := range list {
 		if x.Released {
 			h.dropWitness(&ledger.Event{Brief: ledger.Brief{ID: x.ID, Epoch: x.Epoch}})
+			if held := h.of(x.ID); held != nil && held.epoch <= x.Epoch {
+				h.forget(x.ID, held)
+			}
 		} else if len(h.mu.witnessed) < MaxSaved && h.mu.witnessed[x.ID].Epoch < x.Epoch {
 			h.mu.witnessed[x.ID] = x
 		}

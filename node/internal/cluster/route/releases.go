@@ -54,13 +54,15 @@ func waitPinProposal(table *lease.Table, pin *ledger.Pin, done func(error)) raft
 }
 
 // Headroom grades the disk space for a shard's repeated attempts. An exceeded budget only slows them, because the node
-// keeps working.
+// keeps working. Followers report only that their space is low, so that counts as short if it leaves no majority.
 func Headroom(store *raftstore.Store, shard uint32) lease.Headroom {
-	level := store.Space().Level
-	if level < raftstore.SpaceScarce || !store.RejectsNew(shard) {
+	level, disk, low := store.Space().Level, store.DiskHealth(), store.RejectsNew(shard)
+	switch {
+	case !low && (disk.BudgetBytes <= 0 || disk.BudgetBytes > smallBudgetBytes):
 		return lease.HeadroomAmple
-	}
-	if free := store.DiskHealth().FreeBytes; level == raftstore.SpaceExhausted && free >= 0 && free < repeatFreeBytes {
+	case !low || level == raftstore.SpaceLow:
+		return lease.HeadroomSmall
+	case level == raftstore.SpaceExhausted && disk.FreeBytes >= 0 && disk.FreeBytes < repeatFreeBytes:
 		return lease.HeadroomNone
 	}
 	return lease.HeadroomShort
@@ -68,3 +70,6 @@ func Headroom(store *raftstore.Store, shard uint32) lease.Headroom {
 
 // repeatFreeBytes is the free space that repeated attempts leave for a restart and for completions.
 const repeatFreeBytes = 12 << 20
+
+// smallBudgetBytes is the disk budget of the edge preset.
+const smallBudgetBytes = 1 << 30

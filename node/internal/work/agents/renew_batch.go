@@ -14,8 +14,8 @@ import (
 // A shard without a leader must not delay the response until the leases in the other shards expire. A batch therefore
 // gives up on its open renewals once none has succeeded for a while. On a slow link or host, it waits longer.
 const (
-	minRenewalWait    = 250 * time.Millisecond
-	renewalWaitFactor = 3 // times the duration of the first successful renewal
+	minRenewalWait    = 250 * time.Millisecond // on a LAN
+	renewalWaitFactor = 3                      // times the duration of the first successful renewal
 )
 
 // RenewBody lists leases of one agent.
@@ -52,12 +52,16 @@ func renewBatch(t *ops.Table, ctx context.Context, in RenewBody) (RenewResponse,
 	if len(in.Leases) > api.MaxBatch {
 		return RenewResponse{}, problem.BatchTooLarge.Errorf("the request has %d leases; the limit is %d", len(in.Leases), api.MaxBatch)
 	}
+	n, err := ops.Service[*Agents](t)
+	if err != nil {
+		return RenewResponse{}, err
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	slow := time.AfterFunc(ops.MaxWait, cancel)
 	defer slow.Stop()
 	began := time.Now()
-	wait := sync.OnceValue(func() time.Duration { return max(minRenewalWait, renewalWaitFactor*time.Since(began)) })
+	wait := sync.OnceValue(func() time.Duration { return max(n.PeerTimeout(minRenewalWait), renewalWaitFactor*time.Since(began)) })
 	verdicts := make([]RenewVerdict, len(in.Leases))
 	var renewals contain.Group
 	for i, claim := range in.Leases {

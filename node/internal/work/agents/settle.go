@@ -236,6 +236,7 @@ func (n *Agents) settleVerdict(v *api.SettleVerdict, s *api.Settlement, id ledge
 		}
 		return
 	}
+	heldElsewhere := s.RetryAfterSeconds > 0 && !n.Holds.Yield(id, s.AgentID, s.Epoch) // only delayed releases may be unwritten
 	n.Holds.Drop(id, s.Epoch)
 	v.State, v.Replayed = a.Outcome.State.String(), a.Outcome.Replayed
 	if a.Outcome.Code != ledger.OK {
@@ -245,7 +246,7 @@ func (n *Agents) settleVerdict(v *api.SettleVerdict, s *api.Settlement, id ledge
 		}
 		return
 	}
-	if s.Verdict == api.VerdictRelease {
+	if s.Verdict == api.VerdictRelease && (heldElsewhere || n.Holds.HasWitness(id)) {
 		withdrawWitness(n.Router, n.Holds, id, s.Epoch)
 	}
 	v.Reason = a.Outcome.Detail

@@ -80,9 +80,9 @@ func (n *Agents) PeerUp(id uint64) {
 	}
 }
 
-// withdrawWitness deletes all copies of a released lease, because the release may not be in the log.
+// withdrawWitness makes all nodes forget a released lease, because the release may not be in the log.
 func withdrawWitness(r *route.Router, holds *lease.Holdings, id ledger.TaskID, epoch uint64) {
-	if holds.HasWitness(id) && r.FormatOf(spec.ControlShard) >= ledger.Format5 {
+	if r.FormatOf(spec.ControlShard) >= ledger.Format5 {
 		holds.DropWitness(id, epoch)
 		r.NotifyPeers(route.NotifyWitness, []lease.Witness{{ID: id, Epoch: epoch, Released: true}})
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
 	"github.com/quorate/quorate/node/internal/work/agents"
@@ -99,5 +100,18 @@ func TestBatchRenewalDoesNotWaitForAnElection(t *testing.T) {
 				t.Errorf("lease %d: got %+v, want a retryable error", i, *v.Error)
 			}
 		}
+	})
+}
+
+func TestBatchRenewalWaitsLongerOnAWAN(t *testing.T) {
+	o := nodetest.Options{Shards: 4, Config: func(cfg *node.Config) { cfg.NetworkProfile = node.NetworkWAN }}
+	nodetest.Run(t, o, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitPlacement()
+		claims := leaseInEveryShard(c)
+		silent := c.Leader(1)
+		c.Partition(silent)
+		began := time.Now() // virtual time
+		renewLeases(t, c.Running(silent)[0], "", claims, http.StatusOK)
+		expect(t, "the wait for a silent leader", time.Since(began).Truncate(time.Second), 3*time.Second)
 	})
 }

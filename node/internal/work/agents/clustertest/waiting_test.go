@@ -17,6 +17,8 @@ import (
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
@@ -145,7 +147,11 @@ func TestSlowReleasesYieldToOtherTasks(t *testing.T) {
 func TestTasksWithLoggedLeasesBackOff(t *testing.T) {
 	const tasks = 260
 	var u uplink
-	nodetest.Run(t, nodetest.Options{Nodes: 1, Config: u.config}, func(t *testing.T, c *nodetest.Cluster) {
+	o := nodetest.Options{Nodes: 1, Config: func(cfg *node.Config) {
+		u.config(cfg)
+		cfg.DiskBudgetBytes = node.Edge().DiskBudgetBytes
+	}}
+	nodetest.Run(t, o, func(t *testing.T, c *nodetest.Cluster) {
 		var id string
 		for i := range tasks {
 			id = c.Submit(api.TaskSpec{Action: "upload", Target: "reading", AttemptTimeoutSeconds: 60, IdempotencyKey: fmt.Sprint(i)})
@@ -259,7 +265,7 @@ func (f freeSpace) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{AvailBytes: f.bytes.Load()}, nil
 }
 
-func TestRepeatedAttemptsStopBeforeTheDiskIsFull(t *testing.T) {
+func TestRepeatedAttemptsSlowBeforeTheDiskIsFull(t *testing.T) {
 	var free atomic.Uint64
 	free.Store(1 << 40)
 	o := nodetest.Options{Nodes: 1, Config: func(cfg *node.Config) {
@@ -273,7 +279,7 @@ func TestRepeatedAttemptsStopBeforeTheDiskIsFull(t *testing.T) {
 			tries.Add(1)
 			return nil, client.Release(client.NotDone(errors.New("no route")), time.Second)
 		})
-		for _, stage := range []struct{ freeMiB, least, most int64 }{{11, 0, 0}, {30, 2, 2}, {100, 50, 60}} {
+		for _, stage := range []struct{ freeMiB, least, most int64 }{{11, 1, 1}, {30, 2, 2}, {100, 50, 60}} {
 			free.Store(uint64(stage.freeMiB) << 20)
 			c.Advance(5 * time.Second)
 			tries.Store(0)
@@ -281,8 +287,52 @@ func TestRepeatedAttemptsStopBeforeTheDiskIsFull(t *testing.T) {
 			if got := tries.Load(); got < stage.least || got > stage.most {
 				t.Errorf("%d attempts in a minute, want %+v", got, stage)
 			}
-			if why, err := c.Admin.Why(t.Context(), id); stage.most == 0 && !strings.Contains(why.Summary, "disk space") {
+			if why, err := c.Admin.Why(t.Context(), id); stage.most == 1 && !strings.Contains(why.Summary, "disk space") {
 				t.Errorf("why: %q, %v; want it to name the disk", why.Summary, err)
+			}
+		}
+	})
+}
+
+func TestShortDisksOfFollowersRationAttempts(t *testing.T) {
+	free := map[string]*atomic.Uint64{"n1": {}, "n2": {}, "n3": {}}
+	o := nodetest.Options{Config: func(cfg *node.Config) {
+		free[cfg.NodeID].Store(1 << 40)
+		cfg.FS = freeSpace{cfg.FS, free[cfg.NodeID]}
+		cfg.DiskReserveBytes = 64 << 20
+	}}
+	nodetest.Run(t, o, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitPlacement()
+		leader := c.Leader(1)
+		for i, want := range []lease.Headroom{lease.HeadroomAmple, lease.HeadroomShort} {
+			free[c.Running(leader)[i].ID].Store(30 << 20)
+			c.Advance(5 * time.Second)
+			if got := route.Headroom(leader.Router().Store, 1); got != want {
+				t.Errorf("headroom %d with %d short followers, want %d", got, i+1, want)
+			}
+		}
+	})
+}
+
+func TestReleaseThroughAnotherNodeFreesTheSlot(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitPlacement()
+		releaseUnwritten(c, reading)
+		a := c.Client(client.Config{URLs: []string{c.Nodes[0].URL}, OnlyURLs: true})
+		b := c.Client(client.Config{URLs: []string{c.Nodes[1].URL}, OnlyURLs: true})
+		if _, err := a.Register(t.Context(), nodetest.Manifest("single", 1, "upload:reading")); err != nil {
+			t.Fatal(err)
+		}
+		c.Nodes[0].MustSubmitMany(3, reading)
+		for i, took := range []time.Duration{0, 100 * time.Millisecond, 0} { // the peers get a copy of the second lease
+			got, err := a.Lease(t.Context(), api.LeaseRequest{AgentID: "single", WaitSeconds: 2})
+			if err != nil || len(got.Tasks) != 1 {
+				t.Fatalf("lease %d: %+v, %v; want one task", i, got, err)
+			}
+			c.Advance(took)
+			s := api.Settlement{TaskID: got.Tasks[0].TaskID, Epoch: got.Tasks[0].Epoch, Verdict: api.VerdictRelease, RetryAfterSeconds: 30}
+			if v, err := b.Settle(t.Context(), "single", []api.Settlement{s}); err != nil || v[0].Error != nil {
+				t.Fatalf("release %d: %+v, %v", i, v, err)
 			}
 		}
 	})
