@@ -104,6 +104,15 @@
 //     suspends.
 //   - Token to reader: From a token in a step's function to the reading client, at up to 50 tokens a second.
 //
+// The systems do not do the same work:
+//
+//   - DBOS runs workflows and children in the submitting process, without a queue. Quorate and Restate dispatch them
+//     through the server.
+//   - Restate uses plain services and awakeables, not its workflows. Its tokens pass through its pubsub library.
+//   - DBOS and Restate commit every token. Quorate keeps tokens in a node's memory and commits the whole text at the
+//     step's end.
+//   - Quorate's SDK combines the steps of concurrent tasks into one request, and each step adds an audit record.
+//
 // # Method: SDKs
 //
 // "make bench-peers WORKLOAD=sdk" starts a new server for each run, on loopback and without TLS. One process submits
@@ -112,7 +121,7 @@
 //
 //   - Quorate has one node and default settings. Its TypeScript SDK combines concurrent calls into batches.
 //   - The peers use one Redis with "appendfsync always", and without snapshots or log rewrites.
-//   - BullMQ has its default settings.
+//   - BullMQ has its default settings, and gets one add call per task.
 //   - Celery has late acknowledgements, unlimited prefetch, and no gossip or heartbeats. It runs with 64 threads, and
 //     with its default pool of one process per core. Quorate's Python SDK uses the same interpreter.
 //   - For each second of DURATION, a run measures 8,000 tasks in TypeScript and 600 in Python. Up to a quarter as many

@@ -167,4 +167,15 @@
 //     of these gave a reliable improvement.
 //   - The node uses plain fdatasync and the default kernel scheduling policy. Asynchronous fsync and SCHED_BATCH
 //     increase latency.
+//
+// # Limits of scale
+//
+// The following limits are calculated, not measured. They assume 100 nodes and a million agents, each with one task a
+// minute and one proxied call every 10 s. The task shards are not the first bottleneck:
+//
+//   - Proxied calls are recorded in the control shard, which is on every node. Each node would store 1 TB a day, and
+//     the leader's 1 Gbit/s link would be full at about 110,000 agents.
+//   - Every node knows every agent, at about 1 KB each. Trust scores cover at most 100,000 agents.
+//   - Dispatch involves all nodes. Notices of queue depths grow with the square of the nodes, and an agent that
+//     reconnects queries every shard.
 package node
