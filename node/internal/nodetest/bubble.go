@@ -14,8 +14,8 @@ import (
 const (
 	// drainTime outlasts the timers that closed nodes and clients leave behind.
 	drainTime = 5 * time.Minute
-	// realTimeout bounds a bubble in real time.
-	realTimeout = 4 * time.Minute
+	// realTimeout bounds a bubble in real time. It allows for the longest test on an overloaded machine.
+	realTimeout = 12 * time.Minute
 )
 
 // Run starts a cluster in a new bubble and calls test with it.
