@@ -70,7 +70,8 @@ VOLUME = Chaos Sim MonthOfAFleet NeverTwoClusters LostHistoryAtRandomCuts Mutati
 	DamagedSurvivorLosesOnlyWhatItNames DamagedPayloadFailsOnlyItsTask DamagedNodeKeepsLastIntactBackup RepairOfAnyFile \
 	SnapshotStream HistoryIsBoundedAndKeepsLostFiles [A-Za-z]*IsolatesFleets RoutesIsolateFleets Every[A-Za-z]*Meets[A-Za-z]* \
 	DeclarationsAreLimitedInNumber OneKeyTenThousandTimes FloodOfWaitingTasksGoesToDisk ManyShardsShareSmallHost \
-	ConversationsStayWarm LimitsSkipGeneratedFilesFirst ErasedTextLeavesEveryFileAndAPI LimitUnderRandomFaults
+	ConversationsStayWarm LimitsSkipGeneratedFilesFirst ErasedTextLeavesEveryFileAndAPI LimitUnderRandomFaults \
+	ShortRuns Bloom LineWithErrorIsNotHarmless LargeYAML LargeTaskOnAThinLink GrowthSurvivesKillsAndShrinking SchemaWork
 VOLUME_TESTS = Test($(shell echo '$(strip $(VOLUME))' | tr ' ' '|'))
 
 # The directories of the packages that have tests, except those of `make e2e`, `make tidy` and `make apidiff`.

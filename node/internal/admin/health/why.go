@@ -268,7 +268,7 @@ func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id le
 	case q.InLine:
 		return "waits: for its turn among the tasks of this capability that keep being released, for " + workers, details
 	case q.ShelvedTill > 0:
-		return fmt.Sprintf("waits until %s, when it is offered again: the last lease request was refused, or its class had no queue",
+		return fmt.Sprintf("waits until %s, when it is offered again: it is kept for another agent, its last lease was refused, or its class had no queue",
 			spec.TimeOf(q.ShelvedTill).Format(time.RFC3339)), details
 	case q.Count > 0:
 		return fmt.Sprintf("waits: behind %d in its queue, for %s", q.Count, workers), details

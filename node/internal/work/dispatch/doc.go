@@ -16,7 +16,18 @@
 //
 // A task that prefers an agent waits in that agent's lane (affinity.go, lanes.go), which local takes and credits read
 // like any other queue. During an upgrade from ledger format 3 or earlier, a request replaces the credit
-// (remote_lease.go). docs/benchmarks.md shows what each path gains.
+// (remote_lease.go).
+//
+// # What each path gains
+//
+// Single runs on three nodes with one path switched off. Each pair of figures is for one task shard and for four.
+//
+//   - Search. "bench routing --tasks 1500" falls from 0.94 of the oracle's success to 0.65 and 0.74.
+//   - Lanes. Warm starts in "bench affinity" with 24 agents fall to 3 % in both layouts, as without affinity.
+//   - Standing credits save a round trip per task: 0.4 ms of 3.5 on loopback, in "bench fleet --rate 300 --agents 30".
+//     They do not change throughput. Nodes of e3ee4be also send them.
+//   - Credits for one queue keep the order across leaders, and steals keep a prefetched task from waiting behind a
+//     slow one. These benchmarks show no gain from either.
 //
 // # Choice of the agent
 //
