@@ -42,8 +42,12 @@ func (l *pipeListener) Close() error {
 
 func (l *pipeListener) dial(context.Context, string, string) (net.Conn, error) {
 	a, b := net.Pipe()
-	l.conns <- b
-	return a, nil
+	select {
+	case l.conns <- b:
+		return a, nil
+	case <-l.closed: // a transport may finish a spare dial after the test
+		return nil, net.ErrClosed
+	}
 }
 
 // faultyCluster forwards calls until the provider has billed the allowed amount, and reports that counted were spent.
