@@ -145,7 +145,8 @@ func loadAPI(t *testing.T, root string, deps types.Importer) *apidiff.Module {
 
 // releasedPaths maps moved internal packages to their paths in the releases. Programs reach
 // their types only through aliases in package node, so the move does not affect them.
-var releasedPaths = strings.NewReplacer("/internal/policy/", "/internal/", "/internal/work/", "/internal/", "/internal/audit/merkle", "/internal/merkle")
+var releasedPaths = strings.NewReplacer("/internal/work/dispatch", "/internal/agents",
+	"/internal/policy/", "/internal/", "/internal/work/", "/internal/", "/internal/audit/merkle", "/internal/merkle")
 
 // sourceImporter loads this module's packages from source and others from deps.
 type sourceImporter struct {
