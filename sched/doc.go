@@ -48,6 +48,8 @@
 //	Take               TryTake, then blocks
 //
 // AddWorker, Close, UpdateCapabilities, Workers and a class's first few ClassOf calls take a mutex.
+// So do Planner.Plan and the creation of a derived class. While priorities compete, a take also calls
+// Config.Stale, which in a node locks a lease table.
 //
 // # No lost wake-ups
 //

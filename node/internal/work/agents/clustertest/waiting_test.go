@@ -49,7 +49,7 @@ func (u *uplink) upload(_ context.Context, task *client.Task) (any, error) {
 	if _, passes := u.passes.Load(task.TaskID); passes || u.up.Load() || len(task.Input) > 0 {
 		return u.uploaded.Add(1), nil
 	}
-	time.Sleep(u.timeout) // virtual time
+	time.Sleep(u.timeout) // simulates a connect timeout, in virtual time
 	return nil, client.Release(client.NotDone(fmt.Errorf("no route, try %d", u.tries.Add(1))), uplinkDelay)
 }
 
