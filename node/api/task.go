@@ -96,29 +96,6 @@ type SubmitVerdict struct {
 	Error    *Error `json:"error,omitempty"`
 }
 
-// TaskFilter selects tasks in a list; zero fields match all.
-type TaskFilter struct {
-	FleetID        string    `query:"fleet_id"`
-	Action         string    `query:"action"`
-	Target         string    `query:"target"`
-	AgentID        string    `query:"agent_id"`
-	SessionID      string    `query:"session_id"`
-	ParentTaskID   string    `query:"parent_task_id"`
-	IdempotencyKey string    `query:"idempotency_key"` // the task with this key in FleetID, which then defaults to [DefaultFleet]
-	States         []string  `query:"state"`
-	RollbackFailed bool      `query:"rollback_failed"` // only tasks with an unresolved failed rollback
-	Limit          int       `query:"limit"`           // 1..[MaxPage], 0 = [DefaultPage]
-	Cursor         string    `query:"cursor"`          // from the previous page
-	Last           int       `query:"last"`            // return the newest Last tasks in one page, newest first; excludes Limit and Cursor
-	Before         time.Time // with Last, only tasks created before this time
-	Brief          bool      // with Last, omit input, context, result and other payloads
-
-	// Partial omits the shards that have no leader, instead of failing. The page names them.
-	Partial bool `query:"partial"`
-
-	DeadLetters bool `query:"dead_letters"` // only dead letters
-}
-
 // Page sizes of every list.
 const (
 	DefaultPage = 100
@@ -127,14 +104,6 @@ const (
 
 // MaxBatch is the maximum number of tasks or settlements in one request.
 const MaxBatch = 1024
-
-// TaskPage is one page of tasks.
-type TaskPage struct {
-	Tasks      []Task `json:"tasks"`
-	NextCursor string `json:"next_cursor,omitempty"`
-
-	MissingShards []uint32 `json:"missing_shards,omitempty" doc:"With partial=true, the shards that this page skipped because they have no leader"`
-}
 
 // LeaseRequest requests tasks for one agent.
 type LeaseRequest struct {

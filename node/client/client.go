@@ -363,14 +363,6 @@ func (c *Client) Wait(ctx context.Context, id string) (api.Task, error) {
 	}
 }
 
-// Tasks lists a page of tasks.
-func (c *Client) Tasks(ctx context.Context, f api.TaskFilter) (api.TaskPage, error) {
-	return get[api.TaskPage](ctx, c, requestTimeout, "/v1/tasks", reading(ctx, query("state", strings.Join(f.States, ","), "fleet_id", f.FleetID, "action", f.Action,
-		"target", f.Target, "agent_id", f.AgentID, "session_id", f.SessionID, "parent_task_id", f.ParentTaskID, "idempotency_key", f.IdempotencyKey,
-		"rollback_failed", onlyTrue(f.RollbackFailed), "dead_letters", onlyTrue(f.DeadLetters), "partial", onlyTrue(f.Partial),
-		"limit", strconv.Itoa(f.Limit), "cursor", f.Cursor, "last", strconv.Itoa(f.Last))))
-}
-
 // Why explains a task's state and why it is waiting.
 func (c *Client) Why(ctx context.Context, id string) (api.Why, error) {
 	return get[api.Why](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/why", nil)
