@@ -36,6 +36,7 @@ func fullStepCommands(id, parent TaskID, spec Spec) []Command {
 			StepNotes{Code: "c0de", Uncaught: []string{"a"}}},
 		&UndoChild{parent, id, true, true, 300},
 		&Dismiss{id, "ann", "known"},
+		&IfFinished{7, &Retry{id, "ann"}},
 		&RetryForChild{Retry{id, "ann"}},
 	}
 }

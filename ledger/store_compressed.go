@@ -69,12 +69,15 @@ func (c *Compressed) readCommand(r *reader) []byte {
 	return inner.b
 }
 
-// Unwrap returns the command inside c if c is [Compressed], and otherwise c.
+// Unwrap returns the command inside c if c is [Compressed], [Attributed] or [IfFinished], and otherwise c.
 func Unwrap(c Command) Command {
 	if x, ok := c.(*Compressed); ok {
 		return x.Command
 	}
 	if x, ok := c.(*Attributed); ok {
+		c = x.Command
+	}
+	if x, ok := c.(*IfFinished); ok {
 		return x.Command
 	}
 	return c

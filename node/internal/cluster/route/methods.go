@@ -64,6 +64,7 @@ const (
 	MethodFormats      Method = 130 // a node's newest supported ledger format, and those of the shards it leads (format.go)
 	MethodDerived      Method = 45  // list the tasks that were created from a task
 	MethodRetryPlan    Method = 134 // what a retry would do to a task's steps
+	MethodShardTime    Method = 177 // a shard's ledger time, as the cutoff of a bulk operation
 	MethodMatchesKey   Method = 131 // check that a request matches the task that has its idempotency key
 	MethodRelatedTasks Method = 135 // unfinished tasks of a session or parent
 

@@ -68,6 +68,7 @@ var (
 		MethodIdentity:     144,
 		MethodFormats:      130,
 		MethodRetryPlan:    134,
+		MethodShardTime:    177,
 		MethodMatchesKey:   131,
 		MethodAgentPage:    132,
 		MethodRelatedTasks: 135,
