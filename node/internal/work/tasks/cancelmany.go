@@ -143,7 +143,8 @@ func (n *Tasks) inTree(ctx context.Context, below map[ledger.TaskID]bool, id led
 	return yes, nil
 }
 
-// cancelMany cancels matching unfinished tasks until none remain or it has cancelled MaxCancel tasks.
+// cancelMany cancels matching unfinished tasks until none remain or it has cancelled MaxCancel tasks. Unlike a bulk
+// operation it has no cutoff: a session or tree stops only if the tasks that it submits meanwhile are cancelled too.
 func (n *Tasks) cancelMany(ctx context.Context, of ledger.KinOf, by, reason string, mine func(*ledger.Kin) (bool, error)) (out api.Cancelled, err error) {
 	if e := spec.CheckBy(by); e != nil {
 		return out, e

@@ -3,6 +3,7 @@ package tasks
 import (
 	"context"
 	"math"
+	"slices"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -10,46 +11,94 @@ import (
 )
 
 // Purge cancels, erases and deletes the tasks of a disabled fleet. An effect whose outcome is unknown stays.
+// After a failure, the next call continues with the remaining tasks.
 func (n *Tasks) Purge(ctx context.Context, fleet string) error {
-	const reason = "its fleet is being purged"
-	by := api.CallerOf(ctx).Name
-	evict := func(id ledger.TaskID) ledger.Command {
-		return &ledger.EvictSettled{BeforeMillis: math.MaxInt64, IDs: []ledger.TaskID{id}}
-	}
-	for _, command := range []func(ledger.TaskID) ledger.Command{
-		func(id ledger.TaskID) ledger.Command { return &ledger.Cancel{ID: id, By: by, Reason: reason} },
-		func(id ledger.TaskID) ledger.Command { return &ledger.Erase{ID: id, By: by, Reason: reason} },
-		evict,
-		evict, // a hook outlives its task
-	} {
-		if err := n.applyToFleet(ctx, fleet, command); err != nil {
-			return err
+	b := bulk{tasks: n, filter: api.TaskFilter{FleetID: fleet}, by: api.CallerOf(ctx).Name, reason: "its fleet is being purged", wholeFleet: true}
+	for _, verb := range []string{api.BulkCancel, api.BulkPurge} {
+		b.verb = bulkVerbs[verb]
+		for at := (bulkPosition{}); at.Pass != passesDone; {
+			if _, err := b.page(ctx, &at); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
-// applyToFleet applies a command to each task of a fleet, and ignores rejections.
-func (n *Tasks) applyToFleet(ctx context.Context, fleet string, command func(ledger.TaskID) ledger.Command) error {
-	for f := (api.TaskFilter{FleetID: fleet, Limit: api.MaxPage}); ; {
-		page, err := n.Tasks(ctx, f)
-		if err != nil {
-			return err
-		}
-		byShard := map[uint32][]ledger.Command{}
-		for i := range page.Tasks {
-			id, _ := ledger.ParseTaskID(page.Tasks[i].TaskID)
-			byShard[id.Shard()] = append(byShard[id.Shard()], command(id))
-		}
-		for shard, cmds := range byShard {
-			for _, r := range n.Do(ctx, shard, cmds) {
-				if r.Err != nil {
-					return problem.From(r.Err)
-				}
+func (b *bulk) purge(ctx context.Context, items []*bulkItem) {
+	if !b.wholeFleet {
+		b.refuseNeeded(ctx, items)
+	}
+	items = slices.DeleteFunc(slices.Clone(items), func(x *bulkItem) bool { return x.err != nil })
+	if len(items) == 0 {
+		return
+	}
+	var ids []ledger.TaskID
+	for _, x := range items {
+		ids = append(ids, x.id)
+		x.commands = b.purgeCommands(x)
+	}
+	for shard := uint32(1); shard < b.tasks.Shards(); shard++ { // first, because a repeat finds no deleted task
+		if err := b.tasks.commitErasures(ctx, shard, []ledger.Command{&ledger.EraseCopies{Tasks: ids}}); err != nil {
+			for _, x := range items {
+				x.err = problem.From(err)
 			}
+			return
 		}
-		if f.Cursor = page.NextCursor; f.Cursor == "" {
-			return nil
+	}
+	b.commit(ctx, items, func(x *bulkItem, o ledger.Outcome) {
+		x.record(o)
+		if o.Replayed {
+			x.refuse("it was retried, or its rollback is not over", "see `quorate task why "+x.TaskID+"`")
+		}
+	})
+	b.recheck(ctx, items, func(_ *bulkItem, now *api.Task) bool { return now == nil })
+	b.forgetOutput(items)
+}
+
+// forgetOutput deletes the logs and streams of the purged tasks that have run.
+func (b *bulk) forgetOutput(items []*bulkItem) {
+	var ids []ledger.TaskID
+	for _, x := range items {
+		if x.changed && x.Epoch > 0 {
+			ids = append(ids, x.id)
+		}
+	}
+	b.tasks.forgetOutput(ids)
+}
+
+func (b *bulk) purgeCommands(x *bulkItem) []ledger.Command {
+	erase := &ledger.Erase{ID: x.id, By: b.by, Reason: b.reason}
+	if b.wholeFleet {
+		return []ledger.Command{erase, &ledger.EvictSettled{BeforeMillis: math.MaxInt64, IDs: []ledger.TaskID{x.id}}}
+	}
+	before := b.cutoff.of(x.id) + 1
+	if api.ExactlyOnce(x.Guarantee) { // its key stays, so that the effect is not repeated
+		return []ledger.Command{b.cutoff.guard(x.id, erase), &ledger.EvictEffects{BeforeMillis: before, Effects: []ledger.EvictedEffect{{ID: x.id}}}}
+	}
+	return []ledger.Command{b.cutoff.guard(x.id, erase), &ledger.EvictSettled{BeforeMillis: before, IDs: []ledger.TaskID{x.id}}}
+}
+
+// refuseNeeded refuses the tasks that retention also keeps for the sake of other work.
+func (b *bulk) refuseNeeded(ctx context.Context, items []*bulkItem) {
+	ancestors := b.tasks.retentionPolicy().ancestors
+	open := map[[2]string]bool{}
+	inOpenSession := func(x *bulkItem) bool {
+		session := [2]string{x.FleetID, x.SessionID}
+		if _, known := open[session]; !known {
+			open[session] = x.SessionID != "" && b.tasks.sessionOpen(ctx, x.FleetID, x.SessionID)
+		}
+		return open[session]
+	}
+	for _, x := range items {
+		parent, _ := ledger.ParseTaskID(x.ParentTaskID) // zero if it has none
+		switch {
+		case x.RollbackFailed, x.Role == ledger.RoleSaga.String() && x.State == "failed":
+			x.refuse("its rollback has failed", "see `quorate task why "+x.TaskID+"`")
+		case ancestors.neededUntil(parent, x.CompletedAt.UnixMilli()) > 0:
+			x.refuse("its workflow may still need it", "purge the workflow first; the task's parent is "+x.ParentTaskID)
+		case len(x.Rollback) > 0 && inOpenSession(x):
+			x.refuse("its session may still roll it back", "purge it when the session's tasks have finished")
 		}
 	}
 }

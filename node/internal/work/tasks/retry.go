@@ -71,8 +71,7 @@ func (n *Tasks) retryWithWorkflow(ctx context.Context, t *api.Task, retry ledger
 	case err != nil:
 		return api.Task{}, err
 	case w.passedBy != "" && !choice.Force:
-		return api.Task{}, problem.FailureHandled.TaskErrorf(t.TaskID, "workflow %s has gone past the failure of task %s, or no longer needs the task", w.passedBy, t.TaskID).
-			WithHint("see `quorate task why %s`; only if no other step has replaced this task, run it alone with --force", w.passedBy)
+		return api.Task{}, w.errPassed(t)
 	case w.passedBy != "", w.root == retry.ID:
 		return n.retryAlone(ctx, retry, choice.FromStep)
 	case w.retrying:
@@ -97,12 +96,42 @@ func (n *Tasks) retryWithWorkflow(ctx context.Context, t *api.Task, retry ledger
 	return *t, nil
 }
 
+// retryTarget applies the checks of [Tasks.Retry] to a failed task, and returns the single task whose retry covers it,
+// so that no interruption leaves a workflow half retried. It returns zero if that task is running again.
+func (n *Tasks) retryTarget(ctx context.Context, t *api.Task, id ledger.TaskID) (ledger.TaskID, error) {
+	if t.RollbackFailed && t.UndoCause != "" {
+		return n.TaskID(t.RollbackTaskID)
+	}
+	if t.StepCount > 0 {
+		if err := n.checkChoice(ctx, id, RetryChoice{}); err != nil {
+			return id, err
+		}
+	}
+	w, err := n.workflowOf(ctx, *t, id)
+	switch {
+	case err != nil:
+		return id, err
+	case w.passedBy != "":
+		return id, w.errPassed(t)
+	case w.root == id:
+		return id, nil
+	case w.retrying:
+		return ledger.TaskID{}, nil
+	}
+	return w.root, n.checkTree(ctx, w.root, id)
+}
+
 // workflow describes the ancestors of a failed task.
 type workflow struct {
 	root       ledger.TaskID // the topmost task that the failure has ended, or the task itself
 	rolledBack bool          // an ancestor has undone its steps
 	retrying   bool          // root is running again, and will retry the task
 	passedBy   string        // the ancestor that has gone past the failure
+}
+
+func (w *workflow) errPassed(t *api.Task) error {
+	return problem.FailureHandled.TaskErrorf(t.TaskID, "workflow %s has gone past the failure of task %s, or no longer needs the task", w.passedBy, t.TaskID).
+		WithHint("see `quorate task why %s`; only if no other step has replaced this task, run it alone with --force", w.passedBy)
 }
 
 func (n *Tasks) workflowOf(ctx context.Context, t api.Task, id ledger.TaskID) (workflow, error) {

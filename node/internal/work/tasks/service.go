@@ -51,6 +51,7 @@ func New(r *route.Router, decide *rules.Rules, e *eligibility.Service, judge *qu
 		waiters: newWaiters(), outputs: newOutputs(r.Cfg.MemoryBudgetBytes, r.Cfg.Now)}
 	n.Declarations = declaration.New(r, decide.Fleets)
 	n.registerHandlers()
+	route.Handle(r, route.MethodShardTime, n.shardTimeHere)
 	return n
 }
 
