@@ -3,8 +3,10 @@ package api
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -26,12 +28,26 @@ type Cluster struct {
 
 	DeadLetters *int `json:"dead_letters,omitempty" doc:"Number of tasks that are dead letters; absent in older releases. Before ledger format 5, it counts every failed task"`
 
+	Partial       bool     `json:"partial,omitempty" doc:"True if tasks_by_state, queue and dead_letters are not exact: shards are missing, or a fleet's finished tasks are still being counted"`
+	MissingShards []uint32 `json:"missing_shards,omitempty" doc:"Shards whose tasks are not counted, because no leader reported them"`
+
 	Authentication string `json:"authentication,omitempty" enum:"none,certificate,token" doc:"Authentication mode recorded in the responding node's data directory"`
 
 	Replication *ReplicationStatus `json:"replication,omitempty"`
 	Growth      *GrowthStatus      `json:"growth,omitempty"`
 	Format      *FormatStatus      `json:"format,omitempty"`
 	Pauses      []Pause            `json:"pauses,omitempty"`
+}
+
+// DescribePartial says why the task counts are not exact, or returns "" if they are.
+func (c Cluster) DescribePartial() string {
+	switch {
+	case len(c.MissingShards) > 0:
+		return "partial: the counts omit shard " + strings.ReplaceAll(strings.Trim(fmt.Sprint(c.MissingShards), "[]"), " ", ", ")
+	case c.Partial:
+		return "partial: finished tasks are still being counted"
+	}
+	return ""
 }
 
 // Steals counts tasks that agents stole.
@@ -155,6 +171,8 @@ type DoctorCheck struct {
 	Status string `json:"status" enum:"ok,warn,fail,off"`
 	Detail string `json:"detail"`
 	Hint   string `json:"hint,omitempty" doc:"Suggested fix"`
+
+	FleetID string `json:"fleet_id,omitempty" doc:"The fleet that the result concerns. A check can have one result for each fleet"`
 }
 
 // AuditFilter selects ledger records; zero fields match all.

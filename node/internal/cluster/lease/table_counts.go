@@ -111,6 +111,31 @@ func (d *Table) countRun(from int, include func(fleet string) bool, into map[str
 	return from+scanBatch < len(d.mu.slots)
 }
 
+// EachWaiting calls visit for each task that is offered to agents or awaits approval. It holds the table's lock for
+// one batch at a time, and visit must not retain its argument.
+func (d *Table) EachWaiting(visit func(*ledger.Brief)) {
+	for at := 0; d.visitWaiting(at, visit); at += scanBatch {
+	}
+}
+
+func (d *Table) visitWaiting(from int, visit func(*ledger.Brief)) (more bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var scratch slot
+	now := d.Now()
+	for i := from; i < min(from+scanBatch, len(d.mu.slots)); i++ {
+		s := d.view(uint32(i), &scratch)
+		if s.brief.ID.IsZero() || s.lease.Agent != "" {
+			continue
+		}
+		offered := s.brief.State == ledger.StateReady && !s.delayed(now) && !s.brief.Self
+		if offered || s.brief.State == ledger.StateAwaitingApproval {
+			visit(&s.brief)
+		}
+	}
+	return from+scanBatch < len(d.mu.slots)
+}
+
 // Earlier returns the earlier of two times, treating 0 as unset.
 func Earlier(a, b int64) int64 {
 	if a == 0 || b != 0 && b < a {

@@ -224,9 +224,6 @@ func (n *Router) RequireFormat(ctx context.Context, format uint8, feature string
 	}
 }
 
-// AddCheck adds a check result to the doctor report.
-type AddCheck func(layer int, name, status, hint, format string, args ...any)
-
 // admitRetry rejects the retry of an effect that a lost history can have performed, until the shard has the format
 // that verifies it first.
 func (n *Router) admitRetry(id ledger.TaskID) error {
