@@ -14,6 +14,8 @@ type Change struct {
 	Flags   []Flag     `json:"flags,omitempty"`
 	// AcceptedBy is the person who accepted the change despite its flags or an open question.
 	AcceptedBy string `json:"accepted_by,omitempty"`
+	// Diff is an excerpt of the patch, flagged files first. It is set while the change waits for a person.
+	Diff string `json:"diff,omitempty"`
 }
 
 // String returns the totals and the first paths, as in "2 files, +10 -3: cart.js, cart.test.js".

@@ -67,6 +67,18 @@ func (j *job) inspect(ctx context.Context) error {
 	return err
 }
 
+// attachDiff adds an excerpt of the patch for the person who decides. The next inspection removes it.
+func (j *job) attachDiff(ctx context.Context) {
+	if j.Change == nil || j.Change.Files == 0 {
+		return
+	}
+	diff, err := j.Repo.Excerpt(ctx, j.change(), j.Change.Flags)
+	if err != nil { // the question must still be asked, as when the work is in another clone
+		diff = "(the diff could not be read; review the branch " + j.Branch + ")"
+	}
+	j.Change.Diff = diff
+}
+
 func unfinishedFlags(reason string) []backlog.Flag {
 	if reason == "" {
 		return nil

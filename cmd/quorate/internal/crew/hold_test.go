@@ -211,3 +211,21 @@ func TestRetryAfterAGatesRefusalNeedsNoChoice(t *testing.T) {
 	f.run()
 	f.expectItem(id, backlog.Merged, "")
 }
+
+func TestHeldChangeHasItsDiff(t *testing.T) {
+	const secret = "ghp_" + "a1B2c3D4e5F6g7H8i9J0k1L2m3N4o5P6q7R8"
+	f := newFixture(t)
+	f.sh(f.root, "mkdir test; echo 'test -e shared' > test/a.sh; echo token="+secret+" > a.conf; git add .; git commit -qm tests")
+	f.agent("a", 1, f.obeyReplies)
+	id := f.add("rm test/a.sh; echo port=1 >> a.conf; for i in 1 2 3 4; do seq 9000 > long$i; done")
+	f.run()
+	diff := f.item(id).Change.Diff
+	for _, want := range []string{"\n-test -e shared\n", `"a.conf" is not shown`, "the rest of this file", "run: git diff "} {
+		if !strings.Contains(diff, want) {
+			t.Errorf("the diff lacks %q:\n%.600s", want, diff)
+		}
+	}
+	if !strings.HasPrefix(diff, "diff --git a/test/a.sh") || strings.Contains(diff, secret) || len(diff) > 17<<10 {
+		t.Errorf("got %d bytes, want at most 17 KiB, the flagged file first and no secret:\n%.600s", len(diff), diff)
+	}
+}

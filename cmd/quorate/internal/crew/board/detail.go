@@ -56,6 +56,13 @@ func details(it backlog.Item, full bool) (lines []string) {
 	if it.Branch != "" && (stopped || it.Status == backlog.Closed) {
 		lines = append(lines, "branch: "+oneLine(it.Branch))
 	}
+	if it.CanAccept() && it.Change != nil && it.Change.Diff != "" {
+		if full {
+			lines = append(append(lines, "diff:"), quote(it.Change.Diff)...)
+		} else {
+			lines = append(lines, "diff: quorate crew show "+oneLine(it.TaskID))
+		}
+	}
 	return append(lines, commands(it)...)
 }
 

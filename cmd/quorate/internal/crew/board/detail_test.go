@@ -12,7 +12,7 @@ func TestReportAndShowDescribeTheChange(t *testing.T) {
 	item := func() backlog.Item {
 		return backlog.Item{TaskID: "t1", Status: backlog.NeedsYou, Commit: "abc", Summary: "Rounded" + bad,
 			TestFailure: &backlog.TestFailure{Output: "FAIL cart" + bad, Log: bad},
-			Change: &backlog.Change{Files: 1, Deleted: 9, Stats: []backlog.FileStat{{Path: "a_test.go" + bad, Deleted: 9}},
+			Change: &backlog.Change{Files: 1, Deleted: 9, Diff: "-assert" + bad, Stats: []backlog.FileStat{{Path: "a_test.go" + bad, Deleted: 9}},
 				Flags: []backlog.Flag{{Kind: backlog.FlagTests, Detail: "deleted" + bad}}}}
 	}
 	var report, shown strings.Builder
@@ -26,6 +26,9 @@ func TestReportAndShowDescribeTheChange(t *testing.T) {
 				t.Errorf("want %q, escaped, in:\n%s", want, out)
 			}
 		}
+	}
+	if before, _, _ := strings.Cut(shown.String(), "accept:"); !strings.Contains(before, "| -assert") {
+		t.Errorf("want the diff before the command that accepts it in:\n%s", &shown)
 	}
 	if got := Changed([]backlog.Item{item()}, []backlog.Item{item()}); len(got) > 0 {
 		t.Error("an equal item has changed")

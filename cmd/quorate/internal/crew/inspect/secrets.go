@@ -38,6 +38,12 @@ func secretIn(f *File) string {
 	return ""
 }
 
+// MayRevealSecret reports whether a file's patch may show a secret, also in a deleted or an unchanged line.
+func MayRevealSecret(f *File, patch string) bool {
+	isKey := strings.Contains(f.Old, "PRIVATE KEY") || strings.Contains(f.New, "PRIVATE KEY")
+	return isKey || secretFile().MatchString(f.OldPath) || secretIn(&File{FileStat: f.FileStat, New: patch}) != ""
+}
+
 // hasSecret narrows [text.Redact] to literal values. Alone, that would also match code such as token := next().
 func hasSecret(f *File, line string) bool {
 	const window = 64 // bytes around a value; a minified file is one line
