@@ -107,6 +107,8 @@ type Step struct {
 	Resume    bool // the call that reaches this rewound child retries it
 	Restart   bool // a person has asked for a new run of this rewound child
 
+	Tries uint32 // see [NewStep]
+
 	undoable    bool   // the child has completed with undo steps
 	childRound  uint32 // see UndoChild.Round
 	unbound     bool   // see RetryPlan.Unbound
@@ -178,6 +180,7 @@ func (s *Step) backoff() bool { return s.Kind == StepSleep && s.Retryable }
 // appendRow appends: kind u8, state u8, flags u8, first, name, by, the times opened, changed and due, error,
 // code, value, and the value's payload. A child continues with its ID, request hash and fingerprint, a signal
 // with its key, a question with its content, and a file with its upload and parts. If flagged, the fingerprint, scope, reached and unreachedAt follow.
+// A value ends with its tries, if it has any.
 func (s *Step) appendRow(dst []byte) []byte {
 	identified := s.reached != 0 || s.unreachedAt != 0 || hasIdentity(s.Kind, s.Fingerprint, s.Scope)
 	state := uint8(s.State) | packFlags(s.Retryable, s.Undone, s.Resume, s.Restart, s.undoable, s.unbound)<<stepStateBits
@@ -206,6 +209,9 @@ func (s *Step) appendRow(dst []byte) []byte {
 	if identified {
 		dst = appendUint(appendString(appendString(dst, s.Fingerprint), s.Scope), uint64(s.reached))
 		dst = appendUint(dst, uint64(s.unreachedAt))
+	}
+	if s.Tries != 0 {
+		dst = appendUint(dst, uint64(s.Tries))
 	}
 	return dst
 }
@@ -258,6 +264,9 @@ func decodeStep(seq uint32, b []byte) (*Step, error) {
 	}
 	if flags&stepIdentified != 0 {
 		s.Fingerprint, s.Scope, s.reached, s.unreachedAt = r.text(), r.text(), r.uint32(), r.uint32()
+	}
+	if s.Kind == StepValue && r.at < len(b) {
+		s.Tries = r.uint32()
 	}
 	if err := r.end(); err != nil {
 		return nil, fmt.Errorf("step %d: %w", seq, err)

@@ -240,6 +240,7 @@ func (t *Tasks) addStep(i uint32, e *entry, c *Claim, n *NewStep, place string) 
 	t.rec = Record{Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch}
 	if n.Kind == StepValue {
 		s.OpenMillis, s.By = max(t.now-n.Millis, e.created), c.Agent
+		s.Tries = n.Tries
 	}
 	if n.Kind == StepChild && len(n.Value) > 0 && t.journal.rules >= Format4 {
 		s.Child = n.Child

@@ -56,6 +56,8 @@ type NewStep struct {
 	// Retryable says that the next attempt repeats a failed StepValue if it is uncaught. It makes a StepSleep the
 	// backoff after a try that has failed with Error. Since format 5.
 	Retryable bool
+	// Tries counts the calls of a StepValue's function; 0 means one, or unknown. Since format 5.
+	Tries uint32
 }
 
 func (s *NewStep) needsFormat4() bool {
@@ -63,8 +65,11 @@ func (s *NewStep) needsFormat4() bool {
 }
 
 func (s *NewStep) append(dst []byte) []byte {
-	dst = append(appendString(dst, s.Name), uint8(s.Kind), packFlags(s.Relative, s.Streamed, s.Detached, s.Effect, s.ClockBehind, s.Retryable))
+	dst = append(appendString(dst, s.Name), uint8(s.Kind), packFlags(s.Relative, s.Streamed, s.Detached, s.Effect, s.ClockBehind, s.Retryable, s.Tries != 0))
 	dst = appendInt(appendString(appendString(appendBytes(dst, s.Value), s.Error), s.Code), s.Millis)
+	if s.Tries != 0 {
+		dst = appendUint(dst, uint64(s.Tries))
+	}
 	if s.Kind != StepChild {
 		return dst
 	}
@@ -74,12 +79,18 @@ func (s *NewStep) append(dst []byte) []byte {
 func (s *NewStep) read(r *reader) {
 	s.Name, s.Kind = r.text(), StepKind(r.u8())
 	flags := r.u8()
-	if flags >= 1<<6 {
+	if flags >= 1<<7 {
 		r.fail("unknown flags of a step")
 	}
 	s.Relative, s.Streamed, s.Detached, s.Effect = flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0
 	s.ClockBehind, s.Retryable = flags&16 != 0, flags&32 != 0
 	s.Value, s.Error, s.Code, s.Millis = r.bytes(), r.text(), r.text(), r.int()
+	if flags&64 != 0 {
+		s.Tries = r.uint32()
+		if s.Tries == 0 {
+			r.fail("a step is flagged with zero tries")
+		}
+	}
 	if s.Kind == StepChild {
 		s.Task = r.bytes()
 		r.fixed(s.Child[:])
@@ -103,7 +114,7 @@ func (c *SaveSteps) kind() kind {
 	newer := !c.Notes.Empty()
 	for i := range c.Steps {
 		s := &c.Steps[i]
-		if s.Retryable || s.Kind == StepUndo {
+		if s.Retryable || s.Tries != 0 || s.Kind == StepUndo {
 			return kindSaveStepsFormat5
 		}
 		newer = newer || s.needsFormat4()

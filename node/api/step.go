@@ -72,6 +72,8 @@ type Step struct {
 
 	Retryable bool `json:"retryable,omitempty" doc:"The next attempt runs this failed step again if its error is not caught"`
 	Undone    bool `json:"undone,omitempty" doc:"A rollback has undone this step, or is undoing it"`
+
+	Tries uint32 `json:"tries,omitempty" doc:"How often the step's function was called for this outcome, if more than once"`
 }
 
 // Question is a request for a person's answer.
@@ -101,6 +103,8 @@ type StepRequest struct {
 
 	Retryable bool `json:"retryable,omitempty" doc:"With error: the next attempt runs the step again if the error is not caught. Step protocol 3"`
 	Undo      bool `json:"undo,omitempty" doc:"With task: run it only if this task fails, is cancelled or times out. The name is STEP!undo. Step protocol 3"`
+
+	Tries uint32 `json:"tries,omitempty" doc:"With value or error: how often the function was called, if more than once. Step protocol 3"`
 }
 
 // StepsRequest saves or opens steps of a held task: all of them or none. A step that exists is returned unchanged.

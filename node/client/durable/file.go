@@ -49,7 +49,7 @@ func (s *scope) storeFile(ctx context.Context, set *settings, write func(context
 	if err != nil {
 		return api.File{}, err
 	}
-	q := api.StepRequest{Name: s.name}
+	q := api.StepRequest{Name: s.name, Tries: last.tries}
 	if last.failure == nil {
 		file, err := r.upload(s.name, set.contentType, last.value.([]byte))
 		if _, large := errors.AsType[tooLarge](err); !large {

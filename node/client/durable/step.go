@@ -127,7 +127,7 @@ func compute[Out any](ctx context.Context, s *scope, set *settings, streamed boo
 	value, _ := last.value.(Out) // fails for a nil interface, and after a timeout
 	failure := last.failure
 	retryable := failure != nil && r.isEffect() && r.protocol2 && r.attempt != nil && !client.Failure(failure, nil).NoRetry
-	q := api.StepRequest{Name: s.name, Fingerprint: s.fingerprint, Streamed: streamed, TookSeconds: time.Since(began).Seconds()}
+	q := api.StepRequest{Name: s.name, Fingerprint: s.fingerprint, Streamed: streamed, TookSeconds: time.Since(began).Seconds(), Tries: last.tries}
 	if failure == nil {
 		q.Value, failure = encodeValue(value)
 	} else {

@@ -30,6 +30,8 @@ type tryResult struct {
 	value    any
 	failure  error
 	observed bool // the function has used its context, so it may have returned early
+
+	tries uint32 // for [api.StepRequest.Tries]
 }
 
 // try calls fn until it succeeds or has no tries left. It returns the outcome to save, or an error
@@ -54,6 +56,9 @@ func (s *scope) try(ctx context.Context, set *settings, fn stepFunction) (last t
 	for {
 		tries++
 		last = s.invokeWithin(inside, set.timeout, fn)
+		if tries > 1 && r.protocol3 {
+			last.tries = uint32(tries)
+		}
 		if last.failure == nil && last.observed {
 			return last, r.cancelled(ctx)
 		}
@@ -91,7 +96,7 @@ func (s *scope) try(ctx context.Context, set *settings, fn stepFunction) (last t
 func (s *scope) invoke(ctx context.Context, fn stepFunction) tryResult {
 	watched := &handlerContext{Context: ctx, lease: s.run.Context}
 	value, failure := fn(watched)
-	return tryResult{value, failure, watched.observed.Load()}
+	return tryResult{value: value, failure: failure, observed: watched.observed.Load()}
 }
 
 // cancelled is like stopped, except for the caller's own deadline, which is part of a step's outcome.

@@ -119,7 +119,7 @@ func (t *task) saveStep(q api.StepRequest) *api.Error {
 
 func (t *task) createStep(q api.StepRequest) {
 	s := &step{spec: q.Task, Step: api.Step{Name: q.Name, Kind: api.StepSleep, Value: q.Value, Error: q.Error, Question: q.Question,
-		DueAt: q.DueAt, Streamed: q.Streamed, Fingerprint: q.Fingerprint, Scope: q.Scope, Retryable: q.Retryable}}
+		DueAt: q.DueAt, Streamed: q.Streamed, Fingerprint: q.Fingerprint, Scope: q.Scope, Retryable: q.Retryable, Tries: q.Tries}}
 	t.change(s, api.StepOpen)
 	s.OpenedAt = s.At.Add(-time.Duration(q.TookSeconds * float64(time.Second)))
 	if !t.isEffect() && q.Error == "" && !q.Undo {

@@ -39,6 +39,7 @@ class Frame:
         self.is_ordered = False
         self.is_stray: bool = bool(parent and parent.is_stray)  # it runs on a thread of unknown origin
         self.has_inner = False
+        self.tries = 0  # calls of its function
         self.signal = ""  # the signal whose number it has taken
         self.ended = False
         self.blocked = 0  # unfinished waits in it and in the operations inside it

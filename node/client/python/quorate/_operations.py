@@ -233,6 +233,8 @@ class Operations:
         identity = {"fingerprint": frame.fingerprint, "scope": scope} if self._attempt.protocol >= 2 else {}
         if self._attempt.cluster.in_memory and (point := frame.point or (frame.parent and frame.parent.point)):
             fields["began"] = point.began  # virtual time does not order the steps
+        if frame.tries > 1 and self._attempt.protocol >= 3:
+            fields["tries"] = frame.tries
         return {"name": frame.name, **{key: value for key, value in identity.items() if value}, **fields}
 
     async def save(self, *requests: Json, withdrawn: Sequence[str] = ()) -> None:

@@ -74,6 +74,7 @@ class Tries:
         if self._must_yield(frame):
             await operations.defer(ReleaseError("the worker has stopped between two steps"))
         for tries in itertools.count(earlier + 1):
+            frame.tries = tries
             try:
                 with operations.running(frame):
                     if policy.timeout is None:

@@ -66,6 +66,7 @@ func Render(s *ledger.Step) api.Step {
 		By: s.By, OpenedAt: spec.TimeOf(s.OpenMillis), At: spec.TimeOf(s.Millis), Question: decodeQuestion(s.Question)}
 	out.Scope, out.Unreached, out.Mismatched = s.Scope, s.Unreached, s.Mismatched
 	out.Retryable, out.Undone = s.Retryable && s.Kind == ledger.StepValue, s.Undone
+	out.Tries = s.Tries
 	if s.Kind == ledger.StepQuestion && s.State != ledger.StepDone {
 		out.ReaddressedTo, out.By = s.By, ""
 	}

@@ -50,6 +50,8 @@ func misplaced(r *api.StepRequest, kind ledger.StepKind) string {
 		return "a due time"
 	case kind != ledger.StepValue && (r.Streamed || r.TookSeconds != 0):
 		return "streamed or took_seconds"
+	case kind != ledger.StepValue && r.Tries != 0:
+		return "tries"
 	case kind != ledger.StepChild && r.Detached:
 		return "detached"
 	case kind != ledger.StepUndo && r.Undo:
@@ -91,6 +93,7 @@ func (s *Service) parseStep(r *api.StepRequest) (n ledger.NewStep, e *api.Error)
 			return n, invalid(r, "took_seconds %g is out of range", r.TookSeconds)
 		}
 		n.Value, n.Millis = r.Value, int64(r.TookSeconds*1000)
+		n.Tries = r.Tries
 		return n, checkValue(r.Name, r.Value)
 	case ledger.StepChild:
 		return n, childDigest(r, &n)

@@ -127,7 +127,7 @@ func (s *Service) parse(ctx context.Context, id string, r *api.StepsRequest) (*l
 	if size > maxRequestBytes && len(r.Steps) > 1 {
 		return nil, problem.StepTooLarge.Errorf("the steps of the request have %d bytes; the limit is %d", size, maxRequestBytes).WithHint("send fewer steps at once")
 	}
-	newer := func(n ledger.NewStep) bool { return n.Retryable || isUndo(n) }
+	newer := func(n ledger.NewStep) bool { return n.Retryable || n.Tries != 0 || isUndo(n) }
 	if r.Code != "" || len(r.Uncaught) > 0 || slices.ContainsFunc(c.Steps, newer) {
 		return c, s.RequireFormat(ctx, ledger.Format5, "step protocol 3")
 	}
@@ -156,7 +156,7 @@ func (s *Service) response(ctx context.Context, c *ledger.SaveSteps, o ledger.Ou
 		page := api.StepPage{Steps: make([]api.Step, len(c.Steps)), State: o.State.String()}
 		for i, n := range c.Steps {
 			x := ledger.Step{Seq: seq - uint32(len(c.Steps)-1-i), Name: n.Name, Kind: n.Kind, State: ledger.StepDone, Value: n.Value, Error: n.Error,
-				By: c.Agent, OpenMillis: millis - n.Millis, Millis: millis, Streamed: n.Streamed, Fingerprint: n.Fingerprint, Scope: n.Scope, Retryable: n.Retryable}
+				By: c.Agent, OpenMillis: millis - n.Millis, Millis: millis, Streamed: n.Streamed, Fingerprint: n.Fingerprint, Scope: n.Scope, Retryable: n.Retryable, Tries: n.Tries}
 			if n.Error != "" {
 				x.State = ledger.StepFailed
 			}

@@ -24,7 +24,7 @@ const emptyError = "an empty value was thrown";
 interface Work<T> {
   kind: Step["kind"];
   compute(inner: Frame): T | PromiseLike<T>;
-  store(value: T, tookSeconds: number): Promise<Step>;
+  store(value: T, tookSeconds: number, tried?: number): Promise<Step>;
 }
 
 /** Returns a finished step's value, or its StepError. With `lenient`, a value that does not fit is a StepError too. */
@@ -118,6 +118,7 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
   try {
     for (let run = journal.history.below.has(name) ? await resumeBackoff(frame, name) : 0; ; run++) {
       const inner = new Frame(attempt, frame, `${name}/`);
+      const tried = run > 0 && attempt.protocol3 ? run + 1 : undefined;
       let value: T;
       try {
         value = await runTry(inner, work.compute, tries.timeoutMs);
@@ -129,14 +130,16 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
         const deferred = (attempt.defersAtOnce && deferral(attempt, e)) || (run >= tries.retries && await outage(attempt, e));
         if (deferred) return deferred;
         if (tries.once && !(e instanceof PermanentError)) throw e;
-        if (run >= tries.retries || e instanceof PermanentError) return await saveError(frame, name, describeFully(e), took(), classify(frame, name, tries, e));
+        if (run >= tries.retries || e instanceof PermanentError) {
+          return await saveError(frame, name, describeFully(e), took(), { ...classify(frame, name, tries, e), tries: tried });
+        }
         await backOff(frame, name, tries, run + 1, describe(e) || emptyError);
         continue;
       }
       inner.close();
       // After a stop, a function that could see it may have returned early.
       if (attempt.signalRead || inner.nested) await journal.ready();
-      return await work.store(value, took());
+      return await work.store(value, took(), tried);
     }
   } finally {
     journal.waits.busy(-1);
@@ -147,6 +150,7 @@ interface ErrorFlags {
   /** The cluster saves the error even if a rate limit would defer the task. */
   permanent?: true;
   retryable?: true;
+  tries?: number;
 }
 
 /** Decides what happens if the handler does not catch the error of a step's last try. */
@@ -171,10 +175,11 @@ export async function saveError(frame: Frame, name: string, error: string, took:
 interface ValueOptions extends Parsed<unknown> {
   streamed?: boolean;
   withdrawn?: string[];
+  tried?: number;
 }
 
 /** A value that cannot be stored fails the task in strict mode or with a validator. Otherwise it is saved as the step's error. */
-export async function saveValue(frame: Frame, name: string, value: unknown, took: number, { streamed, parse, withdrawn }: ValueOptions = {}): Promise<Step> {
+export async function saveValue(frame: Frame, name: string, value: unknown, took: number, { streamed, parse, withdrawn, tried }: ValueOptions = {}): Promise<Step> {
   const { strict } = frame.attempt.cluster;
   let json: string;
   if (value instanceof Error) return saveError(frame, name, describeFully(value), took); // `return` in place of `throw`
@@ -191,12 +196,12 @@ export async function saveValue(frame: Frame, name: string, value: unknown, took
     });
   }
   const { fingerprint, scope } = frame.identify(name);
-  const fields = JSON.stringify({ name, fingerprint, scope, took_seconds: took, streamed });
+  const fields = JSON.stringify({ name, fingerprint, scope, took_seconds: took, streamed, tries: tried });
   return (await frame.journal.save(name, [`${fields.slice(0, -1)},"value":${json}}`], { withdrawn }))[0];
 }
 
 function compute(frame: Frame, name: string, tries: Tries, run: () => unknown, parse?: Validator<unknown>): Promise<Step> {
-  return perform(frame, name, tries, { kind: "value", compute: () => run(), store: (value, took) => saveValue(frame, name, value, took, { parse }) });
+  return perform(frame, name, tries, { kind: "value", compute: () => run(), store: (value, took, tried) => saveValue(frame, name, value, took, { parse, tried }) });
 }
 
 /** A closure has no arguments to compare, so only its identity tells the uses of one name apart. */
@@ -263,7 +268,7 @@ export function stream(frame: Frame, name: string, run: () => Chunks | PromiseLi
     return valueOf(frame, await perform(frame, full, tries, {
       kind: "value",
       compute: (inner) => relay(inner, full, run),
-      store: (text, took) => saveValue(frame, full, text, took, { streamed: true }),
+      store: (text, took, tried) => saveValue(frame, full, text, took, { streamed: true, tried }),
     }));
   });
 }
