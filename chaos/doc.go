@@ -131,6 +131,16 @@
 //   - operation, coverage: A valid request fails permanently, a kind of work never ran, or no task was stolen from a
 //     lane.
 //
+// # Limits of fault injection
+//
+//   - The proxy identifies a connection's process through Linux's /proc. On other systems, partitions between
+//     processes are incomplete.
+//   - Without "sh", the run omits the "agent run" workers and says so.
+//   - Power cuts need Linux, mkfs.ext4 and the right to mount; otherwise the run omits them and says so. They tear
+//     no sectors, and ext4 hides most missing syncs of directories. A run that is killed with SIGKILL leaves its
+//     volumes mounted.
+//   - Full disks need Linux. Throttling limits TCP bandwidth and adds no delay.
+//
 // # Tests
 //
 //	go test ./node/internal/nodetest -run TestChaos -seed 7   # virtual time; no disk faults, throttling, SIGSTOP or commands

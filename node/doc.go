@@ -48,6 +48,11 @@
 // were pinned in the log, and asks every reachable node for younger ones. It reassigns
 // the remaining tasks and rejects their old epochs.
 //
+// Each pair of nodes shares one connection, and gossip gives only hints about liveness.
+//
+// Every replica applies each change in memory and appends an audit record. Its state is checkpointed to Pebble
+// every two seconds, or less often if there are few changes.
+//
 // # Embedding
 //
 // A program can call an embedded node directly: Submit, Task and the other methods

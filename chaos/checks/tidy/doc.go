@@ -45,7 +45,7 @@
 //     console. A test skips itself if Node.js, Python, Chromium, curl or jq is missing.
 //   - "make e2e-short": Omits the benchmarks' tests, Chromium, the released SDKs and upgrades from all but the latest
 //     release.
-//   - "make stress": Repeats tests with new seeds. docs/testing.md lists its options.
+//   - "make stress": Repeats tests with new seeds. Package stress lists its options.
 //   - "make reference": Regenerates the generated pages of docs/reference.
 //   - "make kills": Kills SDK workers and nodes 100 times. No saved step, payment or scheduled time may repeat. Needs
 //     Python and the TypeScript SDK's "npm ci".

@@ -5,7 +5,7 @@
 //
 // Before a release, update the time zone data on Debian: "go generate ./node/internal/work/schedule/cron".
 //
-//  1. Add its commit and format to chaos/internal/releases and to the table of releases in docs/contributing.md.
+//  1. Add its commit and format to chaos/internal/releases and to the table of releases in docs/upgrades.md.
 //  2. In a checkout of that commit, update the golden lists, and copy them back:
 //     "go test ./chaos/released ./cmd/quorate ./node ./ledger -run 'Released|BodiesKeep' -golden".
 //  3. Continue the previous release's archive with that build, use its new features, save its API responses and kill

@@ -127,6 +127,9 @@
 // CPU time than HTTP/2. The client falls back to HTTP/2 if a node or proxy does not support it, and to long
 // polls behind a reverse proxy that passes neither.
 //
+// To shut Client.Work down, cancel its context. Drain defaults to one minute, or to 5 s when an embedded node
+// closes. It reports nothing for a handler that ignores the stop signal, which uses an attempt.
+//
 // # Transport
 //
 // The worker uses only HTTP/1.1 requests, which any reverse proxy passes. [client.Client.Work] uses
@@ -137,4 +140,20 @@
 // Run waits for its poller and its session. It also waits for every attempt, except one whose handler
 // ignores its context or whose outcome no node has acknowledged ten seconds after a stop. An attempt
 // waits for the goroutines that save and follow its steps, but not for a function that has outlasted its Timeout.
+//
+// # Values and errors in all SDKs
+//
+//   - A step is acknowledged after a quorum has synced it, and its first value stays. If the cluster is
+//     unreachable, the SDK repeats the request while the lease lasts, but not the function.
+//   - A value passes through JSON the first time too, so every run sees the same value. One that exceeds 1 MiB or
+//     is not JSON is saved as the step's error.
+//   - A wrapped StepError counts as uncaught. Running functions finish before the attempt ends.
+//   - A backoff of more than a second is the sleep NAME/!tryN, except in an effect.
+//   - A saved value that does not fit the code's type ends the attempt; see docs/workers.md. A signal or answer
+//     that does not fit is a StepError with the code invalid_value, so deploy its reader before you send a new
+//     form. Outside strict mode, so is a child's result (in TypeScript, only in a map), except an effect's. In
+//     strict mode, one that an earlier run has accepted ends the attempt.
+//   - A stop, a cancellation, a lost lease, ReleaseError and NotDoneError are never saved as a step's error.
+//   - In Python and TypeScript, an invalid argument, such as the duration "soon", fails the task without further
+//     attempts.
 package durable

@@ -61,6 +61,11 @@
 //   - Delay before "agent run" syncs an unacknowledged outcome to disk: 50 ms; none for exactly_once.
 //   - Lifetime of a saved outcome that is damaged, or gets 401, 403 or 404: 30 days, checked at the agent's start.
 //
+// # A frozen agent
+//
+// A command is killed by the time 90 % of its lease has passed, even if "quorate agent run" itself is frozen.
+// SIGTERM precedes the kill by --grace or by a fifth of the lease, whichever is shorter.
+//
 // # Tests
 //
 //   - A command and its child processes die when their wrapper is killed. Run

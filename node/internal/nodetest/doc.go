@@ -37,4 +37,15 @@
 // Package testseed seeds crypto/rand, but goroutine scheduling and math/rand
 // are not deterministic. A node cannot
 // be suspended: Unplug looks the same to others, but its timers keep running.
+//
+// # Choosing a package
+//
+// Each clustertest package links a whole node, which takes longer than most of its tests.
+//
+// The tests in ./node run in real time, for real sockets, disks, subprocesses or the node's private state. Use real
+// processes (chaos/proc) for signals, disk faults and upgrades.
+//
+// # Panics
+//
+// A test that causes a panic on purpose calls contain.Expect(t), and must not be parallel.
 package nodetest

@@ -81,6 +81,14 @@
 //   - Conflicting files of one merge that are listed and checked: 500.
 //   - Search for a squashed change: 5 branches; in each, the tip and the first 20 commits that touch its files; 200
 //     tasks in one squash.
+//   - Merged commits that a clone keeps: the newest 10,000.
+//   - Time between SIGTERM and SIGKILL: 5 s.
+//
+// # Flaky tests
+//
+// When the tests fail, the queue tests the change again, then the target alone, then the change once more, before
+// it pays for a turn. A change that passes is merged and marked flaky in the report and the commit. The report
+// names the command that prints the whole output.
 //
 // # Tests
 //

@@ -59,6 +59,34 @@
 // earned on the set is revoked if the run was an "agent test". One that was revoked for bad results is restored, unless
 // the remaining evidence is bad too or the agent has changed. Older evidence that a long run displaced does not return.
 //
+// # The numeric scorer
+//
+//   - The final number is the one after the last #### or in the last \boxed{}, and otherwise the last in the text.
+//     It can be written as -1,234.5, "1 000", $18, 1e-3, 3/4, "1 1/2" or their LaTeX forms, and on its own also as
+//     0,5. A unit such as m^2 is ignored.
+//   - An answer that is not a plain number is wrong for "numeric", such as 2\sqrt{3}, 2^{10}, 2x, 10-15, 10:30 or
+//     "5 million".
+//   - For "numeric", an expected value with several numbers and no marker is rejected. So is 1,234 or 1.234 in a
+//     table with semicolons, where it is ambiguous.
+//
+// # Reading a table
+//
+//   - Text that is neither UTF-8 nor UTF-16 is read as Windows-1252, Excel's default, with a warning. A file that
+//     looks like another code page, or mixes encodings, is rejected. Similar code pages, such as Turkish, cannot be
+//     detected, so save as CSV UTF-8.
+//   - The delimiter is a comma, semicolon, tab or |, or the one in a first line such as sep=;.
+//   - Title rows above the header, empty rows and columns, and an unnamed first column are ignored.
+//   - Cells are text, so 007 stays 007. Only a cell that is the whole input and contains a JSON object or array is
+//     sent as JSON.
+//   - Spaces around a cell are removed unless they are within quotes.
+//
+// # Unsupported assertions
+//
+// --skip-unsupported skips unsupported promptfoo assertions, and counts them by type in a warning and in "skipped"
+// of --json. It skips a whole test if no assertion remains, if its "threshold" depends on a skipped one, or if it
+// has an unsupported setting. Unsupported settings of the whole file are still rejected. An unused --judge or
+// --ignore-prompts only warns, so the same flags serve a folder of files.
+//
 // # Tests
 //
 //   - A case file's layout changes neither its cases nor its digest, and unsupported options are rejected. Run

@@ -56,6 +56,17 @@
 //     are free.
 //   - Smallest input or step value that a completed task loses on a full disk: 256 bytes.
 //
+// # Headroom
+//
+// docs/reference/disk-limits.md lists the levels at which requests are rejected.
+//
+// Beyond 15/16 of the budget or half of the reserve, or once followers lack space, a shard requeues only 1,024
+// tasks after written releases, failures or sleeps, by priority. Each finished task adds 16, and every 30 s adds
+// one. Below 12 MiB free, that interval doubles up to an hour.
+//
+// A backlog is small below 1/16 of the waiting tasks (memory) or 1/64 of the data directory (disk). Other fleets
+// fill a budget if their backlogs take a quarter of what is used. Quotas set exact limits per fleet.
+//
 // # Tests
 //
 //   - Disk usage stays within the budget, a pruned audit log verifies, and a backlog leaves headroom. Run

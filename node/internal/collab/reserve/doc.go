@@ -7,6 +7,10 @@
 //
 // The package never reads files or inspects a repository.
 //
+// # Limits
+//
+//   - Conflicting reservations listed in a response: 16.
+//
 // # Tests
 //
 //   - Conflicting reservations are never granted together. Run "go test ./chaos/sim".

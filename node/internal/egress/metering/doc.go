@@ -70,4 +70,25 @@
 // If a credential declares no model API, a call is charged if it names a model at a known endpoint, or if its response
 // reports usage. Other endpoints pass a spent budget unless the credential was charged in the last 31 days. "quorate
 // doctor" asks for a declaration after the first charge.
+//
+// # Limits
+//
+//   - Model requests that a node holds for their quote: In memory, 4 MiB each and 64 MiB in all, or a sixteenth of
+//     the memory budget; in files, 4 GiB in all, while 64 MiB of the disk stay free.
+//   - A stored result that settles a charge: 32 MiB.
+//   - Model name in a charge: 128 bytes.
+//
+// # Resolving model names
+//
+// A name without a price of its own resolves to the name without its version or vendor prefix:
+//
+//   - gpt-5-2025-08-07 or openai/gpt-5 resolves to gpt-5.
+//   - claude-sonnet-4-5-20250929 or claude-sonnet-4-5@20250929 resolves to claude-sonnet-4-5.
+//   - claude-3-5-haiku-latest resolves to claude-3-5-haiku.
+//   - models/gemini-2.0-flash-001 resolves to gemini-2.0-flash.
+//   - ft:gpt-4o-mini-2024-07-18:acme::abc resolves to ft:gpt-4o-mini-2024-07-18, never the cheaper base model.
+//   - bedrock/us.anthropic.MODEL or the ARN of that inference profile resolves to us.anthropic.MODEL.
+//   - global.anthropic.MODEL resolves to anthropic.MODEL.
+//
+// A Bedrock name keeps its region, such as us., because regions have their own prices.
 package metering

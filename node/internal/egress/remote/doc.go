@@ -43,4 +43,11 @@
 //     worker does.
 //   - The checkpoint keeps the remote task's ID, so you can still fetch an oversized result from the remote
 //     agent.
+//
+// # Progress and results
+//
+// The remote task's status message, including a request for input, appears as the task's progress, {"state": …,
+// "says": …}, within 5 s. To reply, send the agent a message that names the task. If the remote task returns a
+// single text or data part, that part is the result. Otherwise the result is {"artifacts": […]}. If there are no
+// artifacts, the final status message is converted in the same way.
 package remote

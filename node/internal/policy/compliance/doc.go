@@ -45,4 +45,24 @@
 //   - The value contains a word or number of the ticket that has at least four characters: R-88231 and cust-88231.
 //     Years from 2000 to 2099, http and https do not count.
 //   - The value is a whole word or number of the ticket, and has at least two characters: R-52 and 52.
+//
+// # Translation of Works With Agents packs
+//
+//   - The pack "NHS DTAC", version 2.1, becomes nhs-dtac@2.1.
+//   - "events: [deploy]": All tasks whose action is "deploy".
+//   - action.parameters.X: X in the task's input.
+//   - Any other field, with or without the prefix "action.": The task's field of that name, or else that key in its
+//     context or input. If it is in several places, each value must pass.
+//   - guarantee_level equals atp-3: The guarantee level is raised to exactly_once.
+//   - compliance.sign_off_required equals true: One approval is required.
+//   - compliance.audit_trail_id exists: Always true, because every task has an audit trail.
+//   - The severity "high" is critical. "medium", "low" and "info" are warnings.
+//   - data_classes (an extension, also in manifests): The valid data classes.
+//   - An unknown operator: The pack is rejected, and the error names the operator.
+//
+// # Spelling in expressions
+//
+// In a "cel" expression, the checks for wrong types and misspelt keys apply to the fields that it names with
+// constant keys, but not to the elements of a list. An empty or null value does not satisfy has(). An expression
+// that fails or exceeds its cost limit is a violation.
 package compliance

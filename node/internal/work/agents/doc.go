@@ -6,6 +6,15 @@
 // package eligibility which tasks they may take, and package lease holds the lease state. This package changes tasks
 // only through commands in the log.
 //
+// # Unreadable tasks
+//
+// A task that one worker reports as unreadable waits for the other capable workers.
+//
+//   - Every 30 seconds, a worker that has tried gets the task again. If it still cannot read it, and none of the
+//     remaining workers holds a task or has completed one in that time, a task without steps fails.
+//   - A best_effort task, or an exactly_once task without a verifier, goes to another worker only if the failure
+//     also has not_done.
+//
 // # Tests
 //
 //   - The two example agents survive a leader failure before every request. Run "go test ./chaos -run TwoAgents".

@@ -55,4 +55,37 @@
 //     what has arrived, so it batches without a delay, and one slow request holds up no other.
 //
 // The tests with whole clusters are in node/internal/work/agents/clustertest.
+//
+// # Affinity
+//
+//  1. The first task with a key goes to an idle agent, which becomes the key's preferred agent.
+//  2. If the preferred agent is waiting for work, it gets the task: a lane hit. Otherwise the task waits in that
+//     agent's lane, without a lease.
+//  3. When the wait has passed, any idle agent on any node may take the task, and becomes the key's preferred
+//     agent: a lane steal. Agents whose own keys are out of use go first.
+//
+// Priorities, fleet shares, tenancy and policy still apply.
+//
+//   - Within a priority, an agent takes the tasks in its own lane first, unless another task is more than 10 s
+//     older.
+//   - A lane opens to other agents within about two seconds if its agent disconnects, starts a graceful shutdown,
+//     or loses its node and does not reconnect. An agent that polls over HTTP keeps its lane until it counts as
+//     unresponsive.
+//   - A task does not wait for an agent that lacks its capability, and a retry after a failure waits for nobody.
+//     Verify, rollback and check tasks have no preferred agent.
+//   - The recipient of a handoff inherits the key.
+//
+// # Concurrency limits during a failover
+//
+// An agent's concurrency limits hold even when a node crashes. This costs availability:
+//
+//   - A lease counts until it ends, is returned or expires.
+//   - When a shard loses its leader, agents with concurrency limits get no new tasks for up to 5 s. An agent that
+//     moves to another node without listing its leases in a session waits until the shard has a leader.
+//   - After a node becomes unreachable, limited agents that it served get no new tasks for up to 6 s.
+//   - A node assigns no tasks to limited agents during its first 6 s.
+//
+// # Queue order
+//
+// Within a fleet and priority, a task on the agent's own node can overtake one that is up to 100 ms older.
 package dispatch

@@ -30,6 +30,15 @@
 //   - A restore discards the queues (ledger/limit_queue.go), and the tasks ask again. A backup copies the shards at
 //     different times, so their views of a slot can disagree.
 //
+// # Limits
+//
+//   - Missing limits in a list: the 100 with the most waiting tasks, per shard.
+//
+// # Order within a request
+//
+// The waiting tasks of one request keep their order. A slot that is already free goes to the first task that asks,
+// which with several shards may be any task of the request.
+//
 // # Tests
 //
 //   - A limit is never exceeded and leaks no slot, through lost and reordered messages, restarts and restores. Run

@@ -65,6 +65,15 @@
 //   - No timer watches the steps of a running task. Its holder's long poll, and any command on the task, finish the
 //     steps that are due.
 //
+// # Limits
+//
+//   - One page of steps: it ends after 512 changes, or after the step that reaches 1 MiB.
+//
+// # Matching questions
+//
+// A question may vary in the current time, a link's signature and, unless its name repeats, a link's access token.
+// A deploy may correct common words' spelling. Otherwise, compute the text in a step, or pass "identity".
+//
 // # Tests
 //
 //   - A saved step keeps its value through crashes, leader changes, snapshots and reordered cross-shard messages. Run

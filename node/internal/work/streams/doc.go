@@ -32,6 +32,20 @@
 // A node keeps 64 MiB of text, or 1/16 of its memory budget but at least 2 MiB, for an hour after the last
 // piece. Beyond that, it drops the least recently written text, and asks the writer for it again.
 //
+// # Reading a stream
+//
+// A reader that starts late gets each step once, in its present state, with the whole text of the streamed ones. An
+// idle stream gets a comment line every 10 seconds; the CLI and the SDKs move to another node after at most 45
+// seconds of silence.
+//
+//   - A reader that has missed a "reset" gets it when it resumes.
+//   - After "end", the response is 204, which stops an EventSource. If the task was retried since, the stream
+//     continues.
+//   - A node closes its streams when it shuts down, and within 20 seconds of losing its quorum. A revoked token
+//     closes them at once. The last line is then a comment with the error code, such as ": closed: token_refused".
+//   - An EventSource gives up on any error status. For a temporary error it therefore gets an empty stream, and
+//     tries again after 2 seconds.
+//
 // # Tests
 //
 //   - A token stream loses and repeats nothing through node kills, and resets a step that runs again. Run

@@ -168,4 +168,12 @@
 // run" therefore stores a token for it in your configuration directory until it exits. With the role admin, it
 // creates a token that can act only as --id, and revokes it on exit. With any other role, it stores its own
 // token, so give the runner only the role agent.
+//
+// # Limits
+//
+//   - End of a Codex transcript that is searched for its exit status: 16 MiB.
+//   - Excerpt of a prompt in a reservation reason or task description: 200 characters.
+//   - Files that one event compares with reserved wildcards: 1,000, and the rest count as reserved.
+//   - Message that the coding agent hook shows: 4 KiB.
+//   - All messages of one event: 8 KiB.
 package hook

@@ -120,6 +120,25 @@
 // message. A program that writes nothing for --silence is stopped. Before a run, the crew checks the
 // line's syntax and that its first program exists, without running it.
 //
+// The exit code of a --command program decides the turn:
+//
+//   - 0: The turn is finished, even if the program did not read stdin.
+//   - 75: A usage limit. The task uses no attempt.
+//   - Any other: The turn has failed. With retry_after_seconds, it is a usage limit.
+//
+// The last line of stdout may be a JSON object:
+//
+//	{"cost_usd": 0.12, "retry_after_seconds": 7200, "message": "The quota is used up."}
+//
+// Its fields are:
+//
+//   - cost_usd or total_cost_usd: The cost of this turn. If it is missing or invalid, the cost is unknown.
+//   - retry_after_seconds: The time until a usage limit ends, up to 365 days.
+//   - "outcome": "done", "partial" or "blocked".
+//   - "message" or "result": Replaces the last message.
+//
+// Under a cost cap, QUORATE_CREW_MAX_USD has the amount that the turn may spend.
+//
 // # Limits
 //
 //   - An agent's login check: 10 s; after that it counts as passed.
