@@ -44,6 +44,7 @@
 // IDs (3 bytes each) avoid a checkpoint read per submit, which would cost 40% of throughput.
 // Writes are batched into checkpoints, because each key costs 2 µs per replica.
 // Large payloads and most waiting tasks are only on disk; see store_payload.go and store_paging.go.
+// [Tasks.Find] searches through summaries of blocks of tasks; see store_summary.go.
 //
 // # Transactions
 //

@@ -188,6 +188,7 @@ func (t *Tasks) restore(meta []byte) error {
 	if err := t.readMeta(meta); err != nil {
 		return fmt.Errorf("meta: %w", err)
 	}
+	t.summaries = newSummaries(false)
 	t.restoredMillis, t.leftMillis = t.coldMillis, t.coldMillis
 	if err := t.loadLazyFloor(); err != nil {
 		return err
@@ -440,6 +441,7 @@ func (w *row) entry(n *names) entry {
 	e := *w.view(n)
 	e.err, e.result, e.spec = string(w.err), clone(e.result), clone(e.spec)
 	e.counted = e.storedBytes()
+	e.summarized = e.status(e.err != "")
 	if e.state.Terminal() {
 		e.flags |= flagEndedRow
 	} else {

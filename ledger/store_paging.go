@@ -79,7 +79,7 @@ func (t *Tasks) shrinkCache() {
 			var v specView
 			r := newReader(e.spec)
 			v.read(&r)
-			t.stubs.add(e, &v)
+			t.stubs.add(e, &v, e.err != "")
 			t.freeEntry(oldest.place, e)
 		}
 	}
@@ -141,7 +141,7 @@ func (t *Tasks) restoreOpen(w *row) {
 	if t.cache.bytes >= t.cacheLimit/2 && t.pageable(&w.e) {
 		e := w.view(t.names)
 		t.waiting.update(e)
-		t.stubs.add(e, &w.v)
+		t.stubs.add(e, &w.v, len(w.err) > 0)
 		return
 	}
 	loaded := w.entry(t.names)

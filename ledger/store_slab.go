@@ -19,16 +19,17 @@ type entry struct {
 	created, updated, completed         int64
 	notBefore, ready, deadline, leaseMs int64
 
-	attempts  uint32
-	era       uint32 // era of the idempotency key row
-	state     State
-	priority  Priority
-	guarantee Guarantee
-	ended     ending
-	flags     entryFlags
-	listed    uint32 // Tasks.freeze: dirty; Tasks.freeze-1: frozen but not encoded; 0: clean
-	waiting   uint32 // bytes counted in Tasks.waiting; 0: not counted
-	counted   int64  // bytes counted in Tasks.stored
+	attempts   uint32
+	era        uint32 // era of the idempotency key row
+	state      State
+	priority   Priority
+	guarantee  Guarantee
+	ended      ending
+	flags      entryFlags
+	summarized status // as counted in Tasks.summaries
+	listed     uint32 // Tasks.freeze: dirty; Tasks.freeze-1: frozen but not encoded; 0: clean
+	waiting    uint32 // bytes counted in Tasks.waiting; 0: not counted
+	counted    int64  // bytes counted in Tasks.stored
 }
 
 // ending records how the last attempt ended, to distinguish a duplicate request from a stale one.

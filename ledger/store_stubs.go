@@ -27,6 +27,7 @@ const (
 	traitQuestion                    // has an open question
 	traitTimed                       // a clock step may change it
 	traitUnshared                    // its brief needed an allocation
+	traitError                       // has an error
 )
 
 // nameTag is a short hash of a name. Unequal tags prove that names differ.
@@ -97,7 +98,7 @@ func (x *stubIndex) find(id TaskID) *stub {
 }
 
 // add inserts the stub of a task that has none. v is its decoded spec.
-func (x *stubIndex) add(e *entry, v *specView) {
+func (x *stubIndex) add(e *entry, v *specView, hasError bool) {
 	packed, allocated := x.packer.Pack(e.brief())
 	s := stub{PackedBrief: packed, waiting: e.waiting, session: nameTag(v.session), agent: uint8(nameTag(e.agent))}
 	s.set(traitTxn, e.x != nil)
@@ -107,6 +108,7 @@ func (x *stubIndex) add(e *entry, v *specView) {
 	s.set(traitQuestion, e.steps != nil && slices.ContainsFunc(e.steps.open, func(o openStep) bool { return o.kind == StepQuestion }))
 	s.set(traitTimed, e.timed())
 	s.set(traitUnshared, allocated)
+	s.set(traitError, hasError)
 	x.count++
 	x.bytes += s.bytes()
 	x.updated = max(x.updated, e.updated)

@@ -115,14 +115,30 @@ func (t *Tasks) Scan(q Query) (Page, error) { return t.Count(q, nil) }
 // Count is like [Tasks.Scan], but passes the fleet and state of each matching task to count instead
 // of copying the task into the page. A nil count makes it a Scan.
 func (t *Tasks) Count(q Query, count func(fleet string, s State)) (Page, error) {
-	s := scan{t: t, q: &q, page: Page{Next: q.After}, count: count}
-	s.mem = taskWalk{entries: t.order.from(q.After), stubs: t.stubs.from(q.After)}
-	return s.run(Cold.Scan)
+	s := t.newScan(&q, false)
+	s.count = count
+	return s.run()
 }
 
-// run fills the page. scanRows must have the direction of s.mem.
-func (s *scan) run(scanRows func(c Cold, from, to []byte, fn func(key, value []byte) bool) error) (Page, error) {
+func (t *Tasks) newScan(q *Query, descending bool) *scan {
+	s := &scan{t: t, q: q, budget: scanTasks}
+	if descending {
+		s.page.Next = q.Before
+		s.mem = taskWalk{entries: t.order.before(q.Before), stubs: t.stubs.before(q.Before), descending: true}
+	} else {
+		s.page.Next = q.After
+		s.mem = taskWalk{entries: t.order.from(q.After), stubs: t.stubs.from(q.After)}
+	}
+	return s
+}
+
+// run fills the page.
+func (s *scan) run() (Page, error) {
 	t, q := s.t, s.q
+	scanRows := Cold.Scan
+	if s.mem.descending {
+		scanRows = scanBack
+	}
 	if !q.selectsState(StateReady) && !q.selectsState(StateSubmitted) && !q.selectsState(StateAwaitingApproval) {
 		s.mem.stubs = stubWalk{}
 	}
@@ -207,12 +223,22 @@ type scan struct {
 	seen  int
 	bad   error
 
-	count func(fleet string, s State) // if set, receives the matches in place of the page
+	count  func(fleet string, s State) // if set, receives the matches in place of the page
+	filter scanFilter                  // may be nil
+	budget int                         // limit of seen
+}
+
+// scanFilter sees the tasks that a scan's query selects, and reports whether to keep each. A stub that it keeps is
+// read, and passed to it again as an entry.
+type scanFilter interface {
+	entry(*entry) bool
+	row(*row) bool
+	stub(*stub) bool
 }
 
 // full reports whether the page has reached a limit, and sets page.More accordingly.
 func (s *scan) full() bool {
-	s.page.More = s.seen >= scanTasks || s.q.Limit > 0 && len(s.page.Tasks)+len(s.paged) >= s.q.Limit
+	s.page.More = s.seen >= s.budget || s.q.Limit > 0 && len(s.page.Tasks)+len(s.paged) >= s.q.Limit
 	return s.page.More
 }
 
@@ -249,6 +275,7 @@ func (q *Query) covers(id TaskID) bool {
 func (s *scan) entry(e *entry) {
 	switch {
 	case e.evicted() || !s.q.selects(e):
+	case s.filter != nil && !s.filter.entry(e):
 	case s.count != nil:
 		s.count(e.class.fleet, e.state)
 	default:
@@ -259,6 +286,7 @@ func (s *scan) entry(e *entry) {
 func (s *scan) stub(x *stub) {
 	switch q := s.q; {
 	case !q.maySelect(x):
+	case s.filter != nil && !s.filter.stub(x):
 	case s.count != nil && cmp.Or(q.Action, q.Target, q.Agent, q.Session) == "" && q.Parent.IsZero():
 		s.count(x.shared.Fleet, x.shared.State)
 	default:
@@ -296,6 +324,7 @@ func (s *scan) row(w *row, id TaskID, value []byte) bool {
 	s.seen++
 	switch {
 	case !s.q.selectsRow(w):
+	case s.filter != nil && !s.filter.row(w):
 	case s.count != nil:
 		s.count(string(w.v.fleet), w.e.state)
 	default:
@@ -380,6 +409,7 @@ func (t *Tasks) Changed() uint64 {
 func (t *Tasks) noteChanged() {
 	for _, i := range t.changed {
 		t.stored.update(t.slab.at(i))
+		t.summaries.update(t.slab.at(i))
 		h := t.slab.at(i).hash(t.changes)
 		if x := t.slab.at(i).x; x != nil {
 			t.row = x.append(t.row[:0])
@@ -485,9 +515,7 @@ func scanBack(c Cold, from, to []byte, fn func(key, value []byte) bool) error {
 // ScanBack is like [Tasks.Scan] but lists the newest tasks first. To continue, set [Query].Before
 // to the page's Next.
 func (t *Tasks) ScanBack(q Query) (Page, error) {
-	s := scan{t: t, q: &q, page: Page{Next: q.Before}}
-	s.mem = taskWalk{entries: t.order.before(q.Before), stubs: t.stubs.before(q.Before), descending: true}
-	return s.run(scanBack)
+	return t.newScan(&q, true).run()
 }
 
 // before returns a cursor at the last item less than id. A zero id selects the last item.

@@ -27,6 +27,8 @@ type Tasks struct {
 	waiting  waitingIndex
 	stored   storedIndex
 
+	summaries summaries
+
 	slab  slab
 	pack  byteArena
 	byID  table
@@ -134,6 +136,7 @@ func (t *Tasks) reset() {
 	t.stubs, t.cache, t.writing, t.lazyFloor = stubIndex{}, taskCache{}, false, lazyFloor{}
 	t.generation++
 	t.stored.reset()
+	t.summaries = newSummaries(true)
 }
 
 // Apply applies one log command and appends the resulting events to events. It panics if the

@@ -29,6 +29,11 @@ func (n *Node) Tasks(ctx context.Context, f api.TaskFilter) (api.TaskPage, error
 	return on(n, func(c *core) (api.TaskPage, error) { return c.tasks.Tasks(ctx, f) })
 }
 
+// CountTasks counts the tasks that a filter selects.
+func (n *Node) CountTasks(ctx context.Context, r api.TaskCountRequest) (api.TaskCount, error) {
+	return on(n, func(c *core) (api.TaskCount, error) { return c.tasks.Count(ctx, r) })
+}
+
 // Why explains a task's state and why it is waiting.
 func (n *Node) Why(ctx context.Context, id string) (api.Why, error) {
 	return on(n, func(c *core) (api.Why, error) { return c.health.Why(ctx, id) })

@@ -46,6 +46,7 @@ type TaskFilter struct {
 	// Search selects the tasks that have this ID, short ID, key, action, target, action:target, session or agent.
 	// If no task of the selected fleets has such a name, it works like Text.
 	Search string `query:"search"`
+	Name   string `query:"name"` // like Search, but never like Text
 
 	// Newest orders the pages newest first across all shards. Unlike Last, it works with Limit and Cursor.
 	Newest bool `query:"newest"`
@@ -54,7 +55,7 @@ type TaskFilter struct {
 // Limits of a task query.
 const (
 	ShortIDLength      = 6    // a short ID is this many characters from the end of a task ID
-	MaxFilterTextBytes = 1024 // of key, error, cause, text and search
+	MaxFilterTextBytes = 1024 // of key, error, cause, text, search and name
 	MaxCauseBytes      = 256  // of an [ErrorCause]
 	MaxTaskGroups      = 100  // in a [TaskCount]
 )
@@ -72,7 +73,7 @@ type TaskPage struct {
 // ScanProgress tells how far an unfinished search or count has come since its first request.
 type ScanProgress struct {
 	Scanned int `json:"scanned" doc:"Tasks examined so far"`
-	Total   int `json:"total,omitempty" doc:"Tasks stored, an upper bound for scanned. Absent for a caller who may not see every fleet"`
+	Total   int `json:"total,omitempty" doc:"Tasks of the selected fleets, an upper bound for scanned; absent if unknown"`
 }
 
 // TaskCountRequest counts the tasks that a filter selects. Limit, Last and Newest must be zero.

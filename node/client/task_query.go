@@ -32,7 +32,7 @@ func taskQuery(f *api.TaskFilter) url.Values {
 	for name, value := range map[string]string{ // query would omit the name "0"
 		"state": strings.Join(f.States, ","), "fleet_id": f.FleetID, "action": f.Action, "target": f.Target, "agent_id": f.AgentID,
 		"session_id": f.SessionID, "parent_task_id": f.ParentTaskID, "idempotency_key": f.IdempotencyKey, "key": f.Key, "id": f.ID,
-		"error": f.Error, "cause": f.Cause, "text": f.Text, "search": f.Search,
+		"error": f.Error, "cause": f.Cause, "text": f.Text, "search": f.Search, "name": f.Name,
 	} {
 		if value != "" {
 			q.Set(name, value)

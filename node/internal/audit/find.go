@@ -153,7 +153,12 @@ func (n *Audit) findHere(ctx context.Context, q findRequest) (findResponse, erro
 	return findResponse{s.page.Records, s.last.Seq, s.full}, nil
 }
 
+// late reports whether the page must end. A task's history has no time budget: the index finds its few records, and
+// callers take a short page for all of them.
 func (s *finder) late() bool {
+	if s.f.TaskID != "" {
+		return s.full
+	}
 	s.full = s.full || s.looked && s.n.Cfg.Now().After(s.deadline)
 	s.looked = true
 	return s.full
@@ -232,6 +237,10 @@ func (s *finder) take(shard uint32, seq uint64, b []byte) {
 	r, err := ledger.DecodeRecord(body)
 	if err != nil || r.Shard != shard || r.Seq != seq {
 		s.err = s.n.errCorrupt(&api.BadRecord{Shard: shard, Seq: seq, Reason: fmt.Sprintf("the record is unreadable or out of place (%v)", err)})
+		return
+	}
+	if s.f.TaskID != "" && r.Task.String() != s.f.TaskID { // saves rendering the records that are not indexed yet
+		s.last.Seq = seq
 		return
 	}
 	x := renderRecord(r, nil)

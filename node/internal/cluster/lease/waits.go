@@ -46,7 +46,7 @@ func (s *slot) groupKey() groupKey {
 // waitGroup holds the released tasks of one fleet, capability and priority.
 type waitGroup struct {
 	key           groupKey
-	tasks         int
+	tasks         map[ledger.TaskID]struct{}
 	releases      int
 	line          []sched.Handle      // tasks whose delays have ended, oldest first; may be stale
 	yielding      []sched.Handle      // tasks offered with turnLast, oldest first; may be stale
@@ -195,10 +195,10 @@ func (d *Table) addReleases(s *slot, count int, nowMillis int64) *wait {
 		key := s.groupKey()
 		g := d.mu.waits.groups[key]
 		if g == nil {
-			g = &waitGroup{key: key}
+			g = &waitGroup{key: key, tasks: map[ledger.TaskID]struct{}{}}
 			d.mu.waits.groups[key] = g
 		}
-		g.tasks++
+		g.tasks[s.brief.ID] = struct{}{}
 		s.wait = &wait{group: g, since: nowMillis}
 	}
 	s.wait.releases += count
@@ -216,8 +216,8 @@ func (d *Table) forgetWait(s *slot) {
 	s.wait = nil
 	g := w.group
 	g.releases -= w.releases
-	g.tasks--
-	if g.tasks == 0 {
+	delete(g.tasks, s.brief.ID)
+	if len(g.tasks) == 0 {
 		delete(d.mu.waits.groups, g.key)
 		delete(d.mu.waits.lined, g)
 	}

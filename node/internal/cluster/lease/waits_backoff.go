@@ -11,7 +11,7 @@ const (
 )
 
 func (d *Table) backsOff(g *waitGroup) bool {
-	return g.tasks >= backoffTasks && d.mu.ration.headroom != HeadroomAmple
+	return len(g.tasks) >= backoffTasks && d.mu.ration.headroom != HeadroomAmple
 }
 
 // postpone reports whether a task whose written delay has ended must wait longer, and sets its timer.
@@ -28,7 +28,7 @@ func (d *Table) postpone(i uint32, nowMillis int64) bool {
 		d.mu.waits.backedOff[g] = struct{}{}
 		g.nextTrial = nowMillis
 	}
-	g.postponed = d.appendHandle(g.postponed, d.handle(i, s.gen), g.tasks)
+	g.postponed = d.appendHandle(g.postponed, d.handle(i, s.gen), len(g.tasks))
 	s.nextTry = s.wait.backoff
 	return true
 }

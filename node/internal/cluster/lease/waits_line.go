@@ -108,7 +108,7 @@ func (d *Table) offer(i uint32, t turn) Ready {
 	d.rearm(i)
 	r := d.ready(i)
 	if t == turnLast {
-		w.group.yielding = d.appendHandle(w.group.yielding, r.Handle, w.group.tasks)
+		w.group.yielding = d.appendHandle(w.group.yielding, r.Handle, len(w.group.tasks))
 	}
 	return r
 }

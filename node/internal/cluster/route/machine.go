@@ -306,6 +306,13 @@ func (m *TaskMachine) View(fn func(*ledger.Tasks)) {
 	fn(m.Mu.Tasks)
 }
 
+// MaintainIndex calls [ledger.Tasks.MaintainIndex] under the lock.
+func (m *TaskMachine) MaintainIndex(maxBytes int64) (more bool, err error) {
+	m.lockLowPriority()
+	defer m.Mu.Unlock()
+	return m.Mu.Tasks.MaintainIndex(maxBytes)
+}
+
 // ControlMachine is the control shard's state machine: nodes and agents.
 type ControlMachine struct {
 	Observers []AgentObserver

@@ -33,6 +33,7 @@ var submitTools = []*tool{
 		`{"type":"object","properties":{"task_id":{"type":"string"}},"required":["task_id"]}`, []string{"get_task"}, (*server).await).readOnly(),
 	row("status", "Explain a task's state, or without task_id, the fleet's and what needs a person.",
 		`{"type":"object","properties":{"task_id":{"type":"string"}}}`, []string{"why", "list_tasks"}, (*server).status).readOnly(),
+	findTasksTool,
 }
 
 // toolOutput is a tool's output. Empty fields are omitted.

@@ -118,7 +118,7 @@ func mayRunDedicated(ctx context.Context, t *ops.Table, agent string) (bool, err
 // caller's own agents holds. Those can belong to the fleets that use the agent's fleet as a pool.
 func scopeList(ctx context.Context, t *ops.Table, f *api.TaskFilter) error {
 	onlyHeld := len(f.States) > 0 && !f.RollbackFailed && !slices.ContainsFunc(f.States, func(s string) bool { return !slices.Contains(heldStates, s) })
-	if f.FleetID == "" && onlyHeld {
+	if f.FleetID == "" && onlyHeld && !hasNewConditions(f) {
 		if holder, err := mayRunDedicated(ctx, t, f.AgentID); holder || err != nil {
 			return err
 		}

@@ -278,43 +278,31 @@ func (n *Tasks) restate(ctx context.Context, x rules.Reused, was [32]byte) error
 // It reads one row of one shard.
 func (n *Tasks) listByKey(ctx context.Context, f api.TaskFilter, hidden []string) (api.TaskPage, error) {
 	page := api.TaskPage{Tasks: []api.Task{}}
-	if f.Last != 0 || f.Cursor != "" || f.RollbackFailed {
-		return page, problem.BadParameter.Errorf("idempotency_key cannot be combined with last, cursor or rollback_failed")
-	}
 	if err := n.RequireFormat(ctx, ledger.Format3, "finding a task by its idempotency key"); err != nil { // an older leader would ignore the key
 		return page, err
 	}
 	f.FleetID = cmp.Or(f.FleetID, api.DefaultFleet)
+	f.Partial = false // no other shard can answer
 	err := n.AtKeyOwner(ctx, f.FleetID, f.IdempotencyKey, func(shard uint32) error {
-		a, err := route.Read(ctx, n.Router, shard, route.MethodTasks, listRequest{Shard: shard, Filter: f, Hidden: hidden}, n.tasksHere)
+		a, err := n.listShard(ctx, route.MethodTasks, listRequest{Shard: shard, Filter: f, Hidden: hidden})
 		page.Tasks = append(page.Tasks, a.Tasks...)
 		return err
 	})
 	return page, err
 }
 
-func (n *Tasks) keyedHere(m *route.TaskMachine, q *listRequest) (out listResponse, err error) {
-	f := &q.Filter
-	var task ledger.Task
-	var ok, moved bool
-	hash, movable := ledger.MovableKey(f.FleetID, f.IdempotencyKey)
+// checkKeyOwner fails if a shard has no task with an idempotency key, and has passed the key on to a newer shard.
+func checkKeyOwner(m *route.TaskMachine, fleet, key string) (err error) {
+	hash, movable := ledger.MovableKey(fleet, key)
 	m.View(func(t *ledger.Tasks) {
-		task, ok, err = t.PeekKey(f.FleetID, f.IdempotencyKey)
-		moved = !ok && movable && t.PassesOn(&hash)
+		if !movable || !t.PassesOn(&hash) {
+			return
+		}
+		if _, found, bad := t.PeekKey(fleet, key); bad != nil {
+			err = problem.Internal(bad)
+		} else if !found {
+			err = problem.KeyMoved()
+		}
 	})
-	if moved {
-		return out, problem.KeyMoved()
-	}
-	if err != nil {
-		return out, problem.Internal(err)
-	}
-	is := func(want, have string) bool { return want == "" || want == have }
-	if s := &task.Spec; !ok || f.Action != "" && !ledger.ActionCovers(f.Action, s.Action) || !is(f.Target, s.Target) || !is(f.SessionID, s.Session) {
-		return out, nil
-	}
-	t, ok, err := n.renderMatch(m, task, q, ledger.AllPayloads)
-	if ok {
-		out.Tasks = []api.Task{t}
-	}
-	return out, err
+	return err
 }

@@ -63,8 +63,12 @@ var (
 		ops.Submit, ops.Checked(scopeBatch), func(n *Tasks, ctx context.Context, in Batch[api.TaskSpec]) ([]api.SubmitVerdict, error) {
 			return n.Submit(ops.As(ctx, in.By), in.Items)
 		}, ops.Custom[api.TaskSpec, SubmitAnswer], ops.Limit(ops.Lines))
-	ListOp = ops.Declare(Ops, "list_tasks", "GET /v1/tasks", "List tasks by shard and age. With last=N, list the N newest tasks, newest first. With idempotency_key, find the task that has this key in one fleet.",
+	ListOp = ops.Declare(Ops, "list_tasks", "GET /v1/tasks", "List tasks by shard and age. With newest=true, page through them newest first; with last=N, get the N newest in one page. Every filter must match. since and until bound created_at; finished_since and finished_until bound completed_at. key finds an idempotency key in any fleet, idempotency_key in one. id is a task ID or its last six characters. name is an ID, key, capability, session or agent; search is a name if a task has it, and otherwise text. text (in the error or description), error and cause (the exact innermost error) may return short pages, so follow next_cursor.",
 		ops.View, ops.Checked(scopeList), (*Tasks).visibleTasks, ops.StaleReads)
+	CountOp = ops.Declare(Ops, "count_tasks", "GET /v1/task-count", "Count the tasks that the filters of list_tasks select. Repeat the request with next_cursor while there is one. group_by=cause groups them by capability and innermost error.",
+		ops.View, ops.Checked(func(ctx context.Context, _ *ops.Table, r *api.TaskCountRequest) error {
+			return ops.ScopeFleet(ctx, &r.FleetID)
+		}), (*Tasks).Count, ops.StaleReads)
 	GetOp = ops.Declare(Ops, "get_task", "GET /v1/tasks/{id}", "Get a task, waiting up to ?wait= for it to finish.",
 		ops.View, ops.Checked(VisibleOrHeld), ops.WithWait(func(n *Tasks, ctx context.Context, id string, wait time.Duration) (api.Task, error) {
 			t, err := n.Task(ctx, id, wait)

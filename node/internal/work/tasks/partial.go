@@ -10,14 +10,17 @@ import (
 
 // listShard reads one shard's part of a list. If the shard has no leader and the filter allows a partial list,
 // the response is empty and marked as missing.
-func (n *Tasks) listShard(ctx context.Context, m route.Method, q listRequest, local func(context.Context, listRequest) (listResponse, error)) (listResponse, error) {
+func (n *Tasks) listShard(ctx context.Context, m route.Method, q listRequest) (listResponse, error) {
 	readable := api.IsStale(ctx) && n.TaskShard(q.Shard) != nil
 	if q.Filter.Partial && !readable && !n.HasLeader(q.Shard) {
 		return listResponse{missing: true}, nil
 	}
-	a, err := route.Read(ctx, n.Router, q.Shard, m, q, local)
+	a, err := route.Read(ctx, n.Router, q.Shard, m, q, n.tasksHere)
 	if q.Filter.Partial && isNoLeader(err) && ctx.Err() == nil {
 		return listResponse{missing: true}, nil
+	}
+	if err == nil {
+		err = q.confirm(&a)
 	}
 	return a, err
 }

@@ -1,15 +1,12 @@
 package tasks
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"slices"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/problem"
 )
 
 // deliver proposes a lane's messages on their destination shard and acknowledges those that were applied,
@@ -91,27 +88,4 @@ func (n *Tasks) watchRollbacks(shard uint32, events []ledger.Event) {
 				"capability", e.Capability, "hint", "quorate task list --rollback-failed; quorate task resolve")
 		}
 	}
-}
-
-// stuckHere lists the tasks of a shard whose rollback failed.
-func (n *Tasks) stuckHere(m *route.TaskMachine, q *listRequest) (out listResponse, err error) {
-	var ids []ledger.TaskID
-	m.View(func(t *ledger.Tasks) { ids = t.Stuck() })
-	f := &q.Filter
-	for _, id := range ids {
-		if bytes.Compare(id[:], q.After) <= 0 {
-			continue
-		}
-		t, ok, err := m.Task(id)
-		if route.IsPayloadDamaged(err) {
-			t, ok, err = m.Peek(id)
-		}
-		if err != nil {
-			return out, problem.Internal(err)
-		}
-		if ok && (f.FleetID == "" || f.FleetID == t.Spec.Fleet) && !slices.Contains(q.Hidden, t.Spec.Fleet) && (f.SessionID == "" || f.SessionID == t.Spec.Session) && out.add(n.renderTask(&t), id, f.Limit) {
-			break
-		}
-	}
-	return out, nil
 }

@@ -90,11 +90,11 @@ func renderSteps(out *api.Task, s *ledger.StepSummary) {
 	}
 }
 
-// renderMatch converts a task from [ledger.Tasks.Peek] to its API form if it matches q. It loads the payloads only
+// renderMatch converts a task from [ledger.Tasks.Peek] to its API form if it matches f. It loads the payloads only
 // then, and into a copy of the task, so that a listing holds no more payloads than fit in its page.
-func (n *Tasks) renderMatch(m *route.TaskMachine, t ledger.Task, q *listRequest, want ledger.Payloads) (api.Task, bool, error) {
+func (n *Tasks) renderMatch(m *route.TaskMachine, t ledger.Task, f *api.TaskFilter, want ledger.Payloads) (api.Task, bool, error) {
 	out := n.renderTask(&t)
-	if ok := q.matches(&out); !ok || t.Loaded() {
+	if ok := Matches(f, &out); !ok || t.Loaded() {
 		return out, ok, nil
 	}
 	if found, err := m.Load(&t, want); route.IsPayloadDamaged(err) {
@@ -105,7 +105,7 @@ func (n *Tasks) renderMatch(m *route.TaskMachine, t ledger.Task, q *listRequest,
 		return api.Task{}, false, nil
 	}
 	out = n.renderTask(&t)
-	return out, q.matches(&out), nil
+	return out, Matches(f, &out), nil
 }
 
 // leaseTime converts a lease table time to ledger time. It returns nil for 0.

@@ -31,7 +31,8 @@ type Tasks struct {
 	followers   route.TaskWatch // readers of logs
 	nextShard   atomic.Uint64
 	full        fullShards
-	expiryFrom  sync.Map // by shard, the ledger.TaskID after which expireTombstones continues
+	reloaded    chan struct{} // wakes indexLoop
+	expiryFrom  sync.Map      // by shard, the ledger.TaskID after which expireTombstones continues
 
 	// Declarations holds the options of handlers.
 	Declarations *declaration.Service
@@ -48,17 +49,18 @@ type Tasks struct {
 // New returns a Tasks that checks submissions against the rules and quotas, and results against quality gates.
 func New(r *route.Router, decide *rules.Rules, e *eligibility.Service, judge *quality.Quality, quotas *quota.Service, log *audit.Audit, tracker *directory.Tracker) *Tasks {
 	n := &Tasks{Router: r, Quotas: quotas, rules: decide, eligibility: e, quality: judge, audit: log, tracker: tracker,
-		waiters: newWaiters(), outputs: newOutputs(r.Cfg.MemoryBudgetBytes, r.Cfg.Now)}
+		reloaded: make(chan struct{}, 1), waiters: newWaiters(), outputs: newOutputs(r.Cfg.MemoryBudgetBytes, r.Cfg.Now)}
 	n.Declarations = declaration.New(r, decide.Fleets)
 	n.registerHandlers()
 	route.Handle(r, route.MethodShardTime, n.shardTimeHere)
 	return n
 }
 
-// Run starts the cross-shard relay and the retention loop.
+// Run starts the cross-shard relay, retention and the upkeep of the search indexes.
 func (n *Tasks) Run() {
 	n.Loop(n.relayLoop)
 	n.Loop(n.retentionLoop)
+	n.Loop(n.indexLoop)
 }
 
 // TasksChanged handles the events from applying log entries to a task shard.
@@ -68,8 +70,12 @@ func (n *Tasks) TasksChanged(shard uint32, events []ledger.Event) {
 	n.followers.Applied(nil, events)
 }
 
-// TasksReloaded wakes the calls that wait for a change which the replica may have skipped.
+// TasksReloaded wakes the calls that wait for a change which the replica may have skipped, and has its tasks indexed.
 func (n *Tasks) TasksReloaded(shard uint32) {
+	select {
+	case n.reloaded <- struct{}{}:
+	default:
+	}
 	n.followers.WakeAll()
 	for _, id := range n.waiters.inShard(shard) {
 		e, known := n.CurrentEvent(id)
