@@ -222,6 +222,7 @@ func (s *script) run(t *testing.T, cmd string) string {
 	if c := s.command(cmd); c != nil {
 		s.index++
 		o, events := s.twin.applyBeside(t, s.tasks, At{Index: s.index, Term: uint64(s.num("term", 0)), TimeMillis: s.now}, c.Append(nil))
+		checkTallies(t, s.twin.Tasks)
 		return s.answer(o, events)
 	}
 	switch cmd {

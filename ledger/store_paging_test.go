@@ -44,7 +44,6 @@ func (p *pagedTwin) applyBeside(t testing.TB, s *Tasks, at At, cmd []byte) (Outc
 		t.Fatalf("command of kind %d, paged out: %+v %+v\nin memory: %+v %+v", cmd[1], got, events, want, wantEvents)
 	}
 	p.checkpoint()
-	checkSearches(t, p.Tasks, testseed.Rand(at.Index, 4), 2)
 	if got, want := readsOf(p.Tasks), readsOf(s); !reflect.DeepEqual(got, want) {
 		t.Fatalf("after a command of kind %d, paged out: %+v\nin memory: %+v", cmd[1], got, want)
 	}

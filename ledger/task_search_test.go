@@ -152,6 +152,13 @@ func checkSearches(t testing.TB, s *Tasks, r *rand.Rand, searches int) {
 	}
 }
 
+// checkTallies lets every golden script check that its commands keep the index current.
+func checkTallies(t testing.TB, s *Tasks) {
+	t.Helper()
+	buildIndex(t, s, math.MaxInt64)
+	checkSearches(t, s, testseed.Rand(s.index, 4), 3)
+}
+
 func setBlockTasks(t *testing.T, tasks int) {
 	was := blockTasks
 	t.Cleanup(func() { blockTasks = was })

@@ -37,6 +37,7 @@ func (d *openAPIChecker) tasks() {
 	d.call(422, "submit", "POST /v1/tasks", strings.Replace(one, `"n":1`, `"n":2`, 1))
 	d.call(200, "submit", "POST /v1/tasks", "["+one+`,{"action":"do","target":"it","after":["t0001g00000000000000000000"]}]`)
 	d.call(200, "submit", "POST /v1/tasks", one+"\n", "Content-Type", "application/x-ndjson")
+	d.call(200, "count_tasks", "GET /v1/task-count?group_by=cause", "")
 	d.call(200, "list_tasks", "GET /v1/tasks?state=ready", "")
 	d.call(200, "get_task", "GET /v1/tasks/{task_id}", "")
 	d.call(200, "why", "GET /v1/tasks/{task_id}/why", "")

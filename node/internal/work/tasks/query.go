@@ -25,7 +25,7 @@ import (
 //   - A search keeps its meaning, name or text, from the first page to the last.
 
 // scanBudget limits the work of one request that may return early, in rows. It takes about 0.2 s.
-var scanBudget = 250_000 // smaller in tests
+const scanBudget = 250_000
 
 // query is one request of a list or count.
 type query struct {
