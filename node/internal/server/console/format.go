@@ -66,6 +66,10 @@ var templateFuncs = template.FuncMap{
 		return more
 	},
 	"whole":   whole,
+	"cause":   api.ErrorCause,
+	"small":   isSmall,
+	"lines":   func(s string) []string { return strings.Split(strings.TrimSuffix(s, "\n"), "\n") },
+	"starts":  strings.HasPrefix,
 	"ended":   func(err string) string { return ends[err] },
 	"exactly": api.ExactlyOnce,
 	"says":    says,
@@ -202,6 +206,16 @@ func pretty(b json.RawMessage) string {
 		return cut(string(b), maxShown)
 	}
 	return plain(out.String())
+}
+
+// Limits of a payload that a page shows without a click.
+const (
+	smallBytes = 1024
+	smallLines = 20
+)
+
+func isSmall(b json.RawMessage) bool {
+	return len(b) > 0 && len(b) <= smallBytes && strings.Count(pretty(b), "\n") < smallLines
 }
 
 // maxShown limits the bytes of a payload that a page shows.

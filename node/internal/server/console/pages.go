@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/admin/members"
-	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/collab/reserve"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -75,6 +74,7 @@ type oneAgent struct {
 	HourAxis axis
 	Did      []did
 	DidErr   *api.Error
+	DidMore  bool // the search for Did ended early
 	Holds    []api.Reservation
 	HoldsErr *api.Error
 	Proof    api.Certification
@@ -102,7 +102,10 @@ func (v *visit) agent() (*page, error) {
 	for i := range x.Tasks {
 		x.Lives = append(x.Lives, lifeOf(&x.Tasks[i], x.Axis))
 	}
-	x.Did, x.DidErr = v.did(id)
+	hour := v.readRecords(api.AuditFilter{AgentID: id, From: x.HourAxis.From}, maxRecordsRead)
+	x.Did = attemptsOf(id, hour.list)
+	x.DidErr = hour.err
+	x.DidMore = hour.partial
 	for _, d := range slices.Backward(x.Did) {
 		if d.Ran == 0 || d.Time.Before(x.HourAxis.From) {
 			continue
@@ -129,11 +132,9 @@ func (v *visit) agent() (*page, error) {
 // didShown limits the finished attempts on an agent's page.
 const didShown = 50
 
-// did returns an agent's attempts that finished in the last hour, newest first.
-func (v *visit) did(id string) (list []did, e *api.Error) {
-	since := v.now.Add(-time.Hour)
-	p, e := load(v, audit.ListOp, api.AuditFilter{AgentID: id, From: since, Shard: -1, Limit: api.MaxPage})
-	for _, r := range p.Records {
+// attemptsOf returns an agent's finished attempts among the records, newest first.
+func attemptsOf(id string, found []api.Record) (list []did) {
+	for _, r := range found {
 		if r.AgentID != id || !slices.Contains([]string{"complete", "fail", "expire", "doubt"}, r.Verb) {
 			continue
 		}
@@ -147,7 +148,7 @@ func (v *visit) did(id string) (list []did, e *api.Error) {
 		list = append(list, d)
 	}
 	slices.SortStableFunc(list, func(a, b did) int { return b.Time.Compare(a.Time) })
-	return list[:min(len(list), didShown)], e
+	return list[:min(len(list), didShown)]
 }
 
 type held struct {

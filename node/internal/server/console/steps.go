@@ -47,6 +47,7 @@ type stepList struct {
 	Names     []string // of the first steps, for the forms that start from one
 
 	values []*api.Step // the steps that a worker computed
+	failed []api.Step
 }
 
 // stepRow is one step, or a series of numbered steps.
@@ -57,6 +58,7 @@ type stepRow struct {
 	Word, Stroke string // its state
 	Says         string // its value or error, or what it waits for
 	Awaited      bool
+	Tries        uint32 // 0 for a single try
 	Took         time.Duration
 	Life         life
 
@@ -118,6 +120,9 @@ func (l *stepList) note(v *visit, t *api.Task, s *api.Step) {
 	}
 	if s.Kind == api.StepValue {
 		l.values = append(l.values, s)
+	}
+	if s.State == api.StepFailed {
+		l.failed = append(l.failed, *s)
 	}
 	waits := s.State == api.StepOpen && t.CompletedAt == nil
 	var f api.File
@@ -202,7 +207,7 @@ var waits = map[string][2]string{api.StepChild: {"open", "held"}, api.StepSleep:
 
 func rowOf(t *api.Task, s *api.Step, now time.Time) stepRow {
 	r := stepRow{Name: s.Name, Link: link("tasks/" + t.TaskID + "/steps/" + strconv.FormatUint(s.Seq, 10)), Word: "done", Stroke: "run",
-		Awaited: s.Awaited, from: s.OpenedAt, to: s.At, open: s.State == api.StepOpen, step: s}
+		Awaited: s.Awaited, Tries: s.Tries, from: s.OpenedAt, to: s.At, open: s.State == api.StepOpen, step: s}
 	if s.Undone && s.Kind != api.StepUndo {
 		r.Mark = "undone"
 	} else if s.Mismatched {
@@ -216,7 +221,7 @@ func rowOf(t *api.Task, s *api.Step, now time.Time) stepRow {
 	var f api.File
 	switch {
 	case s.State == api.StepFailed:
-		r.Word, r.Stroke, r.Says = "failed", "bad", cmp.Or(s.Error, strings.ReplaceAll(s.ErrorCode, "_", " "))
+		r.Word, r.Stroke, r.Says = "failed", "bad", cmp.Or(api.ErrorCause(s.Error), strings.ReplaceAll(s.ErrorCode, "_", " "))
 	case r.open:
 		r.Word, r.Stroke, r.to, r.Says = waits[s.Kind][0], waits[s.Kind][1], now, s.Kind
 		if s.Question != nil {
@@ -288,6 +293,14 @@ func textOf(value json.RawMessage) string {
 		return string(value)
 	}
 	return s
+}
+
+// failures returns the failed steps. The list may be nil.
+func (l *stepList) failures() []api.Step {
+	if l == nil {
+		return nil
+	}
+	return l.failed
 }
 
 // times returns the moments that the rows need on the task's timeline.

@@ -5,14 +5,12 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/admin/health"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/ops"
-	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -28,6 +26,8 @@ type taskPage struct {
 	May        map[string]bool // allowed actions by name
 	Steps      *stepList       // nil if the task has none
 	Abridged   bool            // Records omits some
+	Incomplete bool            // the search for Records ended early
+	Cause      *cause
 	Cost       cost
 	Log        []api.AttemptLog
 }
@@ -51,22 +51,25 @@ func (v *visit) task() (*page, error) {
 	if t.Epoch > 0 {
 		loading.Go(func() { x.Log = v.logOf(id) })
 	}
-	records, e := v.recordsOf(&t)
+	history := v.recordsOf(&t)
 	loading.Wait()
-	x.RecordsErr = e
+	records := history.list
+	x.RecordsErr = history.err
+	x.Incomplete = history.partial
 	x.Thread = threadOf(&t, x.Steps.withStarts(records), v.now, v.r.URL.Query().Get("scale") == "steps", x.Steps.times()...)
 	x.Steps.draw(x.Thread.position)
 	if x.Abridged = t.StepCount > stepRecordsUpTo; x.Abridged {
 		records = slices.DeleteFunc(records, isStepRecord)
 		records = records[max(len(records)-historyShown, 0):]
 	}
-	failed := false
+	x.Cause = v.causeOf(&t, x.Steps.failures())
+	causes := errorCauses{}
+	causes.add(t.LastError)
+	for _, s := range x.Steps.failures() {
+		causes.add(s.Error)
+	}
 	for _, r := range slices.Backward(records) {
-		s := describeRecord(r)
-		if !failed && strings.HasPrefix(r.Detail, digested) { // the record has only a hash, but the task has the text of its latest error
-			failed, s.Quote = true, t.LastError
-		}
-		x.Records = append(x.Records, s)
+		x.Records = append(x.Records, describeRecord(r, causes))
 	}
 	_, x.Cost, _ = v.costs(api.CostFilter{TaskID: t.TaskID, FleetID: v.who.Fleet, By: "task"}, func(*api.Cost) string { return "" }) // on error, omit the cost
 	if t.State == "awaiting_approval" {
@@ -149,72 +152,6 @@ func (x taskPage) Repeats() bool { return x.Epoch > 0 && api.ExactlyOnce(x.Guara
 
 // Undoable reports whether the task can be rolled back.
 func (x taskPage) Undoable() bool { return x.State == "completed" && len(x.Rollback) > 0 }
-
-// sentence is an audit record rendered as a sentence, with an optional quotation.
-type sentence struct {
-	api.Record
-	Who, What, Quote, Stroke string
-}
-
-// sentences maps each audit verb to its text and CSS class. %s stands for the agent that the task
-// was stolen from.
-var sentences = map[string][2]string{
-	"submit": {"submitted it", "wait"}, "declare": {"declared it", "wait"}, "complete": {"completed it", "run"}, "fail": {"failed", "bad"},
-	"expire": {"stopped responding and lost the lease", "gone"}, "due": {"Its start time was reached", "wait"}, "timeout": {"Its deadline passed", "bad"},
-	"cancel": {"cancelled it", "off"}, "retry": {"retried it", "back"}, "lease": {"leased it", "held"}, "release": {"released it", "wait"},
-	"stolen": {"stole it from %s", "turn"}, "approve": {"approved", "ask"}, "reject": {"rejected it", "off"},
-	"hold": {"A newer rule requires approval", "ask"}, "resolve": {"resolved it", "run"}, "doubt": {"left its outcome unknown", "doubt"},
-	"checkpoint": {"saved a checkpoint", "run"}, "snapshot": {"saved a snapshot before the effect", "run"}, "verified": {"verified the outcome", "run"},
-	"rollback": {"requested a rollback", "undo"}, "rolled_back": {"rolled it back", "undo"}, "dependency": {"A dependency finished", "wait"}, "dismiss": {"dismissed it", "off"},
-	"compliance": {"Compliance rules were evaluated", "ask"}, "refused": {"was refused", ""}, "erase": {"erased its payload", "off"},
-	"step": {"finished a step", "run"}, "step_open": {"began to wait", "held"}, "suspend": {"suspended it", "back"}, "resume": {"Its wait ended", "wait"},
-	"saga": {"requested a rollback of the session", "undo"}, "handoff_offered": {"offered a handoff", "turn"}, "handoff_queued": {"queued the handoff", "turn"}, "handoff_accepted": {"accepted the handoff", "turn"},
-	"handoff_refused": {"declined the handoff", "turn"}, "handoff_withdrawn": {"withdrew the handoff", "turn"}, "handoff_ended": {"The handoff offer ended", "turn"},
-}
-
-// people lists the audit verbs whose actor is the caller rather than the agent.
-var people = []string{"submit", "approve", "reject", "resolve", "cancel", "retry", "rollback", "saga", "erase", "dismiss"}
-
-// digested is the prefix of a detail that contains an error's hash instead of its text.
-const digested = "error sha256:"
-
-func describeRecord(r api.Record) sentence {
-	s, ok := sentences[r.Verb]
-	if !ok {
-		s[0] = strings.ReplaceAll(r.Verb, "_", " ")
-	}
-	t := sentence{Record: r, Who: r.AgentID, What: s[0], Stroke: s[1], Quote: r.Detail}
-	if slices.Contains(people, r.Verb) || t.Who == "" {
-		t.Who = r.Actor
-	}
-	if s[0] == "" || s[0][0] >= 'A' && s[0][0] <= 'Z' { // the text is a complete sentence
-		t.Who = ""
-	}
-	t.What = strings.ReplaceAll(t.What, "%s", r.StolenFrom)
-	if strings.HasPrefix(t.Quote, digested) {
-		t.Quote = ""
-	}
-	t.Quote = strings.TrimSuffix(t.Quote, ": ") // an empty reason
-	if ends[t.Quote] != "" {
-		t.Quote = "" // already part of the sentence
-	}
-	if r.Evidence != "" && r.Verb != "compliance" {
-		t.Quote = r.Evidence
-	}
-	if r.RulePack == compliance.Ranking {
-		t.What = "An agent was chosen"
-	}
-	if r.Verb == "refused" {
-		t.What, t.Quote = "was refused: "+strings.ReplaceAll(r.Code, "_", " "), ""
-	}
-	if r.Verb == "step" && t.Who == "" {
-		t.What = "A step finished"
-	}
-	if r.Verb == "resolve" {
-		t.What += " as " + stateWord(r.To)
-	}
-	return t
-}
 
 // changes is the difference between a task's input and that of the last completed task with the
 // same capability.
