@@ -115,6 +115,7 @@ from ._errors import (
     WaitTimeoutError,
 )
 from ._options import CallOptions, Duration, MapOptions, StepOptions, SubmitManyOptions, SubmitOptions, TaskOptions
+from ._query import BulkResult
 from ._records import Event, File, Step, Ticket
 from ._rules import Limit
 from ._task import Handle, Task
@@ -122,6 +123,7 @@ from ._task import Handle, Task
 __all__ = [
     "App",
     "AsyncContext",
+    "BulkResult",
     "CallOptions",
     "Cancelled",
     "ConfigError",

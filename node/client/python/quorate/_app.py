@@ -11,7 +11,6 @@ import socket
 import threading
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Literal, Protocol, TypeVar, Unpack, overload
-from urllib.parse import urlencode
 
 from ._attempt import block, bridge
 from ._code import code_digest
@@ -21,14 +20,13 @@ from ._effects import EffectHandler, Verdict, VerifyHandler
 from ._handler import Handler
 from ._link import Link, io_loop, start
 from ._options import Duration, TaskOptions, seconds
+from ._query import Bulk, BulkResult, BulkVerb, FilterValue, count_tasks, list_tasks
 from ._rules import Limit, put_rule
 from ._task import Handle, Task
 from ._worker import MAX_HELD, Worker, WorkerOptions
 
 In = TypeVar("In")
 Out = TypeVar("Out")
-
-MAX_PAGE = 1000
 
 Verifier = (
     Callable[[Context, In], Verdict | bool]
@@ -215,12 +213,60 @@ class App:
         """Returns the handle of any task."""
         return Handle(self._link, task_id)
 
-    def tasks(self, *, limit: int = 100, **filters: str) -> list[dict[str, Any]]:
-        """Lists tasks. The filters are those of GET /v1/tasks, such as state="failed,cancelled", action and session_id."""
-        return block(self._list(limit, filters))
+    def tasks(self, *, limit: int = 100, **filters: FilterValue) -> list[dict[str, Any]]:
+        """Lists tasks. The filters are those of GET /v1/tasks, such as key, state, action, error, since and retrying=True."""
+        return block(list_tasks(self._link, limit, filters))
 
-    async def tasks_async(self, *, limit: int = 100, **filters: str) -> list[dict[str, Any]]:
-        return await bridge(self._list(limit, filters))
+    async def tasks_async(self, *, limit: int = 100, **filters: FilterValue) -> list[dict[str, Any]]:
+        return await bridge(list_tasks(self._link, limit, filters))
+
+    def count(self, **filters: FilterValue) -> int:
+        """Returns the exact number of tasks that the filters of `tasks` select."""
+        return block(count_tasks(self._link, filters))
+
+    async def count_async(self, **filters: FilterValue) -> int:
+        return await bridge(count_tasks(self._link, filters))
+
+    def bulk(
+        self,
+        verb: BulkVerb,
+        *,
+        dry_run: bool = False,
+        cutoff: str = "",
+        reason: str = "",
+        all: bool = False,
+        progress: Callable[[BulkResult], object] = lambda _: None,
+        **filters: FilterValue,
+    ) -> BulkResult:
+        """Cancels, retries, dismisses or purges the tasks that the filters of `tasks` select.
+
+        Args:
+            dry_run: Only count the tasks.
+            cutoff: From a dry run or an interrupted call. Tasks that were created or finished later are left alone. Default: now.
+            reason: For the audit log.
+            all: Allows a call without filters.
+            progress: Receives the totals after each request.
+        """
+        pages = Bulk(self._link, {"verb": verb, "dry_run": dry_run, "cutoff": cutoff, "reason": reason, "all": all}, filters)
+        while not pages.is_finished:
+            progress(block(pages.advance()))
+        return pages.total
+
+    async def bulk_async(
+        self,
+        verb: BulkVerb,
+        *,
+        dry_run: bool = False,
+        cutoff: str = "",
+        reason: str = "",
+        all: bool = False,
+        progress: Callable[[BulkResult], object] = lambda _: None,
+        **filters: FilterValue,
+    ) -> BulkResult:
+        pages = Bulk(self._link, {"verb": verb, "dry_run": dry_run, "cutoff": cutoff, "reason": reason, "all": all}, filters)
+        while not pages.is_finished:
+            progress(await bridge(pages.advance()))
+        return pages.total
 
     def request(self, method: str, path: str, body: object = None) -> Any:
         """Calls a JSON route with the app's TLS settings, token and failover. It may be repeated, so it must be idempotent."""
@@ -233,18 +279,6 @@ class App:
         if not re.fullmatch(r"[A-Za-z]+ /[!-~]*", f"{method} {path}"):
             raise ValueError(f"{method!r} {path!r} is not a request; use a method and a percent-encoded path such as /v1/tasks")
         return await self._link.cluster.call(method.upper(), path, body)
-
-    async def _list(self, limit: int, filters: dict[str, str]) -> list[dict[str, Any]]:
-        query = ({"fleet_id": self._link.fleet} if self._link.fleet else {}) | filters
-        tasks: list[dict[str, Any]] = []
-        while len(tasks) < limit:
-            query["limit"] = str(min(limit - len(tasks), MAX_PAGE))
-            page = await self._link.cluster.call("GET", f"/v1/tasks?{urlencode(query)}")
-            tasks += page["tasks"] or ()
-            if not page.get("next_cursor"):
-                break
-            query["cursor"] = page["next_cursor"]
-        return tasks
 
     def _add(self, task: Task[Any, Any], handlers: dict[str, Handler]) -> None:
         if self._workers:

@@ -7,8 +7,10 @@ import { current } from "./frame.js";
 import { handleOf } from "./handle.js";
 import { effectPerformer, type Performer, taskPerformer, verifyPerformer } from "./handlers.js";
 import { milliseconds, requireKnown } from "./options.js";
+import type { BulkOptions, BulkResult, BulkVerb, TaskFilter } from "./query-types.js";
+import { Query } from "./query.js";
 import { Declaration, splitCapability } from "./task.js";
-import type { AppOptions, Context, DeclaredTask, DeclareOptions, EffectFunction, EffectInput, EffectOptions, Handle, Handler, RequestOptions, RunOptions, Unambiguous } from "./types.js";
+import type { AppOptions, Context, DeclaredTask, DeclareOptions, EffectFunction, EffectInput, EffectOptions, Handle, Handler, RequestOptions, RunOptions, TaskStatus, Unambiguous } from "./types.js";
 import { maxHeld, Worker } from "./worker.js";
 
 type NotInferred<T> = [T][T extends unknown ? 0 : never]; // NoInfer needs TypeScript 5.4
@@ -73,6 +75,21 @@ export class App {
   /** Returns the handle of any task. */
   handle<Out = unknown>(id: string): Handle<Out> {
     return handleOf(this.cluster, id);
+  }
+
+  /** Yields the tasks that a filter selects, such as { key: "order-1234" }. */
+  tasks(filter: TaskFilter = {}, options: { newest?: boolean; signal?: AbortSignal } = {}): AsyncIterable<TaskStatus> {
+    return new Query(this.cluster, this.fleet, filter).list(options);
+  }
+
+  /** Returns the exact number of tasks that a filter selects. */
+  async count(filter: TaskFilter = {}, options: { signal?: AbortSignal } = {}): Promise<number> {
+    return new Query(this.cluster, this.fleet, filter).count(options);
+  }
+
+  /** Cancels, retries, dismisses or purges the tasks that a filter selects, as in bulk("retry", { deadLetters: true, error: "503" }). */
+  async bulk(verb: BulkVerb, filter: TaskFilter, options: BulkOptions = {}): Promise<BulkResult> {
+    return new Query(this.cluster, this.fleet, filter).bulk(verb, options);
   }
 
   /** Sends a request to the HTTP API, such as ("GET", "/v1/questions"), with the app's TLS, token and failover.

@@ -65,5 +65,6 @@
 
 export { App, currentContext } from "./app.js";
 export * from "./errors.js";
+export type * from "./query-types.js";
 export type * from "./step-types.js";
 export type * from "./types.js";

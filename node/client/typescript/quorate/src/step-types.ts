@@ -102,6 +102,8 @@ export interface Step {
   readonly unreached?: boolean;
   readonly mismatched?: boolean;
   readonly retryable?: boolean;
+  /** How often its function was called, if more than once. */
+  readonly tries?: number;
   readonly undone?: boolean;
   readonly by?: string;
   readonly opened_at: string;

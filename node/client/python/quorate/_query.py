@@ -1,0 +1,99 @@
+"""Listing, counting and changing the tasks that a filter selects."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from typing import Any, Literal
+from urllib.parse import urlencode
+
+from ._link import Link
+
+MAX_PAGE = 1000
+MAX_EXAMPLES = 8
+
+FilterValue = str | bool | datetime | Sequence[str]
+BulkVerb = Literal["cancel", "retry", "dismiss", "purge"]
+
+
+@dataclass(frozen=True)
+class BulkResult:
+    """The totals of a bulk operation."""
+
+    cutoff: str = ""
+    """Pass it to app.bulk to confirm a dry run, or to continue after an interruption."""
+    matched: int = 0
+    done: int = 0
+    skipped: dict[str, dict[str, Any]] = field(default_factory=dict)
+    """By error code: the "count" of the tasks that refused, the first "task_ids", and the first "detail" and "hint"."""
+
+
+def _text(value: FilterValue) -> str:
+    if isinstance(value, bool):
+        return str(value).lower()
+    if isinstance(value, datetime):
+        return value.astimezone(UTC).isoformat()
+    if isinstance(value, list | tuple):
+        return ",".join(value)
+    return str(value)
+
+
+def _encode(link: Link, filters: Mapping[str, FilterValue]) -> dict[str, str]:
+    return ({"fleet_id": link.fleet} if link.fleet else {}) | {name: _text(value) for name, value in filters.items()}
+
+
+async def list_tasks(link: Link, limit: int, filters: Mapping[str, FilterValue]) -> list[dict[str, Any]]:
+    query = _encode(link, filters)
+    tasks: list[dict[str, Any]] = []
+    while len(tasks) < limit:
+        query["limit"] = str(min(limit - len(tasks), MAX_PAGE))
+        page = await link.cluster.call("GET", f"/v1/tasks?{urlencode(query)}")
+        tasks += page["tasks"] or ()
+        if not page.get("next_cursor"):
+            break
+        query["cursor"] = page["next_cursor"]
+    return tasks
+
+
+async def count_tasks(link: Link, filters: Mapping[str, FilterValue]) -> int:
+    if "partial" in filters:
+        raise ValueError("a count is always exact; omit partial, or request /v1/task-count with app.request")
+    query = _encode(link, filters)
+    while True:
+        page = await link.cluster.call("GET", f"/v1/task-count?{urlencode(query)}")
+        if not page.get("next_cursor"):
+            return int(page["count"])
+        query["cursor"] = page["next_cursor"]
+
+
+class Bulk:
+    """The pages of one bulk operation. The caller drives them, so that its progress function does not run on the I/O loop."""
+
+    def __init__(self, link: Link, body: dict[str, Any], filters: Mapping[str, FilterValue]) -> None:
+        if empty := [name for name, value in filters.items() if not value]:
+            raise ValueError(f"the filter {empty[0]} is empty or false, so it would match every task; give it a value or omit it")
+        if not filters and not body["all"]:  # the cluster would take the app's fleet for a filter
+            raise ValueError("no filter is given; pass one, or all=True")
+        self._link = link
+        self._body = body
+        self._query = _encode(link, filters)
+        self.total = BulkResult(body["cutoff"])
+        self.is_finished = False
+
+    async def advance(self) -> BulkResult:
+        """Without a cutoff, the first call only fetches one, so that the caller has it before anything changes."""
+        total = self.total
+        is_probe = not total.cutoff and not self._body["dry_run"]
+        body = self._body | {"cutoff": total.cutoff, "dry_run": is_probe or self._body["dry_run"]}
+        page = await self._link.cluster.call("POST", f"/v1/task-bulk?{urlencode(self._query)}", body)
+        if is_probe:
+            self.total = BulkResult(page["cutoff"])
+            return self.total
+        skipped = dict(total.skipped)
+        for skip in page.get("skipped", ()):
+            known = skipped.get(skip["code"], skip | {"count": 0, "task_ids": []})
+            examples = (known["task_ids"] + skip["task_ids"])[:MAX_EXAMPLES]
+            skipped[skip["code"]] = known | {"count": known["count"] + skip["count"], "task_ids": examples}
+        self.total = BulkResult(page["cutoff"], total.matched + page["matched"], total.done + page["done"], skipped)
+        self._query["cursor"] = page.get("next_cursor", "")
+        self.is_finished = not self._query["cursor"]
+        return self.total

@@ -1,0 +1,83 @@
+// Listing, counting and changing the tasks that a filter selects.
+
+import type { Cluster } from "./cluster.js";
+import { requireKnown } from "./options.js";
+import type { BulkOptions, BulkResult, BulkSkip, BulkVerb, TaskFilter } from "./query-types.js";
+import type { TaskStatus } from "./types.js";
+
+const maxExamples = 8;
+
+const parameters: Record<keyof TaskFilter, string> = {
+  fleet: "fleet_id", state: "state", action: "action", target: "target", agent: "agent_id", session: "session_id", parent: "parent_task_id",
+  key: "key", id: "id", since: "since", until: "until", finishedSince: "finished_since", finishedUntil: "finished_until", retrying: "retrying",
+  deadLetters: "dead_letters", rollbackFailed: "rollback_failed", error: "error", cause: "cause", text: "text", search: "search",
+};
+
+type BulkPage = Omit<BulkResult, "skipped"> & { skipped?: BulkSkip[] };
+
+export class Query {
+  private readonly query = new URLSearchParams();
+
+  constructor(private readonly cluster: Cluster, fleet: string | undefined, private readonly filter: TaskFilter) {
+    requireKnown(filter, Object.keys(parameters));
+    if (fleet) this.query.set("fleet_id", fleet);
+    for (const [name, value] of Object.entries(filter)) {
+      if (value !== undefined) this.query.set(parameters[name as keyof TaskFilter], value instanceof Date ? value.toISOString() : String(value));
+    }
+  }
+
+  async *list(options: { newest?: boolean; signal?: AbortSignal }): AsyncGenerator<TaskStatus> {
+    requireKnown(options, ["newest", "signal"]);
+    if (options.newest) this.query.set("newest", "true");
+    for await (const page of this.pages<{ tasks?: TaskStatus[] }>("/v1/tasks", options.signal)) yield* page.tasks ?? [];
+  }
+
+  async count(options: { signal?: AbortSignal }): Promise<number> {
+    requireKnown(options, ["signal"]);
+    let count = 0;
+    for await (const page of this.pages<{ count: number }>("/v1/task-count", options.signal)) count = page.count;
+    return count;
+  }
+
+  async bulk(verb: BulkVerb, options: BulkOptions): Promise<BulkResult> {
+    requireKnown(options, ["dryRun", "cutoff", "reason", "all", "progress", "signal"]);
+    const { dryRun, cutoff = "", reason, all, progress, signal } = options;
+    const conditions = Object.entries(this.filter);
+    const empty = conditions.find(([, value]) => !value || String(value) === "");
+    if (empty) throw new TypeError(`the filter ${empty[0]} is empty or false, so it would match every task; give it a value or omit it`);
+    // The cluster would take the app's fleet for a filter.
+    if (conditions.length === 0 && !all) throw new TypeError("the filter is empty; pass one, or the option all");
+    const body = { verb, dry_run: dryRun, cutoff, reason, all };
+    let total: BulkResult = { cutoff, matched: 0, done: 0, skipped: {} };
+    if (!cutoff && !dryRun) {
+      const probe = await this.cluster.call<BulkPage>("POST", `/v1/task-bulk?${this.query}`, { body: { ...body, dry_run: true }, signal });
+      body.cutoff = probe.cutoff;
+      progress?.({ ...total, cutoff: probe.cutoff });
+    }
+    for await (const page of this.pages<BulkPage>("/v1/task-bulk", signal, body)) {
+      body.cutoff = page.cutoff;
+      total = add(total, page);
+      progress?.(total);
+    }
+    return total;
+  }
+
+  /** Follows the cursor. A page that scans may be empty without being the last. */
+  private async *pages<Page>(path: string, signal?: AbortSignal, body?: object): AsyncGenerator<Page> {
+    for (;;) {
+      const page = await this.cluster.call<Page & { next_cursor?: string }>(body ? "POST" : "GET", `${path}?${this.query}`, { body, signal });
+      yield page;
+      if (!page.next_cursor) return;
+      this.query.set("cursor", page.next_cursor);
+    }
+  }
+}
+
+function add(total: BulkResult, page: BulkPage): BulkResult {
+  const skipped = { ...total.skipped };
+  for (const skip of page.skipped ?? []) {
+    const known = skipped[skip.code] ?? { ...skip, count: 0, task_ids: [] };
+    skipped[skip.code] = { ...known, count: known.count + skip.count, task_ids: [...known.task_ids, ...skip.task_ids].slice(0, maxExamples) };
+  }
+  return { cutoff: page.cutoff, matched: total.matched + page.matched, done: total.done + page.done, skipped };
+}
