@@ -141,6 +141,8 @@ func TestRPCServesOwnFleet(t *testing.T) {
 
 var consoleLink = regexp.MustCompile(`(href|method="post" action)="(/ui/[^"#]*)`)
 
+var bulkProgress = regexp.MustCompile(`name="progress" value="([^"]*)`)
+
 // crawlConsole returns the pages that the fleet's admin can reach in the console, and their forms.
 func (f *fixture) crawlConsole() (pages, forms []request) {
 	fields := url.Values{"id": f.names[:5], "as": {"completed"}, "evidence": {"e"}, "fleet_id": {f.fleet}, "skip_irreversible": {"on"},
@@ -155,13 +157,17 @@ func (f *fixture) crawlConsole() (pages, forms []request) {
 		}
 		for _, m := range consoleLink.FindAllStringSubmatch(page, -1) {
 			path := html.UnescapeString(m[2])
+			if m[1] != "href" && strings.HasPrefix(path, "/ui/bulk") {
+				path = "/ui/bulk"
+			}
 			switch {
 			case seen[path] || strings.Count(path, "&") > 1 || strings.Contains(path, secret) || strings.Contains(path, "."):
 			case m[1] == "href":
 				pages = append(pages, request{method: "GET", path: path})
 			case path == "/ui/bulk":
+				confirmed := url.QueryEscape(html.UnescapeString(bulkProgress.FindStringSubmatch(page)[1]))
 				for _, filter := range []string{"", "&fleet=" + f.fleet} {
-					forms = append(forms, request{"POST", path, "do=cancel&at=2100-01-01T00:00:00Z" + filter, header})
+					forms = append(forms, request{"POST", path, "do=cancel&progress=" + confirmed + filter, header})
 				}
 			default:
 				forms = append(forms, request{"POST", path, fields.Encode(), header})
@@ -193,7 +199,11 @@ func TestConsoleIsolatesFleets(t *testing.T) {
 		g.unchanged("the console")
 
 		for _, r := range forms {
-			if status, _ := g.do(g.admin, r); status != http.StatusSeeOther && status != http.StatusConflict {
+			want := http.StatusSeeOther
+			if r.path == "/ui/bulk" {
+				want = http.StatusOK
+			}
+			if status, _ := g.do(g.admin, r); status != want && status != http.StatusConflict {
 				t.Errorf("the fleet's admin: %v: status %d", r, status)
 			}
 		}

@@ -109,15 +109,6 @@ func (v *visit) signed() context.Context {
 	return v.ctx
 }
 
-// actOnMany applies a bulk action to the tasks listed in a form.
-func (v *visit) actOnMany(do string) (*page, error) {
-	ids := v.r.PostForm["id"]
-	if len(ids) > api.MaxPage {
-		return nil, problem.BatchTooLarge.Errorf("%d tasks in one form; the limit is %d", len(ids), api.MaxPage)
-	}
-	return v.applyBulk(do, ids, refererPath(v.r)), nil
-}
-
 // verifierOf returns the person named in a task's verify field, worded to be the subject of a sentence.
 func verifierOf(verify json.RawMessage) string {
 	var hook api.Hook

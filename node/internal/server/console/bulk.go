@@ -1,186 +1,150 @@
 package console
 
+// A bulk action can outlast a request and the node that began it, so its form carries all its state. Each request runs
+// pages of [tasks.BulkOp] for scanTime and returns the next form, which the script posts, or else the user. The cutoff
+// from the count makes every request safe to repeat.
+
 import (
-	"context"
-	"fmt"
-	"maps"
+	"cmp"
+	"encoding/json"
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
-const (
-	maxBulkTasks    = 10_000 // maximum tasks per bulk action
-	bulkConcurrency = 32     // concurrent operations, which the ledger batches
-	bulkNamed       = 8      // tasks listed on the confirmation page
-)
+// bulkPageTasks is the size of a page that changes tasks. A small one keeps the progress bar moving.
+const bulkPageTasks = 250
 
-// bulks maps each bulk action to the task states that it applies to.
-var bulks = map[string][]string{
-	"cancel":  {"awaiting_approval", "running", "assigned", "ready", "submitted"},
-	"retry":   {"failed", "timed_out", "cancelled", "rolled_back"},
-	"dismiss": deadLetterStates,
+// bulkVerb has the words of a bulk action, and says when a list offers it.
+type bulkVerb struct {
+	Do, Label, Doing, Did string
+
+	uses   string // the operation whose role it needs
+	states []string
 }
 
-// selection is the set of tasks on a bulk action's confirmation page.
-type selection struct {
-	Do    string
-	Kept  [][2]string // the filter, as name-value pairs
-	At    time.Time   // tasks created or changed after this time are excluded
-	Back  string
-	First []api.Task
-	IDs   []string
-	More  bool // the filter matches more than maxBulkTasks tasks
-	Slow  bool // counting timed out
-	Err   *api.Error
-
-	Guarded bool // the cluster refuses to retry a handled failure
+var bulkVerbs = []bulkVerb{
+	{api.BulkRetry, "Retry", "Retrying", "retried", "retry", []string{"failed", "timed_out", "cancelled", "rolled_back"}},
+	{api.BulkDismiss, "Dismiss", "Dismissing", "dismissed", "dismiss", deadLetterStates},
+	{api.BulkCancel, "Cancel", "Cancelling", "cancelled", "cancel", []string{"awaiting_approval", "running", "assigned", "ready", "submitted"}},
+	{api.BulkPurge, "Purge", "Purging", "purged", tasks.EraseOp.Name, []string{"completed", "failed", "timed_out", "cancelled", "rolled_back"}},
 }
 
-// Count returns the number of selected tasks.
-func (s selection) Count() int { return len(s.IDs) }
+// bulkLinks returns the label and URL of each action that suits the listed tasks.
+func (v *visit) bulkLinks(q url.Values, list []api.Task) (links [][2]string) {
+	for _, verb := range bulkVerbs {
+		suits := slices.ContainsFunc(list, func(t api.Task) bool { return slices.Contains(verb.states, t.State) })
+		if suits && v.May(verb.uses) {
+			links = append(links, [2]string{verb.Label, link("bulk", append(kept(q, "", q.Get("state")), "do", verb.Do)...)})
+		}
+	}
+	return links
+}
 
-// bulk shows the confirmation page of a bulk action.
+// bulkState is the part of a bulk action that passes from one form to the next.
+type bulkState struct {
+	api.BulkResult
+	Confirmed bool `json:"confirmed"` // false during the count
+	Total     int  `json:"total"`     // the confirmed count
+}
+
+type bulkPage struct {
+	bulkVerb
+	bulkState
+	Kept     [][2]string // the filter, as name-value pairs
+	Back     string
+	Resume   string     // URL that counts the remaining tasks
+	Finished bool       // the count or the action is complete
+	Err      *api.Error // why it was interrupted
+	Guarded  bool       // the cluster refuses to retry a handled failure
+}
+
+// Next returns the state for the page's form, which continues the work or confirms a finished count.
+func (p *bulkPage) Next() (string, error) {
+	next := p.bulkState
+	next.Examples = nil
+	if p.Finished {
+		next = bulkState{BulkResult: api.BulkResult{Cutoff: p.Cutoff}, Confirmed: true, Total: p.Matched}
+	}
+	b, err := json.Marshal(next)
+	return string(b), err
+}
+
+// SkipReason describes an error code with which the cluster refuses single tasks.
+func (*bulkPage) SkipReason(code string) string {
+	return cmp.Or(skipWords[code], code)
+}
+
+var skipWords = map[string]string{
+	"failure_handled":    "already handled by their workflow",
+	"retry_needs_choice": "in need of a choice on their own page",
+	"bad_state":          "in an unsuitable state",
+}
+
+// bulk counts the tasks of a bulk action, and asks for confirmation.
 func (v *visit) bulk() (*page, error) {
-	s, err := v.selected(v.r.URL.Query(), v.now)
+	q := v.r.URL.Query()
+	return v.advanceBulk(q, bulkState{BulkResult: api.BulkResult{Cutoff: q.Get("cutoff")}})
+}
+
+// continueBulk continues a count, or runs a confirmed action.
+func (v *visit) continueBulk() (*page, error) {
+	var state bulkState
+	if err := json.Unmarshal([]byte(v.r.PostForm.Get("progress")), &state); err != nil {
+		return nil, problem.BadParameter.Errorf("the form lacks the count of its tasks").WithHint("start the action from the task list again")
+	}
+	return v.advanceBulk(v.r.PostForm, state)
+}
+
+func (v *visit) advanceBulk(q url.Values, state bulkState) (*page, error) {
+	i := slices.IndexFunc(bulkVerbs, func(verb bulkVerb) bool { return verb.Do == q.Get("do") })
+	if i < 0 {
+		return nil, problem.BadParameter.Errorf("do=%s is invalid; use cancel, retry, dismiss or purge", cut(q.Get("do"), 40))
+	}
+	if x := unknownParam(q, "do", "cutoff", "progress", "by", "reason"); x != "" {
+		return nil, problem.BadParameter.Errorf("unknown filter %s", cut(x, 120))
+	}
+	f, err := taskFilter(q)
 	if err != nil {
 		return nil, err
 	}
-	s.Guarded = v.frames.of(v).retriesWorkflows()
-	return &page{Name: "bulk", View: "tasks", Title: "Bulk action", Body: s}, nil
+	filter := kept(q, "", q.Get("state"))
+	p := &bulkPage{bulkVerb: bulkVerbs[i], bulkState: state, Kept: hidden(q), Back: link("tasks", filter...)}
+	p.Err = problem.FromOrNil(v.runBulkPages(p, f))
+	if p.Err != nil && p.Err.Retry == api.RetryNo && p.Done == 0 {
+		return nil, p.Err
+	}
+	p.Resume = link("bulk", append(filter, "do", p.Do, "cutoff", p.Cutoff)...)
+	out := &page{Name: "bulk", View: "tasks", Title: p.Label + " tasks", Body: p, Still: true}
+	if !p.Confirmed {
+		p.Guarded = v.frames.of(v).retriesWorkflows()
+	} else if p.Finished {
+		v.forgetPages()
+	}
+	if p.Finished && len(p.Skipped) > 0 {
+		out.Status = http.StatusConflict
+	}
+	return out, nil
 }
 
-// selected returns the tasks that match a query string or form.
-func (v *visit) selected(q url.Values, at time.Time) (s selection, err error) {
-	states, ok := bulks[q.Get("do")]
-	if !ok {
-		return s, problem.BadParameter.Errorf("do=%s is invalid; use cancel, retry or dismiss", cut(q.Get("do"), 40))
+func (v *visit) runBulkPages(p *bulkPage, f api.TaskFilter) error {
+	if p.Confirmed {
+		f.Limit = bulkPageTasks
 	}
-	if x := unknownParam(q, "do", "at", "by", "reason"); x != "" {
-		return s, problem.BadParameter.Errorf("unknown filter %s", cut(x, 120))
-	}
-	f := taskFilter(q)
-	f.Last, f.Cursor, f.Limit = 0, "", api.MaxPage
-	f.DeadLetters = f.DeadLetters || q.Get("do") == "dismiss"
-	if chosen := f.States; chosen != nil {
-		states = slices.DeleteFunc(slices.Clone(states), func(x string) bool { return !slices.Contains(chosen, x) })
-	}
-	s = selection{Do: q.Get("do"), Kept: hidden(q), At: at, Back: link("tasks", kept(q, "", q.Get("state"))...)}
-	if f.States = states; len(states) == 0 {
-		return s, nil
-	}
-	ctx, cancel := context.WithTimeout(v.ctx, partLimit)
-	defer cancel()
-	for {
-		p, err := tasks.ListOp.Call(ctx, v.table, f)
-		if s.Slow = ctx.Err() != nil && v.ctx.Err() == nil; err != nil && !s.Slow {
-			return s, err
+	for began := time.Now(); !p.Finished && time.Since(began) < scanTime; {
+		f.Cursor = p.NextCursor
+		r := api.BulkRequest{Verb: p.Do, DryRun: !p.Confirmed, Cutoff: p.Cutoff, All: true, Reason: v.Posted("reason")}
+		result, err := tasks.BulkOp.Call(v.signed(), v.table, tasks.BulkInput{TaskFilter: f, Body: r})
+		if err != nil {
+			return err
 		}
-		for i := range p.Tasks {
-			t := &p.Tasks[i]
-			if t.CreatedAt.After(at) || s.Do != "cancel" && (t.UpdatedAt.After(at) || t.Role != "" || t.RollbackFailed) {
-				continue
-			}
-			if t.State == "rolled_back" && !t.DeadLetter { // someone has asked for the rollback, or accepted it
-				continue
-			}
-			if s.More = len(s.IDs) == maxBulkTasks; s.More {
-				return s, nil
-			}
-			if s.IDs = append(s.IDs, t.TaskID); len(s.First) < bulkNamed {
-				s.First = append(s.First, *t)
-			}
-		}
-		if f.Cursor = p.NextCursor; f.Cursor == "" || s.Slow {
-			return s, nil
-		}
+		p.Add(result)
+		p.Finished = result.NextCursor == ""
 	}
-}
-
-// doBulk applies a confirmed bulk action and redirects to the task list.
-func (v *visit) doBulk() (*page, error) {
-	at, err := time.Parse(time.RFC3339Nano, v.r.PostForm.Get("at"))
-	if err != nil {
-		return nil, problem.BadParameter.Errorf("at=%s is not a valid timestamp", cut(v.r.PostForm.Get("at"), 40))
-	}
-	s, err := v.selected(v.r.PostForm, at)
-	if err != nil {
-		return nil, err
-	}
-	if err := v.may(actions[s.Do].uses); err != nil {
-		return nil, err
-	}
-	return v.applyBulk(s.Do, s.IDs, s.Back), nil
-}
-
-// refusalReasons describes the error codes with which the cluster refuses single tasks of a bulk action.
-var refusalReasons = map[string]string{
-	"failure_handled":    "Already handled by their workflow",
-	"retry_needs_choice": "In need of a choice on their own page",
-	"bad_state":          "In another state by now",
-}
-
-// applyBulk applies an action to every task that accepts it. It returns a page that counts the other tasks, or else
-// redirects to back.
-func (v *visit) applyBulk(do string, ids []string, back string) *page {
-	a := actions[do]
-	if do == "retry" {
-		a.fields = []string{"by"} // force and from_step are choices about one task
-	}
-	refusals := v.each(a, ids)
-	if len(refusals) == 0 {
-		v.redirect(back)
-		return nil
-	}
-	counts := map[string]int{}
-	e := *refusals[0]
-	e.Hint = "" // advice about one skipped task does not hold for the others
-	for _, refusal := range refusals {
-		reason, known := refusalReasons[refusal.Code]
-		if !known {
-			reason = "Other errors"
-			e = *refusal
-		}
-		counts[reason]++
-	}
-	summary := fmt.Sprintf("%d of %d tasks were skipped.", len(refusals), len(ids))
-	for _, reason := range slices.Sorted(maps.Keys(counts)) {
-		summary += fmt.Sprintf(" %s: %d.", reason, counts[reason])
-	}
-	e.Detail = summary + " For example: " + strings.TrimSuffix(e.Detail, ".")
-	return &page{Name: "problem", View: "tasks", Title: "Some tasks were skipped", Body: &e, Status: http.StatusConflict}
-}
-
-// each applies an action to many tasks, and returns the errors.
-func (v *visit) each(a action, ids []string) (refusals []*api.Error) {
-	var (
-		mu   sync.Mutex
-		all  contain.Group
-		next = make(chan string)
-	)
-	for range min(bulkConcurrency, len(ids)) {
-		all.Go(func() {
-			for id := range next {
-				if err := contain.Call(v.cfg.Logger, "console action", func() error { _, err := v.do(a, id); return err }); err != nil {
-					mu.Lock()
-					refusals = append(refusals, problem.From(err))
-					mu.Unlock()
-				}
-			}
-		})
-	}
-	for _, id := range ids {
-		next <- id
-	}
-	close(next)
-	all.Wait()
-	return refusals
+	return nil
 }

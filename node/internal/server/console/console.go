@@ -65,7 +65,7 @@ func New(table *ops.Table, cfg Config) http.Handler {
 		"agents/{id}":  {"get_agent", (*visit).agent},
 		"reservations": {"list_reservations", (*visit).reservations},
 		"cluster":      {"cluster", (*visit).cluster},
-		"bulk":         {"list_tasks", (*visit).bulk},
+		"bulk":         {"bulk_tasks", (*visit).bulk},
 
 		"tasks/{id}/steps/{seq}": {"list_steps", (*visit).step},
 		"costs":                  {"list_costs", (*visit).costPage},
@@ -86,10 +86,7 @@ func New(table *ops.Table, cfg Config) http.Handler {
 	mux.Handle("POST "+Prefix+"tasks/{id}/signal", s.formHandler("signal", (*visit).signal))
 	mux.Handle("POST "+Prefix+"tasks/{id}/decide", s.formHandler("signal", (*visit).decide))
 	mux.Handle("POST "+Prefix+"submit", s.formHandler("submit", (*visit).submit))
-	mux.Handle("POST "+Prefix+"bulk", s.formHandler("list_tasks", (*visit).doBulk))
-	for _, do := range []string{"retry", "dismiss"} {
-		mux.Handle("POST "+Prefix+do, s.formHandler(actions[do].uses, func(v *visit) (*page, error) { return v.actOnMany(do) }))
-	}
+	mux.Handle("POST "+Prefix+"bulk", s.formHandler("bulk_tasks", (*visit).continueBulk))
 	mux.HandleFunc("GET "+Prefix+"events", s.events)
 	mux.HandleFunc("GET "+Prefix+"proof", s.proof)
 	mux.HandleFunc("GET "+Prefix+"signin", s.signInPage)
@@ -156,6 +153,7 @@ type page struct {
 	Title  string
 	Body   any
 	Status int
+	Still  bool // no live updates, because loading the page is expensive
 
 	V      *visit
 	Frame  *frame

@@ -119,11 +119,6 @@ func (f *fake) Reject(context.Context, string, api.Judgement) (api.Task, error) 
 
 func (f *fake) note(format string, args ...any) { f.did = append(f.did, fmt.Sprintf(format, args...)) }
 
-func (f *fake) Cancel(_ context.Context, id, by, reason string) (api.Task, error) {
-	f.note("cancel %s by %s: %s", id, by, reason)
-	return f.one(), nil
-}
-
 func (f *fake) Release(_ context.Context, id, by, reason string) error {
 	f.note("release %s by %s: %s", id, by, reason)
 	return nil
@@ -282,38 +277,6 @@ func TestNonTaskForms(t *testing.T) {
 		if w.Code != http.StatusSeeOther || w.Header().Get("Location") != c.to || len(f.did) != 1 || f.did[0] != c.did {
 			t.Errorf("%s: %d to %q, did %q", c.path, w.Code, w.Header().Get("Location"), f.did)
 		}
-	}
-}
-
-// A bulk action first counts the matching tasks and ignores tasks submitted later. An invalid
-// filter changes nothing.
-func TestBulk(t *testing.T) {
-	f := &fake{state: "running"}
-	h := open(f, nil)
-	page := ask(h, "GET", Prefix+"bulk?do=cancel&can=a:b", nil).Body.String()
-	if !strings.Contains(page, "Cancel 1 task?") || !strings.Contains(page, `name="can" value="a:b"`) || len(f.did) > 0 {
-		t.Fatalf("counted: %s, did %q", page, f.did)
-	}
-	at := regexp.MustCompile(`name="at" value="([^"]+)"`).FindStringSubmatch(page)[1]
-	for what, form := range map[string]url.Values{
-		"no such action": {"do": {"approve"}, "at": {at}},
-		"no time":        {"do": {"cancel"}},
-		"no filter":      {"do": {"cancel"}, "at": {at}, "agnet": {"a"}},
-	} {
-		w := ask(h, "POST", Prefix+"bulk", form, "Referer", "http://example.com/ui/x")
-		if page := w.Body.String(); w.Code != 400 || len(f.did) > 0 || !strings.Contains(page, "The action failed.") || !strings.Contains(page, `<a href="/ui/x">Go back`) {
-			t.Errorf("%s: %d, did %q: %s", what, w.Code, f.did, page)
-		}
-	}
-	if w := ask(h, "POST", Prefix+"bulk", url.Values{"do": {"cancel"}, "at": {"2020-01-01T00:00:00Z"}}); w.Code != 303 || len(f.did) > 0 {
-		t.Errorf("what came later: %d, did %q", w.Code, f.did)
-	}
-	w := ask(h, "POST", Prefix+"bulk", url.Values{"do": {"cancel"}, "at": {at}, "can": {"a:b"}, "by": {"ann"}, "reason": {"old"}})
-	if w.Code != 303 || w.Header().Get("Location") != "/ui/tasks?can=a:b" || len(f.did) != 1 || f.did[0] != "cancel "+id+" by ann: old" {
-		t.Errorf("%d to %q, did %q", w.Code, w.Header().Get("Location"), f.did)
-	}
-	if page := ask(h, "GET", Prefix+"tasks?agnet=a", nil).Body.String(); !strings.Contains(page, "<b>agnet:a</b> is not a valid filter") {
-		t.Error("a filter that is none is not named")
 	}
 }
 

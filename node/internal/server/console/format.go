@@ -44,7 +44,7 @@ var templateFuncs = template.FuncMap{
 	"clock":  func(t time.Time) string { return t.UTC().Format("15:04:05") },
 	"day":    func(t time.Time) string { return t.UTC().Format("2 Jan 15:04") },
 	"iso":    func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
-	"exact":  func(t time.Time) string { return t.Format(time.RFC3339Nano) },
+	"label":  labelOf,
 	"link":   link,
 	"cut":    cut,
 	"shell":  shell,
@@ -256,4 +256,12 @@ func since(t api.Task) time.Time {
 		return t.CreatedAt
 	}
 	return t.UpdatedAt
+}
+
+// labelOf returns the name that a task's submitter gave it: its key, unless that was generated, and its description.
+func labelOf(t api.Task) string {
+	if t.CreatedByStep || strings.HasPrefix(t.IdempotencyKey, "auto-") {
+		return t.Description
+	}
+	return strings.TrimSpace(t.IdempotencyKey + " " + t.Description)
 }

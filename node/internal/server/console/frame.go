@@ -47,7 +47,7 @@ type needs struct {
 	Questions            []api.OpenQuestion
 	MoreQuestions        bool
 	Stuck                []api.QueueStatus
-	Failed               []failure
+	Failed, Retrying     failures
 	Silent               []api.Agent
 	Checks               []api.DoctorCheck
 	Count                int
@@ -59,12 +59,6 @@ type needs struct {
 type missing struct {
 	What string
 	Why  *api.Error
-}
-
-// failure groups failed tasks with the same capability and error.
-type failure struct {
-	Action, Target, Error string
-	Tasks                 []api.Task
 }
 
 const (
@@ -87,8 +81,7 @@ type slot struct {
 	last     *frame
 	checked  time.Time
 	searched time.Time // when all similar effects were last loaded
-	listed   time.Time // when Needs.Failed was last loaded
-	failed   int       // number of dead letters at that time
+	failed   int       // number of dead letters when Needs.Failed was last loaded
 }
 
 // forget clears the cache after a change.
@@ -179,22 +172,34 @@ func (s *slot) load(v *visit) *frame {
 	})
 	all.Wait()
 	s.loadSimilar(v, n.Approve)
-	miss("Failed tasks", s.loadFailures(v, f))
+	s.loadFailures(v, f)
+	miss("Failed tasks", n.Failed.err)
+	miss("Retrying tasks", n.Retrying.err)
 	f.sum()
 	return f
 }
 
-// loadFailures sets f.Needs.Failed. The list expires even if the count is unchanged, because one task may have replaced another.
-func (s *slot) loadFailures(v *visit, f *frame) (e *api.Error) {
-	switch count := f.deadLetters(); {
-	case f.ClusterErr != nil || count == 0:
-	case s.last != nil && count == s.failed && time.Since(s.listed) < doctorFor:
-		f.Needs.Failed = s.last.Needs.Failed
-	default:
-		f.Needs.Failed, e = failures(v, f.retriesWorkflows())
-		s.failed, s.listed = count, time.Now()
+// loadFailures sets the failed and the retrying tasks. The dead letters expire even if their number is unchanged, because
+// one task may have replaced another.
+func (s *slot) loadFailures(v *visit, f *frame) {
+	n := &f.Needs
+	if s.last != nil {
+		n.Failed = s.last.Needs.Failed
+		n.Retrying = s.last.Needs.Retrying
 	}
-	return e
+	var all contain.Group
+	if !n.Retrying.isFresh() {
+		all.Go(func() { n.Retrying = v.failuresIn(retryingKey, true) })
+	}
+	count := f.deadLetters()
+	unchanged := count == s.failed && n.Failed.err == nil && time.Since(n.Failed.at) < doctorFor
+	if count == 0 {
+		n.Failed = failures{err: f.ClusterErr}
+	} else if !unchanged && !n.Failed.isFresh() {
+		n.Failed = v.failuresIn(deadLettersKey, f.retriesWorkflows())
+		s.failed = count
+	}
+	all.Wait()
 }
 
 // loadSimilar adds the similar effects, which a listing omits, to the tasks that await approval.
@@ -236,23 +241,6 @@ func (f *frame) retriesWorkflows() bool {
 	return f.Cluster.Format != nil && f.Cluster.Format.Current >= ledger.Format5
 }
 
-// failures groups the newest dead letters.
-func failures(v *visit, withChildren bool) (list []failure, e *api.Error) {
-	p, e := v.loadTasks(api.TaskFilter{DeadLetters: true, Last: api.DefaultPage})
-	for _, t := range p.Tasks {
-		if t.RollbackFailed || t.CreatedByStep && !withChildren { // a failed rollback has a section of its own
-			continue
-		}
-		i := slices.IndexFunc(list, func(f failure) bool { return f.Action == t.Action && f.Target == t.Target && f.Error == t.LastError })
-		if i < 0 {
-			i = len(list)
-			list = append(list, failure{Action: t.Action, Target: t.Target, Error: t.LastError})
-		}
-		list[i].Tasks = append(list[i].Tasks, t)
-	}
-	return list, e
-}
-
 // checksWithOwnSection lists the doctor checks that the needs struct already shows in a section of their own.
 var checksWithOwnSection = []string{api.CheckDeadLetters, "execution", "agents"}
 
@@ -273,7 +261,8 @@ func (f *frame) sum() {
 		}
 	}
 	more := func(list []api.Task, state string) int { return max(len(list), f.Cluster.Tasks[state]) }
-	n.Count = more(n.Approve, "awaiting_approval") + more(n.Doubt, "unknown") + len(n.Questions) + len(n.Undo) + len(n.Stuck) + len(n.Failed) + len(n.Silent) + len(n.Checks)
+	n.Count = more(n.Approve, "awaiting_approval") + more(n.Doubt, "unknown") + len(n.Questions) + len(n.Undo) + len(n.Stuck) + len(n.Silent) + len(n.Checks)
+	n.Count += len(n.Failed.Groups) + len(n.Retrying.Groups)
 	if len(n.Questions) > 0 {
 		n.Oldest = n.Questions[0].AskedAt
 	}

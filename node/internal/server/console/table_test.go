@@ -23,6 +23,8 @@ import (
 func (f *fake) table() *ops.Table {
 	t := catalog.New(func(reflect.Type) (any, error) { return f, nil })
 	tasks.ListOp.Override(t, f.Tasks)
+	tasks.CountOp.Override(t, f.CountTasks)
+	tasks.BulkOp.Override(t, f.BulkTasks)
 	health.WhyOp.Override(t, f.Why)
 	directory.GetOp.Override(t, f.Agent)
 	directory.ListOp.Override(t, f.Agents)
@@ -40,9 +42,6 @@ func (f *fake) table() *ops.Table {
 	})
 	tasks.RejectOp.Override(t, func(ctx context.Context, in ops.ByID[api.Judgement]) (api.Task, error) {
 		return f.Reject(ctx, in.ID, in.Body)
-	})
-	tasks.CancelOp.Override(t, func(ctx context.Context, in ops.ByID[tasks.ReasonBody]) (api.Task, error) {
-		return f.Cancel(ctx, in.ID, in.Body.By, in.Body.Reason)
 	})
 	reserve.ReleaseOp.Override(t, func(ctx context.Context, in reserve.ReleaseInput) (ops.None, error) {
 		return ops.None{}, f.Release(ctx, in.ID, ops.Actor(ctx, ""), in.Reason)

@@ -1,20 +1,15 @@
 package console
 
 import (
-	"maps"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
-
-var taskID = regexp.MustCompile(`^t[0-9a-v]{26}$`)
 
 func (v *visit) home() (*page, error) {
 	title := "Nothing needs attention"
@@ -73,9 +68,12 @@ type taskList struct {
 	Err        *api.Error
 	Unknown    string // an invalid filter
 	Unfinished bool
-	Bulk       [][2]string // name and URL of each available bulk action
+	Bulk       [][2]string // label and URL of each available bulk action
 	Session    string      // value of the session filter; the Fleet field then holds that session's fleet
 	Fleet      string
+	Matches    taskCount
+	Progress   *api.ScanProgress // set if the search is unfinished
+	AllStates  string            // URL of the same filters without a state; empty if it is this page
 }
 
 // choice is the tab that selects one group of task states.
@@ -83,6 +81,7 @@ type choice struct {
 	Name, Link string
 	Count      int
 	Here       bool
+	AtLeast    bool // Count is a lower bound
 }
 
 // group is a named set of task states.
@@ -91,8 +90,11 @@ type group struct {
 	states    []string
 }
 
-// deadLettersKey selects the dead letters in place of a state.
-const deadLettersKey = "dead_letters"
+// These keys select tasks in place of a state.
+const (
+	deadLettersKey = "dead_letters"
+	retryingKey    = "retrying"
+)
 
 var deadLetterStates = []string{"failed", "timed_out", "rolled_back"}
 
@@ -101,6 +103,7 @@ var groups = []group{
 	{"in flight", "", openStates},
 	{"running", "running", []string{"running", "assigned"}},
 	{"waiting", "ready", []string{"ready", "submitted"}},
+	{"retrying", retryingKey, nil},
 	{"to approve", "awaiting_approval", []string{"awaiting_approval"}},
 	{"in doubt", "unknown", []string{"unknown"}},
 	{"dead letters", deadLettersKey, deadLetterStates},
@@ -109,29 +112,39 @@ var groups = []group{
 	{"all", "all", nil},
 }
 
-// filters lists the query parameters that select tasks. Users type them as name:value.
-var filters = []string{"can", "agent", "session", "fleet", "parent"}
-
 func (v *visit) tasks() (*page, error) {
 	q := v.r.URL.Query()
 	if q.Has("q") {
-		return nil, v.jump(strings.TrimSpace(q.Get("q")))
+		v.redirect(v.destination(strings.TrimSpace(q.Get("q"))))
+		return nil, nil
 	}
-	l := taskList{Unknown: v.add(strings.TrimSpace(q.Get("add")))}
-	if q.Has("add") && l.Unknown == "" {
-		return nil, nil // visit.add has redirected the browser
+	l := taskList{Unknown: unknownParam(q, "cursor"), Kept: hidden(q), Unfinished: q.Get("state") == ""}
+	if q.Has("add") {
+		l.Unknown = v.add(strings.TrimSpace(q.Get("add")))
+		if l.Unknown == "" {
+			return nil, nil // visit.add has redirected the browser
+		}
 	}
-	if l.Unknown == "" {
-		l.Unknown = unknownParam(q, "cursor")
+	conditions, err := taskFilter(q)
+	if err != nil {
+		return nil, err
 	}
-	f := taskFilter(q)
 	v.lead(&l, q)
-	l.Kept, l.Unfinished = hidden(q), q.Get("state") == ""
-	p, e := v.loadTasks(f)
+	f := conditions
+	f.Cursor = q.Get("cursor")
+	f.Newest = !l.Unfinished
+	p, scanned, e := v.scanTasks(f)
 	if e != nil && e.Status < http.StatusInternalServerError {
 		return nil, e // the URL is invalid, so show an error page
 	}
 	l.Tasks, l.Err = p.Tasks, e
+	l.Progress = p.Progress
+	isWhole := f.Cursor == "" && p.NextCursor == "" && len(p.Tasks) < api.DefaultPage
+	l.Matches = taskCount{Count: len(p.Tasks), Exact: isWhole && len(p.MissingShards) == 0}
+	if !isWhole && len(l.Filters) > 0 {
+		l.Matches, _ = v.countTasks(conditions, "") // on error, it is a lower bound
+		l.Matches.Count = max(l.Matches.Count, len(p.Tasks))
+	}
 	if l.Unfinished && f.Cursor == "" {
 		slices.SortStableFunc(l.Tasks, func(a, b api.Task) int { return slices.Index(openStates, a.State) - slices.Index(openStates, b.State) })
 	}
@@ -142,66 +155,21 @@ func (v *visit) tasks() (*page, error) {
 	if l.Session = f.SessionID; len(l.Tasks) > 0 {
 		l.Fleet = l.Tasks[0].FleetID
 	}
-	for _, do := range []string{"retry", "dismiss", "cancel"} {
-		if f.States != nil && len(l.Tasks) > 0 && l.Unknown == "" && v.may(actions[do].uses) == nil && slices.ContainsFunc(f.States, func(x string) bool { return slices.Contains(bulks[do], x) }) {
-			l.Bulk = append(l.Bulk, [2]string{do, link("bulk", append(kept(q, "", q.Get("state")), "do", do)...)})
-		}
+	isEverything := q.Get("state") == "all" && len(l.Filters) == 0
+	if l.Unknown == "" && !isEverything {
+		l.Bulk = v.bulkLinks(q, l.Tasks)
 	}
 	if p.NextCursor != "" {
 		l.Next = link("tasks", append(kept(q, "", q.Get("state")), "cursor", p.NextCursor)...)
 	}
-	return &page{Name: "tasks", View: "tasks", Title: "Tasks", Body: l}, nil
+	countsText := !isWhole && f.Search+f.Text+f.Error+f.Cause != ""
+	return &page{Name: "tasks", View: "tasks", Title: "Tasks", Body: l, Still: scanned || countsText}, nil
 }
 
 // loadTasks lists the tasks of the shards that have a leader. Every page has a notice about the other shards.
 func (v *visit) loadTasks(f api.TaskFilter) (api.TaskPage, *api.Error) {
 	f.Partial = true
 	return load(v, tasks.ListOp, f)
-}
-
-// unknownParam returns the first unknown query parameter as name:value, or "".
-func unknownParam(q url.Values, also ...string) string {
-	for _, name := range slices.Sorted(maps.Keys(q)) {
-		if name != "state" && name != "add" && !slices.Contains(filters, name) && !slices.Contains(also, name) {
-			return name + ":" + q.Get(name)
-		}
-	}
-	return ""
-}
-
-// kept returns q's filters as name-value pairs. It sets the given state and omits the filter whose name is in
-// the argument without.
-func kept(q url.Values, without, state string) []string {
-	out := []string{"state", state}
-	for _, name := range filters {
-		if name != without {
-			out = append(out, name, q.Get(name))
-		}
-	}
-	return out
-}
-
-// taskFilter converts query parameters into a task filter.
-func taskFilter(q url.Values) api.TaskFilter {
-	f := api.TaskFilter{AgentID: q.Get("agent"), SessionID: q.Get("session"), FleetID: q.Get("fleet"), ParentTaskID: q.Get("parent"), Cursor: q.Get("cursor")}
-	if can := q.Get("can"); can != "" {
-		f.Action, f.Target, _ = strings.Cut(can, ":")
-		if f.Target == "*" {
-			f.Target = ""
-		}
-	}
-	state := q.Get("state")
-	i := slices.IndexFunc(groups, func(g group) bool { return g.key == state })
-	if i < 0 {
-		f.States = strings.Split(state, ",")
-		return f
-	}
-	f.States = groups[i].states
-	f.DeadLetters = state == deadLettersKey
-	if state != "" && f.Cursor == "" {
-		f.Last = api.DefaultPage
-	}
-	return f
 }
 
 // lead fills in the links for the state tabs and the active filters.
@@ -212,7 +180,14 @@ func (v *visit) lead(l *taskList, q url.Values) {
 		if g.key == deadLettersKey {
 			x.Count = v.frame.deadLetters()
 		}
-		if g.states == nil {
+		if g.key == retryingKey {
+			x.Count = v.frame.Needs.Retrying.Count
+			x.AtLeast = !v.frame.Needs.Retrying.Exact
+		}
+		if g.key == "all" {
+			if !x.Here {
+				l.AllStates = x.Link
+			}
 			for _, n := range v.frame.Cluster.Tasks {
 				x.Count += n
 			}
@@ -226,51 +201,21 @@ func (v *visit) lead(l *taskList, q url.Values) {
 	}
 }
 
-// hidden returns q's filters as hidden form fields.
-func hidden(q url.Values) (list [][2]string) {
-	for _, name := range append([]string{"state"}, filters...) {
-		if q.Get(name) != "" {
-			list = append(list, [2]string{name, q.Get(name)})
-		}
-	}
-	return list
-}
-
-// add redirects to the current URL with text added as a filter. If text is not a valid filter, add returns it.
+// add redirects to the current URL with text added as a filter. A word without a filter's name is a search. If text is not
+// a valid filter, add returns it.
 func (v *visit) add(text string) (unknown string) {
-	if text == "" {
-		return ""
-	}
 	q := v.r.URL.Query()
 	q.Del("add")
-	name, value, ok := strings.Cut(text, ":")
-	if name == "state" && ok {
-		q.Set("state", value)
-	} else if slices.Contains(filters, name) && value != "" {
+	if name, value, ok := typedFilter(text, v.now); ok {
 		q.Set(name, value)
-	} else {
+	} else if strings.Contains(text, ":") {
 		return text
+	} else if text != "" {
+		q.Set("search", text)
 	}
 	v.redirect(Prefix + "tasks?" + q.Encode())
 	return ""
 }
 
-// jump redirects to the page for a search term: a task ID, capability, path or agent ID.
-func (v *visit) jump(text string) error {
-	switch {
-	case taskID.MatchString(text):
-		v.redirect(link("tasks/" + text))
-	case strings.Contains(text, "/"):
-		v.redirect(link("reservations", "path", text))
-	case strings.Contains(text, ":"):
-		v.redirect(link("tasks", "can", text, "state", "all"))
-	case text == "":
-		v.redirect(link("tasks"))
-	default:
-		if _, e := load(v, directory.GetOp, text); e != nil {
-			return problem.NoSuchResource(cut(text, 80))
-		}
-		v.redirect(link("agents/" + url.PathEscape(text)))
-	}
-	return nil
-}
+// FilterNames returns the filters that a user can type.
+func (taskList) FilterNames() []string { return append([]string{"state"}, filters...) }

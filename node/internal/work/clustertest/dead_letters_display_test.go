@@ -74,14 +74,13 @@ func TestConsoleRetriesOnlyUnhandledFailures(t *testing.T) {
 		expectText(t, consolePage(c, "", nil), "2 tasks failed permanently")
 		expect(t, "a child among the dead letters", strings.Contains(consolePage(c, "tasks?state=dead_letters", nil), part), false)
 
-		all := url.Values{"by": {"ann"}, "force": {"true"}, "id": {handled, refunded.TaskID, plain.TaskID}}
-		expectText(t, consolePage(c, "retry", all), "2 of 3 tasks were skipped", "their workflow: 1", "own page: 1")
+		expectText(t, consoleBulk(c, "do=retry&state=failed"), "already handled by their workflow", "a choice on their own page")
 		expect(t, "the handled child", c.Task(handled).State, "failed")
 		expect(t, "the retried workflow", c.Task(plain.TaskID).State, "ready")
 		expectReportedDeadLetters(c, 1)
 
 		expectText(t, consolePage(c, "tasks/"+refunded.TaskID, nil), `name="force"`, "Dismiss…")
-		consolePage(c, "bulk", url.Values{"by": {"ann"}, "do": {"dismiss"}, "state": {"failed"}, "at": {time.Now().Add(time.Minute).Format(time.RFC3339)}})
+		consoleBulk(c, "do=dismiss&state=failed")
 		expectReportedDeadLetters(c, 0)
 		consolePage(c, "tasks/"+refunded.TaskID+"/retry", url.Values{"by": {"ann"}, "force": {"true"}})
 		expect(t, "the forced workflow", c.Task(refunded.TaskID).State, "ready")
@@ -170,7 +169,7 @@ func TestRetentionKeepsWhatARetryNeeds(t *testing.T) {
 		undo.complete("1")
 		c.Advance(40 * time.Second)
 		expectStored(true, dead.TaskID, failedPart, undone.TaskID, undonePart, undo.TaskID)
-		consolePage(c, "dismiss", url.Values{"by": {"ann"}, "id": {dead.TaskID}})
+		consoleBulk(c, "do=dismiss&state=all&id="+dead.TaskID)
 		c.Advance(time.Minute)
 		expectStored(false, dead.TaskID, failedPart, undone.TaskID, undonePart, undo.TaskID)
 	})

@@ -26,7 +26,7 @@
   };
   const tick = () => {
     const clock = one('#clock');
-    if (!clock || held || lost) return; // stale data must not look current
+    if (!doc.body.dataset.events || !clock || held || lost) return; // stale data must not look current
     clock.textContent = new Date(now()).toISOString().slice(11, 19);
     for (const t of all('time[data-age]')) {
       const s = age((now() - Date.parse(t.dateTime)) / 1000);
@@ -50,7 +50,7 @@
     try { for (const i of all('input[name="by"]')) i.value ||= localStorage.by ?? ''; } catch { /* storage is blocked */ }
   };
   const refresh = async moment => { // requests for the same notification share one rendering
-    if (held || doc.hidden) return;
+    if (held || doc.hidden || !doc.body.dataset.events) return;
     try {
       const answer = await fetch(location.href, { headers: { Accept: 'text/html', ...moment && { 'Quorate-Moment': moment } } });
       if (answer.status === 401) { location.reload(); return; } // session expired: show the sign-in page
@@ -134,6 +134,31 @@
     doc.addEventListener('visibilitychange', open);
     addEventListener('pagehide', () => events?.close());
     open();
+  };
+
+  // ── Bulk actions: post each form that the node returns, until none is left. A request is safe to repeat (bulk.go). ──
+  const bulkRetryMs = 1000, bulkTimeoutMs = 60000;
+  const postBulk = async form => {
+    history.replaceState(null, '', form.action); // a reload then counts the remaining tasks
+    for (const button of all('button', form)) button.disabled = true;
+    try {
+      const answer = await fetch(form.action, { method: 'POST', body: new URLSearchParams(new FormData(form)), signal: AbortSignal.timeout(bulkTimeoutMs) });
+      if (answer.status === 401) { location.reload(); return; }
+      const fresh = new DOMParser().parseFromString(await answer.text(), 'text/html');
+      if (answer.status > 500 || answer.status === 429 || !one('main', fresh)) throw new Error(answer.status);
+      for (const part of all('main, #views', fresh)) doc.getElementById(part.id)?.replaceWith(part);
+      named();
+      continueBulk();
+    } catch {
+      one('main .sentence').textContent = 'The node is not responding; retrying. This page’s address continues the action on any node.';
+      setTimeout(postBulk, bulkRetryMs, form);
+    }
+  };
+  const continueBulk = () => {
+    const form = one('[data-continue]');
+    if (!form) return;
+    one('button', form).remove();
+    setTimeout(postBulk, +form.dataset.continue, form);
   };
 
   // ── Copy: with a fallback for pages without TLS, which lack the Clipboard API ──
@@ -224,7 +249,7 @@
   const act = () => {
     const at = row() ?? one('main'), summary = one('summary.main', at) ?? one('.act > summary, .menu > summary', at);
     if (!summary) return;
-    summary.click(); one('input:not([type="hidden"]), textarea, select, button:enabled', summary.nextElementSibling)?.focus();
+    summary.click(); one('input:not([type="hidden"]), textarea, select, button:enabled, a.btn', summary.nextElementSibling)?.focus();
   };
   const keys = {
     j: () => move(1), k: () => move(-1), a: act, t: turn, '.': hold,
@@ -238,7 +263,9 @@
     ahead = Date.parse(doc.body.dataset.now) - Date.now();
     setInterval(tick, 1000);
     named();
+    continueBulk();
     doc.addEventListener('submit', e => {
+      if ('bulk' in e.target.dataset) { e.preventDefault(); postBulk(e.target); }
       try { localStorage.by = new FormData(e.target).get('by') ?? localStorage.by ?? ''; } catch { /* for this form only */ }
     });
     doc.addEventListener('input', e => { if (e.target.form?.method === 'post') e.target.form.dataset.edited = ''; });

@@ -1,0 +1,114 @@
+package console
+
+import (
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// filters lists the query parameters that select tasks. Users type them as name:value.
+var filters = []string{"search", "can", "key", "id", "error", "cause", "text", "since", "until", "finished_since", "finished_until",
+	"agent", "session", "fleet", "parent"}
+
+// timeBounds maps each filter that takes a time to its field of f.
+func timeBounds(f *api.TaskFilter) map[string]*time.Time {
+	return map[string]*time.Time{"since": &f.Since, "until": &f.Until, "finished_since": &f.FinishedSince, "finished_until": &f.FinishedUntil}
+}
+
+// taskFilter converts query parameters into the conditions of a task filter.
+func taskFilter(q url.Values) (api.TaskFilter, error) {
+	f := api.TaskFilter{AgentID: q.Get("agent"), SessionID: q.Get("session"), FleetID: q.Get("fleet"), ParentTaskID: q.Get("parent"),
+		Search: q.Get("search"), Key: q.Get("key"), ID: q.Get("id"), Error: q.Get("error"), Cause: q.Get("cause"), Text: q.Get("text")}
+	f.Action, f.Target, _ = strings.Cut(q.Get("can"), ":")
+	if f.Target == "*" {
+		f.Target = ""
+	}
+	for name, bound := range timeBounds(&f) {
+		*bound = parseTime(q.Get(name))
+		if bound.IsZero() && q.Get(name) != "" {
+			return f, problem.BadParameter.Errorf("%s:%s is not a time", name, cut(q.Get(name), 40)).
+				WithHint("type an age such as 2h or 3d into the filter field, or a time in UTC such as 2026-12-27 09:30")
+		}
+	}
+	state := q.Get("state")
+	f.States = strings.Split(state, ",")
+	if i := slices.IndexFunc(groups, func(g group) bool { return g.key == state }); i >= 0 {
+		f.States = groups[i].states
+	}
+	f.DeadLetters = state == deadLettersKey
+	f.Retrying = state == retryingKey
+	return f, nil
+}
+
+// parseTime returns zero if text is not a time.
+func parseTime(text string) time.Time {
+	for _, layout := range []string{time.RFC3339, time.DateTime, "2006-01-02 15:04", time.DateOnly} {
+		if at, err := time.Parse(layout, text); err == nil {
+			return at
+		}
+	}
+	return time.Time{}
+}
+
+// ageToTime replaces an age by its time, so that a list, its count and a bulk action select the same tasks.
+func ageToTime(text string, now time.Time) string {
+	number, inDays := strings.CutSuffix(text, "d")
+	if days, err := strconv.ParseUint(number, 10, 16); inDays && err == nil {
+		return now.AddDate(0, 0, -int(days)).Format(time.DateTime)
+	}
+	if age, err := time.ParseDuration(text); err == nil {
+		return now.Add(-age).Format(time.DateTime)
+	}
+	return text
+}
+
+// typedFilter parses name:value.
+func typedFilter(text string, now time.Time) (name, value string, ok bool) {
+	name, value, ok = strings.Cut(text, ":")
+	value = strings.TrimSpace(value)
+	if timeBounds(&api.TaskFilter{})[name] != nil {
+		value = ageToTime(value, now)
+	}
+	if name == "state" {
+		return name, value, ok
+	}
+	return name, value, value != "" && slices.Contains(filters, name)
+}
+
+// unknownParam returns the first unknown query parameter as name:value, or "".
+func unknownParam(q url.Values, also ...string) string {
+	for _, name := range slices.Sorted(maps.Keys(q)) {
+		if name != "state" && name != "add" && !slices.Contains(filters, name) && !slices.Contains(also, name) {
+			return name + ":" + q.Get(name)
+		}
+	}
+	return ""
+}
+
+// kept returns q's filters as name-value pairs. It sets the given state and omits the filter whose name is in
+// the argument without.
+func kept(q url.Values, without, state string) []string {
+	out := []string{"state", state}
+	for _, name := range filters {
+		if name != without {
+			out = append(out, name, q.Get(name))
+		}
+	}
+	return out
+}
+
+// hidden returns q's filters as hidden form fields.
+func hidden(q url.Values) (list [][2]string) {
+	for _, name := range append([]string{"state"}, filters...) {
+		if q.Get(name) != "" {
+			list = append(list, [2]string{name, q.Get(name)})
+		}
+	}
+	return list
+}
