@@ -52,7 +52,7 @@ type statusCmd struct {
 }
 
 func (*statusCmd) Help() string {
-	return "Exits with 1 if the cluster has not formed yet or a shard has no leader. The first line of output lists any leaderless shards. The command waits briefly for an election in progress."
+	return "Exits with 1 if the cluster has not formed yet or a shard has no leader. The first line of output lists any leaderless shards. The command waits briefly for an election in progress. Task counts are exact, or marked as partial."
 }
 
 // Run shows the cluster status. It fails if the cluster has not formed or a shard has no leader.
@@ -61,7 +61,7 @@ func (c *statusCmd) Run(ctx context.Context, con console, cl *client.Client) err
 		return c.watch(ctx, con)
 	}
 	v, err := cl.Cluster(ctx)
-	for i := 0; err == nil && len(leaderless(&v)) > 0 && i < electionReads; i++ {
+	for i := 0; err == nil && len(leaderless(&v))+len(v.MissingShards) > 0 && i < electionReads; i++ {
 		if !ctxtime.Sleep(ctx, electionPause) {
 			return ctx.Err()
 		}
@@ -141,6 +141,9 @@ func printStatus(con console, v *api.Cluster) {
 	printDisks(con, v.Nodes)
 	printSteals(con, v.Steals)
 	say(w, "\ntasks   %s\n", counts(v.Tasks))
+	if v.Partial {
+		say(w, "        %s\n", paint(w, yellow, v.DescribePartial()))
+	}
 	if dead := valueOr(v.DeadLetters, 0); dead > 0 {
 		say(w, "        %s: quorate task list --dead-letters\n", plural(dead, "dead letter", "dead letters"))
 	}

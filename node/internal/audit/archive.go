@@ -296,7 +296,7 @@ func (n *Audit) CheckArchive(add route.AddCheck) {
 		return
 	}
 	if policy.name == "" {
-		add(7, "archive", "ok", "", "audit records are kept forever (set a limit with quorate ledger retention --records)")
+		add(7, "archive", "ok", "", "audit records are kept forever (set a limit with quorate ledger retention --records DURATION)")
 		return
 	}
 	add(7, "archive", "ok", "", "expired audit records are archived in %s", n.Cfg.ArchiveDir)

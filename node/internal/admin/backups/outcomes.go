@@ -161,7 +161,7 @@ func (s *Service) gauges() []prometheus.Collector {
 
 // Check reports failed, incomplete and overdue backups.
 func (s *Service) Check(_ context.Context, add route.AddCheck) {
-	const name, hint = "backups", "start a node with --backup-dir, or run quorate backup"
+	const name, hint = "backups", "start a node with --backup-dir, or run quorate backup FILE"
 	last, failures := s.summary().success, s.failures(false)
 	age := s.now().Sub(last.UpdatedAt).Round(time.Second)
 	newest := fmt.Sprintf("the last backup is %v old: %s", age, last.Value.File)

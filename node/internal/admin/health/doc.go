@@ -7,4 +7,7 @@
 //
 //   - Alert rules and dashboard queries match real metrics. They are also evaluated if promtool is installed. Run
 //     "go test ./node -run AlertsAndDashboard".
+//   - One cluster hides no alert of another: TestAlertsOfTwoClusters in chaos/e2e/interop, with a real Prometheus.
+//   - Task counts are exact or marked as partial: TestCountsAreExactOrPartial in ../clustertest.
+//   - A recommended command runs as printed and cures its cause: package ../advicetest.
 package health

@@ -10,7 +10,6 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/api/workspace"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -19,30 +18,53 @@ import (
 )
 
 // Doctor runs the health checks of every layer, and returns their results with hints. For a caller
-// that may not access every fleet, it omits the checks that can name the objects of other fleets.
+// that may not access every fleet, it omits the results that can name the objects of other fleets.
 func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
-	c, err := n.Cluster(ctx)
-	if err != nil {
-		return api.Doctor{}, err
-	}
+	results, err := n.check(ctx)
 	d := api.Doctor{Healthy: true, NodeID: n.ID.NodeID}
-	add := func(layer int, name, status, hint, format string, args ...any) {
-		if status == "fail" {
-			d.Healthy = false
-		}
-		if status == "ok" || status == "off" {
-			hint = ""
-		}
-		d.Checks = append(d.Checks, api.DoctorCheck{Layer: layer, Name: name, Status: status, Detail: fmt.Sprintf(format, args...), Hint: hint})
+	for _, r := range results {
+		d.Healthy = d.Healthy && r.Status != "fail"
+		d.Checks = append(d.Checks, r.DoctorCheck)
 	}
-	n.checkExecution(ctx, &c, add)
+	sorting.Stable(d.Checks, func(a, b api.DoctorCheck) int { return a.Layer - b.Layer })
+	return d, err
+}
+
+// result is the result of a check, with the values that only metrics need.
+type result struct {
+	api.DoctorCheck
+	check string // the name without its object
+	tasks int
+}
+
+// mayRead reports whether a caller may read a result about a fleet. A result without one can reveal any fleet.
+func mayRead(caller api.Caller, fleet string) bool {
+	return !caller.Confined() || fleet != "" && caller.Sees(fleet)
+}
+
+func (n *Health) check(ctx context.Context) (results []result, err error) {
+	c, parts, err := n.cluster(ctx, statsRequest{Survey: true})
+	if err != nil {
+		return nil, err
+	}
+	add := func(layer int, name, status, hint, format string, args ...any) {
+		subject, args := route.CutSubject(args)
+		x := api.DoctorCheck{Layer: layer, Name: name, Status: status, Detail: fmt.Sprintf(format, args...), FleetID: subject.Fleet}
+		if severities[status] > 0 {
+			x.Hint = hint
+		}
+		if subject.Object != "" {
+			x.Name += " " + subject.Object
+		}
+		results = append(results, result{x, name, subject.Tasks})
+	}
+	n.checkTasks(ctx, &c, mergeSurveys(parts, c.Queue), add)
 	n.checkMismatches(ctx, &c, add)
 	n.checkPeers(&c, add)
 	checkCertificates(&c, n.Cfg.Clock.Wall(), add)
 	n.checkNetwork(add)
 	checkDiscovery(&c, add)
 	checkCoordination(&c, add)
-	n.checkDeadLetters(&c, add)
 	checkReplicas(&c, add)
 	n.checkPlacement(&c, add)
 	checkTolerance(&c, add)
@@ -54,11 +76,21 @@ func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 	n.members.CheckGrowth(c.Growth, add)
 	n.checkClocks(add)
 	add(5, "time zones", "ok", "", "schedules use tzdata %s", cron.ZoneVersion())
-	if !api.CallerOf(ctx).Confined() {
-		err = n.checkAllFleets(ctx, add)
+	caller := api.CallerOf(ctx)
+	addVisible := func(layer int, name, status, hint, format string, args ...any) {
+		if subject, _ := route.CutSubject(args); mayRead(caller, subject.Fleet) {
+			add(layer, name, status, hint, format, args...)
+		}
 	}
-	sorting.Stable(d.Checks, func(a, b api.DoctorCheck) int { return a.Layer - b.Layer })
-	return d, err
+	n.checkTokens(addVisible)
+	if !caller.Confined() {
+		err = n.checkAllFleets(ctx, add)
+		return results, err
+	}
+	for _, s := range n.Checkers { // so that a team can look up each of its alerts
+		s.Check(ctx, addVisible)
+	}
+	return results, nil
 }
 
 // checkAllFleets runs the checks that read the data of every fleet.
@@ -74,32 +106,6 @@ func (n *Health) checkAllFleets(ctx context.Context, add route.AddCheck) error {
 		s.Check(ctx, add)
 	}
 	return nil
-}
-
-// maxDoctorReasons limits the unmet requirements that the doctor names.
-const maxDoctorReasons = 20
-
-// checkExecution checks that every queued task has a capable agent.
-func (n *Health) checkExecution(ctx context.Context, c *api.Cluster, add route.AddCheck) {
-	var orphans []string
-	for _, q := range c.Queue {
-		if q.Queued > 0 && q.Workers == 0 && !strings.HasPrefix(q.Capability, workspace.Action+":") { // a session task waits for a person to start an agent
-			orphans = append(orphans, fmt.Sprintf("%s (%d waiting)", q.Capability, q.Queued))
-		}
-	}
-	if len(orphans) > 0 {
-		add(1, "execution", "warn", "start a capable agent: quorate agent run --id A --can CAPABILITY -- COMMAND",
-			"no healthy agent can do %s", strings.Join(orphans, ", "))
-		return
-	}
-	if task, reasons := n.unserved(ctx); task != "" {
-		if more := len(reasons) - maxDoctorReasons; more > 0 {
-			reasons = append(reasons[:maxDoctorReasons], fmt.Sprintf("waits for %d more requirements", more))
-		}
-		add(1, "execution", "warn", "quorate task why "+task, "queued work %s", strings.Join(reasons, "; other work "))
-		return
-	}
-	add(1, "execution", "ok", "", "%d healthy agents; every queued task has a capable agent", c.Agents[api.AgentHealthy])
 }
 
 // checkPeers checks that this node can reach the others.

@@ -28,82 +28,91 @@ func (s scope) caller() *api.Caller {
 }
 
 // statsOf returns a node's stats for a scope.
-func (n *Health) statsOf(ctx context.Context, node uint64, of scope) (stats, error) {
-	local, confined := node == n.ID.RaftID, of.caller().Confined()
-	switch {
-	case local && confined:
-		return n.fleetStatsHere(ctx, of)
-	case local:
-		return n.statsHere(ctx, struct{}{})
-	case confined:
-		s, err := route.CallPeer[scope, stats](ctx, n.Router, node, route.MethodFleetStats, of)
+func (n *Health) statsOf(ctx context.Context, node uint64, q statsRequest) (stats, error) {
+	if node == n.ID.RaftID {
+		return n.statsHere(ctx, q)
+	}
+	confined := q.caller().Confined()
+	if confined {
+		s, err := route.CallPeer[statsRequest, stats](ctx, n.Router, node, route.MethodFleetStats, q)
 		if _, refused := errors.AsType[*peer.RemoteError](err); !refused {
 			return s, err
 		}
+		q = statsRequest{}
 	}
-	s, err := route.CallPeer[struct{}, stats](ctx, n.Router, node, route.MethodStats, struct{}{})
-	if confined { // an older release cannot count by fleet
-		s = stats{NodeID: s.NodeID, Version: s.Version, Led: s.Led, Disk: s.Disk}
+	s, err := route.CallPeer[statsRequest, stats](ctx, n.Router, node, route.MethodStats, q)
+	if confined { // an older release cannot count by fleet, so its shards are missing
+		s = stats{NodeID: s.NodeID, Version: s.Version, Led: s.Led, Disk: s.Disk, Shards: map[uint32]taskCounts{}}
 	}
 	return s, err
 }
 
-// fleetStatsHere is like statsHere, but counts only the tasks and agents of a scope.
-func (n *Health) fleetStatsHere(_ context.Context, of scope) (stats, error) {
-	s, caller := n.nodeStats(), of.caller()
+// fleetAgents returns the sessions and steals of the agents that a caller may see.
+func (n *Health) fleetAgents(caller *api.Caller) (sessions int, steals api.Steals) {
 	visible := func(agent string) bool {
 		home := n.fleets.LocalHome(agent)
 		return home.Fleet != "" && home.VisibleTo(caller)
 	}
 	for _, agent := range n.agents.Sessions.All() {
 		if visible(agent) {
-			s.Sessions++
+			sessions++
 		}
 	}
-	s.Steals.Agents = slices.DeleteFunc(n.agents.Dispatcher.Counts.List().Agents, func(a api.AgentSteals) bool { return !visible(a.AgentID) })
+	steals.Agents = slices.DeleteFunc(n.agents.Dispatcher.Counts.List().Agents, func(a api.AgentSteals) bool { return !visible(a.AgentID) })
+	return sessions, steals
+}
+
+// countFleets counts a shard's tasks in the fleets that a caller may see.
+func (n *Health) countFleets(r replica, caller *api.Caller, budget time.Duration) (taskCounts, error) {
+	finished, err := n.censusOf(r.shard).counts(r.machine.View, time.Now, budget)
+	if err != nil {
+		return taskCounts{}, problem.Internal(err)
+	}
 	var states stateCounts
-	leases := map[string]*lease.TableCounts{}
-	for _, st := range s.Led {
-		m, table := n.TaskShard(st.Shard), n.LeaseTable(st.Shard)
-		if m == nil || table == nil {
+	deadLetters := 0
+	for fleet, counts := range finished {
+		if !caller.Sees(fleet) {
 			continue
 		}
-		c, _ := n.censuses.LoadOrStore(st.Shard, &census{})
-		finished, err := c.(*census).counts(m.View, time.Now, censusBudget/time.Duration(len(s.Led)))
-		if err != nil {
-			return s, problem.Internal(err)
+		for state, k := range counts.states {
+			states[state] += k
 		}
-		for fleet, counts := range finished {
-			if !caller.Sees(fleet) {
-				continue
-			}
-			for state, k := range counts.states {
-				states[state] += k
-			}
-			if n.FormatOf(st.Shard) < ledger.Format5 {
-				*s.DeadLetters += int(counts.states[ledger.StateFailed])
-			} else {
-				*s.DeadLetters += counts.deadLetters
-			}
-		}
-		for q, more := (ledger.Query{States: unfinishedStates}), true; more; {
-			m.View(func(t *ledger.Tasks) {
-				page, _ := t.Count(q, func(fleet string, state ledger.State) { // reads only memory, so it cannot fail
-					if caller.Sees(fleet) {
-						states[state]++
-					}
-				})
-				q.After, more = page.Next, page.More
+		deadLetters += counts.deadLettersIn(n.FormatOf(r.shard))
+	}
+	for q, more := (ledger.Query{States: unfinishedStates}), true; more; {
+		r.machine.View(func(t *ledger.Tasks) {
+			page, _ := t.Count(q, func(fleet string, state ledger.State) { // reads only memory, so it cannot fail
+				if caller.Sees(fleet) {
+					states[state]++
+				}
 			})
+			q.After, more = page.Next, page.More
+		})
+	}
+	leases := map[string]*lease.TableCounts{}
+	r.leases.CountFleets(caller.Sees, leases)
+	c := countsOf(&states, leases, deadLetters)
+	c.Partial = !n.isCurrent(r, finished)
+	return c, nil
+}
+
+// isCurrent reports whether the result of a census adds up to the shard's own counts.
+func (n *Health) isCurrent(r replica, finished map[string]*fleetCounts) bool {
+	var rest stateCounts
+	r.machine.View(rest.add)
+	deadLetters := n.deadLetters(r.shard, r.machine)
+	for _, counts := range finished {
+		deadLetters -= counts.deadLettersIn(n.FormatOf(r.shard))
+		for state, k := range counts.states {
+			rest[state] -= k
 		}
-		table.CountFleets(caller.Sees, leases)
 	}
-	s.setTasks(&states, leases)
-	for capability, q := range s.Queue {
-		q.Oldest = leases[capability].Oldest
-		s.Queue[capability] = q
-	}
-	return s, nil
+	return deadLetters == 0 && !slices.ContainsFunc(finishedStates, func(s ledger.State) bool { return rest[s] != 0 })
+}
+
+func (n *Health) censusOf(shard uint32) *census {
+	c, _ := n.censuses.LoadOrStore(shard, &census{})
+	return c.(*census)
 }
 
 var finishedStates, unfinishedStates = func() (finished, unfinished []ledger.State) {
@@ -128,6 +137,14 @@ const (
 type fleetCounts struct {
 	states      stateCounts
 	deadLetters int
+}
+
+// deadLettersIn returns the dead letters as a ledger format defines them.
+func (c *fleetCounts) deadLettersIn(format uint8) int {
+	if format < ledger.Format5 {
+		return int(c.states[ledger.StateFailed])
+	}
+	return c.deadLetters
 }
 
 // census counts the finished tasks of one shard by fleet.

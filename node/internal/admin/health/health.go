@@ -70,7 +70,7 @@ const growAtPercent = 70
 // checkCapacity advises growth while it still helps: a backlog stays on its nodes.
 func (n *Health) checkCapacity(add route.AddCheck) {
 	if budget := n.Cfg.TaskMemoryBytes; budget != 0 && n.LiveBytes() >= budget/100*growAtPercent {
-		add(5, "capacity", "warn", "add workers, raise the budget, or add nodes with quorate node add before it is used up: new shards take only new tasks",
+		add(5, "capacity", "warn", "add workers, raise the budget, or add nodes with quorate node add ID before it is used up: new shards take only new tasks",
 			"live tasks use %d%% of this node's memory budget", n.LiveBytes()*100/budget)
 	}
 }
@@ -113,7 +113,7 @@ func (n *Health) checkPlacement(c *api.Cluster, add route.AddCheck) {
 	case len(n.ID.Voters) == 1 && len(c.Nodes) == 1:
 		add(5, "placement", "warn", "run quorate node add --node-id ID, then start that node with --join; three nodes survive the loss of one", "one node: nothing is replicated")
 	case len(thin) > 0 && len(c.Nodes) < c.Replication.Factor && !slices.ContainsFunc(c.Nodes, func(x api.NodeStatus) bool { return !alive[x.NodeID] }):
-		add(5, "placement", "warn", "run quorate node add --node-id ID, then start that node with --join",
+		add(5, "placement", "warn", "add the missing nodes with quorate node add ID, then start them with --join",
 			"under-replicated: %d replicas per shard need as many nodes, but the cluster has %d", c.Replication.Factor, len(c.Nodes))
 	case len(thin) > 0:
 		add(5, "placement", "warn", "restart the missing node; if it is permanently lost, run quorate node remove ID, then quorate node add --node-id NEW", "under-replicated: shard %s", strings.Join(thin, ", "))

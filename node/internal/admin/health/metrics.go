@@ -19,7 +19,10 @@ import (
 // Metrics serves the node's metrics in the Prometheus text format.
 func (n *Health) Metrics() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		promhttp.HandlerFor(meter.Visible(n.Counters.Registry, api.CallerOf(r.Context())), promhttp.HandlerOpts{}).ServeHTTP(w, r)
+		caller := api.CallerOf(r.Context())
+		checks := prometheus.NewRegistry()
+		checks.MustRegister(n.lastChecks(caller))
+		promhttp.HandlerFor(prometheus.Gatherers{meter.Visible(n.Counters.Registry, caller), checks}, promhttp.HandlerOpts{}).ServeHTTP(w, r)
 	})
 }
 
@@ -191,8 +194,8 @@ func (n *capabilityLabels) label(capability string) string {
 
 // agents reports agent counts by state if this node leads the control shard. It returns the
 // capabilities of the healthy agents.
-func (g gauges) agents(gauge gaugeFunc) (able map[string]bool) {
-	able = map[string]bool{}
+func (g gauges) agents(gauge gaugeFunc) (able capabilitySet) {
+	able = capabilitySet{}
 	var states [ledger.AgentOffline + 1]int
 	g.n.Control.View(func(c *ledger.Control) {
 		c.EachAgent(func(_ int, a *ledger.Agent) {
@@ -220,8 +223,7 @@ func (g gauges) waits(gauge gaugeFunc, queue map[string]*lease.TableCounts) {
 	unserved := 0
 	for capability, q := range queue {
 		oldest, asked = lease.Earlier(oldest, q.Oldest), lease.Earlier(asked, q.Asked)
-		action, target, _ := strings.Cut(capability, ":")
-		if !able[capability] && !able[action+":*"] && !able["*:"+target] && !able["*:*"] {
+		if !able.covers(capability) {
 			unserved += q.Offered
 		}
 		label := g.n.named.label(capability)
@@ -237,6 +239,9 @@ func (g gauges) waits(gauge gaugeFunc, queue map[string]*lease.TableCounts) {
 		gauge(descQueue, float64(c.Leased), label, "leased")
 		gauge(descQueue, float64(c.Delayed), label, "delayed")
 	}
+	if g.n.fleets.HasPauses() {
+		oldest = g.oldestUnpaused()
+	}
 	now := g.n.LedgerMillis()
 	since := func(at int64) float64 {
 		if at == 0 {
@@ -249,10 +254,19 @@ func (g gauges) waits(gauge gaugeFunc, queue map[string]*lease.TableCounts) {
 	gauge(descApproval, since(asked))
 }
 
+func (g gauges) oldestUnpaused() (oldest int64) {
+	for shard := range g.n.LedHere() {
+		if r := (replica{shard, g.n.TaskShard(shard), g.n.LeaseTable(shard)}); r.machine != nil && r.leases != nil {
+			oldest = lease.Earlier(oldest, g.n.surveyLive(r).oldest)
+		}
+	}
+	return oldest
+}
+
 // Metrics of queued tasks and of agents.
 var (
 	descQueue    = prometheus.NewDesc("quorate_l5_queue_length", "Queued, leased or delayed tasks per capability in the shards that this node leads. Beyond 32 actions or 8 targets per action, the rest are grouped as *:* or ACTION:*.", []string{"capability", "phase"}, nil)
-	descOldest   = prometheus.NewDesc("quorate_l5_oldest_waiting_seconds", "Time since the oldest unassigned task became ready, in the shards that this node leads.", nil, nil)
+	descOldest   = prometheus.NewDesc("quorate_l5_oldest_waiting_seconds", "Time since the oldest unassigned task became ready, in the shards that this node leads. Paused tasks do not count.", nil, nil)
 	descUnserved = prometheus.NewDesc("quorate_l5_tasks_without_agent", "Ready tasks without a healthy, capable agent, in the shards that this node leads.", nil, nil)
 	descApproval = prometheus.NewDesc("quorate_l7_oldest_approval_seconds", "Age of the oldest task awaiting approval, in the shards that this node leads.", nil, nil)
 	descAgents   = prometheus.NewDesc("quorate_l3_agents", "Registered agents by state. Only the control shard's leader reports it.", []string{"state"}, nil)

@@ -61,6 +61,7 @@ const metricsIntroduction = "# Metrics\n\n" +
 	"- If a metric covers only the shards that a node leads, sum it over the nodes, or take the maximum of an age.\n" +
 	"- `fleet` is the name of a [declared fleet](../fleets.md), for up to 100 fleets. " +
 	"All other fleets, and callers without one, have the value `*`. Sum these metrics over the nodes too.\n" +
+	"- The `doctor` metrics also name undeclared fleets. They omit `fleet` for the whole cluster, and beyond 100 fleets.\n" +
 	"- `quota` is `waiting_tasks`, `waiting_bytes`, `submit_rate`, `step_bytes` or `stored_bytes`. " +
 	"[Stored bytes](../quotas.md) include finished tasks.\n" +
 	"- Beyond the [limits](limits.md) on label combinations, the labels of the proxy's metrics are `*`. [Costs](../costs.md) has the exact totals.\n" +

@@ -47,13 +47,12 @@ func osiLayers(b reporter, ctx context.Context) (api.Layers, error) {
 		return out, err
 	}
 	out.NodeID = d.NodeID
-	rank := map[string]int{"warn": 1, "fail": 2}
 	for _, c := range d.Checks {
 		if c.Layer < 1 || c.Layer > len(out.Layers) {
 			continue
 		}
 		x := &out.Layers[c.Layer-1]
-		if x.Checks = append(x.Checks, c); rank[c.Status] > rank[x.Status] {
+		if x.Checks = append(x.Checks, c); severities[c.Status] > severities[x.Status] {
 			x.Status = c.Status
 		}
 	}

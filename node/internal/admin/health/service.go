@@ -32,6 +32,8 @@ type Health struct {
 	ledger      ledgerCheckCache
 	fleets      *fleet.Service
 	censuses    sync.Map // shard → *census
+	surveys     sync.Map // shard → *surveyCache
+	monitor     monitor
 
 	certificate *pki.Server // nil unless the API has certificate files
 

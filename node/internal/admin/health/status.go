@@ -16,7 +16,6 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
-	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/directory"
@@ -28,19 +27,26 @@ func ShardName(s uint32) string { return strconv.FormatUint(uint64(s), 10) }
 
 // stats is one node's contribution to the cluster status.
 type stats struct {
-	NodeID   string                `json:"node_id"`
-	Version  string                `json:"version"`
-	Sessions int                   `json:"sessions"`
-	Led      []api.ShardStatus     `json:"led"`
-	Tasks    map[string]int        `json:"tasks"`
-	Queue    map[string]queueStats `json:"queue"`
-	Disk     api.DiskStatus        `json:"disk"`
-	Steals   api.Steals            `json:"steals"`
-	Formats  route.FormatSupport   `json:"formats"`
-	Voters   map[uint32][]uint64   `json:"voters,omitempty"` // by shard, sorted, as this node has applied them; nil from older releases
+	NodeID   string              `json:"node_id"`
+	Version  string              `json:"version"`
+	Sessions int                 `json:"sessions"`
+	Led      []api.ShardStatus   `json:"led"`
+	Disk     api.DiskStatus      `json:"disk"`
+	Steals   api.Steals          `json:"steals"`
+	Formats  route.FormatSupport `json:"formats"`
+	Voters   map[uint32][]uint64 `json:"voters,omitempty"` // by shard, sorted, as this node has applied them; nil from older releases
 
 	CertificateExpiresAt *time.Time `json:"certificate_expires_at,omitempty"`
-	DeadLetters          *int       `json:"dead_letters,omitempty"` // nil from older releases
+
+	taskCounts                       // the total of Led, unless the request asked for Shards
+	Shards     map[uint32]taskCounts `json:"shards,omitzero"` // nil from older releases
+}
+
+// statsRequest asks a node for its stats. Older releases know only the scope.
+type statsRequest struct {
+	scope
+	ByShard bool `json:"by_shard,omitempty"`
+	Survey  bool `json:"survey,omitempty"`
 }
 
 // queueStats is sent between nodes as JSON without tags, so its field names must not change.
@@ -75,55 +81,30 @@ func (c *stateCounts) overlay(leases map[string]*lease.TableCounts) {
 
 // nodeStats returns the part of this node's stats that is not about tasks or agents.
 func (n *Health) nodeStats() stats {
-	s := stats{NodeID: n.ID.NodeID, Version: n.Cfg.Version, Tasks: map[string]int{}, Queue: map[string]queueStats{}, Disk: n.diskStatus()}
+	s := stats{NodeID: n.ID.NodeID, Version: n.Cfg.Version, taskCounts: newTaskCounts(), Shards: map[uint32]taskCounts{}, Disk: n.diskStatus()}
 	s.CertificateExpiresAt = n.certificate.Expiry()
-	s.DeadLetters = new(0)
 	s.Formats = n.FormatSupport()
 	s.Voters = map[uint32][]uint64{}
 	for _, st := range n.Store.Status() {
 		s.Voters[st.Shard] = slices.Sorted(slices.Values(st.Voters))
 		if st.Leader == n.ID.RaftID {
-			s.Led = append(s.Led, n.ShardStatus(st.Shard))
+			led := n.ShardStatus(st.Shard)
+			led.Term = st.Term // a later term can have another leader
+			s.Led = append(s.Led, led)
 		}
 	}
 	return s
 }
 
-// setTasks sets the task counts and the queues from the counts of ledgers and lease tables.
-func (s *stats) setTasks(states *stateCounts, leases map[string]*lease.TableCounts) {
-	states.overlay(leases)
-	for state, k := range states {
-		if k > 0 {
-			s.Tasks[ledger.State(state).String()] = int(k)
-		}
-	}
-	for c, q := range leases {
-		declared := q.Queued - q.Offered // these actions wait for their own agent to declare them again, and need no worker
-		s.Queue[c] = queueStats{Queued: q.Offered, Leased: q.Leased, Delayed: q.Delayed + declared}
-	}
-}
-
-func (n *Health) statsHere(context.Context, struct{}) (stats, error) {
+func (n *Health) statsHere(_ context.Context, q statsRequest) (stats, error) {
 	s := n.nodeStats()
-	s.Sessions, s.Steals = n.agents.Sessions.Count(), n.agents.Dispatcher.Counts.List()
-	var states stateCounts
-	counts := map[string]*lease.TableCounts{}
-	for _, st := range s.Led {
-		if m := n.TaskShard(st.Shard); m != nil {
-			m.View(states.add)
-			*s.DeadLetters += n.deadLetters(st.Shard, m)
-			n.LeaseTable(st.Shard).Counts(counts)
-		}
+	if caller := q.caller(); caller.Confined() {
+		s.Sessions, s.Steals = n.fleetAgents(caller)
+	} else {
+		s.Sessions, s.Steals = n.agents.Sessions.Count(), n.agents.Dispatcher.Counts.List()
 	}
-	s.setTasks(&states, counts)
-	for _, d := range n.Sched.Depths() {
-		capability := eligibility.CapabilityOf(d.Capability)
-		if q, ok := s.Queue[capability]; ok && (q.Oldest == 0 || d.OldestMillis < q.Oldest) {
-			q.Oldest = d.OldestMillis
-			s.Queue[capability] = q
-		}
-	}
-	return s, nil
+	err := n.countLed(&s, q)
+	return s, err
 }
 
 // ShardStatus returns this node's view of a shard.
@@ -179,7 +160,7 @@ func (n *Health) placeStatus(out *api.ShardStatus) {
 }
 
 // gather collects stats from every node, including this one.
-func (n *Health) gather(ctx context.Context, of scope) (map[uint64]stats, error) {
+func (n *Health) gather(ctx context.Context, of statsRequest) (map[uint64]stats, error) {
 	ctx, cancel := n.WithPeerTimeout(ctx, route.StatsTimeout)
 	defer cancel()
 	all := map[uint64]stats{}
@@ -205,35 +186,34 @@ func (n *Health) gather(ctx context.Context, of scope) (map[uint64]stats, error)
 // Cluster returns the cluster's status, merged from all nodes' stats. It counts only the tasks and
 // agents that the caller may access.
 func (n *Health) Cluster(ctx context.Context) (api.Cluster, error) {
+	c, _, err := n.cluster(ctx, statsRequest{})
+	return c, err
+}
+
+// cluster also returns the counts that the status adds up.
+func (n *Health) cluster(ctx context.Context, of statsRequest) (api.Cluster, []taskCounts, error) {
 	caller := api.CallerOf(ctx)
-	of := scope{caller.Fleet, caller.Hidden()}
+	of.scope = scope{caller.Fleet, caller.Hidden()}
+	of.ByShard = true
 	all, err := n.gather(ctx, of)
 	if err != nil {
-		return api.Cluster{}, err
+		return api.Cluster{}, nil, err
 	}
 	c := api.Cluster{Cluster: n.ID.Cluster, ClusterID: hex.EncodeToString(n.ID.ClusterID[:]), NodeID: n.ID.NodeID, Phase: "member",
-		Version: n.Cfg.Version, Nodes: []api.NodeStatus{}, Shards: []api.ShardStatus{}, Queue: []api.QueueStatus{}, Tasks: map[string]int{}, Agents: map[string]int{}}
-	led := map[uint32]api.ShardStatus{}
-	queue := map[string]queueStats{}
+		Version: n.Cfg.Version, Nodes: []api.NodeStatus{}, Shards: []api.ShardStatus{}, Queue: []api.QueueStatus{}, Agents: map[string]int{}}
 	for _, s := range all {
 		c.Steals = dispatch.AddSteals(c.Steals, s.Steals)
-		for _, sh := range s.Led {
-			if old, ok := led[sh.Shard]; !ok || old.Term < sh.Term {
-				led[sh.Shard] = sh
-			}
-		}
-		for st, k := range s.Tasks {
-			c.Tasks[st] += k
-		}
-		for name, q := range s.Queue {
-			sum := queue[name]
-			sum.Queued, sum.Leased, sum.Delayed = sum.Queued+q.Queued, sum.Leased+q.Leased, sum.Delayed+q.Delayed
-			if q.Oldest > 0 && (sum.Oldest == 0 || q.Oldest < sum.Oldest) {
-				sum.Oldest = q.Oldest
-			}
-			queue[name] = sum
-		}
 	}
+	parts, missing := disjointCounts(all, n.Shards())
+	sum := newTaskCounts()
+	for _, part := range parts {
+		sum.add(part)
+	}
+	c.Tasks = sum.Tasks
+	c.DeadLetters = sum.DeadLetters
+	c.MissingShards = missing
+	c.Partial = sum.Partial || len(missing) > 0
+	led := newestLeaders(all)
 	for shard := range n.Shards() {
 		s, ok := led[shard]
 		if !ok {
@@ -245,14 +225,13 @@ func (n *Health) Cluster(ctx context.Context) (api.Cluster, error) {
 		s.Moving = s.Moving || votersDisagree(&s, all)
 		c.Shards = append(c.Shards, s)
 	}
-	c.DeadLetters = new(sumDeadLetters(all))
 	n.clusterNodes(&c, all)
 	factor, _ := n.members.Replication()
 	c.Replication = replicationOf(&c, factor)
 	c.Growth = n.members.GrowthStatus()
 	c.Format, c.Pauses = n.formatStatus(all), n.fleets.LocalPauses(ctx)
-	n.clusterQueue(&c, queue, of.caller())
-	return c, nil
+	n.clusterQueue(&c, sum.Queue, of.caller())
+	return c, parts, nil
 }
 
 func (n *Health) clusterNodes(c *api.Cluster, all map[uint64]stats) {
@@ -354,6 +333,6 @@ func (n *Health) lacksQuorum(shard uint32) bool {
 // registerRPCs registers the package's peer RPC handlers.
 func (n *Health) registerRPCs() {
 	route.Handle(n.Router, route.MethodStats, n.statsHere)
-	route.Handle(n.Router, route.MethodFleetStats, n.fleetStatsHere)
+	route.Handle(n.Router, route.MethodFleetStats, n.statsHere)
 	route.Handle(n.Router, route.MethodWhy, n.whyHere)
 }

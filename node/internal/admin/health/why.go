@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/advice"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/rules"
@@ -102,10 +103,15 @@ func (n *Health) whyPaused(w *api.Why, id ledger.TaskID) {
 	switch p := n.fleets.PauseOf(t.Spec.Brief(id)); {
 	case p == nil || t.State.Terminal():
 	case w.State == "ready":
-		w.Summary, w.Details = p.Describe(), []string{"it starts when the pause ends; see quorate resume --help"}
+		w.Summary, w.Details = p.Describe(), []string{"it starts when the pause ends: quorate resume" + pauseFlags(p)}
 	default:
 		w.Details = append(w.Details, p.Describe())
 	}
+}
+
+// pauseFlags returns the flags that select a pause.
+func pauseFlags(p *api.Pause) string {
+	return advice.Flag("fleet", p.FleetID) + advice.Flag("capability", p.Capability) + advice.Flag("task", p.TaskID)
 }
 
 // whyChecked explains a task whose result awaits a quality check.
@@ -137,7 +143,7 @@ func (n *Health) whyUnjudged(ctx context.Context, w *api.Why, t *api.Task) {
 		w.Summary = fmt.Sprintf("%s performed it, but the result failed the quality gate: %s", t.AgentID, t.LastError)
 		n.whyUnchecked(ctx, w, t)
 	}
-	w.Details = append(w.Details, "its agent may report a better result; or run: quorate task resolve "+t.TaskID)
+	w.Details = append(w.Details, "its agent may report a better result; or accept this one: quorate task resolve "+t.TaskID+" --as completed --evidence TEXT")
 }
 
 // whyAssigned explains why a task's holder was chosen, using the scores saved at assignment.
@@ -409,7 +415,7 @@ func (n *Health) whyUnknown(ctx context.Context, w *api.Why, t *api.Task, id led
 	if person == "" || person == ledger.AnyVerifier {
 		person = "any approver"
 	}
-	w.Details = append(w.Details, person+" can resolve it: quorate task resolve "+t.TaskID)
+	w.Details = append(w.Details, person+" can resolve it: quorate task resolve "+t.TaskID+" --as OUTCOME --evidence TEXT; the outcome is completed, not-done or rolled-back")
 }
 
 // maxAwaitedShown limits the steps that an explanation lists.
@@ -436,7 +442,7 @@ func (n *Health) whySuspended(ctx context.Context, w *api.Why, id ledger.TaskID)
 		}
 		switch {
 		case s.Kind == api.StepQuestion:
-			w.Details = append(w.Details, fmt.Sprintf("quorate task answer %s %q VALUE", id, s.Name))
+			w.Details = append(w.Details, fmt.Sprintf("quorate task answer %s %s VALUE", id, advice.Quote(s.Name)))
 		case s.Kind == api.StepChild && s.TaskID != "" && len(list) == 1:
 			w.Details = append(w.Details, "quorate task why "+s.TaskID)
 		}

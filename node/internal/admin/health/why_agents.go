@@ -3,7 +3,6 @@ package health
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -47,7 +46,7 @@ func (n *Health) whyDistrusted(ctx context.Context, w *api.Why, t *api.Task) boo
 	}
 	w.Details = append(w.Details, details[:min(len(details), maxWhyDetails)]...)
 	if len(details) > excluded+suspended {
-		w.Details = append(w.Details, "quorate task approve "+t.TaskID)
+		w.Details = append(w.Details, "to let these agents take it, run: quorate task approve "+t.TaskID)
 	}
 	switch {
 	case capable == 0 || len(details) < capable:
@@ -60,29 +59,6 @@ func (n *Health) whyDistrusted(ctx context.Context, w *api.Why, t *api.Task) boo
 		w.Summary = fmt.Sprintf("waits for approval or another agent: none that can do %s is %s, which fleet %s requires for unapproved tasks", capability, tier, t.FleetID)
 	}
 	return true
-}
-
-// maxDoctorPages limits the pages of ready tasks in which the doctor looks for an unmet requirement.
-const maxDoctorPages = 10
-
-// unserved returns the distinct reasons why requirements leave ready tasks without an agent, and one such task.
-func (n *Health) unserved(ctx context.Context) (task string, reasons []string) {
-	caller, seen := api.CallerOf(ctx), map[string]bool{}
-	f := api.TaskFilter{FleetID: caller.Fleet, States: []string{"ready"}, Limit: api.MaxPage, Partial: true}
-	for i := 0; i < maxDoctorPages && n.eligibility.HasRequirements() && (i == 0 || f.Cursor != ""); i++ {
-		page, _ := n.tasks.Tasks(ctx, f) // other checks report unavailable shards
-		for _, t := range page.Tasks {
-			var w api.Why
-			kind := fmt.Sprintln(t.FleetID, t.Action, t.Target, len(t.ApprovedBy))
-			if !seen[kind] && caller.Sees(t.FleetID) && n.whyDistrusted(ctx, &w, &t) {
-				task, reasons = t.TaskID, append(reasons, w.Summary)
-			}
-			seen[kind] = true
-		}
-		f.Cursor = page.NextCursor
-	}
-	slices.Sort(reasons)
-	return task, slices.Compact(reasons)
 }
 
 // whyBackoff lists the agents that could take a ready task but are currently backing off.

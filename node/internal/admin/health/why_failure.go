@@ -91,7 +91,7 @@ func (n *Health) rollbackWaits(ctx context.Context, t *api.Task) (details []stri
 	if t.RollbackTaskID != "" {
 		undo, err := n.tasks.Task(ctx, t.RollbackTaskID, 0) // on error, omit the detail
 		if err == nil && undo.CompletedAt == nil {
-			return []string{withError(fmt.Sprintf("it waits for %s:%s, which is %s", undo.Action, undo.Target, undo.State), &undo), "quorate task why " + undo.TaskID}
+			return []string{withError(fmt.Sprintf("it waits for %s:%s, which is %s", undo.Action, undo.Target, undo.State), &undo), "see the undo task: quorate task why " + undo.TaskID}
 		}
 	}
 	all, _ := n.steps.Outline(ctx, t.TaskID) // on error, omit the details
@@ -150,7 +150,7 @@ func (n *Health) checkMismatches(ctx context.Context, c *api.Cluster, add route.
 		page, _ := n.tasks.Tasks(ctx, f) // other checks report unavailable shards
 		for _, t := range page.Tasks {
 			if waitsForCode(&t) && caller.Sees(t.FleetID) {
-				add(1, "worker code", "warn", "quorate task why "+t.TaskID, "a run of %s:%s waits for a worker whose code matches its saved steps", t.Action, t.Target)
+				add.In(t.FleetID)(1, "worker code", "warn", "see the step that differs: quorate task why "+t.TaskID, "a run of %s:%s waits for a worker whose code matches its saved steps", t.Action, t.Target)
 				return
 			}
 		}

@@ -124,7 +124,7 @@ func (n *Members) CheckGrowth(s *api.GrowthStatus, add route.AddCheck) {
 			leaderless = append(leaderless, strconv.Itoa(shard))
 		}
 	}
-	const hint = "growth needs every member: start the nodes that are down, or remove them with quorate node remove; the existing shards keep serving"
+	const hint = "growth needs every member: start the nodes that are down, or remove them with quorate node remove ID; the existing shards keep serving"
 	switch {
 	case len(leaderless) > 0:
 		add(5, "growth", "warn", hint+". If most nodes of a new shard are lost permanently, back up the cluster and restore it",

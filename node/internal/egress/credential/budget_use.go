@@ -3,6 +3,7 @@ package credential
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -99,7 +100,8 @@ func (n *Credentials) use(b *ledger.Budget, a *ledger.Account) api.BudgetUse {
 
 // checkBudgets adds health warnings for budgets that are nearly spent, or partly held by lost nodes.
 func (n *Credentials) checkBudgets(add route.AddCheck) {
-	var spent, unaccounted []string
+	var unaccounted []string
+	spent := map[string][]string{} // by fleet
 	now := n.LedgerMillis()
 	for _, b := range n.budgetStates() {
 		for _, a := range b.accounts {
@@ -108,16 +110,16 @@ func (n *Credentials) checkBudgets(add route.AddCheck) {
 			}
 			u := n.use(b.Budget, &a)
 			if u.Percent >= nearlySpent {
-				spent = append(spent, b.Name)
+				spent[b.Fleet] = append(spent[b.Fleet], b.Name)
 			}
 			if u.Unaccounted > 0 {
 				unaccounted = append(unaccounted, b.Name)
 			}
 		}
 	}
-	if len(spent) > 0 {
-		add(2, "budgets", "warn", "run quorate budget list for usage, and quorate budget costs for a breakdown by agent",
-			"these budgets are at least %d%% spent: %s", nearlySpent, strings.Join(slices.Compact(spent), ", "))
+	for _, fleet := range slices.Sorted(maps.Keys(spent)) {
+		add.In(fleet)(2, "budgets", "warn", "run quorate budget list for usage, and quorate budget costs for a breakdown by agent",
+			"these budgets are at least %d%% spent: %s", nearlySpent, strings.Join(slices.Compact(spent[fleet]), ", "))
 	}
 	if len(unaccounted) > 0 {
 		add(2, "budget shares", "warn", "start any stopped node, or raise the limit by the amount that quorate budget list shows as unaccounted",

@@ -53,7 +53,7 @@ func (n *Credentials) budgetWarning(b *ledger.Budget) string {
 func (n *Credentials) checkScopes(add route.AddCheck) {
 	for _, b := range n.Budgets() {
 		if warning := n.budgetWarning(b); warning != "" {
-			add(2, "credential of budget "+b.Name, "warn", "store the credential, or correct the name with quorate budget set", "%s", warning)
+			add.About(route.Subject{Object: b.Name})(2, "credential of budget", "warn", "store the credential, or correct the name with quorate budget set "+b.Name+" --credential NAME", "%s", warning)
 		}
 	}
 	var names []string
@@ -63,7 +63,7 @@ func (n *Credentials) checkScopes(add route.AddCheck) {
 		}
 	}
 	if slices.Sort(names); len(names) > 0 {
-		add(2, "credentials of open fleets", "warn", "give the agents tokens of their fleet, then run quorate fleet close",
+		add(2, "credentials of open fleets", "warn", "give the agents tokens of their fleet, then run quorate fleet close FLEET",
 			"any agent token without a fleet can use these credentials by registering in their fleet: %s", strings.Join(names, ", "))
 	}
 }

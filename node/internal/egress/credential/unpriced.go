@@ -134,7 +134,7 @@ func (n *Credentials) checkUnpriced(ctx context.Context, add route.AddCheck) {
 	for _, b := range budgets {
 		v := budgetToAPI(b, false)
 		if why, remedy := n.priceProblems(&v, calls); why != "" {
-			add(2, "unpriced models of budget "+b.Name, "warn", remedy, "%s", why)
+			add.About(route.Subject{Object: b.Name})(2, "unpriced models of budget", "warn", remedy, "%s", why)
 		}
 	}
 }
@@ -166,10 +166,10 @@ func (n *Credentials) checkMetering(add route.AddCheck) {
 		switch x, ok := n.Known(r.Credential); {
 		case !ok || x.ModelAPI == metering.NoAPI:
 		case modelAPIOf(x.Credential) == "":
-			add(2, "metering of credential "+x.Name, "warn", "run quorate credential put "+x.Name+" --keep --model-api API",
+			add.About(route.Subject{Object: x.Name})(2, "metering of credential", "warn", "run quorate credential put "+x.Name+" --keep --model-api API",
 				"it calls models but declares no API, so calls to unknown endpoints can pass a budget")
 		case r.EstimatedCalls >= minEstimatedCalls && r.EstimatedCalls > r.Calls/2:
-			add(2, "metering of credential "+x.Name, "warn", "add the prices of its tiers and tools, or use a gateway that states its cost; see quorate help prices",
+			add.About(route.Subject{Object: x.Name})(2, "metering of credential", "warn", "add the prices of its tiers and tools, or use a gateway that states its cost; see quorate help prices",
 				"%d of today's %d charges are estimates", r.EstimatedCalls, r.Calls)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/advice"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -58,19 +59,24 @@ func (n *Service) describeAll(fleet string) []api.Webhook {
 // Check adds health warnings for webhooks that are disabled, keep failing, have dead letters or have a * in a filter.
 func (n *Service) Check(_ context.Context, add route.AddCheck) {
 	for _, v := range n.describeAll("") {
+		add := add.About(route.Subject{Fleet: v.FleetID, Object: v.Name})
 		if pattern.Has(v.FleetID + v.Action + v.Target + v.AgentID) {
-			add(2, "filter of webhook "+v.Name, "warn", "use exact names, or remove the filter with quorate webhook add --replace", "* is not a wildcard in a webhook filter")
+			exactFleet := v.FleetID // without it, the receiver would get the events of every fleet
+			if pattern.Has(exactFleet) {
+				exactFleet = "FLEET"
+			}
+			add(2, "filter of webhook", "warn", "store it again, and add filters with exact names: quorate webhook add "+v.Name+" URL --replace"+advice.Flag("fleet", exactFleet), "* is not a wildcard in a webhook filter")
 		}
 		switch {
 		case v.Disabled:
-			add(2, "webhook "+v.Name, "warn", "resume delivery with quorate webhook redeliver "+v.Name+" --all, or delete the webhook with quorate webhook remove "+v.Name,
+			add(2, "webhook", "warn", "resume delivery with quorate webhook redeliver "+v.Name+" --all, or delete the webhook with quorate webhook remove "+v.Name,
 				"the webhook is disabled because its receiver responded with 410 Gone")
 		case v.Failing != nil && n.LedgerMillis()-v.Failing.UnixMilli() > warnAfter.Milliseconds():
-			add(2, "webhook "+v.Name, "warn", "check the receiver with quorate webhook test "+v.Name+", and list the events with quorate webhook failed "+v.Name,
+			add(2, "webhook", "warn", "check the receiver with quorate webhook test "+v.Name+", and list the events with quorate webhook failed "+v.Name,
 				"deliveries have failed since %s: %s", v.Failing.Format(time.RFC3339), v.Error)
 		}
 		if v.Dead > 0 {
-			add(2, "dead letters of webhook "+v.Name, "warn", "list them with quorate webhook failed "+v.Name+", then run quorate webhook redeliver or quorate webhook discard",
+			add(2, "dead letters of webhook", "warn", "list them with quorate webhook failed "+v.Name+", then run quorate webhook redeliver "+v.Name+" --all or quorate webhook discard "+v.Name+" --all",
 				"%d events were not delivered and are no longer retried; beyond %d, the oldest are lost (%d so far)", v.Dead, ledger.MaxDeadLetters, v.Lost)
 		}
 	}

@@ -139,7 +139,7 @@ func parseStored(x *ledger.Document) *storedGate {
 			g.FleetID, g.Capability = scope.FleetID, scope.Capability
 		}
 		g.unreadable = problem.Internal(errors.New("cannot parse the stored gate " + name + ", so it accepts no result: " + err.Error())).
-			WithHint("upgrade this node, replace the gate with quorate gate put, or delete it with quorate gate remove")
+			WithHint("upgrade this node, store the gate again, or delete it with quorate gate remove NAME")
 	}
 	g.Name, g.By, g.PutAt = name, x.By, spec.TimePtr(x.Millis)
 	return g

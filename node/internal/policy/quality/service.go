@@ -264,7 +264,7 @@ const suspiciousPassCount = 20
 func (n *Quality) Check(_ context.Context, add route.AddCheck) {
 	for _, g := range n.gates() {
 		if e := g.unreadable; e != nil {
-			add(6, "gate "+g.Name, "fail", e.Hint, "%s", e.Detail)
+			add.About(route.Subject{Object: g.Name})(6, "gate", "fail", e.Hint, "%s", e.Detail)
 		}
 	}
 	var sure []string

@@ -19,7 +19,7 @@ func (n *Rules) flaggedHere(context.Context, struct{}) ([]string, error) {
 func (n *Rules) Check(ctx context.Context, add route.AddCheck) {
 	for _, f := range n.Fleets.All() {
 		if _, e := n.PacksOf(f.FleetID); e != nil {
-			add(7, "rule packs of fleet "+f.FleetID, "fail", e.Hint, "%s", e.Detail)
+			add.About(route.Subject{Fleet: f.FleetID, Object: f.FleetID})(7, "rule packs of fleet", "fail", e.Hint, "%s", e.Detail)
 		}
 	}
 	ctx, cancel := n.WithPeerTimeout(ctx, route.StatsTimeout)

@@ -242,7 +242,7 @@ func (f *frame) retriesWorkflows() bool {
 }
 
 // checksWithOwnSection lists the doctor checks that the needs struct already shows in a section of their own.
-var checksWithOwnSection = []string{api.CheckDeadLetters, "execution", "agents"}
+var checksWithOwnSection = []string{api.CheckDeadLetters, "execution", "agents", "approvals", "rollbacks"}
 
 // sum fills in the rest of f.Needs, including the item count and the oldest item.
 func (f *frame) sum() {

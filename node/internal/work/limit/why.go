@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/advice"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -22,12 +23,12 @@ func (s *Service) Why(ctx context.Context, t *api.Task) (summary string, details
 	case err != nil:
 		return summary + fmt.Sprintf(", whose home shard %d is unavailable", s.r.LimitShard(name)), []string{err.Error()}
 	case u.missing():
-		return summary + ", which does not exist in fleet " + name.Fleet, []string{fmt.Sprintf("create it, for example: quorate limit set %s --fleet %s --running 10", name.Name, name.Fleet)}
+		return summary + ", which does not exist in fleet " + name.Fleet, []string{createHint(name)}
 	}
 	details = []string{fmt.Sprintf("all keys: %d running, %d waiting", u.All.Running, u.All.Waiting),
 		fmt.Sprintf("key %q: %d running, %d waiting", t.Limit.Key, u.Key.Running, u.Key.Waiting)}
 	if u.All.PausedMillis != 0 {
-		details = append(details, "to end the pause now, change the limit's figures with quorate limit set")
+		details = append(details, "to end the pause now, change one of the limit's figures; see quorate limit set --help")
 	}
 	return summary + ": " + u.obstacle(t.Limit.Key), details
 }
@@ -53,10 +54,15 @@ func (u *usage) obstacle(key string) string {
 	return "a slot is being granted"
 }
 
-// Check reports the missing limits that tasks wait for.
+func createHint(name ledger.LimitName) string {
+	return "create it, for example: quorate limit set " + advice.Quote(name.Name) + advice.Flag("fleet", name.Fleet) + " --running 10"
+}
+
+// Check reports for each fleet the first missing limit that tasks wait for.
 func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 	ctx, cancel := s.r.WithPeerTimeout(ctx, route.StatsTimeout)
 	defer cancel()
+	reported := map[string]bool{}
 	for shard := uint32(1); shard < s.r.FoundingShards; shard++ {
 		var list []usage
 		if m := s.r.TaskShard(shard); m != nil {
@@ -65,10 +71,10 @@ func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 			list, _ = s.ask(ctx, usageRequest{Shard: shard}) // other checks report a shard that does not respond
 		}
 		for i := range list {
-			if u, caller := &list[i], api.CallerOf(ctx); u.missing() && u.All.Waiting > 0 && caller.Sees(u.Name.Fleet) {
-				add(5, "limits", "warn", "quorate limit list shows every missing limit; create it with quorate limit set, or cancel its tasks",
+			if u := &list[i]; u.missing() && u.All.Waiting > 0 && !reported[u.Name.Fleet] {
+				reported[u.Name.Fleet] = true
+				add.In(u.Name.Fleet)(5, "limits", "warn", createHint(u.Name),
 					"limit %s does not exist in fleet %s; tasks that wait for it: %d", u.Name.Name, u.Name.Fleet, u.All.Waiting)
-				return
 			}
 		}
 	}

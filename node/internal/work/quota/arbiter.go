@@ -143,7 +143,8 @@ type shardRequest struct {
 // shardUsage is a fleet's usage in one shard. If the request names no fleet, ByFleet has every fleet's stored bytes.
 type shardUsage struct {
 	api.FleetUsage
-	ByFleet map[string]int64 `json:"by_fleet,omitempty"`
+	ByFleet map[string]int64          `json:"by_fleet,omitempty"`
+	Waiting map[string]ledger.Waiting `json:"waiting,omitempty"` // with ByFleet, if quotas are in use; older releases omit it
 }
 
 // Usage returns a fleet's usage in the whole cluster.
@@ -199,6 +200,9 @@ func (s *Service) usageHere(ctx context.Context, q shardRequest) (u shardUsage, 
 	}
 	if q.Fleet == "" {
 		m.View(func(t *ledger.Tasks) { u.ByFleet = t.StoredBytes() })
+		if s.InUse() {
+			u.Waiting = meter.Waiting(s.r, q.Shard, "")
+		}
 		return u, nil
 	}
 	m.View(func(t *ledger.Tasks) {

@@ -184,7 +184,7 @@ func (a *Admission) rejection(i int) *api.Error {
 	case a.Exceeded[i] == meter.StoredBytes:
 		e := problem.QuotaExceeded.Errorf("fleet %s has reached its quota of %d stored bytes", a.Fleet, most)
 		e.After = after
-		return e.WithHint(storedHint, a.Fleet)
+		return e.WithHint("%s", a.s.storedHint(a.Fleet))
 	default:
 		limit = fmt.Sprintf("%d waiting bytes", most)
 	}
@@ -265,7 +265,7 @@ func (s *Service) StoreSteps(ctx context.Context, fleet, operation string, bytes
 	if e.After = int(retryAfter.Milliseconds()); bytes > most { // waiting would not help
 		e = problem.StepTooLarge.Errorf("%d bytes exceed fleet %s's whole quota of %d bytes of step values and files", bytes, fleet, most)
 	}
-	e = e.WithHint("erase finished tasks or shorten their retention, or ask a cluster administrator to run `quorate fleet put %s --max-step-bytes`", fleet)
+	e = e.WithHint("erase finished tasks or shorten their retention, or %s", s.raiseHint(fleet, "max-step-bytes"))
 	s.Meter.OverQuota(fleet, api.CallerOf(ctx), operation, meter.StepBytes, e)
 	return e
 }

@@ -3,6 +3,7 @@ package schedule
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/advice"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -221,7 +223,7 @@ func (s *Service) cursorsHere(ctx context.Context, q cursorsRequest) (list []sto
 	return list, nil
 }
 
-// maxReported is the number of failing schedules that the health check describes.
+// maxReported is the number of failing schedules that the health check describes in each fleet.
 const maxReported = 3
 
 // Check reports the schedules whose last task was rejected. A cluster without schedules has no such check.
@@ -248,17 +250,23 @@ func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 		one, _ := decode(x)
 		return one.Paused
 	})
-	var reasons []string
-	for _, x := range s.describe(ctx, failing[:min(len(failing), maxReported)]) {
-		reasons = append(reasons, fmt.Sprintf("%s in fleet %s: %s", x.Name, x.FleetID, x.Warning))
+	byFleet := map[string][]*ledger.Resource{}
+	for _, x := range failing {
+		byFleet[x.Fleet] = append(byFleet[x.Fleet], x)
+	}
+	for _, fleet := range slices.Sorted(maps.Keys(byFleet)) {
+		list := byFleet[fleet]
+		var reasons []string
+		for _, x := range s.describe(ctx, list[:min(len(list), maxReported)]) {
+			reasons = append(reasons, fmt.Sprintf("%s in fleet %s: %s", x.Name, x.FleetID, x.Warning))
+		}
+		hint := "correct the rule, quota or task, or pause the schedule; quorate schedule get " + advice.Quote(list[0].Name) + advice.Flag("fleet", fleet) + " lists the rejected times"
+		add.In(fleet)(5, "schedules", "warn", hint, "%d of %d schedules cannot submit their tasks; %s", len(list), total, strings.Join(reasons, "; "))
 	}
 	switch {
-	case len(failing) > 0:
-		add(5, "schedules", "warn", "correct the rule, quota or task, or pause the schedule; quorate schedule get NAME lists the rejected times",
-			"%d of %d schedules cannot submit their tasks; %s", len(failing), total, strings.Join(reasons, "; "))
 	case silent > 0:
 		add(5, "schedules", "warn", "restore the shards' quorum; their schedules do not fire until then", "%d task shards did not report their schedules", silent)
-	default:
+	case len(failing) == 0:
 		add(5, "schedules", "ok", "", "schedules: %d, none with a rejected last task", total)
 	}
 }

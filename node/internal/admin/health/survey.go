@@ -1,0 +1,233 @@
+package health
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/workspace"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+)
+
+// The waits after which the doctor warns.
+const (
+	longWait         = 30 * time.Minute
+	longApprovalWait = time.Hour
+)
+
+// replica is the local replica of a task shard.
+type replica struct {
+	shard   uint32
+	machine *route.TaskMachine
+	leases  *lease.Table
+}
+
+// survey holds the tasks that need attention, by fleet. The fleet "" has the tasks whose fleet is not known.
+type survey map[string]*attention
+
+// attention counts one fleet's tasks that need attention. Waits omit paused tasks.
+type attention struct {
+	DeadLetters     int      `json:"dead_letters,omitempty"`
+	InDoubt         int      `json:"in_doubt,omitempty"`
+	FailedRollbacks int      `json:"failed_rollbacks,omitempty"`
+	Unapproved      int      `json:"unapproved,omitempty"` // for longApprovalWait
+	Overdue         int      `json:"overdue,omitempty"`    // ready for longWait
+	OverdueTask     string   `json:"overdue_task,omitempty"`
+	WithoutAgent    int      `json:"without_agent,omitempty"`
+	Capabilities    []string `json:"capabilities,omitempty"` // of WithoutAgent; the first maxDoctorReasons in sort order
+}
+
+func (s survey) of(fleet string) *attention {
+	if s[fleet] == nil {
+		s[fleet] = &attention{}
+	}
+	return s[fleet]
+}
+
+func (a *attention) add(b *attention) {
+	a.DeadLetters += b.DeadLetters
+	a.InDoubt += b.InDoubt
+	a.FailedRollbacks += b.FailedRollbacks
+	a.Unapproved += b.Unapproved
+	a.Overdue += b.Overdue
+	a.OverdueTask = cmp.Or(a.OverdueTask, b.OverdueTask)
+	a.addWithoutAgent(b.WithoutAgent, b.Capabilities...)
+}
+
+func (a *attention) addWithoutAgent(tasks int, capabilities ...string) {
+	a.WithoutAgent += tasks
+	for _, c := range capabilities {
+		if i, found := slices.BinarySearch(a.Capabilities, c); !found {
+			a.Capabilities = slices.Insert(a.Capabilities, i, c)[:min(len(a.Capabilities)+1, maxDoctorReasons)]
+		}
+	}
+}
+
+// needsAgent is false for a session task, which waits for a person to start an agent.
+func needsAgent(capability string) bool { return !strings.HasPrefix(capability, workspace.Action+":") }
+
+// mergeSurveys adds up the shards' surveys. For an older release, it uses the counts without fleets.
+func mergeSurveys(parts []taskCounts, queues []api.QueueStatus) survey {
+	sum := survey{}
+	for _, part := range parts {
+		for fleet, a := range part.Fleets {
+			sum.of(fleet).add(a)
+		}
+		if part.Fleets != nil {
+			continue
+		}
+		sum.of("").add(&attention{DeadLetters: part.deadLetters(), InDoubt: part.Tasks[ledger.StateUnknown.String()]})
+		for _, q := range queues {
+			if tasks := part.Queue[q.Capability].Queued; tasks > 0 && q.Workers == 0 && needsAgent(q.Capability) {
+				sum.of("").addWithoutAgent(tasks, q.Capability)
+			}
+		}
+	}
+	return sum
+}
+
+// surveyFor returns the survey of the caller's fleets, which have the given number of dead letters in the shard.
+func (n *Health) surveyFor(caller *api.Caller, r replica, deadLetters int, budget time.Duration) survey {
+	s := survey{}
+	for fleet, a := range n.surveyLive(r).fleets {
+		if caller.Sees(fleet) {
+			s.of(fleet).add(a)
+		}
+	}
+	if deadLetters == 0 {
+		return s
+	}
+	finished, _ := n.censusOf(r.shard).counts(r.machine.View, time.Now, budget) // after an error, the fleets are not known
+	for _, fleet := range slices.Sorted(maps.Keys(finished)) {
+		if k := min(deadLetters, finished[fleet].deadLettersIn(n.FormatOf(r.shard))); k > 0 && caller.Sees(fleet) {
+			s.of(fleet).DeadLetters = k
+			deadLetters -= k
+		}
+	}
+	s.of("").DeadLetters = deadLetters // the census has yet to reach them
+	return s
+}
+
+// liveSurvey is the result of reading a shard's tasks in memory. It is never modified.
+type liveSurvey struct {
+	fleets survey
+	oldest int64 // when the oldest task that is not paused became ready; 0 if there is none
+}
+
+// surveyCache limits the surveys of a large shard to the same share of the time as its census.
+type surveyCache struct {
+	mu    sync.Mutex // held while reading the tasks
+	last  liveSurvey
+	until time.Time
+}
+
+func (n *Health) surveyLive(r replica) liveSurvey {
+	entry, _ := n.surveys.LoadOrStore(r.shard, &surveyCache{})
+	c := entry.(*surveyCache)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	began := time.Now()
+	if began.Before(c.until) {
+		return c.last
+	}
+	c.last = liveSurvey{fleets: survey{}}
+	read := n.surveyWaits(r, &c.last) + surveyEffects(r, c.last.fleets)
+	if read >= censusCached {
+		c.until = began.Add(censusShare * time.Since(began))
+	}
+	return c.last
+}
+
+// surveyWaits adds the tasks that wait for an agent or an approver, and returns the number of tasks that it read.
+func (n *Health) surveyWaits(r replica, s *liveSurvey) (read int) {
+	type queue struct{ fleet, capability string }
+	ready := map[queue]int{}
+	now := n.LedgerMillis()
+	r.leases.EachWaiting(func(b *ledger.Brief) {
+		read++
+		switch {
+		case n.fleets.PauseOf(b) != nil:
+		case b.State == ledger.StateReady:
+			ready[queue{b.Fleet, b.Capability}]++
+			s.oldest = lease.Earlier(s.oldest, b.ReadyMillis)
+			if now-b.ReadyMillis > longWait.Milliseconds() {
+				a := s.fleets.of(b.Fleet)
+				a.Overdue++
+				if a.OverdueTask == "" {
+					a.OverdueTask = b.ID.String()
+				}
+			}
+		case now-b.CreatedMillis > longApprovalWait.Milliseconds():
+			s.fleets.of(b.Fleet).Unapproved++
+		}
+	})
+	pools := n.capabilitiesByPool()
+	for q, tasks := range ready {
+		served := !needsAgent(q.capability) || n.eligibility.IsTestFleet(q.fleet)
+		for pool, able := range pools {
+			served = served || able.covers(q.capability) && n.eligibility.Serves(pool, q.fleet)
+		}
+		if !served {
+			s.fleets.of(q.fleet).addWithoutAgent(tasks, q.capability)
+		}
+	}
+	return read
+}
+
+// surveyEffects adds the unknown outcomes and the failed rollbacks, and returns the number of tasks that it read.
+func surveyEffects(r replica, s survey) (read int) {
+	var stuck []ledger.TaskID
+	more := false
+	r.machine.View(func(t *ledger.Tasks) {
+		stuck = t.Stuck()
+		more = t.Counts()[ledger.StateUnknown] > 0
+	})
+	for _, id := range stuck {
+		t, _, _ := r.machine.Peek(id) // after an error, the fleet is not known
+		s.of(t.Spec.Fleet).FailedRollbacks++
+	}
+	for q := (ledger.Query{States: []ledger.State{ledger.StateUnknown}}); more; {
+		r.machine.View(func(t *ledger.Tasks) {
+			page, _ := t.Count(q, func(fleet string, _ ledger.State) { // reads only memory, so it cannot fail
+				s.of(fleet).InDoubt++
+				read++
+			})
+			q.After, more = page.Next, page.More
+		})
+	}
+	return read + len(stuck)
+}
+
+// capabilitySet holds the capabilities of some agents.
+type capabilitySet map[string]bool
+
+func (c capabilitySet) covers(capability string) bool {
+	action, target, _ := strings.Cut(capability, ":")
+	return c[capability] || c[action+":*"] || c["*:"+target] || c["*:*"]
+}
+
+// capabilitiesByPool returns the capabilities of the healthy agents.
+func (n *Health) capabilitiesByPool() map[string]capabilitySet {
+	pools := map[string]capabilitySet{}
+	n.Control.View(func(c *ledger.Control) {
+		c.EachAgent(func(_ int, a *ledger.Agent) {
+			if a.State != ledger.AgentHealthy {
+				return
+			}
+			pool := n.fleets.HomeOf(a).Pool()
+			if pools[pool] == nil {
+				pools[pool] = capabilitySet{}
+			}
+			for _, of := range a.Capabilities {
+				pools[pool][of.Action+":"+of.Target] = true
+			}
+		})
+	})
+	return pools
+}
