@@ -17,26 +17,26 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// alertCases has one entry for each rule in docs/alerts.yaml: the metrics that trigger the alert, and
+// alertCases has entries for each rule in docs/alerts.yaml: the metrics that trigger the alert, and
 // its expected summary.
 var alertCases = []struct {
 	name, summary string
-	labels        map[string]string // in addition to severity
-	metrics       map[string]string
+	labels        map[string]string // in addition to severity and job
+	metrics       map[string]string // an empty value deletes the series
 }{
 	{"QuorateNoQuorum", "Shard 1 has no leader, so its tasks are blocked.", map[string]string{"shard": "1"}, map[string]string{`quorate_l5_shard_leader{shard="1"}`: "0"}},
 	{"QuorateReplicasDiffer", "A replica of shard 1 has diverged from the others.", map[string]string{"shard": "1"}, map[string]string{`quorate_l5_shard_replicas_differing{shard="1"}`: "1"}},
 	{"QuorateDiskLow", "n1 rejects new tasks because its disk is almost full.", onN1, map[string]string{"quorate_l5_disk_low": "1"}},
 	{"QuorateMemoryFull", "n1 rejects new tasks because its memory budget is exhausted.", onN1, map[string]string{"quorate_l5_memory_full": "1"}},
-	{"QuorateRollbackFailed", "2 failed rollbacks are unresolved.", nil, map[string]string{"quorate_l7_rollbacks_unsettled": "2"}},
-	{"QuorateInDoubt", "3 tasks have an unknown outcome.", nil, map[string]string{`quorate_l5_tasks{state="unknown"}`: "3"}},
+	{"QuorateRollbackFailed", "2 failed rollbacks are unresolved.", nil, map[string]string{"quorate_l7_rollbacks_unsettled": "2", checkedAt: ""}},
+	{"QuorateInDoubt", "3 tasks have an unknown outcome.", nil, map[string]string{`quorate_l5_tasks{state="unknown"}`: "3", checkedAt: ""}},
 	{"QuorateNodeDown", "n1 can reach only 1 of its peers.", onN1, map[string]string{"quorate_l2_peers": "2", "quorate_l2_peers_connected": "1"}},
 	{"QuorateDiskStalled", "Log writes on n1 are stalled.", onN1, map[string]string{"quorate_l5_disk_stalled": "1"}},
 	{"QuorateClockOff", "The clock of n1 is off by 7 s.", onN1, map[string]string{"quorate_l5_clock_ahead_seconds": "-7"}},
-	{"QuorateNoAgent", "4 waiting tasks have no healthy, capable agent.", nil, map[string]string{"quorate_l5_tasks_without_agent": "4"}},
-	{"QuorateTasksWait", "A task has waited for an agent for 1h 0m 0s.", nil, map[string]string{"quorate_l5_oldest_waiting_seconds": "3600"}},
-	{"QuorateApprovalWaits", "A task has waited for approval for 2h 0m 0s.", nil, map[string]string{"quorate_l7_oldest_approval_seconds": "7200"}},
-	{"QuorateDeadLetters", "5 tasks have failed permanently.", nil, map[string]string{"quorate_l5_dead_letters": "5", `quorate_l5_tasks{state="failed"}`: "9"}},
+	{"QuorateNoAgent", "4 waiting tasks have no healthy, capable agent.", nil, map[string]string{"quorate_l5_tasks_without_agent": "4", checkedAt: ""}},
+	{"QuorateTasksWait", "Tasks have waited over 30 minutes for an agent.", nil, map[string]string{"quorate_l5_oldest_waiting_seconds": "3600", checkedAt: ""}},
+	{"QuorateApprovalWaits", "Tasks have waited over an hour for approval.", nil, map[string]string{"quorate_l7_oldest_approval_seconds": "7200", checkedAt: ""}},
+	{"QuorateDeadLetters", "5 tasks have failed permanently.", nil, map[string]string{"quorate_l5_dead_letters": "5", `quorate_l5_tasks{state="failed"}`: "9", checkedAt: ""}},
 	{"QuorateAgentsSilent", "6 agents are offline.", map[string]string{"state": "offline"}, map[string]string{`quorate_l3_agents{state="offline"}`: "6"}},
 	{"QuorateBackupOld", "The last backup is 1d 0h 0m 0s old.", nil, map[string]string{"quorate_l5_backup_age_seconds": "86400", "quorate_l5_backup_interval_seconds": "3600"}},
 	{"QuorateDataDamaged", "n1 has damaged data that it has not repaired.", onN1, map[string]string{"quorate_l5_data_damaged": "1"}},
@@ -44,7 +44,23 @@ var alertCases = []struct {
 	{"QuorateBackupFailing", "n1 reports a failed backup.", onN1, map[string]string{"quorate_l5_backup_failing": "1"}},
 	{"QuorateCertificateExpires", "The API certificate of n1 has expired or expires within seven days.", onN1, map[string]string{"quorate_l2_api_certificate_expiry_timestamp_seconds": "200000"}},
 	{"QuorateVersionsDiffer", "Nodes have run 2 different versions for a day.", nil, map[string]string{`quorate_build_info{version="other"}`: "1"}},
+	{"QuorateRollbackFailed", "2 failed rollbacks of fleet web are unresolved.", inWeb, map[string]string{`quorate_l5_doctor_tasks{check="rollbacks",fleet="web"}`: "2", "quorate_l7_rollbacks_unsettled": "2"}},
+	{"QuorateInDoubt", "3 tasks of fleet web have an unknown outcome.", inWeb, map[string]string{`quorate_l5_doctor_tasks{check="in doubt",fleet="web"}`: "3", `quorate_l5_tasks{state="unknown"}`: "3"}},
+	{"QuorateNoAgent", "4 waiting tasks of fleet web have no healthy, capable agent.", inWeb, map[string]string{`quorate_l5_doctor_tasks{check="execution",fleet="web"}`: "4", "quorate_l5_tasks_without_agent": "4"}},
+	{"QuorateTasksWait", "Tasks of fleet web have waited over 30 minutes for an agent.", inWeb, map[string]string{`quorate_l5_doctor_tasks{check="waiting tasks",fleet="web"}`: "1", "quorate_l5_oldest_waiting_seconds": "3600"}},
+	{"QuorateApprovalWaits", "Tasks of fleet web have waited over an hour for approval.", inWeb, map[string]string{`quorate_l5_doctor_tasks{check="approvals",fleet="web"}`: "1", "quorate_l7_oldest_approval_seconds": "7200"}},
+	{"QuorateDeadLetters", "5 tasks of fleet web have failed permanently.", inWeb, map[string]string{`quorate_l5_doctor_tasks{check="dead letters",fleet="web"}`: "5", "quorate_l5_dead_letters": "5"}},
+	{"QuorateNoQuorum", "No member responds.", nil, map[string]string{"up": "0"}},
+	{"QuorateBackupOld", "The last backup is 3d 0h 0m 0s old.", nil, map[string]string{"quorate_l5_backup_age_seconds": "259200"}},
+	{"QuorateScrapeFailing", "n1 cannot be scraped.", onN1, map[string]string{"up": "0"}},
+	{"QuorateCheckFails", "The check 'gate' fails.", map[string]string{"check": "gate"}, map[string]string{`quorate_l5_doctor_check{check="gate"}`: "2"}},
+	{"QuorateCheckWarns", "The check 'limits' of fleet web warns.", map[string]string{"check": "limits", "fleet": "web"}, map[string]string{`quorate_l5_doctor_check{check="limits",fleet="web"}`: "1"}},
 }
+
+// checkedAt is the metric that older releases lack.
+const checkedAt = "quorate_l5_doctor_timestamp_seconds"
+
+var inWeb = map[string]string{"fleet": "web"}
 
 var onN1 = map[string]string{"instance": "n1", "job": "quorate"}
 
@@ -55,7 +71,8 @@ func TestAlertsAndDashboard(t *testing.T) {
 	c := startCluster(t, 1, single)
 	c.register(c.nodes[0], "a", "vet:*")
 	c.submit(c.nodes[0], api.TaskSpec{Action: "vet", Target: "go"})
-	got := scrape(t, c.nodes[0])
+	got := scrape(t, c.nodes[0]) + // the first scrape has no checks yet; TestAFleetSeesOnlyItsOwnChecks covers their names
+		`quorate_l5_doctor_check{check="placement"} 1` + "\n" + `quorate_l5_doctor_tasks{check="placement"} 1` + "\n"
 	var rules struct {
 		Groups []struct {
 			Rules []struct {
@@ -86,8 +103,12 @@ func TestAlertsAndDashboard(t *testing.T) {
 			t.Errorf("docs/reference/alert-rules.md does not explain %s (%s)", r.Alert, r.Labels.Severity)
 		}
 	}
-	if len(queries) != len(alertCases) {
-		t.Errorf("%d rules and %d alarms", len(queries), len(alertCases))
+	tested := map[string]bool{}
+	for _, a := range alertCases {
+		tested[a.name] = true
+	}
+	if len(queries) != len(tested) {
+		t.Errorf("%d rules, but cases for %d", len(queries), len(tested))
 	}
 	var drawn []string
 	for _, p := range board.Panels {
@@ -136,7 +157,7 @@ func seriesOf(scrape string) map[string]string {
 }
 
 // promtool evaluates the rules and queries on metrics that are constant for a day. Every query must
-// return data, and each alert must fire only when its metrics change.
+// return data, and each alert must fire only when its metrics change. A healthy second cluster has no effect.
 func promtool(t *testing.T, healthy map[string]string, queries []string, annotations map[string]map[string]string) {
 	program, err := exec.LookPath("promtool")
 	if err != nil {
@@ -147,10 +168,18 @@ func promtool(t *testing.T, healthy map[string]string, queries []string, annotat
 		t.Fatal(err)
 	}
 	const interval, day = "20m", 24*3 + 3
+	used := readDoc(t, "alerts.yaml") + strings.Join(queries, " ")
+	healthy["up"] = "1"
+	staging := maps.Clone(healthy)
+	staging["quorate_l5_backup_age_seconds"] = "60"
 	input := func(series map[string]string) (list []map[string]string) {
-		for _, name := range slices.Sorted(maps.Keys(series)) {
-			metric, labels, _ := strings.Cut(strings.TrimSuffix(name, "}"), "{")
-			list = append(list, map[string]string{"series": strings.TrimSuffix(metric+`{job="quorate",instance="n1",`+labels, ",") + "}", "values": fmt.Sprintf("%s+0x%d", series[name], day)})
+		for job, series := range map[string]map[string]string{"quorate": series, "staging": staging} {
+			for _, name := range slices.Sorted(maps.Keys(series)) {
+				metric, labels, _ := strings.Cut(strings.TrimSuffix(name, "}"), "{")
+				if series[name] != "" && strings.Contains(used, metric) {
+					list = append(list, map[string]string{"series": strings.TrimSuffix(metric+`{job="`+job+`",instance="n1",`+labels, ",") + "}", "values": fmt.Sprintf("%s+0x%d", series[name], day)})
+				}
+			}
 		}
 		return list
 	}
@@ -165,7 +194,8 @@ func promtool(t *testing.T, healthy map[string]string, queries []string, annotat
 		labels := map[string]string{"severity": regexp.MustCompile(`(?s)` + a.name + `\n.*?severity: (\w+)`).FindStringSubmatch(readDoc(t, "alerts.yaml"))[1]}
 		maps.Copy(labels, a.labels)
 		expanded := maps.Clone(annotations[a.name])
-		expanded["summary"] = a.summary
+		expanded["summary"] = "quorate: " + a.summary
+		labels["job"] = "quorate"
 		series := maps.Clone(healthy)
 		maps.Copy(series, a.metrics)
 		tests = append(tests, object{"interval": interval, "input_series": input(series), "alert_rule_test": []object{{"eval_time": "25h", "alertname": a.name,

@@ -1,6 +1,10 @@
 package advice
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/quorate/quorate/node/api"
+)
 
 const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.,:/@"
 
@@ -21,4 +25,12 @@ func Flag(name, value string) string {
 		return " --" + name + "=" + Quote(value)
 	}
 	return " --" + name + " " + Quote(value)
+}
+
+// Resume returns the command that ends a pause.
+func Resume(p *api.Pause) string {
+	if p.PausedAt == nil && p.FleetID != "" { // a disabled fleet has no stored pause
+		return "quorate fleet enable " + Quote(p.FleetID)
+	}
+	return "quorate resume" + Flag("fleet", p.FleetID) + Flag("capability", p.Capability) + Flag("task", p.TaskID)
 }

@@ -103,15 +103,10 @@ func (n *Health) whyPaused(w *api.Why, id ledger.TaskID) {
 	switch p := n.fleets.PauseOf(t.Spec.Brief(id)); {
 	case p == nil || t.State.Terminal():
 	case w.State == "ready":
-		w.Summary, w.Details = p.Describe(), []string{"it starts when the pause ends: quorate resume" + pauseFlags(p)}
+		w.Summary, w.Details = p.Describe(), []string{"it starts when the pause ends: " + advice.Resume(p)}
 	default:
 		w.Details = append(w.Details, p.Describe())
 	}
-}
-
-// pauseFlags returns the flags that select a pause.
-func pauseFlags(p *api.Pause) string {
-	return advice.Flag("fleet", p.FleetID) + advice.Flag("capability", p.Capability) + advice.Flag("task", p.TaskID)
 }
 
 // whyChecked explains a task whose result awaits a quality check.

@@ -26,6 +26,8 @@ func (n *Health) whyEnded(ctx context.Context, w *api.Why, t *api.Task) {
 	case t.RollbackFailed && t.UndoCause != "":
 		add("its rollback stopped at task %s, so some steps are not undone: quorate task why %[1]s", t.RollbackTaskID)
 		add("after you have fixed the cause, quorate task retry %s retries that task and continues the rollback", t.TaskID)
+	case t.RollbackFailed:
+		add("its rollback failed; undo the effect by hand, then run: quorate task resolve %s --as rolled-back --evidence TEXT", t.TaskID)
 	case t.Role == "rollback":
 		add("it belongs to the rollback of another task: quorate task why %s", t.AboutTaskID)
 	case t.CreatedByStep && !t.DeadLetter:

@@ -118,7 +118,7 @@ func (n *Credentials) checkBudgets(add route.AddCheck) {
 		}
 	}
 	for _, fleet := range slices.Sorted(maps.Keys(spent)) {
-		add.In(fleet)(2, "budgets", "warn", "run quorate budget list for usage, and quorate budget costs for a breakdown by agent",
+		add.In(fleet)(2, "budgets", "warn", "run quorate budget list for usage, and quorate budget costs --by agent for a breakdown",
 			"these budgets are at least %d%% spent: %s", nearlySpent, strings.Join(slices.Compact(spent[fleet]), ", "))
 	}
 	if len(unaccounted) > 0 {

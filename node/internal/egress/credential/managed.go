@@ -53,7 +53,7 @@ func (n *Credentials) budgetWarning(b *ledger.Budget) string {
 func (n *Credentials) checkScopes(add route.AddCheck) {
 	for _, b := range n.Budgets() {
 		if warning := n.budgetWarning(b); warning != "" {
-			add.About(route.Subject{Object: b.Name})(2, "credential of budget", "warn", "store the credential, or correct the name with quorate budget set "+b.Name+" --credential NAME", "%s", warning)
+			add.About(route.Subject{Object: b.Name})(2, "credential of budget", "warn", "store the credential, or store the budget again with the right name and all of its limits; see quorate budget set --help", "%s", warning)
 		}
 	}
 	var names []string

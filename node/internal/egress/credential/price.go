@@ -23,7 +23,7 @@ var FallbackPrice = "the fallback price of " + strings.TrimPrefix(metering.Fallb
 
 // PriceRemedy says how to give a credential's models a price.
 func PriceRemedy(name string) string {
-	return fmt.Sprintf("run quorate credential put %s --keep with --price MODEL=IN/OUT for each model, or with --prices FILE", name)
+	return fmt.Sprintf("run quorate credential put %s --keep --price MODEL=IN/OUT; give --price for each model, or --prices FILE", name)
 }
 
 // presetMarks identify the credentials of each preset, which earlier releases stored without its name.
