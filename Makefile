@@ -212,8 +212,8 @@ PEERS    ?=
 JSON     ?=
 DURATION ?= 10s
 bench-peers: build
-	@$(if $(findstring durable,$(WORKLOAD)),bench/durable/install.sh >&2)
-	@$(if $(findstring sdk,$(WORKLOAD)),bench/sdk/install.sh >&2 && bench/sdk/install-celery.sh >&2)
+	@$(if $(findstring durable,$(WORKLOAD)),bench/install-drivers.sh durable >&2)
+	@$(if $(findstring sdk,$(WORKLOAD)),bench/install-drivers.sh sdk >&2 && bench/sdk/install-celery.sh >&2)
 	@cd bench/peers && $(GO) build -mod=mod $(VCS) -o ../../bin/bench-peers .
 	@bin/bench-peers -workload '$(WORKLOAD)' -peers '$(PEERS)' -duration '$(DURATION)' $(if $(JSON),-json) $(if $(findstring sdk,$(WORKLOAD)),-rounds 5) $(ARGS)
 

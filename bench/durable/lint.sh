@@ -2,5 +2,5 @@
 # Type-checks the benchmark, without Restate's server. node/client/typescript/lint.sh runs ESLint on it.
 set -eu
 cd "$(dirname "$0")"
-./install.sh --omit=optional --loglevel=error
+../install-drivers.sh durable --omit=optional --loglevel=error
 node_modules/.bin/tsc

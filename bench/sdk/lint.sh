@@ -2,5 +2,5 @@
 # Type-checks the benchmark. The SDKs' lint.sh scripts run ESLint and Ruff on it.
 set -eu
 cd "$(dirname "$0")"
-./install.sh --loglevel=error
+../install-drivers.sh sdk --loglevel=error
 node_modules/.bin/tsc

@@ -1,7 +1,9 @@
 #!/bin/sh
-# Builds the TypeScript SDK and installs BullMQ. The arguments go to npm.
+# Usage: install-drivers.sh FOLDER [NPM ARGUMENTS]
+# Builds the TypeScript SDK, and installs the peers that the drivers in bench/FOLDER use.
 set -eu
-cd "$(dirname "$0")"
+cd "$(dirname "$0")/$1"
+shift
 sdk=../../node/client/typescript/quorate
 [ -d "$sdk/node_modules" ] || (cd "$sdk" && npm ci --no-audit --no-fund)
 "$sdk/node_modules/.bin/tsc" --project "$sdk"
