@@ -152,16 +152,23 @@ func (s *Store) full(sh *shard) bool {
 	if st.Leader != s.cfg.RaftID {
 		return false // rejected later with NotLeaderError
 	}
-	if s.watch.low.Load() {
-		return true
-	}
+	return s.watch.low.Load() || s.peersLackSpace(st.Voters)
+}
+
+// PeersLackSpace reports whether so many of a shard's other voters are low on space that the rest are no majority.
+func (s *Store) PeersLackSpace(shard uint32) bool {
+	sh := s.shard(shard)
+	return sh != nil && s.peersLackSpace(sh.status.Load().Voters)
+}
+
+func (s *Store) peersLackSpace(voters []uint64) bool {
 	room := 0
-	for _, id := range st.Voters {
+	for _, id := range voters {
 		if id == s.cfg.RaftID || !s.watch.peerReported(id, diskLow) {
 			room++
 		}
 	}
-	return room <= len(st.Voters)/2
+	return room <= len(voters)/2
 }
 
 // RejectsNew reports whether this node leads a shard and would now reject its proposals that are marked New.

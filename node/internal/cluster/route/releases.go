@@ -60,7 +60,7 @@ func Headroom(store *raftstore.Store, shard uint32) lease.Headroom {
 	switch {
 	case !low && (disk.BudgetBytes <= 0 || disk.BudgetBytes > smallBudgetBytes):
 		return lease.HeadroomAmple
-	case !low || level == raftstore.SpaceLow:
+	case !low || level == raftstore.SpaceLow && !store.PeersLackSpace(shard):
 		return lease.HeadroomSmall
 	case level == raftstore.SpaceExhausted && disk.FreeBytes >= 0 && disk.FreeBytes < repeatFreeBytes:
 		return lease.HeadroomNone

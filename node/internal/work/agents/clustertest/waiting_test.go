@@ -311,6 +311,11 @@ func TestShortDisksOfFollowersRationAttempts(t *testing.T) {
 				t.Errorf("headroom %d with %d short followers, want %d", got, i+1, want)
 			}
 		}
+		free[leader.ID].Store(60 << 20)
+		c.Advance(5 * time.Second)
+		if got := route.Headroom(leader.Router().Store, 1); got != lease.HeadroomShort {
+			t.Errorf("headroom %d once the leader is low too, want %d", got, lease.HeadroomShort)
+		}
 	})
 }
 
