@@ -50,6 +50,7 @@ type waitGroup struct {
 	releases      int
 	line          []sched.Handle      // tasks whose delays have ended, oldest first; may be stale
 	yielding      []sched.Handle      // tasks offered with turnLast, oldest first; may be stale
+	promoted      []sched.Handle      // tasks offered with turnFirst, oldest first; may be stale
 	agents        map[string]struct{} // have released its tasks; at most maxGroupAgents
 	offeredMillis int64               // sum of tookMillis of the offered tasks
 	postponed     []sched.Handle      // see waits_backoff.go; may be stale

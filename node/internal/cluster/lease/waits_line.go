@@ -107,8 +107,11 @@ func (d *Table) offer(i uint32, t turn) Ready {
 	s.brief.ReadyMillis = now + d.Offset()
 	d.rearm(i)
 	r := d.ready(i)
-	if t == turnLast {
+	switch t {
+	case turnLast:
 		w.group.yielding = d.appendHandle(w.group.yielding, r.Handle, len(w.group.tasks))
+	case turnFirst:
+		w.group.promoted = d.appendHandle(w.group.promoted, r.Handle, len(w.group.tasks))
 	}
 	return r
 }
@@ -137,16 +140,28 @@ func (g *waitGroup) overtakenBy(other groupKey, agent string) bool {
 	return serves || other.taskClass == g.key.taskClass
 }
 
-// alternate promotes one task of a line for each of an agent's new leases that has overtaken it.
+// alternate promotes one task of a line for each of an agent's new leases that has overtaken it. Promotions
+// do not accumulate while the agents have no room for them, or a new task would wait behind the whole line.
 func (d *Table) alternate(leased []groupKey, agent string, out []Ready) []Ready {
 	for _, other := range leased {
 		for g := range d.mu.waits.lined {
-			if g.overtakenBy(other, agent) {
+			if g.overtakenBy(other, agent) && d.queuedPromotions(g) < max(len(leased), len(g.agents)) {
 				out = d.promoteNext(g, out)
 			}
 		}
 	}
 	return out
+}
+
+// queuedPromotions returns the number of promotions since the oldest one that is still queued, inclusive.
+func (d *Table) queuedPromotions(g *waitGroup) int {
+	for len(g.promoted) > 0 {
+		if i, ok := d.slotOf(g.promoted[0]); ok && d.mu.slots[i].waits() {
+			break
+		}
+		g.promoted = g.promoted[1:]
+	}
+	return len(g.promoted)
 }
 
 // promoteNext lets the group's next task go first in its priority.

@@ -211,6 +211,27 @@ func TestLineAlternatesWithTheTasksThatOvertakeIt(t *testing.T) {
 	}
 }
 
+// An agent at its limit for the line's capability keeps leasing other tasks.
+func TestPromotedTasksDoNotAccumulate(t *testing.T) {
+	f := newLineFixture(ledger.PriorityHigh)
+	f.queued = nil
+	f.add(11, ledger.Brief{State: ledger.StateReady, Capability: "c:d", Priority: ledger.PriorityHigh}, 0)
+	others := f.queued
+	f.queued = nil
+	for _, r := range others[1:] {
+		f.LeaseTo([]sched.Handle{r.Handle}, "a", 1, f.now, nil)
+	}
+	if len(f.queued) != 1 {
+		t.Fatalf("%d tasks were promoted, want 1", len(f.queued))
+	}
+	f.leaseQueued("a")
+	f.queued = others[:1]
+	f.leaseQueued("a")
+	if len(f.queued) != 1 {
+		t.Errorf("%d tasks were promoted after the first was leased, want 1", len(f.queued))
+	}
+}
+
 func TestGroupRemembersFewAgents(t *testing.T) {
 	var g waitGroup
 	for i := range maxGroupAgents + 1 {
