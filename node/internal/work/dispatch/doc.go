@@ -29,6 +29,9 @@
 //   - Credits for one queue keep the order across leaders, and steals keep a prefetched task from waiting behind a
 //     slow one. These benchmarks show no gain from either.
 //
+// No path changes the throughput of "bench fleet" by more than the 25 % between two runs. Without searches, lanes or
+// steals, the median latency at 300 tasks a second is no lower.
+//
 // # Choice of the agent
 //
 //   - A search asks all nodes about the best 32 agents that rank higher by a hundredth of the sum of the ranking
