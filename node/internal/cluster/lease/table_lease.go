@@ -61,7 +61,7 @@ func (d *Table) leaseTo(handles []sched.Handle, agent string, node uint64, nowMi
 		if why == nil || why.Of.Capability != s.brief.Capability || fleet != s.brief.Fleet {
 			why, fleet = d.Why(d.Scoped(&s.brief), agent), s.brief.Fleet
 		}
-		if len(d.mu.waits.lined) > 0 && !s.stalled() {
+		if len(d.mu.waits.lined) > 0 && !s.keepsWaiting() {
 			overtakers = append(overtakers, s.groupKey())
 		}
 		if s.wait != nil {

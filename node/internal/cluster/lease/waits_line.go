@@ -37,10 +37,16 @@ func (s *slot) turn() turn {
 	return s.wait.turn
 }
 
+// keepsWaiting reports whether a task belongs in its group's line. A few slow tasks would take minutes to stall their group.
+func (s *slot) keepsWaiting() bool {
+	slowRepeat := s.wait != nil && s.wait.releases > 1 && s.wait.tookMillis >= offerMillis
+	return slowRepeat || s.stalled()
+}
+
 // enqueue appends the entry of a ready task to out, unless the task must wait in its group's line.
 func (d *Table) enqueue(i uint32, out []Ready) []Ready {
 	s := d.mu.slots[i]
-	if !s.stalled() || d.nearDeadline(s) {
+	if !s.keepsWaiting() || d.nearDeadline(s) {
 		return append(out, d.ready(i))
 	}
 	g := s.wait.group

@@ -102,6 +102,25 @@ func TestSlowTaskYieldsAndThenGoesFirst(t *testing.T) {
 	}
 }
 
+func TestFewSlowTasksYieldFromTheirSecondRelease(t *testing.T) {
+	for _, c := range []struct {
+		releases   int
+		tookMillis int64
+		want       ledger.Priority
+	}{
+		{1, offerMillis, ledger.PriorityHigh},
+		{2, offerMillis - 1, ledger.PriorityHigh},
+		{2, offerMillis, ledger.PriorityLow},
+	} {
+		f := newWaitFixture(0)
+		f.forgetWait(f.mu.slots[0])
+		f.addReleases(f.mu.slots[0], c.releases, f.now).tookMillis = c.tookMillis
+		if got := f.enqueue(0, nil); len(got) != 1 || got[0].Band != sched.Band(c.want) {
+			t.Errorf("entries %+v, want %+v", got, c)
+		}
+	}
+}
+
 func TestWaitPinProtectsLaterLeases(t *testing.T) {
 	for _, reported := range []bool{false, true} {
 		f := newWaitFixture(0)
