@@ -117,6 +117,8 @@ func run(args []string, in io.Reader, out, errw io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal kills the process
+	ctx, stopWatching := surviveHangups(ctx, k.Selected(), errw)
+	defer stopWatching()
 	return report(errw, flagIsSet(k, "json"), runCommand(ctx, k, console{in, out, errw}))
 }
 
