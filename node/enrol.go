@@ -80,8 +80,7 @@ func Enrol(ctx context.Context, dir, text string) (api.Enrolment, error) {
 
 // EnrolWithCertificate is like [Enrol], for a cluster whose API requires a client certificate
 // (Config.TLSCA).
-func EnrolWithCertificate(ctx context.Context, dir, text string, certs []tls.Certificate) (api.Enrolment, error) {
-	var e api.Enrolment
+func EnrolWithCertificate(ctx context.Context, dir, text string, certs []tls.Certificate) (e api.Enrolment, err error) {
 	disk := files.FS{}
 	switch _, err := bootstrap.Load(disk, dir); {
 	case err == nil:
@@ -110,6 +109,8 @@ func EnrolWithCertificate(ctx context.Context, dir, text string, certs []tls.Cer
 	if _, err := pki.ReadRing([]byte(e.ClusterKey)); err != nil {
 		return e, err
 	}
+	applyOwner := files.InheritOwner(dir)
+	defer func() { err = errors.Join(err, applyOwner()) }()
 	if err := disk.MkdirAll(dir); err != nil {
 		return e, err
 	}
