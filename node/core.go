@@ -243,7 +243,7 @@ func listServices(n *core, cfg Config) {
 		n.certificates, n.health, n.backups}
 	n.services = append(n.services, n.streams, n.files, n.tasks.Quotas, n.tasks.Declarations, prune.New(n.Router, n.tasks, n.audit, n.health.MeasureDisk))
 	n.services = append(n.services, schedule.New(n.Router, n.resources, n.fleets, n.tasks))
-	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)}, offboard.New(n.Router, n.fleets, n.tasks, n.steps))
+	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)}, offboard.New(n.Router, n.resources, n.fleets, n.tasks, n.steps))
 	n.services = append(n.services, reporting.New(n.audit, n.rules))
 	n.services = append(n.services, repair.New(n.Router, cfg.repair, n.audit, n.members, cfg.keyVersion))
 	n.services = append(n.services, buildChecks(n, &cfg)...)
@@ -266,12 +266,17 @@ func (n *core) start() {
 	}
 }
 
-// stop shuts down the services and the store. It transfers leadership first, so that requests in
-// flight can finish.
-func (n *core) stop(ctx context.Context) error {
+// startDraining ends the long polls, and asks the agents with sessions to move to another node.
+func (n *core) startDraining() {
 	if !n.Draining.Swap(true) {
 		close(n.Leaving)
 	}
+}
+
+// stop shuts down the services and the store. It transfers leadership first, so that requests in
+// flight can finish.
+func (n *core) stop(ctx context.Context) error {
+	n.startDraining()
 	n.proxy.Flush(ctx)
 	n.spans.CatchUp(ctx)
 	n.members.TransferLeaderships(ctx)

@@ -44,6 +44,10 @@ type Node struct {
 	calls        proxy.Drain // proxied calls in progress
 	failed       atomic.Bool // the node cannot continue; see fail
 
+	serving      chan struct{} // closed once server is set
+	callsDrained sync.Once
+	applyOwner   func() // see Config.inheritOwner
+
 	embedded          *embedded
 	authMode          atomic.Pointer[string] // the authentication mode that the data directory records
 	core              atomic.Pointer[core]   // nil while forming, and on a gateway
@@ -70,13 +74,16 @@ type Node struct {
 // background. Open fails if the data directory is locked by another process, belongs to another
 // node or cluster, or is damaged and has no peers to repair it from.
 func Open(cfg Config) (*Node, error) {
+	applyOwner := cfg.inheritOwner()
+	defer applyOwner()
 	restored := cfg.restoreFiles()
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		cfg.closeListeners()
 		return nil, startError(1, fmt.Errorf("configuration: %w", err))
 	}
-	n := &Node{cfg: cfg, opened: cfg.Now(), changed: make(chan struct{}, 1), fatal: make(chan error, 1)}
+	n := &Node{cfg: cfg, opened: cfg.Now(), changed: make(chan struct{}, 1), fatal: make(chan error, 1),
+		serving: make(chan struct{}), applyOwner: applyOwner}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.embedded = newEmbedded(n)
 	if err := n.open(); err != nil {
@@ -153,6 +160,7 @@ func (n *Node) open() (err error) {
 		n.starting(n.form)
 	}
 	n.serve()
+	close(n.serving)
 	return nil
 }
 
@@ -178,6 +186,19 @@ func (n *Node) openGossip(id bootstrap.Identity) error {
 		n.cfg.ring.OnGossip(g.SetKeys)
 	}
 	return nil
+}
+
+// inheritOwner is like [files.InheritOwner] for the node's directories, but logs a failure.
+func (c *Config) inheritOwner() func() {
+	if !(files.FS{FS: c.FS}).IsOS() {
+		return func() {}
+	}
+	apply := files.InheritOwner(c.DataDir, c.ArchiveDir)
+	return func() {
+		if err := apply(); err != nil && c.Logger != nil {
+			c.Logger.Warn("some of the node's files still belong to root", "layer", "L1", "error", err)
+		}
+	}
 }
 
 // lockDir creates the data directory and locks it for this process.
@@ -229,6 +250,7 @@ func (n *Node) join(id bootstrap.Identity) error {
 	if err != nil {
 		return err
 	}
+	c.members.DrainClients = (&departure{node: n, core: c}).start
 	n.core.Store(c)
 	return n.peers.SetCluster(id.ClusterID)
 }
@@ -266,7 +288,7 @@ const closeTimeout = 5 * time.Second
 func (n *Node) Close() (err error) {
 	n.closed.Do(func() {
 		errs := []error{n.embedded.close()}
-		n.drainCalls()
+		n.callsDrained.Do(n.drainCalls)
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
 		if c := n.core.Load(); c != nil {
@@ -283,6 +305,7 @@ func (n *Node) Close() (err error) {
 		}
 		n.wg.Wait()
 		if n.lock != nil {
+			n.applyOwner()
 			n.lock.Close()
 		}
 		if err = errors.Join(errs...); n.server != nil {

@@ -33,12 +33,12 @@ var storedNotes = strings.Repeat("a line of the notes\n", 100_000)
 // Each backup was taken just before the nodes were killed.
 func TestReleasedBackupContinuesDurableWork(t *testing.T) {
 	t.Parallel()
-	t.Run("554ff1b", func(t *testing.T) { restoreReleasedBackup(t, "554ff1b").checkDurableWorkContinues() })
-	t.Run("e3ee4be", func(t *testing.T) { restoreReleasedBackup(t, "e3ee4be").checkFormat4WorkContinues() })
-	t.Run("e3ee4be-grown", func(t *testing.T) { restoreReleasedBackup(t, "e3ee4be-grown").checkGrownWorkContinues() })
+	t.Run("554ff1b", func(t *testing.T) { restoreReleasedBackup(t, "554ff1b", true).checkDurableWorkContinues() })
+	t.Run("e3ee4be", func(t *testing.T) { restoreReleasedBackup(t, "e3ee4be", false).checkFormat4WorkContinues() })
+	t.Run("e3ee4be-grown", func(t *testing.T) { restoreReleasedBackup(t, "e3ee4be-grown", true).checkGrownWorkContinues() })
 }
 
-func restoreReleasedBackup(t *testing.T, release string) *secureCluster {
+func restoreReleasedBackup(t *testing.T, release string, paused bool) *secureCluster {
 	t.Parallel()
 	source := t.TempDir()
 	unpack(t, "testdata/released/"+release+".tar.zst", source)
@@ -50,7 +50,7 @@ func restoreReleasedBackup(t *testing.T, release string) *secureCluster {
 	t.Cleanup(c.close)
 	restored := filepath.Join(source, "restored")
 	_, err = Restore(t.Context(), RestoreConfig{Backup: filepath.Join(source, "backup.qbk"), DataDir: restored,
-		Members: []RestoreMember{{NodeID: "n1", PeerAddr: "127.0.0.1:1"}}, ClusterKey: key, Now: time.Now()})
+		Members: []RestoreMember{{NodeID: "n1", PeerAddr: "127.0.0.1:1"}}, ClusterKey: key, Now: time.Now(), Paused: paused})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,6 +60,11 @@ func restoreReleasedBackup(t *testing.T, release string) *secureCluster {
 		cfg.DataDir = restored
 	})
 	c.admin = c.socket(0)
+	if paused {
+		if _, err := c.admin.ResumeTasks(t.Context(), api.Pause{Cluster: true}); err != nil {
+			t.Fatalf("the restored cluster has no pause to end: %v", err)
+		}
+	}
 	return c
 }
 

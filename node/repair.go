@@ -15,8 +15,11 @@ import (
 // This file connects a node's start and failure to package repair, which describes the steps.
 
 // NeedsRepair reports whether an error from [Node.Fatal] was caused by damaged data that the node can copy from its
-// peers. Close the node and open it again with the same configuration to continue the repair.
-func NeedsRepair(err error) bool { return errors.Is(err, repair.ErrRestart) }
+// peers. Close the node and open it again with the same configuration to continue the repair. The same applies to
+// a node whose removal was cancelled after it had drained its clients.
+func NeedsRepair(err error) bool {
+	return errors.Is(err, repair.ErrRestart) || errors.Is(err, errRemovalCancelled)
+}
 
 // restoreFiles restores the identity and the keys before the configuration reads them, and returns the names of the
 // restored files. Later steps of Open report every error that matters.

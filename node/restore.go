@@ -53,6 +53,9 @@ type RestoreConfig struct {
 	AcceptNewKey bool
 	// NoAuth makes the new cluster accept callers without a token.
 	NoAuth bool
+	// Paused keeps the new cluster from running tasks, schedules, timers and outbound calls, until it is
+	// resumed with api.Pause.Cluster.
+	Paused bool
 }
 
 // RestoreMember is a node of the new cluster.
@@ -75,6 +78,7 @@ type Restored struct {
 	Warnings       []string    `json:"warnings"`
 
 	InDoubt backup.Doubts `json:"in_doubt"`
+	Paused  bool          `json:"paused,omitempty"` // by RestoreConfig.Paused, or because the source was paused
 }
 
 // RestoredNode describes one restored data directory.
@@ -135,8 +139,9 @@ type restore struct {
 	began    time.Time  // real start time; a later restore gets higher raft terms
 	security security.State
 	history  *ledger.DocumentPut
-	control  *ledger.Control // of the source
-	fence    ledger.Fence    // has the generations of the source
+	pause    *ledger.ResourcePut // nil unless cfg.Paused
+	control  *ledger.Control     // of the source
+	fence    ledger.Fence        // has the generations of the source
 }
 
 func (r *restore) run(ctx context.Context) error {
@@ -163,6 +168,12 @@ func (r *restore) run(ctx context.Context) error {
 	if err := r.plan(); err != nil {
 		return err
 	}
+	applyOwner := files.InheritOwner(dirs...)
+	defer func() { // also after a failure, which leaves empty directories
+		if err := applyOwner(); err != nil {
+			r.warn(err.Error())
+		}
+	}()
 	for i, dir := range dirs {
 		if err := r.seed(ctx, r.ids[i], dir, i == 0); err != nil {
 			return errors.Join(fmt.Errorf("%s: %w", dir, err), r.undo(dirs))
@@ -267,9 +278,12 @@ func (r *restore) commands(info raftstore.SeedInfo) [][]byte {
 	}
 	// The format upgrades come first, so that even an older source is restored under the newest rules. All
 	// commands share one log entry, so no lease can be granted between them.
-	list := [][]byte{(&ledger.AuditFormat{Version: ledger.AuditFormatNow}).Append(nil), (&ledger.Format{Version: ledger.FormatNow}).Append(nil), c.Append(nil)}
+	list := append(formatUpgrades(), c.Append(nil))
 	if info.Shard == spec.ControlShard {
 		list = append(list, r.history.Append(nil))
+		if r.pause != nil {
+			list = append(list, r.pause.Append(nil))
+		}
 	} else if len(r.fence.Generations) > 1 { // the copy may predate its fence, while a later owner's copy has keys
 		list = append(list, r.fence.Append(nil))
 	}

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/quorate/quorate/node/backup"
 	"github.com/quorate/quorate/node/internal/auth/authn"
 	"github.com/quorate/quorate/node/internal/auth/security"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/lineage"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/raftstore"
@@ -51,7 +53,33 @@ func (r *restore) plan() error {
 	r.warn("open exactly_once tasks that could have run since the " + r.sourceTime() + " become unknown and are verified before they run again")
 	r.warn("effects submitted after the " + r.sourceTime() + " are not known to this cluster, nor are their idempotency keys: check the target systems before submitting them again")
 	r.warn("signals, answers, pauses, disabled fleets, schedule pauses and budget spending after the " + r.sourceTime() + " are lost: repeat them, and lower each budget by what the provider has billed since")
-	return r.planHistory(c)
+	if err := r.planHistory(c); err != nil {
+		return err
+	}
+	return r.planPause(c)
+}
+
+// planPause tries the pause on c, because a cluster whose ledger rejected it would start to work.
+func (r *restore) planPause(c *ledger.Control) (err error) {
+	if r.cfg.Paused {
+		if r.pause, err = fleet.PauseCluster(); err != nil {
+			return err
+		}
+		for _, command := range append(formatUpgrades(), r.pause.Append(nil)) {
+			c.Apply(ledger.At{TimeMillis: r.cfg.Now.UnixMilli()}, command, nil)
+		}
+	}
+	r.out.Paused = c.Resource(fleet.ClusterPauseID) != nil
+	if r.cfg.Paused && !r.out.Paused {
+		return fmt.Errorf("cannot store the pause: the source is at its limit of %d pauses or %d bytes of settings; restore it without --paused on an isolated network",
+			ledger.MaxResources, ledger.MaxResourceTotalBytes)
+	}
+	return nil
+}
+
+// formatUpgrades returns the commands that raise a shard to the newest formats.
+func formatUpgrades() [][]byte {
+	return [][]byte{(&ledger.AuditFormat{Version: ledger.AuditFormatNow}).Append(nil), (&ledger.Format{Version: ledger.FormatNow}).Append(nil)}
 }
 
 func (r *restore) sourceTime() string {

@@ -201,6 +201,7 @@ type restoreCmd struct {
 	ClusterKey   string   `placeholder:"FILE" env:"-" help:"The cluster key at the time of the backup. It is checked and stored in the new directories. Default: a survivor's own, or the key given at the first start."`
 	AcceptNewKey bool     `help:"The cluster key is lost: use the one in --cluster-key instead. Stored secrets must be set again."`
 	NoAuth       bool     `env:"-" help:"Make the new cluster accept callers without a token."`
+	Paused       bool     `help:"Run no task, schedule, timer or outbound call until quorate resume. Use it for drills, and to repeat lost changes first."`
 	Check        bool     `help:"Verify the backup without restoring it."`
 	JSON         bool     `name:"json" help:"Print JSON."`
 }
@@ -222,6 +223,10 @@ After losing quorum (a majority of the disks is permanently lost):
 A shard's whole log is kept, including entries not known to be committed. Writes that the lost nodes acknowledged after the printed last index are lost.
 
 In a cluster with more nodes than replicas per shard, a node may not have every shard. Restore lists the shards that all survivors lack and stops. With --accept-lost-shards it continues: those shards start empty, and their audit logs record the loss. Likewise, it names the data that is damaged in every copy and stops, unless you pass --skip-damaged.
+
+With --paused, the cluster accepts reads and changes but leases no task, also after a restart. Schedules, deadlines, sleeps, retention, scheduled backups, webhooks, push notifications and remote agents wait. Proxied calls are rejected, and no spans are exported; single sign-on works. After "quorate resume", overdue timers fire and schedules continue with their next time. Never resume a drill.
+
+If root runs restore, the files get the owner of DIR, or of its parent if DIR is new.
 
 Security: a cluster that had a key or required tokens still does, even without --auth. Pass the key from the time of the backup with --cluster-key, here or at the first start; a copy of a node's cluster.key works. A wrong key is rejected. If the key is lost, pass a new one from "quorate keygen" with --accept-new-key. Tokens revoked after the backup become valid again, so restore lists all tokens.
 
@@ -245,7 +250,7 @@ func (c *restoreCmd) Run(ctx context.Context, con console) error {
 		return usageError{errors.New("restore: --skip-damaged needs --from-survivor; a backup must be intact")}
 	}
 	cfg := node.RestoreConfig{Backup: c.Backup, Survivors: c.FromSurvivor, SkipDamaged: c.SkipDamaged, AcceptLost: c.AcceptLost, DataDir: c.DataDir, Cluster: c.Cluster, Now: time.Now(),
-		AcceptNewKey: c.AcceptNewKey, NoAuth: c.NoAuth}
+		AcceptNewKey: c.AcceptNewKey, NoAuth: c.NoAuth, Paused: c.Paused}
 	var err error
 	if cfg.ClusterKey, err = clusterKey(c.ClusterKey, "", slog.New(slog.DiscardHandler)); err != nil {
 		return err
@@ -315,6 +320,11 @@ func printRestored(con console, r node.Restored) {
 	}
 	printDoubts(con, r.InDoubt)
 	printRestoredAccess(con, r)
+	if r.Paused {
+		say(w, "\nthe cluster starts paused; unless this is a drill, stop the old cluster and then run `quorate resume`\n")
+	} else {
+		say(w, "\nthe cluster runs tasks, schedules and webhooks as soon as it starts; for a drill, restore with --paused instead\n")
+	}
 	flags := ""
 	if len(r.Authorities) > 0 && !r.KeyStored {
 		flags = " --cluster-key FILE"

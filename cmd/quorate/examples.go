@@ -184,12 +184,12 @@ var examples = map[string][]string{
 	"fleet enable":   {"quorate fleet enable payments"},
 	"fleet objects":  {"quorate fleet objects payments"},
 	"pause":          {"quorate pause --fleet payments --reason 'wrong refunds'", `quorate pause --task "$TASK"`},
-	"resume":         {"quorate resume --fleet payments"},
+	"resume":         {"quorate resume --fleet payments", "quorate resume"},
 	"fleet settings": {"quorate fleet settings --require-declared"},
 
 	"token create": {"quorate token create --name ann --role approver --ttl 90d > ann.token"},
 	"token list":   {"quorate token list"},
-	"token revoke": {"quorate token revoke ann", "quorate token revoke ann --fleet payments --end"},
+	"token revoke": {"quorate token revoke ann", "quorate token revoke ann --fleet payments --to sam", "quorate token revoke ann --fleet payments --end"},
 	"credential put": {
 		"quorate credential put anthropic --preset anthropic < anthropic.key",
 		"quorate credential put github --origin https://api.github.com \\\n    --header 'Authorization: Bearer @-' --allow 'GET /repos/**' < github.token",

@@ -196,6 +196,10 @@ func (c *nodeDrainCmd) Run(ctx context.Context, con console, cl *client.Client) 
 
 type nodeRemoveCmd struct{ nodeChange }
 
+func (*nodeRemoveCmd) Help() string {
+	return `The node's replicas move first. It then drains its clients as on SIGTERM, is removed, and exits. Until then, "quorate node promote" cancels the removal; a node that has begun to drain restarts itself.`
+}
+
 func (c *nodeRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if err := c.change(ctx, con, cl, "remove", func(n *api.ClusterNode) bool { return n.State == "removed" }); err != nil || c.JSON {
 		return err

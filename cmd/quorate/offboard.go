@@ -3,9 +3,11 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
@@ -17,12 +19,14 @@ type tokenRevokeCmd struct {
 	Token    []string `arg:"" help:"Token IDs or names. A name revokes all tokens with that name."`
 	Fleet    string   `env:"-" help:"Only the tokens of this fleet."`
 	End      bool     `env:"-" help:"Also delete the tokens, schedules, webhooks and remote agents that the person leaves behind, and readdress open questions. Works after the revocation too."`
-	To       string   `env:"-" placeholder:"NAME" help:"With --end: the new addressee of the questions. Default: you."`
+	To       string   `env:"-" placeholder:"NAME" help:"Transfer the person's objects and questions to this token name; they keep working. With --end: only the questions, by default to you."`
 	DryRun   bool     `env:"-" help:"List what the person would leave behind, and change nothing."`
 }
 
 func (*tokenRevokeCmd) Help() string {
-	return `The command lists the person's open questions, and the objects that the person last wrote, including tokens and what those wrote. --end keeps credentials and restrictions. "quorate doctor" warns about leftovers, and "quorate task readdress" moves one question.`
+	return `To rotate a token, create one with the same name, deploy it, and revoke the old ID. The name keeps its objects.
+
+After a name's last token, the command lists the person's open questions, and the objects that the person last wrote, including tokens and what those wrote. --to transfers them; rotate the transferred tokens if the person may have kept their secrets. Both --to and --end accept the ID of a revoked token. --end keeps credentials and restrictions. "quorate doctor" warns about leftovers, and "quorate task readdress" moves one question.`
 }
 
 func (c *tokenRevokeCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -30,12 +34,24 @@ func (c *tokenRevokeCmd) Run(ctx context.Context, con console, cl *client.Client
 	if err != nil {
 		return err
 	}
-	tokens := slices.DeleteFunc(list.Tokens, func(t api.Token) bool {
-		return c.Fleet != "" && t.FleetID != c.Fleet || !slices.Contains(c.Token, t.ID) && !slices.Contains(c.Token, t.Name)
-	})
-	people, err := c.people(ctx, cl, tokens)
+	var tokens, kept []api.Token
+	for _, t := range list.Tokens {
+		named := slices.Contains(c.Token, t.ID) || slices.Contains(c.Token, t.Name)
+		if named && (c.Fleet == "" || t.FleetID == c.Fleet) {
+			tokens = append(tokens, t)
+		} else if t.ExpiresAt == nil || t.ExpiresAt.After(time.Now()) {
+			kept = append(kept, t)
+		}
+	}
+	people, err := c.people(ctx, cl, tokens, kept)
 	if err != nil {
 		return err
+	}
+	if c.To != "" && !c.End && !c.DryRun { // first, so that a wrong successor revokes nothing
+		if err := c.transfer(ctx, con, cl, people, kept); err != nil {
+			return err
+		}
+		people = nil
 	}
 	for _, t := range tokens {
 		verb := "would revoke"
@@ -48,6 +64,10 @@ func (c *tokenRevokeCmd) Run(ctx context.Context, con console, cl *client.Client
 		say(con.out, "%s %s of %s\n", verb, t.ID, nameInFleet(t.Name, t.FleetID))
 	}
 	for _, who := range people {
+		if !c.End && hasToken(kept, who.Name, who.FleetID) {
+			say(con.err, "%s has another token, and keeps its objects\n", nameInFleet(who.Name, who.FleetID))
+			continue
+		}
 		who.End, who.To = c.End && !c.DryRun, c.To
 		switch left, err := cl.Offboard(ctx, who); {
 		case err == nil:
@@ -61,8 +81,36 @@ func (c *tokenRevokeCmd) Run(ctx context.Context, con console, cl *client.Client
 	return nil
 }
 
+func hasToken(tokens []api.Token, name, fleet string) bool {
+	return slices.ContainsFunc(tokens, func(t api.Token) bool { return t.Name == name && t.FleetID == fleet })
+}
+
+// transfer gives the people's objects and questions to c.To. kept has the tokens that stay valid.
+func (c *tokenRevokeCmd) transfer(ctx context.Context, con console, cl *client.Client, people []api.OffboardRequest, kept []api.Token) error {
+	for _, who := range people {
+		if hasToken(kept, who.Name, who.FleetID) {
+			return usageError{fmt.Errorf("--to: %s has another token; revoke the name, or omit --to", nameInFleet(who.Name, who.FleetID))}
+		}
+		if !hasToken(kept, c.To, who.FleetID) && !hasToken(kept, c.To, "") {
+			return usageError{fmt.Errorf("--to: %s has no token; nothing was revoked; see quorate token list", nameInFleet(c.To, who.FleetID))}
+		}
+	}
+	for _, who := range people {
+		who.Successor = c.To
+		left, err := cl.Offboard(ctx, who)
+		if err != nil {
+			return err
+		}
+		if left.Successor == "" {
+			return errors.New("this node's release cannot transfer objects; nothing was revoked; upgrade it, or omit --to")
+		}
+		printLeftovers(con, &who, &left)
+	}
+	return nil
+}
+
 // people returns the bearers of the tokens, and the named people who have no token but have left something behind.
-func (c *tokenRevokeCmd) people(ctx context.Context, cl *client.Client, tokens []api.Token) (people []api.OffboardRequest, _ error) {
+func (c *tokenRevokeCmd) people(ctx context.Context, cl *client.Client, tokens, kept []api.Token) (people []api.OffboardRequest, _ error) {
 	add := func(name, fleet string) {
 		if who := (api.OffboardRequest{Name: name, FleetID: fleet}); !slices.Contains(people, who) {
 			people = append(people, who)
@@ -75,14 +123,18 @@ func (c *tokenRevokeCmd) people(ctx context.Context, cl *client.Client, tokens [
 		if slices.ContainsFunc(tokens, func(t api.Token) bool { return t.ID == name || t.Name == name }) {
 			continue
 		}
-		before := len(people)
+		found := false
 		all, _ := cl.Objects(ctx, api.ObjectFilter{FleetID: c.Fleet}) // an older node has none
 		for _, x := range all.Objects {
 			if x.Owner.Name == name {
 				add(name, cmp.Or(c.Fleet, x.Owner.FleetID))
+				found = true
+			} else if x.Owner.TokenID == name && name != "" && !hasToken(kept, x.Owner.Name, x.Owner.FleetID) {
+				add(x.Owner.Name, cmp.Or(c.Fleet, x.Owner.FleetID))
+				found = true
 			}
 		}
-		if len(people) > before {
+		if found {
 			continue
 		}
 		if left, _ := cl.Offboard(ctx, api.OffboardRequest{Name: name, FleetID: c.Fleet}); len(left.Questions)+len(left.Objects) == 0 {
@@ -104,15 +156,32 @@ func printLeftovers(con console, who *api.OffboardRequest, left *api.Leftovers) 
 	if len(left.Objects)+len(left.Questions) == 0 {
 		return
 	}
-	say(con.out, "%s leaves behind:\n", nameInFleet(who.Name, who.FleetID))
+	if left.Successor != "" {
+		say(con.out, "%s takes over from %s:\n", left.Successor, nameInFleet(who.Name, who.FleetID))
+	} else {
+		say(con.out, "%s leaves behind:\n", nameInFleet(who.Name, who.FleetID))
+	}
 	printObjects(con, left.Objects)
 	for _, q := range left.Questions {
 		say(con.out, "  question %s of task %s, now addressed to %s\n", text.Shown(q.Name), q.TaskID, text.Shown(q.To))
 	}
-	if !who.End {
-		say(con.err, "to delete the tokens, schedules and webhooks and take over the questions, run: quorate token revoke %s --end\n",
-			strings.TrimSuffix(who.Name+" --fleet "+who.FleetID, " --fleet "))
+	if !who.End && left.Successor == "" {
+		say(con.err, "%s\n", leftoverAdvice(who, left))
 	}
+}
+
+// leftoverAdvice prefers a token's ID to its name, which would also revoke a later token, or that of another fleet.
+func leftoverAdvice(who *api.OffboardRequest, left *api.Leftovers) string {
+	if len(left.Objects) == 0 {
+		return "to move a question, run: quorate task readdress TASK QUESTION --to NAME"
+	}
+	for _, x := range left.Objects {
+		if x.Owner.Name == who.Name && x.Owner.FleetID == who.FleetID && x.Owner.TokenID != "" {
+			return "they keep working; to transfer them, run: quorate token revoke " + x.Owner.TokenID + " --to NAME\n" +
+				"--end instead of --to deletes the tokens, schedules and webhooks, and stops the programs that use them"
+		}
+	}
+	return "they keep working; quorate token revoke --help explains how to transfer or delete them"
 }
 
 func printObjects(con console, objects []api.StoredObject) {

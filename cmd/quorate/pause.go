@@ -4,7 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"slices"
+
+	"github.com/alecthomas/kong"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
@@ -64,15 +68,32 @@ type resumeCmd struct {
 	pauseSubject `embed:""`
 }
 
-func (c *resumeCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	if c.pause() == (api.Pause{}) {
-		return usageError{errors.New("give --fleet, --capability or --task")}
+func (*resumeCmd) Help() string {
+	return `Without --fleet, --capability or --task, a cluster administrator ends the pause of "quorate restore --paused". Stop the original cluster first, or both will run the same work. Other pauses stay.`
+}
+
+func (c *resumeCmd) Run(ctx context.Context, k *kong.Context, con console, cl *client.Client) error {
+	p := c.pause()
+	if p == (api.Pause{}) {
+		for _, x := range k.Path { // an unset shell variable must not resume a drill
+			if x.Flag != nil && slices.Contains([]string{"fleet", "capability", "task"}, x.Flag.Name) {
+				return usageError{fmt.Errorf("--%s is empty", x.Flag.Name)}
+			}
+		}
+		list, err := cl.Pauses(ctx)
+		if err != nil {
+			return err
+		}
+		p.Cluster = slices.ContainsFunc(list.Pauses, func(x api.Pause) bool { return x.Cluster })
+		if !p.Cluster {
+			return usageError{errors.New("the cluster is not paused by a restore; give --fleet, --capability or --task")}
+		}
 	}
-	others, err := cl.ResumeTasks(ctx, c.pause())
+	others, err := cl.ResumeTasks(ctx, p)
 	if err != nil || c.JSON {
 		return asJSON(con, others, err)
 	}
-	return cmp.Or(say(con.out, "resumed %s\n", c.pause().Subject()), printPauses(con.out, others.Pauses...))
+	return cmp.Or(say(con.out, "resumed %s\n", p.Subject()), printPauses(con.out, others.Pauses...))
 }
 
 func printPauses(w io.Writer, pauses ...api.Pause) (err error) {

@@ -126,7 +126,13 @@ certificates. If cluster.key is missing or different, it starts only if
 --cluster-key provides the correct key.
 
 Without a cluster key, --auth on a non-loopback address requires --tls-cert,
-so that tokens are not sent in plain text.`
+so that tokens are not sent in plain text.
+
+SIGTERM, SIGINT and closing its terminal stop a node in order. Any other SIGHUP
+is ignored.
+
+If root runs a node in another user's data directory, the files get that owner
+when the node starts and when it stops.`
 }
 
 // pprofPort is the default port for --pprof.

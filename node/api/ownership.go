@@ -49,16 +49,18 @@ type ObjectList struct {
 
 // OffboardRequest lists or ends what a person leaves behind. It does not revoke the person's own tokens.
 type OffboardRequest struct {
-	Name    string `json:"name" doc:"The name of the person's tokens, which may be revoked already"`
-	FleetID string `json:"fleet_id,omitempty" doc:"The fleet of those tokens; default: none, or the caller's"`
-	End     bool   `json:"end,omitempty" doc:"Delete the tokens, schedules, webhooks and remote agents, and readdress the questions. Other objects stay"`
-	To      string `json:"to,omitempty" doc:"With end: the questions' new addressee; default: the caller"`
+	Name      string `json:"name" doc:"The name of the person's tokens, which may be revoked already"`
+	FleetID   string `json:"fleet_id,omitempty" doc:"The fleet of those tokens; default: none, or the caller's"`
+	End       bool   `json:"end,omitempty" doc:"Delete the tokens, schedules, webhooks and remote agents, and readdress the questions. Other objects stay"`
+	To        string `json:"to,omitempty" doc:"With end: the questions' new addressee; default: the caller"`
+	Successor string `json:"successor,omitempty" doc:"Instead of end: the name that takes over the objects and questions. Nothing is deleted"`
 }
 
 // Leftovers has the objects that a person, or a token that the person created, last wrote, and the questions to them.
 type Leftovers struct {
 	Objects   []StoredObject `json:"objects"`
 	Questions []OpenQuestion `json:"questions"`
+	Successor string         `json:"successor,omitempty" doc:"This request has transferred them to this name"`
 }
 
 // ReaddressRequest gives an open question another addressee.
@@ -75,11 +77,14 @@ type Pause struct {
 	Reason     string     `json:"reason,omitempty"`
 	PausedBy   string     `json:"paused_by,omitempty" doc:"Read-only"`
 	PausedAt   *time.Time `json:"paused_at,omitempty" doc:"Read-only"`
+	Cluster    bool       `json:"cluster,omitempty" doc:"The pause of quorate restore --paused, which also stops schedules, timers and outbound calls. It can only be resumed"`
 }
 
 // Subject names the paused tasks.
 func (p Pause) Subject() string {
 	switch {
+	case p.Cluster:
+		return "the cluster"
 	case p.TaskID != "":
 		return "the tree of task " + p.TaskID
 	case p.Capability == "":

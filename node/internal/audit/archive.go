@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
@@ -99,6 +100,9 @@ func (p *recordPolicy) expiry(r *ledger.Record, end int64) (millis int64, ok, dr
 // archiveLoop periodically archives expired records and deletes them from the journals.
 func (n *Audit) archiveLoop() {
 	n.Every(archiveInterval, func() {
+		if fleet.ClusterPaused(n.Router) {
+			return
+		}
 		for _, shard := range n.Store.Shards() {
 			for more := true; more && n.Ctx.Err() == nil; {
 				var err error

@@ -35,7 +35,7 @@ var (
 	})
 	Paused = declare(entry{
 		code: "paused", status: 409, layer: 7, retry: api.RetryNo,
-		meaning: "An action or a handoff would start at once, but its fleet, capability or task tree is paused.",
+		meaning: "An action, a handoff or an outbound call would start at once, but its cluster, fleet, capability or task tree is paused.",
 		hint:    "repeat the request after quorate resume",
 	})
 	PoolNotGranted = declare(entry{

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/backup"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/files"
@@ -128,6 +129,10 @@ func (s *scheduler) attempt() (wait time.Duration, err error) {
 			return 0, errBusy
 		}
 	}
+	if fleet.ClusterPaused(s.Router) {
+		return 0, errBusy
+	}
+	defer s.inheritOwner(s.dir.lockPath())()
 	disk := files.FS{}
 	if err := disk.MkdirAll(s.dir.path); err != nil {
 		return 0, err
@@ -165,9 +170,20 @@ func (s *scheduler) attempt() (wait time.Duration, err error) {
 	return s.schedule.Interval - s.Cfg.Now().Sub(began), nil
 }
 
+// inheritOwner is like [files.InheritOwner], but logs a failure.
+func (s *scheduler) inheritOwner(path string) func() {
+	apply := files.InheritOwner(path)
+	return func() {
+		if err := apply(); err != nil {
+			s.Cfg.Logger.Warn("a backup file still belongs to root", "layer", "L5", "error", err)
+		}
+	}
+}
+
 // take writes a backup and verifies the file.
 func (s *scheduler) take(seq uint64) (backup.Manifest, error) {
 	now := s.now()
+	defer s.inheritOwner(s.dir.pathOf(now, seq))()
 	path, m, err := backup.Write(s.Ctx, localSource{s.Service, s.Store.IncompleteSnapshots()}, s.dir.pathOf(now, seq), now)
 	if err != nil {
 		return m, err

@@ -102,6 +102,9 @@ func (n *Health) whyPaused(w *api.Why, id ledger.TaskID) {
 	t, _, _ := m.Peek(id)
 	switch p := n.fleets.PauseOf(t.Spec.Brief(id)); {
 	case p == nil || t.State.Terminal():
+	case p.Cluster:
+		w.Summary = p.Describe()
+		w.Details = []string{"a cluster administrator can run quorate resume, unless this is a drill or the original cluster still runs"}
 	case w.State == "ready":
 		w.Summary, w.Details = p.Describe(), []string{"it starts when the pause ends: " + advice.Resume(p)}
 	default:

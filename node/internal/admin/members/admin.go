@@ -32,6 +32,7 @@ const (
 type administrator struct {
 	caughtUpSince map[replicaKey]time.Time // time at which each learner caught up
 	downSince     map[uint64]time.Time     // time at which each member became unreachable
+	leaveFailedAt map[uint64]time.Time     // time since which each leaving member fails the requests to drain
 	passes        int
 	// idle records that the last pass found every replica in place. Most passes are then skipped
 	// until members or placements change.
@@ -91,6 +92,7 @@ func (n *Members) administer() {
 	}
 	if n.admin.caughtUpSince == nil {
 		n.admin.caughtUpSince = map[replicaKey]time.Time{}
+		n.admin.leaveFailedAt = map[uint64]time.Time{}
 	}
 	n.admin.passes++
 	idleEvery := int(n.Cfg.Timing.Periodic(sweepEvery*adminInterval) / adminInterval)
@@ -231,13 +233,13 @@ func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
 		case id == v.Leader: // the leader's balanceLoop must transfer leadership first
 			return true
 		default:
-			n.changeMember(shard, raftstore.Remove, id)
+			n.removeReplica(shard, id)
 			return true
 		}
 	}
 	for _, id := range v.Learners {
 		if !slices.Contains(p.Learners, id) && !slices.Contains(p.Voters, id) {
-			n.changeMember(shard, raftstore.Remove, id)
+			n.removeReplica(shard, id)
 			return true
 		}
 	}
@@ -403,6 +405,9 @@ func (n *Members) sweep(members []ledger.Member, placements []ledger.Placement, 
 func (n *Members) retire(m ledger.Member) {
 	if m.RaftID == n.ID.RaftID {
 		return // a later leader of the control shard retires this node
+	}
+	if !n.clientsDrained(m.RaftID) { // it may have restarted since its drain
+		return
 	}
 	a := n.DoLocal(n.Ctx, spec.ControlShard, []ledger.Command{&ledger.NodeRetire{RaftID: m.RaftID}})[0]
 	if a.Err != nil || a.Outcome.Code != ledger.OK {

@@ -22,6 +22,9 @@ type Members struct {
 	replicaMu sync.Mutex                     // serializes the creation and deletion of replicas
 	hosts     atomic.Pointer[map[uint64]int] // replica count per member; nil if unknown
 	Laggards  laggards
+
+	// DrainClients starts to drain this node's clients, and reports whether that has finished. The node sets it.
+	DrainClients func() (drained bool)
 }
 
 // queueDepths stores the queue depths that peers have announced.

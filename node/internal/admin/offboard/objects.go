@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
+	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -37,11 +38,13 @@ type Service struct {
 	fleets *fleet.Service
 	tasks  *tasks.Tasks
 	steps  *steps.Service
+
+	successions resource.Kind[succession]
 }
 
 // New returns the service of r's node.
-func New(r *route.Router, fleets *fleet.Service, t *tasks.Tasks, s *steps.Service) *Service {
-	return &Service{r, fleets, t, s}
+func New(r *route.Router, store *resource.Store, fleets *fleet.Service, t *tasks.Tasks, s *steps.Service) *Service {
+	return &Service{r, fleets, t, s, resource.NewKind[succession](store, successionKind)}
 }
 
 func (s *Service) render(x *ledger.OwnedObject) api.StoredObject {
@@ -60,11 +63,11 @@ func (s *Service) render(x *ledger.OwnedObject) api.StoredObject {
 }
 
 func (s *Service) list(ctx context.Context, f api.ObjectFilter) (api.ObjectList, error) {
-	all, err := s.fleets.Objects(ctx)
+	all, _, err := s.objects(ctx)
 	out := api.ObjectList{Objects: []api.StoredObject{}}
 	for i := range all {
 		if f.FleetID == "" || all[i].Fleet == f.FleetID {
-			out.Objects = append(out.Objects, s.render(&all[i]))
+			out.Objects = append(out.Objects, s.render(&all[i].OwnedObject))
 		}
 	}
 	return out, err

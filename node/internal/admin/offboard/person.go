@@ -27,6 +27,9 @@ func offboard(t *ops.Table, ctx context.Context, in api.OffboardRequest) (out ap
 	if err != nil {
 		return out, err
 	}
+	if in.Successor != "" {
+		return s.transfer(ctx, &in)
+	}
 	if out.Objects, err = s.leftBy(ctx, &in); err != nil {
 		return out, err
 	}
@@ -41,37 +44,62 @@ func offboard(t *ops.Table, ctx context.Context, in api.OffboardRequest) (out ap
 			}
 		}
 	}
-	for i := range out.Questions {
-		q := &out.Questions[i]
-		q.To = cmp.Or(in.To, caller.Name)
-		if _, err := s.steps.Readdress(ctx, q.TaskID, api.ReaddressRequest{Name: q.Name, To: q.To}); err != nil {
-			return out, err
-		}
-	}
-	return out, nil
+	return out, s.readdress(ctx, out.Questions, cmp.Or(in.To, caller.Name))
 }
 
-// leftBy returns the objects of a person and of the tokens that descend from that person's, except the caller's token.
-func (s *Service) leftBy(ctx context.Context, who *api.OffboardRequest) ([]api.StoredObject, error) {
-	all, err := s.fleets.Objects(ctx)
-	var found []*ledger.OwnedObject
-	byToken := map[string][]*ledger.OwnedObject{}
+func (s *Service) readdress(ctx context.Context, questions []api.OpenQuestion, to string) error {
+	for i := range questions {
+		q := &questions[i]
+		q.To = to
+		if _, err := s.steps.Readdress(ctx, q.TaskID, api.ReaddressRequest{Name: q.Name, To: to}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// groupByOwner returns a person's objects, including those of revoked tokens that descend from the person's. It
+// returns the other objects by their owner's token ID.
+func groupByOwner(all []object, tokens []ledger.Token, who *api.OffboardRequest) (own []*object, byToken map[string][]*object) {
+	exists, idByName := map[string]bool{}, map[string]string{}
+	for _, t := range tokens {
+		exists[tokenID(&t)] = true
+		if t.Fleet == who.FleetID {
+			idByName[t.Name] = tokenID(&t)
+		}
+	}
+	byToken = map[string][]*object{}
 	for i := range all {
-		switch x, w := &all[i], &all[i].Writer; {
+		x, w := &all[i], &all[i].Writer
+		sameFleet := writersFleet(&x.OwnedObject) == who.FleetID
+		orphaned := sameFleet && !exists[w.Token] && slices.Contains(w.Creators, who.Name)
+		switch rotated := idByName[w.Name]; {
 		case who.FleetID != "" && x.Fleet != who.FleetID:
-		case x.Kind() == "token" && x.Name == api.CallerOf(ctx).Token:
-		case (w.Name == who.Name || slices.Contains(w.Creators, who.Name)) && writersFleet(x) == who.FleetID:
-			found = append(found, x)
+		case sameFleet && w.Name == who.Name, orphaned && rotated == "":
+			own = append(own, x)
+		case orphaned:
+			byToken[rotated] = append(byToken[rotated], x)
 		default:
 			byToken[w.Token] = append(byToken[w.Token], x)
 		}
 	}
+	return own, byToken
+}
+
+// leftBy returns the objects of a person and of the tokens that descend from that person's, except the caller's token.
+func (s *Service) leftBy(ctx context.Context, who *api.OffboardRequest) ([]api.StoredObject, error) {
+	all, tokens, err := s.objects(ctx)
+	found, byToken := groupByOwner(all, tokens, who)
 	list := []api.StoredObject{}
 	for ; len(found) > 0; found = found[1:] {
-		list = append(list, s.render(found[0]))
-		if found[0].Kind() == "token" {
-			found = append(found, byToken[found[0].Name]...)
+		x := found[0]
+		if x.Kind() == "token" {
+			if x.Name == api.CallerOf(ctx).Token {
+				continue
+			}
+			found = append(found, byToken[x.Name]...)
 		}
+		list = append(list, s.render(&x.OwnedObject))
 	}
 	slices.Reverse(list) // a token is deleted after its objects, so that a repeated request still finds them
 	return list, err
@@ -105,20 +133,24 @@ func (s *Service) questionsTo(ctx context.Context, who *api.OffboardRequest, lef
 // Check reports the pauses, and the objects that go on acting for people who have no token any more. A token from a cluster
 // administrator stands for its bearer, so it does not count.
 func (s *Service) Check(ctx context.Context, add route.AddCheck) {
-	if pauses := s.fleets.LocalPauses(ctx); len(pauses) > 0 {
+	if pauses := s.fleets.LocalPauses(ctx); len(pauses) > 0 && pauses[0].Cluster {
+		add(7, "pauses", "warn", "unless this is a drill, stop the original cluster and run quorate resume", "%s", pauses[0].Describe())
+	} else if len(pauses) > 0 {
 		add(7, "pauses", "warn", "list them with quorate pause --list, and end one with quorate resume", "%d in effect; %s", len(pauses), pauses[0].Describe())
 	}
 	caller, left := api.CallerOf(ctx), map[string][]string{}
+	var example ledger.Principal // advice names a revoked token, because another fleet may use its name
 	s.r.Control.View(func(c *ledger.Control) {
 		present := map[[2]string]bool{}
 		for _, t := range c.Tokens() {
 			present[[2]string{t.Name, t.Fleet}] = true
 		}
-		for _, x := range c.Objects() {
+		for _, x := range objectsOf(c) {
 			w := x.Writer
 			acts := slices.Contains(activeKinds, x.Kind()) && (x.Kind() != "token" || w.Level < ledger.LevelPlatform)
 			if acts && w.Token != "" && !present[[2]string{w.Name, w.Fleet}] && caller.Sees(x.Fleet) {
 				left[w.Name] = append(left[w.Name], x.Kind())
+				example = w
 			}
 		}
 	})
@@ -127,7 +159,7 @@ func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 		people = append(people, fmt.Sprintf("%s (%s)", name, strings.Join(slices.Compact(left[name]), ", ")))
 	}
 	if len(people) > 0 {
-		add(7, "offboarding", "warn", "list them with quorate token revoke NAME; then delete them with --end, or store them again to take them over",
-			"people without a token have left objects behind: %s", strings.Join(people, "; "))
+		hint := fmt.Sprintf("transfer those of %s with quorate token revoke %s --to NAME; they keep working", example.Name, example.Token)
+		add(7, "offboarding", "warn", hint, "people without a token have left objects behind: %s", strings.Join(people, "; "))
 	}
 }

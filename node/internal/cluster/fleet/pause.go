@@ -37,7 +37,11 @@ func (s *Service) reloadPauses() {
 		}
 	}
 	for _, item := range s.loaded.pauses {
-		next.all = append(next.all, pauseOf(item))
+		if item.Value.Cluster { // reports name it first
+			next.all = slices.Insert(next.all, 0, pauseOf(item))
+		} else {
+			next.all = append(next.all, pauseOf(item))
+		}
 	}
 	for i, p := range next.all {
 		if id, err := ledger.ParseTaskID(p.TaskID); err == nil {
@@ -74,7 +78,7 @@ func (s *Service) PauseOf(b *ledger.Brief) *api.Pause {
 	if x == nil {
 		return nil
 	}
-	for _, fleet := range [...]string{b.Fleet, ""} {
+	for _, fleet := range [...]string{"", b.Fleet} {
 		for _, p := range x.byFleet[fleet] {
 			if p.Capability == "" || covers(p.Capability, b.Capability) {
 				return p
@@ -124,11 +128,20 @@ func (s *Service) Pauses(ctx context.Context) (api.PauseList, error) {
 	return api.PauseList{Pauses: s.LocalPauses(ctx)}, err
 }
 
-func pauseName(p *api.Pause) string { return cmp.Or(p.TaskID, strings.ToLower(p.Capability), "fleet") }
+func pauseName(p *api.Pause) string {
+	if p.Cluster {
+		return ClusterPauseID.Name
+	}
+	return cmp.Or(p.TaskID, strings.ToLower(p.Capability), "fleet")
+}
 
 func checkPause(p *api.Pause) *api.Error {
 	_, _, malformed := api.SplitCapability(p.Capability)
 	switch {
+	case p.Cluster && p.FleetID+p.Capability+p.TaskID != "":
+		return problem.BadParameter.Errorf("the cluster's pause cannot end for one fleet, capability or task").
+			WithHint("a cluster administrator ends it with quorate resume; for another pause, give --fleet, --capability or --task")
+	case p.Cluster:
 	case p.FleetID+p.Capability+p.TaskID == "", p.Capability != "" && p.TaskID != "":
 		return problem.BadParameter.Errorf("a pause needs a fleet, a capability, both, or a task").WithHint("to pause everything, use the capability *:*")
 	case p.Capability != "" && malformed != nil:
@@ -143,6 +156,9 @@ func checkPause(p *api.Pause) *api.Error {
 
 // Pause stores a pause. When it returns, no reachable node grants a lease on a task that it covers.
 func (s *Service) Pause(ctx context.Context, p api.Pause) (api.Pause, error) {
+	if p.Cluster {
+		return p, problem.BadParameter.Errorf("only quorate restore --paused pauses the cluster").WithHint("to pause all tasks, use the capability *:*")
+	}
 	if e := checkPause(&p); e != nil {
 		return p, e
 	}

@@ -28,9 +28,10 @@ type Service struct {
 		removed []resource.Item[struct{}]
 		pauses  []resource.Item[api.Pause]
 	}
-	paused         atomic.Pointer[pauses] // nil if there is none
-	pauseWatchers  []func()
-	separateAdmins atomic.Bool
+	paused              atomic.Pointer[pauses] // nil if there is none
+	clusterPauseIndexed atomic.Bool            // the watchers have seen the cluster pause
+	pauseWatchers       []func()
+	separateAdmins      atomic.Bool
 
 	current      atomic.Pointer[snapshot]
 	declaredOnly atomic.Bool
@@ -76,6 +77,7 @@ func New(r *route.Router, store *resource.Store) *Service {
 	s.pauses.Watch(func(all []resource.Item[api.Pause], _ error) {
 		s.loaded.pauses = all
 		s.reloadPauses()
+		s.clusterPauseIndexed.Store(slices.ContainsFunc(all, func(x resource.Item[api.Pause]) bool { return x.Value.Cluster }))
 	})
 	s.settings.Watch(func(all []resource.Item[api.FleetSettings], err error) {
 		s.declaredOnly.Store(err != nil || len(all) > 0 && all[0].Value.RequireDeclared)

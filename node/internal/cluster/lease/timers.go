@@ -125,6 +125,13 @@ func (d *Table) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed)
 	return cmds, asks
 }
 
+// Pack frees memory as [Table.Due] does, but fires no timer.
+func (d *Table) Pack() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.packLoose()
+}
+
 // maxPackedPerTick limits the timers of packed slots that fire at once. Each may bring a task into memory on every replica.
 const maxPackedPerTick = 2048
 

@@ -137,6 +137,8 @@ const (
 	MethodFence      Method = 37 // what a new shard inherits from its parent
 	MethodSaveShards Method = 38 // waits until a node has stored the number of shards
 
+	MethodLeave Method = 69 // drains the clients of a node that is being removed
+
 	MethodCatchUp Method = 200 // waits until a node has applied the control shard's acknowledged writes
 )
 

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/egress/dial"
 	"github.com/quorate/quorate/node/internal/egress/metering"
@@ -114,7 +115,7 @@ func (n *Proxy) pollCharges() {
 	var delayed sync.Map           // times that origins have asked for, by charge, until they are in nextPoll
 	nextPoll := map[uint64]int64{} // by charge
 	n.Every(time.Second, func() {
-		if leader, _ := n.Leaders.Of(spec.ControlShard); leader != n.ID.RaftID {
+		if leader, _ := n.Leaders.Of(spec.ControlShard); leader != n.ID.RaftID || fleet.ClusterPaused(n.Router) {
 			return
 		}
 		now, planned, due := n.LedgerMillis(), nextPoll, map[string][]*ledger.Charge{}

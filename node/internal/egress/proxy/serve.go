@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/egress/budget"
 	"github.com/quorate/quorate/node/internal/egress/credential"
 	"github.com/quorate/quorate/node/internal/egress/dial"
@@ -97,6 +98,9 @@ func (n *Proxy) begin(w http.ResponseWriter, r *http.Request) (*call, error) {
 	}
 	caller := api.CallerOf(r.Context())
 	if err := n.checkFleet(&caller, x); err != nil {
+		return nil, err
+	}
+	if err := fleet.CheckClusterPaused(r.Context(), n.Router); err != nil {
 		return nil, err
 	}
 	if p.slashes && !x.AllowsEncodedSlashes() {

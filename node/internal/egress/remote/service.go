@@ -113,6 +113,9 @@ func (s *Service) Add(ctx context.Context, in api.NewRemoteAgent) (none api.Remo
 
 // discover reads the agent's card and applies the request's overrides to it.
 func (s *Service) discover(ctx context.Context, in api.NewRemoteAgent) (x record, err error) {
+	if err := fleet.CheckClusterPaused(ctx, s.router); err != nil {
+		return x, err
+	}
 	x.FleetManaged = api.CallerOf(ctx).Fleet != ""
 	x.Dedicated = in.Dedicated || x.FleetManaged || s.fleets.IsClosed(in.FleetID)
 	client, err := s.destinations.ClientFor(in.URL, x.FleetManaged)

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/egress/dial"
@@ -156,7 +157,7 @@ func (n *Telemetry) take(r *api.Record) error {
 	}
 	id, err := ledger.ParseTaskID(r.TaskID)
 	m := n.TaskShard(r.Shard)
-	if err != nil || m == nil {
+	if err != nil || m == nil || fleet.ClusterPaused(n.Router) {
 		return nil
 	}
 	task := tracedTask{id: id}

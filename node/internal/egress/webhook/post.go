@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/egress/dial"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -92,6 +93,9 @@ func (e statusError) refuses() bool {
 
 // post makes one delivery attempt.
 func (n *Service) post(ctx context.Context, l *notification) error {
+	if err := fleet.CheckClusterPaused(ctx, n.Router); err != nil {
+		return err
+	}
 	u, err := url.Parse(l.url)
 	if err != nil {
 		return errors.New("the address is not a valid URL")

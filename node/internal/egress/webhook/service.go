@@ -147,6 +147,9 @@ func (n *Service) superviseWorkers() {
 		case <-look:
 		}
 		all := n.all.Load().destinations
+		if fleet.ClusterPaused(n.Router) {
+			all = nil
+		}
 		wanted := map[job]*ledger.Outlet{}
 		for _, x := range all {
 			for _, shard := range n.shardsOf(x) {

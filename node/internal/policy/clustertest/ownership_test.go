@@ -159,3 +159,33 @@ func TestOmittedFieldIsNeverTheUnsafeValue(t *testing.T) {
 		w.ExpectCode("managed_by_cluster", nodetest.Err(w.ann.SetRetention(w.t.Context(), api.Retention{FleetID: "pay", TasksMillis: 60000})))
 	})
 }
+
+func TestSuccessorTakesOverWithoutAnOutage(t *testing.T) {
+	inTeam(t, func(w *team) {
+		ctx, ci := w.t.Context(), w.mint(w.ann, "ci", api.RoleSubmitter)
+		w.ok(ci.PutSchedule(ctx, api.Schedule{Name: "x", Cron: "@yearly", Task: w.spec("job")}))
+		a := sources["submission"](w, w.spec("job"))
+		a.save(api.StepRequest{Name: "ok", Question: &api.Question{Text: "Ship?", To: "ann"}})
+		w.ok(nil, w.Admin.RevokeToken(ctx, w.Task(a.TaskID).Provenance.TokenID))
+		for _, successor := range []string{"nobody", "ann", "trainers"} {
+			w.ExpectCode("bad_parameter", nodetest.Err(w.sam.Offboard(ctx, api.OffboardRequest{Name: "ann", Successor: successor})))
+		}
+		w.ok(w.Admin.Offboard(ctx, api.OffboardRequest{Name: "ann", FleetID: "pay", Successor: "sam"}))
+		if doctor := fmt.Sprint(w.Admin.Doctor(ctx)); strings.Contains(doctor, "offboarding") {
+			w.t.Errorf("doctor still warns: %s", doctor)
+		}
+		w.ok(w.sam.Signal(ctx, a.TaskID, api.SignalRequest{Name: "ok"}))
+
+		eve := w.ClientIn("pay", "eve", api.RoleAdmin)
+		w.ok(eve.Offboard(ctx, api.OffboardRequest{Name: "sam", Successor: "eve"}))
+		for _, former := range []string{"ann", "sam"} {
+			w.ok(eve.Offboard(ctx, api.OffboardRequest{Name: former, End: true}))
+		}
+		w.expectOwner("schedule", "ci")
+		if got := w.Task(w.submit(ci, w.spec("job"))).Provenance.Creators; !slices.Equal(got, []string{"ann"}) {
+			w.t.Errorf("the token counts as %v, want its creator ann", got)
+		}
+		w.ok(w.Admin.Offboard(ctx, api.OffboardRequest{Name: "eve", FleetID: "pay", End: true}))
+		w.expectOwner("schedule", "")
+	})
+}

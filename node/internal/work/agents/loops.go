@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -13,8 +14,13 @@ import (
 func (n *Agents) timerLoop() {
 	n.Every(lease.TimerInterval, func() {
 		now := n.NowMillis()
+		paused := fleet.ClusterPaused(n.Router)
 		for shard, r := range *n.Replicas.Of.Load() {
 			r.LeaseTable.SetHeadroom(route.Headroom(n.Store, shard))
+			if paused {
+				r.LeaseTable.Pack()
+				continue
+			}
 			due, asks := r.LeaseTable.Due(now)
 			var cmds, pins []ledger.Command
 			for _, c := range due {

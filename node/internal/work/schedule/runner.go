@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/work/schedule/cron"
 )
@@ -74,6 +75,9 @@ func (r *runner) run() {
 func (r *runner) round() (time.Duration, bool) {
 	term, m := r.LedHere()[r.shard], r.TaskShard(r.shard)
 	if term == 0 || m == nil {
+		return retryPause, true
+	}
+	if fleet.ClusterPaused(r.Router) {
 		return retryPause, true
 	}
 	if term != r.term {

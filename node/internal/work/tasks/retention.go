@@ -131,6 +131,9 @@ func (p *retentionPolicy) shortest() int64 {
 func (n *Tasks) retentionLoop() {
 	from := map[uint32]ledger.TaskID{}
 	n.Every(retentionInterval, func() {
+		if fleet.ClusterPaused(n.Router) {
+			return
+		}
 		p := n.retentionPolicy()
 		for shard := range n.Shards() {
 			if leader, _ := n.Leaders.Of(shard); shard != spec.ControlShard && leader == n.ID.RaftID {
