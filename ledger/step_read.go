@@ -191,6 +191,10 @@ func (t *Tasks) Questions(fleet string, after TaskID, afterSeq uint32) (list []Q
 	if !after.IsZero() && afterSeq != math.MaxUint32 && read(after, afterSeq) {
 		return list, next, nextSeq, true, wrapCold(t.shard, err)
 	}
+	after, remain := t.summaries.skipToQuestions(after)
+	if !remain {
+		return list, next, nextSeq, false, nil
+	}
 	seen := 0
 	for x := range t.indexedAfter(after) {
 		onDisk := x.stub != nil && x.stub.has(traitQuestion) && (fleet == "" || fleet == x.stub.shared.Fleet)

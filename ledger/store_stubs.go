@@ -105,7 +105,7 @@ func (x *stubIndex) add(e *entry, v *specView, hasError bool) {
 	s.set(traitParent, !v.parent.IsZero())
 	s.set(traitLinked, e.linked())
 	s.set(traitLimited, e.limited())
-	s.set(traitQuestion, e.steps != nil && slices.ContainsFunc(e.steps.open, func(o openStep) bool { return o.kind == StepQuestion }))
+	s.set(traitQuestion, e.hasQuestion())
 	s.set(traitTimed, e.timed())
 	s.set(traitUnshared, allocated)
 	s.set(traitError, hasError)

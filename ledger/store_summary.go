@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"math"
+	"math/bits"
 	"slices"
 	"sort"
 )
@@ -38,11 +39,12 @@ const allBlocks blockMask = math.MaxUint64
 type status uint8
 
 const (
+	statusQuestion   status = 1 << 5 // has an open question
 	statusDeadLetter status = 1 << 6
 	statusRetrying   status = 1 << 7
 )
 
-func (s status) state() State { return State(s &^ (statusDeadLetter | statusRetrying)) }
+func (s status) state() State { return State(s & (statusQuestion - 1)) }
 
 // unsuccessful reports whether a task in this state has finished without completing.
 func (s State) unsuccessful() bool { return s != StateCompleted && s.Terminal() }
@@ -63,7 +65,14 @@ func (e *entry) status(hasError bool) status {
 	if e.state.unsuccessful() && new(e.recovery()).deadLetter(e.state) {
 		return status(e.state) | statusDeadLetter
 	}
+	if e.hasQuestion() {
+		return openStatus(e.state, hasError) | statusQuestion
+	}
 	return openStatus(e.state, hasError)
+}
+
+func (e *entry) hasQuestion() bool {
+	return e.steps != nil && slices.ContainsFunc(e.steps.open, func(o openStep) bool { return o.kind == StepQuestion })
 }
 
 // timeBounds holds the earliest and the latest of some times.
@@ -283,6 +292,36 @@ func (s *summaries) makeRoom(i int, end TaskID) int {
 
 // discard makes a segment unbuilt.
 func (s *summaries) discard(i int) { s.segments[i] = newSegment(s.segments[i].after(), false) }
+
+// skipToQuestions advances an exclusive lower bound past the blocks that have no open question. It returns false if no
+// block remains.
+func (s *summaries) skipToQuestions(after TaskID) (TaskID, bool) {
+	for _, g := range s.segments[s.segmentOf(after):] {
+		blocks := g.blocksWithQuestions() & (allBlocks << g.blockOf(after))
+		if blocks == 0 {
+			continue
+		}
+		if start := g.blocks[bits.TrailingZeros64(blocks)].after; start.Compare(after) > 0 {
+			return start, true
+		}
+		return after, true
+	}
+	return after, false
+}
+
+func (s *segment) blocksWithQuestions() (blocks blockMask) {
+	if !s.built {
+		return allBlocks
+	}
+	for i := range s.classes {
+		for _, t := range s.classes[i].tallies {
+			if t.status&statusQuestion != 0 && !t.status.state().Terminal() {
+				blocks |= t.blocks
+			}
+		}
+	}
+	return blocks
+}
 
 // idRange holds exclusive bounds, as a [Query] does. A zero bound is absent.
 type idRange struct{ after, before TaskID }

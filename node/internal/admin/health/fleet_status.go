@@ -126,10 +126,10 @@ var finishedStates, unfinishedStates = func() (finished, unfinished []ledger.Sta
 	return finished, unfinished
 }()
 
-// The ledger counts tasks only by state, so counting a fleet's finished tasks takes a scan.
+// Until a restarted replica has built its index, counting a fleet's finished tasks takes a scan.
 const (
 	censusBudget = 300 * time.Millisecond // scan time per request; a longer scan continues with the next request
-	censusCached = 20_000                 // tasks in a shard from which a result is cached
+	censusCached = 20_000                 // tasks read, from which a result is cached
 	censusShare  = 50                     // a result is cached this many times as long as its scan took
 )
 
@@ -195,25 +195,15 @@ func (c *census) counts(view func(func(*ledger.Tasks)), now func() time.Time, bu
 
 // countPage adds the next page of finished tasks to the scan in progress.
 func (c *census) countPage(t *ledger.Tasks) (ledger.Page, error) {
-	failures := ledger.Query{Peek: true, After: c.after, States: []ledger.State{ledger.StateFailed, ledger.StateTimedOut, ledger.StateRolledBack}}
-	page, err := t.Count(ledger.Query{States: finishedStates, After: c.after}, func(fleet string, s ledger.State) {
-		if c.partial[fleet] == nil {
-			c.partial[fleet] = &fleetCounts{}
+	found, err := t.Find(&ledger.Search{States: finishedStates, After: c.after, Count: func(x ledger.TaskTally) {
+		if c.partial[x.Fleet] == nil {
+			c.partial[x.Fleet] = &fleetCounts{}
 		}
-		c.partial[fleet].states[s]++
-		c.tasks++
-		if slices.Contains(failures.States, s) {
-			failures.Limit++
+		c.partial[x.Fleet].states[x.State] += uint64(x.Tasks)
+		if x.DeadLetter {
+			c.partial[x.Fleet].deadLetters += x.Tasks
 		}
-	})
-	if err != nil || failures.Limit == 0 {
-		return page, err
-	}
-	list, err := t.List(failures) // the limit ends it within the page
-	for i := range list {
-		if list[i].DeadLetter() {
-			c.partial[list[i].Spec.Fleet].deadLetters++
-		}
-	}
-	return page, err
+	}})
+	c.tasks += found.Examined
+	return found.Page, err
 }

@@ -16,7 +16,8 @@ func (noRows) Scan(_, _ []byte, _ func(key, value []byte) bool) error { return n
 // A scan that exceeds its budget continues with the next request, and a large result is cached.
 func TestCensusResumesAndCaches(t *testing.T) {
 	tasks, index := ledger.NewTasks(1, noRows{}, func([]byte) {}), uint64(0)
-	if err := tasks.Restore(nil); err != nil {
+	_, _, meta := tasks.Freeze() // restoring a checkpoint leaves the index unbuilt
+	if err := tasks.Restore(meta); err != nil {
 		t.Fatal(err)
 	}
 	finish := func(fleet string, count int) {

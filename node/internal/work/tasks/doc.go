@@ -1,7 +1,7 @@
 // Package tasks implements the client operations on tasks.
 //
 // [Tasks] submits tasks and declares actions. It approves, resolves, retries, rolls back, cancels
-// and lists them, stores their output, and deletes them when their retention expires. Every new task
+// and lists them (query.go), stores their output, and deletes them when their retention expires. Every new task
 // passes the same checks (admission.go). The relay (relay.go) delivers cross-shard messages, such as
 // those for task dependencies. A bulk operation (bulk.go) changes all tasks that a filter selects.
 //
