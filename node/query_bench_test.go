@@ -91,7 +91,7 @@ func (q *queryBench) fill(tasks int) {
 func (q *queryBench) plantRareTasks() map[string]string {
 	id := q.submit(1, api.TaskSpec{Action: "rare"})
 	q.settle("rare", 1, api.Settlement{Verdict: api.VerdictFail, Error: "declined", NoRetry: true})
-	q.submit(1, api.TaskSpec{Action: "rare", ParentTaskID: id, Retry: &api.RetryPolicy{InitialDelaySeconds: 3600, MaxDelaySeconds: 3600}})
+	q.submit(1, api.TaskSpec{Action: "rare", ParentTaskID: id, RetryPolicy: &api.RetryPolicy{InitialDelaySeconds: 3600, MaxDelaySeconds: 3600}})
 	q.settle("rare", 1, api.Settlement{Verdict: api.VerdictFail, Error: "busy"})
 	t, err := q.node.Task(q.Context(), id, 0)
 	q.check(err)

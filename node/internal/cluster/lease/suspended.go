@@ -95,15 +95,13 @@ func (x *suspended) due(cmds []ledger.Command, ledgerMillis int64) []ledger.Comm
 	return cmds
 }
 
-// count adds the tasks of the fleets that include accepts to the counts of delayed tasks. include may be nil.
-func (x *suspended) count(include func(fleet string) bool, into map[string]*TableCounts) {
+// count adds the tasks to the counts of delayed tasks.
+func (x *suspended) count(into map[taskClass]*TableCounts) {
 	for _, c := range x.classes {
-		if include != nil && !include(c.fleet) {
-			continue
+		class := taskClass{c.fleet, c.capability}
+		if into[class] == nil {
+			into[class] = &TableCounts{}
 		}
-		if into[c.capability] == nil {
-			into[c.capability] = &TableCounts{}
-		}
-		into[c.capability].Delayed += c.count
+		into[class].Delayed += c.count
 	}
 }

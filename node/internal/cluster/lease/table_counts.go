@@ -30,29 +30,37 @@ const (
 type countCache struct {
 	sync.Mutex           // held while counting
 	until      time.Time // cache expiry
-	list       map[string]*TableCounts
+	list       map[taskClass]*TableCounts
 }
 
 // Counts adds the number of open tasks per capability to the given map. It scans in batches so that it does
 // not block leasing.
 func (d *Table) Counts(into map[string]*TableCounts) {
+	d.CountFleets(func(string) bool { return true }, into)
+}
+
+// CountFleets is like [Table.Counts] for the fleets that include accepts.
+func (d *Table) CountFleets(include func(fleet string) bool, into map[string]*TableCounts) {
 	d.counted.Lock()
 	defer d.counted.Unlock()
 	d.mu.Lock()
 	many := len(d.mu.slots) >= countedMany
 	d.mu.Unlock()
 	if from := time.Now(); !many || from.After(d.counted.until) {
-		d.counted.list = map[string]*TableCounts{}
-		for at := 0; d.countRun(at, nil, d.counted.list); at += scanBatch {
+		d.counted.list = map[taskClass]*TableCounts{}
+		for at := 0; d.countRun(at, d.counted.list); at += scanBatch {
 		}
 		now := time.Now()
 		d.counted.until = now.Add(min(max(countedFor, countedShare*now.Sub(from)), countedMost))
 	}
-	for capability, c := range d.counted.list {
-		sum := into[capability]
+	for class, c := range d.counted.list {
+		if !include(class.fleet) {
+			continue
+		}
+		sum := into[class.capability]
 		if sum == nil {
 			sum = &TableCounts{}
-			into[capability] = sum
+			into[class.capability] = sum
 		}
 		sum.Queued, sum.Leased, sum.Delayed, sum.Offered = sum.Queued+c.Queued, sum.Leased+c.Leased, sum.Delayed+c.Delayed, sum.Offered+c.Offered
 		sum.Assigned, sum.Running = sum.Assigned+c.Assigned, sum.Running+c.Running
@@ -60,29 +68,23 @@ func (d *Table) Counts(into map[string]*TableCounts) {
 	}
 }
 
-// CountFleets is like [Table.Counts] for the fleets that include accepts. It does not cache.
-func (d *Table) CountFleets(include func(fleet string) bool, into map[string]*TableCounts) {
-	for at := 0; d.countRun(at, include, into); at += scanBatch {
-	}
-}
-
-func (d *Table) countRun(from int, include func(fleet string) bool, into map[string]*TableCounts) (more bool) {
+func (d *Table) countRun(from int, into map[taskClass]*TableCounts) (more bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if from == 0 {
-		d.mu.suspended.count(include, into)
+		d.mu.suspended.count(into)
 	}
 	var c *TableCounts
 	var scratch slot
-	last := ""
+	var last taskClass
 	now := d.Now()
 	for i := from; i < min(from+scanBatch, len(d.mu.slots)); i++ {
 		s := d.view(uint32(i), &scratch)
-		if s.brief.ID.IsZero() || include != nil && !include(s.brief.Fleet) {
+		if s.brief.ID.IsZero() {
 			continue
 		}
-		if c == nil || s.brief.Capability != last { // adjacent slots often share a capability
-			last = s.brief.Capability
+		if class := (taskClass{s.brief.Fleet, s.brief.Capability}); c == nil || class != last { // adjacent slots often share a capability
+			last = class
 			if c = into[last]; c == nil {
 				c = &TableCounts{}
 				into[last] = c

@@ -65,7 +65,7 @@ func TestQueryFindsEveryDisplayedName(t *testing.T) {
 		failed := submit(api.TaskSpec{Action: "pay", IdempotencyKey: "order-1", SessionID: "monday"})
 		foreign := submit(api.TaskSpec{Action: "ship", IdempotencyKey: "order-1", FleetID: "web", Description: "since Monday"})
 		c.Settle("payer", c.Lease("payer"), api.Settlement{Verdict: "fail", NoRetry: true, Error: "step 'charge' failed: Card declined"})
-		retrying := submit(api.TaskSpec{Action: "pay", Retry: &api.RetryPolicy{InitialDelaySeconds: 3600, MaxDelaySeconds: 3600}})
+		retrying := submit(api.TaskSpec{Action: "pay", RetryPolicy: &api.RetryPolicy{InitialDelaySeconds: 3600, MaxDelaySeconds: 3600}})
 		c.Settle("payer", c.Lease("payer"), api.Settlement{Verdict: "fail", Error: "busy"})
 		held := submit(api.TaskSpec{Action: "pay", Description: "after order-1"})
 		c.Lease("payer")
