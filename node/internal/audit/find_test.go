@@ -9,8 +9,7 @@ import (
 )
 
 func TestSlowNodeCutsNoHistoryShort(t *testing.T) {
-	n := &Audit{Router: &route.Router{}}
-	n.Cfg.Now = time.Now
+	n := &Audit{Router: &route.Router{Cfg: &route.Settings{Now: time.Now}}}
 	for f, want := range map[*api.AuditFilter]bool{{TaskID: "t"}: false, {AgentID: "a"}: true} {
 		overdue := finder{n: n, f: f, looked: true}
 		if got := overdue.late(); got != want {
