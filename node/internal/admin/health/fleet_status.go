@@ -79,14 +79,16 @@ func (n *Health) countFleets(r replica, caller *api.Caller, budget time.Duration
 		}
 		deadLetters += counts.deadLettersIn(n.FormatOf(r.shard))
 	}
-	for q, more := (ledger.Query{States: unfinishedStates}), true; more; {
+	unfinished := ledger.Search{States: unfinishedStates}
+	unfinished.Count = func(x ledger.TaskTally) {
+		if caller.Sees(x.Fleet) {
+			states[x.State] += uint64(x.Tasks)
+		}
+	}
+	for more := true; more; {
 		r.machine.View(func(t *ledger.Tasks) {
-			page, _ := t.Count(q, func(fleet string, state ledger.State) { // reads only memory, so it cannot fail
-				if caller.Sees(fleet) {
-					states[state]++
-				}
-			})
-			q.After, more = page.Next, page.More
+			found, _ := t.Find(&unfinished) // reads only memory, so it cannot fail
+			more = found.More
 		})
 	}
 	leases := map[string]*lease.TableCounts{}

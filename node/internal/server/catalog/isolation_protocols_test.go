@@ -61,6 +61,9 @@ func (f *fixture) mcpRequests(agent string) map[string][]request {
 			if tool.Name == "await_task" {
 				values["task_id"] = f.names[0] // finished
 			}
+			if tool.Name == "find_tasks" {
+				values = map[string]any{"search": "pay"}
+			}
 			if values["key"] != nil {
 				values["key"] = tool.Name
 			}

@@ -83,11 +83,6 @@ func TestMCPTaskLifecycle(t *testing.T) {
 		if again := b.call("submit_task", `{"do":"review:backend","key":"pr-7","input":{"pr":7}}`); again["task_id"] != task["task_id"] {
 			t.Errorf("%v, then %v", task, again)
 		}
-		for arguments, want := range map[string]any{`{"search":"pr-7"}`: 1.0, `{"search":"pr-7","state":"dead_letter"}`: nil} {
-			if found := viewer.call("find_tasks", arguments); found["count"] != want || found["tasks"] == nil {
-				t.Errorf("find_tasks %s: %v, want the count %v", arguments, found, want)
-			}
-		}
 		got := b.call("claim_task", `{"me":"b","can":["review:*"],"wait":20}`)
 		held := stringOf(got["lease"])
 		if stringOf(got["do"]) != "review:backend" || held == "" {
@@ -223,4 +218,16 @@ func jsonText(t *testing.T, v any) string {
 		t.Fatal(err)
 	}
 	return string(b)
+}
+
+func TestMCPFindsTasks(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1, Secure: true}, func(t *testing.T, c *nodetest.Cluster) {
+		c.Submit(api.TaskSpec{Action: "review", Target: "backend", IdempotencyKey: "pr-7"})
+		viewer := connectMCP(c, 0, c.Token(api.NewToken{Name: "eyes", Roles: []string{api.RoleViewer}}))
+		for arguments, want := range map[string]any{`{"search":"pr-7","since":"1999-01-01T00:00:00Z"}`: 1.0, `{"search":"pr-7","state":"dead_letter"}`: nil} {
+			if found := viewer.call("find_tasks", arguments); found["count"] != want || found["tasks"] == nil {
+				t.Errorf("find_tasks %s: %v, want the count %v", arguments, found, want)
+			}
+		}
+	})
 }
