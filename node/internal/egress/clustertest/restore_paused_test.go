@@ -92,6 +92,7 @@ func TestPausedRestoreHoldsEverythingUntilResume(t *testing.T) {
 	}}
 	dir := t.TempDir()
 	nodetest.Run(t, options, func(t *testing.T, c *nodetest.Cluster) {
+		c.Advance(time.Until(time.Now().Truncate(time.Minute).Add(61 * time.Second))) // the schedule must not fire before the restore
 		d := newDrill(t, c)
 		backup := c.Backup()
 		var exports atomic.Int32
