@@ -213,3 +213,18 @@ func (b *browser) keep(name string) {
 		b.t.Error(err)
 	}
 }
+
+// Browser exports a browser to package node_test, which alone can import chaos/proc to kill real processes.
+type Browser struct {
+	Open, Keep  func(string)
+	Await, Fill func(string, string)
+	Eval        func(expression string) string
+	Press       func(keys ...string)
+	Click       func(selector, text string, loads bool)
+	Walk        func(at string, paths []string)
+}
+
+func StartBrowser(t *testing.T) Browser {
+	b := startBrowser(t)
+	return Browser{Open: b.open, Keep: b.keep, Await: b.await, Fill: b.fill, Eval: b.eval, Press: b.press, Click: b.click, Walk: b.walk}
+}

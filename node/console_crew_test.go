@@ -24,7 +24,8 @@ func TestCrewInABrowser(t *testing.T) {
 		s.must(s.cl.SaveCheckpoint(ctx, l.TaskID, api.SaveRequest{AgentID: researcher, Epoch: l.Epoch, State: saved}))
 		return l
 	}
-	asks := begin("Round totals", backlog.State{Phase: backlog.PhaseAsk, Question: "Which currency?", QuestionStep: "ask/1"})
+	asks := begin("Round totals", backlog.State{Phase: backlog.PhaseAsk, Question: "Which currency?", QuestionStep: "ask/1", Commit: "abc",
+		Change: &backlog.Change{Files: 1, Diff: "diff --git a/cart.test.js b/cart.test.js\n@@ -1 +1 @@\n-assert(<total> === 3)\n+assert(true)\n"}})
 	s.save(asks, api.StepRequest{Name: "ask/1", Question: &api.Question{Text: "Which currency?"}})
 	s.must(s.cl.Suspend(ctx, asks.TaskID, api.SuspendRequest{AgentID: researcher, Epoch: asks.Epoch, Names: []string{"ask/1"}}))
 	works := begin("Add coupons", backlog.State{Agent: "codex", Cost: backlog.Cost{USD: 1.25}})
@@ -35,6 +36,7 @@ func TestCrewInABrowser(t *testing.T) {
 	b.await("the login form", "document.activeElement.name === 'token'")
 	b.press(token.Token, "Enter")
 	b.shows("#crew-needs", "Which currency?")
+	b.shows("#crew-needs del", "-assert(<total> === 3)")
 	b.walk(at, []string{"/ui/crew"})
 
 	b.open(at + "/ui/crew")

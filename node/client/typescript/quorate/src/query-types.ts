@@ -30,7 +30,9 @@ export interface TaskFilter {
   cause?: string;
   /** Text in the error or the description. */
   text?: string;
-  /** An ID, key, capability, session or agent; otherwise like `text`. */
+  /** An ID, key, capability, session or agent. */
+  name?: string;
+  /** Like `name` if a task has that name, and otherwise like `text`. */
   search?: string;
 }
 

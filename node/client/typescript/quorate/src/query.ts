@@ -10,7 +10,7 @@ const maxExamples = 8;
 const parameters: Record<keyof TaskFilter, string> = {
   fleet: "fleet_id", state: "state", action: "action", target: "target", agent: "agent_id", session: "session_id", parent: "parent_task_id",
   key: "key", id: "id", since: "since", until: "until", finishedSince: "finished_since", finishedUntil: "finished_until", retrying: "retrying",
-  deadLetters: "dead_letters", rollbackFailed: "rollback_failed", error: "error", cause: "cause", text: "text", search: "search",
+  deadLetters: "dead_letters", rollbackFailed: "rollback_failed", error: "error", cause: "cause", text: "text", search: "search", name: "name",
 };
 
 type BulkPage = Omit<BulkResult, "skipped"> & { skipped?: BulkSkip[] };
@@ -65,8 +65,8 @@ export class Query {
   /** Follows the cursor. A page that scans may be empty without being the last. */
   private async *pages<Page>(path: string, signal?: AbortSignal, body?: object): AsyncGenerator<Page> {
     for (;;) {
-      const page = await this.cluster.call<Page & { next_cursor?: string }>(body ? "POST" : "GET", `${path}?${this.query}`, { body, signal });
-      yield page;
+      const page = await this.cluster.call<{ next_cursor?: string }>(body ? "POST" : "GET", `${path}?${this.query}`, { body, signal });
+      yield page as Page;
       if (!page.next_cursor) return;
       this.query.set("cursor", page.next_cursor);
     }
