@@ -37,6 +37,8 @@ type Options struct {
 	LogRetain uint64
 	// HostMemory is the memory of each node's host; default 16 GiB.
 	HostMemory int64
+	// DiskFaults enables [Node.PowerCut], [Node.BadSector] and [Node.InjectErrors]. It makes each sync slower.
+	DiskFaults bool
 }
 
 // Cluster is a set of nodes on one network. Its methods fail the test on error.

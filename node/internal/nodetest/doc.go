@@ -19,8 +19,8 @@
 //
 // Nodes have the defaults of `quorate start`, except for their disk and network, a
 // fixed number of shards and size of memory, and no minimum disk budget. They have
-// no admin socket, and do not restart themselves after a fatal error. Test those
-// with real processes (chaos/proc). A contained panic fails the test.
+// no admin socket, and do not restart themselves after a fatal error; see
+// [Node.ExitIfFailed]. A contained panic fails the test.
 //
 // Rules for tests:
 //
@@ -43,7 +43,7 @@
 // Each clustertest package links a whole node, which takes longer than most of its tests.
 //
 // The tests in ./node run in real time, for real sockets, disks, subprocesses or the node's private state. Use real
-// processes (chaos/proc) for signals, disk faults and upgrades.
+// processes (chaos/proc) for signals, real file systems and upgrades.
 //
 // # Panics
 //

@@ -34,13 +34,14 @@ type Node struct {
 	c       *Cluster
 	up      atomic.Bool
 	process *process
+	faults  diskFaults
 }
 
 // StartNode starts another node without waiting for it. In a bootstrapped
 // cluster it becomes a gateway; see [Cluster.AddNode].
 func (c *Cluster) StartNode() *Node {
 	c.t.Helper()
-	n := &Node{Host: c.NewHost(), ID: fmt.Sprint("n", len(c.Nodes)+1), FS: vfs.NewMem(), c: c}
+	n := &Node{Host: c.NewHost(), ID: fmt.Sprint("n", len(c.Nodes)+1), FS: c.newDisk(), c: c}
 	n.URL = "http://" + n.addr(api.APIPort)
 	if c.options.Secure {
 		n.URL = "https://" + n.addr(api.APIPort)
@@ -59,18 +60,45 @@ func (n *Node) Up() bool { return n.up.Load() }
 // addresses. It does not wait; see [Cluster.AwaitReady].
 func (n *Node) Restart() {
 	n.c.t.Helper()
+	n.c.check(n.TryRestart())
+}
+
+// TryRestart is like [Node.Restart], but returns the error of a start that fails.
+func (n *Node) TryRestart() error {
+	n.c.t.Helper()
 	n.Stop()
 	n.Host.Boot()
 	n.process = &process{host: n.Host}
 	opened, err := node.Open(n.config())
-	n.c.check(err)
+	if err != nil {
+		n.Host.Crash()
+		return err
+	}
 	n.Node = opened
 	n.up.Store(true)
+	return nil
+}
+
+// ExitIfFailed closes a running node that has reported a fatal error, as `quorate start` does, and returns that
+// error. Otherwise it returns nil.
+func (n *Node) ExitIfFailed() error {
+	if !n.Up() {
+		return nil
+	}
+	select {
+	case err := <-n.Fatal():
+		_ = n.Close() // the fatal error is the cause
+		n.up.Store(false)
+		n.endProcess(n.keepWrites)
+		return err
+	default:
+		return nil
+	}
 }
 
 func (n *Node) config() node.Config {
 	c, o := n.c, n.c.options
-	cfg := node.Config{NodeID: n.ID, DataDir: DataDir, FS: n.FS, APIAddr: n.addr(api.APIPort), ClusterKey: c.key,
+	cfg := node.Config{NodeID: n.ID, DataDir: DataDir, FS: n.mount(), APIAddr: n.addr(api.APIPort), ClusterKey: c.key,
 		BootstrapExpect: o.Nodes, Shards: o.Shards, Logger: slog.New(slog.NewTextHandler(n.process, nil))}
 	cfg.TaskRetention = 24 * time.Hour // as in `quorate start`; an embedded node keeps tasks forever
 	cfg.PresetRetention = cfg.TaskRetention
@@ -114,27 +142,30 @@ func (n *Node) Stop() {
 // failure that peers detect only by timeout.
 func (n *Node) Kill() {
 	n.c.t.Helper()
-	if !n.up.Swap(false) {
-		return
+	n.kill(n.keepWrites)
+}
+
+func (n *Node) keepWrites() { n.loadDisk(n.FS, DataDir) }
+
+func (n *Node) kill(replaceDisk func()) {
+	n.c.t.Helper()
+	if n.up.Swap(false) {
+		n.reportFatal()
+		fmt.Fprintln(n.process, "nodetest: killing", n.ID)
+		n.endProcess(replaceDisk)
 	}
-	n.reportFatal()
+}
+
+// endProcess separates the node's goroutines from its host and disk.
+func (n *Node) endProcess(replaceDisk func()) {
 	synctest.Wait() // no goroutine writes while the disk is copied
-	n.loadDisk(n.FS, DataDir)
-	fmt.Fprintln(n.process, "nodetest: killing", n.ID)
+	replaceDisk()
 	n.process.killed.Store(true)
 	n.Host.Crash()
 	// Goroutines cannot be killed. They shut down without a network, on the old disk.
 	killed := n.Node
 	n.c.workers.Go(func() { _ = killed.Close() })
 	synctest.Wait() // its pending dials fail before the host can boot again
-}
-
-// loadDisk gives the node a new disk with a copy of dir.
-func (n *Node) loadDisk(from vfs.FS, dir string) {
-	n.c.t.Helper()
-	n.FS = vfs.NewMem()
-	_, err := vfs.Clone(from, n.FS, dir, DataDir)
-	n.c.check(err)
 }
 
 func (n *Node) reportFatal() {
