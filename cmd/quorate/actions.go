@@ -199,7 +199,7 @@ func (c *taskResolveCmd) Run(ctx context.Context, con console, cl *client.Client
 type taskRollbackCmd struct {
 	callerFlags `embed:""`
 	byFlag      `embed:""`
-	ID          string `arg:"" optional:"" help:"Task ID."`
+	ID          string `arg:"" optional:"" task:"" help:"Task ID, short ID or key."`
 	Session     string `help:"Roll back every task of this session, newest first."`
 	Fleet       string `help:"Fleet of the session."`
 	Skip        bool   `name:"skip-irreversible" help:"Skip session steps that have no rollback."`

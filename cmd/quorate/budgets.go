@@ -39,7 +39,7 @@ type budgetSetCmd struct {
 	Credential string  `help:"Apply only to calls that use this credential."`
 	Fleet      string  `help:"Apply only to calls from this fleet. Default: the token's fleet."`
 	Agent      string  `placeholder:"ID" help:"Apply only to agents whose ID matches; * is a wildcard."`
-	Task       string  `env:"-" placeholder:"ID" help:"Apply only to calls for this task and 31 levels of descendants. If it is a child, its top-level task's budget applies too."`
+	Task       string  `env:"-" placeholder:"ID" task:"" help:"Apply only to calls for this task and 31 levels of descendants. If it is a child, its top-level task's budget applies too."`
 	Each       bool    `help:"Give each agent its own budget instead of a shared one, except for the limits per task."`
 	Calls      uint64  `help:"Maximum calls per minute."`
 	Tokens     uint64  `help:"Maximum model tokens per day (UTC), as reported in the responses."`

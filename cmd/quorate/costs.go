@@ -16,7 +16,7 @@ type budgetCostsCmd struct {
 	clusterView `embed:""`
 	By          []string `env:"-" placeholder:"DIMENSION" help:"Group by any of day, fleet, credential, model, agent and task. Default: all except model; with --csv, all."`
 	Agent       string   `env:"-" help:"Filter by agent."`
-	Task        string   `env:"-" help:"Filter by task."`
+	Task        string   `env:"-" task:"" help:"Filter by task."`
 	Children    bool     `env:"-" help:"With --task, include the task's descendants in its fleet."`
 	Fleet       string   `env:"-" help:"Filter by fleet."`
 	Credential  string   `env:"-" help:"Filter by credential."`

@@ -70,7 +70,7 @@ type handoffGiveCmd struct {
 	To          string `arg:"" optional:"" help:"Receiving agent. Default: the best-ranked agent that accepts handoffs."`
 	Person      string `env:"-" placeholder:"NAME" help:"Offer the task to this person instead of an agent."`
 	Capability  string `env:"-" placeholder:"ACTION:TARGET" help:"Offer the task to the best-ranked agent that has this capability and accepts handoffs."`
-	TaskID      string `name:"task-id" required:"" help:"Task ID. Inside an agent's command, it defaults to that command's task."`
+	TaskID      string `name:"task-id" required:"" task:"" help:"Task ID. Inside an agent's command, it defaults to that command's task."`
 	heldFlags   `embed:""`
 	Description string        `env:"-" help:"Description of the work."`
 	Decision    []string      `sep:"none" env:"-" help:"A decision made so far and its reason. Repeatable."`
@@ -175,7 +175,7 @@ func showHandoff(con console, h api.Handoff, err error, wantJSON bool) error {
 type handoffInboxCmd struct {
 	apiFlags `embed:""`
 	For      string `placeholder:"NAME" help:"Filter by sender or receiver (an agent or a person)."`
-	Task     string `placeholder:"ID" help:"List all recorded handoffs of this task."`
+	Task     string `placeholder:"ID" task:"" help:"List all recorded handoffs of this task."`
 	State    string `help:"Filter by state: offered, queued, accepted, refused, withdrawn or ended."`
 	Limit    int    `default:"100" help:"Maximum number of results, from 1 to 1000."`
 	JSON     bool   `name:"json" help:"Print JSON."`

@@ -34,7 +34,7 @@ type recordFilter struct {
 	apiFlags   `embed:""`
 	Agent      string `help:"Filter by agent."`
 	Person     string `help:"Filter by person: the actor, the approver, or someone behind a new task."`
-	Task       string `help:"Filter by task."`
+	Task       string `task:"" help:"Filter by task."`
 	Verb       string `help:"Filter by audit verb, such as submit or approve."`
 	Fleet      string `help:"Filter by fleet."`
 	From       string `help:"Start date (UTC) or time (RFC 3339)."`

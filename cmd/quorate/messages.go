@@ -64,7 +64,7 @@ type messageSendCmd struct {
 	Text          string `arg:"" help:"Message text."`
 	Person        bool   `help:"Treat the recipient as a person."`
 	correspondent `embed:""`
-	Task          string `placeholder:"ID" help:"Related task. Defaults to the current task when the command is started by quorate agent run."`
+	Task          string `placeholder:"ID" task:"" help:"Related task. Defaults to the current task when the command is started by quorate agent run."`
 	Fleet         string `env:"-" help:"Fleet of the recipient's inbox. Default: the fleet of the receiving agent, the task, the token or the sender."`
 	JSON          bool   `name:"json" help:"Print JSON."`
 }
@@ -100,7 +100,7 @@ func (c *messageSendCmd) Run(ctx context.Context, con console, cl *client.Client
 type messageReadCmd struct {
 	apiFlags      `embed:""`
 	correspondent `embed:""`
-	Task          string `placeholder:"ID" help:"Filter by task."`
+	Task          string `placeholder:"ID" task:"" help:"Filter by task."`
 	Fleet         string `env:"-" help:"Read only the inbox in this fleet. Default: every fleet that the token may access."`
 	Keep          bool   `help:"Leave the messages unread."`
 	JSON          bool   `name:"json" help:"Print JSON."`

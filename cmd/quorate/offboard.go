@@ -196,7 +196,7 @@ func printObjects(con console, objects []api.StoredObject) {
 
 type taskReaddressCmd struct {
 	callerFlags `embed:""`
-	ID          string `arg:"" help:"Task ID."`
+	ID          string `arg:"" task:"" help:"Task ID, short ID or key."`
 	Name        string `arg:"" help:"The question's step."`
 	To          string `required:"" env:"-" placeholder:"NAME" help:"The new addressee."`
 }

@@ -19,7 +19,7 @@ type pauseSubject struct {
 	callerFlags `embed:""`
 	Fleet       string `env:"-" help:"Fleet name."`
 	Capability  string `env:"-" placeholder:"ACTION:TARGET" help:"Capability, in that fleet or in all; either part may contain *."`
-	Task        string `env:"-" placeholder:"ID" help:"A task and all that descend from it."`
+	Task        string `env:"-" placeholder:"ID" task:"" help:"A task and all that descend from it."`
 	JSON        bool   `name:"json" help:"Print JSON."`
 }
 

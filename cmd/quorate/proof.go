@@ -259,7 +259,7 @@ func printAuditText(ctx context.Context, con console, cl *client.Client, path st
 
 type ledgerEraseCmd struct {
 	apiFlags `embed:""`
-	ID       string `arg:"" help:"Task ID."`
+	ID       string `arg:"" task:"" help:"Task ID, short ID or key."`
 	Reason   string `required:"" help:"Reason to record in the audit log. It cannot be erased, so name no person."`
 }
 

@@ -39,7 +39,7 @@ type resourceFlags struct {
 // from the environment.
 type owner struct {
 	Agent   string `env:"QUORATE_AGENT_ID" help:"Agent that owns the reservation."`
-	Task    string `env:"QUORATE_TASK_ID" help:"Task that owns the reservation. The reservation ends with the task."`
+	Task    string `env:"QUORATE_TASK_ID" task:"" help:"Task that owns the reservation. The reservation ends with the task."`
 	Session string `help:"Session that owns the reservation."`
 }
 
@@ -152,7 +152,7 @@ type reservationListCmd struct {
 	apiFlags      `embed:""`
 	resourceFlags `embed:""`
 	Agent         string `help:"Filter by agent."`
-	Task          string `help:"Filter by task."`
+	Task          string `task:"" help:"Filter by task."`
 	Session       string `help:"Filter by session."`
 	JSON          bool   `name:"json" help:"Print JSON."`
 }

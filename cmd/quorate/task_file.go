@@ -13,7 +13,7 @@ import (
 
 type taskFileCmd struct {
 	callerFlags `embed:""`
-	ID          string `arg:"" help:"Task ID."`
+	ID          string `arg:"" task:"" help:"Task ID, short ID or key."`
 	Name        string `arg:"" help:"File name."`
 	Output      string `short:"o" env:"-" placeholder:"PATH" help:"Write to this file, which appears only when it is complete. Default: standard output."`
 	JSON        bool   `name:"json" help:"Print the file's size, digest and type as JSON. Without --output, download nothing."`

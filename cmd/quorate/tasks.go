@@ -14,6 +14,8 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/alecthomas/kong"
+
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/client"
@@ -28,7 +30,7 @@ type submitCmd struct {
 	Guarantee     string        `help:"Delivery guarantee: best_effort, at_least_once (default) or exactly_once."`
 	Key           keyFlag       `placeholder:"KEY" help:"Idempotency key. Resubmitting with the same key returns the same task."`
 	Priority      string        `help:"Priority: low, normal (default), high or critical."`
-	After         []string      `help:"IDs of tasks that must complete first."`
+	After         []string      `task:"" help:"IDs or keys of tasks that must complete first."`
 	Deadline      time.Duration `help:"Time out the task if it has not finished within this duration."`
 	Delay         time.Duration `help:"Delay before the task may start."`
 	Lease         time.Duration `help:"Lease duration. The agent loses the task unless it renews within this time."`
@@ -49,7 +51,7 @@ type submitCmd struct {
 type affinityFlags struct {
 	Affinity     string        `env:"-" placeholder:"KEY" help:"Prefer the agent that last served this key, such as a conversation or repository."`
 	AffinityWait time.Duration `env:"-" placeholder:"DURATION" help:"How long to wait for the preferred agent before any idle agent may take the task. Default: 0s. Requires --affinity or --parent."`
-	Parent       string        `env:"-" placeholder:"ID" help:"Parent task. Without --affinity, the task prefers the parent's agent."`
+	Parent       string        `env:"-" placeholder:"ID" task:"" help:"Parent task. Without --affinity, the task prefers the parent's agent."`
 }
 
 // Run submits one task or a file of tasks.
@@ -130,10 +132,11 @@ func (c *submitCmd) options(in io.Reader) (api.TaskSpec, error) {
 
 type taskCmd struct {
 	Get       taskGetCmd       `cmd:"" help:"Show a task."`
-	List      taskListCmd      `cmd:"" help:"List tasks."`
-	Cancel    cancelCmd        `cmd:"" help:"Cancel a task, a task tree or a session."`
-	Retry     taskRetryCmd     `cmd:"" help:"Retry a task that did not complete, or wake a suspended one."`
-	Dismiss   taskDismissCmd   `cmd:"" help:"Take a task off the list of dead letters."`
+	List      taskListCmd      `cmd:"" help:"List, search or count tasks."`
+	Cancel    cancelCmd        `cmd:"" help:"Cancel tasks, a task tree or a session."`
+	Retry     taskRetryCmd     `cmd:"" help:"Retry tasks that did not complete, or wake a suspended one."`
+	Dismiss   taskDismissCmd   `cmd:"" help:"Take tasks off the list of dead letters."`
+	Purge     taskPurgeCmd     `cmd:"" help:"Erase and delete finished tasks."`
 	Fork      taskForkCmd      `cmd:"" help:"Run a copy of a task from a step, without repeating its effects."`
 	Watch     taskWatchCmd     `cmd:"" help:"Follow a task until it finishes."`
 	Why       taskWhyCmd       `cmd:"" help:"Explain a task's state and what it is waiting for."`
@@ -159,7 +162,7 @@ type taskCmd struct {
 // oneTask holds the flags of commands that operate on one task.
 type oneTask struct {
 	callerFlags `embed:""`
-	ID          string `arg:"" help:"Task ID."`
+	ID          string `arg:"" task:"" help:"Task ID, short ID or key."`
 	JSON        bool   `name:"json" help:"Print JSON."`
 }
 
@@ -177,9 +180,9 @@ func (c *taskGetCmd) Run(ctx context.Context, con console, cl *client.Client) er
 }
 
 type taskRetryCmd struct {
-	oneTask  `embed:""`
-	FromStep *string `env:"-" placeholder:"NAME" help:"Also run this step and all later ones again. An effect with the same input is not repeated."`
-	Force    bool    `env:"-" help:"Retry a failure although its workflow has gone past it. Check first that the later steps have not replaced it or refunded earlier work."`
+	someTasks `embed:""`
+	FromStep  *string `env:"-" placeholder:"NAME" help:"Also run this step and all later ones again. An effect with the same input is not repeated."`
+	Force     bool    `env:"-" help:"Retry a failure although its workflow has gone past it. Check first that the later steps have not replaced it or refunded earlier work."`
 }
 
 func (*taskRetryCmd) Help() string {
@@ -189,13 +192,17 @@ A task that was rolled back runs again from its first undone step, and repeats t
 
 A suspended task replays its handler now, for example after a deploy has removed the step that it waits for.
 
-To run a completed task again, use "task fork".`
+To run a completed task again, use "task fork".` + bulkHelp + ` Filters also select cancelled tasks; add --dead-letters or --state to exclude them.`
 }
 
-func (c *taskRetryCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+func (c *taskRetryCmd) Run(ctx context.Context, k *kong.Context, con console, cl *client.Client) error {
 	switch {
 	case c.Force && c.FromStep != nil:
 		return usageError{errForceAndFromStep}
+	case !c.single(k) && (c.Force || c.FromStep != nil):
+		return usageError{errors.New("--force and --from-step are choices about one task; name it, without filters or --dry-run")}
+	case !c.single(k):
+		return c.runBulk(ctx, k, con, cl, api.BulkRetry, "")
 	case c.Force:
 		t, err := cl.ForceRetry(ctx, c.ID)
 		return showTask(con, t, err, c.JSON)
@@ -210,14 +217,17 @@ func (c *taskRetryCmd) Run(ctx context.Context, con console, cl *client.Client) 
 }
 
 type taskDismissCmd struct {
-	oneTask `embed:""`
+	someTasks `embed:""`
 }
 
 func (*taskDismissCmd) Help() string {
-	return `The task keeps its state, but "doctor" and the alerts no longer count it. The ordinary retention applies again, counted from the failure, so an old task is deleted soon.`
+	return `The task keeps its state, but "doctor" and the alerts no longer count it. The ordinary retention applies again, counted from the failure, so an old task is deleted soon.` + bulkHelp
 }
 
-func (c *taskDismissCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+func (c *taskDismissCmd) Run(ctx context.Context, k *kong.Context, con console, cl *client.Client) error {
+	if !c.single(k) {
+		return c.runBulk(ctx, k, con, cl, api.BulkDismiss, "")
+	}
 	t, err := cl.Dismiss(ctx, c.ID)
 	if err != nil || c.JSON {
 		return asJSON(con, t, err)
@@ -237,7 +247,7 @@ func (c *taskWatchCmd) Run(ctx context.Context, con console, cl *client.Client) 
 		if err != nil {
 			return err
 		}
-		if line := fmt.Sprintf("%s epoch %d attempts %d agent %s %s", t.State, t.Epoch, t.Attempts, dash(t.AgentID), short(t.LastError, 80)); line != last {
+		if line := fmt.Sprintf("%s epoch %d attempts %d agent %s %s", t.State, t.Epoch, t.Attempts, dash(t.AgentID), short(api.ErrorCause(t.LastError), 80)); line != last {
 			last = line
 			if c.JSON {
 				err = json.NewEncoder(con.out).Encode(t)
@@ -281,50 +291,6 @@ func printControls(w io.Writer, list []api.Control) error {
 	})
 }
 
-type taskListCmd struct {
-	apiFlags `embed:""`
-	State    []string `help:"Filter by states."`
-	Fleet    string   `help:"Filter by fleet."`
-	Action   string   `env:"-" help:"Filter by action."` // no env: agent run sets QUORATE_ACTION for its command
-	Target   string   `env:"-" help:"Filter by target."`
-	Agent    string   `help:"Filter by agent."`
-	Session  string   `help:"Filter by session."`
-	Parent   string   `env:"-" placeholder:"ID" help:"List only the children of this task."`
-	Failed   bool     `name:"rollback-failed" help:"List only tasks with an unresolved rollback failure."`
-	Dead     bool     `name:"dead-letters" env:"-" help:"List only dead letters: tasks that failed or timed out while no workflow was waiting for them, and that nobody has dismissed."`
-	Partial  bool     `env:"-" help:"Skip shards that have no leader, instead of failing."`
-	onePage  `embed:""`
-	Last     int `placeholder:"N" help:"List the newest N tasks (1 to 1000), newest first. By default the list starts with the oldest."`
-}
-
-func (c *taskListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	f := api.TaskFilter{States: c.State, FleetID: c.Fleet, Action: c.Action, Target: c.Target, AgentID: c.Agent,
-		SessionID: c.Session, ParentTaskID: c.Parent, RollbackFailed: c.Failed, DeadLetters: c.Dead, Partial: c.Partial, Limit: c.Limit, Cursor: c.Cursor}
-	if c.Last != 0 {
-		f.Last, f.Limit = c.Last, 0
-	}
-	p, err := cl.Tasks(ctx, f)
-	if err != nil || c.JSON {
-		return asJSON(con, p, err)
-	}
-	header, inbox := "PROGRESS DESCRIPTION", slices.Equal(c.State, []string{"awaiting_approval"})
-	if inbox {
-		header = approvalHeader
-	}
-	printList(con.out, "TASK STATE CAPABILITY PRIORITY ATTEMPTS AGENT AGE ERROR "+header, p.Tasks, func(t api.Task) []string {
-		row := []string{t.TaskID, t.State, t.Action + ":" + t.Target, t.Priority, strconv.Itoa(t.Attempts), dash(t.AgentID), ago(&t.CreatedAt), short(t.LastError, 50)}
-		if inbox {
-			return append(row, approvalColumns(&t)...)
-		}
-		return append(row, short(string(t.Progress), 40), listedDescription(&t, 60))
-	})
-	for _, shard := range p.MissingShards {
-		say(con.err, "incomplete: shard %d has no leader\n", shard)
-	}
-	printNextCursor(con, p.NextCursor)
-	return nil
-}
-
 // showTask prints the result of a request that returns a task.
 func showTask(con console, t api.Task, err error, wantJSON bool) error {
 	if err != nil || wantJSON {
@@ -333,6 +299,9 @@ func showTask(con console, t api.Task, err error, wantJSON bool) error {
 	rows := [][]string{{"task", t.TaskID}, {"state", t.State + "  (L5 " + t.L5 + ", L7 " + t.L7 + ")"}, {"capability", t.Action + ":" + t.Target},
 		{"priority", t.Priority}, {"guarantee", t.Guarantee}, {"attempts", strconv.Itoa(t.Attempts)}, {"digest", t.RequestDigest}, {"epoch", strconv.FormatUint(t.Epoch, 10)},
 		{"agent", dash(t.AgentID)}, {"created", t.CreatedAt.Format(time.RFC3339)}}
+	if t.LastError != "" && t.State != "completed" {
+		rows = slices.Insert(rows, 2, []string{"cause", api.ErrorCause(t.LastError)})
+	}
 	if t.CompletedAt != nil {
 		rows = append(rows, []string{"ended", t.CompletedAt.Format(time.RFC3339)})
 	}
@@ -377,37 +346,33 @@ func formatCheckpoint(c *api.Checkpoint) string {
 }
 
 type cancelCmd struct {
-	callerFlags `embed:""`
-	ID          string  `arg:"" optional:"" help:"Task ID."`
-	Tree        bool    `help:"Also cancel all descendants of the task (by parent_task_id)."`
-	Session     *string `help:"Cancel the unfinished tasks of this session. To undo completed effects, use task rollback."`
-	Fleet       string  `help:"Fleet of the session."`
-	Reason      string  `help:"Reason to record in the audit log."`
-	JSON        bool    `name:"json" help:"Print JSON."`
+	someTasks `embed:""`
+	Tree      bool   `help:"Also cancel all descendants of the task (by parent_task_id)."`
+	Reason    string `help:"Reason to record in the audit log."`
 }
 
 func (*cancelCmd) Help() string {
 	return `A workflow with undo steps is rolling_back while they run, and ends as rolled_back. "task watch" waits for that.
 
-A finished task cannot be cancelled. To clear a dead letter, use "task dismiss".`
+A finished task cannot be cancelled. To clear a dead letter, use "task dismiss".` + bulkHelp + `
+
+--session without another filter asks for no confirmation. It cancels the session in one fleet, including the tasks that it submits meanwhile. To undo completed effects, use "task rollback".`
 }
 
-// Run cancels a task, a task tree or a session.
-func (c *cancelCmd) Run(ctx context.Context, con console, cl *client.Client) (err error) {
-	switch {
-	case c.Session != nil && *c.Session == "":
-		return usageError{errors.New("--session is empty; check for an unset shell variable")}
-	case (c.ID == "") == (c.Session == nil):
-		return usageError{errors.New("specify either a task ID or --session")}
-	case c.Tree && c.Session != nil:
-		return usageError{errors.New("--tree cannot be combined with --session")}
-	}
+// Run cancels a task, a task tree, a session or the tasks that a filter selects.
+func (c *cancelCmd) Run(ctx context.Context, k *kong.Context, con console, cl *client.Client) (err error) {
 	var v api.Cancelled
 	switch {
+	case c.ID != "" && c.Session != "":
+		return usageError{errors.New("specify either a task ID or --session")}
+	case c.Tree && !c.single(k):
+		return usageError{errors.New("--tree needs a task, and cannot be combined with --session, other filters or --dry-run")}
 	case c.Tree:
 		v, err = cl.CancelTree(ctx, c.ID, c.Reason)
-	case c.Session != nil:
-		v, err = cl.CancelSession(ctx, *c.Session, api.SessionCancel{FleetID: c.Fleet, Reason: c.Reason})
+	case c.Session != "" && c.onlyFilters(k, "session", "fleet"):
+		v, err = cl.CancelSession(ctx, c.Session, api.SessionCancel{FleetID: c.Fleet, Reason: c.Reason})
+	case !c.single(k):
+		return c.runBulk(ctx, k, con, cl, api.BulkCancel, c.Reason)
 	default:
 		t, err := cl.Cancel(ctx, c.ID, c.Reason)
 		return showTask(con, t, err, c.JSON)
@@ -425,7 +390,7 @@ func (c *cancelCmd) Run(ctx context.Context, con console, cl *client.Client) (er
 type taskReleaseCmd struct {
 	callerFlags `embed:""`
 	heldFlags   `embed:""`
-	ID          string        `arg:"" optional:"" help:"Task ID. Defaults to the current task when the command is started by quorate agent run."`
+	ID          string        `arg:"" optional:"" task:"" help:"Task ID, short ID or key. Defaults to the current task when the command is started by quorate agent run."`
 	After       time.Duration `env:"-" placeholder:"10m" help:"Minimum delay before the task runs again."`
 	NotDone     bool          `env:"-" help:"The effect certainly did not happen, so an exactly_once task needs no verification."`
 	Reason      string        `env:"-" help:"Why the task is released."`

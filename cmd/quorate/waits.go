@@ -33,6 +33,9 @@ func runCommand(ctx context.Context, k *kong.Context, con console) error {
 		ctx, stop = waiting.Report(ctx, isWithin(k.Selected(), longPolling), func(reason string) { say(con.err, "%s\n", reason) })
 		defer stop()
 	}
+	if err := resolveTaskNames(ctx, k.Selected()); err != nil {
+		return err
+	}
 	k.BindTo(ctx, (*context.Context)(nil))
 	return k.Run(con)
 }

@@ -1,0 +1,208 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+const bulkHelp = `
+
+With filters instead of a task, the command counts the matching tasks, asks for confirmation, and acts on all of them. It leaves tasks alone that were created or finished after the count. To continue after an interruption, repeat the command with the --cutoff that it printed. It exits with 1 if it has skipped a task, and prints why.`
+
+var bulkPastTense = map[string]string{api.BulkCancel: "cancelled", api.BulkRetry: "retried", api.BulkDismiss: "dismissed", api.BulkPurge: "purged"}
+
+// someTasks holds the flags of commands that operate on one task, or on all tasks that a filter selects.
+type someTasks struct {
+	callerFlags     `embed:""`
+	ID              string `arg:"" task:"" optional:"" help:"Task ID, short ID or key."`
+	taskFilterFlags `embed:""`
+	All             bool   `filter:"" env:"-" help:"Act on every task, without a filter."`
+	DryRun          bool   `env:"-" help:"Only count the tasks, and list the first ones."`
+	Yes             bool   `short:"y" env:"-" help:"Do not ask for confirmation."`
+	Cutoff          string `env:"-" help:"Continue the dry run or interrupted command that printed this value."`
+	JSON            bool   `name:"json" help:"Print JSON."`
+}
+
+// givenFilters returns the filter flags on the command line. Variables and the configuration file only narrow a
+// selection. An empty value is an error, because it would widen one.
+func givenFilters(k *kong.Context) (names []string, _ error) {
+	for _, p := range k.Path {
+		if p.Positional != nil && p.Positional.Target.IsZero() {
+			return nil, usageError{errors.New("the task is empty; check for an unset shell variable")}
+		}
+		if p.Flag == nil || p.Resolved {
+			continue
+		}
+		v := p.Flag.Target
+		empty := v.IsZero() || v.Kind() == reflect.Slice && v.Len() == 0
+		selects := p.Flag.Tag.Has("filter") || p.Flag.Name == "cutoff"
+		if selects && empty && p.Flag.Name != "fleet" {
+			return nil, usageError{fmt.Errorf("--%s is empty; check for an unset shell variable", p.Flag.Name)}
+		}
+		if p.Flag.Tag.Has("filter") {
+			names = append(names, p.Flag.Name)
+		}
+	}
+	return names, nil
+}
+
+// onlyFilters reports whether the command line has no other filter than the named ones, and no flag of a bulk operation.
+func (c *someTasks) onlyFilters(k *kong.Context, allowed ...string) bool {
+	given, err := givenFilters(k)
+	other := slices.ContainsFunc(given, func(name string) bool { return !slices.Contains(allowed, name) })
+	return err == nil && !other && !c.DryRun && c.Cutoff == ""
+}
+
+// single reports whether the command acts on one task at once.
+func (c *someTasks) single(k *kong.Context) bool { return c.ID != "" && c.onlyFilters(k, "fleet") }
+
+// selection returns the filter, and the time from which its ages count. That time is the first part of --cutoff.
+func (c *someTasks) selection(k *kong.Context) (f api.TaskFilter, began time.Time, _ error) {
+	given, err := givenFilters(k)
+	switch {
+	case err != nil:
+		return f, began, err
+	case slices.Contains(given, "fleet") && c.Fleet == "":
+		return f, began, usageError{errors.New("--fleet is empty; check for an unset shell variable")}
+	case c.ID == "" && len(given) == 0:
+		return f, began, usageError{errors.New("specify a task, a filter such as --session or --error, or --all")}
+	}
+	millis := time.Now().UnixMilli()
+	if c.Cutoff != "" {
+		prefix, rest, _ := strings.Cut(c.Cutoff, ".")
+		millis, err = strconv.ParseInt(prefix, 36, 64)
+		if err != nil || rest == "" {
+			return f, began, usageError{errors.New("--cutoff is invalid; copy the whole value that the command printed")}
+		}
+	}
+	began = time.UnixMilli(millis)
+	f = c.filter(began)
+	f.ID = c.ID
+	return f, began, nil
+}
+
+// runBulk counts the selected tasks, asks for confirmation, and applies the verb.
+func (c *someTasks) runBulk(ctx context.Context, k *kong.Context, con console, cl *client.Client, verb, reason string) error {
+	f, began, err := c.selection(k)
+	if err != nil {
+		return err
+	}
+	r := api.BulkRequest{Verb: verb, Reason: reason, All: c.All, DryRun: true}
+	_, r.Cutoff, _ = strings.Cut(c.Cutoff, ".")
+	bar := newProgressBar(con, "counted", c.JSON)
+	plan, err := cl.Bulk(ctx, f, r, func(sum api.BulkResult) { bar.show(sum.Matched, 0) })
+	bar.erase()
+	if err != nil {
+		return err
+	}
+	r.Cutoff = plan.Cutoff
+	plan.Cutoff = strconv.FormatInt(began.UnixMilli(), 36) + "." + plan.Cutoff
+	if c.DryRun || plan.Matched == 0 {
+		return c.printPlan(con, verb, &plan)
+	}
+	if err := c.confirm(ctx, con, verb, &plan); err != nil {
+		return err
+	}
+	if !c.JSON { // now, because the process may be killed
+		say(con.err, "if interrupted, repeat the command with --cutoff %s\n", plan.Cutoff)
+	}
+	r.DryRun = false
+	bar = newProgressBar(con, bulkPastTense[verb], c.JSON)
+	bar.show(0, plan.Matched)
+	result, err := cl.Bulk(ctx, f, r, func(sum api.BulkResult) { bar.show(sum.Matched, plan.Matched) })
+	bar.erase()
+	if err != nil {
+		return problem(err).WithHint("at least %d of %d tasks were %s; to continue, repeat the command with --cutoff %s", result.Done, plan.Matched, bulkPastTense[verb], plan.Cutoff)
+	}
+	result.Cutoff = plan.Cutoff
+	return c.printResult(con, verb, &result, plan.Matched)
+}
+
+func (c *someTasks) printPlan(con console, verb string, plan *api.BulkResult) error {
+	if c.JSON {
+		return printJSON(con.out, plan)
+	}
+	if plan.Matched == 0 {
+		return say(con.out, "no task to %s\n", verb)
+	}
+	printTasks(con.out, plan.Examples, false)
+	err := say(con.out, "%s to %s\n", plural(plan.Matched, "task", "tasks"), verb)
+	say(con.err, "to leave later tasks alone, replace --dry-run with --cutoff %s\n", plan.Cutoff)
+	return err
+}
+
+func (c *someTasks) confirm(ctx context.Context, con console, verb string, plan *api.BulkResult) error {
+	if c.Yes {
+		return nil
+	}
+	action := verb + " " + plural(plan.Matched, "task", "tasks")
+	if !isTerminal(con.in) {
+		return usageError{fmt.Errorf("cannot ask for confirmation without a terminal; pass --yes to %s", action)}
+	}
+	printTasks(con.err, plan.Examples, false)
+	answer := make(chan string, 1)
+	go func() { answer <- ask(con, "Really "+action+"?") }() // a read cannot be interrupted; it ends with the process
+	select {
+	case a := <-answer:
+		if a == "yes" || a == "y" {
+			return nil
+		}
+	case <-ctx.Done():
+	}
+	return errors.New("not confirmed; nothing was changed")
+}
+
+func (c *someTasks) printResult(con console, verb string, result *api.BulkResult, confirmed int) (err error) {
+	if skipped := result.Matched - result.Done; skipped > 0 {
+		err = fmt.Errorf("%s skipped", plural(skipped, "task was", "tasks were"))
+	}
+	if c.JSON {
+		return errors.Join(printJSON(con.out, result), err)
+	}
+	say(con.out, "%d %s\n", result.Done, bulkPastTense[verb])
+	if rest := confirmed - result.Matched; rest > 0 {
+		say(con.out, "%d had already changed: with their workflow, in a request whose response was lost, or by themselves\n", rest)
+	}
+	for _, s := range result.Skipped {
+		say(con.out, "%d skipped with %s, such as %s\n  %s\n", s.Count, s.Code, strings.Join(s.TaskIDs, " "), s.Detail)
+		if s.Hint != "" {
+			say(con.out, "  hint: %s\n", s.Hint)
+		}
+	}
+	return err
+}
+
+type taskPurgeCmd struct {
+	someTasks `embed:""`
+	Reason    string `env:"-" help:"Reason to record in the audit log. It cannot be erased, so name no person."`
+}
+
+func (*taskPurgeCmd) Help() string {
+	return `Purging cannot be undone, and needs the role admin. The audit records stay, and so does the key of an exactly_once task. Any other key can then run again.
+
+Children are purged only if they match too, and their workflow no longer needs them. To remove the text of a whole workflow, use "ledger erase".` + bulkHelp
+}
+
+func (c *taskPurgeCmd) Run(ctx context.Context, k *kong.Context, con console, cl *client.Client) error {
+	if c.single(k) {
+		t, err := cl.Task(ctx, c.ID, 0)
+		if err != nil {
+			return err
+		}
+		if t.CompletedAt == nil {
+			return fmt.Errorf("task %s is %s, and only a finished task can be purged; cancel it first", t.TaskID, t.State)
+		}
+	}
+	return c.runBulk(ctx, k, con, cl, api.BulkPurge, c.Reason)
+}

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/quorate/quorate/node/api"
+)
+
+// taskFilterFlags select tasks for a list or a bulk operation. Each has the tag "filter".
+type taskFilterFlags struct {
+	State         []string `filter:"" help:"Filter by states."`
+	Fleet         string   `filter:"" help:"Filter by fleet."`
+	Action        string   `filter:"" env:"-" help:"Filter by action."` // no env: agent run sets QUORATE_ACTION for its command
+	Target        string   `filter:"" env:"-" help:"Filter by target."`
+	Agent         string   `filter:"" help:"Filter by agent."`
+	Session       string   `filter:"" help:"Filter by session."`
+	Parent        string   `filter:"" task:"" env:"-" placeholder:"ID" help:"Only the children of this task."`
+	Key           string   `filter:"" env:"-" help:"Filter by idempotency key."`
+	Error         string   `filter:"" env:"-" placeholder:"TEXT" help:"Filter by text in the error, ignoring case."`
+	Cause         string   `filter:"" env:"-" placeholder:"TEXT" help:"Filter by the exact innermost error."`
+	Text          string   `filter:"" env:"-" placeholder:"TEXT" help:"Filter by text in the error or description."`
+	Search        string   `filter:"" env:"-" placeholder:"NAME" help:"Filter by ID, short ID, key, capability, session or agent, or else by text."`
+	Since         timeFlag `filter:"" env:"-" placeholder:"TIME" help:"Created at or after this date (UTC), time (RFC 3339) or age, such as 2h."`
+	Until         timeFlag `filter:"" env:"-" placeholder:"TIME" help:"Created before this time."`
+	FinishedSince timeFlag `filter:"" env:"-" placeholder:"TIME" help:"Finished at or after this time."`
+	FinishedUntil timeFlag `filter:"" env:"-" placeholder:"TIME" help:"Finished before this time."`
+	Retrying      bool     `filter:"" env:"-" help:"Only unfinished tasks that have failed an attempt."`
+	Failed        bool     `filter:"" name:"rollback-failed" help:"Only tasks with an unresolved rollback failure."`
+	Dead          bool     `filter:"" name:"dead-letters" env:"-" help:"Only dead letters: tasks that failed or timed out while no workflow was waiting for them, and that nobody has dismissed."`
+}
+
+// filter returns the API's form of the flags. Ages count back from now.
+func (f *taskFilterFlags) filter(now time.Time) api.TaskFilter {
+	return api.TaskFilter{States: f.State, FleetID: f.Fleet, Action: f.Action, Target: f.Target, AgentID: f.Agent, SessionID: f.Session,
+		ParentTaskID: f.Parent, Key: f.Key, Error: f.Error, Cause: f.Cause, Text: f.Text, Search: f.Search,
+		Since: f.Since.at(now), Until: f.Until.at(now), FinishedSince: f.FinishedSince.at(now), FinishedUntil: f.FinishedUntil.at(now),
+		Retrying: f.Retrying, RollbackFailed: f.Failed, DeadLetters: f.Dead}
+}
+
+// timeFlag is a date, a time or an age.
+type timeFlag string
+
+// Decode implements kong.MapperValue.
+func (t *timeFlag) Decode(ctx *kong.DecodeContext) error {
+	if err := ctx.Scan.PopValueInto("time", (*string)(t)); err != nil {
+		return err
+	}
+	if t.at(time.Now()).IsZero() {
+		return fmt.Errorf("%q is not a time: want one such as 2h, 2026-12-27 or 2026-12-27T09:30:00Z", *t)
+	}
+	return nil
+}
+
+// at returns the flag's time, or zero if it has none.
+func (t *timeFlag) at(now time.Time) time.Time {
+	for _, layout := range []string{time.DateOnly, time.RFC3339} {
+		if at, err := time.Parse(layout, string(*t)); err == nil {
+			return at
+		}
+	}
+	if age, err := parseDuration(string(*t)); err == nil {
+		return now.Add(-time.Duration(age))
+	}
+	return time.Time{}
+}
