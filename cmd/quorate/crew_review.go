@@ -13,10 +13,15 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// find returns the task that an ID or its prefix names.
+// find returns the task that an ID, its prefix, a short ID or a key names.
 func (f *crewFlags) find(ctx context.Context, cl *client.Client, id string) (api.Task, error) {
 	name, _ := f.name(ctx) // outside a repository, every backlog is searched
 	t, err := board.Find(ctx, cl, f.Fleet, name, id)
+	if isPermanent(err) {
+		if found, _ := findTasks(ctx, cl, f.Fleet, id); len(found) == 1 { // otherwise the first error stands
+			t, err = found[0], nil
+		}
+	}
 	switch {
 	case err != nil:
 	case t.Action != backlog.Action:

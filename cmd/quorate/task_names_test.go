@@ -13,6 +13,9 @@ func TestEveryTaskArgumentAcceptsAKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, command := range parser.Model.Leaves(false) {
+		if isWithin(command, []string{"crew"}) { // see crewFlags.find
+			continue
+		}
 		values := slices.Clone(command.Positional)
 		for _, f := range command.Flags {
 			values = append(values, f.Value)

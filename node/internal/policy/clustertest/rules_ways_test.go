@@ -207,6 +207,9 @@ var starts = []start{
 	{name: "retry", operations: []string{"fail", "retry"}, create: requeued("fail"), obtain: func(s *scene) bool {
 		return s.accepted(s.Admin.Retry(s.t.Context(), s.origin)) && polled(s)
 	}},
+	{name: "bulk retry", operations: []string{"bulk_tasks"}, create: requeued("fail"), obtain: func(s *scene) bool {
+		return s.accepted(s.Admin.Bulk(s.t.Context(), api.TaskFilter{ID: s.origin}, api.BulkRequest{Verb: api.BulkRetry}, nil)) && polled(s)
+	}},
 	{name: "dependency",
 		create: func(s *scene) bool {
 			spec := s.spec()

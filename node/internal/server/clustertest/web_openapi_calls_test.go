@@ -77,6 +77,7 @@ func (d *openAPIChecker) tasks() {
 	d.call(200, "release_task", "POST /v1/tasks/{task_id}/release", held+`}`)
 	d.call(200, "lease", "POST /v1/leases", `{"agent_id":"a","wait_seconds":10}`)
 	d.call(200, "fail", "POST /v1/tasks/{task_id}/fail", held+`,"error":"no"}`)
+	d.call(200, "bulk_tasks", "POST /v1/task-bulk?state=failed", `{"verb":"retry","dry_run":true}`)
 	d.call(200, "dismiss", "POST /v1/tasks/{task_id}/dismiss", "{}")
 	d.call(200, "retry", "POST /v1/tasks/{task_id}/retry", "{}")
 	d.call(200, "lease", "POST /v1/leases", `{"agent_id":"a","wait_seconds":10}`)
