@@ -17,9 +17,9 @@ import (
 func (f *crewFlags) find(ctx context.Context, cl *client.Client, id string) (api.Task, error) {
 	name, _ := f.name(ctx) // outside a repository, every backlog is searched
 	t, err := board.Find(ctx, cl, f.Fleet, name, id)
-	if isPermanent(err) {
+	if err != nil && id != "" && problem(err).Retry == api.RetryNo {
 		if found, _ := findTasks(ctx, cl, f.Fleet, id); len(found) == 1 { // otherwise the first error stands
-			t, err = found[0], nil
+			t, err = board.Find(ctx, cl, f.Fleet, name, found[0].TaskID)
 		}
 	}
 	switch {

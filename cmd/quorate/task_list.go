@@ -48,13 +48,11 @@ func (c *taskListCmd) Run(ctx context.Context, con console, cl *client.Client) e
 
 // fillPage lists one page, and continues a search that has ended early.
 func fillPage(ctx context.Context, cl *client.Client, f api.TaskFilter, progress func(api.ScanProgress)) (api.TaskPage, error) {
-	limit := cmp.Or(f.Last, f.Limit, api.DefaultPage)
+	limit := cmp.Or(f.Limit, api.DefaultPage)
 	page, err := cl.Tasks(ctx, f)
 	for err == nil && page.Progress != nil && len(page.Tasks) < limit {
 		progress(*page.Progress)
 		earlier := page
-		f.Newest = f.Newest || f.Last != 0
-		f.Last = 0
 		f.Cursor = page.NextCursor
 		f.Limit = limit - len(page.Tasks)
 		page, err = cl.Tasks(ctx, f)

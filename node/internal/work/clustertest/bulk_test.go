@@ -154,7 +154,7 @@ func TestBulkRetryWaitsForTheQuota(t *testing.T) {
 		must(c.Admin.SubmitBatch(t.Context(), keyed("web", 5)))(t)
 		f := api.TaskFilter{FleetID: "web"}
 		expectBulk(t, c.Admin, f, bulkOf(api.BulkCancel), "5")
-		putQuota(c, "web", api.FleetQuota{MaxTasks: 3})
+		putQuota(c, "web", api.FleetQuota{MaxWaitingTasks: 3})
 		c.Advance(5 * time.Second)
 		r := confirmed(t, c.Admin, api.BulkRetry, f, 5)
 		result, err := c.Client(client.Config{Patience: 3 * time.Second}).Bulk(t.Context(), f, r, nil)

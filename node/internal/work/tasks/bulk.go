@@ -11,6 +11,7 @@ package tasks
 // selection defers such tasks. Further passes try them while that makes progress, and a last one reports the rest.
 
 import (
+	"cmp"
 	"context"
 	"reflect"
 	"slices"
@@ -66,6 +67,7 @@ func (n *Tasks) bulkPage(ctx context.Context, in BulkInput) (out api.BulkResult,
 	if b.cutoff, err = n.cutoffOf(ctx, &in); err != nil {
 		return out, err
 	}
+	b.cutoff.resolveSearch(&b.filter)
 	out, err = b.page(ctx, &at)
 	if err != nil {
 		return api.BulkResult{}, err
@@ -82,7 +84,7 @@ func (n *Tasks) checkBulk(ctx context.Context, in *BulkInput) error {
 	conditions := in.TaskFilter
 	conditions.Cursor = ""
 	conditions.Limit = 0
-	if err := ops.ScopeFleet(ctx, &in.FleetID); err != nil {
+	if err := cmp.Or(ops.ScopeFleet(ctx, &in.FleetID), checkConditions(&conditions)); err != nil {
 		return err
 	}
 	caller := api.CallerOf(ctx)

@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"encoding/base64"
@@ -23,6 +24,8 @@ type cutoff struct {
 	Millis []int64 `json:"t"` // ledger time, by task shard from 1
 	// Estimated is set before format 5, when leaders neither report their time nor check a command against it.
 	Estimated bool `json:"e,omitempty"`
+	// ByText is set if the filter's search matched no name then. Purging the named tasks must not change its meaning.
+	ByText bool `json:"x,omitempty"`
 }
 
 // of returns the cutoff for a task. A shard that was added later has no task that old.
@@ -37,6 +40,16 @@ func (c *cutoff) covers(id ledger.TaskID, t *api.Task) bool {
 	return t.CreatedAt.UnixMilli() <= c.of(id) && (t.CompletedAt == nil || t.CompletedAt.UnixMilli() <= c.of(id))
 }
 
+// resolveSearch gives a filter's search the meaning that it had at the cutoff.
+func (c *cutoff) resolveSearch(f *api.TaskFilter) {
+	if c.ByText {
+		f.Text = cmp.Or(f.Search, f.Text)
+	} else {
+		f.Name = cmp.Or(f.Search, f.Name)
+	}
+	f.Search = ""
+}
+
 // guard makes a command conditional on its task having been finished since the cutoff.
 func (c *cutoff) guard(id ledger.TaskID, command ledger.Command) ledger.Command {
 	if c.Estimated {
@@ -48,7 +61,13 @@ func (c *cutoff) guard(id ledger.TaskID, command ledger.Command) ledger.Command 
 // cutoffOf returns a request's cutoff. Only a dry run gets a new one, because a repeat of the request gets another.
 func (n *Tasks) cutoffOf(ctx context.Context, in *BulkInput) (c cutoff, _ error) {
 	if in.Body.Cutoff == "" && in.Body.DryRun && in.Cursor == "" {
-		return n.newCutoff(ctx)
+		resolved, err := n.ResolveSearch(ctx, in.TaskFilter)
+		if err != nil {
+			return c, err
+		}
+		c, err = n.newCutoff(ctx)
+		c.ByText = resolved.Text != in.Text
+		return c, err
 	}
 	if err := n.openToken("cutoff", in.Body.Cutoff, &c); err != nil || c.Millis == nil {
 		return c, problem.BadParameter.Errorf("the cutoff is missing, or not from this cluster").WithHint("begin with a dry run, and pass the cutoff that it returns")

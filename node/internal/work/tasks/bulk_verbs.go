@@ -174,6 +174,9 @@ func concurrently(items []*bulkItem, do func(*bulkItem)) {
 		all.Go(func() {
 			for _, x := range part {
 				do(x)
+				if isTemporary(x.err) { // the page will be repeated
+					return
+				}
 			}
 		})
 	}
