@@ -401,14 +401,18 @@ func (*taskReleaseCmd) Help() string {
 	return `Inside a command of "agent run" or "action run", the task is released when that command exits, regardless of its exit code.`
 }
 
+func (c *taskReleaseCmd) outcome() *execagent.Outcome {
+	return &execagent.Outcome{Verdict: api.VerdictRelease, Error: c.Reason, NotDone: c.NotDone, RetryAfterSeconds: c.After.Seconds()}
+}
+
+// Validate rejects invalid flags before the task is looked up.
+func (c *taskReleaseCmd) Validate() error { return c.outcome().Validate() }
+
 func (c *taskReleaseCmd) Run(ctx context.Context, con console) error {
 	if c.ID = cmp.Or(c.ID, os.Getenv("QUORATE_TASK_ID")); c.ID == "" {
 		return usageError{errors.New("no task ID; give one, or run this inside a command of quorate agent run")}
 	}
-	o := execagent.Outcome{Verdict: api.VerdictRelease, Error: c.Reason, NotDone: c.NotDone, RetryAfterSeconds: c.After.Seconds()}
-	if err := o.Validate(); err != nil {
-		return usageError{err}
-	}
+	o := c.outcome()
 	file := os.Getenv(execagent.OutcomeFileEnv)
 	if file == "" || !c.ownLease() {
 		cl, err := c.ProvideClient()

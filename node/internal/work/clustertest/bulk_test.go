@@ -106,16 +106,21 @@ func TestBulkObeysTheRetryRules(t *testing.T) {
 		h.await("wire")
 		h.fail("no")
 		f := api.TaskFilter{Action: "pay"}
+		expectBulk(t, c.Admin, f, bulkOf(api.BulkRetry), "1 failure_handled:1")
+		h.Lease = c.Lease(h.agent)
+		again := h.effect("wire", "wire")
+		expect(t, "the retried payment", again.TaskID, wire.TaskID)
+		expect(t, "the replaced payment", c.Task(card.TaskID).State, "failed")
+		again.fail("down")
+		h.await("wire")
+		h.fail("no")
+
 		r := confirmed(t, c.Admin, api.BulkRetry, f, 2)
 		expectBulk(t, c.Admin, f, r, "1 failure_handled:1")
 		h.Lease = c.Lease(h.agent)
 		h.fail("before it reached the child")
 		must(c.Admin.Bulk(t.Context(), f, r, nil))(t)
 		expect(t, "the workflow after a repeat", c.Task(h.TaskID).State, "failed")
-		expectBulk(t, c.Admin, f, bulkOf(api.BulkRetry), "1 failure_handled:1")
-		h.Lease = c.Lease(h.agent)
-		expect(t, "the retried payment", h.effect("wire", "wire").TaskID, wire.TaskID)
-		expect(t, "the replaced payment", c.Task(card.TaskID).State, "failed")
 	})
 }
 
