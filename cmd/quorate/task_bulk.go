@@ -172,7 +172,7 @@ func (c *someTasks) printResult(con console, verb string, result *api.BulkResult
 	}
 	say(con.out, "%d %s\n", result.Done, bulkPastTense[verb])
 	if rest := confirmed - result.Matched; rest > 0 {
-		say(con.out, "%d had already changed: with their workflow, in a request whose response was lost, or by themselves\n", rest)
+		say(con.out, "%d more %s with their workflow or by a request whose response was lost, or no longer matching\n", rest, bulkPastTense[verb])
 	}
 	for _, s := range result.Skipped {
 		say(con.out, "%d skipped with %s, such as %s\n  %s\n", s.Count, s.Code, strings.Join(s.TaskIDs, " "), s.Detail)

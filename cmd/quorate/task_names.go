@@ -80,7 +80,7 @@ func resolveTask(ctx context.Context, cl *client.Client, fleet, name string, mus
 	case err != nil, len(found) == 0 && !mustExist:
 		return name, nil
 	case len(found) == 0:
-		return "", api.Errorf(404, 5, "task_not_found", api.RetryNo, "there is no task with the ID, short ID or key %q", name).
+		return "", api.Errorf(400, 5, "bad_task_id", api.RetryNo, "there is no task with the ID, short ID or key %q", name).
 			WithHint("search with `quorate task list --search %s`", commandLine([]string{name}))
 	case len(found) == 1:
 		return found[0].TaskID, nil

@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os/exec"
@@ -103,8 +104,9 @@ func killingProxy(victim, survivor *proc.Node) http.HandlerFunc {
 		if victim.Running() {
 			to = victim
 		}
-		body, _ := io.ReadAll(r.Body) // the node rejects a truncated body
-		response, err := http.Post(to.URL()+r.RequestURI, "application/json", bytes.NewReader(body))
+		body, _ := io.ReadAll(r.Body)                                 // the node rejects a truncated body
+		limit := fmt.Sprint("&limit=", min(*orders/100, api.MaxPage)) // several pages at every size
+		response, err := http.Post(to.URL()+r.RequestURI+limit, "application/json", bytes.NewReader(body))
 		if err != nil {
 			panic(http.ErrAbortHandler)
 		}
@@ -158,6 +160,7 @@ func TestIncident(t *testing.T) {
 	must(t, err)
 	t.Cleanup(func() { admin.Close() })
 	c := cluster{Cluster: nodes, admin: admin}
+	defer slog.SetLogLoggerLevel(slog.SetLogLoggerLevel(slog.LevelError)) // the worker warns of every failure
 	s := startShop(t, admin)
 	c.placeOrders(t)
 	c.awaitIdle(t)
@@ -175,7 +178,7 @@ func TestIncident(t *testing.T) {
 	survivor := c.Nodes()[(slices.Index(c.Nodes(), victim)+1)%len(c.Nodes())]
 	proxy := httptest.NewServer(killingProxy(victim, survivor))
 	defer proxy.Close()
-	c.expectOutput(t, `^\d+ retried`, append(retry, "--yes", "--api", proxy.URL)...)
+	c.expectOutput(t, `^[1-9]\d* retried`, append(retry, "--yes", "--api", proxy.URL)...)
 	if victim.Running() {
 		t.Fatal("no node was killed")
 	}
