@@ -48,7 +48,7 @@ func (c *IfFinished) task() (TaskID, bool) {
 func (t *Tasks) ifFinished(c *IfFinished) Outcome {
 	id, ok := c.task()
 	if !ok || c.ByMillis > t.now {
-		return invalid("the command is missing, or its cutoff is in the future")
+		return Outcome{Code: Invalid, ID: id, Detail: "the command is missing, or its cutoff is in the future"}
 	}
 	_, e := t.find(id)
 	if e == nil {

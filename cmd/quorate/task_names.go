@@ -9,7 +9,6 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
@@ -65,8 +64,7 @@ func taskNames(v *kong.Value) (names []*string) {
 		}
 	}
 	return slices.DeleteFunc(names, func(name *string) bool {
-		_, err := ledger.ParseTaskID(*name)
-		return err == nil || *name == "" || *name == os.Getenv("QUORATE_TASK_ID")
+		return isTaskID(*name) || *name == "" || *name == os.Getenv("QUORATE_TASK_ID")
 	})
 }
 
@@ -87,7 +85,7 @@ func resolveTask(ctx context.Context, cl *client.Client, fleet, name string, mus
 	}
 	var list strings.Builder
 	for _, t := range found {
-		fmt.Fprintf(&list, "\n  %s  %s:%s in fleet %s, %s", t.TaskID, t.Action, t.Target, t.FleetID, t.State)
+		say(&list, "\n  %s  %s:%s in fleet %s, %s", t.TaskID, t.Action, t.Target, t.FleetID, t.State)
 	}
 	return "", usageError{fmt.Errorf("%q names several tasks; use the full ID:%s", name, &list)}
 }
@@ -109,6 +107,11 @@ func findTasks(ctx context.Context, cl *client.Client, fleet, name string) (foun
 	return found[:min(len(found), maxCandidates)], nil
 }
 
+// taskIDLength counts the "t" and the base-32 digits of a task ID.
+const taskIDLength = 27
+
+func isTaskID(s string) bool { return len(s) == taskIDLength && s[0] == 't' && isShortID(s[1:]) }
+
 func isShortID(s string) bool {
-	return len(s) >= api.ShortIDLength && len(s) < len(ledger.TaskID{}.String()) && strings.Trim(s, "0123456789abcdefghijklmnopqrstuv") == ""
+	return len(s) >= api.ShortIDLength && len(s) < taskIDLength && strings.Trim(s, "0123456789abcdefghijklmnopqrstuv") == ""
 }

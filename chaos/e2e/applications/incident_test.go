@@ -88,7 +88,8 @@ func startShop(t *testing.T, cl *client.Client) *shop {
 	})
 	var worker sync.WaitGroup
 	worker.Go(func() {
-		if err := app.Run(t.Context(), durable.RunConfig{Slots: 256}); t.Context().Err() == nil {
+		err := app.Run(t.Context(), durable.RunConfig{Slots: 256})
+		if t.Context().Err() == nil {
 			t.Errorf("the worker stopped: %v", err)
 		}
 	})
