@@ -12,7 +12,6 @@ import (
 	"net/http/httputil"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -82,7 +81,7 @@ func (s *storefront) work(name string) {
 		func(_ context.Context, order int) (int32, bool, error) { return 1, s.payments[order].Load() > 0, nil })
 	ship := func(_ context.Context, order int) (string, error) {
 		if cause := incidentErrors[order%30]; cause != "" && !s.repaired.Load() {
-			return "", errors.New(cause + "\n  in ship, carrier.go:42")
+			return "", errors.New(cause + "\n  in ship, shop.go:42")
 		}
 		return "shipped", nil
 	}
@@ -135,16 +134,15 @@ func (s *storefront) expectRecovered(cause string) {
 	}
 }
 
-// startBalancer returns the URL of a proxy for the leader of a shard. Once that node has run a part of a bulk action, the
-// proxy kills it, loses its response, and turns to another node.
-func startBalancer(t *testing.T, nodes *proc.Cluster, cfg client.Config) (url string, victim *proc.Node) {
+// startBalancer returns the URL of a proxy for the leader of a shard. When armed, it lets that node handle one more
+// form. It then kills the node, loses its response, and turns to another node.
+func startBalancer(t *testing.T, nodes *proc.Cluster, cfg client.Config, armed *atomic.Bool) (url string, victim *proc.Node) {
 	leaders, err := nodes.Leaders(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	victim = nodes.Node(leaders[4])
 	candidates := append([]*proc.Node{victim}, nodes.Nodes()...)
-	var kill sync.Once
 	balancer := httptest.NewTLSServer(&httputil.ReverseProxy{
 		Transport: &http.Transport{TLSClientConfig: cfg.TLS, DisableKeepAlives: true},
 		ErrorLog:  slog.NewLogLogger(slog.DiscardHandler, slog.LevelError),
@@ -152,14 +150,12 @@ func startBalancer(t *testing.T, nodes *proc.Cluster, cfg client.Config) (url st
 			to := candidates[slices.IndexFunc(candidates, (*proc.Node).Running)]
 			r.Out.URL.Scheme, r.Out.URL.Host, _ = strings.Cut(to.URL(), "://")
 		},
-		ModifyResponse: func(r *http.Response) (err error) {
-			if r.Request.Method == http.MethodPost && r.Request.URL.Path == "/ui/bulk" {
-				kill.Do(func() {
-					victim.Kill()
-					err = errors.New("the node was killed")
-				})
+		ModifyResponse: func(r *http.Response) error {
+			if r.Request.Method == http.MethodPost && armed.Swap(false) {
+				victim.Kill()
+				return errors.New("the node was killed")
 			}
-			return err
+			return nil
 		},
 	})
 	t.Cleanup(balancer.Close)
@@ -180,7 +176,8 @@ func TestIncidentInABrowser(t *testing.T) {
 	must(cfg, err)
 	rival := openStorefront(t, cfg, "rival", 60)
 	shop := openStorefront(t, cfg, "shop", *incidentOrders)
-	at, victim := startBalancer(t, nodes, cfg)
+	var armed atomic.Bool
+	at, victim := startBalancer(t, nodes, cfg, &armed)
 	defer b.Open("about:blank") // ends the event stream, for which the balancer would wait
 	expect := func(selector, text string) {
 		t.Helper()
@@ -213,6 +210,7 @@ func TestIncidentInABrowser(t *testing.T) {
 	rival.repaired.Store(true)
 	b.Click("a.btn", "Retry all", true)
 	expect("h1", fmt.Sprintf("Retry %d tasks?", affected))
+	armed.Store(true)
 	b.Click("button", "Retry", false)
 	b.Await("the progress bar or the result", "!document.querySelector('.verdict')")
 	b.Keep("bulk-progress.png")

@@ -263,5 +263,5 @@ func labelOf(t api.Task) string {
 	if t.CreatedByStep || strings.HasPrefix(t.IdempotencyKey, "auto-") {
 		return t.Description
 	}
-	return strings.TrimSpace(t.IdempotencyKey + " " + t.Description)
+	return strings.Trim(t.IdempotencyKey+" · "+t.Description, " ·")
 }
