@@ -64,6 +64,8 @@ func stepMark(s api.Step) string {
 		return "(mismatched) "
 	case s.Unreached:
 		return "(unreached) "
+	case s.Tries > 1:
+		return fmt.Sprintf("(%d tries) ", s.Tries)
 	}
 	return ""
 }

@@ -52,7 +52,7 @@ func (r *Repo) Excerpt(ctx context.Context, w Work, flags []backlog.Flag) (strin
 		}
 	}
 	if complete < len(files) {
-		fmt.Fprintf(&out, "(for the whole change, run: git diff %.12s %.12s)\n", base, w.Commit)
+		out.WriteString("(for the whole change, run: git diff " + base + " " + w.Commit + ")\n")
 	}
 	return strings.ToValidUTF8(out.String(), "?"), nil
 }
