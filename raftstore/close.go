@@ -63,7 +63,7 @@ func (s *Store) stop(abort bool) error {
 		if abort {
 			return s.closeFiles()
 		}
-		return errors.Join(s.marks.flush(), s.persistPositions(), s.closeFiles())
+		return errors.Join(s.marks.flush(), s.persistPositions(), s.logDB.Summarize(), s.closeFiles())
 	})
 	if err != nil {
 		return fmt.Errorf("raftstore: close: %w", err)

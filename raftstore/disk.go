@@ -68,11 +68,7 @@ func openDisk(cfg Config, fatal func(error)) (d *disk, err error) {
 	if err := upgradeLog(d.fs, d.path("log"), cfg.LogSegmentBytes); err != nil {
 		return d, err
 	}
-	d.logDB, err = wal.Open(wal.Config{FS: d.fs, Dir: d.path("log"), SegmentBytes: cfg.LogSegmentBytes, Salvage: true})
-	if err != nil {
-		return d, err
-	}
-	if d.purges, err = openPurgeQueue(d.logDB); err != nil {
+	if err := d.openLog(true); err != nil {
 		return d, err
 	}
 	tune := func(o *pebble.Options) { tuneState(o, &d.cfg) }
@@ -85,6 +81,12 @@ func openDisk(cfg Config, fatal func(error)) (d *disk, err error) {
 		state.tolerantID = cfg.RaftID
 	}
 	d.state = state
+	if err := d.closeGaps(); err != nil {
+		return d, err
+	}
+	if d.purges, err = openPurgeQueue(d.logDB); err != nil {
+		return d, err
+	}
 	if err := d.identify(); err != nil {
 		return d, err
 	}

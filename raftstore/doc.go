@@ -41,6 +41,7 @@
 //	a replica with a damaged or stale log does not vote      disk.salvage, Replica.attachKnownPosition, doubt.go
 //	lost history is reported before any new command          lost_history.go
 //	log corruption is detected                               wal.Open (chained checksums, durable positions)
+//	damage below the checkpoints costs nothing               log_gaps.go
 //	data of another raft ID is rejected                      disk.identify, readMarks
 //	snapshot installation is atomic                          readSnapshot, shard.install, shardLog.finishInstall
 //	raft learns each snapshot's result; later entries stay   shard.startStream, shard.retained

@@ -48,15 +48,16 @@ type shard struct {
 	journal *journal // has its own lock
 	reader  Reader
 
-	frozen   checkpoint // checkpoint being written; index is 0 if none
-	cpTicks  int        // ticks since the last checkpoint started
-	cpOffset int64      // the part of replica.appliedBytes that only shifts the checkpoint's phase
-	cpSeq    uint64
-	stopping bool
-	leaving  bool // about to be dropped
-	ended    bool // stopped and fully checkpointed
-	active   bool // may have work in this turn
-	detached bool // a separate goroutine owns the shard while it installs a snapshot
+	frozen     checkpoint // checkpoint being written; index is 0 if none
+	cpTicks    int        // ticks since the last checkpoint started
+	cpOffset   int64      // the part of replica.appliedBytes that only shifts the checkpoint's phase
+	cpSeq      uint64
+	frozenTick uint64 // replica.ticks when the last checkpoint started
+	stopping   bool
+	leaving    bool // about to be dropped
+	ended      bool // stopped and fully checkpointed
+	active     bool // may have work in this turn
+	detached   bool // a separate goroutine owns the shard while it installs a snapshot
 
 	reclaimer reclaimer
 	demands   []checkpointRequest // pending checkpoint requests
@@ -284,6 +285,7 @@ func (s *shard) maybeCheckpoint(later bool) bool {
 	due := time.Duration(s.cpTicks)*cfg.TickInterval >= cfg.CheckpointInterval || s.replica.appliedBytes >= cfg.CheckpointBytes ||
 		s.replica.confChanged || // a new member rejects snapshots that do not list it
 		s.checkpointNeed() == NeedNow || s.env.watch.level() >= SpaceTight && s.journal.trimmed()
+	due = due || s.needsClosedFile()
 	if !due && !s.stopping && len(s.demands) == 0 {
 		return false
 	}
@@ -294,6 +296,7 @@ func (s *shard) maybeCheckpoint(later bool) bool {
 	}
 	s.cpTicks, s.cpOffset, s.replica.appliedBytes, s.replica.confChanged = 0, 0, 0, false
 	s.cpSeq++
+	s.frozenTick = s.replica.ticks
 	size, sum := s.journal.end()
 	s.frozen = checkpoint{
 		index: s.replica.applied, term: s.replica.appliedTerm, conf: s.replica.confState,

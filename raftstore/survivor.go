@@ -21,6 +21,7 @@ type Survivor struct {
 	d *disk
 
 	stateDamage, logDamage error // only a SurvivorSet keeps a damaged directory open
+	gap                    error // the part of logDamage that precedes readable records
 }
 
 // SurvivorShard describes one shard of a survivor. Entries up to Commit are known to be committed.
@@ -88,13 +89,14 @@ func (s *Survivor) openLog() (err error) {
 	if names, err := d.fs.List(d.path("log")); err == nil && isOldLog(names) {
 		return errors.New("the log was written by an earlier version; start the node once, in isolation, to convert it")
 	}
-	if d.logDB, err = wal.Open(wal.Config{FS: d.fs, Dir: d.path("log"), ReadOnly: true, Salvage: true}); err != nil {
+	if d.logDB, err = wal.Open(wal.Config{FS: d.fs, Dir: d.path("log"), ReadOnly: true, Salvage: true, SkipGaps: true}); err != nil {
 		return err
 	}
+	s.gap = d.logGap()
 	if _, found := d.logDB.Get(identityKey); !found {
 		return fmt.Errorf("the log has no raft ID: %w", ErrCorrupt)
 	}
-	return errors.Join(d.logDB.Lost(), d.identify())
+	return errors.Join(s.gap, d.logDB.Lost(), d.identify())
 }
 
 // Close closes the directory.

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-
-	pb "go.etcd.io/raft/v3/raftpb"
 )
 
 // SurvivorSet recovers shards from several stopped stores of one cluster, any of which may be damaged.
@@ -82,12 +80,7 @@ func (l *survivorLog) termAt(index uint64) uint64 {
 	if index < l.truncated || index > l.last {
 		return 0
 	}
-	var term uint64
-	_ = l.scan(index, index+1, func(e *pb.Entry) bool { // an unreadable entry has no term
-		term = e.GetTerm()
-		return false
-	})
-	return term
+	return l.storedTerm(index)
 }
 
 // shardParts holds what all survivors have of one shard.
@@ -117,7 +110,9 @@ func (set *SurvivorSet) survey(shard uint32) *shardParts {
 		if s.d.state != nil {
 			p.note(s, containPanic(func() error { return p.addState(s, shard) }))
 		}
-		if s.d.logDB != nil {
+		if s.gap != nil {
+			p.addFragments(s, shard)
+		} else if s.d.logDB != nil {
 			p.note(s, p.addLog(s, shard))
 		}
 	}

@@ -24,7 +24,7 @@
 // A full file is synced before the next one is started. An invalid record is treated
 // as an unacknowledged torn write only if it is in the last file and no later data
 // shows that it was durable or completely written (end_mark.go). Any other invalid
-// record is corruption.
+// record is corruption, which Open can skip (gaps.go).
 //
 // A file is released once it has no live entries. The few live entries of a rarely
 // written shard are moved to the end of the log (reclaim.go). Released files are

@@ -32,6 +32,7 @@ type Config struct {
 	SegmentBytes int64  // maximum file size; default 16 MiB
 	ReadOnly     bool   // disallows all writes
 	Salvage      bool   // truncate a corrupt tail instead of failing; see Lost
+	SkipGaps     bool   // continue after unreadable records instead of failing; see Gap
 	Boot         uint64 // OS boot ID; detected by default on the OS file system
 }
 
@@ -53,10 +54,18 @@ type Log struct {
 		values    map[string][]byte
 		runs      map[uint32]*run
 		err       error // first write error; all later writes fail
+
+		nextSummary int64 // position at which a summary is due
 	}
 	files   sync.RWMutex // read-locked while reading an entry, write-locked to close a file
 	opening bool         // recovery is in progress, so entries may arrive out of order
 	lost    error        // why the tail was truncated; cleared by Discard
+
+	// Only Open writes these; see gaps.go.
+	gaps      []int64           // start positions, ascending
+	ends      map[uint32]uint64 // last index of each shard, if a record after the last gap states it
+	unsettled bool              // no summary follows the last gap
+	chained   bool              // the record before the next one was readable
 
 	file    *segment // newest file; owned by the writer
 	spares  []string // files to recycle; owned by the writer
@@ -109,26 +118,13 @@ func (l *Log) appendLocked(b *Batch, sum uint32) (int64, error) {
 		seg = &segment{start: l.mu.end}
 		l.mu.segments = append(l.mu.segments, seg)
 	}
-	if l.mu.end == seg.start {
-		if err := l.appendValuesLocked(seg); err != nil {
+	if l.mu.end == seg.start || l.mu.end >= l.mu.nextSummary {
+		if err := l.summarizeLocked(seg); err != nil {
 			return 0, err
 		}
 	}
 	err := l.placeLocked(seg, b, sum)
 	return l.mu.end, err
-}
-
-// appendValuesLocked writes all small values at the start of a file, so that older files can be
-// deleted.
-func (l *Log) appendValuesLocked(seg *segment) error {
-	var b Batch
-	for k, v := range l.mu.values {
-		b.Set([]byte(k), v)
-	}
-	if b.Empty() {
-		return nil
-	}
-	return l.placeLocked(seg, &b, b.sum())
 }
 
 // placeLocked queues a record and applies its changes.
@@ -191,6 +187,7 @@ func (l *Log) changeLocked(seg *segment, pos int64, body []byte) error {
 			if !l.opening && len(r.places) > 0 && c.index != r.last()+1 {
 				return fmt.Errorf("entry %d of shard %d does not follow %d", c.index, c.shard, r.last())
 			}
+			r.cut(c.index) // the record that cut them may be in a gap
 			r.put(c.index, p)
 		case opMove:
 			r.put(c.index, p)

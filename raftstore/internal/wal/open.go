@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"math"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -20,6 +22,8 @@ const (
 	spareSuffix = ".spare"
 
 	defaultSegmentBytes = 16 << 20
+
+	noNextFile = math.MaxInt64
 )
 
 // Open opens the log in a directory, which may be empty. It discards a torn write at the tail and
@@ -29,7 +33,7 @@ func Open(cfg Config) (*Log, error) {
 		cfg.FS = vfs.Default
 	}
 	cfg.SegmentBytes, cfg.Boot = cmp.Or(cfg.SegmentBytes, defaultSegmentBytes), cmp.Or(cfg.Boot, bootID(cfg.FS))
-	l := &Log{cfg: cfg}
+	l := &Log{cfg: cfg, ends: map[uint32]uint64{}}
 	l.mu.turn.L = &l.mu.Mutex
 	l.mu.values, l.mu.runs = map[string][]byte{}, map[uint32]*run{}
 	if err := l.open(); err != nil {
@@ -58,16 +62,19 @@ func (l *Log) open() error {
 	}
 	l.opening = true
 	for i, start := range starts {
-		if err := l.read(start, i == 0, i == len(starts)-1); err != nil {
+		next := int64(noNextFile)
+		if i+1 < len(starts) {
+			next = starts[i+1]
+		}
+		if err := l.read(start, next); err != nil {
 			return fmt.Errorf("%016x%s: %w", start, suffix, err)
 		}
 	}
 	l.opening = false
-	for shard, r := range l.mu.runs {
-		if !r.complete() {
-			return fmt.Errorf("entries of shard %d between %d and %d are missing: %w", shard, r.first, r.last(), ErrCorrupt)
-		}
+	if err := l.missingEntries(); err != nil && !l.cfg.SkipGaps {
+		return err
 	}
+	l.mu.nextSummary = l.mu.end + summaryInterval
 	sure := l.mu.durable
 	l.mu.durable = l.mu.end
 	if len(l.mu.segments) == 0 {
@@ -130,11 +137,8 @@ func (l *Log) list() (starts []int64, err error) {
 	return starts, nil
 }
 
-// read replays one file.
-func (l *Log) read(start int64, first, last bool) error {
-	if !first && start != l.mu.end {
-		return fmt.Errorf("cannot read durable record at %016x: %w", l.mu.end, ErrCorrupt)
-	}
+// read replays one file. next is the start of the following one.
+func (l *Log) read(start, next int64) error {
 	l.mu.end = start
 	s := &segment{start: start}
 	name := l.path(start)
@@ -153,37 +157,57 @@ func (l *Log) read(start int64, first, last bool) error {
 		return err
 	}
 	s.filled = info.Size()
-	b := make([]byte, s.filled)
+	b := make([]byte, min(s.filled, next-start))
 	if _, err := s.file.ReadAt(b, 0); err != nil && !errors.Is(err, io.EOF) {
-		return err
-	}
-	for at := int64(0); ; {
-		h, body, ok := recordAt(b, at, start)
-		if !ok || !(first && at == 0) && h.before != l.last {
-			if first && at == 0 && start > 0 { // older files are deleted only after this record is durable
-				return fmt.Errorf("cannot read the file's first record, which was durable: %w", ErrCorrupt)
-			}
-			err := l.checkTail(b, at, start, last)
-			if l.cfg.Salvage {
-				l.lost, err = err, nil
-			}
+		badSector := errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG)
+		if !badSector || !l.cfg.SkipGaps || next == noNextFile {
 			return err
 		}
-		if err := l.changeLocked(s, start+at, body); err != nil {
-			return fmt.Errorf("record at %d: %w: %w", at, err, ErrCorrupt)
-		}
-		l.last, l.mu.durable = h.sum, max(l.mu.durable, h.durable)
-		at += aligned(headBytes + len(body))
-		l.mu.end = start + at
 	}
+	return l.readRecords(s, b, next)
 }
 
-// checkTail checks an offset that has no valid record. It returns nil for the end of the log and
-// ErrCorrupt for damage.
-func (l *Log) checkTail(b []byte, at, start int64, last bool) error {
-	if !last {
-		return nil // read verifies that the next file starts where this one ends
+// readRecords replays the contents b of a file.
+func (l *Log) readRecords(s *segment, b []byte, next int64) error {
+	last := next == noNextFile
+	for l.mu.end < next {
+		at := l.mu.end - s.start
+		h, body, ok := recordAt(b, at, s.start)
+		if ok && (!l.chained || h.before == l.last) {
+			if err := l.replay(s, l.mu.end, body); err != nil {
+				return fmt.Errorf("record at %d: %w: %w", at, err, ErrCorrupt)
+			}
+			l.last, l.mu.durable = h.sum, max(l.mu.durable, h.durable)
+			l.chained = true
+			l.mu.end += aligned(headBytes + len(body))
+			continue
+		}
+		if l.cfg.SkipGaps {
+			if later, found := nextRecord(b, at, s.start, last); found {
+				l.skipTo(s.start + later)
+				continue
+			}
+			if !last {
+				l.skipTo(next)
+				return nil
+			}
+		}
+		// Older files are deleted only after the first record of the oldest remaining one is durable.
+		if !last || s.start > 0 && l.mu.end == l.mu.segments[0].start {
+			return fmt.Errorf("cannot read durable record at %d: %w", at, ErrCorrupt)
+		}
+		err := l.checkTail(b, at, s.start)
+		if l.cfg.Salvage {
+			l.lost, err = err, nil
+		}
+		return err
 	}
+	return nil
+}
+
+// checkTail checks an offset of the last file that has no valid record. It returns nil for the end of the log and
+// ErrCorrupt for damage.
+func (l *Log) checkTail(b []byte, at, start int64) error {
 	for later := at + alignment; later+headBytes <= int64(len(b)); later += alignment {
 		h, ok := headAt(b[later:], start+later)
 		switch {
