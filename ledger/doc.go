@@ -115,7 +115,7 @@
 //
 // Two rare events bring waiting tasks into memory until the next checkpoint, regardless of the memory budget. A
 // restore loads those with steps, limits, dependencies, approvals, hooks or the exactly_once guarantee. A clock step
-// loads those that sleep or wait for a retry.
+// loads those whose sleep or retry delay it postpones.
 //
 // # Design decisions
 //

@@ -81,6 +81,8 @@ func TestPagingChangesNoDecision(t *testing.T) {
 				log[i] = lossWithFloor((1 + r.Uint64N(9)) << EpochTermShift).Append(nil)
 			case 1:
 				log[i] = (&ClockStep{ToMillis: s.now + 100}).Append(nil)
+			case 3:
+				log[i] = (&ClockStepSince{ToMillis: s.now + 100, SinceMillis: max(s.now-r.Int64N(200), 0)}).Append(nil)
 			case 2:
 				p = newPagedTwin(t, 1, p.rows, p.checkpoint())
 			}

@@ -67,6 +67,7 @@ func (s *stub) bytes() int64 {
 // stubIndex holds stubs in ID order. It has no hash table, which would add a third to its size.
 type stubIndex struct {
 	runs    [][]stub // none is empty
+	began   []int64  // for each run, an upper bound on entry.waitBegan
 	count   int
 	bytes   int64
 	updated int64 // no stub has a later entry.updated
@@ -112,13 +113,14 @@ func (x *stubIndex) add(e *entry, v *specView, hasError bool) {
 	x.count++
 	x.bytes += s.bytes()
 	x.updated = max(x.updated, e.updated)
-	x.insert(s)
+	x.insert(s, e.waitBegan())
 }
 
-func (x *stubIndex) insert(s stub) {
+func (x *stubIndex) insert(s stub, began int64) {
 	run, at := x.search(s.ID)
 	if len(x.runs) == 0 {
 		x.runs = [][]stub{nil}
+		x.began = []int64{noWait}
 	} else if run == len(x.runs) {
 		run, at = run-1, len(x.runs[run-1])
 	}
@@ -128,9 +130,11 @@ func (x *stubIndex) insert(s stub) {
 	}
 	r = slices.Insert(r, at, s)
 	x.runs[run] = r
+	x.began[run] = max(x.began[run], began)
 	if len(r) == maxStubRun {
 		const half = maxStubRun/2 - 1 // fills a size class of the allocator
 		x.runs = slices.Insert(x.runs, run, slices.Clone(r[:half]))
+		x.began = slices.Insert(x.began, run, x.began[run])
 		x.runs[run+1] = slices.Delete(r, 0, half)
 		if run+2 < len(x.runs) { // only the last run is likely to fill again
 			x.runs[run+1] = slices.Clone(x.runs[run+1])
@@ -147,6 +151,7 @@ func (x *stubIndex) remove(id TaskID) stub {
 	switch r := slices.Delete(x.runs[run], at, at+1); {
 	case len(r) == 0:
 		x.runs = slices.Delete(x.runs, run, run+1)
+		x.began = slices.Delete(x.began, run, run+1)
 	case len(r) < cap(r)/3:
 		x.runs[run] = slices.Clone(r)
 	default:

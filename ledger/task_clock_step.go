@@ -1,6 +1,9 @@
 package ledger
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 // Skipped time is either real, as after days without power, or the correction of a clock that was behind. Durations
 // that protect a holder or data are always postponed, because ending them late is safe. A wait, such as a sleep, a
@@ -71,28 +74,107 @@ func (e *entry) timed() bool {
 	return e.notBefore > 0 && (e.attempts > 0 || e.ended == endReleased || e.x != nil && !e.x.Of.IsZero())
 }
 
-func (t *Tasks) postponeTasks(step SkippedTime, since int64) {
-	var ids []TaskID
-	for x := range t.indexedAfter(TaskID{}) {
-		if e := x.entry; e == nil && x.stub.has(traitTimed) || e != nil && !e.state.Terminal() && e.timed() {
-			ids = append(ids, x.id)
+// Results of waitBegan that are not times.
+const (
+	noWait          = math.MinInt64
+	alwaysPostponed = math.MaxInt64
+)
+
+// waitBegan returns the highest SinceMillis with which a clock step may change the task.
+func (e *entry) waitBegan() int64 {
+	if !e.timed() {
+		return noWait
+	}
+	began := e.sleepBegan()
+	delayed := e.state == StateSubmitted && !e.suspended()
+	if e.x != nil {
+		inquiry := max(e.x.Inquiry.ActiveMillis, e.x.Inquiry.RetryMillis) > 0
+		if inquiry || delayed && !e.x.Of.IsZero() {
+			return alwaysPostponed
 		}
 	}
-	for _, id := range ids {
+	if delayed {
+		return max(began, e.updated)
+	}
+	return began
+}
+
+// sleepBegan is waitBegan for the task's open steps. None was opened after the task's last update.
+func (e *entry) sleepBegan() int64 {
+	began := int64(noWait)
+	if e.steps == nil {
+		return began
+	}
+	for _, o := range e.steps.open {
+		if o.clockBehind {
+			return alwaysPostponed
+		}
+		if o.relative {
+			began = e.updated
+		}
+	}
+	return began
+}
+
+// postponesSteps reports whether a clock step rewrites the task's open steps. Before format 5 it also rewrote
+// unchanged ones, which the replicas' digests reflect.
+func (t *Tasks) postponesSteps(e *entry, since int64) bool {
+	return e.steps != nil && e.steps.due != 0 && (t.journal.rules < Format5 || e.sleepBegan() >= since)
+}
+
+// postponedWaits reports whether a clock step postpones the task's start and its verification.
+func (e *entry) postponedWaits(step SkippedTime, since int64) (delayed, inquiry bool) {
+	retry := e.attempts > 0 || e.ended == endReleased && since != 0
+	hook := e.x != nil && !e.x.Of.IsZero() // it waits until a former holder can no longer act
+	waiting := e.state == StateSubmitted && e.notBefore > step.FromMillis && !e.suspended()
+	delayed = waiting && (retry && e.updated >= since || hook)
+	return delayed, e.x != nil && max(e.x.Inquiry.ActiveMillis, e.x.Inquiry.RetryMillis) > step.FromMillis
+}
+
+// postponedTasks returns the tasks that a clock step changes, in ID order. It pages nothing in, and skips the runs of
+// stubs whose waits are all too old.
+func (t *Tasks) postponedTasks(step SkippedTime, since int64) (ids []TaskID) {
+	changes := func(e *entry) bool {
+		delayed, inquiry := e.postponedWaits(step, since)
+		return delayed || inquiry || t.postponesSteps(e, since)
+	}
+	w := t.order.from(TaskID{})
+	for it, ok := w.peek(); ok; it, ok = w.peek() {
+		if e := t.slab.at(it.place); !e.state.Terminal() && e.timed() && changes(e) {
+			ids = append(ids, it.id)
+		}
+		w.next()
+	}
+	for k, run := range t.stubs.runs {
+		if t.stubs.began[k] < since && t.journal.rules >= Format5 {
+			continue
+		}
+		for i := range run {
+			if !run[i].has(traitTimed) {
+				continue
+			}
+			if e := t.peekIndexed(&run[i].ID); e == nil || changes(e) { // find reports an unreadable row
+				ids = append(ids, run[i].ID)
+			}
+		}
+	}
+	slices.SortFunc(ids, TaskID.Compare)
+	return ids
+}
+
+func (t *Tasks) postponeTasks(step SkippedTime, since int64) {
+	for _, id := range t.postponedTasks(step, since) {
 		i, e := t.find(id)
-		if e.steps != nil && e.steps.due != 0 {
+		if t.postponesSteps(e, since) {
 			t.postponeSteps(i, step, since)
 		}
-		recent := e.updated >= since
-		retry := e.attempts > 0 || e.ended == endReleased && since != 0
-		hook := e.x != nil && !e.x.Of.IsZero() // it waits until a former holder can no longer act
-		delayed := e.state == StateSubmitted && e.notBefore > step.FromMillis && (retry && recent || hook) && !e.suspended()
-		if !delayed && (e.x == nil || max(e.x.Inquiry.ActiveMillis, e.x.Inquiry.RetryMillis) <= step.FromMillis) {
+		delayed, inquiry := e.postponedWaits(step, since)
+		if !delayed && !inquiry {
 			continue
 		}
 		if e.x != nil {
 			step.postpone(&e.x.Inquiry.ActiveMillis)
-			if recent {
+			if e.updated >= since {
 				step.postpone(&e.x.Inquiry.RetryMillis)
 			}
 		}

@@ -50,6 +50,7 @@ type Table struct {
 		free      []uint32
 		byID      idTable[uint32] // each task's slot index + 1, until its slot is first packed
 		wheel     wheel
+		unarmed   int // RearmAll has yet to visit the slots below this index
 		suspended suspended
 		waits     waits
 		ration    ration

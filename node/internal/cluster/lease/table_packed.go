@@ -186,17 +186,6 @@ func (d *Table) packLoose() {
 	d.mu.packed.loose = d.mu.packed.loose[:0]
 }
 
-// selectSlots returns the indexes of the open tasks that match.
-func (d *Table) selectSlots(match func(*slot) bool) (places []uint32) {
-	var scratch slot
-	for i := range uint32(len(d.mu.slots)) {
-		if s := d.view(i, &scratch); !s.brief.ID.IsZero() && match(s) {
-			places = append(places, i)
-		}
-	}
-	return places
-}
-
 // update keeps slot i unpacked while change runs.
 func (d *Table) update(i uint32, change func()) {
 	packed := d.unpack(i)

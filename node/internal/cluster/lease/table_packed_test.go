@@ -125,3 +125,33 @@ func TestPackedIndex(t *testing.T) {
 		t.Errorf("a slot has %d bytes, and lookups passed %d other slots", size, probes)
 	}
 }
+
+func TestRearmAllWorksInParts(t *testing.T) {
+	const tasks, due = 2*maxRearmedPerTick + 1, 1_000_000_000
+	d, offset, rearmed := NewTable(1, func([]Ready) {}), int64(0), 0
+	d.Offset = func() int64 {
+		rearmed++
+		return offset
+	}
+	d.Lead(1, func(yield func(ledger.Brief) bool) {
+		for i := range uint64(tasks) {
+			yield(ledger.Brief{ID: ledger.NewTaskID(1, 1, i), State: ledger.StateSubmitted, NotBeforeMillis: due})
+		}
+	})
+	d.Open(1, nil, 1)
+	offset, rearmed = due, 0
+	d.RearmAll()
+	if rearmed > maxRearmedPerTick {
+		t.Errorf("%d timers were reset under one lock; want at most %d", rearmed, maxRearmedPerTick)
+	}
+	fired := map[ledger.TaskID]bool{}
+	for now := int64(100); now < 20_000 && len(fired) < tasks; now += 100 {
+		cmds, _ := d.Due(now)
+		for _, c := range cmds {
+			fired[c.(*ledger.Due).ID] = true
+		}
+	}
+	if len(fired) != tasks {
+		t.Errorf("%d of %d timers fired", len(fired), tasks)
+	}
+}

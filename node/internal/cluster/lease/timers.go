@@ -72,6 +72,7 @@ func (d *Table) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed)
 	offset := d.Offset()
 	ledgerMillis := nowMillis + offset
 	passed := func(t, now int64) bool { return t > 0 && t <= now }
+	d.rearmSome()
 	d.fireTimers(nowMillis, func(i uint32) {
 		s := d.mu.slots[i]
 		b, l := &s.brief, &s.lease

@@ -69,11 +69,30 @@ func (d *Table) raise(i uint32, nowMillis int64) (Ready, bool) {
 	return d.ready(i), true
 }
 
-// RearmAll reschedules all timers. Call it when the clock offset changes.
+// maxRearmedPerTick limits the slots that are visited under one lock. Apply needs that lock, so a pass over a large
+// backlog would stop the shard's heartbeats.
+const maxRearmedPerTick = 8192
+
+// RearmAll reschedules the timers that depend on ledger time. Call it when the clock offset changes. In a large
+// table, the next calls of Due finish the work.
 func (d *Table) RearmAll() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, i := range d.selectSlots(func(*slot) bool { return true }) {
-		d.update(i, func() { d.rearm(i) })
+	d.mu.unarmed = len(d.mu.slots)
+	d.rearmSome()
+}
+
+// rearmSome continues RearmAll. Call with the lock held.
+func (d *Table) rearmSome() {
+	var scratch slot
+	d.mu.unarmed = min(d.mu.unarmed, len(d.mu.slots))
+	for range min(d.mu.unarmed, maxRearmedPerTick) {
+		d.mu.unarmed--
+		i := uint32(d.mu.unarmed)
+		s := d.view(i, &scratch)
+		timed := s.brief.NotBeforeMillis != 0 || s.brief.DeadlineMillis != 0 || s.lease.Agent != ""
+		if timed && !s.brief.ID.IsZero() {
+			d.update(i, func() { d.rearm(i) })
+		}
 	}
 }
