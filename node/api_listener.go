@@ -24,6 +24,9 @@ import (
 // listenAPI opens the API listener. With a cluster key it serves TLS, and also accepts plaintext
 // while the cluster does not require tokens.
 func (n *Node) listenAPI() (err error) {
+	if n.cfg.NoListen {
+		return nil
+	}
 	if n.api = n.cfg.APIListener; n.api != nil {
 		return nil // the caller's listener handles TLS
 	}
@@ -130,7 +133,7 @@ const socketFile = "admin.sock"
 
 // serveAdmin serves the handler h on the admin socket. The handler must not require authentication.
 func (n *Node) serveAdmin(h http.Handler) {
-	if !n.cfg.onDisk() {
+	if !n.cfg.onDisk() || n.cfg.NoListen {
 		return
 	}
 	path := filepath.Join(n.cfg.DataDir, socketFile)

@@ -43,6 +43,10 @@ type Config struct {
 	// Zone names the nodes that may fail together with this one, such as an availability zone or a rack. Replicas
 	// are spread over zones. Default: none.
 	Zone string
+	// NoListen runs a single node without any listening socket: no API, peer or gossip port, and no admin socket.
+	// Use the node's methods, [Node.Client] or [Node.Dial]. Outgoing calls, such as webhooks, still work.
+	// BootstrapExpect defaults to 1. The same DataDir can be opened with sockets later.
+	NoListen bool
 	// APIAddr, PeerAddr and GossipAddr are the listen addresses: host:port, a host or a port. Port
 	// 0 picks a free port. Default: 127.0.0.1 with ports 7700, 7701 and 7702.
 	APIAddr, PeerAddr, GossipAddr string
@@ -292,6 +296,9 @@ func (c Config) withDefaults() Config {
 	def(&c.Cluster, "quorate")
 	def(&c.AuditLevel, audit.AuditHash)
 	def(&c.ArchiveDir, filepath.Join(c.DataDir, "archive"))
+	if c.NoListen {
+		c.BootstrapExpect = cmp.Or(c.BootstrapExpect, 1)
+	}
 	c.BootstrapExpect = cmp.Or(c.BootstrapExpect, 3)
 	if c.Shards == 0 {
 		c.Shards = min(max(runtime.GOMAXPROCS(0)/4, 1), maxDefaultShards)

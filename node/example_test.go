@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/client/durable"
 )
 
 // dataDir creates a temporary data directory. A real program uses a permanent one.
@@ -100,4 +101,41 @@ func ExampleOpen_cluster() {
 	task, err := nodes[1].Task(ctx, v[0].TaskID, time.Minute)
 	fmt.Println(task.State, string(task.Result), err)
 	// Output: completed "hello Ada" <nil>
+}
+
+// This example runs a durable workflow on a node that opens no socket.
+func ExampleNode_Client() {
+	dir, remove := dataDir()
+	defer remove()
+	cfg := node.Edge()
+	cfg.DataDir, cfg.NoListen = dir, true
+	cfg.Logger = slog.New(slog.DiscardHandler)
+	n, err := node.Open(cfg)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer n.Close()
+	c, err := n.Client(client.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	app, err := durable.New(durable.Config{Client: c})
+	if err != nil {
+		log.Fatal(err)
+	}
+	greet := durable.Task(app, "greet:person", func(_ context.Context, name string) (string, error) {
+		return "hello " + name, nil
+	})
+
+	ctx, stop := context.WithCancel(context.Background())
+	worked := make(chan error, 1)
+	go func() { worked <- app.Run(ctx, durable.RunConfig{}) }()
+	handle, err := greet.Submit(ctx, "Ada")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(handle.Result(ctx))
+	stop()
+	<-worked
+	// Output: hello Ada <nil>
 }

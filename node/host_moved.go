@@ -31,6 +31,9 @@ func (n *Node) bound() addresses { return addresses{n.APIAddr(), n.PeerAddr(), n
 // cluster also keeps checking until a seed's name resolves, because the route to the seed determines which of
 // several local addresses to advertise.
 func (n *Node) followHost(here []netip.Addr, told addresses) {
+	if n.cfg.NoListen {
+		return
+	}
 	b := n.bound()
 	if !address.IsWildcard(b.api) && !address.IsWildcard(b.peer) && !address.IsWildcard(b.gossip) || n.cfg.GossipListener != nil { // restarting gossip would close that listener
 		return

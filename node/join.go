@@ -44,7 +44,7 @@ func (n *Node) joinLoop(id bootstrap.Identity) {
 			text = err.Error()
 			var refused *api.Error
 			if errors.As(err, &refused) && refused.Code == "node_removed" {
-				n.fail(members.ErrRetired)
+				n.fail(removalError(refused, id.RaftID))
 				return
 			}
 			if refused != nil && n.isIDTaken(refused) {
@@ -144,7 +144,11 @@ func (a joinResponse) mode() string {
 // joinByPeer sends a join request over the peer transport, which authenticates nodes and works even
 // if the member's API is on loopback.
 func (n *Node) joinByPeer(addr string, j api.JoinRequest) (joinResponse, error) {
-	body, err := json.Marshal(joinRequest{j, n.cfg.Rejoin, n.replacedID()})
+	request := joinRequest{JoinRequest: j, Rejoin: n.cfg.Rejoin}
+	if !request.Rejoin { // a rejoin replaces whichever raft ID the member has now
+		request.Replaces = n.replacedID()
+	}
+	body, err := json.Marshal(request)
 	if err != nil {
 		return joinResponse{}, err
 	}

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,7 @@ import (
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/egress/proxy"
 	"github.com/quorate/quorate/node/internal/files"
+	"github.com/quorate/quorate/node/internal/inproc"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/server/streaming"
 	"github.com/quorate/quorate/raftstore"
@@ -40,7 +42,8 @@ type Node struct {
 	gossip       atomic.Pointer[gossip.Gossip] // nil until gossip is open; its callbacks may run earlier
 	server       *http.Server
 	framedConns  streaming.FramedConns // framed connections, which the server does not track
-	api          net.Listener
+	api          net.Listener          // nil with Config.NoListen
+	inProcess    *inproc.Listener
 	calls        proxy.Drain // proxied calls in progress
 	failed       atomic.Bool // the node cannot continue; see fail
 
@@ -77,14 +80,16 @@ func Open(cfg Config) (*Node, error) {
 	applyOwner := cfg.inheritOwner()
 	defer applyOwner()
 	restored := cfg.restoreFiles()
+	conflict := cfg.validateNoListen()
 	cfg = cfg.withDefaults()
-	if err := cfg.validate(); err != nil {
+	if err := errors.Join(conflict, cfg.validate()); err != nil {
 		cfg.closeListeners()
 		return nil, startError(1, fmt.Errorf("configuration: %w", err))
 	}
 	n := &Node{cfg: cfg, opened: cfg.Now(), changed: make(chan struct{}, 1), fatal: make(chan error, 1),
 		serving: make(chan struct{}), applyOwner: applyOwner}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.inProcess = inproc.Listen()
 	n.embedded = newEmbedded(n)
 	if err := n.open(); err != nil {
 		n.Close()
@@ -116,18 +121,15 @@ func (n *Node) open() (err error) {
 	if err = n.listenAPI(); err != nil {
 		return startError(2, err)
 	}
-	pc := peer.Config{Listener: n.cfg.PeerListener, Addr: n.cfg.PeerAddr, Dial: n.cfg.hooks.Dial, Logger: n.cfg.Logger, Admit: n.admit, Timing: n.cfg.timing(),
-		UntilBeat: func(raftID uint64) time.Duration { return raftstore.UntilBeat(time.Now(), raftID) },
-		Self:      peer.Identity{Cluster: n.id.Cluster, ClusterID: n.id.ClusterID, RaftID: n.id.RaftID, NodeID: n.id.NodeID, Incarnation: n.id.Incarnation}}
-	if n.cfg.ring != nil {
-		pc.Guard = n.cfg.ring
-	}
-	n.cfg.peerBudget(&pc)
-	if n.peers, err = peer.Listen(pc); err != nil {
+	if n.peers, err = peer.Listen(n.peerConfig()); err != nil {
 		return startError(2, fmt.Errorf("peer address: %w", err))
 	}
-	here := gossip.HostIPs()
-	told := n.cfg.advertisedAddrs(n.ctx, n.bound())
+	var here []netip.Addr
+	var told addresses
+	if !n.cfg.NoListen {
+		here = gossip.HostIPs()
+		told = n.cfg.advertisedAddrs(n.ctx, n.bound())
+	}
 	n.advertised.Store(&told)
 	n.peers.SetHandler(n)
 	if !n.id.ClusterID.IsZero() && (!n.id.Joined || n.wasMember()) {
@@ -135,14 +137,18 @@ func (n *Node) open() (err error) {
 			return startError(5, err)
 		}
 	}
-	n.bootstrapper, err = bootstrap.New(bootstrap.Config{FS: files.FS{FS: n.cfg.FS}, Dir: n.cfg.DataDir, Identity: n.id, PeerAddr: told.peer, Expect: n.cfg.BootstrapExpect,
+	n.bootstrapper, err = bootstrap.New(bootstrap.Config{FS: files.FS{FS: n.cfg.FS}, Dir: n.cfg.DataDir, Identity: n.id, PeerAddr: cmp.Or(told.peer, n.cfg.PeerAddr), Expect: n.cfg.BootstrapExpect,
 		Shards: uint32(n.cfg.Shards) + 1, Candidates: n.candidates, Changed: n.changed, Silent: n.silentSeeds, Seeds: len(n.cfg.Join), Cautious: n.cfg.Rejoin, Call: n.peers.CallForm, Timing: n.cfg.timing(), Logger: n.cfg.Logger})
 	if err != nil {
 		return startError(5, err)
 	}
 	n.peers.SetForm(n.handleNonPeer)
 	n.peers.Start()
-	if err := n.openGossip(n.id); err != nil {
+	if n.cfg.NoListen {
+		if err := n.checkAlone(); err != nil {
+			return startError(2, err)
+		}
+	} else if err := n.openGossip(n.id); err != nil {
 		return startError(3, fmt.Errorf("gossip address: %w", err))
 	}
 	n.loop(func() { n.followHost(here, told) })
@@ -162,6 +168,20 @@ func (n *Node) open() (err error) {
 	n.serve()
 	close(n.serving)
 	return nil
+}
+
+func (n *Node) peerConfig() peer.Config {
+	pc := peer.Config{Listener: n.cfg.PeerListener, Addr: n.cfg.PeerAddr, Dial: n.cfg.hooks.Dial, Logger: n.cfg.Logger, Admit: n.admit, Timing: n.cfg.timing(),
+		UntilBeat: func(raftID uint64) time.Duration { return raftstore.UntilBeat(time.Now(), raftID) },
+		Self:      peer.Identity{Cluster: n.id.Cluster, ClusterID: n.id.ClusterID, RaftID: n.id.RaftID, NodeID: n.id.NodeID, Incarnation: n.id.Incarnation}}
+	if n.cfg.ring != nil {
+		pc.Guard = n.cfg.ring
+	}
+	n.cfg.peerBudget(&pc)
+	if n.cfg.NoListen {
+		pc.Listener = inproc.Listen() // nothing dials it
+	}
+	return pc
 }
 
 // openGossip starts gossip with the node's current addresses.
@@ -251,11 +271,15 @@ func (n *Node) join(id bootstrap.Identity) error {
 		return err
 	}
 	c.members.DrainClients = (&departure{node: n, core: c}).start
+	c.members.NoListen = n.cfg.NoListen
 	n.core.Store(c)
 	return n.peers.SetCluster(id.ClusterID)
 }
 
 func (n *Node) setMeta(id bootstrap.Identity) {
+	if n.cfg.NoListen {
+		return
+	}
 	if err := n.gossip.Load().SetMeta(n.meta(id)); err != nil {
 		n.cfg.Logger.Warn("failed to publish this node's addresses in gossip", "layer", "L3", "error", err)
 	}
@@ -268,6 +292,7 @@ func (n *Node) meta(id bootstrap.Identity) gossip.Meta {
 // fail reports a fatal error, after which the process must exit.
 func (n *Node) fail(err error) {
 	n.failed.Store(true)
+	n.noteReplaced(err)
 	err = n.repairable(err)
 	select {
 	case n.fatal <- err:
@@ -315,14 +340,27 @@ func (n *Node) Close() (err error) {
 	return err
 }
 
-// APIAddr returns the bound API address.
-func (n *Node) APIAddr() string { return n.api.Addr().String() }
+// APIAddr returns the bound API address. All three addresses are empty with Config.NoListen.
+func (n *Node) APIAddr() string {
+	if n.cfg.NoListen {
+		return ""
+	}
+	return n.api.Addr().String()
+}
 
 // PeerAddr returns the bound peer address.
-func (n *Node) PeerAddr() string { return n.peers.Addr().String() }
+func (n *Node) PeerAddr() string {
+	if n.cfg.NoListen {
+		return ""
+	}
+	return n.peers.Addr().String()
+}
 
 // GossipAddr returns the bound gossip address.
 func (n *Node) GossipAddr() string {
+	if n.cfg.NoListen {
+		return ""
+	}
 	if g := n.gossip.Load(); g != nil {
 		return g.Addr()
 	}

@@ -29,7 +29,13 @@ func (n *Node) Cluster(ctx context.Context) (api.Cluster, error) {
 // Doctor runs the health checks of every layer.
 func (n *Node) Doctor(ctx context.Context) (api.Doctor, error) {
 	if c := n.core.Load(); c != nil {
-		return c.health.Doctor(ctx)
+		d, err := c.health.Doctor(ctx)
+		n.completeDoctor(c, &d)
+		return d, err
+	}
+	if n.replacedID() != 0 {
+		detail := n.id.NodeID + " has damaged data: " + n.cfg.repair.Pending().Reason
+		return api.Doctor{NodeID: n.id.NodeID, Checks: []api.DoctorCheck{{Layer: 5, Name: "damage", Status: "fail", Detail: detail, Hint: waitingHint}}}, nil
 	}
 	_, err := n.member()
 	e := problem.From(err)

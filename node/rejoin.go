@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -8,6 +9,8 @@ import (
 
 	"github.com/quorate/quorate/gossip"
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/admin/members"
 	"github.com/quorate/quorate/node/internal/auth/authn"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -88,4 +91,20 @@ func (n *Node) wrongKey(seed string, rejection error) (outdated bool, _ error) {
 	default:
 		return false, fmt.Errorf("wrong cluster key: this node has %s, but the node at %s uses %s: %s", own, seed, keys[0], remedy)
 	}
+}
+
+// noteReplaced starts a repair if err says that another data directory took this one's place, as when a node boots
+// once without its volume. The cluster accepts the repair only while that other node is down.
+func (n *Node) noteReplaced(err error) {
+	if n.cfg.Rejoin && errors.Is(err, members.ErrReplaced) && n.core.Load() != nil {
+		n.cfg.repair.Found(errors.New("the data directory is outdated, because the node has since run with another one"))
+	}
+}
+
+// removalError returns the fatal error for a node_removed refusal. Only the refusal of a replaced raft ID names it.
+func removalError(refused *api.Error, raftID uint64) error {
+	if strings.Contains(refused.Detail, fmt.Sprintf("%016x", raftID)) {
+		return members.ErrReplaced
+	}
+	return members.ErrRetired
 }

@@ -64,13 +64,23 @@ func (n *Node) serve() {
 			return pki.ConnContext(web.ConnContext(liveness.ConnContext(ctx, c), c), c)
 		}}
 	n.serveAdmin(n.calls.Track(n.withNodeList(web.New(n, table, mine))))
+	n.accept(n.inProcess)
+	if n.cfg.NoListen {
+		n.cfg.Logger.Info("running without sockets", "layer", "L2", "version", Version(), "data_dir", n.cfg.DataDir)
+		return
+	}
+	n.accept(n.api)
+	n.cfg.Logger.Info("listening", "layer", "L2", "version", Version(), "api", n.APIAddr(), "peer", n.PeerAddr(), "gossip", n.GossipAddr(), "data_dir", n.cfg.DataDir,
+		"told_api", n.advertised.Load().api, "told_peer", n.advertised.Load().peer)
+}
+
+// accept serves the API on l until the node closes.
+func (n *Node) accept(l net.Listener) {
 	n.wg.Go(func() {
-		if err := n.server.Serve(liveness.Listener{Listener: limiter.Listen(n.api, n.cfg.connections())}); err != nil && !errors.Is(err, http.ErrServerClosed) && n.ctx.Err() == nil {
+		if err := n.server.Serve(liveness.Listener{Listener: limiter.Listen(l, n.cfg.connections())}); err != nil && !errors.Is(err, http.ErrServerClosed) && n.ctx.Err() == nil {
 			n.fail(fmt.Errorf("API: %w", err))
 		}
 	})
-	n.cfg.Logger.Info("listening", "layer", "L2", "version", Version(), "api", n.APIAddr(), "peer", n.PeerAddr(), "gossip", n.GossipAddr(), "data_dir", n.cfg.DataDir,
-		"told_api", n.advertised.Load().api, "told_peer", n.advertised.Load().peer)
 }
 
 // withNodeList adds the API addresses of all nodes to the response if the request asks for them. A

@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/gossip"
 	"github.com/quorate/quorate/node/api"
@@ -53,3 +54,30 @@ func (n *Node) completeStatus(c *core, v *api.Cluster) {
 			APIAddr: m.Meta.APIAddr, PeerAddr: m.Meta.PeerAddr, GossipAddr: m.Addr, Version: m.Meta.Version})
 	}
 }
+
+// completeDoctor explains the members that seem to be down, but run as gateways because they have no usable replicas.
+func (n *Node) completeDoctor(c *core, d *api.Doctor) {
+	var waiting []string
+	gateways, down := n.unadmitted(c, func(string) bool { return false }), 0
+	for _, x := range c.Others() {
+		if slices.ContainsFunc(gateways, func(m gossip.Member) bool { return m.NodeID == x.NodeID && m.Meta.RaftID != x.RaftID }) {
+			waiting = append(waiting, x.NodeID)
+		} else if !n.peers.Up(x.RaftID) {
+			down++
+		}
+	}
+	i := slices.IndexFunc(d.Checks, func(x api.DoctorCheck) bool { return x.Name == api.CheckPeers && x.Status != "ok" })
+	if i < 0 || len(waiting) == 0 {
+		return
+	}
+	slices.Sort(waiting)
+	check := &d.Checks[i]
+	check.Detail += "; running, but unable to vote because of damaged or missing data: " + strings.Join(waiting, ", ")
+	check.Hint = waitingHint
+	if down > 0 {
+		check.Hint = "start the other nodes; " + waitingHint
+	}
+}
+
+const waitingHint = "a node copies its data from its peers once every shard has a quorum without it. If too few intact nodes remain, " +
+	"stop all nodes and run `quorate restore --from-survivor DIR`, repeating the flag for each data directory"

@@ -72,6 +72,8 @@ func (n *Members) askMembers() {
 		switch {
 		case err != nil || !has(x.RaftID): // another cluster may have the address now
 			continue
+		case !has(n.ID.RaftID) && slices.ContainsFunc(members, func(m lease.NodeRef) bool { return m.NodeID == n.ID.NodeID }):
+			n.Fatal(ErrReplaced)
 		case !has(n.ID.RaftID):
 			n.Fatal(ErrRetired)
 		default:
@@ -81,6 +83,9 @@ func (n *Members) askMembers() {
 		return
 	}
 }
+
+// ErrReplaced is the ErrRetired of a data directory whose node ID is still a member, under another raft ID.
+var ErrReplaced = fmt.Errorf("another data directory has taken over this node ID, which only --rejoin can take back; otherwise %w", ErrRetired)
 
 // membersIn returns the nodes of a list that are members.
 func membersIn(list api.NodeList) (members []lease.NodeRef) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -52,6 +53,9 @@ func (n *Members) Nodes(ctx context.Context) (api.NodeList, error) {
 
 // AddNode admits a node ID, so that the node can join when it starts.
 func (n *Members) AddNode(ctx context.Context, in api.AddNode) (api.ClusterNode, error) {
+	if n.NoListen {
+		return api.ClusterNode{}, problem.ChangeRefused(errors.New("no node can join, because this one runs with NoListen")).WithHint("open the same data directory without NoListen")
+	}
 	nodeID, peerAddr := in.NodeID, in.PeerAddr
 	if !IsNodeID(nodeID) {
 		return api.ClusterNode{}, problem.InvalidNodeID(nodeID, WantNodeID)

@@ -25,6 +25,8 @@ type Members struct {
 
 	// DrainClients starts to drain this node's clients, and reports whether that has finished. The node sets it.
 	DrainClients func() (drained bool)
+	// NoListen is true if the node has no socket that another node could reach.
+	NoListen bool
 }
 
 // queueDepths stores the queue depths that peers have announced.
