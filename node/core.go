@@ -113,6 +113,7 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remo
 		cfg.repair.LostWrites(shard, kept)
 		return lineage.Salvage{ClusterID: id.ClusterID, Shard: shard, Shards: n.Shards(), Generations: n.Growth().Generations, LastTerm: lastTerm, Kept: kept}.Commands()
 	}
+	sc.OnRepaired = cfg.repair.RepairedInPlace
 	n.audit.JournalRepaired = cfg.repair.RepairedInPlace
 	cfg.storeTiming(&sc, peers)
 	cfg.storeBudget(&sc, id.Shards)

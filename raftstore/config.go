@@ -74,6 +74,8 @@ type Config struct {
 	// OnDamage, if set, is called instead of OnFatal for each read of a damaged table, and only that read fails.
 	// It must not call the store.
 	OnDamage func(error)
+	// OnRepaired, if set, is called after the store has replaced damaged log files without a loss.
+	OnRepaired func(reason string)
 	// HistoryLost, if set, returns the commands that tell a shard's machine that acknowledged entries may be lost.
 	// Such entries had an index above kept and a term of at most lastTerm. The commands precede all new ones.
 	HistoryLost func(shard uint32, lastTerm, kept uint64) [][]byte

@@ -60,7 +60,7 @@
 //	name                owner   exits
 //	engine.run          Store   on Close, after the final checkpoints; immediately on a fatal error
 //	sync waiter         engine  with the engine; so does the installer, or earlier once the snapshot is installed
-//	tick, marks, space  Store   on Close; so do reclaimLoop and purgeLoop
+//	tick, marks, space  Store   on Close; so do reclaimLoop, purgeLoop and decayLoop
 //	checkpoint          shard   when the checkpoint is written; Close waits for it
 //	reclaim             shard   when the emptied key ranges are compacted or Close cancels it; Close waits for it
 //	sender              shard   when the snapshot is sent or Close cancels it; Close waits for it

@@ -17,7 +17,9 @@ import (
 //   - Open ignores a gap (internal/wal/gaps.go) if the hard states were written again after it, and every shard
 //     provably has all entries after its checkpoint. No vote and no acknowledged entry is then lost. A follower that
 //     needs earlier entries gets a snapshot.
+//   - A running store that finds damage writes checkpoints and replaces the files.
 //   - A survivor offers each readable fragment of a shard's log, so a gap affects only the shards that need it.
+//     Such a shard ends at the gap. Applying its later entries would invent outcomes and audit records.
 //
 // A gap may hide that a new leader replaced earlier entries. An entry from before a gap is therefore trusted only if
 // the next entry has the same term, or if no other node can have led since.
@@ -62,11 +64,10 @@ func (d *disk) closeGaps() error {
 	if !d.truncateToCheckpoints(&b) {
 		return errors.Join(d.logDB.Close(), d.openLog(false))
 	}
-	d.cfg.Logger.Warn("raftstore: deleting a damaged log file; no data is lost", "layer", "L5", "error", gap, "hint", "check the disk")
 	if err := d.logDB.Apply(&b); err != nil {
 		return err
 	}
-	return d.logDB.Purge()
+	return d.purgeDamage(gap)
 }
 
 // truncateToCheckpoints adds the truncation of every shard to b, and reports whether the rest of the log is complete.
@@ -164,4 +165,55 @@ func (p *shardParts) addFragments(s *Survivor, shard uint32) {
 		p.logs = append(p.logs, l)
 	}
 	p.wholeLog = p.wholeLog || whole
+}
+
+// verifyLog reads the log, and replaces its files if they are damaged.
+func (s *Store) verifyLog(pace func(bytes int) error) error {
+	damage := s.logDB.Verify(pace)
+	corrupt := errors.Is(asDamage(damage), ErrCorrupt) && pace(0) == nil
+	if corrupt && s.rewriteLog(damage) == nil {
+		return nil
+	}
+	return damage
+}
+
+// decayLoop replaces the log's files when the log cannot move an old entry.
+func (s *Store) decayLoop() {
+	for {
+		select {
+		case <-s.env.ctx.Done():
+			return
+		case damage := <-s.logDB.Decayed():
+			if err := s.rewriteLog(damage); err != nil && s.env.ctx.Err() == nil && !errors.Is(err, ErrStopped) {
+				s.env.fatal(err)
+			}
+		}
+	}
+}
+
+// rewriteLog replaces all log files of a running store, which has the hard states and the effects of the applied
+// entries in memory.
+func (s *Store) rewriteLog(damage error) error {
+	ctx := s.env.ctx
+	for _, sh := range s.all() {
+		err := s.CheckpointAt(ctx, sh.id, sh.applied.Load())
+		if err == nil {
+			_, err = callOnShard(ctx, sh, func(answer func(struct{}, error)) {
+				answer(struct{}{}, sh.log.truncate(sh.log.checkpoint.index))
+			})
+		}
+		if err != nil && s.shard(sh.id) == sh { // otherwise the replica was dropped
+			return err
+		}
+	}
+	return s.purgeDamage(damage)
+}
+
+// purgeDamage deletes the log's files once the shards are truncated to their checkpoints.
+func (d *disk) purgeDamage(damage error) error {
+	err := d.logDB.Purge()
+	if err == nil && d.cfg.OnRepaired != nil {
+		d.cfg.OnRepaired("no data was lost with " + damage.Error())
+	}
+	return err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -180,5 +181,37 @@ func TestGapMayHideAReplacedEntryOrAVote(t *testing.T) {
 			t.Errorf("%s: salvaged %v, vote %d; want harmless = %v", name, d.salvaged, vote, tc.harmless)
 		}
 		d.close()
+	}
+}
+
+func TestRunningStoreReplacesADamagedLog(t *testing.T) {
+	for _, finder := range []string{"scrub", "move"} {
+		var repaired atomic.Bool
+		w := newCluster(t, 1, 2, func(c *Config) {
+			c.LogSegmentBytes, c.LogRetainEntries = 8<<10, 4
+			c.OnRepaired = func(string) { repaired.Store(true) }
+		})
+		n := w.nodes[1]
+		s := n.store.Load()
+		w.must(0, "quiet=kept")
+		flipInLog(t, n.cfg.FS, "quiet=kept")
+		eventually(t, "a repair after a "+finder, func() bool {
+			if finder == "move" {
+				w.must(1, "busy="+strings.Repeat("v", 4000))
+			} else if err := s.Scrub(func(int) error { return nil }); err != nil {
+				t.Fatal(err)
+			}
+			return repaired.Load()
+		})
+		if err := s.logDB.Verify(func(int) error { return nil }); err != nil {
+			t.Errorf("%s: %v", finder, err)
+		}
+		n.crash(t)
+		n.open(t)
+		w.must(0, "it=serves")
+		if got := n.toy(0).get("quiet"); got != "kept" {
+			t.Errorf("%s: quiet = %q; want kept", finder, got)
+		}
+		w.close()
 	}
 }

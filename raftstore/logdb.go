@@ -308,7 +308,9 @@ func (l *shardLog) cacheFirst() uint64 { return l.last + 1 - uint64(len(l.cache)
 // crash are harmless.
 func (l *shardLog) truncate(index uint64) error {
 	term, err := l.Term(index)
-	if err != nil {
+	if errors.Is(err, ErrCorrupt) { // the checkpoint covers the entry
+		index, term = l.checkpoint.index, l.checkpoint.term
+	} else if err != nil {
 		return err
 	}
 	var b wal.Batch

@@ -13,7 +13,7 @@ import (
 // Scrub verifies the checksums of the log and the tables, bypassing the block cache. It returns the first damage
 // as ErrCorrupt. It calls pace with the size of each read, without holding a lock, and stops if pace fails.
 func (s *Store) Scrub(pace func(bytes int) error) error {
-	err := s.logDB.Verify(pace)
+	err := s.verifyLog(pace)
 	for _, name := range s.state.tableNames() {
 		if err != nil {
 			break

@@ -192,6 +192,7 @@ func (s *Store) Start() {
 	s.loops.Go(s.spaceLoop)
 	s.work.Go(s.reclaimLoop)
 	s.work.Go(s.purgeLoop)
+	s.work.Go(s.decayLoop)
 }
 
 // ticker returns a ticker aligned with Beat.

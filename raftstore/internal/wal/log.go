@@ -39,7 +39,8 @@ type Config struct {
 // Log is an open write-ahead log. It is safe for concurrent use, but each shard's entries must be
 // appended by a single goroutine.
 type Log struct {
-	cfg Config
+	cfg     Config
+	decayed chan error // capacity 1; see Decayed
 
 	mu struct {
 		sync.Mutex
@@ -85,10 +86,11 @@ type record struct {
 
 // segment is one log file.
 type segment struct {
-	start  int64 // position of its first record
-	file   vfs.File
-	filled int64 // lower bound on the file size
-	live   int64 // bytes of live entries; guarded by Log.mu
+	start   int64 // position of its first record
+	file    vfs.File
+	filled  int64 // lower bound on the file size
+	live    int64 // bytes of live entries; guarded by Log.mu
+	decayed bool  // one of its entries could not be moved; guarded by Log.mu
 }
 
 // Append assigns the batch a position, makes it visible and empties it. The batch is durable once

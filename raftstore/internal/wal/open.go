@@ -33,7 +33,7 @@ func Open(cfg Config) (*Log, error) {
 		cfg.FS = vfs.Default
 	}
 	cfg.SegmentBytes, cfg.Boot = cmp.Or(cfg.SegmentBytes, defaultSegmentBytes), cmp.Or(cfg.Boot, bootID(cfg.FS))
-	l := &Log{cfg: cfg, ends: map[uint32]uint64{}}
+	l := &Log{cfg: cfg, decayed: make(chan error, 1), ends: map[uint32]uint64{}}
 	l.mu.turn.L = &l.mu.Mutex
 	l.mu.values, l.mu.runs = map[string][]byte{}, map[uint32]*run{}
 	if err := l.open(); err != nil {

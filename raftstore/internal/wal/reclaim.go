@@ -99,11 +99,17 @@ func (l *Log) Shrink() error {
 	return l.mu.err
 }
 
+// Decayed returns a channel that receives an error if an entry cannot be moved out of an old file. The log then grows
+// until the caller drops that entry.
+func (l *Log) Decayed() <-chan error { return l.decayed }
+
 // rewriteLocked re-appends live entries of the oldest file if the log is too large or is being purged.
 // Only the writer may call it.
 func (l *Log) rewriteLocked(spare int64) {
 	oldest := l.mu.segments[0]
-	if l.mu.err != nil || !l.oversizedLocked(spare) && oldest.start >= l.purgeBefore {
+	purging := oldest.start < l.purgeBefore
+	shrinking := !oldest.decayed && l.oversizedLocked(spare)
+	if l.mu.err != nil || !purging && !shrinking {
 		return
 	}
 	type left struct {
@@ -132,6 +138,14 @@ func (l *Log) rewriteLocked(spare int64) {
 		}
 	}
 	l.mu.Lock()
+	if err != nil && !purging {
+		oldest.decayed = true
+		select {
+		case l.decayed <- fmt.Errorf("wal: %s: %w", l.path(oldest.start), err):
+		default:
+		}
+		return
+	}
 	var b Batch
 	for i, e := range list {
 		if r := l.mu.runs[e.shard]; err == nil && len(r.places) > 0 && e.index >= r.first && e.index <= r.last() && r.places[e.index-r.first] == e.place {

@@ -131,7 +131,7 @@ func TestRepairOfTwoRunningNodes(t *testing.T) {
 		ids := submitLarge(c, 12)
 		a, b := c.Leader(0), c.Follower(0)
 		damageFile(t, a, "state/*.sst", "flip")
-		damageFile(t, b, "log/*.wal", "flip")
+		damageFile(t, b, "state/*.sst", "flip")
 		c.Advance(time.Minute)
 		awaitRepair(c)
 		if !hasFile(a, "damaged/marks") || !hasFile(b, "damaged/marks") {

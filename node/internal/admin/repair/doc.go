@@ -30,6 +30,7 @@
 // # Repair by kind of file
 //
 //   - Audit records: The node fetches them from its peers.
+//   - Raft log entries that a checkpoint covers: The node deletes the file, and needs no peer.
 //   - The tail of the Raft log: The node drops it, and does not vote until it has the entries from its
 //     peers.
 //   - identity.json, security.json, cluster.key: The node restores its spare copy from repair/. A key
