@@ -14,7 +14,7 @@ import (
 
 var queryTasksFlag = flag.Int("query-tasks", 30_000, "N of BenchmarkQuery, which compares N with 10 N tasks")
 
-// BenchmarkQuery prints the median time of reads over HTTP among N and 10 N tasks. Half of the tasks have completed
+// BenchmarkQuery prints the median and longest time of reads over HTTP among N and 10 N tasks. Half of the tasks have completed
 // and half wait. Each has its own key and session.
 //
 //	go test ./node -run xxx -bench Query -benchtime 1x -query-tasks 300000
@@ -31,7 +31,8 @@ func BenchmarkQuery(b *testing.B) {
 	q.fill(10 * *queryTasksFlag)
 	many := q.measure(reads)
 	for _, name := range slices.Sorted(maps.Keys(reads)) { // printed, because a benchmark's log has only ten lines
-		fmt.Printf("%-24s %8.2f ms %8.2f ms %5.1f×\n", name, few[name], many[name], many[name]/few[name])
+		before, after := few[name][queryRounds/2], many[name][queryRounds/2]
+		fmt.Printf("%-20s %7.2f ms %7.2f ms %4.1f×; longest %6.1f ms %6.1f ms\n", name, before, after, after/before, slices.Max(few[name]), slices.Max(many[name]))
 	}
 }
 
@@ -97,7 +98,7 @@ func (q *queryBench) plantRareTasks() map[string]string {
 	q.check(err)
 	from := url.QueryEscape(t.CreatedAt.Format(time.RFC3339Nano))
 	to := url.QueryEscape(t.CompletedAt.Add(time.Millisecond).Format(time.RFC3339Nano))
-	reads := map[string]string{"history": "/v1/audit?task_id=" + id, "questions": "/v1/questions", "status": "/v1/cluster", "overview, uncached": "/ui/",
+	reads := map[string]string{"history": "/v1/audit?task_id=" + id, "questions": "/v1/questions", "status": "/v1/cluster", "overview": "/ui/",
 		"count by cause": "/v1/task-count?dead_letters=true&group_by=cause"}
 	for name, filter := range map[string]string{"rare state": "state=failed", "common state": "state=ready", "session": "session_id=" + t.SessionID,
 		"rare action": "action=rare", "common action": "action=common", "rare agent": "agent_id=rare", "common agent": "agent_id=common",
@@ -110,9 +111,12 @@ func (q *queryBench) plantRareTasks() map[string]string {
 	return reads
 }
 
-func (q *queryBench) measure(reads map[string]string) (millis map[string]float64) {
+const queryRounds = 7
+
+// measure returns the sorted milliseconds of each read.
+func (q *queryBench) measure(reads map[string]string) map[string][]float64 {
 	samples := map[string][]float64{}
-	for range 7 {
+	for range queryRounds {
 		time.Sleep(1100 * time.Millisecond) // lets the console's cache expire
 		for name, path := range reads {
 			began := time.Now()
@@ -120,10 +124,8 @@ func (q *queryBench) measure(reads map[string]string) (millis map[string]float64
 			samples[name] = append(samples[name], time.Since(began).Seconds()*1000)
 		}
 	}
-	millis = map[string]float64{}
-	for name, list := range samples {
+	for _, list := range samples {
 		slices.Sort(list)
-		millis[name] = list[len(list)/2]
 	}
-	return millis
+	return samples
 }

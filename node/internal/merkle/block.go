@@ -6,6 +6,7 @@ import (
 	"math/bits"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
 )
@@ -47,6 +48,7 @@ type block struct {
 	offset, end    int64 // range in the journal
 	oldest, newest int64
 	filter         []uint64
+	tasksSum       *atomic.Uint32 // checksum of the body's task hashes; 0 until the body is written or verified
 }
 
 const (
@@ -56,6 +58,8 @@ const (
 	filterWords    = BlockRecords * 10 / 64
 	blockPrefix    = 16
 	blockHeadBytes = 5*8 + 4
+	tasksStart     = 4 * BlockRecords // of the task hashes in a body
+	tasksEnd       = 6 * BlockRecords
 	maxBlockBytes  = 64 << 20
 	// blockVersion is stored in the top bits of a block's head length. An index of another version is rebuilt
 	// from the journal. In version 3, an action with a qualifier is also indexed under its name alone.
@@ -67,6 +71,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 func (k *block) readHead(b []byte) {
 	u := func(i int) uint64 { return binary.LittleEndian.Uint64(b[8*i:]) }
 	k.first, k.offset, k.end, k.oldest, k.newest = u(0), int64(u(1)), int64(u(2)), int64(u(3)), int64(u(4))
+	k.tasksSum = new(atomic.Uint32)
 	b = b[blockHeadBytes:]
 	k.filter = make([]uint64, len(b)/8)
 	for i := range k.filter {
@@ -196,6 +201,8 @@ func (u *blockBuilder) file() (b []byte, body int) {
 	b = binary.LittleEndian.AppendUint32(b, uint32(len(u.kinds)))
 	b = append(append(b, u.names...), u.runs...)
 	body = len(head)
+	u.tasksSum = new(atomic.Uint32)
+	u.tasksSum.Store(crc32.Checksum(u.tasks, castagnoli))
 	u.length, u.sum = uint32(len(b)-body), crc32.Checksum(b[body:], castagnoli)
 	binary.LittleEndian.PutUint32(b, uint32(body-blockPrefix)|blockVersion)
 	binary.LittleEndian.PutUint32(b[4:], u.length)
@@ -207,8 +214,8 @@ func (u *blockBuilder) file() (b []byte, body int) {
 // find calls fn for each record that may match all terms. b is the block's body, with its checksum
 // already verified.
 func (k *block) find(b []byte, from uint64, terms []Term, fn func(seq uint64, offset int64) bool) (stopped bool) {
-	offsets, tasks := b[:4*BlockRecords], b[4*BlockRecords:6*BlockRecords]
-	b = b[6*BlockRecords:]
+	offsets, tasks := b[:tasksStart], b[tasksStart:tasksEnd]
+	b = b[tasksEnd:]
 	has := make([]bool, binary.LittleEndian.Uint32(b)) // indexed by kind
 	b = b[4:]
 	for i := range has {

@@ -116,6 +116,24 @@ func (x *Index) body(k *block) ([]byte, error) {
 	return b, nil
 }
 
+// lacksTask reports whether a block's task hashes prove that its filter gave a false positive. They are a small part
+// of a body that has many sessions.
+func (x *Index) lacksTask(k *block, terms []Term, hashes []byte) bool {
+	i := slices.IndexFunc(terms, func(t Term) bool { return t&termOfTask != 0 })
+	if i < 0 {
+		return false
+	}
+	if _, err := x.mu.file.ReadAt(hashes, k.at+tasksStart); err != nil || crc32.Checksum(hashes, castagnoli) != k.tasksSum.Load() {
+		return false // reading the body reports any damage
+	}
+	for at := 0; at < len(hashes); at += 2 {
+		if binary.LittleEndian.Uint16(hashes[at:]) == uint16(terms[i]) {
+			return false
+		}
+	}
+	return true
+}
+
 // Advance indexes the records that the index lacks, up to the given sequence number or the end of the current
 // block. It returns true if more records may remain.
 func (x *Index) Advance(size uint64) (more bool, err error) {
@@ -213,7 +231,7 @@ func (x *Index) Close() error { return x.mu.file.Close() }
 func (x *Index) Find(from uint64, terms []Term, oldest, newest int64, goOn func() bool, fn func(seq uint64, offset int64) bool) (next uint64, offset int64, err error) {
 	x.mu.RLock() // held during block reads, because trimming replaces the file
 	defer x.mu.RUnlock()
-	blocks := x.mu.blocks
+	blocks, scratch := x.mu.blocks, make([]byte, tasksEnd-tasksStart)
 	i := 0
 	if len(blocks) > 0 && from > blocks[0].first {
 		i = int((from - blocks[0].first) / BlockRecords)
@@ -226,10 +244,14 @@ func (x *Index) Find(from uint64, terms []Term, oldest, newest int64, goOn func(
 		if !goOn() {
 			return max(k.first, from), 0, nil // the search may have started inside this block
 		}
+		if x.lacksTask(k, terms, scratch) {
+			continue
+		}
 		b, err := x.body(k)
 		if err != nil {
 			return 0, 0, fmt.Errorf("audit log: index of shard %d: %w", x.shard, err)
 		}
+		k.tasksSum.Store(crc32.Checksum(b[tasksStart:tasksEnd], castagnoli))
 		if k.find(b, from, terms, fn) {
 			return 0, 0, nil
 		}
