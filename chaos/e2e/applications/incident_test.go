@@ -147,7 +147,9 @@ func (c cluster) placeOrders(t *testing.T) {
 		specs[i] = api.TaskSpec{Action: "place", Target: "order", IdempotencyKey: fmt.Sprint("order-", i), Input: json.RawMessage(strconv.Itoa(i))}
 	}
 	for batch := range slices.Chunk(specs, api.MaxBatch) {
-		_, err := c.admin.SubmitBatch(t.Context(), batch)
+		verdicts, err := c.admin.SubmitBatch(t.Context(), batch)
+		must(t, err)
+		_, err = c.admin.Wait(t.Context(), verdicts[0].TaskID) // keeps the backlog short enough for awaitIdle's timeout
 		must(t, err)
 	}
 }

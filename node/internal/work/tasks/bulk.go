@@ -142,7 +142,7 @@ func (p *bulkPosition) advance(cursor string) {
 
 // page runs the page at a position, and advances the position.
 func (b *bulk) page(ctx context.Context, at *bulkPosition) (out api.BulkResult, _ error) {
-	items, next, err := b.list(ctx, at.Cursor)
+	items, next, err := b.list(ctx, at)
 	if err != nil {
 		return out, err
 	}
@@ -205,11 +205,12 @@ func preview(items []*bulkItem) api.BulkResult {
 }
 
 // list returns the selected tasks of one page of the task list, and the cursor of the next.
-func (b *bulk) list(ctx context.Context, cursor string) (items []*bulkItem, next string, _ error) {
+func (b *bulk) list(ctx context.Context, at *bulkPosition) (items []*bulkItem, next string, _ error) {
 	f := b.filter
-	f.Cursor = cursor
+	f.Cursor = at.Cursor
 	f.DeadLetters = f.DeadLetters || b.verb.deadLetters
-	f.Newest = b.verb.newestFirst && b.tasks.FormatOf(spec.ControlShard) >= ledger.Format5
+	ordered := b.verb.newestFirst && !at.DryRun // the order costs a page from every shard
+	f.Newest = ordered && b.tasks.FormatOf(spec.ControlShard) >= ledger.Format5
 	f.Brief = f.Newest
 	if f.Limit == 0 {
 		f.Limit = api.MaxPage
