@@ -55,7 +55,7 @@ package: release
 	@ls -l dist/*.deb
 
 # Packages whose tests run clusters and workers in real time, on real sockets and disks.
-E2E = ./bench ./chaos ./chaos/e2e/applications ./chaos/e2e/backlog ./chaos/e2e/install ./chaos/e2e/thresholds ./chaos/proc ./cmd/quorate ./cmd/quorate/internal/crew ./node ./node/client ./node/client/execagent ./node/client/internal/workertest ./node/client/internal/conformance
+E2E = ./bench ./chaos ./chaos/e2e/applications ./chaos/e2e/backlog ./chaos/e2e/install ./chaos/e2e/thresholds ./chaos/proc ./cmd/quorate ./cmd/quorate/internal/crew ./node ./node/client ./node/client/execagent ./node/client/internal/workertest ./node/client/internal/conformance ./node/internal/admin/advicetest
 
 # Real-time tests mostly wait, so each core runs two.
 PARALLEL ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))

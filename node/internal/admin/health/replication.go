@@ -60,7 +60,7 @@ func checkTolerance(c *api.Cluster, add route.AddCheck) {
 		add(5, "tolerance", "warn", fmt.Sprintf("add nodes with quorate node add ID, or run quorate cluster replication %d", ledger.ReplicationFactor),
 			"%s; there are only %d full members", detail, members)
 	case r.Survives == 0 && members > 1:
-		add(5, "tolerance", "warn", "start the nodes that are down, or add nodes with quorate node add ID", "%s", detail)
+		add(5, "tolerance", "warn", "start the nodes that are down, or follow the advice of the placement check", "%s", detail)
 	case members >= ledger.MaxReplicationFactor && r.Factor < ledger.MaxReplicationFactor:
 		add(5, "tolerance", "ok", "", "%s; `quorate cluster replication %d` makes it survive two", detail, ledger.MaxReplicationFactor)
 	default:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/advice"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -136,7 +137,7 @@ func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 	if pauses := s.fleets.LocalPauses(ctx); len(pauses) > 0 && pauses[0].Cluster {
 		add(7, "pauses", "warn", "unless this is a drill, stop the original cluster and run quorate resume", "%s", pauses[0].Describe())
 	} else if len(pauses) > 0 {
-		add(7, "pauses", "warn", "list them with quorate pause --list, and end one with quorate resume", "%d in effect; %s", len(pauses), pauses[0].Describe())
+		add(7, "pauses", "warn", "list them with quorate pause --list, and end this one with "+advice.Resume(&pauses[0]), "%d in effect; %s", len(pauses), pauses[0].Describe())
 	}
 	caller, left := api.CallerOf(ctx), map[string][]string{}
 	var example ledger.Principal // advice names a revoked token, because another fleet may use its name

@@ -23,7 +23,7 @@ func (n *Handoffs) Check(ctx context.Context, add route.AddCheck) {
 	defer cancel()
 	list, err := n.gather(ctx, listRequest{Filter: api.HandoffFilter{Limit: api.MaxPage}})
 	if err != nil {
-		add(4, "handoff", "warn", "run quorate doctor again when every shard has a leader", "cannot list the handoff offers of every shard")
+		add(4, "handoff", "warn", "wait until every shard has a leader", "cannot list the handoff offers of every shard")
 		return
 	}
 	open, old := 0, 0
