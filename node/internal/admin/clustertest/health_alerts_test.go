@@ -2,6 +2,7 @@ package clustertest_test
 
 import (
 	"fmt"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -86,16 +87,17 @@ func TestAFleetSeesOnlyItsOwnChecks(t *testing.T) {
 		for _, fleet := range []string{"default", "payroll"} {
 			c.AwaitState(c.Submit(api.TaskSpec{FleetID: fleet, Action: "a", Target: fleet, Deadline: new(time.Now().Add(time.Second))}), "timed_out")
 			c.Submit(api.TaskSpec{FleetID: fleet, Action: "a", Target: fleet})
-			c.ExpectCode("", nodetest.Err(c.Admin.PutFleet(t.Context(), api.Fleet{FleetID: fleet, Closed: fleet == "payroll", Quota: api.FleetQuota{MaxWaitingTasks: 1}})))
+			c.ExpectCode("", nodetest.Err(c.Admin.PutFleet(t.Context(), api.Fleet{FleetID: fleet, Quota: api.FleetQuota{MaxWaitingTasks: 1}})))
 			c.Token(api.NewToken{Name: fleet, FleetID: fleet, Roles: []string{api.RoleAgent}, TTLSeconds: 60})
 		}
 		token := c.Token(api.NewToken{Name: "team", FleetID: "default", Roles: []string{api.RoleViewer}})
-		shared := c.Token(api.NewToken{Name: "shared", Roles: []string{api.RoleAgent}}) // a fleet's token may not scrape
 		c.Advance(50 * time.Second)
 		for _, n := range c.Nodes {
 			n.Scrape()
 			c.Advance(time.Second)
-			_, metrics := n.Fetch("GET", "/metrics", shared, "")
+			scrape := httptest.NewRecorder() // the API refuses a fleet's token, but an embedding program can pass such a caller
+			n.Metrics().ServeHTTP(scrape, httptest.NewRequestWithContext(api.WithCaller(t.Context(), api.Caller{Fleet: "default"}), "GET", "/metrics", nil))
+			metrics := scrape.Body.String()
 			_, report := n.Fetch("GET", "/v1/doctor", token, "")
 			expectMentions(t, metrics+report, false, "payroll", `fleet=""`)
 			for _, check := range []string{"execution", "dead letters", "waiting_quota", "token expiry"} {
