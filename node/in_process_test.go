@@ -100,7 +100,7 @@ func TestNoListenThenSockets(t *testing.T) {
 	}
 	second, _ := openWithClient(t, node.Config{DataDir: t.TempDir(), NodeID: "second", Join: []string{first.GossipAddr()}}, client.Config{})
 	for deadline := time.Now().Add(time.Minute); second.Ready() != nil && time.Now().Before(deadline); {
-		time.Sleep(10 * time.Millisecond)
+		time.Sleep(10 * time.Millisecond) // polls, because no event tells that a gateway has become a member
 	}
 	if task, err := second.Task(ctx, id, 0); err != nil || task.State != "completed" {
 		t.Fatalf("on the second node, the task is %q, %v", task.State, err)

@@ -28,7 +28,7 @@ func TestBufferDeadlinesAndClose(t *testing.T) {
 			c.Write(make([]byte, 2*bufferBytes))
 		}()
 		c, _ := l.Accept()
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // virtual time: both deadlines pass
 		if b, err := io.ReadAll(c); len(b) != 3*bufferBytes || err != nil {
 			t.Errorf("read %d bytes, %v; want three buffers", len(b), err)
 		}
