@@ -27,7 +27,7 @@ const (
 )
 
 var (
-	descCheck      = prometheus.NewDesc("quorate_l5_doctor_check", "Result of a check of `quorate doctor`: 0 or absent if it passes, 1 for a warning, 2 for a failure. Take the maximum over the nodes.", []string{"layer", "check", "fleet"}, nil)
+	descCheck      = prometheus.NewDesc("quorate_l5_doctor_check", "Result of a check of `quorate doctor`: 0 or absent if it passes, 1 for a warning, 2 for a failure. Take the maximum over the nodes.", []string{"check", "fleet", "layer"}, nil)
 	descCheckTasks = prometheus.NewDesc("quorate_l5_doctor_tasks", "Tasks that a check warns about, in all shards. Take the maximum over the nodes.", []string{"check", "fleet"}, nil)
 	descChecked    = prometheus.NewDesc("quorate_l5_doctor_timestamp_seconds", "Unix time of the exported checks; 0 before the first.", nil, nil)
 )
@@ -97,7 +97,7 @@ func (n *Health) lastChecks(caller api.Caller) prometheus.Collector {
 			if !mayRead(caller, key.fleet) {
 				continue
 			}
-			ch <- prometheus.MustNewConstMetric(descCheck, prometheus.GaugeValue, float64(v.severity), "L"+strconv.Itoa(v.layer), key.check, key.fleet)
+			ch <- prometheus.MustNewConstMetric(descCheck, prometheus.GaugeValue, float64(v.severity), key.check, key.fleet, "L"+strconv.Itoa(v.layer))
 			if v.tasks > 0 {
 				ch <- prometheus.MustNewConstMetric(descCheckTasks, prometheus.GaugeValue, float64(v.tasks), key.check, key.fleet)
 			}
