@@ -3,7 +3,6 @@ package client
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
@@ -266,19 +265,15 @@ func nonNodeError(resp *http.Response, b []byte) *api.Error {
 	return e.WithHint("the response did not come from a Quorate node: check the proxy in between")
 }
 
-func newKey() string { return "auto-" + rand.Text() }
-
 // Submit submits one task. It generates an idempotency key if the task has none, so that a retry
 // after a lost response is safe.
 func (c *Client) Submit(ctx context.Context, spec api.TaskSpec) (api.SubmitVerdict, error) {
 	if err := validateUTF8(spec); err != nil {
 		return api.SubmitVerdict{}, err
 	}
-	if spec.IdempotencyKey == "" {
-		spec.IdempotencyKey = newKey()
-	}
+	keys := generateKeys([]api.TaskSpec{spec})
 	var v api.SubmitVerdict
-	err := c.call(ctx, requestTimeout, "POST", "/v1/tasks", spec, &v)
+	err := c.callRevising(ctx, requestTimeout, "POST", "/v1/tasks", &keys.specs[0], &v, func(err error) bool { return keys.revise(0, err) })
 	return v, err
 }
 
@@ -288,17 +283,22 @@ func (c *Client) SubmitBatch(ctx context.Context, specs []api.TaskSpec) ([]api.S
 	if err := validateUTF8(specs...); err != nil {
 		return nil, err
 	}
-	for i := range specs {
-		if specs[i].IdempotencyKey == "" {
-			specs[i].IdempotencyKey = newKey()
-		}
+	keys := generateKeys(specs)
+	send := func(specs []api.TaskSpec) ([]api.SubmitVerdict, error) { return c.postTasks(ctx, specs, &keys) }
+	return eachRevising(ctx, c, specs, send, func(v api.SubmitVerdict) *api.Error { return v.Error }, keys.revise)
+}
+
+func (c *Client) postTasks(ctx context.Context, specs []api.TaskSpec, keys *generatedKeys) ([]api.SubmitVerdict, error) {
+	var v struct {
+		Tasks []api.SubmitVerdict `json:"tasks"`
 	}
-	return each(ctx, c, specs, func(specs []api.TaskSpec) ([]api.SubmitVerdict, error) {
-		v, err := post[struct {
-			Tasks []api.SubmitVerdict `json:"tasks"`
-		}](ctx, c, requestTimeout, "/v1/tasks", specs)
-		return v.Tasks, err
-	}, func(v api.SubmitVerdict) *api.Error { return v.Error })
+	err := c.callRevising(ctx, requestTimeout, "POST", "/v1/tasks", specs, &v, func(err error) bool {
+		if mayBeDone(err) {
+			keys.keepAll()
+		}
+		return false
+	})
+	return v.Tasks, err
 }
 
 func get[T any](ctx context.Context, c *Client, within time.Duration, path string, q url.Values) (v T, err error) {

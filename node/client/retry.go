@@ -103,6 +103,12 @@ func WithRetryObserver(ctx context.Context, observe func(error)) context.Context
 // call performs one operation, with retries and failover, until it gets a final response. within is
 // the timeout of one attempt. out may be nil. header alternates names and values.
 func (c *Client) call(ctx context.Context, within time.Duration, method, path string, in, out any, header ...string) error {
+	return c.callRevising(ctx, within, method, path, in, out, func(error) bool { return false }, header...)
+}
+
+// callRevising is like call, but passes each retryable error to revise. If that reports that it has changed in, the call
+// starts again at once.
+func (c *Client) callRevising(ctx context.Context, within time.Duration, method, path string, in, out any, revise func(error) bool, header ...string) error {
 	body, err := encode(in)
 	if err != nil {
 		return err
@@ -119,6 +125,9 @@ func (c *Client) call(ctx context.Context, within time.Duration, method, path st
 			}
 			if err == nil || !retryable(err) {
 				return err
+			}
+			if revise(err) {
+				return c.callRevising(ctx, within, method, path, in, out, revise, header...)
 			}
 			begun = begun || mayBeDone(err)
 			last = preferAPIError(last, err)
@@ -168,6 +177,13 @@ func ended(ctx context.Context, last error) error {
 // each sends a batch, then resends the items with a retryable verdict until the retry timeout
 // expires or ctx is done.
 func each[I, V any](ctx context.Context, c *Client, items []I, send func([]I) ([]V, error), refusal func(V) *api.Error) ([]V, error) {
+	return eachRevising(ctx, c, items, send, refusal, func(int, error) bool { return false })
+}
+
+// eachRevising is like each, but passes each retryable verdict to revise. If that reports that it has changed the item,
+// the next round starts at once.
+func eachRevising[I, V any](ctx context.Context, c *Client, items []I, send func([]I) ([]V, error), refusal func(V) *api.Error,
+	revise func(i int, err error) bool) ([]V, error) {
 	r := backoff{patience: c.patience, since: time.Now()}
 	verdicts, err := send(items)
 	if err != nil {
@@ -180,15 +196,17 @@ func each[I, V any](ctx context.Context, c *Client, items []I, send func([]I) ([
 		var open []int
 		var rest []I
 		var why error
+		revised := false
 		for i, v := range verdicts {
 			if e := refusal(v); e != nil && retryable(e) {
+				revised = revise(i, e) || revised
 				open, rest, why = append(open, i), append(rest, items[i]), e
 			}
 		}
 		if len(open) < sent && overQuota(why) { // a quota that admits some items only slows the batch down
 			r.since = time.Now()
 		}
-		if sent = len(open); len(open) == 0 || !r.again(ctx, why) {
+		if sent = len(open); len(open) == 0 || !revised && !r.again(ctx, why) {
 			return verdicts, nil
 		}
 		more, err := send(rest)

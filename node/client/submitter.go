@@ -44,6 +44,7 @@ type submission struct {
 	specs      []api.TaskSpec
 	verdicts   []api.SubmitVerdict
 	err        error
+	resent     bool          // an earlier stream may have delivered it
 	callerGone bool          // the caller stopped waiting
 	bytes      int           // size of specs
 	once       bool          // has no idempotency keys, so it must not be resent
@@ -85,31 +86,38 @@ func (s *Submitter) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.Sub
 	if err := validateUTF8(specs...); err != nil {
 		return nil, err
 	}
-	once := assignKeys(specs)
-	return each(ctx, s.c, specs, func(specs []api.TaskSpec) ([]api.SubmitVerdict, error) { return s.once(ctx, specs, once) },
+	once := sentOnce(specs)
+	var keys generatedKeys
+	if !once {
+		keys = generateKeys(specs)
+	}
+	send := func(specs []api.TaskSpec) ([]api.SubmitVerdict, error) {
+		if keys.shardFull { // the stream does not carry spare keys
+			if verdicts, err := s.c.postTasks(ctx, specs, &keys); err == nil {
+				return verdicts, nil
+			}
+			keys = generatedKeys{}
+		}
+		return s.once(ctx, specs, once, &keys)
+	}
+	return eachRevising(ctx, s.c, specs, send,
 		func(v api.SubmitVerdict) *api.Error {
 			if once && v.Error != nil && v.Error.Retry == api.RetrySameKey {
 				return nil // without a key, only the caller can decide to retry
 			}
 			return v.Error
-		})
+		}, keys.revise)
 }
 
-// assignKeys generates missing idempotency keys. If all tasks are best_effort without a key, it
-// returns true instead: a key would delay their acknowledgement, so they are sent at most once.
-func assignKeys(specs []api.TaskSpec) (once bool) {
-	once = !slices.ContainsFunc(specs, func(x api.TaskSpec) bool { return x.IdempotencyKey != "" || !bestEffort(x.Guarantee) })
-	for i := range specs {
-		if specs[i].IdempotencyKey == "" && !once {
-			specs[i].IdempotencyKey = newKey()
-		}
-	}
-	return once
+// sentOnce reports whether all tasks are best_effort without a key. A key would delay their acknowledgement, so they
+// are sent at most once.
+func sentOnce(specs []api.TaskSpec) bool {
+	return !slices.ContainsFunc(specs, func(x api.TaskSpec) bool { return x.IdempotencyKey != "" || !bestEffort(x.Guarantee) })
 }
 
 func bestEffort(guarantee string) bool { return guarantee == "best_effort" || guarantee == "atp-1" }
 
-func (s *Submitter) once(ctx context.Context, specs []api.TaskSpec, once bool) ([]api.SubmitVerdict, error) {
+func (s *Submitter) once(ctx context.Context, specs []api.TaskSpec, once bool, keys *generatedKeys) ([]api.SubmitVerdict, error) {
 	if len(specs) == 0 {
 		return nil, nil
 	}
@@ -130,6 +138,9 @@ func (s *Submitter) once(ctx context.Context, specs []api.TaskSpec, once bool) (
 	for _, x := range parts {
 		select {
 		case <-x.done:
+			if x.resent {
+				keys.keepAll()
+			}
 		case <-ctx.Done():
 			s.mu.Lock()
 			for _, x := range parts {
@@ -289,6 +300,7 @@ func (s *Submitter) requeue(err error) {
 				x.err = errSentOnce
 				close(x.done)
 			case !x.callerGone:
+				x.resent = true
 				again = append(again, x)
 			}
 		}

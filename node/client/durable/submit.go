@@ -70,10 +70,6 @@ func (d *Declared[In, Out]) SubmitMany(ctx context.Context, inputs []In, options
 			out[i].Err = err
 			continue
 		}
-		if spec.IdempotencyKey == "" {
-			spec.IdempotencyKey = "auto-" + rand.Text()
-		}
-		out[i].Key = spec.IdempotencyKey
 		batch.add(ctx, spec, &out[i])
 	}
 	batch.flush(ctx)
@@ -127,6 +123,10 @@ func (b *submitBatch[In, Out]) send(ctx context.Context, specs []api.TaskSpec, o
 		return
 	}
 	for i, outcome := range outcomes {
+		outcome.Key = specs[i].IdempotencyKey
+		if outcome.Key == "" { // the task was never sent
+			outcome.Key = "auto-" + rand.Text()
+		}
 		switch {
 		case err != nil:
 			outcome.Err = err

@@ -13,7 +13,7 @@ import traceback
 from contextlib import suppress
 from typing import Any
 
-from . import _cluster, _codec, _http
+from . import _cluster, _codec, _http, _keys
 from ._attempt import block
 from ._cluster import Cluster, Node
 from ._http import NETWORK_ERRORS, Response
@@ -25,17 +25,18 @@ MAX_BODY_BYTES = 64 << 10  # the rejection of a larger request may arrive before
 _READ_BYTES = 16 << 10
 
 
-def post(cluster: Cluster, path: str, body: object) -> Any:
-    """Like Cluster.call, but blocks. No stop signal interrupts it, so it is not for handlers."""
+def post(cluster: Cluster, path: str, body: dict[str, Any]) -> Any:
+    """Submits a task, and blocks. No stop signal interrupts it, so it is not for handlers."""
     node = cluster.current
     data = _codec.dump(body)
     if not node.is_responding or len(data) > MAX_BODY_BYTES:
-        return block(cluster.call("POST", path, body))
+        return block(_continue(cluster, node, path, body, None))
     try:
         response, text = _exchange(cluster, node, node.head("POST", path, cluster.headers, len(data)) + data)
     except NETWORK_ERRORS as error:
         if _is_from_signal_handler(error):
             raise
+        _keys.keep(body)
         is_timeout = isinstance(error, TimeoutError)  # otherwise, the node may only have closed an idle connection
         return block(_continue(cluster, node, path, body, error if is_timeout else None))
     if response.status < 300 and not cluster.has_news(node, response):
@@ -46,7 +47,7 @@ def post(cluster: Cluster, path: str, body: object) -> Any:
 
 
 async def _continue(
-    cluster: Cluster, tried: Node, path: str, body: object, first: tuple[Response, bytes] | Exception | None
+    cluster: Cluster, tried: Node, path: str, body: dict[str, Any], first: tuple[Response, bytes] | Exception | None
 ) -> Any:
     """Counts the outcome of the first try as if the I/O thread had made it."""
 
@@ -54,13 +55,15 @@ async def _continue(
         nonlocal first
         outcome = first
         first = None
+        if outcome is not None and node is not tried:  # the first try may have stored the task
+            _keys.keep(body)
         if outcome is None or node is not tried:
             return await cluster.send(node, "POST", path, body)
         if isinstance(outcome, Exception):
             raise cluster.unreachable(node, outcome)
         return cluster.accept(node, *outcome)
 
-    return await cluster.retry(request)
+    return await _keys.retry(cluster, body, request)
 
 
 def _exchange(cluster: Cluster, node: Node, request: bytes) -> tuple[Response, bytes]:

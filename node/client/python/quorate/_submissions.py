@@ -1,8 +1,9 @@
 """Submits many tasks in few requests. Every task has an idempotency key, so any request may be repeated."""
 
+import json
 from typing import Any
 
-from . import _batches, _codec
+from . import _batches, _codec, _keys
 from ._cluster import Cluster, Node, Raw
 from ._errors import QuorateError, UnavailableError
 
@@ -13,13 +14,13 @@ class Submissions:
     def __init__(self) -> None:
         self.outcomes: list[str | Exception] = []  # a task ID or an error for each item
         self.pending: dict[int, bytes] = {}  # by index, as are the next two
-        self._keys: dict[int, str] = {}
+        self._key_fields: dict[int, dict[str, Any]] = {}
         self._errors: dict[int, QuorateError] = {}  # the last one that a retry may cure
 
     def add(self, spec: dict[str, Any]) -> None:
         index = len(self.outcomes)
         self.pending[index] = _codec.dump(spec)
-        self._keys[index] = spec["idempotency_key"]
+        self._key_fields[index] = {"idempotency_key": spec["idempotency_key"]}
         self.outcomes.append("")
 
     async def send(self, cluster: Cluster) -> None:
@@ -31,7 +32,7 @@ class Submissions:
         for index in list(self.pending):
             if isinstance(error, UnavailableError):
                 unknown = UnavailableError(self._errors.get(index, error).args[0])
-                unknown.key = self._keys[index]
+                unknown.key = _keys.keep(self._key_fields[index])
                 self._decide(index, unknown)
             else:
                 self._decide(index, error)
@@ -53,6 +54,9 @@ class Submissions:
         try:
             response = await cluster.send(node, "POST", "/v1/tasks", Raw(_batches.array(batch), "application/json"))
         except QuorateError as error:
+            if error.retry == "same_key":
+                for index, _ in batch:
+                    _keys.keep(self._key_fields[index])
             if error.status not in (400, 413, 422):
                 raise
             if len(batch) == 1:
@@ -62,6 +66,7 @@ class Submissions:
             await self._send_batch(cluster, node, batch[:half])
             await self._send_batch(cluster, node, batch[half:])
             return
+        revised = []
         for (index, _), verdict in zip(batch, response["tasks"], strict=True):
             if not verdict.get("error"):
                 self._decide(index, verdict["task_id"])
@@ -69,6 +74,11 @@ class Submissions:
                 self._decide(index, rejection)
             else:
                 self._errors[index] = rejection
+                if _keys.revise(self._key_fields[index], rejection):
+                    self.pending[index] = _codec.dump(json.loads(self.pending[index]) | self._key_fields[index])
+                    revised.append((index, self.pending[index]))
+        if revised:
+            await self._send_batch(cluster, node, revised)
 
     def _decide(self, index: int, outcome: str | Exception) -> None:
         self.outcomes[index] = outcome

@@ -8,7 +8,7 @@ from contextlib import nullcontext
 from typing import Any, Generic, TypeVar, Unpack, cast
 from urllib.parse import quote
 
-from . import _codec, _direct, _round_trip
+from . import _codec, _direct, _keys, _round_trip
 from ._attempt import block, bridge, current
 from ._cluster import LONG_POLL_SECONDS, Node
 from ._config import log
@@ -274,7 +274,7 @@ class Task(Generic[In, Out]):
         try:
             return self.handle(_direct.post(self._link.cluster, "/v1/tasks", spec)["task_id"])
         except UnavailableError as error:
-            error.key = spec["idempotency_key"]
+            error.key = _keys.keep(spec)
             raise
 
     async def submit_async(self, input: In | None = None, /, **options: Unpack[SubmitOptions]) -> Handle[Out]:
@@ -337,7 +337,7 @@ class Task(Generic[In, Out]):
         attempt = current.get()
         fleet = self._fleet()
         return {
-            "idempotency_key": f"auto-{uuid.uuid4().hex}",
+            "idempotency_key": _keys.GeneratedKey(f"auto-{uuid.uuid4().hex}"),
             **({"fleet_id": fleet} if fleet else {}),
             **({"creator_task_id": attempt.id} if attempt and attempt.protocol >= 2 else {}),
             **self._spec(input, options),
@@ -379,7 +379,9 @@ class Task(Generic[In, Out]):
     async def _submit(self, spec: dict[str, Any]) -> Handle[Out]:
         try:
             await self._put_limit(spec.get("fleet_id"))
-            return self.handle((await self._link.cluster.call("POST", "/v1/tasks", spec))["task_id"])
+            cluster = self._link.cluster
+            verdict = await _keys.retry(cluster, spec, lambda node: cluster.send(node, "POST", "/v1/tasks", spec))
+            return self.handle(verdict["task_id"])
         except UnavailableError as error:
-            error.key = spec["idempotency_key"]
+            error.key = _keys.keep(spec)
             raise

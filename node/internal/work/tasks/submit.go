@@ -35,6 +35,9 @@ func (n *Tasks) SubmitWithin(ctx context.Context, specs []api.TaskSpec, envelope
 		}
 		return n.submitOnce(ctx, moved, keyless, func(i int, task ledger.Command) ledger.Command { return envelope(indexes[i], task) })
 	})
+	if envelope == nil {
+		n.offerSpareKeys(ctx, specs, verdicts)
+	}
 	return verdicts, err
 }
 
