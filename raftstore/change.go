@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// MaxReplicas bounds the voters and learners of one shard.
+// MaxReplicas bounds the voters of one shard. The caller bounds the learners.
 const MaxReplicas = 15
 
 // minVoters is the number of voters below which removal is rejected. If one of two voters were
@@ -126,8 +126,8 @@ func (r *Replica) validateChange(c Change) string {
 		return "the replica is already a voter"
 	case c.Kind == AddLearner && learner:
 		return "the replica is already a learner"
-	case c.Kind == AddLearner && len(voters)+len(learners) >= MaxReplicas:
-		return fmt.Sprintf("the shard already has the maximum of %d replicas", MaxReplicas)
+	case c.Kind == Promote && learner && len(voters) >= MaxReplicas:
+		return fmt.Sprintf("the shard already has the maximum of %d voters", MaxReplicas)
 	case c.Kind == Promote && voter:
 		return "the replica is already a voter"
 	case c.Kind == Promote && !learner:

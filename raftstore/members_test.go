@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	pb "go.etcd.io/raft/v3/raftpb"
 )
 
 var founders = []uint64{1, 2, 3}
@@ -231,16 +233,17 @@ func TestLastVoters(t *testing.T) {
 	w.must(0, "b=2")
 }
 
-// TestMaxReplicas checks the replica limit by adding learners.
+// TestMaxReplicas checks that the limit counts only voters.
 func TestMaxReplicas(t *testing.T) {
-	w := newCluster(t, 3, 1, nil)
-	for id := uint64(4); id <= MaxReplicas; id++ {
-		if err := w.change(0, Change{AddLearner, id}); err != nil {
-			t.Fatal(err)
-		}
+	r := &Replica{confState: &pb.ConfState{Learners: []uint64{100}}}
+	for id := range uint64(MaxReplicas) {
+		r.confState.Voters = append(r.confState.Voters, 1+id)
 	}
-	if err := w.change(0, Change{AddLearner, MaxReplicas + 1}); err == nil || !strings.Contains(err.Error(), "already has the maximum") {
-		t.Fatal(err)
+	if why := r.validateChange(Change{AddLearner, 101}); why != "" {
+		t.Errorf("another learner is rejected: %s", why)
+	}
+	if why := r.validateChange(Change{Promote, 100}); !strings.Contains(why, "already has the maximum") {
+		t.Errorf("another voter: got %q, want the limit", why)
 	}
 }
 

@@ -108,6 +108,16 @@ var (
 		meaning: "The node cannot be promoted to a full member because it is still catching up.",
 		hint:    "it is promoted automatically after it has stayed caught up for a while",
 	})
+	TooManyMembers = declare(entry{
+		code: "too_many_members", status: 409, layer: 5, retry: api.RetryNo,
+		meaning: "The cluster has the maximum number of members, including admitted nodes.",
+		hint:    "remove a node with `quorate node remove ID`, or run the new node without admitting it, as a gateway",
+	})
+	BackupCutLost = declare(entry{
+		code: "backup_cut_lost", status: 410, layer: 5, retry: api.RetryNo,
+		meaning: "The snapshots of a running backup are gone, because a node stopped or the client did not renew them.",
+		hint:    "start the backup again",
+	})
 	membershipChangeRefused = declare(entry{
 		code: "membership_change_refused", status: 409, layer: 5, retry: api.RetryNo,
 		meaning: "Raft rejected the change to the shard's membership.",

@@ -73,6 +73,7 @@ func (n *Health) check(ctx context.Context) (results []result, err error) {
 	checkDisks(&c, add)
 	n.checkMemory(add)
 	n.checkCapacity(add)
+	n.members.CheckChanges(ctx, add)
 	n.members.CheckGrowth(c.Growth, add)
 	n.checkClocks(add)
 	add(5, "time zones", "ok", "", "schedules use tzdata %s", cron.ZoneVersion())

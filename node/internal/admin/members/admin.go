@@ -112,6 +112,8 @@ func (n *Members) administer() {
 		views[i] = v
 		if n.step(uint32(i), &placements[i], &v) {
 			settled = false
+		} else {
+			n.failed.forget(func(k replicaKey) bool { return k.shard == uint32(i) })
 		}
 	}
 	n.noteHosts(members, views)
@@ -197,15 +199,18 @@ func (n *Members) changeHere(ctx context.Context, q changeRequest) (struct{}, er
 // step makes one change that moves a shard toward its placement. It reports whether the two differed.
 func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
 	n.admin.trackLearners(shard, v, n.Cfg.Now())
+	due := func(id uint64) bool { return n.failed.due(replicaKey{shard, id}, n.Cfg.Now()) }
 	if id := n.replacedReplica(v); id != 0 {
 		n.changeMember(shard, raftstore.Remove, id)
 		return true
 	}
 	has := func(id uint64) bool { return slices.Contains(v.Voters, id) || slices.Contains(v.Learners, id) }
-	waiting := false
+	waiting, postponed := false, false
 	for _, id := range slices.Concat(p.Voters, p.Learners) {
 		switch {
 		case has(id):
+		case !due(id):
+			postponed = true
 		case id == n.ID.RaftID || n.Peers.Up(id):
 			n.addReplica(shard, id)
 			return true
@@ -218,7 +223,7 @@ func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
 			continue
 		}
 		waiting = true
-		if n.learnerReady(shard, id) {
+		if n.learnerReady(shard, id) && due(id) {
 			n.changeMember(shard, raftstore.Promote, id)
 			return true
 		}
@@ -243,7 +248,7 @@ func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
 			return true
 		}
 	}
-	return false
+	return postponed
 }
 
 // replacedReplica returns a voter whose raft ID was replaced, or 0. It is removed before its successor is
@@ -280,6 +285,7 @@ func (n *Members) addReplica(shard uint32, id uint64) {
 	ctx, cancel := n.WithPeerTimeout(n.Ctx, stepTimeout)
 	defer cancel()
 	if _, err := onNode(ctx, n, id, route.MethodCreate, shard, n.createHere); err != nil {
+		n.noteFailure(shard, raftstore.AddLearner, id, err)
 		n.Cfg.Logger.Debug("cannot create a replica", "layer", "L5", "shard", shard, "node", n.NodeName(id), "error", err)
 		return
 	}
@@ -291,9 +297,12 @@ func (n *Members) changeMember(shard uint32, kind raftstore.ChangeKind, id uint6
 	defer cancel()
 	_, err := route.OnLeader(ctx, n.Router, shard, route.MethodChange, changeRequest{shard, kind, id}, n.changeHere)
 	if err != nil {
-		n.Cfg.Logger.Warn("shard membership change failed; will retry", "layer", "L5", "shard", shard, "change", kind.String(), "node", n.NodeName(id), "error", err)
+		if n.noteFailure(shard, kind, id, err) {
+			n.Cfg.Logger.Warn("shard membership change failed; will retry", "layer", "L5", "shard", shard, "change", kind.String(), "node", n.NodeName(id), "error", err)
+		}
 		return
 	}
+	n.failed.forget(func(k replicaKey) bool { return k == replicaKey{shard, id} })
 	n.Cfg.Logger.Info("shard membership changed", "layer", "L5", "shard", shard, "change", kind.String(), "node", n.NodeName(id))
 	delete(n.admin.caughtUpSince, replicaKey{shard, id})
 }

@@ -19,8 +19,8 @@
 //
 // # Growth
 //
-//   - A full shard rejects its share of new tasks. Only submissions without an idempotency key, affinity
-//     or parent go to another shard instead; the SDKs and the CLI always send a key.
+//   - A full shard rejects the new tasks whose idempotency key, affinity or parent belongs to it. An SDK that
+//     generated the key takes the spare key that the rejection offers (work/tasks/spare_keys.go).
 //   - If most nodes of a new shard are lost permanently, neither growth nor a node removal can finish.
 //     Until that shard is announced, the old ones keep serving, and a backup and restore ends the growth.
 //   - A request with an idempotency key first reads one replica of each shard that formerly owned the key.

@@ -124,7 +124,11 @@ func (n *Members) CheckGrowth(s *api.GrowthStatus, add route.AddCheck) {
 			leaderless = append(leaderless, strconv.Itoa(shard))
 		}
 	}
-	const hint = "growth needs every member: start the nodes that are down, or remove them with quorate node remove ID; the existing shards keep serving"
+	hint := "growth needs every member: start the nodes that are down, or remove them with quorate node remove ID; the existing shards keep serving"
+	allUp := !slices.ContainsFunc(n.Others(), func(x ledger.Node) bool { return !n.Peers.Up(x.RaftID) })
+	if allUp {
+		hint = "every member is up, so growth continues once the replicas are in place; quorate node list shows the progress"
+	}
 	switch {
 	case len(leaderless) > 0:
 		add(5, "growth", "warn", hint+". If most nodes of a new shard are lost permanently, back up the cluster and restore it",

@@ -36,8 +36,9 @@ type nodesRequest struct {
 }
 
 type nodesResponse struct {
-	Nodes  []api.ClusterNode `json:"nodes,omitempty"`
-	Joined api.JoinAnswer    `json:"joined"`
+	Nodes   []api.ClusterNode `json:"nodes,omitempty"`
+	Joined  api.JoinAnswer    `json:"joined"`
+	Failing []string          `json:"failing,omitempty"` // local: the changes that keep failing
 }
 
 func (n *Members) onNodes(ctx context.Context, q nodesRequest) (nodesResponse, error) {
@@ -128,7 +129,7 @@ func (n *Members) nodesHere(ctx context.Context, q nodesRequest) (nodesResponse,
 		return nodesResponse{}, e
 	}
 	if q.Verb == "local" {
-		return nodesResponse{Nodes: n.listNodes(q.NodeID)}, nil
+		return nodesResponse{Nodes: n.listNodes(q.NodeID), Failing: n.failed.describe(n.Cfg.Now())}, nil
 	}
 	if _, err := n.Store.ReadIndex(ctx, spec.ControlShard); err != nil {
 		return nodesResponse{}, err
@@ -139,6 +140,7 @@ func (n *Members) nodesHere(ctx context.Context, q nodesRequest) (nodesResponse,
 		n.beginPlacement()
 	}
 	var cmd ledger.Command
+	var err error
 	switch q.Verb {
 	case "list":
 		return nodesResponse{Nodes: n.listNodes("")}, nil
@@ -149,13 +151,14 @@ func (n *Members) nodesHere(ctx context.Context, q nodesRequest) (nodesResponse,
 		if q.Reuse {
 			cmd = &ledger.NodeReadmit{NodeID: q.NodeID, PeerAddr: q.PeerAddr, By: q.By}
 		}
+		err = n.decideWithinLimit(ctx, q.NodeID, cmd)
 	default:
-		var err error
-		if cmd, err = n.stateCommand(ctx, q); err != nil {
-			return nodesResponse{}, err
+		cmd, err = n.stateCommand(ctx, q)
+		if err == nil {
+			err = n.decideNode(ctx, cmd)
 		}
 	}
-	if err := n.decideNode(ctx, cmd); err != nil {
+	if err != nil {
 		return nodesResponse{}, err
 	}
 	return nodesResponse{Nodes: n.listNodes(q.NodeID)}, nil
@@ -231,7 +234,7 @@ func (n *Members) joinHere(ctx context.Context, j api.JoinRequest, reuse bool, d
 	}
 	cmd, err := n.joinCommand(ctx, ledger.Node{RaftID: raftID, NodeID: j.NodeID, PeerAddr: n.asInvited(ctx, j), APIAddr: j.APIAddr, GossipAddr: j.GossipAddr, Version: j.Version}, reuse, damaged)
 	if err == nil {
-		err = n.decideNode(ctx, cmd)
+		err = n.decideWithinLimit(ctx, j.NodeID, cmd)
 	}
 	if err != nil {
 		return nodesResponse{}, err

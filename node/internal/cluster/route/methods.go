@@ -128,6 +128,8 @@ const (
 	MethodHandoffs Method = 161 // handoffs of unfinished tasks, by shard
 
 	MethodBackup     Method = 217 // a shard's snapshot, from its leader (package transfer)
+	MethodCut        Method = 219 // one phase of a backup's consistent cut
+	MethodCutShard   Method = 223 // a shard's snapshot in such a cut (package transfer)
 	MethodInspectLog Method = 218 // verify a node's audit log, or read its heads (package transfer)
 
 	MethodSteps     Method = 248 // a task's steps

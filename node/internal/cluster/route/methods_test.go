@@ -24,6 +24,8 @@ var (
 		MethodWhy:             11,
 		MethodPendingAttempts: 171,
 		MethodBackup:          217,
+		MethodCut:             219,
+		MethodCutShard:        223,
 		MethodInspectLog:      218,
 		MethodCosign:          12,
 		MethodPacks:           13,
