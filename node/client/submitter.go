@@ -86,11 +86,7 @@ func (s *Submitter) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.Sub
 	if err := validateUTF8(specs...); err != nil {
 		return nil, err
 	}
-	once := sentOnce(specs)
-	var keys generatedKeys
-	if !once {
-		keys = generateKeys(specs)
-	}
+	keys, once := assignKeys(specs)
 	send := func(specs []api.TaskSpec) ([]api.SubmitVerdict, error) {
 		if keys.shardFull { // the stream does not carry spare keys
 			if verdicts, err := s.c.postTasks(ctx, specs, &keys); err == nil {
@@ -109,10 +105,13 @@ func (s *Submitter) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.Sub
 		}, keys.revise)
 }
 
-// sentOnce reports whether all tasks are best_effort without a key. A key would delay their acknowledgement, so they
-// are sent at most once.
-func sentOnce(specs []api.TaskSpec) bool {
-	return !slices.ContainsFunc(specs, func(x api.TaskSpec) bool { return x.IdempotencyKey != "" || !bestEffort(x.Guarantee) })
+// assignKeys generates missing idempotency keys. If all tasks are best_effort without a key, it
+// returns true instead: a key would delay their acknowledgement, so they are sent at most once.
+func assignKeys(specs []api.TaskSpec) (keys generatedKeys, once bool) {
+	if !slices.ContainsFunc(specs, func(x api.TaskSpec) bool { return x.IdempotencyKey != "" || !bestEffort(x.Guarantee) }) {
+		return keys, true
+	}
+	return generateKeys(specs), false
 }
 
 func bestEffort(guarantee string) bool { return guarantee == "best_effort" || guarantee == "atp-1" }

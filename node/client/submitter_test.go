@@ -48,7 +48,7 @@ func TestKeys(t *testing.T) {
 		{"mixed", []api.TaskSpec{{Guarantee: "best_effort"}, {}}, []bool{true, true}},
 		{"one with a key", []api.TaskSpec{{Guarantee: "best_effort", IdempotencyKey: "k"}, {Guarantee: "atp-1"}}, []bool{true, true}},
 	} {
-		if once := assignKeys(tc.specs); once == tc.keys[0] {
+		if _, once := assignKeys(tc.specs); once == tc.keys[0] {
 			t.Errorf("%s: sent once %v", tc.name, once)
 		}
 		for i, s := range tc.specs {

@@ -1,5 +1,6 @@
 """Batch submissions, and submissions on the caller's thread."""
 
+import asyncio
 import contextvars
 import http.server
 import json
@@ -140,6 +141,28 @@ class WithFaults(unittest.TestCase):
             self.assertEqual(self.bodies[-1], self.bodies[-2])
         self.script = [lambda _: problem("forbidden", 403)]
         self.assertRaisesRegex(quorate.QuorateError, "forbidden", self.task.submit, 1)
+
+    def test_only_a_generated_key_that_is_not_in_doubt_gives_way_to_a_spare_key(self) -> None:
+        def full(body: Any) -> Any:
+            error = problem("memory_full", 507, "later") | {"spare_key": "auto-spare"}
+            return error if isinstance(body, dict) else {"tasks": [{"error": error}]}
+
+        def unknown(_: Any) -> Any:
+            return problem("outcome_unknown", 504, "same_key")
+
+        ways = {
+            "blocking": lambda **options: self.task.submit(1, **options),
+            "async": lambda **options: asyncio.run(self.task.submit_async(1, **options)),
+            "many": lambda **options: self.task.submit_many([1], **{name: lambda _: "auto-mine" for name in options}),
+        }
+        cases = [({}, [full], True), ({"key": "auto-mine"}, [full], False), ({}, [unknown, full], False)]
+        self.task.submit(0)
+        for way, submit in ways.items():
+            for number, (options, script, replaced) in enumerate([*cases, ({}, [lambda _: None, full], False)]):
+                with self.subTest(way=way, case=number):
+                    self.script = list(script)
+                    submit(**options)
+                    self.assertEqual("auto-spare" in json.dumps(self.bodies[-1]), replaced)
 
     def test_a_timeout_of_the_first_try_leaves_the_node(self) -> None:
         app = quorate.App([self.url, self.url + "/second"])

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
@@ -50,7 +51,25 @@ func TestGrownClusterAvoidsFullShards(t *testing.T) {
 		if err != nil || len(page.Tasks) != requests*size {
 			t.Errorf("%d tasks, %v", len(page.Tasks), err)
 		}
+		expectGeneratedKeysAccepted(t, c)
 	})
+}
+
+func expectGeneratedKeysAccepted(t *testing.T, c *nodetest.Cluster) {
+	const size = 40
+	cl := c.Client(client.Config{Patience: 2 * time.Second})
+	stream := cl.Submitter()
+	defer stream.Close()
+	one := []api.TaskSpec{{Action: "generated", Target: "y"}}
+	for range size {
+		c.ExpectCode("", nodetest.Err(cl.Submit(t.Context(), one[0])))
+	}
+	c.ExpectCode("", nodetest.Err(cl.SubmitBatch(t.Context(), slices.Repeat(one, size))))
+	c.ExpectCode("", nodetest.Err(stream.Submit(t.Context(), slices.Repeat(one, size))))
+	page, err := c.Admin.Tasks(t.Context(), api.TaskFilter{Action: "generated", Last: api.MaxPage})
+	if err != nil || len(page.Tasks) != 3*size {
+		t.Errorf("%d tasks with generated keys, want %d: %v", len(page.Tasks), 3*size, err)
+	}
 }
 
 func TestGrownClusterIsKnownToALaterMember(t *testing.T) {

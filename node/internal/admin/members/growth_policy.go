@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -125,7 +126,7 @@ func (n *Members) CheckGrowth(s *api.GrowthStatus, add route.AddCheck) {
 		}
 	}
 	hint := "growth needs every member: start the nodes that are down, or remove them with quorate node remove ID; the existing shards keep serving"
-	allUp := !slices.ContainsFunc(n.Others(), func(x ledger.Node) bool { return !n.Peers.Up(x.RaftID) })
+	allUp := !slices.ContainsFunc(n.Others(), func(x lease.NodeRef) bool { return !n.Peers.Up(x.RaftID) })
 	if allUp {
 		hint = "every member is up, so growth continues once the replicas are in place; quorate node list shows the progress"
 	}

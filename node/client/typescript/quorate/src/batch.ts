@@ -23,6 +23,8 @@ export interface Item<T> {
   weight: number;
   /** Sends it through its own route, with retries. It must be safe to repeat. */
   alone(): Promise<T>;
+  /** Learns why its batch did not decide it, before it is sent alone. */
+  failed?: ((problem: Problem | undefined) => void) | undefined;
 }
 
 interface Queued<T> extends Item<T> {
@@ -43,7 +45,7 @@ export class Batcher<T> {
   add(item: Item<T>): Promise<T> {
     if (this.unsupported || item.json.length > maxChars) return item.alone();
     return new Promise((resolve, reject) => {
-      this.queue.push({ json: item.json, weight: item.weight, alone: item.alone, resolve, reject });
+      this.queue.push({ json: item.json, weight: item.weight, alone: item.alone, failed: item.failed, resolve, reject });
       this.schedule();
     });
   }
@@ -86,11 +88,13 @@ export class Batcher<T> {
     const { cluster, route } = this;
     const node = cluster.current;
     let results: ({ error?: Problem } | undefined)[] = [];
+    let failure: Problem | undefined;
     try {
       const raw = route.body(items.map((item) => item.json).join(","));
       results = (await cluster.send<Record<string, typeof results>>(node, "POST", route.path, { raw }))[route.field] ?? [];
     } catch (e) {
-      const { status, retry } = e as QuorateError;
+      const { status, retry, problem } = e as QuorateError;
+      failure = problem;
       this.unsupported = status === 404 || status === 405; // an older node, or a proxy that passes only known routes
       if (retry !== "no") cluster.leave(node);
     }
@@ -98,6 +102,7 @@ export class Batcher<T> {
       const result = results[i];
       if (result && !result.error) return item.resolve(result as T);
       if (result?.error?.retry === "no") return item.reject(new QuorateError(result.error));
+      item.failed?.(result?.error ?? failure);
       item.resolve(item.alone());
     });
   }

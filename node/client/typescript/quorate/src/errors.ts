@@ -18,6 +18,7 @@ export interface Problem {
   hint?: string;
   state?: string;
   retry_after_ms?: number;
+  spare_key?: string;
 }
 
 /** A request was rejected. `quorate help CODE` explains the code. */

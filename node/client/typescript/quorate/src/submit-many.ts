@@ -1,17 +1,11 @@
 // Sends many submissions, one batch after another. Each has an idempotency key, so any request can be repeated.
 
-import type { Cluster } from "./cluster.js";
+import type { Cluster, Node } from "./cluster.js";
 import { type Problem, QuorateError, UnavailableError } from "./errors.js";
+import { revise, type Submission } from "./submission.js";
 
 const maxTasks = 1024; // a node's limit
 const maxBytes = 768 << 10; // below nginx's default limit of 1 MB; a larger task is sent alone
-
-export interface Submission {
-  key: string;
-  json: string;
-  /** The task's ID, or why it has none. */
-  result?: string | Error;
-}
 
 /** Sets each submission's result. If no task of a batch is decided within the app's patience, the rest is not sent. */
 export async function submitAll(cluster: Cluster, submissions: Submission[]): Promise<void> {
@@ -52,20 +46,24 @@ function* batchesOf(submissions: Submission[]): Generator<Submission[]> {
 /** Halves a batch that is rejected as a whole, for one malformed task or for a lower size limit. */
 async function send(cluster: Cluster, batch: Submission[]): Promise<void> {
   let open = batch;
+  const attempt = async (node: Node): Promise<void> => {
+    const raw = `[${open.map(({ json }) => json).join(",")}]`;
+    const { tasks } = await cluster.send<{ tasks?: { task_id?: string; error?: Problem }[] }>(node, "POST", "/v1/tasks", { raw });
+    let transient: Problem = { code: "unexpected_answer", retry: "same_key", detail: `${node.url} returned no result for a task` };
+    let revised = false;
+    for (const [i, submission] of open.entries()) {
+      const { task_id: id, error } = tasks?.[i] ?? {};
+      if (!error) submission.result = id;
+      else if ((error.retry ?? "no") === "no") submission.result = new QuorateError(error);
+      else transient = error;
+      if (!submission.result && revise(submission, error)) revised = true;
+    }
+    open = open.filter(({ result }) => !result);
+    if (revised) return attempt(node);
+    if (open.length > 0) throw new QuorateError(transient);
+  };
   try {
-    await cluster.retry({}, async (node) => {
-      const raw = `[${open.map(({ json }) => json).join(",")}]`;
-      const { tasks } = await cluster.send<{ tasks?: { task_id?: string; error?: Problem }[] }>(node, "POST", "/v1/tasks", { raw });
-      let transient: Problem = { code: "unexpected_answer", retry: "same_key", detail: `${node.url} returned no result for a task` };
-      open.forEach((submission, i) => {
-        const { task_id: id, error } = tasks?.[i] ?? {};
-        if (!error) submission.result = id;
-        else if ((error.retry ?? "no") === "no") submission.result = new QuorateError(error);
-        else transient = error;
-      });
-      open = open.filter(({ result }) => !result);
-      if (open.length > 0) throw new QuorateError(transient);
-    });
+    await cluster.retry({ onDoubt: () => open.forEach((submission) => revise(submission, undefined)) }, attempt);
   } catch (e) {
     if (e instanceof UnavailableError && open.length < batch.length) return send(cluster, open); // a throttled batch is making progress
     if (!(e instanceof QuorateError) || e instanceof UnavailableError || e.status === 401) throw e;

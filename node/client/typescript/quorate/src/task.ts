@@ -3,13 +3,14 @@
 import { randomUUID } from "node:crypto";
 import type { CallOptions, Cluster } from "./cluster.js";
 import { requireValidator } from "./decode.js";
-import { QuorateError, UnavailableError } from "./errors.js";
+import { type Problem, QuorateError, UnavailableError } from "./errors.js";
 import { current } from "./frame.js";
 import { handleOf } from "./handle.js";
 import { limitFields, limitKey } from "./limits.js";
 import { encode, maxValueBytes, requireKnown, seconds, specFields, submitOptionNames, taskOptionNames, toJSON, typeName } from "./options.js";
 import { describe } from "./outcome.js";
-import { failAll, type Submission, submitAll } from "./submit-many.js";
+import { maxSpareKeys, revise, type Submission, submitAlone } from "./submission.js";
+import { failAll, submitAll } from "./submit-many.js";
 import type { Signal } from "./timers.js";
 import type { DeclareOptions, Handle, Limit, SubmitManyOptions, SubmitOptions, TaskOptions } from "./types.js";
 
@@ -92,15 +93,16 @@ export class Declaration<In, Out> {
   }
 
   readonly submit = async (input?: In, options: SubmitOptions = {}): Promise<Handle<Out>> => {
-    const { key, json: raw } = this.submission(input as In, options);
+    const submission = this.submission(input as In, options);
     const { cluster } = this;
     try {
       await this.putLimit(this.submitFleet, {});
-      const alone = (): Promise<{ task_id: string }> => cluster.call("POST", "/v1/tasks", { raw });
+      const alone = (): Promise<{ task_id: string }> => submitAlone(cluster, submission);
+      const failed = (problem: Problem | undefined): boolean => revise(submission, problem);
       const underTest = current.getStore()?.attempt.cluster.inMemory; // it must not share a batch with real submissions
-      return this.handle((await (underTest ? alone() : cluster.submissions.add({ json: raw, weight: 1, alone }))).task_id);
+      return this.handle((await (underTest ? alone() : cluster.submissions.add({ json: submission.json, weight: 1, alone, failed }))).task_id);
     } catch (e) {
-      if (e instanceof UnavailableError) e.key = key;
+      if (e instanceof UnavailableError) e.key = submission.key;
       throw e;
     }
   };
@@ -144,8 +146,9 @@ export class Declaration<In, Out> {
     spec.fleet_id = this.submitFleet;
     spec.creator_task_id = attempt?.protocol2 ? attempt.lease.task_id : undefined;
     const json = JSON.stringify(spec);
-    if (input === undefined) return { key, json };
-    return { key, json: `${json.slice(0, -1)},"input":${encode(input, maxValueBytes, this.exactInput)}}` }; // encodes the input only once
+    const spares = key === options.key ? 0 : maxSpareKeys;
+    if (input === undefined) return { key, spares, json };
+    return { key, spares, json: `${json.slice(0, -1)},"input":${encode(input, maxValueBytes, this.exactInput)}}` }; // encodes the input only once
   }
 
   readonly handle = (id: string): Handle<Out> => handleOf(this.cluster, id);

@@ -40,6 +40,32 @@ test("only undecided tasks are sent again", async () => {
   assert.deepEqual(requests[1], [requests[0][1]]);
 });
 
+test("only a generated key that is not in doubt gives way to a spare key", async () => {
+  const full = { code: "memory_full", status: 507, retry: "later", spare_key: "auto-spare" };
+  const ways = {
+    alone: (task, key) => task.submit(1, { key }),
+    batched: (task, key) => Promise.all([task.submit(1, { key }), task.submit(2)]),
+    many: (task, key) => task.submitMany([1], () => ({ key })),
+  };
+  for (const [way, submit] of Object.entries(ways)) {
+    for (const [key, script, replaced] of [[undefined, [full], true], ["auto-mine", [full], false], [undefined, [lost.problem, full], false]]) {
+      const app = new App({ api: "node.invalid" });
+      let stored;
+      app.cluster.send = async (_node, _method, _path, { raw }) => {
+        const body = JSON.parse(raw);
+        const [first, ...rest] = [body].flat();
+        if (first.input !== 1) return accept(first);
+        const error = script.shift();
+        if (error === lost.problem || (error && body === first)) throw new QuorateError(error);
+        stored = first.idempotency_key;
+        return body === first ? accept(first) : { tasks: [error ? { error } : accept(first), ...rest.map(accept)] };
+      };
+      await submit(app.remote("echo:it"), key);
+      assert.equal(stored === "auto-spare", replaced, `${way} with key ${key} stored ${stored}`);
+    }
+  }
+});
+
 test("a batch that makes progress outlasts the patience", async () => {
   const { task } = mocked((specs) => specs.map((spec, i) => (i === 0 ? accept(spec) : { error: lost.problem })), 1);
   assert.deepEqual((await task.submitMany(range(4))).map(({ id }) => id), ["t0", "t1", "t2", "t3"]);
