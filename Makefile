@@ -71,6 +71,7 @@ VOLUME = Chaos Sim MonthOfAFleet NeverTwoClusters LostHistoryAtRandomCuts Mutati
 	SnapshotStream HistoryIsBoundedAndKeepsLostFiles [A-Za-z]*IsolatesFleets RoutesIsolateFleets Every[A-Za-z]*Meets[A-Za-z]* \
 	DeclarationsAreLimitedInNumber OneKeyTenThousandTimes FloodOfWaitingTasksGoesToDisk ManyShardsShareSmallHost \
 	ConversationsStayWarm LimitsSkipGeneratedFilesFirst ErasedTextLeavesEveryFileAndAPI LimitUnderRandomFaults \
+	LargestCluster \
 	ShortRuns Bloom LineWithErrorIsNotHarmless LargeYAML LargeTaskOnAThinLink GrowthSurvivesKillsAndShrinking SchemaWork
 VOLUME_TESTS = Test($(shell echo '$(strip $(VOLUME))' | tr ' ' '|'))
 

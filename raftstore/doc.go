@@ -53,6 +53,7 @@
 //	no membership change may block the group                 Replica.validateChange
 //	a re-created replica honors its earlier votes and acks   disk.dropReplica, disk.create, Replica.excludedFromElections
 //	erased data leaves all files, also after a crash         purgeQueue.after, Store.purge
+//	the pins of a backup show all shards at one instant      pin.go
 //	every Done is called exactly once                        mailbox.close, Replica.Stop
 //
 // # Goroutines

@@ -272,6 +272,7 @@ func (e *engine) turn() error {
 		e.detach(s)
 		if !s.detached {
 			e.froze = s.maybeCheckpoint(e.froze) || e.froze
+			s.advancePins()
 			s.publish()
 		}
 	}

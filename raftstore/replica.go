@@ -47,6 +47,8 @@ type Replica struct {
 	committed            *pb.Message // entries found by Collect, for Apply
 	commands             [][]byte    // scratch
 
+	logStopped bool // commands and changes wait; see Pin
+
 	queue   proposalQueue
 	pending pendingBatches
 	reads   readQueue
@@ -237,7 +239,7 @@ func (r *Replica) Process() error {
 // Collect is the first half of a step. It proposes queued commands, sends messages and appends
 // entries to the log. more is false if there was nothing to do.
 func (r *Replica) Collect() (more bool, err error) {
-	if r.reportLoss() {
+	if r.reportLoss() && (!r.logStopped || !r.leads()) {
 		r.proposeQueued()
 		r.proposeChange()
 	}

@@ -60,6 +60,7 @@ type shard struct {
 	detached   bool // a separate goroutine owns the shard while it installs a snapshot
 
 	reclaimer reclaimer
+	pins      []*Pin
 	demands   []checkpointRequest // pending checkpoint requests
 	jobs      sync.WaitGroup      // its checkpoint writer and snapshot senders
 	streams   map[uint64]uint64   // peer → index of the snapshot being sent; later entries are retained
@@ -279,10 +280,15 @@ func (s *shard) maybeCheckpoint(later bool) bool {
 	} else if s.frozen.index == 0 && s.checkpointCanWait() {
 		s.cpTicks = s.phaseTicks()
 	}
+	pinned, deferred := s.pinsNeed()
+	if deferred {
+		return false
+	}
+	later = later && !pinned
 	if s.frozen.index != 0 || later && !s.stopping || idle || s.stopping && s.replica.applied == s.log.checkpoint.index {
 		return false
 	}
-	due := time.Duration(s.cpTicks)*cfg.TickInterval >= cfg.CheckpointInterval || s.replica.appliedBytes >= cfg.CheckpointBytes ||
+	due := pinned || time.Duration(s.cpTicks)*cfg.TickInterval >= cfg.CheckpointInterval || s.replica.appliedBytes >= cfg.CheckpointBytes ||
 		s.replica.confChanged || // a new member rejects snapshots that do not list it
 		s.checkpointNeed() == NeedNow || s.env.watch.level() >= SpaceTight && s.journal.trimmed()
 	due = due || s.needsClosedFile()
@@ -389,6 +395,7 @@ func (s *shard) checkpointWritten() {
 		s.env.log.Warn("raftstore: cannot delete journal files", "layer", "L5", "shard", s.id, "error", err)
 	}
 	s.completeCheckpointRequests()
+	s.advancePins()
 	s.shortenLog()
 	wake(s.env.watch.written)
 }

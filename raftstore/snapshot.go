@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -101,64 +100,6 @@ func (s *Store) JournalBase(shard uint32) (size int64, sum uint32, err error) {
 		answer(journalBase{c.journalBytes, c.journalSum}, nil)
 	})
 	return base.bytes, base.sum, err
-}
-
-// writeSnapshot streams a consistent view of the state, and the journal from base onward. The
-// journal may grow or be replaced concurrently, but its prefix is identical on all replicas.
-func (s *shard) writeSnapshot(w io.Writer, term uint64, base journalBase) error {
-	defer s.journal.pin()() // pin before opening the view
-	return s.env.state.stream(s.id, term, base, w, func(sw *snapshotWriter, from, size int64) error {
-		segs, have, err := s.journal.acquire()
-		if err != nil {
-			return err
-		}
-		defer func() { _ = s.journal.release(segs) }()
-		if have < size {
-			return fmt.Errorf("journal has %d bytes, the checkpoint needs %d: %w", have, size, ErrCorrupt)
-		}
-		return eachSegmentPiece(segs, from, size, sw.journal)
-	})
-}
-
-// stream streams a shard's state checkpoint and then calls journal. An iterator pins a
-// consistent view of the checkpoint key and the state. A Pebble snapshot would not, because an
-// excise removes keys from it.
-func (d *stateDB) stream(shard uint32, term uint64, base journalBase, w io.Writer, journal func(sw *snapshotWriter, from, size int64) error) error {
-	d.life.RLock()
-	defer d.life.RUnlock()
-	if d.life.closed {
-		return ErrStopped
-	}
-	it, err := d.db.NewIter(&pebble.IterOptions{LowerBound: shardPrefix(shard), UpperBound: stateKey(shard, nil)})
-	if err != nil {
-		return err
-	}
-	defer it.Close()
-	if !it.First() || string(it.Key()) != string(checkpointKey(shard)) {
-		return errors.Join(it.Error(), fmt.Errorf("no checkpoint: %w", ErrCorrupt))
-	}
-	c, err := decodeCheckpoint(it.Value())
-	if err != nil {
-		return err
-	}
-	c.whole = false // describes only the local file layout
-	if base.bytes > c.journalBytes || base.bytes < c.floor.bytes {
-		base = journalBase{} // the peer is ahead of this checkpoint, or needs trimmed data
-	}
-	sw, err := newSnapshotWriter(w)
-	if err != nil {
-		return err
-	}
-	if err := sw.header(snapshotHeader{shard: shard, term: term, base: base, checkpoint: c}); err != nil {
-		return err
-	}
-	if err := d.streamRows(it, shard, sw.put); err != nil {
-		return err
-	}
-	if err := journal(sw, max(base.bytes, c.floor.bytes), c.journalBytes); err != nil {
-		return err
-	}
-	return sw.end()
 }
 
 // sumJournal returns the CRC32C of a journal's first size bytes, including trimmed data.

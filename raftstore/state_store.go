@@ -18,7 +18,7 @@ type stateStore interface {
 	close() error
 
 	// Snapshots.
-	stream(shard uint32, term uint64, base journalBase, w io.Writer, journal func(sw *snapshotWriter, from, size int64) error) error
+	view(shard uint32) (stateView, error)
 	stage(name string) stagedState
 	incompleteSnapshots() uint64
 
@@ -34,6 +34,13 @@ type stateStore interface {
 	tableNames() []string
 	verifyTable(path string, pace func(int) error) error
 	readableKeys(dir string, shard uint32) (keys, damaged []string, err error)
+}
+
+// stateView is a shard's state checkpoint as of one moment. [iteratorView] implements it.
+type stateView interface {
+	// stream writes the checkpoint and then calls journal. It is safe for concurrent use.
+	stream(term uint64, base journalBase, w io.Writer, journal func(sw *snapshotWriter, from, size int64) error) error
+	close()
 }
 
 // stagedState collects the rows of a snapshot in the staging directory. [tableSet] implements it.

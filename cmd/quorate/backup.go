@@ -49,11 +49,11 @@ type backupCreateCmd struct {
 }
 
 func (backupCreateCmd) Help() string {
-	return `Writes a running cluster to one file. Each shard is read from its leader at a single log index and includes every write acknowledged before that shard's backup began. The audit hash chains are recomputed during the backup. Memory use stays low regardless of cluster size.
+	return `Writes a running cluster to one file. It shows all shards at one instant, and includes every write acknowledged before the backup began. Writes wait less than a second for it. The audit hash chains are recomputed during the backup. Memory use stays low regardless of cluster size.
 
 A backup contains inputs, results and the audit log unencrypted, so protect it like the nodes' disks. It identifies the cluster key but does not contain it: keep the key for as long as you keep the backup.
 
-With -, the summary goes to standard error, and one shard at a time passes through a temporary file.
+With -, the summary goes to standard error, and one shard at a time passes through a temporary file. If a node that has an unread shard stops, a backup to a pipe fails, and one to a file starts over.
 
 For backups on a schedule, start a node with --backup-dir. To restore a backup, see "quorate restore --help".`
 }
@@ -109,6 +109,9 @@ func (c *backupCreateCmd) Run(ctx context.Context, con console, cl *client.Clien
 	}
 	if err != nil && !errors.As(err, new(*api.Error)) && !errors.Is(err, client.ErrNoAnswer) {
 		err = api.Errorf(500, 5, "backup_failed", api.RetryNo, "%v", err)
+	}
+	if err == nil && c.JSON && !m.Consistent {
+		say(con.err, "%s", inconsistentBackupWarning)
 	}
 	if err != nil || c.JSON {
 		return asJSON(con, map[string]any{"file": path, "manifest": m}, err)
@@ -175,11 +178,17 @@ func (c *backupVerifyCmd) Run(con console) error {
 	return say(con.out, "\n%s is intact, %s\n", filepath.Base(name), mebibytes(m.Size()))
 }
 
+const inconsistentBackupWarning = "warning: this backup's shards were copied at different moments, by an earlier release or on slow nodes; " +
+	"workflows that ran meanwhile may fail after a restore\n"
+
 func printManifest(con console, m backup.Manifest) {
 	say(con.out, "cluster %s  %s  %s\n\n", m.Cluster, m.ClusterID, m.Time.Format(time.RFC3339))
 	printList(con.out, "SHARD INDEX ROWS RECORDS HEAD SIZE", m.Contents, func(s backup.Shard) []string {
 		return []string{strconv.Itoa(int(s.Shard)), strconv.FormatUint(s.Index, 10), strconv.Itoa(s.Rows), strconv.FormatUint(s.Records, 10), short(s.LedgerHead, 20), mebibytes(s.Bytes)}
 	})
+	if !m.Consistent {
+		say(con.out, "\n%s", inconsistentBackupWarning)
+	}
 	if m.OmitsPayloads {
 		say(con.out, "\nwarning: this backup omits damaged payloads\n")
 	}

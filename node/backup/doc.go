@@ -17,10 +17,14 @@
 //
 // # Guarantees
 //
-// Each shard is a snapshot at one log index, and includes every write acknowledged
-// before that shard's backup began. Shards are captured at different times, which is
-// safe because no operation spans two shards. Each shard's audit hash chain is
-// recomputed, in constant memory, both when writing and when reading.
+// A backup shows all shards at one instant, however slowly it is read, and includes every write acknowledged before it
+// began. Writes wait for that instant for about one round trip between the nodes, and at most for 0.8 s or two round
+// trips. The nodes keep the instant's files until the backup ends, or for two minutes after its client has died.
+//
+// While a shard's leader or the contacted node runs an earlier release, or if five tries exceed that wait, the shards are
+// copied one after another. [Manifest.Consistent] is then false, and "quorate backup" and "quorate doctor" warn.
+//
+// Each shard's audit hash chain is recomputed, in constant memory, both when writing and when reading.
 //
 // # Limitations
 //
@@ -49,10 +53,11 @@
 // the old cluster cannot have come that far. A chain without either stays in doubt until you submit its
 // next task without a parent.
 //
-// Each shard is copied at a different moment, so the shards reconcile their links when they start:
+// Survivors and inconsistent backups have shards of different moments, which reconcile their links when they start:
 //
 //   - Child: The parent asks for the outcome again, and repeats a lost cancellation. A child that is newer
-//     than its parent's copy keeps running, and the parent finds it by its key.
+//     than its parent's copy keeps running, and the parent finds it by its key. If the parent now makes another
+//     request, its step fails with an error that names the lost history.
 //   - Loop of detached children: A lost child that completed after its parent is created again, so that
 //     the loop continues. Its parent is not listed as in doubt. A shard that starts empty repeats no
 //     completed child.

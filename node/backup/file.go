@@ -60,6 +60,9 @@ type Manifest struct {
 	Header
 	Contents []Shard `json:"contents"`
 
+	// Consistent is true if all shards show the same instant. Earlier releases copied them one after another.
+	Consistent bool `json:"consistent,omitempty"`
+
 	// OmitsPayloads is true if the node left out damaged payloads. Only scheduled backups record it.
 	OmitsPayloads bool `json:"omits_payloads,omitempty"`
 }

@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -26,8 +27,7 @@ type Source interface {
 	Backup(ctx context.Context, shard uint32) (io.ReadCloser, error)
 }
 
-// attempts limits the tries per shard when its stream is interrupted, for example by a leader
-// change.
+// attempts limits the tries per shard when its stream is interrupted, and the tries per file when its cut is lost.
 const attempts = 5
 
 // Write backs up a cluster to path, which must not exist, and returns the file's name. If path is a
@@ -45,7 +45,7 @@ func Write(ctx context.Context, src Source, path string, now time.Time) (string,
 		return "", m, fmt.Errorf("backup: %s exists: choose another name, or a directory", path)
 	}
 	err = m.write(ctx, src, path)
-	for errors.Is(err, errGrown) { // the number of shards is limited
+	for n := 1; n < attempts && needsRestart(err); n++ {
 		m.Contents = nil
 		err = m.write(ctx, src, path)
 	}
@@ -109,6 +109,15 @@ func publish(partial, path string) error {
 
 // fill writes the backup to f. It calls final whenever the bytes so far will not change again.
 func (m *Manifest) fill(ctx context.Context, src Source, f *os.File, final func() error) error {
+	cut, release, err := openCut(ctx, src)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if cut.ID != "" {
+		ctx = api.WithBackupCut(ctx, cut.ID)
+		m.Shards = uint32(len(cut.Indexes))
+	}
 	if _, err := f.WriteString(magic); err != nil {
 		return err
 	}
@@ -147,6 +156,8 @@ func (m *Manifest) fill(ctx context.Context, src Source, f *os.File, final func(
 			return err
 		}
 	}
+	// A node of an earlier release ignores the cut, so only the indexes are proof.
+	m.Consistent = slices.EqualFunc(m.Contents, cut.Indexes, func(x Shard, index uint64) bool { return x.Index == index })
 	if err := m.checkShards(ctx, src); err != nil {
 		return err
 	}
@@ -163,6 +174,9 @@ var errGrown = errors.New("the cluster added shards during the backup: start it 
 
 // checkShards returns errGrown if the copies may refer to tasks in shards that the backup lacks. It then updates m.Shards.
 func (m *Manifest) checkShards(ctx context.Context, src Source) error {
+	if m.Consistent {
+		return nil
+	}
 	v, err := src.Cluster(ctx)
 	if err != nil || len(v.Shards) <= int(m.Shards) {
 		return err

@@ -178,21 +178,6 @@ func (c *Client) AuditText(ctx context.Context, path string) ([]byte, error) {
 // maxAuditText limits the size of a proof, or of a checkpoint with all its signatures.
 const maxAuditText = 1 << 20
 
-// Backup streams one shard as its leader has it, in raftstore's snapshot format. The caller must verify
-// and close the stream.
-func (c *Client) Backup(ctx context.Context, shard uint32) (io.ReadCloser, error) {
-	r := backoff{patience: c.patience}
-	for {
-		resp, err := c.open(ctx, fmt.Sprintf("/v1/backup/%d", shard))
-		if err == nil {
-			return resp.Body, nil
-		}
-		if !retryable(err) || !r.again(ctx, err) {
-			return nil, err
-		}
-	}
-}
-
 // open starts a streaming GET request on the first node that accepts it.
 func (c *Client) open(ctx context.Context, path string) (*http.Response, error) {
 	return c.openWith(ctx, "GET", path, nil)

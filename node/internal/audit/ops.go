@@ -38,6 +38,10 @@ type ExportAllInput struct {
 	To    io.Writer
 }
 
+type backupQuery struct {
+	Cut string `query:"cut" doc:"Read the shard from this cut; see POST /v1/backups/cuts"`
+}
+
 // BackupInput is the input of a backup, which writes one shard to the writer To.
 type BackupInput struct {
 	Shard uint32
@@ -113,7 +117,7 @@ var (
 		})
 	BackupOp = ops.Declare(Ops, "backup", "GET /v1/backup/{shard}", "Stream a backup of one shard, for `quorate backup`. The responding node fetches it from the shard's leader.",
 		ops.Operate, ops.ClusterWide, ops.NoOutput(func(n backuper, ctx context.Context, in BackupInput) error { return n.Backup(ctx, in.Shard, in.To) }),
-		ops.Custom[string, ops.None])
+		ops.Custom[backupQuery, ops.None])
 	EventsOp = ops.Declare(Ops, "events", "GET /v1/events", "Stream the responding node's audit records as server-sent events. Resume with the Last-Event-ID header, or use from=start for all records. Records of tokens, keys, credentials and other configuration require the role auditor.",
 		ops.View, ops.InFleet("Filter.FleetID"), ops.NoOutput(func(n *Audit, ctx context.Context, in EventsInput) error {
 			return n.Events(ctx, in.EventRequest, in.Ready, in.Each)

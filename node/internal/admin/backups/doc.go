@@ -40,6 +40,7 @@
 //
 //   - Restore history, which keeps the IDs of undelivered events stable: 32 restores: the first and the latest 31.
 //   - Losses of history that a shard remembers outside its audit log: The latest 32.
+//   - Cuts (cut.go) in which a node takes part at a time: 64. A cut expires two minutes after its last renewal.
 //   - Shard backups that a node sends to other nodes at a time; likewise audit log verifications: 16.
 //
 // # Tests

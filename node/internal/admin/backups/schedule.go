@@ -184,7 +184,7 @@ func (s *scheduler) inheritOwner(path string) func() {
 func (s *scheduler) take(seq uint64) (backup.Manifest, error) {
 	now := s.now()
 	defer s.inheritOwner(s.dir.pathOf(now, seq))()
-	path, m, err := backup.Write(s.Ctx, localSource{s.Service, s.Store.IncompleteSnapshots()}, s.dir.pathOf(now, seq), now)
+	path, m, err := backup.Write(s.Ctx, localSource{s.Service, s.Service, s.Store.IncompleteSnapshots()}, s.dir.pathOf(now, seq), now)
 	if err != nil {
 		return m, err
 	}
@@ -198,6 +198,7 @@ func (s *scheduler) take(seq uint64) (backup.Manifest, error) {
 
 // localSource is a backup.Source that needs no API connection.
 type localSource struct {
+	backup.Cutter
 	s          *Service
 	incomplete uint64 // the store's count of incomplete snapshots before the backup
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -39,6 +40,8 @@ type Service struct {
 	outcomes atomic.Pointer[[]resource.Item[outcome]]
 	failure  atomic.Pointer[string]   // of this node's last scheduled backup, which the cluster may have been unable to record
 	omitted  atomic.Pointer[omission] // of the last backup through this node
+	uncut    atomic.Pointer[omission] // set if that backup had no cut
+	pins     pinTable
 }
 
 // leaderFlushTimeout limits how long the control leader delays another node's backup.
@@ -48,6 +51,7 @@ const leaderFlushTimeout = 2 * time.Second
 // write to that shard the state that nodes hold only in memory.
 func New(r *route.Router, store *resource.Store, node Node, schedule Schedule, flush func(context.Context) error) *Service {
 	s := &Service{Router: r, node: node, schedule: schedule, flush: flush}
+	s.pins.cuts = map[uint64]*pinSet{}
 	s.outcomes.Store(new([]resource.Item[outcome]))
 	resource.NewKind[outcome](store, ledger.BackupResource).Watch(func(all []resource.Item[outcome], _ error) { s.outcomes.Store(&all) })
 	transfer.Serve(r, route.MethodBackup, func(ctx context.Context, shard uint32, w io.Writer) error {
@@ -58,6 +62,8 @@ func New(r *route.Router, store *resource.Store, node Node, schedule Schedule, f
 		}
 		return s.shardHere(ctx, shard, w)
 	})
+	route.Handle(r, route.MethodCut, s.cutHere)
+	transfer.Serve(r, route.MethodCutShard, s.shardOfCutHere)
 	s.Counters.Registry.MustRegister(s.gauges()...)
 	return s
 }
@@ -77,10 +83,7 @@ type omission struct {
 
 // prepare flushes before a backup of the control shard. A failure is reported but does not prevent the backup,
 // which is needed most when the disks are full or an upgrade is unfinished.
-func (s *Service) prepare(ctx context.Context, shard uint32) {
-	if shard != spec.ControlShard {
-		return
-	}
+func (s *Service) prepare(ctx context.Context) {
 	switch err := s.flush(ctx); {
 	case err == nil:
 		s.omitted.Store(nil)
@@ -92,32 +95,47 @@ func (s *Service) prepare(ctx context.Context, shard uint32) {
 
 // omittedSince returns what the last backup through this node may lack, or "" if it was taken before start.
 func (s *Service) omittedSince(start time.Time) string {
-	if o := s.omitted.Load(); o != nil && o.at.After(start) {
-		return o.text
+	var texts []string
+	for _, o := range []*omission{s.omitted.Load(), s.uncut.Load()} {
+		if o != nil && o.at.After(start) {
+			texts = append(texts, o.text)
+		}
 	}
-	return ""
+	return strings.Join(texts, "; ")
 }
 
-// shardHere writes a snapshot of a shard that this node leads.
-func (s *Service) shardHere(ctx context.Context, shard uint32, w io.Writer) error {
+// noteDamage calls write, and records whether it omitted damaged payloads.
+func (s *Service) noteDamage(shard uint32, write func() error) error {
 	before := s.Store.IncompleteSnapshots()
-	err := s.Store.Backup(ctx, shard, w)
+	err := write()
 	if err == nil && s.Store.IncompleteSnapshots() != before {
 		s.Cfg.Logger.Warn("the backup omits damaged payloads; keep an earlier backup", "layer", "L5", "shard", shard)
 		s.omitted.Store(&omission{s.now(), "it omits damaged payloads, so keep an earlier backup"})
 	}
+	return err
+}
+
+// shardHere writes a snapshot of a shard that this node leads.
+func (s *Service) shardHere(ctx context.Context, shard uint32, w io.Writer) error {
+	err := s.noteDamage(shard, func() error { return s.Store.Backup(ctx, shard, w) })
 	if errors.As(err, new(*raftstore.NotLeaderError)) || errors.Is(err, raftstore.ErrNoShard) {
 		return problem.ErrNotLeader
 	}
 	return err
 }
 
-// Shard writes a current snapshot of a shard to w, fetching it from the shard's leader.
+// Shard writes a snapshot of a shard to w: from the cut that ctx names, or else a current one from the shard's leader.
 func (s *Service) Shard(ctx context.Context, shard uint32, w io.Writer) error {
+	if id := api.BackupCutOf(ctx); id != "" {
+		return s.shardOfCut(ctx, id, shard, w)
+	}
 	if shard >= s.Shards() {
 		return problem.NoShard(shard)
 	}
-	s.prepare(ctx, shard)
+	if shard == spec.ControlShard {
+		s.prepare(ctx)
+		s.uncut.Store(&omission{s.now(), "its shards were copied at different moments, because a node or the client runs an earlier release, or the nodes were too slow"})
+	}
 	search, cancel := s.WithCallTimeout(ctx)
 	defer cancel()
 	out := &countingWriter{w: w}

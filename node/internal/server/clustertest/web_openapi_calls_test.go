@@ -140,6 +140,10 @@ func (d *openAPIChecker) audit() {
 	d.call(200, "archive_records", "POST /v1/audit/archive", "{}")
 	d.call(200, "archived_records", "GET /v1/audit/archive", "")
 	d.call(200, "backup", "GET /v1/backup/1", "")
+	d.call(200, "create_backup_cut", "POST /v1/backups/cuts", "")
+	cut := d.last["cut_id"].(string)
+	d.call(204, "renew_backup_cut", "POST /v1/backups/cuts/"+cut+"/renew", "")
+	d.call(204, "delete_backup_cut", "DELETE /v1/backups/cuts/"+cut, "")
 	d.call(204, "record_backup", "POST /v1/backups", `{"started_at":"2026-01-01T00:00:00Z","file":"a.qbk","bytes":1}`)
 	d.call(200, "events", "GET /v1/events?from=start", "")
 }

@@ -148,7 +148,8 @@ func (s *server) backup(w http.ResponseWriter, r *http.Request) error {
 	}
 	out := &lazyBody{w: w, kind: "application/octet-stream"}
 	buf := bufio.NewWriterSize(out, 256<<10)
-	if _, err = audit.BackupOp.Call(r.Context(), s.table, audit.BackupInput{Shard: uint32(shard), To: buf}); err == nil {
+	ctx := api.WithBackupCut(r.Context(), r.URL.Query().Get("cut"))
+	if _, err = audit.BackupOp.Call(ctx, s.table, audit.BackupInput{Shard: uint32(shard), To: buf}); err == nil {
 		err = buf.Flush()
 	}
 	if err != nil && out.begun {

@@ -146,6 +146,8 @@ func (n *Tasks) existingChild(ctx context.Context, c ledger.Command, a route.Com
 		v.Error = problem.From(err)
 	case r.Same:
 		v.Error, v.Replayed = nil, true
+	case r.LostHistory:
+		v.Error.Detail += ": " + r.Differs + " differs; that child ran in lost history, before a restore, so check its outcome before you repeat its work"
 	default:
 		v.Error.Detail += ": " + r.Differs + " differs"
 	}

@@ -34,6 +34,8 @@ type compareResponse struct {
 	Digest  []byte `json:"digest,omitempty"`  // digest of the stored task
 	Differs string `json:"differs,omitempty"` // name of the first field that differs
 	More    bool   `json:"more,omitempty"`    // the request adds a command line that the stored task lacks
+
+	LostHistory bool `json:"lost_history,omitempty"` // the same parent created the stored child before a loss of history
 }
 
 // durationSlack is the tolerance for comparing delays and deadlines relative to their requests'
@@ -56,7 +58,9 @@ func (n *Tasks) compareLocal(ctx context.Context, q compareRequest) (compareResp
 	if asked := spec.DeclaredSpec(c); n.Cfg.Clock.Gap() > 0 { // both were converted to ledger time, with different gaps
 		t.Spec.DeadlineMillis, t.Spec.NotBeforeMillis = ifBothSet(t.Spec.DeadlineMillis, asked.DeadlineMillis), ifBothSet(t.Spec.NotBeforeMillis, asked.NotBeforeMillis)
 	}
+	lost := false
 	if asked := spec.DeclaredSpec(c); q.Child {
+		m.View(func(x *ledger.Tasks) { lost = t.Spec.Parent == asked.Parent && t.CreatedMillis <= x.LostUntilMillis() })
 		t.Spec.Parent, t.Spec.Session = asked.Parent, asked.Session
 	}
 	ignoreOptions(&t.Task, c, n.Declarations.Covers(t.Spec.Fleet, t.Spec.Action, t.Spec.Target))
@@ -68,11 +72,11 @@ func (n *Tasks) compareLocal(ctx context.Context, q compareRequest) (compareResp
 		ledger.StripPayloads(&t.Spec, &terms)
 		t.Txn = &ledger.Txn{Terms: terms}
 		differs := differingFromTombstone(&t, c)
-		return compareResponse{Same: differs == "", Digest: t.RequestHash[:], Differs: differs}, nil
+		return compareResponse{Same: differs == "", Digest: t.RequestHash[:], Differs: differs, LostHistory: lost}, nil
 	}
 	differs := differing(&t.Task, c)
 	_, said := api.PerformanceIn(t.Spec.Context)
-	return compareResponse{Same: differs == "", Digest: t.RequestHash[:], Differs: differs, More: differs == commandField && !said}, nil
+	return compareResponse{Same: differs == "", Digest: t.RequestHash[:], Differs: differs, More: differs == commandField && !said, LostHistory: lost}, nil
 }
 
 // ignoreOptions gives t, a copy of a stored task, the options of c that a deploy may have changed. Those that only tune
