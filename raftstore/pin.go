@@ -137,7 +137,8 @@ func (p *Pin) Backup(ctx context.Context, w io.Writer) error {
 		p.mu.readers--
 		p.closeUnusedView()
 	}()
-	if env := p.shard.env; err == nil {
+	if err == nil {
+		env := p.shard.env
 		err = view.write(env.limit.writer(ctx, contextWriter{w, ctx, env.ctx}), p.term, journalBase{})
 	}
 	if err != nil {

@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"io"
 	"net/http"
 	"sync"
 	"time"
@@ -54,6 +55,15 @@ func openCut(ctx context.Context, src Source) (cut api.BackupCut, release func()
 		defer cancel()
 		_ = cutter.DeleteBackupCut(ctx, cut.ID)
 	}, nil
+}
+
+// openShard reads a shard from the cut that ctx names, unless the request reaches a node of an earlier release.
+func openShard(ctx context.Context, src Source, shard uint32) (io.ReadCloser, error) {
+	body, err := src.Backup(ctx, shard)
+	if api.BackupCutOf(ctx) != "" && hasStatus(err, http.StatusBadRequest) {
+		return src.Backup(api.WithBackupCut(ctx, ""), shard)
+	}
+	return body, err
 }
 
 func hasStatus(err error, status int) bool {

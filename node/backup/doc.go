@@ -22,7 +22,7 @@
 // trips. The nodes keep the instant's files until the backup ends, or for two minutes after its client has died.
 //
 // While a shard's leader or the contacted node runs an earlier release, or if five tries exceed that wait, the shards are
-// copied one after another. [Manifest.Consistent] is then false, and "quorate backup" and "quorate doctor" warn.
+// copied one after another. [Manifest.Consistent] is then false, and "quorate backup" and "quorate backup verify" warn.
 //
 // Each shard's audit hash chain is recomputed, in constant memory, both when writing and when reading.
 //

@@ -131,7 +131,7 @@ func (m *Manifest) fill(ctx context.Context, src Source, f *os.File, final func(
 		}
 		var x Shard
 		for n := 1; ; n++ {
-			body, err := src.Backup(ctx, shard) // the source does its own retries
+			body, err := openShard(ctx, src, shard) // the source does its own retries
 			if err != nil {
 				return fmt.Errorf("shard %d: %w", shard, err)
 			}
@@ -156,7 +156,7 @@ func (m *Manifest) fill(ctx context.Context, src Source, f *os.File, final func(
 			return err
 		}
 	}
-	// A node of an earlier release ignores the cut, so only the indexes are proof.
+	// A shard may have come from outside the cut, so only the indexes are proof.
 	m.Consistent = slices.EqualFunc(m.Contents, cut.Indexes, func(x Shard, index uint64) bool { return x.Index == index })
 	if err := m.checkShards(ctx, src); err != nil {
 		return err

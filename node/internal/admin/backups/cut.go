@@ -95,7 +95,7 @@ func (s *Service) CreateBackupCut(ctx context.Context) (api.BackupCut, error) {
 			s.uncut.Store(nil)
 			return made, nil
 		case errors.Is(err, errOldRelease) || missed == maxMissedCuts:
-			s.Cfg.Logger.Warn("the backup copies its shards at different moments", "layer", "L5", "reason", err)
+			s.Cfg.Logger.Warn("the backup copies its shards at different moments", "layer", "L5", "error", err)
 			return api.BackupCut{Reason: err.Error()}, nil
 		case !slow && time.Now().After(giveUp) || !route.Sleep(ctx, cutRetryPause):
 			return api.BackupCut{}, err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -167,6 +168,44 @@ func TestBackupCutSpansSlowLinks(t *testing.T) {
 		}
 		if m, err := backup.Check(c.Backup()); err != nil || !m.Consistent {
 			t.Errorf("consistent: %t, %v", m.Consistent, err)
+		}
+	})
+}
+
+// mixedClient acts as if its reads, and optionally its request for a cut, reached a node of an earlier release.
+type mixedClient struct {
+	*client.Client
+	cuts bool
+}
+
+func (m mixedClient) CreateBackupCut(ctx context.Context) (api.BackupCut, error) {
+	if !m.cuts {
+		return api.BackupCut{}, &api.Error{Status: 404}
+	}
+	return m.Client.CreateBackupCut(ctx)
+}
+
+func (m mixedClient) Backup(ctx context.Context, shard uint32) (io.ReadCloser, error) {
+	if api.BackupCutOf(ctx) != "" {
+		return nil, &api.Error{Status: 400}
+	}
+	if _, err := m.Submit(ctx, anyTask); err != nil {
+		return nil, err
+	}
+	return m.Client.Backup(ctx, shard)
+}
+
+func TestBackupCutIsNotClaimedDuringAnUpgrade(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		for _, cuts := range []bool{false, true} {
+			_, m, err := backup.Write(t.Context(), mixedClient{c.Admin, cuts}, t.TempDir(), time.Now())
+			if err != nil || m.Consistent {
+				t.Errorf("with a cut: %t: consistent: %t, %v; want a backup that is marked inconsistent", cuts, m.Consistent, err)
+			}
+			health, err := c.Admin.Doctor(t.Context())
+			if !strings.Contains(fmt.Sprint(health.Checks), "different moments") {
+				t.Errorf("with a cut: %t: doctor does not warn: %v, %v", cuts, health.Checks, err)
+			}
 		}
 	})
 }
