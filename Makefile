@@ -68,6 +68,7 @@ VOLUME = Chaos Sim MonthOfAFleet NeverTwoClusters LostHistoryAtRandomCuts Mutati
 	GrowthDoublesCapacity GrownClusterAvoidsFullShards ShortMinorityStandsAside TenBudgets Headroom SmallTasksAndArchive \
 	BacklogWithStepsDrains WorkResumesAfterRetention LargestFile LargeAcrossNodes ManyAgentsAreListed ConstantMemory \
 	DamagedSurvivorLosesOnlyWhatItNames DamagedPayloadFailsOnlyItsTask DamagedNodeKeepsLastIntactBackup RepairOfAnyFile \
+	RescueAfterBitFlips RescueSurvivesPowerCuts EachFailedReadIsRepaired \
 	SnapshotStream HistoryIsBoundedAndKeepsLostFiles [A-Za-z]*IsolatesFleets RoutesIsolateFleets Every[A-Za-z]*Meets[A-Za-z]* \
 	DeclarationsAreLimitedInNumber OneKeyTenThousandTimes FloodOfWaitingTasksGoesToDisk ManyShardsShareSmallHost \
 	ConversationsStayWarm LimitsSkipGeneratedFilesFirst ErasedTextLeavesEveryFileAndAPI LimitUnderRandomFaults \

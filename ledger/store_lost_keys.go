@@ -44,6 +44,23 @@ func (c *CheckpointRepair) Marks() (marks [][16]byte) {
 	return marks
 }
 
+// LostKeyRows returns the distinct rows that add marks to a task shard's checkpoint. If unknown is true, tasks may be
+// lost without a trace, so every capability is marked too.
+func LostKeyRows(marks [][16]byte, unknown bool) []KV {
+	var c CheckpointRepair
+	distinct := map[[16]byte]bool{}
+	if unknown {
+		marks = append(slices.Clip(marks), anyCapability)
+	}
+	for _, hash := range marks {
+		if !distinct[hash] {
+			distinct[hash] = true
+			c.mark(hash)
+		}
+	}
+	return c.Rows
+}
+
 // LacksKeys reports whether the key of some lost task is unknown. Then pass each audit record to AddRecord, in order.
 func (c *CheckpointRepair) LacksKeys() bool { return c.repair.unmarked > 0 }
 

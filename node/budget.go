@@ -102,6 +102,7 @@ func (c *Config) validateDisk(bad func(format string, args ...any)) {
 // storeBudget applies the disk and memory budgets to the raft store's configuration.
 func (c *Config) storeBudget(s *raftstore.Config, shards uint32) {
 	s.DiskReserveBytes, s.DiskBudgetBytes = c.DiskReserveBytes, c.DiskBudgetBytes
+	s.KeepSpares = c.SelfRescue
 	s.MaxCommandBytes = c.commandBytes()
 	s.LogRetainBytes = c.DiskBudgetBytes / logRetainPart / int64(max(shards, 2)-1)
 	s.CheckpointMinBytes, s.CheckpointBytes = minCheckpointBytes, c.atMost(maxCheckpointBytes, checkpointPart)

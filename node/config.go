@@ -164,6 +164,9 @@ type Config struct {
 	// Tasks are pruned only if a majority of the nodes has this policy and needs the space. Under either policy, completed
 	// tasks lose their inputs and steps if unfinished ones run out of space. See docs/disk.md.
 	DiskPolicy string
+	// SelfRescue lets a node without peers continue after damage to its files. Open keeps the intact data and
+	// reports the rest in DataDir/repair/rescues. A running node asks to be reopened; see [NeedsRepair].
+	SelfRescue bool
 	// MemoryBudgetBytes determines the sizes of caches, memtables and queues, and the limits on requests in
 	// flight. It must be at least MinMemoryBudget. Unfinished tasks get a second budget of the same size, in
 	// which one that waits on disk counts as about 200 bytes, and any other as 1 KiB plus its fields below 2 KiB.
@@ -244,7 +247,7 @@ type Config struct {
 // cluster has three nodes.
 func Edge() Config {
 	return Config{Shards: 1, MemoryBudgetBytes: 32 << 20, DiskBudgetBytes: 1 << 30, DiskReserveBytes: 64 << 20,
-		TaskRetention: 24 * time.Hour, PresetRetention: 24 * time.Hour, MaxPayloadBytes: 256 << 10}
+		TaskRetention: 24 * time.Hour, PresetRetention: 24 * time.Hour, MaxPayloadBytes: 256 << 10, SelfRescue: true}
 }
 
 // ranking returns the scheduler's configuration.

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/internal/admin/apply"
@@ -97,7 +98,8 @@ type core struct {
 	messages     *message.Messages
 	leaders      *election.Leaders
 
-	services []any // in start order
+	halted   atomic.Bool // the store has failed, so the state machines may be partly updated
+	services []any       // in start order
 	*route.Router
 }
 
@@ -108,7 +110,12 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remo
 		return nil, err
 	}
 	sc := raftstore.Config{Dir: cfg.DataDir, FS: cfg.FS, RaftID: id.RaftID, Machine: n.machine, Transport: route.RaftTransport{Transport: peers, Timing: cfg.timing()},
-		Logger: cfg.Logger, Now: cfg.clock.Now, Timestamp: n.Timestamp, OnFatal: fatal, OnDamage: cfg.repair.Found}
+		Logger: cfg.Logger, Now: cfg.clock.Now, Timestamp: n.Timestamp, OnDamage: cfg.repair.Found}
+	sc.OnFatal = func(err error) {
+		n.halted.Store(true)
+		fatal(err)
+		n.Stop() // the services would retry until Close
+	}
 	sc.HistoryLost = func(shard uint32, lastTerm, kept uint64) [][]byte {
 		cfg.repair.LostWrites(shard, kept)
 		return lineage.Salvage{ClusterID: id.ClusterID, Shard: shard, Shards: n.Shards(), Generations: n.Growth().Generations, LastTerm: lastTerm, Kept: kept}.Commands()
@@ -278,9 +285,11 @@ func (n *core) startDraining() {
 // flight can finish.
 func (n *core) stop(ctx context.Context) error {
 	n.startDraining()
-	n.proxy.Flush(ctx)
-	n.spans.CatchUp(ctx)
-	n.members.TransferLeaderships(ctx)
+	if !n.halted.Load() {
+		n.proxy.Flush(ctx)
+		n.spans.CatchUp(ctx)
+		n.members.TransferLeaderships(ctx)
+	}
 	n.spans.Flush(ctx)
 	n.Stop()
 	n.agents.Dispatcher.CloseSlots()

@@ -45,7 +45,9 @@ type Node struct {
 	api          net.Listener          // nil with Config.NoListen
 	inProcess    *inproc.Listener
 	calls        proxy.Drain // proxied calls in progress
-	failed       atomic.Bool // the node cannot continue; see fail
+
+	failure    context.Context // done once the node cannot continue; see fail
+	setFailure context.CancelCauseFunc
 
 	serving      chan struct{} // closed once server is set
 	callsDrained sync.Once
@@ -75,7 +77,7 @@ type Node struct {
 
 // Open starts a node and returns once it is listening. The node forms or joins a cluster in the
 // background. Open fails if the data directory is locked by another process, belongs to another
-// node or cluster, or is damaged and has no peers to repair it from.
+// node or cluster, or is damaged and has neither peers nor Config.SelfRescue.
 func Open(cfg Config) (*Node, error) {
 	applyOwner := cfg.inheritOwner()
 	defer applyOwner()
@@ -90,6 +92,7 @@ func Open(cfg Config) (*Node, error) {
 		serving: make(chan struct{}), applyOwner: applyOwner}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.inProcess = inproc.Listen()
+	n.failure, n.setFailure = context.WithCancelCause(context.Background())
 	n.embedded = newEmbedded(n)
 	if err := n.open(); err != nil {
 		n.Close()
@@ -115,6 +118,10 @@ func (n *Node) open() (err error) {
 	}
 	n.cfg.Logger = n.cfg.Logger.With("node", n.id.NodeID)
 	n.cfg.repair = repair.Open(files.FS{FS: n.cfg.FS}, n.cfg.DataDir, n.id, n.cfg.Logger, n.cfg.Now)
+	n.cfg.repair.SelfRescue = n.cfg.SelfRescue
+	if err = n.cfg.repair.FinishRescue(); err != nil {
+		return startError(5, err)
+	}
 	if err = n.setupSecurity(decision); err != nil {
 		return startError(2, err)
 	}
@@ -291,14 +298,26 @@ func (n *Node) meta(id bootstrap.Identity) gossip.Meta {
 
 // fail reports a fatal error, after which the process must exit.
 func (n *Node) fail(err error) {
-	n.failed.Store(true)
 	n.noteReplaced(err)
+	if n.failure.Err() != nil {
+		_ = n.repairable(err) // the next start must know of a failed store
+		return
+	}
 	err = n.repairable(err)
+	n.setFailure(err)
 	select {
 	case n.fatal <- err:
 		n.cfg.Logger.Error("this node is stopping: it cannot continue safely", "layer", "L5", "error", err)
 	default:
 	}
+}
+
+// alive returns an error once the node has failed.
+func (n *Node) alive() error {
+	if n.failure.Err() != nil {
+		return problem.From(raftstore.ErrStopped)
+	}
+	return nil
 }
 
 // Fatal returns a channel that receives an error when the node cannot continue. The process must
@@ -308,36 +327,63 @@ func (n *Node) Fatal() <-chan error { return n.fatal }
 // closeTimeout limits how long Close waits for the node to drain.
 const closeTimeout = 5 * time.Second
 
+// failedCloseTimeout limits all of Close after a fatal error, which may have left a goroutine stuck.
+const failedCloseTimeout = 20 * time.Second
+
 // Close drains and stops the node. It lets proxied calls finish for up to Config.CallDrain, transfers
 // leadership to other nodes, lets other requests in flight finish or fail with a retryable error, and flushes all data.
+// After a fatal error, it returns within 20 seconds. If it gives up, the directory stays locked until the process exits.
 func (n *Node) Close() (err error) {
 	n.closed.Do(func() {
-		errs := []error{n.embedded.close()}
-		n.callsDrained.Do(n.drainCalls)
-		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
-		defer cancel()
-		if c := n.core.Load(); c != nil {
-			errs = append(errs, c.stop(ctx))
+		var result error
+		done := make(chan struct{})
+		go func() { // outlives Close only if it is stuck
+			defer close(done)
+			result = n.shutDown()
+		}()
+		select {
+		case <-done:
+		case <-n.failure.Done():
 		}
-		n.cancel()
-		n.closeAPI(ctx)
-		if g := n.gossip.Load(); g != nil {
-			_ = g.Leave(500 * time.Millisecond) // peers also detect the departure without it
-			errs = append(errs, g.Close())
-		}
-		if n.peers != nil {
-			errs = append(errs, n.peers.Close())
-		}
-		n.wg.Wait()
-		if n.lock != nil {
-			n.applyOwner()
-			n.lock.Close()
-		}
-		if err = errors.Join(errs...); n.server != nil {
-			n.cfg.Logger.Info("stopped", "layer", "L1")
+		if within(done, failedCloseTimeout) {
+			err = result
+		} else {
+			err = fmt.Errorf("the node did not stop within %v: %w", failedCloseTimeout, context.Cause(n.failure))
 		}
 	})
 	return err
+}
+
+func (n *Node) shutDown() error {
+	errs := []error{n.embedded.close()}
+	n.callsDrained.Do(n.drainCalls)
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	if c := n.core.Load(); c != nil {
+		err := c.stop(ctx)
+		if err == nil && n.server != nil {
+			n.cfg.repair.Closed(c.Store.Status())
+		}
+		errs = append(errs, err)
+	}
+	n.cancel()
+	n.closeAPI(ctx)
+	if g := n.gossip.Load(); g != nil {
+		_ = g.Leave(500 * time.Millisecond) // peers also detect the departure without it
+		errs = append(errs, g.Close())
+	}
+	if n.peers != nil {
+		errs = append(errs, n.peers.Close())
+	}
+	n.wg.Wait()
+	if n.lock != nil {
+		n.applyOwner()
+		n.lock.Close()
+	}
+	if n.server != nil {
+		n.cfg.Logger.Info("stopped", "layer", "L1")
+	}
+	return errors.Join(errs...)
 }
 
 // APIAddr returns the bound API address. All three addresses are empty with Config.NoListen.
@@ -396,6 +442,9 @@ func (n *Node) isMember() bool {
 // member returns the core, or an error that explains why the node is not a member.
 func (n *Node) member() (*core, error) {
 	if c := n.core.Load(); c != nil && (!n.gateway.Load() || c.Serving()) {
+		if c.halted.Load() {
+			return nil, problem.From(raftstore.ErrStopped)
+		}
 		return c, nil
 	}
 	if n.gateway.Load() {
@@ -424,6 +473,9 @@ func (n *Node) Request(ctx context.Context, from uint64, method uint8, body []by
 	c := n.core.Load()
 	if c == nil {
 		return nil, errors.New("not formed")
+	}
+	if c.halted.Load() {
+		return nil, raftstore.ErrStopped
 	}
 	return c.Request(ctx, from, method, body)
 }
@@ -500,7 +552,7 @@ func (n *Node) onPeerClock(from uint64, notice []byte) {
 // keep their leases, except that it is not ready and rejects new calls.
 func (n *Node) drainCalls() {
 	limit := max(cmp.Or(n.cfg.CallDrain, proxy.DrainWithin), 0)
-	if n.failed.Load() {
+	if n.failure.Err() != nil {
 		limit = 0
 	}
 	aborted := n.calls.Wait(limit, func(calls int) {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -15,10 +16,10 @@ import (
 // This file connects a node's start and failure to package repair, which describes the steps.
 
 // NeedsRepair reports whether an error from [Node.Fatal] was caused by damaged data that the node can copy from its
-// peers. Close the node and open it again with the same configuration to continue the repair. The same applies to
+// peers or rescue. Close the node and open it again with the same configuration to continue the repair. The same applies to
 // a node whose removal was cancelled after it had drained its clients.
 func NeedsRepair(err error) bool {
-	return errors.Is(err, repair.ErrRestart) || errors.Is(err, errRemovalCancelled)
+	return errors.Is(err, repair.ErrRestart) || errors.Is(err, repair.ErrRescue) || errors.Is(err, errRemovalCancelled)
 }
 
 // restoreFiles restores the identity and the keys before the configuration reads them, and returns the names of the
@@ -45,6 +46,9 @@ func (c *Config) restoreFiles() []string {
 func (n *Node) openReplicas() error {
 	state := n.cfg.repair
 	seeds, hasPeers := state.Peers()
+	if !hasPeers && !state.Pending().Swapped {
+		return n.openAlone()
+	}
 	defer func() {
 		if state.Pending().New != 0 {
 			n.cfg.Join = slices.Compact(slices.Sorted(slices.Values(slices.Concat(n.cfg.Join, seeds))))
@@ -52,7 +56,7 @@ func (n *Node) openReplicas() error {
 	}()
 	if p := state.Pending(); !state.Damaged() || !p.Failed && !p.Swapped {
 		err := n.join(n.id)
-		if err == nil || !hasPeers || !n.causedByDamage(err) {
+		if err == nil || !n.failedToRead(err) {
 			return err
 		}
 	}
@@ -63,14 +67,44 @@ func (n *Node) openReplicas() error {
 	return state.SetFailed(false)
 }
 
+// openAlone opens the store of a node without peers. It rescues the data at most once.
+func (n *Node) openAlone() error {
+	state := n.cfg.repair
+	store := raftstore.Config{Dir: n.cfg.DataDir, FS: n.cfg.FS, RaftID: n.id.RaftID}
+	n.cfg.storeBudget(&store, n.id.Shards)
+	for {
+		known := state.Damaged()
+		if err := state.Rescue(n.ctx, store); err != nil {
+			return err
+		}
+		err := n.join(n.id)
+		if err == nil || !n.failedToRead(err) {
+			return err
+		}
+		if remedy := state.PermitRescue(); remedy != nil {
+			return &unrescuedError{err, remedy}
+		}
+		if known {
+			return err
+		}
+	}
+}
+
+// failedToRead is causedByDamage for an error from opening the replicas, which reads files of every kind.
+func (n *Node) failedToRead(err error) bool {
+	if raftstore.IsMediaError(err) {
+		n.cfg.repair.Found(err)
+	}
+	return n.causedByDamage(err)
+}
+
 // causedByDamage records the damage that err reports, and returns whether a repair can remove err. Once a store is
 // known to be damaged, its failures take many forms.
 func (n *Node) causedByDamage(err error) bool {
 	if OutOfSpace(err) || errors.Is(err, raftstore.ErrDiverged) {
 		return false
 	}
-	badSector := repair.IsMediaError(err) && errors.As(err, new(*unreadableDataError))
-	if badSector || errors.Is(err, raftstore.ErrCorrupt) {
+	if errors.Is(err, raftstore.ErrCorrupt) {
 		n.cfg.repair.Found(err)
 	}
 	return n.cfg.repair.Damaged()
@@ -79,8 +113,14 @@ func (n *Node) causedByDamage(err error) bool {
 // repairable marks a fatal error for NeedsRepair if the next start will not meet it again.
 func (n *Node) repairable(err error) error {
 	state := n.cfg.repair
-	if _, hasPeers := state.Peers(); !hasPeers || NeedsRepair(err) || !n.causedByDamage(err) {
+	if NeedsRepair(err) || !n.causedByDamage(err) {
 		return err
+	}
+	if _, hasPeers := state.Peers(); !hasPeers {
+		if remedy := cmp.Or(state.PermitRescue(), state.Permit()); remedy != nil {
+			return fmt.Errorf("the node's data is damaged; %v: %w", remedy, err)
+		}
+		return fmt.Errorf("%w: %w", repair.ErrRescue, err)
 	}
 	if state.Pending().Old != n.id.RaftID || state.SetFailed(true) != nil {
 		return err

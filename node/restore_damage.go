@@ -3,12 +3,10 @@ package node
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/admin/repair"
 	"github.com/quorate/quorate/node/internal/files"
-	"github.com/quorate/quorate/node/internal/merkle"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/raftstore"
 )
@@ -34,67 +32,41 @@ func (r *restore) repairCopy(ctx context.Context, shard uint32, c *raftstore.Sha
 	if !c.LostEntries && !c.LostRows && !c.LostJournal {
 		return nil
 	}
-	d := RestoredDamage{Shard: shard, LostEntries: c.LostEntries, Tables: c.Tables}
+	p, err := repair.Patch(ctx, files.FS{}, shard, c)
+	if err != nil {
+		return err
+	}
 	if c.LostEntries {
 		r.warn(fmt.Sprintf("shard %d: writes after index %d are unreadable, if there were any", shard, c.Last))
 	}
 	if c.LostJournal {
-		head, err := ledger.CheckpointHead(shard, c.Meta())
-		if err != nil {
-			return err
-		}
-		floor := merkle.LostFloor(files.FS{}, filepath.Join(c.Dir, "audit"), shard, head)
-		c.SetFloorNote(floor.Note())
-		d.LostRecords = head.Seq
-		r.warn(fmt.Sprintf("shard %d: the audit journal is damaged, so its first %d records are left out; keep %s as evidence", shard, head.Seq, c.Dir))
+		r.warn(fmt.Sprintf("shard %d: the audit journal is damaged, so its first %d records are left out; keep %s as evidence", shard, p.LostRecords, c.Dir))
 	}
 	if c.LostRows {
 		r.warn(fmt.Sprintf("shard %d: rows are unreadable in %s", shard, strings.Join(c.Tables, ", ")))
 	}
 	if c.LostRows && shard == spec.ControlShard {
 		r.warn("the control shard may have lost tokens, fleets, rules or budgets: review quorate export, or apply your configuration again, before you start agents")
-	} else if c.LostRows {
-		if err := r.repairTasks(ctx, c, &d); err != nil {
-			return err
-		}
 	}
-	r.out.Survivor.Damaged = append(r.out.Survivor.Damaged, d)
+	if p.LacksKeys {
+		r.warn(fmt.Sprintf("shard %d: idempotency keys may be lost; for a day, effects that could repeat a lost one are verified first", shard))
+	}
+	r.warnTasks(shard, "that are lost", p.LostCount, p.Lost)
+	r.warnTasks(shard, "with effects or steps that only the audit log still knows", uint64(len(p.Suspected)), p.Suspected)
+	r.warnTasks(shard, "that lost an input, a result, a file or a finished step", uint64(len(p.Incomplete)), p.Incomplete)
+	r.fence.LostKeys = append(r.fence.LostKeys, p.Marks...) // such a key may now have another owner
+	r.out.Survivor.Damaged = append(r.out.Survivor.Damaged, RestoredDamage(p.Loss))
 	return nil
 }
 
-// repairTasks patches a task shard that has lost rows, and adds the affected tasks to d.
-func (r *restore) repairTasks(ctx context.Context, c *raftstore.ShardCopy, d *RestoredDamage) error {
-	fix, err := ledger.RepairCheckpoint(d.Shard, c.Meta(), c.Unreadable, c.RemainingRows)
-	if err == nil && fix.LacksKeys() {
-		var head ledger.Head
-		err = c.ReadJournal(ctx, verifiedJournal(d.Shard, &head, fix.AddRecord))
-		fix.EndRecords()
-		r.warn(fmt.Sprintf("shard %d: idempotency keys may be lost; for a day, effects that could repeat a lost one are verified first", d.Shard))
-	}
-	if err != nil {
-		return err
-	}
-	r.fence.LostKeys = append(r.fence.LostKeys, fix.Marks()...) // such a key may now have another owner
-	c.Patch(fix.Meta, fix.Rows)
-	d.LostCount = max(fix.LostCount, uint64(len(fix.Lost)))
-	d.Lost = r.warnTasks(d.Shard, "that are lost", d.LostCount, fix.Lost)
-	d.Suspected = r.warnTasks(d.Shard, "with effects or steps that only the audit log still knows", uint64(len(fix.Suspected)), fix.Suspected)
-	d.Incomplete = r.warnTasks(d.Shard, "that lost an input, a result, a file or a finished step", uint64(len(fix.Incomplete)), fix.Incomplete)
-	return nil
-}
-
-// warnTasks warns about count tasks, of which some are known, and returns the known IDs as text.
-func (r *restore) warnTasks(shard uint32, what string, count uint64, known []ledger.TaskID) (ids []string) {
-	for _, id := range known {
-		ids = append(ids, id.String())
-	}
+// warnTasks warns about count tasks, of which some are known.
+func (r *restore) warnTasks(shard uint32, what string, count uint64, ids []string) {
 	if count == 0 {
-		return nil
+		return
 	}
 	text := fmt.Sprintf("shard %d: tasks %s: %d", shard, what, count)
 	if len(ids) > 0 {
 		text += ", including " + strings.Join(ids[:min(len(ids), maxWarnedTasks)], ", ")
 	}
 	r.warn(text)
-	return ids
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/quorate/quorate/node/internal/admin/repair"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/files"
-	"github.com/quorate/quorate/node/internal/merkle"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/raftstore"
 )
@@ -170,7 +169,7 @@ func (r *restore) fromSurvivors(ctx context.Context, s *raftstore.Seed, report b
 		}
 		sh.FirstTerm = func(own uint64) uint64 { return r.firstTerm(max(own, highest)) }
 		head := ledger.NewChain(shard)
-		sh.Journal = verifiedJournal(shard, &head, func(*ledger.Record) {})
+		sh.Journal = repair.VerifiedJournal(shard, &head, func(*ledger.Record) {})
 		info, err := s.Add(sh)
 		if err != nil {
 			return err
@@ -182,22 +181,4 @@ func (r *restore) fromSurvivors(ctx context.Context, s *raftstore.Seed, report b
 		}
 	}
 	return nil
-}
-
-// verifiedJournal verifies a shard's audit chain, advances head, and passes each record to visit.
-func verifiedJournal(shard uint32, head *ledger.Head, visit func(*ledger.Record)) raftstore.JournalSight {
-	return raftstore.JournalSight{
-		Floor: func(note []byte) (err error) {
-			_, *head, _, err = merkle.ReadFloor(shard, note)
-			return err
-		},
-		Record: func(b []byte) error {
-			next, record, _, err := ledger.VerifyChain(shard, *head, b)
-			if err == nil {
-				*head = next
-				visit(record)
-			}
-			return err
-		},
-	}
 }

@@ -34,6 +34,7 @@ func (n *Node) serve() {
 	n.cfg.apiBudget(&wc, &sc)
 	wc.LongestOperation = n.longestOperation
 	wc.Settled = n.settled
+	wc.Alive = n.alive
 	if n.cfg.ring != nil {
 		wc.Trust, wc.CA = n.cfg.ring.Trust(), n.cfg.ring.PEM
 	}

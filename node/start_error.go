@@ -24,10 +24,13 @@ type openError struct {
 func startError(layer int, cause error) error {
 	e := problem.CannotStart(layer, cause)
 	var data *unreadableDataError
+	var unrescued *unrescuedError
 	switch {
 	case errors.Is(cause, raftstore.ErrDiverged): // its message already has a hint
 	case OutOfSpace(cause):
 		e = e.WithHint("free space on the data directory's disk and start the node again; its data is intact")
+	case errors.As(cause, &unrescued):
+		e = e.WithHint("%v", unrescued.remedy)
 	case errors.As(cause, &data):
 		e = e.WithHint("if its data is damaged: %s", problem.ReplaceNode(data.nodeID))
 	case errors.Is(cause, bootstrap.ErrCorrupt):
@@ -49,6 +52,14 @@ type unreadableDataError struct {
 }
 
 func (e *unreadableDataError) Unwrap() error { return e.error }
+
+// unrescuedError is damage that keeps a node without peers from starting.
+type unrescuedError struct {
+	error
+	remedy error
+}
+
+func (e *unrescuedError) Unwrap() error { return e.error }
 
 func (e *openError) Error() string { return e.e.Error() }
 
@@ -77,7 +88,7 @@ const readyPoll = 10 * time.Millisecond
 
 // AwaitReady blocks until the node can serve requests: the cluster has formed and every shard has a
 // leader, or, on a gateway, a member is known. It returns an error if ctx is done or the node is
-// closed.
+// closed. If the node fails, it returns the same error as [Node.Fatal].
 func (n *Node) AwaitReady(ctx context.Context) error {
 	t := time.NewTicker(readyPoll)
 	defer t.Stop()
@@ -89,6 +100,8 @@ func (n *Node) AwaitReady(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
+		case <-n.failure.Done():
+			return context.Cause(n.failure)
 		case <-n.ctx.Done():
 			return problem.NodeClosed()
 		case <-t.C:

@@ -76,6 +76,8 @@ type Config struct {
 	OnDamage func(error)
 	// OnRepaired, if set, is called after the store has replaced damaged log files without a loss.
 	OnRepaired func(reason string)
+	// KeepSpares keeps a second copy of the small files that a [Rescue] cannot do without. Open restores them.
+	KeepSpares bool
 	// HistoryLost, if set, returns the commands that tell a shard's machine that acknowledged entries may be lost.
 	// Such entries had an index above kept and a term of at most lastTerm. The commands precede all new ones.
 	HistoryLost func(shard uint32, lastTerm, kept uint64) [][]byte

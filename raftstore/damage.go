@@ -22,7 +22,7 @@ func asDamage(err error) error {
 	if err == nil || errors.Is(err, ErrCorrupt) || strings.Contains(err.Error(), "lock held") {
 		return err
 	}
-	if errno, ok := errors.AsType[syscall.Errno](err); ok && errno != syscall.ENOENT && errno != syscall.EIO && errno != syscall.EBADMSG {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok && errno != syscall.ENOENT && !IsMediaError(errno) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", err, ErrCorrupt)
@@ -34,12 +34,24 @@ func isPayloadKey(key []byte) bool {
 	return len(key) > stateKeyPrefixBytes && key[stateKeyPrefixBytes] >= DescendingKind
 }
 
+// isPayloadRange reports whether all keys from first to last belong to payloads.
+func isPayloadRange(first, last []byte) bool {
+	return isPayloadKey(first) && shardOfKey(first) == shardOfKey(last)
+}
+
+func shardOfKey(key []byte) uint32 {
+	if len(key) < len(shardPrefix(0)) {
+		return 0
+	}
+	return binary.BigEndian.Uint32(key[1:])
+}
+
 // splitAtPayloads is the pebble.SpanPolicyFunc that keeps payloads apart in compactions.
 func splitAtPayloads(first []byte) (policy pebble.SpanPolicy, end []byte, err error) {
 	if len(first) < len(shardPrefix(0)) {
 		return policy, nil, nil
 	}
-	shard := binary.BigEndian.Uint32(first[1:])
+	shard := shardOfKey(first)
 	end = stateKey(shard, []byte{DescendingKind})
 	if bytes.Compare(first, end) >= 0 {
 		end = shardPrefix(shard + 1)

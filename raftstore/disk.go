@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -32,6 +33,7 @@ type disk struct {
 	known    bool     // the directory holds or once held shards
 	accept   bool     // see acceptFile
 	salvaged error    // see Store.Salvaged
+	restored []string // see Store.RestoredFiles
 	fatal    func(error)
 }
 
@@ -63,24 +65,15 @@ func openDisk(cfg Config, fatal func(error)) (d *disk, err error) {
 	if err := syncDir(d.fs, d.cfg.Dir); err != nil {
 		return d, err
 	}
-	cache := pebble.NewCache(cfg.CacheBytes)
-	defer cache.Unref()
 	if err := upgradeLog(d.fs, d.path("log"), cfg.LogSegmentBytes); err != nil {
 		return d, err
 	}
 	if err := d.openLog(true); err != nil {
 		return d, err
 	}
-	tune := func(o *pebble.Options) { tuneState(o, &d.cfg) }
-	db, opts, err := openPebble("state", d.path("state"), cfg.FS, cache, tune, cfg.Logger, fatal)
-	if err != nil {
+	if err := d.openState(); err != nil {
 		return d, asDamage(err)
 	}
-	state := &stateDB{db: db, opts: opts, fs: d.fs, staging: staging, tops: tops{}, narrow: cfg.DiskBudgetBytes > 0}
-	if cfg.OnDamage != nil {
-		state.tolerantID = cfg.RaftID
-	}
-	d.state = state
 	if err := d.closeGaps(); err != nil {
 		return d, err
 	}
@@ -93,14 +86,39 @@ func openDisk(cfg Config, fatal func(error)) (d *disk, err error) {
 	return d, d.salvage()
 }
 
-func tuneState(o *pebble.Options, cfg *Config) {
-	stateOptions(o)
-	o.MaxOpenFiles = int(min(max(cfg.CacheBytes/cacheBytesPerFile, minOpenFiles), maxOpenFiles))
-	if cfg.OnDamage != nil {
-		o.EventListener.DataCorruption = func(info pebble.DataCorruptionInfo) {
-			cfg.OnDamage(fmt.Errorf("%s: %w", info.Path, readError(info.Details)))
+func (d *disk) openState() (err error) {
+	cfg := &d.cfg
+	state := &stateDB{fs: d.fs, staging: d.path("staging"), tops: tops{}, narrow: cfg.DiskBudgetBytes > 0 || cfg.KeepSpares, onDamage: cfg.OnDamage}
+	if cfg.KeepSpares {
+		state.spares = &spares{fs: d.fs, dir: d.path("state")}
+		d.restored, err = state.spares.restore()
+	} else if _, missing := d.fs.Stat(d.fs.PathJoin(d.path("state"), spareDir)); missing == nil {
+		err = d.fs.RemoveAll(d.fs.PathJoin(d.path("state"), spareDir)) // erasures would not reach it
+	}
+	if err != nil {
+		return err
+	}
+	closing, stop := context.WithCancel(context.Background())
+	state.beginClose = stop
+	tune := func(o *pebble.Options) {
+		stateOptions(o)
+		o.MaxOpenFiles = int(min(max(cfg.CacheBytes/cacheBytesPerFile, minOpenFiles), maxOpenFiles))
+		o.EventListener.BackgroundError = (&backgroundErrors{log: o.EventListener.BackgroundError, closing: closing.Done()}).handle
+		if cfg.OnDamage != nil {
+			state.tolerantID = cfg.RaftID
+			watchTableReads(o, cfg.OnDamage)
+		}
+		if cfg.KeepSpares {
+			state.spares.watch(o)
 		}
 	}
+	cache := pebble.NewCache(cfg.CacheBytes)
+	defer cache.Unref()
+	state.db, state.opts, err = openPebble("state", d.path("state"), cfg.FS, cache, tune, cfg.Logger, d.fatal)
+	if err == nil {
+		d.state = state
+	}
+	return err
 }
 
 // makeDir creates a directory durably. If it already exists, the parent, which may belong to

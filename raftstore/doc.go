@@ -16,11 +16,12 @@
 // Every two seconds, once Config.CheckpointMinBytes are applied, Machine.Freeze captures the changes. A background writer syncs the journal and ingests the changes and
 // the applied index into Pebble. Only then is the log truncated. After a crash, the Machine is restored from this checkpoint
 // and the log is replayed. Backup streams a checkpoint. A Seed creates a new cluster from backups or from a Survivor.
+// A Rescue rebuilds a damaged store that has no peers.
 //
 // # Directory
 //
 //	log/      raft entries and hard states of all shards (internal/wal); the only files synced per command
-//	state/    state checkpoints in Pebble, written only by ingestion
+//	state/    state checkpoints in Pebble, written only by ingestion; for state/spare, see spares.go
 //	journal/  64 MiB files per shard; the checkpoint defines the valid range, and replay appends the rest
 //	marks     high-water marks of the logs, stored outside the log
 //	staging/  unfinished tables and snapshots; emptied at open
@@ -40,6 +41,7 @@
 //	reads are never stale, even with one voter               Replica.startReads
 //	a replica with a damaged or stale log does not vote      disk.salvage, Replica.attachKnownPosition, doubt.go
 //	lost history is reported before any new command          lost_history.go
+//	a bad sector and a bad checksum are the same damage      tableReads, stateReader.failed
 //	log corruption is detected                               wal.Open (chained checksums, durable positions)
 //	damage below the checkpoints costs nothing               log_gaps.go
 //	data of another raft ID is rejected                      disk.identify, readMarks

@@ -87,11 +87,7 @@ func (e *engine) run() {
 	}()
 	defer func() {
 		if p := recover(); p != nil {
-			cause, ok := p.(error) // raft panics with the error of an unreadable log
-			if !ok {
-				cause = fmt.Errorf("%v", p)
-			}
-			e.env.fatal(fmt.Errorf("shard %d: broken invariant: %w\n%s", e.current.id, cause, debug.Stack()))
+			e.env.fatal(fmt.Errorf("shard %d: %w", e.current.id, panicError(p)))
 		}
 		e.announcer.Stop()
 		close(e.syncs)
@@ -126,6 +122,25 @@ func (e *engine) run() {
 			return
 		}
 	}
+}
+
+// panicError describes a panic that the caller has just recovered.
+func panicError(p any) error {
+	cause, ok := p.(error) // raft panics with the error of an unreadable log
+	if !ok {
+		cause = fmt.Errorf("%v", p)
+	}
+	return fmt.Errorf("broken invariant: %w\n%s", cause, debug.Stack())
+}
+
+// catchPanic returns a panic of fn as an error. A machine panics if it cannot read a row that it needs.
+func catchPanic(fn func() error) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = panicError(p)
+		}
+	}()
+	return fn()
 }
 
 // waitForSyncs hands log writes back to the engine once they are durable.
@@ -288,7 +303,7 @@ func (e *engine) detach(s *shard) {
 	s.detached = true
 	s.log.sink = nil
 	e.env.work.Go(func() {
-		err := s.offerArrived()
+		err := catchPanic(s.offerArrived)
 		e.post(func() {
 			s.detached, s.active = false, true
 			s.log.sink = &e.sink

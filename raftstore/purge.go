@@ -223,6 +223,7 @@ func (s *Store) awaitDeletedTables(ctx context.Context) error {
 
 // unusedFiles lists the table files in dir that are not part of the state.
 func (d *stateDB) unusedFiles(dir string) ([]string, error) {
+	d.updateSpares()
 	d.life.RLock()
 	defer d.life.RUnlock()
 	if d.life.closed {

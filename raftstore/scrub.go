@@ -1,26 +1,29 @@
 package raftstore
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // Scrub verifies the checksums of the log and the tables, bypassing the block cache. It returns the first damage
-// as ErrCorrupt. It calls pace with the size of each read, without holding a lock, and stops if pace fails.
+// as ErrCorrupt, preferring any other to that of payloads.
+// It calls pace with the size of each read, without holding a lock, and stops if pace fails.
 func (s *Store) Scrub(pace func(bytes int) error) error {
 	err := s.verifyLog(pace)
-	for _, name := range s.state.tableNames() {
-		if err != nil {
+	for _, table := range s.state.tables() {
+		if err != nil && !OnlyPayloads(err) {
 			break
 		}
-		damage := containPanic(func() error { return s.state.verifyTable(s.fs.PathJoin(s.path("state"), name), pace) })
-		if damage != nil && slices.Contains(s.state.tableNames(), name) { // otherwise a compaction has deleted it
-			err = fmt.Errorf("state: %s: %w", name, readError(damage))
+		damage := containPanic(func() error { return s.state.verifyTable(s.fs.PathJoin(s.path("state"), table.name), pace) })
+		if damage != nil && slices.Contains(s.state.tables(), table) { // otherwise a compaction has deleted it
+			err = markPayloads(fmt.Errorf("state: %s: %w", table.name, readError(damage)), table.payloads)
 		}
 	}
 	if stopped := pace(0); stopped != nil {
@@ -29,8 +32,15 @@ func (s *Store) Scrub(pace func(bytes int) error) error {
 	return asDamage(err)
 }
 
-// tableNames returns the file names of the tables in use.
-func (d *stateDB) tableNames() (names []string) {
+// tableInfo describes a table in use.
+type tableInfo struct {
+	name     string // of its file
+	payloads bool   // it holds nothing else
+	vital    bool   // it may hold a checkpoint key or rows of shard 0
+}
+
+// tables returns the tables in use.
+func (d *stateDB) tables() (list []tableInfo) {
 	d.life.RLock()
 	defer d.life.RUnlock()
 	if d.life.closed {
@@ -38,10 +48,13 @@ func (d *stateDB) tableNames() (names []string) {
 	}
 	levels, _ := d.db.SSTables() // without options it does no I/O
 	for _, table := range slices.Concat(levels...) {
-		names = append(names, fmt.Sprintf("%s.sst", table.BackingSSTNum))
+		first, last := table.Smallest.UserKey, table.Largest.UserKey
+		info := tableInfo{name: fmt.Sprintf("%s.sst", table.BackingSSTNum), payloads: isPayloadRange(first, last)}
+		info.vital = shardOfKey(first) == 0 || bytes.Compare(first, checkpointKey(shardOfKey(last))) <= 0
+		list = append(list, info)
 	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	slices.SortFunc(list, func(a, b tableInfo) int { return strings.Compare(a.name, b.name) })
+	return slices.Compact(list)
 }
 
 func (d *stateDB) verifyTable(path string, pace func(int) error) error {

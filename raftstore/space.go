@@ -68,6 +68,7 @@ func (s *Store) spaceLoop() {
 	t := s.ticker(spaceInterval)
 	defer t.Stop()
 	for {
+		s.state.updateSpares()
 		if s.checkSpace(); s.watch.level() >= SpaceTight || s.state.garbageBytes() >= minGarbageBytes {
 			wake(s.watch.due)
 		}

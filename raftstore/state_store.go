@@ -31,7 +31,8 @@ type stateStore interface {
 	unusedFiles(dir string) ([]string, error)
 
 	// Damage.
-	tableNames() []string
+	tables() []tableInfo
+	updateSpares()
 	verifyTable(path string, pace func(int) error) error
 	readableKeys(dir string, shard uint32) (keys, damaged []string, err error)
 }

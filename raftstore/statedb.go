@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -157,6 +156,9 @@ type stateDB struct {
 	tolerantID uint64        // the local raft ID if Config.OnDamage is set; see isOnlyCopy
 	incomplete atomic.Uint64 // see Store.IncompleteSnapshots
 	blocked    blockedRanges
+	onDamage   func(error) // Config.OnDamage
+	spares     *spares     // nil without Config.KeepSpares
+	beginClose func()      // ends the pauses of background work; may be nil
 	life       struct {
 		sync.RWMutex // read-locked by readers, write-locked by close
 		closed       bool
@@ -164,6 +166,10 @@ type stateDB struct {
 }
 
 func (d *stateDB) close() error {
+	d.updateSpares()
+	if d.beginClose != nil {
+		d.beginClose()
+	}
 	d.life.Lock()
 	defer d.life.Unlock()
 	if d.life.closed {
@@ -199,7 +205,7 @@ func (d *stateDB) write(name string, writes []*stateWrite, pace *pacer) error {
 	if err := t.checkpoints(writes); err != nil {
 		return errors.Join(err, t.abort())
 	}
-	return d.db.Ingest(context.Background(), t.paths)
+	return readError(d.db.Ingest(context.Background(), t.paths))
 }
 
 // soloBytes is the size at which a table ends at a shard boundary. A table that spans many shards
@@ -211,6 +217,9 @@ const soloBytes = 1 << 20
 func (t *tableSet) checkpoints(writes []*stateWrite) error {
 	for _, w := range writes {
 		meta, err := encodeCheckpoint(w.c)
+		if err == nil && t.d.spares != nil && w.shard > 1 {
+			err = t.cut() // the previous shard's rows need no spare copy
+		}
 		if err == nil {
 			err = t.set(checkpointKey(w.shard), meta)
 		}
@@ -249,7 +258,7 @@ func (t *tableSet) journalPath() string { return t.d.fs.PathJoin(t.d.staging, t.
 // install atomically replaces all of a shard's data with the tables.
 func (t *tableSet) install(shard uint32) error {
 	_, err := t.d.db.IngestAndExcise(context.Background(), t.paths, nil, nil, shardRange(shard))
-	return err
+	return readError(err)
 }
 
 // tableSet writes sorted tables to the staging directory.
@@ -429,13 +438,14 @@ func (r stateReader) Get(key []byte) ([]byte, bool, error) {
 		return nil, false, nil
 	}
 	if err != nil {
-		if pebble.IsCorruptionError(err) && r.d.isOnlyCopy(r.shard) {
-			return nil, false, irreparableError{r.wrap(err)}
+		err = r.failed(err, key)
+		if errors.Is(err, ErrCorrupt) && r.d.isOnlyCopy(r.shard) {
+			err = irreparableError{err}
 		}
-		return nil, false, r.wrap(err)
+		return nil, false, err
 	}
 	out := append([]byte{}, v...)
-	return out, true, r.wrap(closer.Close())
+	return out, true, r.failed(closer.Close(), key)
 }
 
 func (r stateReader) Scan(from, to []byte, fn func(key, value []byte) bool) error {
@@ -459,35 +469,31 @@ func (r stateReader) scan(from, to []byte, first, next func(*pebble.Iterator) bo
 	}
 	it, err := r.d.db.NewIter(&pebble.IterOptions{LowerBound: stateKey(r.shard, from), UpperBound: upper})
 	if err != nil {
-		return r.wrap(err)
+		return r.failed(err, from)
 	}
 	defer it.Close()
 	prefix := len(shardPrefix(0)) + 1
 	for ok := first(it); ok; ok = next(it) {
 		v, err := it.ValueAndErr()
 		if err != nil {
-			return r.wrap(err)
+			return r.failed(err, from)
 		}
 		if !fn(it.Key()[prefix:], v) {
 			return nil
 		}
 	}
-	return r.wrap(it.Error())
+	return r.failed(it.Error(), from)
 }
 
-func (r stateReader) wrap(err error) error {
+// failed classifies the error of a read that began at key. It also reports the damage that Pebble does not recognize,
+// such as a truncated table.
+func (r stateReader) failed(err error, key []byte) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("raftstore: shard %d: state: %w", r.shard, readError(err))
-}
-
-// readError converts a Pebble corruption error to ErrCorrupt and drops its machine-readable second
-// line.
-func readError(err error) error {
-	if !pebble.IsCorruptionError(err) {
-		return err
+	err = fmt.Errorf("raftstore: shard %d: state: %w", r.shard, asDamage(readError(err)))
+	if r.d.onDamage != nil && errors.Is(err, ErrCorrupt) {
+		r.d.onDamage(markPayloads(err, isPayloadKey(stateKey(r.shard, key))))
 	}
-	what, _, _ := strings.Cut(err.Error(), "\n")
-	return fmt.Errorf("%s: %w", what, ErrCorrupt)
+	return err
 }

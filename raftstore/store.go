@@ -138,7 +138,7 @@ func (s *Store) openShard(id uint32) (*shard, error) {
 	r := s.state.reader(id)
 	m, err := s.cfg.Machine(id, r, j)
 	if err == nil {
-		err = m.Restore(r, l.checkpoint.machine)
+		err = catchPanic(func() error { return m.Restore(r, l.checkpoint.machine) })
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("machine: %w", err), j.close())

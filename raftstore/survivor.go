@@ -64,9 +64,10 @@ func (s *Survivor) openState() error {
 	opts := &pebble.Options{FS: withoutOptions{d.fs}, ReadOnly: true, ErrorIfNotExists: true, DisableTableStats: true,
 		DisableConsistencyCheck: true, // a missing table affects only its own rows
 		Logger:                  &pebbleLogger{name: "state", log: slog.New(slog.DiscardHandler), fatal: d.fatal},
-		EventListener:           &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}, // the reader gets the error
+		EventListener:           new(pebble.EventListener),
 	}
 	stateOptions(opts)
+	watchTableReads(opts, func(error) {}) // the reader gets the error
 	opts.EnsureDefaults()
 	db, err := pebble.Open(d.path("state"), opts)
 	if err != nil {

@@ -17,12 +17,13 @@ type ShardCopy struct {
 	Term         uint64 // the highest that any survivor knows
 	LastLed      bool
 
-	Damage      []error  // found in any survivor; harmless unless one of the next fields is set
-	LostEntries bool     // damage may have destroyed entries after Last
-	LostRows    bool     // damage has destroyed rows of the checkpoint; see Patch
-	LostJournal bool     // damage has destroyed a part of the journal, so the copy has none before its checkpoint; see SetFloorNote
-	Tables      []string // the tables that held those rows
-	Unreadable  [][]byte // the keys of those rows that other tables mention
+	Damage       []error  // found in any survivor; harmless unless one of the next fields is set
+	LostEntries  bool     // damage may have destroyed entries after Last
+	LostRows     bool     // damage has destroyed rows of the checkpoint; see Patch
+	LostJournal  bool     // damage has destroyed a part of the journal, so the copy has none before its checkpoint; see SetFloorNote
+	Tables       []string // the tables that held those rows
+	OnlyPayloads bool     // those tables hold only rows of DescendingKind
+	Unreadable   [][]byte // the keys of those rows that other tables mention
 
 	shard uint32
 	state survivorState
@@ -62,6 +63,9 @@ func (c *ShardCopy) skipDamage(ctx context.Context) error {
 		return err
 	}
 	c.Tables, c.keys = tables, []string{}
+	c.OnlyPayloads = len(tables) > 0 && !slices.ContainsFunc(d.state.tables(), func(t tableInfo) bool {
+		return !t.payloads && slices.Contains(tables, d.fs.PathJoin(d.path("state"), t.name))
+	})
 	for _, key := range keys {
 		if ctx.Err() != nil {
 			return ctx.Err()

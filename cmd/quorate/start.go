@@ -67,9 +67,10 @@ type startCmd struct {
 	DiskReserve        *int64         `type:"bytes" placeholder:"268435456" help:"Free disk space to reserve, in bytes. Below it, new tasks are rejected but existing tasks can finish. A negative value disables the reserve."`
 	DiskBudget         *int64         `type:"bytes" placeholder:"BYTES" help:"Maximum size of the data directory. New tasks are rejected at seven eighths of it. 0 means no limit."`
 	DiskPolicy         string         `enum:"refuse,prune" default:"refuse" help:"What to do as disk space runs out: refuse rejects new tasks; prune deletes the oldest finished tasks and audit records, whatever their retention."`
+	SelfRescue         *bool          `help:"If the node has no peers, continue after damage to its files: keep the intact data, and report the rest in repair/rescues."`
 	MemoryBudget       *int64         `type:"bytes" placeholder:"BYTES" help:"Memory budget used to size caches, memtables and queues. 0 sizes them for throughput, and gives unfinished tasks a quarter of the cgroup's or host's memory."`
 	TaskCache          int64          `type:"bytes" placeholder:"BYTES" help:"Memory per shard for waiting tasks that are also on disk. 0 selects up to 4 MiB."`
-	Preset             string         `enum:"none,edge" default:"none" help:"Defaults to apply: none or edge. edge suits small devices: 32 MiB memory budget, 1 GiB disk budget, one task shard and one day of task retention. Other flags override it."`
+	Preset             string         `enum:"none,edge" default:"none" help:"Defaults to apply: none or edge. edge suits small devices: 32 MiB memory budget, 1 GiB disk budget, one task shard, one day of task retention and --self-rescue. Other flags override it."`
 	TaskRetention      *time.Duration `placeholder:"24h" help:"How long to keep finished tasks and their idempotency keys (minimum 1m); 0 keeps them forever. If unset, dead letters stay for 14 days. Override it per fleet with quorate ledger retention."`
 	EffectKeyRetention time.Duration  `default:"2160h" help:"Minimum time to keep the idempotency keys of exactly_once tasks (at least 1m); 0 keeps them forever."`
 	ArchiveDir         string         `type:"path" placeholder:"DIR" help:"Directory for expired audit records (see quorate ledger retention --records). Default: archive in the data directory."`
@@ -175,6 +176,7 @@ func (c *startCmd) config(log *slog.Logger) node.Config {
 		MaxPayloadBytes: valueOr(c.MaxPayload, e.MaxPayloadBytes), RankSuccess: c.RankSuccess, RankLoad: c.RankLoad, RankTrust: c.RankTrust, SampleLeases: cmp.Or(c.SampleLeases, -1), FleetWeights: c.FleetWeight,
 		NetworkProfile: c.NetworkProfile, HeartbeatInterval: c.HeartbeatInterval, ElectionTimeout: c.ElectionTimeout,
 		DiskReserveBytes: valueOr(c.DiskReserve, e.DiskReserveBytes), DiskBudgetBytes: valueOr(c.DiskBudget, e.DiskBudgetBytes), DiskPolicy: c.DiskPolicy,
+		SelfRescue:        valueOr(c.SelfRescue, e.SelfRescue),
 		MemoryBudgetBytes: valueOr(c.MemoryBudget, e.MemoryBudgetBytes), TaskCacheBytes: c.TaskCache, AuditLevel: c.AuditLevel, ArchiveDir: c.ArchiveDir,
 		BackupDir: c.BackupDir, BackupInterval: nonZero(c.BackupInterval), BackupKeep: nonZero(c.BackupKeep), HoldFormat: c.HoldFormat, PresetRetention: e.PresetRetention,
 		TaskRetention: valueOr(c.TaskRetention, e.TaskRetention), EffectKeyRetention: cmp.Or(c.EffectKeyRetention, -1), TLSCert: c.TLSCert, TLSKey: c.TLSKey, TLSCA: c.TLSCA, Auth: c.Auth, NoAuth: c.NoAuth, AcceptNewKey: c.AcceptNewKey,

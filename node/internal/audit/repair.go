@@ -94,11 +94,19 @@ func (n *Audit) RepairJournal(shard uint32, what error) {
 			}
 			if err.Error() != logged && n.Ctx.Err() == nil {
 				logged = err.Error()
+				n.reportLost(what)
 				n.Cfg.Logger.Error("audit journal repair failed; retrying", "layer", "L7", "shard", shard, "error", err, "hint", problem.ReplaceNode(n.ID.NodeID))
 			}
 			route.Sleep(n.Ctx, wait)
 		}
 	})
+}
+
+// reportLost calls JournalLost if there is no peer to repair the damage from.
+func (n *Audit) reportLost(damage error) {
+	if n.JournalLost != nil && len(n.Others()) == 0 {
+		n.JournalLost(damage)
+	}
 }
 
 // clearDamage clears the damage recorded for a shard's journal.

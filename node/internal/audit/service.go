@@ -6,6 +6,8 @@ import "github.com/quorate/quorate/node/internal/cluster/route"
 // local replica.
 type Audit struct {
 	JournalRepaired func(damage string) // may be nil
+	// JournalLost, if set, is called when a node without peers finds damaged records or hashes.
+	JournalLost func(error)
 
 	*route.Router
 	MerkleLogs *merkleLogs

@@ -142,6 +142,7 @@ func (n *Audit) trailBad(shard uint32, err error) error {
 		n.MerkleLogs.mu.bad[shard] = err
 		n.MerkleLogs.mu.Unlock()
 		n.RepairJournal(shard, err)
+		n.reportLost(err)
 	}
 	return err
 }

@@ -67,6 +67,7 @@ type Log struct {
 		offset int64     // journal offset after the tree's last record
 		file   *hashFile // replaced only while advance is held too
 		stored int64     // number of hashes in the file
+		closed bool
 	}
 	saved         mark
 	floor         int64  // last journal floor seen
@@ -221,6 +222,9 @@ func (l *Log) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
 }
 
 func (l *Log) readLocked(indexes []int64) ([]tlog.Hash, error) {
+	if l.mu.closed { // a repair may still run while the node stops
+		return nil, os.ErrClosed
+	}
 	out := make([]tlog.Hash, len(indexes))
 	for i, at := range indexes {
 		if at >= l.mu.stored {
@@ -302,7 +306,11 @@ func (l *Log) Save() error {
 
 // Close saves the log and closes its file.
 func (l *Log) Close() error {
-	return errors.Join(l.Save(), l.mu.file.Close())
+	err := l.Save()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.closed = true
+	return errors.Join(err, l.mu.file.Close())
 }
 
 // Remove deletes a shard's mark, hashes and index.

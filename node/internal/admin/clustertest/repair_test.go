@@ -66,21 +66,25 @@ func hasFile(n *nodetest.Node, name string) bool {
 	return there
 }
 
+// restartForRepair closes and reopens a node that has failed.
+func restartForRepair(c *nodetest.Cluster, n *nodetest.Node) {
+	c.T().Helper()
+	began := time.Now()
+	if fatal := n.ExitIfFailed(); fatal != nil {
+		if took := time.Since(began); !node.NeedsRepair(fatal) || took >= 20*time.Second {
+			c.T().Fatalf("%s stopped within %v, want a request for a repair before the deadline of Close: %v", n.ID, took, fatal)
+		}
+		n.Restart()
+	}
+}
+
 // awaitRepair restarts nodes on request, as quorate start does, until all have scrubbed their files and are healthy.
 func awaitRepair(c *nodetest.Cluster) {
 	c.T().Helper()
 	c.Advance(6 * time.Second)
 	c.Eventually("the repair", func() (err error) {
 		for _, n := range c.Running() {
-			select {
-			case fatal := <-n.Fatal():
-				if !node.NeedsRepair(fatal) {
-					c.T().Fatal(fatal)
-				}
-				n.Kill()
-				n.Restart()
-			default:
-			}
+			restartForRepair(c, n)
 			if hasFile(n, "repair/pending.json") {
 				err = fmt.Errorf("%s is damaged", n.ID)
 			}

@@ -1,4 +1,4 @@
-// Package repair replaces a node's damaged replicas with copies from its peers, and scrubs its files.
+// Package repair replaces a node's damaged replicas with copies from its peers or rescues them, and scrubs its files.
 //
 // A replica that discards its log forgets its votes and acknowledgements. The node therefore returns under a new
 // raft ID, as a learner. A repair has these steps, each of which can be repeated after a crash:
@@ -53,13 +53,24 @@
 // A task with a damaged payload fails with payload_damaged. An effect, or another task whose rules must
 // read the damaged input, is cancelled with that reason. The step of an effect with a damaged result
 // succeeds with null. Payloads that share its 16 KiB block are lost too. Other tasks, lists, cancellation
-// and backups keep working. Damage to other rows needs a restore; in tables that an earlier release wrote,
-// they can share a block with a payload. Until then, leases skip a waiting task whose row is damaged, but
-// a change to it, such as its due time or a cancellation, stops the node.
+// and backups keep working, so the node does not restart for such damage.
+//
+// Other damage needs a rescue ([State.Rescue]). Without --self-rescue, the node names that flag, and serves until a
+// command needs a damaged row. With it, the node restarts, and a start rescues any known damage:
+//
+//   - The node keeps its identity and Raft ID. It copies the readable rows and log entries, and continues its journals.
+//     A damaged journal is set aside whole.
+//   - If rows other than payloads or log entries are lost, open effects are verified before they run. So are new ones
+//     that could repeat a lost one: after a loss of log entries, all that have a key, for a day.
+//   - After any loss, the node signs its audit log with a new key.
+//   - The node refuses if it has lost a whole shard or rows of the control shard. To prevent that, it keeps spare
+//     copies of their small files, and checkpoints changed settings within a second, and resources within 10 minutes.
 //
 // # Limits
 //
 //   - Replacements of damaged replicas: 3 per node in 24 hours; the damaged data stays for 1 minute after the repair;
 //     a closed store is retried after 30 s, doubling up to 16 minutes.
+//   - Rescues: 3 in 24 hours, each with free space for state/ and 16 MiB; 16 reports are kept; the damaged files of the
+//     latest stay for 24 hours, unless space is short.
 //   - Scrub: 8 MiB/s, from 5 s after a start; a pause lasts 100 times as long as a pass, from 1 minute to 24 hours.
 package repair

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"syscall"
 
 	"github.com/quorate/quorate/node/internal/auth/security"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/cluster/pki"
 	"github.com/quorate/quorate/node/internal/files"
+	"github.com/quorate/quorate/raftstore"
 )
 
 // mirrored lists the files that have a spare copy, with the function that verifies each.
@@ -24,11 +24,6 @@ var mirrored = map[string]func([]byte) bool{
 func SpareDir(dir string) string { return filepath.Join(dir, ownDir) }
 
 const damagedSuffix = ".damaged"
-
-// IsMediaError reports whether err indicates a bad sector or a failed checksum of the file system.
-func IsMediaError(err error) bool {
-	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG)
-}
 
 func intactKey(b []byte) bool {
 	_, err := pki.ReadRing(b)
@@ -46,7 +41,7 @@ func Mirror(fs files.FS, dir string) (restored []string, err error) {
 		b, unreadable := fs.Read(path)
 		spare, _ := fs.Read(sparePath)
 		switch {
-		case unreadable == nil && bytes.Equal(b, spare), unreadable != nil && !errors.Is(unreadable, os.ErrNotExist) && !IsMediaError(unreadable):
+		case unreadable == nil && bytes.Equal(b, spare), unreadable != nil && !errors.Is(unreadable, os.ErrNotExist) && !raftstore.IsMediaError(unreadable):
 		case unreadable == nil && intact(b):
 			if name == security.KeyFile && intact(spare) { // a rotation retires the damaged key too
 				_ = fs.Remove(path + damagedSuffix) // it rarely exists
@@ -67,6 +62,6 @@ func Mirror(fs files.FS, dir string) (restored []string, err error) {
 func SetAsideKey(fs files.FS, dir string) bool {
 	path := filepath.Join(dir, security.KeyFile)
 	b, err := fs.Read(path)
-	damaged := IsMediaError(err) || err == nil && !intactKey(b)
+	damaged := raftstore.IsMediaError(err) || err == nil && !intactKey(b)
 	return damaged && fs.Rename(path, path+damagedSuffix) == nil
 }

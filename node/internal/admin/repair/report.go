@@ -44,19 +44,25 @@ func (s *Service) report() report {
 	const device = "check the storage device if this repeats"
 	p, recent := s.Pending(), s.recent()
 	waiting, _ := s.waiting.Load().(string)
-	var lost []string
+	var lost, rescues []string
 	for _, e := range recent {
-		if e.Lost {
+		if e.Report != "" {
+			rescues = append(rescues, e.Reason)
+		} else if e.Lost {
 			lost = append(lost, e.Reason)
 		}
 	}
 	switch {
 	case p.Swapped:
 		return report{"warn", "is copying its data from its peers after damage: " + p.Reason, device}
+	case p.New != 0 && len(s.r.Others()) == 0:
+		return report{"fail", "has damaged data: " + p.Reason, rescueHint(s.PermitRescue())}
 	case p.New != 0 && len(s.r.Others()) < 2:
 		return report{"fail", "has damaged data, and a repair needs three nodes: " + p.Reason, problem.RestoreNode}
 	case p.New != 0:
 		return report{"fail", "has damaged data: " + p.Reason, "the repair waits: " + cmp.Or(waiting, "it begins shortly")}
+	case len(rescues) > 0:
+		return report{"warn", "rescued its data after damage: " + strings.Join(rescues, ", then "), "see " + s.path(reportsDir) + ", and " + device}
 	case len(lost) > 0:
 		return report{"warn", "may have lost acknowledged writes that no other node has: " + strings.Join(lost, ", "),
 			"check the target systems before clients resubmit recent effects; see quorate help backup"}
@@ -64,6 +70,14 @@ func (s *Service) report() report {
 		return report{"warn", fmt.Sprintf("repaired damaged data (%d in 24 hours); the latest: %s", len(recent), recent[len(recent)-1].Reason), device}
 	}
 	return report{}
+}
+
+// rescueHint returns the remedy for a node without peers, given the result of PermitRescue.
+func rescueHint(refusal error) string {
+	if refusal != nil {
+		return refusal.Error()
+	}
+	return "the node rescues its intact data at its next start"
 }
 
 // Check reports the damage and recent repairs of every member that responds.

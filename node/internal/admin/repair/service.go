@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	mirrorInterval   = 10 * time.Second
-	transferInterval = 10 * time.Second // two damaged nodes must not pass a leadership back and forth without pause
+	mirrorInterval       = 10 * time.Second
+	transferInterval     = 10 * time.Second // two damaged nodes must not pass a leadership back and forth without pause
+	resourceSaveInterval = 10 * time.Minute // each run of a schedule changes a resource, and checkpoints wear the device
 	// keepSetAside is how long damaged data outlasts its repair. Erasures and key rotations do not reach it.
 	keepSetAside = time.Minute
 	minFreeBytes = 16 << 20 // applies if the disk reserve is smaller
@@ -31,18 +32,30 @@ type Service struct {
 	members *members.Members
 	waiting atomic.Value // string: why the swap has not happened
 
+	unsaved, unsavedResources atomic.Bool // see saveSettings
+
 	// The loop that calls step owns these fields.
-	hasAside     bool
-	asideNeeded  time.Time // when the node last lacked intact replicas
-	mirrored     time.Time
-	transferred  time.Time
-	keys         func() string
-	mirroredKeys string
+	hasAside       bool
+	asideBytes     int64
+	savedResources time.Time
+	savedFormats   map[uint32]uint8 // by shard
+	asideNeeded    time.Time        // when the node last lacked intact replicas
+	mirrored       time.Time
+	transferred    time.Time
+	keys           func() string
+	mirroredKeys   string
 }
 
 // New returns the service. The function keys returns a text that changes with the node's cluster keys.
 func New(r *route.Router, state *State, a *audit.Audit, m *members.Members, keys func() string) *Service {
-	s := &Service{State: state, r: r, audit: a, members: m, keys: keys}
+	s := &Service{State: state, r: r, audit: a, members: m, keys: keys, savedFormats: map[uint32]uint8{}}
+	if state != nil && state.SelfRescue { // a sandbox has no state
+		a.JournalLost = state.Found
+		for _, table := range settingsTables {
+			r.Control.Watch(table, func() { s.unsaved.Store(true) })
+		}
+		r.Control.Watch(ledger.TableResources, func() { s.unsavedResources.Store(true) })
+	}
 	route.Handle(r, route.MethodDamage, func(context.Context, struct{}) (report, error) { return s.report(), nil })
 	return s
 }
@@ -53,6 +66,10 @@ func (s *Service) Run() {
 	if lost := s.r.Store.Salvaged(); lost != nil {
 		s.RepairedInPlace(lost.Error())
 	}
+	for _, path := range s.r.Store.RestoredFiles() {
+		s.RepairedInPlace(path + " was damaged")
+	}
+	s.asideBytes = s.size(raftstore.SetAsideDir)
 	s.hasAside, _ = s.fs.Exists(s.asideDir()) // after an error, the next start looks again
 	s.asideNeeded = time.Now()
 	s.mirror()
@@ -65,6 +82,7 @@ func (s *Service) step() {
 	self := s.rememberPeers()
 	s.mirror()
 	s.expireSetAside()
+	s.saveSettings()
 	switch p := s.Pending(); {
 	case p.New == s.r.ID.RaftID && s.members.HoldsReplicas():
 		s.finish(p)
@@ -74,6 +92,35 @@ func (s *Service) step() {
 			s.r.Fatal(ErrRestart)
 		} else if s.waiting.Swap(err.Error()) != err.Error() {
 			s.log.Warn("the repair of this node waits", "layer", "L5", "error", err)
+		}
+	case p.Old == s.r.ID.RaftID && !p.OnlyPayloads:
+		if s.PermitRescue() == nil && s.Permit() == nil {
+			s.r.Fatal(ErrRescue)
+		}
+	}
+}
+
+// settingsTables decide who may do what, and change rarely.
+var settingsTables = []ledger.Table{ledger.TableFormat, ledger.TableTokens, ledger.TableCredentials, ledger.TableBudgets, ledger.TableOutlets,
+	ledger.TableManagers, ledger.TableDocuments, ledger.TableAutonomies, ledger.TableDemands, ledger.TablePacks, ledger.TableBindings}
+
+// saveSettings writes the state checkpoints that a rescue needs. On a quiet node, only the log would have a new token,
+// a revocation or a shard's format.
+func (s *Service) saveSettings() {
+	if !s.SelfRescue || len(s.r.Others()) > 0 {
+		return
+	}
+	if time.Since(s.savedResources) >= resourceSaveInterval && s.unsavedResources.Swap(false) {
+		s.savedResources = time.Now()
+		s.unsaved.Store(true)
+	}
+	for _, shard := range s.r.Store.Shards() {
+		format := s.r.FormatOf(shard)
+		changed := shard == ledger.ControlShard && s.unsaved.Swap(false)
+		if changed || format != s.savedFormats[shard] {
+			status, _ := s.r.Store.ShardStatus(shard)
+			_ = s.r.Store.CheckpointAt(s.r.Ctx, shard, status.Commit) // it fails only if the node stops
+			s.savedFormats[shard] = format
 		}
 	}
 }
@@ -141,7 +188,8 @@ func (s *Service) mirror() {
 }
 
 // expireSetAside deletes the damaged data once the node has its new replicas. Until then it may be a shard's only
-// intact copy, and yields only to a full file system. The disk budget does not count it.
+// intact copy, and yields only to a full file system. The disk budget does not count it. After a rescue, it
+// stays for a Window unless space is short.
 func (s *Service) expireSetAside() {
 	if !s.hasAside {
 		return
@@ -149,7 +197,11 @@ func (s *Service) expireSetAside() {
 	if s.Pending().New != 0 || !s.members.HoldsReplicas() {
 		s.asideNeeded = time.Now()
 	}
-	if time.Since(s.asideNeeded) < keepSetAside && !fileSystemFull(s.r.Store.DiskHealth()) {
+	keep := time.Since(s.asideNeeded) < keepSetAside
+	if slices.ContainsFunc(s.recent(), func(e event) bool { return e.Report != "" }) {
+		keep = hasRoom(s.r.Store.Space(), s.asideBytes)
+	}
+	if keep && !fileSystemFull(s.r.Store.DiskHealth()) {
 		return
 	}
 	err := s.deleteSetAside()
@@ -159,4 +211,9 @@ func (s *Service) expireSetAside() {
 
 func fileSystemFull(h raftstore.DiskHealth) bool {
 	return h.FreeBytes >= 0 && h.FreeBytes < max(h.ReserveBytes, minFreeBytes)
+}
+
+// hasRoom reports whether damaged data of the given size fits the disk budget and causes no pruning.
+func hasRoom(space raftstore.Space, bytes int64) bool {
+	return space.Level == raftstore.SpaceAmple && bytes <= space.RoomBytes
 }

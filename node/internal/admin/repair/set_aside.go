@@ -39,7 +39,7 @@ func (s *State) SetAside(id bootstrap.Identity) error {
 	}
 	err := s.fs.MkdirAll(aside)
 	for _, name := range replicaFiles {
-		err = errors.Join(err, s.move(filepath.Join(s.dir, name), filepath.Join(aside, name)))
+		err = errors.Join(err, s.move(filepath.Join(s.dir, name), filepath.Join(aside, name), true))
 	}
 	for _, name := range []string{bootstrap.FileName, security.StateFile, security.KeyFile} {
 		if b, unreadable := s.fs.Read(filepath.Join(s.dir, name)); unreadable == nil {
@@ -59,7 +59,8 @@ func (s *State) SetAside(id bootstrap.Identity) error {
 }
 
 // move moves a file, or the files below a directory. Directories stay, because they may be mount points or links.
-func (s *State) move(from, to string) error {
+// An expendable file is deleted even if it cannot be copied to another file system.
+func (s *State) move(from, to string, expendable bool) error {
 	info, err := s.disk().Stat(from)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -70,7 +71,9 @@ func (s *State) move(from, to string) error {
 	if !info.IsDir() {
 		err := s.fs.Rename(from, to)
 		if errors.Is(err, syscall.EXDEV) {
-			_ = vfs.Copy(s.disk(), from, to) // it may be unreadable or too large, and a quorum has the data
+			if err := errors.Join(vfs.Copy(s.disk(), from, to), s.fs.SyncDir(filepath.Dir(to))); err != nil && !expendable {
+				return err
+			}
 			return s.fs.Remove(from)
 		}
 		return err
@@ -78,7 +81,7 @@ func (s *State) move(from, to string) error {
 	names, err := s.fs.List(from)
 	err = errors.Join(err, s.fs.MkdirAll(to))
 	for _, name := range names {
-		err = errors.Join(err, s.move(filepath.Join(from, name), filepath.Join(to, name)))
+		err = errors.Join(err, s.move(filepath.Join(from, name), filepath.Join(to, name), expendable))
 	}
 	return errors.Join(err, s.fs.SyncDir(from))
 }

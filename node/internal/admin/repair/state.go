@@ -13,7 +13,7 @@ import (
 
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/files"
-	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/raftstore"
 )
 
 const (
@@ -46,6 +46,8 @@ type Pending struct {
 	Swapped bool   `json:"swapped,omitempty"` // the cluster has replaced Old
 	Nested  bool   `json:"nested,omitempty"`  // an earlier store is still set aside, so this one goes into a subdirectory
 	Retries uint   `json:"retries,omitempty"` // restarts to try the closed store again
+
+	OnlyPayloads bool `json:"only_payloads,omitempty"` // a node without peers keeps serving
 }
 
 // event is a past repair.
@@ -54,10 +56,13 @@ type event struct {
 	Reason  string    `json:"reason"`
 	InPlace bool      `json:"in_place,omitempty"` // it does not count toward MaxRepairs
 	Lost    bool      `json:"lost,omitempty"`     // no peer could supply the data
+	Report  string    `json:"report,omitempty"`   // the path of a rescue's report
 }
 
 // State is the repair state of a locked data directory. It is safe for concurrent use.
 type State struct {
+	SelfRescue bool // see node.Config; set before any other use
+
 	fs     files.FS
 	dir    string
 	log    *slog.Logger
@@ -68,6 +73,9 @@ type State struct {
 	id      bootstrap.Identity
 	pending Pending
 	peers   []string // gossip addresses of the other members; nil if unknown
+
+	rescueFailed time.Time
+	rescueError  error
 }
 
 // Open reads the repair state. Its own files count as empty if they are damaged.
@@ -127,15 +135,20 @@ func (s *State) hasPeersLocked() bool {
 func (s *State) Found(damage error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	onlyPayloads := raftstore.OnlyPayloads(damage)
 	if s.pending.Old == s.id.RaftID {
+		if s.pending.OnlyPayloads && !onlyPayloads {
+			s.pending.OnlyPayloads = false
+			s.pending.Reason = damage.Error()
+		}
 		return
 	}
 	hint := "it is copied from other nodes once they have a quorum without this one"
 	if !s.hasPeersLocked() {
-		hint = problem.RestoreNode
+		hint = rescueHint(s.permitRescueLocked())
 	}
 	s.log.Error("this node's data is damaged", "layer", "L5", "error", damage, "hint", hint)
-	s.pending = Pending{Reason: damage.Error(), Old: s.id.RaftID, New: bootstrap.NewRaftID()}
+	s.pending = Pending{Reason: damage.Error(), Old: s.id.RaftID, New: bootstrap.NewRaftID(), OnlyPayloads: onlyPayloads}
 	_ = s.saveLocked(pendingFile, s.pending) // Permit saves it again
 }
 
@@ -165,7 +178,7 @@ func (s *State) Permit() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.pending.Swapped && s.exhausted() {
-		return fmt.Errorf("its data was damaged again after %d repairs in %v: replace the storage device, or delete %s to allow more repairs", MaxRepairs, Window, s.path(historyFile))
+		return s.errExhausted()
 	}
 	if load[Pending](s, pendingFile) == s.pending {
 		return nil
@@ -180,6 +193,10 @@ func (s *State) recent() []event {
 
 func (s *State) exhausted() bool {
 	return len(slices.DeleteFunc(s.recent(), func(e event) bool { return e.InPlace })) >= MaxRepairs
+}
+
+func (s *State) errExhausted() error {
+	return fmt.Errorf("its data was damaged again after %d repairs in %v: replace the storage device, or delete %s to allow more repairs", MaxRepairs, Window, s.path(historyFile))
 }
 
 // RepairedInPlace records a repair that needs no new raft ID.

@@ -39,6 +39,7 @@ type TaskMachine struct {
 		Tasks    *ledger.Tasks
 		progress chan struct{} // closed after the next entry is applied; nil if there are no waiters
 	}
+	broken bool           // Apply has panicked, so the state is partly updated; guarded by Mu
 	events []ledger.Event // buffer reused by Apply
 	lent   []*ledger.Room // buffers that hold the rows of the checkpoint being written
 	held   atomic.Int64   // approximate bytes used by live tasks; written under Mu
@@ -84,17 +85,25 @@ var (
 )
 
 func (m *TaskMachine) Restore(_ raftstore.Reader, meta []byte) error {
+	err := m.restore(meta)
+	if err == nil {
+		m.reloaded()
+	}
+	return err
+}
+
+// The ledger panics if it cannot read a row. Every call that may read one therefore releases Mu in a deferred call, or
+// the failed node could not stop.
+
+func (m *TaskMachine) restore(meta []byte) error {
 	m.Mu.Lock()
+	defer m.Mu.Unlock()
 	m.sizeCache()
 	err := m.Mu.Tasks.Restore(meta)
 	m.Time.loaded(m.Mu.Tasks.NowMillis(), m.Mu.Tasks.Format())
 	m.noteInboxes()
 	m.noteReserved(true)
 	m.updateMemoryUsage()
-	m.Mu.Unlock()
-	if err == nil {
-		m.reloaded()
-	}
 	return err
 }
 
@@ -109,6 +118,12 @@ func (m *TaskMachine) Apply(e raftstore.Entry) [][]byte {
 	events := m.events[:0]
 	m.readAheadToApply(e.Commands)
 	m.lockToApply()
+	m.broken = true
+	defer func() {
+		if m.broken {
+			m.Mu.Unlock()
+		}
+	}()
 	for i, c := range e.Commands {
 		var o ledger.Outcome
 		o, events = m.Mu.Tasks.Apply(at, c, events)
@@ -124,6 +139,7 @@ func (m *TaskMachine) Apply(e raftstore.Entry) [][]byte {
 	m.updateMemoryUsage()
 	m.enablePins()
 	stepChanges := m.Mu.Tasks.StepChanges() // only this goroutine changes it
+	m.broken = false
 	m.Mu.Unlock()
 	m.Steps.Applied(stepChanges, events)
 	if reserved {
@@ -253,11 +269,11 @@ func (m *TaskMachine) Thaw() {} // thawSome does the work
 
 func (m *TaskMachine) Lead(term uint64) {
 	m.Time.leaderKnown()
-	m.rlock()
-	m.LeaseTable.Lead(term, m.Mu.Tasks.Live)
-	m.enablePins()
-	m.LeaseTable.RestorePins(m.Mu.Tasks.Pins)
-	m.Mu.RUnlock()
+	m.View(func(t *ledger.Tasks) {
+		m.LeaseTable.Lead(term, t.Live)
+		m.enablePins()
+		m.LeaseTable.RestorePins(t.Pins)
+	})
 	m.OnLead(m.Shard, term)
 }
 
@@ -349,6 +365,20 @@ func (m *ControlMachine) Watch(table ledger.Table, fn func()) {
 	m.Mu.watches = append(m.Mu.watches, watch{table, fn, m.Mu.Control.Revision(table)})
 }
 
+// change calls fn under Mu, which it releases also after a panic, and then notifies like unlockAndNotify.
+func (m *ControlMachine) change(all bool, fn func(*ledger.Control)) {
+	m.Mu.Lock()
+	finished := false
+	defer func() {
+		if !finished {
+			m.Mu.Unlock()
+		}
+	}()
+	fn(m.Mu.Control)
+	finished = true
+	m.unlockAndNotify(all)
+}
+
 // unlockAndNotify releases Mu and calls the Watch callbacks of changed tables, or every callback if all is true.
 func (m *ControlMachine) unlockAndNotify(all bool) {
 	var due []func()
@@ -377,16 +407,17 @@ func (m *ControlMachine) Reset(r raftstore.Reader, j raftstore.Journal) {
 }
 
 func (m *ControlMachine) Restore(_ raftstore.Reader, meta []byte) error {
-	m.Mu.Lock()
-	c := m.Mu.Control
-	before := c.Agents()
-	err := c.Restore(meta)
-	if m.Time.loaded(c.NowMillis(), c.Format()); m.Time.Clock != nil {
-		for _, x := range c.SkippedTimes() {
-			m.Time.Clock.RecordStep(x.FromMillis, x.ToMillis)
+	var before []ledger.Agent
+	var err error
+	m.change(true, func(c *ledger.Control) {
+		before = c.Agents()
+		err = c.Restore(meta)
+		if m.Time.loaded(c.NowMillis(), c.Format()); m.Time.Clock != nil {
+			for _, x := range c.SkippedTimes() {
+				m.Time.Clock.RecordStep(x.FromMillis, x.ToMillis)
+			}
 		}
-	}
-	m.unlockAndNotify(true)
+	})
 	if err != nil {
 		return err
 	}
@@ -400,16 +431,16 @@ func (m *ControlMachine) Apply(e raftstore.Entry) [][]byte {
 	outcomes := make([][]byte, len(e.Commands))
 	at := ledger.At{Index: e.Index, Term: e.Term, TimeMillis: e.TimeMillis}
 	var events []ledger.AgentEvent
-	m.Mu.Lock()
-	for i, c := range e.Commands {
-		var o ledger.Outcome
-		o, events = m.Mu.Control.Apply(at, c, events)
-		if e.Local {
-			outcomes[i] = o.Append(nil)
+	m.change(false, func(control *ledger.Control) {
+		for i, c := range e.Commands {
+			var o ledger.Outcome
+			o, events = control.Apply(at, c, events)
+			if e.Local {
+				outcomes[i] = o.Append(nil)
+			}
 		}
-	}
-	m.Time.applied(&e, m.Mu.Control.NowMillis(), m.Mu.Control.Format())
-	m.unlockAndNotify(false)
+		m.Time.applied(&e, control.NowMillis(), control.Format())
+	})
 	if len(events) > 0 {
 		for _, o := range m.Observers {
 			o.AgentsChanged(events)

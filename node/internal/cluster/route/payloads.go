@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/raftstore"
 )
 
 // Task reads one task with all of its payloads.
@@ -29,6 +30,9 @@ func (m *TaskMachine) TaskWith(id ledger.TaskID, want ledger.Payloads) (ledger.T
 func (m *TaskMachine) Peek(id ledger.TaskID) (ledger.Task, bool, error) {
 	m.rlock()
 	defer m.Mu.RUnlock()
+	if m.broken {
+		return ledger.Task{}, false, raftstore.ErrStopped
+	}
 	return m.Mu.Tasks.Peek(id)
 }
 

@@ -37,6 +37,8 @@ type Config struct {
 	Logger       *slog.Logger
 	// Settled is an additional condition of /readyz, which also applies to a gateway. It may be nil.
 	Settled func() error
+	// Alive, if set, returns an error once the node has failed.
+	Alive func() error
 	// Hosts lists extra Host header values to accept on loopback connections, in addition to IP
 	// addresses, localhost and this machine's names. AnyHost accepts all.
 	Hosts []string
@@ -200,6 +202,12 @@ func (s *server) ready() error {
 
 // healthz reports that the process is alive, and tells waiting clients whether requests are slow at present.
 func (s *server) healthz(w http.ResponseWriter, _ *http.Request) {
+	if s.cfg.Alive != nil {
+		if err := s.cfg.Alive(); err != nil {
+			s.fail(w, err)
+			return
+		}
+	}
 	if s.cfg.LongestOperation != nil {
 		if limit := s.cfg.LongestOperation(); limit > 0 {
 			w.Header().Set(api.TimeoutHeader, strconv.Itoa(int(limit/time.Second)))

@@ -1,0 +1,88 @@
+package repair
+
+import (
+	"context"
+	"path/filepath"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/internal/files"
+	"github.com/quorate/quorate/node/internal/merkle"
+	"github.com/quorate/quorate/raftstore"
+)
+
+// Loss describes the data that a copy of a shard lacks. It has the fields of node.RestoredDamage, which explains them.
+type Loss struct {
+	Shard       uint32   `json:"shard"`
+	LostEntries bool     `json:"lost_log_entries,omitempty"`
+	Tables      []string `json:"tables,omitempty"`
+	LostCount   uint64   `json:"lost_task_count,omitempty"`
+	Lost        []string `json:"lost_tasks,omitempty"`
+	Incomplete  []string `json:"incomplete_tasks,omitempty"`
+	Suspected   []string `json:"suspected_tasks,omitempty"`
+	LostRecords uint64   `json:"lost_audit_records,omitempty"`
+}
+
+// Patched is the result of [Patch].
+type Patched struct {
+	Loss
+	Marks     [][16]byte // see [ledger.CheckpointRepair.Marks]
+	LacksKeys bool       // no row has the idempotency key of some lost task
+}
+
+// Patch makes a damaged copy of a shard consistent.
+func Patch(ctx context.Context, fs files.FS, shard uint32, c *raftstore.ShardCopy) (Patched, error) {
+	p := Patched{Loss: Loss{Shard: shard, LostEntries: c.LostEntries, Tables: c.Tables}}
+	if c.LostJournal {
+		head, err := ledger.CheckpointHead(shard, c.Meta())
+		if err != nil {
+			return p, err
+		}
+		floor := merkle.LostFloor(fs, filepath.Join(c.Dir, "audit"), shard, head)
+		c.SetFloorNote(floor.Note())
+		p.LostRecords = head.Seq
+	}
+	if !c.LostRows || shard == ledger.ControlShard {
+		return p, nil
+	}
+	fix, err := ledger.RepairCheckpoint(shard, c.Meta(), c.Unreadable, c.RemainingRows)
+	if err == nil && fix.LacksKeys() {
+		p.LacksKeys = true
+		err = c.ReadJournal(ctx, VerifiedJournal(shard, new(ledger.Head), fix.AddRecord))
+		fix.EndRecords()
+	}
+	if err != nil {
+		return p, err
+	}
+	c.Patch(fix.Meta, fix.Rows)
+	p.Marks = fix.Marks()
+	p.LostCount = max(fix.LostCount, uint64(len(fix.Lost)))
+	p.Lost = idStrings(fix.Lost)
+	p.Suspected = idStrings(fix.Suspected)
+	p.Incomplete = idStrings(fix.Incomplete)
+	return p, nil
+}
+
+func idStrings(ids []ledger.TaskID) (list []string) {
+	for _, id := range ids {
+		list = append(list, id.String())
+	}
+	return list
+}
+
+// VerifiedJournal verifies a shard's audit chain, advances head, and passes each record to visit.
+func VerifiedJournal(shard uint32, head *ledger.Head, visit func(*ledger.Record)) raftstore.JournalSight {
+	return raftstore.JournalSight{
+		Floor: func(note []byte) (err error) {
+			_, *head, _, err = merkle.ReadFloor(shard, note)
+			return err
+		},
+		Record: func(b []byte) error {
+			next, record, _, err := ledger.VerifyChain(shard, *head, b)
+			if err == nil {
+				*head = next
+				visit(record)
+			}
+			return err
+		},
+	}
+}
