@@ -2,10 +2,12 @@ package clustertest_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
@@ -243,4 +245,32 @@ func TestRenamedEffectIsUndoneOnce(t *testing.T) {
 		h.again()
 		distinct(t, paid, h.call(paying("pay", "1")))
 	})
+}
+
+// Under the undone effect's key, the verifier would find the refunded payment, and the order would stay unpaid.
+func TestRetryAvoidsTheKeyOfALostUndoneEffect(t *testing.T) {
+	for _, keyed := range []bool{true, false} {
+		nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
+			b := skewedBackup{c.Admin, t, map[uint32][]byte{}}
+			b.copy(1, 2)
+			var h, charge holder
+			key, suffix := "", "-2"
+			for i := 0; i == 0 || c.ShardOf(h.TaskID) == c.ShardOf(charge.TaskID); i++ {
+				if keyed {
+					key, suffix = fmt.Sprint("order", i), "~2"
+				}
+				h = start(c)
+				h.save(undo("charge"))
+				charge = h.effect("charge", key)
+				charge.complete("1")
+				h.fail("no")
+				h.expectUndos("charge")
+			}
+			b.copy(0, c.ShardOf(h.TaskID))
+			c.Restore(node.RestoreConfig{Backup: b.write()})
+			h.again()
+			h.save(undo("charge"))
+			expect(t, "the new charge's key", c.Task(h.call(payment("charge", key))).IdempotencyKey, charge.IdempotencyKey+suffix)
+		})
+	}
 }

@@ -181,7 +181,7 @@ func (a *adoption) reusable(ctx context.Context, p *pool, c *candidate, name str
 	rewound, sameName := p.rewound[c.branch], familyOf(a.by.ID, name) == c.family()
 	undone, err := a.undone(ctx, c.ID)
 	switch {
-	case err != nil, undone && c.Effect:
+	case err != nil, (undone || c.Undone) && c.Effect:
 		return false, err
 	case rewound && !c.Effect && (undone || p.resume[c.ID] && !keyed):
 		return a.continues(ctx, p, c)
@@ -316,7 +316,14 @@ func (a *adoption) prepareEffect(ctx context.Context, n *ledger.NewStep, t *api.
 	if err := a.checkChanged(ctx, n, t, keyed); err != nil {
 		return err
 	}
-	return a.freeKey(ctx, t, keyed)
+	lost, err := a.lostUndoneEffects(ctx, n, keyed)
+	if err == nil && keyed {
+		err = a.skipLostRounds(ctx, t, lost)
+	}
+	if err != nil {
+		return err
+	}
+	return a.freeKey(ctx, t, keyed, lost)
 }
 
 // checkChanged rejects a new effect in the place of an earlier one with another request, unless that one did not happen.
@@ -353,17 +360,15 @@ func (a *adoption) checkChanged(ctx context.Context, n *ledger.NewStep, asked *a
 }
 
 // freeKey gives a new effect a key that no candidate has. A given key is taken from a candidate that did not happen.
-func (a *adoption) freeKey(ctx context.Context, t *api.TaskSpec, given bool) error {
+// A default key also passes over as many unused keys as there are lost candidates.
+func (a *adoption) freeKey(ctx context.Context, t *api.TaskSpec, given bool, lost int) error {
 	for place, n := t.IdempotencyKey, 2; len(a.pools) > 0; n++ {
-		var id ledger.TaskID
-		err := a.AtKeyOwner(ctx, t.FleetID, t.IdempotencyKey, func(shard uint32) error {
-			found := a.Do(ctx, shard, []ledger.Command{&ledger.Recall{Fleet: t.FleetID, Key: t.IdempotencyKey}})[0]
-			id = found.Outcome.ID
-			return found.Err
-		})
+		id, err := a.taskWithKey(ctx, t)
 		switch p := findPool(a.pools, id); {
 		case err != nil:
 			return err
+		case id.IsZero() && !given && lost > 0:
+			lost--
 		case id.IsZero() && !given:
 			return a.checkComplete()
 		case p == nil:
@@ -377,6 +382,16 @@ func (a *adoption) freeKey(ctx context.Context, t *api.TaskSpec, given bool) err
 		t.IdempotencyKey = fmt.Sprintf("%s-%d", place, n)
 	}
 	return nil
+}
+
+// taskWithKey returns the task that has the key of t, or zero.
+func (s *Service) taskWithKey(ctx context.Context, t *api.TaskSpec) (id ledger.TaskID, err error) {
+	err = s.AtKeyOwner(ctx, t.FleetID, t.IdempotencyKey, func(shard uint32) error {
+		found := s.Do(ctx, shard, []ledger.Command{&ledger.Recall{Fleet: t.FleetID, Key: t.IdempotencyKey}})[0]
+		id = found.Outcome.ID
+		return found.Err
+	})
+	return id, err
 }
 
 // checkComplete rejects a new effect if a deleted task may have performed it.

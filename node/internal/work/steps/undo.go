@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -107,4 +108,47 @@ func (s *Service) advanceKeys(ctx context.Context, rounds keyRounds, specs []api
 		advanced = true
 	}
 	return advanced, nil
+}
+
+// lostUndoneEffects counts the earlier effects of a call that were undone, and that their own shards have since lost.
+// Their keys look unused, but the target knows them: under such a key, a verifier would find the undone effect and
+// report the new one as done.
+func (a *adoption) lostUndoneEffects(ctx context.Context, n *ledger.NewStep, keyed bool) (int, error) {
+	lost := map[ledger.TaskID]bool{}
+	for _, p := range a.pools {
+		for _, c := range p.byRequest[string(n.Request[:])] {
+			samePlace := ledger.OriginalName(c.Name) == n.Name && bytes.Equal(c.parentPath, a.self.Path)
+			sameKey := keyed || samePlace
+			if !c.Effect || !c.Undone || !sameKey {
+				continue
+			}
+			_, err := a.tasks.Task(spec.WithTombstones(ctx), c.ID.String(), 0)
+			if isGone(err) {
+				lost[c.ID] = true
+			} else if err != nil {
+				return 0, err
+			}
+		}
+	}
+	return len(lost), nil
+}
+
+// skipLostRounds advances an effect's given key as [keyRounds] would have, if the lost effects still had their keys.
+func (s *Service) skipLostRounds(ctx context.Context, t *api.TaskSpec, lost int) error {
+	if lost == 0 {
+		return nil
+	}
+	for key, round := t.IdempotencyKey, 2; ; round++ {
+		id, err := s.taskWithKey(ctx, t)
+		used := lost > 0
+		if id.IsZero() {
+			lost--
+		} else if err == nil {
+			used, err = s.undone(ctx, id)
+		}
+		if err != nil || !used {
+			return err
+		}
+		t.IdempotencyKey = fmt.Sprintf("%s~%d", key, round)
+	}
 }

@@ -33,12 +33,13 @@ type childRow struct {
 	First       uint32        `json:"first,omitempty"`
 	Resume      bool          `json:"resume,omitempty"`
 	Restart     bool          `json:"restart,omitempty"`
+	Undone      bool          `json:"undone,omitempty"`
 }
 
 func childRowOf(s *ledger.Step) childRow {
 	request := s.Request()
 	return childRow{s.Name, s.Child, request[:], s.State == ledger.StepDone, s.Effect, s.Unreached, s.Rewound, s.Detached, s.UnreachedAt(),
-		s.State == ledger.StepOpen, s.First, s.Resume, s.Restart}
+		s.State == ledger.StepOpen, s.First, s.Resume, s.Restart, s.Undone}
 }
 
 // childrenOf returns all child steps of a task, including the retired ones, and its place in its tree.
