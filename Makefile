@@ -21,7 +21,7 @@ VCS     = $(shell git rev-parse HEAD >/dev/null 2>&1 || echo -buildvcs=false)
 TOOLS   = -toolexec 'env GOGC=300'
 BUILD   = $(GO) build $(TOOLS) $(VCS)
 
-.PHONY: all build bin/quorate release package check-platforms test-slim test-cross smoke-cross test test-volume stress e2e e2e-short kills crew-agents race race-virtual race-real race-list lint tidy reference apidiff demo demo-agents bench bench-peers vet-peers check-peers chaos sim fuzz clean
+.PHONY: all build bin/quorate release package check-platforms test-slim test-cross smoke-cross test test-volume stress e2e e2e-short kills crew-agents race race-virtual race-real race-list lint tidy reference apidiff demo demo-agents bench bench-peers vet-peers check-peers chaos sim sim-cluster fuzz clean
 
 all: build
 
@@ -235,6 +235,13 @@ SEEDS ?= 2000
 SEED  ?= 1
 sim: build
 	bin/quorate chaos sim --seeds $(SEEDS) --seed $(SEED)
+
+# Real nodes in virtual time, with all features, faults and operations: make sim-cluster SEEDS=200 SEED=1 JOBS=2
+# The logs of failed seeds stay in bin/sim-cluster. ARGS="-operations kill,backup" selects the operations.
+sim-cluster: SEEDS = 8
+sim-cluster:
+	$(GO) test $(TOOLS) -vet=off -c -o bin/nodetest.test ./node/internal/nodetest
+	node/internal/nodetest/simulate.sh bin/nodetest.test bin/sim-cluster $(SEED) $(SEEDS) $(ARGS)
 
 # Runs every fuzz target for FUZZTIME (an input count, or a duration such as 5m).
 # `make test` runs only the seed corpora.

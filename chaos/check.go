@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/quorate/quorate/chaos/internal/orders"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 )
@@ -334,6 +335,9 @@ func (c *checker) recorded(id string, l *taskHistory) {
 // steps checks that each of a task's records starts from the previous record's state, that the task
 // finishes once, and that attempt epochs strictly increase.
 func (c *checker) steps(id string, l *taskHistory) {
+	if len(l.records) > 0 && orders.Owns(l.records[0].Action, l.records[0].Target) {
+		return // these tasks are retried after their end, and have their own rules
+	}
 	state, epoch, ended := "", uint64(0), false
 	stolen := uint64(0)   // epoch of the last steal record; the next record may repeat it
 	var expiry api.Record // the last one

@@ -70,7 +70,8 @@
 //     and a freeze. Open tasks and the keys of pruned tasks must survive.
 //
 // With --from, the old release stores large tasks before the upgrade. The conversations begin when the upgrade has
-// finished, and two more leaders are killed.
+// finished, and two more leaders are killed. If the old release has schedules and limits, the workflows of package
+// orders run throughout.
 //
 // # Faults
 //
@@ -143,7 +144,8 @@
 //
 // # Tests
 //
-//	go test ./node/internal/nodetest -run TestChaos -seed 7   # virtual time; no disk faults, throttling, SIGSTOP or commands
+//	go test ./node/internal/nodetest -run TestChaos -seed 7   # virtual time: this run without disk faults, and the simulation
+//	make sim-cluster SEEDS=200                                # the simulation: package orders under overlapping faults
 //	go test ./chaos -run NothingIsLost                        # processes, with the Python and TypeScript workers
 //	go test ./chaos -run MissingFsync                         # nodes whose fsync does nothing must fail the run
 package chaos

@@ -60,7 +60,7 @@ func newProcesses(cfg RunConfig, log *oracle.Log) (*processes, error) {
 		p.noVolumes = errors.New("the run has no power cuts")
 	}
 	p.setsClocks = !cfg.pollingOnly && acceptsFlag(cfg.Binary, clockFlag, "none")
-	nodes := proc.Config{Binary: cmp.Or(cfg.From, cfg.Binary), Keep: cfg.Keep, Secure: p.secure, Args: []string{"--auto-approve", actionVerb + ":" + actionTarget}}
+	nodes := proc.Config{Binary: cmp.Or(cfg.From, cfg.Binary), Keep: cfg.Keep, Secure: p.secure, Args: []string{"--auto-approve", actionVerb + ":" + actionTarget, "--auto-approve", "pay:bank"}}
 	nodes.Env = []string{"QUORATE_TASK_CACHE=2KiB"} // waiting tasks are read from disk; older releases ignore it
 	if cfg.Edge {
 		nodes.Shards, nodes.Args = 1, append(nodes.Args, "--preset", "edge", "--disk-policy", "prune")

@@ -395,7 +395,13 @@ func (r *run) underFaults(ctx context.Context, nem *nemesis, rep *RunReport) err
 	if r.cfg.Spare {
 		submitterGroup.Go(func() { rep.Spared = r.watchSpared(submit) })
 	}
-	err := nem.injectAll(ctx)
+	shop, err := r.startOrders(ctx)
+	if shop != nil {
+		defer shop.Close()
+	}
+	if err == nil {
+		err = nem.injectAll(ctx)
+	}
 	if err == nil && r.cfg.until != nil {
 		err = r.h.await(ctx, *r.cfg.until)
 	}
@@ -407,6 +413,9 @@ func (r *run) underFaults(ctx context.Context, nem *nemesis, rep *RunReport) err
 		r.progress.Printf("faults are over; waiting for all tasks to finish")
 		var draining sync.WaitGroup
 		draining.Go(r.affinity.Drain)
+		if shop != nil {
+			r.finishOrders(ctx, shop)
+		}
 		if r.workload != nil {
 			r.workload.Drain()
 		}

@@ -124,6 +124,9 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remo
 	n.audit.JournalRepaired = cfg.repair.RepairedInPlace
 	cfg.storeTiming(&sc, peers)
 	cfg.storeBudget(&sc, id.Shards)
+	if cfg.hooks.NoBlockCache {
+		sc.CacheBytes = 1
+	}
 	if cfg.logRetain > 0 {
 		sc.LogRetainEntries, sc.LogRetainMax, sc.CheckpointMinBytes = cfg.logRetain, cfg.logRetain, 0
 	}

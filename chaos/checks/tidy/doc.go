@@ -24,7 +24,8 @@
 //     adds: "make check-platforms vet-peers": type checks of other platforms and bench/peers.
 //   - compat: "make apidiff".
 //   - quick: "make test".
-//   - volume: "make test-volume", the tests with many seeds, cases, tasks or bytes.
+//   - volume: "make test-volume", the tests with many seeds, cases, tasks or bytes, and six seeds of "make sim-cluster".
+//     A full run has 100 new seeds instead.
 //   - e2e: "make e2e-short", "make kills KILLS=10", and the released SDKs if an SDK changed. A full run adds:
 //     "make e2e", and 100 kills.
 //   - stress: "make stress" on the tests that were added or changed.

@@ -2,8 +2,10 @@ package nodetest_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"flag"
+	"math/rand/v2"
 	"net"
 	"strings"
 	"sync"
@@ -21,8 +23,13 @@ var (
 	duration = flag.Duration("duration", time.Minute, "how long TestChaos injects faults, in virtual time")
 )
 
-// TestChaos runs the workload, faults and checker of `quorate chaos run` in virtual time.
 func TestChaos(t *testing.T) {
+	t.Run("sequential", runSequentialFaults)
+	t.Run("simulation", func(t *testing.T) { simulate(t, cmp.Or(*seed, uint64(rand.Uint32()))) })
+}
+
+// runSequentialFaults runs the workload, faults and checker of `quorate chaos run` in virtual time.
+func runSequentialFaults(t *testing.T) {
 	clocks := new(sync.Map)
 	options := nodetest.Options{Secure: true, Shards: 2, Latency: 20 * time.Millisecond,
 		Config: func(cfg *node.Config) {

@@ -39,6 +39,8 @@ type Options struct {
 	HostMemory int64
 	// DiskFaults enables [Node.PowerCut], [Node.BadSector] and [Node.InjectErrors]. It makes each sync slower.
 	DiskFaults bool
+	// Uncached is the ID of a node without a block cache, which would hide damage to its small tables.
+	Uncached string
 }
 
 // Cluster is a set of nodes on one network. Its methods fail the test on error.

@@ -105,7 +105,9 @@ func (n *Node) BadSector(path string, offset int) {
 	n.c.t.Helper()
 	n.requireDiskFaults()
 	n.faults.badSectors.Store(true)
-	n.editFile(path, func(content []byte) { copy(content[max(0, min(offset, len(content)-len(badSectorMark))):], badSectorMark) })
+	n.editFile(path, func(content []byte) {
+		copy(content[max(0, min(offset, len(content)-len(badSectorMark))):], badSectorMark)
+	})
 }
 
 // editFile changes a file in place, so that open handles see the change.

@@ -115,6 +115,7 @@ func (n *Node) config() node.Config {
 	cfg.GossipPacketConn, err = n.Host.ListenPacket("udp", n.addr(api.GossipPort))
 	c.check(err)
 	hooks := testhook.Hooks{Dial: n.process.dial, Listen: n.Host.Listen, LogRetain: o.LogRetain, AnyDiskBudget: true, HostMemory: cmp.Or(o.HostMemory, 16<<30)}
+	hooks.NoBlockCache = n.ID == o.Uncached
 	if o.MaxFormat != nil {
 		hooks.MaxFormat = func() uint8 { return o.MaxFormat(n.ID) }
 	}

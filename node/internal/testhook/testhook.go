@@ -18,6 +18,8 @@ type Hooks struct {
 	AnyDiskBudget bool
 	// HostMemory replaces the size of the host's memory.
 	HostMemory int64
+	// NoBlockCache makes every read of a row reach the disk, as in a database that is much larger than its cache.
+	NoBlockCache bool
 }
 
 // Package node sets these functions. Their types cannot name it, because it
