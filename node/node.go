@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/gossip"
-	"github.com/quorate/quorate/node/internal/admin/repair"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/cluster/peer"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -117,9 +116,7 @@ func (n *Node) open() (err error) {
 		return startError(1, err)
 	}
 	n.cfg.Logger = n.cfg.Logger.With("node", n.id.NodeID)
-	n.cfg.repair = repair.Open(files.FS{FS: n.cfg.FS}, n.cfg.DataDir, n.id, n.cfg.Logger, n.cfg.Now)
-	n.cfg.repair.SelfRescue = n.cfg.SelfRescue
-	if err = n.cfg.repair.FinishRescue(); err != nil {
+	if err = n.openRepairState(); err != nil {
 		return startError(5, err)
 	}
 	if err = n.setupSecurity(decision); err != nil {

@@ -41,6 +41,13 @@ func (c *Config) restoreFiles() []string {
 	return restored
 }
 
+// openRepairState reads the repair state, and completes a rescue that a crash has interrupted.
+func (n *Node) openRepairState() error {
+	n.cfg.repair = repair.Open(files.FS{FS: n.cfg.FS}, n.cfg.DataDir, n.id, n.cfg.Logger, n.cfg.Now)
+	n.cfg.repair.SelfRescue = n.cfg.SelfRescue
+	return n.cfg.repair.FinishRescue()
+}
+
 // openReplicas opens an existing member's store. If damage prevents that, the node continues as a gateway under its
 // next raft ID, which is not saved until the cluster has accepted it.
 func (n *Node) openReplicas() error {

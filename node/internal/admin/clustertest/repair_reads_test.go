@@ -125,3 +125,16 @@ func TestEachFailedReadIsRepaired(t *testing.T) {
 		t.Run(fmt.Sprintf("read=%d,eio=%t", f.nth, f.eio), func(t *testing.T) { f.run(t) })
 	}
 }
+
+func TestFailedNodeClosesDespiteStuckGoroutine(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		n, stuck := c.Nodes[0], make(chan struct{})
+		defer close(stuck)
+		n.MayFail = true
+		n.Router().Background(func() { <-stuck })
+		n.Router().Fatal(syscall.EROFS)
+		if err := n.Close(); !strings.Contains(fmt.Sprint(err), "did not stop within 20s") {
+			t.Errorf("Close returned %v, want its deadline", err)
+		}
+	})
+}
