@@ -121,6 +121,7 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remo
 		return lineage.Salvage{ClusterID: id.ClusterID, Shard: shard, Shards: n.Shards(), Generations: n.Growth().Generations, LastTerm: lastTerm, Kept: kept}.Commands()
 	}
 	sc.OnRepaired = cfg.repair.RepairedInPlace
+	sc.OnJournalDamage = n.audit.RepairJournal
 	n.audit.JournalRepaired = cfg.repair.RepairedInPlace
 	cfg.storeTiming(&sc, peers)
 	cfg.storeBudget(&sc, id.Shards)

@@ -74,6 +74,9 @@ type Config struct {
 	// OnDamage, if set, is called instead of OnFatal for each read of a damaged table, and only that read fails.
 	// It must not call the store.
 	OnDamage func(error)
+	// OnJournalDamage, if set, is called when a snapshot or a backup has read a damaged journal. Receivers reject
+	// such streams until [Store.MendJournal] has repaired it.
+	OnJournalDamage func(shard uint32, err error)
 	// OnRepaired, if set, is called after the store has replaced damaged log files without a loss.
 	OnRepaired func(reason string)
 	// KeepSpares keeps a second copy of the small files that a [Rescue] cannot do without. Open restores them.

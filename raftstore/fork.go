@@ -127,11 +127,13 @@ func (s *shard) lineage(from journalBase) lineage {
 	return lineage{journalBase{size, sum}, from}
 }
 
-// follow consumes the next bytes of the stream. It returns false if the journals differ.
-func (l *lineage) follow(p []byte) (same bool) {
+// follow consumes the next bytes of the stream.
+func (l *lineage) follow(p []byte) {
 	if rest := l.mine.bytes - l.seen.bytes; rest > 0 {
 		p = p[:min(rest, int64(len(p)))]
 		l.seen = journalBase{l.seen.bytes + int64(len(p)), crc32.Update(l.seen.sum, castagnoli, p)}
 	}
-	return l.seen.bytes != l.mine.bytes || l.seen.sum == l.mine.sum
 }
+
+// differs reports whether the stream has reached the local journal's length with other content.
+func (l *lineage) differs() bool { return l.seen.bytes == l.mine.bytes && l.seen.sum != l.mine.sum }

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -149,5 +151,27 @@ func TestJournalPatched(t *testing.T) {
 				t.Error(err)
 			}
 		}
+	}
+}
+
+func TestDamagedJournalInASnapshotIsNoFork(t *testing.T) {
+	var reports atomic.Int32
+	w := newCluster(t, 3, 1, func(c *Config) { c.OnJournalDamage = func(uint32, error) { reports.Add(1) } })
+	w.must(0, "key=value")
+	w.converge(1)
+	leader := w.leader(0)
+	sender := leader.store.Load()
+	if err := sender.Backup(t.Context(), 0, io.Discard); err != nil || reports.Load() != 0 {
+		t.Fatalf("an intact journal: %v and %d reports, want none", err, reports.Load())
+	}
+	if _, err := sender.MendJournal(0, 0, []byte("x")); err != nil {
+		t.Fatal(err)
+	}
+	var stream bytes.Buffer
+	if err := sender.shard(0).writeSnapshot(&stream, sender.Status()[0].Term, journalBase{}); err != nil || reports.Load() != 1 {
+		t.Fatalf("a damaged journal: %v and %d reports, want one report", err, reports.Load())
+	}
+	if err := w.nodes[leader.id%3+1].store.Load().Receive(leader.id, &stream); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("the receiver returned %v, want ErrCorrupt", err)
 	}
 }

@@ -182,15 +182,17 @@ func (g *stagedSnapshot) put(key, value []byte) error {
 }
 
 func (g *stagedSnapshot) journal(p []byte) error {
-	if !g.lineage.follow(p) {
-		return &forkError{g.from, 0, fmt.Sprintf("this replica has %d bytes of committed journal", g.lineage.mine.bytes)}
-	}
+	g.lineage.follow(p)
 	_, err := g.journalFile.Write(p)
 	return err
 }
 
-// finish makes the files durable.
+// finish makes the files of a verified stream durable. Only such a stream proves a fork: until its checksum has
+// matched, a difference may be damage on the sender's disk.
 func (g *stagedSnapshot) finish() error {
+	if g.lineage.differs() {
+		return &forkError{g.from, 0, fmt.Sprintf("this replica has %d bytes of committed journal", g.lineage.mine.bytes)}
+	}
 	f := g.journalFile
 	g.journalFile = nil
 	return errors.Join(f.Sync(), f.Close(), g.tables.cut())

@@ -40,7 +40,7 @@ type stateStore interface {
 // stateView is a shard's state checkpoint as of one moment. [iteratorView] implements it.
 type stateView interface {
 	// stream writes the checkpoint and then calls journal. It is safe for concurrent use.
-	stream(term uint64, base journalBase, w io.Writer, journal func(sw *snapshotWriter, from, size int64) error) error
+	stream(term uint64, base journalBase, w io.Writer, journal func(sw *snapshotWriter, from, to journalBase) error) error
 	close()
 }
 

@@ -1,8 +1,10 @@
 package raftstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"sync"
 
@@ -16,6 +18,7 @@ type snapshotView struct {
 	segments []*segment
 	size     int64 // of the journal
 	unpin    func()
+	damaged  func(error) // reports damage to the journal
 }
 
 // openView opens the latest checkpoint. The journal may grow or be replaced concurrently, but its prefix is identical
@@ -27,13 +30,19 @@ func (s *shard) openView() (*snapshotView, error) {
 		unpin()
 		return nil, err
 	}
-	v := &snapshotView{state: state, journal: s.journal, unpin: unpin}
+	v := &snapshotView{state: state, journal: s.journal, unpin: unpin, damaged: s.journalDamaged}
 	v.segments, v.size, err = s.journal.acquire()
 	if err != nil {
 		v.close()
 		return nil, err
 	}
 	return v, nil
+}
+
+func (s *shard) journalDamaged(err error) {
+	if report := s.env.cfg.OnJournalDamage; report != nil {
+		report(s.id, err)
+	}
 }
 
 func (v *snapshotView) close() {
@@ -44,11 +53,21 @@ func (v *snapshotView) close() {
 
 // write streams the state, and the journal from base onward.
 func (v *snapshotView) write(w io.Writer, term uint64, base journalBase) error {
-	return v.state.stream(term, base, w, func(sw *snapshotWriter, from, size int64) error {
-		if v.size < size {
-			return fmt.Errorf("journal has %d bytes, the checkpoint needs %d: %w", v.size, size, ErrCorrupt)
+	return v.state.stream(term, base, w, func(sw *snapshotWriter, from, to journalBase) error {
+		if v.size < to.bytes {
+			return fmt.Errorf("journal has %d bytes, the checkpoint needs %d: %w", v.size, to.bytes, ErrCorrupt)
 		}
-		return eachSegmentPiece(v.segments, from, size, sw.journal)
+		sum := from.sum
+		err := eachSegmentPiece(v.segments, from.bytes, to.bytes, func(p []byte) error {
+			sum = crc32.Update(sum, castagnoli, p)
+			return sw.journal(p)
+		})
+		if IsMediaError(err) {
+			v.damaged(err)
+		} else if err == nil && sum != to.sum {
+			v.damaged(fmt.Errorf("raftstore: the journal does not match its checkpoint's checksum: %w", ErrCorrupt))
+		}
+		return err
 	})
 }
 
@@ -90,7 +109,7 @@ func (v *iteratorView) close() {
 	v.db.life.RUnlock()
 }
 
-func (v *iteratorView) stream(term uint64, base journalBase, w io.Writer, journal func(sw *snapshotWriter, from, size int64) error) error {
+func (v *iteratorView) stream(term uint64, base journalBase, w io.Writer, journal func(sw *snapshotWriter, from, to journalBase) error) error {
 	d, shard := v.db, v.shard
 	v.mu.Lock()
 	it, err := v.root.Clone(pebble.CloneOptions{})
@@ -120,7 +139,7 @@ func (v *iteratorView) stream(term uint64, base journalBase, w io.Writer, journa
 	if err := d.streamRows(it, shard, sw.put); err != nil {
 		return err
 	}
-	if err := journal(sw, max(base.bytes, c.floor.bytes), c.journalBytes); err != nil {
+	if err := journal(sw, cmp.Or(base, c.floor.journalBase), journalBase{c.journalBytes, c.journalSum}); err != nil {
 		return err
 	}
 	return sw.end()
