@@ -149,22 +149,27 @@ func (n *Health) surveyWaits(r replica, s *liveSurvey) (read int) {
 	type queue struct{ fleet, capability string }
 	ready := map[queue]int{}
 	now := n.LedgerMillis()
-	r.leases.EachWaiting(func(b *ledger.Brief) {
-		read++
+	differ := func(oldest, newest int64) bool {
+		divides := func(wait time.Duration) bool {
+			return now-oldest > wait.Milliseconds() && now-newest <= wait.Milliseconds()
+		}
+		return divides(longWait) || divides(longApprovalWait) || n.fleets.HasTaskPauses()
+	}
+	read = r.leases.EachWaiting(differ, func(b *ledger.Brief, tasks int) {
 		switch {
 		case n.fleets.PauseOf(b) != nil:
 		case b.State == ledger.StateReady:
-			ready[queue{b.Fleet, b.Capability}]++
+			ready[queue{b.Fleet, b.Capability}] += tasks
 			s.oldest = lease.Earlier(s.oldest, b.ReadyMillis)
 			if now-b.ReadyMillis > longWait.Milliseconds() {
 				a := s.fleets.of(b.Fleet)
-				a.Overdue++
+				a.Overdue += tasks
 				if a.OverdueTask == "" {
 					a.OverdueTask = b.ID.String()
 				}
 			}
 		case now-b.CreatedMillis > longApprovalWait.Milliseconds():
-			s.fleets.of(b.Fleet).Unapproved++
+			s.fleets.of(b.Fleet).Unapproved += tasks
 		}
 	})
 	pools := n.capabilitiesByPool()

@@ -72,6 +72,12 @@ func (s *Service) WatchPauses(fn func()) { s.pauseWatchers = append(s.pauseWatch
 // HasPauses reports whether PauseOf can return a pause.
 func (s *Service) HasPauses() bool { return s.paused.Load() != nil }
 
+// HasTaskPauses reports whether tasks with the same fleet and capability can differ in their pauses.
+func (s *Service) HasTaskPauses() bool {
+	x := s.paused.Load()
+	return x != nil && len(x.byTask) > 0
+}
+
 // PauseOf returns a pause that covers a task, or nil. It reads the local replica.
 func (s *Service) PauseOf(b *ledger.Brief) *api.Pause {
 	x := s.paused.Load()

@@ -355,6 +355,7 @@ func (d *Table) put(b *ledger.Brief) uint32 {
 			i = uint32(len(m.slots))
 			m.slots = append(m.slots, m.packed.newSlot())
 			*m.slots[i] = slot{gen: m.firstGen}
+			m.packed.discardCohorts(i)
 		}
 		d.unpack(i)
 		*at = i + 1

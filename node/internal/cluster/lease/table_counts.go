@@ -16,9 +16,8 @@ type TableCounts struct {
 	Asked                   int64 // creation time of the oldest task awaiting approval
 }
 
-// Counting a million tasks takes tens of milliseconds, and every console page, metrics scrape and
-// status request needs the counts. Large tables cache them, to limit counting to about 1% of the
-// time.
+// A count reads the spans that have changed; see table_cohorts.go. If it has read countedMany slots, it is
+// cached, to limit counting to about 1% of the time.
 const (
 	countedMany  = 100_000
 	countedFor   = time.Second
@@ -43,15 +42,12 @@ func (d *Table) Counts(into map[string]*TableCounts) {
 func (d *Table) CountFleets(include func(fleet string) bool, into map[string]*TableCounts) {
 	d.counted.Lock()
 	defer d.counted.Unlock()
-	d.mu.Lock()
-	many := len(d.mu.slots) >= countedMany
-	d.mu.Unlock()
-	if from := time.Now(); !many || from.After(d.counted.until) {
-		d.counted.list = map[taskClass]*TableCounts{}
-		for at := 0; d.countRun(at, d.counted.list); at += scanBatch {
+	if from := time.Now(); from.After(d.counted.until) {
+		var read int
+		d.counted.list, read = d.countClasses()
+		if now := time.Now(); read >= countedMany {
+			d.counted.until = now.Add(min(max(countedFor, countedShare*now.Sub(from)), countedMost))
 		}
-		now := time.Now()
-		d.counted.until = now.Add(min(max(countedFor, countedShare*now.Sub(from)), countedMost))
 	}
 	for class, c := range d.counted.list {
 		if !include(class.fleet) {
@@ -68,74 +64,67 @@ func (d *Table) CountFleets(include func(fleet string) bool, into map[string]*Ta
 	}
 }
 
-func (d *Table) countRun(from int, into map[taskClass]*TableCounts) (more bool) {
+// countClasses returns the counts, and the number of slots that it has read.
+func (d *Table) countClasses() (counts map[taskClass]*TableCounts, read int) {
+	counts = map[taskClass]*TableCounts{}
 	d.mu.Lock()
-	defer d.mu.Unlock()
-	if from == 0 {
-		d.mu.suspended.count(into)
-	}
+	d.mu.suspended.count(counts)
+	d.mu.Unlock()
 	var c *TableCounts
-	var scratch slot
 	var last taskClass
 	now := d.Now()
-	for i := from; i < min(from+scanBatch, len(d.mu.slots)); i++ {
-		s := d.view(uint32(i), &scratch)
-		if s.brief.ID.IsZero() {
-			continue
-		}
+	scan := cohortScan{visit: func(s *slot, tasks int) {
 		if class := (taskClass{s.brief.Fleet, s.brief.Capability}); c == nil || class != last { // adjacent slots often share a capability
 			last = class
-			if c = into[last]; c == nil {
-				c = &TableCounts{}
-				into[last] = c
+			if counts[class] == nil {
+				counts[class] = &TableCounts{}
 			}
+			c = counts[class]
 		}
-		switch {
-		case s.lease.Agent != "":
-			c.Leased++
-			if s.brief.State == ledger.StateReady && s.lease.Started == 0 {
-				c.Assigned++
-			} else if s.brief.State == ledger.StateReady {
-				c.Running++
-			}
-		case s.brief.State == ledger.StateReady && !s.delayed(now):
-			if c.Queued++; !s.brief.Self {
-				c.Offered++
-				c.Oldest = Earlier(c.Oldest, s.brief.ReadyMillis)
-			}
-		default:
-			c.Delayed++
-			if s.brief.State == ledger.StateAwaitingApproval {
-				c.Asked = Earlier(c.Asked, s.brief.CreatedMillis)
-			}
-		}
-	}
-	return from+scanBatch < len(d.mu.slots)
+		c.add(s, tasks, now)
+	}}
+	scan.run(d)
+	return counts, scan.read
 }
 
-// EachWaiting calls visit for each task that is offered to agents or awaits approval. It holds the table's lock for
-// one batch at a time, and visit must not retain its argument.
-func (d *Table) EachWaiting(visit func(*ledger.Brief)) {
-	for at := 0; d.visitWaiting(at, visit); at += scanBatch {
+// add counts a cohort, given its oldest slot.
+func (c *TableCounts) add(s *slot, tasks int, nowMillis int64) {
+	switch {
+	case s.lease.Agent != "":
+		c.Leased += tasks
+		if s.brief.State == ledger.StateReady && s.lease.Started == 0 {
+			c.Assigned += tasks
+		} else if s.brief.State == ledger.StateReady {
+			c.Running += tasks
+		}
+	case s.brief.State == ledger.StateReady && !s.delayed(nowMillis):
+		c.Queued += tasks
+		if !s.brief.Self {
+			c.Offered += tasks
+			c.Oldest = Earlier(c.Oldest, s.brief.ReadyMillis)
+		}
+	default:
+		c.Delayed += tasks
+		if s.brief.State == ledger.StateAwaitingApproval {
+			c.Asked = Earlier(c.Asked, s.brief.CreatedMillis)
+		}
 	}
 }
 
-func (d *Table) visitWaiting(from int, visit func(*ledger.Brief)) (more bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	var scratch slot
+// EachWaiting visits the tasks that are offered to agents or await approval, and returns the number of slots that it has
+// read. One visit stands for a number of tasks with the same fleet, capability and state, and receives the oldest, unless
+// differ is true for the first and the last time at which they began to wait. Both functions run with the table's lock,
+// and visit must not retain the brief.
+func (d *Table) EachWaiting(differ func(oldest, newest int64) bool, visit func(b *ledger.Brief, tasks int)) (read int) {
 	now := d.Now()
-	for i := from; i < min(from+scanBatch, len(d.mu.slots)); i++ {
-		s := d.view(uint32(i), &scratch)
-		if s.brief.ID.IsZero() || s.lease.Agent != "" {
-			continue
-		}
+	scan := cohortScan{differ: differ, visit: func(s *slot, tasks int) {
 		offered := s.brief.State == ledger.StateReady && !s.delayed(now) && !s.brief.Self
-		if offered || s.brief.State == ledger.StateAwaitingApproval {
-			visit(&s.brief)
+		if s.lease.Agent == "" && (offered || s.brief.State == ledger.StateAwaitingApproval) {
+			visit(&s.brief, tasks)
 		}
-	}
-	return from+scanBatch < len(d.mu.slots)
+	}}
+	scan.run(d)
+	return scan.read
 }
 
 // Earlier returns the earlier of two times, treating 0 as unset.

@@ -52,6 +52,7 @@ type packedSlots struct {
 	packer  ledger.BriefPacker
 	loose   []uint32 // slots to pack at the next tick, if they still wait
 	spare   []*slot
+	cohorts [][]cohort // by span; nil: not known. See table_cohorts.go
 }
 
 const (
@@ -111,6 +112,7 @@ func (d *Table) unpack(i uint32) bool {
 	}
 	d.mu.slots[i] = d.view(i, d.mu.packed.newSlot())
 	delete(d.mu.packed.history, i)
+	d.mu.packed.discardCohorts(i)
 	return true
 }
 
@@ -151,6 +153,7 @@ func (d *Table) release(i uint32) {
 		x.spare = append(x.spare, d.mu.slots[i])
 	}
 	d.mu.slots[i] = nil
+	d.mu.packed.discardCohorts(i)
 }
 
 // wasPacked reports whether the task in slot i has been packed at some time.
