@@ -116,7 +116,7 @@ var (
 	membershipChangeUnderWay = declare(entry{
 		code: "membership_change_under_way", status: 409, layer: 5, retry: api.RetryNo,
 		meaning: "Another node is joining or leaving.",
-		hint:    "follow the change with `quorate node list` and wait for it to finish, or cancel a drain with quorate node promote ID",
+		hint:    "wait until `quorate node list` shows that a join or removal has finished. A drain never ends by itself: finish it with `quorate node remove ID`, or cancel it with `quorate node promote ID`",
 	})
 	tooFewNodesLeft = declare(entry{
 		code: "too_few_nodes_left", status: 409, layer: 5, retry: api.RetryNo,
