@@ -65,7 +65,7 @@ TEST = RAPID_SEED=$${RAPID_SEED:-1} $(GOTEST) $(TOOLS) -timeout 15m -parallel 8 
 
 # Tests of volume, without the prefix Test. Each takes several seconds, for its many seeds, cases, tasks or bytes.
 VOLUME = Chaos Sim MonthOfAFleet NeverTwoClusters LostHistoryAtRandomCuts Mutations WakeupSweep [A-Za-z]*Exhaustive \
-	GrowthDoublesCapacity GrownClusterAvoidsFullShards ShortMinorityStandsAside TenBudgets Headroom SmallTasksAndArchive \
+	QueryBoundsLargeCounts GrowthDoublesCapacity GrownClusterAvoidsFullShards ShortMinorityStandsAside TenBudgets Headroom SmallTasksAndArchive \
 	BacklogWithStepsDrains WorkResumesAfterRetention LargestFile LargeAcrossNodes ManyAgentsAreListed ConstantMemory \
 	DamagedSurvivorLosesOnlyWhatItNames DamagedPayloadFailsOnlyItsTask DamagedNodeKeepsLastIntactBackup RepairOfAnyFile \
 	RescueAfterBitFlips RescueSurvivesPowerCuts EachFailedReadIsRepaired \

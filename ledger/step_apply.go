@@ -284,6 +284,7 @@ func (t *Tasks) finishStep(i uint32, e *entry, s *Step, value []byte) {
 	if o := x.removeOpen(s.Seq); o.awaited && x.need > 0 {
 		x.need--
 	}
+	t.clearBackoffError(e, s)
 	s.State, s.Value = StepDone, value
 	if s.backoff() {
 		t.countStepBytes(e, -int64(len(s.Error)), 0) // openStep has counted it
@@ -387,7 +388,8 @@ func (t *Tasks) suspend(c *Suspend) Outcome {
 		x.stopWaiting()
 		e.notBefore = 0
 	}
-	e.agent, e.epoch, e.ended, e.err = c.Agent, c.Epoch, endReleased, ""
+	e.agent, e.epoch, e.ended = c.Agent, c.Epoch, endReleased
+	e.err = t.backoffError(e)
 	t.rec = Record{Verb: VerbSuspend, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, Detail: fmt.Sprintf("for %d of %d steps", c.Need, len(c.Names))}
 	if len(c.Names) > 0 {
 		e.resumeWithoutStart()

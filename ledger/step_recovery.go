@@ -114,6 +114,9 @@ const mismatchCode = "step_differs"
 
 // waitsForCode reports whether the task was released because a worker's code could not replay it.
 func (e *entry) waitsForCode() bool {
+	if e.hasBackoffError() { // a provider may use the same codes
+		return false
+	}
 	waits := e.state == StateSubmitted || e.state == StateReady
 	unreadable := strings.Contains(e.err, mismatchCode) || strings.Contains(e.err, "invalid_value")
 	return waits && unreadable && e.ended == endReleased && e.hasSteps()

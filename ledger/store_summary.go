@@ -158,6 +158,8 @@ type segment struct {
 	failures     []TaskID // of the tasks that have ever been unsuccessful, ascending
 	manyFailures bool     // failures overflowed and is empty
 
+	deadLetters, retrying *Memo
+
 	lastClass *class // caches one lookup in byClass
 	lastIndex int
 }
@@ -207,6 +209,7 @@ func (s *segment) talliesOf(c *class) *classTallies {
 // record notes a change of a task in a block.
 func (s *segment) record(block int, e *entry, from, to status) {
 	b, c := &s.blocks[block], s.talliesOf(e.class)
+	s.resetMemos(from | to)
 	if from == 0 {
 		b.tasks++
 		s.names.addIdentity(block, e, &c.classKey)
@@ -284,6 +287,7 @@ func (s *summaries) makeRoom(i int, end TaskID) int {
 	case len(g.blocks) < segmentBlocks:
 		g.blocks = append(g.blocks, block{after: end})
 	default:
+		g.resetMemos(statusDeadLetter | statusRetrying) // its range shrinks
 		i++
 		s.segments = slices.Insert(s.segments, i, newSegment(end, true))
 	}

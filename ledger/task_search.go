@@ -76,7 +76,8 @@ func (s *Search) selectsStatus(x status) bool {
 	return (!s.Retrying || x&statusRetrying != 0) && s.selectsState(x.state())
 }
 
-func (s *Search) selectsFleet(fleet string) bool {
+// SelectsFleet reports whether the tasks of a fleet can match.
+func (s *Search) SelectsFleet(fleet string) bool {
 	return (s.Fleet == "" || s.Fleet == fleet) && !slices.Contains(s.Hidden, fleet)
 }
 
@@ -120,7 +121,7 @@ func (m *matcher) searchOverlays(id TaskID) (int, bool) {
 
 // take reports whether a task belongs in the result. It counts a match instead, if the search is a count.
 func (m *matcher) take(e *entry, c candidate) bool {
-	if len(m.Hidden) > 0 && !m.selectsFleet(string(c.spec.fleet)) {
+	if len(m.Hidden) > 0 && !m.SelectsFleet(string(c.spec.fleet)) {
 		return false
 	}
 	m.examined++
@@ -180,7 +181,7 @@ func (m *matcher) stub(x *stub) bool {
 	}
 	s := openStatus(b.State, x.has(traitError))
 	switch {
-	case !m.selectsStatus(s), !m.selectsFleet(b.Fleet), !m.Created.has(b.CreatedMillis):
+	case !m.selectsStatus(s), !m.SelectsFleet(b.Fleet), !m.Created.has(b.CreatedMillis):
 	case m.Agent != "" && uint8(nameTag(m.Agent)) != x.agent:
 	case m.IDSuffix != "" && !b.ID.hasSuffix(m.IDSuffix):
 	case m.Name != "" && !m.mayName(x):

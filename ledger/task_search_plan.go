@@ -222,7 +222,7 @@ func (f *finder) blocksByTally(g *segment) (matching, uncertain blockMask) {
 // all tasks of the class have them.
 func (f *finder) blocksOfClass(g *segment, c *classKey) (blocks blockMask, certain bool) {
 	switch {
-	case !c.anyFleet && !f.selectsFleet(c.fleet):
+	case !c.anyFleet && !f.SelectsFleet(c.fleet):
 		return 0, false
 	case c.anyCapability:
 	case f.Action != "" && !ActionCovers(f.Action, c.action), f.Target != "" && f.Target != c.target:

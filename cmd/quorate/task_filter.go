@@ -27,7 +27,7 @@ type taskFilterFlags struct {
 	Until         timeFlag `filter:"" env:"-" placeholder:"TIME" help:"Created before this time."`
 	FinishedSince timeFlag `filter:"" env:"-" placeholder:"TIME" help:"Finished at or after this time."`
 	FinishedUntil timeFlag `filter:"" env:"-" placeholder:"TIME" help:"Finished before this time."`
-	Retrying      bool     `filter:"" env:"-" help:"Only unfinished tasks that have failed an attempt."`
+	Retrying      bool     `filter:"" env:"-" help:"Only unfinished tasks that have failed an attempt, or sleep between the tries of a step."`
 	Failed        bool     `filter:"" name:"rollback-failed" help:"Only tasks with an unresolved rollback failure."`
 	Dead          bool     `filter:"" name:"dead-letters" env:"-" help:"Only dead letters: tasks that failed or timed out while no workflow was waiting for them, and that nobody has dismissed."`
 }

@@ -104,7 +104,8 @@ type TaskGroup struct {
 	TaskID string `json:"task_id" doc:"The newest task of the group"`
 }
 
-// Retrying reports whether an attempt of the task has failed, and the task awaits or runs another.
+// Retrying reports whether the task awaits or runs another attempt after an error, or another try of a step whose
+// backoff has suspended it.
 func (t *Task) Retrying() bool {
 	switch t.State {
 	case "submitted", "ready", "assigned", "running":

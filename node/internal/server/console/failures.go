@@ -138,7 +138,7 @@ func (v *visit) failuresIn(state string, withChildren bool) failures {
 	return s
 }
 
-// regroupedPerSecond limits the tasks that a section reads on average, because grouping reads each task's error.
+// regroupedPerSecond limits the tasks that a section reads on average, because grouping reads them again after changes.
 const regroupedPerSecond = 5000
 
 // isFresh reports whether a large section is too recent to load again.

@@ -113,6 +113,7 @@ func TestQuerySeesUnwrittenReleases(t *testing.T) {
 			c.Settle("poller", c.Lease("poller"), api.Settlement{Verdict: "release", RetryAfterSeconds: 0.2, Error: fmt.Sprint("pending ", i)})
 		}
 		expectQuery(t, c.Admin, api.TaskFilter{States: []string{"submitted"}, Error: "pending 69"}, id)
+		expectCauses(t, c.Admin, api.TaskFilter{Retrying: true}, "pending 69=1")
 		expectQuery(t, c.Admin, api.TaskFilter{States: []string{"ready"}})
 	})
 }

@@ -102,7 +102,18 @@ func (s *shardSearch) count(ctx context.Context) error {
 	if !s.request.Grouped {
 		s.search.Count = func(t ledger.TaskTally) { s.out.Count += t.Tasks }
 	}
-	err := s.each(ctx, func(t *ledger.Task) (bool, error) {
+	group := s.groupEach
+	if usesMemos(&s.search) {
+		group = s.groupByRange
+	}
+	err := group(ctx, &groups)
+	s.out.Groups = groups.list
+	return err
+}
+
+// groupEach reads the matches, and adds them to groups.
+func (s *shardSearch) groupEach(ctx context.Context, groups *taskGroups) error {
+	return s.each(ctx, func(t *ledger.Task) (bool, error) {
 		message := t.Error
 		if !t.State.Terminal() { // the lease table may have a later error
 			message = s.service.renderTask(t).LastError
@@ -111,6 +122,4 @@ func (s *shardSearch) count(ctx context.Context) error {
 		groups.add(api.TaskGroup{Action: t.Spec.Action, Target: t.Spec.Target, Cause: api.ErrorCause(message), Count: 1, TaskID: t.ID.String()})
 		return groups.full(), nil
 	})
-	s.out.Groups = groups.list
-	return err
 }

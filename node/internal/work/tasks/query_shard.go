@@ -172,12 +172,16 @@ func (s *shardSearch) each(ctx context.Context, take func(*ledger.Task) (full bo
 		if !found.More {
 			return nil
 		}
-		if s.request.Budget > 0 && s.out.Cost >= s.request.Budget {
+		if s.budgetUsed() {
 			s.out.Last = found.Next[:]
 			return nil
 		}
 	}
 	return ctx.Err()
+}
+
+func (s *shardSearch) budgetUsed() bool {
+	return s.request.Budget > 0 && s.out.Cost >= s.request.Budget
 }
 
 // stepTasks is the number of tasks that a list copies from the ledger at a time.

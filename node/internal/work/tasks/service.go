@@ -44,6 +44,8 @@ type Tasks struct {
 	AppendStream     func(ctx context.Context, id string, p api.LogPiece, atEnd bool) (api.LogKept, error)
 	ForgetStreams    func(ledger.TaskID)
 	SimilarEffects   func(context.Context, *api.Task) []api.SimilarEffect // for the approvers of a task
+
+	memoMu sync.Mutex // guards the Value of every ledger.Memo
 }
 
 // New returns a Tasks that checks submissions against the rules and quotas, and results against quality gates.
