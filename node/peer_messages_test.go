@@ -26,7 +26,7 @@ var methodNames = map[route.Method]string{
 	route.MethodMove: "transfer", route.MethodReturnLeases: "give_back", route.MethodAgentUsage: "elsewhere", route.MethodHolding: "holding",
 	route.MethodStats: "stats", route.MethodFleetStats: "fleet_stats", route.MethodAgents: "agents", route.MethodLiveness: "seen", route.MethodAgentGone: "gone", route.MethodRenewMany: "renew_many",
 	route.MethodPassesOn: "passes_on", route.MethodFence: "fence", route.MethodSaveShards: "save_shards",
-	route.MethodDamage: "damage", route.MethodLeave: "leave",
+	route.MethodDamage: "damage", route.MethodLeave: "leave", route.MethodShardTime: "shard_time", route.MethodCut: "cut",
 	route.MethodPacks: "packs", route.MethodRetention: "retention", route.MethodWhy: "why", route.MethodBodies: "bodies", route.MethodRecords: "records",
 	route.MethodShard: "shard", route.MethodChange: "change", route.MethodHosts: "hosts", route.MethodCreate: "create", route.MethodDrop: "drop",
 	route.MethodRetired: "retired", route.MethodNodes: "nodes", route.MethodCosign: "cosign", route.MethodHead: "head", route.MethodLinks: "links",

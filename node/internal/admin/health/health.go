@@ -113,7 +113,7 @@ func (n *Health) checkPlacement(c *api.Cluster, add route.AddCheck) {
 	case len(n.ID.Voters) == 1 && len(c.Nodes) == 1:
 		add(5, "placement", "warn", "run quorate node add --node-id ID, then start that node with --join; three nodes survive the loss of one", "one node: nothing is replicated")
 	case len(thin) > 0 && len(c.Nodes) < c.Replication.Factor && !slices.ContainsFunc(c.Nodes, func(x api.NodeStatus) bool { return !alive[x.NodeID] }):
-		add(5, "placement", "warn", "add the missing nodes with quorate node add ID, then start them with --join",
+		add(5, "placement", "warn", "add nodes with quorate node add ID, then start them with --join",
 			"under-replicated: %d replicas per shard need as many nodes, but the cluster has %d", c.Replication.Factor, len(c.Nodes))
 	case len(thin) > 0:
 		add(5, "placement", "warn", "restart the missing node; if it is permanently lost, run quorate node remove ID, then quorate node add --node-id NEW", "under-replicated: shard %s", strings.Join(thin, ", "))

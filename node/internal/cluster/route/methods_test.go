@@ -71,6 +71,7 @@ var (
 		MethodFormats:      130,
 		MethodRetryPlan:    134,
 		MethodShardTime:    177,
+		MethodLeave:        69,
 		MethodMatchesKey:   131,
 		MethodAgentPage:    132,
 		MethodRelatedTasks: 135,

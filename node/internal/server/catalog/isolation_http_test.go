@@ -77,6 +77,9 @@ func (f *fixture) bodies(o *ops.Operation, agent string) (all []string) {
 	if o.In == nil {
 		return []string{""}
 	}
+	if o.Name == "bulk_tasks" {
+		return f.bulkBodies()
+	}
 	for _, values := range f.variants(agent) {
 		body := map[string]any{}
 		sender := map[string]any{"agent_id": values["agent_id"]}
@@ -110,6 +113,17 @@ func (f *fixture) bodies(o *ops.Operation, agent string) (all []string) {
 		}
 		if b := encode(body); !slices.Contains(all, b) {
 			all = append(all, b)
+		}
+	}
+	return all
+}
+
+// bulkBodies returns a dry run and a real run of each bulk operation, with the cutoff of the fixture's own fleet.
+func (f *fixture) bulkBodies() (all []string) {
+	cutoff := f.must(f.admin, "cutoff", "POST /v1/task-bulk", `{"verb":"cancel","all":true,"dry_run":true}`)
+	for _, verb := range []string{"cancel", "retry", "dismiss", "purge"} {
+		for _, dryRun := range []bool{true, false} {
+			all = append(all, encode(map[string]any{"verb": verb, "all": true, "dry_run": dryRun, "cutoff": cutoff}))
 		}
 	}
 	return all
