@@ -109,6 +109,7 @@ type Step struct {
 
 	Tries uint32 // see [NewStep]
 
+	handled     bool   // a run has gone past this failure, and a rewind has kept it
 	undoable    bool   // the child has completed with undo steps
 	childRound  uint32 // see UndoChild.Round
 	unbound     bool   // see RetryPlan.Unbound
@@ -174,6 +175,9 @@ func packFlags(on ...bool) (flags uint8) {
 // stepStateBits is the width of a step's state. The flags of format 5 share its byte.
 const stepStateBits = 2
 
+// stepKindBits is the width of a step's kind. The flag handled shares its byte.
+const stepKindBits = 7
+
 // backoff reports whether the step is the wait between two tries of the function around it.
 func (s *Step) backoff() bool { return s.Kind == StepSleep && s.Retryable }
 
@@ -184,7 +188,8 @@ func (s *Step) backoff() bool { return s.Kind == StepSleep && s.Retryable }
 func (s *Step) appendRow(dst []byte) []byte {
 	identified := s.reached != 0 || s.unreachedAt != 0 || hasIdentity(s.Kind, s.Fingerprint, s.Scope)
 	state := uint8(s.State) | packFlags(s.Retryable, s.Undone, s.Resume, s.Restart, s.undoable, s.unbound)<<stepStateBits
-	dst = append(dst, uint8(s.Kind), state, packFlags(s.Unread, s.Streamed, s.Detached, s.Effect, s.Unreached, s.Rewound, s.Mismatched, identified))
+	kind := uint8(s.Kind) | packFlags(s.handled)<<stepKindBits
+	dst = append(dst, kind, state, packFlags(s.Unread, s.Streamed, s.Detached, s.Effect, s.Unreached, s.Rewound, s.Mismatched, identified))
 	dst = appendString(appendString(appendUint(dst, uint64(s.First)), s.Name), s.By)
 	dst = appendInt(appendInt(appendInt(dst, s.OpenMillis), s.Millis), s.DueMillis)
 	dst = s.stored.append(appendBytes(appendString(appendString(dst, s.Error), s.Code), s.Value))
@@ -229,6 +234,8 @@ func decodeStep(seq uint32, b []byte) (*Step, error) {
 		*flag = s.State>>(stepStateBits+k)&1 != 0
 	}
 	s.State &= 1<<stepStateBits - 1
+	s.handled = s.Kind>>stepKindBits != 0
+	s.Kind &= 1<<stepKindBits - 1
 	flags := r.u8()
 	if s.Kind == 0 || s.Kind >= stepKindEnd || s.State == 0 || s.State >= stepStateEnd {
 		r.fail("unknown kind or state of a step")
@@ -732,6 +739,7 @@ func (t *Tasks) clearStep(e *entry, s *Step, note func(TaskID, slot, *payloadRef
 	}
 	t.dropParts(e, s, note)
 	s.Value, s.stored, s.Error, s.Question = nil, stepPayload{}, "", nil
+	s.handled = false
 }
 
 // deleteStep deletes a step with its payloads and index entries.

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"slices"
 	"strings"
 )
 
@@ -29,6 +30,8 @@ type Recovery struct {
 	Awaited   bool   // another task has received its failure
 	Dismissed bool
 
+	RetriedMillis int64 // when a retry last reopened the task; 0: never
+
 	forChild      bool   // see RetryForChild
 	uncaught      string // names of the failures that end the attempt of uncaughtEpoch, separated by NUL
 	uncaughtEpoch uint64
@@ -37,11 +40,14 @@ type Recovery struct {
 
 func (r *Recovery) append(dst []byte) []byte {
 	u := &r.undo
-	dst = append(dst, packFlags(r.Undone, r.Awaited, r.Dismissed, r.forChild, u.planned, u.busy, u.childActive), uint8(r.UndoCause))
+	dst = append(dst, packFlags(r.Undone, r.Awaited, r.Dismissed, r.forChild, u.planned, u.busy, u.childActive, r.RetriedMillis != 0), uint8(r.UndoCause))
 	for _, n := range [...]uint32{r.CodeSince, r.Undos, r.Rollbacks} {
 		dst = appendUint(dst, uint64(n))
 	}
 	dst = appendUint(appendString(appendString(dst, r.Code), r.uncaught), r.uncaughtEpoch)
+	if r.RetriedMillis != 0 {
+		dst = appendInt(dst, r.RetriedMillis)
+	}
 	if r.UndoCause == 0 {
 		return dst
 	}
@@ -53,20 +59,23 @@ func readRecovery(in *reader) *Recovery {
 	r := &Recovery{Undone: flags&1 != 0, Awaited: flags&2 != 0, Dismissed: flags&4 != 0, forChild: flags&8 != 0,
 		UndoCause: State(in.u8()), CodeSince: in.uint32(), Undos: in.uint32(), Rollbacks: in.uint32(),
 		Code: strings.Clone(in.text()), uncaught: strings.Clone(in.text()), uncaughtEpoch: in.uint()}
+	if flags&128 != 0 {
+		r.RetriedMillis = in.int()
+	}
 	if r.UndoCause != 0 {
 		r.undo = undoProgress{activeMillis: in.int(), queue: strings.Clone(in.text()), requests: strings.Clone(in.text())}
 	}
 	r.undo.planned = flags&16 != 0
 	r.undo.busy = flags&32 != 0
 	r.undo.childActive = flags&64 != 0
-	if flags >= 1<<7 || len(r.undo.queue)%undoItemBytes != 0 {
+	if len(r.undo.queue)%undoItemBytes != 0 {
 		in.fail("invalid state of a rollback")
 	}
 	return r
 }
 
 func (r *Recovery) rowSize() int {
-	return 60 + len(r.Code) + len(r.uncaught) + len(r.undo.queue) + len(r.undo.requests)
+	return 70 + len(r.Code) + len(r.uncaught) + len(r.undo.queue) + len(r.undo.requests)
 }
 
 // recovery returns a copy of the task's recovery state.
@@ -131,9 +140,11 @@ func (t *Tasks) planNextAttempt(e *entry, q *Inquiry) *rewind {
 	if len(e.uncaught()) == 0 && !strings.Contains(e.err, "step") { // as in mismatchCode, or a quoted error of a step
 		return nil
 	}
-	w := newRewind(mustRead(t.visibleSteps(e)), e, rewindUncaught)
+	all := mustRead(t.allSteps(e))
+	w := newRewind(slices.DeleteFunc(slices.Clone(all), (*Step).hidden), e, rewindUncaught)
 	w.cause = e.err
 	w.sweep("")
+	w.addRewoundWork(all)
 	if len(w.later) > 0 {
 		q.NoRetry = true
 		q.Uncounted = false
@@ -171,7 +182,7 @@ func (e *entry) resetRecovery() {
 	}
 	was := e.recovery()
 	r := e.steps.recovery
-	*r = Recovery{Code: was.Code, CodeSince: was.CodeSince, Undos: was.Undos, Rollbacks: was.Rollbacks, Awaited: was.Awaited}
+	*r = Recovery{Code: was.Code, CodeSince: was.CodeSince, Undos: was.Undos, Rollbacks: was.Rollbacks, Awaited: was.Awaited, RetriedMillis: was.RetriedMillis}
 	if was.UndoCause == 0 {
 		return
 	}

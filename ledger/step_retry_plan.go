@@ -48,7 +48,9 @@ func (t *Tasks) RetryPlan(id TaskID) (p RetryPlan, err error) {
 		}
 	}
 	if p.Retryable && e.guarantee != ExactlyOnce {
-		p.addFailures(e, planRetry(slices.DeleteFunc(all, (*Step).hidden), e, 0))
+		w := planRetry(slices.DeleteFunc(slices.Clone(all), (*Step).hidden), e, 0)
+		w.addRewoundWork(all)
+		p.addFailures(e, w)
 	}
 	return p, nil
 }
@@ -67,9 +69,10 @@ func (p *RetryPlan) addFailures(e *entry, w *rewind) {
 	for _, s := range later {
 		decidesRace := s.holdsValue(appendQuoted(nil, failure.Name)) // it only records that the failed step came first
 		ran := s.State != StepFailed || len(w.uncaught) > 0 && !s.didNotHappen()
+		ran = ran || s.Rewound // its child may have been retried since
 		if ran && !s.Undone && !decidesRace {
 			p.Failure = failure.Name
-			p.Later = append(p.Later, s.Name)
+			p.Later = append(p.Later, OriginalName(s.Name))
 		}
 	}
 	if len(p.Later) > 0 || p.Unbound != "" {

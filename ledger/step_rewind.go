@@ -14,6 +14,7 @@ import (
 //
 //   - No step survives one that it may have been computed from.
 //   - A failure that the handler went past stays, so that the replay takes the same branch. See failuresToRepeat.
+//     Since format 5 it is marked as handled, because the next run may end before it takes that branch again.
 //   - Signals and effects are facts about the world. A rewound signal becomes unread, and an effect unreached.
 
 // rewindRules selects the failures that a rewind repeats.
@@ -38,6 +39,7 @@ type rewind struct {
 	dropped  map[*Step]bool
 	resumed  map[*Step]bool // see Step.Resume
 	failures []*Step        // those that run again
+	handled  []*Step        // the failures that the run has gone past
 	later    []*Step        // the work that began after one of them
 	passed   *Step          // the failure before the first of later
 }
@@ -196,7 +198,10 @@ func (w *rewind) failuresToRepeat(function string, seen map[string]uint32) []*St
 		}
 	}
 	fatal := slices.DeleteFunc(slices.Clone(failures), func(s *Step) bool {
-		passed := seen[mapOf(s.Name)] <= max(progress, interaction)
+		passed := s.handled || seen[mapOf(s.Name)] <= max(progress, interaction)
+		if passed && w.rules != rewindFormat4 {
+			w.handled = append(w.handled, s)
+		}
 		if w.rules == rewindUncaught {
 			return !s.Retryable || !w.names(function, s) && (passed || function == "")
 		}
@@ -209,6 +214,24 @@ func (w *rewind) failuresToRepeat(function string, seen map[string]uint32) []*St
 		return fatal
 	}
 	return slices.DeleteFunc(failures, func(s *Step) bool { return seen[mapOf(s.Name)] < last })
+}
+
+// addRewoundWork adds to w.later the children with which an earlier run went past a failure that is now repeated.
+// all includes the hidden steps.
+func (w *rewind) addRewoundWork(all []*Step) {
+	first := slices.IndexFunc(w.failures, func(s *Step) bool { return s.handled })
+	if first < 0 {
+		return
+	}
+	reached := reachedChildren(all)
+	for _, s := range all {
+		pending := s.Rewound && !s.Undone && !reached[s.Child]
+		mayStand := s.hasChild() && !s.didNotHappen()
+		if pending && mayStand && s.order() > w.failures[first].Seq {
+			w.later = append(w.later, s)
+			w.passed = cmp.Or(w.passed, w.failures[first])
+		}
+	}
 }
 
 // names reports whether the task's error is due to a failed step of a function. A holder lists only the outermost ones,
@@ -230,6 +253,12 @@ func (t *Tasks) applyRewind(i uint32, e *entry, w *rewind) {
 	}
 	if w.rules == rewindWorkflow {
 		t.forgetEarlierRetry(i, e, w)
+	}
+	for _, s := range w.handled {
+		if !s.handled && !w.dropped[s] {
+			s.handled = true
+			t.writeStep(i, e, s)
+		}
 	}
 	if strings.Contains(w.cause, mismatchCode) && e.recovery().Code == "" { // a mark would tell an older SDK that a proven swap is harmless
 		for _, s := range w.steps {

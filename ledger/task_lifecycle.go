@@ -645,6 +645,9 @@ func (t *Tasks) requeue(i uint32, e *entry, by string, fromStep uint32) Outcome 
 		v.read(&r)
 		e.x.waitFor(v.after)
 	}
+	if t.journal.rules >= Format5 {
+		e.recoveryForUpdate().RetriedMillis = t.now
+	}
 	to := t.waitingState(e)
 	t.rec = Record{Verb: VerbRetry, Actor: by}
 	t.move(i, e, to, false)

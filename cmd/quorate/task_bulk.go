@@ -18,7 +18,7 @@ import (
 
 const bulkHelp = `
 
-With filters instead of a task, the command counts the matching tasks, asks for confirmation, and acts on all of them. It leaves tasks alone that were created or finished after the count. To continue after an interruption, repeat the command with the --cutoff that it printed. It exits with 1 if it has skipped a task, and prints why.`
+With filters instead of a task, the command counts the matching tasks, asks for confirmation, and acts on all of them. It leaves tasks alone that were created, retried or finished after the count. To continue after an interruption, repeat the command with the --cutoff that it printed. It exits with 1 if it has skipped a task, and prints why.`
 
 var bulkPastTense = map[string]string{api.BulkCancel: "cancelled", api.BulkRetry: "retried", api.BulkDismiss: "dismissed", api.BulkPurge: "purged"}
 

@@ -95,6 +95,8 @@ type TaskTxn struct {
 	DeadLetter bool   `json:"dead_letter,omitempty" doc:"The task has failed or timed out, no workflow was waiting for it, and nobody has dismissed it"`
 	Undos      int    `json:"undos,omitempty" doc:"Number of undo steps, and of completed children with undo steps, that a rollback has yet to start"`
 	UndoCause  string `json:"undo_cause,omitempty" enum:"failed,cancelled,timed_out,completed,rolled_back" doc:"If the task's steps are being undone or were undone: the state that it would otherwise have"`
+
+	RetriedAt *time.Time `json:"retried_at,omitempty" doc:"When the task was last retried after it had finished"`
 }
 
 // ActionRequest declares an intent, which the declaring agent then performs itself.

@@ -17,7 +17,7 @@ const MaxBulkExamples = 8
 type BulkRequest struct {
 	Verb   string `json:"verb" doc:"cancel, retry, dismiss or purge"`
 	DryRun bool   `json:"dry_run,omitempty" doc:"Only count the tasks"`
-	Cutoff string `json:"cutoff,omitempty" doc:"From the first page of the dry run; required on every other request. Tasks that were created or finished after it are left alone"`
+	Cutoff string `json:"cutoff,omitempty" doc:"From the first page of the dry run; required on every other request. Tasks that were created, retried or finished after it are left alone"`
 	All    bool   `json:"all,omitempty" doc:"Allow an empty filter"`
 	Reason string `json:"reason,omitempty"`
 	By     string `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`

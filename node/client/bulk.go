@@ -12,7 +12,7 @@ func (c *Client) BulkPage(ctx context.Context, f api.TaskFilter, r api.BulkReque
 }
 
 // Bulk cancels, retries, dismisses or purges the tasks that a filter selects, or counts them if r.DryRun is set.
-// It leaves tasks alone that were created or finished after r.Cutoff, which comes from a dry run and defaults to now.
+// It leaves tasks alone that were created, retried or finished after r.Cutoff, which comes from a dry run and defaults to now.
 // After each page it passes the totals to progress, which may be nil.
 //
 // With an error it returns the totals so far. To continue, call it again with their Cutoff.

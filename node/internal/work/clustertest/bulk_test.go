@@ -211,3 +211,71 @@ func TestBulkWorksDuringAnUpgrade(t *testing.T) {
 		expectBulk(t, c.Admin, api.TaskFilter{}, bulkOf(api.BulkRetry), "5")
 	})
 }
+
+// retriedFallback returns a workflow that has gone past the failure of card. Its fallback has failed too, and has paid
+// after a retry. The new run has yet to reach the fallback.
+func retriedFallback(t *testing.T, c *nodetest.Cluster) (h, card holder) {
+	h = start(c)
+	card = h.effect("card", "")
+	card.fail("down")
+	h.await("card")
+	wire := h.effect("wire", "wire")
+	wire.fail("down")
+	h.await("wire")
+	h.fail("no")
+	must(c.Admin.Retry(t.Context(), wire.TaskID))(t)
+	must(c.Admin.Approve(t.Context(), wire.TaskID, api.Judgement{By: "lead"}))(t)
+	take(c, "bank", "pay:bank").complete("1")
+	h.Lease = c.Lease(h.agent)
+	return h, card
+}
+
+func TestHandledFailureStaysThroughRetries(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h, card := retriedFallback(t, c)
+		h.fail("before it reached the fallback")
+		c.RestartAll()
+		expectBulk(t, c.Admin, api.TaskFilter{ID: card.TaskID}, bulkOf(api.BulkRetry), "0 failure_handled:1")
+		expectBulk(t, c.Admin, api.TaskFilter{DeadLetters: true}, bulkOf(api.BulkRetry), "1")
+		expect(t, "whether the replaced payment was rewound", h.steps()["card"].Unreached, false)
+		c.VerifyLedgers()
+	})
+}
+
+func TestHandledFailureThatEndsALaterRunNeedsAChoice(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h, _ := retriedFallback(t, c)
+		h.fail("KeyError: 'card'")
+		expectBulk(t, c.Admin, api.TaskFilter{}, bulkOf(api.BulkRetry), "0 retry_needs_choice:2")
+	})
+}
+
+func TestBulkCancelLeavesALaterRetryAlone(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		failed := start(c)
+		failed.fail("down")
+		id := c.Submit(job)
+		var all api.TaskFilter
+		r := confirmed(t, c.Admin, api.BulkCancel, all, 1)
+		must(c.Admin.Retry(t.Context(), failed.TaskID))(t)
+		expectBulk(t, c.Admin, all, r, "1")
+		must(c.Admin.Retry(t.Context(), id))(t)
+		c.RestartAll()
+		expectBulk(t, c.Admin, all, r, "0")
+		expectBulk(t, c.Admin, all, bulkOf(api.BulkCancel), "2")
+	})
+}
+
+func TestBulkRetriesNoChildDuringAnUpgrade(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1, MaxFormat: func(string) uint8 { return ledger.Format4 }}, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		card := h.effect("card", "")
+		card.fail("down")
+		h.await("card")
+		h.effect("wire", "wire").complete("1")
+		h.await("wire")
+		h.complete("1")
+		expectBulk(t, c.Admin, api.TaskFilter{DeadLetters: true}, bulkOf(api.BulkRetry), "0 retry_needs_choice:1")
+		expect(t, "the replaced payment", c.Task(card.TaskID).State, "failed")
+	})
+}

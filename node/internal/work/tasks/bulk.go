@@ -3,7 +3,7 @@ package tasks
 // A bulk operation changes more tasks than one request can, through lost responses and failovers, while the tasks keep
 // running. No node stores its progress. It rests on these invariants:
 //
-//   - It selects only tasks that were created, and if finished had finished, by its cutoff; see bulk_cutoff.go.
+//   - It selects no task that was created, retried or finished after its cutoff; see bulk_cutoff.go.
 //   - Each change takes its task out of that selection. Any page, or the whole operation, can therefore be repeated.
 //   - The ledger checks the cutoff of a finished task again, because a duplicate of a command can arrive late.
 //

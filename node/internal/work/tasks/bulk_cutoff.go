@@ -37,7 +37,8 @@ func (c *cutoff) of(id ledger.TaskID) int64 {
 }
 
 func (c *cutoff) covers(id ledger.TaskID, t *api.Task) bool {
-	return t.CreatedAt.UnixMilli() <= c.of(id) && (t.CompletedAt == nil || t.CompletedAt.UnixMilli() <= c.of(id))
+	later := func(at *time.Time) bool { return at != nil && at.UnixMilli() > c.of(id) }
+	return !later(&t.CreatedAt) && !later(t.RetriedAt) && !later(t.CompletedAt)
 }
 
 // resolveSearch gives a filter's search the meaning that it had at the cutoff.

@@ -130,6 +130,9 @@ func (b *bulk) prepareRetry(ctx context.Context, x *bulkItem) (err error) {
 		if err != nil || x.target.IsZero() {
 			return err
 		}
+	} else if x.CreatedByStep {
+		return problem.RetryNeedsChoice.TaskErrorf(x.TaskID, "until the upgrade has finished, it is unknown whether workflow %s has gone past the failure of task %s", x.ParentTaskID, x.TaskID).
+			WithHint("finish the upgrade, or check `quorate task steps %s` and retry the task by its ID", x.ParentTaskID)
 	}
 	if x.target != x.id || len(x.After) > 0 {
 		if err := n.mayRetry(ctx, x.target); err != nil {

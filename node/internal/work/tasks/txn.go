@@ -320,6 +320,7 @@ func renderCheckpoint(s *ledger.Saved) *api.Checkpoint {
 func renderTxn(out *api.Task, t *ledger.Task) {
 	out.RequestDigest, out.Erased = hex.EncodeToString(t.RequestHash[:]), t.Erased
 	out.Pruned, out.DeadLetter = t.Pruned, t.DeadLetter()
+	out.RetriedAt = spec.TimePtr(t.Steps.RetriedMillis)
 	renderSteps(out, &t.Steps)
 	x := t.Txn
 	if x == nil {
