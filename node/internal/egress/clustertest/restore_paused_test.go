@@ -131,3 +131,40 @@ func TestPausedRestoreHoldsEverythingUntilResume(t *testing.T) {
 		c.VerifyLedgers()
 	})
 }
+
+func TestPausedRestoreDeletesAndPollsNothing(t *testing.T) {
+	var polls atomic.Int64
+	runMetered(t, 1, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			polls.Add(1)
+		}
+		fmt.Fprint(w, `{"id":"r","status":"queued"}`)
+	}, func(t *testing.T, m metered) {
+		ctx := t.Context()
+		d := drill{Cluster: m.Cluster, t: t}
+		m.limit(5, "m=3/15")
+		m.post("/v1/responses", `{"model":"m","background":true}`)
+		m.Advance(5 * time.Second) // the node stores its charges in batches
+		d.ok(m.Admin.Cancel(ctx, m.Submit(api.TaskSpec{Action: "never", Target: "runs"}), ""))
+		d.ok(m.Admin.SetRetention(ctx, api.Retention{FleetID: "*", TasksMillis: 60_000, KeysMillis: 60_000}))
+		d.ok(m.Admin.SetRecordRetention(ctx, api.RecordRetention{FleetID: "*", RecordsMillis: 60_000}))
+		m.Restore(node.RestoreConfig{Backup: m.Backup(), Paused: true})
+		polls.Store(0)
+		expectActivity := func(want bool) {
+			t.Helper()
+			m.Advance(3 * time.Minute)
+			page, err := m.Admin.Tasks(ctx, api.TaskFilter{})
+			d.ok(page, err)
+			archive, err := m.Admin.Archived(ctx)
+			d.ok(archive, err)
+			for kind, got := range map[string]bool{"retention": len(page.Tasks) == 0, "archiving": len(archive.Archived) > 0, "polling": polls.Load() > 0} {
+				if got != want {
+					t.Errorf("%s has run: got %t, want %t", kind, got, want)
+				}
+			}
+		}
+		expectActivity(false)
+		d.ok(m.Admin.ResumeTasks(ctx, api.Pause{Cluster: true}))
+		expectActivity(true)
+	})
+}
