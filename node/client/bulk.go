@@ -2,12 +2,16 @@ package client
 
 import (
 	"context"
+	"errors"
 
 	"github.com/quorate/quorate/node/api"
 )
 
 // BulkPage runs one page of a bulk operation. Most callers want [Client.Bulk].
 func (c *Client) BulkPage(ctx context.Context, f api.TaskFilter, r api.BulkRequest) (api.BulkResult, error) {
+	if !f.Before.IsZero() { // no query parameter carries it
+		return api.BulkResult{}, errors.New("client: Before does not apply to a bulk operation; use Until")
+	}
 	return post[api.BulkResult](ctx, c, requestTimeout, "/v1/task-bulk?"+taskQuery(&f).Encode(), r)
 }
 

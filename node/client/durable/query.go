@@ -49,10 +49,16 @@ func (app *App) Count(ctx context.Context, filter api.TaskFilter) (int, error) {
 // Bulk cancels, retries, dismisses or purges the tasks that [App.Tasks] would yield. After each request it passes the
 // totals to progress, which may be nil. To confirm a dry run or to continue after an error, pass the result's Cutoff.
 func (app *App) Bulk(ctx context.Context, filter api.TaskFilter, r api.BulkRequest, progress func(api.BulkResult)) (api.BulkResult, error) {
-	if !r.All && reflect.ValueOf(filter).IsZero() { // the cluster would take the app's fleet for a filter
+	if !r.All && !hasCondition(filter) { // the cluster would take the app's fleet for a filter
 		return api.BulkResult{}, errors.New("durable: the filter is empty; pass one, or set All")
 	}
 	return app.clientFor(ctx).Bulk(app.traced(ctx), app.wholeFleet(filter), r, progress)
+}
+
+// hasCondition reports whether a filter can exclude a task.
+func hasCondition(f api.TaskFilter) bool {
+	paging := api.TaskFilter{Limit: f.Limit, Cursor: f.Cursor, Brief: f.Brief, Partial: f.Partial, States: f.States}
+	return len(f.States) > 0 || !reflect.DeepEqual(f, paging)
 }
 
 // wholeFleet applies a filter to the app's fleet on every shard, because no result could name a missing shard.

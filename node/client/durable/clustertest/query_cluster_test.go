@@ -3,6 +3,7 @@ package clustertest_test
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client/durable"
@@ -16,8 +17,13 @@ func TestQueryAndBulkStayInTheAppsFleet(t *testing.T) {
 		c.Nodes[0].MustSubmitMany(5, api.TaskSpec{FleetID: "shop", Action: "job", Target: "x"})
 		c.Submit(api.TaskSpec{Action: "job", Target: "x"})
 		cancel := api.BulkRequest{Verb: api.BulkCancel}
-		if _, err := app.Bulk(t.Context(), api.TaskFilter{}, cancel, nil); err == nil {
-			t.Error("an empty filter was accepted")
+		for name, f := range map[string]api.TaskFilter{
+			"zero": {}, "a page size": {Limit: 2}, "no states": {States: []string{}}, "partial": {Partial: true},
+			"before": {Action: "job", Before: time.Unix(1, 0)},
+		} {
+			if result, err := app.Bulk(t.Context(), f, cancel, nil); err == nil {
+				t.Errorf("%s: cancelled %d tasks, want an error", name, result.Done)
+			}
 		}
 		result, err := app.Bulk(t.Context(), api.TaskFilter{Action: "job"}, cancel, nil)
 		must(t, err)

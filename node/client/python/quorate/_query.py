@@ -71,6 +71,8 @@ class Bulk:
     def __init__(self, link: Link, body: dict[str, Any], filters: Mapping[str, FilterValue]) -> None:
         if empty := [name for name, value in filters.items() if not value]:
             raise ValueError(f"the filter {empty[0]} is empty or false, so it would match every task; give it a value or omit it")
+        if paging := sorted(filters.keys() & {"limit", "cursor", "newest", "last"}):
+            raise ValueError(f"a bulk operation changes every match; omit {paging[0]}, and narrow the filters instead")
         if not filters and not body["all"]:  # the cluster would take the app's fleet for a filter
             raise ValueError("no filter is given; pass one, or all=True")
         self._link = link
