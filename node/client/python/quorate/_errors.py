@@ -15,6 +15,7 @@ MAX_ERROR_CHARS = 1000  # fits the 4 KiB that a node keeps
 MAX_STEP_ERROR_BYTES = 4000
 MAX_CAUSES = 16
 TIMED_OUT_PREFIX = "timed_out: "
+UNCAUGHT_MARK = "--- uncaught error ---\n"  # in an attempt's log, it ends the handler's own text
 _TRACEBACK = "\nTraceback (most recent call last):\n"
 _CAUSE = "\nCaused by: "
 

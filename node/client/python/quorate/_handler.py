@@ -13,7 +13,18 @@ from . import _codec, _round_trip
 from ._attempt import HANDED_OFF, STOPPED, Attempt, current
 from ._config import log
 from ._context import AsyncContext, Context
-from ._errors import TIMED_OUT_PREFIX, Cancelled, NotDoneError, PermanentError, ReleaseError, StepError, describe, rate_limit
+from ._errors import (
+    TIMED_OUT_PREFIX,
+    UNCAUGHT_MARK,
+    Cancelled,
+    NotDoneError,
+    PermanentError,
+    ReleaseError,
+    StepError,
+    describe,
+    describe_in_full,
+    rate_limit,
+)
 from ._link import test_cluster
 from ._runners import is_async
 from ._threads import track_threads
@@ -190,6 +201,9 @@ def failure(attempt: Attempt, error: BaseException) -> Settlement:
         log.warning(
             "task %s failed in attempt %d: %s", attempt.id, attempt.lease["attempt"], text, exc_info=None if expected else error
         )
+        if not expected:  # not in the error, which programs compare and the cluster searches for the names of steps
+            attempt.log.release(repeated=False)
+            attempt.log.write(f"{UNCAUGHT_MARK}{describe_in_full(error)}\n")
     verdict = "unknown" if attempt.is_effect and not not_done else "fail"
     if (attempt.unreadable or error is attempt.misfit) and attempt.protocol >= 2 and verdict == "fail":
         settlement["unreadable"] = True

@@ -12,7 +12,7 @@ from . import _codec, _direct, _keys, _round_trip
 from ._attempt import block, bridge, current
 from ._cluster import LONG_POLL_SECONDS, Node
 from ._config import log
-from ._errors import OutcomeUnknownError, QuorateError, TaskFailedError, UnavailableError, WaitTimeoutError
+from ._errors import UNCAUGHT_MARK, OutcomeUnknownError, QuorateError, TaskFailedError, UnavailableError, WaitTimeoutError
 from ._events import EventReader
 from ._link import Link, start
 from ._options import Duration, SubmitManyOptions, SubmitOptions, TaskOptions, seconds, spec_fields
@@ -199,7 +199,7 @@ class Handle(Generic[Out]):
         return dict(await self._link.cluster.call("GET", self._path + suffix))
 
     async def _logs(self) -> str:
-        return "".join(attempt["text"] for attempt in (await self._read("/logs"))["attempts"])
+        return "".join(attempt["text"].partition(UNCAUGHT_MARK)[0] for attempt in (await self._read("/logs"))["attempts"])
 
     async def _cancel(self, reason: str) -> str:
         try:

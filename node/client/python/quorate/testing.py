@@ -26,7 +26,7 @@ from typing import Any, Generic, Self, TypeVar
 from . import _codec
 from ._app import App
 from ._attempt import Attempt, block
-from ._errors import describe
+from ._errors import UNCAUGHT_MARK, describe
 from ._memory import MemoryCluster
 from ._memory_record import Record
 from ._options import Duration, seconds
@@ -191,7 +191,7 @@ class Run(Generic[Out]):
         return self._root.files[name]
 
     def logs(self) -> str:
-        return "".join(self._root.logs.values())
+        return "".join(text.partition(UNCAUGHT_MARK)[0] for text in self._root.logs.values())
 
     def _declare(self) -> None:
         self._cluster.declarations |= {task.capability: task._declaration() for task in self._app._tasks}

@@ -24,7 +24,7 @@ class OnCluster(harness.OnCluster):
         self.assertEqual(asyncio.run(self.app.bulk_async("retry", target=self.target, state="cancelled")).done, 3)
 
     def test_a_mistaken_filter_is_refused(self) -> None:
-        for filters in ({}, {"key": ""}, {"key": None}, {"retrying": False}):
+        for filters in ({}, {"key": ""}, {"key": None}, {"retrying": False}, {"target": self.target, "limit": 1}):
             with self.subTest(filters), self.assertRaises(ValueError):
                 self.app.bulk("cancel", **filters)
         with self.assertRaises(quorate.QuorateError):
@@ -46,3 +46,14 @@ class OnCluster(harness.OnCluster):
         self.start(self.task("order", lambda t: t.step("charge", charge)))
         self.assertEqual(self.outcome(), 1)
         self.assertEqual(self.app.request("GET", f"/v1/tasks/{self.flow.id}/steps")["steps"][-1]["tries"], 3)
+
+    def test_an_error_outside_a_step_logs_its_traceback(self) -> None:
+        def order(t: quorate.Context) -> None:
+            raise KeyError("card")
+
+        self.start(self.task("order", order, retries=0))
+        self.assertEqual(self.outcome(), "failed")
+        self.assertEqual(self.flow.status()["error"], "KeyError: 'card'")
+        self.assertEqual(self.flow.logs(), "")
+        text = self.app.request("GET", f"/v1/tasks/{self.flow.id}/logs")["attempts"][0]["text"]
+        self.assertRegex(text, r"(?s)^--- uncaught error ---\nKeyError: 'card'\nTraceback.*test_query.py.*in order")

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -24,7 +25,7 @@ type cause struct {
 }
 
 // causeOf follows a task's error through its failed steps and children. It returns nil if there is no error to explain.
-func (v *visit) causeOf(t *api.Task, list []api.Step) *cause {
+func (v *visit) causeOf(t *api.Task, list []api.Step, log []api.AttemptLog) *cause {
 	if t.LastError == "" || t.State == "completed" || ends[t.LastError] != "" {
 		return nil
 	}
@@ -49,10 +50,29 @@ func (v *visit) causeOf(t *api.Task, list []api.Step) *cause {
 		c.Step = ""
 		list, _ = load(v, steps.OutlineOp, child.TaskID) // on error, the child's error is the innermost
 	}
+	if c.Step == "" {
+		if c.Child != nil {
+			log = v.logOf(c.Child.TaskID)
+		}
+		c.Trace = cmp.Or(loggedTraceback(log, c.Error), c.Trace)
+	}
 	if strings.TrimSpace(c.Trace) == c.Error {
 		c.Trace = ""
 	}
 	return c
+}
+
+// uncaughtMark precedes the error and traceback with which an SDK ends the log of a failed attempt.
+const uncaughtMark = "--- uncaught error ---\n"
+
+// loggedTraceback returns the latest traceback of an error outside a step, or "".
+func loggedTraceback(log []api.AttemptLog, message string) string {
+	for _, attempt := range slices.Backward(log) {
+		if at := strings.LastIndex(attempt.Text, uncaughtMark+message); at >= 0 {
+			return strings.TrimSpace(attempt.Text[at+len(uncaughtMark):])
+		}
+	}
+	return ""
 }
 
 // failedStep returns the innermost step whose error is part of message, or nil. Among equals it returns the last.

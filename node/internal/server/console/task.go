@@ -62,7 +62,7 @@ func (v *visit) task() (*page, error) {
 		records = slices.DeleteFunc(records, isStepRecord)
 		records = records[max(len(records)-historyShown, 0):]
 	}
-	x.Cause = v.causeOf(&t, x.Steps.failures())
+	x.Cause = v.causeOf(&t, x.Steps.failures(), x.Log)
 	causes := errorCauses{}
 	causes.add(t.LastError)
 	for _, s := range x.Steps.failures() {

@@ -68,3 +68,18 @@ func TestConsoleShowsTheCauseInAChild(t *testing.T) {
 		expectText(t, consolePage(c, "tasks/"+part.TaskID, nil), "<h2>Input</h2>", "<b>3 tries</b>", "The step “charge” failed: <q>KeyError: card</q>")
 	})
 }
+
+func TestConsoleShowsTheTracebackOfAHandler(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		h.save(child("part", "1"))
+		part := take(c, "b", "run:part")
+		piece := api.LogPiece{AgentID: "b", Epoch: part.Epoch, Text: "began\n--- uncaught error ---\nKeyError: card\n  shop.py, line 7\n", Last: true}
+		must(c.Admin.AppendLog(t.Context(), part.TaskID, piece))(t)
+		part.fail("KeyError: card")
+		h.fail("StepError: step 'part' failed (failed): " + h.await("part").Error)
+		for _, id := range []string{h.TaskID, part.TaskID} {
+			expectText(t, consolePage(c, "tasks/"+id, nil), ">KeyError: card\n  shop.py, line 7</pre>")
+		}
+	})
+}

@@ -9,6 +9,7 @@ import { filePath, transferMs } from "./files.js";
 import { current } from "./frame.js";
 import { readSteps } from "./journal.js";
 import { milliseconds, requireKnown, seconds, toJSON } from "./options.js";
+import { uncaughtMark } from "./outcome.js";
 import type { Step } from "./step-types.js";
 import { after, Scope } from "./timers.js";
 import type { Duration, Handle, TaskStatus } from "./types.js";
@@ -42,7 +43,7 @@ export function handleOf<Out>(cluster: Cluster, id: string): Handle<Out> {
       }
     },
     async logs() {
-      return (await cluster.call<{ attempts: { text: string }[] }>("GET", `${path}/logs`)).attempts.map((a) => a.text).join("");
+      return (await cluster.call<{ attempts: { text: string }[] }>("GET", `${path}/logs`)).attempts.map((a) => a.text.split(uncaughtMark)[0]).join("");
     },
     stream(options = {}) {
       requireKnown(options, ["after", "signal"]);

@@ -9,6 +9,7 @@ const maxErrorChars = 1000; // fits the 4 KiB that a node keeps
 const maxCauses = 8;
 const causeMark = "\n\nCaused by: ";
 const stackMark = "\n\nThrown:\n";
+export const uncaughtMark = "--- uncaught error ---\n"; // in an attempt's log, it ends the handler's own text
 export const timedOutMark = "timed_out: ";
 export const minDelaySeconds = 0.001; // without a delay, a released best_effort task would fail
 const maxDelaySeconds = 365 * 24 * 3600;
@@ -55,6 +56,8 @@ export function failure(attempt: Attempt, thrown: unknown): Settlement {
   if (!reason) {
     const unexpected = thrown instanceof Error && !notDone && !(thrown instanceof PermanentError);
     attempt.cluster.warn(`task ${attempt.lease.task_id} failed in attempt ${attempt.lease.attempt}: ${(unexpected && thrown.stack) || error}`);
+    // Not in the error, which programs compare and the cluster searches for the names of steps.
+    if (unexpected) attempt.log.write(`${uncaughtMark}${describeFully(thrown)}\n`);
   }
   if (thrown instanceof UnreadableError && attempt.protocol2 && !attempt.isEffect) return { verdict: "fail", error, no_retry: true, unreadable: true };
   // If an effect did not happen, the cluster deletes its failed steps, so another attempt runs their functions again.

@@ -55,3 +55,13 @@ test("a bulk operation changes only the counted tasks", { skip: !binary }, async
   await Promise.all([app.run(), later.result().finally(() => app.stop())]);
   assert.equal((await later.steps()).at(-1).tries, 3);
 });
+
+test("an error outside a step logs its stack", { skip: !binary }, async (t) => {
+  const cluster = await startCluster();
+  t.after(cluster.stop);
+  const app = new App({ api: cluster.api });
+  const handle = await app.task("job:x", () => Promise.reject(new RangeError("card"))).submit(0, { retries: 0 });
+  await Promise.all([app.run(), assert.rejects(handle.result(), /RangeError: card$/).finally(() => app.stop())]);
+  assert.equal(await handle.logs(), "");
+  assert.match((await cluster.cli("task", "logs", handle.id)).stdout, /--- uncaught error ---\nRangeError: card\n.*query\.test\.mjs/s);
+});
