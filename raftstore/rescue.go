@@ -21,17 +21,21 @@ var ErrHasPeers = errors.New("the cluster has other members")
 type Rescue struct {
 	Copies []*ShardCopy // by shard; the caller patches those that have lost data
 
-	set SurvivorSet
+	cfg   Config
+	set   SurvivorSet
+	reads *rescueReads
 }
 
 // OpenRescue reads the closed store that cfg describes. It fails if a whole shard is unreadable.
 func OpenRescue(ctx context.Context, cfg Config) (*Rescue, error) {
-	fs := cmp.Or(cfg.FS, vfs.Default)
+	fs := &rescueReads{FS: cmp.Or(cfg.FS, vfs.Default), ctx: ctx}
 	if _, err := (&spares{fs: fs, dir: fs.PathJoin(cfg.Dir, "state")}).restore(); err != nil {
 		return nil, err
 	}
-	r := &Rescue{set: SurvivorSet{stores: []*Survivor{openSurvivor(cfg)}}}
-	if err := containPanic(func() error { return r.read(ctx) }); err != nil {
+	r := &Rescue{cfg: cfg.withDefaults(), reads: fs}
+	cfg.FS = fs
+	r.set.stores = []*Survivor{openSurvivor(cfg)}
+	if err := errors.Join(containPanic(func() error { return r.read(ctx) }), fs.err()); err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
 	return r, nil
@@ -96,7 +100,7 @@ func (r *Rescue) UnusedJournalFiles() (names []string, err error) {
 // Write creates log/, state/ and marks in the empty directory dir. For each shard, amend returns rows to add, and
 // whether the shard must begin with the commands of Config.HistoryLost.
 func (r *Rescue) Write(dir string, amend func(shard uint32) (rows []KV, historyLost bool)) error {
-	cfg := r.set.stores[0].d.cfg
+	cfg := r.cfg
 	seed, err := NewSeed(SeedConfig{Dir: dir, RaftID: cfg.RaftID, Voters: []uint64{cfg.RaftID}, Config: cfg})
 	if err != nil {
 		return err
@@ -104,7 +108,7 @@ func (r *Rescue) Write(dir string, amend func(shard uint32) (rows []KV, historyL
 	defer seed.Abort()
 	for _, c := range r.Copies {
 		rows, lost := amend(c.shard)
-		if err := errors.Join(seed.copyState(c, rows), seed.copyLog(c, lost)); err != nil {
+		if err := errors.Join(seed.copyState(c, rows), seed.copyLog(c, lost), r.reads.err()); err != nil {
 			return fmt.Errorf("shard %d: %w", c.shard, err)
 		}
 	}

@@ -21,7 +21,8 @@ func (s *Store) Scrub(pace func(bytes int) error) error {
 		if err != nil && !OnlyPayloads(err) {
 			break
 		}
-		damage := containPanic(func() error { return s.state.verifyTable(s.fs.PathJoin(s.path("state"), table.name), pace) })
+		verify := func() error { return s.state.verifyTable(s.fs.PathJoin(s.path("state"), table.name), pace) }
+		damage := containPanic(func() error { return reread(verify) })
 		if damage != nil && slices.Contains(s.state.tables(), table) { // otherwise a compaction has deleted it
 			err = markPayloads(fmt.Errorf("state: %s: %w", table.name, readError(damage)), table.payloads)
 		}

@@ -64,7 +64,11 @@ func (r *tableReads) remember(info pebble.DataCorruptionInfo) {
 
 // Open implements vfs.FS.
 func (r *tableReads) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
-	f, err := r.FS.Open(name, opts...)
+	var f vfs.File
+	err := reread(func() (err error) {
+		f, err = r.FS.Open(name, opts...)
+		return err
+	})
 	if !strings.HasSuffix(name, ".sst") {
 		return f, err
 	}
@@ -90,8 +94,20 @@ func (f tableFile) ReadAt(b []byte, offset int64) (int, error) {
 	if known != nil {
 		return 0, known
 	}
-	n, err := f.File.ReadAt(b, offset)
+	var n int
+	err := reread(func() (err error) {
+		n, err = f.File.ReadAt(b, offset)
+		return err
+	})
 	return n, sectorError(err)
+}
+
+// reread calls read again after a media error. One failure does not prove damage, which can fail a task for good.
+func reread(read func() error) error {
+	if err := read(); !IsMediaError(err) {
+		return err
+	}
+	return read()
 }
 
 // IsMediaError reports whether err indicates a bad sector or a failed checksum of the file system.

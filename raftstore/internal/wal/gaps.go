@@ -2,8 +2,11 @@ package wal
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io"
 	"slices"
+	"syscall"
 )
 
 // A gap is a range of durable records that cannot be read. It may have held any change, so after a gap the small
@@ -79,6 +82,36 @@ func (l *Log) skipTo(pos int64) {
 	l.mu.end = pos
 	l.unsettled, l.chained = true, false
 	clear(l.ends)
+}
+
+// badSectorBytes is the unit in which a file with a bad sector is read.
+const badSectorBytes = 4096
+
+func isBadSector(err error) bool {
+	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG)
+}
+
+// readAroundBadSectors reads a file's intact sectors into b, and replays them. A bad sector after the log's last
+// readable record may have held more, so it counts as a lost tail.
+func (l *Log) readAroundBadSectors(s *segment, b []byte, next int64) error {
+	var at, badUntil int64
+	for sector := range slices.Chunk(b, badSectorBytes) {
+		_, err := s.file.ReadAt(sector, at)
+		at += int64(len(sector))
+		if isBadSector(err) {
+			clear(sector)
+			badUntil = at
+		} else if err != nil && !errors.Is(err, io.EOF) {
+			return err
+		}
+	}
+	if err := l.readRecords(s, b, next); err != nil {
+		return err
+	}
+	if next == noNextFile && s.start+badUntil > l.mu.end {
+		l.lost = fmt.Errorf("a bad sector follows the record that ends at %d: %w", l.mu.end-s.start, ErrCorrupt)
+	}
+	return nil
 }
 
 // nextRecord returns the offset of the first valid record after the invalid one at the given offset. In the last

@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -31,6 +30,9 @@ const (
 func Open(cfg Config) (*Log, error) {
 	if cfg.FS == nil {
 		cfg.FS = vfs.Default
+	}
+	if cfg.ReadOnly { // a rescue wraps the file system
+		cfg.Boot = cmp.Or(cfg.Boot, bootID(vfs.Root(cfg.FS)))
 	}
 	cfg.SegmentBytes, cfg.Boot = cmp.Or(cfg.SegmentBytes, defaultSegmentBytes), cmp.Or(cfg.Boot, bootID(cfg.FS))
 	l := &Log{cfg: cfg, decayed: make(chan error, 1), ends: map[uint32]uint64{}}
@@ -158,13 +160,15 @@ func (l *Log) read(start, next int64) error {
 	}
 	s.filled = info.Size()
 	b := make([]byte, min(s.filled, next-start))
-	if _, err := s.file.ReadAt(b, 0); err != nil && !errors.Is(err, io.EOF) {
-		badSector := errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG)
-		if !badSector || !l.cfg.SkipGaps || next == noNextFile {
-			return err
-		}
+	_, err = s.file.ReadAt(b, 0)
+	if err == nil || errors.Is(err, io.EOF) {
+		return l.readRecords(s, b, next)
 	}
-	return l.readRecords(s, b, next)
+	appendable := next == noNextFile && !l.cfg.ReadOnly
+	if !isBadSector(err) || !l.cfg.SkipGaps || appendable {
+		return err
+	}
+	return l.readAroundBadSectors(s, b, next)
 }
 
 // readRecords replays the contents b of a file.

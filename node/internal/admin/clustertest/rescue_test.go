@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -229,9 +230,12 @@ func TestRescueOfLostLogRepeatsNoEffect(t *testing.T) {
 		s.acked[n.MustSubmit(keyedPayment("last"))] = time.Now()
 		n.MustComplete("payer", n.MustLease("payer"), "1")
 		n.Kill()
-		for _, path := range n.Files("log/*") {
-			n.BadSector(path, 0)
-		}
+		n.InjectErrors(func(op errorfs.Op) error {
+			if readsFrom(op, "log/") && !hasFile(n, "damaged") {
+				return syscall.EIO
+			}
+			return nil
+		})
 		n.Restart()
 		c.AwaitReady()
 		if s.expectService() == 0 {

@@ -62,6 +62,7 @@
 //     A damaged journal is set aside whole.
 //   - If rows other than payloads or log entries are lost, open effects are verified before they run. So are new ones
 //     that could repeat a lost one: after a loss of log entries, all that have a key, for a day.
+//   - It repeats failed reads for 10 seconds before it gives up their data.
 //   - After any loss, the node signs its audit log with a new key.
 //   - The node refuses if it has lost a whole shard or rows of the control shard. To prevent that, it keeps spare
 //     copies of their small files, and checkpoints changed settings within a second, and resources within 10 minutes.
