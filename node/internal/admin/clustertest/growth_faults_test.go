@@ -52,7 +52,22 @@ func TestGrownClusterAvoidsFullShards(t *testing.T) {
 			t.Errorf("%d tasks, %v", len(page.Tasks), err)
 		}
 		expectGeneratedKeysAccepted(t, c)
+		expectDeclaredEffectsAccepted(t, c)
 	})
+}
+
+// The node generates the key of a declared effect that has none.
+func expectDeclaredEffectsAccepted(t *testing.T, c *nodetest.Cluster) {
+	const size = 40
+	c.Register("payer", "pay:bank")
+	effect := api.Declaration{Action: "pay", Target: "bank", Guarantee: "exactly_once", Verify: []byte(`{"person":"*"}`)}
+	c.ExpectCode("", nodetest.Err(c.Admin.DeclareHandlers(t.Context(), api.DeclareHandlersRequest{AgentID: "payer", Declarations: []api.Declaration{effect}})))
+	c.Advance(2 * time.Second)
+	c.ExpectCode("", nodetest.Err(c.Nodes[0].Submit(t.Context(), slices.Repeat([]api.TaskSpec{{Action: "pay", Target: "bank"}}, size), "")))
+	page, err := c.Admin.Tasks(t.Context(), api.TaskFilter{Action: "pay", Last: api.MaxPage})
+	if err != nil || len(page.Tasks) != size || page.Tasks[0].IdempotencyKey == "" {
+		t.Errorf("%d declared effects, want %d with keys: %v", len(page.Tasks), size, err)
+	}
 }
 
 func expectGeneratedKeysAccepted(t *testing.T, c *nodetest.Cluster) {

@@ -53,6 +53,30 @@ func (n *Tasks) offerSpareKeys(ctx context.Context, specs []api.TaskSpec, verdic
 	}
 }
 
+// takeSpareKeys acts as the client for the keys that this node has generated, which completed has and given lacks. It
+// submits such tasks with their spare keys, and replaces their verdicts.
+func (n *Tasks) takeSpareKeys(ctx context.Context, given, completed []api.TaskSpec, verdicts []api.SubmitVerdict) {
+	for range n.OpenTaskShards() - 1 {
+		var rekeyed []api.TaskSpec
+		var indexes []int
+		for i := range verdicts {
+			if e := verdicts[i].Error; e != nil && e.SpareKey != "" && given[i].IdempotencyKey == "" {
+				task := completed[i]
+				task.IdempotencyKey = e.SpareKey
+				rekeyed = append(rekeyed, task)
+				indexes = append(indexes, i)
+			}
+		}
+		if len(rekeyed) == 0 {
+			return
+		}
+		again, _ := n.submitCompleted(ctx, rekeyed, nil) // after an error, the rejections stand
+		for k, v := range again {
+			verdicts[indexes[k]] = v
+		}
+	}
+}
+
 // replicaHasKey reports whether this node has a replica of a shard in which a key is in use or unreadable.
 func (n *Tasks) replicaHasKey(shard uint32, fleet, key string) (has bool) {
 	if m := n.TaskShard(shard); m != nil {

@@ -22,7 +22,14 @@ func (n *Tasks) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitV
 
 // SubmitWithin is like Submit, but proposes each admitted task inside the command that envelope returns.
 func (n *Tasks) SubmitWithin(ctx context.Context, specs []api.TaskSpec, envelope Envelope) ([]api.SubmitVerdict, error) {
-	specs = n.Declarations.ApplyAll(specs)
+	completed := n.Declarations.ApplyAll(specs)
+	verdicts, err := n.submitCompleted(ctx, completed, envelope)
+	n.takeSpareKeys(ctx, specs, completed, verdicts)
+	return verdicts, err
+}
+
+// submitCompleted is SubmitWithin for tasks whose declarations are applied.
+func (n *Tasks) submitCompleted(ctx context.Context, specs []api.TaskSpec, envelope Envelope) ([]api.SubmitVerdict, error) {
 	keyless := n.anyShard()
 	verdicts, err := n.submitOnce(ctx, specs, keyless, envelope)
 	if err == nil && envelope == nil {
