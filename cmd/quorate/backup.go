@@ -49,11 +49,11 @@ type backupCreateCmd struct {
 }
 
 func (backupCreateCmd) Help() string {
-	return `Writes a running cluster to one file. It shows all shards at one instant, and includes every write acknowledged before the backup began. Writes wait less than a second for it. The audit hash chains are recomputed during the backup. Memory use stays low regardless of cluster size.
+	return `Writes a running cluster to one file. It shows all shards at one instant, and includes every write acknowledged before the backup began. Writes wait less than a second for it, or up to three seconds if the nodes are too slow for that. The audit hash chains are recomputed during the backup. Memory use stays low regardless of cluster size.
 
 A backup contains inputs, results and the audit log unencrypted, so protect it like the nodes' disks. It identifies the cluster key but does not contain it: keep the key for as long as you keep the backup.
 
-With -, the summary goes to standard error, and one shard at a time passes through a temporary file. If a node that has an unread shard stops, a backup to a pipe fails, and one to a file starts over.
+With -, the summary goes to standard error, and one shard at a time passes through a temporary file. If a node that has an unread shard stops or runs out of space, a backup to a pipe fails, and one to a file starts over.
 
 For backups on a schedule, start a node with --backup-dir. To restore a backup, see "quorate restore --help".`
 }
@@ -178,7 +178,7 @@ func (c *backupVerifyCmd) Run(con console) error {
 	return say(con.out, "\n%s is intact, %s\n", filepath.Base(name), mebibytes(m.Size()))
 }
 
-const inconsistentBackupWarning = "warning: this backup's shards were copied at different moments, by an earlier release or on slow nodes; " +
+const inconsistentBackupWarning = "warning: this backup's shards were copied at different moments, by an earlier release; " +
 	"workflows that ran meanwhile may fail after a restore\n"
 
 func printManifest(con console, m backup.Manifest) {

@@ -48,13 +48,13 @@ func openCut(ctx context.Context, src Source) (cut api.BackupCut, release func()
 			}
 		}
 	})
-	return cut, func() {
+	return cut, sync.OnceFunc(func() {
 		stop()
 		renewer.Wait()
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
 		defer cancel()
 		_ = cutter.DeleteBackupCut(ctx, cut.ID)
-	}, nil
+	}), nil
 }
 
 // openShard reads a shard from the cut that ctx names, unless the request reaches a node of an earlier release.

@@ -19,9 +19,12 @@
 //
 // A backup shows all shards at one instant, however slowly it is read, and includes every write acknowledged before it
 // began. Writes wait for that instant for about one round trip between the nodes, and at most for 0.8 s or two round
-// trips. The nodes keep the instant's files until the backup ends, or for two minutes after its client has died.
+// trips. After five missed tries, that limit doubles twice, and then the backup fails with backup_too_slow.
 //
-// While a shard's leader or the contacted node runs an earlier release, or if five tries exceed that wait, the shards are
+// The nodes keep the instant's files until the last shard is fetched, or for two minutes after the client has died.
+// They free no space meanwhile, so a node whose disk fills up gives up the instant.
+//
+// While a shard's leader or the contacted node runs an earlier release, the shards are
 // copied one after another. [Manifest.Consistent] is then false, and "quorate backup" and "quorate backup verify" warn.
 //
 // Each shard's audit hash chain is recomputed, in constant memory, both when writing and when reading.

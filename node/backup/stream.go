@@ -13,8 +13,8 @@ import (
 
 // Stream is like [Write], but writes the backup to w. It holds one shard at a time in a temporary file
 // in tempDir, or in the default directory if that is empty. An interrupted shard can then be fetched
-// again. Unlike Write, it cannot start over if a node that has an unread shard stops. After an error, w has a
-// truncated backup.
+// again. Unlike Write, it cannot start over if a node that has an unread shard stops or runs out of space.
+// After an error, w has a truncated backup.
 func Stream(ctx context.Context, src Source, w io.Writer, tempDir string, now time.Time) (Manifest, error) {
 	m, err := describe(ctx, src, now)
 	if err != nil {

@@ -148,6 +148,9 @@ func (m *Manifest) fill(ctx context.Context, src Source, f *os.File, final func(
 				return terr
 			}
 		}
+		if shard == m.Shards-1 {
+			release() // final may wait for a slow reader
+		}
 		m.Contents = append(m.Contents, x)
 		if _, err := f.WriteAt(appendLength(nil, x.Bytes), start); err != nil {
 			return err

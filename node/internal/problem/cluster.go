@@ -113,9 +113,14 @@ var (
 		meaning: "The cluster has the maximum number of members, including admitted nodes.",
 		hint:    "remove a node with `quorate node remove ID`, or run the new node without admitting it, as a gateway",
 	})
+	BackupTooSlow = declare(entry{
+		code: "backup_too_slow", status: 409, layer: 5, retry: api.RetryNo,
+		meaning: "The nodes were too slow to capture all shards at one instant.",
+		hint:    "find the slow disk or link with `quorate doctor`, or back up under less load",
+	})
 	BackupCutLost = declare(entry{
 		code: "backup_cut_lost", status: 410, layer: 5, retry: api.RetryNo,
-		meaning: "The snapshots of a running backup are gone, because a node stopped or the client did not renew them.",
+		meaning: "The snapshots of a running backup are gone, because a node stopped or needed their disk space, or the client did not renew them.",
 		hint:    "start the backup again",
 	})
 	membershipChangeRefused = declare(entry{

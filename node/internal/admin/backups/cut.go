@@ -34,7 +34,8 @@ const (
 	maxStop       = 700 * time.Millisecond // with a tick and a commit, a command waits less than a second
 	stopTrips     = 2                      // a stop may last this many round trips, if that is longer
 	cutRetryPause = time.Second            // lets the delayed commands finish
-	maxMissedCuts = 5                      // then the cluster counts as too slow for a cut
+	shortStops    = 5                      // after this many missed cuts, each try doubles the stop
+	maxMissedCuts = shortStops + 2         // then the backup fails
 )
 
 var (
@@ -46,7 +47,7 @@ var (
 		ops.Operate, ops.ClusterWide, ops.NoOutput((*Service).DeleteBackupCut))
 )
 
-// Reasons for a backup without a cut.
+// Reasons why a working cluster makes no cut.
 var (
 	errOldRelease = errors.New("a shard's leader runs an earlier release")
 	errTooSlow    = errors.New("the nodes responded too slowly")
@@ -80,12 +81,13 @@ func parseCutID(text string) (cutID, error) {
 	return c, nil
 }
 
-// CreateBackupCut pins all shards at one instant. If a working cluster cannot, the result has only a reason.
+// CreateBackupCut pins all shards at one instant. During an upgrade, the result may have only a reason.
 func (s *Service) CreateBackupCut(ctx context.Context) (api.BackupCut, error) {
 	s.prepare(ctx)
 	giveUp := time.Now().Add(s.OperationTimeout())
 	for missed := 0; ; {
-		made, err := s.tryCut(ctx)
+		limit := max(maxStop, stopTrips*s.Peers.LongestRoundTrip()) << max(missed+1-shortStops, 0)
+		made, err := s.tryCut(ctx, limit)
 		slow := errors.Is(err, errTooSlow)
 		if slow {
 			missed++
@@ -94,7 +96,9 @@ func (s *Service) CreateBackupCut(ctx context.Context) (api.BackupCut, error) {
 		case err == nil:
 			s.uncut.Store(nil)
 			return made, nil
-		case errors.Is(err, errOldRelease) || missed == maxMissedCuts:
+		case missed == maxMissedCuts:
+			return api.BackupCut{}, problem.BackupTooSlow.Errorf("in %d tries, the shards could not pin their state within %v", missed, limit)
+		case errors.Is(err, errOldRelease):
 			s.Cfg.Logger.Warn("the backup copies its shards at different moments", "layer", "L5", "error", err)
 			return api.BackupCut{Reason: err.Error()}, nil
 		case !slow && time.Now().After(giveUp) || !route.Sleep(ctx, cutRetryPause):
@@ -103,7 +107,7 @@ func (s *Service) CreateBackupCut(ctx context.Context) (api.BackupCut, error) {
 	}
 }
 
-func (s *Service) tryCut(ctx context.Context) (made api.BackupCut, err error) {
+func (s *Service) tryCut(ctx context.Context, limit time.Duration) (made api.BackupCut, err error) {
 	id := cutID{number: s.Random()}
 	for shard := range s.Shards() {
 		leader, _ := s.Leaders.Of(shard)
@@ -114,17 +118,17 @@ func (s *Service) tryCut(ctx context.Context) (made api.BackupCut, err error) {
 	}
 	defer func() {
 		if err != nil {
-			s.Background(func() { _, _ = s.runPhase(s.Ctx, id, phaseDelete) }) // or the pins expire
+			s.Background(func() { _, _ = s.runPhase(s.Ctx, id, phaseDelete, 0) }) // or the pins expire
 		}
 	}()
-	if _, err := s.runPhase(ctx, id, phasePrepare); err != nil {
+	if _, err := s.runPhase(ctx, id, phasePrepare, 0); err != nil {
 		return made, err
 	}
-	indexes, err := s.runPhase(ctx, id, phaseStop)
+	indexes, err := s.runPhase(ctx, id, phaseStop, limit)
 	if err != nil {
 		return made, err
 	}
-	if _, err := s.runPhase(ctx, id, phaseResume); err != nil {
+	if _, err := s.runPhase(ctx, id, phaseResume, 0); err != nil {
 		return made, err
 	}
 	if err := s.AwaitControl(ctx); err != nil {
@@ -136,14 +140,14 @@ func (s *Service) tryCut(ctx context.Context) (made api.BackupCut, err error) {
 	return api.BackupCut{ID: id.String(), Indexes: indexes}, nil
 }
 
-// runPhase runs a phase on all nodes of a cut at once, and waits for them. It returns the index of each shard.
-func (s *Service) runPhase(ctx context.Context, id cutID, phase string) (indexes []uint64, err error) {
+// runPhase runs a phase on all nodes of a cut at once, and waits for them. For a stop, which lasts at most limit, it
+// returns the index of each shard.
+func (s *Service) runPhase(ctx context.Context, id cutID, phase string, limit time.Duration) (indexes []uint64, err error) {
 	shardsOf := map[uint64][]uint32{}
 	for shard, node := range id.nodes {
 		shardsOf[node] = append(shardsOf[node], uint32(shard))
 	}
 	indexes = make([]uint64, len(id.nodes))
-	limit := max(maxStop, stopTrips*s.Peers.LongestRoundTrip())
 	var mu sync.Mutex // guards the results
 	var wait contain.Group
 	for node, shards := range shardsOf {
@@ -197,7 +201,7 @@ func (s *Service) DeleteBackupCut(ctx context.Context, id string) error {
 func (s *Service) tellNodes(ctx context.Context, text, phase string) error {
 	id, err := parseCutID(text)
 	if err == nil {
-		_, _ = s.runPhase(ctx, id, phase) // a lost pin matters only to a later read, which reports it
+		_, _ = s.runPhase(ctx, id, phase, 0) // a lost pin matters only to a later read, which reports it
 	}
 	return err
 }

@@ -48,8 +48,9 @@ type pinTable struct {
 }
 
 type pinSet struct {
-	pins   map[uint32]*raftstore.Pin
-	expiry *time.Timer
+	pins     map[uint32]*raftstore.Pin
+	expiry   *time.Timer
+	hadSpace bool // the node accepted new work when the cut began
 }
 
 func errCutLost() error {
@@ -57,12 +58,17 @@ func errCutLost() error {
 }
 
 func (t *pinTable) serve(ctx context.Context, store *raftstore.Store, q cutRequest) (cutResponse, error) {
+	hasSpace := store.Space().Level < raftstore.SpaceLow
 	switch q.Phase {
+	case phaseRenew:
+		if !hasSpace && t.hadSpace(q.Cut) { // pins prevent pruning, and a stalled reader renews them forever
+			t.delete(q.Cut)
+		}
 	case phaseDelete:
 		t.delete(q.Cut)
 		return cutResponse{}, nil
 	case phasePrepare:
-		if err := t.create(q.Cut); err != nil {
+		if err := t.create(q.Cut, hasSpace); err != nil {
 			return cutResponse{}, err
 		}
 	}
@@ -102,16 +108,22 @@ func (t *pinTable) serveShard(ctx context.Context, store *raftstore.Store, q cut
 	return 0, problem.Malformed.Errorf("peer request: unknown phase %q of a cut", q.Phase)
 }
 
-func (t *pinTable) create(cut uint64) error {
+func (t *pinTable) create(cut uint64, hasSpace bool) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.cuts) >= MaxCuts {
 		return problem.NodeUnreachable.Errorf("a node is already serving %d backups", MaxCuts)
 	}
 	if t.cuts[cut] == nil {
-		t.cuts[cut] = &pinSet{map[uint32]*raftstore.Pin{}, time.AfterFunc(api.BackupCutTTL, func() { t.delete(cut) })}
+		t.cuts[cut] = &pinSet{map[uint32]*raftstore.Pin{}, time.AfterFunc(api.BackupCutTTL, func() { t.delete(cut) }), hasSpace}
 	}
 	return nil
+}
+
+func (t *pinTable) hadSpace(cut uint64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.cuts[cut] != nil && t.cuts[cut].hadSpace
 }
 
 // add takes ownership of pin.

@@ -134,7 +134,7 @@ func (s *Service) Shard(ctx context.Context, shard uint32, w io.Writer) error {
 	}
 	if shard == spec.ControlShard {
 		s.prepare(ctx)
-		s.uncut.Store(&omission{s.now(), "its shards were copied at different moments, because a node or the client runs an earlier release, or the nodes were too slow"})
+		s.uncut.Store(&omission{s.now(), "its shards were copied at different moments, because a node or the client runs an earlier release"})
 	}
 	search, cancel := s.WithCallTimeout(ctx)
 	defer cancel()

@@ -7,9 +7,12 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
@@ -207,5 +210,78 @@ func TestBackupCutIsNotClaimedDuringAnUpgrade(t *testing.T) {
 				t.Errorf("with a cut: %t: doctor does not warn: %v, %v", cuts, health.Checks, err)
 			}
 		}
+	})
+}
+
+// A checkpoint that is being written keeps a busy shard from pinning its state.
+func TestBackupCutOnASlowDiskIsConsistentOrFails(t *testing.T) {
+	for stall, code := range map[time.Duration]string{time.Second: nodetest.Code(nil), time.Hour: "backup_too_slow"} {
+		nodetest.Run(t, nodetest.Options{Nodes: 1, DiskFaults: true}, func(t *testing.T, c *nodetest.Cluster) {
+			n, written := c.Nodes[0], make(chan struct{})
+			finish := sync.OnceFunc(func() { close(written) })
+			defer finish()
+			n.InjectErrors(func(op errorfs.Op) error {
+				if op.Kind == errorfs.OpCreate && strings.Contains(op.Path, "/staging/") {
+					<-written
+				}
+				return nil
+			})
+			c.Submit(anyTask)
+			status, _ := n.Router().Store.ShardStatus(1)
+			c.Go(func(ctx context.Context) { _ = n.Router().Store.CheckpointAt(ctx, 1, status.Commit) })
+			c.Go(func(ctx context.Context) {
+				for tick := time.Tick(100 * time.Millisecond); ctx.Err() == nil; <-tick {
+					timer := time.AfterFunc(stall, finish) // the checkpoint ends only during a stop of this length
+					_, _ = n.Submit(ctx, []api.TaskSpec{anyTask}, "")
+					timer.Stop()
+				}
+			})
+			c.Advance(time.Second)
+			cut, err := c.Admin.CreateBackupCut(t.Context())
+			if nodetest.Code(err) != code || err == nil && cut.ID == "" {
+				t.Errorf("a stall of %v: got %+v, %v; want a cut or the code %q", stall, cut, err, code)
+			}
+		})
+	}
+}
+
+func TestBackupCutYieldsWhenItFillsTheDisk(t *testing.T) {
+	var free atomic.Uint64
+	free.Store(10 << 30)
+	o := nodetest.Options{Nodes: 1, Config: func(cfg *node.Config) { cfg.FS = sizedDisk{cfg.FS, &free} }}
+	nodetest.Run(t, o, func(t *testing.T, c *nodetest.Cluster) {
+		for _, wantPinned := range []bool{false, true} { // the second backup finds the disk full already
+			source := slowClient{c.Admin, func(_ context.Context, shard uint32) {
+				free.Store(200 << 20)
+				c.Advance(25 * time.Second)
+				if space := c.Nodes[0].Router().Store.Space(); space.Pinned != wantPinned {
+					t.Errorf("before shard %d: got %+v, want pinned: %t", shard, space, wantPinned)
+				}
+			}}
+			if _, err := backup.Stream(t.Context(), source, io.Discard, t.TempDir(), time.Now()); (err == nil) != wantPinned {
+				t.Errorf("got %v, want success: %t", err, wantPinned)
+			}
+		}
+	})
+}
+
+type observedWriter func()
+
+func (w observedWriter) Write(b []byte) (int, error) {
+	w()
+	return len(b), nil
+}
+
+func TestBackupCutEndsBeforeItsLastShardIsPiped(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		var fetched uint32
+		source := slowClient{c.Admin, func(_ context.Context, shard uint32) { fetched = shard }}
+		pipe := observedWriter(func() {
+			c.Advance(2 * time.Second)
+			if fetched == 1 && c.Nodes[0].Router().Store.Space().Pinned {
+				t.Error("the node cannot free space, although it has sent every shard")
+			}
+		})
+		must(t, nodetest.Err(backup.Stream(t.Context(), source, pipe, t.TempDir(), time.Now())))
 	})
 }
