@@ -113,7 +113,9 @@ func positionIn(shard uint32, id []byte) []byte {
 func fitting(list []api.Task, most int) int {
 	size := 0
 	for i := range list {
-		if size += payload(&list[i]); i == most || i > 0 && size > route.PageBytes {
+		full := i == most || size == route.PageBytes // a shard's list may end here
+		size += payload(&list[i])
+		if full || i > 0 && size > route.PageBytes {
 			return i
 		}
 	}

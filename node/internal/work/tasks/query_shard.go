@@ -207,7 +207,7 @@ func (s *shardSearch) list(ctx context.Context) error {
 		}
 		s.out.Tasks = append(s.out.Tasks, t)
 		size += payload(&t)
-		return len(s.out.Tasks) == limit || size > route.PageBytes, nil
+		return len(s.out.Tasks) == limit || size >= route.PageBytes, nil
 	})
 }
 
