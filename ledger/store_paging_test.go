@@ -137,6 +137,25 @@ func TestBacklogStaysOnDisk(t *testing.T) {
 	}
 }
 
+// Between Freeze and Thaw, a changed task looks saved while Cold still has its old row.
+func TestNothingIsPagedOutDuringACheckpoint(t *testing.T) {
+	p, ids := pagedBacklog(t)
+	p.SetCacheBytes(4 * entryBytes)
+	p.must(t, &Fail{ID: ids[0], Agent: "a", Epoch: 1, Retryable: true})
+	puts, deletes, _ := p.Freeze()
+	for _, id := range ids[1:9] { // overflows the cache
+		p.must(t, &Cancel{ID: id})
+	}
+	if task, _, err := p.Task(ids[0]); err != nil || task.Attempts != 1 {
+		t.Errorf("during the checkpoint: %d attempts, %v; want 1", task.Attempts, err)
+	}
+	p.rows.write(puts, deletes)
+	p.Thaw()
+	if p.stubs.find(ids[0]) == nil {
+		t.Error("the task stays in memory after the checkpoint")
+	}
+}
+
 func TestReadAhead(t *testing.T) {
 	p, ids := pagedBacklog(t)
 	outdated := p.PlanReadAhead(ids[0])

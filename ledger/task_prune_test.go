@@ -74,3 +74,16 @@ func TestKeyOutlivesTrimAndPrune(t *testing.T) {
 		}
 	}
 }
+
+func TestTrimKeepsTheInputOfARollback(t *testing.T) {
+	c, input := newLossRun(t, 1), []byte(strings.Repeat("1", minTrimBytes))
+	id := c.declare("pay", func(d *Declare) {
+		d.Spec.Input = input
+		d.Terms.Rollback = Hook{Action: "leaf", Target: "undo"}
+	})
+	c.drain()
+	c.must(id.Shard(), &Trim{c.now + 1, []EvictedEffect{{ID: id}}})
+	if task := c.task(id); task.Trimmed == nil || !bytes.Equal(task.Spec.Input, input) {
+		t.Errorf("trimmed %v with %d bytes of input, want true and %d", task.Trimmed != nil, len(task.Spec.Input), len(input))
+	}
+}

@@ -521,3 +521,19 @@ func TestLostResultOfAnEffectDoesNotFailItsStep(t *testing.T) {
 		t.Errorf("got %+v", s)
 	}
 }
+
+// The parent's shard lost nothing, and repeats its Spawn before it hears of the loss.
+func TestLostHistoryDoubtsARedeliveredChild(t *testing.T) {
+	c := newLossRun(t, 1)
+	var parent TaskID
+	var letters []Letter
+	for len(letters) == 0 { // until the child belongs to another shard
+		parent = c.declare("parent", nil)
+		c.child(c.claim(parent), "branch", false)
+		letters = c.shards[parent.Shard()].Outbox(1)
+	}
+	spawn := letters[0]
+	c.lose(map[uint32]shardCopy{spawn.Shard: c.checkpoint(spawn.Shard)})
+	child := c.applyBytes(spawn.Shard, spawn.Command).ID
+	c.wantState(c.spawn(child, "pay", false), StateUnknown)
+}

@@ -369,6 +369,10 @@ func TestTrimmedInstallCrash(t *testing.T) {
 						away = n
 					}
 				}
+				// Without a checkpoint, the receiver would always get the whole journal.
+				if err := away.store.Load().CheckpointAt(t.Context(), 0, w.must(0, "a=1").Index); err != nil {
+					t.Fatal(err)
+				}
 				away.crash(t)
 				w.fillPast()
 				if how == "trimmed" {

@@ -131,3 +131,10 @@ func TestDerivedClassesAreLimited(t *testing.T) {
 		t.Errorf("beyond the limit: got classes %d and %d, want %d", part, started, class)
 	}
 }
+
+func TestPushBatchKeepsTheBandsOfOneClass(t *testing.T) {
+	s := New(Config{})
+	class := s.Class("vet:go")
+	s.PushBatch([]Item{{Handle: 1, Class: class, ReadyMillis: 1}, {Handle: 2, Class: class, Band: 3, ReadyMillis: 1}})
+	expectHandles(t, "critical first", takeAll(s.AddWorker(WorkerConfig{Capabilities: vetGo}).TryTake), 2, 1)
+}

@@ -57,3 +57,46 @@ func TestTakeFrontKeepsToItsQueue(t *testing.T) {
 		t.Errorf("took %v", buf[:n])
 	}
 }
+
+func TestLanesTakeFrontKeepsToItsQueue(t *testing.T) {
+	s := New(Config{})
+	class, ls := s.Class("vet:go"), s.NewLanes()
+	mustPush(t, ls, Item{Handle: 1, Class: class, Band: 1, ReadyMillis: 1}, 0)
+	mustPush(t, ls, Item{Handle: 2, Class: s.Class("vet:c"), Band: 2, ReadyMillis: 2}, 0)
+	mustPush(t, ls, Item{Handle: 3, Class: class, Band: 2, ReadyMillis: 4}, 0)
+	mustPush(t, ls, Item{Handle: 4, Class: class, Band: 2, ReadyMillis: 3}, 1)
+	expectHandles(t, "band 2, oldest first", takeAll(func(buf []Handle) int { return ls.TakeFront(class, 2, buf) }), 4, 3)
+}
+
+// A watcher may leave without the handle that woke it, for example because its node is lost.
+func TestResumeWakesTheNextWatcher(t *testing.T) {
+	s := New(Config{})
+	place := mustPush(t, s.NewLanes(), Item{Handle: 7, Class: s.Class("vet:go"), ReadyMillis: 1}, 0)
+	var woken []*Worker
+	for range 2 {
+		w := s.AddWorker(WorkerConfig{Capabilities: vetGo})
+		w.Watch(make([]Handle, 1), func() { woken = append(woken, w) })
+	}
+	place.Release()
+	if len(woken) != 1 {
+		t.Fatalf("one handle woke %d watchers, want 1", len(woken))
+	}
+	if given := woken[0].Resume(); given != 0 || len(woken) != 2 {
+		t.Fatalf("Resume returned %d handles with %d watchers woken, want 0 and 2", given, len(woken))
+	}
+	woken[1].Resume()
+	expectHandles(t, "second watcher", takeAll(woken[1].TryTake), 7)
+}
+
+func TestEachFrontRearmsOnBacklog(t *testing.T) {
+	reports := 0
+	s := New(Config{OnBacklog: func() { reports++ }})
+	for round := 1; round <= 2; round++ {
+		s.Push(1, s.Class("vet:go"), 0, 1)
+		s.Push(2, s.Class("vet:go"), 0, 1)
+		if reports != round {
+			t.Fatalf("%d reports after round %d, want one per round", reports, round)
+		}
+		s.EachFront(func(Front) {})
+	}
+}

@@ -230,3 +230,25 @@ func TestGrowthBetweenRestores(t *testing.T) {
 		book.check(c)
 	})
 }
+
+// A lost shard starts empty, but must still pass its former keys on to their new owners.
+func TestGrownClusterKeepsKeysWithoutTheirFirstOwner(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
+		growToSix(c)
+		book := keyBook{}
+		c.ExpectCode("", book.submit(t, c.Admin, keyedSpecs("new", 60)))
+		var dirs []string
+		for _, n := range c.Nodes {
+			if _, holds := n.Router().Store.ShardStatus(1); !holds {
+				n.Kill()
+				dirs = append(dirs, n.Export())
+			}
+		}
+		lost := c.Restore(node.RestoreConfig{Survivors: dirs, AcceptLost: true}, c.Nodes[0]).Survivor.Shards
+		maps.DeleteFunc(book, func(_, id string) bool { return slices.Contains(lost, c.ShardOf(id)) })
+		if !slices.Contains(lost, 1) || len(book) < 8 {
+			t.Fatalf("lost shards %v and kept %d keys, want shard 1 lost and at least 8 keys", lost, len(book))
+		}
+		book.check(c)
+	})
+}

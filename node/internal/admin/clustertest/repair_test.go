@@ -152,6 +152,29 @@ func TestRepairOfTwoRunningNodes(t *testing.T) {
 	})
 }
 
+func TestRepairKeepsDamagedDataUntilTheCopyEnds(t *testing.T) {
+	const latency = 10 * time.Millisecond
+	nodetest.Run(t, nodetest.Options{Shards: 1, Latency: latency}, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitPlacement()
+		n := c.Follower(0)
+		n.Kill()
+		damageFile(t, n, "marks", "flip")
+		n.Restart()
+		for began := time.Now(); !hasFile(n, "damaged/marks"); c.Advance(latency) { // too short for a copy
+			if time.Since(began) > time.Minute {
+				t.Fatal("the node did not set its data aside")
+			}
+		}
+		c.Partition(n)
+		c.Advance(90 * time.Second)
+		if pending, kept := hasFile(n, "repair/pending.json"), hasFile(n, "damaged/marks"); !pending || !kept {
+			t.Fatalf("without peers: repair pending %v, damaged data kept %v; want both", pending, kept)
+		}
+		c.Heal()
+		awaitRepair(c)
+	})
+}
+
 func TestRepairWaitsForQuorumAndIsBounded(t *testing.T) {
 	nodetest.Run(t, nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
 		c.AwaitPlacement()

@@ -166,3 +166,45 @@ func TestLimitedSlotIsFreeBeforeTheCommit(t *testing.T) {
 		}
 	})
 }
+
+func TestGrantOfAnAbandonedCreditIsReturned(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitPlacement()
+		lead, far := c.Leader(1), c.Follower(1)
+		lead.MustRegister("near", "vet:go")
+		far.MustRegister("far", "vet:go")
+		c.Go(func(context.Context) {
+			c.Advance(900 * time.Millisecond)
+			c.CutOneWay(lead.Host, far.Host)
+			lead.MustSubmit(api.TaskSpec{Action: "vet", Target: "go"})
+		})
+		expectLeases := func(when string, n *nodetest.Node, r api.LeaseRequest, want int) {
+			t.Helper()
+			if got, err := n.Lease(t.Context(), r); err != nil || len(got.Tasks) != want {
+				t.Fatalf("%s: agent %s got %d tasks, %v; want %d", when, r.AgentID, len(got.Tasks), err, want)
+			}
+		}
+		expectLeases("grant in transit", far, api.LeaseRequest{AgentID: "far", WaitSeconds: 1}, 0)
+		expectLeases("grant in transit", lead, api.LeaseRequest{AgentID: "near"}, 0)
+		c.Heal()
+		expectLeases("grant arrived late", lead, api.LeaseRequest{AgentID: "near", WaitSeconds: 2}, 1)
+	})
+}
+
+func TestGrantThatExpiredInTransitReachesNoAgent(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitPlacement()
+		lead, far := c.Leader(1), c.Follower(1)
+		leases := waitingAgents(c, far, 1)
+		c.CutOneWay(lead.Host, far.Host)
+		retry := &api.RetryPolicy{InitialDelaySeconds: 0.001} // a task in its backoff would be rejected anyway
+		id := lead.MustSubmit(api.TaskSpec{Action: "vet", Target: "go", LeaseSeconds: 0.1, RetryPolicy: retry})
+		c.Advance(50 * time.Millisecond)
+		delayed := lead.MustTask(id).Epoch
+		c.Advance(350 * time.Millisecond)
+		c.Heal()
+		if l := <-leases; delayed == 0 || l.Epoch <= delayed {
+			t.Errorf("the agent got epoch %d, want one after the expired epoch %d", l.Epoch, delayed)
+		}
+	})
+}
