@@ -6,10 +6,11 @@ groups:
   - name: quorate
     rules:
       - alert: QuorateNoQuorum
+        # A follower vouches for a leader that is not scraped.
         # A dead cluster exports nothing, so the later lines recognize its job by name or by its earlier metrics.
         # After you remove a job, the alert fires for an hour.
         expr: |
-          max by (job, shard) (quorate_l5_shard_leader) == 0
+          (max by (job, shard) (quorate_l5_shard_leader) == 0 unless on (job, shard) quorate_l5_shard_has_leader == 1)
           or max by (job) (up{job=~".*quorate.*"}) == 0
           or (max by (job) (up) and on (job) last_over_time(quorate_l2_peers[7d]) unless on (job) quorate_l5_shard_leader)
           or (max by (job) (last_over_time(quorate_l2_peers[1h])) unless on (job) quorate_l5_shard_leader)

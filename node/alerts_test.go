@@ -24,7 +24,8 @@ var alertCases = []struct {
 	labels        map[string]string // in addition to severity and job
 	metrics       map[string]string // an empty value deletes the series
 }{
-	{"QuorateNoQuorum", "Shard 1 has no leader, so its tasks are blocked.", map[string]string{"shard": "1"}, map[string]string{`quorate_l5_shard_leader{shard="1"}`: "0"}},
+	{"QuorateNoQuorum", "Shard 1 has no leader, so its tasks are blocked.", map[string]string{"shard": "1"}, map[string]string{`quorate_l5_shard_leader{shard="1"}`: "0", `quorate_l5_shard_has_leader{shard="1"}`: "0"}},
+	{"QuorateNoQuorum", "Shard 1 has no leader, so its tasks are blocked.", map[string]string{"shard": "1"}, map[string]string{`quorate_l5_shard_leader{shard="1"}`: "0", `quorate_l5_shard_has_leader{shard="1"}`: ""}},
 	{"QuorateReplicasDiffer", "A replica of shard 1 has diverged from the others.", map[string]string{"shard": "1"}, map[string]string{`quorate_l5_shard_replicas_differing{shard="1"}`: "1"}},
 	{"QuorateDiskLow", "n1 rejects new tasks because its disk is almost full.", onN1, map[string]string{"quorate_l5_disk_low": "1"}},
 	{"QuorateMemoryFull", "n1 rejects new tasks because its memory budget is exhausted.", onN1, map[string]string{"quorate_l5_memory_full": "1"}},
@@ -202,6 +203,9 @@ func promtool(t *testing.T, healthy map[string]string, queries []string, annotat
 			"exp_alerts": []object{{"exp_labels": labels, "exp_annotations": expanded}}}}})
 	}
 	tests = append(tests, object{"interval": interval, "input_series": input(healthy), "promql_expr_test": asked, "alert_rule_test": quiet})
+	follower := maps.Clone(healthy) // its leader is not scraped
+	follower[`quorate_l5_shard_leader{shard="1"}`] = "0"
+	tests = append(tests, object{"interval": interval, "input_series": input(follower), "alert_rule_test": quiet})
 	b, err := json.Marshal(object{"rule_files": []string{rules}, "evaluation_interval": interval, "tests": tests}) // JSON is YAML
 	if err != nil {
 		t.Fatal(err)

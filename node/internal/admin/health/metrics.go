@@ -2,6 +2,7 @@ package health
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 
@@ -33,6 +34,7 @@ type gaugeFunc func(d *prometheus.Desc, v float64, labels ...string)
 
 var (
 	descLeader   = prometheus.NewDesc("quorate_l5_shard_leader", "1 if this node leads the shard.", []string{"shard"}, nil)
+	descLed      = prometheus.NewDesc("quorate_l5_shard_has_leader", "1 if this node votes in the shard and knows its leader.", []string{"shard"}, nil)
 	descTerm     = prometheus.NewDesc("quorate_l5_shard_term", "Raft term.", []string{"shard"}, nil)
 	descFormat   = prometheus.NewDesc("quorate_l5_ledger_format", "Ledger format of the shard.", []string{"shard"}, nil)
 	descCommit   = prometheus.NewDesc("quorate_l5_shard_commit_index", "Highest log index known to be committed.", []string{"shard"}, nil)
@@ -95,6 +97,8 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 			}
 		}
 		gauge(descLeader, led, shard)
+		votes := slices.Contains(s.Voters, n.ID.RaftID) && !s.Doubtful // only an election makes a replica forget a lost leader
+		gauge(descLed, map[bool]float64{true: 1}[votes && s.Leader != 0], shard)
 		gauge(descTerm, float64(s.Term), shard)
 		gauge(descFormat, float64(n.FormatOf(s.Shard)), shard)
 		gauge(descCommit, float64(s.Commit), shard)
