@@ -1,17 +1,21 @@
 """Listing, counting and changing the tasks that a filter selects."""
 
+import re
+import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any, Literal
 from urllib.parse import urlencode
 
 from ._link import Link
+from ._options import seconds
 
 MAX_PAGE = 1000
 MAX_EXAMPLES = 8
+_TIME_FILTERS = ("since", "until", "finished_since", "finished_until")
 
-FilterValue = str | bool | datetime | Sequence[str]
+FilterValue = str | bool | datetime | timedelta | Sequence[str]
 BulkVerb = Literal["cancel", "retry", "dismiss", "purge"]
 
 
@@ -25,6 +29,10 @@ class BulkResult:
     done: int = 0
     skipped: dict[str, dict[str, Any]] = field(default_factory=dict)
     """By error code: the "count" of the tasks that refused, the first "task_ids", and the first "detail" and "hint"."""
+    children: int = 0
+    """Of the tasks that are not skipped, those that a workflow's step created."""
+    dismissed: int = 0
+    """Of the tasks that are not skipped, those that had been dismissed before."""
 
 
 def _text(value: FilterValue) -> str:
@@ -37,12 +45,24 @@ def _text(value: FilterValue) -> str:
     return str(value)
 
 
-def _encode(link: Link, filters: Mapping[str, FilterValue]) -> dict[str, str]:
-    return ({"fleet_id": link.fleet} if link.fleet else {}) | {name: _text(value) for name, value in filters.items()}
+def _ages(filters: Mapping[str, FilterValue]) -> dict[str, float]:
+    """Returns the seconds of each time filter that is an age, and not a date or time."""
+    return {
+        name: seconds(value)
+        for name in _TIME_FILTERS
+        if (value := filters.get(name, "")) != "" and isinstance(value, str | timedelta) and not re.match(r"\d{4}-", str(value))
+    }
+
+
+def _encode(link: Link, filters: Mapping[str, FilterValue], now: float) -> dict[str, str]:
+    times = {name: datetime.fromtimestamp(now - age, UTC) for name, age in _ages(filters).items()}
+    return ({"fleet_id": link.fleet} if link.fleet else {}) | {
+        name: _text(times.get(name, value)) for name, value in filters.items()
+    }
 
 
 async def list_tasks(link: Link, limit: int, filters: Mapping[str, FilterValue]) -> list[dict[str, Any]]:
-    query = _encode(link, filters)
+    query = _encode(link, filters, time.time())
     tasks: list[dict[str, Any]] = []
     while len(tasks) < limit:
         query["limit"] = str(min(limit - len(tasks), MAX_PAGE))
@@ -57,7 +77,7 @@ async def list_tasks(link: Link, limit: int, filters: Mapping[str, FilterValue])
 async def count_tasks(link: Link, filters: Mapping[str, FilterValue]) -> int:
     if "partial" in filters:
         raise ValueError("a count is always exact; omit partial, or request /v1/task-count with app.request")
-    query = _encode(link, filters)
+    query = _encode(link, filters, time.time())
     while True:
         page = await link.cluster.call("GET", f"/v1/task-count?{urlencode(query)}")
         if not page.get("next_cursor"):
@@ -77,7 +97,10 @@ class Bulk:
             raise ValueError("no filter is given; pass one, or all=True")
         self._link = link
         self._body = body
-        self._query = _encode(link, filters)
+        # Ages count from the dry run, or its confirmation would select other tasks. The cutoff carries that time.
+        began = body["cutoff"].rpartition(":")[0] or str(time.time_ns() // 1_000_000)
+        self._prefix = f"{began}:" if _ages(filters) else ""
+        self._query = _encode(link, filters, int(began) / 1000)
         self.total = BulkResult(body["cutoff"])
         self.is_finished = False
 
@@ -85,17 +108,18 @@ class Bulk:
         """Without a cutoff, the first call only fetches one, so that the caller has it before anything changes."""
         total = self.total
         is_probe = not total.cutoff and not self._body["dry_run"]
-        body = self._body | {"cutoff": total.cutoff, "dry_run": is_probe or self._body["dry_run"]}
+        body = self._body | {"cutoff": total.cutoff.rpartition(":")[2], "dry_run": is_probe or self._body["dry_run"]}
         page = await self._link.cluster.call("POST", f"/v1/task-bulk?{urlencode(self._query)}", body)
         if is_probe:
-            self.total = BulkResult(page["cutoff"])
+            self.total = BulkResult(self._prefix + page["cutoff"])
             return self.total
         skipped = dict(total.skipped)
         for skip in page.get("skipped", ()):
             known = skipped.get(skip["code"], skip | {"count": 0, "task_ids": []})
             examples = (known["task_ids"] + skip["task_ids"])[:MAX_EXAMPLES]
             skipped[skip["code"]] = known | {"count": known["count"] + skip["count"], "task_ids": examples}
-        self.total = BulkResult(page["cutoff"], total.matched + page["matched"], total.done + page["done"], skipped)
+        counts = {name: getattr(total, name) + page.get(name, 0) for name in ("matched", "done", "children", "dismissed")}
+        self.total = BulkResult(self._prefix + page["cutoff"], skipped=skipped, **counts)
         self._query["cursor"] = page.get("next_cursor", "")
         self.is_finished = not self._query["cursor"]
         return self.total

@@ -23,6 +23,18 @@ class OnCluster(harness.OnCluster):
         self.assertEqual(asyncio.run(self.app.count_async(target=self.target, state=["ready", "failed"])), 1)
         self.assertEqual(asyncio.run(self.app.bulk_async("retry", target=self.target, state="cancelled")).done, 3)
 
+    def test_ages_count_from_the_dry_run(self) -> None:
+        self.app.remote(f"job:{self.target}").submit(1)
+        for age in ("2h", timedelta(hours=2), "2020-01-01T00:00:00Z"):
+            self.assertEqual(
+                (self.app.count(target=self.target, since=age), self.app.count(target=self.target, until=age)), (1, 0)
+            )
+        self.assertRaises(ValueError, self.app.count, since="yesterday")
+        plan = self.app.bulk("cancel", target=self.target, until="2h", dry_run=True)
+        with mock.patch("quorate._query.time", time_ns=lambda: 2**62):
+            self.assertEqual(self.app.bulk("cancel", target=self.target, until="2h", cutoff=plan.cutoff).done, 0)
+            self.assertEqual(self.app.bulk("cancel", target=self.target, until="2h").done, 1)
+
     def test_a_mistaken_filter_is_refused(self) -> None:
         for filters in ({}, {"key": ""}, {"key": None}, {"retrying": False}, {"target": self.target, "limit": 1}):
             with self.subTest(filters), self.assertRaises(ValueError):

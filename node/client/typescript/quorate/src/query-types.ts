@@ -1,6 +1,6 @@
 // The types of task queries and bulk operations.
 
-import type { TaskState } from "./types.js";
+import type { Duration, TaskState } from "./types.js";
 
 /** Selects the tasks that meet every condition. A time range includes its start and excludes its end. */
 export interface TaskFilter {
@@ -16,17 +16,17 @@ export interface TaskFilter {
   key?: string;
   /** A task ID, or at least its last six characters. */
   id?: string;
-  /** With `until`, bounds the time of creation. */
-  since?: Date;
-  until?: Date;
-  finishedSince?: Date;
-  finishedUntil?: Date;
+  /** With `until`, bounds the time of creation. A duration such as "2h" is an age. */
+  since?: Date | Duration;
+  until?: Date | Duration;
+  finishedSince?: Date | Duration;
+  finishedUntil?: Date | Duration;
   retrying?: true;
   deadLetters?: true;
   rollbackFailed?: true;
   /** Text in the error, ignoring case. */
   error?: string;
-  /** The exact innermost error. */
+  /** The exact innermost error, or the cause of a group, which has * in place of IDs. */
   cause?: string;
   /** Text in the error or the description. */
   text?: string;
@@ -65,6 +65,10 @@ export interface BulkResult {
   readonly cutoff: string;
   readonly matched: number;
   readonly done: number;
+  /** Of the tasks that are not skipped, those that a workflow's step created. */
+  readonly children: number;
+  /** Of the tasks that are not skipped, those that had been dismissed before. */
+  readonly dismissed: number;
   /** By error code. */
   readonly skipped: Readonly<Record<string, BulkSkip>>;
 }

@@ -1,7 +1,7 @@
 // Listing, counting and changing the tasks that a filter selects.
 
 import type { Cluster } from "./cluster.js";
-import { requireKnown } from "./options.js";
+import { milliseconds, requireKnown } from "./options.js";
 import type { BulkOptions, BulkResult, BulkSkip, BulkVerb, TaskFilter } from "./query-types.js";
 import type { TaskStatus } from "./types.js";
 
@@ -13,7 +13,7 @@ const parameters: Record<keyof TaskFilter, string> = {
   deadLetters: "dead_letters", rollbackFailed: "rollback_failed", error: "error", cause: "cause", text: "text", search: "search", name: "name",
 };
 
-type BulkPage = Omit<BulkResult, "skipped"> & { skipped?: BulkSkip[] };
+type BulkPage = Omit<BulkResult, "skipped" | "children" | "dismissed"> & { skipped?: BulkSkip[]; children?: number; dismissed?: number };
 
 export class Query {
   private readonly query = new URLSearchParams();
@@ -24,6 +24,19 @@ export class Query {
     for (const [name, value] of Object.entries(filter)) {
       if (value !== undefined) this.query.set(parameters[name as keyof TaskFilter], value instanceof Date ? value.toISOString() : String(value));
     }
+    this.resolveAges(Date.now());
+  }
+
+  /** Converts the filter's ages to times, and reports whether it has any. */
+  private resolveAges(now: number): boolean {
+    let found = false;
+    for (const name of ["since", "until", "finishedSince", "finishedUntil"] as const) {
+      const value = this.filter[name];
+      if (value === undefined || value instanceof Date || /^\d{4}-/.test(String(value))) continue;
+      this.query.set(parameters[name], new Date(now - milliseconds(value)).toISOString());
+      found = true;
+    }
+    return found;
   }
 
   async *list(options: { newest?: boolean; signal?: AbortSignal }): AsyncGenerator<TaskStatus> {
@@ -47,16 +60,19 @@ export class Query {
     if (empty) throw new TypeError(`the filter ${empty[0]} is empty or false, so it would match every task; give it a value or omit it`);
     // The cluster would take the app's fleet for a filter.
     if (conditions.length === 0 && !all) throw new TypeError("the filter is empty; pass one, or the option all");
-    const body = { verb, dry_run: dryRun, cutoff, reason, all };
-    let total: BulkResult = { cutoff, matched: 0, done: 0, skipped: {} };
+    // Ages count from the dry run, or its confirmation would select other tasks. The cutoff carries that time.
+    const began = Number(/^(\d+):/.exec(cutoff)?.[1] ?? Date.now());
+    const prefix = this.resolveAges(began) ? `${began}:` : "";
+    const body = { verb, dry_run: dryRun, cutoff: cutoff.replace(/^\d+:/, ""), reason, all };
+    let total: BulkResult = { cutoff, matched: 0, done: 0, children: 0, dismissed: 0, skipped: {} };
     if (!cutoff && !dryRun) {
       const probe = await this.cluster.call<BulkPage>("POST", `/v1/task-bulk?${this.query}`, { body: { ...body, dry_run: true }, signal });
       body.cutoff = probe.cutoff;
-      progress?.({ ...total, cutoff: probe.cutoff });
+      progress?.({ ...total, cutoff: prefix + probe.cutoff });
     }
     for await (const page of this.pages<BulkPage>("/v1/task-bulk", signal, body)) {
       body.cutoff = page.cutoff;
-      total = add(total, page);
+      total = add(total, { ...page, cutoff: prefix + page.cutoff });
       progress?.(total);
     }
     return total;
@@ -79,5 +95,7 @@ function add(total: BulkResult, page: BulkPage): BulkResult {
     const known = skipped[skip.code] ?? { ...skip, count: 0, task_ids: [] };
     skipped[skip.code] = { ...known, count: known.count + skip.count, task_ids: [...known.task_ids, ...skip.task_ids].slice(0, maxExamples) };
   }
-  return { cutoff: page.cutoff, matched: total.matched + page.matched, done: total.done + page.done, skipped };
+  const children = total.children + (page.children ?? 0);
+  const dismissed = total.dismissed + (page.dismissed ?? 0);
+  return { cutoff: page.cutoff, matched: total.matched + page.matched, done: total.done + page.done, children, dismissed, skipped };
 }

@@ -32,6 +32,17 @@ test("the pages of a bulk operation add up", async () => {
   assert.deepEqual([seen, result.skipped.bad_state.count], [["c0", "c2", "c4"], 2]);
 });
 
+test("ages count from the dry run", async (t) => {
+  t.mock.timers.enable({ apis: ["Date"], now: Date.parse("2026-01-01T12:00Z") });
+  const page = { cutoff: "c", matched: 1, done: 0 };
+  const { app, paths } = mocked({ count: 1 }, page, page);
+  await app.count({ until: "2h" });
+  const { cutoff } = await app.bulk("purge", { until: "2h" }, { dryRun: true });
+  t.mock.timers.tick(60_000);
+  await app.bulk("purge", { until: "2h" }, { cutoff });
+  assert.deepEqual(paths.map((path) => new URLSearchParams(path).get("until")), Array(3).fill("2026-01-01T10:00:00.000Z"));
+});
+
 test("a mistaken filter sends nothing", async () => {
   const { app, paths } = mocked();
   for (const filter of [{}, { key: undefined }, { key: "" }, { state: [] }, { eror: "x" }]) await assert.rejects(app.bulk("cancel", filter), TypeError);
