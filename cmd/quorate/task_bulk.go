@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"reflect"
 	"slices"
 	"strconv"
@@ -22,10 +23,13 @@ With filters instead of a task, the command counts the matching tasks, asks for 
 
 var bulkPastTense = map[string]string{api.BulkCancel: "cancelled", api.BulkRetry: "retried", api.BulkDismiss: "dismissed", api.BulkPurge: "purged"}
 
+var errEmptyTask = errors.New("the task is empty; check for an unset shell variable")
+
 // someTasks holds the flags of commands that operate on one task, or on all tasks that a filter selects.
 type someTasks struct {
 	callerFlags     `embed:""`
-	ID              string `arg:"" task:"" optional:"" help:"Task ID, short ID or key."`
+	ID              string   `arg:"" task:"" optional:"" help:"Task ID, short ID or key."`
+	More            []string `arg:"" task:"" optional:"" help:"Further tasks. The command runs for each in turn."`
 	taskFilterFlags `embed:""`
 	All             bool   `filter:"" env:"-" help:"Act on every task, without a filter."`
 	DryRun          bool   `env:"-" help:"Only count the tasks, and list the first ones."`
@@ -39,7 +43,7 @@ type someTasks struct {
 func givenFilters(k *kong.Context) (names []string, _ error) {
 	for _, p := range k.Path {
 		if p.Positional != nil && p.Positional.Target.IsZero() {
-			return nil, usageError{errors.New("the task is empty; check for an unset shell variable")}
+			return nil, usageError{errEmptyTask}
 		}
 		if p.Flag == nil || p.Resolved {
 			continue
@@ -66,6 +70,40 @@ func (c *someTasks) onlyFilters(k *kong.Context, allowed ...string) bool {
 
 // single reports whether the command acts on one task at once.
 func (c *someTasks) single(k *kong.Context) bool { return c.ID != "" && c.onlyFilters(k, "fleet") }
+
+// forEach runs a command once for each named task, or once for the filters. A refused task does not stop the others.
+func (c *someTasks) forEach(ctx context.Context, con console, run func() error) error {
+	if len(c.More) == 0 {
+		return run()
+	}
+	ids := append([]string{c.ID}, c.More...)
+	if slices.Contains(ids, "") {
+		return usageError{errEmptyTask}
+	}
+	refused := 0
+	for i, id := range ids {
+		if slices.Contains(ids[:i], id) {
+			continue
+		}
+		c.ID = id
+		err := run()
+		if err == nil {
+			continue
+		}
+		if ctx.Err() != nil || errors.As(err, new(usageError)) {
+			return err
+		}
+		refused++
+		say(con.err, "%s: %v\n", id, err)
+		if e, ok := errors.AsType[*api.Error](err); ok && e.Hint != "" {
+			say(con.err, "  hint: %s\n", e.Hint)
+		}
+	}
+	if refused > 0 {
+		return fmt.Errorf("the command failed for %d of %d tasks", refused, len(ids))
+	}
+	return nil
+}
 
 // selection returns the filter, and the time from which its ages count. That time is the first part of --cutoff.
 func (c *someTasks) selection(k *kong.Context) (f api.TaskFilter, began time.Time, _ error) {
@@ -108,6 +146,9 @@ func (c *someTasks) runBulk(ctx context.Context, k *kong.Context, con console, c
 	}
 	r.Cutoff = plan.Cutoff
 	plan.Cutoff = strconv.FormatInt(began.UnixMilli(), 36) + "." + plan.Cutoff
+	if plan.Matched == 0 && !c.JSON {
+		defer explainEmptyPlan(ctx, con, cl, verb, f)
+	}
 	if c.DryRun || plan.Matched == 0 {
 		return c.printPlan(con, verb, &plan)
 	}
@@ -136,8 +177,9 @@ func (c *someTasks) printPlan(con console, verb string, plan *api.BulkResult) er
 	if plan.Matched == 0 {
 		return say(con.out, "no task to %s\n", verb)
 	}
-	printTasks(con.out, plan.Examples, false)
-	err := say(con.out, "%s to %s\n", plural(plan.Matched, "task", "tasks"), verb)
+	printTasks(con.out, plan.Examples, false, true)
+	err := say(con.out, "%s to %s\n", plural(plan.Eligible(), "task", "tasks"), verb)
+	printBreakdown(con.out, verb, plan, "will be skipped")
 	say(con.err, "to leave later tasks alone, replace --dry-run with --cutoff %s\n", plan.Cutoff)
 	return err
 }
@@ -146,11 +188,12 @@ func (c *someTasks) confirm(ctx context.Context, con console, verb string, plan 
 	if c.Yes {
 		return nil
 	}
-	action := verb + " " + plural(plan.Matched, "task", "tasks")
+	action := verb + " " + plural(plan.Eligible(), "task", "tasks")
 	if !isTerminal(con.in) {
 		return usageError{fmt.Errorf("cannot ask for confirmation without a terminal; pass --yes to %s", action)}
 	}
-	printTasks(con.err, plan.Examples, false)
+	printTasks(con.err, plan.Examples, false, true)
+	printBreakdown(con.err, verb, plan, "will be skipped")
 	answer := make(chan string, 1)
 	go func() { answer <- ask(con, "Really "+action+"?") }() // a read cannot be interrupted; it ends with the process
 	select {
@@ -171,16 +214,30 @@ func (c *someTasks) printResult(con console, verb string, result *api.BulkResult
 		return errors.Join(printJSON(con.out, result), err)
 	}
 	say(con.out, "%d %s\n", result.Done, bulkPastTense[verb])
+	printBreakdown(con.out, verb, result, "skipped")
 	if rest := confirmed - result.Matched; rest > 0 {
 		say(con.out, "%d more %s with their workflow or by a request whose response was lost, or no longer matching\n", rest, bulkPastTense[verb])
 	}
-	for _, s := range result.Skipped {
-		say(con.out, "%d skipped with %s, such as %s\n  %s\n", s.Count, s.Code, strings.Join(s.TaskIDs, " "), s.Detail)
+	return err
+}
+
+// printBreakdown explains the count of a dry run or a result.
+func printBreakdown(w io.Writer, verb string, r *api.BulkResult, skipped string) {
+	if r.Children > 0 {
+		say(w, "  %s and %s\n", plural(r.Eligible()-r.Children, "workflow or standalone task", "workflows or standalone tasks"), plural(r.Children, "child", "children"))
+	}
+	if verb == api.BulkRetry && r.Children > 0 {
+		say(w, "  a child is retried with its workflow, even a dismissed one\n")
+	}
+	if verb == api.BulkRetry && r.Dismissed > 0 {
+		say(w, "  this includes %s, which --dead-letters excludes\n", plural(r.Dismissed, "dismissed task", "dismissed tasks"))
+	}
+	for _, s := range r.Skipped {
+		say(w, "%d %s with %s, such as %s\n  %s\n", s.Count, skipped, s.Code, strings.Join(s.TaskIDs, " "), s.Detail)
 		if s.Hint != "" {
-			say(con.out, "  hint: %s\n", s.Hint)
+			say(w, "  hint: %s\n", s.Hint)
 		}
 	}
-	return err
 }
 
 type taskPurgeCmd struct {
@@ -195,6 +252,10 @@ Children are purged only if they match too, and their workflow no longer needs t
 }
 
 func (c *taskPurgeCmd) Run(ctx context.Context, k *kong.Context, con console, cl *client.Client) error {
+	return c.forEach(ctx, con, func() error { return c.run(ctx, k, con, cl) })
+}
+
+func (c *taskPurgeCmd) run(ctx context.Context, k *kong.Context, con console, cl *client.Client) error {
 	if c.single(k) {
 		t, err := cl.Task(ctx, c.ID, 0)
 		if err != nil {

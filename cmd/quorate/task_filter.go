@@ -20,7 +20,7 @@ type taskFilterFlags struct {
 	Parent        string   `filter:"" task:"" env:"-" placeholder:"ID" help:"Only the children of this task."`
 	Key           string   `filter:"" env:"-" help:"Filter by idempotency key."`
 	Error         string   `filter:"" env:"-" placeholder:"TEXT" help:"Filter by text in the error, ignoring case."`
-	Cause         string   `filter:"" env:"-" placeholder:"TEXT" help:"Filter by the exact innermost error."`
+	Cause         string   `filter:"" env:"-" placeholder:"TEXT" help:"Filter by the exact innermost error, or by a cause that --by-cause prints."`
 	Text          string   `filter:"" env:"-" placeholder:"TEXT" help:"Filter by text in the error or description."`
 	Search        string   `filter:"" env:"-" placeholder:"NAME" help:"Filter by ID, short ID, key, capability, session or agent, or else by text."`
 	Since         timeFlag `filter:"" env:"-" placeholder:"TIME" help:"Created at or after this date (UTC), time (RFC 3339) or age, such as 2h."`

@@ -20,7 +20,7 @@ type taskListCmd struct {
 	onePage         `embed:""`
 	Last            int  `placeholder:"N" help:"List the newest N tasks (1 to 1000), newest first. By default the list starts with the oldest."`
 	Count           bool `env:"-" help:"Print only the number of tasks."`
-	ByCause         bool `env:"-" help:"Count the tasks by capability and innermost error."`
+	ByCause         bool `env:"-" help:"Count the tasks by capability and innermost error, with * in place of IDs."`
 }
 
 func (c *taskListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -40,7 +40,10 @@ func (c *taskListCmd) Run(ctx context.Context, con console, cl *client.Client) e
 	if err != nil || c.JSON {
 		return asJSON(con, p, err)
 	}
-	printTasks(con.out, p.Tasks, slices.Equal(c.State, []string{"awaiting_approval"}))
+	printTasks(con.out, p.Tasks, slices.Equal(c.State, []string{"awaiting_approval"}), c.Dead || c.Retrying)
+	if len(p.Tasks) == 0 && c.Cursor == "" {
+		explainNoMatch(con, &f)
+	}
 	printMissingShards(con, p.MissingShards)
 	printNextCursor(con, p.NextCursor)
 	return nil
@@ -62,13 +65,20 @@ func fillPage(ctx context.Context, cl *client.Client, f api.TaskFilter, progress
 	return page, err
 }
 
-func printTasks(w io.Writer, tasks []api.Task, inbox bool) {
+// printTasks prints a table. The column of keys is optional, because scripts read the plain list by position.
+func printTasks(w io.Writer, tasks []api.Task, inbox, keys bool) {
 	header := "PROGRESS DESCRIPTION"
 	if inbox {
 		header = approvalHeader
 	}
+	if keys {
+		header = "KEY " + header
+	}
 	printList(w, "TASK STATE CAPABILITY PRIORITY ATTEMPTS AGENT AGE ERROR "+header, tasks, func(t api.Task) []string {
 		row := []string{t.TaskID, t.State, t.Action + ":" + t.Target, t.Priority, strconv.Itoa(t.Attempts), dash(t.AgentID), ago(&t.CreatedAt), short(api.ErrorCause(t.LastError), 50)}
+		if keys {
+			row = append(row, dash(t.IdempotencyKey))
+		}
 		if inbox {
 			return append(row, approvalColumns(&t)...)
 		}
@@ -104,6 +114,9 @@ func (c *taskListCmd) count(ctx context.Context, con console, cl *client.Client,
 		return asJSON(con, n, err)
 	}
 	printMissingShards(con, n.MissingShards)
+	if n.Count == 0 {
+		explainNoMatch(con, &f)
+	}
 	if !c.ByCause {
 		return say(con.out, "%d\n", n.Count)
 	}

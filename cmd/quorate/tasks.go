@@ -176,7 +176,11 @@ func (c *taskGetCmd) Run(ctx context.Context, con console, cl *client.Client) er
 		defer explainTaskWait(ctx, cl, c.ID)()
 	}
 	t, err := cl.Task(ctx, c.ID, c.Wait)
-	return showTask(con, t, err, c.JSON)
+	if err := showTask(con, t, err, c.JSON); err != nil || c.JSON {
+		return err
+	}
+	printTraceback(ctx, con, cl, t)
+	return nil
 }
 
 type taskRetryCmd struct {
@@ -192,14 +196,19 @@ A task that was rolled back runs again from its first undone step, and repeats t
 
 A suspended task replays its handler now, for example after a deploy has removed the step that it waits for.
 
-To run a completed task again, use "task fork".` + bulkHelp + ` Filters also select cancelled tasks; add --dead-letters or --state to exclude them.`
+To run a completed task again, use "task fork".` + bulkHelp + ` Filters also select cancelled and dismissed tasks; add --dead-letters to exclude them.`
 }
 
 func (c *taskRetryCmd) Run(ctx context.Context, k *kong.Context, con console, cl *client.Client) error {
+	return c.forEach(ctx, con, func() error { return c.run(ctx, k, con, cl) })
+}
+
+func (c *taskRetryCmd) run(ctx context.Context, k *kong.Context, con console, cl *client.Client) error {
+	alone := c.single(k) && len(c.More) == 0
 	switch {
 	case c.Force && c.FromStep != nil:
 		return usageError{errForceAndFromStep}
-	case !c.single(k) && (c.Force || c.FromStep != nil):
+	case !alone && (c.Force || c.FromStep != nil):
 		return usageError{errors.New("--force and --from-step are choices about one task; name it, without filters or --dry-run")}
 	case !c.single(k):
 		return c.runBulk(ctx, k, con, cl, api.BulkRetry, "")
@@ -225,6 +234,10 @@ func (*taskDismissCmd) Help() string {
 }
 
 func (c *taskDismissCmd) Run(ctx context.Context, k *kong.Context, con console, cl *client.Client) error {
+	return c.forEach(ctx, con, func() error { return c.run(ctx, k, con, cl) })
+}
+
+func (c *taskDismissCmd) run(ctx context.Context, k *kong.Context, con console, cl *client.Client) error {
 	if !c.single(k) {
 		return c.runBulk(ctx, k, con, cl, api.BulkDismiss, "")
 	}
@@ -360,7 +373,11 @@ A finished task cannot be cancelled. To clear a dead letter, use "task dismiss".
 }
 
 // Run cancels a task, a task tree, a session or the tasks that a filter selects.
-func (c *cancelCmd) Run(ctx context.Context, k *kong.Context, con console, cl *client.Client) (err error) {
+func (c *cancelCmd) Run(ctx context.Context, k *kong.Context, con console, cl *client.Client) error {
+	return c.forEach(ctx, con, func() error { return c.run(ctx, k, con, cl) })
+}
+
+func (c *cancelCmd) run(ctx context.Context, k *kong.Context, con console, cl *client.Client) (err error) {
 	var v api.Cancelled
 	switch {
 	case c.ID != "" && c.Session != "":

@@ -93,6 +93,7 @@ type TaskTxn struct {
 	SimilarEffects  []SimilarEffect `json:"similar_effects,omitempty" doc:"For an effect that awaits approval: up to 10 earlier effects with its capability under the same topmost task, those with the same input first"`
 
 	DeadLetter bool   `json:"dead_letter,omitempty" doc:"The task has failed or timed out, no workflow was waiting for it, and nobody has dismissed it"`
+	Dismissed  bool   `json:"dismissed,omitempty" doc:"The task was taken off the list of dead letters"`
 	Undos      int    `json:"undos,omitempty" doc:"Number of undo steps, and of completed children with undo steps, that a rollback has yet to start"`
 	UndoCause  string `json:"undo_cause,omitempty" enum:"failed,cancelled,timed_out,completed,rolled_back" doc:"If the task's steps are being undone or were undone: the state that it would otherwise have"`
 

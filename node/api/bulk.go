@@ -28,7 +28,9 @@ type BulkResult struct {
 	Cutoff     string     `json:"cutoff"`
 	Matched    int        `json:"matched" doc:"The selected tasks. A repeated page omits the tasks that it has already changed"`
 	Done       int        `json:"done"`
-	Skipped    []BulkSkip `json:"skipped,omitempty"`
+	Skipped    []BulkSkip `json:"skipped,omitempty" doc:"A dry run predicts these only for a purge"`
+	Children   int        `json:"children,omitempty" doc:"Of the tasks that are not skipped, those that a workflow's step created"`
+	Dismissed  int        `json:"dismissed,omitempty" doc:"Of the tasks that are not skipped, those that had been dismissed before"`
 	Examples   []Task     `json:"examples,omitempty" doc:"In a dry run, the first tasks, without payloads"`
 	NextCursor string     `json:"next_cursor,omitempty" doc:"Repeat the request with this cursor until it is absent"`
 }
@@ -48,10 +50,21 @@ func (r *BulkResult) Add(page BulkResult) {
 	r.NextCursor = page.NextCursor
 	r.Matched += page.Matched
 	r.Done += page.Done
+	r.Children += page.Children
+	r.Dismissed += page.Dismissed
 	r.Examples = appendExamples(r.Examples, page.Examples)
 	for _, s := range page.Skipped {
 		r.Skip(s)
 	}
+}
+
+// Eligible returns the number of matched tasks that are not skipped.
+func (r *BulkResult) Eligible() int {
+	n := r.Matched
+	for _, s := range r.Skipped {
+		n -= s.Count
+	}
+	return n
 }
 
 // Skip adds skipped tasks to those with the same code.

@@ -40,7 +40,7 @@ type TaskFilter struct {
 
 	// The text conditions have no index. They read the tasks that the other conditions select.
 	Error string `query:"error"` // text in the error, ignoring case
-	Cause string `query:"cause"` // the exact [ErrorCause] of the error
+	Cause string `query:"cause"` // the exact [ErrorCause] or [ErrorPattern] of the error
 	Text  string `query:"text"`  // text in the error or the description, ignoring case
 
 	// Search selects the tasks that have this ID, short ID, key, action, target, action:target, session or agent.
@@ -82,7 +82,7 @@ type TaskCountRequest struct {
 	GroupBy string `query:"group_by"` // empty or [GroupByCause]
 }
 
-// GroupByCause groups a count by action, target and [ErrorCause].
+// GroupByCause groups a count by action, target and [ErrorPattern].
 const GroupByCause = "cause"
 
 // TaskCount is the number of tasks that a filter selects.
@@ -99,7 +99,7 @@ type TaskCount struct {
 type TaskGroup struct {
 	Action string `json:"action"`
 	Target string `json:"target"`
-	Cause  string `json:"cause" doc:"The innermost error"`
+	Cause  string `json:"cause" doc:"The innermost error, with * in place of IDs"`
 	Count  int    `json:"count"`
 	TaskID string `json:"task_id" doc:"The newest task of the group"`
 }

@@ -35,10 +35,26 @@ var bulkVerbs = []bulkVerb{
 	{api.BulkPurge, "Purge", "Purging", "purged", tasks.EraseOp.Name, []string{"completed", "failed", "timed_out", "cancelled", "rolled_back"}},
 }
 
-// bulkLinks returns the label and URL of each action that suits the listed tasks.
-func (v *visit) bulkLinks(q url.Values, list []api.Task) (links [][2]string) {
+// possibleStates returns the states that a filter's tasks can have, given one page of them.
+func possibleStates(f *api.TaskFilter, page []api.Task, isWhole bool) (states []string) {
+	switch {
+	case isWhole || len(page) == 0:
+		for i := range page {
+			states = append(states, page[i].State)
+		}
+		return states
+	case f.Retrying:
+		return openStates
+	case len(f.States) > 0:
+		return f.States
+	}
+	return slices.Concat(openStates, deadLetterStates)
+}
+
+// bulkLinks returns the label and URL of each action that suits one of the states.
+func (v *visit) bulkLinks(q url.Values, states []string) (links [][2]string) {
 	for _, verb := range bulkVerbs {
-		suits := slices.ContainsFunc(list, func(t api.Task) bool { return slices.Contains(verb.states, t.State) })
+		suits := slices.ContainsFunc(states, func(state string) bool { return slices.Contains(verb.states, state) })
 		if suits && v.May(verb.uses) {
 			links = append(links, [2]string{verb.Label, link("bulk", append(kept(q, "", q.Get("state")), "do", verb.Do)...)})
 		}
@@ -126,7 +142,7 @@ func (v *visit) advanceBulk(q url.Values, state bulkState) (*page, error) {
 	} else if p.Finished {
 		v.forgetPages()
 	}
-	if p.Finished && len(p.Skipped) > 0 {
+	if p.Confirmed && p.Finished && len(p.Skipped) > 0 {
 		out.Status = http.StatusConflict
 	}
 	return out, nil

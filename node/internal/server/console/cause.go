@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
@@ -30,9 +29,9 @@ func (v *visit) causeOf(t *api.Task, list []api.Step, log []api.AttemptLog) *cau
 		return nil
 	}
 	c := &cause{Error: api.ErrorCause(t.LastError), Trace: t.LastError}
-	c.Similar = link("tasks", "state", "all", "can", t.Action+":"+t.Target, "cause", c.Error)
+	c.Similar = link("tasks", "state", "all", "can", t.Action+":"+t.Target, "cause", api.ErrorPattern(t.LastError))
 	for range maxCauseDepth {
-		s := failedStep(list, c.Trace)
+		s := api.FailedStep(list, c.Trace)
 		if s == nil {
 			break
 		}
@@ -54,41 +53,10 @@ func (v *visit) causeOf(t *api.Task, list []api.Step, log []api.AttemptLog) *cau
 		if c.Child != nil {
 			log = v.logOf(c.Child.TaskID)
 		}
-		c.Trace = cmp.Or(loggedTraceback(log, c.Error), c.Trace)
+		c.Trace = cmp.Or(api.LoggedTraceback(log, c.Error), c.Trace)
 	}
 	if strings.TrimSpace(c.Trace) == c.Error {
 		c.Trace = ""
 	}
 	return c
-}
-
-// uncaughtMark precedes the error and traceback with which an SDK ends the log of a failed attempt.
-const uncaughtMark = "--- uncaught error ---\n"
-
-// loggedTraceback returns the latest traceback of an error outside a step, or "".
-func loggedTraceback(log []api.AttemptLog, message string) string {
-	for _, attempt := range slices.Backward(log) {
-		if at := strings.LastIndex(attempt.Text, uncaughtMark+message); at >= 0 {
-			return strings.TrimSpace(attempt.Text[at+len(uncaughtMark):])
-		}
-	}
-	return ""
-}
-
-// failedStep returns the innermost step whose error is part of message, or nil. Among equals it returns the last.
-func failedStep(list []api.Step, message string) (found *api.Step) {
-	for i, s := range slices.Backward(list) {
-		if s.State != api.StepFailed || s.Error == "" || !strings.Contains(message, api.ErrorCause(s.Error)) {
-			continue
-		}
-		if found == nil || positionIn(message, s.Name) > positionIn(message, found.Name) {
-			found = &list[i]
-		}
-	}
-	return found
-}
-
-// positionIn returns where an error names a step, or -1. An error names its steps from the outside in.
-func positionIn(message, step string) int {
-	return max(strings.LastIndex(message, "'"+step+"'"), strings.LastIndex(message, `"`+step+`"`))
 }

@@ -71,7 +71,7 @@ func (v *visit) sampleFailures(f api.TaskFilter) (c taskCount, _ *api.Error) {
 	for i := range p.Tasks {
 		if t := &p.Tasks[i]; t.Retrying() == f.Retrying {
 			c.Count++
-			c.add(api.TaskGroup{Action: t.Action, Target: t.Target, Cause: api.ErrorCause(t.LastError), Count: 1, TaskID: t.TaskID})
+			c.add(api.TaskGroup{Action: t.Action, Target: t.Target, Cause: api.ErrorPattern(t.LastError), Count: 1, TaskID: t.TaskID})
 		}
 	}
 	return c, e

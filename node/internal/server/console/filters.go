@@ -3,6 +3,7 @@ package console
 import (
 	"maps"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -68,17 +69,40 @@ func ageToTime(text string, now time.Time) string {
 	return text
 }
 
-// typedFilter parses name:value.
-func typedFilter(text string, now time.Time) (name, value string, ok bool) {
-	name, value, ok = strings.Cut(text, ":")
-	value = strings.TrimSpace(value)
-	if timeBounds(&api.TaskFilter{})[name] != nil {
-		value = ageToTime(value, now)
+// typedWord matches up to the next space outside quotes.
+var typedWord = regexp.MustCompile(`(?:"[^"]*"|\S)+`)
+
+// setTypedFilters adds the name:value terms of text to q, and reports whether it has any. A value extends to the next
+// term, and the text before the first term is a search.
+func setTypedFilters(q url.Values, text string, now time.Time) (found bool) {
+	for _, at := range slices.Backward(typedWord.FindAllStringIndex(text, -1)) {
+		name, value, hasColon := strings.Cut(text[at[0]:], ":")
+		isProse := at[0] > 0 && strings.HasPrefix(value, " ") // as in "rpc error: closed"
+		value = unquote(value)
+		isFilter := name == "state" || value != "" && slices.Contains(filters, name)
+		if !hasColon || !isFilter || isProse {
+			continue
+		}
+		if timeBounds(&api.TaskFilter{})[name] != nil {
+			value = ageToTime(value, now)
+		}
+		q.Set(name, value)
+		text = text[:at[0]]
+		found = true
 	}
-	if name == "state" {
-		return name, value, ok
+	if found && text != "" {
+		q.Set("search", unquote(text))
 	}
-	return name, value, value != "" && slices.Contains(filters, name)
+	return found
+}
+
+// unquote removes the spaces and the pair of quotes around text.
+func unquote(text string) string {
+	text = strings.TrimSpace(text)
+	if parts := strings.Split(text, `"`); len(parts) == 3 && parts[0]+parts[2] == "" {
+		return parts[1]
+	}
+	return text
 }
 
 // unknownParam returns the first unknown query parameter as name:value, or "".

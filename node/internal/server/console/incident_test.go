@@ -148,3 +148,37 @@ func TestRecordsReadAsSentences(t *testing.T) {
 		}
 	}
 }
+
+func TestTypedFilters(t *testing.T) {
+	for text, want := range map[string]string{
+		`error:503 since:2h`:            "error=503&since=2026-01-01 10:00:00",
+		`error:"address unknown"`:       "error=address unknown",
+		`error: address unknown key:a`:  "error=address unknown&key=a",
+		`error:"no key:a" can:pay:card`: "can=pay:card&error=no key:a",
+		`place:order state:failed`:      "search=place:order&state=failed",
+		`rpc error: closed`:             "",
+		`bad state`:                     "",
+		`error:""`:                      "",
+	} {
+		q := url.Values{}
+		found := setTypedFilters(q, text, parseTime("2026-01-01 12:00"))
+		if got, _ := url.QueryUnescape(q.Encode()); got != want || found != (want != "") {
+			t.Errorf("%s: got %q and %v, want %q", text, got, found, want)
+		}
+	}
+}
+
+func TestHeadingAndActionsCoverEveryPage(t *testing.T) {
+	h := openWith(tasks.ListOp, func(context.Context, api.TaskFilter) (api.TaskPage, error) {
+		return api.TaskPage{Tasks: []api.Task{{TaskID: id, State: "completed"}}, NextCursor: "n"}, nil
+	})
+	expectPage(t, h, "tasks?state=completed", nil, "2 tasks match.")
+	expectPage(t, h, "tasks?state=all&since=2026-01-01", nil, "Retry all", "Dismiss all", "Cancel all")
+}
+
+func TestConfirmationExplainsItsCount(t *testing.T) {
+	h := openWith(tasks.BulkOp, func(context.Context, tasks.BulkInput) (api.BulkResult, error) {
+		return api.BulkResult{Matched: 9, Children: 2, Dismissed: 1, Skipped: []api.BulkSkip{{Count: 4}}}, nil
+	})
+	expectPage(t, h, "bulk?do=retry", nil, "Retry 5 tasks?", "3 workflows or standalone tasks and 2 children", "1 dismissed task", "4 will be skipped")
+}

@@ -34,9 +34,8 @@ func (v *visit) destination(text string) string {
 	if len(named.Tasks) > 0 {
 		return link("tasks", "state", "all", "search", text)
 	}
-	if name, value, ok := typedFilter(text, v.now); ok {
-		q := url.Values{"state": {"all"}}
-		q.Set(name, value)
+	q := url.Values{"state": {"all"}}
+	if setTypedFilters(q, text, v.now) {
 		return link("tasks", kept(q, "", q.Get("state"))...)
 	}
 	if v.isReservedPath(text) {
@@ -45,7 +44,7 @@ func (v *visit) destination(text string) string {
 	if needsUpgrade(e) && strings.Contains(text, ":") {
 		return link("tasks", "state", "all", "can", text)
 	}
-	return link("tasks", "state", "all", "search", strings.Trim(text, "“”…")) // as a list displays an error
+	return link("tasks", "state", "all", "search", strings.Trim(unquote(text), "“”…")) // as a list displays an error
 }
 
 func (v *visit) isReservedPath(text string) bool {

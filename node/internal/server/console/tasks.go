@@ -141,7 +141,7 @@ func (v *visit) tasks() (*page, error) {
 	l.Progress = p.Progress
 	isWhole := f.Cursor == "" && p.NextCursor == "" && len(p.Tasks) < api.DefaultPage
 	l.Matches = taskCount{Count: len(p.Tasks), Exact: isWhole && len(p.MissingShards) == 0}
-	if !isWhole && len(l.Filters) > 0 {
+	if !isWhole && l.IsSelection() {
 		l.Matches, _ = v.countTasks(conditions, "") // on error, it is a lower bound
 		l.Matches.Count = max(l.Matches.Count, len(p.Tasks))
 	}
@@ -157,7 +157,7 @@ func (v *visit) tasks() (*page, error) {
 	}
 	isEverything := q.Get("state") == "all" && len(l.Filters) == 0
 	if l.Unknown == "" && !isEverything {
-		l.Bulk = v.bulkLinks(q, l.Tasks)
+		l.Bulk = v.bulkLinks(q, possibleStates(&f, l.Tasks, isWhole))
 	}
 	if p.NextCursor != "" {
 		l.Next = link("tasks", append(kept(q, "", q.Get("state")), "cursor", p.NextCursor)...)
@@ -206,16 +206,19 @@ func (v *visit) lead(l *taskList, q url.Values) {
 func (v *visit) add(text string) (unknown string) {
 	q := v.r.URL.Query()
 	q.Del("add")
-	if name, value, ok := typedFilter(text, v.now); ok {
-		q.Set(name, value)
-	} else if strings.Contains(text, ":") {
+	switch {
+	case setTypedFilters(q, text, v.now):
+	case strings.Contains(text, ":") && unquote(text) == text:
 		return text
-	} else if text != "" {
-		q.Set("search", text)
+	case text != "":
+		q.Set("search", unquote(text))
 	}
 	v.redirect(Prefix + "tasks?" + q.Encode())
 	return ""
 }
+
+// IsSelection reports whether the list is another than that of all tasks in flight.
+func (l taskList) IsSelection() bool { return len(l.Filters) > 0 || !l.Unfinished }
 
 // FilterNames returns the filters that a user can type.
 func (taskList) FilterNames() []string { return append([]string{"state"}, filters...) }

@@ -147,8 +147,11 @@ func (b *bulk) page(ctx context.Context, at *bulkPosition) (out api.BulkResult, 
 		return out, err
 	}
 	if at.DryRun {
+		if b.verb.predict != nil {
+			err = b.verb.predict(b, ctx, items)
+		}
 		at.advance(next)
-		return preview(items), nil
+		return preview(items), err
 	}
 	listed := len(items)
 	items = slices.DeleteFunc(items, func(x *bulkItem) bool { return b.verb.defers(x.Task) == (at.Pass == passFirst) })
@@ -180,12 +183,10 @@ func tally(items []*bulkItem, at *bulkPosition) (out api.BulkResult, temporary e
 		case !x.changed && at.Pass == passDeferred:
 			at.Deferred = true
 			continue
-		case x.err != nil:
-			out.Skip(api.BulkSkip{Code: x.err.Code, Count: 1, TaskIDs: []string{x.TaskID}, Detail: x.err.Detail, Hint: x.err.Hint})
-		default:
+		case x.err == nil:
 			out.Done++
 		}
-		out.Matched++
+		x.addTo(&out)
 		at.Changed = at.Changed || x.changed
 	}
 	return out, temporary
@@ -195,9 +196,26 @@ func isTemporary(e *api.Error) bool {
 	return e != nil && (e.Retry == api.RetryLater || e.Retry == api.RetrySameKey)
 }
 
-func preview(items []*bulkItem) api.BulkResult {
-	out := api.BulkResult{Matched: len(items)}
-	for _, x := range items[:min(len(items), api.MaxBulkExamples)] {
+func (x *bulkItem) addTo(out *api.BulkResult) {
+	out.Matched++
+	if x.err != nil {
+		out.Skip(api.BulkSkip{Code: x.err.Code, Count: 1, TaskIDs: []string{x.TaskID}, Detail: x.err.Detail, Hint: x.err.Hint})
+		return
+	}
+	if x.CreatedByStep {
+		out.Children++
+	}
+	if x.Dismissed {
+		out.Dismissed++
+	}
+}
+
+func preview(items []*bulkItem) (out api.BulkResult) {
+	for _, x := range items {
+		x.addTo(&out)
+		if x.err != nil || len(out.Examples) == api.MaxBulkExamples {
+			continue
+		}
 		x.Input, x.Context, x.Result, x.Snapshot, x.Checkpoint = nil, nil, nil, nil, nil
 		out.Examples = append(out.Examples, *x.Task)
 	}

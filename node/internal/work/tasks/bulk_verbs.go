@@ -22,6 +22,7 @@ type bulkVerb struct {
 	selects     func(*bulk, *api.Task) bool // narrows states
 	defers      func(*api.Task) bool        // the task may have to follow another
 	apply       func(*bulk, context.Context, []*bulkItem)
+	predict     func(*bulk, context.Context, []*bulkItem) error // optional: sets the refusals of a dry run
 }
 
 var bulkVerbs = map[string]bulkVerb{
@@ -51,6 +52,7 @@ var bulkVerbs = map[string]bulkVerb{
 		selects: func(*bulk, *api.Task) bool { return true },
 		defers:  func(t *api.Task) bool { return t.ParentTaskID != "" },
 		apply:   (*bulk).purge,
+		predict: (*bulk).predictPurge,
 	},
 }
 

@@ -4,9 +4,11 @@ import (
 	"context"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -27,7 +29,7 @@ func (n *Tasks) Purge(ctx context.Context, fleet string) error {
 
 func (b *bulk) purge(ctx context.Context, items []*bulkItem) {
 	if !b.wholeFleet {
-		b.refuseNeeded(ctx, items)
+		b.refuseNeeded(ctx, items, b.tasks.retentionPolicy().ancestors)
 	}
 	items = slices.DeleteFunc(slices.Clone(items), func(x *bulkItem) bool { return x.err != nil })
 	if len(items) == 0 {
@@ -79,9 +81,36 @@ func (b *bulk) purgeCommands(x *bulkItem) []ledger.Command {
 	return []ledger.Command{b.cutoff.guard(x.id, erase), &ledger.EvictSettled{BeforeMillis: before, IDs: []ledger.TaskID{x.id}}}
 }
 
+// predictPurge refuses the tasks that will still be needed once the selected workflows are purged.
+func (b *bulk) predictPurge(ctx context.Context, items []*bulkItem) error {
+	f := b.filter
+	f.Cursor = ""
+	f.Limit = 1
+	q, err := b.tasks.newQuery(ctx, f, api.CallerOf(ctx).Hidden(), cursorQuery)
+	if err != nil {
+		return err
+	}
+	read := b.tasks.retentionPolicy().ancestors.read
+	b.refuseNeeded(ctx, items, &ancestry{read: func(id ledger.TaskID) ancestor {
+		x := read(id)
+		mayBePurged := x.neededUntil > 0 && x.neededUntil != stillNeeded && strings.HasSuffix(id.String(), f.ID)
+		if err != nil || !mayBePurged {
+			return x
+		}
+		r := listRequest{Shard: id.Shard(), Filter: q.filter, Hidden: q.hidden}
+		r.Filter.ID = id.String()
+		var selected listResponse
+		selected, err = b.tasks.listShard(ctx, route.MethodTasks, r)
+		if len(selected.Tasks) > 0 && b.cutoff.covers(id, &selected.Tasks[0]) && !selected.Tasks[0].RollbackFailed {
+			x.neededUntil = 0
+		}
+		return x
+	}})
+	return err
+}
+
 // refuseNeeded refuses the tasks that retention also keeps for the sake of other work.
-func (b *bulk) refuseNeeded(ctx context.Context, items []*bulkItem) {
-	ancestors := b.tasks.retentionPolicy().ancestors
+func (b *bulk) refuseNeeded(ctx context.Context, items []*bulkItem, ancestors *ancestry) {
 	open := map[[2]string]bool{}
 	inOpenSession := func(x *bulkItem) bool {
 		session := [2]string{x.FleetID, x.SessionID}
@@ -96,7 +125,7 @@ func (b *bulk) refuseNeeded(ctx context.Context, items []*bulkItem) {
 		case x.RollbackFailed, x.Role == ledger.RoleSaga.String() && x.State == "failed":
 			x.refuse("its rollback has failed", "see `quorate task why "+x.TaskID+"`")
 		case ancestors.neededUntil(parent, x.CompletedAt.UnixMilli()) > 0:
-			x.refuse("its workflow may still need it", "purge the workflow first; the task's parent is "+x.ParentTaskID)
+			x.refuse("its workflow may still need it", "keep it until its workflow has completed, because a retry or rollback uses it; see `quorate task why "+x.ParentTaskID+"`")
 		case len(x.Rollback) > 0 && inOpenSession(x):
 			x.refuse("its session may still roll it back", "purge it when the session's tasks have finished")
 		}

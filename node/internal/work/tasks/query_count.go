@@ -119,7 +119,7 @@ func (s *shardSearch) groupEach(ctx context.Context, groups *taskGroups) error {
 			message = s.service.renderTask(t).LastError
 		}
 		s.out.Count++
-		groups.add(api.TaskGroup{Action: t.Spec.Action, Target: t.Spec.Target, Cause: api.ErrorCause(message), Count: 1, TaskID: t.ID.String()})
+		groups.add(api.TaskGroup{Action: t.Spec.Action, Target: t.Spec.Target, Cause: api.ErrorPattern(message), Count: 1, TaskID: t.ID.String()})
 		return groups.full(), nil
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -144,8 +145,12 @@ func textCondition(f *api.TaskFilter) func(err, description []byte) bool {
 	}
 	inError, inEither := bytes.ToLower([]byte(f.Error)), bytes.ToLower([]byte(f.Text))
 	has := func(text, part []byte) bool { return len(part) == 0 || bytes.Contains(bytes.ToLower(text), part) }
+	causeOf := api.ErrorCause
+	if strings.Contains(f.Cause, "*") && api.ErrorPattern(f.Cause) == f.Cause { // it names a group
+		causeOf = api.ErrorPattern
+	}
 	return func(err, description []byte) bool {
-		if f.Cause != "" && api.ErrorCause(string(err)) != f.Cause {
+		if f.Cause != "" && causeOf(string(err)) != f.Cause {
 			return false
 		}
 		return has(err, inError) && (has(err, inEither) || has(description, inEither))

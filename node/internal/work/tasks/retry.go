@@ -273,6 +273,10 @@ func (n *Tasks) commitRetry(ctx context.Context, id ledger.TaskID, c ledger.Comm
 		return t, e.WithHint("submit a new task, or resolve a failed rollback with `quorate task resolve`")
 	case e.State == "completed":
 		return t, e.WithHint("a result is final; run a copy with `quorate task fork %s --from-step NAME`", id)
+	default:
+		if now, err := n.readTask(ctx, id); err == nil && now.Retrying() {
+			return t, e.WithHint("the task retries by itself: %s", now.NextAttempt())
+		}
 	}
 	return t, err
 }
