@@ -118,7 +118,7 @@ func (s *shardSearch) readCauses(ctx context.Context) (*causeMemo, error) {
 	var causes causeMemo
 	index := map[memoKey]int{}
 	err := all.each(ctx, func(t *ledger.Task) (bool, error) {
-		key := memoKey{t.Spec.Fleet, t.Spec.Action, t.Spec.Target, api.ErrorCause(t.Error), t.State}
+		key := memoKey{t.Spec.Fleet, t.Spec.Action, t.Spec.Target, api.ErrorPattern(t.Error), t.State}
 		i, found := index[key]
 		if !found && len(index) == maxMemoGroups {
 			causes = causeMemo{overflow: true}
