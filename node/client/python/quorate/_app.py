@@ -214,7 +214,7 @@ class App:
         return Handle(self._link, task_id)
 
     def tasks(self, *, limit: int = 100, **filters: FilterValue) -> list[dict[str, Any]]:
-        """Lists tasks. The filters are those of GET /v1/tasks, such as key, state, action, error, since="2h" and retrying=True."""
+        """Lists tasks. The filters are those of GET /v1/tasks, such as key, state, error, since="2h" and retrying=True."""
         return block(list_tasks(self._link, limit, filters))
 
     async def tasks_async(self, *, limit: int = 100, **filters: FilterValue) -> list[dict[str, Any]]:
