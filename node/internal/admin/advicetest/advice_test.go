@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/chaos/proc"
+	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
@@ -37,13 +38,16 @@ func TestAdvice(t *testing.T) {
 			}
 		}
 	}}
-	cases := slices.Concat(taskCases, settingCases, clusterCases, []adviceCase{help})
+	cases := slices.Concat(taskCases, settingCases, clusterCases, capacityCases, damageCases, workstationCases, []adviceCase{help})
 	var followed []mention
 	ran := 0
 	for _, x := range cases {
 		t.Run(x.name, func(t *testing.T) {
 			ran++
 			sh := newShell(t, binary)
+			if x.name == codingAgentCase { // agents dial the advertised address, so it must be the shell's
+				x.options.Config = func(c *node.Config) { c.Advertise = "api=" + sh.tcpAddr }
+			}
 			nodetest.Run(t, x.options, func(t *testing.T, c *nodetest.Cluster) {
 				x.run(&operator{Cluster: c, t: t, ctx: t.Context(), shell: sh, followed: &followed})
 			})

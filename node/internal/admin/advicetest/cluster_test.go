@@ -16,6 +16,7 @@ var clusterCases = []adviceCase{
 	{"five replicas", nodetest.Options{Nodes: 5}, fiveReplicas},
 	{"held format", nodetest.Options{Nodes: 1, MaxFormat: func(string) uint8 { return ledger.FormatNow }, Config: func(c *node.Config) { c.HoldFormat = ledger.Format4 }}, heldFormat},
 	{"stalled growth", nodetest.Options{}, stalledGrowth},
+	{"unfinished drain", nodetest.Options{Nodes: 5}, unfinishedDrain},
 	{"archive", single, archive},
 	{"backups", single, backups},
 	{"auto-approval", nodetest.Options{Config: func(c *node.Config) { c.AutoApprove = []string{"run:" + c.NodeID} }}, autoApproval},
@@ -86,6 +87,24 @@ func stalledGrowth(o *operator) {
 		}
 		return nil
 	})
+}
+
+// A drain blocks other changes even after its replicas have moved.
+func unfinishedDrain(o *operator) {
+	o.run("quorate cluster replication 3")
+	o.run("quorate node drain n5")
+	o.AwaitPlacement()
+	blocked := func(id, remedy string) {
+		out, _ := o.shell.run(o.Cluster, "quorate node drain "+id, nil)
+		printed{o.t, out}.shows(remedy)
+	}
+	blocked("n4", "quorate node promote ID")
+	o.run("quorate node promote n5")
+	o.run("quorate node drain n4")
+	blocked("n5", "quorate node remove ID")
+	o.run("quorate node remove n4")
+	o.AwaitMembership(o.Nodes[3], "removed")
+	o.run("quorate node drain n5")
 }
 
 func heldFormat(o *operator) {

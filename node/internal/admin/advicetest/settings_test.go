@@ -1,6 +1,7 @@
 package advicetest_test
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
@@ -21,6 +23,7 @@ var settingCases = []adviceCase{
 	{"credentials", secure, credentials},
 	{"lost budget share", nodetest.Options{Secure: true}, lostBudgetShare},
 	{"rules", single, rules},
+	{"old certificate", single, oldCertificate},
 	{"git hook", single, gitHook},
 }
 
@@ -212,4 +215,24 @@ func gitHook(o *operator) {
 			o.t.Errorf("after %s, the warning remains: %s", damage, o.advice)
 		}
 	}
+}
+
+func oldCertificate(o *operator) {
+	o.StartWorker(o.Admin, client.WorkConfig{Manifest: o.Manifest("w", "run:job"),
+		Handler: func(context.Context, *client.Task) (any, error) { return 1, nil }})
+	o.AwaitState(o.Submit(job), "completed")
+	r := o.Nodes[0].Router()
+	old := &ledger.Certify{Agent: "w", Tier: ledger.TierReady, LifeMillis: time.Hour.Milliseconds()} // as before ledger format 3
+	r.Control.View(func(c *ledger.Control) {
+		c.EachAgent(func(_ int, a *ledger.Agent) { old.Incarnation = a.Incarnation })
+	})
+	r.Do(o.ctx, 0, []ledger.Command{old})
+	o.warned("certification")
+	var cases strings.Builder
+	for i := range 20 {
+		fmt.Fprintf(&cases, `{"action":"run","target":"job","input":%d,"expect":1}`+"\n", i)
+	}
+	o.write("cases.jsonl", cases.String())
+	o.run(o.command("agent test", "ID", "w") + " --cases cases.jsonl")
+	o.cured("certification")
 }

@@ -2,7 +2,7 @@ package advicetest_test
 
 // The command is a real process, but the cluster runs in a bubble, whose time stops while one of its goroutines waits
 // for the outside. So goroutines outside the bubble do all the waiting, and pass events to the test's goroutine, which
-// also advances virtual time. The command reaches the cluster only through a Unix socket.
+// also advances virtual time. The command reaches the cluster only through the shell's listeners.
 
 import (
 	"bytes"
@@ -31,6 +31,7 @@ type chunk struct {
 
 type shell struct {
 	dir     string // the home and working directory
+	tcpAddr string // forwards to the first running node, without adding TLS
 	chunks  chan chunk
 	started chan *exec.Cmd
 	exited  chan error
@@ -40,24 +41,28 @@ type shell struct {
 // newShell must be called outside the bubble.
 func newShell(t *testing.T, binary string) *shell {
 	dir := must(os.MkdirTemp("", "advice"))(t) // a socket's path must be short
-	sh := &shell{dir, make(chan chunk), make(chan *exec.Cmd), make(chan error, 1), time.NewTicker(tick)}
+	tcp := must(net.Listen("tcp", "127.0.0.1:0"))(t)
+	sh := &shell{dir, tcp.Addr().String(), make(chan chunk), make(chan *exec.Cmd), make(chan error, 1), time.NewTicker(tick)}
 	if err := os.Symlink(binary, filepath.Join(dir, "quorate")); err != nil {
 		t.Fatal(err)
 	}
-	listener := must(net.Listen("unix", filepath.Join(dir, "api")))(t)
+	unix := must(net.Listen("unix", filepath.Join(dir, "api")))(t)
 	var running sync.WaitGroup
-	running.Go(func() {
-		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
-			running.Go(func() { sh.read(conn, t.Context().Done()) })
-		}
-	})
+	for _, listener := range []net.Listener{unix, tcp} {
+		running.Go(func() {
+			for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+				running.Go(func() { sh.read(conn, t.Context().Done()) })
+			}
+		})
+	}
 	running.Go(func() {
 		for cmd := range sh.started {
 			sh.exited <- cmd.Wait()
 		}
 	})
 	t.Cleanup(func() {
-		listener.Close()
+		unix.Close()
+		tcp.Close()
 		close(sh.started)
 		running.Wait()
 		os.RemoveAll(dir)
@@ -103,6 +108,9 @@ func (sh *shell) run(c *nodetest.Cluster, line string, finished func() bool) (st
 	for stopped := false; ; {
 		select {
 		case x := <-sh.chunks:
+			if links[x.from] == nil && x.data == nil { // from an earlier command
+				continue
+			}
 			if links[x.from] == nil {
 				links[x.from] = connect(c, host, x.from)
 			}
@@ -128,7 +136,7 @@ func connect(c *nodetest.Cluster, host *nodetest.Host, command net.Conn) net.Con
 	t := c.T()
 	address := must(url.Parse(c.Running()[0].URL))(t)
 	conn := must(host.Dial(t.Context(), "tcp", address.Host))(t)
-	if c.TLS != nil {
+	if c.TLS != nil && command.LocalAddr().Network() == "unix" {
 		config := c.TLS.Clone()
 		config.ServerName = address.Hostname()
 		config.NextProtos = nil
@@ -136,7 +144,7 @@ func connect(c *nodetest.Cluster, host *nodetest.Host, command net.Conn) net.Con
 	}
 	go func() { // ends with conn; the bubble waits for it
 		_, _ = io.Copy(command, conn)
-		_ = command.(*net.UnixConn).CloseWrite()
+		_ = command.(interface{ CloseWrite() error }).CloseWrite()
 	}()
 	return conn
 }

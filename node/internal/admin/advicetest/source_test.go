@@ -18,24 +18,8 @@ const repositoryRoot = "../../../../"
 
 // notFollowed has the beginning of each advice that no case follows, and the reason.
 var notFollowed = map[string]string{
-	"these nodes respond but do not catch up": needsDamage,
-	"keep both directories":                   needsDamage,
-	"keep its data directory, and start":      needsDamage,
-	"start the other nodes: it catches up":    needsDamage,
-	"restore a backup with":                   needsDamage,
-	"verified the first":                      "a verification never runs out of virtual time",
-	"raise --disk-budget, free disk space":    "it prevents later deletions, and the warning reports earlier ones",
-	"run quorate agent test ID":               "it needs a certificate from before ledger format 3",
-	"run `quorate connect":                    changesHost,
-	"start `quorate local":                    changesHost,
-	"add the pre-commit command":              "it is a line for another program's configuration",
-	"add workers, raise the budget":           "filling the memory is slow; TestGrowthDoublesCapacity adds nodes after this warning",
+	"these nodes respond but do not catch up": "nodetest has no fault that keeps a follower responding without progress",
 }
-
-const (
-	needsDamage = "it is a procedure for a damaged data directory, and these nodes have theirs in memory"
-	changesHost = "it can install or start a service on the host"
-)
 
 // storesAdvice lists the functions whose advice reaches the output through a stored value.
 var storesAdvice = []string{"agents.releaseUnreadable", "quality.parseStored", "repair.report"}

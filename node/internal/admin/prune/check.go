@@ -52,7 +52,7 @@ func (s *Service) checkEarlyDeletions(add route.AddCheck) {
 	status, hint := "ok", ""
 	age := time.Duration(max(s.r.LedgerMillis()-sum.LastMillis, 0)) * time.Millisecond
 	if age < earlyDeletionWarning {
-		status, hint = "warn", "raise --disk-budget, free disk space, or set a retention that fits with `quorate ledger retention --tasks DURATION`"
+		status, hint = "warn", "raise --disk-budget, free disk space, or set a retention that fits with `quorate ledger retention --tasks DURATION --keys DURATION`; a task stays as long as its key, and an expired key no longer prevents a repeat"
 	}
 	add(5, "early_deletion", status, hint, "for lack of disk space, %d finished tasks were pruned and %d lost their inputs and step values, most recently %s ago",
 		sum.Pruned, sum.Trimmed, age.Round(time.Second))

@@ -98,8 +98,11 @@ func (o *Options) Connect(ctx context.Context) error {
 			display.Say(o.Out, "  %s gets a token for fleet %s\n", p.Title, p.fleet)
 		}
 	}
-	if !changed || o.DryRun {
+	if o.DryRun {
 		return nil
+	}
+	if !changed {
+		return o.restartLocalProxy(ctx, home, plans)
 	}
 	if err := o.Confirm("Change these files?"); err != nil {
 		return err

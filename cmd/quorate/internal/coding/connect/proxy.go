@@ -106,6 +106,15 @@ func (o *Options) startLocalProxy(ctx context.Context, home string, plans []agen
 	return display.Say(o.Out, "quorate local serves the cluster at %s whenever you are logged in\n", x.Models)
 }
 
+// restartLocalProxy is like startLocalProxy, but only if the user has agreed to the service before.
+func (o *Options) restartLocalProxy(ctx context.Context, home string, plans []agentPlan) error {
+	s, err := localService(home, new(logins.Agent))
+	if err == nil && s.installed() {
+		return o.startLocalProxy(ctx, home, plans)
+	}
+	return nil
+}
+
 // stopLocalProxy stops quorate local. If another agent still needs the proxy, it restarts the proxy with
 // that agent's login.
 func (o *Options) stopLocalProxy(ctx context.Context, home string) error {
