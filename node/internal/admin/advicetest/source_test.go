@@ -19,6 +19,8 @@ const repositoryRoot = "../../../../"
 // notFollowed has the beginning of each advice that no case follows, and the reason.
 var notFollowed = map[string]string{
 	"these nodes respond but do not catch up": "nodetest has no fault that keeps a follower responding without progress",
+	"fix the cause, and the cluster retries":  "no case yet makes a membership change fail",
+	"every member is up, so growth continues": "no case yet stalls a growth while every member is up",
 }
 
 // storesAdvice lists the functions whose advice reaches the output through a stored value.
