@@ -307,7 +307,9 @@ func TestRescueSurvivesPowerCuts(t *testing.T) {
 
 func TestDamagedSingleNodeNamesItsRescue(t *testing.T) {
 	enabled := false
-	nodetest.Run(t, edgeNode(func(cfg *node.Config) { cfg.SelfRescue = enabled }), func(t *testing.T, c *nodetest.Cluster) {
+	options := edgeNode(func(cfg *node.Config) { cfg.SelfRescue = enabled })
+	options.Uncached = "n1" // building the search index may have read the row
+	nodetest.Run(t, options, func(t *testing.T, c *nodetest.Cluster) {
 		s, n := newSite(c), c.Nodes[0]
 		s.damageRow()
 		for id := range s.acked {
