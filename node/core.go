@@ -110,7 +110,7 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remo
 		return nil, err
 	}
 	sc := raftstore.Config{Dir: cfg.DataDir, FS: cfg.FS, RaftID: id.RaftID, Machine: n.machine, Transport: route.RaftTransport{Transport: peers, Timing: cfg.timing()},
-		Logger: cfg.Logger, Now: cfg.clock.Now, Timestamp: n.Timestamp, OnDamage: cfg.repair.Found}
+		Logger: cfg.Logger, Now: cfg.clock.Now, Timestamp: n.Timestamp, OnDamage: cfg.repair.Found, MayNeedRescue: cfg.repair.MayNeedRescue}
 	sc.OnFatal = func(err error) {
 		n.halted.Store(true)
 		fatal(err)

@@ -81,6 +81,9 @@ type Config struct {
 	OnRepaired func(reason string)
 	// KeepSpares keeps a second copy of the small files that a [Rescue] cannot do without. Open restores them.
 	KeepSpares bool
+	// MayNeedRescue, if set, reports whether the store's files may be damaged. Meanwhile a shard's only voter keeps a log
+	// that still has its first entry, up to LogRetainBytes, so that a [Rescue] can replay it. It must not call the store.
+	MayNeedRescue func() bool
 	// HistoryLost, if set, returns the commands that tell a shard's machine that acknowledged entries may be lost.
 	// Such entries had an index above kept and a term of at most lastTerm. The commands precede all new ones.
 	HistoryLost func(shard uint32, lastTerm, kept uint64) [][]byte

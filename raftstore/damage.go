@@ -102,10 +102,10 @@ func (d *stateDB) streamRows(it *pebble.Iterator, shard uint32, put func(key, va
 		return it.Error()
 	}
 	if err := putRange(first, payloads); err != nil {
-		return err
+		return readError(err)
 	}
 	if err := putRange(payloads, shardPrefix(shard+1)); !pebble.IsCorruptionError(err) || !d.isOnlyCopy(shard) {
-		return err
+		return readError(err)
 	}
 	d.incomplete.Add(1)
 	keys, _, err := d.readableKeys(d.fs.PathJoin(d.fs.PathDir(d.staging), "state"), shard)

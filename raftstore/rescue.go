@@ -46,17 +46,18 @@ func (r *Rescue) Close() error { return r.set.Close() }
 
 func (r *Rescue) read(ctx context.Context) error {
 	old := r.set.stores[0]
-	if old.stateDamage != nil {
+	replayable := old.logDamage == nil && len(old.d.present) > 0 && errors.Is(asDamage(old.stateDamage), ErrCorrupt)
+	if old.stateDamage != nil && !replayable {
 		return old.stateDamage
 	}
 	if old.d.marks == nil {
 		old.d.marks, _ = readMarks(old.d.fs, old.d.cfg.Dir, old.d.cfg.RaftID) // nil if they are damaged
 	}
-	for shard := uint32(0); shard < MaxShards; shard++ {
-		if _, found, err := old.d.state.checkpoint(shard); !found && err == nil && !slices.Contains(old.d.present, shard) {
-			break
-		}
+	for shard := uint32(0); shard < MaxShards && old.mayHave(shard); shard++ {
 		c, err := r.set.Best(ctx, shard)
+		if err == nil && c.LostJournal && old.correctJournal(shard) {
+			c, err = r.set.Best(ctx, shard)
+		}
 		if err != nil {
 			return fmt.Errorf("shard %d: %w", shard, err)
 		}
@@ -77,6 +78,24 @@ func (r *Rescue) read(ctx context.Context) error {
 		r.Copies = append(r.Copies, c)
 	}
 	return nil
+}
+
+// mayHave reports whether the log or the state mentions a shard, or the shard's checkpoint is unreadable.
+func (s *Survivor) mayHave(shard uint32) bool {
+	if listed := slices.Contains(s.d.present, shard); listed || s.d.state == nil {
+		return listed
+	}
+	_, found, err := s.d.state.checkpoint(shard)
+	return found || err != nil
+}
+
+// rescueNeedsLog implements Config.MayNeedRescue.
+func (s *shard) rescueNeedsLog() bool {
+	alone := len(s.replica.confState.GetVoters())+len(s.replica.confState.GetLearners()) == 1
+	if !alone || s.log.truncated != bootIndex {
+		return false
+	}
+	return s.env.cfg.MayNeedRescue != nil && s.env.cfg.MayNeedRescue()
 }
 
 // UnusedJournalFiles returns the names of the files in journal/ that the rescued store does not continue.

@@ -12,6 +12,19 @@ import (
 // recovered. It applies to one start only.
 const acceptFile = "accept-lost-entries"
 
+// LostTailError is the error of Open if a shard's only log has lost its tail. Its text adds the remedy to Damage.
+type LostTailError struct {
+	Damage error
+	shard  uint32
+}
+
+func (e *LostTailError) Error() string {
+	return fmt.Sprintf("%v; no other node has shard %d: restore a backup, or create the file %s in the data directory "+
+		"and restart to accept the loss of the latest acknowledged writes", e.Damage, e.shard, acceptFile)
+}
+
+func (e *LostTailError) Unwrap() error { return e.Damage }
+
 // accepted removes acceptFile after it has been applied.
 func (d *disk) accepted() error {
 	if !d.accept {
@@ -114,7 +127,7 @@ func (d *disk) salvageShard(b *wal.Batch, id uint32, why error) error {
 		return fmt.Errorf("%w; shard %d: %w", why, id, errors.Join(err, ErrCorrupt))
 	}
 	if len(c.conf.GetVoters()) < 2 && !d.accept {
-		return fmt.Errorf("%w; no other node has shard %d: restore a backup, or create the file %s in the data directory and restart to accept the loss of the latest acknowledged writes", why, id, acceptFile)
+		return &LostTailError{Damage: why, shard: id}
 	}
 	switch {
 	case d.conflictsWithCheckpoint(id, &h, &c) || h.last < c.index || h.first > c.index+1:

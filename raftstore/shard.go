@@ -423,6 +423,9 @@ func (s *shard) truncateLog() error {
 		retain /= tightRetainPart
 	}
 	tooLarge := s.log.db.Exceeding(s.id, s.log.checkpoint.index, retain)
+	if tooLarge == 0 && s.rescueNeedsLog() {
+		return nil
+	}
 	tooFar := max(s.log.last-min(s.log.last, cfg.LogRetainMax), s.log.db.Exceeding(s.id, s.log.checkpoint.index, activeRetainFactor*cfg.LogRetainBytes))
 	target = min(max(target, tooLarge), s.replica.slowestActive(tooFar))
 	for _, index := range s.streams {

@@ -79,9 +79,26 @@ func (r warningRecorder) RecordBackup(ctx context.Context, report api.BackupRepo
 	return err
 }
 
+const backupHealthTimeout = 2 * time.Second
+
+// explainFailure returns the error of a failed backup. An aborted stream carries no reason, so the remedy for
+// damage comes from the health check.
+func (r warningRecorder) explainFailure(ctx context.Context, cause error) error {
+	ctx, cancel := context.WithTimeout(ctx, backupHealthTimeout)
+	defer cancel()
+	e := api.Errorf(500, 5, "backup_failed", api.RetryNo, "%v", cause)
+	health, _ := r.Doctor(ctx) // the cause matters more
+	for _, check := range health.Checks {
+		if check.Status == "fail" && (check.Name == "damage" || check.Name == "audit ledger") {
+			return e.WithHint("a node's data is damaged; %s", check.Hint)
+		}
+	}
+	return e
+}
+
 // warnOfDamage repeats the health check's warning about a backup that omits damaged payloads.
 func (r warningRecorder) warnOfDamage(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, backupHealthTimeout)
 	defer cancel()
 	health, _ := r.Doctor(ctx) // the node also logs the warning
 	for _, check := range health.Checks {
@@ -108,10 +125,10 @@ func (c *backupCreateCmd) Run(ctx context.Context, con console, cl *client.Clien
 		con.out = con.err
 	}
 	if err != nil && !errors.As(err, new(*api.Error)) && !errors.Is(err, client.ErrNoAnswer) {
-		err = api.Errorf(500, 5, "backup_failed", api.RetryNo, "%v", err)
+		err = src.explainFailure(ctx, err)
 	}
 	if err == nil && c.JSON && !m.Consistent {
-		say(con.err, "%s", inconsistentBackupWarning)
+		say(con.err, inconsistentBackupWarning)
 	}
 	if err != nil || c.JSON {
 		return asJSON(con, map[string]any{"file": path, "manifest": m}, err)
@@ -187,7 +204,7 @@ func printManifest(con console, m backup.Manifest) {
 		return []string{strconv.Itoa(int(s.Shard)), strconv.FormatUint(s.Index, 10), strconv.Itoa(s.Rows), strconv.FormatUint(s.Records, 10), short(s.LedgerHead, 20), mebibytes(s.Bytes)}
 	})
 	if !m.Consistent {
-		say(con.out, "\n%s", inconsistentBackupWarning)
+		say(con.out, "\n"+inconsistentBackupWarning)
 	}
 	if m.OmitsPayloads {
 		say(con.out, "\nwarning: this backup omits damaged payloads\n")

@@ -276,7 +276,7 @@ func compareLedgers(all []api.LedgerVerification, headAt func(node int, shard ui
 	for i, v := range all {
 		if !v.OK {
 			return api.Errorf(500, 7, "ledger_corrupt", api.RetryLater, "node %s, shard %d: first bad record %d: %s", v.NodeID, v.Bad[0].Shard, v.Bad[0].Seq, v.Bad[0].Reason).
-				WithHint("the node repairs damaged records from its peers; verify again after its log reports the repair")
+				WithHint("on a single node, run `quorate start` with --self-rescue. A node with peers repairs itself; verify again after its log reports the repair")
 		}
 		for _, h := range v.Heads {
 			if l, ok := longest[h.Shard]; !ok || h.Size > l.Size {

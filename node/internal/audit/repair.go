@@ -65,7 +65,7 @@ func (n *Audit) errCorrupt(bad *api.BadRecord) error {
 // the repair fails.
 func (n *Audit) DamageHint() string {
 	if len(n.Others()) == 0 {
-		return "there is no other node to repair it from: " + problem.ReplaceNode(n.ID.NodeID)
+		return "there is no other node to repair it from: " + problem.RescueNode
 	}
 	return "the node repairs it from its peers and logs when it has finished. If the error persists: " + problem.ReplaceNode(n.ID.NodeID)
 }
@@ -95,7 +95,7 @@ func (n *Audit) RepairJournal(shard uint32, what error) {
 			if err.Error() != logged && n.Ctx.Err() == nil {
 				logged = err.Error()
 				n.reportLost(what)
-				n.Cfg.Logger.Error("audit journal repair failed; retrying", "layer", "L7", "shard", shard, "error", err, "hint", problem.ReplaceNode(n.ID.NodeID))
+				n.Cfg.Logger.Error("audit journal repair failed; retrying", "layer", "L7", "shard", shard, "error", err, "hint", n.DamageHint())
 			}
 			route.Sleep(n.Ctx, wait)
 		}

@@ -14,6 +14,9 @@ func ReplaceNode(nodeID string) string {
 		"For a single node, %s", nodeID, RestoreNode)
 }
 
+// RescueNode is the hint for damaged data on a node without peers.
+const RescueNode = "run `quorate start` with --self-rescue, which keeps the intact data and reports the rest"
+
 // RestoreNode is the hint for damaged data that no quorum can replace.
 const RestoreNode = "restore a backup with `quorate restore`, or rescue the intact data with `quorate restore --from-survivor DIR --skip-damaged`"
 
@@ -290,8 +293,6 @@ func PlacedHere(shard uint32) *api.Error {
 func UpgradeNotFinished(what string) *api.Error {
 	return upgradeNotFinished.Errorf("%s needs this release on every node of the cluster", what)
 }
-
-func Internal(err error) *api.Error { return internal.Errorf("%v", err) }
 
 // Panicked reports that a request handler panicked.
 func Panicked(requestID string) *api.Error {

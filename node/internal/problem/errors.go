@@ -28,6 +28,15 @@ func From(err error) *api.Error {
 	return Internal(err)
 }
 
+// Internal reports an unexpected error. If damaged data caused it, the hint gives the remedy.
+func Internal(err error) *api.Error {
+	e := internal.Errorf("%v", err)
+	if errors.Is(err, raftstore.ErrCorrupt) {
+		return e.WithHint("the node's data is damaged. With peers, it repairs itself; on a single node, %s", RescueNode)
+	}
+	return e
+}
+
 // FromOrNil is like From, but returns nil for a nil error.
 func FromOrNil(err error) *api.Error {
 	if err == nil {

@@ -58,8 +58,10 @@
 // Other damage needs a rescue ([State.Rescue]). Without --self-rescue, the node names that flag, and serves until a
 // command needs a damaged row. With it, the node restarts, and a start rescues any known damage:
 //
+//   - A shard whose log still has its first entry is replayed, and loses nothing. The node therefore truncates such a
+//     log only after a clean scrub, for an erasure, or for its size.
 //   - The node keeps its identity and Raft ID. It copies the readable rows and log entries, and continues its journals.
-//     A damaged journal is set aside whole.
+//     It corrects one flipped bit in each audit record. A journal with worse damage is set aside whole.
 //   - If rows other than payloads or log entries are lost, open effects are verified before they run. So are new ones
 //     that could repeat a lost one: after a loss of log entries, all that have a key, for a day.
 //   - It repeats failed reads for 10 seconds before it gives up their data.

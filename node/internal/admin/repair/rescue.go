@@ -15,7 +15,8 @@ import (
 )
 
 // A node without peers builds a new store from the readable data in rescue/, and then exchanges the two; see
-// rescue_install.go. The old store is unchanged until the new one is durable and has been replayed once.
+// rescue_install.go. Apart from corrected bits, the old store is unchanged until the new one is durable and has been
+// replayed once.
 
 const (
 	rescueSlackBytes = 16 << 20  // free space that a rescue needs beyond a copy of state/
@@ -58,7 +59,7 @@ func (s *State) permitRescueLocked() error {
 	case s.hasPeersLocked():
 		return errors.New(problem.RestoreNode)
 	case !s.SelfRescue:
-		return errors.New("run `quorate start` with --self-rescue, which keeps the intact data and reports the rest")
+		return errors.New(problem.RescueNode)
 	case time.Since(s.rescueFailed) < rescueRetryDelay:
 		return s.rescueError
 	case s.exhausted():

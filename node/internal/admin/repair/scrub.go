@@ -24,14 +24,17 @@ func (s *Service) scrubLoop() {
 	}
 	for route.Sleep(s.r.Ctx, pause) {
 		began := time.Now()
-		s.scrub()
+		s.intact.Store(s.scrub())
 		s.passes.Add(1)
 		pause = min(max(scrubPauseFactor*time.Since(began), minScrubPause), maxScrubPause)
 	}
 }
 
-// scrub reads the log, the tables and the journals once.
-func (s *Service) scrub() {
+// MayNeedRescue implements [raftstore.Config].MayNeedRescue. Files count as damaged until a scrub has read them.
+func (s *State) MayNeedRescue() bool { return !s.intact.Load() || s.Damaged() }
+
+// scrub reads the log, the tables and the journals once, and reports whether all are intact.
+func (s *Service) scrub() bool {
 	burst := 0
 	pace := func(bytes int) error {
 		if burst += bytes; burst >= scrubBurstBytes {
@@ -41,7 +44,9 @@ func (s *Service) scrub() {
 		return s.r.Ctx.Err()
 	}
 	known := s.Pending()
-	switch err := s.r.Store.Scrub(pace); {
+	err := s.r.Store.Scrub(pace)
+	intact := err == nil
+	switch {
 	case errors.Is(err, raftstore.ErrCorrupt):
 		s.Found(err)
 	case err != nil && s.r.Ctx.Err() == nil:
@@ -58,6 +63,8 @@ func (s *Service) scrub() {
 		err := journal.Read(floor, func(_, _ int64, record []byte) bool { return pace(len(record)) == nil })
 		if errors.Is(err, raftstore.ErrCorrupt) {
 			s.audit.RepairJournal(shard, err)
+			intact = false
 		}
 	}
+	return intact && s.r.Ctx.Err() == nil
 }

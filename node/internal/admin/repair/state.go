@@ -68,6 +68,7 @@ type State struct {
 	log    *slog.Logger
 	now    func() time.Time
 	passes atomic.Int64 // of the scrub
+	intact atomic.Bool  // the files are new, or the latest scrub of this process found no damage
 
 	mu      sync.Mutex // guards the fields below and the files in ownDir
 	id      bootstrap.Identity
@@ -81,6 +82,7 @@ type State struct {
 // Open reads the repair state. Its own files count as empty if they are damaged.
 func Open(fs files.FS, dir string, id bootstrap.Identity, log *slog.Logger, now func() time.Time) *State {
 	s := &State{fs: fs, dir: dir, id: id, log: log, now: now}
+	s.intact.Store(id.Incarnation == 1)
 	s.peers = load[[]string](s, peersFile)
 	if p := load[Pending](s, pendingFile); p.New != 0 && (p.Old == id.RaftID || p.New == id.RaftID) {
 		s.pending = p
@@ -133,6 +135,9 @@ func (s *State) hasPeersLocked() bool {
 
 // Found records damage to the store.
 func (s *State) Found(damage error) {
+	if tail, ok := errors.AsType[*raftstore.LostTailError](damage); ok {
+		damage = tail.Damage // reports outlast the remedy
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	onlyPayloads := raftstore.OnlyPayloads(damage)
