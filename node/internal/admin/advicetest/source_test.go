@@ -18,6 +18,7 @@ const repositoryRoot = "../../../../"
 
 // notFollowed has the beginning of each advice that no case follows, and the reason.
 var notFollowed = map[string]string{
+	"run `quorate start` with --self-rescue":  "it restarts the node; TestRescueCorrectsFlippedJournalBits follows it",
 	"these nodes respond but do not catch up": "nodetest has no fault that keeps a follower responding without progress",
 	"fix the cause, and the cluster retries":  "no case yet makes a membership change fail",
 	"every member is up, so growth continues": "no case yet stalls a growth while every member is up",
