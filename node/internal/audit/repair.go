@@ -65,7 +65,7 @@ func (n *Audit) errCorrupt(bad *api.BadRecord) error {
 // the repair fails.
 func (n *Audit) DamageHint() string {
 	if len(n.Others()) == 0 {
-		return "there is no other node to repair it from: " + problem.RescueNode
+		return "there is no other node to repair it from: " + problem.RescueNode + ". If the error persists, " + problem.RestoreNode
 	}
 	return "the node repairs it from its peers and logs when it has finished. If the error persists: " + problem.ReplaceNode(n.ID.NodeID)
 }
