@@ -8,10 +8,11 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/admin/members"
 )
 
 func TestAddNodeRejectsWildcardAddress(t *testing.T) {
-	if _, err := new(core).members.AddNode(t.Context(), api.AddNode{NodeID: "n9", PeerAddr: "0.0.0.0:7701"}); code(err) != "invalid_address" {
+	if _, err := new(members.Members).AddNode(t.Context(), api.AddNode{NodeID: "n9", PeerAddr: "0.0.0.0:7701"}); code(err) != "invalid_address" {
 		t.Error(err)
 	}
 }
