@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"maps"
 	"net/url"
 	"regexp"
@@ -14,7 +15,7 @@ import (
 )
 
 // filters lists the query parameters that select tasks. Users type them as name:value.
-var filters = []string{"search", "can", "key", "id", "error", "cause", "text", "since", "until", "finished_since", "finished_until",
+var filters = []string{"search", "can", "action", "target", "key", "id", "error", "cause", "text", "since", "until", "finished_since", "finished_until",
 	"agent", "session", "fleet", "parent"}
 
 // timeBounds maps each filter that takes a time to its field of f.
@@ -27,6 +28,8 @@ func taskFilter(q url.Values) (api.TaskFilter, error) {
 	f := api.TaskFilter{AgentID: q.Get("agent"), SessionID: q.Get("session"), FleetID: q.Get("fleet"), ParentTaskID: q.Get("parent"),
 		Search: q.Get("search"), Key: q.Get("key"), ID: q.Get("id"), Error: q.Get("error"), Cause: q.Get("cause"), Text: q.Get("text")}
 	f.Action, f.Target, _ = strings.Cut(q.Get("can"), ":")
+	f.Action = cmp.Or(q.Get("action"), f.Action)
+	f.Target = cmp.Or(q.Get("target"), f.Target)
 	if f.Target == "*" {
 		f.Target = ""
 	}

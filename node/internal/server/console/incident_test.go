@@ -156,6 +156,7 @@ func TestTypedFilters(t *testing.T) {
 		`error: address unknown key:a`:  "error=address unknown&key=a",
 		`error:"no key:a" can:pay:card`: "can=pay:card&error=no key:a",
 		`place:order state:failed`:      "search=place:order&state=failed",
+		`action:place target:order`:     "action=place&target=order",
 		`rpc error: closed`:             "",
 		`bad state`:                     "",
 		`error:""`:                      "",

@@ -47,3 +47,15 @@ func TestBulkDryRunPredictsAPurge(t *testing.T) {
 		purge(api.TaskFilter{Limit: 1}, "2 of 2, children 1, dismissed 1")
 	})
 }
+
+func TestBulkPurgeDeletesNoMoreThanConfirmed(t *testing.T) {
+	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h := start(c)
+		h.effect("card", "invoice").complete("1")
+		h.await("card")
+		r := confirmed(t, c.Admin, api.BulkPurge, api.TaskFilter{}, 1)
+		h.complete("1")
+		expectBulk(t, c.Admin, api.TaskFilter{}, r, "0 bad_state:1")
+		expectBulk(t, c.Admin, api.TaskFilter{}, bulkOf(api.BulkPurge), "2")
+	})
+}

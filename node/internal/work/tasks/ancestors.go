@@ -24,6 +24,7 @@ const (
 type ancestor struct {
 	parent      ledger.TaskID
 	neededUntil int64 // ledger time until which the task's descendants must be kept, or stillNeeded
+	finished    int64 // ledger time, or 0
 	continued   int64 // if stillNeeded: the descendants that finished before this time are exempt
 }
 
@@ -115,6 +116,9 @@ func (n *Tasks) readAncestor(id ledger.TaskID, p *retentionPolicy) (x ancestor, 
 		x.neededUntil = t.CompletedAt.UnixMilli() + p.deadLetterExtension(t.FleetID)
 	case t.UndoCause != "", t.Undos > 0, t.State != ledger.StateCompleted.String() && t.State != ledger.StateRolledBack.String():
 		x.neededUntil = t.CompletedAt.UnixMilli()
+	}
+	if t.CompletedAt != nil {
+		x.finished = t.CompletedAt.UnixMilli()
 	}
 	if t.ParentTaskID != "" {
 		x.parent, err = ledger.ParseTaskID(t.ParentTaskID)

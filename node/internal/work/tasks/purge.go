@@ -29,7 +29,7 @@ func (n *Tasks) Purge(ctx context.Context, fleet string) error {
 
 func (b *bulk) purge(ctx context.Context, items []*bulkItem) {
 	if !b.wholeFleet {
-		b.refuseNeeded(ctx, items, b.tasks.retentionPolicy().ancestors)
+		b.refuseNeeded(ctx, items, b.ancestorsAtCutoff())
 	}
 	items = slices.DeleteFunc(slices.Clone(items), func(x *bulkItem) bool { return x.err != nil })
 	if len(items) == 0 {
@@ -81,6 +81,19 @@ func (b *bulk) purgeCommands(x *bulkItem) []ledger.Command {
 	return []ledger.Command{b.cutoff.guard(x.id, erase), &ledger.EvictSettled{BeforeMillis: before, IDs: []ledger.TaskID{x.id}}}
 }
 
+// ancestorsAtCutoff treats a workflow that finished after the cutoff as unfinished, because the confirmed count
+// has excluded its children.
+func (b *bulk) ancestorsAtCutoff() *ancestry {
+	read := b.tasks.retentionPolicy().ancestors.read
+	return &ancestry{read: func(id ledger.TaskID) ancestor {
+		x := read(id)
+		if x.finished > 0 && x.finished > b.cutoff.of(id) {
+			x.neededUntil = stillNeeded
+		}
+		return x
+	}}
+}
+
 // predictPurge refuses the tasks that will still be needed once the selected workflows are purged.
 func (b *bulk) predictPurge(ctx context.Context, items []*bulkItem) error {
 	f := b.filter
@@ -90,7 +103,7 @@ func (b *bulk) predictPurge(ctx context.Context, items []*bulkItem) error {
 	if err != nil {
 		return err
 	}
-	read := b.tasks.retentionPolicy().ancestors.read
+	read := b.ancestorsAtCutoff().read
 	b.refuseNeeded(ctx, items, &ancestry{read: func(id ledger.TaskID) ancestor {
 		x := read(id)
 		mayBePurged := x.neededUntil > 0 && x.neededUntil != stillNeeded && strings.HasSuffix(id.String(), f.ID)

@@ -223,7 +223,7 @@ func choiceFor(id string, p *ledger.RetryPlan) *api.Error {
 		}
 		e := problem.RetryNeedsChoice.TaskErrorf(id, "after step %q of task %s had failed, these steps ran: %s", p.Failure, id, names)
 		if p.Kept {
-			return e.WithHint("if they undid earlier work, %s; otherwise `quorate task retry %s --force` keeps all steps, and --from-step %q repeats the failed one", ifUndone, id, p.Failure)
+			return e.WithHint("if they undid earlier work, %s; otherwise `quorate task retry %s --force` keeps all steps, and --from-step %q repeats the failed one in addition to their effects", ifUndone, id, p.Failure)
 		}
 		return e.WithHint("if they undid earlier work, %s; if that work still stands, run `quorate task retry %s --force`", ifUndone, id)
 	case p.Unbound != "":
