@@ -53,7 +53,9 @@ func TestBulkPurgeDeletesNoMoreThanConfirmed(t *testing.T) {
 		h := start(c)
 		h.effect("card", "invoice").complete("1")
 		h.await("card")
-		r := confirmed(t, c.Admin, api.BulkPurge, api.TaskFilter{}, 1)
+		r := api.BulkRequest{Verb: api.BulkPurge, All: true, DryRun: true}
+		r.Cutoff = must(c.Admin.Bulk(t.Context(), api.TaskFilter{}, r, nil))(t).Cutoff
+		r.DryRun = false
 		h.complete("1")
 		expectBulk(t, c.Admin, api.TaskFilter{}, r, "0 bad_state:1")
 		expectBulk(t, c.Admin, api.TaskFilter{}, bulkOf(api.BulkPurge), "2")

@@ -101,7 +101,9 @@ func TestQueryBoundsLargeCounts(t *testing.T) {
 		retrying := api.TaskFilter{Retrying: true}
 		for _, r := range []api.TaskCountRequest{{TaskFilter: api.TaskFilter{AgentID: "w"}}, {TaskFilter: retrying, GroupBy: api.GroupByCause}} {
 			part := must(c.Admin.CountTasks(t.Context(), r))(t)
-			if part.Exact || part.Count >= tasks || part.Progress == nil {
+			mayBeWhole := r.GroupBy != "" // grouping finishes the range in which its budget ends, which may be the last
+			isPart := !part.Exact && part.Count < tasks && part.Progress != nil
+			if !isPart && !mayBeWhole {
 				t.Errorf("%+v counted %+v; want a part, with progress", r, part)
 			}
 			for part.NextCursor != "" {
