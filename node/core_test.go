@@ -8,7 +8,7 @@ import (
 
 // A function or interface that closeCycles forgets would panic only on the first request that needs it.
 func TestEveryDependencyIsSet(t *testing.T) {
-	optional := []string{"rules.Rules.policy"}
+	optional := []string{"rules.Rules.policy", "audit.Audit.JournalLost"}
 	n := startCluster(t, 1, nil).nodes[0].core.Load()
 	for _, service := range append([]any{n.Router, n.Control}, n.services...) {
 		v := reflect.ValueOf(service).Elem()

@@ -169,7 +169,13 @@ func (s *simulation) grow(*nodetest.Node, time.Duration) {
 	for range 3 {
 		n := s.c.StartNode()
 		s.era.members = append(s.era.members, n)
-		s.request("add "+n.ID, func(ctx context.Context) error { return nodetest.Err(s.c.Admin.AddNode(ctx, n.ID, "")) })
+		s.request("add "+n.ID, func(ctx context.Context) error {
+			_, err := s.c.Admin.AddNode(ctx, n.ID, "")
+			if nodetest.Code(err) == "exists" { // it joined after a request whose response was lost
+				return nil
+			}
+			return err
+		})
 	}
 }
 

@@ -70,7 +70,9 @@ func TestRescueCorrectsFlippedJournalBits(t *testing.T) {
 }
 
 func TestReadOfDamagedRowNamesTheRescue(t *testing.T) {
-	nodetest.Run(t, edgeNode(func(cfg *node.Config) { cfg.SelfRescue = false }), func(t *testing.T, c *nodetest.Cluster) {
+	options := edgeNode(func(cfg *node.Config) { cfg.SelfRescue = false })
+	options.Uncached = "n1" // building the search index may have read the row
+	nodetest.Run(t, options, func(t *testing.T, c *nodetest.Cluster) {
 		s, n := newSite(c), c.Nodes[0]
 		s.damageRow()
 		var err error
