@@ -22,6 +22,9 @@ type Declaration struct {
 	Compliance            json.RawMessage `json:"compliance,omitempty" schema:"Compliance"`
 	Limit                 string          `json:"limit,omitempty" doc:"The name of the limit that the tasks count against"`
 	LimitKeyField         string          `json:"limit_key_field,omitempty" doc:"The member of the input that holds the limit's key. Without it, the tasks share the empty key"`
+
+	Keyed           bool    `json:"keyed,omitempty" doc:"Only a message to a key starts the handler"`
+	StateTTLSeconds float64 `json:"state_ttl_seconds,omitempty" doc:"With keyed: how long a key's state outlives its last run; default until it is deleted"`
 }
 
 // DeclareHandlersRequest stores the declarations of a registered worker in its fleet. Each replaces the earlier one of its capability.

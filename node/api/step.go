@@ -105,6 +105,8 @@ type StepRequest struct {
 	Undo      bool `json:"undo,omitempty" doc:"With task: run it only if this task fails, is cancelled or times out. The name is STEP!undo. Step protocol 3"`
 
 	Tries uint32 `json:"tries,omitempty" doc:"With value or error: how often the function was called, if more than once. Step protocol 3"`
+
+	Publish bool `json:"publish,omitempty" doc:"With a value that is an object: each member becomes the latest published value of its name. Step protocol 3"`
 }
 
 // StepsRequest saves or opens steps of a held task: all of them or none. A step that exists is returned unchanged.
@@ -159,6 +161,8 @@ type StepPage struct {
 	Code      string `json:"code,omitempty" doc:"In a listing, the digest of the latest code that has saved a step"`
 	CodeSince uint64 `json:"code_since,omitempty" doc:"In a listing, the last seq before that code took over, or before a rollback was retried"`
 	Round     int    `json:"round,omitempty" doc:"In a listing, 2 after the first retry of a rollback, then 3 and so on. A handler appends ~ROUND to the task's key"`
+
+	Key string `json:"key,omitempty" doc:"In a listing, the key of a keyed run. The lease of such a run always has kept_steps"`
 }
 
 // SuspendRequest ends a lease without using an attempt. The task waits until enough steps have finished.

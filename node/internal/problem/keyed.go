@@ -1,0 +1,32 @@
+package problem
+
+import "github.com/quorate/quorate/node/api"
+
+// Errors of keyed workflows.
+var (
+	InvalidKeyed = declare(entry{
+		code: "invalid_keyed_request", status: 400, layer: 5, retry: api.RetryNo,
+		meaning: "A request for a keyed workflow has an invalid capability, key, message or option.",
+		hint:    "see `quorate keyed --help`",
+	})
+	CapabilityKeyed = declare(entry{
+		code: "capability_keyed", status: 409, layer: 5, retry: api.RetryNo,
+		meaning: "The capability's handler is keyed, so only a message starts it.",
+		hint:    "use send in an SDK, or `quorate keyed send CAPABILITY KEY NAME VALUE`",
+	})
+	MailboxFull = declare(entry{
+		code: "mailbox_full", status: 429, layer: 5, retry: api.RetryLater,
+		meaning: "The key has reached its limit of unread messages.",
+		hint:    "retry later; `quorate keyed get` names the open run, and `quorate task why` explains it",
+	})
+	KeyBusy = declare(entry{
+		code: "key_busy", status: 409, layer: 5, retry: api.RetryNo,
+		meaning: "The key has an open run.",
+		hint:    "wait for the run to end, or cancel it with `quorate task cancel`",
+	})
+	KeyedMessageNotFound = declare(entry{
+		code: "keyed_message_not_found", status: 404, layer: 5, retry: api.RetryNo,
+		meaning: "The key has no such message, or retention has deleted its record.",
+		hint:    "use the fleet, capability and key of the send, and the message ID that it returned",
+	})
+)
