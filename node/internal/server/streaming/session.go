@@ -31,6 +31,7 @@ type session struct {
 	workers  *workers
 	settling sync.WaitGroup   // batches in flight
 	lasting  context.Context  // of settlements; cancelled settleGrace after ctx
+	pushed   chan struct{}    // closed when no further task will be sent
 	draining bool             // the agent asked to drain; only the reader goroutine uses this field
 	oneClaim [1]api.HeldClaim // likewise; saves an allocation
 
@@ -122,6 +123,7 @@ func (s *server) serveSession(ctx context.Context, st duplex, c interrupter) err
 	if err := x.greet(); err != nil {
 		return fail(ops.Denied(ctx, "work", err))
 	}
+	x.pushed = make(chan struct{})
 	x.spawn(x.push)
 	x.jobs.Go(func() {
 		if err := contain.Run(x.log, "stream", func() { x.watch(c) }); err != nil {
@@ -317,9 +319,10 @@ func (x *session) settled(m *wire.SessionRequest) {
 
 // push leases tasks and sends them while the agent has credit. It gives back tasks that it cannot send.
 func (x *session) push() {
+	defer close(x.pushed)
 	var poll poll
 	defer poll.stop()
-	for {
+	for !x.nodeLeaves() {
 		credit := x.credit()
 		if credit == 0 {
 			select {
@@ -340,12 +343,7 @@ func (x *session) push() {
 			if x.ctx.Err() != nil {
 				return
 			}
-			select {
-			case <-x.w.Leaving():
-				return
-			default:
-				continue
-			}
+			continue
 		}
 		x.spend(len(got))
 		for len(got) > 0 {
@@ -357,6 +355,15 @@ func (x *session) push() {
 			}
 			got = got[k:]
 		}
+	}
+}
+
+func (x *session) nodeLeaves() bool {
+	select {
+	case <-x.w.Leaving():
+		return true
+	default:
+		return false
 	}
 }
 
@@ -419,6 +426,7 @@ var errLeaving = errors.New("the node is shutting down")
 func (x *session) watch(c interrupter) {
 	leaving := x.w.Leaving()
 	var over <-chan time.Time
+	var pushed <-chan struct{}
 	for {
 		select {
 		case <-x.ctx.Done():
@@ -435,6 +443,10 @@ func (x *session) watch(c interrupter) {
 			}
 		case <-leaving:
 			leaving = nil
+			pushed = x.pushed
+			over = time.After(leaveGrace)
+		case <-pushed: // the agent reads nothing after the drain message, so a later task would be lost
+			pushed = nil
 			over = time.After(leaveGrace)
 			m := &wire.SessionResponse{}
 			if m.Drain = true; x.out.send(m) != nil {
