@@ -151,6 +151,9 @@ const (
 	VerbResume   = "resume"
 	VerbDismiss  = "dismiss"
 
+	VerbKeySend   = "key_send"
+	VerbKeyDelete = "key_delete"
+
 	VerbVerdict = "verdict" // Actor judged the result of Agent; Evidence has the reason
 
 	VerbHandoffOffered   = "handoff_offered" // Agent is the sender; Detail has the handoff number and the receiver
@@ -315,7 +318,7 @@ var verbs = []string{
 	VerbCertificateEnd, VerbOutletPut, VerbOutletRemove, VerbChecked, VerbGatePut, VerbGateRemove,
 	VerbBlueprintPut, VerbBlueprintRemove, VerbRestorePoint, VerbAgentOwner, VerbBackup, VerbBackupFailed,
 	VerbFleetAutonomy, VerbFleetRequirements, VerbFleetReservations, VerbResourcePut, VerbResourceDelete,
-	VerbStep, VerbStepOpen, VerbSuspend, VerbResume, VerbOwnerChange, VerbChargeAdjust, VerbDismiss,
+	VerbStep, VerbStepOpen, VerbSuspend, VerbResume, VerbOwnerChange, VerbChargeAdjust, VerbDismiss, VerbKeySend, VerbKeyDelete,
 }
 
 // KnownVerb reports whether verb is a valid audit record verb.

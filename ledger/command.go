@@ -236,6 +236,11 @@ var commands = [256]commandInfo{
 	kindDismiss:          onTxn[Dismiss](Format5),
 	kindRetryForChild:    onTxn[RetryForChild](Format5),
 
+	// Keyed workflows
+	kindKeySend:   onTxn[KeySend](Format5),
+	kindKeyDelete: onTxn[KeyDelete](Format5),
+	kindKeysDue:   onTxn[KeysDue](Format5),
+
 	// Lost history
 	kindReconcile: onTxn[Reconcile](Format4),
 

@@ -69,6 +69,7 @@
 //	task_         a task's life cycle, leases, queries and eviction
 //	txn_          transactions: approvals, hooks, gates, dependencies, sagas and handoffs
 //	step_         durable steps, child tasks and suspension
+//	keyed_        one workflow per key: its state, mailbox and runs
 //	limit_        concurrency and rate limits
 //	reservation_  locks on files and names
 //	store_        checkpoints, payloads and in-memory indexes

@@ -53,7 +53,7 @@ func Attributable(c Command) bool {
 	switch c.(type) {
 	case *Sealed, *Complete: // the most frequent commands
 		return false
-	case *Decide, *Consent, *Resolve, *ResolveAttempt, *Rollback, *Erase, *AnswerStep, *Readdress, *Cancel, *Interrupt, *Retry, *RetryFrom, *IfFinished:
+	case *Decide, *Consent, *Resolve, *ResolveAttempt, *Rollback, *Erase, *AnswerStep, *Readdress, *Cancel, *Interrupt, *Retry, *RetryFrom, *IfFinished, *KeyDelete:
 		return true
 	}
 	return ObjectOf(c) != Object{}

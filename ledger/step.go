@@ -22,6 +22,7 @@ import (
 //	step_undo.go      undo steps
 //	step_continue.go  continuation with a new input
 //	step_fork.go      copies
+//	step_publish.go   published values
 //	step_read.go      queries
 
 // Limits of a task's steps. They are part of format 3.
@@ -326,6 +327,7 @@ type stepSet struct {
 	lost      []string     // steps that childLost deleted, and that the holder may still take for open
 	history   *StepHistory // nil if it is zero
 	recovery  *Recovery    // may be nil if it is zero
+	run       *KeyedRun    // nil unless the task is a run of a key, or a fork of one
 
 	// These fields are derived.
 	due    int64     // earliest due time among the open steps; 0: none
@@ -444,6 +446,9 @@ func (x *stepSet) rowSize() int {
 	if x.recovery != nil {
 		n += x.recovery.rowSize()
 	}
+	if x.run != nil {
+		n += 64 + len(x.run.Key)
+	}
 	for _, name := range x.lost {
 		n += 5 + len(name)
 	}
@@ -455,13 +460,14 @@ func (x *stepSet) rowSize() int {
 
 // append appends: seq, count, unread, slots, need, rewinds, forgiven, flags u8, bytes, file bytes, epoch, sum, the open steps (count,
 // then seq, kind u8, flags u8 and due time each), the parents (count, then a StepRef and a flag each) and the path, if flagged.
-// A third flag, since format 4, adds earliest and lost, a fourth the fingerprint of a trimmed task, a fifth the history and a sixth the recovery state.
+// A third flag, since format 4, adds earliest and lost, a fourth the fingerprint of a trimmed task, a fifth the history, a sixth the recovery state
+// and a seventh the KeyedRun.
 func (x *stepSet) append(dst []byte) []byte {
 	for _, n := range [...]uint32{x.seq, x.count, x.unread, x.slots, x.need, x.rewinds, x.forgiven} {
 		dst = appendUint(dst, uint64(n))
 	}
 	afterLoss := x.earliest != 0 || len(x.lost) > 0
-	dst = appendInt(appendInt(append(dst, packFlags(x.path != nil, x.restored, afterLoss, x.trimmed != nil, x.history != nil, x.recovery != nil)), x.bytes), x.fileBytes)
+	dst = appendInt(appendInt(append(dst, packFlags(x.path != nil, x.restored, afterLoss, x.trimmed != nil, x.history != nil, x.recovery != nil, x.run != nil)), x.bytes), x.fileBytes)
 	dst = appendUint(appendUint(appendUint(dst, x.epoch), x.sum), uint64(len(x.open)))
 	for _, o := range x.open {
 		dst = appendInt(append(appendUint(dst, uint64(o.seq)), uint8(o.kind), packFlags(o.awaited, o.relative, o.clockBehind)), o.due)
@@ -485,13 +491,16 @@ func (x *stepSet) append(dst []byte) []byte {
 	if x.recovery != nil {
 		dst = x.recovery.append(dst)
 	}
+	if x.run != nil {
+		dst = x.run.append(dst)
+	}
 	return dst
 }
 
 func readStepSet(r *reader) *stepSet {
 	x := &stepSet{seq: r.uint32(), count: r.uint32(), unread: r.uint32(), slots: r.uint32(), need: r.uint32(), rewinds: r.uint32(), forgiven: r.uint32()}
 	flags := r.u8()
-	if flags >= 1<<6 {
+	if flags >= 1<<7 {
 		r.fail("unknown flags")
 	}
 	owned, restored, afterLoss, trimmed := flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0
@@ -532,6 +541,9 @@ func readStepSet(r *reader) *stepSet {
 	}
 	if flags&32 != 0 {
 		x.recovery = readRecovery(r)
+	}
+	if flags&64 != 0 {
+		x.run = readKeyedRun(r)
 	}
 	if x.seq > 0 {
 		x.filter = [2]uint64{1<<64 - 1, 1<<64 - 1}
@@ -773,6 +785,9 @@ func (t *Tasks) unlinkStep(e *entry, s *Step) {
 
 // evictSteps deletes all steps of a task that is being evicted.
 func (t *Tasks) evictSteps(e *entry) {
+	if e.keyed() && e.ended != endPruned {
+		t.evictReceipts(e.id)
+	}
 	t.eachStep(e, func(s *Step) { t.deleteStep(e, s) })
 	t.forgetSignals(e)
 	e.steps = nil
@@ -780,6 +795,9 @@ func (t *Tasks) evictSteps(e *entry) {
 
 // eraseSteps clears the payloads of a task's steps. Their names, states and times remain.
 func (t *Tasks) eraseSteps(i uint32, e *entry) {
+	if e.steps != nil && e.steps.run != nil {
+		t.eraseRun(e)
+	}
 	if e.trimmed() != nil {
 		e.steps.trimmed = nil // a fingerprint can confirm a guess
 	}

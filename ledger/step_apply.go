@@ -87,6 +87,8 @@ func (s *NewStep) flaw() string {
 		return "the child is missing or invalid"
 	case s.Kind == StepUndo && (s.Error != "" || decodeUndo(s.Value) == nil):
 		return "the undo task is invalid, or has a rollback of its own"
+	case s.Publish && (s.Kind != StepValue || !isJSONObject(s.Value)):
+		return "only a value that is a JSON object can be published"
 	case s.Retryable && (s.Error == "" || s.Kind != StepValue && s.Kind != StepSleep):
 		return "only an error can be retryable"
 	}
@@ -152,6 +154,9 @@ func (t *Tasks) saveSteps(c *SaveSteps) Outcome {
 		return o
 	}
 	found, o := t.checkSteps(e, c.Steps)
+	if o.Code == OK {
+		o = t.publishValues(i, e, c.Steps, found)
+	}
 	if o.Code != OK {
 		return o
 	}
@@ -177,6 +182,7 @@ func (t *Tasks) saveSteps(c *SaveSteps) Outcome {
 	}
 	t.applyNotes(i, e, &c.Notes)
 	t.touch(i, e)
+	t.deliverMessages(i, e)
 	t.expireSteps(i, e)
 	o = e.outcome(OK, added == 0)
 	o.Detail = savedSteps{x.seq, added == len(found) && int(x.seq-before) == added, t.now}.encode()
@@ -383,6 +389,7 @@ func (t *Tasks) suspend(c *Suspend) Outcome {
 		x.findOpen(seq).awaited = true
 	}
 	x.need = uint32(max(int(c.Need)-(len(c.Names)-len(awaited)), 0))
+	t.deliverMessages(i, e)
 	t.expireSteps(i, e)
 	if e.notBefore = x.due; x.need == 0 {
 		x.stopWaiting()

@@ -58,6 +58,8 @@ type NewStep struct {
 	Retryable bool
 	// Tries counts the calls of a StepValue's function; 0 means one, or unknown. Since format 5.
 	Tries uint32
+	// Publish makes each member of a StepValue, which is a JSON object, a published value. Since format 5.
+	Publish bool
 }
 
 func (s *NewStep) needsFormat4() bool {
@@ -65,7 +67,7 @@ func (s *NewStep) needsFormat4() bool {
 }
 
 func (s *NewStep) append(dst []byte) []byte {
-	dst = append(appendString(dst, s.Name), uint8(s.Kind), packFlags(s.Relative, s.Streamed, s.Detached, s.Effect, s.ClockBehind, s.Retryable, s.Tries != 0))
+	dst = append(appendString(dst, s.Name), uint8(s.Kind), packFlags(s.Relative, s.Streamed, s.Detached, s.Effect, s.ClockBehind, s.Retryable, s.Tries != 0, s.Publish))
 	dst = appendInt(appendString(appendString(appendBytes(dst, s.Value), s.Error), s.Code), s.Millis)
 	if s.Tries != 0 {
 		dst = appendUint(dst, uint64(s.Tries))
@@ -79,9 +81,7 @@ func (s *NewStep) append(dst []byte) []byte {
 func (s *NewStep) read(r *reader) {
 	s.Name, s.Kind = r.text(), StepKind(r.u8())
 	flags := r.u8()
-	if flags >= 1<<7 {
-		r.fail("unknown flags of a step")
-	}
+	s.Publish = flags&128 != 0
 	s.Relative, s.Streamed, s.Detached, s.Effect = flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0
 	s.ClockBehind, s.Retryable = flags&16 != 0, flags&32 != 0
 	s.Value, s.Error, s.Code, s.Millis = r.bytes(), r.text(), r.text(), r.int()
@@ -114,7 +114,8 @@ func (c *SaveSteps) kind() kind {
 	newer := !c.Notes.Empty()
 	for i := range c.Steps {
 		s := &c.Steps[i]
-		if s.Retryable || s.Tries != 0 || s.Kind == StepUndo {
+		retried := s.Retryable || s.Tries != 0
+		if retried || s.Publish || s.Kind == StepUndo {
 			return kindSaveStepsFormat5
 		}
 		newer = newer || s.needsFormat4()

@@ -43,6 +43,9 @@ func (t *Tasks) continueTask(c *Continue) Outcome {
 	t.noteAuthor(e, c.Agent)
 	h := x.historyForUpdate()
 	h.KeyPath = ChildPath(e.id, x.summary(), "") // no step has this name, so every effect gets a new key
+	if e.openRun() {
+		t.runContinues(e, c.Input)
+	}
 	t.restartSteps(i, e)
 	h.Continuations++
 	h.ContinuedMillis, h.Rewrites = t.now, 0
@@ -90,16 +93,19 @@ func (t *Tasks) replaceInput(e *entry, input []byte) {
 	t.storeSpecFields(e)
 }
 
-// restartSteps deletes all steps but the unread signals, and releases the open children.
+// restartSteps deletes all steps but the unread signals and the published values, and releases the open children.
 func (t *Tasks) restartSteps(i uint32, e *entry) {
 	var unread []*Step
 	t.eachStep(e, func(s *Step) {
+		if s.Name == publishedName {
+			return
+		}
 		if s.Unread && s.State == StepDone {
 			unread = append(unread, s)
 			t.unlinkStep(e, s)
 			return
 		}
-		if s.key != "" {
+		if _, isMessage := s.messageID(); s.key != "" && !(isMessage && e.keyed()) {
 			t.rememberSignal(e, s)
 		}
 		t.releaseChild(e, s)
@@ -108,6 +114,9 @@ func (t *Tasks) restartSteps(i uint32, e *entry) {
 	e.steps.seq++ // readers see a change, and the task counts as having steps
 	e.steps.history.base = e.steps.seq
 	t.noteStepChange(e.id)
+	if s := t.stepNamed(e, publishedName); s != nil {
+		t.publishStep(i, e, s)
+	}
 	for _, s := range unread {
 		name := s.signalName()
 		next, n := t.nextSignal(e, name)

@@ -159,6 +159,9 @@ func (t *Tasks) inheritSteps(e, source *entry) {
 	x.seq, x.count, x.unread = from.Seq, from.Count, from.Unread
 	x.history = &StepHistory{Rewrites: from.Rewrites, Mismatched: from.Mismatched, Versions: from.Versions,
 		ForkedFrom: source.id, KeyPath: keyPath(source.id, from), base: from.base, authors: from.authors}
+	if from.Run.Key != "" {
+		x.run = &KeyedRun{Key: from.Run.Key}
+	}
 	if x.restored = t.inLostHistory(source); x.restored {
 		x.earliest = source.created
 	}

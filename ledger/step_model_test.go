@@ -38,6 +38,9 @@ func fullStepCommands(id, parent TaskID, spec Spec) []Command {
 		&Dismiss{id, "ann", "known"},
 		&IfFinished{7, &Retry{id, "ann"}},
 		&RetryForChild{Retry{id, "ann"}},
+		&KeySend{KeyRef{"web", "chat:user", "u7"}, "message", []byte(`1`), "k", "ann", 300, task, true},
+		&KeyDelete{KeyRef{"web", "chat:user", "u7"}, "ann", true, 300},
+		&KeysDue{[]KeyHash{{1}}},
 	}
 }
 

@@ -22,6 +22,7 @@ type StepSummary struct {
 	Unread uint32 // signals that no handler has received
 	StepHistory
 	Recovery
+	Run KeyedRun
 }
 
 func (x *stepSet) summary() StepSummary {
@@ -32,6 +33,9 @@ func (x *stepSet) summary() StepSummary {
 	s.Unread, s.StepHistory = x.unread, x.past()
 	if x.recovery != nil {
 		s.Recovery = *x.recovery
+	}
+	if x.run != nil {
+		s.Run = *x.run
 	}
 	if s.Owned {
 		s.Path = *x.path

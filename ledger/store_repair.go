@@ -20,6 +20,8 @@ type CheckpointRepair struct {
 	Incomplete []TaskID // tasks that lost a finished step or a payload
 	Suspected  []TaskID // see AddRecord
 
+	IncompleteKeys []KeyRef // keys of workflows that lost their state or an unread message
+
 	repair *repair
 }
 
@@ -42,6 +44,7 @@ func RepairCheckpoint(shard uint32, meta []byte, unreadable [][]byte, scan func(
 	p := repair{t: NewTasks(shard, nil, nil), has: map[string]bool{}, indexed: map[payloadKey]bool{},
 		steps: map[TaskID]uint32{}, lost: map[TaskID]bool{}, incomplete: map[TaskID]bool{}, marked: map[TaskID]bool{}, requests: map[TaskID][16]byte{}}
 	p.out.repair = &p
+	p.keyed = newKeyRepairs()
 	if err := p.t.readMeta(meta); err != nil {
 		return p.out, err
 	}
@@ -55,6 +58,7 @@ func RepairCheckpoint(shard uint32, meta []byte, unreadable [][]byte, scan func(
 			return p.out, err
 		}
 	}
+	p.rebuildKeys()
 	for _, key := range unreadable {
 		if len(key) == rowKeySize && (key[0] == prefixOpen || key[0] == prefixEnded) {
 			p.exists(TaskID(key[1:]))
@@ -81,6 +85,7 @@ type repair struct {
 	missing          []TaskID            // the first of those that no row names
 	wholeLog         bool                // the audit log has its first record
 	requests         map[TaskID][16]byte // of the missing tasks that are not suspected yet
+	keyed            keyRepairs
 	out              CheckpointRepair
 }
 
@@ -158,6 +163,9 @@ func (p *repair) checkTask(key, value []byte) error {
 		p.lost[id] = true
 		return nil
 	}
+	if e.keyed() {
+		p.keyed.addRun(&e)
+	}
 	p.t.counts[e.state]++
 	p.t.stored.add(e.class.fleet, e.counted)
 	p.out.LostCount--
@@ -204,6 +212,10 @@ func (p *repair) checkReferences(key, value []byte) error {
 	case prefixTombstoneKey:
 		p.exists(TaskID(value))
 		p.checkKey(p.hasRow(prefixTombstone, value), key, TaskID(value))
+	case prefixKeyHead, prefixKeyMessage, prefixKeyReceipt, prefixKeyState, prefixKeyValues:
+		return p.keyed.addRow(key, value)
+	case prefixRunReceipt, prefixKeyDue:
+		p.checkKeyIndex(key, value)
 	case prefixLimitKey:
 		p.deleteUnless(p.hasRow(prefixLimit, value), key)
 	case prefixLimitRequest:
@@ -224,6 +236,7 @@ func (p *repair) checkStep(key, value []byte) error {
 	if err != nil {
 		return err
 	}
+	p.keyed.addStep(id, s)
 	name := indexKey(id, indexName, s.Name)
 	p.indexed[name] = true
 	p.putIfLost(name[:], appendUint(nil, uint64(s.Seq)))

@@ -105,5 +105,5 @@ func (t *Tasks) countStored() {
 		})
 		known = known && err == nil
 	}
-	t.stored.known = known
+	t.stored.known = t.countStoredKeys() && known
 }

@@ -20,6 +20,12 @@ func checkStoredBytes(t testing.TB, s *Tasks) {
 			want[string(w.v.fleet)] += w.entry(s.names).counted
 		}
 	}
+	heads, _, err := s.rowsBetween(payloadKey{prefixKeyHead}, payloadKey{prefixKeyHead + 1})
+	for _, head := range must(heads, err) {
+		if k := must(decodeKeyHead(KeyHash{}, head.stored)); k.counted > 0 {
+			want[k.Fleet] += k.counted
+		}
+	}
 	for _, chunk := range s.slab.chunks {
 		for i := range chunk {
 			if e := &chunk[i]; e.class != nil && !e.evicted() {

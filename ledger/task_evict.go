@@ -242,6 +242,10 @@ func (t *Tasks) putTombstone(e *entry, fingerprint [32]byte) {
 	}
 	StripPayloads(&s, &terms)
 	kept := *e
+	if e.steps != nil && e.steps.run != nil { // without the text of its key
+		kept.steps = new(*e.steps)
+		kept.steps.run = nil
+	}
 	if e.trimmed() != nil {
 		fingerprint = *e.trimmed() // the proposer may have read the task while it was trimmed
 		kept.steps = nil           // the tombstone has the fingerprint, and is marked only if it is pruned
@@ -392,6 +396,7 @@ func (t *Tasks) expireTombstones(c *ExpireTombstones) Outcome {
 			}
 			t.payloads.freedBytes += deletedRowBytes
 			if e.ended == endPruned {
+				t.evictReceipts(id)
 				t.countEarlyDeletions(EarlyDeletions{Tombstones: -1})
 			}
 			n++

@@ -355,7 +355,7 @@ func (t *Tasks) checkClaim(id TaskID, c claim) (uint32, *entry, Outcome) {
 		return 0, nil, o
 	case e.x != nil && e.logged() && c.epoch > e.epoch:
 		return 0, nil, t.refuse(e, StaleLease, c) // the ledger assigns this task's epochs and never issued this one
-	case e.x != nil && (e.state == StateAwaitingApproval || len(e.x.Waits) > 0):
+	case e.x != nil && (e.state == StateAwaitingApproval || len(e.x.Waits) > 0), e.queuedRun():
 		return 0, nil, t.refuse(e, BadState, c) // the task cannot be leased yet
 	case c.epoch == e.epoch && c.verb == VerbComplete && t.acceptsLate(e, c.agent, c.epoch):
 	case c.epoch <= e.epoch, e.suspended(), e.undoing():
@@ -445,7 +445,7 @@ func (t *Tasks) expire(c *Expire) Outcome {
 		return Outcome{Code: NotFound, ID: c.ID}
 	case e.x != nil && e.logged():
 		return t.expireLogged(i, e, c)
-	case e.state.Terminal() || c.Epoch <= e.epoch || e.suspended() || e.undoing():
+	case e.state.Terminal() || c.Epoch <= e.epoch || e.suspended() || e.undoing(), e.queuedRun():
 		return e.outcome(NotDue, false)
 	}
 	t.endAttempt(e, c.Agent, c.Epoch, endExpired)
@@ -509,7 +509,7 @@ func (t *Tasks) due(id TaskID) Outcome {
 		return Outcome{Code: NotFound, ID: id}
 	case t.applyTimers(i, e):
 		return e.outcome(OK, false)
-	case e.state != StateSubmitted || e.suspended() || e.notBefore > t.now || e.x != nil && len(e.x.Waits) > 0:
+	case e.state != StateSubmitted || e.suspended() || e.notBefore > t.now || e.x != nil && len(e.x.Waits) > 0, e.queuedRun():
 		return e.outcome(NotDue, false)
 	}
 	e.notBefore = 0
@@ -608,6 +608,8 @@ func (t *Tasks) retry(c *Retry, fromStep uint32) Outcome {
 		return e.outcome(OK, true)
 	case !e.retryable(), !t.awaited(e):
 		return e.outcome(BadState, false)
+	case e.keyed() && len(t.keyOf(e).queued) >= MaxQueuedRuns:
+		return e.rejectStep(MailboxFull, "%d retried runs wait for its key, which is the limit", MaxQueuedRuns)
 	}
 	if i == 0 { // reload from the checkpoint
 		i, e = t.keep(e)

@@ -73,6 +73,7 @@ func (t *Tasks) erasePruned(id TaskID) (fleet string, found bool) {
 	s.Affinity, s.AffinityWaitMillis = "", 0
 	e.spec, e.request, e.steps = s.Append(nil), shortRequest(&e.request), nil
 	t.putTombstone(e, [32]byte{})
+	t.eraseReceipts(id)
 	return s.Fleet, true
 }
 

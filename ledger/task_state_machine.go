@@ -83,6 +83,9 @@ type Tasks struct {
 	stepChangesAt uint64   // index of the log entry that they belong to
 	notes         noteCount
 
+	keyChanges   []KeyHash // see KeyChanges
+	keyChangesAt uint64
+
 	restoredAt int64  // when the latest loss of history ended, in any shard; 0: none
 	losses     losses // of this shard
 
@@ -133,6 +136,7 @@ func (t *Tasks) reset() {
 	t.pending, t.waiting, t.payloads = nil, waitingIndex{}, payloadStore{}
 	t.stepChanges, t.restoredAt, t.losses, t.notes = nil, 0, nil, noteCount{}
 	t.lostKeys, t.generations = nil, nil
+	t.keyChanges = nil
 	t.stubs, t.cache, t.writing, t.lazyFloor = stubIndex{}, taskCache{}, false, lazyFloor{}
 	t.generation++
 	t.stored.reset()
@@ -436,6 +440,9 @@ func (t *Tasks) move(i uint32, e *entry, to State, settled bool) {
 		return
 	}
 	to = t.divertToUndo(e, to)
+	if e.keyed() {
+		to = t.admitRun(e, to)
+	}
 	if e.x != nil && e.x.Terms.Limit != nil {
 		to = t.withSlot(e, to)
 	}
@@ -535,7 +542,7 @@ func (e *entry) describe(b *Brief) {
 	b.Epoch, b.LeaseMillis, b.NotBeforeMillis, b.DeadlineMillis = e.epoch, e.leaseMs, e.notBefore, e.deadline
 	b.CreatedMillis, b.ReadyMillis = e.created, e.ready
 	b.Self, b.Logged, b.Approved, b.Holder = false, false, false, ""
-	b.AttemptMillis, b.LeasedMillis, b.HasSteps, b.Suspended = 0, 0, e.hasSteps(), e.suspended()
+	b.AttemptMillis, b.LeasedMillis, b.HasSteps, b.Suspended = 0, 0, e.hasSteps() || e.steps != nil && e.steps.run != nil, e.suspended()
 	e.describeAffinity(b)
 	if e.x != nil {
 		if e.x.Role != RoleNone { // a verify, rollback or check task must not prefer the agent that it examines
@@ -662,6 +669,12 @@ func (t *Tasks) decideAuxiliary(c Command) Outcome {
 		return t.messageRead(c)
 	case *MessagesDue:
 		return t.messagesDue()
+	case *KeySend:
+		return t.keySend(c)
+	case *KeyDelete:
+		return t.keyDelete(c)
+	case *KeysDue:
+		return t.keysDue(c)
 	case *EraseCopies:
 		return t.eraseCopies(c)
 	}

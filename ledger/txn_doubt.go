@@ -218,6 +218,9 @@ func (t *Tasks) notifyFinished(id TaskID) {
 			return
 		}
 		t.stepsFinished(i, e)
+		if e.keyed() {
+			t.runFinished(i, e)
+		}
 	}
 	x := e.x
 	if x == nil {

@@ -155,6 +155,7 @@ func (n *Tasks) Evict(shard uint32, now int64, from ledger.TaskID) (next ledger.
 func (n *Tasks) evictEnded(shard uint32, p *retentionPolicy, now int64, from ledger.TaskID) (next ledger.TaskID) {
 	if p.pruning == nil {
 		n.expireTombstones(shard, p, now)
+		n.expireKeys(shard, now)
 	}
 	m, keep := n.TaskShard(shard), p.shortest()
 	if m == nil || keep == 0 {

@@ -1,0 +1,188 @@
+package ledger
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// A message leaves the mailbox only when the open run waits for a signal of its name. A backlog is therefore never
+// copied from run to run.
+
+// messageKeyPrefix starts the idempotency key of a message's signal step. The message's ID follows.
+const messageKeyPrefix = "\x01"
+
+// deliverMessages finishes the signal steps of an open run for which there are messages. The caller calls resume.
+func (t *Tasks) deliverMessages(i uint32, e *entry) {
+	isSignal := func(o openStep) bool { return o.kind == StepSignal }
+	if !e.openRun() || e.state == StateRollingBack || !slices.ContainsFunc(e.steps.open, isSignal) {
+		return
+	}
+	k := t.keyOf(e)
+	unread := len(k.mailbox)
+	for _, o := range slices.Clone(e.steps.open) {
+		for isSignal(o) && len(k.mailbox) > 0 && e.steps.findOpen(o.seq) != nil {
+			if !t.deliverTo(k, i, e, mustRead(t.stepAt(e, o.seq))) {
+				break
+			}
+		}
+	}
+	if len(k.mailbox) < unread {
+		t.publishKey(k)
+	}
+}
+
+// deliverTo delivers the oldest message that an open step waits for, and reports whether it did. Like a signal, it may
+// go to an earlier step of that name.
+func (t *Tasks) deliverTo(k *keyHead, i uint32, e *entry, s *Step) bool {
+	name := s.signalName()
+	at := slices.IndexFunc(k.mailbox, func(m unreadMessage) bool { return m.name == name })
+	if at < 0 || s.Unread {
+		return false
+	}
+	m := &k.mailbox[at]
+	if m.ownRun && m.id != e.steps.run.starter || e.steps.run.applied {
+		return false
+	}
+	if o := e.checkRoom(0, m.bytes); o.Code != OK { // the message is left to the next run
+		s.Error, s.Code = o.Detail, o.Code.String()
+		t.rec = Record{}
+		t.finishStep(i, e, s, nil)
+		return false
+	}
+	t.takeMessage(k, at, i, e)
+	return true
+}
+
+// takeMessage turns a message of the mailbox into a signal of a run.
+func (t *Tasks) takeMessage(k *keyHead, at int, i uint32, e *entry) {
+	id := k.mailbox[at].id
+	k.mailbox = slices.Delete(k.mailbox, at, at+1)
+	m := t.findKeyMessage(k.hash, id)
+	s, n := t.nextSignal(e, m.Name)
+	s.By = m.By
+	s.key = messageKeyPrefix + id.String()
+	t.rec = Record{Actor: m.By}
+	t.finishStep(i, e, s, m.Value)
+	t.indexSignal(e, s, n)
+	if s.Unread {
+		e.steps.unread++
+	}
+
+	run := e.steps.run
+	if run.read >= runReceipts {
+		oldest, owned := t.runReceipt(e.id, run.read)
+		if owned && t.findKeyMessage(k.hash, KeyMessageID(oldest[rowKeySize:])) == nil {
+			t.deleteReceipt(k, oldest)
+		}
+	}
+	row := messageRow(prefixKeyReceipt, k.hash, id)
+	t.setKeyedRow(row, keyReceipt{e.id, m.checksum()}.encode())
+	t.setKeyedRow(runReceiptRow(e.id, run.read), row[:])
+	run.read++
+	run.owned++
+}
+
+// messageID returns the ID of the message that a signal step holds.
+func (s *Step) messageID() (KeyMessageID, bool) {
+	text, isMessage := strings.CutPrefix(s.key, messageKeyPrefix)
+	id, valid := ParseKeyMessageID(text)
+	return id, isMessage && valid
+}
+
+// returnUnread puts the messages back that a run was given but has not received, as when its wait lost a race.
+func (t *Tasks) returnUnread(k *keyHead, e *entry) {
+	if e.steps.unread == 0 {
+		return
+	}
+	t.eachStep(e, func(s *Step) {
+		id, isMessage := s.messageID()
+		if !isMessage || !s.Unread {
+			return
+		}
+		row := messageRow(prefixKeyReceipt, k.hash, id)
+		m := t.findKeyMessage(k.hash, id)
+		if m == nil || !t.ownsReceipt(e.id, row) {
+			return
+		}
+		t.deleteStep(e, s)
+		e.steps.unread--
+		e.steps.run.owned--
+		t.setKeyedRow(row, keyReceipt{sum: m.checksum()}.encode())
+		back := m.unread()
+		back.started = true
+		k.mailbox = append(k.mailbox, back)
+	})
+	k.sortMailbox()
+}
+
+func (k *keyHead) sortMailbox() {
+	sortStable(k.mailbox, func(a, b unreadMessage) int { return cmp.Compare(a.number, b.number) })
+}
+
+// settleMessages deletes the rows of the messages that a run keeps. Its steps have their values.
+func (t *Tasks) settleMessages(e *entry) {
+	for run := e.steps.run; run.settled < run.read; run.settled++ {
+		if row, owned := t.runReceipt(e.id, run.settled); owned {
+			row[0] = prefixKeyMessage
+			t.setKeyedRow(row, nil)
+		}
+	}
+}
+
+// runReceipt returns the row key at a place of a run's ring, or zero, and whether the run still owns that message.
+func (t *Tasks) runReceipt(run TaskID, place uint64) (row payloadKey, owned bool) {
+	copied := copy(row[:], mustRead(t.readRow(runReceiptRow(run, place))))
+	return row, copied > 0 && t.ownsReceipt(run, row)
+}
+
+func (t *Tasks) ownsReceipt(run TaskID, row payloadKey) bool {
+	receipt := mustRead(t.readReceipt(row))
+	return receipt != nil && receipt.owner == run
+}
+
+// eachReceipt calls fn for the used places of a run's ring. It needs only the ID, because a pruned run keeps its receipts.
+func (t *Tasks) eachReceipt(run TaskID, fn func(place uint64, row payloadKey, owned bool)) {
+	for place := uint64(0); place < runReceipts && t.journal.rules >= Format5; place++ {
+		row, owned := t.runReceipt(run, place)
+		if row == (payloadKey{}) {
+			return
+		}
+		fn(place, row, owned)
+	}
+}
+
+func (t *Tasks) deleteReceipt(k *keyHead, row payloadKey) {
+	t.setKeyedRow(row, nil)
+	k.receipts--
+}
+
+// evictReceipts frees the idempotency keys of a run's messages.
+func (t *Tasks) evictReceipts(run TaskID) {
+	var k *keyHead
+	t.eachReceipt(run, func(place uint64, row payloadKey, owned bool) {
+		t.setKeyedRow(runReceiptRow(run, place), nil)
+		if !owned {
+			return
+		}
+		if k == nil {
+			k = mustRead(t.readKeyHead(KeyHash(row[1:])))
+		}
+		t.deleteReceipt(k, row)
+	})
+	if k != nil {
+		t.saveKey(k)
+	}
+}
+
+// eraseReceipts removes the checksums of a run's messages, which can confirm a guess, and has their rows purged.
+func (t *Tasks) eraseReceipts(run TaskID) {
+	t.eachReceipt(run, func(place uint64, row payloadKey, owned bool) {
+		if place == 0 {
+			t.purgeKey(KeyHash(row[1:]))
+		}
+		if owned {
+			t.setKeyedRow(row, keyReceipt{owner: run}.encode())
+		}
+	})
+}

@@ -1,0 +1,258 @@
+package ledger
+
+import (
+	"bytes"
+	"encoding/binary"
+)
+
+// A key has no memory of its own. Its rows are written through the payload store's batches, and padded with zeros.
+//
+//	'K' key hash              a keyHead
+//	'M' key hash, message ID  a keyMessage, until the run that owns it has ended or continued
+//	'R' key hash, message ID  a keyReceipt, until that run is evicted
+//	'T' key hash              the state
+//	'V' key hash              the published values: version, JSON
+//	'W' task ID, place u32    the row key of the receipt of a message that the run has read
+//	'X' time u64, key hash    the key is due at that time
+const (
+	prefixKeyHead    = 'K'
+	prefixKeyMessage = 'M'
+	prefixKeyReceipt = 'R'
+	prefixKeyState   = 'T'
+	prefixKeyValues  = 'V'
+	prefixRunReceipt = 'W'
+	prefixKeyDue     = 'X'
+)
+
+func keyedRow(prefix byte, hash KeyHash) payloadKey { return messageRow(prefix, hash, KeyMessageID{}) }
+
+func lastKeyedRow(prefix byte, hash KeyHash) payloadKey {
+	return messageRow(prefix, hash, KeyMessageID(bytes.Repeat([]byte{0xff}, len(KeyMessageID{}))))
+}
+
+func messageRow(prefix byte, hash KeyHash, id KeyMessageID) (row payloadKey) {
+	row[0] = prefix
+	copy(row[1:], hash[:])
+	copy(row[rowKeySize:], id[:])
+	return row
+}
+
+// runReceipts is the size of a run's ring of receipts. Only a run that continues can fill it.
+const runReceipts = MaxTaskSteps + RememberedSignals
+
+func runReceiptRow(run TaskID, n uint64) payloadKey {
+	row := stepKey(run, uint32(n%runReceipts))
+	row[0] = prefixRunReceipt
+	return row
+}
+
+func keyDueRow(millis int64, hash KeyHash) (row payloadKey) {
+	row[0] = prefixKeyDue
+	binary.BigEndian.PutUint64(row[1:], uint64(millis))
+	copy(row[9:], hash[:])
+	return row
+}
+
+// setKeyedRow writes a row, or deletes it if value is nil.
+func (t *Tasks) setKeyedRow(row payloadKey, value []byte) {
+	t.payloads.set(row, value)
+	t.changes = mix(hashBytes(t.changes, row[:]), uint64(checksum(value)))
+}
+
+// keyHead is a decoded copy of a key's main row.
+type keyHead struct {
+	KeyRef     // Key is empty once the key is deleted
+	open, last TaskID
+	queued     []TaskID
+	mailbox    []unreadMessage // by number
+	sent       uint64          // number of the latest message
+	revision   uint64
+	receipts   int64
+	ttl        int64
+	expires    int64
+	updated    int64
+
+	stateBytes, valueBytes int64
+
+	// These fields are not stored.
+	hash    KeyHash
+	exists  bool
+	counted int64 // the key's part of storedIndex
+}
+
+// unreadMessage is the entry of a message in its mailbox.
+type unreadMessage struct {
+	id      KeyMessageID
+	name    string
+	number  uint64
+	bytes   int64
+	ownRun  bool
+	started bool // a run may have had the ID of its task
+}
+
+func (k *keyHead) numbers() [6]*int64 {
+	return [...]*int64{&k.receipts, &k.ttl, &k.expires, &k.updated, &k.stateBytes, &k.valueBytes}
+}
+
+func (k *keyHead) append(dst []byte) []byte {
+	dst = append(append(k.appendFields(dst), k.open[:]...), k.last[:]...)
+	dst = appendUint(appendUint(appendIDs(dst, k.queued), k.sent), k.revision)
+	for _, n := range k.numbers() {
+		dst = appendInt(dst, *n)
+	}
+	dst = appendUint(dst, uint64(len(k.mailbox)))
+	for _, m := range k.mailbox {
+		dst = appendInt(appendUint(appendString(dst, m.name), m.number), m.bytes)
+		dst = append(appendBool(appendBool(dst, m.ownRun), m.started), m.id[:]...)
+	}
+	return dst
+}
+
+func decodeKeyHead(hash KeyHash, b []byte) (*keyHead, error) {
+	r := newReader(b)
+	k := &keyHead{KeyRef: readKeyRef(&r), hash: hash, exists: true}
+	r.fixed(k.open[:])
+	r.fixed(k.last[:])
+	k.queued, k.sent, k.revision = readIDs(&r), r.uint(), r.uint()
+	for _, n := range k.numbers() {
+		*n = r.int()
+	}
+	k.mailbox = make([]unreadMessage, r.count(len(KeyMessageID{})))
+	for i := range k.mailbox {
+		k.mailbox[i] = unreadMessage{name: r.text(), number: r.uint(), bytes: r.int(), ownRun: r.bool(), started: r.bool()}
+		r.fixed(k.mailbox[i].id[:])
+	}
+	k.counted = k.storedBytes()
+	return k, r.end()
+}
+
+func (k *keyHead) mailboxBytes() (n int64) {
+	for i := range k.mailbox {
+		n += k.mailbox[i].bytes
+	}
+	return n
+}
+
+// storedBytes returns the size that counts towards the fleet's quota.
+func (k *keyHead) storedBytes() int64 {
+	if k.Fleet == "" { // a repair has found only the state
+		return 0
+	}
+	return int64(len(k.Key)) + k.stateBytes + k.valueBytes + k.mailboxBytes()
+}
+
+func (k *keyHead) expired(nowMillis int64) bool { return k.expires != 0 && k.expires <= nowMillis }
+
+// readKeyHead returns an empty head for a key that does not exist.
+func (t *Tasks) readKeyHead(hash KeyHash) (*keyHead, error) {
+	b, err := t.readRow(keyedRow(prefixKeyHead, hash))
+	if b == nil || err != nil {
+		return &keyHead{hash: hash}, err
+	}
+	return decodeKeyHead(hash, b)
+}
+
+// saveKey writes a head, or deletes a key of which nothing is left.
+func (t *Tasks) saveKey(k *keyHead) {
+	var row []byte
+	if k.receipts > 0 || k.stateBytes > 0 || !k.open.IsZero() {
+		row = k.append(make([]byte, 0, 128+32*len(k.mailbox)))
+	} else {
+		t.clearKey(k)
+	}
+	t.setKeyedRow(keyedRow(prefixKeyHead, k.hash), row)
+	size := k.storedBytes()
+	t.stored.add(k.Fleet, size-k.counted)
+	k.counted = size
+}
+
+// publishKey is saveKey for a change that readers see.
+func (t *Tasks) publishKey(k *keyHead) {
+	k.updated = t.now
+	k.revision = t.index
+	t.saveKey(k)
+	if t.keyChangesAt != t.index {
+		t.keyChanges = t.keyChanges[:0]
+		t.keyChangesAt = t.index
+	}
+	t.keyChanges = append(t.keyChanges, k.hash)
+}
+
+// countStoredKeys adds the keys to storedIndex, and reports whether it could read all of them.
+func (t *Tasks) countStoredKeys() bool {
+	known := true
+	from, to := prefixRange(prefixKeyHead)
+	err := t.cold.Scan(from, to, func(_, value []byte) bool {
+		if k, err := decodeKeyHead(KeyHash{}, value); err == nil {
+			t.stored.add(k.Fleet, k.counted)
+		} else {
+			known = false
+		}
+		return true
+	})
+	return known && err == nil
+}
+
+// keyMessage is an accepted message.
+type keyMessage struct {
+	KeySend
+	number uint64
+	millis int64
+}
+
+func (m *keyMessage) encode() []byte {
+	return m.Append(appendInt(appendUint(make([]byte, 0, 128+m.bytes()), m.number), m.millis))
+}
+
+func (c *KeySend) bytes() int64 { return int64(len(c.Name) + len(c.Value) + len(c.Task)) }
+
+func (m *keyMessage) unread() unreadMessage {
+	return unreadMessage{id: m.MessageID(), name: m.Name, number: m.number, bytes: m.bytes(), ownRun: m.OwnRun}
+}
+
+// decodeKeyMessage decodes a message's row. The result aliases b.
+func decodeKeyMessage(b []byte) (*keyMessage, error) {
+	r := reader{b: b, alias: true}
+	m := &keyMessage{number: r.uint(), millis: r.int()}
+	readHead(&r)
+	m.read(&r)
+	return m, r.end()
+}
+
+// findKeyMessage returns a message for Apply, or nil.
+func (t *Tasks) findKeyMessage(hash KeyHash, id KeyMessageID) *keyMessage {
+	b := mustRead(t.readRow(messageRow(prefixKeyMessage, hash, id)))
+	if b == nil {
+		return nil
+	}
+	return mustRead(decodeKeyMessage(b))
+}
+
+// keyReceipt deduplicates a message, and locates its reply.
+type keyReceipt struct {
+	owner TaskID // zero: the message is in the mailbox
+	sum   uint32 // see KeySend.checksum; 0: erased
+}
+
+func (c *KeySend) checksum() uint32 { return (31*checksum([]byte(c.Name))+checksum(c.Value))<<1 | 1 }
+
+func (p keyReceipt) encode() []byte { return appendUint(p.owner[:], uint64(p.sum)) }
+
+func decodeReceipt(b []byte) (*keyReceipt, error) {
+	r := newReader(b)
+	p := new(keyReceipt)
+	r.fixed(p.owner[:])
+	p.sum = r.uint32()
+	if err := r.end(); err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+func (t *Tasks) readReceipt(row payloadKey) (*keyReceipt, error) {
+	b, err := t.readRow(row)
+	if b == nil || err != nil {
+		return nil, err
+	}
+	return decodeReceipt(b)
+}

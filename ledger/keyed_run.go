@@ -1,0 +1,191 @@
+package ledger
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+)
+
+// KeyedRun ties a task to a key. It is zero for other tasks.
+type KeyedRun struct {
+	Key    string // empty once the task is erased
+	Queued bool   // it was retried, and waits for the key's open run
+
+	hash    KeyHash // zero for a fork, which never touches the key
+	starter KeyMessageID
+	open    bool
+	applied bool   // its result has become the state
+	owned   uint64 // number of its messages
+	read    uint64 // places that it has used in its ring of receipts
+	settled uint64 // the messages before this place can no longer return to the mailbox
+}
+
+func (run *KeyedRun) append(dst []byte) []byte {
+	dst = appendBool(appendBool(appendBool(appendString(dst, run.Key), run.Queued), run.open), run.applied)
+	dst = appendUint(appendUint(appendUint(dst, run.owned), run.read), run.settled)
+	return append(append(dst, run.hash[:]...), run.starter[:]...)
+}
+
+func readKeyedRun(r *reader) *KeyedRun {
+	run := &KeyedRun{Key: r.text(), Queued: r.bool(), open: r.bool(), applied: r.bool(), owned: r.uint(), read: r.uint(), settled: r.uint()}
+	r.fixed(run.hash[:])
+	r.fixed(run.starter[:])
+	return run
+}
+
+// keyed reports whether the task is a run of a key.
+func (e *entry) keyed() bool {
+	return e.steps != nil && e.steps.run != nil && e.steps.run.hash != KeyHash{}
+}
+
+func (e *entry) openRun() bool   { return e.keyed() && e.steps.run.open }
+func (e *entry) queuedRun() bool { return e.keyed() && e.steps.run.Queued }
+
+func (e *entry) keyRef() KeyRef { return KeyRef{e.class.fleet, e.class.capability, e.steps.run.Key} }
+
+func (t *Tasks) keyOf(e *entry) *keyHead { return mustRead(t.readKeyHead(e.steps.run.hash)) }
+
+func (t *Tasks) inShard(id TaskID) TaskID {
+	binary.BigEndian.PutUint16(id[:], uint16(t.shard))
+	return id
+}
+
+// startNextRun saves a key without an open run, and opens one if there is work. Retried runs have the older messages.
+func (t *Tasks) startNextRun(k *keyHead) {
+	for len(k.queued) > 0 {
+		i, e := t.find(k.queued[0])
+		k.queued = k.queued[1:]
+		if e.state == StateSubmitted { // otherwise it is ending
+			t.reopenRun(k, e)
+			t.rec = Record{Verb: VerbResume}
+			t.move(i, e, t.waitingState(e), false)
+			return
+		}
+	}
+	if len(k.mailbox) > 0 {
+		t.createRun(k)
+		return
+	}
+	if k.ttl > 0 {
+		t.setKeyExpiry(k, t.now+k.ttl)
+	}
+	t.publishKey(k)
+}
+
+// createRun creates the task of the oldest message. Its ID comes with the message, so a history that is repeated
+// after a restore derives the same keys for its effects.
+func (t *Tasks) createRun(k *keyHead) {
+	oldest := &k.mailbox[0]
+	m := t.findKeyMessage(k.hash, oldest.id)
+	c, declared := decodeRun(m.Task)
+	k.open = t.inShard(c.ID)
+	if _, taken := t.find(k.open); taken != nil || oldest.started {
+		k.open = t.hookID(k.open, 0)
+	}
+	oldest.started = true
+	t.publishKey(k)
+
+	s := &c.Spec
+	s.Input = t.keyState(k)
+	spec := s.Append(nil)
+	var v specView
+	v.read(new(newReader(spec)))
+	i, e := t.keep(&entry{id: k.open, request: DeclareHash(s, &c.Terms), class: t.names.class(v.fleet, v.action, v.target), spec: spec,
+		created: t.now, deadline: v.deadline, notBefore: v.notBefore, leaseMs: v.lease, priority: v.priority, guarantee: v.guarantee,
+		flags: v.related(), steps: &stepSet{run: &KeyedRun{Key: k.Key, hash: k.hash, starter: oldest.id, open: true}}})
+	if m.millis <= t.restoredAt {
+		e.steps.restored = true
+		e.steps.earliest = m.millis
+	}
+	t.storeSpecFields(e)
+	t.rec = Record{Verb: VerbSubmit, Actor: s.SubmittedBy, RequestDigest: e.request}
+	if declared {
+		e.x = &Txn{Terms: c.Terms}
+		t.rec.Verb = VerbDeclare
+		t.rec.Detail = cut(c.Terms.Rule, maxDetailBytes)
+	}
+	t.move(i, e, t.waitingState(e), false)
+}
+
+// admitRun returns the state that a run takes in place of to. One that has ended can only go on as its key's open run.
+func (t *Tasks) admitRun(e *entry, to State) State {
+	run := e.steps.run
+	waits := to == StateReady || to == StateSubmitted || to == StateAwaitingApproval
+	if run.open || !waits {
+		return to
+	}
+	if run.Queued {
+		return StateSubmitted
+	}
+	k := t.keyOf(e)
+	t.useKey(k, e.keyRef())
+	if k.open.IsZero() {
+		t.reopenRun(k, e)
+		return to
+	}
+	run.Queued = true
+	k.queued = append(k.queued, e.id)
+	t.publishKey(k)
+	return StateSubmitted
+}
+
+// reopenRun makes a retried run the open one, with the current state.
+func (t *Tasks) reopenRun(k *keyHead, e *entry) {
+	run := e.steps.run
+	run.open = true
+	run.Queued = false
+	k.open = e.id
+	t.publishKey(k)
+	state := t.keyState(k)
+	if run.applied || bytes.Equal(state, t.field(e, slotInput, mustRead(decodeSpec(e.spec)).Input)) {
+		return
+	}
+	t.replaceInput(e, state)
+	e.recoveryForUpdate().CodeSince = e.steps.seq // the arguments of its steps may contain the former state
+}
+
+// runFinished passes a key on from a run that has reached a final state.
+func (t *Tasks) runFinished(i uint32, e *entry) {
+	run := e.steps.run
+	if !run.open && !run.Queued {
+		return
+	}
+	k := t.keyOf(e)
+	t.touch(i, e)
+	if run.Queued {
+		run.Queued = false
+		k.queued = slices.DeleteFunc(k.queued, func(id TaskID) bool { return id == e.id })
+		t.publishKey(k)
+		return
+	}
+	t.returnUnread(k, e)
+	if run.owned == 0 && len(k.mailbox) > 0 { // otherwise a handler that reads nothing would run forever
+		t.takeMessage(k, 0, i, e)
+	}
+	t.settleMessages(e)
+	if e.state == StateCompleted && !run.applied {
+		t.setKeyState(k, t.resultOf(e))
+		run.applied = true
+	}
+	run.open = false
+	k.open = TaskID{}
+	k.last = e.id
+	t.startNextRun(k)
+}
+
+// runContinues saves the next input of an open run as the state, because the run is about to forget its messages.
+func (t *Tasks) runContinues(e *entry, input []byte) {
+	k := t.keyOf(e)
+	t.returnUnread(k, e)
+	t.settleMessages(e)
+	if !e.steps.run.applied {
+		t.setKeyState(k, input)
+	}
+	t.publishKey(k)
+}
+
+// eraseRun removes the key's text from a finished run, and the checksums from its receipts.
+func (t *Tasks) eraseRun(e *entry) {
+	e.steps.run.Key = ""
+	t.eraseReceipts(e.id)
+}
