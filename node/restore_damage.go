@@ -22,6 +22,8 @@ type RestoredDamage struct {
 	// Suspected lists the effects and workflows that are either lost or were evicted. It is set if Lost is incomplete.
 	Suspected   []string `json:"suspected_tasks,omitempty"`
 	LostRecords uint64   `json:"lost_audit_records,omitempty"` // the audit log continues after this many records
+	// IncompleteKeys lists the keys of workflows that lost their state or an unread message, as "fleet capability key".
+	IncompleteKeys []string `json:"incomplete_keys,omitempty"`
 }
 
 // maxWarnedTasks limits the task IDs in one warning.
@@ -54,6 +56,9 @@ func (r *restore) repairCopy(ctx context.Context, shard uint32, c *raftstore.Sha
 	r.warnTasks(shard, "that are lost", p.LostCount, p.Lost)
 	r.warnTasks(shard, "with effects or steps that only the audit log still knows", uint64(len(p.Suspected)), p.Suspected)
 	r.warnTasks(shard, "that lost an input, a result, a file or a finished step", uint64(len(p.Incomplete)), p.Incomplete)
+	if n := len(p.IncompleteKeys); n > 0 {
+		r.warn(fmt.Sprintf("shard %d: keys that lost their state or an unread message: %d, including %q", shard, n, p.IncompleteKeys[:min(n, maxWarnedTasks)]))
+	}
 	r.fence.LostKeys = append(r.fence.LostKeys, p.Marks...) // such a key may now have another owner
 	r.out.Survivor.Damaged = append(r.out.Survivor.Damaged, RestoredDamage(p.Loss))
 	return nil

@@ -20,6 +20,8 @@ type Loss struct {
 	Incomplete  []string `json:"incomplete_tasks,omitempty"`
 	Suspected   []string `json:"suspected_tasks,omitempty"`
 	LostRecords uint64   `json:"lost_audit_records,omitempty"`
+
+	IncompleteKeys []string `json:"incomplete_keys,omitempty"`
 }
 
 // Patched is the result of [Patch].
@@ -59,6 +61,9 @@ func Patch(ctx context.Context, fs files.FS, shard uint32, c *raftstore.ShardCop
 	p.Lost = idStrings(fix.Lost)
 	p.Suspected = idStrings(fix.Suspected)
 	p.Incomplete = idStrings(fix.Incomplete)
+	for _, k := range fix.IncompleteKeys {
+		p.IncompleteKeys = append(p.IncompleteKeys, k.Fleet+" "+k.Capability+" "+k.Key)
+	}
 	return p, nil
 }
 
