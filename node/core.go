@@ -46,6 +46,7 @@ import (
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/handoff"
+	"github.com/quorate/quorate/node/internal/work/keyed"
 	"github.com/quorate/quorate/node/internal/work/limit"
 	"github.com/quorate/quorate/node/internal/work/quota"
 	"github.com/quorate/quorate/node/internal/work/schedule"
@@ -67,6 +68,7 @@ type core struct {
 	tasks   *tasks.Tasks
 	steps   *steps.Service
 	streams *streams.Service
+	keyed   *keyed.Service
 	files   *taskfile.Service
 	rules   *rules.Rules
 	quality *quality.Quality
@@ -187,6 +189,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) (err error) {
 	n.steps = steps.New(r, n.tasks, n.quality, n.directory.Tracker, n.agents.Holds)
 	n.tasks.SimilarEffects = n.steps.SimilarEffects
 	n.streams = streams.New(r, n.tasks)
+	n.keyed = keyed.New(r, n.tasks)
 	n.files = taskfile.New(r, n.tasks, n.directory.Tracker)
 	n.limits = limit.New(r, n.resources, n.fleets)
 
@@ -253,7 +256,7 @@ func listServices(n *core, cfg Config) {
 		n.audit, n.members, n.tokenService, n.keys, n.secrets, n.proxy, n.webhooks,
 		n.remote, n.limits, n.handoffs, n.reserve, n.pitfalls, n.messages, n.leaders, n.rules, n.quality, n.blueprints, n.ids, n.registry,
 		n.certificates, n.health, n.backups}
-	n.services = append(n.services, n.streams, n.files, n.tasks.Quotas, n.tasks.Declarations, prune.New(n.Router, n.tasks, n.audit, n.health.MeasureDisk))
+	n.services = append(n.services, n.streams, n.keyed, n.files, n.tasks.Quotas, n.tasks.Declarations, prune.New(n.Router, n.tasks, n.audit, n.health.MeasureDisk))
 	n.services = append(n.services, schedule.New(n.Router, n.resources, n.fleets, n.tasks))
 	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)}, offboard.New(n.Router, n.resources, n.fleets, n.tasks, n.steps))
 	n.services = append(n.services, reporting.New(n.audit, n.rules))

@@ -33,6 +33,7 @@ type cli struct {
 	Agent  agentCmd  `cmd:"" help:"Run and manage agents."`
 
 	Crew        crewCmd        `cmd:"" help:"Have coding agents implement, test and merge a backlog."`
+	Keyed       keyedCmd       `cmd:"" help:"Send messages to keyed workflows, and read their state."`
 	Schedule    scheduleCmd    `cmd:"" help:"Submit tasks on a cron schedule."`
 	Declaration declarationCmd `cmd:"" help:"List and delete handlers' options."`
 

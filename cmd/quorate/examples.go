@@ -63,6 +63,7 @@ var examples = map[string][]string{
 	"task retry":     {`quorate task retry "$TASK"`, `quorate task retry "$TASK" --from-step plan`, "quorate task retry --dead-letters --error timeout"},
 	"task dismiss":   {`quorate task dismiss "$TASK"`, "quorate task dismiss --error declined"},
 	"task steps":     {`quorate task steps "$TASK"`},
+	"task values":    {"quorate task values order-7 stage --wait 1m"},
 	"task signal":    {`quorate task signal "$TASK" paid '{"cents":1200}' --key invoice-17`},
 	"task questions": {"quorate task questions --to ann"},
 	"task answer":    {`quorate task answer "$TASK" 'the history'`, `quorate task answer "$TASK" budget 500`},
@@ -169,6 +170,12 @@ var examples = map[string][]string{
 	"ledger retention":  {"quorate ledger retention --fleet prod --tasks 7d --records 90d"},
 	"ledger archive":    {"quorate ledger archive", "quorate ledger archive --list"},
 	"ledger keys":       {"quorate ledger keys > trusted.keys"},
+
+	"keyed send":   {`quorate keyed send chat:user user-7 message "Where is my order?" --stream`},
+	"keyed get":    {"quorate keyed get chat:user user-7"},
+	"keyed values": {"quorate keyed values chat:user user-7 stage"},
+	"keyed list":   {"quorate keyed list chat:user"},
+	"keyed delete": {"quorate keyed delete chat:user user-7 --erase"},
 
 	"schedule put":    {`quorate schedule put nightly export:all --cron "30 2 * * *" --zone Europe/Berlin`, `quorate schedule put poll:inbox --cron "@every 90s"`},
 	"schedule list":   {"quorate schedule list --fleet payments"},

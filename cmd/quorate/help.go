@@ -26,7 +26,7 @@ var commandGroups = []struct {
 	commands []string
 }{
 	{"Get started", []string{"dev", "connect", "disconnect", "login", "console"}},
-	{"Work", []string{"submit", "task", "action", "agent", "crew", "schedule"}},
+	{"Work", []string{"submit", "task", "action", "agent", "crew", "keyed", "schedule"}},
 	{"Coordination", []string{"reservation", "handoff", "message", "pitfall"}},
 	{"Quality and audit", []string{"gate", "eval", "compliance", "ledger"}},
 	{"Access and integrations", []string{"fleet", "token", "credential", "budget", "webhook"}},

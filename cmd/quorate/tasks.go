@@ -77,13 +77,18 @@ func (c *submitCmd) Run(ctx context.Context, con console, cl *client.Client) err
 		say(con.out, "%s\n", v.TaskID)
 		return nil
 	}
-	done := explainTaskWait(ctx, cl, v.TaskID)
-	t, err := cl.Wait(ctx, v.TaskID)
+	return showOutcome(ctx, con, cl, v.TaskID, c.JSON)
+}
+
+// showOutcome waits for a task and prints it. It returns an error unless the task completes.
+func showOutcome(ctx context.Context, con console, cl *client.Client, id string, inJSON bool) error {
+	done := explainTaskWait(ctx, cl, id)
+	t, err := cl.Wait(ctx, id)
 	done()
 	if errors.Is(err, context.Canceled) {
-		return problem(err).WithHint("task %s is still submitted; `quorate task why %[1]s` shows what it is waiting for", v.TaskID)
+		return problem(err).WithHint("task %s is still submitted; `quorate task why %[1]s` shows what it is waiting for", id)
 	}
-	if err := showTask(con, t, err, c.JSON); err != nil {
+	if err := showTask(con, t, err, inJSON); err != nil {
 		return err
 	}
 	if t.State != "completed" {
@@ -142,6 +147,7 @@ type taskCmd struct {
 	Why       taskWhyCmd       `cmd:"" help:"Explain a task's state and what it is waiting for."`
 	Logs      taskLogsCmd      `cmd:"" help:"Show the tail of a task's standard error."`
 	Steps     taskStepsCmd     `cmd:"" help:"List a task's steps."`
+	Values    taskValuesCmd    `cmd:"" help:"Show the values that a task has published."`
 	Signal    taskSignalCmd    `cmd:"" help:"Send a signal to a task."`
 	Questions taskQuestionsCmd `cmd:"" help:"List the questions that await an answer."`
 	Answer    taskAnswerCmd    `cmd:"" help:"Answer a task's question."`

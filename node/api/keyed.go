@@ -33,9 +33,29 @@ type KeyedReceipt struct {
 	Duplicate bool   `json:"duplicate,omitempty" doc:"An earlier request has delivered the message"`
 }
 
+// MaxKeyedBatch limits the messages of a [KeyedBatch].
+const MaxKeyedBatch = 256
+
+// KeyedBatch sends several messages. Those that one key accepts keep their order.
+type KeyedBatch struct {
+	Messages []KeyedSend `json:"messages"`
+}
+
+// KeyedVerdicts has one verdict for each message of a [KeyedBatch].
+type KeyedVerdicts struct {
+	Messages []KeyedVerdict `json:"messages"`
+}
+
+// KeyedVerdict is a receipt, or the reason why a message was not acknowledged.
+type KeyedVerdict struct {
+	KeyedReceipt
+	Error *Error `json:"error,omitempty"`
+}
+
 // KeyedReply names the run that owns a message. The outcome of that task is the reply.
 type KeyedReply struct {
 	TaskID string `json:"task_id,omitempty" doc:"Absent while the message is unread"`
+	Task   *Task  `json:"task,omitempty" doc:"With outcome=true: the run, once it has ended"`
 }
 
 // KeyedState describes a key. An unused or deleted key has no state, no run and no messages.
@@ -49,7 +69,7 @@ type KeyedState struct {
 	ExpiresAt  *time.Time      `json:"expires_at,omitempty" doc:"When the state is deleted, unless a message arrives"`
 }
 
-// KeyedDelete deletes the state and the published values of a key that has no open run.
+// KeyedDelete deletes a key's state, published values and unread messages, and cancels its unfinished runs.
 type KeyedDelete struct {
 	FleetID    string `json:"fleet_id,omitempty"`
 	Capability string `json:"capability" doc:"action:target"`

@@ -1,6 +1,9 @@
 package problem
 
-import "github.com/quorate/quorate/node/api"
+import (
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+)
 
 // Errors of keyed workflows.
 var (
@@ -19,14 +22,28 @@ var (
 		meaning: "The key has reached its limit of unread messages.",
 		hint:    "retry later; `quorate keyed get` names the open run, and `quorate task why` explains it",
 	})
-	KeyBusy = declare(entry{
-		code: "key_busy", status: 409, layer: 5, retry: api.RetryNo,
-		meaning: "The key has an open run.",
-		hint:    "wait for the run to end, or cancel it with `quorate task cancel`",
-	})
 	KeyedMessageNotFound = declare(entry{
 		code: "keyed_message_not_found", status: 404, layer: 5, retry: api.RetryNo,
 		meaning: "The key has no such message, or retention has deleted its record.",
 		hint:    "use the fleet, capability and key of the send, and the message ID that it returned",
 	})
 )
+
+// mailboxRetryMillis is the delay before a sender tries a full mailbox again.
+const mailboxRetryMillis = 1000
+
+// RefusedKeyed converts the ledger's rejection of a command on a key to an API error.
+func RefusedKeyed(o ledger.Outcome) *api.Error {
+	switch o.Code {
+	case ledger.MailboxFull:
+		e := MailboxFull.Errorf("the key's mailbox is full; it holds up to %d messages and %d MiB", ledger.MaxKeyMessages, ledger.MaxKeyMailboxBytes>>20)
+		e.After = mailboxRetryMillis
+		return e
+	case ledger.KeyReused:
+		return idempotencyKeyReused.Errorf("the key has a message with the same idempotency key, and another name or value")
+	case ledger.Invalid:
+		return InvalidKeyed.Errorf("%s", o.Detail)
+	default:
+		return Refused(o, o.ID)
+	}
+}

@@ -34,7 +34,7 @@ const (
 
 func classOf(c ledger.Command) class {
 	switch c := ledger.Unwrap(c).(type) {
-	case *ledger.Sealed, *ledger.Submit, *ledger.Fork:
+	case *ledger.Sealed, *ledger.Submit, *ledger.Fork, *ledger.KeySend:
 		return classTask
 	case *ledger.Declare:
 		if c.Terms.Self { // an action, which its agent performs
@@ -196,6 +196,8 @@ func fleetAndSize(c ledger.Command) (fleet string, size int64) {
 	case *ledger.Declare:
 		fleet = x.Spec.Fleet
 	case *ledger.ScheduleAdvance:
+		fleet = x.Fleet
+	case *ledger.KeySend:
 		fleet = x.Fleet
 	case *ledger.Fork:
 		if task, err := ledger.DecodeCommand(x.Task); err == nil {

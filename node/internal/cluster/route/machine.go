@@ -26,6 +26,7 @@ type TaskMachine struct {
 	Reserved    Reserved
 	Inboxes     Inboxes
 	Steps       TaskWatch // woken when a task's steps change or it finishes
+	Keys        TaskWatch // by ledger.KeyHash; woken when a workflow's key changes
 	Limits      LimitTimer
 	Time        ShardTime
 
@@ -139,8 +140,12 @@ func (m *TaskMachine) Apply(e raftstore.Entry) [][]byte {
 	m.updateMemoryUsage()
 	m.enablePins()
 	stepChanges := m.Mu.Tasks.StepChanges() // only this goroutine changes it
+	keyChanges := m.Mu.Tasks.KeyChanges()
 	m.broken = false
 	m.Mu.Unlock()
+	for _, key := range keyChanges {
+		m.Keys.Wake(key)
+	}
 	m.Steps.Applied(stepChanges, events)
 	if reserved {
 		m.notifyReserved()

@@ -135,6 +135,9 @@ const (
 	MethodSteps     Method = 248 // a task's steps
 	MethodQuestions Method = 249 // a shard's open questions
 
+	MethodKeyed     Method = 241 // a workflow's key, or published values; this and the next need ledger format 5
+	MethodKeyedList Method = 242 // a shard's keys
+
 	MethodPassesOn   Method = 36 // which idempotency keys a former owner lacks; this and the next two need ledger format 4
 	MethodFence      Method = 37 // what a new shard inherits from its parent
 	MethodSaveShards Method = 38 // waits until a node has stored the number of shards

@@ -64,6 +64,7 @@ var (
 		MethodReservations: 150, MethodReservation: 151, MethodHolders: 152, MethodReservationRule: 153,
 		MethodEvaluatePacks: 246, MethodEvaluateGate: 247,
 		MethodStreamAppend: 127, MethodStreamCopy: 128, MethodStreamRead: 129, MethodFileRead: 133,
+		MethodKeyed: 241, MethodKeyedList: 242,
 		MethodSteps: 248, MethodQuestions: 249,
 		MethodScheduleCursors: 210,
 		MethodLanes:           230, MethodLastHolder: 231,

@@ -31,6 +31,7 @@ func (m *TaskMachine) reloaded() {
 	m.Mu.Lock()
 	m.noteProgress()
 	m.Mu.Unlock()
+	m.Keys.WakeAll()
 	m.Steps.WakeAll()
 	m.notifyReserved()
 	for _, o := range m.Observers {

@@ -32,6 +32,7 @@ import (
 	"github.com/quorate/quorate/node/internal/work/declaration"
 	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/handoff"
+	"github.com/quorate/quorate/node/internal/work/keyed"
 	"github.com/quorate/quorate/node/internal/work/limit"
 	"github.com/quorate/quorate/node/internal/work/schedule"
 	"github.com/quorate/quorate/node/internal/work/steps"
@@ -43,7 +44,7 @@ import (
 // New returns the table of all operations; see [ops.NewTable]. find may be nil if the table is only
 // used to describe them.
 func New(find func(reflect.Type) (any, error)) *ops.Table {
-	return ops.NewTable(find, tasks.Ops, steps.Ops, streams.Ops, taskfile.Ops, agents.Ops, directory.Ops, eligibility.Ops, remote.Ops, handoff.Ops,
+	return ops.NewTable(find, tasks.Ops, steps.Ops, keyed.Ops, streams.Ops, taskfile.Ops, agents.Ops, directory.Ops, eligibility.Ops, remote.Ops, handoff.Ops,
 		schedule.Ops, limit.Ops, declaration.Ops, reserve.Ops, pitfall.Ops, message.Ops, election.Ops, audit.Ops, health.Ops,
 		members.Ops, fleet.Ops, rules.Ops, quality.Ops, reporting.Ops, blueprint.Ops, authn.Ops, keyring.Ops, credential.Ops, webhook.Ops, identity.Ops, registry.Ops, certification.Ops,
 		apply.Ops, offboard.Ops, backups.Ops)

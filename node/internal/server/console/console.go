@@ -71,6 +71,7 @@ func New(table *ops.Table, cfg Config) http.Handler {
 		"costs":                  {"list_costs", (*visit).costPage},
 		"crew":                   {"list_tasks", (*visit).crew},
 		"submit":                 {"submit", (*visit).submitForm},
+		"keys":                   {"list_keyed", (*visit).keys},
 		"schedules":              {"list_schedules", (*visit).schedules},
 		"schedules/{id}":         {"get_schedule", (*visit).schedule},
 	} {
@@ -86,6 +87,8 @@ func New(table *ops.Table, cfg Config) http.Handler {
 	mux.Handle("POST "+Prefix+"tasks/{id}/signal", s.formHandler("signal", (*visit).signal))
 	mux.Handle("POST "+Prefix+"tasks/{id}/decide", s.formHandler("signal", (*visit).decide))
 	mux.Handle("POST "+Prefix+"submit", s.formHandler("submit", (*visit).submit))
+	mux.Handle("POST "+Prefix+"keys/send", s.formHandler("send_keyed", (*visit).sendToKey))
+	mux.Handle("POST "+Prefix+"keys/delete", s.formHandler("delete_keyed", (*visit).deleteKey))
 	mux.Handle("POST "+Prefix+"bulk", s.formHandler("bulk_tasks", (*visit).continueBulk))
 	mux.HandleFunc("GET "+Prefix+"events", s.events)
 	mux.HandleFunc("GET "+Prefix+"proof", s.proof)

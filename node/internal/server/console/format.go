@@ -28,7 +28,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 	read(read(read(base, "frame"), "parts"), "steps")
 	out := map[string]*template.Template{}
 	for _, name := range []string{"home", "tasks", "task", "agents", "agent", "reservations", "cluster", "problem", "signin", "again", "bulk",
-		"step", "submit", "schedules", "schedule", "costs", "crew"} {
+		"step", "submit", "schedules", "schedule", "costs", "crew", "keys", "key"} {
 		out[name] = read(template.Must(base.Clone()), name)
 	}
 	return out
@@ -82,6 +82,7 @@ var templateFuncs = template.FuncMap{
 		return api.Capability{Action: a, Target: t}
 	},
 	"file":         fileLink,
+	"keyLink":      keyLink,
 	"scheduleLink": scheduleLink,
 	"allowance":    allowance,
 	"firing":       func(outcome string) string { return firingStrokes[outcome] },

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/admin/health"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/work/keyed"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -29,6 +30,7 @@ type taskPage struct {
 	Incomplete bool            // the search for Records ended early
 	Cause      *cause
 	Cost       cost
+	Published  api.PublishedValues
 	Log        []api.AttemptLog
 }
 
@@ -46,6 +48,7 @@ func (v *visit) task() (*page, error) {
 	x.Why, x.WhyErr = load(v, health.WhyOp, id)
 	var loading contain.Group
 	if t.StepCount > 0 {
+		loading.Go(func() { x.Published, _ = load(v, keyed.TaskValuesOp, keyed.TaskValuesInput{ID: id}) }) // on error, omit them
 		loading.Go(func() { x.Steps = v.stepsOf(&t) })
 	}
 	if t.Epoch > 0 {

@@ -95,6 +95,14 @@ func (s *Service) Covers(fleet, action, target string) bool {
 	return s.index.Load().find(fleet, action, target) != nil
 }
 
+// Keyed reports whether a capability's handler is keyed, and returns the declared lifetime of its states.
+func (s *Service) Keyed(fleet, action, target string) (keyed bool, stateTTLSeconds float64) {
+	if d := s.index.Load().find(fleet, action, target); d != nil {
+		return d.Keyed, d.StateTTLSeconds
+	}
+	return false, 0
+}
+
 // List returns the declarations that the caller may see, sorted by fleet and capability.
 func (s *Service) List(ctx context.Context, f Filter) (api.DeclarationList, error) {
 	list := api.DeclarationList{Declarations: []api.StoredDeclaration{}}

@@ -141,8 +141,12 @@ func (s *Service) encode(agent *ledger.Agent, fleet string, d *api.Declaration) 
 		return nil, problem.BadParameter.Errorf("deadline_seconds %g must be between %g and one year", d.DeadlineSeconds, spec.MinLease.Seconds())
 	case d.LimitKeyField != "" && d.Limit == "":
 		return nil, problem.BadParameter.Errorf("limit_key_field requires limit")
+	case d.StateTTLSeconds != 0 && !d.Keyed:
+		return nil, problem.BadParameter.Errorf("state_ttl_seconds requires keyed")
+	case d.Keyed && api.ExactlyOnce(d.Guarantee):
+		return nil, problem.BadParameter.Errorf("an effect cannot be keyed; call it from a keyed handler")
 	}
-	return encoded, s.checkOptions(fleet, d)
+	return encoded, cmp.Or(spec.CheckStateTTL(d.StateTTLSeconds), s.checkOptions(fleet, d))
 }
 
 // checkOptions validates a task that has all the options of d.

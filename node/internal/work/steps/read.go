@@ -111,6 +111,7 @@ func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err erro
 	}
 	r = readResponse{Seq: p.Seq, Need: p.Need, DueMillis: p.DueMillis, Finished: p.State.Terminal(), Fleet: p.Fleet,
 		StepPage: api.StepPage{Steps: make([]api.Step, len(p.Steps)), Next: uint64(p.Next), More: p.Next < p.Seq, State: p.State.String(), Version: p.Version()}}
+	r.Key = p.Run.Key
 	r.addRecovery(&p.Recovery)
 	for i := range p.Steps {
 		if q.NoValues || q.SmallValues && len(p.Steps[i].Value) > maxOutlineValue {
@@ -170,7 +171,7 @@ func Kept(m *route.TaskMachine, t *ledger.Task, budget *int) (*api.StepPage, err
 	case t.Steps.Seq == 0:
 		return nil, nil
 	case *budget <= 0:
-		r := readResponse{StepPage: api.StepPage{Steps: []api.Step{}, More: true}}
+		r := readResponse{StepPage: api.StepPage{Steps: []api.Step{}, More: true, Key: t.Steps.Run.Key}}
 		r.addRecovery(&t.Steps.Recovery)
 		return &r.StepPage, nil
 	}
@@ -212,7 +213,7 @@ func (s *Service) readHere(ctx context.Context, q readRequest) (readResponse, er
 	if err != nil || q.Wait <= 0 || r.Seq != q.Seen || r.Finished {
 		return r, err
 	}
-	s.pause(ctx, changed, min(q.Wait, remoteWait))
+	AwaitChange(ctx, s.Router, changed, min(q.Wait, remoteWait))
 	return readReplica(m, &q)
 }
 
@@ -223,8 +224,8 @@ const (
 	dueRetry   = 20 * time.Millisecond // the leader's clock may be behind
 )
 
-// pause waits for a change, and reports whether there was one.
-func (s *Service) pause(ctx context.Context, changed <-chan struct{}, d time.Duration) bool {
+// AwaitChange waits for a change, and reports whether there was one.
+func AwaitChange(ctx context.Context, r *route.Router, changed <-chan struct{}, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -232,8 +233,8 @@ func (s *Service) pause(ctx context.Context, changed <-chan struct{}, d time.Dur
 		return true
 	case <-t.C:
 	case <-ctx.Done():
-	case <-s.Leaving:
-	case <-s.Ctx.Done():
+	case <-r.Leaving:
+	case <-r.Ctx.Done():
 	}
 	return false
 }
@@ -264,7 +265,7 @@ func (s *Service) await(ctx context.Context, q readRequest, wait time.Duration, 
 			return r, err
 		case m == nil && s.FormatOf(spec.ControlShard) >= ledger.Format3:
 			q.Wait, q.Seen = min(left, max(untilDue, dueRetry)), r.Seq
-		case s.pause(ctx, changed, min(left, max(untilDue, dueRetry), localWait)):
+		case AwaitChange(ctx, s.Router, changed, min(left, max(untilDue, dueRetry), localWait)):
 			q.MinSeq = r.Seq + 1
 		case ctx.Err() != nil || s.Closing():
 			stop()

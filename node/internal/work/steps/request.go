@@ -60,6 +60,8 @@ func misplaced(r *api.StepRequest, kind ledger.StepKind) string {
 		return "a key or a context"
 	case kind == ledger.StepUndo && (len(r.Task.After) > 0 || r.Task.NotBefore != nil):
 		return "a dependency or a delay"
+	case r.Publish && !bytes.HasPrefix(bytes.TrimSpace(r.Value), []byte("{")):
+		return "publish without an object as its value"
 	case r.Retryable && r.Error == "":
 		return "retryable without an error"
 	}
@@ -93,8 +95,9 @@ func (s *Service) parseStep(r *api.StepRequest) (n ledger.NewStep, e *api.Error)
 			return n, invalid(r, "took_seconds %g is out of range", r.TookSeconds)
 		}
 		n.Value, n.Millis = r.Value, int64(r.TookSeconds*1000)
+		n.Publish = r.Publish
 		n.Tries = r.Tries
-		return n, checkValue(r.Name, r.Value)
+		return n, CheckValue(r.Name, r.Value)
 	case ledger.StepChild:
 		return n, childDigest(r, &n)
 	case ledger.StepSignal:
@@ -113,8 +116,8 @@ func invalid(r *api.StepRequest, format string, args ...any) *api.Error {
 	return problem.InvalidStep.Errorf("step %.80q: %s", r.Name, fmt.Sprintf(format, args...))
 }
 
-// checkValue checks the value of a step, signal or answer. An empty value passes.
-func checkValue(name string, value []byte) *api.Error {
+// CheckValue checks the value of a step, signal or answer. An empty value passes.
+func CheckValue(name string, value []byte) *api.Error {
 	if len(value) > api.MaxStepValueBytes {
 		return problem.StepTooLarge.Errorf("the value of %.80q has %d bytes; the limit is %d", name, len(value), api.MaxStepValueBytes)
 	}

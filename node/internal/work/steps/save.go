@@ -127,7 +127,10 @@ func (s *Service) parse(ctx context.Context, id string, r *api.StepsRequest) (*l
 	if size > maxRequestBytes && len(r.Steps) > 1 {
 		return nil, problem.StepTooLarge.Errorf("the steps of the request have %d bytes; the limit is %d", size, maxRequestBytes).WithHint("send fewer steps at once")
 	}
-	newer := func(n ledger.NewStep) bool { return n.Retryable || n.Tries != 0 || isUndo(n) }
+	newer := func(n ledger.NewStep) bool {
+		retried := n.Retryable || n.Tries != 0
+		return retried || n.Publish || isUndo(n)
+	}
 	if r.Code != "" || len(r.Uncaught) > 0 || slices.ContainsFunc(c.Steps, newer) {
 		return c, s.RequireFormat(ctx, ledger.Format5, "step protocol 3")
 	}

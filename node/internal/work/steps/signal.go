@@ -29,7 +29,7 @@ func (s *Service) Signal(ctx context.Context, id string, r api.SignalRequest) (a
 	if r.By = ops.Actor(ctx, r.By); len(r.Key) > maxKeyBytes {
 		return api.Step{}, problem.InvalidStep.Errorf("the signal's key exceeds %d bytes", maxKeyBytes)
 	}
-	if e := cmp.Or(checkValue(r.Name, r.Value), spec.CheckBy(r.By)); e != nil {
+	if e := cmp.Or(CheckValue(r.Name, r.Value), spec.CheckBy(r.By)); e != nil {
 		return api.Step{}, e
 	}
 	if r.Name == backlog.DecisionSignal {

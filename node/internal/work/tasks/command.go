@@ -18,6 +18,7 @@ type builder struct {
 	now                     int64
 	owners                  route.KeyOwners // the shards of tasks with an idempotency key
 	keyless                 uint32          // the shard of tasks without an idempotency key
+	pinned                  bool            // keyless also overrides a task's affinity
 	serial                  uint64          // of the first task's ID
 	traceparent, tracestate string          // for tasks that have none
 	child                   bool            // digests omit the parent and session, so that several parents can find a task by its key
@@ -51,6 +52,9 @@ func (b *builder) taskID(shard uint32, i int) ledger.TaskID {
 func (n *Tasks) shardOf(b *builder, task *ledger.Spec) uint32 {
 	if task.Key != "" {
 		return b.owners.Of(task.Fleet, task.Key)
+	}
+	if b.pinned {
+		return b.keyless
 	}
 	return n.KeylessShard(task, b.keyless)
 }

@@ -42,6 +42,9 @@ func (n *Tasks) Fork(ctx context.Context, id string, r api.ForkRequest) (api.Tas
 	for i := 0; i == 0 || !n.Growth().Generations.AlwaysOwns(source.Shard(), s.FleetID, s.IdempotencyKey); i++ {
 		s.IdempotencyKey = fmt.Sprintf("fork-%x-%d", request[:16], i)
 	}
+	if t.RunKey != "" {
+		ctx = allowKeyed(ctx)
+	}
 	p := CallerProvenance(ctx)
 	if _, err := n.inherit(ctx, &p, source, t.FleetID, true); err != nil {
 		return api.Task{}, err

@@ -39,6 +39,11 @@ func (n *Tasks) admissible(ctx context.Context, c ledger.Command) *api.Error {
 	if e := n.rules.Admit(ctx, s.Fleet); e != nil {
 		return e
 	}
+	if d, ok := c.(*ledger.Declare); !ok || !d.Terms.Self {
+		if e := n.rejectKeyed(ctx, s); e != nil {
+			return e
+		}
+	}
 	if d, ok := c.(*ledger.Declare); ok && d.Terms.Format() > ledger.Format1 {
 		feature := "a gate"
 		if d.Terms.Format() == ledger.Format3 {

@@ -1,0 +1,62 @@
+package keyed
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// Delete deletes a key and cancels its unfinished runs. Repeating an erasure finishes the work of one that failed.
+func (s *Service) Delete(ctx context.Context, in api.KeyedDelete) (out api.KeyedDeleted, err error) {
+	by := ops.Actor(ctx, in.By)
+	if e := spec.CheckBy(by); e != nil {
+		return out, e
+	}
+	err = s.atOwner(ctx, api.KeyRef{FleetID: in.FleetID, Capability: in.Capability, Key: in.Key}, func(q query) error {
+		before, err := s.read(ctx, q)
+		if err != nil {
+			return err
+		}
+		c := &ledger.KeyDelete{KeyRef: q.Key, By: by, Erase: in.Erase, AsOf: before.Revision}
+		if c.AsOf == 0 && !c.Erase {
+			return nil
+		}
+		o, err := s.router.Commit(ctx, q.Shard, c, problem.RefusedKeyed)
+		out.Deleted = out.Deleted || err == nil && !o.Replayed
+		if err != nil || !in.Erase {
+			return err
+		}
+		return s.eraseRuns(ops.WithActor(ctx, by), q)
+	})
+	return out, err
+}
+
+// eraseRuns erases the retained runs of a key, which hold copies of its states and messages. A run that cannot be erased
+// yet does not spare the others.
+func (s *Service) eraseRuns(ctx context.Context, q query) (failure error) {
+	q.Part = partRuns
+	for {
+		page, err := s.read(ctx, q)
+		if err != nil {
+			return err
+		}
+		for _, run := range page.Runs {
+			_, err := s.tasks.Erase(ctx, run.String(), "with its key")
+			switch e := problem.FromOrNil(err); {
+			case e == nil || e.Code == "task_not_found":
+			case e.Retry != api.RetryNo:
+				return e
+			default:
+				failure = e.WithHint("the key is deleted; repeat the erasure when that task has finished")
+			}
+		}
+		if page.NextRuns == (ledger.KeyMessageID{}) {
+			return failure
+		}
+		q.Message = page.NextRuns
+	}
+}

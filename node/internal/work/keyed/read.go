@@ -1,0 +1,180 @@
+package keyed
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// part selects what a query reads in addition to a key's summary.
+type part string
+
+const (
+	partState   part = "state"
+	partOwner   part = "owner"   // the run that owns Message
+	partOutcome part = "outcome" // the same, but a wait lasts until that run has ended
+	partValues  part = "values"
+	partRuns    part = "runs" // the retained runs, from the cursor in Message
+)
+
+// query asks a replica about a key or, if Task is set, for a task's published values.
+type query struct {
+	Shard   uint32              `json:"shard"`
+	Key     ledger.KeyRef       `json:"key,omitzero"`
+	Task    ledger.TaskID       `json:"task,omitzero"`
+	Part    part                `json:"part,omitempty"`
+	Message ledger.KeyMessageID `json:"message,omitzero"`
+	After   uint64              `json:"after,omitempty"` // the version of the values that the caller has
+	Wait    time.Duration       `json:"wait,omitempty"`  // on the leader, for a node without a replica
+}
+
+// snapshot is the response to a query.
+type snapshot struct {
+	Key        api.KeyedState      `json:"key"`
+	Revision   uint64              `json:"revision,omitempty"`
+	HasMessage bool                `json:"has_message,omitempty"`
+	Owner      string              `json:"owner,omitempty"`
+	Finished   bool                `json:"finished,omitempty"` // the owner, or the query's task
+	Values     json.RawMessage     `json:"values,omitempty"`
+	Version    uint64              `json:"version,omitempty"`
+	Runs       []ledger.TaskID     `json:"runs,omitempty"`
+	NextRuns   ledger.KeyMessageID `json:"next_runs,omitzero"`
+}
+
+func (s *Service) read(ctx context.Context, q query) (snapshot, error) {
+	return route.Read(ctx, s.router, q.Shard, route.MethodKeyed, q, s.readHere)
+}
+
+func (s *Service) readHere(ctx context.Context, q query) (snapshot, error) {
+	m, err := s.router.CurrentShard(ctx, q.Shard)
+	if err != nil {
+		return snapshot{}, err
+	}
+	if q.Wait > 0 {
+		s.watch(ctx, m, &q, min(q.Wait, remoteWait))
+	}
+	return s.readReplica(m, &q)
+}
+
+func (s *Service) readReplica(m *route.TaskMachine, q *query) (found snapshot, err error) {
+	now := s.router.LedgerMillis()
+	m.View(func(t *ledger.Tasks) {
+		if q.Task.IsZero() {
+			found, err = readKey(t, q, now)
+		} else {
+			found, err = readTaskValues(t, q.Task)
+		}
+	})
+	return found, err
+}
+
+func readTaskValues(t *ledger.Tasks, id ledger.TaskID) (snapshot, error) {
+	values, task, err := t.Values(id)
+	if err != nil {
+		return snapshot{}, problem.Internal(err)
+	}
+	if task.State == 0 {
+		return snapshot{}, problem.NoTask(id.String())
+	}
+	return snapshot{Values: values.JSON, Version: uint64(values.Version), Finished: task.State.Terminal()}, nil
+}
+
+func readKey(t *ledger.Tasks, q *query, nowMillis int64) (found snapshot, _ error) {
+	info, err := t.KeySummary(q.Key, nowMillis)
+	if err != nil {
+		return found, problem.Internal(err)
+	}
+	if info.Moved {
+		return found, problem.KeyMoved()
+	}
+	switch q.Part {
+	case partState:
+		info, err = t.Key(q.Key, nowMillis)
+	case partOwner, partOutcome:
+		found, err = readOwner(t, q)
+	case partValues:
+		var values ledger.Published
+		values, _, err = t.KeyValues(q.Key, nowMillis)
+		found = snapshot{Values: values.JSON, Version: uint64(values.Version)}
+	case partRuns:
+		found.Runs, found.NextRuns, err = t.KeyRuns(q.Key, q.Message)
+	}
+	if err != nil {
+		return snapshot{}, problem.Internal(err)
+	}
+	found.Key = render(&info)
+	found.Revision = info.Revision
+	return found, nil
+}
+
+func readOwner(t *ledger.Tasks, q *query) (snapshot, error) {
+	owner, exists, err := t.KeyReply(q.Key, q.Message)
+	found := snapshot{HasMessage: exists, Owner: renderID(owner)}
+	if owner.IsZero() || q.Part != partOutcome {
+		return found, err
+	}
+	run, retained, err := t.Peek(owner)
+	found.Finished = !retained || run.State.Terminal()
+	return found, err
+}
+
+func render(k *ledger.KeyInfo) api.KeyedState {
+	return api.KeyedState{KeyRef: api.KeyRef{FleetID: k.Fleet, Capability: k.Capability, Key: k.Key}, State: text.Within(k.State),
+		StateBytes: int(k.StateBytes), OpenTaskID: renderID(k.Open), LastTaskID: renderID(k.Last), Unread: k.Unread, ExpiresAt: spec.TimePtr(k.ExpiresMillis)}
+}
+
+func renderID(id ledger.TaskID) string {
+	if id.IsZero() {
+		return ""
+	}
+	return id.String()
+}
+
+// Get returns a key with its state.
+func (s *Service) Get(ctx context.Context, in api.KeyRef) (api.KeyedState, error) {
+	var found snapshot
+	err := s.atOwner(ctx, in, func(q query) (err error) {
+		q.Part = partState
+		found, err = s.read(ctx, q)
+		return err
+	})
+	return found.Key, err
+}
+
+// Reply returns the run that owns a message.
+func (s *Service) Reply(ctx context.Context, in ReplyInput) (api.KeyedReply, error) {
+	message, ok := ledger.ParseKeyMessageID(in.Message)
+	if !ok {
+		return api.KeyedReply{}, problem.InvalidKeyed.Errorf("message %.80q is not an ID that a send returned", in.Message)
+	}
+	var found snapshot
+	end := time.Now().Add(in.Wait)
+	err := s.atOwner(ctx, in.KeyRef, func(q query) (err error) {
+		q.Message = message
+		q.Part = partOwner
+		if in.Outcome {
+			q.Part = partOutcome
+		}
+		found, err = s.await(ctx, q, end)
+		return err
+	})
+	if err == nil && !found.HasMessage {
+		err = problem.KeyedMessageNotFound.Errorf("key %.80q of %.80s has no message %s", in.Key, in.Capability, message)
+	}
+	reply := api.KeyedReply{TaskID: found.Owner}
+	if err != nil || !found.Finished {
+		return reply, err
+	}
+	run, err := s.tasks.Task(ctx, found.Owner, 0)
+	if run.CompletedAt != nil { // it may have been retried since
+		reply.Task = &run
+	}
+	return reply, err
+}
