@@ -19,7 +19,7 @@ type keyedCmd struct {
 	Get    keyedGetCmd    `cmd:"" help:"Show a key's state, open run and unread messages."`
 	Values keyedValuesCmd `cmd:"" help:"Show the values that a key's runs have published."`
 	List   keyedListCmd   `cmd:"" help:"List the keys of a fleet."`
-	Delete keyedDeleteCmd `cmd:"" help:"Delete a key's state, values and unread messages, and cancel its open run."`
+	Delete keyedDeleteCmd `cmd:"" help:"Delete the state and published values of a key that has no open run."`
 }
 
 func (*keyedCmd) Help() string {

@@ -125,6 +125,7 @@ func historyRows(t *api.Task) (rows [][]string) {
 	add(t.UndoCause != "", "undo cause", "%s; see `quorate task why %s`", t.UndoCause, t.TaskID)
 	add(len(t.Versions) > 0, "versions", "%s", text.Shown(strings.Join(t.Versions, ", ")))
 	add(t.RunKey != "", "run of key", "%s", text.Shown(t.RunKey))
+	add(len(t.Message) > 0, "message", "%s", text.Shown(string(t.Message)))
 	add(t.ForkedFrom != "", "forked from", "%s", t.ForkedFrom)
 	add(t.Continuations > 0, "continued", "%s", plural(t.Continuations, "time", "times"))
 	add(t.UnreadSignals > 0, "unread", "%s; see `quorate task steps %s`", plural(t.UnreadSignals, "signal", "signals"), t.TaskID)

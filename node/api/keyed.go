@@ -69,7 +69,7 @@ type KeyedState struct {
 	ExpiresAt  *time.Time      `json:"expires_at,omitempty" doc:"When the state is deleted, unless a message arrives"`
 }
 
-// KeyedDelete deletes a key's state, published values and unread messages, and cancels its unfinished runs.
+// KeyedDelete deletes the state and the published values of a key that has no open run.
 type KeyedDelete struct {
 	FleetID    string `json:"fleet_id,omitempty"`
 	Capability string `json:"capability" doc:"action:target"`

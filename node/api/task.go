@@ -85,7 +85,8 @@ type Task struct {
 
 	AttemptTraceparent string `json:"attempt_traceparent,omitempty" doc:"W3C Trace Context of the current attempt, if the cluster exports spans"`
 
-	RunKey string `json:"run_key,omitempty" doc:"The key of a keyed run"`
+	RunKey  string          `json:"run_key,omitempty" doc:"The key of a keyed run"`
+	Message json.RawMessage `json:"message,omitempty" doc:"For a keyed run that awaits approval: the value of its message. Absent in a listing"`
 
 	TaskTxn
 }

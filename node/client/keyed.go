@@ -33,7 +33,7 @@ func (c *Client) KeyedState(ctx context.Context, key api.KeyRef) (api.KeyedState
 	return get[api.KeyedState](ctx, c, requestTimeout, "/v1/keyed", keyQuery(key))
 }
 
-// DeleteKeyed deletes a key's state, published values and unread messages, and cancels its unfinished runs.
+// DeleteKeyed deletes the state and the published values of a key that has no open run.
 func (c *Client) DeleteKeyed(ctx context.Context, in api.KeyedDelete) (api.KeyedDeleted, error) {
 	return post[api.KeyedDeleted](ctx, c, requestTimeout, "/v1/keyed/delete", in)
 }

@@ -22,6 +22,11 @@ var (
 		meaning: "The key has reached its limit of unread messages.",
 		hint:    "retry later; `quorate keyed get` names the open run, and `quorate task why` explains it",
 	})
+	keyBusy = declare(entry{
+		code: "key_busy", status: 409, layer: 5, retry: api.RetryNo,
+		meaning: "The key has an open run.",
+		hint:    "wait for the run to end, or cancel it with `quorate task cancel`",
+	})
 	KeyedMessageNotFound = declare(entry{
 		code: "keyed_message_not_found", status: 404, layer: 5, retry: api.RetryNo,
 		meaning: "The key has no such message, or retention has deleted its record.",
@@ -41,6 +46,8 @@ func RefusedKeyed(o ledger.Outcome) *api.Error {
 		return e
 	case ledger.KeyReused:
 		return idempotencyKeyReused.Errorf("the key has a message with the same idempotency key, and another name or value")
+	case ledger.BadState:
+		return withTask(o.ID.String(), keyBusy.Errorf("%s: %s", o.Detail, o.ID))
 	case ledger.Invalid:
 		return InvalidKeyed.Errorf("%s", o.Detail)
 	default:

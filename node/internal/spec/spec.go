@@ -239,12 +239,12 @@ func parseRetry(p *api.RetryPolicy, spec *ledger.Spec) *api.Error {
 }
 
 // MaxStateTTL limits the lifetime of a key's state.
-const MaxStateTTL = 100 * 365 * 24 * time.Hour
+const MaxStateTTL = 10 * 365 * 24 * time.Hour
 
 // CheckStateTTL validates the lifetime of a key's state. Zero means the default.
 func CheckStateTTL(seconds float64) *api.Error {
 	if seconds != 0 && !Between(seconds, time.Millisecond, MaxStateTTL) {
-		return problem.InvalidKeyed.Errorf("state_ttl_seconds %g is not between a millisecond and 100 years", seconds).WithHint("omit it to keep the state until it is deleted")
+		return problem.InvalidKeyed.Errorf("state_ttl_seconds %g is not between a millisecond and ten years", seconds).WithHint("omit it to keep the state until it is deleted")
 	}
 	return nil
 }

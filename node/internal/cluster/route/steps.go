@@ -36,3 +36,14 @@ func (n *Router) admitStep(d *lease.Table, shard uint32, c *ledger.Claim, verb s
 	}
 	return v
 }
+
+// RunMessage returns the value of [ledger.Tasks.RunMessage], or nil.
+func (m *TaskMachine) RunMessage(id ledger.TaskID) (value []byte, err error) {
+	var s *ledger.Step
+	m.View(func(t *ledger.Tasks) { s, err = t.RunMessage(id) })
+	if s == nil || err != nil {
+		return nil, err
+	}
+	err = s.Load()
+	return s.Value, err
+}

@@ -130,6 +130,12 @@ var sources = map[string]func(w *team, s api.TaskSpec) attempt{
 		defer w.ann.PauseSchedule(w.t.Context(), api.ScheduleRef{Name: "s"})
 		return w.hold(w.agent, s)
 	},
+	"message": func(w *team, s api.TaskSpec) attempt {
+		w.ok(w.send(w.sam, s, "1"))
+		w.ok(w.send(w.ann, s, "2"))
+		w.hold(w.agent, s).settle("complete")
+		return w.hold(w.agent, s)
+	},
 	"fork": func(w *team, s api.TaskSpec) attempt {
 		id := w.submit(w.ann, s)
 		w.hold(w.agent, s).settle("complete")
@@ -171,13 +177,18 @@ func TestEveryDescendantMeetsEveryControl(t *testing.T) {
 					v, err := w.agent.Submit(w.t.Context(), s)
 					return cmp.Or(v.TaskID, nodetest.Code(err))
 				}
+				sent := func(s api.TaskSpec) string {
+					s.CreatorTaskID = middle.TaskID
+					v, err := w.send(w.agent, s, "1")
+					return cmp.Or(v.TaskID, nodetest.Code(err))
+				}
 				tree := api.Pause{TaskID: w.Task(middle.TaskID).Provenance.Ancestors[0]}
 				w.ok(w.Admin.PauseTasks(w.t.Context(), tree))
 				waiting := []api.TaskSpec{w.meetsControls(top.call), w.meetsControls(middle.call), w.meetsControls(linked)}
 				top.settle("complete")
 				w.Advance(2 * time.Minute)
 				w.ExpectCode("task_not_found", nodetest.Err(w.Admin.Task(w.t.Context(), top.TaskID, 0)))
-				waiting = append(waiting, w.meetsControls(middle.call), w.meetsControls(linked), w.meetsControls(submitted))
+				waiting = append(waiting, w.meetsControls(middle.call), w.meetsControls(linked), w.meetsControls(submitted), w.meetsControls(sent))
 				w.hiddenFromOutsiders(middle.call(w.spec("part")))
 				w.ExpectCode("managed_by_cluster", nodetest.Err(w.ann.ResumeTasks(w.t.Context(), tree)))
 				w.ok(w.Admin.ResumeTasks(w.t.Context(), tree))

@@ -26,6 +26,9 @@ func (n *Rules) decideStored(t *ledger.Task) (policy.Intent, decision, *api.Erro
 	if e != nil {
 		return in, decision{}, e
 	}
+	if judgedByMessage(t) && in.Input == nil && t.Steps.Continuations > 0 { // its next message is judged when it is sent
+		return in, decision{}, nil
+	}
 	packs, e := n.PacksOf(in.Fleet)
 	if e != nil {
 		return in, decision{}, e

@@ -3,6 +3,7 @@ package rules
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"slices"
 	"strings"
 
@@ -205,12 +206,25 @@ func (n *Rules) storedIntent(t *ledger.Task) (policy.Intent, *api.Error) {
 			return in, e
 		}
 	}
+	if replica := n.TaskShard(t.ID.Shard()); replica != nil && judgedByMessage(t) {
+		var err error
+		if s.Input, err = replica.RunMessage(t.ID); errors.Is(err, ledger.ErrPayloadGone) {
+			return policy.Intent{}, problem.PayloadDamaged.Errorf("the message of task %s is damaged", t.ID)
+		} else if err != nil {
+			return policy.Intent{}, problem.Internal(err)
+		}
+	}
 	if m.Self {
 		agent = t.Agent
 	}
 	_, s.Context = spec.Untraced(s.Context)
 	n.classify(&s, &m)
 	return intentOf(&s, &m, agent), nil
+}
+
+// judgedByMessage reports whether a task is a keyed run, whose input is a state that no caller has requested.
+func judgedByMessage(t *ledger.Task) bool {
+	return t.Steps.Run.Key != "" && t.Steps.ForkedFrom.IsZero()
 }
 
 // intentPayloads are the fields that rules can read.

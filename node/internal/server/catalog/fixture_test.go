@@ -189,6 +189,8 @@ func (s *site) configure(own func(field, route, body string, args ...any) string
 	own("", "PUT /v1/credentials/"+name, `{"origin":%q,"header":"X-Key: @-","secret":"0123456789-0123456789","allow":["GET /**","PUT /%s"],"while":"registered"}`, s.mock, secret)
 	own("", "PUT /v1/budgets/"+name, `{"credential":%q,"calls_per_minute":600}`, name)
 	own("", "PUT /v1/schedules/"+name, `{"cron":"0 0 29 2 *","task":{"action":"pay","target":%q}}`, secret)
+	own("", "POST /v1/keyed/send", `{"task":{"action":"pay","target":"card"},"key":%q,"name":"m"}`, secret)
+	own("", "POST /v1/keyed/send", `{"task":{"action":"pay","target":"card"},"key":"key","name":"m","value":%q,"idempotency_key":"first"}`, secret)
 	own("", "PUT /v1/limits/"+name, `{"running":7}`)
 	own("", "PUT /v1/gates/"+name, `{"capability":"%s:*","expression":"true"}`, secret)
 	const pack = "pack: shared-pack\nversion: \"1\"\nrules:\n  - id: r\n    trigger: {verbs: [\"never:*\"]}\n    validations: [{field: input.x, exists: true}]\n    message: all fleets see packs\n"

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/server/wwa"
@@ -54,6 +55,12 @@ func (f *fixture) requests(o *ops.Operation, agent string) (all []request) {
 	switch o.Name {
 	case "events":
 		queries = []string{"?from=start", "?from=start&fleet_id=" + f.fleet, "?from=start&agent_id=" + f.agent}
+	case "get_keyed", "keyed_values", "keyed_reply":
+		key := "?capability=pay:card&key=key"
+		if o.Name == "keyed_reply" {
+			key += "&message=" + (&ledger.KeySend{IdempotencyKey: "first"}).MessageID().String()
+		}
+		queries = []string{key, key + "&fleet_id=" + f.fleet}
 	case "put_file":
 		queries = []string{fmt.Sprintf("?agent_id=%s&epoch=%d", f.agent, f.values["epoch"]), fmt.Sprintf("?agent_id=%s&epoch=%d", agent, f.values["epoch"])}
 	case "audit_proof":
@@ -103,6 +110,12 @@ func (f *fixture) bodies(o *ops.Operation, agent string) (all []string) {
 					}
 				}
 			}
+		}
+		if o.Name == "delete_keyed" {
+			body["capability"] = "pay:card"
+		}
+		if o.Name == "send_keyed_batch" {
+			body["messages"] = []any{map[string]any{"task": values["task"], "key": "key", "name": "m"}}
 		}
 		if o.Name == "readdress_question" {
 			body["name"] = "ask"

@@ -60,6 +60,7 @@ func (d *openAPIChecker) tasks() {
 	d.call(200, "readdress_question", "POST /v1/tasks/{task_id}/readdress", `{"name":"go on","to":"ann"}`)
 	d.call(200, "list_questions", "GET /v1/questions", "")
 	d.call(200, "signal", "POST /v1/tasks/{task_id}/signals", `{"name":"go on","value":true,"by":"ann"}`)
+	d.call(200, "task_values", "GET /v1/tasks/{task_id}/values", "")
 	d.call(200, "list_steps", "GET /v1/tasks/{task_id}/steps", "")
 	d.call(200, "suspend", "POST /v1/tasks/{task_id}/suspend", held+`,"names":["go on"]}`)
 	d.call(200, "lease", "POST /v1/leases", `{"agent_id":"a","wait_seconds":10}`)
@@ -377,4 +378,16 @@ func (d *openAPIChecker) egress() {
 	d.call(200, "purge_fleet", "POST /v1/fleets/gone/purge", "")
 	d.call(200, "put_fleet_settings", "PUT /v1/fleet-settings", `{}`)
 	d.call(200, "get_fleet_settings", "GET /v1/fleet-settings", "")
+}
+
+func (d *openAPIChecker) keyed() {
+	const message, key = `{"task":{"action":"chat","target":"user"},"key":"k","name":"m"}`, "?capability=chat:user&key=k"
+	d.call(200, "send_keyed", "POST /v1/keyed/send", message)
+	d.call(200, "get_keyed", "GET /v1/keyed"+key, "")
+	d.call(200, "list_keyed", "GET /v1/keyed/list", "")
+	d.call(200, "keyed_values", "GET /v1/keyed/values"+key, "")
+	d.call(200, "cancel", "POST /v1/tasks/{open_task_id}/cancel", "{}")
+	d.call(200, "keyed_reply", "GET /v1/keyed/reply"+key+"&message={message}&outcome=true", "")
+	d.call(200, "delete_keyed", "POST /v1/keyed/delete", `{"capability":"chat:user","key":"k"}`)
+	d.call(200, "send_keyed_batch", "POST /v1/keyed/sends", `{"messages":[`+message+`,{}]}`)
 }

@@ -202,6 +202,7 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 		c.AwaitPlacement()
 		d := newOpenAPIChecker(t, c)
 		d.agents()
+		d.keyed()
 		d.tasks()
 		d.handoffs()
 		d.collaboration()

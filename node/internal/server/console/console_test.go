@@ -167,7 +167,7 @@ func open(f *fake, d ops.Authenticator) http.Handler {
 
 var everyPage = []string{"", "tasks", "tasks?state=all", "tasks/" + id, "tasks/" + id + "?scale=steps", "agents", "agents/a", "reservations", "cluster", "nothing", "signin",
 	"bulk?do=cancel", "bulk?do=dismiss", "tasks?state=dead_letters", "bulk?do=retry&state=failed", "tasks?session=s", "tasks?agnet=a",
-	"submit", "crew", "costs", "costs?by=task&days=7", "schedules", "schedules/s", "tasks/" + id + "/steps/1", "tasks/" + id + "/steps/4", "tasks/" + id + "?find=" + url.QueryEscape("<script>")}
+	"submit", "crew", "costs", "costs?by=task&days=7", "keys", "keys?capability=a:b&key=k", "schedules", "schedules/s", "tasks/" + id + "/steps/1", "tasks/" + id + "/steps/4", "tasks/" + id + "?find=" + url.QueryEscape("<script>")}
 
 var (
 	elements  = regexp.MustCompile(`(?i)<(script|img|iframe|object|embed|style|base)\b[^>]*>`)

@@ -216,10 +216,12 @@ func (s *slot) loadSimilar(v *visit, list []api.Task) {
 		t := &list[i]
 		if k := slices.IndexFunc(known, func(x api.Task) bool { return x.TaskID == t.TaskID }); k >= 0 {
 			t.SimilarEffects = known[k].SimilarEffects
+			t.Message = known[k].Message
 		} else if t.CreatedByStep {
 			all.Go(func() {
 				whole, _ := load(v, tasks.GetOp, ops.Wait{ID: t.TaskID}) // on error, omit them
 				t.SimilarEffects = whole.SimilarEffects
+				t.Message = whole.Message
 			})
 		}
 	}

@@ -51,6 +51,7 @@ func (f *fake) steps() []api.Step {
 }
 
 func (f *fake) overrideSteps(t *ops.Table) {
+	f.overrideKeys(t)
 	steps.OutlineOp.Override(t, func(context.Context, string) ([]api.Step, error) { return answer(f, f.steps()) })
 	steps.ListOp.Override(t, func(_ context.Context, in steps.ListInput) (api.StepPage, error) {
 		return answer(f, api.StepPage{Steps: f.steps()[*in.After:]})

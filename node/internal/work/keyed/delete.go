@@ -1,6 +1,7 @@
 package keyed
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/quorate/quorate/ledger"
@@ -10,7 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Delete deletes a key and cancels its unfinished runs. Repeating an erasure finishes the work of one that failed.
+// Delete deletes an idle key. Repeating an erasure finishes the work of one that failed.
 func (s *Service) Delete(ctx context.Context, in api.KeyedDelete) (out api.KeyedDeleted, err error) {
 	by := ops.Actor(ctx, in.By)
 	if e := spec.CheckBy(by); e != nil {
@@ -30,9 +31,21 @@ func (s *Service) Delete(ctx context.Context, in api.KeyedDelete) (out api.Keyed
 		if err != nil || !in.Erase {
 			return err
 		}
-		return s.eraseRuns(ops.WithActor(ctx, by), q)
+		return cmp.Or(s.purgeFormerOwners(ctx, c, q.Shard), s.eraseRuns(ops.WithActor(ctx, by), q))
 	})
 	return out, err
+}
+
+// purgeFormerOwners sends an erasure to the shards that have passed the key on, whose files may have an earlier state.
+func (s *Service) purgeFormerOwners(ctx context.Context, c *ledger.KeyDelete, owner uint32) error {
+	generations := s.router.Growth().Generations
+	hash := c.Hash()
+	for shard := generations.FirstOwner(c.Fleet, c.RoutingKey()); shard != owner; shard = generations.NextOwner(shard, &hash) {
+		if _, err := s.router.Commit(ctx, shard, c, problem.RefusedKeyed); !moved(err) {
+			return err
+		}
+	}
+	return nil
 }
 
 // eraseRuns erases the retained runs of a key, which hold copies of its states and messages. A run that cannot be erased

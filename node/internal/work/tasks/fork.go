@@ -83,6 +83,12 @@ func (n *Tasks) CheckInput(ctx context.Context, id ledger.TaskID, input json.Raw
 	}
 	s := requestOf(&t)
 	s.Input, s.Gate = input, nil
+	if t.RunKey != "" && t.ForkedFrom == "" { // the input is a state, and rules judge messages
+		if _, e := n.ParseSpec(&s, b.now); e != nil {
+			return e
+		}
+		return nil
+	}
 	b.by, b.keyless = t.SubmittedBy, id.Shard()
 	b.owners = n.ownersOf(ctx, nil) // no task is created
 	b.inherited.provenance = new(originOfTask(&t)).Encode()

@@ -75,6 +75,11 @@ func (n *Tasks) storedHere(ctx context.Context, id ledger.TaskID) (api.Task, err
 		return api.Task{}, err
 	}
 	out := n.renderTask(&t.Task)
+	if out.RunKey != "" && t.State == ledger.StateAwaitingApproval {
+		if out.Message, err = m.RunMessage(t.ID); err != nil {
+			return api.Task{}, problem.Internal(err)
+		}
+	}
 	out.Evicted = evicted
 	return out, nil
 }

@@ -1,0 +1,83 @@
+package clustertest_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/internal/nodetest"
+)
+
+// send sends a message whose value is also its idempotency key.
+func (w *team) send(by *client.Client, s api.TaskSpec, value string) (api.KeyedReceipt, error) {
+	return by.SendKeyed(w.t.Context(), api.KeyedSend{Task: s, Key: "k", Name: "m", Value: []byte(value), IdempotencyKey: value})
+}
+
+func (a attempt) expectMessages(want ...string) {
+	a.w.t.Helper()
+	if a.TaskID == "" {
+		a.w.t.Fatalf("no run has started for %q", want)
+	}
+	for i, value := range append(want, "") {
+		if got := a.save(api.StepRequest{Name: fmt.Sprint("m#", i+1), Signal: true}); string(got.Value) != value {
+			a.w.t.Errorf("message %d is %s, want %q", i+1, got.Value, value)
+		}
+	}
+	a.settle("complete")
+}
+
+func (w *team) requireTicket(onViolation string) {
+	const text = "pack: ticket\nversion: \"1\"\nrules:\n- id: r\n  trigger: {verbs: [\"chat:*\"]}\n  validations: [{field: input.ticket, exists: true}]\n  message: m\n  on_violation: "
+	w.ok(w.Admin.PutPack(w.t.Context(), text+onViolation, ""))
+	w.ok(w.Admin.BindFleet(w.t.Context(), "pay", []string{"ticket@1"}, ""))
+}
+
+func TestRulesJudgeTheMessageAndNotTheState(t *testing.T) {
+	inTeam(t, func(w *team) {
+		s := w.spec("chat")
+		w.ok(w.send(w.ann, s, "1"))
+		w.hold(w.agent, s).expectMessages("1")
+		waiting, err := w.send(w.ann, w.spec("chat"), "1")
+		w.ok(nil, err)
+		w.requireTicket("refuse")
+		w.ok(w.send(w.ann, s, "1")) // a repeat
+		w.ok(w.send(w.ann, s, `{"ticket":1}`))
+		w.ExpectCode("rule_violated", nodetest.Err(w.send(w.ann, s, "2")))
+		a := w.hold(w.agent, s)
+		w.ok(a.cl.Continue(t.Context(), a.TaskID, api.ContinueRequest{AgentID: a.agent, Epoch: a.Epoch, Input: []byte("[]")}))
+		w.ok(w.send(w.ann, s, `{"ticket":2}`))
+		if a.next().TaskID == "" {
+			t.Error("the run does not continue with a state that lacks a ticket")
+		}
+		if w.hold(w.agent, w.Task(waiting.TaskID).TaskSpec).TaskID != "" {
+			t.Error("a message that the new rule refuses has started its run")
+		}
+	})
+}
+
+func TestMessageWithStricterTermsGetsItsOwnRun(t *testing.T) {
+	inTeam(t, func(w *team) {
+		s := w.spec("chat")
+		personal := s
+		personal.Compliance = []byte(`{"data_classification":"personal"}`)
+		w.requireTicket("require_approval")
+		w.ok(w.send(w.sam, s, `{"ticket":1}`))
+		w.ok(w.send(w.sam, s, `{"ticket":2}`))
+		w.ok(w.send(w.sam, personal, `{"ticket":3}`))
+		w.ok(w.send(w.ann, s, "4"))
+		w.hold(w.agent, s).expectMessages(`{"ticket":1}`, `{"ticket":2}`)
+		w.hold(w.agent, s).expectMessages(`{"ticket":3}`)
+		key, err := w.ann.KeyedState(t.Context(), api.KeyRef{Capability: "chat:" + s.Target, Key: "k"})
+		w.ok(nil, err)
+		if got := w.Task(key.OpenTaskID).Message; string(got) != "4" {
+			t.Errorf("the approver sees the message %q, want 4", got)
+		}
+		w.ExpectCode("self_approval", nodetest.Err(w.ann.Approve(t.Context(), key.OpenTaskID, api.Judgement{})))
+		w.ok(w.sam.Approve(t.Context(), key.OpenTaskID, api.Judgement{}))
+		w.hold(w.agent, s).expectMessages("4")
+		erase := api.KeyedDelete{Capability: key.Capability, Key: "k", Erase: true}
+		w.ExpectCode("role_missing", nodetest.Err(w.agent.DeleteKeyed(t.Context(), erase)))
+		w.ok(w.ann.DeleteKeyed(t.Context(), erase))
+	})
+}
