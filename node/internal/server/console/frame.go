@@ -202,7 +202,7 @@ func (s *slot) loadFailures(v *visit, f *frame) {
 	all.Wait()
 }
 
-// loadSimilar adds the similar effects, which a listing omits, to the tasks that await approval.
+// loadSimilar adds the similar effects and the message, which a listing omits, to the tasks that await approval.
 // A search is expensive, so its result lasts as long as the doctor's report.
 func (s *slot) loadSimilar(v *visit, list []api.Task) {
 	var known []api.Task
@@ -217,7 +217,7 @@ func (s *slot) loadSimilar(v *visit, list []api.Task) {
 		if k := slices.IndexFunc(known, func(x api.Task) bool { return x.TaskID == t.TaskID }); k >= 0 {
 			t.SimilarEffects = known[k].SimilarEffects
 			t.Message = known[k].Message
-		} else if t.CreatedByStep {
+		} else if t.CreatedByStep || t.RunKey != "" {
 			all.Go(func() {
 				whole, _ := load(v, tasks.GetOp, ops.Wait{ID: t.TaskID}) // on error, omit them
 				t.SimilarEffects = whole.SimilarEffects

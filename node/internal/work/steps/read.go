@@ -164,11 +164,11 @@ func (r *readResponse) addTree(m *route.TaskMachine, id ledger.TaskID, p *ledger
 	return nil
 }
 
-// Kept returns the first page of a task's steps for its lease, or nil if it has none. The replica must be current.
+// Kept returns the first page of a task's steps for its lease, or nil without steps or a key. The replica must be current.
 // If budget, which Kept reduces by the page's size, is used up, the page is empty and its reader follows More.
 func Kept(m *route.TaskMachine, t *ledger.Task, budget *int) (*api.StepPage, error) {
 	switch {
-	case t.Steps.Seq == 0:
+	case t.Steps.Seq == 0 && t.Steps.Run.Key == "":
 		return nil, nil
 	case *budget <= 0:
 		r := readResponse{StepPage: api.StepPage{Steps: []api.Step{}, More: true, Key: t.Steps.Run.Key}}
