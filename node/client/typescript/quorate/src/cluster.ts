@@ -91,6 +91,7 @@ export class Cluster {
   readonly headers: Record<string, string> = { "Content-Type": "application/json", "X-Quorate-Nodes": "?" };
   readonly steps = new Batcher<StepPage>(this, { path: "/v1/steps", body: (items) => `{"tasks":[${items}]}`, field: "tasks" });
   readonly submissions = new Batcher<{ task_id: string }>(this, { path: "/v1/tasks", body: (items) => `[${items}]`, field: "tasks" });
+  readonly messages = new Batcher<{ message: string }>(this, { path: "/v1/keyed/sends", body: (items) => `{"messages":[${items}]}`, field: "messages" });
   private readonly trust: Trust;
   private readonly configured: Node[];
   private readonly defaultNode: Node | undefined;

@@ -4,7 +4,7 @@ import { type Attempt, reasons } from "./attempt.js";
 import { longPollMs } from "./cluster.js";
 import { PermanentError, QuorateError, UnavailableError, WaitTimeoutError } from "./errors.js";
 import { type Frame, frameOf } from "./frame.js";
-import { ask, call as callTask, continueWith, first, mapTask, signal as waitForSignal, sleep, start, undo } from "./operations.js";
+import { ask, call as callTask, continueWith, first, mapTask, publish, signal as waitForSignal, signals, sleep, start, undo } from "./operations.js";
 import { milliseconds, requireKnown, seconds, toJSON } from "./options.js";
 import { describe } from "./outcome.js";
 import { proxyOf } from "./proxy.js";
@@ -63,12 +63,14 @@ export function contextOf(root: Frame): Context {
     undo: (name, task, ...[input]) => undo(frameOf(root), name, task, input),
     sleep: (name, time) => sleep(frameOf(root), name, time),
     signal: (name, options) => waitForSignal(frameOf(root), name, options),
+    signals: (name, options) => signals(frameOf(root), name, options),
+    publish: (values) => publish(frameOf(root), values),
     ask: (name, text, options) => ask(frameOf(root), name, text, options),
     first: ((name, waits) => first(frameOf(root), name, waits)) as Steps["first"],
     stream: (name, run, options) => stream(frameOf(root), name, run, options),
     file: (name, content, options) => file(frameOf(root), name, content, options),
     id: lease.task_id, agentId: attempt.claim.agent_id, capability: `${lease.action}:${lease.target}`,
-    attempt: lease.attempt, epoch: lease.epoch, key, context: lease.context,
+    attempt: lease.attempt, epoch: lease.epoch, key, runKey: attempt.journal?.runKey ?? "", context: lease.context,
     fleet: lease.fleet_id ?? "", session: lease.session_id ?? "", parent: lease.parent_task_id ?? "",
     affinity: lease.affinity ?? "", traceparent: lease.traceparent ?? "", pitfalls: lease.pitfalls ?? [],
     handoff: lease.handoff && { writtenBy: lease.handoff.written_by, context: lease.handoff.context ?? {} },

@@ -43,7 +43,7 @@ export class QuorateError extends Error {
 /** No node gave a final response in time. The request may have taken effect. */
 export class UnavailableError extends QuorateError {
   override name = "UnavailableError";
-  /** The idempotency key of a submission or a signal. Sending it again with this key cannot create a second one. */
+  /** The idempotency key of a submission, a signal or a message. Sending it again with this key cannot create a second one. */
   key?: string;
 }
 

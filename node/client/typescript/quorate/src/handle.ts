@@ -1,38 +1,31 @@
 // A submitted task: waiting for it, reading it and sending to it.
 
 import { randomUUID } from "node:crypto";
-import { type Cluster, longPollMs } from "./cluster.js";
+import type { Cluster } from "./cluster.js";
 import { decode } from "./decode.js";
 import { OutcomeUnknownError, QuorateError, TaskFailedError, UnavailableError, WaitTimeoutError } from "./errors.js";
 import { events } from "./events.js";
 import { filePath, transferMs } from "./files.js";
-import { current } from "./frame.js";
 import { readSteps } from "./journal.js";
-import { milliseconds, requireKnown, seconds, toJSON } from "./options.js";
+import { longPoll } from "./long-poll.js";
+import { requireKnown, seconds, toJSON } from "./options.js";
 import { uncaughtMark } from "./outcome.js";
 import type { Step } from "./step-types.js";
-import { after, Scope } from "./timers.js";
-import type { Duration, Handle, TaskStatus } from "./types.js";
-
-const lastReadMs = 1000; // past a wait's timeout, for the response that gives the task's state
+import type { Handle, TaskStatus } from "./types.js";
+import { publishedValues } from "./values.js";
 
 export function handleOf<Out>(cluster: Cluster, id: string): Handle<Out> {
   if (!id) throw new TypeError("the task ID is empty");
   const path = `/v1/tasks/${encodeURIComponent(id)}`;
   const status = (): Promise<TaskStatus> => cluster.call("GET", path);
+  const { get, wait } = publishedValues(cluster, `${path}/values?`, `task ${id}`);
   return {
     id,
+    get,
+    wait,
     status,
     async result(options = {}) {
-      requireKnown(options, ["timeout", "signal"]);
-      const task = await wait(cluster, path, options.timeout, options.signal);
-      if (task?.state === "completed") {
-        if (task.evicted) throw new Error(`task ${id} has completed, but retention has deleted its result`);
-        return (decode(task, "result", cluster.strict) ?? null) as Out;
-      }
-      if (task?.completed_at) throw new TaskFailedError(id, task.state, task.error ?? "");
-      if (task?.state === "unknown") throw new OutcomeUnknownError(`the effect of task ${id} may have happened; a verifier or a person must resolve it`);
-      throw new WaitTimeoutError(`task ${id} ${task ? `is still ${task.state}` : "could not be read in time"}; see \`quorate task why ${id}\``);
+      return resultOf(cluster, id, await longPoll<TaskStatus>(cluster, () => `${path}?`, (task) => Boolean(task.completed_at), options));
     },
     async cancel(reason = "") {
       try {
@@ -74,6 +67,17 @@ export function handleOf<Out>(cluster: Cluster, id: string): Handle<Out> {
   };
 }
 
+/** Returns the result of a task as it was last read, or throws why it has none. */
+export function resultOf<Out>(cluster: Cluster, id: string, task: TaskStatus | undefined): Out {
+  if (task?.state === "completed") {
+    if (task.evicted) throw new Error(`task ${id} has completed, but retention has deleted its result`);
+    return (decode(task, "result", cluster.strict) ?? null) as Out;
+  }
+  if (task?.completed_at) throw new TaskFailedError(id, task.state, task.error ?? "");
+  if (task?.state === "unknown") throw new OutcomeUnknownError(`the effect of task ${id} may have happened; a verifier or a person must resolve it`);
+  throw new WaitTimeoutError(`task ${id} ${task ? `is still ${task.state}` : "could not be read in time"}; see \`quorate task why ${id}\``);
+}
+
 async function allSteps(cluster: Cluster, path: string): Promise<Step[]> {
   const steps = new Map<string, Step>();
   for (let next = 0, more = true; more;) {
@@ -98,32 +102,4 @@ async function send(cluster: Cluster, path: string, name: string, value: unknown
     if (e instanceof UnavailableError) e.key = key;
     throw e;
   }
-}
-
-/** Returns the last state that was read. In a handler, it frees the slot, which the awaited task may need. */
-async function wait(cluster: Cluster, path: string, timeout: Duration | undefined, signal?: AbortSignal): Promise<TaskStatus | undefined> {
-  const limitMs = timeout === undefined ? Infinity : milliseconds(timeout);
-  const until = performance.now() + limitMs;
-  const store = current.getStore()?.attempt;
-  const attempt = store?.ended.aborted ? undefined : store; // a background job can outlive the handler that started it
-  const scope = new Scope(signal, attempt?.stopping);
-  const expired = Symbol();
-  const cancel = after(limitMs + lastReadMs, () => scope.abort(expired));
-  let task: TaskStatus | undefined;
-  if (attempt) attempt.waits++;
-  attempt?.slotsChanged();
-  try {
-    do {
-      const waitMs = Math.ceil(Math.min(Math.max(until - performance.now(), 0), longPollMs));
-      task = await cluster.call<TaskStatus>("GET", `${path}?wait=${waitMs}ms`, { waitMs, patienceMs: Infinity, signal: scope });
-    } while (!task.completed_at && performance.now() < until);
-  } catch (e) {
-    if (attempt?.reason()) attempt.watching = true;
-    if (e !== expired) throw e;
-  } finally {
-    if (attempt) attempt.waits--;
-    cancel();
-    scope.close();
-  }
-  return task;
 }

@@ -31,7 +31,8 @@ export function taskPerformer<In>(handler: Handler<In, unknown>, parse?: Validat
   return async (attempt) => {
     let input: unknown;
     try {
-      input = await decode(attempt.lease, "input", attempt.cluster.strict, parse);
+      const stateless = attempt.lease.kept_steps?.key && (attempt.lease.input ?? null) === null; // so that a parameter's default applies
+      input = stateless ? undefined : await decode(attempt.lease, "input", attempt.cluster.strict, parse);
     } catch (e) {
       const settlement = failure(attempt, new NotDoneError(`invalid_value: invalid input: ${describe(e)}`, { retry: false }));
       return attempt.protocol2 && settlement.verdict === "fail" ? { ...settlement, unreadable: true } : settlement;

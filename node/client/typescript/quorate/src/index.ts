@@ -57,6 +57,17 @@
 //   const one = app.task("export:data", exportData, { limit: { key: "customer", each: 2, rate: "10/m" } });
 //   app.task("export:all", night, { cron: "30 2 * * *", zone: "Europe/Berlin" });
 //
+// # One workflow per key
+//
+//   const chat = app.task("chat:user", async (t, history: string[] = []) => {
+//     const batch = await t.signals<string>("message", { quiet: "2s", max: 10 });
+//     await t.publish({ stage: "answering" });
+//     return [...history, ...batch, await t.stream("reply", () => write(history, batch))];
+//   }, { keyed: true, stateTtl: "30d" });
+//
+//   await (await chat.send("user-7", "message", text)).result();
+//   await chat.handle({ key: "user-7" }).get("stage");
+//
 // # Single-handler worker
 //
 // The package `quorate-worker` is kept for existing programs, and its source documents it. Build it in
@@ -65,6 +76,7 @@
 
 export { App, currentContext } from "./app.js";
 export * from "./errors.js";
+export type * from "./keyed-types.js";
 export type * from "./query-types.js";
 export type * from "./step-types.js";
 export type * from "./types.js";

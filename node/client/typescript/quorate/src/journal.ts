@@ -25,6 +25,7 @@ export interface StepPage {
   code?: string;
   code_since?: number;
   round?: number;
+  key?: string;
 }
 
 interface SaveOptions {
@@ -58,6 +59,8 @@ export class Journal {
   readonly failures = new Failures(this.history);
   /** 2 after the first retry of a rollback, then 3 and so on. */
   readonly round: number;
+  /** The key of a keyed run. */
+  readonly runKey?: string;
   /** The undo step of each name that the handler has passed to t.undo outside any step. */
   readonly undoTargets = new Map<string, string>();
   /** Resolves when the saves that must precede new work have ended. */
@@ -87,6 +90,7 @@ export class Journal {
     this.newCode = lease.kept_steps?.code !== attempt.code;
     this.history.otherCodeSeq = lease.kept_steps?.code_since ?? 0;
     this.round = lease.kept_steps?.round ?? 1;
+    this.runKey = lease.kept_steps?.key;
     lease.kept_steps = undefined;
   }
 

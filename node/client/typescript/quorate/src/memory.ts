@@ -8,6 +8,7 @@ import { type CallOptions, Cluster, type Node } from "./cluster.js";
 import { type Problem, QuorateError } from "./errors.js";
 import { questionIdentity } from "./identity.js";
 import type { StepPage } from "./journal.js";
+import { MemoryKey, routeKeyed } from "./memory-keys.js";
 import { repeatUncaught, retry } from "./memory-retry.js";
 import { nextUndo, retireUndo } from "./memory-undo.js";
 import type { Settlement } from "./outcome.js";
@@ -25,9 +26,11 @@ export interface Spec extends Pick<Lease, "action" | "target" | "input" | "conte
   not_before?: string;
   deadline?: string;
   deadline_seconds?: number;
+  keyed?: boolean;
+  state_ttl_seconds?: number;
 }
 
-type StepRequest = Partial<Step> & { name: string; task?: Spec; detached?: boolean; due_in_seconds?: number };
+type StepRequest = Partial<Step> & { name: string; task?: Spec; detached?: boolean; due_in_seconds?: number; publish?: boolean };
 
 interface StepsRequest {
   steps: StepRequest[];
@@ -68,6 +71,9 @@ export class MemoryTask {
   owner?: { task: MemoryTask; step: string; detached?: boolean };
   /** A handler has created it with submit or submitMany. */
   submitted = false;
+  /** The key whose run this is. */
+  keyed?: MemoryKey;
+  readonly published = { values: {}, version: 0 };
   verifies?: MemoryTask;
   holder?: Attempt;
   checkpoint?: Lease["checkpoint"];
@@ -161,8 +167,20 @@ export class MemoryTask {
     return steps.map((step) => ({ name: step.name.replace(/#\d+$/, ""), value: step.value }));
   }
 
+  /** As the HTTP API describes it. */
+  get status(): object {
+    return { ...this.outcome, task_id: this.id, state: this.state, completed_at: this.finished ? new Date(this.cluster.now) : undefined };
+  }
+
+  publish(values: object): void {
+    for (const { published } of this.keyed ? [this, this.keyed] : [this]) {
+      published.values = { ...published.values, ...values };
+      published.version++;
+    }
+  }
+
   page(after: number): StepPage {
-    return { steps: [...this.steps.values()].filter((step) => step.seq > after), next: this.seq, code: this.code, code_since: this.codeSince, round: this.round };
+    return { steps: [...this.steps.values()].filter((step) => step.seq > after), next: this.seq, code: this.code, code_since: this.codeSince, round: this.round, key: this.keyed?.name };
   }
 
   /** Creates or finishes a step. */
@@ -198,6 +216,7 @@ export class MemoryCluster extends Cluster {
   override readonly inMemory = true;
   override strict = true;
   readonly tasks: MemoryTask[] = [];
+  readonly keys = new Map<string, MemoryKey>();
   readonly events = new EventEmitter().setMaxListeners(0);
   now = Date.now();
 
@@ -214,6 +233,14 @@ export class MemoryCluster extends Cluster {
     return task;
   }
 
+  /** Returns a key, which it creates if necessary. */
+  key(capability: string, name: string): MemoryKey {
+    const id = JSON.stringify([capability, name]);
+    const key = this.keys.get(id) ?? new MemoryKey(this, name);
+    this.keys.set(id, key);
+    return key;
+  }
+
   override async send<T>(_: Node, method: string, path: string, o: CallOptions): Promise<T> {
     o.signal?.throwIfAborted();
     return JSON.parse(JSON.stringify(await this.route(method, new URL(path, this.current.url), o) ?? {}));
@@ -223,6 +250,10 @@ export class MemoryCluster extends Cluster {
     const [, , resource, id, verb = "", file] = url.pathname.split("/");
     if (resource === "reservations") return { reservation_id: "reservation", state: "held", epoch: 1 };
     if (method === "POST" && url.pathname === "/v1/tasks") return this.submit(typeof o.raw === "string" ? JSON.parse(o.raw) : o.body);
+    const until = async (done: () => unknown): Promise<void> => {
+      while (o.waitMs && !done()) await once(this.events, "change");
+    };
+    if (resource === "keyed") return routeKeyed(this, url, typeof o.raw === "string" ? JSON.parse(o.raw) : o.body, until);
     const task = this.tasks.find((each) => each.id === id);
     const unsupported = (): Error => rejection("not_supported", `the test runner does not support ${method} ${url.pathname}`, 404);
     if (!task) throw unsupported();
@@ -230,10 +261,13 @@ export class MemoryCluster extends Cluster {
     const after = Number(url.searchParams.get("after"));
     switch (`${method} ${verb}`) {
       case "GET ":
-        while (o.waitMs && !task.finished) await once(this.events, "change");
-        return { ...task.outcome, task_id: id, state: task.state, completed_at: task.finished ? new Date(this.now) : undefined };
+        await until(() => task.finished);
+        return task.status;
+      case "GET values":
+        await until(() => task.finished || task.published.version !== after);
+        return { ...task.published, finished: task.finished };
       case "GET steps":
-        while (o.waitMs && task.seq <= after) await once(this.events, "change");
+        await until(() => task.seq > after);
         return task.page(after);
       case "POST steps": return this.save(task, body);
       case "POST signals": return task.signal(body.name, body.value);
@@ -301,11 +335,13 @@ export class MemoryCluster extends Cluster {
       if (asked && questionIdentity(asked) !== questionIdentity(request.question ?? asked)) throw rejection("step_differs", `step "${name}" was saved for another question`);
       if (kind === "undo" && task.undoStep) throw rejection("invalid_step", "an undo task cannot have undo steps");
       if (kind === "undo") retireUndo(task, name, request.fingerprint);
+      if (request.publish && !task.steps.has(name)) task.publish(request.value as object);
       if (!task.steps.has(name)) this.add(task, name, { ...request, kind, state, due_at: due });
       if (kind === "signal") task.mark(name, { unread: false, due_at: due });
       if (request.task && kind === "child") this.attach(task, request, request.task);
     }
     task.withdraw(body.withdrawn);
+    task.keyed?.update();
     return { steps: body.steps.map(({ name }) => task.steps.get(name)) };
   }
 
@@ -356,6 +392,7 @@ export class MemoryCluster extends Cluster {
     task.holder?.stop(`the task is ${state}`);
     if (task.finished) this.report(task);
     this.cancelChildren(task);
+    task.keyed?.update();
     this.events.emit("change");
     const effect = task.verifies;
     if (effect?.state !== "unknown") return;
@@ -399,6 +436,7 @@ export class MemoryCluster extends Cluster {
 
   private restart(task: MemoryTask, s: Settlement): void {
     task.withdraw(s.withdrawn);
+    task.keyed?.continueWith(task, s.input);
     this.cancelChildren(task);
     for (const child of this.tasks) if (child.owner?.task === task) child.owner = undefined;
     const { unread } = task;
@@ -416,6 +454,7 @@ export class MemoryCluster extends Cluster {
     const next = Math.min(...live.flatMap((task) => [task.deadline, task.readyAt > this.now ? task.readyAt : Infinity, ...task.open.map(due)]));
     if (Math.min(next, limit) === Infinity) return false;
     this.now = Math.max(this.now, Math.min(next, limit));
+    for (const key of this.keys.values()) key.update(); // a state may have expired
     for (const task of live) {
       for (const step of task.open.filter((each) => due(each) <= this.now)) {
         task.change(step.name, step.kind === "sleep" ? { state: "done" } : { state: "failed", error: "the wait has timed out", error_code: "timed_out" });

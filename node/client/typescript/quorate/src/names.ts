@@ -192,7 +192,8 @@ export class Names {
   private tolerate(name: string, step: Step, kind: CallKind): void {
     const { history, journal } = this;
     const { cluster, lease } = journal.attempt;
-    const deployed = kind === "adapter" && (step.seq <= history.otherCodeSeq || step.mismatched);
+    const mayChange = kind === "adapter" || journal.runKey !== undefined; // a retried run gets its key's current state
+    const deployed = mayChange && (step.seq <= history.otherCodeSeq || step.mismatched);
     const message = differs(name, "for a call with another identity");
     if (cluster.strict && !deployed) throw journal.mismatch(message);
     if (step.mismatched) return;

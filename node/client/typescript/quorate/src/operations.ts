@@ -3,20 +3,24 @@
 import { createHash } from "node:crypto";
 import { isThrottled } from "./cluster.js";
 import { requireValidator } from "./decode.js";
+import { StepError } from "./errors.js";
 import type { Frame } from "./frame.js";
 import { fingerprintOf, questionIdentity, tag } from "./identity.js";
 import { type Journal, maxBatchChars, maxStepBatch } from "./journal.js";
+import type { SignalsOptions } from "./keyed-types.js";
 import { differs } from "./names.js";
 import { requireKnown, seconds, submitOptionNames, toJSON, typeName } from "./options.js";
 import { describe, release, stepErrorOf } from "./outcome.js";
 import type { AskOptions, CallOptions, MapCallOptions, Parsed, Step, Validator, Wait } from "./step-types.js";
-import { argument, listOf, named, outcomeOf, saveValue, valueOf } from "./steps.js";
+import { argument, listOf, named, outcomeOf, requireCount, saveValue, valueOf } from "./steps.js";
 import { Declaration } from "./task.js";
 import { pause } from "./timers.js";
 import type { Duration, Handle } from "./types.js";
 
 const callOptionNames = [...submitOptionNames.filter((name) => name !== "parent"), "detached", "parse"];
 const throttledMs = { pause: 250, hold: 2000, release: 2000 }; // for children that the cluster does not admit yet
+const defaultBatch = 100; // of signals
+const maxLabelChars = 40; // of the published names in the name of their step
 const upgradeMs = 60_000; // between tries of an operation that the cluster does not support yet
 
 /** A promise that waits only once it is awaited, so that the loser of a race does not keep the handler suspended. */
@@ -153,6 +157,46 @@ export function signal<T>(frame: Frame, name: string, o: { timeout?: Duration } 
   });
 }
 
+export function signals<T>(frame: Frame, name: string, o: SignalsOptions & Parsed<T> = {}): Promise<T[]> {
+  const batch = readBatch(frame, name, o);
+  batch.catch(() => {}); // see `named`
+  return batch;
+}
+
+/** The wait that times out is saved too, so every replay ends the batch at the same signal. */
+async function readBatch<T>(frame: Frame, name: string, o: SignalsOptions & Parsed<T>): Promise<T[]> {
+  const max = argument(frame, name, () => {
+    requireKnown(o, ["quiet", "max", "timeout", "parse"]);
+    seconds(o.quiet);
+    return requireCount("max", o.max ?? defaultBatch, 1);
+  });
+  const batch = [await signal(frame, name, { timeout: o.timeout, parse: o.parse })];
+  try {
+    while (batch.length < max) batch.push(await signal(frame, name, { timeout: o.quiet ?? 0, parse: o.parse }));
+  } catch (e) {
+    if (!(e instanceof StepError && e.code === "timed_out")) throw e;
+  }
+  return batch;
+}
+
+/** Like a wait, it takes effect even if the handler does not await it. */
+export function publish(frame: Frame, values: object): Promise<void> {
+  if (!frame.attempt.protocol3 && !frame.attempt.isEffect) {
+    return frame.journal.waits.park(frame, release("t.publish needs step protocol 3; finish upgrading the cluster", upgradeMs));
+  }
+  return attempted(frame, "publish", () => {
+    const value = argument(frame, "publish", () => {
+      const json = toJSON(values) as object;
+      if (typeName(json) === "Object" && Object.keys(json).length > 0) return json;
+      throw new TypeError('it has no values; call it as in t.publish({ stage: "done" })');
+    });
+    const name = `!publish:${[...Object.keys(value).sort().join(",")].slice(0, maxLabelChars).join("")}`;
+    const step = frame.claim(name);
+    frame.release(name); // concurrent calls have no results to swap
+    return new OpenWait<void>(frame, step, () => open(frame, step, "value", () => ({ value, publish: true })), undefined, () => undefined);
+  });
+}
+
 /** The fields of a child's request. */
 interface Child {
   task: Record<string, unknown>;
@@ -163,6 +207,7 @@ interface Child {
 function childOf(frame: Frame, name: string, task: unknown, input: unknown, options: CallOptions & Parsed<unknown>): Child {
   return argument(frame, frame.prefix + name, () => {
     if (!(task instanceof Declaration)) throw new TypeError(`pass a task from app.task, app.effect or app.remote, not a value of type ${typeName(task)}`);
+    task.refuseIfKeyed();
     requireKnown(options, callOptionNames);
     const { detached, parse, ...submit } = options;
     requireValidator(parse);

@@ -1,6 +1,7 @@
 // The public types of durable steps. Like types.ts, they refer to no Node.js module.
 
 import type { StepError } from "./errors.js";
+import type { SignalsOptions } from "./keyed-types.js";
 import type { Duration, Handle, SubmitOptions, Task, TaskState } from "./types.js";
 
 export interface StepOptions {
@@ -138,6 +139,10 @@ export interface Steps {
   sleep(name: string, time: Duration | Date): Wait<null>;
   /** Waits for the next signal with this name. One that was sent earlier is queued. */
   signal<T = unknown>(name: string, options?: { timeout?: Duration } & Parsed<T>): Wait<T>;
+  /** Waits for one signal, then takes more until `quiet` passes without one, or it has `max`. Returns their values. */
+  signals<T = unknown>(name: string, options?: SignalsOptions & Parsed<T>): Promise<T[]>;
+  /** Saves values for a handle's `get` and `wait`. It is a step, so a replay does not bring back an older value. */
+  publish(values: Readonly<Record<string, unknown>>): Promise<void>;
   /** Waits for a person's answer. */
   ask<T = string>(name: string, text: string, options?: AskOptions & Parsed<T>): Wait<T>;
   /** Waits for the first of several waits, and saves which one it was. A signal that loses is not consumed.

@@ -83,7 +83,7 @@ function requireContentType(type: unknown): void {
   throw new TypeError(`contentType is ${JSON.stringify(type)}; it must be a media type in ASCII, such as "text/csv"`);
 }
 
-function requireCount(option: string, value: number, least: number): number {
+export function requireCount(option: string, value: number, least: number): number {
   if (!Number.isInteger(value) || value < least) throw new RangeError(`${option} is ${value}; it must be an integer of at least ${least}`);
   return value;
 }

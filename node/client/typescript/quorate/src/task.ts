@@ -6,13 +6,16 @@ import { requireValidator } from "./decode.js";
 import { type Problem, QuorateError, UnavailableError } from "./errors.js";
 import { current } from "./frame.js";
 import { handleOf } from "./handle.js";
+import type { KeyHandle, Message } from "./keyed-types.js";
+import { keyHandleOf, type KeyRef, messageOf, requireText } from "./keyed.js";
 import { limitFields, limitKey } from "./limits.js";
 import { encode, maxValueBytes, requireKnown, seconds, specFields, submitOptionNames, taskOptionNames, toJSON, typeName } from "./options.js";
 import { describe } from "./outcome.js";
+import { sendMessage } from "./send.js";
 import { maxSpareKeys, revise, type Submission, submitAlone } from "./submission.js";
 import { failAll, submitAll } from "./submit-many.js";
 import type { Signal } from "./timers.js";
-import type { DeclareOptions, Handle, Limit, SubmitManyOptions, SubmitOptions, TaskOptions } from "./types.js";
+import type { DeclaredTask, DeclareOptions, Handle, Limit, SubmitManyOptions, SubmitOptions, TaskOptions } from "./types.js";
 
 const scheduleOptionNames = ["cron", "zone", "overlap", "missed", "input"];
 
@@ -22,20 +25,33 @@ export function splitCapability(capability: string): [action: string, target: st
   return [parts[1], parts[2]];
 }
 
+/** Returns the fields that declare a keyed handler. */
+function keyedFields<In>({ keyed, stateTtl, cron, limit }: DeclareOptions<In>, isEffect: boolean): { keyed: true; state_ttl_seconds?: number } | undefined {
+  if (!keyed && stateTtl !== undefined) throw new TypeError("stateTtl is set without keyed; set keyed: true too");
+  if (!keyed) return undefined;
+  if (isEffect) throw new TypeError("an effect cannot be keyed; call it from a keyed task");
+  if (cron !== undefined) throw new TypeError("only a message starts a keyed task; schedule another task that sends one");
+  if (limit?.key !== undefined) throw new TypeError("the limit of a keyed task cannot have a key, because its input is the state; use running or rate");
+  if (seconds(stateTtl) === 0) throw new RangeError("stateTtl is 0; it must be positive, or omitted to keep the state");
+  return { keyed: true, state_ttl_seconds: seconds(stateTtl) };
+}
+
 export class Declaration<In, Out> {
   private readonly action: string;
   private readonly target: string;
   private readonly defaults: TaskOptions;
   private readonly limit?: { by: Limit<In>; fields: object; putIn: Set<string | undefined> };
   private readonly schedule?: object;
+  private readonly keyed?: { state_ttl_seconds?: number };
   /** A validator restores the input, so it may contain instances of classes. */
   private readonly parsed: boolean;
   private warnedOfKey = false;
 
   constructor(private readonly cluster: Cluster, private readonly fleet: string | undefined, readonly capability: string, options: DeclareOptions<In>, private readonly terms: object) {
     [this.action, this.target] = splitCapability(capability);
-    requireKnown(options, [...taskOptionNames, "limit", "parse", ...scheduleOptionNames]);
-    const { limit, cron, zone, overlap, missed, input, parse, ...defaults } = options;
+    requireKnown(options, [...taskOptionNames, "limit", "parse", "keyed", "stateTtl", ...scheduleOptionNames]);
+    const { limit, cron, zone, overlap, missed, input, parse, keyed, stateTtl, ...defaults } = options;
+    this.keyed = keyedFields({ keyed, stateTtl, cron, limit }, this.isEffect);
     requireValidator(parse);
     this.parsed = parse !== undefined;
     this.defaults = defaults;
@@ -80,7 +96,7 @@ export class Declaration<In, Out> {
     const { deadline, ...defaults } = this.defaults;
     const key = this.limit?.by.key;
     return {
-      action: this.action, target: this.target, ...this.terms, ...specFields(defaults), deadline_seconds: seconds(deadline),
+      action: this.action, target: this.target, ...this.terms, ...this.keyed, ...specFields(defaults), deadline_seconds: seconds(deadline),
       limit: this.limit && this.capability, limit_key_field: typeof key === "string" ? key : undefined,
     };
   }
@@ -138,6 +154,7 @@ export class Declaration<In, Out> {
   }
 
   private submission(input: In, options: SubmitOptions): Submission {
+    this.refuseIfKeyed();
     requireKnown(options, submitOptionNames);
     const key = options.key ?? `auto-${randomUUID()}`;
     const attempt = current.getStore()?.attempt;
@@ -151,7 +168,37 @@ export class Declaration<In, Out> {
     return { key, spares, json: `${json.slice(0, -1)},"input":${encode(input, maxValueBytes, this.exactInput)}}` }; // encodes the input only once
   }
 
-  readonly handle = (id: string): Handle<Out> => handleOf(this.cluster, id);
+  refuseIfKeyed(): void {
+    if (this.keyed) throw new TypeError(`${this.capability} is keyed, so only a message starts it; use send(key, name, value)`);
+  }
+
+  readonly send = (key: string, name: string, value?: unknown, options: { id?: string } = {}): Promise<Message<Out>> => {
+    const sent = this.deliver(key, name, value, options);
+    if (current.getStore()?.attempt.ended.aborted === false) sent.catch(() => {}); // as for any step, a lost lease must not end the process
+    return sent;
+  };
+
+  private async deliver(key: string, name: string, value: unknown, options: { id?: string }): Promise<Message<Out>> {
+    const ref = this.keyRef(key);
+    requireText("the message's name", name);
+    requireKnown(options, ["id"]);
+    if (options.id !== undefined) requireText("id", options.id);
+    const task = this.specWithoutInput(undefined as In, this.keyed ? { deadline: undefined } : {}); // a declared deadline counts from each run's start
+    task.fleet_id = ref.fleet_id;
+    task.creator_task_id = current.getStore()?.attempt.lease.task_id;
+    const request = { task, key, name, value: toJSON(value), idempotency_key: options.id, state_ttl_seconds: this.keyed?.state_ttl_seconds };
+    return messageOf(this.cluster, ref, await sendMessage(this.cluster, request, (o) => this.putLimit(ref.fleet_id, o)));
+  }
+
+  readonly handle = ((of: string | { key: string }): Handle<Out> | KeyHandle<Out> => {
+    return typeof of === "object" && of && "key" in of ? keyHandleOf(this.cluster, this.keyRef(of.key)) : handleOf(this.cluster, of);
+  }) as DeclaredTask<In, Out>["handle"];
+
+  private keyRef(key: string): KeyRef {
+    this.requireConcrete();
+    requireText("the key", key);
+    return { fleet_id: this.submitFleet, capability: this.capability, key };
+  }
 
   /** Stores the limit, unless this process has done so. */
   putLimit(fleet: string | undefined, o: CallOptions): Promise<unknown> | undefined {

@@ -5,6 +5,12 @@
 //
 // A replay that differs from its steps fails the run, where a cluster would wait for a worker with other code. Unlike
 // a cluster, the runner tolerates no change in a question's text. A step's `timeout` passes in real time.
+//
+// For a keyed handler, the input is the key's state, and signals are messages. The run describes the key's latest run:
+//
+//   const run = await runTask(app, chat, undefined, { key: "ann", signals: { message: ["hi"] } });
+//   await run.resume({ signals: { message: ["bye"] } });
+//   assert.deepEqual(run.replies, [["hi"], ["hi", "bye"]]);
 
 import { once } from "node:events";
 import type { App } from "./app.js";
@@ -19,7 +25,7 @@ import { describe } from "./outcome.js";
 import type { Step } from "./step-types.js";
 import type { Declaration } from "./task.js";
 import { Scope } from "./timers.js";
-import type { Duration, Task } from "./types.js";
+import type { Duration, Task, TaskState } from "./types.js";
 
 const optionNames = ["signals", "answers", "results", "within", "app"];
 const maxRuns = 1000; // of one task in one call, so that an endless workflow fails its test
@@ -45,6 +51,14 @@ export interface TestRun<Out> {
   /** Those of the task and its descendants, oldest first. */
   readonly effects: readonly { capability: string; input: unknown; state: string }[];
   readonly unreadSignals: readonly { name: string; value: unknown }[];
+  /** The latest values that the task, or the runs of its key, have published. */
+  readonly values: Readonly<Record<string, unknown>>;
+  /** The result of the key's last completed run. */
+  readonly keyState: Out | undefined;
+  /** The result or the error for each of the key's messages whose run has ended, in the order of the messages. */
+  readonly replies: readonly (Out | TaskFailedError)[];
+  /** Returns the messages that were sent to any key. */
+  messages(task: { readonly capability: string }, key: string): { name: string; value: unknown }[];
   /** Virtual milliseconds. */
   readonly elapsed: number;
   /** Throws unless the task has completed. */
@@ -54,34 +68,49 @@ export interface TestRun<Out> {
   resume(options?: TestOptions & { app?: App }): Promise<TestRun<Out>>;
   /** Like resume, but first cancels the waiting task, so that its undo tasks run. */
   cancel(options?: TestOptions): Promise<TestRun<Out>>;
-  /** Like resume, but first retries the task as `quorate task retry` does. It must have ended without completing. */
+  /** Like resume, but first retries the task as `quorate task retry` does. It must have ended without completing.
+   * For a key, it retries the latest such run. */
   retry(options?: TestOptions & { app?: App; fromStep?: string; force?: boolean }): Promise<TestRun<Out>>;
 }
 
 /** Runs the task and its children until nothing more can happen. */
-export async function runTask<In, Out>(app: App, task: Task<In, Out>, input: In, options: TestOptions = {}): Promise<TestRun<Out>> {
+export async function runTask<In, Out>(app: App, task: Task<In, Out>, input: In, options: TestOptions & { key?: string } = {}): Promise<TestRun<Out>> {
+  const { key, ...rest } = options;
   const spec = toJSON((task as unknown as Declaration<In, Out>).spec(input, {})) as Spec;
   if (!performerFor(app["performers"], spec)) throw new TypeError(`the app has no handler for ${task.capability}`);
-  return new Runner<Out>(app, spec).resume(options);
+  return new Runner<Out>(app, spec, key).resume(rest);
 }
 
 class Runner<Out> {
   private readonly cluster: MemoryCluster = new MemoryCluster((spec) => this.declared(spec));
   private readonly began = this.cluster.now;
-  private readonly root: MemoryTask;
+  private readonly first: MemoryTask;
   private readonly answers = new Map<string, unknown>();
   private readonly results = new Map<string, unknown>();
   private readonly run = {};
   private epoch = 0;
   private deploys = 0;
 
-  constructor(private app: App, spec: Spec) {
-    this.root = this.cluster.create(spec);
+  constructor(private app: App, spec: Spec, keyName?: string) {
+    this.first = this.cluster.create(spec);
+    if (this.first.spec.keyed) {
+      const key = this.cluster.key(this.first.capability, keyName ?? "test");
+      key.spec = { ...spec, deadline: undefined };
+      key.state = spec.input;
+      key.begin(this.first);
+    } else if (keyName !== undefined) {
+      throw new TypeError(`${this.first.capability} has no key; declare it with keyed: true`);
+    }
+  }
+
+  /** The task under test, or the latest run of its key. */
+  private get root(): MemoryTask {
+    return this.first.keyed?.runs.at(-1) ?? this.first;
   }
 
   async resume(o: TestOptions & { app?: App } = {}): Promise<TestRun<Out>> {
     requireKnown(o, optionNames);
-    if (this.root.finished) throw new Error(`the task is ${this.root.state}, so it cannot be resumed; pass within to stop before a timeout`);
+    if (this.root.finished && !this.root.keyed) throw new Error(`the task is ${this.root.state}, so it cannot be resumed; pass within to stop before a timeout`);
     return this.proceed(o);
   }
 
@@ -94,10 +123,11 @@ class Runner<Out> {
 
   private async retry(o: TestOptions & RetryChoice = {}): Promise<TestRun<Out>> {
     requireKnown(o, [...optionNames, "fromStep", "force"]);
-    const { root } = this;
+    const root = this.root.keyed?.runs.filter((run) => run.finished && run.state !== "completed").at(-1) ?? this.root;
     if (!root.finished || root.state === "completed") throw new Error(`the task is ${root.state}, so it cannot be retried`);
     checkRetry(root, o);
     retry(root, o.fromStep);
+    root.keyed?.queued.push(root);
     return this.proceed(o);
   }
 
@@ -114,18 +144,23 @@ class Runner<Out> {
     for (const [name, value] of Object.entries(o.results ?? {})) this.results.set(name, value);
     for (const [name, values] of Object.entries(o.signals ?? {})) {
       if (!Array.isArray(values)) throw new TypeError(`the signals named "${name}" must be an array of values`);
-      for (const value of values) root.signal(name, toJSON(value));
+      for (const value of values) {
+        if (root.keyed) root.keyed.append(name, toJSON(value));
+        else root.signal(name, toJSON(value));
+      }
     }
+    root.keyed?.update();
     const limit = o.within === undefined ? Infinity : cluster.now + milliseconds(o.within);
-    const runs = new Map<MemoryTask, number>();
+    const runs = new Map<object, number>();
     for (;;) {
       await this.idle();
       if (this.answer() || cluster.tasks.some((each) => continueRollback(cluster, each))) continue;
-      const ended = root.finished && cluster.tasks.every((each) => each.state !== "rolling_back");
-      const task = cluster.tasks.find((each) => this.isReady(each) && this.performer(each));
+      const ended = root.finished && cluster.keys.size === 0 && cluster.tasks.every((each) => each.state !== "rolling_back");
+      const task = cluster.tasks.find((each) => this.isReady(each) && !each.keyed?.queued.includes(each) && this.performer(each));
       if (task) {
-        runs.set(task, (runs.get(task) ?? 0) + 1);
-        if (runs.get(task) === maxRuns) throw new Error(`${task.capability} has run ${maxRuns} times; pass within to limit an endless workflow`);
+        const counted = task.keyed && task.seq === 0 ? task.keyed : task; // a key that sends to itself has ever new runs
+        runs.set(counted, (runs.get(counted) ?? 0) + 1);
+        if (runs.get(counted) === maxRuns) throw new Error(`${task.capability} has run ${maxRuns} times; pass within to limit an endless workflow`);
         void this.perform(task, this.performer(task) as Performer);
       } else if (ended || !cluster.advance(limit)) {
         return Object.assign(this.run, this.view());
@@ -201,8 +236,15 @@ class Runner<Out> {
     const error = root.outcome.error ?? "";
     const isUndoing = (step: Step): boolean => !root.finished && step.name === root.undoing?.undoStep;
     const waitingFor = root.live ? root.open.map((step) => step.name) : root.ordered.filter(isUndoing).map((step) => step.name);
+    const contents = (mail: { name: string; value: unknown }[] = []): typeof mail => mail.map(({ name, value }) => ({ name, value }));
+    const owners = root.keyed?.messages.flatMap(({ owner }) => (owner?.finished ? owner : [])) ?? [];
     return {
-      state, error, waitingFor, steps: [...root.steps.values()], unreadSignals: root.unread, elapsed: cluster.now - this.began,
+      state, error, waitingFor, steps: [...root.steps.values()], elapsed: cluster.now - this.began,
+      unreadSignals: [...root.unread, ...contents(root.keyed?.unread)],
+      values: (root.keyed ?? root).published.values,
+      keyState: root.keyed?.state as Out | undefined,
+      replies: owners.map((run) => (run.state === "completed" ? run.outcome.result as Out : new TaskFailedError(run.id, run.state as TaskState, run.outcome.error ?? ""))),
+      messages: (task, key) => contents(cluster.key(task.capability, key).messages),
       effects: cluster.tasks.filter((task) => task.isEffect).map((task) => ({ capability: task.capability, input: task.spec.input, state: task.state })),
       file: (name) => root.files.get(name),
       resume: (options) => this.resume(options),

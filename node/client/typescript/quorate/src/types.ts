@@ -1,5 +1,6 @@
 // The public types. They refer to no Node.js module, so that a project needs no @types/node.
 
+import type { KeyHandle, Message, PublishedValues } from "./keyed-types.js";
 import type { Step, Steps, StreamEvent, Validator } from "./step-types.js";
 
 /** Milliseconds, or text such as "500ms", "1h30m" or "7d". */
@@ -78,6 +79,11 @@ export interface DeclareOptions<In> extends TaskOptions {
   limit?: Limit<In>;
   /** Checks and converts the input. A task that it rejects goes to other capable workers, and then fails. */
   parse?: Validator<In>;
+  /** Only `send` starts the handler, for one run per key at a time. Its input is the key's state, undefined at first.
+   * Its result is the next state; null or undefined deletes it. */
+  keyed?: boolean;
+  /** How long a key's state outlives its last run. Default: until it is deleted. */
+  stateTtl?: Duration;
   /** Submits a task at the times of this cron expression. */
   cron?: string;
   /** An IANA time zone. Default: UTC. */
@@ -154,6 +160,13 @@ export interface DeclaredTask<In, Out> extends Task<In, Out> {
   /** Submits one task per input, in batches, and returns a handle or an error for each, in order. It is not atomic.
    * After an UnavailableError the task may exist; submit it again with the error's `key`. */
   submitMany(inputs: Iterable<In>, options?: SubmitManyOptions<In>): Promise<(Handle<Out> | Error)[]>;
+  /** Appends a message to the mailbox of a key, and starts a run if none is open. Await it before a message that must follow.
+   * A repeated `id` is delivered once. A full mailbox is retried for the app's patience; after an UnavailableError,
+   * send again with its `key` as `id`. In a handler the call is a step, so a replay does not repeat it. */
+  send(key: string, name: string, value?: unknown, options?: { id?: string }): Promise<Message<Out>>;
+  /** Returns the handle of a key of a keyed workflow. */
+  handle(of: { key: string }): KeyHandle<Out>;
+  handle(id: string): Handle<Out>;
 }
 
 export type TaskState =
@@ -170,7 +183,7 @@ export interface TaskStatus {
 }
 
 /** A submitted task. */
-export interface Handle<Out> {
+export interface Handle<Out> extends PublishedValues {
   readonly id: string;
   /** Waits for the task, through any outage. Throws TaskFailedError, WaitTimeoutError or OutcomeUnknownError. */
   result(options?: { timeout?: Duration; signal?: AbortSignal }): Promise<Out>;
@@ -235,6 +248,8 @@ export interface Context extends Steps {
   readonly epoch: number;
   /** The idempotency key, which is the same in every attempt. The retry of a rollback appends ~2, ~3 and so on. A verifier gets the effect's key. */
   readonly key: string;
+  /** The key of a keyed run, or "". All runs of the key share it, so it is no idempotency key. */
+  readonly runKey: string;
   /** The submitted context. For a verifier, it describes the effect. */
   readonly context: unknown;
   readonly fleet: string;

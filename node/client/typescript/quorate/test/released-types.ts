@@ -24,6 +24,7 @@ export function generic<In, Out>(): Task<In, Out> {
 
 const task = app.task("a:b", (_, input: { id: string }) => input.id.length);
 export const registry: Task<unknown, unknown>[] = [task, handWritten, app.task("c:d", () => 1)];
+export const handles: Handle<number>[] = ["id"].map(task.handle);
 export const result: number = await t.call("required", task, { id: "a" });
 await t.call("optional", app.remote<string | undefined>("a:b"));
 await t.call("none", app.task("a:b", () => 1));
