@@ -202,6 +202,7 @@ bench: build
 # bin/bench-peers -compare OLD.json NEW.json separates real changes from noise.
 # WORKLOAD: lifecycle, fleet (one-slot agents), embedded (load and leader in one process),
 # raftstore, sched, or baseline (another build; add ARGS="-baseline PATH").
+# durable-keyed compares messages to keys with Restate's virtual objects.
 # durable, durable-replicated and durable-waiting compare steps with DBOS and Restate;
 # they need Node.js 24, PostgreSQL and the npm registry.
 # sdk compares the TypeScript and Python SDKs with BullMQ and Celery over five rounds;

@@ -45,6 +45,17 @@ var waitingWorkload = Workload{
 	},
 }
 
+const messageKeys = "--keys=256"
+
+var keyedWorkload = Workload{
+	Name:    "durable-keyed",
+	About:   "one node; 256 keys, each with a closed loop of 128-byte messages that change its state; handlers and load in one Node.js process",
+	Quorate: durableContender("quorate", "a run takes all waiting messages; every message has an idempotency key", messageKeys),
+	Peers: []Contender{
+		durableContender("restate", "a virtual object; one invocation for each message; no idempotency keys", messageKeys),
+	},
+}
+
 func durableContender(system, note string, args ...string) Contender {
 	return Contender{
 		Name: system, Note: note,

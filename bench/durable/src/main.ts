@@ -1,11 +1,11 @@
 // Measures one durable execution system once, and prints the results as JSON. `make bench-peers` runs it in rounds.
 //
-//   node src/main.ts quorate|dbos|restate [--replicas 3] [--waiting 100000] [--only steps]
+//   node src/main.ts quorate|dbos|restate [--replicas 3] [--waiting 100000] [--keys 256] [--only steps]
 
 import { parseArgs } from "node:util";
 import { Servers } from "./servers.ts";
 import type { Setup, System } from "./system.ts";
-import { fanOut, heldSignal, memory, Recorder, suspendedSignal, throughput, tokens, type Value } from "./workloads.ts";
+import { fanOut, heldSignal, memory, messages, Recorder, suspendedSignal, throughput, tokens, type Value } from "./workloads.ts";
 
 // Only one system's library is loaded, so that the others cost it no memory and no async hooks.
 const systems = new Map<string, () => Promise<{ start(setup: Setup): Promise<System> }>>([
@@ -18,6 +18,7 @@ async function measure(servers: Servers): Promise<Value[]> {
     options: {
       quorate: { type: "string", default: "../../bin/quorate" }, replicas: { type: "string", default: "1" }, only: { type: "string" },
       "warm-up-ms": { type: "string", default: "2000" }, "duration-ms": { type: "string", default: "10000" }, waiting: { type: "string" },
+      keys: { type: "string" },
     },
   });
   const load = systems.get(name);
@@ -25,6 +26,7 @@ async function measure(servers: Servers): Promise<Value[]> {
   const probe = new Recorder().setMaxListeners(0);
   const system = await (await load()).start({ servers, probe, replicas: Number(flags.replicas), quorate: flags.quorate });
   if (flags.waiting) return memory(system, probe, servers, Number(flags.waiting));
+  if (flags.keys) return messages(system, Number(flags.keys), Number(flags["warm-up-ms"]), Number(flags["duration-ms"]));
   const workloads = {
     steps: () => throughput(system, probe, Number(flags["warm-up-ms"]), Number(flags["duration-ms"])),
     children: () => fanOut(system),

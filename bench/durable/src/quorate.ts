@@ -3,7 +3,7 @@
 import path from "node:path";
 import { App } from "quorate";
 import { fetchOK, freePorts, ready } from "./servers.ts";
-import { children, type Setup, stepsPerTask, type System, value } from "./system.ts";
+import { children, count, type Setup, stepsPerTask, type System, value } from "./system.ts";
 
 const slots = 1024;
 
@@ -45,6 +45,7 @@ export async function start(setup: Setup): Promise<System> {
     probe.waiting(id);
     await t.sleep("sleep", "1d");
   });
+  const counter = app.task("bench:counter", async (t, state: number = 0) => (await t.signals<string>("add")).reduce(count, state), { keyed: true });
   void app.run({ slots, signal: new AbortController().signal }); // it ends with the process
   return {
     suspends: true,
@@ -58,5 +59,7 @@ export async function start(setup: Setup): Promise<System> {
       for await (const event of (await writer.submit()).stream()) if (event.type === "text") yield event.text;
     },
     sleep: (id) => sleeper.submit(id),
+    message: async (key, text) => (await counter.send(key, "add", text)).result(),
+    post: (key, text) => counter.send(key, "add", text),
   };
 }

@@ -12,7 +12,7 @@ import { createPubsubClient } from "@restatedev/pubsub-client";
 import * as restate from "@restatedev/restate-sdk";
 import { connect } from "@restatedev/restate-sdk-clients";
 import { fetchOK, freePorts, ready } from "./servers.ts";
-import { children, type Probe, type Setup, stepsPerTask, type System, value } from "./system.ts";
+import { children, count, type Probe, type Setup, stepsPerTask, type System, value } from "./system.ts";
 
 const partitions = 1; // on two cores, this gives 1.6 times the steps of the default, 24
 
@@ -85,13 +85,24 @@ function serviceOf(probe: Probe, awakeables: Map<string, string>, publish: (topi
   return { bench, child };
 }
 
+const counter = restate.object({
+  name: "counter",
+  handlers: {
+    async add(ctx: restate.ObjectContext, text: string) {
+      const state = count(await ctx.get<number>("state") ?? 0, text);
+      ctx.set("state", state);
+      return state;
+    },
+  },
+});
+
 export async function start(setup: Setup): Promise<System> {
   const [url, admin] = await startNodes(setup);
   const ingress = connect({ url });
   const pubsub = createPubsubClient({ url, name: "pubsub", pullInterval: { milliseconds: 0 } }); // the default pauses for a second
   const awakeables = new Map<string, string>();
   const { bench, child } = serviceOf(setup.probe, awakeables, (topic, token) => pubsub.publish(topic, token));
-  const endpoint = http2.createServer(restate.createEndpointHandler({ services: [bench, child, createPubsubObject("pubsub")] }));
+  const endpoint = http2.createServer(restate.createEndpointHandler({ services: [bench, child, counter, createPubsubObject("pubsub")] }));
   await once(endpoint.listen(0, "127.0.0.1"), "listening");
   const body = JSON.stringify({ uri: `http://127.0.0.1:${(endpoint.address() as AddressInfo).port}` });
   await ready("Restate's admin API", () => fetchOK(`${admin}/deployments`, { method: "POST", headers: { "Content-Type": "application/json" }, body }));
@@ -109,5 +120,7 @@ export async function start(setup: Setup): Promise<System> {
       yield* pubsub.pull({ topic: id, offset: 0 }) as AsyncIterable<string>;
     },
     sleep: async (id) => ingress.serviceSendClient(bench).sleep(id),
+    message: async (key, text) => ingress.objectClient(counter, key).add(text),
+    post: async (key, text) => ingress.objectSendClient(counter, key).add(text),
   };
 }

@@ -6,6 +6,9 @@ export const stepsPerTask = 10;
 export const children = 20;
 export const value = "x".repeat(128);
 
+/** Returns a key's state after a message. */
+export const count = (state: number, text: string): number => state + text.length;
+
 /** The handlers report to it. */
 export interface Probe {
   /** A step was acknowledged. */
@@ -32,6 +35,10 @@ export interface System {
   stream(id: string): AsyncIterable<string>;
   /** Starts a task that sleeps for a day. */
   sleep(id: string): Promise<unknown>;
+  /** Has the key's handler add the message to its state with `count`, and returns the stored state. */
+  message?(key: string, text: string): Promise<number>;
+  /** Like message, but resolves when the message is stored. */
+  post?(key: string, text: string): Promise<unknown>;
 }
 
 export interface Setup {

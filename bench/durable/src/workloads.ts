@@ -7,6 +7,7 @@ import type { Servers } from "./servers.ts";
 import { children, type Probe, stepsPerTask, type System, value } from "./system.ts";
 
 const openTasks = 256;
+const burst = 8; // messages to a key, of which only the last one's reply is awaited
 const samples = 25; // of each latency, after warmUpSamples
 const warmUpSamples = 5;
 const heldMs = 20; // from a handler's wait to its signal
@@ -81,6 +82,30 @@ export async function throughput(system: System, probe: Recorder, warmUpMs: numb
   running = false;
   await loops;
   return { metric: "steps", unit: "steps/s", value: rate };
+}
+
+/** One closed loop for each key. The time includes the last reply, so a backlog does not count. */
+export async function messages({ message, post }: System, keys: number, warmUpMs: number, durationMs: number): Promise<Value[]> {
+  assert.ok(message && post, "this system has no state per key");
+  const rate = async (phase: string, perReply: number, ms: number): Promise<number> => {
+    const started = performance.now();
+    let processed = 0;
+    await Promise.all(Array.from({ length: keys }, async (_, i) => {
+      const key = `${phase}${i}`;
+      for (let sent = perReply; performance.now() < started + ms; sent += perReply) {
+        for (let n = 1; n < perReply; n++) await post(key, value);
+        assert.equal(await message(key, value), sent * value.length, `${key} has lost or repeated a message`);
+        processed += perReply;
+      }
+    }));
+    return processed / ((performance.now() - started) / 1000);
+  };
+  await message("first", value); // the warm-up does not include the start of the worker
+  await rate("warm", 1, warmUpMs);
+  return [
+    { metric: "each awaited", unit: "messages/s", value: await rate("single", 1, durationMs) },
+    { metric: `bursts of ${burst}`, unit: "messages/s", value: await rate("burst", burst, durationMs) },
+  ];
 }
 
 export async function fanOut(system: System): Promise<Value> {
