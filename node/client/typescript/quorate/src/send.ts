@@ -43,7 +43,7 @@ export async function sendMessage(cluster: Cluster, request: SendRequest, prepar
 /** Saves an idempotency key before it sends. One derived from the step's name would repeat after continueWith. */
 function sendAsStep(frame: Frame, cluster: Cluster, request: SendRequest, prepare: Prepare): Promise<string> {
   const { attempt, journal } = frame;
-  const address = JSON.stringify([`${request.task.action}:${request.task.target}`, request.key, request.name]);
+  const address = `${request.task.action}:${request.task.target}\n${request.key}\n${request.name}`; // as in the other SDKs
   const name = `!send:${createHash("sha256").update(address).digest("hex").slice(0, 16)}`;
   const sent = step(frame, name, async () => {
     const inner = frameOf(frame);
