@@ -72,7 +72,7 @@ var (
 	})
 	mailboxFull = declare(entry{
 		code: "mailbox_full", status: 429, layer: 2, retry: api.RetryLater,
-		meaning: "The recipient's inbox has reached its limit of unread messages, in total or from this sender.",
+		meaning: "A recipient's inbox or a key's mailbox has reached its limit of unread messages, in total or from this sender.",
 		hint:    "wait for the recipient to mark messages as read",
 	})
 	messageIDTaken = declare(entry{

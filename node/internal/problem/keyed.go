@@ -17,11 +17,6 @@ var (
 		meaning: "The capability's handler is keyed, so only a message starts it.",
 		hint:    "use send in an SDK, or `quorate keyed send CAPABILITY KEY NAME VALUE`",
 	})
-	MailboxFull = declare(entry{
-		code: "mailbox_full", status: 429, layer: 5, retry: api.RetryLater,
-		meaning: "The key has reached its limit of unread messages.",
-		hint:    "retry later; `quorate keyed get` names the open run, and `quorate task why` explains it",
-	})
 	keyBusy = declare(entry{
 		code: "key_busy", status: 409, layer: 5, retry: api.RetryNo,
 		meaning: "The key has an open run.",
@@ -41,7 +36,7 @@ const mailboxRetryMillis = 1000
 func RefusedKeyed(o ledger.Outcome) *api.Error {
 	switch o.Code {
 	case ledger.MailboxFull:
-		e := MailboxFull.Errorf("the key's mailbox is full; it holds up to %d messages and %d MiB", ledger.MaxKeyMessages, ledger.MaxKeyMailboxBytes>>20)
+		e := mailboxFull.Errorf("%s", o.Detail).WithHint("retry later; `quorate keyed get` names the open run, and `quorate task why` explains it")
 		e.After = mailboxRetryMillis
 		return e
 	case ledger.KeyReused:
