@@ -24,7 +24,12 @@ type LimitRule struct {
 	Running, RunningEach uint32 // tasks that hold a slot, in total and per key
 	Starts, StartsEach   uint32 // leases in any window, in total and per key
 	WindowMillis         int64  // 0 unless Starts or StartsEach is set
+	// Unfinished makes a task keep its slot from its first lease until it finishes. Since format 5.
+	Unfinished bool `json:",omitempty"`
 }
+
+// limitUnfinished encodes LimitRule.Unfinished in a bit of Running that no uint32 has.
+const limitUnfinished = 1 << 32
 
 func (u LimitRule) valid() bool {
 	return max(u.Running, u.RunningEach, u.Starts, u.StartsEach) <= MaxLimitCount && u.WindowMillis >= 0 &&
@@ -35,18 +40,44 @@ func (u LimitRule) valid() bool {
 func (u LimitRule) stricter(old LimitRule) bool {
 	lower := func(now, was uint32) bool { return now != 0 && (was == 0 || now < was) }
 	return u == LimitRule{} || lower(u.Running, old.Running) || lower(u.RunningEach, old.RunningEach) ||
-		lower(u.Starts, old.Starts) || lower(u.StartsEach, old.StartsEach) || u.WindowMillis > old.WindowMillis
+		lower(u.Starts, old.Starts) || lower(u.StartsEach, old.StartsEach) || u.WindowMillis > old.WindowMillis || u.Unfinished && !old.Unfinished
 }
 
 func (u LimitRule) append(dst []byte) []byte {
-	for _, n := range [...]uint32{u.Running, u.RunningEach, u.Starts, u.StartsEach} {
+	running := uint64(u.Running)
+	if u.Unfinished {
+		running |= limitUnfinished
+	}
+	dst = appendUint(dst, running)
+	for _, n := range [...]uint32{u.RunningEach, u.Starts, u.StartsEach} {
 		dst = appendUint(dst, uint64(n))
 	}
 	return appendInt(dst, u.WindowMillis)
 }
 
 func readLimitRule(r *reader) LimitRule {
-	return LimitRule{r.uint32(), r.uint32(), r.uint32(), r.uint32(), r.int()}
+	running := r.uint()
+	if running >= 2*limitUnfinished {
+		r.fail("unknown limit flags")
+	}
+	return LimitRule{uint32(running), r.uint32(), r.uint32(), r.uint32(), r.int(), running&limitUnfinished != 0}
+}
+
+// appendBoolPair appends one byte, which is that of appendBool(low) unless high is set.
+func appendBoolPair(dst []byte, low, high bool) []byte {
+	dst = appendBool(dst, low)
+	if high {
+		dst[len(dst)-1] |= 2
+	}
+	return dst
+}
+
+func readBoolPair(r *reader) (low, high bool) {
+	b := r.u8()
+	if b > 3 {
+		r.fail("unknown flags")
+	}
+	return b&1 != 0, b&2 != 0
 }
 
 // LimitName identifies a limit.
@@ -125,6 +156,7 @@ type LimitGrant struct {
 	Round  uint32
 	Home   uint32 // the sending shard
 	Revoke bool   // the limit became stricter: a task that is not leased yet must ask again
+	Keep   bool   // see LimitRule.Unfinished
 }
 
 func (*LimitGrant) kind() kind { return kindLimitGrant }
@@ -132,12 +164,13 @@ func (*LimitGrant) kind() kind { return kindLimitGrant }
 // Append implements Command.
 func (c *LimitGrant) Append(dst []byte) []byte {
 	dst = appendUint(append(appendHead(dst, kindLimitGrant), c.ID[:]...), uint64(c.Round))
-	return appendBool(appendUint(dst, uint64(c.Home)), c.Revoke)
+	return appendBoolPair(appendUint(dst, uint64(c.Home)), c.Revoke, c.Keep)
 }
 
 func (c *LimitGrant) read(r *reader) {
 	r.fixed(c.ID[:])
-	c.Round, c.Home, c.Revoke = r.uint32(), r.uint32(), r.bool()
+	c.Round, c.Home = r.uint32(), r.uint32()
+	c.Revoke, c.Keep = readBoolPair(r)
 }
 
 // LimitsDue grants the slots that the passage of time has freed. See [Tasks.LimitsDueMillis].

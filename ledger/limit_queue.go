@@ -253,11 +253,15 @@ func (t *Tasks) addRequest(c *LimitUse) *request {
 	}
 	if c.Phase == LimitHold { // the grant makes the task's shard free the slot if this letter is out of date
 		q.state = requestLeased
-		t.sendToShard(q.id.Shard(), &LimitGrant{ID: q.id, Round: q.round, Home: t.shard})
+		t.sendGrant(q, false)
 	}
 	t.limits.addRequest(q)
 	t.saveLimitRow(prefixLimitRequest, &q.limitRow, q.appendRow(t.row[:0]))
 	return q
+}
+
+func (t *Tasks) sendGrant(q *request, revoke bool) {
+	t.sendToShard(q.id.Shard(), &LimitGrant{ID: q.id, Round: q.round, Home: t.shard, Revoke: revoke, Keep: q.key.of.rule.Unfinished})
 }
 
 // nextRequest returns the request whose turn it is, or nil if the limit admits none.
@@ -295,7 +299,7 @@ func (t *Tasks) serve(l *limit, steps int) int {
 		}
 		t.setRequest(q, requestGranted, 0)
 		t.sendToBack(q.key)
-		t.sendToShard(q.id.Shard(), &LimitGrant{ID: q.id, Round: q.round, Home: t.shard})
+		t.sendGrant(q, false)
 	}
 	if t.scheduleLimit(l); l.requests == 0 && l.rule == (LimitRule{}) {
 		delete(t.limits.limits, l.name)
@@ -333,6 +337,8 @@ func (t *Tasks) limitPut(c *LimitPut) Outcome {
 	switch {
 	case !c.LimitName.valid() || !c.Rule.valid():
 		return Outcome{Code: Invalid, Detail: "the limit's name is missing or too long, or a figure is out of range"}
+	case c.Rule.Unfinished && t.journal.rules < Format5:
+		return Outcome{Code: UpgradeNotFinished, Detail: "a limit on unfinished tasks requires ledger format 5"}
 	case c.AsOf < t.limits.asOf:
 		return Outcome{Code: NotDue}
 	}
@@ -368,7 +374,7 @@ func (t *Tasks) repeatGrants(revoke bool, selected func(*request) bool) {
 	}
 	slices.SortFunc(granted, func(a, b *request) int { return cmp.Compare(a.seq, b.seq) })
 	for _, q := range granted {
-		t.sendToShard(q.id.Shard(), &LimitGrant{ID: q.id, Round: q.round, Home: t.shard, Revoke: revoke})
+		t.sendGrant(q, revoke)
 	}
 }
 
@@ -579,6 +585,28 @@ func (t *Tasks) Limit(n LimitName, key string) (rule LimitRule, all, ofKey Limit
 		ofKey = LimitUsage{Running: k.running, Waiting: k.waiting, Starts: k.starts}
 	}
 	return l.rule, t.usageOf(l), ofKey
+}
+
+// LimitBlockers returns the oldest tasks, up to most, whose slots keep a key's tasks waiting. It visits every request.
+func (t *Tasks) LimitBlockers(n LimitName, key string, most int) (ids []TaskID) {
+	l := t.limits.limits[n.rowName()]
+	if l == nil {
+		return nil
+	}
+	k := t.limits.keys[l.keyRowName(key)]
+	keyFull := k != nil && !k.admits(laneResume, l.rule.RunningEach, 0)
+	if !keyFull && l.admits(laneResume, l.rule.Running, 0) {
+		return nil
+	}
+	for _, q := range t.limits.requests {
+		holds := q.state == requestGranted || q.state == requestLeased
+		competes := q.key == k || !keyFull && q.key.of == l
+		if holds && competes {
+			ids = append(ids, q.id)
+		}
+	}
+	slices.SortFunc(ids, func(a, b TaskID) int { return cmp.Or(cmp.Compare(a.Millis(), b.Millis()), a.Compare(b)) })
+	return ids[:min(len(ids), most)]
 }
 
 // LimitsDueMillis returns the ledger time from which [LimitsDue] has work, or 0. It also returns the number of

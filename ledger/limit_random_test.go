@@ -26,7 +26,7 @@ func TestLimitUnderRandomFaults(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			c := &limitRun{shardSet: newShardSet(t), r: testseed.Rand(seed, 1), started: map[string][]int64{}}
 			for c.rule == (LimitRule{}) {
-				if c.rule = (LimitRule{c.r.Uint32N(5), c.r.Uint32N(3), c.r.Uint32N(7), c.r.Uint32N(3), 0}); c.rule.Starts+c.rule.StartsEach > 0 {
+				if c.rule = (LimitRule{c.r.Uint32N(5), c.r.Uint32N(3), c.r.Uint32N(7), c.r.Uint32N(3), 0, false}); c.rule.Starts+c.rule.StartsEach > 0 {
 					c.rule.WindowMillis = 100 + c.r.Int64N(1000)
 				}
 			}

@@ -26,7 +26,7 @@ const (
 	SlotNone    SlotState = iota // the task needs no slot
 	SlotWaiting                  // the task is submitted, and waits only for a slot
 	SlotGranted                  // the task is ready
-	SlotInUse                    // the task is running, or is unknown and may still run
+	SlotInUse                    // the task is running, or is unknown and may still run; see also Slot.Keep
 	slotStateEnd
 )
 
@@ -36,14 +36,16 @@ type Slot struct {
 	State  SlotState
 	Leased bool // the task was leased in this round
 	Resume bool // the task's last lease ended in a suspension, so the next one is not a start
+	Keep   bool `json:",omitempty"` // once in use, the slot stays so until the task finishes
 }
 
 func (s Slot) append(dst []byte) []byte {
-	return appendBool(appendBool(append(appendUint(dst, uint64(s.Round)), uint8(s.State)), s.Leased), s.Resume)
+	return appendBoolPair(appendBool(append(appendUint(dst, uint64(s.Round)), uint8(s.State)), s.Leased), s.Resume, s.Keep)
 }
 
 func readSlot(r *reader) Slot {
-	s := Slot{r.uint32(), SlotState(r.u8()), r.bool(), r.bool()}
+	s := Slot{Round: r.uint32(), State: SlotState(r.u8()), Leased: r.bool()}
+	s.Resume, s.Keep = readBoolPair(r)
 	if s.State >= slotStateEnd {
 		r.fail("unknown slot state")
 	}
@@ -74,6 +76,7 @@ func (l *LimitRef) flawed(fleet []byte) bool {
 func (t *Tasks) withSlot(e *entry, to State) State {
 	s := &e.x.Slot
 	switch {
+	case s.Keep && s.State == SlotInUse && !to.Terminal():
 	case to == StateReady && s.State == SlotGranted:
 	case to == StateReady && s.State == SlotWaiting:
 		return StateSubmitted
@@ -150,6 +153,7 @@ func (t *Tasks) limitGrant(c *LimitGrant) Outcome {
 		t.rec = Record{Verb: VerbHold, Detail: t.recordText(fmt.Sprintf("limit %s changed", name))}
 	default:
 		s.State = SlotGranted
+		s.Keep = c.Keep
 		t.rec = Record{Verb: VerbDue, Detail: t.recordText("a slot of limit " + name)}
 	}
 	t.move(i, e, t.waitingState(e), false)

@@ -8,7 +8,7 @@ import (
 func fullLimitCommands(id TaskID) []Command {
 	use := LimitUse{ID: id, Round: 300, Phase: LimitHold, LimitName: testLimit, Key: "über", Priority: PriorityHigh}
 	return []Command{
-		&LimitPut{LimitName: testLimit, Rule: LimitRule{1, 2, 3, 400, 60_000}, AsOf: 1 << 40}, &use,
+		&LimitPut{LimitName: testLimit, Rule: LimitRule{1, 2, 3, 400, 60_000, false}, AsOf: 1 << 40}, &use,
 		&LimitGrant{ID: id, Round: 300, Home: 2, Revoke: true}, &LimitsDue{}, &LimitRecount{Home: 2}, &LimitHolders{Shard: 3, Holds: []LimitUse{use, use}},
 	}
 }
@@ -151,6 +151,28 @@ func TestSuspendedTaskNeedsASlotButNoStart(t *testing.T) {
 	c.wantReady(sleeper)
 	c.run(sleeper)
 	c.wantReady(last)
+}
+
+func TestUnfinishedTaskKeepsItsSlot(t *testing.T) {
+	c := newShardSet(t)
+	c.put(LimitRule{RunningEach: 1, Unfinished: true})
+	c.restart(limitHome)
+	sleeper, next := c.submit(2, "k", nil), c.submit(2, "k", nil)
+	c.wantReady(sleeper)
+	claim := Claim{ID: sleeper, Agent: "w", Epoch: c.lease(sleeper)}
+	c.must(2, &SaveSteps{Claim: claim, Steps: []NewStep{{Name: "nap", Kind: StepSleep, Millis: 10, Relative: true}}})
+	c.must(2, &Suspend{Claim: claim, Names: []string{"nap"}, Need: 1})
+	c.wantReady()
+	c.restart(2)
+	c.now += 10
+	c.must(2, &Due{ID: sleeper})
+	c.wantReady(sleeper)
+	c.must(2, &Release{ID: sleeper, Agent: "w", Epoch: c.lease(sleeper)})
+	c.wantReady(sleeper)
+	c.run(sleeper)
+	c.wantReady(next)
+	c.run(next)
+	c.wantIdle()
 }
 
 func TestChangedLimitAppliesToTasksWithoutAnAgent(t *testing.T) {

@@ -27,6 +27,11 @@ type Reservation struct {
 	Millis     int64  // duration, from the grant or the last renewal
 	Trust      uint32 // in thousandths; orders simultaneous requests
 
+	// Block names the part of a workflow that the reservation protects. If it is set, the owner is Task, and Agent is
+	// only the last agent that ran it. Since format 5.
+	Block        string `json:",omitempty"`
+	Continuation uint64 `json:",omitempty"` // with Block: how often Task had continued
+
 	Epoch       uint64 // fencing token, increasing within the shard; 0: queued
 	AskedMillis int64
 	HeldMillis  int64 // grant time; 0: queued
@@ -68,8 +73,11 @@ func (r *Reservation) conflicts(o *Reservation) bool {
 }
 
 // sameOwner reports whether two reservations have the same owner: the same agent and, if both name a
-// task, the same task. An owner never waits for itself.
+// task, the same task. A block belongs to its task under any agent. An owner never waits for itself.
 func (r *Reservation) sameOwner(o *Reservation) bool {
+	if r.Task == o.Task && (r.Block != "" || o.Block != "") {
+		return true
+	}
 	return r.Agent == o.Agent && (r.Task == o.Task || r.Task.IsZero() || o.Task.IsZero())
 }
 
@@ -88,7 +96,9 @@ func (r *Reservation) before(o *Reservation) bool { return r.compare(o) < 0 }
 
 // same reports whether r and o are the same request.
 func (r *Reservation) same(o *Reservation) bool {
-	return r.Fleet == o.Fleet && r.Agent == o.Agent && r.Task == o.Task && r.Shared == o.Shared && r.Tree == o.Tree && r.Session == o.Session &&
+	sameBlock := r.Block == o.Block && r.Continuation == o.Continuation
+	sameRequester := sameBlock && (r.Block != "" || r.Agent == o.Agent)
+	return r.Fleet == o.Fleet && sameRequester && r.Task == o.Task && r.Shared == o.Shared && r.Tree == o.Tree && r.Session == o.Session &&
 		slices.EqualFunc(r.Things, o.Things, func(a, b Thing) bool { return a.Key == b.Key })
 }
 
@@ -115,6 +125,8 @@ func (r *Reservation) validate(shard uint32) string {
 		return "fleet or agent is missing"
 	case max(len(r.Fleet), len(r.Repository), len(r.Tree), len(r.Agent), len(r.Session)) > maxNameBytes || len(r.Reason) > maxErrorBytes:
 		return "a name or the reason is too long"
+	case len(r.Block) > maxNameBytes || r.Block != "" && r.Task.IsZero():
+		return "the block is too long, or has no task"
 	case len(r.Things) == 0 || len(r.Things) > MaxThings || r.Repository == "" && len(r.Things) > 1:
 		return "a reservation requires either one name or a list of paths within the limit"
 	case r.Repository != "" && patterns > MaxPatterns:
@@ -194,6 +206,7 @@ const (
 	reservationStrict
 	reservationTask // a 16-byte task ID is present
 	reservationAcross
+	reservationBlock // the block and the continuation follow the task
 	reservationEnd
 )
 
@@ -202,7 +215,7 @@ const (
 // equal to its name is encoded as empty.
 func (x *Reservation) appendRequest(dst []byte) []byte {
 	var flags uint8
-	for i, on := range []bool{x.Shared, x.Strict, !x.Task.IsZero(), x.Across} {
+	for i, on := range []bool{x.Shared, x.Strict, !x.Task.IsZero(), x.Across, x.Block != ""} {
 		if on {
 			flags |= 1 << i
 		}
@@ -213,6 +226,9 @@ func (x *Reservation) appendRequest(dst []byte) []byte {
 	}
 	if !x.Task.IsZero() {
 		dst = append(dst, x.Task[:]...)
+	}
+	if x.Block != "" {
+		dst = appendUint(appendString(dst, x.Block), x.Continuation)
 	}
 	dst = appendUint(appendUint(appendInt(dst, x.Millis), uint64(x.Trust)), uint64(len(x.Things)))
 	for i := range x.Things {
@@ -239,6 +255,13 @@ func (x *Reservation) readRequest(r *reader) {
 	if flags&reservationTask != 0 {
 		if r.fixed(x.Task[:]); x.Task.IsZero() {
 			r.fail("empty task")
+		}
+	}
+	if flags&reservationBlock != 0 {
+		x.Block = r.text()
+		x.Continuation = r.uint()
+		if x.Block == "" {
+			r.fail("empty block")
 		}
 	}
 	x.Millis, x.Trust = r.int(), r.uint32()
@@ -320,6 +343,9 @@ func (t *Tasks) reserve(c *Reserve) Outcome {
 	if detail := c.validate(t.shard); detail != "" {
 		return Outcome{Code: Invalid, ID: c.ID, Detail: detail}
 	}
+	if c.Block != "" && t.journal.rules < Format5 {
+		return Outcome{Code: UpgradeNotFinished, ID: c.ID, Detail: "a reservation for a block requires ledger format 5"}
+	}
 	s := &t.booked
 	if s.byID == nil {
 		s.byID, s.spaces = map[TaskID]*booking{}, map[spaceName]*space{}
@@ -335,6 +361,7 @@ func (t *Tasks) reserve(c *Reserve) Outcome {
 	if i := slices.IndexFunc(near, func(b *booking) bool { return b.same(&x) }); i >= 0 {
 		b := near[i]
 		t.reviseBooking(b)
+		t.adoptBooking(b, x.Agent)
 		t.prolongBooking(b, x.Millis)
 		return t.reservationOutcome(b, true)
 	}
@@ -359,6 +386,21 @@ func (t *Tasks) reserve(c *Reserve) Outcome {
 	}
 	t.grantReservation(b)
 	return t.reservationOutcome(b, false)
+}
+
+// adoptBooking gives a block's reservation to the agent that now runs its task. A higher epoch fences the previous one.
+func (t *Tasks) adoptBooking(b *booking, agent string) {
+	previous := b.Agent
+	if previous == agent {
+		return
+	}
+	b.Agent = agent
+	if b.Held() {
+		t.booked.epoch++
+		b.Epoch = t.booked.epoch
+	}
+	t.touchBooking(b)
+	t.recordBooking(VerbReservePass, &b.Reservation, previous, "", OK)
 }
 
 func (s *reservations) enter(b *booking) {

@@ -203,7 +203,7 @@ func (at *space) wouldDeadlock(x *Reservation) bool {
 				break
 			}
 			for _, w := range at.list { // follow the queued requests of b's owner
-				if w.Agent == b.Agent && !w.Held() && w.sameOwner(&b.Reservation) && len(next) < maxDeadlockSteps && !slices.Contains(next, &w.Reservation) {
+				if !w.Held() && w.sameOwner(&b.Reservation) && len(next) < maxDeadlockSteps && !slices.Contains(next, &w.Reservation) {
 					next = append(next, &w.Reservation)
 				}
 			}

@@ -54,6 +54,14 @@ func (t *Tasks) Reservation(id TaskID) (Reservation, bool) {
 	return Reservation{}, false
 }
 
+// ReservationRevision returns the [UnreserveAsOf].AsOf that releases a reservation unless it is requested again.
+func (t *Tasks) ReservationRevision(id TaskID) uint64 {
+	if b := t.booked.byID[id]; b != nil {
+		return b.revision
+	}
+	return 0
+}
+
 // Reservations returns up to limit reservations that match fn and have IDs greater than after, in
 // ID order.
 func (t *Tasks) Reservations(after TaskID, limit int, fn func(*Reservation) bool) (list []Reservation, more bool) {

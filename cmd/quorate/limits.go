@@ -51,7 +51,9 @@ A reserved start does not age, so agents that return after an outage get at most
 
 The slot is freed when the task completes, fails, expires, is released, is cancelled or times out. Each later attempt is a new start. A steal or a handoff keeps the slot, and is not a start.
 
-A suspended task frees its slot and needs one to resume, which is not a start. An unknown exactly_once task keeps its slot until its outcome is known, because the effect may still be running.`
+A suspended task frees its slot and needs one to resume, which is not a start. An unknown exactly_once task keeps its slot until its outcome is known, because the effect may still be running.
+
+A slot that was granted under --unfinished lasts through suspensions, retries, continuations and a rollback, and only its first attempt is a start.`
 }
 
 type limitSetCmd struct {
@@ -63,6 +65,7 @@ type limitSetCmd struct {
 	Starts      int           `env:"-" placeholder:"N" help:"Maximum starts within --per, over all keys."`
 	StartsEach  int           `env:"-" placeholder:"N" help:"Maximum starts within --per with one key."`
 	Per         time.Duration `env:"-" placeholder:"DURATION" help:"Length of the sliding window for --starts and --starts-each."`
+	Unfinished  bool          `env:"-" help:"A started task keeps its slot until it finishes, also while it waits."`
 }
 
 func (*limitSetCmd) Help() string {
@@ -76,7 +79,8 @@ A restore loses the starts after the backup, so a limit with a rate allows no st
 }
 
 func (c *limitSetCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	l, err := cl.PutLimit(ctx, api.Limit{Name: c.Name, FleetID: c.Fleet, Running: c.Running, RunningEach: c.RunningEach, Starts: c.Starts, StartsEach: c.StartsEach, PerSeconds: c.Per.Seconds()})
+	l, err := cl.PutLimit(ctx, api.Limit{Name: c.Name, FleetID: c.Fleet, Running: c.Running, RunningEach: c.RunningEach, Starts: c.Starts, StartsEach: c.StartsEach,
+		PerSeconds: c.Per.Seconds(), Unfinished: c.Unfinished})
 	if err != nil {
 		return err
 	}
@@ -97,6 +101,9 @@ func formatFigures(l *api.Limit) string {
 		if f.most > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", f.most, f.unit))
 		}
+	}
+	if l.Unfinished {
+		parts = append(parts, "counting unfinished tasks")
 	}
 	return strings.Join(parts, ", ")
 }

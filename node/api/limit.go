@@ -18,6 +18,7 @@ type Limit struct {
 	Starts      int     `json:"starts,omitempty" doc:"Most attempts that start within per_seconds, over all keys"`
 	StartsEach  int     `json:"starts_each,omitempty" doc:"Most attempts that start within per_seconds with one key"`
 	PerSeconds  float64 `json:"per_seconds,omitempty" doc:"Length of the sliding window; required with starts or starts_each"`
+	Unfinished  bool    `json:"unfinished,omitempty" doc:"A started task keeps its slot until it finishes, also while it waits"`
 
 	Usage     *LimitUsage `json:"usage,omitempty" doc:"Read-only; set by get and list"`
 	Missing   bool        `json:"missing,omitempty" doc:"Read-only; in a list: tasks name this limit, but it does not exist"`

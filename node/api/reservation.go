@@ -29,6 +29,7 @@ type NewReservation struct {
 	Reason     string   `json:"reason,omitempty" doc:"Shown to other agents"`
 	TTLSeconds float64  `json:"ttl_seconds,omitempty" doc:"Duration, counted from the grant or the last renewal; default 600"`
 	NoWait     bool     `json:"no_wait,omitempty" doc:"Fail instead of queuing"`
+	Block      string   `json:"block,omitempty" doc:"With task_id, names a part of a workflow. Once the task has steps, the reservation outlasts its leases, by default for 366 days, and a replay gets it back by repeating the request"`
 }
 
 // Reservation is a held or queued reservation.

@@ -15,7 +15,6 @@ import (
 )
 
 const (
-	reservationTTL = 24 * time.Hour   // the maximum; a reservation also ends with its attempt
 	cleanupTimeout = 15 * time.Second // for a request that outlasts the caller's context
 	receiverWait   = 10 * time.Second // how long an offer waits for a receiver to exist
 	handoffLayer   = 4                // its retryable errors mean that there is no receiver
@@ -54,6 +53,7 @@ type Attempt struct {
 	revoked      atomic.Bool         // the cluster has refused a renewal
 	steps        atomic.Pointer[run] // set once the handler uses steps
 	verifyAfter  atomic.Int64        // see VerifyAfter
+	locks        locks
 
 	mu struct {
 		sync.Mutex // held while a checkpoint is saved
@@ -123,36 +123,6 @@ func (a *Attempt) Save(ctx context.Context, state any) error {
 		a.mu.checkpoint.State = b
 	}
 	return err
-}
-
-// Reserve waits for a named resource, or for files of a repository, and holds them while use runs.
-// It sets the request's agent, task and fleet. The reservation's epoch is a fencing token.
-func (a *Attempt) Reserve(ctx context.Context, r api.NewReservation, use func(api.Reservation) error) error {
-	c := a.app.client
-	r.AgentID, r.TaskID, r.FleetID, r.TTLSeconds = a.AgentID, a.ID, a.Fleet, cmp.Or(r.TTLSeconds, reservationTTL.Seconds())
-	held, err := persist(ctx, a.app, func(ctx context.Context) (api.Reservation, error) { return c.Reserve(ctx, r, 0) })
-	if err != nil {
-		return err
-	}
-	id := held.ReservationID
-	defer a.release(ctx, id)
-	for held.State != api.ReservationHeld {
-		if held, err = persist(ctx, a.app, func(ctx context.Context) (api.Reservation, error) { return c.Reservation(ctx, id, longPoll) }); err != nil {
-			return err
-		}
-	}
-	return use(held)
-}
-
-func (a *Attempt) release(ctx context.Context, id string) {
-	if cause := context.Cause(ctx); errors.Is(cause, client.ErrRevoked) || errors.Is(cause, client.ErrStopped) {
-		return // it ends with the attempt, or has moved with a handoff
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
-	defer cancel()
-	if err := a.app.client.Release(ctx, id, ""); err != nil {
-		a.app.log.Warn("the reservation lasts until its task ends", "layer", "L5", "task", a.ID, "error", err)
-	}
 }
 
 // HandOff offers the task and waits. After true, another holder has the task and the handler must

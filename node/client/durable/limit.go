@@ -28,6 +28,8 @@ type Limit struct {
 	Each      int    // tasks at once for each key
 	Rate      string // starts, such as "10/m" or "100/6h": for each key if there is one, otherwise in total
 	TotalRate string // starts in total, with the same period as Rate
+
+	Unfinished bool // a started task counts towards Running and Each until it finishes, also while it waits
 }
 
 // declaredLimit is the limit of one declaration.
@@ -52,6 +54,8 @@ func (l Limit) apply(s *settings) error {
 		return fmt.Errorf("the limit has Running %d and Each %d; neither may be negative", l.Running, l.Each)
 	case l.Running == 0 && l.Each == 0 && rate == 0 && total == 0:
 		return errors.New("the limit is empty; set Running, Each, Rate or TotalRate")
+	case l.Unfinished && l.Running+l.Each == 0:
+		return errors.New("the limit has Unfinished, which needs Running or Each")
 	case l.Key != "" && l.KeyFunc != nil:
 		return errors.New("the limit has both Key and KeyFunc; set one of them")
 	case !keyed && l.Each > 0:
@@ -64,7 +68,7 @@ func (l Limit) apply(s *settings) error {
 		rate, total = 0, rate+total
 	}
 	s.limit = &declaredLimit{Limit: l, fields: api.Limit{Name: s.spec.Action + ":" + s.spec.Target,
-		Running: l.Running, RunningEach: l.Each, Starts: total, StartsEach: rate, PerSeconds: max(period, totalPeriod)}}
+		Running: l.Running, RunningEach: l.Each, Starts: total, StartsEach: rate, PerSeconds: max(period, totalPeriod), Unfinished: l.Unfinished}}
 	return nil
 }
 

@@ -42,6 +42,9 @@ type scope struct {
 	claimed  []string           // the full names used inside it, at any depth
 	inner    int                // operations in progress directly inside it
 	ended    bool
+
+	begun  int            // operations that have started directly inside it
+	blocks map[string]int // calls of Reserve inside it, by digest
 }
 
 type scopeKey struct{}
@@ -56,6 +59,7 @@ func begin(ctx context.Context, claim func(*scope) error) (*scope, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.attempt.releaseFailed(ctx, "")
 	if err := r.lockUnlessSuspended(ctx); err != nil {
 		return nil, err
 	}
@@ -107,6 +111,7 @@ func (s *scope) start() {
 	r.mu.busy++
 	r.mu.busy -= s.parent.busy()
 	s.parent.inner++
+	s.parent.begun++
 	r.reconsider()
 }
 
@@ -216,6 +221,7 @@ func (s *scope) restart() {
 	s.claimed = nil
 	s.order.listed = false
 	clear(s.families)
+	clear(s.blocks)
 	for _, name := range s.run.mu.below[s.name] {
 		s.run.mu.expect(name)
 	}

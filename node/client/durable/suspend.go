@@ -165,6 +165,10 @@ func (r *run) reconsider() {
 			if r.mu.idle != timer || r.mu.suspending != nil || r.Context.Err() != nil {
 				return
 			}
+			if r.attempt.awaitsLock() { // a grant would not wake the task
+				timer.Reset(r.patience())
+				return
+			}
 			if !r.mu.keepLease {
 				r.suspend()
 			}

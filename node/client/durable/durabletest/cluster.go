@@ -140,7 +140,8 @@ func (c *cluster) proceed(t *task) bool {
 			return true
 		}
 	}
-	if attempt := bridge.Handler(c.app, t.Action, t.Target); attempt != nil && t.State == ready && !t.isSuspended() {
+	runnable := t.State == ready && !t.isSuspended() && !t.awaitsLock()
+	if attempt := bridge.Handler(c.app, t.Action, t.Target); attempt != nil && runnable {
 		c.start(t, attempt)
 		return true
 	}

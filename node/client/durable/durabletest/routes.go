@@ -62,10 +62,9 @@ func (c *cluster) serve() (err error) {
 		t.Checkpoint = &in
 		return nil
 	})
-	route(c, "POST /v1/reservations", func(*task, *http.Request, []byte) any {
-		return api.Reservation{ReservationID: "reservation", State: api.ReservationHeld, Epoch: 1}
-	})
-	for _, pattern := range []string{"POST /v1/tasks/{id}/start", "POST /v1/tasks/{id}/renew", "DELETE /v1/reservations/"} {
+	route(c, "POST /v1/reservations", c.reserve)
+	route(c, "DELETE /v1/reservations/{reservation}", c.unreserve)
+	for _, pattern := range []string{"POST /v1/tasks/{id}/start", "POST /v1/tasks/{id}/renew"} {
 		route(c, pattern, func(*task, *http.Request, []byte) any { return nil })
 	}
 	return err

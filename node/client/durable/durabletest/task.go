@@ -57,6 +57,9 @@ type task struct {
 	leasedAt       uint64             // seq when that began
 	idleAt         uint64             // seq when it last waited with its lease
 	runs, failures int
+
+	locks      map[string]api.NewReservation // by reservation ID
+	wantedLock *api.NewReservation
 }
 
 func (t *task) capability() string { return t.Action + ":" + t.Target }
@@ -131,6 +134,7 @@ func (t *task) verify(s api.Settlement) {
 
 // finish ends the task, or first undoes its steps.
 func (t *task) finish(state string, result json.RawMessage, reason string) {
+	clear(t.locks)
 	if state != completed && t.nextUndo() != nil {
 		t.beginRollback(reason)
 	} else {
@@ -266,6 +270,7 @@ func (t *task) isUnreached() bool {
 func (t *task) isResumable() bool { return t.rewound && t.finished() && t.State != completed }
 
 func (t *task) continueWith(in api.ContinueRequest) {
+	clear(t.locks)
 	t.withdraw(in.Withdrawn)
 	t.cancelChildren()
 	for _, child := range t.children() {

@@ -73,6 +73,7 @@ class Attempt:
         self.uncaught: list[StepError] = []  # the errors that have ended the handler
         self.misfit: Exception | None = None  # raised for a child's result that another worker's code might read
         self.waits = 0
+        self.locks: Locks | None = None
         self.time_limit = math.inf
         self.renewed = time.monotonic()  # when the last acknowledged renewal was sent
         self._lock = threading.Lock()

@@ -4,7 +4,6 @@ import asyncio
 import concurrent.futures
 import math
 import ssl
-import time
 import uuid
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
@@ -15,13 +14,14 @@ from urllib.parse import quote
 from . import _codec, _round_trip
 from ._attempt import HANDED_OFF, Attempt, block, bridge
 from ._cluster import LONG_POLL_SECONDS
-from ._config import log
-from ._errors import PermanentError, QuorateError, UnavailableError, WaitTimeoutError
+from ._errors import PermanentError, QuorateError, ReleaseError, UnavailableError
 from ._frames import enclosing, expiries
+from ._locks import REQUEUE_SECONDS, Block, inside, locks_of
 from ._options import Duration, seconds
+from ._runners import drive
 from ._step_methods import AsyncSteps, BlockingSteps
+from ._steps import Steps
 
-RESERVATION_SECONDS = 24 * 3600  # the maximum; a reservation also ends with its attempt
 RECEIVER_SECONDS = 10  # how long an offer waits for a receiver to exist
 HANDOFF_LAYER = 4  # its retryable errors mean that there is no receiver
 
@@ -131,32 +131,12 @@ class _BaseContext:
             await self._call("POST", f"/v1/tasks/{self.id}/checkpoint", body)
             self.checkpoint = state
 
-    async def _reserve(
-        self, name: str, repository: str, paths: Sequence[str], shared: bool, timeout: Duration | None
-    ) -> Reservation:
-        until = time.monotonic() + (math.inf if timeout is None else _seconds(timeout))
-        body = {"agent_id": self.agent_id, "task_id": self.id, "fleet_id": self.fleet, "ttl_seconds": RESERVATION_SECONDS}
-        body |= {"name": name, "repository": repository, "paths": paths, "mode": "shared" if shared else "exclusive"}
-        state = await self._call("POST", "/v1/reservations", body)
-        path = f"/v1/reservations/{state['reservation_id']}"
-        while state["state"] != "held":
-            if (wait := min(until - time.monotonic(), LONG_POLL_SECONDS)) <= 0:
-                await self._release(state["reservation_id"])
-                holders = ", ".join(holder["agent_id"] for holder in state.get("waits_for", []))
-                raise WaitTimeoutError(f"{name or ', '.join(paths)} is still reserved by {holders}")
-            state = await self._call("GET", f"{path}?wait={math.ceil(wait * 1000)}ms", wait=wait)
-        return Reservation(state["reservation_id"], state["epoch"])
+    def _claim_block(self, steps: Steps | None, name: str, repository: str, paths: Sequence[str], shared: bool) -> Block:
+        resource = {"name": name, "repository": repository, "paths": paths, "mode": "shared" if shared else "exclusive"}
+        return locks_of(self._attempt).claim(_codec.encode(resource), steps.operations.current_names() if steps else None)
 
-    async def _release(self, reservation_id: str, epoch: int = 0) -> None:
-        if self._attempt.reason():  # it ends with the attempt, or has moved with a handoff
-            return
-        try:
-            await self._attempt.cluster.call(
-                "DELETE", f"/v1/reservations/{reservation_id}" + (f"?epoch={epoch}" if epoch else "")
-            )
-        except QuorateError as error:
-            if error.status != 404:
-                log.warning("reservation %s lasts until task %s ends: %s", reservation_id, self.id, error)
+    def _requeue(self) -> ReleaseError:
+        return ReleaseError("it waits for a reservation", after=0 if self._attempt.cluster.in_memory else REQUEUE_SECONDS)
 
     async def _hand_off(self, context: Any, agent: str, person: str, capability: str, timeout: Duration | None) -> bool:
         attempt = self._attempt
@@ -226,12 +206,23 @@ class Context(_BaseContext, BlockingSteps):
         shared: bool = False,
         timeout: Duration | None = None,
     ) -> Iterator[Reservation]:
-        """Waits for a named resource, or for files of a repository, and holds them inside a `with` block."""
-        held = block(self._reserve(name, repository, paths, shared, timeout))
+        """Waits for a named resource, or for files of a repository, and holds them inside a `with` block.
+
+        The task keeps them across waits, crashes and retries. If the block has steps, do all its work in steps:
+        once it has ended, a replay passes it without the lock.
+        """
+        locks = locks_of(self._attempt)
+        held = self._claim_block(self._created_steps, name, repository, paths, shared)
+        if not block(locks.acquire(held, math.inf if timeout is None else _seconds(timeout))):
+            drive(self._steps.operations.defer(self._requeue()))
         try:
-            yield held
-        finally:
-            block(self._release(held.id, held.epoch), interruptible=False)
+            with inside(held):
+                yield Reservation(held.id, held.epoch)
+        except BaseException:
+            block(locks.leave(held, has_failed=True), interruptible=False)
+            raise
+        if block(locks.leave(held, has_failed=False), interruptible=False):
+            self.step(held.end_step, held.outcome, identity=None)
 
     def hand_off(
         self,
@@ -271,11 +262,18 @@ class AsyncContext(_BaseContext, AsyncSteps):
         timeout: Duration | None = None,
     ) -> AsyncIterator[Reservation]:
         """See Context.reserve."""
-        held = await bridge(self._reserve(name, repository, paths, shared, timeout))
+        locks = locks_of(self._attempt)
+        held = self._claim_block(self._created_steps, name, repository, paths, shared)
+        if not await bridge(locks.acquire(held, math.inf if timeout is None else _seconds(timeout))):
+            await self._steps.operations.defer(self._requeue())
         try:
-            yield held
-        finally:
-            await bridge(self._release(held.id, held.epoch))
+            with inside(held):
+                yield Reservation(held.id, held.epoch)
+        except BaseException:
+            await bridge(locks.leave(held, has_failed=True))
+            raise
+        if await bridge(locks.leave(held, has_failed=False)):
+            await self.step(held.end_step, held.outcome, identity=None)
 
     async def hand_off(
         self,

@@ -16,6 +16,7 @@ from ._cluster import Cluster, Node, Raw
 from ._config import Settings
 from ._errors import QuorateError
 from ._history import Json, question_identity
+from ._memory_locks import MemoryLocks
 from ._memory_record import Record
 from ._memory_recovery import RELEASED, Rewind, bind_undos, is_same_call, steps_of, undone_name
 from ._operations import MAX_STEPS
@@ -46,6 +47,7 @@ class MemoryCluster(Cluster):
         settings = Settings(["http://quorate.invalid"], "", "", "", "", ca_from_login=False, default_address=False)
         super().__init__(settings, Trust(settings), 0, discover=False)
         self.tasks: dict[str, Record] = {}
+        self.locks = MemoryLocks()
         self.began = self.now = float(math.floor(time.time()))
         self.changed = asyncio.Event()
         self.declarations: dict[str, Json] = {}  # by capability
@@ -80,7 +82,7 @@ class MemoryCluster(Cluster):
         url = urlsplit(path)
         task_id, _, route = url.path.removeprefix("/v1/tasks/").partition("/")
         if url.path.startswith("/v1/reservations"):
-            return {"reservation_id": "reservation", "state": "held", "epoch": 1}
+            return self.locks.reserve(self.tasks[body["task_id"]], body) if body else self.locks.release(url.path.split("/")[-1])
         if path == "/v1/tasks" and isinstance(body, Raw):
             return {"tasks": [self._submit(spec) for spec in json.loads(body.data)]}
         task = self.tasks.get(task_id)
@@ -271,6 +273,7 @@ class MemoryCluster(Cluster):
                 parent.change(name, state="failed", error=child.error, error_code=child.state)
 
     def finish(self, task: Record, state: str, result: Any = None, error: str = "") -> None:
+        self.locks.release_all(task)
         task.was_interrupted = state in ("cancelled", "timed_out")
         if state != "completed" and self._has_undos(task):
             state = "rolling_back"
@@ -371,6 +374,7 @@ class MemoryCluster(Cluster):
 
     def _continue(self, task: Record, body: Json) -> None:
         task.withdraw(body["withdrawn"])
+        self.locks.release_all(task)
         self._cancel_children(task)
         for child in self._children(task):
             child.parent = None

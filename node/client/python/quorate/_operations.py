@@ -41,6 +41,10 @@ class Operations:
         with self._store.lock:
             return not self._caught_up and self._names(self.parent()).next_saved() is not None
 
+    def current_names(self) -> Names:
+        with self._store.lock:
+            return self._names(self.parent())
+
     def _names(self, parent: Frame | None) -> Names:
         if not parent:
             return self._store.names
@@ -55,6 +59,9 @@ class Operations:
         parent, branch, is_signal = self.parent(), racing.get(), kind == "signal"
         if parent:
             parent.has_inner = True
+        if self._attempt.locks:
+            for release in self._attempt.locks.note_operation():
+                self._store.track_write(release)
         written = f"{self.valid(name)}#" if is_signal else self.valid(name)
         with self._store.lock:
             if parent and parent.has_expired():

@@ -28,6 +28,8 @@ class Limit:
     """How many tasks start in a period, such as "10/m" or "5/30s": for one key, or in total if there is no key."""
     total_rate: str | None = None
     """How many tasks start in total. Its period must be that of `rate`."""
+    unfinished: bool = False
+    """A started task counts towards `running` and `each` until it finishes, also while it waits."""
 
     def __post_init__(self) -> None:
         for name, value in ("running", self.running), ("each", self.each):
@@ -39,11 +41,13 @@ class Limit:
             raise ValueError("each needs a key; for a total, use running")
         if self.rate and self.total_rate and self.key is None:
             raise ValueError("without a key, rate is the total; omit total_rate")
+        if self.unfinished and not (self.running or self.each):
+            raise ValueError("unfinished needs running or each")
         if not self._fields():
             raise ValueError("the limit has no effect; set running, each, rate or total_rate")
 
     def _fields(self) -> dict[str, Any]:
-        fields: dict[str, Any] = {"running": self.running, "running_each": self.each}
+        fields: dict[str, Any] = {"running": self.running, "running_each": self.each, "unfinished": self.unfinished or None}
         for name, rate in ("starts" if self.key is None else "starts_each", self.rate), ("starts", self.total_rate):
             if rate is not None:
                 fields[name], period = _parse_rate(rate)

@@ -435,7 +435,8 @@ class StepStore:
     def _prepare_suspension(self, loop: asyncio.AbstractEventLoop, changes: int) -> None:
         if changes != self._changes or self._attempt.reason():
             return
-        if has_pending_timeout(self._attempt, loop):
+        awaits_lock = self._attempt.locks and self._attempt.locks.waiting  # a grant would not wake the task
+        if awaits_lock or has_pending_timeout(self._attempt, loop):
             loop.call_later(IDLE_SECONDS, self._prepare_suspension, loop, changes)
         else:
             loop.call_later(SETTLE_SECONDS, self._suspend, changes)

@@ -266,6 +266,7 @@ class Run(Generic[Out]):
             for task in tasks.values()
             if task.state == "ready"
             and task.ready_at <= self._cluster.now
+            and not self._cluster.locks.blocks(task)
             and all(tasks[other].state == "completed" for other in task.spec.get("after", ()) if other in tasks)
             and worker.handler(task.spec["action"], task.spec["target"])
         ]

@@ -24,6 +24,7 @@ type Health struct {
 	tasks       *tasks.Tasks
 	steps       *steps.Service
 	limits      *limit.Service
+	locks       Reservations
 	eligibility *eligibility.Service
 	agents      *agents.Agents
 	members     *members.Members
@@ -46,9 +47,10 @@ type Checker interface {
 }
 
 // New returns a Health that reads from the given services.
-func New(r *route.Router, fleets *fleet.Service, logs *audit.Audit, t *tasks.Tasks, s *steps.Service, limits *limit.Service,
+func New(r *route.Router, fleets *fleet.Service, logs *audit.Audit, t *tasks.Tasks, s *steps.Service, limits *limit.Service, locks Reservations,
 	e *eligibility.Service, a *agents.Agents, h *handoff.Handoffs, m *members.Members, certificate *pki.Server) *Health {
-	n := &Health{Router: r, fleets: fleets, audit: logs, tasks: t, steps: s, limits: limits, eligibility: e, agents: a, handoffs: h, members: m, certificate: certificate}
+	n := &Health{Router: r, fleets: fleets, audit: logs, tasks: t, steps: s, limits: limits, locks: locks,
+		eligibility: e, agents: a, handoffs: h, members: m, certificate: certificate}
 	n.registerRPCs()
 	return n
 }

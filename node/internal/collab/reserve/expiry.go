@@ -82,7 +82,7 @@ func (n *Reserve) ownerLoop() {
 				m.View(func(t *ledger.Tasks) {
 					list, _ := t.Reservations(ledger.TaskID{}, ledger.MaxReservations, func(x *ledger.Reservation) bool { return !x.Task.IsZero() })
 					for _, x := range list {
-						owned[x.Task] = append(owned[x.Task], x)
+						owned[x.Task] = append(owned[x.Task], ownedReservation{x, t.ReservationRevision(x.ID)})
 					}
 				})
 			}
@@ -110,11 +110,12 @@ func (n *Reserve) TasksChanged(_ uint32, events []ledger.Event) {
 	}
 	for i := range events {
 		e := &events[i]
-		var over []ledger.TaskID
+		var over []ownedReservation
 		for _, x := range (*owned)[e.ID] {
+			leaseEnded := e.Agent == x.Agent && e.State != ledger.StateRunning
 			switch h := e.Handoff; {
-			case e.State.Terminal() || e.Agent == x.Agent && e.State != ledger.StateRunning:
-				over = append(over, x.ID)
+			case e.State.Terminal() || leaseEnded && x.Block == "":
+				over = append(over, x)
 			case h != nil && h.State == ledger.HandoffAccepted && h.From == x.Agent && x.ID.Shard() != e.ID.Shard():
 				n.Propose(x.ID.Shard(), []ledger.Command{&ledger.PassReservations{Task: e.ID, From: h.From, To: h.To}})
 			}
@@ -123,9 +124,14 @@ func (n *Reserve) TasksChanged(_ uint32, events []ledger.Event) {
 	}
 }
 
-func (n *Reserve) endOwned(ids []ledger.TaskID) {
-	for _, id := range ids {
-		n.Propose(id.Shard(), []ledger.Command{&ledger.Unreserve{IDs: []ledger.TaskID{id}, Reason: "the agent no longer holds the task"}})
+func (n *Reserve) endOwned(list []ownedReservation) {
+	const reason = "the agent no longer holds the task"
+	for _, x := range list {
+		var c ledger.Command = &ledger.Unreserve{IDs: []ledger.TaskID{x.ID}, Reason: reason}
+		if x.Block != "" { // another attempt may have adopted it since
+			c = &ledger.UnreserveAsOf{ID: x.ID, AsOf: x.revision, Reason: reason}
+		}
+		n.Propose(x.ID.Shard(), []ledger.Command{c})
 	}
 }
 
@@ -135,20 +141,23 @@ func (n *Reserve) askOwners(owned ownedByTask, lost map[ledger.TaskID]time.Time)
 	still = map[ledger.TaskID]time.Time{}
 	ids := slices.Collect(maps.Keys(owned))
 	for id, h := range n.holdersOf(n.Ctx, ids, nil) {
-		var over []ledger.TaskID
+		var over []ownedReservation
 		for _, x := range owned[id] {
 			switch {
 			case !h.Ended && h.Agent != x.Agent && slices.Contains(h.From, x.Agent):
 				n.Propose(x.ID.Shard(), []ledger.Command{&ledger.PassReservations{Task: id, From: x.Agent, To: h.Agent}})
+			case x.Block != "" && h.hasLeft(&x.Reservation):
+				over = append(over, x)
+			case x.Block != "" && h.HasSteps: // it stays with the task
 			case h.Ended || h.Agent != "" && h.Agent != x.Agent:
-				over = append(over, x.ID)
+				over = append(over, x)
 			case h.Agent == "":
 				since, known := lost[id]
 				if !known {
 					since = time.Now()
 				}
 				if still[id] = since; time.Since(since) > n.Cfg.Timing.Failover(ownerLost) {
-					over = append(over, x.ID)
+					over = append(over, x)
 				}
 			}
 		}
@@ -170,6 +179,10 @@ type holder struct {
 	Agent string   `json:"agent,omitempty"`
 	From  []string `json:"from,omitempty"`  // previous holders that handed the task off
 	Ended bool     `json:"ended,omitempty"` // the task has finished or does not exist
+
+	HasSteps     bool   `json:"has_steps,omitempty"`
+	Stopped      bool   `json:"stopped,omitempty"` // the task is rolling back, or its outcome is unknown
+	Continuation uint64 `json:"continuation,omitempty"`
 }
 
 type holdersResponse struct {
@@ -191,6 +204,7 @@ func (n *Reserve) holdersHere(ctx context.Context, q holdersRequest) (a holdersR
 		if err != nil {
 			return a, problem.Internal(err)
 		}
+		a.Holders[i] = progressOf(&t)
 		agent, knows := d.Holder(id)
 		switch h := &a.Holders[i]; {
 		case !found || t.State.Terminal():
@@ -259,6 +273,8 @@ func (n *Reserve) checkTasks(ctx context.Context, cmds []ledger.Command, out []a
 			out[i].Error, cmds[i] = n.NoLeader(c.Task.Shard()), nil
 		case h.Agent != c.Agent:
 			out[i].Error, cmds[i] = problem.TaskNotHeld(c.Agent, c.Task.String()), nil
+		case c.Block != "":
+			c.Continuation = h.Continuation
 		}
 	}
 }

@@ -85,6 +85,9 @@ func (n *Reserve) answer(out *api.Reservation, c *ledger.Reserve, a route.Comman
 		}
 		*out = render(x)
 		return a.Outcome.Code == ledger.InLine || a.Outcome.Replayed || a.Outcome.Detail != ""
+	case ledger.UpgradeNotFinished:
+		out.Error = problem.UpgradeNotFinished("this reservation")
+		return false
 	case ledger.Reserved:
 		return true
 	}
@@ -153,6 +156,9 @@ func (n *Reserve) parse(in *api.NewReservation) (*ledger.Reserve, *api.Error) {
 		}
 		x.Task = id
 	}
+	if e := n.parseBlock(in, x); e != nil {
+		return nil, e
+	}
 	key, e := parseResources(in, x)
 	if e != nil {
 		return nil, e
@@ -168,7 +174,7 @@ func checkNames(in *api.NewReservation, fleet string) *api.Error {
 	if in.AgentID == "" {
 		return problem.InvalidReservation.Errorf("agent_id is required")
 	}
-	for _, f := range [...]struct{ field, name string }{{"agent_id", in.AgentID}, {"fleet_id", fleet}, {"session_id", in.SessionID}, {"name", in.Name}, {"tree", in.Tree}} {
+	for _, f := range [...]struct{ field, name string }{{"agent_id", in.AgentID}, {"fleet_id", fleet}, {"session_id", in.SessionID}, {"name", in.Name}, {"tree", in.Tree}, {"block", in.Block}} {
 		if len(f.name) > spec.MaxNameBytes {
 			return problem.InvalidReservation.Errorf("%s has %d bytes; the limit is %d", f.field, len(f.name), spec.MaxNameBytes)
 		}

@@ -60,6 +60,10 @@ func (n *Reserve) Release(ctx context.Context, id, by, reason string) error {
 // ReleaseAll releases the reservations that match f and belong to agents that the caller may act
 // as.
 func (n *Reserve) ReleaseAll(ctx context.Context, f api.ReservationFilter, by, reason string) (api.Released, error) {
+	return n.releaseMatching(ctx, f, by, reason, true)
+}
+
+func (n *Reserve) releaseMatching(ctx context.Context, f api.ReservationFilter, by, reason string, blocks bool) (api.Released, error) {
 	var out api.Released
 	if f.AgentID == "" && f.TaskID == "" && f.SessionID == "" {
 		return out, problem.InvalidReservation.Errorf("agent_id, task_id or session_id is required")
@@ -83,7 +87,8 @@ func (n *Reserve) ReleaseAll(ctx context.Context, f api.ReservationFilter, by, r
 		}
 		var ids []ledger.TaskID
 		for i := range list {
-			if q.After = list[i].ID; caller.SpeaksFor(list[i].Agent) {
+			q.After = list[i].ID
+			if caller.SpeaksFor(list[i].Agent) && (blocks || list[i].Block == "") {
 				ids = append(ids, list[i].ID)
 			}
 		}
@@ -128,7 +133,8 @@ func (n *Reserve) Over(ctx context.Context, f api.ReservationFilter) error {
 	}
 	c := api.CallerOf(ctx)
 	f.FleetID = cmp.Or(f.FleetID, c.Fleet)
-	_, err := n.ReleaseAll(api.WithCaller(ctx, api.Caller{}.Hiding(c.Hidden)), f, "", "the session or agent has ended")
+	blocks := f.AgentID == "" // they belong to their tasks, which outlive an agent
+	_, err := n.releaseMatching(api.WithCaller(ctx, api.Caller{}.Hiding(c.Hidden)), f, "", "the session or agent has ended", blocks)
 	return err
 }
 

@@ -22,7 +22,12 @@ type Reserve struct {
 }
 
 // ownedByTask maps each task to the reservations bound to it, in the shards that this node leads.
-type ownedByTask map[ledger.TaskID][]ledger.Reservation
+type ownedByTask map[ledger.TaskID][]ownedReservation
+
+type ownedReservation struct {
+	ledger.Reservation
+	revision uint64 // see ledger.Tasks.ReservationRevision
+}
 
 // New returns a Reserve and registers its RPC handlers.
 func New(r *route.Router, fleets *fleet.Service, trust func(agent string) float64) *Reserve {

@@ -116,6 +116,9 @@ func allowance(l api.Limit) string {
 			parts = append(parts, grouped(x.n)+x.what)
 		}
 	}
+	if l.Unfinished {
+		parts = append(parts, "counting unfinished tasks")
+	}
 	return strings.Join(parts, ", ")
 }
 

@@ -35,6 +35,7 @@ type figures struct {
 	Starts      int     `json:"starts,omitempty"`
 	StartsEach  int     `json:"starts_each,omitempty"`
 	PerSeconds  float64 `json:"per_seconds,omitempty"`
+	Unfinished  bool    `json:"unfinished,omitempty"`
 }
 
 func (f figures) check() *api.Error {
@@ -53,6 +54,8 @@ func (f figures) check() *api.Error {
 		return problem.InvalidLimit.Errorf("per_seconds is %g; it must be between %g and %.0f", f.PerSeconds, minWindow.Seconds(), maxWindow.Seconds())
 	case !rate && f.PerSeconds != 0:
 		return problem.InvalidLimit.Errorf("per_seconds requires starts or starts_each")
+	case f.Unfinished && f.Running+f.RunningEach == 0:
+		return problem.InvalidLimit.Errorf("unfinished requires running or running_each")
 	case f == figures{}:
 		return problem.InvalidLimit.Errorf("the limit restricts nothing: running, running_each, starts and starts_each are all 0 or omitted")
 	}
@@ -66,13 +69,13 @@ func ruleOf(x *ledger.Resource) ledger.LimitRule {
 		return ledger.LimitRule{}
 	}
 	return ledger.LimitRule{Running: uint32(f.Running), RunningEach: uint32(f.RunningEach), Starts: uint32(f.Starts), StartsEach: uint32(f.StartsEach),
-		WindowMillis: int64(math.Round(f.PerSeconds * 1000))}
+		WindowMillis: int64(math.Round(f.PerSeconds * 1000)), Unfinished: f.Unfinished}
 }
 
 func render(item resource.Item[record]) api.Limit {
 	f := item.Value
 	return api.Limit{Name: item.Name, FleetID: item.Fleet, Running: f.Running, RunningEach: f.RunningEach, Starts: f.Starts, StartsEach: f.StartsEach,
-		PerSeconds: f.PerSeconds, WrittenAs: f.WrittenAs, UpdatedBy: item.By, UpdatedAt: &item.UpdatedAt}
+		PerSeconds: f.PerSeconds, Unfinished: f.Unfinished, WrittenAs: f.WrittenAs, UpdatedBy: item.By, UpdatedAt: &item.UpdatedAt}
 }
 
 func nameOf(fleet, name string) (ledger.LimitName, error) {
@@ -94,9 +97,12 @@ func (s *Service) Put(ctx context.Context, in api.Limit) (api.Limit, error) {
 	if err != nil {
 		return api.Limit{}, err
 	}
-	want := figures{in.Running, in.RunningEach, in.Starts, in.StartsEach, in.PerSeconds}
+	want := figures{in.Running, in.RunningEach, in.Starts, in.StartsEach, in.PerSeconds, in.Unfinished}
 	if e := want.check(); e != nil {
 		return api.Limit{}, e
+	}
+	if want.Unfinished && s.r.FormatOf(spec.ControlShard) < ledger.Format5 {
+		return api.Limit{}, problem.UpgradeNotFinished("a limit on unfinished tasks")
 	}
 	if e := s.fleets.Admit(ctx, name.Fleet); e != nil {
 		return api.Limit{}, e
@@ -161,6 +167,8 @@ func (s *Service) copyHome(ctx context.Context, name ledger.LimitName) error {
 			return problem.From(a.Err)
 		case a.Outcome.Code == ledger.OK:
 			return nil
+		case a.Outcome.Code == ledger.UpgradeNotFinished:
+			return problem.UpgradeNotFinished("a limit on unfinished tasks")
 		case a.Outcome.Code != ledger.NotDue: // NotDue: a write to another limit overtook this one
 			return problem.InvalidLimit.Errorf("limit %q: %s", name.Name, a.Outcome.Detail)
 		}

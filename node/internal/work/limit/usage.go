@@ -23,6 +23,8 @@ type usageRequest struct {
 	Fleet string `json:"fleet,omitempty"` // empty: all fleets
 	Name  string `json:"name,omitempty"`
 	Key   string `json:"key,omitempty"`
+
+	Blockers int `json:"blockers,omitempty"` // how many to list
 }
 
 type usageResponse struct {
@@ -34,6 +36,8 @@ type usage struct {
 	Rule ledger.LimitRule  `json:"rule"`
 	All  ledger.LimitUsage `json:"all"`
 	Key  ledger.LimitUsage `json:"key,omitzero"`
+
+	Blockers []ledger.TaskID `json:"blockers,omitempty"`
 }
 
 func (u *usage) missing() bool { return u.Rule == ledger.LimitRule{} }
@@ -62,6 +66,9 @@ func (s *Service) usageHere(ctx context.Context, q usageRequest) (usageResponse,
 	if q.Name != "" {
 		u := usage{Name: ledger.LimitName{Fleet: q.Fleet, Name: q.Name}}
 		m.View(func(t *ledger.Tasks) { u.Rule, u.All, u.Key = t.Limit(u.Name, q.Key) })
+		if q.Blockers > 0 {
+			m.View(func(t *ledger.Tasks) { u.Blockers = t.LimitBlockers(u.Name, q.Key, q.Blockers) })
+		}
 		return usageResponse{[]usage{u}}, nil
 	}
 	list, missing := usageIn(m, q.Fleet), 0

@@ -33,6 +33,16 @@ func (s *Service) Why(ctx context.Context, t *api.Task) (summary string, details
 	return summary + ": " + u.obstacle(t.Limit.Key), details
 }
 
+// Blockers returns the oldest tasks, up to most, that hold the slots for which t waits.
+func (s *Service) Blockers(ctx context.Context, t *api.Task, most int) ([]ledger.TaskID, error) {
+	name := ledger.LimitName{Fleet: t.FleetID, Name: t.Limit.Name}
+	list, err := s.ask(ctx, usageRequest{Shard: s.r.LimitShard(name), Fleet: name.Fleet, Name: name.Name, Key: t.Limit.Key, Blockers: most})
+	if len(list) == 0 {
+		return nil, err
+	}
+	return list[0].Blockers, nil
+}
+
 // obstacle names the figure that holds up the key's tasks.
 func (u *usage) obstacle(key string) string {
 	full := func(count int, most uint32) bool { return most != 0 && count >= int(most) }

@@ -3,6 +3,7 @@
 import type { Cluster, Node } from "./cluster.js";
 import { CancelledError } from "./errors.js";
 import type { Journal, StepPage } from "./journal.js";
+import type { Locks } from "./locks.js";
 import { TaskLog } from "./log.js";
 import type { Settlement } from "./outcome.js";
 import { Scope, type Signal } from "./timers.js";
@@ -76,6 +77,7 @@ export class Attempt {
   proxyNode?: Node;
   context?: Context;
   journal?: Journal;
+  locks?: Locks;
   /** For each streamed step, how often it has run. */
   streamRuns?: Map<string, number>;
   /** Ends the attempt while its handler is still waiting. */

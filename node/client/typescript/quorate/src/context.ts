@@ -2,8 +2,9 @@ import { randomUUID } from "node:crypto";
 import { format } from "node:util";
 import { type Attempt, reasons } from "./attempt.js";
 import { longPollMs } from "./cluster.js";
-import { PermanentError, QuorateError, UnavailableError, WaitTimeoutError } from "./errors.js";
+import { PermanentError, QuorateError, UnavailableError } from "./errors.js";
 import { type Frame, frameOf } from "./frame.js";
+import { Locks } from "./locks.js";
 import { ask, call as callTask, continueWith, first, mapTask, publish, signal as waitForSignal, signals, sleep, start, undo } from "./operations.js";
 import { milliseconds, requireKnown, seconds, toJSON } from "./options.js";
 import { describe } from "./outcome.js";
@@ -14,16 +15,8 @@ import { Declaration } from "./task.js";
 import { Scope } from "./timers.js";
 import type { Context, Duration, HandoffOptions, Reservation, Resource } from "./types.js";
 
-const reservationSeconds = 24 * 3600; // the maximum; a reservation also ends with its attempt
 const receiverMs = 10_000; // how long an offer waits for a receiver to exist
 const handoffLayer = 4; // its retryable errors mean that there is no receiver
-
-interface ReservationState {
-  reservation_id: string;
-  state: string;
-  epoch: number;
-  waits_for?: { agent_id: string }[];
-}
 
 interface HandoffState {
   handoff_id: string;
@@ -92,14 +85,7 @@ export function contextOf(root: Frame): Context {
       await saved;
       state.checkpoint = body.state;
     },
-    async reserve(resource, use) {
-      const held = await reserve(attempt, resource);
-      try {
-        return await use(held);
-      } finally {
-        await release(attempt, held.id, held.epoch);
-      }
-    },
+    reserve: (resource, use) => reserve(frameOf(root), resource, use),
     handOff: (notes = {}, options = {}) => handOff(attempt, notes, options),
   };
   Object.defineProperty(context, stateKey, { value: () => state, configurable: true });
@@ -150,34 +136,15 @@ function checked<T>(method: string, read: () => T): T {
   }
 }
 
-async function reserve(attempt: Attempt, resource: Resource): Promise<Reservation> {
+async function reserve<T>(frame: Frame, resource: Resource, use: (held: Reservation) => T | PromiseLike<T>): Promise<T> {
   const request: { name?: string; paths?: readonly string[]; shared?: boolean; timeout?: Duration } =
     typeof resource === "string" ? { name: resource } : resource;
   checked("reserve", () => requireKnown(request, ["name", "repository", "paths", "shared", "timeout"]));
   const { shared, timeout, ...what } = request;
-  const until = performance.now() + (timeout === undefined ? Infinity : checked("reserve", () => milliseconds(timeout)));
-  let state = await call<ReservationState>(attempt, "POST", "/v1/reservations", {
-    ...what, mode: shared ? "shared" : "exclusive", ttl_seconds: reservationSeconds,
-    agent_id: attempt.claim.agent_id, task_id: attempt.lease.task_id, fleet_id: attempt.lease.fleet_id,
-  });
-  while (state.state !== "held") {
-    const waitMs = Math.ceil(Math.min(until - performance.now(), longPollMs));
-    if (waitMs <= 0) {
-      await release(attempt, state.reservation_id);
-      throw new WaitTimeoutError(`${what.name ?? what.paths?.join(", ")} is still reserved by ${state.waits_for?.map((h) => h.agent_id).join(", ")}`);
-    }
-    state = await call(attempt, "GET", `/v1/reservations/${state.reservation_id}?wait=${waitMs}ms`, undefined, waitMs);
-  }
-  return { id: state.reservation_id, epoch: state.epoch };
-}
-
-async function release(attempt: Attempt, id: string, epoch?: number): Promise<void> {
-  if (attempt.reason()) return; // it ends with the attempt, or has moved with a handoff
-  try {
-    await attempt.cluster.call("DELETE", `/v1/reservations/${id}${epoch ? `?epoch=${epoch}` : ""}`, { signal: attempt.stopping });
-  } catch (e) {
-    if (e instanceof QuorateError && e.status !== 404) attempt.cluster.warn(`reservation ${id} lasts until its task ends: ${describe(e)}`);
-  }
+  const timeoutMs = timeout === undefined ? Infinity : checked("reserve", () => milliseconds(timeout));
+  const { attempt } = frame;
+  attempt.locks ??= new Locks(attempt, (method, path, body, waitMs) => call(attempt, method, path, body, waitMs));
+  return attempt.locks.hold(frame, { ...what, mode: shared ? "shared" : "exclusive" }, timeoutMs, use);
 }
 
 async function offer(attempt: Attempt, patienceMs: number, body: object): Promise<HandoffState> {

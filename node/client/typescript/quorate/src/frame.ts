@@ -145,6 +145,7 @@ export class Frame {
     if (/[\p{Cc}\p{Cs}]/u.test(full)) throw this.journal.fail(`the step name ${JSON.stringify(full)} contains a control character or invalid Unicode`);
     if (identity.startsWith(tag) && !identity.includes("\n")) this.tables?.fingerprints.set(full, identity); // not the text of a question
     this.stepCount++;
+    this.attempt.locks?.noteOperation();
     this.journal.failures.begin(full);
     return full;
   }

@@ -12,7 +12,7 @@ export function parseRate(rate: string): [starts: number, perSeconds: number] {
 }
 
 export function limitFields<In>(limit: Limit<In>): object {
-  requireKnown(limit, ["key", "running", "each", "rate", "totalRate"]);
+  requireKnown(limit, ["key", "running", "each", "rate", "totalRate", "unfinished"]);
   const { key, running, each } = limit;
   for (const [option, value] of Object.entries({ running, each })) {
     if (value !== undefined && !(Number.isInteger(value) && value >= 1)) throw new RangeError(`the limit's ${option} is ${value}; it must be an integer of at least 1`);
@@ -23,8 +23,9 @@ export function limitFields<In>(limit: Limit<In>): object {
   if (key === undefined && each) throw new TypeError("the limit has each but no key; add a key, or use running");
   if (key === undefined && rate && total) throw new TypeError("without a key, rate and totalRate mean the same; set one of them");
   if (rate && total && rate[1] !== total[1]) throw new TypeError(`rate "${limit.rate}" and totalRate "${limit.totalRate}" must have the same period`);
+  if (limit.unfinished && !running && !each) throw new TypeError("the limit has unfinished, which needs running or each");
   const [startsEach, starts] = key === undefined ? [undefined, rate ?? total] : [rate, total];
-  return { running, running_each: each, starts: starts?.[0], starts_each: startsEach?.[0], per_seconds: (rate ?? total)?.[1] };
+  return { running, running_each: each, starts: starts?.[0], starts_each: startsEach?.[0], per_seconds: (rate ?? total)?.[1], unfinished: limit.unfinished || undefined };
 }
 
 export function limitKey<In>({ key }: Limit<In>, input: In): string | undefined {

@@ -9,6 +9,7 @@ import { type Problem, QuorateError } from "./errors.js";
 import { questionIdentity } from "./identity.js";
 import type { StepPage } from "./journal.js";
 import { MemoryKey, routeKeyed } from "./memory-keys.js";
+import { MemoryLocks, type TaskLockRequest } from "./memory-locks.js";
 import { repeatUncaught, retry } from "./memory-retry.js";
 import { nextUndo, retireUndo } from "./memory-undo.js";
 import type { Settlement } from "./outcome.js";
@@ -215,6 +216,7 @@ export class MemoryTask {
 export class MemoryCluster extends Cluster {
   override readonly inMemory = true;
   override strict = true;
+  readonly locks = new MemoryLocks();
   readonly tasks: MemoryTask[] = [];
   readonly keys = new Map<string, MemoryKey>();
   readonly events = new EventEmitter().setMaxListeners(0);
@@ -248,7 +250,7 @@ export class MemoryCluster extends Cluster {
 
   private async route(method: string, url: URL, o: CallOptions): Promise<unknown> {
     const [, , resource, id, verb = "", file] = url.pathname.split("/");
-    if (resource === "reservations") return { reservation_id: "reservation", state: "held", epoch: 1 };
+    if (resource === "reservations") return id ? this.locks.release(id) : this.locks.reserve(o.body as TaskLockRequest);
     if (method === "POST" && url.pathname === "/v1/tasks") return this.submit(typeof o.raw === "string" ? JSON.parse(o.raw) : o.body);
     const until = async (done: () => unknown): Promise<void> => {
       while (o.waitMs && !done()) await once(this.events, "change");
@@ -387,6 +389,7 @@ export class MemoryCluster extends Cluster {
   }
 
   finish(task: MemoryTask, state: MemoryTask["state"], outcome: Partial<Settlement>): void {
+    this.locks.releaseAll(task.id);
     const fails = task.live && state !== "completed" && !outcome.unreadable;
     Object.assign(task, { state: fails && nextUndo(task) ? "rolling_back" : state, outcome });
     task.holder?.stop(`the task is ${state}`);
@@ -435,6 +438,7 @@ export class MemoryCluster extends Cluster {
   }
 
   private restart(task: MemoryTask, s: Settlement): void {
+    this.locks.releaseAll(task.id);
     task.withdraw(s.withdrawn);
     task.keyed?.continueWith(task, s.input);
     this.cancelChildren(task);

@@ -189,7 +189,8 @@ class Runner<Out> {
     return false;
   }
 
-  private isReady({ state, readyAt, steps, outcome: { names = [], need = 1 } }: MemoryTask): boolean {
+  private isReady({ id, state, readyAt, steps, outcome: { names = [], need = 1 } }: MemoryTask): boolean {
+    if (this.cluster.locks.blocks(id)) return false;
     if (state === "suspended") return names.filter((name) => steps.get(name)?.state !== "open").length >= need;
     return state === "ready" && readyAt <= this.cluster.now;
   }

@@ -72,6 +72,8 @@ export interface Limit<In = Record<string, unknown>> {
   rate?: string;
   /** Starts in total, with the same period as `rate`. */
   totalRate?: string;
+  /** A started task counts towards `running` and `each` until it finishes, also while it waits. */
+  unfinished?: boolean;
 }
 
 /** A declaration's defaults, limit and schedule. A worker stores the last two when it starts. */
@@ -276,7 +278,8 @@ export interface Context extends Steps {
   log(...values: unknown[]): void;
   /** Stores a checkpoint on a quorum. Later attempts find it in `checkpoint`. */
   save(state: unknown): Promise<void>;
-  /** Waits for a resource, and holds it while `use` runs. */
+  /** Waits for a resource, and holds it while `use` runs, also across waits, crashes and retries.
+   * If `use` has steps, do all its work in steps: once it has returned, a replay runs it without the lock. */
   reserve<T>(resource: Resource, use: (reservation: Reservation) => T | PromiseLike<T>): Promise<T>;
   /** Offers the task and waits. After true, another holder has the task and the handler must return. In an effect, it throws PermanentError. */
   handOff(context?: Readonly<Record<string, unknown>>, options?: HandoffOptions): Promise<boolean>;
