@@ -154,3 +154,30 @@ func TestReservationsFull(t *testing.T) {
 		t.Fatalf("after capacity was freed: %+v", o)
 	}
 }
+
+func TestBlockReservationFollowsItsTask(t *testing.T) {
+	c := newShardSet(t)
+	holder, waiter := c.submit(2, "k", nil), c.submit(2, "k", nil)
+	reserve := func(task TaskID, agent, block string) Outcome {
+		c.now++
+		return c.apply(2, &Reserve{Reservation: Reservation{ID: NewTaskID(2, c.now, 1), Fleet: "f", Things: []Thing{{"x", "x"}},
+			Agent: agent, Task: task, Block: block, Continuation: 3, Millis: 60_000}})
+	}
+	held := reserve(holder, "old", "second")
+	reserve(waiter, "old", "first")
+	c.restart(2)
+	earlier := reserve(holder, "new", "first")
+	if earlier.Code != OK || earlier.ID == held.ID {
+		t.Fatalf("an earlier block of the holder got %+v, want a reservation of its own", earlier)
+	}
+	c.must(2, &Unreserve{IDs: []TaskID{earlier.ID}})
+	if o := reserve(holder, "new", "second"); o.ID != held.ID || o.Epoch <= held.Epoch {
+		t.Fatalf("the next agent got %+v, want %+v with a higher epoch", o, held)
+	}
+	if o := reserve(waiter, "new", "first"); o.Code != InLine {
+		t.Fatalf("another task got %+v, want it queued", o)
+	}
+	if o := reserve(TaskID{}, "new", "first"); o.Code != Invalid {
+		t.Fatalf("a block without a task got %+v, want it invalid", o)
+	}
+}

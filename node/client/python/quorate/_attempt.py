@@ -8,13 +8,16 @@ import threading
 import time
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
-from typing import Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from ._cluster import Cluster, Node
 from ._config import log
 from ._errors import Cancelled, QuorateError, ReleaseError, StepError, Suspended
 from ._frames import enclosing, expiries
 from ._link import io_loop, start
+
+if TYPE_CHECKING:
+    from ._locks import Locks
 
 T = TypeVar("T")
 

@@ -1,10 +1,15 @@
-"""Tests of reservations across waits and replays, on the test runner."""
+"""Tests of reservations across waits and replays."""
 
+import contextlib
 import runpy
 import tempfile
 from pathlib import Path
+from unittest import mock
 
+import test_steps
 from test_runner import Case
+
+import quorate
 
 
 class LockTest(Case):
@@ -57,3 +62,25 @@ class LockTest(Case):
 
         self.assertEqual(self.start(inside).waiting_for, ["child"])
         self.assertEqual(self.start(after_error).result(), 1)
+
+
+class ClusterLockTest(test_steps.Case):
+    async def increments(self, lock, **options):
+        counts = [0]
+
+        def increment(t, _):
+            with lock(t):
+                count = t.step("read", lambda: counts[-1], identity=None)
+                t.sleep("work", 1.2)
+                t.step("write", counts.append, count + 1, identity=None)
+
+        child = self.task(increment, **options)
+        await self.result(lambda t: t.map("all", child, range(3)))
+        self.assertEqual(counts, [0, 1, 2, 3])
+
+    async def test_reservation_with_more_waiters_than_the_limit(self):
+        with mock.patch.multiple("quorate._locks", MAX_WAITERS=1), mock.patch("quorate._context.REQUEUE_SECONDS", 0.5):
+            await self.increments(lambda t: t.reserve(t.capability))
+
+    async def test_limit_on_unfinished_tasks(self):
+        await self.increments(contextlib.nullcontext, limit=quorate.Limit(running=1, unfinished=True))

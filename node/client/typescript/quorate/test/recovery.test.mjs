@@ -130,6 +130,33 @@ cases.set("the steps of another branch do not make a failure final", async (w) =
   assert.deepEqual((await w.run((t) => Promise.all([t.step("s", run, quick), count(t)]))).result, [4, null]);
 });
 
+cases.set("a lock holds across a wait and a retry, and a replay passes finished blocks", async (w) => {
+  const counts = { a: 0, b: 0 };
+  const outage = failing(1);
+  const visit = async (t, order, check) => {
+    for (const name of order) {
+      await t.reserve(name + w.id, async () => {
+        const count = await t.step(`read ${name}`, () => counts[name]);
+        await t.sleep("work", 1200);
+        check?.();
+        await t.step(`write ${name}`, () => (counts[name] = count + 1));
+      });
+    }
+  };
+  w.child = (t) => visit(t, "ba");
+  const { state } = await w.run((t, shop) => Promise.all([t.call("child", shop.child), visit(t, "ab", outage)]));
+  assert.deepEqual([state, counts], ["completed", { a: 2, b: 2 }]);
+});
+
+cases.set("a caught error releases a lock", async (w) => {
+  w.child = (t) => t.reserve(w.id, () => 7);
+  const { result } = await w.run(async (t, shop) => {
+    await t.reserve(w.id, () => t.step("read", () => 1).then(failing(1))).catch(() => {});
+    return t.call("child", shop.child);
+  });
+  assert.equal(result, 7);
+});
+
 cases.set("a long backoff is a sleep, after which the tries continue", async (w) => {
   const run = failing(Infinity);
   const { state } = await w.run((t) => t.step("s", run, { retries: 2, retryDelay: 1100 }));
