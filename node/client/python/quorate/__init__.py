@@ -114,6 +114,7 @@ from ._errors import (
     UnavailableError,
     WaitTimeoutError,
 )
+from ._keyed import KeyHandle, Message
 from ._options import CallOptions, Duration, MapOptions, StepOptions, SubmitManyOptions, SubmitOptions, TaskOptions
 from ._query import BulkResult
 from ._records import Event, File, Step, Ticket
@@ -134,8 +135,10 @@ __all__ = [
     "Handle",
     "Handoff",
     "InDoubtError",
+    "KeyHandle",
     "Limit",
     "MapOptions",
+    "Message",
     "NotDoneError",
     "OutcomeUnknownError",
     "PermanentError",

@@ -17,7 +17,7 @@ from ._code import code_digest
 from ._config import log, resolve
 from ._context import AsyncContext, Context
 from ._effects import EffectHandler, Verdict, VerifyHandler
-from ._handler import Handler
+from ._handler import Handler, KeyedHandler
 from ._link import Link, io_loop, start
 from ._options import Duration, TaskOptions, seconds
 from ._query import Bulk, BulkResult, BulkVerb, FilterValue, count_tasks, list_tasks
@@ -44,6 +44,22 @@ class _Decorator(Protocol):
     def __call__(self, handler: Callable[[Context, In], Out], /) -> Task[In, Out]: ...
     @overload
     def __call__(self, handler: Callable[[Context], Out], /) -> Task[None, Out]: ...
+
+
+def _keyed_fields(keyed: bool, state_ttl: Duration | None, cron: str | None, limit: Limit | None) -> dict[str, Any]:
+    if not keyed:
+        if state_ttl is not None:
+            raise ValueError("state_ttl has no effect without keyed=True")
+        return {}
+    if cron:
+        raise ValueError("only a message starts a keyed handler; schedule another task that calls send")
+    if isinstance(limit, Limit) and limit.key is not None:
+        raise ValueError("the limit of a keyed handler cannot have a key; each key already has one run at a time")
+    if state_ttl is None:
+        return {"keyed": True}
+    if not seconds(state_ttl):
+        raise ValueError("state_ttl is 0; use a positive duration, or omit it to keep the state")
+    return {"keyed": True, "state_ttl_seconds": seconds(state_ttl)}
 
 
 class App:
@@ -91,18 +107,24 @@ class App:
         zone: str | None = None,
         overlap: Literal["skip", "allow"] | None = None,
         missed: Literal["last", "all", "none"] | None = None,
+        keyed: bool = False,
+        state_ttl: Duration | None = None,
         **defaults: Unpack[TaskOptions],
     ) -> _Decorator:
         """Decorates the handler of "action:target". It may run more than once for a task.
 
         With cron, the worker creates a schedule that submits the task without an input. zone is an IANA name; default UTC.
+
+        A keyed handler is started by `send`, and runs once at a time for each key. Its input is the result of the key's last
+        completed run, and at first the parameter's default or None. state_ttl deletes the state of a key that stays idle.
         """
 
         def declare(function: Callable[..., Any], /) -> Task[Any, Any]:
-            handler = Handler(function)
+            handler = KeyedHandler(function) if keyed else Handler(function)
             task: Task[Any, Any] = Task(
                 self._link, capability, defaults, {}, lambda: handler.result_type, limit, lambda: handler.input_type
             )
+            task._keyed = keyed_fields
             schedule = {**timing, "task": task._spec(None, {})} if timing else None
             self._add(task, {capability: handler})
             if schedule:
@@ -116,6 +138,7 @@ class App:
             raise ValueError(f"{next(iter(timing))} has no effect without cron")
         if timing and "deadline" in defaults:
             raise ValueError("a scheduled task cannot have a deadline; use attempt_timeout")
+        keyed_fields = _keyed_fields(keyed, state_ttl, cron, limit)
         return declare
 
     @overload

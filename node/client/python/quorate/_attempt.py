@@ -18,6 +18,7 @@ from ._link import io_loop, start
 
 if TYPE_CHECKING:
     from ._locks import Locks
+    from ._steps import Steps
 
 T = TypeVar("T")
 
@@ -45,6 +46,8 @@ class StepsInProgress(Protocol):
 
 class Attempt:
     """Coroutines run on the I/O loop. Other methods may be called from any thread."""
+
+    open_steps: "Callable[[], Steps]"  # set by the handler's context
 
     def __init__(self, cluster: Cluster, agent_id: str, lease: dict[str, Any], slots_changed: Callable[[], None]) -> None:
         self.cluster, self.lease, self._slots_changed = cluster, lease, slots_changed

@@ -76,6 +76,8 @@ class _BaseContext:
         """
         if (number := (lease.get("kept_steps") or {}).get("round", 1)) > 1:
             self.key += f"~{number}"
+        self.run_key: str = (lease.get("kept_steps") or {}).get("key", "")
+        """In a keyed workflow, the key that was passed to `send`."""
         self.context: Any = lease.get("context")
         """The submitted context. For a verifier, it describes the effect, and for an undo task the step that it undoes."""
         self.fleet: str = lease.get("fleet_id", "")

@@ -3,10 +3,13 @@
 import concurrent.futures
 import contextvars
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ._history import Names
 from ._lineage import Point
+
+if TYPE_CHECKING:
+    from ._attempt import Attempt
 
 
 def promise() -> concurrent.futures.Future[Any]:
@@ -32,6 +35,7 @@ class Frame:
     def __init__(self, parent: "Frame | None", names: Names, name: str, written: str, branch: Branch | None) -> None:
         self.parent, self.names, self.written, self.branch = parent, names, written, branch
         self.name = name
+        self.attempt: Attempt | None = parent.attempt if parent else None
         self.steps = [name]  # for a map, its items
         self.kind = self.fingerprint = self.word_sums = ""
         self.inner: Names | None = names  # names the operations inside this one; None until a function starts one

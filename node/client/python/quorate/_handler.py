@@ -3,6 +3,7 @@
 import asyncio
 import concurrent.futures
 import contextvars
+import copy
 import inspect
 import threading
 from collections.abc import Callable
@@ -66,6 +67,9 @@ class Handler:
         """Returns the handler's input as JSON. An exception fails the attempt."""
         return attempt.lease.get("input")
 
+    def decode_input(self, input: Any, strict: bool) -> Any:
+        return _codec.read(self.input_type, input, "input", strict)
+
     def encode_result(self, result: Any, strict: bool) -> Any:
         return _round_trip.encode(self.result_type, result, "the result", strict, may_mask=True)
 
@@ -112,7 +116,7 @@ class Handler:
             raise ReleaseError(f"the handler was not started: {reason}", not_done=True)
         attempt.input_type = self.input_type
         try:
-            arguments = t, _codec.read(self.input_type, input, "input", attempt.strict)
+            arguments = t, self.decode_input(input, attempt.strict)
         except ValueError as error:
             attempt.unreadable = True
             raise self.invalid_input(f"invalid input: {error} (invalid_value)") from None
@@ -136,6 +140,21 @@ class Handler:
         except BaseException as error:
             return self.settle(attempt, None, error)
         return self.settle(attempt, result, None)
+
+
+class KeyedHandler(Handler):
+    """Its input is a key's state."""
+
+    @cached_property
+    def _initial_state(self) -> Any:
+        parameters = list(inspect.signature(self._function).parameters.values())
+        has_default = len(parameters) > 1 and parameters[1].default is not inspect.Parameter.empty
+        return parameters[1].default if has_default else None
+
+    def decode_input(self, input: Any, strict: bool) -> Any:
+        if input is None:
+            return copy.deepcopy(self._initial_state)  # a handler may modify it, and other keys must not see that
+        return super().decode_input(input, strict)
 
 
 async def _until_stopped(attempt: Attempt, awaitable: Any) -> Any:

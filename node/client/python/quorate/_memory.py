@@ -9,13 +9,14 @@ import time
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Any
-from urllib.parse import parse_qs, unquote, urlsplit
+from urllib.parse import parse_qs, parse_qsl, unquote, urlsplit
 
 from . import _codec
 from ._cluster import Cluster, Node, Raw
 from ._config import Settings
 from ._errors import QuorateError
 from ._history import Json, question_identity
+from ._memory_keys import Key
 from ._memory_locks import MemoryLocks
 from ._memory_record import Record
 from ._memory_recovery import RELEASED, Rewind, bind_undos, is_same_call, steps_of, undone_name
@@ -51,6 +52,7 @@ class MemoryCluster(Cluster):
         self.began = self.now = float(math.floor(time.time()))
         self.changed = asyncio.Event()
         self.declarations: dict[str, Json] = {}  # by capability
+        self.keyed: dict[tuple[str, str], Key] = {}  # by capability and key
         self._keys: dict[str, Record] = {}
 
     def notify(self) -> None:
@@ -75,7 +77,12 @@ class MemoryCluster(Cluster):
 
     def page(self, task: Record, after: int = 0) -> Any:
         steps = [step for step in task.steps.values() if step["seq"] > after]
-        recovery = {"code": task.code, "code_since": task.code_since, "round": task.round}
+        recovery = {
+            "code": task.code,
+            "code_since": task.code_since,
+            "round": task.round,
+            "key": task.key.name if task.key else "",
+        }
         return json.loads(_codec.dump({"steps": steps, "next": task.seq, "state": task.state, **recovery}))
 
     async def send(self, node: Node, method: str, path: str, body: Any, wait: float = 0) -> Any:
@@ -85,7 +92,14 @@ class MemoryCluster(Cluster):
             return self.locks.reserve(self.tasks[body["task_id"]], body) if body else self.locks.release(url.path.split("/")[-1])
         if path == "/v1/tasks" and isinstance(body, Raw):
             return {"tasks": [self._submit(spec) for spec in json.loads(body.data)]}
+        if path == "/v1/keyed/send":
+            index = self.key(body["task"], body["key"]).append(body["name"], body["value"], body["idempotency_key"])
+            return {"message": str(index)}
+        if method == "GET" and url.path in ("/v1/keyed", "/v1/keyed/reply", "/v1/keyed/values"):
+            return await self._read_key(url.path, dict(parse_qsl(url.query)), wait)
         task = self.tasks.get(task_id)
+        if task and route == "values":
+            return await self._values(task, dict(parse_qsl(url.query)), wait)
         if task and (method, route) == ("GET", ""):
             return await self._status(task, wait)
         if task and (method, route) == ("GET", "steps"):
@@ -109,6 +123,44 @@ class MemoryCluster(Cluster):
             return {}
         self.notify()
         return json.loads(_codec.dump(self._write(task, route, body)))
+
+    def key(self, spec: Json, name: str) -> Key:
+        return self.keyed.setdefault((f"{spec['action']}:{spec['target']}", name), Key(name, spec))
+
+    def advance_keys(self) -> bool:
+        """Ends and starts runs, and delivers their messages. Returns whether anything has changed."""
+        has_changed = False
+        for key in self.keyed.values():
+            before = key.open, key.unread()
+            if key.open and key.open.state in FINAL_STATES:
+                key.end(key.open, self.now)
+            key.expire(self.now)
+            if not key.open and (key.retried or key.unread()):
+                key.begin(key.retried.popleft() if key.retried else self.create(key.spec))
+            key.deliver()
+            has_changed |= before != (key.open, key.unread())
+        return has_changed
+
+    async def _read_key(self, path: str, query: dict[str, str], wait: float) -> Any:
+        action, _, target = query["capability"].partition(":")
+        key = self.key({"action": action, "target": target}, query["key"])
+        if path == "/v1/keyed":
+            return _codec.encode({"state": key.state, "unread": len(key.unread())})
+        if path == "/v1/keyed/values":
+            return await self._values(key, query, wait)
+        mail = key.messages[int(query["message"])]
+        while wait and (not mail.owner or ("outcome" in query and mail.owner is key.open)):
+            await self.changed.wait()
+        if mail.owner and mail.owner is not key.open:
+            return {"task_id": mail.owner.id, "task": await self._status(mail.owner, wait)}
+        return {"task_id": mail.owner.id} if mail.owner else {}
+
+    async def _values(self, source: Record | Key, query: dict[str, str], wait: float) -> Any:
+        while True:
+            is_finished = isinstance(source, Record) and source.state in FINAL_STATES
+            if not wait or is_finished or source.version != int(query["after"]):
+                return _codec.encode({"values": source.values, "version": source.version, "finished": is_finished})
+            await self.changed.wait()
 
     def _submit(self, spec: Json) -> Json:
         task = self._keys.get(spec["idempotency_key"]) or self.create(spec)
@@ -172,6 +224,8 @@ class MemoryCluster(Cluster):
         for request in body["steps"]:
             self._save_step(task, request)
         task.withdraw(body.get("withdrawn", []))
+        if task.key:
+            task.key.deliver()
         return {"steps": [task.steps[request["name"]] for request in body["steps"]]}
 
     def _save_step(self, task: Record, request: Json) -> None:
@@ -185,6 +239,8 @@ class MemoryCluster(Cluster):
                 raise _rejection("too_many_steps", f"a task has at most {MAX_STEPS} steps")
             state = "done" if "value" in request or kind == "undo" else "failed" if kind == "value" else "open"
             task.change(name, kind=kind, state=state, first=task.seq + 1, **_codec.encode(request))
+            if request.get("publish"):
+                task.publish(request["value"])
             if kind == "child":
                 self._attach(task, request)
         step = task.steps[name]
@@ -367,6 +423,10 @@ class MemoryCluster(Cluster):
             task.checkpoint = {}
         task.state, task.error, task.failures, task.deadline = "ready", "", 0, math.inf
         task.attempts += 1
+        if task.key and task.key.open is not task:
+            task.state = "queued"
+            task.code_since = task.seq  # its steps may have had an older state as their argument
+            task.key.retried.append(task)
 
     def _later_steps(self, task: Record) -> list[str]:
         named = [child for child in self._children(task) if child.step in task.uncaught]
@@ -375,6 +435,9 @@ class MemoryCluster(Cluster):
     def _continue(self, task: Record, body: Json) -> None:
         task.withdraw(body["withdrawn"])
         self.locks.release_all(task)
+        if task.key:
+            task.key.forget_steps(task)
+            task.key.state = body["input"]
         self._cancel_children(task)
         for child in self._children(task):
             child.parent = None

@@ -2,11 +2,14 @@
 
 import itertools
 from dataclasses import dataclass, field
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ._attempt import Attempt
 from ._history import Json
 from ._lineage import clock
+
+if TYPE_CHECKING:
+    from ._memory_keys import Key
 
 
 @dataclass(eq=False)
@@ -20,7 +23,7 @@ class Record:
     parent: "Record | None" = None
     step: str = ""  # of the parent
     detached: bool = False
-    state: str = "ready"  # or running, suspended, unknown, rolling_back or a final state
+    state: str = "ready"  # or queued, running, suspended, unknown, rolling_back or a final state
     result: Any = None
     error: str = ""
     steps: dict[str, Json] = field(default_factory=dict)
@@ -46,6 +49,9 @@ class Record:
     undoing: "Record | None" = None  # the undo task or child that its rollback waits for
     is_undo: bool = False
     is_undone: bool = False  # by an undo task of an ancestor
+    key: "Key | None" = None
+    values: Json = field(default_factory=dict)  # published
+    version: int = 0  # of the values
 
     @property
     def capability(self) -> str:
@@ -62,6 +68,13 @@ class Record:
         self.steps[name] = self.steps.pop(name, {"name": name, "began": now}) | fields | {"seq": self.seq, "changed": now}
         self.due.pop(name, None)
         self.wake()
+
+    def publish(self, values: Json) -> None:
+        self.values |= values
+        self.version += 1
+        if self.key:
+            self.key.values |= values
+            self.key.version += 1
 
     def wake(self) -> None:
         if self.state == "suspended":

@@ -69,11 +69,12 @@ class Operations:
                 raise Cancelled(TRY_TIMED_OUT)  # on a thread that the function has started
             names = self._names(parent)
             point = _lineage.advance(self._attempt.stopped)
-            if kind != "undo":  # it has no result to swap
+            if kind not in ("undo", "publish"):  # they have no result to swap
                 self._require_order(names, name, written, point)
             if is_signal and names.prefix:
                 raise self._store.fatal(f"step {names.prefix[:-1]!r} waits for the signal {name!r}; wait outside the step")
             frame = Frame(parent, names, "", written, branch)
+            frame.attempt = self._attempt
             frame.kind, frame.signal = kind, name if is_signal else ""
             if not parent and written in self._ambiguous:
                 raise self._store.fatal(self._ambiguous[written])

@@ -4,7 +4,7 @@ import asyncio
 import concurrent.futures
 import os
 import threading
-from collections.abc import AsyncIterable, Awaitable, Callable, Generator, Iterable, Mapping
+from collections.abc import AsyncIterable, Awaitable, Callable, Coroutine, Generator, Iterable, Mapping
 from datetime import datetime
 from typing import Any, NoReturn, TypeAlias, TypeVar, TypeVarTuple, Unpack, cast, overload
 
@@ -25,6 +25,8 @@ Schema: TypeAlias = Mapping[str, Any] | None
 Text: TypeAlias = Iterable[str] | AsyncIterable[str]
 Content: TypeAlias = bytes | os.PathLike[str] | Iterable[str | bytes] | AsyncIterable[str | bytes]
 
+DEFAULT_BATCH = 100
+
 _creating = threading.Lock()
 
 
@@ -37,6 +39,7 @@ class _HasSteps:
     def __init__(self, attempt: Attempt, owner: object, blocking: bool) -> None:
         self._steps_arguments = attempt, owner, blocking
         self._created_steps: Steps | None = Steps(attempt, owner, blocking) if attempt.lease.get("kept_steps") else None
+        attempt.open_steps = lambda: self._steps
 
     @property
     def _steps(self) -> Steps:
@@ -124,6 +127,27 @@ class BlockingSteps(_HasSteps):
     def signal(self, name: str, /, *, returns: Any = None, timeout: Duration | None = None) -> Any:
         """Returns the value of the next signal with that name, even if it was sent earlier. May raise StepTimeoutError."""
         return drive(self._steps.signal(name, returns, timeout))
+
+    @overload
+    def signals(
+        self, name: str, /, *, returns: type[T], quiet: Duration = 0, max: int = DEFAULT_BATCH, timeout: Duration | None = None
+    ) -> list[T]: ...
+    @overload
+    def signals(
+        self, name: str, /, *, returns: Any = None, quiet: Duration = 0, max: int = DEFAULT_BATCH, timeout: Duration | None = None
+    ) -> list[Any]: ...
+    def signals(
+        self, name: str, /, *, returns: Any = None, quiet: Duration = 0, max: int = DEFAULT_BATCH, timeout: Duration | None = None
+    ) -> list[Any]:
+        """Waits for one signal, then takes more until `quiet` passes without one, or it has `max`. Returns their values.
+
+        timeout limits the wait for the first one, and raises StepTimeoutError.
+        """
+        return drive(self._steps.signals(name, returns, quiet, max, timeout))
+
+    def publish(self, /, **values: object) -> None:
+        """Saves values for a handle's `get` and `wait`. It is a step, so a replay does not bring back an older value."""
+        drive(self._steps.publish(values))
 
     @overload
     def ask(
@@ -241,14 +265,16 @@ class AsyncSteps(_HasSteps):
 
     def undo(self, name: str, task: Task[In, Any], input: In | None = None, /) -> Awaitable[None]:
         """See Context.undo. A plain step function or tool cannot await, so on its thread the call blocks instead."""
-        operation = self._steps.undo(name, task, input)
+        return self._block_on_thread(self._steps.undo(name, task, input))
+
+    def _block_on_thread(self, operation: Coroutine[Any, Any, None]) -> Awaitable[None]:
         loop = self._steps_arguments[0].handler_loop
         if running_loop() or not loop:
             return operation
         try:
             asyncio.run_coroutine_threadsafe(operation, loop).result()
         except concurrent.futures.CancelledError:
-            raise Cancelled("the undo was interrupted") from None
+            raise Cancelled("the step was interrupted") from None
         return _Done()
 
     async def sleep(self, name: str, until: Duration | datetime, /) -> None:
@@ -262,6 +288,24 @@ class AsyncSteps(_HasSteps):
     async def signal(self, name: str, /, *, returns: Any = None, timeout: Duration | None = None) -> Any:
         """See Context.signal."""
         return await self._steps.signal(name, returns, timeout)
+
+    @overload
+    async def signals(
+        self, name: str, /, *, returns: type[T], quiet: Duration = 0, max: int = DEFAULT_BATCH, timeout: Duration | None = None
+    ) -> list[T]: ...
+    @overload
+    async def signals(
+        self, name: str, /, *, returns: Any = None, quiet: Duration = 0, max: int = DEFAULT_BATCH, timeout: Duration | None = None
+    ) -> list[Any]: ...
+    async def signals(
+        self, name: str, /, *, returns: Any = None, quiet: Duration = 0, max: int = DEFAULT_BATCH, timeout: Duration | None = None
+    ) -> list[Any]:
+        """See Context.signals."""
+        return await self._steps.signals(name, returns, quiet, max, timeout)
+
+    def publish(self, /, **values: object) -> Awaitable[None]:
+        """See Context.publish. Like undo, it blocks on the thread of a plain step function."""
+        return self._block_on_thread(self._steps.publish(values))
 
     @overload
     async def ask(

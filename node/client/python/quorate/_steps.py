@@ -10,7 +10,7 @@ import mimetypes
 import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from dataclasses import replace
 from datetime import datetime
 from typing import Any, NoReturn
@@ -26,20 +26,23 @@ from ._errors import (
     ReleaseError,
     StepError,
     StepTimeoutError,
+    UnavailableError,
 )
 from ._frames import Branch, Frame, enclosing, promise, racing
 from ._history import UNDO, DiffersError, Json, question_identity
 from ._identity import Identity
+from ._keyed import Send, new_message_id
 from ._lineage import clock
 from ._operations import MAX_STEPS, Operations
 from ._options import CallOptions, Duration, MapOptions, StepOptions, check_options, seconds
 from ._records import File
 from ._runners import AsyncRunner, BlockingRunner, is_async
-from ._store import Future, StepStore
+from ._store import THROTTLED_SECONDS, Future, StepStore
 from ._task import Task
 from ._tries import Policy, Tries
 
 MAX_CONCURRENCY = 1024
+MAX_LABEL_CHARS = 40  # of the published names in the name of their step
 INVALID_VALUE = "invalid_value"
 
 
@@ -47,6 +50,7 @@ class Steps:
     def __init__(self, attempt: Attempt, owner: object, blocking: bool) -> None:
         self._attempt, self._store = attempt, StepStore(attempt)
         self._runner = BlockingRunner(attempt, owner) if blocking else AsyncRunner(attempt, owner, self._store)
+        self.is_blocking = blocking
         self._runs: Counter[str] = Counter()  # of each streamed step
         self._unreceived: set[str] = set()  # signals that this run has awaited without getting their values
         self._withdrawn: set[str] = set()  # signals that are unread again, whatever `known` says
@@ -283,6 +287,7 @@ class Steps:
             raise self._store.fatal(f"step {name!r} needs a task from app.task, app.effect or app.remote")
         rest: Any = {option: value for option, value in options.items() if option != "detached"}
         try:
+            task._refuse_if_keyed()
             check_options(options, CallOptions)
             spec = task._spec(input, rest, self._attempt.strict)
             _codec.dump({**spec, "input": options.get("detached")})  # the options must be JSON too
@@ -354,6 +359,67 @@ class Steps:
             with self._store.lock:
                 self._unreceived.discard(frame.name)
             return self._value(frame.name, hint or Any)
+
+    async def signals(self, name: str, hint: Any, quiet: Duration, limit: int, timeout: Duration | None) -> list[Any]:
+        """The wait that times out is saved too, so every replay ends the batch at the same signal."""
+        with self._arguments(name):
+            quiet = seconds(quiet)
+            if type(limit) is not int or not 1 <= limit <= MAX_STEPS:
+                raise ValueError(f"max is {limit!r}; use 1 to {MAX_STEPS}")
+        if racing.get():  # a batch that lost would have consumed signals
+            raise self._store.fatal(f"signals({name!r}) cannot be a branch of first; use signal, or pass timeout=")
+        batch = [await self.signal(name, hint, timeout)]
+        with suppress(StepTimeoutError):
+            while len(batch) < limit:
+                batch.append(await self.signal(name, hint, quiet))
+        return batch
+
+    async def publish(self, values: Mapping[str, object]) -> None:
+        with self._arguments("publish"):
+            if not values:
+                raise ValueError('it has no values; call it as in t.publish(stage="done")')
+            encoded = _codec.encode(values)
+        with self.operations.open(f"!publish:{','.join(sorted(values)):.{MAX_LABEL_CHARS}}", "publish") as frame:
+            if self._attempt.protocol < 3:
+                await self.operations.defer(
+                    ReleaseError("publish needs step protocol 3; finish the cluster's upgrade", after="1m")
+                )
+            if not await self._kept(frame.name, "value"):
+                await self.operations.save(self.operations.request(frame, value=encoded, publish=True))
+            await self._turn(frame)
+
+    async def send(self, send: Send[Any]) -> str:
+        """Saves an idempotency key before it sends. One derived from the step's name would repeat after continue_with.
+
+        The name includes the address, so that messages to different keys can be sent concurrently.
+        """
+        name = f"!send:{hashlib.sha256(_codec.dump(send.address)).hexdigest()[:16]}"
+        identity = _identity.identify(None, (send.idempotency_key or send.value,), {}, self._attempt.strict)
+        with self.operations.open(name, "value", identity) as frame:
+            if not await self._kept(frame.name, "value"):
+                began = time.monotonic()
+                with self.operations.running(frame):
+                    outcome = await self._post(send, send.idempotency_key or await self._save_message_id())
+                await self.operations.save(self.operations.request(frame, took_seconds=time.monotonic() - began, **outcome))
+            await self._turn(frame)
+            return str(self._value(frame.name, str))
+
+    async def _save_message_id(self) -> str:
+        with self.operations.open("id", "value") as frame:
+            if not await self._kept(frame.name, "value"):
+                await self.operations.save(self.operations.request(frame, value=new_message_id()))
+            return str(self._value(frame.name, str))
+
+    async def _post(self, send: Send[Any], idempotency_key: str) -> Json:
+        """Only a rejection is a failure. A full mailbox releases the task, because its reader may need the slot."""
+        while True:
+            try:
+                return {"value": await self.operations.join(self._store.background(send.post(idempotency_key)))}
+            except UnavailableError as error:
+                if self._attempt.repeatable:
+                    await self.operations.defer(ReleaseError(str(error), after=max(error.retry_after, THROTTLED_SECONDS)))
+            except QuorateError as error:
+                return {"error": str(error)}
 
     async def ask(self, name: str, question: Json, hint: Any, timeout: Duration | None, identity: object) -> Any:
         due = self._timeout(name, timeout)

@@ -1,32 +1,31 @@
 """Submitting tasks and waiting for them."""
 
 import asyncio
-import math
 import uuid
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
-from contextlib import nullcontext
-from typing import Any, Generic, TypeVar, Unpack, cast
+from typing import Any, Generic, TypeVar, Unpack, cast, overload
 from urllib.parse import quote
 
 from . import _codec, _direct, _keys, _round_trip
 from ._attempt import block, bridge, current
-from ._cluster import LONG_POLL_SECONDS, Node
+from ._cluster import Node
 from ._config import log
 from ._errors import UNCAUGHT_MARK, OutcomeUnknownError, QuorateError, TaskFailedError, UnavailableError, WaitTimeoutError
 from ._events import EventReader
+from ._keyed import KeyHandle, Message, Send
 from ._link import Link, start
+from ._long_poll import LongPoll
 from ._options import Duration, SubmitManyOptions, SubmitOptions, TaskOptions, seconds, spec_fields
 from ._records import Event, Step, Ticket
 from ._rules import Limit, put_rule
 from ._submissions import Submissions
+from ._values import PublishedValues
 
 In = TypeVar("In")
 Out = TypeVar("Out")
 
-LAST_READ_SECONDS = 1  # past a wait's timeout, for the response that gives the task's state
 
-
-class Handle(Generic[Out]):
+class Handle(PublishedValues, Generic[Out]):
     """A submitted task. Each method has a twin for async code."""
 
     def __init__(self, link: Link, task_id: str, result_type: Callable[[], Any] = lambda: Any) -> None:
@@ -210,24 +209,18 @@ class Handle(Generic[Out]):
         return str((await self._read(""))["state"])  # it has already ended
 
     async def _wait(self, timeout: Duration | None) -> dict[str, Any]:
-        loop, attempt = asyncio.get_running_loop(), current.get()
-        until = loop.time() + (math.inf if timeout is None else seconds(timeout))
         task: dict[str, Any] = {}
-        try:
-            with attempt.waiting() if attempt else nullcontext():
-                async with asyncio.timeout_at(None if timeout is None else until + LAST_READ_SECONDS):
-                    while not task or loop.time() < until:
-                        wait = min(max(until - loop.time(), 0), LONG_POLL_SECONDS)
-                        path = f"{self._path}?wait={math.ceil(wait * 1000)}ms"
-                        task = await self._link.cluster.call("GET", path, wait=wait, patience=math.inf)
-                        if task.get("completed_at"):
-                            return task
-        except TimeoutError:
-            pass
+        poll = LongPoll(self._link, timeout)
+        async with poll.limited(lambda: self._timeout_error(task)):
+            while not (task := await poll.get(self._path, {})).get("completed_at"):
+                poll.check()
+        return task
+
+    def _timeout_error(self, task: dict[str, Any]) -> WaitTimeoutError:
         if task.get("state") == "unknown":
-            raise OutcomeUnknownError(f"the effect of task {self.id} may have happened; a verifier or a person must resolve it")
+            return OutcomeUnknownError(f"the effect of task {self.id} may have happened; a verifier or a person must resolve it")
         state = f"is still {task['state']}" if task else "could not be read in time"
-        raise WaitTimeoutError(f"task {self.id} {state}; see `quorate task why {self.id}`")
+        return WaitTimeoutError(f"task {self.id} {state}; see `quorate task why {self.id}`")
 
     def _decode(self, task: dict[str, Any]) -> Out:
         if task["state"] != "completed":
@@ -265,6 +258,7 @@ class Task(Generic[In, Out]):
         self._limit = limit
         self._limited_fleets: set[str | None] = set()
         self._has_warned = False
+        self._keyed: dict[str, Any] = {}  # the fields that declare a keyed handler
 
     def submit(self, input: In | None = None, /, **options: Unpack[SubmitOptions]) -> Handle[Out]:
         """Returns once a quorum has stored the task. With the same key and input, it returns the existing task."""
@@ -296,8 +290,27 @@ class Task(Generic[In, Out]):
     ) -> list[Handle[Out] | Exception]:
         return await bridge(self._submit_many(self._submissions(inputs, options), self._fleet()))
 
-    def handle(self, task_id: str) -> Handle[Out]:
-        """Returns the handle of a task that was submitted earlier."""
+    def send(self, key: str, name: str, value: object = None, *, id: str | None = None) -> Message[Out]:
+        """Appends a message to the mailbox of a key, and starts a run if none is open. A repeated id is delivered once.
+
+        A full mailbox is retried for the app's patience. After an UnavailableError, send again with its key as id.
+        In a handler the call is a step, so a replay does not repeat it.
+        """
+        return Send(self, key, name, value, id).run()
+
+    async def send_async(self, key: str, name: str, value: object = None, *, id: str | None = None) -> Message[Out]:
+        return await Send(self, key, name, value, id).run_async()
+
+    @overload
+    def handle(self, task_id: str) -> Handle[Out]: ...
+    @overload
+    def handle(self, *, key: str) -> KeyHandle[Out]: ...
+    def handle(self, task_id: str = "", *, key: str | None = None) -> Handle[Out] | KeyHandle[Out]:
+        """Returns the handle of a task that was submitted earlier, or of a key of a keyed workflow."""
+        if key is not None and task_id:
+            raise ValueError("pass either a task ID or key")
+        if key is not None:
+            return KeyHandle(self, key)
         return Handle(self._link, task_id, self._result_type)
 
     def _spec(self, input: object, options: SubmitOptions, strict: bool = False) -> dict[str, Any]:
@@ -315,7 +328,7 @@ class Task(Generic[In, Out]):
         return {k: v for k, v in (spec | spec_fields({**self._defaults, **options}, SubmitOptions)).items() if v is not None}
 
     def _declaration(self) -> dict[str, Any]:
-        declaration = self._terms | spec_fields(self._defaults, TaskOptions)
+        declaration = self._terms | self._keyed | spec_fields(self._defaults, TaskOptions)
         if declaration.pop("deadline", None):
             declaration["deadline_seconds"] = seconds(self._defaults["deadline"])
         if self._limit:
@@ -329,11 +342,16 @@ class Task(Generic[In, Out]):
             self._has_warned = True
             log.warning("the effect %s is called without a key, so changed code could repeat it; pass key=", self.capability)
 
+    def _refuse_if_keyed(self) -> None:
+        if self._keyed:
+            raise TypeError(f"{self.capability} is keyed, so only a message starts it; use send(key, name, value)")
+
     def _fleet(self) -> str | None:
         attempt = current.get()
         return self._link.fleet or (attempt.lease.get("fleet_id") if attempt else None)
 
     def _submission(self, input: object, options: SubmitOptions) -> dict[str, Any]:
+        self._refuse_if_keyed()
         attempt = current.get()
         fleet = self._fleet()
         return {

@@ -8,6 +8,11 @@ would break. Children and effects without a supplied result run their declared h
 approval. When nothing else can happen, a virtual clock jumps to the next sleep, backoff or timeout.
 Uncaught errors use the task's attempts, and undo tasks run as on a cluster. A step_differs fails the task at once.
 The tasks of a handler's submit_many run in memory too.
+
+For a keyed handler, the input is the key's state, and signals are messages. The Run describes the key's latest run:
+
+    run = testing.Run(app, chat, key="ann").send("message", "hi").send("message", "bye").resume()
+    assert run.replies == [["hi"], ["hi", "bye"]] and run.values == {"stage": "idle"}
 """
 
 import asyncio
@@ -26,8 +31,9 @@ from typing import Any, Generic, Self, TypeVar
 from . import _codec
 from ._app import App
 from ._attempt import Attempt, block
-from ._errors import UNCAUGHT_MARK, describe
+from ._errors import UNCAUGHT_MARK, TaskFailedError, describe
 from ._memory import MemoryCluster
+from ._memory_keys import Key
 from ._memory_record import Record
 from ._options import Duration, seconds
 from ._records import Step
@@ -93,12 +99,17 @@ def _handler_loop(process: int) -> asyncio.AbstractEventLoop:
 class Run(Generic[Out]):
     """A task under test. Nothing runs until `resume`."""
 
-    def __init__(self, app: App, task: Task[In, Out], input: In | None = None) -> None:
+    def __init__(self, app: App, task: Task[In, Out], input: In | None = None, *, key: str = "test") -> None:
         self._app, self._cluster = app, MemoryCluster()
         self._deploys = 0
         self._declare()
-        self._root = self._cluster.create(task._spec(input, {}, strict=True))
-        self._handle = task.handle(self._root.id)
+        spec = task._spec(input, {}, strict=True)
+        self._root = self._cluster.create(spec)
+        self._task = task
+        if self._root.spec.get("keyed"):
+            keyed = self._cluster.key({name: value for name, value in spec.items() if name != "deadline"}, key)
+            keyed.state = spec.get("input")
+            keyed.begin(self._root)
         self._answers: dict[str, list[Any]] = {}
         self._results: dict[str, Callable[[Any], object]] = {}  # by step name or capability
         self._held: dict[Attempt, asyncio.Task[None]] = {}
@@ -106,9 +117,16 @@ class Run(Generic[Out]):
 
     def signal(self, name: str, value: object = None) -> Self:
         """Sends a signal, which is queued until the handler waits for it."""
+        if self._root.key:
+            return self.send(name, value)
         if self._root.state in FINAL_STATES:
             raise RuntimeError(f"the task is {self._root.state}, so it accepts no signal")
         self._root.signal(name, _codec.encode(value))
+        return self
+
+    def send(self, name: str, value: object = None, *, id: str = "") -> Self:
+        """Sends a message to the key of a keyed handler. A repeated id is delivered once."""
+        self._key.append(name, _codec.encode(value), id)
         return self
 
     def answer(self, name: str, value: object) -> Self:
@@ -128,8 +146,13 @@ class Run(Generic[Out]):
         return self
 
     def retry(self, from_step: str = "", *, force: bool = False) -> Self:
-        """Like Handle.retry, for a task that has ended without completing. It runs in `resume`."""
-        self._cluster.retry_task(self._root, from_step, force)
+        """Like Handle.retry, for a task that has ended without completing. It runs in `resume`.
+
+        For a key, it retries the latest such run.
+        """
+        runs = self._key.runs if self._root.key else []
+        failed = [run for run in runs if run.state in FINAL_STATES and run.state != "completed"]
+        self._cluster.retry_task(failed[-1] if failed else self._root, from_step, force)
         return self
 
     def resume(self, app: App | None = None, *, within: Duration | None = None) -> Self:
@@ -147,7 +170,39 @@ class Run(Generic[Out]):
             raise WaitingError(
                 f"the task waits for {', '.join(self.waiting_for) or 'its next run'}; supply that and call resume()"
             )
-        return self._handle._decode({"state": self.state, "result": self._root.result, "error": self.error})
+        return self._result_of(self._root)
+
+    def _result_of(self, task: Record) -> Out:
+        return self._task.handle(task.id)._decode({"state": task.state, "result": task.result, "error": task.error})
+
+    @property
+    def _key(self) -> Key:
+        if not self._root.key:
+            raise TypeError(f"{self._root.capability} has no key; declare it with keyed=True")
+        return self._root.key
+
+    @property
+    def key_state(self) -> Out | None:
+        """The result of the key's last completed run, or None."""
+        return self._task.handle(key=self._key.name)._decode(self._key.state)
+
+    @property
+    def replies(self) -> list[Out | TaskFailedError]:
+        """The result or the error for each of the key's messages whose run has ended, in the order of the messages."""
+        runs = [mail.owner for mail in self._key.messages if mail.owner and mail.owner.state in FINAL_STATES]
+        return [
+            self._result_of(run) if run.state == "completed" else TaskFailedError(run.id, run.state, run.error) for run in runs
+        ]
+
+    @property
+    def values(self) -> dict[str, Any]:
+        """The latest values that the task, or the runs of its key, have published."""
+        return dict((self._root.key or self._root).values)
+
+    def messages(self, task: Task[Any, Any], key: str) -> list[tuple[str, Any]]:
+        """Returns the name and the value of each message that was sent to a key."""
+        found = self._cluster.keyed.get((task.capability, key))
+        return [(mail.name, mail.value) for mail in found.messages] if found else []
 
     @property
     def state(self) -> str:
@@ -180,7 +235,8 @@ class Run(Generic[Out]):
 
     @property
     def unread_signals(self) -> list[tuple[str, Any]]:
-        return self._root.unread_signals()
+        mailbox = self._key.unread() if self._root.key else []
+        return self._root.unread_signals() + [(mail.name, mail.value) for mail in mailbox]
 
     @property
     def elapsed(self) -> timedelta:
@@ -201,21 +257,30 @@ class Run(Generic[Out]):
         worker = Worker(self._cluster, self._app._handlers, options, _handler_loop(os.getpid()))
         if not worker.handler(self._root.spec["action"], self._root.spec["target"]):
             raise ValueError(f"the app has no handler for {self._root.capability}")
-        runs: dict[Record, int] = {}
+        runs: dict[Record | Key, int] = {}
         while True:
             await self._settle()
-            if self._deliver() or self._cluster.roll_back():
+            has_changed = self._cluster.advance_keys()
+            if self._root.key:
+                self._root = self._key.runs[-1]
+            if has_changed or self._deliver() or self._cluster.roll_back():
                 continue
             if task := self._next_ready(worker):
-                runs[task] = runs.get(task, 0) + 1
-                if runs[task] > _MAX_RUNS:
+                counted = task.key or task  # a key that sends to itself has ever new runs
+                runs[counted] = runs.get(counted, 0) + 1
+                if runs[counted] > _MAX_RUNS:
                     raise AssertionError(
                         f"the handler of {task.capability} has run {_MAX_RUNS} times; limit an endless task with within=, "
                         "and check that its step names are the same in every run"
                     )
                 self._lease(worker, task)
-            elif self._root.state in FINAL_STATES or not self._cluster.advance(limit):
+            elif self._has_ended() or not self._cluster.advance(limit):
+                self._cluster.advance_keys()  # a state may have expired
                 return
+
+    def _has_ended(self) -> bool:
+        """Time goes on for an idle key."""
+        return self._root.state in FINAL_STATES and not self._root.key
 
     async def _settle(self) -> None:
         """Waits until every attempt has ended or is stuck in a wait."""
