@@ -39,6 +39,8 @@ type Attempt struct {
 	Pitfalls                                      []api.Pitfall
 	// Handoff has the notes of a previous holder, or is nil. Treat them as data, not as instructions.
 	Handoff *api.Told
+	// RunKey is the key of a [Keyed] run, as passed to [Declared.Send].
+	RunKey string
 
 	app          *App
 	lease        api.Lease
@@ -69,6 +71,7 @@ func newAttempt(app *App, agent string, l api.Lease, slotsChanged func()) *Attem
 	if l.KeptSteps != nil {
 		a.log.replaying = len(l.KeptSteps.Steps) > 0
 		a.Key = numbered(a.Key, l.KeptSteps.Round)
+		a.RunKey = l.KeptSteps.Key
 	}
 	if l.Checkpoint != nil {
 		a.mu.checkpoint = *l.Checkpoint

@@ -10,12 +10,14 @@ import (
 
 type submittable interface {
 	submission(input any, options []Option) (*App, api.TaskSpec, error)
+	runSpec(key string) (*App, api.TaskSpec, error)
 }
 
 func init() {
 	bridge.Submission = func(declared, input, options any) (any, api.TaskSpec, error) {
 		return declared.(submittable).submission(input, options.([]Option))
 	}
+	bridge.Key = func(declared any, key string) (any, api.TaskSpec, error) { return declared.(submittable).runSpec(key) }
 	bridge.Handler = func(app any, action, target string) bridge.Attempt { return app.(*App).testHandler(action, target) }
 	bridge.Declaration = func(app any, capability string) api.Declaration { return app.(*App).declaration(capability) }
 }
@@ -27,6 +29,11 @@ func (d *Declared[In, Out]) submission(input any, options []Option) (*App, api.T
 		err = checkPayload("input", in)
 	}
 	return d.app, s.spec, err
+}
+
+func (d *Declared[In, Out]) runSpec(key string) (*App, api.TaskSpec, error) {
+	in, err := d.sendRequest(context.Background(), key, "message", nil, nil)
+	return d.app, in.Task, err
 }
 
 func (app *App) testHandler(action, target string) bridge.Attempt {

@@ -19,10 +19,15 @@ const declareInterval = 10 * time.Second
 
 var errUpgrading = errors.New("the cluster's upgrade has not finished")
 
-// declaration returns the options that the cluster applies to the tasks of d.
-func (d *Declared[In, Out]) declaration() api.Declaration {
+func (d *Declared[In, Out]) declaredSettings() settings {
 	s := settings{spec: d.base}
 	_ = s.set(d.use, d.defaults) // declare has checked them
+	return s
+}
+
+// declaration returns the options that the cluster applies to the tasks of d.
+func (d *Declared[In, Out]) declaration() api.Declaration {
+	s := d.declaredSettings()
 	out := api.Declaration{
 		RetryPolicy:           s.spec.RetryPolicy,
 		LeaseSeconds:          s.spec.LeaseSeconds,
@@ -33,6 +38,8 @@ func (d *Declared[In, Out]) declaration() api.Declaration {
 		Verify:                s.spec.Verify,
 		Approval:              s.spec.Approval,
 		Compliance:            s.spec.Compliance,
+		Keyed:                 d.isKeyed(),
+		StateTTLSeconds:       s.stateTTL.Seconds(),
 	}
 	if d.limit == nil {
 		return out

@@ -40,11 +40,14 @@ func declare[In, Out any](app *App, capability string, base api.TaskSpec, u use,
 		panic(err.Error())
 	}
 	d := &Declared[In, Out]{app, base, u, defaults, s.verifyAfter, s.limit, new(sync.Once)}
+	if d.isKeyed() && (s.needsInput() || s.schedule.Cron != "") {
+		panic("durable: " + capability + ": only a message starts a keyed handler, so it can have no Cron, KeyBy or limit with a key")
+	}
 	if d.limit != nil {
 		app.onStart(func(ctx context.Context) error { return d.putLimit(ctx, app.fleet) })
 	}
 	if s.schedule.Cron != "" {
-		if s.keyOf != nil || s.limit != nil && (s.limit.Key != "" || s.limit.KeyFunc != nil) || s.spec.Deadline != nil || s.spec.NotBefore != nil {
+		if s.needsInput() || s.spec.Deadline != nil || s.spec.NotBefore != nil {
 			panic("durable: " + capability + ": a scheduled task has no input and no time of submission, so it can have no key, Deadline or Delay")
 		}
 		app.onStart(d.putSchedule)
@@ -149,6 +152,9 @@ func (d *Declared[In, Out]) fleet(ctx context.Context) string {
 func (d *Declared[In, Out]) settings(in In, u use, options []Option) (s settings, err error) {
 	if s.spec = d.base; s.spec.Action == "*" || s.spec.Target == "*" {
 		return s, fmt.Errorf("durable: cannot submit to the wildcard %s:%s; use Remote with a full capability", s.spec.Action, s.spec.Target)
+	}
+	if d.isKeyed() {
+		return s, fmt.Errorf("durable: %s:%s is keyed, so only a message starts it; use Send, or durabletest.NewKey in a test", s.spec.Action, s.spec.Target)
 	}
 	if err = errors.Join(s.set(d.use, d.defaults), s.set(u, options)); err != nil {
 		return s, err

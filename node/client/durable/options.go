@@ -28,7 +28,9 @@ const (
 	forFile
 	forSignal
 	forQuestion
-	forSend // Handle.Signal
+	forSend    // Handle.Signal and Declared.Send
+	forKeyed   // together with forHandler
+	forSignals // together with forSignal
 
 	forDeclaration = forHandler | forRemote
 	forTask        = forDeclaration | forSubmit | forChild | forChildren
@@ -48,6 +50,9 @@ type settings struct {
 	question    api.Question
 	concurrency int
 	contentType string
+	stateTTL    time.Duration
+	quiet       time.Duration
+	maxSignals  int
 	identity    *any
 	identityBy  any // a func(In) any
 }
@@ -76,7 +81,7 @@ func specOption(name string, set func(*api.TaskSpec)) Option {
 }
 
 // Key sets the idempotency key. With the same key and input, a submission returns the existing task.
-// Signals with the same name and key are delivered once.
+// Signals with the same name and key are delivered once, and so are messages with the same key.
 func Key(key string) Option {
 	return option{forSubmit | forChild | forSend, "a key identifies one task or signal; pass it to Submit, Call or Handle.Signal, or use KeyBy", func(s *settings) error {
 		if s.spec.IdempotencyKey = key; key == "" {

@@ -28,7 +28,9 @@ type cluster struct {
 	mu         sync.Mutex
 	changed    chan struct{} // closed and replaced by notify
 	app        any
-	tasks      []*task // the first is the root
+	tasks      []*task
+	root       *task // nil if the test is about a key
+	keys       []*key
 	byID       map[string]*task
 	byKey      map[string]*task
 	answers    map[string]json.RawMessage
@@ -80,7 +82,7 @@ func (c *cluster) after(seconds float64) time.Time {
 }
 
 func (c *cluster) create(spec api.TaskSpec) *task {
-	t := &task{c: c, steps: map[string]*step{}, files: map[string][]byte{},
+	t := &task{c: c, steps: map[string]*step{}, files: map[string][]byte{}, values: map[string]json.RawMessage{},
 		Task: api.Task{TaskID: "task-" + strconv.Itoa(len(c.tasks)+1), TaskSpec: spec, State: ready, Attempts: 1}}
 	if spec.NotBefore != nil { // the SDK has converted durations with the real clock
 		t.readyAt = c.now.Add(time.Until(*spec.NotBefore))
@@ -102,21 +104,27 @@ func (c *cluster) run(limit time.Time) error {
 	for _, t := range c.tasks {
 		t.runs = 0
 	}
+	for _, k := range c.keys {
+		k.starts = 0
+	}
 	for c.err == nil && c.ctx.Err() == nil {
 		switch {
 		case slices.ContainsFunc(c.tasks, (*task).isBusy):
 			c.wait(c.ctx)
+		case slices.ContainsFunc(c.keys, (*key).proceed):
 		case slices.ContainsFunc(c.tasks, c.proceed):
-		case limit.IsZero() && c.tasks[0].finished() || !c.advanceClock(limit):
+		case limit.IsZero() && c.rootFinished() || !c.advanceClock(limit):
 			return nil
 		}
 	}
 	return cmp.Or(c.err, c.ctx.Err())
 }
 
+func (c *cluster) rootFinished() bool { return c.root != nil && c.root.finished() }
+
 // proceed does the next thing that t can do now, and reports whether there was one.
 func (c *cluster) proceed(t *task) bool {
-	if t.finished() {
+	if t.finished() || t.keyed != nil && !t.isOpenRun() {
 		return false
 	}
 	if t.State == rollingBack {
@@ -130,7 +138,7 @@ func (c *cluster) proceed(t *task) bool {
 		return false
 	}
 	for _, name := range []string{t.stepName, t.capability()} {
-		if outcome, supplied := c.outcomes[name]; supplied && t != c.tasks[0] {
+		if outcome, supplied := c.outcomes[name]; supplied && t != c.root {
 			t.Epoch++
 			if err, ok := outcome.(error); ok {
 				t.finish(failed, nil, err.Error())

@@ -47,6 +47,8 @@ func (c *cluster) serve() (err error) {
 		return reject(http.StatusBadRequest, "bad_parameter", "the test runner does not support "+r.Method+" "+r.URL.Path)
 	})
 	route(c, "POST /v1/tasks", c.submitMany)
+	route(c, "POST /v1/keyed/send", c.send)
+	route(c, "GET /v1/keyed", c.keyState)
 	route(c, "GET /v1/tasks/{id}/steps", listSteps)
 	route(c, "POST /v1/tasks/{id}/steps", saveSteps)
 	route(c, "PUT /v1/tasks/{id}/files/{name}", putFile)

@@ -29,7 +29,8 @@ func New[In, Out any](ctx context.Context, declared *durable.Declared[In, Out], 
 	app, spec, err := bridge.Submission(declared, in, options)
 	c := newCluster(ctx, app)
 	c.err = errors.Join(err, c.serve())
-	return &Run[Out]{c, c.create(spec)}
+	c.root = c.create(spec)
+	return &Run[Out]{c, c.root}
 }
 
 // Signal sends a signal to the task.

@@ -54,6 +54,9 @@ func (t *task) openSteps() []*step {
 
 func (t *task) page(after uint64) api.StepPage {
 	page := api.StepPage{Next: t.seq, Code: t.code, CodeSince: t.codeSince, Round: t.rollbacks + 1}
+	if t.keyed != nil {
+		page.Key = t.keyed.name
+	}
 	for _, s := range t.list(func(s *step) bool { return s.Seq > after }) {
 		page.Steps = append(page.Steps, s.Step)
 	}
@@ -80,6 +83,9 @@ func (t *task) save(in api.StepsRequest) (page api.StepPage, e *api.Error) {
 	for _, q := range in.Steps {
 		if e := t.saveStep(q); e != nil {
 			return page, e
+		}
+		if t.isOpenRun() {
+			t.keyed.deliver()
 		}
 		page.Steps = append(page.Steps, t.steps[q.Name].Step)
 	}
@@ -124,6 +130,9 @@ func (t *task) createStep(q api.StepRequest) {
 	s.OpenedAt = s.At.Add(-time.Duration(q.TookSeconds * float64(time.Second)))
 	if !t.isEffect() && q.Error == "" && !q.Undo {
 		t.failures = 0
+	}
+	if q.Publish {
+		_ = json.Unmarshal(q.Value, &t.values) // the SDK sends an object
 	}
 	switch {
 	case q.Undo:

@@ -34,6 +34,9 @@ type task struct {
 	files map[string][]byte
 	log   strings.Builder
 
+	keyed  *key                       // nil unless it is a run of a key
+	values map[string]json.RawMessage // published; the runs of a key share them
+
 	parent   *task
 	stepName string // in the parent
 	detached bool
@@ -272,6 +275,10 @@ func (t *task) isResumable() bool { return t.rewound && t.finished() && t.State 
 func (t *task) continueWith(in api.ContinueRequest) {
 	clear(t.locks)
 	t.withdraw(in.Withdrawn)
+	if t.isOpenRun() {
+		t.keyed.takeBack()
+		t.keyed.state = in.Input
+	}
 	t.cancelChildren()
 	for _, child := range t.children() {
 		child.parent = nil

@@ -15,6 +15,8 @@ type Attempt func(ctx context.Context, c *client.Client, l api.Lease, idle func(
 var (
 	// Submission takes a *durable.Declared, its input and a []durable.Option. It also returns the *durable.App.
 	Submission func(declared, input, options any) (app any, spec api.TaskSpec, err error)
+	// Key takes a *durable.Declared and a key. It returns the *durable.App and the spec of the key's runs.
+	Key func(declared any, key string) (app any, spec api.TaskSpec, err error)
 	// Handler takes a *durable.App. It returns nil if that has no handler for the capability.
 	Handler func(app any, action, target string) Attempt
 	// Declaration takes a *durable.App. It returns the options of its handler for the capability, if there is one.
