@@ -13,6 +13,8 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
+const maxLabelChars = 40 // of a published name in the name of its step, as in the other SDKs
+
 // ErrNotPublished is wrapped by the error of [Published] for a missing value, and of a wait whose task has ended.
 var ErrNotPublished = errors.New("durable: the value has not been published")
 
@@ -20,7 +22,7 @@ var ErrNotPublished = errors.New("durable: the value has not been published")
 func Publish(ctx context.Context, name string, value any) error {
 	s, err := begin(ctx, func(s *scope) (err error) {
 		defer s.freeNames(true) // concurrent calls have no results that a replay could swap
-		s.name, err = s.claim(operation{name: "!publish:" + name, kind: api.StepValue})
+		s.name, err = s.claim(operation{name: fmt.Sprintf("!publish:%.*s", maxLabelChars, name), kind: api.StepValue})
 		return err
 	})
 	if err != nil {

@@ -79,7 +79,7 @@ type postMessage func(context.Context, api.KeyedSend) (string, error)
 
 // sendAsStep names the step after the address, so that messages to different keys can be sent concurrently.
 func sendAsStep(ctx context.Context, in api.KeyedSend, post postMessage) (string, error) {
-	address := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", in.Task.Action, in.Task.Target, in.Key, in.Name))
+	address := sha256.Sum256(fmt.Appendf(nil, "%s:%s\n%s\n%s", in.Task.Action, in.Task.Target, in.Key, in.Name))
 	s, err := beginStep(ctx, fmt.Sprintf("!send:%x", address[:8]), &settings{}, cmp.Or(in.IdempotencyKey, string(in.Value)))
 	if err != nil {
 		return "", err

@@ -206,7 +206,7 @@ class Send(Generic[Out]):
         if idempotency_key is not None:
             _check_text("id", idempotency_key)
         self.idempotency_key = idempotency_key
-        self.address = task.capability, key, name
+        self.address = f"{task.capability}\n{key}\n{name}"
         self.value = _codec.encode(value)
         self._attempt = _calling_attempt()
         spec = task._spec(None, {}) | self._key._fleet

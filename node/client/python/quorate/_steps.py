@@ -393,7 +393,7 @@ class Steps:
 
         The name includes the address, so that messages to different keys can be sent concurrently.
         """
-        name = f"!send:{hashlib.sha256(_codec.dump(send.address)).hexdigest()[:16]}"
+        name = f"!send:{hashlib.sha256(send.address.encode()).hexdigest()[:16]}"
         identity = _identity.identify(None, (send.idempotency_key or send.value,), {}, self._attempt.strict)
         with self.operations.open(name, "value", identity) as frame:
             if not await self._kept(frame.name, "value"):
