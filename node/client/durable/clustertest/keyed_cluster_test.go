@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/client/durable"
 	"github.com/quorate/quorate/node/client/durable/durabletest"
@@ -108,6 +109,39 @@ func TestKeyedOnCluster(t *testing.T) {
 		must(t, err)
 		must(t, nodetest.Err(h.Result(ctx)))
 		expectText(t, "the state after a handler's sends", "[same][same]")(ann.State(ctx))
+	})
+}
+
+func TestSendOutlastsAFullMailbox(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		const mailboxSize = 256
+		ctx := t.Context()
+		sender := newProgram(c)
+		remote := durable.Remote[int, int](sender.App, "count:x")
+		for range mailboxSize {
+			must(t, nodetest.Err(remote.Send(ctx, "ann", "m", nil)))
+		}
+		var runs atomic.Int32
+		h, err := sender.job(func(ctx context.Context) (any, error) {
+			runs.Add(1)
+			m, err := remote.Send(ctx, "ann", "m", nil)
+			if err != nil {
+				return nil, err
+			}
+			return m.Result(ctx)
+		}, durable.Retries(0)).Submit(ctx, nil)
+		must(t, err)
+		defer sender.start("1")()
+		awaitTask(c, h.ID, "a release", func(api.Task) bool { return runs.Load() > 1 })
+
+		reader := newProgram(c)
+		durable.Keyed(reader.App, "count:x", func(ctx context.Context, total int) (int, error) {
+			batch, err := durable.Signals[any](ctx, "m")
+			return total + len(batch), err
+		})
+		defer reader.start("1")()
+		total, err := h.Result(ctx)
+		expectText(t, "the number of messages", "257")(fmt.Sprint(total), err)
 	})
 }
 

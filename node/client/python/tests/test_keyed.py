@@ -243,14 +243,30 @@ class TestOnCluster(Scenarios, harness.OnCluster):
 
         task = self.keyed(handler)
         first = task.send(KEY, "m")
-        self.deploy()
         late = task.send(KEY, "late", "mine")
+        self.deploy()
         self.assertEqual(next(event.text for event in first.stream() if event.text), "early")
         with ThreadPoolExecutor() as pool:
             events = pool.submit(list, late.stream())
             task.send(KEY, "go")
             text = "".join("|" if event.type == "reset" else event.text for event in events.result(TIMEOUT))
         self.assertEqual([text.rpartition("|")[2], late.result(TIMEOUT)], ["mine", "mine"])
+
+    def test_a_handler_outlasts_a_full_mailbox(self):
+        def count(t, total=0):
+            if not total:
+                t.signal("go")
+            return total + len(t.signals("m"))
+
+        task = self.keyed(count)
+        for _ in range(256):
+            task.send(KEY, "m")
+        impatient = quorate.App(patience=0.001).remote(task.capability)
+        self.assertRaisesRegex(quorate.UnavailableError, "mailbox_full", impatient.send, KEY, "m")
+        self.start(self.task("sender", lambda t: self.note(task).send(KEY, "m").result(), retries=0))
+        self.until(lambda _: len(self.events) > 1)
+        task.handle(task.handle(key=KEY).status()["open_task_id"]).signal("go")
+        self.assertEqual(self.outcome(), 257)
 
     def test_a_reader_waits_for_the_values_of_a_plain_task(self):
         def handler(t):
