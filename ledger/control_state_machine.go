@@ -162,10 +162,6 @@ func (c *Control) Format4Millis() int64 {
 	return d.Millis
 }
 
-// invalid rejects a command that no state could accept. A rejection's detail goes only to the
-// caller, so it may be reworded, unlike the detail of a record.
-func invalid(detail string) Outcome { return Outcome{Code: Invalid, Detail: detail} }
-
 func invalidf(format string, args ...any) Outcome { return invalid(fmt.Sprintf(format, args...)) }
 
 func (c *Control) record(r Record) {

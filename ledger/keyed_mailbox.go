@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 	"strings"
@@ -41,7 +42,7 @@ func (t *Tasks) deliverTo(k *keyHead, i uint32, e *entry, s *Step) bool {
 		return false
 	}
 	m := &k.mailbox[at]
-	if m.ownRun && m.id != e.steps.run.starter || e.steps.run.applied {
+	if e.steps.run.applied {
 		return false
 	}
 	if o := e.checkRoom(0, m.bytes); o.Code != OK { // the message is left to the next run
@@ -50,7 +51,39 @@ func (t *Tasks) deliverTo(k *keyHead, i uint32, e *entry, s *Step) bool {
 		t.finishStep(i, e, s, nil)
 		return false
 	}
+	if m.id != e.steps.run.starter && (m.ownRun || !t.joinRun(e, t.findKeyMessage(k.hash, m.id))) {
+		return false
+	}
 	t.takeMessage(k, at, i, e)
+	return true
+}
+
+// joinRun adds the people behind a message to a run that another message has started, so that they cannot approve its
+// children. It returns false, and changes nothing, if the run lacks the message's gate or one of its data classes.
+func (t *Tasks) joinRun(e *entry, m *keyMessage) bool {
+	sent, _ := decodeRun(m.Task)
+	s := mustRead(decodeSpec(e.spec))
+	ofRun, ofMessage := DecodeProvenance(s.Provenance), DecodeProvenance(sent.Spec.Provenance)
+	var terms Terms
+	if e.x != nil {
+		terms = e.x.Terms
+	}
+	classes := union(ofRun.Classes, terms.Classification)
+	lacksClass := len(union(classes, union(ofMessage.Classes, sent.Terms.Classification)...)) > len(classes)
+	lacksGate := len(sent.Terms.Gate) > 0 && !bytes.Equal(sent.Terms.Gate, terms.Gate)
+	ofRun.Merge(&ofMessage, sent.Spec.SubmittedBy)
+	if lacksClass || lacksGate || ofRun.TooLarge() {
+		return false
+	}
+	if s.SubmittedBy != sent.Spec.SubmittedBy || !bytes.Equal(s.Provenance, sent.Spec.Provenance) {
+		s.Provenance = ofRun.Encode()
+		spec := s.Append(nil)
+		t.slab.bytes += len(spec) - len(e.spec)
+		e.spec = spec
+		var v specView
+		v.read(new(newReader(spec)))
+		e.flags |= v.related()
+	}
 	return true
 }
 

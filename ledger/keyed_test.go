@@ -228,6 +228,35 @@ func TestKeyWakesItsRunUnlessTheMessageNeedsApproval(t *testing.T) {
 	w.equal("message after the rejected one", w.read(1), "4")
 }
 
+func TestKeyKeepsTheControlsOfAMessage(t *testing.T) {
+	for name, terms := range map[string]Terms{"class": {Classification: "pii"}, "gate": {Gate: []byte("{}")}, "none": {}} {
+		w := newKeyWorld(t, 1)
+		w.send("1")
+		w.read(1)
+		m, s := w.message("2"), testSpec()
+		s.SubmittedBy = "mallory"
+		m.Task = (&Declare{ID: NewTaskID(1, w.now, 1), Spec: s, Terms: terms}).Append(nil)
+		w.do(m)
+		w.do(w.save(NewStep{Name: "m#2", Kind: StepSignal, Relative: true})) // with a timeout of 0
+		w.equal(name+": the message has joined", w.key().Unread == 0, name == "none")
+		w.equal(name+": its sender is a requester", slices.Contains(DecodeProvenance(w.open().Spec.Provenance).Requesters, "mallory"), name == "none")
+		w.replay()
+	}
+}
+
+func TestKeyBoundsTheReceiptsOfAnEndlessRun(t *testing.T) {
+	w := newKeyWorld(t, 1)
+	for n := range runReceipts + 2 {
+		w.send(fmt.Sprint(n))
+		w.read(1)
+		w.do(&Continue{Claim: w.claim()})
+	}
+	w.equal("owner of a forgotten message", w.owner("1"), TaskID{})
+	w.equal("owner of the next one", w.owner("2"), w.key().Open)
+	w.complete("null")
+	w.checkNothingLeft()
+}
+
 func TestKeyStaysWithARunUntilItIsUndone(t *testing.T) {
 	w := newKeyWorld(t, 1)
 	first := w.send("1", "2")

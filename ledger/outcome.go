@@ -105,3 +105,7 @@ var codeNames = []string{"ok", "idempotency_key_reused", "not_found", "stale_lea
 
 // String returns the stable name used in errors and records.
 func (c Code) String() string { return word(codeNames, uint8(c)) }
+
+// invalid rejects a command that no state could accept. A rejection's detail goes only to the
+// caller, so it may be reworded, unlike the detail of a record.
+func invalid(detail string) Outcome { return Outcome{Code: Invalid, Detail: detail} }

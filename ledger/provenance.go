@@ -10,6 +10,7 @@ import (
 // each task therefore stores its provenance. Invariants:
 //
 //   - It is complete when the task is created, so it needs no ancestor, which retention may have deleted.
+//     Only a keyed run gains people later; see joinRun.
 //   - People and data classes pass down a tree. The authors of results pass up; see noteAuthor.
 //   - It is not part of the request's hash.
 

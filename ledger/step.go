@@ -10,8 +10,7 @@ import (
 
 // A task's steps are named results that are written once. They exist since format 3.
 //
-//	step.go           the summary in the task's row, the steps' own rows, each fleet's total size,
-//	                  erasure and eviction
+//	step.go           the summary in the task's row, the steps' own rows, erasure and eviction
 //	step_commands.go  the commands of holders and senders
 //	step_apply.go     values, timers, signals, answers and suspension
 //	step_children.go  child tasks, which may be in other shards
@@ -692,42 +691,6 @@ func (t *Tasks) StepChanges() []TaskID {
 		return nil
 	}
 	return t.stepChanges
-}
-
-// prefixStepBytes starts the row with the total size of a fleet's step values and files in this shard, for its quota.
-// The key continues with a hash of the fleet's name. No command depends on the row.
-const prefixStepBytes = 'F'
-
-func stepBytesKey(fleet string) (k payloadKey) {
-	h := sha256.Sum256([]byte(fleet))
-	k[0] = prefixStepBytes
-	copy(k[1:], h[:])
-	return k
-}
-
-// StepBytes returns the size of the step values and files of a fleet's tasks, finished or not.
-func (t *Tasks) StepBytes(fleet string) (int64, error) {
-	b, err := t.readRow(stepBytesKey(fleet))
-	if b == nil || err != nil {
-		return 0, wrapCold(t.shard, err)
-	}
-	r := newReader(b)
-	n := r.int()
-	return n, wrapCold(t.shard, r.end())
-}
-
-// countStepBytes adds to the size of a task's values and files, and to its fleet's total.
-func (t *Tasks) countStepBytes(e *entry, values, files int64) {
-	e.steps.bytes += values
-	e.steps.fileBytes += files
-	if values+files == 0 {
-		return
-	}
-	var row []byte
-	if total := mustRead(t.StepBytes(e.class.fleet)) + values + files; total != 0 {
-		row = appendInt(nil, total)
-	}
-	t.payloads.set(stepBytesKey(e.class.fleet), row)
 }
 
 // eachStep calls fn for the steps that a task has now, in the order of their Seq. fn may change or delete its step.
