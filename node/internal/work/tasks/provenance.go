@@ -118,7 +118,7 @@ func (n *Tasks) recordedOrigin(ctx context.Context, id ledger.TaskID) (origin, e
 		return origin{}, nil
 	}
 	if m := n.TaskShard(id.Shard()); m != nil {
-		if t, ok, err := m.Peek(id); ok && err == nil {
+		if t, ok, err := m.Peek(id); ok && err == nil && t.Steps.Run.Key == "" { // a keyed run gains senders, and this replica may lag
 			return originOfTask(new(n.renderTask(&t))), nil
 		}
 	}
