@@ -3,6 +3,7 @@ package orders
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -43,7 +44,7 @@ func (l *Load) Finish(ctx context.Context) (map[string]int, error) {
 			l.cfg.Report(rule, "%s\n%s", detail, l.explain(ctx, &t))
 		}
 	}
-	return counts, l.checkLimits(ctx)
+	return counts, errors.Join(l.checkLimits(ctx), l.checkChats(ctx))
 }
 
 // drain waits until no task is open twice in a row, because a detached child can be on its way between two shards.
@@ -123,6 +124,8 @@ func (l *Load) judge(t *api.Task) (rule, detail string) {
 	switch {
 	case t.CompletedAt == nil:
 		return "unfinished", "a task is still open"
+	case t.Target == "chat" && !completed:
+		return "completion", "a keyed run did not complete"
 	case t.Target != "order" && t.Target != "rent":
 		return "", ""
 	case !completed && !p.cancelled:

@@ -55,8 +55,9 @@ type Load struct {
 	pausing       atomic.Bool
 	pausedAt      atomic.Pointer[time.Time] // nil unless a pause is certainly in force
 
-	mu      sync.Mutex // guards the fields below, and those of each placed order
+	mu      sync.Mutex // guards the fields below, and those of each placed order and sent message
 	placed  []*placed
+	sent    []*sent
 	visits  map[[2]string]int          // by handler and order
 	packing map[string]context.Context // the latest attempt, by limit key
 }
@@ -153,15 +154,21 @@ func (l *Load) ReplaceWorker(ctx context.Context) {
 func (l *Load) startCustomers(ctx context.Context) {
 	ctx, l.stopCustomers = context.WithCancel(ctx)
 	for range customers {
-		rng := rand.New(rand.NewPCG(l.rng.Uint64(), 0))
-		l.goWithClient(&l.customers, func(c *client.Client) {
-			for sleep(ctx, time.Duration(rng.Int64N(int64(maxOrderInterval)))) {
-				if err := l.shop(ctx, c, rng); err != nil && ctx.Err() == nil {
-					l.cfg.Report("operation", "a customer's request: %v", err)
-				}
-			}
-		})
+		l.startCustomer(ctx, maxOrderInterval, l.shop)
+		l.startCustomer(ctx, maxMessageInterval, l.sendMessage)
 	}
+}
+
+// startCustomer calls act at random intervals until ctx ends.
+func (l *Load) startCustomer(ctx context.Context, maxInterval time.Duration, act func(context.Context, *client.Client, *rand.Rand) error) {
+	rng := rand.New(rand.NewPCG(l.rng.Uint64(), 0))
+	l.goWithClient(&l.customers, func(c *client.Client) {
+		for sleep(ctx, time.Duration(rng.Int64N(int64(maxInterval)))) {
+			if err := act(ctx, c, rng); err != nil && ctx.Err() == nil {
+				l.cfg.Report("operation", "a customer's request: %v", err)
+			}
+		}
+	})
 }
 
 func (l *Load) endCustomers() {
@@ -267,9 +274,9 @@ func (l *Load) resume(ctx context.Context) error {
 	return err
 }
 
-// RetryDeadLetters retries, in one bulk operation, the orders that have failed on purpose.
+// RetryDeadLetters retries, in one bulk operation, the workflows that have failed on purpose.
 func (l *Load) RetryDeadLetters(ctx context.Context) error {
-	filter := api.TaskFilter{Action: "shop", Target: "order", DeadLetters: true, Error: outOfStock}
+	filter := api.TaskFilter{Action: "shop", DeadLetters: true, Error: outOfStock}
 	return errOf(l.admin.Bulk(ctx, filter, api.BulkRequest{Verb: api.BulkRetry}, nil))
 }
 
@@ -282,6 +289,9 @@ func (l *Load) Restore(ctx context.Context, completeUntil time.Time, restore fun
 		p.restored = true
 		p.mayBeLost = p.mayBeLost || !p.ackedAt.Before(completeUntil)
 		p.confirmed = p.confirmed && !p.mayBeLost
+	}
+	for _, s := range l.sent {
+		s.mayBeLost = s.mayBeLost || !s.ackedAt.Before(completeUntil)
 	}
 	l.mu.Unlock()
 	restore()

@@ -98,6 +98,7 @@ func (l *Load) declare(app *durable.App) {
 		return w.charge(ctx, o)
 	}, options...)
 	durable.Task(app, "shop:order", w.run)
+	durable.Keyed(app, chatCapability, l.chat)
 	durable.Task(app, "shop:invoice", func(context.Context, any) (bool, error) { return true, nil })
 	durable.Task(app, "shop:rent", func(ctx context.Context, _ any) (string, error) {
 		return w.charge(ctx, order{Key: durable.Current(ctx).Key})
