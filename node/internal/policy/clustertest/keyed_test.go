@@ -45,13 +45,13 @@ func TestRulesJudgeTheMessageAndNotTheState(t *testing.T) {
 		w.ok(w.send(w.ann, s, `{"ticket":1}`))
 		w.ExpectCode("rule_violated", nodetest.Err(w.send(w.ann, s, "2")))
 		a := w.hold(w.agent, s)
-		w.ok(a.cl.Continue(t.Context(), a.TaskID, api.ContinueRequest{AgentID: a.agent, Epoch: a.Epoch, Input: []byte("[]")}))
+		w.ok(a.cl.Continue(w.t.Context(), a.TaskID, api.ContinueRequest{AgentID: a.agent, Epoch: a.Epoch, Input: []byte("[]")}))
 		w.ok(w.send(w.ann, s, `{"ticket":2}`))
 		if a.next().TaskID == "" {
-			t.Error("the run does not continue with a state that lacks a ticket")
+			w.t.Error("the run does not continue with a state that lacks a ticket")
 		}
 		if w.hold(w.agent, w.Task(waiting.TaskID).TaskSpec).TaskID != "" {
-			t.Error("a message that the new rule refuses has started its run")
+			w.t.Error("a message that the new rule refuses has started its run")
 		}
 	})
 }
@@ -68,16 +68,16 @@ func TestMessageWithStricterTermsGetsItsOwnRun(t *testing.T) {
 		w.ok(w.send(w.ann, s, "4"))
 		w.hold(w.agent, s).expectMessages(`{"ticket":1}`, `{"ticket":2}`)
 		w.hold(w.agent, s).expectMessages(`{"ticket":3}`)
-		key, err := w.ann.KeyedState(t.Context(), api.KeyRef{Capability: "chat:" + s.Target, Key: "k"})
+		key, err := w.ann.KeyedState(w.t.Context(), api.KeyRef{Capability: "chat:" + s.Target, Key: "k"})
 		w.ok(nil, err)
 		if got := w.Task(key.OpenTaskID).Message; string(got) != "4" {
-			t.Errorf("the approver sees the message %q, want 4", got)
+			w.t.Errorf("the approver sees the message %q, want 4", got)
 		}
-		w.ExpectCode("self_approval", nodetest.Err(w.ann.Approve(t.Context(), key.OpenTaskID, api.Judgement{})))
-		w.ok(w.sam.Approve(t.Context(), key.OpenTaskID, api.Judgement{}))
+		w.ExpectCode("self_approval", nodetest.Err(w.ann.Approve(w.t.Context(), key.OpenTaskID, api.Judgement{})))
+		w.ok(w.sam.Approve(w.t.Context(), key.OpenTaskID, api.Judgement{}))
 		w.hold(w.agent, s).expectMessages("4")
 		erase := api.KeyedDelete{Capability: key.Capability, Key: "k", Erase: true}
-		w.ExpectCode("role_missing", nodetest.Err(w.agent.DeleteKeyed(t.Context(), erase)))
-		w.ok(w.ann.DeleteKeyed(t.Context(), erase))
+		w.ExpectCode("role_missing", nodetest.Err(w.agent.DeleteKeyed(w.t.Context(), erase)))
+		w.ok(w.ann.DeleteKeyed(w.t.Context(), erase))
 	})
 }
