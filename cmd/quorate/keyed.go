@@ -109,7 +109,7 @@ func (c *keyedGetCmd) Run(ctx context.Context, con console, cl *client.Client) e
 	if err != nil || c.JSON {
 		return asJSON(con, k, err)
 	}
-	return table(con.out, "", [][]string{{"open run", dash(k.OpenTaskID)}, {"last run", dash(k.LastTaskID)},
+	return table(con.out, "FIELD VALUE", [][]string{{"open run", dash(k.OpenTaskID)}, {"last run", dash(k.LastTaskID)},
 		{"unread", strconv.Itoa(k.Unread)}, {"expires", keyExpiry(&k)}, {"state", dash(text.Shown(string(k.State)))}})
 }
 
