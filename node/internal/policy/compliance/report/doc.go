@@ -44,5 +44,6 @@
 //
 // For an unsigned report from a cluster, --rows-only proves that each row with proofs matches records in the signed
 // log. Deleted or added rows, totals and the period are not checked. A report in version 2 of the format still
-// verifies, but lists only changes of packs, bindings, pins and gates.
+// verifies, but lists only changes of packs, bindings, pins and gates. Before version 4, a report also
+// listed the actions that only another pack of their fleet evaluated.
 package report

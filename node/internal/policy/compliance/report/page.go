@@ -33,7 +33,7 @@ const (
 // generatorName and a version number identify a report's format.
 const (
 	generatorName  = "quorate compliance report "
-	currentVersion = 3 // adds all controls with their values, the provenance of actions, and losses of history
+	currentVersion = 4 // 3 added controls, provenance and losses of history; 4 selects actions by the rules that triggered
 )
 
 func (d *document) generator() string { return fmt.Sprint(generatorName, d.c.version) }

@@ -15,6 +15,7 @@ import (
 // scope decides which packs and records belong to the regulation that a report is about.
 type scope struct {
 	asked   string
+	version int                         // of the report's format
 	texts   map[string][]byte           // by pack name: the given texts
 	packs   map[string]*compliance.Pack // by name: the packs whose text is known
 	covered map[string]bool             // cache of compliance.Covers for the reader's packs and references
@@ -25,7 +26,7 @@ type scope struct {
 const maxNames = 1 << 14
 
 func newScope(c *Config) *scope {
-	s := &scope{asked: strings.TrimSpace(c.Regulation), texts: map[string][]byte{}, packs: map[string]*compliance.Pack{}, covered: map[string]bool{}, applies: map[string]bool{}}
+	s := &scope{version: c.version, asked: strings.TrimSpace(c.Regulation), texts: map[string][]byte{}, packs: map[string]*compliance.Pack{}, covered: map[string]bool{}, applies: map[string]bool{}}
 	for _, p := range c.Packs {
 		if s.texts[p.Name] = []byte(p.Text); c.Export == "" {
 			s.parse(p.Name, s.texts[p.Name])
@@ -94,9 +95,24 @@ func (s *scope) has(r *ledger.Record) (is bool) {
 		return is
 	}
 	for name := range strings.SplitSeq(r.Pack, ",") {
-		is = s.covers(name) || is || s.packs[name] != nil && s.covers(s.packs[name].Regulation)
+		covered := s.covers(name) || !is && s.packs[name] != nil && s.covers(s.packs[name].Regulation)
+		is = is || covered && (s.version < 4 || s.asked == "" || s.triggered(name, r))
 	}
 	return is || slices.ContainsFunc(s.articles(r), s.covers)
+}
+
+// triggered reports whether a rule of a pack took part in a decision, whose record names every bound pack. If the
+// pack's text is unknown, it assumes so: a report must not hide an action.
+func (s *scope) triggered(name string, r *ledger.Record) bool {
+	p := s.packs[name]
+	if p == nil || r.Pack == name {
+		return true
+	}
+	action, target, _ := strings.Cut(r.Capability, ":")
+	// An unrecognised or inherited data class can trigger a rule that the record's own class does not.
+	violated := strings.Contains(r.Detail, " of "+name+": ")
+	cited := func(citation string) bool { return slices.Contains(r.Regulations, citation) }
+	return violated || p.Selects(action, target, r.Classification) || slices.ContainsFunc(p.Citations(), cited)
 }
 
 // articles returns the articles of the rules that a decision evaluated. Records of earlier releases name only
