@@ -406,8 +406,38 @@ func (c *Control) certifyVersion(x *CertifyVersion) Outcome {
 	if c.journal.rules >= Format4 {
 		c.keepVersions(next)
 	}
+	if c.journal.rules >= Format5 {
+		c.resetWrongAnswers(x.Agent, version, x.Eval.Capability)
+	}
 	c.issue(next, " for version "+version, recordedResults(next))
 	return Outcome{}
+}
+
+// resetWrongAnswers turns a version's wrong answers for a tested action into plain failures, which lower its rank
+// but cost no certificate. The general suite has no capability, and covers every action.
+func (c *Control) resetWrongAnswers(agent, version, capability string) {
+	holder, _ := c.holderOf(agent)
+	t, ok := c.tallies.value(holder)
+	if !ok {
+		return
+	}
+	tested, _, _ := strings.Cut(capability, ":")
+	everyAction := tested == "" || tested == "*"
+	t.Evidence = CloneEvidence(t.Evidence)
+	for i := range t.Evidence {
+		e := &t.Evidence[i]
+		covered := everyAction || strings.HasPrefix(e.Capability, tested+":") || strings.HasPrefix(e.Capability, tested+"@")
+		if e.Version != version || !covered {
+			continue
+		}
+		e.Wrong = 0
+		for k := range e.Recent {
+			if e.Recent[k].Kind == ResultRejected {
+				e.Recent[k].Kind = ResultBad
+			}
+		}
+	}
+	c.tallies.put(&t)
 }
 
 // recordedResults returns the evidence of a certificate's audit record: the passed tests, and one

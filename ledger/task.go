@@ -108,6 +108,9 @@ type Event struct {
 	Coauthors string // the other agents that wrote a part of the result, separated by NUL
 
 	Rejection *Rejection // set only with SaidRejected
+
+	Verdict    *ResultVerdict // the verdict that was given or withdrawn, if any; read-only
+	Evaluation bool           // the task is in the session of an evaluation; set only with Agent
 }
 
 // Rejection describes a result that a gate refused. It is read-only.

@@ -494,8 +494,12 @@ func (t *Tasks) emitEvent(e *entry, from State, agent string, settled bool) {
 	v.From, v.Index, v.Agent, v.Settled, v.Consent, v.Handoff, v.Said = from, t.index, agent, settled, false, nil, SaidNothing
 	v.Excused, v.Millis = false, t.now
 	v.Submitter, v.Coauthors, v.Rejection = "", "", nil
+	v.Verdict, v.Evaluation = nil, false
 	if agent != "" {
-		v.Submitter = t.names.intern(e.submitterView())
+		var spec specView
+		r := newReader(e.spec)
+		spec.read(&r)
+		v.Submitter, v.Evaluation = t.names.intern(spec.by), isEvalSession(spec.session)
 		if e.steps != nil || e.x != nil {
 			v.Coauthors = strings.Join(t.coauthors(e), "\x00")
 		}

@@ -84,6 +84,7 @@ const (
 	SaidDeclined         // the holder reported a permanent failure
 	SaidCorrectWithdrawn // see [WithdrawVerdict]; otherwise like SaidWrong
 	SaidWrongWithdrawn
+	SaidCorrect // since Format5: like SaidWrong, for a correct result
 )
 
 // gated reports whether the task has a quality gate.
@@ -506,6 +507,9 @@ func (t *Tasks) judgeResult(c *JudgeResult) Outcome {
 	detail, said := "wrong", SaidWrong
 	if c.Correct {
 		detail, said = "correct", SaidNothing
+		if t.journal.rules >= Format5 {
+			said = SaidCorrect
+		}
 	}
 	if advisory {
 		detail, said = "wrong (advisory)", SaidNothing
@@ -516,11 +520,18 @@ func (t *Tasks) judgeResult(c *JudgeResult) Outcome {
 	return t.storeVerdict(i, e, c, detail, said)
 }
 
+// isEvalSession reports whether a session has the name of a run of "quorate eval": eval- and 12 base32 characters.
+func isEvalSession(session []byte) bool {
+	id, ok := bytes.CutPrefix(session, []byte("eval-"))
+	return ok && len(id) == 12 && len(bytes.Trim(id, "abcdefghijklmnopqrstuvwxyz234567")) == 0
+}
+
 // storeVerdict stores and records a verdict. It emits an event unless said is SaidNothing.
 func (t *Tasks) storeVerdict(i uint32, e *entry, c *JudgeResult, detail string, said Said) Outcome {
 	if i == 0 { // reload from the checkpoint
 		i, e = t.keep(e)
 	}
+	previous := e.verdict
 	e.verdict, e.updated = &ResultVerdict{c.Correct, c.EvalSet}, t.now
 	t.touch(i, e)
 	t.rec = Record{Verb: VerbVerdict, Agent: e.agent, Actor: c.By, Epoch: e.epoch, Detail: detail, Evidence: t.reason(e, c.Reason)}
@@ -528,7 +539,10 @@ func (t *Tasks) storeVerdict(i uint32, e *entry, c *JudgeResult, detail string, 
 	if said != SaidNothing {
 		t.emitEvent(e, e.state, e.agent, false)
 		v := &t.events[len(t.events)-1]
-		v.Said, v.Millis = said, e.completed
+		v.Said, v.Millis, v.Verdict = said, e.completed, e.verdict
+		if c.Withdrawn() {
+			v.Verdict = previous
+		}
 	}
 	return e.outcome(OK, false)
 }

@@ -136,6 +136,7 @@ func Run(ctx context.Context, set *Set, cfg Config) (*Report, error) {
 	if len(cfg.Subjects) == 0 {
 		cfg.Subjects = []Subject{{}}
 	}
+	// The cluster recognises an evaluation by the form of its session (ledger.Event.Evaluation).
 	e := &evaluation{Config: cfg, set: set, digest: set.Digest(), session: "eval-" + strings.ToLower(rand.Text()[:12])}
 	ctx, e.stop = context.WithCancelCause(ctx)
 	defer e.stop(nil)

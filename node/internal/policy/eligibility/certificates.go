@@ -201,13 +201,13 @@ func (n *Service) lacks(fleet, capability, agent string) (what, remedy string) {
 	if what = fmt.Sprintf("lacks %s that fleet %s requires for %s", what, fleet, capability); held.invalid != "" {
 		what += " (its certificate is invalid: " + held.invalid + ")"
 		if n.refuted(agent) {
-			remedy = "quorate eval --withdraw RUN if a run was mis-scored; otherwise deploy a fixed version and test that"
+			remedy += " once the cause of its wrong answers is fixed, or quorate eval --withdraw RUN if a run was mis-scored"
 		}
 	}
 	return what, remedy
 }
 
-// refuted reports whether an agent's wrong answers would keep it from earning its certificate again.
+// refuted reports whether an agent's wrong answers contradict its certificate.
 func (n *Service) refuted(agent string) bool {
 	var a ledger.Agent
 	var x ledger.Certificate

@@ -4,7 +4,7 @@ package trust
 // therefore wait until their task ends, and are then compared with what other deployments did. Invariants:
 //
 //   - A task gives each standing at most one result, however many attempts and replicas it took.
-//   - A task that a standing submitted itself gives it none.
+//   - A task that a standing submitted itself gives it none, unless somebody judges it (verdicts.go).
 //   - The waiting failures are only in memory. Losing them can spare an agent, but never blame one.
 //   - So are the results of failed tasks. After losing one, a node counts a manual retry as a new task.
 
@@ -123,7 +123,7 @@ func (t *Tallies) foreignGate(e *ledger.Event, r *record) bool {
 
 // evidence returns a result of an agent as an attempt that changes no count.
 func (t *Tallies) evidence(e *ledger.Event, r *record, s *standing, kind ledger.ResultKind) attempt {
-	if kind.Amends() && e.Millis < r.joined { // an earlier version may have given the answer
+	if (kind.Amends() || e.Verdict != nil) && e.Millis < r.joined { // an earlier version may have given the answer
 		i := slices.IndexFunc(s.holder.Evidence, func(x ledger.Evidence) bool { // its FirstMillis may be from a faster shard
 			return x.Capability == e.Capability && slices.ContainsFunc(x.Recent, func(y ledger.RecentResult) bool { return y.Millis == e.Millis })
 		})
@@ -134,9 +134,8 @@ func (t *Tallies) evidence(e *ledger.Event, r *record, s *standing, kind ledger.
 			s = &standing{holder: s.holder, version: s.holder.Evidence[i].Version}
 		}
 	}
+	kind = t.resultOf(e, r, s, kind)
 	switch {
-	case e.Self || t.submitted(e.Submitter, r):
-		kind = noResult
 	case t.mu.format >= ledger.Format4:
 	case kind == ledger.ResultJudged:
 		kind = ledger.ResultWrong
@@ -155,10 +154,12 @@ func (t *Tallies) credit(log *shardLog, e *ledger.Event, r *record, o outcome) {
 	var buf [4]*record
 	for _, x := range t.authors(buf[:0], e, r) {
 		a := t.evidence(e, x, x.standing, resultKinds[o])
-		if x == r {
+		if x == r && !t.otherSet(e, a.of.standing) {
 			a.outcome = o
 		}
-		log.add(a)
+		if a.outcome != uncounted || a.kind != noResult {
+			log.add(a)
+		}
 		key := chargeKey{e.ID, x.standing.holder.Agent, x.standing.version}
 		if old := t.mu.charged[key]; old.Kind == ledger.ResultBad && t.mu.format >= ledger.Format4 {
 			log.add(attempt{e.Index, old.Millis, x, a.of, uncounted, ledger.ResultRetried, 1})

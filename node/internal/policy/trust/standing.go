@@ -18,6 +18,9 @@ type standing struct {
 	certified []ledger.TestResult // of its valid certificate
 	run       *run                // nil after a success
 
+	tested   []ledger.TestResult // like certified, but also after a revocation
+	testedAt int64               // when that certificate was issued, in ledger time
+
 	view    *Record  // cached
 	changes uint64   // of the holder when the view was computed
 	barred  []string // cached result of mistaken
@@ -80,7 +83,11 @@ func (t *Tallies) register(c *ledger.Control, a *ledger.Agent) {
 	}
 	r.standing.holder.changes++
 	r.capabilities, r.standing.certified = a.Capabilities, nil
-	if x, ok := c.Certificate(a.ID); ok && x.Worthless(c.Cluster().ID, c.NowMillis()) == "" {
+	x, ok := c.Certificate(a.ID)
+	if ok && (x.Tested == nil || x.Tested.Version == a.Version) {
+		r.standing.tested, r.standing.testedAt = x.Results(), x.Millis
+	}
+	if ok && x.Worthless(c.Cluster().ID, c.NowMillis()) == "" {
 		r.standing.certified = x.Results()
 	}
 	if t.mu.replicated && !r.modified {
@@ -90,6 +97,7 @@ func (t *Tallies) register(c *ledger.Control, a *ledger.Agent) {
 
 // Registered must be called after an agent has registered, or its manifest or certificate has changed.
 func (s *Service) Registered(agent string) {
+	s.Refresh(agent)
 	s.r.Control.View(func(c *ledger.Control) {
 		if a, ok := c.Agent(agent); ok {
 			s.register(c, &a)

@@ -162,6 +162,8 @@ func outcomeOf(e *ledger.Event) (o outcome, ok bool) {
 	switch {
 	case e.Said == ledger.SaidWrong:
 		return wrong, true
+	case e.Said == ledger.SaidCorrect:
+		return uncounted, true
 	case e.Said == ledger.SaidCorrectWithdrawn:
 		return correctWithdrawn, true
 	case e.Said == ledger.SaidWrongWithdrawn:
@@ -231,7 +233,8 @@ func (t *Tallies) count(events []ledger.Event, changes []change) []change {
 // countEvent counts the attempt of r that an event ends, if any. Call with the lock held.
 func (t *Tallies) countEvent(log *shardLog, e *ledger.Event, r *record, now int64) {
 	o, ok := outcomeOf(e)
-	if !ok || e.Said == ledger.SaidReleased || fleet.ForAgentTest(e.Fleet) {
+	exempt := fleet.ForAgentTest(e.Fleet) || (o == failed || o == lost) && t.inExperiment(e, r.standing)
+	if !ok || e.Said == ledger.SaidReleased || exempt {
 		r.run, r.standing.run = r.run.excuse(e.ID), r.standing.run.excuse(e.ID)
 		return
 	}

@@ -29,8 +29,9 @@
 // A revocation needs a share of correct answers, for one certified capability or action, that is 15 points below the
 // test's --min-score, or below 50 %. Chance must also be ruled out: the log-likelihood ratio against that score must
 // reach 9 for all answers, or 18 for the latest. At 0.9, that takes four wrong answers from a new version, or eight in
-// a row after a good record. Evidence from all fleets counts, including "quorate eval". The version cannot be certified
-// again until its evidence recovers. A revocation writes an audit record and a warning in the log.
+// a row after a good record. Live work in all fleets counts, and "quorate eval" on the certificate's own sets. Passing
+// a test restarts the count of wrong answers for the tested action. A revocation
+// writes an audit record and a warning in the log.
 //
 // # Tests
 //

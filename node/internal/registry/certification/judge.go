@@ -85,8 +85,8 @@ func (n *Certificates) Certify(ctx context.Context, in api.CertificationRequest)
 		}
 		return none, e
 	}
-	if why := n.refutation(a.ID, a.Version, []ledger.TestResult{{EvalResult: eval}}); why != "" {
-		return none, problem.NotEarned.Errorf("agent %s passed the tests, but %s", r.AgentID, why).WithHint("fix the agent, which makes it a new version, or let it earn good results with quorate eval")
+	if err := n.prepareReset(ctx, a, eval); err != nil {
+		return none, err
 	}
 	c.Evidence, c.Passed, c.By, c.LifeMillis = sha256.Sum256(in.Report), strings.Join(passed, " "), in.By, api.CertificateLife.Milliseconds()
 	var cmd ledger.Command = c
@@ -100,6 +100,18 @@ func (n *Certificates) Certify(ctx context.Context, in api.CertificationRequest)
 		return none, err
 	}
 	return n.Certificate(ctx, r.AgentID)
+}
+
+// prepareReset replicates the wrong answers that would revoke a new certificate, so that issuing it resets them.
+func (n *Certificates) prepareReset(ctx context.Context, a *ledger.Agent, eval ledger.EvalResult) error {
+	why := n.refutation(a.ID, a.Version, []ledger.TestResult{{EvalResult: eval}})
+	switch {
+	case why == "":
+		return nil
+	case n.FormatOf(spec.ControlShard) < ledger.Format5:
+		return problem.NotEarned.Errorf("agent %s passed the tests, but %s", a.ID, why).WithHint("finish the cluster's upgrade and test it again, or deploy a fixed version")
+	}
+	return n.evidence.Flush(ctx)
 }
 
 // checkTestedAgent checks that the agent's current registration matches the one tested, and returns a partly

@@ -61,6 +61,7 @@ func (n *Certificates) review() {
 
 // refutation returns how a version's wrong answers contradict its test results, or "" if they do not.
 func (n *Certificates) refutation(agent, version string, results []ledger.TestResult) string {
+	n.evidence.Refresh(agent)
 	if why := n.evidence.Refutation(agent, version, results, n.LedgerMillis()); why != "" {
 		return collapsed + ": " + why
 	}

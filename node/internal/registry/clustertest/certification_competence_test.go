@@ -183,12 +183,10 @@ func TestCollapsedResultsRevokeCertificate(t *testing.T) {
 			}
 			return nil
 		})
-		if r := s.test(manifest("ada"), doubler(10), s.cases(0, 0)); nodetest.Code(r.Refusal) != "not_earned" {
-			t.Errorf("certified again despite its live results: %+v", r)
-		}
 		s.require(api.TierDemand{Capability: "double:*", Tier: api.TierCertified})
+		s.must(s.Admin.Register(t.Context(), manifest("ada")))
 		id := c.Submit(api.TaskSpec{FleetID: "prod", Action: "double", Target: "x"})
-		if why, err := s.Admin.Why(t.Context(), id); !strings.Contains(fmt.Sprint(why), "deploy a fixed version") {
+		if why, err := s.Admin.Why(t.Context(), id); !strings.Contains(fmt.Sprint(why), "once the cause of its wrong answers is fixed") {
 			t.Errorf("%+v, %v", why, err)
 		}
 	})

@@ -13,7 +13,7 @@ func (s school) judged(count int, correct bool) (ids []string) {
 	for range count {
 		id := s.Submit(api.TaskSpec{Action: "double", Target: "x"})
 		s.Nodes[0].MustComplete("ada", s.Nodes[0].MustLease("ada"), "0")
-		s.must(s.Admin.JudgeTask(s.T().Context(), id, api.TaskVerdict{Correct: correct, EvalSet: otherSet}))
+		s.must(s.Admin.JudgeTask(s.T().Context(), id, api.TaskVerdict{Correct: correct, EvalSet: doubling}))
 		ids = append(ids, id)
 	}
 	return ids
