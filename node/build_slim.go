@@ -18,7 +18,7 @@ import (
 // addOptionalServers makes the routes of the omitted servers return not_in_build.
 func (*Node) addOptionalServers(wc *web.Config, _ *ops.Table, _ *apiAuthenticator) {
 	wc.Omitted = map[string]string{
-		"/mcp": "the MCP server",
+		"/mcp": "the MCP server", "/mcp/{$}": "the MCP server",
 		"/a2a": "the A2A server", "/a2a/{$}": "the A2A server", "/.well-known/agent-card.json": "the A2A server",
 		"/ui/": "the console", "GET /{$}": "the console",
 		"/wwa/": "the Works With Agents API",

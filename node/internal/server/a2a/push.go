@@ -115,7 +115,6 @@ func (s *server) deletePush(ctx context.Context, c *call, in *pushParams) error 
 func Notification(t *api.Task) (mark string, body []byte, ended bool) {
 	st := statusOf(t)
 	h := sha256.Sum256([]byte(statusMark(&st)))
-	none := 0
-	body, _ = json.Marshal(a2awire.Update{Task: render(t, &none)}) // cannot fail: plain fields and validated JSON
+	body, _ = json.Marshal(a2awire.Update{Task: render(t)}) // cannot fail: plain fields and validated JSON
 	return hex.EncodeToString(h[:8]), body, st.Ended()
 }

@@ -94,7 +94,8 @@ func (s *server) answer(ctx context.Context, t *api.Task, m *a2awire.Message) (b
 		return false, err
 	}
 	ref, err := s.bindReply(ctx, m, openQuestion(ctx, all))
-	if err != nil || !slices.ContainsFunc(all, func(q api.Step) bool { return refOf(&q) == ref }) {
+	i := slices.IndexFunc(all, func(q api.Step) bool { return refOf(&q) == ref })
+	if err != nil || i < 0 {
 		return ref.Step != "", err
 	}
 	value := m.Parts[0].Data
@@ -105,6 +106,9 @@ func (s *server) answer(ctx context.Context, t *api.Task, m *a2awire.Message) (b
 		return true, problem.BadMessage.Errorf("the answer to question %.80q must be one text part or one data part", ref.Step)
 	}
 	_, err = steps.SignalOp.Call(ctx, s.table, ops.ID(t.TaskID, api.SignalRequest{Name: ref.Step, Value: value}))
+	if err == nil {
+		s.keepReply(ctx, t, cmp.Or(all[i].Question, &api.Question{}).Text, m)
+	}
 	return true, err
 }
 

@@ -253,6 +253,9 @@ func (s *server) forwardFollowUp(ctx context.Context, m *a2awire.Message) (api.T
 	}
 	_, err = messages.SendOp.Call(ctx, s.table, api.Envelope{MessageID: id, TaskID: t.TaskID, Sender: api.Correspondent{Person: api.CallerOf(ctx).Name},
 		Recipient: api.Correspondent{AgentID: t.AgentID}, TTLSeconds: replySeconds, Message: api.MessageBody{Type: "response", Intent: "input", Payload: payload}})
+	if err == nil {
+		s.keepReply(ctx, &t, pendingInput(&t).Question, m)
+	}
 	return t, err
 }
 

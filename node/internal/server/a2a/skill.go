@@ -132,7 +132,7 @@ func (s *server) unoffered(ctx context.Context, t *api.Task) (why string, others
 
 // explained is like render, and adds a status message if no agent can run the task.
 func (s *server) explained(ctx context.Context, t *api.Task, messages *int) *a2awire.Task {
-	out := render(t, messages)
+	out := s.withHistory(ctx, t, messages)
 	if why, _ := s.unoffered(ctx, t); why != "" {
 		out.Status.Message = statusMessage(t, "no-agent", a2awire.TextPart(why))
 	}

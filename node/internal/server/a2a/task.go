@@ -132,11 +132,7 @@ func directMessage(t *api.Task) *a2awire.Message {
 	return &m
 }
 
-// render converts t to an A2A task. messages limits the history length; nil means no limit.
-func render(t *api.Task, messages *int) *a2awire.Task {
-	out := &a2awire.Task{ID: t.TaskID, ContextID: a2awire.ContextOf(t), Status: statusOf(t), Artifacts: artifacts(t), Metadata: map[string]string{"skill": t.Action + ":" + t.Target}}
-	if messages == nil || *messages > 0 {
-		out.History = a2awire.History(t)
-	}
-	return out
+// render converts t to an A2A task without a history.
+func render(t *api.Task) *a2awire.Task {
+	return &a2awire.Task{ID: t.TaskID, ContextID: a2awire.ContextOf(t), Status: statusOf(t), Artifacts: artifacts(t), Metadata: map[string]string{"skill": t.Action + ":" + t.Target}}
 }

@@ -71,7 +71,7 @@ func (s *server) cancel(ctx context.Context, c *call, in *taskParams) error {
 		}
 		return err
 	}
-	return c.respond(render(&t, nil))
+	return c.respond(s.withHistory(ctx, &t, nil))
 }
 
 type listParams struct {
@@ -245,7 +245,7 @@ func (s *server) shown(ctx context.Context, in *listParams, t *api.Task) *a2awir
 			t = &whole
 		}
 	}
-	x := render(t, in.HistoryLength)
+	x := s.withHistory(ctx, t, in.HistoryLength)
 	if !in.Artifacts {
 		x.Artifacts = nil
 	}

@@ -94,6 +94,10 @@ func TestA2AStreamClosesAtEachQuestion(t *testing.T) {
 				t.Errorf("%v", x)
 			}
 			f.n.MustSettle("bot", l, "complete")
+			x := f.call("GetTask", `{"id":"`+l.TaskID+`","historyLength":2}`)
+			if x.At("history.0.parts.0.text") != "which?" || x.At("history.1.messageId") != "reply" {
+				t.Errorf("the history of %v does not end with the question and its reply", x)
+			}
 		}
 	})
 }
@@ -150,6 +154,11 @@ func TestA2AAnswersDurableQuestions(t *testing.T) {
 		expect(ann.submitReview("new"), "error.message", "may not submit")
 		expect(reply(ann, "r1", `{"text":"a"}`), "task.id", l.TaskID)
 		f.c.AwaitState(l.TaskID, "ready")
+		task := f.call("GetTask", `{"id":"`+l.TaskID+`"}`) // without resent and refused replies
+		expect(task, "history.2.messageId", "r1")
+		expect(task, "history.3.parts.0.text", "Second?")
+		expect(task, "history.4.parts.0.data", "2")
+		expect(task, "history.6.messageId", "r1")
 	})
 }
 

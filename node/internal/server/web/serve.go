@@ -230,7 +230,7 @@ const cardPath = "/.well-known/agent-card.json"
 
 // forwardedByGateway reports whether a gateway forwards path to a member.
 func forwardedByGateway(path string) bool {
-	return strings.HasPrefix(path, "/v1/") || strings.HasPrefix(path, "/ui/") || strings.HasPrefix(path, "/wwa/") || path == "/mcp" || isA2A(path)
+	return strings.HasPrefix(path, "/v1/") || strings.HasPrefix(path, "/ui/") || strings.HasPrefix(path, "/wwa/") || strings.TrimSuffix(path, "/") == "/mcp" || isA2A(path)
 }
 
 func isA2A(path string) bool { return path == "/a2a" || path == "/a2a/" || path == cardPath }

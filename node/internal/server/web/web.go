@@ -119,7 +119,9 @@ func New(node Node, table *ops.Table, cfg Config) http.Handler {
 		}
 	}
 	if cfg.MCP != nil {
-		mux.Handle("/mcp", s.requireAuth(&ops.Operation{Name: "use_tools", Scope: ops.View, Bound: true}, s.withCaller(withCutoff(withTombstones(withTrace(cfg.MCP))))))
+		tools := s.requireAuth(&ops.Operation{Name: "use_tools", Scope: ops.View, Bound: true}, s.withCaller(withCutoff(withTombstones(withTrace(cfg.MCP)))))
+		mux.Handle("/mcp", tools)
+		mux.Handle("/mcp/{$}", tools)
 	}
 	if cfg.A2A != nil {
 		rpc := s.requireAuth(&ops.Operation{Name: "use_a2a", Scope: ops.View, Bound: true}, s.withCallerAndLimit(s.bodyLimit(), withTombstones(withTrace(cfg.A2A))))
