@@ -232,6 +232,8 @@ func (c *taskRollbackCmd) Run(ctx context.Context, con console, cl *client.Clien
 
 type actionCmd struct {
 	Run actionRunCmd `cmd:"" help:"Declare an action, run a command once the cluster allows it, and report the outcome."`
+
+	Submit actionSubmitCmd `cmd:"" help:"Submit a Works With Agents action document, and print its result and audit entry."`
 }
 
 func (*actionCmd) Help() string {

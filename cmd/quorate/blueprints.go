@@ -13,6 +13,7 @@ import (
 )
 
 type blueprintCmd struct {
+	Init   blueprintInitCmd   `cmd:"" help:"Draft a blueprint from this host and its model server."`
 	Match  blueprintMatchCmd  `cmd:"" help:"Show which verified blueprints fit this host."`
 	List   blueprintListCmd   `cmd:"" help:"List verified blueprints with their measured success rates."`
 	Get    blueprintGetCmd    `cmd:"" help:"Show a blueprint and its recorded verifications."`
@@ -89,7 +90,7 @@ func (c *blueprintListCmd) Run(ctx context.Context, con console, cl *client.Clie
 	if err := printBlueprints(con, v.Blueprints); err != nil || len(v.Blueprints) > 0 {
 		return err
 	}
-	return say(con.err, "no verified blueprints; see `quorate help blueprints`\n")
+	return say(con.err, "no verified blueprints; draft one with `quorate blueprint init`, or see `quorate help blueprints`\n")
 }
 
 func printBlueprints(con console, list []api.Blueprint) error {

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 
 	"github.com/quorate/quorate/node/api"
@@ -28,6 +29,18 @@ func (c *Client) DeclareBatch(ctx context.Context, list []api.ActionRequest) ([]
 		Actions []api.ActionVerdict `json:"actions"`
 	}](ctx, c, requestTimeout, "/v1/actions", list)
 	return v.Actions, err
+}
+
+// SubmitActionDocument submits the JSON of a Works With Agents action document, and returns the ID of its task.
+// creatorTaskID is the task whose handler submits it, or empty.
+func (c *Client) SubmitActionDocument(ctx context.Context, document json.RawMessage, creatorTaskID string) (string, error) {
+	v, err := post[api.SubmitVerdict](ctx, c, requestTimeout, "/wwa/v1/actions?"+query("creator_task_id", creatorTaskID).Encode(), document)
+	return v.TaskID, err
+}
+
+// ActionResult returns a task's result and audit entry in the Works With Agents format.
+func (c *Client) ActionResult(ctx context.Context, taskID string) (json.RawMessage, error) {
+	return get[json.RawMessage](ctx, c, requestTimeout, "/wwa/v1/actions/"+segment(taskID), nil)
 }
 
 // Approve approves a task.

@@ -1,4 +1,4 @@
-// Package hostcheck describes this host and runs a blueprint's checks on it.
+// Package hostcheck describes this host, drafts a blueprint for it, and runs a blueprint's checks on it.
 //
 // The checks are shell commands from a file that any submitter can upload. The caller must have the
 // consent of the host's owner for exactly those commands.

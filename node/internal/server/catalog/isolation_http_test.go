@@ -92,6 +92,8 @@ func (f *fixture) bodies(o *ops.Operation, agent string) (all []string) {
 				body["status"] = "completed"
 			case "wwa_post_compliance_validate", "wwa_post_compliance_check_compliance":
 				body["action"] = sender
+			case "wwa_post_actions":
+				body = map[string]any{"action_id": "document", "fleet_id": values["fleet_id"], "action": map[string]any{"verb": "a", "target": "b"}}
 			case "wwa_post_trust_report": // stores the whole body
 				body = sender
 			}

@@ -18,7 +18,7 @@ const Prefix = "/wwa"
 // Table returns all WWA operations. They are implemented by calling the native operations in table.
 func Table(table *ops.Table) []ops.Operation {
 	f := &adapter{table}
-	return slices.Concat(f.identities(), f.registry(), f.agents(), f.trust(), f.certification(), f.pitfalls(), f.handoffs(), f.coordination(), f.messages(), f.compliance(), f.layers(), f.blueprints())
+	return slices.Concat(f.identities(), f.registry(), f.agents(), f.trust(), f.certification(), f.pitfalls(), f.handoffs(), f.coordination(), f.messages(), f.compliance(), f.layers(), f.blueprints(), f.actions())
 }
 
 // adapter adapts the native operations to the WWA request and response formats.

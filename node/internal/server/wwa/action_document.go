@@ -1,0 +1,107 @@
+package wwa
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/yamlfile"
+)
+
+// actionDocument is an action in section 6 of the Agent Transaction Protocol.
+type actionDocument struct {
+	Version    string           `json:"atp_version"`
+	ID         string           `json:"action_id"`
+	Key        string           `json:"idempotency_key"`
+	Level      string           `json:"guarantee_level"`
+	Agent      string           `json:"agent_id"`
+	Session    string           `json:"session_id"`
+	Fleet      string           `json:"fleet_id"`
+	Approver   string           `json:"human_approver"`
+	Action     actionCall       `json:"action"`
+	Reversible bool             `json:"reversible"`
+	Rollback   *actionCall      `json:"rollback"`
+	Deadline   *time.Time       `json:"deadline"`
+	Retry      *api.RetryPolicy `json:"retry_policy"`
+	Compliance struct {
+		api.Compliance
+		SignOff   bool   `json:"sign_off_required"`
+		SignOffBy string `json:"sign_off_by"`
+	} `json:"compliance"`
+}
+
+type actionCall struct {
+	Verb        string          `json:"verb"`
+	Target      string          `json:"target"`
+	Description string          `json:"description"`
+	Parameters  json.RawMessage `json:"parameters"`
+}
+
+// parseAction converts an action document, in JSON or YAML, to a task.
+func parseAction(body []byte) (s api.TaskSpec, err error) {
+	if !json.Valid(body) && len(bytes.TrimSpace(body)) > 0 {
+		if body, err = yamlfile.Data(body); err != nil {
+			return s, problem.Invalid(fmt.Sprintf("the action document is neither JSON nor YAML: %v", err))
+		}
+	}
+	var d actionDocument
+	if err := ops.DecodeLenient(body, &d); err != nil {
+		return s, err
+	}
+	switch major, _, _ := strings.Cut(d.Version, "."); {
+	case major != "" && major != "1":
+		return s, problem.Invalid(fmt.Sprintf("atp_version %.40q is not supported; use 1.0.0", d.Version))
+	case d.Action.Verb == "" || d.Action.Target == "":
+		return s, problem.Invalid("an action document requires action.verb and action.target")
+	case d.Key == "" && d.ID == "":
+		return s, problem.Invalid("an action document requires idempotency_key or action_id, so that resending it is safe")
+	}
+	s = api.TaskSpec{FleetID: d.Fleet, SessionID: d.Session, Action: d.Action.Verb, Target: d.Action.Target, Description: d.Action.Description,
+		Input: d.Action.Parameters, Context: actionContext(body), Guarantee: d.Level, IdempotencyKey: cmp.Or(d.Key, d.ID),
+		Reversible: d.Reversible, Deadline: d.Deadline, RetryPolicy: d.Retry, Approval: d.approval()}
+	if d.Agent != "" {
+		s.Affinity = api.AgentAffinity + d.Agent
+	}
+	if r := d.Rollback; r != nil {
+		s.Rollback = encoded(api.Hook{Action: r.Verb, Target: r.Target, Input: r.Parameters})
+	}
+	if c := d.Compliance.Compliance; c.Classification != "" || len(c.Regulations) > 0 {
+		s.Compliance = encoded(c)
+	}
+	return s, nil
+}
+
+// approval returns the approvals that the document asks for. Every person that it names has yet to approve.
+func (d *actionDocument) approval() json.RawMessage {
+	named := slices.Compact(slices.DeleteFunc([]string{d.Approver, d.Compliance.SignOffBy}, func(name string) bool { return name == "" }))
+	level, _ := ledger.ParseGuarantee(d.Level) // the submission rejects an unknown one
+	if len(named) == 0 && !d.Compliance.SignOff && level != ledger.ExactlyOnce {
+		return nil
+	}
+	return encoded(api.Approval{Approvers: max(1, len(named)), Allowed: named})
+}
+
+// actionContext returns the document for the task's context, where published rules read it. It omits the claimed
+// result, and the times, which may differ when a client sends the action again.
+func actionContext(body []byte) json.RawMessage {
+	var fields map[string]json.RawMessage
+	_ = json.Unmarshal(body, &fields) // the caller has decoded it
+	for _, name := range []string{"result", "audit_entry", "created_at", "deadline"} {
+		delete(fields, name)
+	}
+	return encoded(fields)
+}
+
+// encoded returns the JSON of a value that was decoded from JSON, and therefore encodes.
+func encoded(v any) json.RawMessage {
+	b, _ := json.Marshal(v)
+	return b
+}
