@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -56,11 +57,11 @@ func (d *Draft) Markdown(ctx context.Context, host api.BlueprintSystem) ([]byte,
 	if err != nil {
 		return nil, err
 	}
-	out := bytes.NewBufferString("---\n")
+	out := bytes.NewBufferString("---\n") // writes to it cannot fail
 	field := func(name string, value any) {
 		if !reflect.ValueOf(value).IsZero() {
 			text, _ := json.Marshal(value) // strings and finite numbers
-			fmt.Fprintf(out, "%s: %s\n", name, text)
+			_ = display.Say(out, "%s: %s\n", name, string(text))
 		}
 	}
 	id := notInID.ReplaceAllString(strings.ToLower(fmt.Sprintf("%.100s-%s", m.ID, host.OS)), "-")
@@ -79,8 +80,8 @@ func (d *Draft) Markdown(ctx context.Context, host api.BlueprintSystem) ([]byte,
 	field("min_ram_gb", min(size, cmp.Or(math.Floor(host.RAM), size))) // a GPU may hold the rest
 	field("recommended_ram_gb", math.Floor(host.RAM))
 	field("min_disk_gb", size)
-	fmt.Fprintf(out, draftChecks, d.curl(m.ID, "What is 6 times 7? Reply with only the number."), d.curl(m.ID, "Count from 1 to 50."))
-	fmt.Fprintf(out, "---\nServe the model at %s. The checks need curl and awk. The speed includes the time to the first token.\n", d.apiBase())
+	_ = display.Say(out, draftChecks, d.curl(m.ID, "What is 6 times 7? Reply with only the number."), d.curl(m.ID, "Count from 1 to 50."))
+	_ = display.Say(out, "---\nServe the model at %s. The checks need curl and awk. The speed includes the time to the first token.\n", d.apiBase())
 	return out.Bytes(), nil
 }
 
