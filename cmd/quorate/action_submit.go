@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
 
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/configfile"
@@ -37,7 +36,7 @@ func (c *actionSubmitCmd) Run(ctx context.Context, con console, cl *client.Clien
 	if err != nil {
 		return usageError{err}
 	}
-	id, err := cl.SubmitActionDocument(ctx, document, os.Getenv("QUORATE_TASK_ID"))
+	id, err := cl.SubmitActionDocument(ctx, document)
 	if err != nil {
 		return err
 	}

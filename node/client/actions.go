@@ -32,9 +32,8 @@ func (c *Client) DeclareBatch(ctx context.Context, list []api.ActionRequest) ([]
 }
 
 // SubmitActionDocument submits the JSON of a Works With Agents action document, and returns the ID of its task.
-// creatorTaskID is the task whose handler submits it, or empty.
-func (c *Client) SubmitActionDocument(ctx context.Context, document json.RawMessage, creatorTaskID string) (string, error) {
-	v, err := post[api.SubmitVerdict](ctx, c, requestTimeout, "/wwa/v1/actions?"+query("creator_task_id", creatorTaskID).Encode(), document)
+func (c *Client) SubmitActionDocument(ctx context.Context, document json.RawMessage) (string, error) {
+	v, err := post[api.SubmitVerdict](ctx, c, requestTimeout, "/wwa/v1/actions", document)
 	return v.TaskID, err
 }
 

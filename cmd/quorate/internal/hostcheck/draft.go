@@ -61,7 +61,7 @@ func (d *Draft) Markdown(ctx context.Context, host api.BlueprintSystem) ([]byte,
 	field := func(name string, value any) {
 		if !reflect.ValueOf(value).IsZero() {
 			text, _ := json.Marshal(value) // strings and finite numbers
-			_ = display.Say(out, "%s: %s\n", name, string(text))
+			_ = display.Say(out, "%s: %s\n", name, display.JSON(text))
 		}
 	}
 	id := notInID.ReplaceAllString(strings.ToLower(fmt.Sprintf("%.100s-%s", m.ID, host.OS)), "-")

@@ -37,7 +37,7 @@ func mockServer(t *testing.T, path, list string) Draft {
 
 func TestDraftChecksRun(t *testing.T) {
 	if _, err := exec.LookPath("curl"); err != nil {
-		t.Skip("the checks need curl") // needs curl
+		t.Skip(err) // the checks need curl
 	}
 	for _, x := range []struct {
 		path, list, want string

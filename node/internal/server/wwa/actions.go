@@ -25,12 +25,11 @@ func (f *adapter) actions() []ops.Operation {
 	}
 }
 
-func (f *adapter) submitAction(ctx context.Context, r *ops.Request, body []byte) (any, error) {
+func (f *adapter) submitAction(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
 	s, err := parseAction(body)
 	if err != nil {
 		return nil, err
 	}
-	s.CreatorTaskID = r.Query.Get("creator_task_id")
 	v, err := tasks.SubmitOp.Call(ctx, f.table, tasks.Batch[api.TaskSpec]{Items: []api.TaskSpec{s}, By: api.CallerOf(ctx).Name})
 	if err != nil {
 		return nil, err

@@ -27,7 +27,7 @@
 // # Actions
 //
 // "POST /wwa/v1/actions" submits an action document as a task; "quorate action submit --help" explains its fields.
-// A task's holder adds ?creator_task_id=. The response, like that of "GET /wwa/v1/actions/TASK_ID", has the current
+// The response, like that of "GET /wwa/v1/actions/TASK_ID", has the current
 // result and audit_entry. audit_id is the SHARD:SEQ of the last recorded change of state, hash is that record's Merkle
 // leaf hash, and previous_hash belongs to the task's record before it.
 package wwa
