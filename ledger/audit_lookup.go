@@ -30,6 +30,7 @@ type Lookup struct {
 	Millis int64  // record time
 	Task   TaskID // zero: no task
 	Origin TaskID // see [Record]; also in Names
+	Parent TaskID // set only if the record has a different Origin; in Names as a second FieldOrigin
 	Names  []byte // the other fields, encoded for [EachName]
 	Same   bool   // Names is unchanged from the previous record
 
@@ -47,6 +48,7 @@ func (t *Lookup) Read(body []byte) error {
 	}
 	t.Millis = int64(binary.BigEndian.Uint64(body[21:]))
 	t.Task, t.Origin = TaskID(body[29:45]), TaskID{}
+	t.Parent = TaskID{}
 	level := -1
 	if t.Task != (TaskID{}) {
 		level = int(body[45])
@@ -108,6 +110,10 @@ func (t *Lookup) readV2(names []byte, r *reader) []byte {
 	if m&maskOrigin != 0 {
 		t.Origin = TaskID(r.b[len(r.b)-len(t.Origin):])
 		names = appendBytes(append(names, byte(FieldOrigin)), t.Origin[:])
+		if parent := peekParent(*r, m); !parent.IsZero() && parent != t.Origin {
+			t.Parent = parent
+			names = appendBytes(append(names, byte(FieldOrigin)), t.Parent[:])
+		}
 	}
 	if m&maskRegulations != 0 {
 		skipToRegulations(r, m)
@@ -118,6 +124,15 @@ func (t *Lookup) readV2(names []byte, r *reader) []byte {
 		t.verb, t.texts = append(t.verb, verb...), append(t.texts[:0], r.b[start:r.at]...)
 	}
 	return names
+}
+
+// peekParent returns the parent of a record with the mask m. r is positioned after the record's names.
+func peekParent(r reader, m uint64) (parent TaskID) {
+	if m&maskParent != 0 {
+		skipToRegulations(&r, m&(maskParent-1)) // only the fields before the parent
+		r.fixed(parent[:])
+	}
+	return parent
 }
 
 // appendName appends a field tag and its length-prefixed value, unless the value is empty.

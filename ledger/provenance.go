@@ -23,7 +23,7 @@ const (
 // Provenance describes where a task comes from. Its fleet and its own submitter are in its [Spec].
 type Provenance struct {
 	Token      string   // the ID of the submitter's token
-	Ancestors  []TaskID // parents, and the originals of forks; the root is first
+	Ancestors  []TaskID // creators, parents and the originals of forks; the root is first
 	Requesters []string // the other people behind it: the submitters of its ancestors, and the authors of their schedule
 	Tokens     []string // the IDs of their tokens
 	Creators   []string // the [Principal].Creators of the submitter and the requesters
@@ -75,15 +75,18 @@ func (p *Provenance) Merge(from *Provenance, by string) {
 	p.Tokens = p.Tokens[max(len(p.Tokens)-MaxRequesters, 0):] // tokens are rotated, and no control reads them
 }
 
-// Inherit makes p the provenance of a task that the task id has created.
+// Inherit makes p the provenance of a task that the task id has created. If p already has ancestors, they stay,
+// and so does its root.
 func (p *Provenance) Inherit(id TaskID, from *Provenance, by, class string) {
 	p.Merge(from, by)
 	p.Classes = union(p.Classes, class)
 	if extra := len(p.Requesters) - MaxRequesters; extra > 0 { // the workers of an endless chain
 		p.Requesters = slices.Concat(p.Requesters[:MaxRequesters/2], p.Requesters[MaxRequesters/2+extra:])
 	}
-	if p.Ancestors = append(slices.Clone(from.Ancestors), id); len(p.Ancestors) > MaxLineage {
-		p.Ancestors = slices.Delete(p.Ancestors, 1, 2)
+	added := slices.DeleteFunc(append(slices.Clone(from.Ancestors), id), func(a TaskID) bool { return slices.Contains(p.Ancestors, a) })
+	p.Ancestors = slices.Concat(p.Ancestors, added)
+	if extra := len(p.Ancestors) - MaxLineage; extra > 0 {
+		p.Ancestors = slices.Delete(p.Ancestors, 1, 1+extra)
 	}
 }
 

@@ -22,7 +22,7 @@ var methodNames = map[route.Method]string{
 	route.MethodTask: "task", route.MethodTasks: "tasks", route.MethodRenew: "renew", route.MethodHeld: "held", route.MethodStealUnstarted: "rob",
 	route.MethodLimitUsage:    "limit_usage",
 	route.MethodEvaluatePacks: "evaluate_packs", route.MethodEvaluateGate: "evaluate_gate",
-	route.MethodCatchUp: "catch_up", route.MethodAutoApprove: "auto_approve", route.MethodBarAgent: "bar_agent",
+	route.MethodCatchUp: "catch_up", route.MethodAutoApprove: "auto_approve", route.MethodBarAgent: "bar_agent", route.MethodApprovers: "approvers",
 	route.MethodMove: "transfer", route.MethodReturnLeases: "give_back", route.MethodAgentUsage: "elsewhere", route.MethodHolding: "holding",
 	route.MethodStats: "stats", route.MethodFleetStats: "fleet_stats", route.MethodAgents: "agents", route.MethodLiveness: "seen", route.MethodAgentGone: "gone", route.MethodRenewMany: "renew_many",
 	route.MethodPassesOn: "passes_on", route.MethodFence: "fence", route.MethodSaveShards: "save_shards",

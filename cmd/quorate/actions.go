@@ -308,7 +308,6 @@ func (c *actionRunCmd) intent(con console) (a api.ActionRequest, stdin []byte, e
 	}
 	a = api.ActionRequest{AgentID: cmp.Or(c.Agent, callerName("")+"@"+logins.Hostname()), TaskSpec: api.TaskSpec{Action: action, Target: target, IdempotencyKey: string(c.Key),
 		Guarantee: c.Guarantee, Description: c.Desc, FleetID: c.Fleet, SessionID: c.Session, LeaseSeconds: c.Lease.Seconds()}}
-	a.CreatorTaskID = os.Getenv("QUORATE_TASK_ID")
 	if a.Input, err = readInput("--input", c.Input, con.in); err != nil {
 		return a, nil, err
 	}

@@ -82,9 +82,10 @@ func (c *localCmd) joinRunner() (task string) {
 
 // workspaceTransport tells the MCP server where its client runs.
 type workspaceTransport struct {
-	next   http.RoundTripper
-	header string
-	tree   worktree.Tree
+	next    http.RoundTripper
+	header  string
+	tree    worktree.Tree
+	creator string // the task in whose command the client runs, or ""
 }
 
 func withWorkspace(ctx context.Context, next http.RoundTripper, task string) http.RoundTripper {
@@ -93,12 +94,15 @@ func withWorkspace(ctx context.Context, next http.RoundTripper, task string) htt
 	if err == nil {
 		w.Repository, w.Tree = t.Repository, t.ID
 	}
-	return workspaceTransport{next, w.Encode(), t}
+	return workspaceTransport{next, w.Encode(), t, api.CreatorOf(ctx)}
 }
 
 func (w workspaceTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	r.Header.Set(workspace.Header, w.header)
+	if w.creator != "" {
+		r.Header.Set(api.CreatorHeader, w.creator)
+	}
 	if r.Body != nil && w.tree.Root != "" {
 		body, err := io.ReadAll(r.Body)
 		if err = errors.Join(err, r.Body.Close()); err != nil {

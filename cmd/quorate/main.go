@@ -84,7 +84,7 @@ func failedCommand(err error) string {
 // run executes a command line and returns its exit code.
 func run(args []string, in io.Reader, out, errw io.Writer) int {
 	if len(args) == 1 && args[0] == "hook" { // fast path: agents block on every hook call
-		handleHookEvent(context.Background(), console{in, out, errw})
+		handleHookEvent(taskContext(), console{in, out, errw})
 		return exitDone
 	}
 	exited := -1
@@ -114,7 +114,7 @@ func run(args []string, in io.Reader, out, errw io.Writer) int {
 		say(errw, "quorate: %v\n  run `%s --help` for usage\n", err, failedCommand(err))
 		return exitUsage
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(taskContext(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal kills the process
 	ctx, stopWatching := surviveHangups(ctx, k.Selected(), errw)

@@ -115,3 +115,11 @@ func isTaskID(s string) bool { return len(s) == taskIDLength && s[0] == 't' && i
 func isShortID(s string) bool {
 	return len(s) >= api.ShortIDLength && len(s) < taskIDLength && strings.Trim(s, "0123456789abcdefghijklmnopqrstuv") == ""
 }
+
+// taskContext returns the root context of a command. Inside a task, everything that the command creates descends from that task.
+func taskContext() context.Context {
+	if id := os.Getenv("QUORATE_TASK_ID"); isTaskID(id) {
+		return api.WithCreator(context.Background(), id)
+	}
+	return context.Background()
+}

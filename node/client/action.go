@@ -45,7 +45,7 @@ func (c *Client) Action(ctx context.Context, intent api.ActionRequest, fn func(c
 		case api.DecisionDone:
 			return v.Result, nil
 		case api.DecisionGo:
-			return c.act(ctx, intent.AgentID, v, fn)
+			return c.act(api.WithCreator(ctx, v.TaskID), intent.AgentID, v, fn)
 		case api.DecisionWait, api.DecisionInProgress:
 			if !pause.again(ctx, nil) {
 				return nil, fmt.Errorf("client: action %s is %s: %w", v.TaskID, v.Decision, ctx.Err())

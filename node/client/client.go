@@ -191,6 +191,9 @@ func (c *Client) request(ctx context.Context, at *endpoint, method, path string,
 	}
 	c.head(req.Header)
 	c.setTrace(ctx, req.Header)
+	if creator := api.CreatorOf(ctx); creator != "" {
+		req.Header.Set(api.CreatorHeader, creator)
+	}
 	for i := 0; i < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}

@@ -69,7 +69,7 @@ const notEncodable = `{"result_not_encodable":true}`
 
 // settlement calls the handler and translates its return values.
 func (h Handler) settlement(ctx context.Context, t *Task) api.Settlement {
-	result, err := h(ctx, t)
+	result, err := h(api.WithCreator(ctx, t.TaskID), t)
 	if err == nil {
 		err = observedStop(ctx)
 	} else {

@@ -53,7 +53,8 @@ func (t *Task) Progress(v any) error {
 // that is too large or not JSON fails the task permanently, except that an exactly_once
 // task completes with a placeholder result, because its effect has happened.
 //
-// With ctx, a handler can use the steps and waits of package durable.
+// With ctx, a handler can use the steps and waits of package durable. Tasks that it creates
+// with ctx descend from its task; see [api.WithCreator].
 type Handler func(ctx context.Context, t *Task) (result any, err error)
 
 // WorkConfig configures an agent. Zero fields take the default.

@@ -76,7 +76,7 @@ func (a *Attempt) supervise(lease, draining context.Context, p performer) api.Se
 	if draining.Err() != nil {
 		return notStarted("the agent was stopped")
 	}
-	ctx, stop := context.WithCancelCause(context.WithValue(lease, attemptKey{}, a))
+	ctx, stop := context.WithCancelCause(context.WithValue(api.WithCreator(lease, a.lease.TaskID), attemptKey{}, a))
 	a.stop = stop
 	defer context.AfterFunc(draining, func() { stop(client.ErrStopped) })()
 	uploading, stopUpload := context.WithCancel(context.WithoutCancel(ctx))

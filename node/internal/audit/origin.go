@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// CreatedFrom returns the tasks whose [ledger.Record].Origin is one of origins, according to this node's journal of a
-// shard. The result may list a task twice.
+// CreatedFrom returns the tasks whose [ledger.Lookup] has one of origins as Origin or Parent, according to this node's
+// journal of a shard. The result may list a task twice.
 func (n *Audit) CreatedFrom(ctx context.Context, shard uint32, origins []ledger.TaskID) (found []ledger.TaskID, _ error) {
 	journal := n.Store.Journal(shard)
 	if journal == nil {
@@ -32,7 +32,7 @@ func (n *Audit) CreatedFrom(ctx context.Context, shard uint32, origins []ledger.
 	read := func(offset int64, toEnd bool) bool {
 		err := journal.Read(offset, func(_, _ int64, b []byte) bool {
 			bad = cmp.Or(record.Read(b), ctx.Err())
-			if !record.Origin.IsZero() && slices.Contains(origins, record.Origin) {
+			if !record.Origin.IsZero() && (slices.Contains(origins, record.Origin) || slices.Contains(origins, record.Parent)) {
 				found = append(found, record.Task)
 			}
 			return toEnd && bad == nil

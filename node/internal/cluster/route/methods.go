@@ -85,6 +85,7 @@ const (
 
 	MethodAutoApprove Method = 215 // a node's --auto-approve patterns
 	MethodBarAgent    Method = 216 // keeps a task from an agent that its approver runs
+	MethodApprovers   Method = 214 // the people whom the rules allow to approve a task; needs ledger format 5
 
 	MethodPitfalls Method = 180
 	MethodMessages Method = 181 // pending messages for a recipient

@@ -90,6 +90,7 @@ var (
 
 		MethodAutoApprove: 215,
 		MethodBarAgent:    216,
+		MethodApprovers:   214,
 		MethodQuota:       220,
 		MethodFleetUsage:  221,
 		MethodKnownKeys:   222,

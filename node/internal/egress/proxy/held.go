@@ -7,11 +7,9 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
-	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/sorting"
 )
 
@@ -19,7 +17,6 @@ import (
 const (
 	maxHeld    = 1 << 12 // leases listed
 	maxWorking = 64      // leases confirmed with their shards' leaders
-	maxDepth   = 1 << 8  // ancestors read; the last one counts as the root
 )
 
 // heldTasksRequest asks a node which tasks the matching agents have leased through that node.
@@ -177,37 +174,10 @@ func (n *Proxy) confirm(ctx context.Context, h lease.ActiveTask) (worker, bool) 
 		who.Trace, who.State = n.Cfg.Sampler.Span(h.ID, t.Epoch, t.Traceparent), t.Tracestate
 	}
 	if !known {
-		if who.Ancestors, err = n.ancestorsOf(ctx, &t); err != nil {
+		if who.Ancestors, err = n.tasks.AncestorsInFleet(ctx, &t); err != nil {
 			return worker{}, false // without its root, the call would escape that task's budget
 		}
 	}
 	n.confirmed.put(h.ID, confirmedLease{who, h.Epoch, now + entitledMillis})
 	return who, true
-}
-
-// ancestorsOf returns the nearest ancestors of a task and, as the last element, its root. The chain ends at a parent that is
-// no longer stored. It stays within the task's fleet, because any submitter can name any parent.
-func (n *Proxy) ancestorsOf(ctx context.Context, t *api.Task) (list []ledger.TaskID, err error) {
-	for parent := t.ParentTaskID; parent != "" && len(list) < maxDepth; {
-		id, bad := ledger.ParseTaskID(parent)
-		if bad != nil || slices.Contains(list, id) {
-			break
-		}
-		if x, ok := n.confirmed.get(id); ok && x.who.Fleet == t.FleetID {
-			list = append(append(list, id), x.who.Ancestors...)
-			break
-		}
-		p, err := n.tasks.Task(ctx, parent, 0)
-		if e := problem.FromOrNil(err); e != nil && e.Retry != api.RetryNo {
-			return nil, err
-		}
-		if err == nil && p.FleetID != t.FleetID {
-			break
-		}
-		list, parent = append(list, id), p.ParentTaskID
-	}
-	if len(list) > ledger.MaxAncestors {
-		list = append(list[:ledger.MaxAncestors-1:ledger.MaxAncestors-1], list[len(list)-1])
-	}
-	return list, nil
 }

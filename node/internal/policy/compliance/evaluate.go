@@ -64,6 +64,9 @@ type Decision struct {
 	Violations []Violation `json:"violations"`
 	Verdicts   []Verdict   `json:"verdicts"` // one per rule, in order; a violation of ClassRule precedes the pack's rules
 
+	// Named lists the rules that name who may approve the intent, even if it requests enough approvals.
+	Named []NamedApprovers `json:"named_approvers,omitempty"`
+
 	Seen map[string]string `json:"-"` // digests of the fields that rules read, for the audit record
 	// Ticket is the first ticket that a rule read, or "withheld", for the audit record.
 	Ticket string   `json:"-"`
@@ -154,6 +157,7 @@ func Evaluate(packs []*Pack, in *Intent) (Decision, error) {
 			}
 			d.cited = appendNew(d.cited, r.citation)
 			d.judge(name, r.ID, r.violated(p, task, d.Seen), in)
+			d.noteApprovers(p, r, task)
 		}
 		if p.autoApproved != nil && task != nil && p.autoApproved(task) {
 			d.Free = p.Name()

@@ -82,6 +82,7 @@ type Rule struct {
 	Validations []Validation `yaml:"validations" json:"validations"`
 	Effect      Effect       `yaml:"on_violation" json:"on_violation"` // default refuse
 	Approvers   int          `yaml:"approvers" json:"approvers,omitempty"`
+	Allowed     []string     `yaml:"allowed_approvers" json:"allowed_approvers,omitempty"` // default anyone with the role
 	Level       string       `yaml:"level" json:"level,omitempty"`
 	Message     string       `yaml:"message" json:"message"`
 	Evidence    []string     `yaml:"evidence" json:"evidence,omitempty"` // fields whose digests are recorded with the decision
@@ -296,7 +297,7 @@ func (r *Rule) prepare() (errs []error) {
 	if r.Message == "" || len(r.Message) > MaxTextBytes {
 		bad("message: want 1 to %d bytes that tell the agent what is missing", MaxTextBytes)
 	}
-	errs = append(errs, r.Trigger.prepare()...)
+	errs = slices.Concat(errs, r.checkAllowed(), r.Trigger.prepare())
 	if n := len(r.Validations); n == 0 || n > MaxValidations {
 		bad("%d validations: want 1 to %d", n, MaxValidations)
 	}

@@ -31,6 +31,7 @@ func (n *Rules) decideStored(t *ledger.Task) (policy.Intent, decision, *api.Erro
 		return in, decision{}, e
 	}
 	d, e := n.decide(in, packs)
+	d.requireNamed(t.Txn.Consents())
 	return in, d, e
 }
 

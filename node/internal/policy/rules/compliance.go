@@ -44,6 +44,11 @@ func (n *Rules) PutPack(ctx context.Context, in api.PackText) (api.RulePack, err
 			return api.RulePack{}, err
 		}
 	}
+	if p.NamesApprovers() {
+		if err := n.RequireFormat(ctx, ledger.Format5, "a rule with allowed_approvers"); err != nil {
+			return api.RulePack{}, err
+		}
+	}
 	if !p.IsNative() {
 		if err := n.Upgraded(ctx, "rule packs in the published format"); err != nil {
 			return api.RulePack{}, err

@@ -19,23 +19,29 @@ type decision struct {
 	policy.Ruling
 	own   policy.Ruling       // the embedding program's part
 	packs compliance.Decision // the rule packs' part
+	named namedApprovers      // for all of the intent's data classes
 }
 
 // decide evaluates the embedding program's policy, auto-approval and the packs; the strictest ruling
 // wins. Submission, leasing, handoffs and explanations all decide through this function.
 func (n *Rules) decide(in policy.Intent, packs []*compliance.Pack) (decision, *api.Error) {
 	d, e := n.decideForClass(in, packs)
+	named := d.packs.Named
 	own := in.Classification
 	for _, in.Classification = range in.InheritedClasses {
 		if e != nil || d.Refuse || in.Classification == own || !ledger.Sensitive(in.Classification) {
 			continue
 		}
 		var other decision
-		if other, e = n.decideForClass(in, packs); other.Refuse || other.Approvers > d.Approvers || d.packs.Triggered == 0 && other.Approvers == d.Approvers {
+		other, e = n.decideForClass(in, packs)
+		named = append(named, other.packs.Named...)
+		if other.Refuse || other.Approvers > d.Approvers || d.packs.Triggered == 0 && other.Approvers == d.Approvers {
 			d, other = other, d
 		}
 		d.Guarantee, d.Approve = max(d.Guarantee, other.Guarantee), d.Approve && other.Approve
 	}
+	d.named = named
+	d.requireNamed(nil)
 	return d, e
 }
 

@@ -36,7 +36,7 @@ func (n *Rules) ValidateCompliance(ctx context.Context, in api.ComplianceRequest
 	}
 	d.nameApprovalRule()
 	need := approvalsNeeded(max(s.Guarantee, d.Guarantee), int(m.Approvers), d.Ruling)
-	controls := append(n.intentControls(ctx, s, &intent, &d, hooks), approvalControl(0, need, d.Rule, d.Pack, d.Approve))
+	controls := append(n.intentControls(ctx, s, &intent, &d, hooks), d.named.explain(approvalControl(0, need, d.Rule, d.Pack, d.Approve)))
 	controls = append(controls, n.agentControls(&intent, in.AgentID, need > 0)...)
 	out := renderDecision(&d.packs)
 	out.Controls = append(controls, n.GateControls(&ledger.Task{Spec: *s, Txn: &ledger.Txn{Terms: m}})...)
@@ -117,7 +117,7 @@ func (n *Rules) Explain(ctx context.Context, id ledger.TaskID) []api.Control {
 		agent = cmp.Or(l.Agent, agent)
 	}
 	have := len(t.Txn.Consents())
-	controls := append(n.intentControls(ctx, &t.Spec, &in, &d, hooks), approvalControl(have, need, d.Rule, d.Pack, d.Approve))
+	controls := append(n.intentControls(ctx, &t.Spec, &in, &d, hooks), d.named.explain(approvalControl(have, need, d.Rule, d.Pack, d.Approve)))
 	if c := &controls[0]; c.Verdict == api.ControlRefuse {
 		c.Verdict, c.Detail = string(compliance.Warn), "not declared, so the fleet accepts no new tasks"
 	}

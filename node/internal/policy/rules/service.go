@@ -38,6 +38,7 @@ func New(r *route.Router, fleets *fleet.Service, e *eligibility.Service, own pol
 	route.Handle(r, route.MethodPacks, n.packsHere)
 	route.Handle(r, route.MethodAutoApprove, n.flaggedHere)
 	route.Handle(r, route.MethodBarAgent, n.barHere)
+	route.Handle(r, route.MethodApprovers, n.approversHere)
 	route.HandleFull(r, route.MethodEvaluatePacks, n.evaluateHere)
 	return n
 }

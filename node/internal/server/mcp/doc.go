@@ -33,6 +33,15 @@
 // With task_id, it returns only that task, provided that it is queued, offered to the agent or held by it. An
 // unregistered agent or a coding agent's session needs no "can" for that.
 //
+// # The creator of a task
+//
+// The tasks of submit_task and declare_effect descend from the first of these:
+//
+//  1. the task of "lease";
+//  2. the task of the runner that started the client;
+//  3. the newest task that "me" holds;
+//  4. without "me", the newest task of the agents that claim_task has registered with the caller's agent token.
+//
 // # Tests
 //
 //   - MCP tools and the MCP tasks extension work. Run "go test ./node/internal/server/clustertest -run TestMCP".

@@ -15,6 +15,8 @@ import (
 
 // taskFields are the arguments that submit_task and declare_effect share.
 type taskFields struct {
+	Me             string          `json:"me"`
+	Lease          string          `json:"lease"`
 	Do             string          `json:"do"`
 	Key            string          `json:"key"`
 	Input          json.RawMessage `json:"input"`
@@ -25,7 +27,8 @@ type taskFields struct {
 }
 
 // attemptProperties is the schema of the optional taskFields.
-const attemptProperties = `"verify":{"type":"string","description":"action:target that checks whether it happened"},` +
+const attemptProperties = `"lease":{"type":"string","description":"of the task you are doing"},` +
+	`"verify":{"type":"string","description":"action:target that checks whether it happened"},` +
 	`"verify_by":{"type":"string","description":"person who decides whether it happened"},` +
 	`"attempt_timeout_seconds":{"type":"number"},"data_classification":{"type":"string"}`
 
@@ -46,11 +49,6 @@ func (in *taskFields) spec() (t api.TaskSpec, err error) {
 	return t, err
 }
 
-type declareArgs struct {
-	Me string `json:"me"`
-	taskFields
-}
-
 // next maps each decision to an instruction for the model.
 var next = map[string]string{
 	api.DecisionGo:         "do it now, once, then call finish_task. If you already began under this lease, do not repeat it",
@@ -60,9 +58,12 @@ var next = map[string]string{
 	api.DecisionUnknown:    nextIfUnknown,
 }
 
-func (s *server) declare(ctx context.Context, in *declareArgs) (any, error) {
+func (s *server) declare(ctx context.Context, in *taskFields) (any, error) {
 	spec, err := in.spec()
 	if err != nil {
+		return nil, err
+	}
+	if spec.CreatorTaskID, err = s.creatorOf(ctx, in); err != nil {
 		return nil, err
 	}
 	spec.Guarantee = "exactly_once"

@@ -27,7 +27,7 @@ var tools = slices.Concat(submitTools, workerTools, coordinationTools, pitfallTo
 // submitTools holds the tools for submitting tasks.
 var submitTools = []*tool{
 	row("submit_task", "Submit a task to the fleet; returns a task_id at once. Safe to retry with the same key. With verify or verify_by it runs exactly once, after approval.",
-		`{"type":"object","properties":{"do":{"type":"string","description":"action:target"},"input":{"type":"object"},"key":{"type":"string","description":"unique to this task"},"after":{"type":"array","items":{"type":"string"},"description":"task_ids to wait for"},"affinity":{"type":"string","description":"prefer the agent that last served this key"},"affinity_wait_seconds":{"type":"number"},"limit":{"type":"string"},"limit_key":{"type":"string"},`+attemptProperties+`},"required":["do","key"]}`,
+		`{"type":"object","properties":{"me":{"type":"string"},"do":{"type":"string","description":"action:target"},"input":{"type":"object"},"key":{"type":"string","description":"unique to this task"},"after":{"type":"array","items":{"type":"string"},"description":"task_ids to wait for"},"affinity":{"type":"string","description":"prefer the agent that last served this key"},"affinity_wait_seconds":{"type":"number"},"limit":{"type":"string"},"limit_key":{"type":"string"},`+attemptProperties+`},"required":["do","key"]}`,
 		[]string{"submit"}, (*server).submit),
 	row("await_task", "Wait up to 45 s for a task's result. If it is unfinished, call again.",
 		`{"type":"object","properties":{"task_id":{"type":"string"}},"required":["task_id"]}`, []string{"get_task"}, (*server).await).readOnly(),
@@ -83,6 +83,9 @@ func (s *server) submit(ctx context.Context, in *submitArgs) (any, error) {
 	}
 	if in.Key == "" {
 		return nil, problem.BadParameter.Errorf("key is required: choose one that is unique to this task, so that a retry does not create a duplicate")
+	}
+	if spec.CreatorTaskID, err = s.creatorOf(ctx, &in.taskFields); err != nil {
+		return nil, err
 	}
 	spec.After, spec.Affinity, spec.AffinityWaitSeconds = in.After, in.Affinity, in.AffinityWait
 	if in.Limit != "" || in.LimitKey != "" {

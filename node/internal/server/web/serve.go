@@ -408,8 +408,11 @@ func (s *server) lasts(r *http.Request) (leave func(), err error) {
 	return s.cfg.Gate.Enter(ops.HostOf(r.RemoteAddr), r.Header.Get("X-Quorate-Actor"))
 }
 
-// traced makes the W3C Trace Context of a request the default for the tasks that it submits.
+// traced makes the W3C Trace Context and the creator of a request the defaults for the tasks that it submits.
 func traced(r *http.Request) *http.Request {
+	if creator := r.Header[api.CreatorHeader]; len(creator) > 0 {
+		r = r.WithContext(api.WithCreator(r.Context(), creator[0]))
+	}
 	parent := r.Header["Traceparent"]
 	if len(parent) != 1 || r.Method != http.MethodPost {
 		return r

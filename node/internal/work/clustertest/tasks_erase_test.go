@@ -229,7 +229,14 @@ func eraseDeletedTree(t *testing.T, c *nodetest.Cluster, laterTasks int) {
 		tree = append(tree, cancel(l.TaskID))
 	}
 	tree = append(tree, cancel(c.Submit(letter(api.CopyKeyPrefix+"1", root))))
-	named := cancel(c.Submit(letter("named", root)))
+	unrelated := cancel(c.Submit(letter("unrelated", "")))
+	for i, link := range []struct{ parent, creator string }{{root, ""}, {"", root}, {root, unrelated}, {unrelated, root}} {
+		s := letter(fmt.Sprint("linked", i), link.parent)
+		s.CreatorTaskID = link.creator
+		tree = append(tree, cancel(c.Submit(s)))
+	}
+	foreign := cancel(c.Submit(api.TaskSpec{Action: "write", Target: "letter", FleetID: "other", CreatorTaskID: root}))
+	tree = append(tree, cancel(c.Submit(api.TaskSpec{Action: "write", Target: "letter", CreatorTaskID: foreign})))
 	for batch := range slices.Chunk(keyed("other", laterTasks), 500) {
 		check(c.Nodes[0].Submit(ctx, batch, "alice"))(t)
 	}
@@ -239,12 +246,15 @@ func eraseDeletedTree(t *testing.T, c *nodetest.Cluster, laterTasks int) {
 	c.ExpectCode("bad_state", nodetest.Err(admin.Erase(ctx, root, "request 7")))
 	cancel(last)
 	check(admin.Erase(ctx, root, "request 7"))(t)
-	for _, id := range append(tree, named) {
+	for _, id := range append(tree, unrelated) {
 		c.ExpectCode("task_not_found", nodetest.Err(c.Admin.Task(ctx, id, 0)))
 		reason := check(c.Admin.Audit(ctx, api.AuditFilter{TaskID: id, Verb: ledger.VerbCancel, Shard: -1}))(t).Records[0].Detail
-		if (reason == ledger.NoteErased) == (id == named) {
+		if (reason == ledger.NoteErased) == (id == unrelated) {
 			t.Errorf("task %s of tree %v has the reason %q", id, tree, reason)
 		}
+	}
+	if c.Task(foreign).Erased {
+		t.Error("an admin erased a task of another fleet")
 	}
 	if !c.Task(last).Erased {
 		t.Error("the stored descendant was not erased")

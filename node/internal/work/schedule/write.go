@@ -12,7 +12,6 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // maxConflicts limits how often a write starts again because another one came first.
@@ -42,9 +41,13 @@ func (s *Service) Put(ctx context.Context, in api.Schedule) (api.Schedule, error
 	if e != nil {
 		return api.Schedule{}, e
 	}
+	provenance, e := s.tasks.ProvenanceIn(ctx, x.Fleet)
+	if e != nil {
+		return api.Schedule{}, e
+	}
 	return s.update(ctx, x, true, func(d *definition) (changed bool, err error) {
 		if changed = !d.sameSettings(&want) || s.takesOver(ctx, x); changed {
-			if err := d.addAuthor(ctx, &want); err != nil {
+			if err := d.addAuthor(ctx, &want, provenance); err != nil {
 				return false, err
 			}
 			s.replace(d, &want, by)
@@ -65,8 +68,8 @@ func (s *Service) takesOver(ctx context.Context, x id) (ok bool) {
 }
 
 // addAuthor adds the caller to the people behind the schedule's tasks. Whoever wrote the task stays its submitter.
-func (d *definition) addAuthor(ctx context.Context, want *definition) error {
-	p, other := ledger.DecodeProvenance(d.Provenance), tasks.CallerProvenance(ctx)
+func (d *definition) addAuthor(ctx context.Context, want *definition, caller ledger.Provenance) error {
+	p, other := ledger.DecodeProvenance(d.Provenance), caller
 	submitter, name := d.submitter().Name, api.CallerOf(ctx).Name
 	if d.Generation == 0 || !d.sameTask(want) {
 		p, other, submitter, name = other, p, name, submitter

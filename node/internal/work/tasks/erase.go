@@ -100,6 +100,11 @@ func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger
 			if seen[q.ID] {
 				continue
 			}
+			if q.hidden { // its own descendants may be in the caller's fleet again
+				seen[q.ID] = true
+				origins = append(origins, q.ID)
+				continue
+			}
 			a, err := route.OnLeader(ctx, n.Router, q.ID.Shard(), route.MethodDerived, q, n.derivedHere)
 			switch {
 			case err != nil:
@@ -147,17 +152,32 @@ func (n *Tasks) createdFrom(ctx context.Context, origins []ledger.TaskID) (found
 				return nil, err
 			}
 			for _, id := range a.Created {
-				found = append(found, derivedRequest{ID: id})
+				visible, err := n.callerSees(ctx, id)
+				if err != nil {
+					return nil, err
+				}
+				found = append(found, derivedRequest{ID: id, hidden: !visible})
 			}
 		}
 	}
 	return found, nil
 }
 
+// callerSees reports whether the caller may access the fleet of a stored or deleted task.
+func (n *Tasks) callerSees(ctx context.Context, id ledger.TaskID) (bool, error) {
+	caller := api.CallerOf(ctx)
+	if !caller.Confined() {
+		return true, nil
+	}
+	o, err := n.recordedOrigin(ctx, id)
+	return o.fleet != "" && caller.Sees(o.fleet), err
+}
+
 // derivedRequest asks a shard's leader for the tasks that were created from a task.
 type derivedRequest struct {
 	ID     ledger.TaskID `json:"id,omitzero"`
 	Parent ledger.TaskID `json:"parent,omitzero"` // the task whose step refers to it
+	hidden bool          // the task is in a fleet that the caller may not erase
 
 	// Since format 4, these fields can replace ID, to search a shard's audit log.
 	Shard   uint32          `json:"shard,omitempty"`

@@ -31,39 +31,43 @@ func WithProvenance(ctx context.Context, p *ledger.Provenance) context.Context {
 // inheritance holds the values that a new task gets from its caller, creator and parent.
 type inheritance struct {
 	provenance []byte // encoded
-	priority   string // of the parent; empty if there is none to inherit
+	priority   string // of the parent, or else the creator; empty if there is none to inherit
 }
 
 func (n *Tasks) inheritanceFor(ctx context.Context, b *builder, s *api.TaskSpec, action bool) (inherited inheritance, _ *api.Error) {
 	if n.FormatOf(spec.ControlShard) < ledger.Format4 {
 		return inherited, nil
 	}
+	creator := s.CreatorTaskID
+	if creator == "" && !b.child {
+		creator = api.CreatorOf(ctx)
+	}
 	p := CallerProvenance(ctx)
-	if roles := api.CallerOf(ctx).Roles; (b.child || action || s.CreatorTaskID != "") && slices.Equal(roles, []string{api.RoleAgent}) {
+	if roles := api.CallerOf(ctx).Roles; (b.child || action || creator != "") && slices.Equal(roles, []string{api.RoleAgent}) {
 		p.Creators, p.Sponsors = nil, p.Creators
 	}
 	if given, ok := ctx.Value(provenanceKey{}).(*ledger.Provenance); ok {
 		p = *given
 	}
-	for i, from := range [...]string{s.CreatorTaskID, s.ParentTaskID} {
+	// The creator is last, because the audit log links a task to its parent and to its last ancestor.
+	for _, from := range [...]string{s.ParentTaskID, creator} {
 		if from == "" {
 			continue
 		}
-		var priority string
 		id, err := ledger.ParseTaskID(from)
-		if err == nil {
-			priority, err = n.inherit(ctx, &p, id, cmp.Or(s.FleetID, api.DefaultFleet), b.child)
-		} else if i == 0 {
-			err = problem.Invalid("creator_task_id is not a task ID")
-		} else {
+		if err != nil && from == s.ParentTaskID {
 			continue // parseTask reports it
 		}
+		if err != nil {
+			return inherited, problem.Invalid(fmt.Sprintf("creator_task_id or %s: %.80q is not a task ID", api.CreatorHeader, from))
+		}
+		priority, err := n.inherit(ctx, &p, id, cmp.Or(s.FleetID, api.DefaultFleet), b.child)
 		if err != nil {
 			return inherited, problem.From(err)
 		}
 		// An action is never queued. Before format 5, a leader may reject a repeated key whose priority differs.
-		if from == s.ParentTaskID && !action && n.FormatOf(spec.ControlShard) >= ledger.Format5 {
-			inherited.priority = priority
+		if !action && n.FormatOf(spec.ControlShard) >= ledger.Format5 {
+			inherited.priority = cmp.Or(inherited.priority, priority)
 		}
 	}
 	if p.TooLarge() {
@@ -71,6 +75,46 @@ func (n *Tasks) inheritanceFor(ctx context.Context, b *builder, s *api.TaskSpec,
 	}
 	inherited.provenance = p.Encode()
 	return inherited, nil
+}
+
+// ProvenanceIn returns the provenance that a task would get if the caller submitted it to a fleet now.
+func (n *Tasks) ProvenanceIn(ctx context.Context, fleet string) (ledger.Provenance, *api.Error) {
+	if api.CreatorOf(ctx) == "" {
+		return CallerProvenance(ctx), nil
+	}
+	inherited, e := n.inheritanceFor(ctx, new(builder), &api.TaskSpec{FleetID: fleet}, false)
+	return ledger.DecodeProvenance(inherited.provenance), e
+}
+
+// maxParentLinks limits the ancestors that are read for a task from before format 4. The last one counts as the root.
+const maxParentLinks = 1 << 8
+
+// AncestorsInFleet returns a task's ancestors from the nearest to the root. It omits those of other fleets, which
+// must neither pay for the task nor see its costs.
+func (n *Tasks) AncestorsInFleet(ctx context.Context, t *api.Task) (list []ledger.TaskID, err error) {
+	for top := originOfTask(t); len(list) < maxParentLinks; {
+		above := top.Ancestors
+		if len(above) == 0 && top.parent != "" { // it predates format 4
+			above = parseIDs([]string{top.parent})
+		}
+		if len(above) == 0 || slices.Contains(list, above[0]) {
+			break
+		}
+		for _, id := range slices.Backward(above) {
+			if top, err = n.recordedOrigin(ctx, id); err != nil {
+				return nil, err
+			}
+			if top.fleet != "" && top.fleet != t.FleetID {
+				top = origin{}
+			} else if !slices.Contains(list, id) {
+				list = append(list, id)
+			}
+		}
+	}
+	if len(list) > ledger.MaxAncestors {
+		list = slices.Delete(list, ledger.MaxAncestors-1, len(list)-1)
+	}
+	return list, nil
 }
 
 // inherit adds to p what a task passes on, and returns its priority if that is known. Without authentication, names
@@ -92,7 +136,7 @@ func (n *Tasks) inherit(ctx context.Context, p *ledger.Provenance, from ledger.T
 type origin struct {
 	ledger.Provenance
 	fleet, by, class string
-	priority         string // empty after retention
+	priority, parent string // empty after retention
 	creator          string // the task whose step or hook it is
 	unknown          string // an ancestor of which nothing is known
 }
@@ -136,7 +180,7 @@ func (n *Tasks) recordedOrigin(ctx context.Context, id ledger.TaskID) (origin, e
 }
 
 func originOfTask(t *api.Task) origin {
-	o := origin{fleet: t.FleetID, by: t.SubmittedBy, priority: t.Priority, creator: t.AboutTaskID}
+	o := origin{fleet: t.FleetID, by: t.SubmittedBy, priority: t.Priority, parent: t.ParentTaskID, creator: t.AboutTaskID}
 	if t.CreatedByStep {
 		o.creator = t.ParentTaskID
 	}
@@ -170,7 +214,8 @@ func renderProvenance(t *ledger.Task) *api.Provenance {
 	return out
 }
 
-// mayApprove returns an error if the caller, who signs as by, is one of the people behind a task.
+// mayApprove returns an error if the caller, who signs as by, is one of the people behind a task, or is not among
+// the approvers that the rules name.
 func (n *Tasks) mayApprove(ctx context.Context, id ledger.TaskID, t *api.Task, by string) error {
 	if ledger.SameActor(t.SubmittedBy, by) { // the ledger rejects that, and records it
 		return nil
@@ -190,5 +235,5 @@ func (n *Tasks) mayApprove(ctx context.Context, id ledger.TaskID, t *api.Task, b
 		e.Detail = "task " + t.TaskID + " cannot be approved, because the submitter of its parent " + o.unknown + " is no longer known"
 		return e.WithHint("reject the task and submit it again")
 	}
-	return nil
+	return n.rules.CheckApprover(ctx, id, t.FleetID, by)
 }

@@ -239,6 +239,9 @@ func (g *effectGate) findOrDeclare(ctx context.Context, x *commandEffect) (api.T
 // declare declares an attempt's request, and returns a refusal as an error. It sends a batch, because the
 // client retries a single declaration while another instance holds the lease.
 func (g *effectGate) declare(ctx context.Context, a *effectAttempt) (v api.ActionVerdict, err error) {
+	if os.Getenv("QUORATE_CREW") == "1" { // a crew's owner submits its tasks, and must still be able to permit their commands
+		ctx = api.WithCreator(ctx, "")
+	}
 	verdicts, err := g.cl.DeclareBatch(ctx, []api.ActionRequest{a.Request})
 	switch {
 	case err != nil:

@@ -1,0 +1,20 @@
+package api
+
+import "context"
+
+// CreatorHeader is the HTTP header that carries the task of [WithCreator].
+const CreatorHeader = "X-Quorate-Creator"
+
+type creatorKey struct{}
+
+// WithCreator returns a context for the work of a task's holder. The tasks, actions, forks and schedules that are
+// created with it descend from that task, unless [TaskSpec].CreatorTaskID names another. An empty ID names none.
+func WithCreator(ctx context.Context, taskID string) context.Context {
+	return context.WithValue(ctx, creatorKey{}, taskID)
+}
+
+// CreatorOf returns the task ID of [WithCreator], or "" if there is none.
+func CreatorOf(ctx context.Context) string {
+	id, _ := ctx.Value(creatorKey{}).(string)
+	return id
+}

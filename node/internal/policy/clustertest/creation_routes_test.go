@@ -1,0 +1,155 @@
+package clustertest_test
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/nodetest"
+)
+
+// holder is an agent that has claimed a task through MCP.
+type holder struct {
+	attempt
+	token string
+}
+
+var taskOrCode = regexp.MustCompile(`"(?:task_id|code)":"(\w+)"`)
+
+// tool calls an MCP tool, and returns the task's ID or the error's code.
+func (h holder) tool(name, arguments string, header ...string) string {
+	_, body := h.w.Nodes[0].Fetch("POST", "/mcp", h.token, `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"`+name+`","arguments":{`+arguments+`}}}`,
+		append(header, "Accept", "application/json, text/event-stream")...)
+	match := taskOrCode.FindStringSubmatch(body)
+	if match == nil {
+		h.w.t.Fatalf("%s: %s", name, body)
+	}
+	return match[1]
+}
+
+func toolArguments(s api.TaskSpec) string {
+	return fmt.Sprintf(`"do":"%s:%s","key":%[2]q`, s.Action, s.Target)
+}
+
+func idOrCode(v api.SubmitVerdict, err error) string { return cmp.Or(v.TaskID, nodetest.Code(err)) }
+
+// creationRoutes are the ways in which a holder creates a task. The script ancestry.txtar runs the CLI itself.
+var creationRoutes = map[string]func(holder, api.TaskSpec) string{
+	"step": holder.call,
+	"SDK": func(h holder, s api.TaskSpec) string {
+		s.CreatorTaskID = h.TaskID
+		return idOrCode(h.cl.Submit(h.w.t.Context(), s))
+	},
+	"CLI": func(h holder, s api.TaskSpec) string {
+		return idOrCode(h.cl.Submit(api.WithCreator(h.w.t.Context(), h.TaskID), s))
+	},
+	"MCP by token": func(h holder, s api.TaskSpec) string { return h.tool("submit_task", toolArguments(s)) },
+	"MCP by name": func(h holder, s api.TaskSpec) string {
+		return h.tool("submit_task", toolArguments(s)+`,"me":"model"`)
+	},
+	"MCP by lease": func(h holder, s api.TaskSpec) string {
+		return h.tool("submit_task", toolArguments(s)+`,"me":"idle","lease":"`+h.TaskID+`.1.model"`)
+	},
+	"MCP under a runner": func(h holder, s api.TaskSpec) string {
+		return h.tool("submit_task", toolArguments(s)+`,"me":"idle"`, api.CreatorHeader, h.TaskID)
+	},
+}
+
+// claimPersonalTask returns the holder of ann's task. Rules refuse its deployments, and its payments need an approval.
+func (w *team) claimPersonalTask() holder {
+	ctx := w.t.Context()
+	w.ok(w.Admin.PutPack(ctx, strings.Replace(pack("payments", "", "on_violation: require_approval"), "deploy", "pay", 1), ""))
+	w.ok(w.Admin.BindFleet(ctx, "pay", []string{"personal@1", "payments@1"}, ""))
+	root := w.submit(w.ann, api.TaskSpec{Action: "job", Target: "it", Priority: "high", Compliance: json.RawMessage(`{"data_classification":"personal"}`)})
+	token := w.Token(api.NewToken{Name: "models", Roles: []string{api.RoleAgent}, FleetID: "pay"})
+	h := holder{attempt{w: w, cl: w.Nodes[0].ClientWith(token), agent: "model"}, token}
+	h.tool("claim_task", `"me":"model","can":["job:*"],"wait":5`)
+	h.Lease = new(w.Task(root)).AsLease()
+	return h
+}
+
+func TestEveryCreationRouteMeetsEveryControl(t *testing.T) {
+	for name, create := range creationRoutes {
+		t.Run(name, func(t *testing.T) {
+			inTeam(t, func(w *team) {
+				ctx := w.t.Context()
+				h := w.claimPersonalTask()
+				if got := create(h, w.spec("deploy")); got != "rule_violated" {
+					w.t.Errorf("a forbidden task: got %s, want rule_violated", got)
+				}
+				payment := create(h, w.spec("pay"))
+				w.ExpectCode("self_approval", nodetest.Err(w.ann.Approve(ctx, payment, api.Judgement{})))
+				tree := append(h.spendBudget(create), payment)
+				w.ok(w.Admin.Cancel(ctx, h.TaskID, ""))
+				w.ok(w.sam.Approve(ctx, payment, api.Judgement{})) // it outlives its creator
+				w.ok(w.Admin.Cancel(ctx, payment, ""))
+				w.ok(w.ann.Erase(ctx, h.TaskID, "request 7"))
+				for _, id := range tree {
+					if got := w.Task(id); !got.Erased || got.Priority != "high" {
+						w.t.Errorf("%s: erased %t with priority %s, want true and high", got.Action, got.Erased, got.Priority)
+					}
+				}
+			})
+		})
+	}
+}
+
+// spendBudget runs six tasks that cost 0.20 each under a limit of 0.50 for the tree, and returns them.
+func (h holder) spendBudget(create func(holder, api.TaskSpec) string) (ids []string) {
+	w, ctx := h.w, h.w.t.Context()
+	origin := w.NewHost().Serve(http.HandlerFunc(func(out http.ResponseWriter, _ *http.Request) {
+		out.Header().Set("Content-Type", "application/json")
+		io.WriteString(out, `{"model":"m","usage":{"input_tokens":200000,"output_tokens":0}}`)
+	}))
+	w.ok(w.Admin.PutCredential(ctx, api.NewCredential{Name: "m", FleetID: "pay", Origin: origin, Header: "x-api-key: @-", Secret: "the-mock-provider-key",
+		Allow: []string{"* /**"}, Prices: []string{"m*=1/1"}}))
+	w.ok(w.Admin.PutBudget(ctx, api.Budget{Name: "tree", TaskMoney: 0.5}))
+	paid := 0
+	for range 6 {
+		s := w.spec("part")
+		ids = append(ids, create(h, s))
+		a := w.hold(h.cl, s)
+		if status, _ := w.Nodes[0].Fetch("POST", "/v1/proxy/m/v1/messages", h.token, `{"model":"m"}`, "X-Quorate-Task", a.TaskID); status == http.StatusOK {
+			paid++
+		}
+		a.settle("complete")
+	}
+	w.Eventually("the tree's costs", func() error {
+		v, err := w.Admin.Costs(ctx, api.CostFilter{TaskID: h.TaskID, Children: true})
+		if err == nil && (paid != 3 || fmt.Sprintf("%.2f", v.Total.Money) != "0.60") {
+			return fmt.Errorf("%d calls cost %v, want 3 and 0.60", paid, v.Total.Money)
+		}
+		return err
+	})
+	return ids
+}
+
+func TestOnlyAHoldersWorkDescends(t *testing.T) {
+	inTeam(t, func(w *team) {
+		h := w.claimPersonalTask()
+		if got := h.tool("declare_effect", toolArguments(w.spec("deploy"))+`,"me":"model"`); got != "rule_violated" {
+			w.t.Errorf("a forbidden effect: got %s, want rule_violated", got)
+		}
+		s := w.spec("part")
+		w.ok(h.cl.PutSchedule(api.WithCreator(w.t.Context(), h.TaskID), api.Schedule{Name: "s", Cron: "@every 1s", Task: s}))
+		if got := w.Task(w.hold(w.agent, s).TaskID).Provenance; got.DataClass != "personal" {
+			w.t.Errorf("a scheduled task has %+v, want the class personal", got)
+		}
+		w.ExpectCode("invalid_task", nodetest.Err(h.cl.Submit(api.WithCreator(w.t.Context(), "nonsense"), s)))
+		independent := func(name string, by holder, arguments string) {
+			if got := w.Task(by.tool("submit_task", toolArguments(w.spec("part"))+arguments)).Provenance.Ancestors; len(got) > 0 {
+				w.t.Errorf("%s: ancestors %v, want none", name, got)
+			}
+		}
+		independent("another token", holder{h.attempt, w.Token(api.NewToken{Name: "other", Roles: []string{api.RoleAgent}, FleetID: "pay"})}, "")
+		independent("another agent", h, `,"me":"idle"`)
+		h.settle("complete")
+		independent("after the task", h, "")
+	})
+}
