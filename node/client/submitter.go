@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -94,7 +95,7 @@ func (s *Submitter) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.Sub
 			}
 			keys = generatedKeys{}
 		}
-		return s.once(ctx, specs, once, &keys)
+		return s.once(ctx, withCreator(specs, api.CreatorOf(ctx)), once, &keys)
 	}
 	return eachRevising(ctx, s.c, specs, send,
 		func(v api.SubmitVerdict) *api.Error {
@@ -103,6 +104,18 @@ func (s *Submitter) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.Sub
 			}
 			return v.Error
 		}, keys.revise)
+}
+
+// withCreator returns specs with a default creator, because a stream has no header per task. It does not modify specs.
+func withCreator(specs []api.TaskSpec, creator string) []api.TaskSpec {
+	if creator == "" {
+		return specs
+	}
+	specs = slices.Clone(specs)
+	for i := range specs {
+		specs[i].CreatorTaskID = cmp.Or(specs[i].CreatorTaskID, creator)
+	}
+	return specs
 }
 
 // assignKeys generates missing idempotency keys. If all tasks are best_effort without a key, it

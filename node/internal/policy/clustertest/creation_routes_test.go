@@ -49,6 +49,16 @@ var creationRoutes = map[string]func(holder, api.TaskSpec) string{
 	"CLI": func(h holder, s api.TaskSpec) string {
 		return idOrCode(h.cl.Submit(api.WithCreator(h.w.t.Context(), h.TaskID), s))
 	},
+	"stream": func(h holder, s api.TaskSpec) string {
+		stream := h.cl.Submitter()
+		defer stream.Close()
+		v, err := stream.Submit(api.WithCreator(h.w.t.Context(), h.TaskID), []api.TaskSpec{s})
+		h.w.ok(nil, err)
+		if v[0].Error != nil {
+			return v[0].Error.Code
+		}
+		return v[0].TaskID
+	},
 	"MCP by token": func(h holder, s api.TaskSpec) string { return h.tool("submit_task", toolArguments(s)) },
 	"MCP by name": func(h holder, s api.TaskSpec) string {
 		return h.tool("submit_task", toolArguments(s)+`,"me":"model"`)

@@ -44,7 +44,7 @@ func TestChildrenInheritThePriority(t *testing.T) {
 		batch[1].Priority = "normal"
 		batch[3].CreatorTaskID = h.TaskID
 		for i, v := range must(h.cl.SubmitBatch(t.Context(), batch))(t) {
-			expect(t, fmt.Sprint("the priority of submission ", i), priorityOf(v.TaskID), []string{"critical", "normal", "normal", "normal"}[i])
+			expect(t, fmt.Sprint("the priority of submission ", i), priorityOf(v.TaskID), []string{"critical", "normal", "normal", "critical"}[i])
 		}
 		c.VerifyLedgers()
 	})

@@ -114,7 +114,8 @@ func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger
 			case a.Unfinished && q.ID == root: // the ledger explains the rejection
 				return []ledger.TaskID{root}, nil
 			case a.Unfinished:
-				return nil, problem.Refused(ledger.Outcome{Code: ledger.BadState, State: a.State, Detail: "it was created from task " + root.String() + " and has not finished"}, q.ID)
+				return nil, problem.Refused(ledger.Outcome{Code: ledger.BadState, State: a.State}, q.ID).
+					WithHint("it was created from task %s and is erased with it; wait until it finishes, or cancel it", root)
 			}
 			family = append(family, q.ID)
 			if a.State == 0 && !q.Parent.IsZero() { // it was deleted and may be foreign, so spare its descendants
