@@ -232,6 +232,8 @@ func (c *taskRollbackCmd) Run(ctx context.Context, con console, cl *client.Clien
 
 type actionCmd struct {
 	Run actionRunCmd `cmd:"" help:"Declare an action, run a command once the cluster allows it, and report the outcome."`
+
+	Submit actionSubmitCmd `cmd:"" help:"Submit a Works With Agents action document, and print its result and audit entry."`
 }
 
 func (*actionCmd) Help() string {
@@ -306,7 +308,6 @@ func (c *actionRunCmd) intent(con console) (a api.ActionRequest, stdin []byte, e
 	}
 	a = api.ActionRequest{AgentID: cmp.Or(c.Agent, callerName("")+"@"+logins.Hostname()), TaskSpec: api.TaskSpec{Action: action, Target: target, IdempotencyKey: string(c.Key),
 		Guarantee: c.Guarantee, Description: c.Desc, FleetID: c.Fleet, SessionID: c.Session, LeaseSeconds: c.Lease.Seconds()}}
-	a.CreatorTaskID = os.Getenv("QUORATE_TASK_ID")
 	if a.Input, err = readInput("--input", c.Input, con.in); err != nil {
 		return a, nil, err
 	}

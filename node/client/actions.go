@@ -1,7 +1,9 @@
 package client
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 
 	"github.com/quorate/quorate/node/api"
@@ -14,10 +16,11 @@ func (c *Client) Declare(ctx context.Context, a api.ActionRequest) (api.ActionVe
 	if err := validateUTF8(a.TaskSpec); err != nil {
 		return api.ActionVerdict{}, err
 	}
+	a.CreatorTaskID = cmp.Or(a.CreatorTaskID, api.CreatorOf(ctx)) // a node of format 4 reads only the field
 	v, err := post[api.ActionVerdict](ctx, c, requestTimeout+seconds(a.WaitSeconds), "/v1/actions", a)
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "unknown_field" && a.CreatorTaskID != "" { // an older node
 		a.CreatorTaskID = ""
-		return c.Declare(ctx, a)
+		return c.Declare(api.WithCreator(ctx, ""), a)
 	}
 	return v, err
 }
@@ -28,6 +31,17 @@ func (c *Client) DeclareBatch(ctx context.Context, list []api.ActionRequest) ([]
 		Actions []api.ActionVerdict `json:"actions"`
 	}](ctx, c, requestTimeout, "/v1/actions", list)
 	return v.Actions, err
+}
+
+// SubmitActionDocument submits the JSON of a Works With Agents action document, and returns the ID of its task.
+func (c *Client) SubmitActionDocument(ctx context.Context, document json.RawMessage) (string, error) {
+	v, err := post[api.SubmitVerdict](ctx, c, requestTimeout, "/wwa/v1/actions", document)
+	return v.TaskID, err
+}
+
+// ActionResult returns a task's result and audit entry in the Works With Agents format.
+func (c *Client) ActionResult(ctx context.Context, taskID string) (json.RawMessage, error) {
+	return get[json.RawMessage](ctx, c, requestTimeout, "/wwa/v1/actions/"+segment(taskID), nil)
 }
 
 // Approve approves a task.
