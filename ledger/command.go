@@ -391,6 +391,7 @@ var commands = [256]commandInfo{
 	kindAccountsDelete:    onControl(Format3, (*Control).accountsDelete),
 	kindSpendingFormat4:   onControl(Format4, (*Control).spending),
 	kindChargeAdjust:      onControl(Format4, (*Control).chargeAdjust),
+	kindCostCorrect:       onControl(Format5, (*Control).costCorrect),
 
 	kindCredentialUpdate: onControl(Format3, (*Control).credentialUpdate),
 	kindOutletProgress:   onControl(Format3, (*Control).outletProgress),

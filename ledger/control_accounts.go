@@ -23,7 +23,7 @@ const (
 type AccountID struct {
 	Budget string
 	Meter  Meter
-	Of     string // the root task for a per-task meter, the agent if Budget.Each is set, or empty
+	Of     string // the root task for a per-task meter, the payer if Budget.Each is set, or empty
 }
 
 // Account is the usage of one limit in one window.

@@ -27,7 +27,7 @@ type Budget struct {
 	Credential string // empty: any
 	Fleet      string // empty: any
 	Agent      string // agent ID pattern; empty: any
-	Each       bool   // the limits apply to each agent separately
+	Each       bool   // the limits apply to each [Control.Payer] separately
 	Limits     [NumMeters]uint64
 	By         string
 	Millis     int64 // time of the last update
@@ -175,6 +175,7 @@ func (c *Control) storeBudget(x *Budget) Outcome {
 	}
 	c.budgets.put(&now)
 	c.record(Record{Verb: VerbBudgetPut, Actor: x.By, Fleet: x.Fleet, Detail: now.detail()})
+	c.countEarlierCalls(&old, &now)
 	return Outcome{}
 }
 

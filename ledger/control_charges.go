@@ -158,11 +158,16 @@ func (c *Control) adjustAccount(id AccountID, old, next *Call) {
 		return
 	}
 	a := c.Account(id, window, c.now)
+	c.setSpent(b, a, addAmounts(a.Spent-min(a.Spent, old.amount(id.Meter)), next.amount(id.Meter)))
+}
+
+// setSpent replaces the spending of an account that [Control.Account] returned.
+func (c *Control) setSpent(b *Budget, a Account, spent uint64) {
 	before := a.Used()
-	a.Spent = addAmounts(a.Spent-min(a.Spent, old.amount(id.Meter)), next.amount(id.Meter))
+	a.Spent = spent
 	c.putAccount(a)
 	c.recordSpent(b, &a, before)
-	if limit := b.Limit(id.Meter); (before < limit) != (a.Used() < limit) {
+	if limit := b.Limit(a.Meter); (before < limit) != (a.Used() < limit) {
 		c.revisions[TableBudgets]++ // to calls and deferred tasks, this is like a new limit
 	}
 }

@@ -216,23 +216,35 @@ func (c *Control) costIndexNow() costIndex {
 }
 
 // changeCost adds a call to its row in each tier, or subtracts it.
-// The call belongs to the day on which it began, as on a provider's bill.
 func (c *Control) changeCost(x *Call, refund bool) {
+	if refund {
+		c.replaceCost(c.costKeyOf(x), x.lineage(), x.costUsage(), CostUsage{})
+	} else {
+		c.replaceCost(c.costKeyOf(x), x.lineage(), CostUsage{}, x.costUsage())
+	}
+}
+
+// costKeyOf returns a call's row. The call belongs to the day on which it began, as on a provider's bill.
+func (c *Control) costKeyOf(x *Call) CostKey {
+	began := c.now
+	if x.Millis > 0 {
+		began = min(began, x.Millis)
+	}
+	return CostKey{Day: uint32(began / dayMillis), Task: x.Task, Fleet: cut(x.Fleet, maxNameBytes), Credential: cut(x.Credential, maxNameBytes),
+		Model: cut(x.Model, maxNameBytes), Agent: cut(x.Agent, maxNameBytes)}
+}
+
+// replaceCost subtracts one usage from a row in each tier, and adds another.
+func (c *Control) replaceCost(k CostKey, lineage string, removed, added CostUsage) {
 	s := &c.costs
 	if s.next == nil {
 		s.next = new(c.costIndexNow())
 		s.next.days = slices.Clone(s.next.days)
 	}
-	began := c.now
-	if x.Millis > 0 {
-		began = min(began, x.Millis)
-	}
-	k := CostKey{Day: uint32(began / dayMillis), Task: x.Task, Fleet: cut(x.Fleet, maxNameBytes), Credential: cut(x.Credential, maxNameBytes),
-		Model: cut(x.Model, maxNameBytes), Agent: cut(x.Agent, maxNameBytes)}
 	for tier := tierTotals; tier < numCostTiers && k.Day >= s.next.since[tier]; tier++ {
 		key, sum, ancestors := k.rowKey(tier), CostUsage{}, ""
 		if tier == tierTasks {
-			ancestors = x.lineage()
+			ancestors = lineage
 		}
 		if old, found := c.storedCost(key); found {
 			r := newReader(old)
@@ -246,11 +258,8 @@ func (c *Control) changeCost(x *Call, refund bool) {
 		} else if tier > tierTotals {
 			s.next.count(tier, k.Day)
 		}
-		if refund {
-			sum.subtract(x.costUsage())
-		} else {
-			sum.add(x.costUsage())
-		}
+		sum.subtract(removed)
+		sum.add(added)
 		value := appendString(sum.append(make([]byte, 0, 24+len(ancestors))), ancestors)
 		if s.open == nil {
 			s.open = map[string][]byte{}

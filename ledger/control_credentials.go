@@ -42,6 +42,10 @@ type Credential struct {
 	PriceTable string // further prices, one per line
 
 	ModelAPI string // declared API of the origin, for metering; since Format4
+
+	// Since Format5. An empty list allows all.
+	Models      []string // patterns of the allowed models
+	DataClasses []string // allowed data classes of the calling task
 }
 
 // CredentialPut creates or replaces a credential. The ledger sets Millis.
@@ -96,7 +100,7 @@ func CredentialDigest(x *Credential) [32]byte { return sha256.Sum256(x.append(ni
 
 func (x *Credential) bad() string {
 	long, many := max(len(x.Name), len(x.Origin), len(x.Header), len(x.Fleet), len(x.Key), len(x.By)), 0
-	for _, list := range [][]string{x.Allow, x.Agents, x.Prices} {
+	for _, list := range [][]string{x.Allow, x.Agents, x.Prices, x.Models, x.DataClasses} {
 		many = max(many, len(list))
 		for _, s := range list {
 			long = max(long, len(s))
@@ -206,9 +210,16 @@ const (
 	MaxPriceTableTotalBytes = 8 << 20 // per cluster
 )
 
-// appendPricing appends the fields that formats 3 and 4 added. It appends nothing if they are empty, so that
+// Restricted reports whether the credential limits its models or data classes.
+func (x *Credential) Restricted() bool { return len(x.Models)+len(x.DataClasses) > 0 }
+
+// appendPricing appends the fields that formats 3 to 5 added. It appends nothing if they are empty, so that
 // such a credential keeps its earlier encoding. They must be the end of a command or row.
 func (x *Credential) appendPricing(dst []byte) []byte {
+	if x.Restricted() {
+		dst = appendString(appendString(appendString(dst, x.Preset), x.PriceTable), x.ModelAPI)
+		return appendStrings(appendStrings(dst, x.Models), x.DataClasses)
+	}
 	if x.Preset != "" || x.PriceTable != "" || x.ModelAPI != "" {
 		dst = appendString(appendString(dst, x.Preset), x.PriceTable)
 	}
@@ -224,7 +235,13 @@ func (x *Credential) readPricing(r *reader) {
 	}
 	x.Preset, x.PriceTable = r.string(), r.string()
 	if r.at < len(r.b) {
-		if x.ModelAPI = r.string(); x.ModelAPI == "" {
+		x.ModelAPI = r.string()
+		if r.at < len(r.b) {
+			x.Models, x.DataClasses = readStrings(r), readStrings(r)
+			if !x.Restricted() {
+				r.fail("empty restrictions")
+			}
+		} else if x.ModelAPI == "" {
 			r.fail("empty model API")
 		}
 	} else if x.Preset == "" && x.PriceTable == "" {
@@ -239,6 +256,9 @@ func (c *Control) badPricing(x *Credential) string {
 	}
 	if len(x.ModelAPI) > maxNameBytes || x.ModelAPI != "" && c.journal.rules < Format4 {
 		return "the name of the model API is too long, or the ledger format is below 4"
+	}
+	if x.Restricted() && c.journal.rules < Format5 {
+		return "allowed models and data classes need ledger format 5"
 	}
 	total := len(x.PriceTable)
 	for _, other := range c.credentials.rows {

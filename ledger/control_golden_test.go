@@ -14,7 +14,7 @@ import (
 // fieldsAfterFormat2 lists the fields that commands of format 2 do not encode.
 var fieldsAfterFormat2 = map[reflect.Type][]string{
 	reflect.TypeFor[Budget]():     {"Extension"},
-	reflect.TypeFor[Credential](): {"Preset", "PriceTable", "ModelAPI"},
+	reflect.TypeFor[Credential](): {"Preset", "PriceTable", "ModelAPI", "Models", "DataClasses"},
 	reflect.TypeFor[Call]():       {"Model", "Root", "Ancestors", "Estimated", "Unpriced"},
 }
 

@@ -85,9 +85,13 @@ func (c *Control) describe(o Object) description {
 	case rowCredential:
 		x := c.credentials.get(o.key)
 		header, _, _ := strings.Cut(x.Header, ":")
-		return description{x.Fleet, x.Name, x.By, jsonObject("origin", x.Origin, "header", header, "allow", x.Allow, "fleet_id", x.Fleet,
+		fields := []any{"origin", x.Origin, "header", header, "allow", x.Allow, "fleet_id", x.Fleet,
 			"agents", x.Agents, "while_registered", x.Registered, "fleet_managed", delegated, "model_api", x.ModelAPI, "preset", x.Preset, "prices", x.Prices,
-			"price_table_digest", shortDigest([]byte(x.PriceTable)), "ca_digest", shortDigest([]byte(x.CA)), "ciphertext_digest", shortDigest(x.Sealed))}
+			"price_table_digest", shortDigest([]byte(x.PriceTable)), "ca_digest", shortDigest([]byte(x.CA)), "ciphertext_digest", shortDigest(x.Sealed)}
+		if x.Restricted() {
+			fields = append(fields, "models", x.Models, "data_classes", x.DataClasses)
+		}
+		return description{x.Fleet, x.Name, x.By, jsonObject(fields...)}
 	case rowBudget:
 		x := c.budgets.get(o.key)
 		return description{x.Fleet, x.Name, x.By, describeBudget(x, delegated)}

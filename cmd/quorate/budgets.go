@@ -20,11 +20,12 @@ type budgetCmd struct {
 	Costs   budgetCostsCmd   `cmd:"" help:"Show the cost of proxied calls by day, fleet, credential, model, agent or task."`
 	Charges budgetChargesCmd `cmd:"" help:"List the calls that were charged an estimate, newest first."`
 	Adjust  budgetAdjustCmd  `cmd:"" help:"Correct a charge in the costs and budgets, with an audit record."`
+	Correct budgetCorrectCmd `cmd:"" help:"Correct the cost of one day's calls to a model, after a wrong price."`
 	Remove  budgetRemoveCmd  `cmd:"" help:"Delete budgets."`
 }
 
 func (*budgetCmd) Help() string {
-	return `A call waits if calls in flight have reserved the remainder of a limit, or occupy every --open slot. After a minute it gets 429 budget_busy. At each node, calls for higher-priority tasks go first. Nodes that wait take turns.
+	return `A call waits if calls in flight have reserved the remainder of a limit, or occupy every --open slot. After a minute it gets 429 budget_busy, and its task is deferred. At each node, calls for higher-priority tasks go first. Nodes that wait take turns.
 
 A spent limit per task returns 429 budget_spent with "retry: no". A rejection that lasts more than a minute has the header "x-should-retry: false". The OpenAI and Anthropic SDKs then raise an error instead of sleeping until the reset.
 
@@ -40,7 +41,7 @@ type budgetSetCmd struct {
 	Fleet      string  `help:"Apply only to calls from this fleet. Default: the token's fleet."`
 	Agent      string  `placeholder:"ID" help:"Apply only to agents whose ID matches; * is a wildcard."`
 	Task       string  `env:"-" placeholder:"ID" task:"" help:"Apply only to calls for this task and 31 levels of descendants. If it is a child, its top-level task's budget applies too."`
-	Each       bool    `help:"Give each agent its own budget instead of a shared one, except for the limits per task."`
+	Each       bool    `help:"Give each deployment, or agent without one, its own budget, except for the limits per task."`
 	Calls      uint64  `help:"Maximum calls per minute."`
 	Tokens     uint64  `help:"Maximum model tokens per day (UTC), as reported in the responses."`
 	Money      float64 `help:"Maximum spend per day, based on the credential's prices."`
@@ -57,7 +58,7 @@ type budgetSetCmd struct {
 func (*budgetSetCmd) Help() string {
 	return `--credential, --fleet, --agent and --task select the calls; without them, the budget matches all. A call counts against every matching budget, in the minute, day and month in which it was admitted. A fleet's own budget therefore cannot raise a limit.
 
-A limit counts calls from the moment it is first set. "budget set" replaces all settings, and warns about each one that it removes. It keeps the usage; "budget remove" discards it. A new limit applies on every node when "budget set" returns. Calls in flight finish.
+Daily and monthly limits count the recorded costs of the whole day or month. Limits per task and budgets with --task count from the moment they are set. "budget set" replaces all settings, and warns about each one that it removes. A new limit applies on every node when "budget set" returns. Calls in flight finish.
 
 You can set a budget before its credential exists. "budget set" and "quorate doctor" warn until it does.
 
@@ -252,11 +253,35 @@ func (*budgetAdjustCmd) Help() string {
 
 A correction changes the costs of the call's day, and its budgets unless they have reset. The audit record charge_adjust has both amounts, the caller and the reason.
 
-The last 8,192 estimated calls can be corrected. Calls that were recorded as exact cannot.`
+The last 8,192 estimated calls can be corrected. For other calls, use "budget correct".`
 }
 
 func (c *budgetAdjustCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	return forEach(ctx, con, c.ID, "adjusted charge %s\n", func(ctx context.Context, id string) error {
 		return cl.AdjustCharge(ctx, id, api.ChargeAdjustment{Money: c.Money, TokensIn: c.TokensIn, TokensOut: c.TokensOut, Reason: c.Reason})
+	})
+}
+
+type budgetCorrectCmd struct {
+	apiFlags   `embed:""`
+	Credential string   `arg:"" help:"Credential name."`
+	Model      string   `arg:"" help:"Model, as quorate budget costs --by model lists it."`
+	Day        []string `env:"-" placeholder:"YYYY-MM-DD" help:"Day in UTC; repeatable. Default: today."`
+	Money      *float64 `env:"-" help:"Total of each day's calls, as billed. Default: their tokens at the current price, without discounts or fees."`
+	Reason     string   `required:"" help:"Reason for the audit log."`
+}
+
+func (*budgetCorrectCmd) Help() string {
+	return `Store the right price first. The new cost is divided among fleets, agents and tasks by their tokens at that price. Costs do not record cache hits, so without --money the result is marked as an estimate.
+
+A correction needs an administrator of the whole cluster. It changes the costs, and the budgets that have not reset since that day. The audit record charge_adjust has both amounts.`
+}
+
+func (c *budgetCorrectCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	if len(c.Day) == 0 {
+		c.Day = []string{time.Now().UTC().Format(time.DateOnly)}
+	}
+	return forEach(ctx, con, c.Day, "corrected the costs of %s\n", func(ctx context.Context, day string) error {
+		return cl.CorrectCosts(ctx, api.CostCorrection{Credential: c.Credential, Model: c.Model, Day: day, Money: c.Money, Reason: c.Reason})
 	})
 }

@@ -50,11 +50,18 @@ type credentialPutCmd struct {
 	Replace  bool     `help:"Reset the settings that you omit to their defaults. This can widen access."`
 	JSON     bool     `name:"json" help:"Print JSON."`
 
+	Model     []string `env:"-" placeholder:"NAME" help:"Allowed model, with its dated versions; repeatable, and * is a wildcard. Default: all. API field: models."`
+	DataClass []string `env:"-" placeholder:"CLASS" help:"Allowed data class of the calling task; repeatable. Default: all. API field: data_classes."`
+
 	FleetManaged bool `help:"Let the fleet's administrators change and delete the credential."`
 }
 
 func (*credentialPutCmd) Help() string {
 	return `Changing the origin, header or CA requires the secret again. A new origin does not inherit the CA. --replace ("replace": true in the API) resets omitted settings to their defaults. Use it to remove a restriction. In an update without --replace, --preset only adds the built-in prices, and its origin and header must match.
+
+With --model, every model that a request names must be allowed, including fallbacks and the models of tools. Unknown endpoints and OpenAI's batches are refused, because their model is unknown. Free endpoints, such as uploads and token counts, are limited only by --allow.
+
+With --data-class, the task's class and its ancestors' sensitive classes must be listed. A call without X-Quorate-Task must be allowed for every task that its caller holds, of at most 63.
 
 "credential put" warns about a placeholder secret such as EMPTY, which would be replaced in ordinary text. Store a long random string instead.
 
@@ -68,7 +75,8 @@ Some origins read %2F as a path separator, which could bypass a rule. A path seg
 }
 
 func (c *credentialPutCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	in := api.NewCredential{Name: c.Name, Origin: c.Origin, Header: c.Header, Allow: c.Allow, FleetID: c.Fleet, Agents: c.Agent, While: c.While, Prices: c.Price, Preset: c.Preset, ModelAPI: c.ModelAPI, Replace: c.Replace, FleetManaged: c.FleetManaged}
+	in := api.NewCredential{Name: c.Name, Origin: c.Origin, Header: c.Header, Allow: c.Allow, FleetID: c.Fleet, Agents: c.Agent, While: c.While, Prices: c.Price, Preset: c.Preset, ModelAPI: c.ModelAPI, Replace: c.Replace, FleetManaged: c.FleetManaged,
+		Models: c.Model, DataClasses: c.DataClass}
 	if in.Header != "" && strings.Count(in.Header, api.SecretMark) != 1 {
 		return usageError{errors.New("--header must contain @- once, in place of the secret; pass the secret on standard input, because other users can read command lines")}
 	}
@@ -169,6 +177,9 @@ func (c *credentialGetCmd) Run(ctx context.Context, con console, cl *client.Clie
 	rows := [][]string{{"origin", v.Origin}, {"header", v.Header}, {"allow", strings.Join(v.Allow, ", ")}, {"while", v.While},
 		{"fleet", dash(v.FleetID)}, {"agents", dash(strings.Join(v.Agents, ", "))}, {"put", fmt.Sprintf("%s by %s", v.PutAt.Format(time.RFC3339), dash(v.PutBy))},
 		{"managed by", managedBy(v.FleetManaged)}}
+	if len(v.Models)+len(v.DataClasses) > 0 {
+		rows = append(rows, []string{"models", cmp.Or(strings.Join(v.Models, ", "), "all")}, []string{"data classes", cmp.Or(strings.Join(v.DataClasses, ", "), "all")})
+	}
 	if rows = append(rows, priceRows(v)...); v.PriceWarning != "" {
 		rows = append(rows, []string{"warning", v.PriceWarning})
 	}

@@ -9,7 +9,7 @@ type Budget struct {
 	Credential string      `json:"credential,omitempty" doc:"Match only calls that use this credential"`
 	FleetID    string      `json:"fleet_id,omitempty" doc:"Match only calls for this fleet's tasks, or by agents registered in it"`
 	Agent      string      `json:"agent,omitempty" doc:"Match only calls by agents with this ID, which may contain * wildcards"`
-	Each       bool        `json:"each_agent,omitempty" doc:"Apply the limits to each agent separately"`
+	Each       bool        `json:"each_agent,omitempty" doc:"Apply the limits to each deployment, or agent without one, separately"`
 	Calls      uint64      `json:"calls_per_minute,omitempty"`
 	Tokens     uint64      `json:"tokens_per_day,omitempty" doc:"Counted from the usage fields of responses; resets at midnight UTC"`
 	Money      float64     `json:"money_per_day,omitempty" doc:"Computed from the credential's prices, or taken from responses"`
@@ -31,7 +31,7 @@ type Budget struct {
 // BudgetUse is the consumption of one budget limit. Amounts are in the unit of the limit.
 type BudgetUse struct {
 	Limit   string    `json:"limit" doc:"Name of the limit's field"`
-	AgentID string    `json:"agent_id,omitempty" doc:"Set if the budget applies to each agent separately"`
+	AgentID string    `json:"agent_id,omitempty" doc:"The deployment or agent, if the budget applies to each separately"`
 	Percent int       `json:"percent" doc:"Spent and unaccounted amounts as a percentage of the limit; for calls_at_once, the reserved amount"`
 	Until   time.Time `json:"until,omitzero" doc:"Time when the limit resets"`
 
@@ -64,6 +64,15 @@ type Charge struct {
 // ChargeList is the response to GET /v1/charges.
 type ChargeList struct {
 	Charges []Charge `json:"charges"`
+}
+
+// CostCorrection replaces the cost of one day's calls to a model.
+type CostCorrection struct {
+	Credential string   `json:"credential"`
+	Model      string   `json:"model" doc:"As the costs list it"`
+	Day        string   `json:"day,omitempty" doc:"YYYY-MM-DD in UTC; default today"`
+	Money      *float64 `json:"money,omitempty" doc:"Total of the calls. Defaults to their tokens at the current price, without discounts or fees"`
+	Reason     string   `json:"reason" doc:"For the audit log"`
 }
 
 // ChargeAdjustment replaces the amounts of a charge. An omitted amount is kept.

@@ -39,6 +39,9 @@ type NewCredential struct {
 	ModelAPI   string   `json:"model_api,omitempty" enum:"anthropic,openai,google,bedrock,ollama,other,none" doc:"API of the origin. A model call without readable usage is charged an estimate; with none, calls cost no money or tokens. Defaults to the preset, or to other if the credential has prices"`
 	Preset     string   `json:"preset,omitempty" enum:"anthropic,openai,google,bedrock,ollama" doc:"Model provider whose API and built-in prices apply; defaults to the provider of the origin. It sets no other field"`
 	PriceTable []string `json:"price_table,omitempty" doc:"Prices by exact model name, in the syntax of prices. They apply if none of prices matches, and win over the built-in prices"`
+
+	Models      []string `json:"models,omitempty" doc:"Allowed models, which may contain * wildcards; default all. A call whose model cannot be determined is refused, unless its endpoint is free"`
+	DataClasses []string `json:"data_classes,omitempty" doc:"Allowed data classes of the calling task; default all. A call without a task or a class is refused"`
 }
 
 // Credential is a stored credential without its secret.
@@ -67,6 +70,9 @@ type Credential struct {
 	BuiltInPrices  string   `json:"built_in_prices,omitempty" doc:"Date and origin of the preset's prices"`
 	UnpricedModels []string `json:"unpriced_models,omitempty" doc:"Models that were called today or yesterday and have no price"`
 	PriceWarning   string   `json:"price_warning,omitempty" doc:"Describes the unpriced models and the remedy"`
+
+	Models      []string `json:"models,omitempty"`
+	DataClasses []string `json:"data_classes,omitempty"`
 }
 
 // CredentialHold describes calls that are held back because their origin asked clients to back off.

@@ -203,6 +203,11 @@ func (c *Client) AdjustCharge(ctx context.Context, id string, in api.ChargeAdjus
 	return c.call(ctx, requestTimeout, "PUT", "/v1/charges/"+segment(id), in, nil)
 }
 
+// CorrectCosts calls PUT /v1/costs. Replace the cost of one day's calls to a model in the costs and budgets, with an audit record.
+func (c *Client) CorrectCosts(ctx context.Context, in api.CostCorrection) error {
+	return c.call(ctx, requestTimeout, "PUT", "/v1/costs", in, nil)
+}
+
 // Costs calls GET /v1/costs. List the cost of proxied calls by day, fleet, credential, model, agent or task, with the total of all pages.
 func (c *Client) Costs(ctx context.Context, f api.CostFilter) (out api.CostList, err error) {
 	err = c.call(ctx, requestTimeout, "GET", "/v1/costs"+"?"+query("agent_id", f.AgentID, "task_id", f.TaskID, "fleet_id", f.FleetID, "days", strconv.Itoa(f.Days), "credential", f.Credential, "model", f.Model, "children", onlyTrue(f.Children), "from", f.From, "to", f.To, "by", f.By, "limit", strconv.Itoa(f.Limit), "cursor", f.Cursor, "top", strconv.Itoa(f.Top)).Encode(), nil, &out)

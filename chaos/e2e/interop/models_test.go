@@ -31,8 +31,10 @@ func TestModelSDKsMatchTheBill(t *testing.T) {
 	prices := c.file("prices.json", `{"house-model": {"input_cost_per_token": 7e-7, "output_cost_per_token": 1.9e-6, "cache_read_input_token_cost": 7e-8},
 		"us.anthropic.claude-sonnet-4-5-20250929-v1:0": {"input_cost_per_token": 3.3e-6, "output_cost_per_token": 1.65e-5, "cache_read_input_token_cost": 3.3e-7}}`)
 	for _, preset := range []string{"openai", "anthropic", "google", "bedrock", "ollama"} {
-		for _, name := range []string{preset, preset + "-unreported"} {
-			if _, errs, err := c.try("secret-of-"+name, "credential", "put", name, "--preset", preset, "--origin", "http://"+mock, "--prices", prices, socket(c.Nodes()[0])); err != nil {
+		models := "--model=gpt-5*,house-model,gateway-model,text-embedding-*,*claude-sonnet-4-5*,gemini-2.5-pro"
+		for suffix, restriction := range map[string]string{"": models, "-unreported": models, "-model": "--model=other", "-class": "--data-class=public"} {
+			name := preset + suffix
+			if _, errs, err := c.try("secret-of-"+name, "credential", "put", name, "--preset", preset, "--origin", "http://"+mock, "--prices", prices, restriction, socket(c.Nodes()[0])); err != nil {
 				t.Fatal(err, errs)
 			}
 		}

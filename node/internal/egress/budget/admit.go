@@ -1,33 +1,27 @@
 package budget
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
 // MaxWait is the longest time that a call waits for other calls.
 const MaxWait = time.Minute
 
-const guessPause = 250 * time.Millisecond // see guessCrowdsOut
-
 // Request describes a call that is about to be sent.
 type Request struct {
 	// Call is the call's record. Its Model, In, Out, Nano and Unpriced come from the quote. Admit sets Millis,
 	// which decides the windows that the call is charged to.
 	Call    ledger.Call
-	Class   Class
 	Free    bool // the endpoint is known to cost nothing
 	Urgency int  // waiting calls with a higher value go first
 
-	// A guess of the usage if the call continues a stored context of unknown size. It is reserved until such a call has succeeded.
-	UnseenTokens, UnseenNano uint64
+	Tokens, Nano uint64 // to reserve
 }
 
 // Ticket is an admitted call. It must be passed to [Keeper.Settle] exactly once.
@@ -35,7 +29,6 @@ type Ticket struct {
 	Request
 	id       uint64 // also the place in queues
 	deadline time.Time
-	history  history // the keeper's
 	holds    []hold
 	verdict  chan error // capacity 1; receives the result when the call leaves a queue
 }
@@ -47,12 +40,12 @@ type hold struct {
 }
 
 // errChanged restarts an admission whose premises have changed.
-var errChanged = errors.New("the budgets or the expected usage changed")
+var errChanged = errors.New("the budgets or their windows changed")
 
-// Admit reserves a call's likely usage from every budget that applies. It waits up to [MaxWait] while other
+// Admit reserves a call's amounts from every budget that applies. It waits up to [MaxWait] while other
 // calls hold the remainder. Its errors are meant for the client.
 func (k *Keeper) Admit(ctx context.Context, r Request) (*Ticket, error) {
-	t := &Ticket{Request: r, deadline: time.Now().Add(MaxWait), history: k.history}
+	t := &Ticket{Request: r, deadline: time.Now().Add(MaxWait)}
 	if !k.caughtUp.Load() { // after a restart, the replica may have a credential but not yet its budget
 		if err := k.Cluster.Fresh(ctx); err != nil {
 			return nil, err
@@ -82,7 +75,7 @@ func (k *Keeper) Admit(ctx context.Context, r Request) (*Ticket, error) {
 
 // reserve makes one attempt to reserve from all accounts. It releases k.mu while it waits.
 func (k *Keeper) reserve(ctx context.Context, t *Ticket) error {
-	revision, accounts := k.revision, accountsOf(k.budgets, &t.Call)
+	revision, accounts := k.revision, k.accountsOf(&t.Call)
 	costs := !t.Free && slices.ContainsFunc(accounts, func(id ledger.AccountID) bool { return metered(id.Meter) })
 	for _, id := range accounts {
 		if err := k.acquire(ctx, t, id); err != nil {
@@ -97,7 +90,7 @@ func (k *Keeper) reserve(ctx context.Context, t *Ticket) error {
 		}
 	}
 	t.Call.Millis = k.Cluster.Now()
-	outdated := func(h hold) bool { return h.amount < h.need(t) || h.window != h.Meter.Window(t.Call.Millis) }
+	outdated := func(h hold) bool { return h.window != h.Meter.Window(t.Call.Millis) }
 	if revision != k.revision || slices.ContainsFunc(t.holds, outdated) {
 		return errChanged
 	}
@@ -121,13 +114,6 @@ func (k *Keeper) acquire(ctx context.Context, t *Ticket, id ledger.AccountID) er
 	now := k.Cluster.Now()
 	s := k.shareOf(shareKey{id, id.Meter.Window(now)}, now)
 	s.used = now
-	if s.guessCrowdsOut(t, now) { // it waits outside the queue, where it would block calls of known size
-		k.await(ctx, t, guessPause)
-		if ctx.Err() != nil || time.Until(t.deadline) < MaxWait/4 {
-			t.UnseenTokens, t.UnseenNano = 0, 0
-		}
-		return errChanged
-	}
 	if need := s.need(t); need == 0 || len(s.waiters) == 0 && !s.yields && s.covers(need, now) {
 		s.take(t, need)
 		k.changed(s, now)
@@ -153,53 +139,36 @@ var meterOrder = [...]ledger.Meter{ledger.MeterTaskTokens, ledger.MeterTaskNano,
 	ledger.MeterTokens, ledger.MeterNano, ledger.MeterMonthTokens, ledger.MeterMonthNano, ledger.MeterCalls}
 
 // accountsOf returns the accounts that a call counts against, in the order of reservation.
-func accountsOf(budgets []*ledger.Budget, c *ledger.Call) (list []ledger.AccountID) {
+func (k *Keeper) accountsOf(c *ledger.Call) (list []ledger.AccountID) {
 	var matching []*ledger.Budget
-	for _, b := range budgets {
-		if applies(b, c) {
+	for _, b := range k.budgets {
+		if b.Matches(c) {
 			matching = append(matching, b)
 		}
 	}
+	payer := ""
+	if slices.ContainsFunc(matching, func(b *ledger.Budget) bool { return b.Each }) {
+		payer = k.payerOf(c.Agent)
+	}
 	for _, m := range meterOrder {
 		for _, b := range matching {
-			id := ledger.AccountID{Budget: b.Name, Meter: m}
-			switch {
-			case b.Limit(m) == 0 || m.PerTask() && c.Task.IsZero():
-				continue
-			case m.PerTask():
-				id.Of = cmp.Or(b.Extension.Task, c.Root, c.Task).String()
-			case b.Each:
-				id.Of = c.Agent
+			if id, ok := b.AccountOf(m, c, payer); ok {
+				list = append(list, id)
 			}
-			list = append(list, id)
 		}
 	}
 	return list
 }
 
-func applies(b *ledger.Budget, c *ledger.Call) bool {
-	return (b.Credential == "" || b.Credential == c.Credential) && (b.Fleet == "" || b.Fleet == c.Fleet) &&
-		(b.Agent == "" || api.Caller{Agents: []string{b.Agent}}.SpeaksFor(c.Agent)) && (b.Extension.Task.IsZero() || descendsFrom(c, b.Extension.Task))
-}
-
-// descendsFrom reports whether a call was made for a task or one of its descendants.
-func descendsFrom(c *ledger.Call, task ledger.TaskID) bool {
-	for rest := c.Ancestors; len(rest) >= len(task); rest = rest[len(task):] {
-		if rest[:len(task)] == string(task[:]) {
-			return true
-		}
-	}
-	return c.Task == task
+func (k *Keeper) payerOf(agent string) (payer string) {
+	k.Cluster.View(func(c *ledger.Control) { payer = c.Payer(agent) })
+	return payer
 }
 
 // start counts an admitted call, and writes the record that stands for it if the node is killed.
 func (k *Keeper) start(t *Ticket) {
 	likely := t.Call
-	if !t.Free {
-		likely.In += uint64(k.history[t.Class].tokens)
-		likely.Nano += uint64(k.history[t.Class].nano)
-		likely.Estimated = true
-	}
+	likely.Estimated = !t.Free
 	for i := range t.holds {
 		if h := &t.holds[i]; h.Meter == ledger.MeterCalls { // no outcome refunds it, so nobody should wait for one
 			h.reserved, h.unrecorded, h.amount = h.reserved-h.amount, h.unrecorded+h.amount, 0
@@ -234,9 +203,6 @@ func (k *Keeper) Progress(t *Ticket, c ledger.Call, pending string) {
 func (k *Keeper) Settle(t *Ticket, c ledger.Call, pending string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !t.Free && c.Status/100 == 2 && pending == "" {
-		k.history.note(t.Class, usageOf(&t.Call), usageOf(&c))
-	}
 	k.record(recordEnd, t, &c, pending)
 	if len(k.finished) == batchCalls || k.closing {
 		k.Wake()
@@ -268,5 +234,5 @@ func (k *Keeper) LimitsTasks() bool {
 func (k *Keeper) TaskAccounts(c *ledger.Call) []ledger.AccountID {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return slices.DeleteFunc(accountsOf(k.budgets, c), func(id ledger.AccountID) bool { return !id.Meter.PerTask() })
+	return slices.DeleteFunc(k.accountsOf(c), func(id ledger.AccountID) bool { return !id.Meter.PerTask() })
 }

@@ -15,15 +15,13 @@ import (
 const tokens = ledger.MeterTokens
 
 func TestBurstSpendsTheBudgetAndNoMore(t *testing.T) {
-	for _, x := range []struct{ limit, quote, cost uint64 }{{5000, 1000, 1000}, {5000, 100_000, 1000}, {5000, 1, 1000}, {5500, 0, 1000}, {50_000, 3000, 1000}, {50e6, 1, 3e6}} {
+	for _, x := range []struct{ limit, quote, cost uint64 }{{5000, 1000, 1000}, {5000, 100_000, 1000}, {5500, 1000, 1000}, {50_000, 3000, 1000}, {50e6, 3e6, 3e6}} {
 		for _, nodes := range []int{1, 3} {
 			t.Run(fmt.Sprint(x, nodes), func(t *testing.T) {
 				runCluster(t, ledger.Format3, func(c *testCluster) {
 					c.setLimit(tokens, x.limit)
 					o := &origin{quote: x.quote, cost: x.cost, takes: 300 * time.Millisecond}
-					o.burst(c, nodes, nodes) // each node learns the excess over the quote
-					got := o.burst(c, 200-nodes, nodes)
-					got[""] += nodes
+					got := o.burst(c, 200, nodes)
 					advance(time.Second)
 					bill := uint64(got[""]) * x.cost
 					if a := c.account(tokens); bill < x.limit || bill >= x.limit+uint64(nodes)*x.cost || got[""]+got["budget_spent"] != 200 || a.Spent != bill {
@@ -233,13 +231,15 @@ func TestUnrecordedCallsAreLimited(t *testing.T) {
 	})
 }
 
-func TestHistoryIsLimited(t *testing.T) {
-	h := history{}
-	for i := range maxHistories + 1 {
-		class := Class{Model: fmt.Sprint(i)}
-		h.note(class, usage{}, usage{tokens: 5})
-		if len(h) > maxHistories || h[class].tokens != 5 {
-			t.Fatalf("%d classes; the last has %+v", len(h), h[class])
-		}
+func TestRemainderWaitsForCallsInFlight(t *testing.T) {
+	for _, calls := range []int{15, 100} {
+		runCluster(t, ledger.Format5, func(c *testCluster) {
+			c.setLimit(tokens, 200_000)
+			o := &origin{quote: 16_384, cost: 20_000, takes: 20 * time.Second}
+			got := o.burst(c, calls, 3)
+			if entries, _ := c.counts(); got[""] != 12 || got["budget_spent"] != calls-12 || entries > 200 {
+				t.Errorf("%d calls: got %v with %d commands, want 12 admitted with at most 200", calls, got, entries)
+			}
+		})
 	}
 }

@@ -169,7 +169,7 @@ type origin struct {
 
 // call returns "", or the code of the error that rejected the call.
 func (o *origin) call(n *testNode) string {
-	t, err := n.Admit(n.ctx, Request{Class: Class{Model: o.model}, Call: ledger.Call{Credential: "k", Model: o.model, Out: o.quote}})
+	t, err := n.Admit(n.ctx, Request{Tokens: o.quote, Call: ledger.Call{Credential: "k", Model: o.model, Out: o.quote}})
 	if e, ok := errors.AsType[*api.Error](err); ok {
 		return e.Code
 	} else if err != nil || n.ctx.Err() != nil {

@@ -1,7 +1,7 @@
 // Package budget admits proxied calls under budgets, and records them in the ledger.
 //
 // Each limit has an account in the control shard, of which a node holds a share. [Keeper.Admit]
-// reserves a call's likely usage from the share, and [Keeper.Settle] replaces the reservation with the
+// reserves an amount for a call from the share, and [Keeper.Settle] replaces the reservation with the
 // real usage. Neither needs the network while the share lasts. [Keeper.Run] sends one command at a
 // time, which records finished calls, charges them to their accounts and resizes the shares.
 //
@@ -25,14 +25,8 @@
 // Beyond its calls in flight, a node asks for at most a sixteenth of the unspent amount. It returns its surplus when
 // another node waits, when the limit is lowered, and after 30 s without calls (2 s for a task's limit).
 //
-// A call reserves its quote, plus the amount by which the node's recent calls with the same credential, model and
-// method and a similar output limit exceeded theirs. That excess rises at once, and falls by an eighth of the
-// difference with each cheaper call. When the call ends, its usage replaces the reservation. The last remainder admits
-// one call at a time, whatever its quote.
-//
-// Calls that continue a response, conversation or cache of unknown size have their own excess. Until one succeeds, each
-// reserves 400,000 input tokens, but at most a quarter of the limit. If that would leave too little for other calls,
-// the call waits for up to 45 s, and then reserves only its quote.
+// A call's reservation depends only on its request; see package metering. When the call ends, its usage replaces the
+// reservation. A call that does not fit waits for the calls in flight. Then the last remainder admits it, whatever its size.
 //
 // "quorate chaos run" checks the overdraft bound against a mock provider's own bill.
 //
@@ -76,8 +70,8 @@
 //
 //   - One command records a node's calls, charges them and resizes its shares. Spending and shares cannot disagree,
 //     and one batch number deduplicates both.
-//   - Calls reserve their likely cost. The worst case is often a thousand times higher, and would block an unspent
-//     budget.
+//   - Calls reserve at most 16,384 output tokens. The worst case is often a thousand times the real cost, and would
+//     block an unspent budget.
 //   - The call journal is not synced. A sync would cost more than the call. The node's share covers what a power loss
 //     removes.
 //   - A node admits calls only within a second of catching up with the control shard. Otherwise a partitioned node

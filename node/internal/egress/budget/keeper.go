@@ -48,8 +48,7 @@ type Keeper struct {
 	revision uint64           // counts the changes of budgets
 	shares   map[shareKey]*share
 	hot      map[shareKey]*share // shares that Run examines at every wake-up
-	history  history
-	serial   uint64 // the last call ID
+	serial   uint64              // the last call ID
 
 	journal      *journal // nil until the first use
 	journalState          // without the calls of sending
@@ -65,7 +64,7 @@ type Keeper struct {
 // New returns a Keeper. It touches no file until it is used.
 func New(cfg Config) *Keeper {
 	return &Keeper{Config: cfg, wake: make(chan struct{}, 1), shares: map[shareKey]*share{}, hot: map[shareKey]*share{},
-		history: history{}, running: map[string]bool{}}
+		running: map[string]bool{}}
 }
 
 // BudgetsChanged applies the current limits to all shares. Call it after each change of the budgets

@@ -60,6 +60,8 @@ type accountView struct {
 	yields    bool  // another node waits, so local calls must queue in the ledger too
 	full      bool  // the account cannot be created
 	format    uint8 // of the control shard; see draws.go
+
+	largestRival int64 // the largest share of another reachable node
 }
 
 func (k *Keeper) shareOf(key shareKey, now int64) *share {
@@ -100,6 +102,8 @@ func (k *Keeper) read(s *share, now int64) (granted int64) {
 			granted = int64(h.Held)
 		} else if v.rivals, v.yields = true, v.yields || h.Waits(now); !k.Cluster.Reachable(h.Node) {
 			v.stranded += int64(h.Held)
+		} else {
+			v.largestRival = max(v.largestRival, int64(h.Held))
 		}
 	}
 	if s.accountView = v; v.yields {
@@ -121,34 +125,34 @@ func (s *share) free(now int64) int64 {
 
 // need returns the amount that a call must reserve.
 func (s *share) need(t *Ticket) int64 {
-	excess, known := t.history[t.Class]
 	switch {
 	case !metered(s.Meter):
 		return 1
-	case t.Free, s.Meter.Money() && t.Call.In > 0 && t.Call.Nano == 0 && excess.nano == 0: // or its price is zero
+	case t.Free, s.Meter.Money() && t.Call.In > 0 && t.Nano == 0: // or its price is zero
 		return 0
 	}
-	likely := max(usageOf(&t.Call).on(s.Meter)+excess.on(s.Meter), 1)
-	if known {
-		return likely
-	}
-	return max(likely, min(usage{int64(t.UnseenTokens), int64(t.UnseenNano)}.on(s.Meter), s.limit/unseenPart))
+	return max(usage{int64(min(t.Tokens, maxAmount)), int64(min(t.Nano, maxAmount))}.on(s.Meter), 1)
 }
 
-// guessCrowdsOut reports whether one more guess about unseen input would leave other calls too little.
-func (s *share) guessCrowdsOut(t *Ticket, now int64) bool {
-	if _, known := t.history[t.Class]; known || t.UnseenTokens == 0 || !metered(s.Meter) {
-		return false
-	}
-	need, waiting := s.need(t), int64(len(s.waiters))
-	ownPartUsed := s.reserved+(waiting+1)*need > s.limit/unseenPart // other nodes may be guessing at the same moment
-	return need > 0 && (waiting > 0 || s.reserved >= need) && (ownPartUsed || s.available+s.free(now) < (waiting+2)*need)
-}
-
-// covers reports whether a call may reserve need. The last remainder of a budget admits one call of any size.
+// covers reports whether a call may reserve need. The last remainder of a budget admits one call of any size,
+// once the other calls have ended.
 func (s *share) covers(need, now int64) bool {
 	free := s.free(now)
-	return free >= need || free > 0 && s.available == 0
+	lastRemainder := free > 0 && s.available == 0
+	return free >= need || lastRemainder && !s.othersInFlight(need)
+}
+
+// othersInFlight reports whether a call that does not fit should wait for other calls. Only a share that could cover
+// the call counts as another node's calls, so nodes that each hold a remainder do not wait for each other.
+func (s *share) othersInFlight(need int64) bool { return s.reserved > 0 || s.largestRival >= need }
+
+// grantHelps reports whether the available amount is of use to this node. If not, waiting nodes would pass it back and forth.
+func (s *share) grantHelps() bool {
+	if len(s.waiters) == 0 || s.available == 0 {
+		return s.available > 0
+	}
+	need := s.need(s.waiters[0])
+	return s.surplus()+s.available >= need || !s.othersInFlight(need)
 }
 
 func (s *share) take(t *Ticket, need int64) {
@@ -276,7 +280,7 @@ func (s *share) plan(now int64, periodic, closing bool) (r resize, due bool) {
 		r.spare = spare - surplus
 	}
 	expired := s.Meter == ledger.MeterOpen && s.held > 0 && now >= s.synced+renewMillis
-	asks := now >= s.retryAt && (r.need+r.spare > 0 && s.available > 0 || r.need > 0 && s.rivals && (!s.queued || now >= s.synced+askMillis))
+	asks := now >= s.retryAt && (r.need+r.spare > 0 && s.grantHelps() || r.need > 0 && s.rivals && (!s.queued || now >= s.synced+askMillis))
 	reports := s.unrecorded > 0 && (s.yields || periodic || closing)
 	return r, r.back > 0 || asks || reports || expired || s.queued && r.need == 0
 }

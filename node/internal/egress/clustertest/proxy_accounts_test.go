@@ -15,12 +15,13 @@ import (
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
-// paidModel is a mock origin whose calls cost 1 each, however small the request is.
+// paidModel is a mock origin whose calls cost 1 each, for 10 output tokens.
 type paidModel struct {
 	*nodetest.Cluster
 	bill  atomic.Int64
 	delay atomic.Int64
 	http  *http.Client
+	limit int // of the output, as the requests state it
 }
 
 func runPaidModel(t *testing.T, test func(*testing.T, *paidModel)) {
@@ -28,7 +29,7 @@ func runPaidModel(t *testing.T, test func(*testing.T, *paidModel)) {
 		if left := time.Until(time.Now().Truncate(24 * time.Hour).Add(24 * time.Hour)); left < 5*time.Minute {
 			c.Advance(left) // virtual time starts at the real time, and budgets reset at midnight
 		}
-		m := &paidModel{Cluster: c, http: c.HTTP(c.Token(api.NewToken{Name: "w", Roles: []string{api.RoleAgent}, Agents: []string{"w"}}))}
+		m := &paidModel{Cluster: c, limit: 10, http: c.HTTP(c.Token(api.NewToken{Name: "w", Roles: []string{api.RoleAgent}, Agents: []string{"w"}}))}
 		m.delay.Store(int64(200 * time.Millisecond))
 		origin, _ := c.Mock(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			m.bill.Add(1)
@@ -37,10 +38,10 @@ func runPaidModel(t *testing.T, test func(*testing.T, *paidModel)) {
 			case <-t.Context().Done():
 			}
 			w.Header().Set("Content-Type", "application/json")
-			io.WriteString(w, `{"model":"m","usage":{"prompt_tokens":999999,"completion_tokens":1}}`)
+			io.WriteString(w, `{"model":"m","usage":{"prompt_tokens":1,"completion_tokens":10}}`)
 		}))
 		c.ExpectCode("", nodetest.Err(c.Admin.PutCredential(t.Context(), api.NewCredential{Name: "m", Origin: origin, Header: "X-Key: @-", Secret: upstreamSecret,
-			Allow: []string{"POST /**"}, While: api.WhileRegistered, Prices: []string{"m=1/1"}})))
+			Allow: []string{"POST /**"}, While: api.WhileRegistered, Prices: []string{"m=0/100000"}})))
 		c.Register("w", "do:it")
 		test(t, m)
 	})
@@ -53,7 +54,7 @@ func (m *paidModel) set(b api.Budget) {
 
 // call returns "ok", "spent" for a rejection that SDKs do not retry, or a description of any other result.
 func (m *paidModel) call(url, task string) string {
-	req, _ := http.NewRequestWithContext(m.T().Context(), "POST", url+"/v1/proxy/m/v1/chat/completions", strings.NewReader(`{"model":"m","max_tokens":1,"messages":[]}`))
+	req, _ := http.NewRequestWithContext(m.T().Context(), "POST", url+"/v1/proxy/m/v1/chat/completions", strings.NewReader(fmt.Sprintf(`{"model":"m","max_tokens":%d,"messages":[]}`, m.limit)))
 	req.Header.Set("X-Quorate-Task", task)
 	resp, err := m.http.Do(req)
 	if err != nil {
@@ -107,7 +108,7 @@ func (m *paidModel) warns(n *nodetest.Node, check string) bool {
 func TestParallelCallsCannotOverdrawABudget(t *testing.T) {
 	runPaidModel(t, func(t *testing.T, m *paidModel) {
 		m.set(api.Budget{Name: "b", Money: 5})
-		m.burst(3, "", 3, 3, m.Nodes...) // every node learns that the quote is too small
+		m.burst(3, "", 3, 3, m.Nodes...)
 		m.burst(200, "", 2, 4, m.Nodes...)
 		m.expectBill()
 		m.RestartAll()
@@ -125,7 +126,7 @@ func TestCallsOfAKilledNodeAreCharged(t *testing.T) {
 	runPaidModel(t, func(t *testing.T, m *paidModel) {
 		m.set(api.Budget{Name: "b", MonthMoney: 100})
 		victim := m.Leader(0)
-		m.burst(3, "", 3, 3, m.Nodes...) // every node learns that the quote is too small
+		m.burst(3, "", 3, 3, m.Nodes...)
 		m.delay.Store(int64(time.Minute))
 		for range 4 {
 			m.Go(func(context.Context) { m.call(victim.URL, "") })
@@ -171,7 +172,6 @@ func TestLoweredBudgetBindsAPartitionedNode(t *testing.T) {
 
 func TestTaskBudgetCoversDescendants(t *testing.T) {
 	runPaidModel(t, func(t *testing.T, m *paidModel) {
-		m.burst(3, "", 3, 3, m.Nodes...) // every node learns the cost, which makes the counts exact
 		m.set(api.Budget{Name: "each", TaskMoney: 6})
 		start := func(parent string) (string, api.Lease) {
 			id := m.Submit(api.TaskSpec{Action: "do", Target: "it", ParentTaskID: parent})
@@ -203,6 +203,7 @@ func TestTaskBudgetCoversDescendants(t *testing.T) {
 func TestConcurrencyLimitCapsTheOverdraft(t *testing.T) {
 	runPaidModel(t, func(t *testing.T, m *paidModel) {
 		m.set(api.Budget{Name: "b", Money: 5, Open: 4})
+		m.limit = 1
 		m.burst(100, "", 5, 8, m.Nodes...)
 	})
 }

@@ -87,7 +87,7 @@ func TestUnspentBudgetDelaysNoCall(t *testing.T) {
 func TestStoredContextIsReserved(t *testing.T) {
 	runMetered(t, 1, slowModel, func(t *testing.T, m metered) {
 		m.limit(2, "m=1.25/10")
-		m.parallel(1, "/v1/responses", `{"model":"m","input":"hi"}`)
+		m.parallel(1, "/v1/responses", `{"model":"m","input":"long"}`)
 		m.parallel(40, "/v1/responses", `{"model":"m","max_output_tokens":500,"previous_response_id":"long"}`)
 		got := m.spent()
 		t.Logf("spent %g of 2", got)
@@ -97,18 +97,11 @@ func TestStoredContextIsReserved(t *testing.T) {
 	})
 }
 
-func TestGuessedContextsBlockNoOtherCall(t *testing.T) {
+func TestUnknownContextHasAFixedSize(t *testing.T) {
 	runMetered(t, 1, slowModel, func(t *testing.T, m metered) {
-		m.limit(2, "m=1.25/10")
-		passed := make(chan int64)
-		go func() { passed <- m.parallel(12, "/v1/responses", `{"model":"m","previous_response_id":"other"}`) }()
-		m.Advance(time.Second)
-		began := time.Now()
-		if m.parallel(1, "/v1/responses", `{"model":"m"}`) != 1 || time.Since(began) > 16*time.Second {
-			t.Errorf("an unrelated call took %v", time.Since(began))
-		}
-		if ok := <-passed; ok != 12 {
-			t.Errorf("%d of 12 calls passed", ok)
+		m.limit(0.4, "m=1.25/0")
+		if ok := m.parallel(12, "/v1/responses", `{"model":"m","previous_response_id":"long"}`); ok != 2 {
+			t.Errorf("%d calls passed, want 2 that reserve 0.16 each", ok)
 		}
 	})
 }
@@ -178,7 +171,7 @@ func TestKilledStreamsAreChargedAndAdjusted(t *testing.T) {
 		m.ExpectCode("", m.Admin.RemoveBudget(t.Context(), "b"))
 		m.limit(50, "m=5/25")
 		m.ExpectCode("", m.Admin.AdjustCharge(t.Context(), id, raise))
-		m.expectSpent(0) // the new budget never counted the call
+		m.expectSpent(1.12) // the new budget counts the whole day
 	})
 }
 
@@ -347,17 +340,6 @@ func TestLongAnswerDelaysNoShortOnes(t *testing.T) {
 			if ok := m.parallel(30, "/v1/responses", `{"model":"m","max_output_tokens":`+limit+`}`); ok != 30 || time.Since(began) > 16*time.Second {
 				t.Errorf("limit %s: %d calls passed in %v", limit, ok, time.Since(began))
 			}
-		}
-	})
-}
-
-func TestLowOutputLimitsShareTheirExcess(t *testing.T) {
-	runMetered(t, 1, slowModel, func(t *testing.T, m metered) {
-		m.limit(2, "m=1.25/10")
-		m.parallel(1, "/v1/responses", `{"model":"m","input":"long","max_output_tokens":200}`)
-		m.parallel(40, "/v1/responses", `{"model":"m","input":"long","max_output_tokens":1024}`)
-		if got := m.spent(); got > 2.44 { // one call costs 0.44
-			t.Errorf("spent %g of 2", got)
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/egress/dial"
+	"github.com/quorate/quorate/node/internal/egress/metering"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -52,16 +53,31 @@ func check(in *api.NewCredential) error {
 			return problem.InvalidCredential.Errorf("allow rule %.256q must be a method (or *) and a path, such as GET /repos/**, or REDIRECT and an origin, such as REDIRECT https://*.example.org", a)
 		}
 	}
-	if err := checkPrices(in); err != nil {
+	if err := cmp.Or(checkPrices(in), checkRestrictions(in)); err != nil {
 		return err
 	}
 	if e := spec.CheckBy(in.By); e != nil {
 		return e
 	}
-	for field, names := range map[string][]string{"fleet_id": {in.FleetID}, "agents": in.Agents, "allow": in.Allow, "prices": in.Prices, "header": {in.Header}} {
+	for field, names := range map[string][]string{"fleet_id": {in.FleetID}, "agents": in.Agents, "allow": in.Allow, "prices": in.Prices, "models": in.Models, "data_classes": in.DataClasses, "header": {in.Header}} {
 		if e := cmp.Or(spec.CheckNames(field, names...), spec.CheckText(field, names...)); e != nil {
 			return e
 		}
+	}
+	return nil
+}
+
+func checkRestrictions(in *api.NewCredential) error {
+	malformed := func(s string) bool { return s == "" || s != strings.TrimSpace(s) }
+	switch {
+	case max(len(in.Models), len(in.DataClasses)) > maxRules:
+		return problem.InvalidCredential.Errorf("the credential has %d models and %d data classes; the limit is %d each", len(in.Models), len(in.DataClasses), maxRules)
+	case slices.ContainsFunc(slices.Concat(in.Models, in.DataClasses), malformed):
+		return problem.InvalidCredential.Errorf("a model or data class is empty, or has spaces around it; to remove a restriction, use --replace")
+	case slices.ContainsFunc(in.DataClasses, pattern.Has):
+		return problem.InvalidCredential.Errorf("data_classes does not support wildcards; name each class")
+	case len(in.Models) > 0 && in.ModelAPI == metering.NoAPI:
+		return problem.InvalidCredential.Errorf("models cannot be checked if model_api is none; declare the origin's API")
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/node/internal/pattern"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // rule permits calls that match a method and a path pattern.
@@ -102,4 +103,22 @@ func (o *Parsed) AllowsEncodedSlashes() bool {
 func needsFormat3(s string) bool {
 	_, redirect := parseRedirect(s)
 	return redirect || strings.Contains(s, "%")
+}
+
+// AllowHint lists the credential's rules, and the command that adds a rule for a refused call.
+func (o *Parsed) AllowHint(method, path string) string {
+	added := method + " " + path
+	if _, ok := parseRule(added); !ok || pattern.Has(added) || len(added) > spec.MaxNameBytes { // a caller must not suggest wildcards
+		added = "METHOD /PATH"
+	}
+	command := "quorate credential put " + o.Name + " --keep"
+	for _, rule := range append(slices.Clip(o.Allow), added) {
+		command += " " + flagText("allow", rule)
+	}
+	return "it allows " + strings.Join(o.Allow, ", ") + "; to allow this call too, an administrator can run " + command
+}
+
+// flagText returns one entry of a list flag, quoted for a shell. The command splits lists at unescaped commas.
+func flagText(flag, value string) string {
+	return "--" + flag + " '" + strings.NewReplacer("'", `'\''`, ",", `\,`).Replace(value) + "'"
 }

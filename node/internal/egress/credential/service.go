@@ -59,10 +59,11 @@ func New(r *route.Router, fleets *fleet.Service, ring *keyring.Ring, allowsPriva
 	return n
 }
 
-// Run starts the loops that wake deferred tasks, and re-encrypt secrets after a key rotation.
+// Run starts the loops that wake deferred tasks, reprice calls, and re-encrypt secrets after a key rotation.
 func (n *Credentials) Run() {
 	n.Loop(n.wakeTasks)
 	if n.ring != nil {
+		n.Loop(n.repriceLateCalls)
 		n.Loop(func() { n.Every(reencryptInterval, n.reencrypt) })
 	}
 }
@@ -181,7 +182,7 @@ func (n *Credentials) Get(ctx context.Context, name string) (api.Credential, err
 
 func credentialToAPI(x *ledger.Credential, fleetManaged bool) api.Credential {
 	v := api.Credential{Name: x.Name, Origin: x.Origin, Header: x.Header, Allow: x.Allow, FleetID: x.Fleet, Agents: x.Agents, While: api.WhileTask, Prices: x.Prices, CA: x.CA,
-		PutBy: x.By, PutAt: time.UnixMilli(x.Millis).UTC(), FleetManaged: fleetManaged, ModelAPI: x.ModelAPI}
+		PutBy: x.By, PutAt: time.UnixMilli(x.Millis).UTC(), FleetManaged: fleetManaged, ModelAPI: x.ModelAPI, Models: x.Models, DataClasses: x.DataClasses}
 	if x.Registered {
 		v.While = api.WhileRegistered
 	}

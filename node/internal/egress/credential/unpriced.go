@@ -26,17 +26,29 @@ type unpricedCalls []ledger.CostKey
 
 // unpriced returns the calls of today and yesterday that the caller may see, and whose model still has no price.
 func (n *Credentials) unpriced(ctx context.Context) (list unpricedCalls, err error) {
+	caller, now := api.CallerOf(ctx), n.LedgerMillis()
+	rows, err := n.fallbackRows(ledger.CostQuery{DefaultFleet: api.DefaultFleet}, 1)
+	for _, r := range rows {
+		if x, ok := n.Known(r.Credential); ok && caller.Sees(r.Fleet) && x.Pricing.Resolve(r.Model, now).Source == metering.FromFallback {
+			list = append(list, r)
+		}
+	}
+	return list, err
+}
+
+// fallbackRows returns the groups with calls at the fallback price, of today and the given number of earlier days.
+func (n *Credentials) fallbackRows(q ledger.CostQuery, days int64) (list []ledger.CostKey, err error) {
 	var costs *ledger.CostView
 	n.Control.View(func(c *ledger.Control) { costs = c.Costs() })
-	caller, now := api.CallerOf(ctx), n.LedgerMillis()
-	q := ledger.CostQuery{By: ledger.CostByCredential | ledger.CostByModel | ledger.CostByFleet, FromDay: uint32(max(now/1000/daySeconds-1, 0)), DefaultFleet: api.DefaultFleet}
+	q.By |= ledger.CostByCredential | ledger.CostByModel | ledger.CostByFleet
+	q.FromDay = uint32(max(n.LedgerMillis()/1000/daySeconds-days, 0))
 	for after := (*ledger.CostKey)(nil); ; {
 		rows, more, err := costs.Page(q, after, 1<<15)
 		if err != nil {
 			return nil, problem.Internal(err)
 		}
 		for _, r := range rows {
-			if x, ok := n.Known(r.Credential); ok && r.UnpricedCalls > 0 && caller.Sees(r.Fleet) && x.Pricing.Resolve(r.Model, now).Source == metering.FromFallback {
+			if r.UnpricedCalls > 0 {
 				list = append(list, r.CostKey)
 			}
 		}

@@ -63,6 +63,11 @@ func (n *Credentials) tryPut(ctx context.Context, in api.NewCredential) (api.Cre
 			return api.Credential{}, err
 		}
 	}
+	if x.Restricted() {
+		if err := n.RequireFormat(ctx, ledger.Format5, "a credential's models and data classes"); err != nil {
+			return api.Credential{}, err
+		}
+	}
 	update := &ledger.CredentialUpdate{Credential: x}
 	if old != nil {
 		update.Expect = ledger.CredentialDigest(old.Credential)
@@ -82,7 +87,34 @@ func (n *Credentials) tryPut(ctx context.Context, in api.NewCredential) (api.Cre
 	n.EndHolds(x.Name) // an unchanged put keeps the version that holds refer to
 	out := credentialToAPI(&x, in.FleetManaged)
 	out.Warning = placeholderWarning(in.Secret)
+	if old != nil {
+		out.Warning = strings.Trim(out.Warning+"; "+removalWarning(old.Credential, &x), "; ")
+		n.reprice(ctx, x.Name)
+	}
 	return out, nil
+}
+
+// removalWarning names the entries that an update has removed from a credential's lists, or returns "".
+func removalWarning(old, next *ledger.Credential) string {
+	var removed []string
+	note := func(flag string, before, after []string) {
+		for _, entry := range before {
+			model, _, isPrice := strings.Cut(entry, "=")
+			kept := func(s string) bool { return s == entry || isPrice && strings.HasPrefix(s, model+"=") }
+			if !slices.ContainsFunc(after, kept) {
+				removed = append(removed, flagText(flag, entry))
+			}
+		}
+	}
+	note("allow", old.Allow, next.Allow)
+	note("agent", old.Agents, next.Agents)
+	note("price", old.Prices, next.Prices)
+	note("model", old.Models, next.Models)
+	note("data-class", old.DataClasses, next.DataClasses)
+	if len(removed) == 0 {
+		return ""
+	}
+	return "removed from credential " + old.Name + ": " + strings.Join(removed, " ") + "; a list replaces the stored list, so repeat the entries that you want to keep"
 }
 
 // merge completes and validates the update, and returns the credential to store. old is the current credential, or nil.
@@ -109,7 +141,7 @@ func (n *Credentials) merge(in *api.NewCredential, old *Parsed) (x ledger.Creden
 		return x, err
 	}
 	x = ledger.Credential{Name: in.Name, Origin: in.Origin, Header: in.Header, Allow: in.Allow, Fleet: in.FleetID,
-		Agents: in.Agents, Registered: in.While == api.WhileRegistered, CA: in.CA, ModelAPI: in.ModelAPI, By: in.By}
+		Agents: in.Agents, Registered: in.While == api.WhileRegistered, CA: in.CA, ModelAPI: in.ModelAPI, Models: in.Models, DataClasses: in.DataClasses, By: in.By}
 	setPricing(&x, in)
 	if in.Secret == "" {
 		if old == nil || purpose(old.Credential) != purpose(&x) || old.CA != in.CA {
@@ -137,6 +169,12 @@ func inherit(in *api.NewCredential, old api.Credential) {
 	}
 	if in.Agents == nil {
 		in.Agents = old.Agents
+	}
+	if in.Models == nil {
+		in.Models = old.Models
+	}
+	if in.DataClasses == nil {
+		in.DataClasses = old.DataClasses
 	}
 	if in.Prices == nil {
 		in.Prices = old.Prices

@@ -71,6 +71,7 @@ func (n *Credentials) spent(budget, unit, agent string) (spent bool) {
 	now := n.LedgerMillis()
 	n.Control.View(func(c *ledger.Control) {
 		b := c.Budget(budget)
+		agent = c.Payer(agent)
 		if b != nil && !b.Each {
 			agent = ""
 		}

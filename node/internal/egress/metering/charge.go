@@ -49,6 +49,7 @@ func (m *Meter) Charge(sent bool) Charge {
 		u = usage{searches: u.searches}
 	}
 	u.requests = 1
+	u.searches += r.grounding.billed(c.Model)
 	add(price, u)
 	for _, it := range r.usage.iterations {
 		switch {

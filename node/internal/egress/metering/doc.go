@@ -9,17 +9,18 @@
 //
 // Costs are computed in integers and rounded once per call.
 //
-// # The quote
+// # The reservation
 //
-// The proxy reads a model request completely before it sends it, and budgets reserve the resulting quote. It has these
-// parts:
+// The proxy reads a model request completely before it sends it, and budgets reserve the sum of these parts:
 //   - Input: One token per four bytes of the request, uncached. An inline image, sound or document counts one token per
 //     256 bytes, and at least 1,600.
 //   - Input that the request only refers to, such as a file, a URL or a provider's tool: 8,192 tokens.
-//   - An earlier response that recently passed through this node: Its input and output tokens in addition.
-//   - Output: 2,048 tokens, or the output limit if that is lower; times "n" or candidateCount. A request in a batch
+//   - Stored context: The tokens of an earlier response that recently passed through this node, and otherwise 131,072.
+//   - Output: 16,384 tokens, or the output limit if that is lower; times "n" or candidateCount. A request in a batch
 //     counts its whole limit, or else 4,096 tokens.
 //   - Fee per call: The price's "request" option.
+//
+// A call whose node is killed before the response is charged its quote, which assumes 2,048 output tokens.
 //
 // A request above 4 MiB waits in an encrypted temporary file in the data directory, so memory does not grow with its
 // size. Requests to other APIs, such as GitHub's, are streamed and not read.
@@ -37,7 +38,8 @@
 //
 // The charge depends on how the call ended:
 //   - The response reports its usage: That usage.
-//   - The provider ran a tool whose fee is unknown: image generation, file search, code execution, Google's search
+//   - Google's search grounding: The usage and the list fee, marked as an estimate because of Google's free allowance.
+//   - The provider ran a tool whose fee is unknown: image generation, file search, code execution, Google's maps
 //     grounding, or a web search without a "search" price: The reported usage without that fee, marked as an estimate.
 //   - No usage, an unreadable response, a timeout, a cut connection, text after the last usage, or a caller that
 //     leaves: An estimate. If the caller leaves after the finish reason, the proxy first waits up to 2 s for the usage.

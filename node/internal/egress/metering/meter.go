@@ -19,6 +19,9 @@ type Meter struct {
 	now      int64
 	endpoint endpoint
 	billable bool // the call is known to be one for a model
+	stores   bool // the endpoint only stores data
+
+	pathModel string
 
 	prompt prompt
 	quote  Quote
@@ -37,13 +40,13 @@ type Meter struct {
 // billable if it names a model at a model's endpoint. Other paths are quoted as free until a call reports usage.
 func New(prices *Prices, method string, path []string, now int64) *Meter {
 	m := &Meter{prices: prices, now: now}
-	m.endpoint, m.prompt.model = classify(method, path)
-	m.prompt.model = cleanModel(m.prompt.model)
+	m.endpoint, m.pathModel = classify(method, path)
+	m.prompt.model = cleanModel(m.pathModel)
 	if prices.api == NoAPI {
 		m.endpoint = free
 	}
-	stores := m.endpoint == unknown && !slices.Contains(path, "runs") && slices.ContainsFunc(path, func(s string) bool { return slices.Contains(storage[prices.api], s) })
-	m.billable = prices.api != "" && method == "POST" && m.endpoint != free && !stores
+	m.stores = m.endpoint == unknown && !slices.Contains(path, "runs") && slices.ContainsFunc(path, func(s string) bool { return slices.Contains(storage[prices.api], s) })
+	m.billable = prices.api != "" && method == "POST" && m.endpoint != free && !m.stores
 	if m.endpoint == free || prices.api == "" && !prices.Charged.Load() && !providerPath(path) {
 		m.quote = Quote{Charge: Charge{Model: m.prompt.model}, Free: true}
 	}
@@ -85,7 +88,7 @@ func (m *Meter) ReadRequest(body io.Reader, contentType string, size int64) {
 		m.addToBatch(&m.prompt)
 		return
 	}
-	m.quote = m.likely(&m.prompt)
+	m.quote = m.likely(&m.prompt, likelyOut)
 	if m.endpoint == chat && r.complete && r.stream && !r.usageIsOn && !r.routerUsage {
 		m.edit = r.askUsage
 	}
@@ -118,7 +121,7 @@ func (m *Meter) output(p *prompt, each uint64) uint64 {
 // likelyInput estimates the input tokens of a prompt.
 func (p *prompt) likelyInput() uint64 {
 	in := (p.bytes+bytesPerToken-1)/bytesPerToken + p.otherTokens
-	if p.referred {
+	if p.referred || p.context != "" {
 		in += referredTokens / bytesPerToken
 	}
 	return max(in, 1)

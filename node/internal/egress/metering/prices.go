@@ -27,6 +27,9 @@ const FallbackRule = "*=10/50/1/12.5"
 
 var fallback = parseRules([]string{FallbackRule}, FromFallback)[0]
 
+// Fallback returns the parsed [FallbackRule].
+func Fallback() *Price { return fallback }
+
 // NoAPI declares that an origin serves no models.
 const NoAPI = "none"
 

@@ -22,7 +22,7 @@ type prompt struct {
 	otherTokens uint64 // of inline media and stored context
 	limit       uint64 // output tokens per choice; zero if the request sets none
 	choices     uint64
-	context     string // ID of the stored input that it continues
+	context     string // ID of the stored input that it continues, until its size is known
 	webSearch   bool   // it has web_search_options
 	referred    bool   // it refers to input, or lets the provider fetch some
 	guardrail   bool   // Bedrock bills it separately
@@ -152,7 +152,7 @@ func (r *request) parameter(s *scanner) {
 		}
 	case "previous_response_id", "previous_interaction_id", "conversation", "cachedContent", "cached_content":
 		if t.quoted {
-			r.context, r.referred = string(t.text()), true
+			r.context = string(t.text())
 		}
 	case "container", "agent":
 		r.referred = r.referred || !t.null()

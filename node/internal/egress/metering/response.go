@@ -18,7 +18,8 @@ const (
 // it, an event, or an element of Gemini's array.
 type response struct {
 	scanner
-	usage usageReader
+	usage     usageReader
+	grounding grounding
 
 	framing framing
 	arrays  bool // a top-level array is a stream of chunks
@@ -179,8 +180,10 @@ func (r *response) value(s *scanner) {
 	case "finish_reason", "finishReason", "stop_reason", "stopReason":
 		r.certain = true
 	case "":
-		r.usage.unknown = r.usage.unknown || s.keyAt(s.depth).is("webSearchQueries") // Google's search grounding
+		r.grounding.read(s)
+		r.usage.unknown = r.usage.unknown || s.keyAt(s.depth).is("webSearchQueries") // Google's free allowance may cover it
 	case "type":
+		r.grounding.read(s)
 		r.usage.unknown = r.usage.unknown || slices.Contains(paidTools, string(t.text()))
 		r.certain = r.certain || t.is("message_stop")
 		if t.is("web_search_call") && s.keyAt(s.depth-1).is("output") {

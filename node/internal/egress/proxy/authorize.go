@@ -33,6 +33,7 @@ type worker struct {
 	Ancestors []ledger.TaskID `json:"ancestors,omitempty"` // from the parent to the root; shared, read-only
 	Trace     string          `json:"trace,omitempty"`     // traceparent of the attempt, if spans are exported
 	State     string          `json:"state,omitempty"`     // its tracestate
+	Classes   []string        `json:"classes,omitempty"`   // see classesOf
 
 	// Set only in the response to a request for all tasks.
 	Started      bool          `json:"started,omitempty"`

@@ -1,11 +1,8 @@
 package proxy
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"math"
-	"math/bits"
 	"net/http"
 	"sync"
 	"time"
@@ -35,26 +32,20 @@ func newKeeper(r *route.Router) *budget.Keeper {
 	return k
 }
 
-// admit reserves the call's quote from each applicable budget, or rejects the call. An admitted call must
+// admit reserves the call's cost from each applicable budget, or rejects the call. An admitted call must
 // be passed to ended.
 func (n *Proxy) admit(r *http.Request, c *call) (*budget.Ticket, error) {
-	q, unseen := c.quote, metering.Quote{}
+	q := c.quote
 	if id := q.Context; id != "" {
 		if size := n.contexts.of(c.name, id); size > 0 {
 			q = c.meter.QuoteWithContext(size)
-		} else {
-			unseen = c.meter.QuoteWithContext(0)
 		}
 	}
 	record := ledger.Call{Credential: c.name, Actor: api.CallerOf(r.Context()).Name, Method: shorten(r.Method), Path: shorten(c.place.escaped),
 		Model: shorten(q.Model), In: q.In, Out: q.Out, Nano: q.Nano, Unpriced: q.Unpriced}
 	c.who.attribute(&record)
-	class := budget.Class{Credential: c.name, Model: record.Model, Method: record.Method, Unseen: unseen.In > 0}
-	if q.Limit == 0 || q.Limit > q.Out { // other calls exceed their quotes only by their input, whatever their limits
-		class.LimitBits = bits.Len64(cmp.Or(q.Limit, math.MaxUint64))
-	}
-	return n.budgets.Admit(r.Context(), budget.Request{Call: record, Class: class, Free: q.Free, Urgency: urgencies[c.who.Priority],
-		UnseenTokens: unseen.In + unseen.Out, UnseenNano: unseen.Nano})
+	reserved := c.meter.Reservation()
+	return n.budgets.Admit(r.Context(), budget.Request{Call: record, Free: q.Free, Urgency: urgencies[c.who.Priority], Tokens: reserved.Tokens(), Nano: reserved.Nano})
 }
 
 // record returns the audit record of an admitted call.

@@ -170,6 +170,7 @@ func (n *Proxy) confirm(ctx context.Context, h lease.ActiveTask) (worker, bool) 
 		return worker{}, false
 	}
 	who := worker{Agent: h.Agent, Task: t.TaskID, Fleet: t.FleetID, Priority: t.Priority, Ancestors: old.who.Ancestors}
+	who.Classes = classesOf(&t)
 	if n.Cfg.Sampler != nil {
 		who.Trace, who.State = n.Cfg.Sampler.Span(h.ID, t.Epoch, t.Traceparent), t.Tracestate
 	}

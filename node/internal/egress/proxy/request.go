@@ -50,6 +50,11 @@ func (n *Proxy) readQuote(c *call, r *http.Request) error {
 		if max(h.size, h.decoded) > limit {
 			return problem.CallTooLarge(limit)
 		}
+	}
+	if err := c.checkModels(r); err != nil {
+		return err
+	}
+	if c.held.spool != nil {
 		n.quoteBatchFile(c, r)
 	}
 	c.quote = c.meter.Quote()

@@ -107,7 +107,7 @@ func (n *Proxy) begin(w http.ResponseWriter, r *http.Request) (*call, error) {
 		return nil, problem.AmbiguousPath("it has an encoded slash")
 	}
 	if !x.Allows(r.Method, p.parts) {
-		return nil, problem.CallNotAllowed.Errorf("credential %s does not allow %.16s %.256s", p.name, r.Method, p.escaped).WithHint("it allows %s", strings.Join(x.Allow, ", "))
+		return nil, problem.CallNotAllowed.Errorf("credential %s does not allow %.16s %.256s", p.name, r.Method, p.escaped).WithHint("%s", x.AllowHint(r.Method, p.escaped))
 	}
 	if r.ContentLength > n.cfg.MaxCallBytes {
 		return nil, problem.CallTooLarge(n.cfg.MaxCallBytes)
@@ -123,6 +123,9 @@ func (n *Proxy) begin(w http.ResponseWriter, r *http.Request) (*call, error) {
 		return nil, err
 	}
 	c.tasks = callerTasks(r, c)
+	if err = n.checkClasses(r.Context(), c); err != nil {
+		return nil, err
+	}
 	if err = n.readQuote(c, r); err == nil {
 		err = n.disambiguate(r.Context(), c)
 	}

@@ -42,7 +42,7 @@ func callerTasks(r *http.Request, c *call) heldTasksRequest {
 	return q
 }
 
-// refused marks the caller's tasks as throttled if err reports a spent budget or a busy origin.
+// refused marks the caller's tasks as throttled if err reports a spent or busy budget, or a busy origin.
 func (n *Proxy) refused(c *call, err error) {
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "budget_spent" && e.Retry == api.RetryNo {
 		c.tasks.Task = c.who.Task // the caller's other tasks have budgets of their own
@@ -51,6 +51,8 @@ func (n *Proxy) refused(c *call, err error) {
 		n.throttle(c, n.LedgerMillis()+recheckMillis, e.Detail)
 	} else if ok && (e.Code == "budget_spent" || e.Code == "upstream_busy") {
 		n.throttle(c, n.LedgerMillis()+int64(e.After), e.Detail)
+	} else if ok && e.Code == "budget_busy" {
+		n.throttle(c, n.LedgerMillis()+unstatedDeferral.Milliseconds(), e.Detail)
 	}
 }
 

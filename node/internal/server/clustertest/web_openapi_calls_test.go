@@ -275,6 +275,7 @@ func (d *openAPIChecker) collaboration() {
 	d.call(200, "list_budgets", "GET /v1/budgets", "")
 	d.call(200, "get_built_in_price", "GET /v1/prices?model=gpt-5", "")
 	d.call(200, "list_charges", "GET /v1/charges", "")
+	d.call(404, "correct_costs", "PUT /v1/costs", `{"credential":"k","model":"m","money":1,"reason":"invoice"}`)
 	d.call(404, "adjust_charge", "PUT /v1/charges/1", `{"money":1,"reason":"invoice"}`)
 	d.call(200, "list_costs", "GET /v1/costs", "")
 	d.call(204, "remove_budget", "DELETE /v1/budgets/calls", "")

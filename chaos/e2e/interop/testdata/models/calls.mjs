@@ -118,7 +118,23 @@ async function unreported() {
   await assert.rejects(all(google("google-unreported").models.generateContentStream(gemini("cut"))));
 }
 
+// The credentials NAME-model and NAME-class refuse these calls, so the providers must not even see a connection.
+async function refused() {
+  let connections = 0;
+  providers.on("connection", () => connections++);
+  const forbidden = (error) => (error.status ?? error.status_code ?? error.$metadata.httpStatusCode) === 403;
+  for (const by of ["model", "class"]) {
+    await assert.rejects(openai(`openai-${by}`).chat.completions.create(ask("plain")), /allows only the/);
+    await assert.rejects(anthropic(`anthropic-${by}`).messages.create(claude("plain")), /allows only the/);
+    await assert.rejects(google(`google-${by}`).models.generateContent(gemini("plain")), /allows only the/);
+    await assert.rejects(bedrock(`bedrock-${by}`).converse(converse("plain")), forbidden);
+    await assert.rejects(ollama(`ollama-${by}`).chat(ask("plain")), forbidden);
+  }
+  assert.equal(connections, 0);
+}
+
 await once(providers.listen(Number(MOCK_PORT), "127.0.0.1"), "listening");
+await refused();
 await reportedOpenAI(openai("openai"));
 await reportedAnthropic(anthropic("anthropic"));
 await reportedGoogle(google("google"));

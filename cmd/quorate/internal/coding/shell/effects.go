@@ -162,7 +162,7 @@ func harmlessOption(c *cmdpattern.Command) (found string) {
 // humanOnly lists the quorate commands that approve work, hand out access or change the rules that bind agents.
 var humanOnly = []string{
 	"token", "credential", "task approve", "task reject", "task resolve", "task judge", "task answer", "crew reply", "crew accept", "crew close",
-	"compliance put", "compliance bind", "compliance remove", "gate put", "gate remove", "budget set", "budget remove", "budget adjust",
+	"compliance put", "compliance bind", "compliance remove", "gate put", "gate remove", "budget set", "budget remove", "budget adjust", "budget correct",
 	"apply", "connect", "disconnect", "login", "fleet put", "fleet close", "fleet remove", "webhook allow", "node add", "cluster rotate-key",
 }
 

@@ -1,0 +1,101 @@
+package proxy
+
+// A credential can restrict its models and the data classes of its callers' tasks. Both checks run before anything is
+// sent to the origin, and refuse a call that they cannot classify.
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/pattern"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+// checkModels refuses a call that may use a model which its credential does not list.
+func (c *call) checkModels(r *http.Request) error {
+	if len(c.of.Models) == 0 {
+		return nil
+	}
+	var body io.Reader
+	if c.held.spool != nil {
+		body = c.held.codings.decode(c.held.reader())
+	}
+	_, err := codingsOf(r.Header)
+	if err == nil {
+		err = c.meter.CheckModels(c.of.Models, r.URL.Query()["model"], body, r.Header.Get("Content-Type"))
+	}
+	if err != nil {
+		return problem.CallNotAllowed.Errorf("credential %s allows only the models %s, and %v", c.name, strings.Join(c.of.Models, ", "), err).
+			WithHint("name an allowed model in the request, or use another credential")
+	}
+	return nil
+}
+
+// classesOf returns a task's data class and the sensitive classes of its ancestors.
+func classesOf(t *api.Task) (classes []string) {
+	p := t.Provenance
+	if p == nil {
+		return nil
+	}
+	if p.DataClass != "" {
+		classes = append(classes, p.DataClass)
+	}
+	for _, class := range p.Classes {
+		if ledger.Sensitive(class) {
+			classes = append(classes, class)
+		}
+	}
+	return classes
+}
+
+// checkClasses refuses a call unless its credential lists the classes of every task that the call may belong to.
+func (n *Proxy) checkClasses(ctx context.Context, c *call) error {
+	if len(c.of.DataClasses) == 0 {
+		return nil
+	}
+	refuse := func(reason string) *api.Error {
+		return problem.CallNotAllowed.Errorf("credential %s allows only the data classes %s, and %s", c.name, strings.Join(c.of.DataClasses, ", "), reason)
+	}
+	tasks, complete := n.possibleTasks(ctx, c)
+	if !complete {
+		return refuse("the task of this call is unknown").WithHint("call while the agent holds a task, and name it in the %s header", taskHeader)
+	}
+	for _, w := range tasks {
+		if len(w.Classes) == 0 {
+			return refuse("task " + w.Task + " has none").WithHint("submit the task with --data-class, or give its fleet a --default-data-class")
+		}
+		for _, class := range w.Classes {
+			if !slices.ContainsFunc(c.of.DataClasses, func(allowed string) bool { return pattern.Normal(allowed) == pattern.Normal(class) }) {
+				return refuse("task "+w.Task+" has the class "+class).
+					WithHint("use a credential that allows this class; if the call is for another task, name that in the %s header", taskHeader)
+			}
+		}
+	}
+	return nil
+}
+
+// possibleTasks returns the task that a call names, or else all tasks that its caller holds through any running node.
+func (n *Proxy) possibleTasks(ctx context.Context, c *call) (list []worker, complete bool) {
+	if c.who.Task == "" || c.tasks.Task != "" {
+		return []worker{c.who}, c.who.Task != ""
+	}
+	q := c.tasks
+	q.All = true
+	q.Fleet = ""
+	q.Agent = c.in.Header.Get(agentHeader)
+	list, err := n.workingHere(ctx, q)
+	for _, peer := range n.Others() {
+		if err == nil && n.Peers.Up(peer.RaftID) {
+			var more []worker
+			more, err = route.CallPeer[heldTasksRequest, []worker](ctx, n.Router, peer.RaftID, route.MethodHeldTasks, q)
+			list = append(list, more...)
+		}
+	}
+	return append(list, c.who), err == nil && len(list) < maxWorking
+}
