@@ -33,7 +33,7 @@ const (
 type TokenPrice struct{ In, Out uint64 }
 
 func (p TokenPrice) of(u CostUsage) uint64 {
-	return addAmounts(scaleAmount(u.In, p.In, 1e6), scaleAmount(u.Out, p.Out, 1e6))
+	return addAmounts(scaleAmount(u.In, p.In, 1_000_000), scaleAmount(u.Out, p.Out, 1_000_000))
 }
 
 // scaleAmount returns amount * part / whole, or 0 if whole is 0.

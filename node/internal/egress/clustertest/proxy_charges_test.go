@@ -74,12 +74,14 @@ func slowModel(w http.ResponseWriter, r *http.Request) {
 
 func TestUnspentBudgetDelaysNoCall(t *testing.T) {
 	runMetered(t, 1, slowModel, func(t *testing.T, m metered) {
-		m.limit(5, "m=1.25/10 max_output=128000")
+		spent := 0.0
 		for _, more := range []string{"", "", `,"max_output_tokens":128000`, `,"previous_response_id":"short"`} {
+			m.limit(5+spent, "m=1.25/10 max_output=128000")
 			began := time.Now()
 			if ok := m.parallel(30, "/v1/responses", `{"model":"m","input":"hi"`+more+`}`); ok != 30 || time.Since(began) > 16*time.Second {
 				t.Errorf("%q: %d calls passed in %v", more, ok, time.Since(began))
 			}
+			spent = m.spent()
 		}
 	})
 }

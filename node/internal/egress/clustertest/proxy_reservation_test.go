@@ -64,6 +64,7 @@ func TestBusyBudgetDefersTheTask(t *testing.T) {
 
 func TestEachBudgetFollowsTheDeployment(t *testing.T) {
 	runMetered(t, 1, answersWith(100_000, 0), func(t *testing.T, m metered) {
+		m.Advance(time.Minute) // a new cluster keeps no record of deregistered agents at first
 		m.limit(1, "m=0/10")
 		m.ExpectCode("", nodetest.Err(m.Admin.PutBudget(t.Context(), api.Budget{Name: "b", Money: 1, Each: true})))
 		for i, x := range []struct {

@@ -36,8 +36,9 @@ func (m *Meter) CheckModels(patterns []string, inQuery []string, body io.Reader,
 	var err error
 	if m.endpoint == media && strings.HasPrefix(contentType, "multipart/") {
 		err = c.readForm(body, contentType)
-	} else if _, err = io.Copy(c, body); c.depth > 0 || c.values != 1 {
-		err = errUnknownModel
+	} else {
+		_, err = io.Copy(c, body)
+		c.named = c.named && c.depth == 0 && c.values == 1
 	}
 	if c.refusal == nil && (err != nil || !c.named) {
 		return errUnknownModel

@@ -134,6 +134,7 @@ async function refused() {
 }
 
 await once(providers.listen(Number(MOCK_PORT), "127.0.0.1"), "listening");
+console.log = console.error; // Ollama's SDK logs when it reads an error
 await refused();
 await reportedOpenAI(openai("openai"));
 await reportedAnthropic(anthropic("anthropic"));
@@ -143,7 +144,7 @@ await reportedOllama(ollama("ollama"));
 await reportedGateway(openai("openai"));
 await unreported();
 delete bills.direct;
-console.log(JSON.stringify(bills));
+process.stdout.write(`${JSON.stringify(bills)}\n`);
 // The nodes still retrieve the background responses, so the providers run until the test closes standard input.
 await once(process.stdin.resume(), "end");
 process.exit();
