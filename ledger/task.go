@@ -110,7 +110,7 @@ type Event struct {
 	Rejection *Rejection // set only with SaidRejected
 
 	Verdict    *ResultVerdict // the verdict that was given or withdrawn, if any; read-only
-	Evaluation bool           // the task is in the session of an evaluation; set only with Agent
+	Evaluation bool           // the task belongs to an evaluation; set only with Agent
 }
 
 // Rejection describes a result that a gate refused. It is read-only.

@@ -506,7 +506,7 @@ func (t *Tasks) emitEvent(e *entry, from State, agent string, settled bool) {
 		var spec specView
 		r := newReader(e.spec)
 		spec.read(&r)
-		v.Submitter, v.Evaluation = t.names.intern(spec.by), isEvalSession(spec.session)
+		v.Submitter, v.Evaluation = t.names.intern(spec.by), spec.inEvaluation()
 		if e.steps != nil || e.x != nil {
 			v.Coauthors = strings.Join(t.coauthors(e), "\x00")
 		}

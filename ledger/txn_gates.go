@@ -520,6 +520,13 @@ func (t *Tasks) judgeResult(c *JudgeResult) Outcome {
 	return t.storeVerdict(i, e, c, detail, said)
 }
 
+// inEvaluation reports whether a task belongs to a run of "quorate eval". A case that has a session of its own
+// names the run at the start of its key.
+func (v *specView) inEvaluation() bool {
+	run, _, found := bytes.Cut(v.key, []byte(":"))
+	return isEvalSession(v.session) || found && isEvalSession(run)
+}
+
 // isEvalSession reports whether a session has the name of a run of "quorate eval": eval- and 12 base32 characters.
 func isEvalSession(session []byte) bool {
 	id, ok := bytes.CutPrefix(session, []byte("eval-"))

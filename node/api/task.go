@@ -6,7 +6,7 @@ import (
 )
 
 // CopyKeyPrefix starts the idempotency key of a task that holds a copy of its parent's data, and is erased with it.
-// Only ledger format 4 needs it: later formats erase every descendant.
+// Since ledger format 5, only a copy in another fleet needs it.
 const CopyKeyPrefix = "copy-of-parent:"
 
 // TaskSpec is a task as submitted. Action and Target are required. The other fields document their

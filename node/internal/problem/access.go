@@ -191,3 +191,9 @@ func BadKey(field string) *api.Error {
 func NotSigned(what string) *api.Error {
 	return signatureRequired.Errorf("the %s is not signed with the agent's key, or the signature covers a different message or time", what)
 }
+
+// ErasedInPart reports that an erasure has left descendants which the caller may not access. It names none of them.
+func ErasedInPart(task string) *api.Error {
+	return fleetNotYours.Errorf("task %s was erased, but not its descendants in other fleets", task).
+		WithHint("ask a cluster administrator to repeat the erasure")
+}

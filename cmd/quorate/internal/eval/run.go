@@ -210,6 +210,9 @@ func (e *evaluation) taskOf(c *Case, s Subject) api.TaskSpec {
 	t := c.Task
 	t.Action, t.Target = cmp.Or(s.Action, t.Action), cmp.Or(s.Target, t.Target)
 	t.FleetID, t.SessionID = cmp.Or(e.Fleet, t.FleetID), cmp.Or(t.SessionID, e.session)
+	if t.SessionID != e.session { // the key then marks the task as an evaluation's
+		t.IdempotencyKey = e.session + ":" + rand.Text()
+	}
 	t.AttemptTimeoutSeconds = cmp.Or(t.AttemptTimeoutSeconds, e.Timeout.Seconds())
 	if t.RetryPolicy == nil {
 		t.RetryPolicy = &api.RetryPolicy{MaxRetries: new(int)}

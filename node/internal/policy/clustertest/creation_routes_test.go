@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
@@ -110,9 +111,9 @@ func TestEveryCreationRouteMeetsEveryControl(t *testing.T) {
 	}
 }
 
-// spendBudget runs six tasks that cost 0.20 each under a limit of 0.50 for the tree, and returns them.
-func (h holder) spendBudget(create func(holder, api.TaskSpec) string) (ids []string) {
-	w, ctx := h.w, h.w.t.Context()
+// limitTrees sets a limit of 0.50 for each tree, and adds a model whose calls cost 0.20.
+func (w *team) limitTrees() {
+	ctx := w.t.Context()
 	origin := w.NewHost().Serve(http.HandlerFunc(func(out http.ResponseWriter, _ *http.Request) {
 		out.Header().Set("Content-Type", "application/json")
 		io.WriteString(out, `{"model":"m","usage":{"input_tokens":200000,"output_tokens":0}}`)
@@ -120,12 +121,24 @@ func (h holder) spendBudget(create func(holder, api.TaskSpec) string) (ids []str
 	w.ok(w.Admin.PutCredential(ctx, api.NewCredential{Name: "m", FleetID: "pay", Origin: origin, Header: "x-api-key: @-", Secret: "the-mock-provider-key",
 		Allow: []string{"* /**"}, Prices: []string{"m*=1/1"}}))
 	w.ok(w.Admin.PutBudget(ctx, api.Budget{Name: "tree", TaskMoney: 0.5}))
+}
+
+// callModel reports whether the proxy admits a call for a task.
+func (h holder) callModel(task string) bool {
+	status, _ := h.w.Nodes[0].Fetch("POST", "/v1/proxy/m/v1/messages", h.token, `{"model":"m"}`, "X-Quorate-Task", task)
+	return status == http.StatusOK
+}
+
+// spendBudget runs six tasks that cost 0.20 each under a limit of 0.50 for the tree, and returns them.
+func (h holder) spendBudget(create func(holder, api.TaskSpec) string) (ids []string) {
+	w, ctx := h.w, h.w.t.Context()
+	w.limitTrees()
 	paid := 0
 	for range 6 {
 		s := w.spec("part")
 		ids = append(ids, create(h, s))
 		a := w.hold(h.cl, s)
-		if status, _ := w.Nodes[0].Fetch("POST", "/v1/proxy/m/v1/messages", h.token, `{"model":"m"}`, "X-Quorate-Task", a.TaskID); status == http.StatusOK {
+		if h.callModel(a.TaskID) {
 			paid++
 		}
 		a.settle("complete")
@@ -161,5 +174,61 @@ func TestOnlyAHoldersWorkDescends(t *testing.T) {
 		independent("another agent", h, `,"me":"idle"`)
 		h.settle("complete")
 		independent("after the task", h, "")
+	})
+}
+
+func TestOnlyAHoldersForkSharesItsBudget(t *testing.T) {
+	inTeam(t, func(w *team) {
+		h := w.claimPersonalTask()
+		w.limitTrees()
+		for range 3 {
+			h.callModel(h.TaskID)
+		}
+		for _, creator := range []string{"", h.TaskID} {
+			w.ok(w.ann.Fork(api.WithCreator(w.t.Context(), creator), h.TaskID, api.ForkRequest{}))
+			fork := w.hold(h.cl, api.TaskSpec{Action: "job", Target: "it"})
+			for name, id := range map[string]string{"fork": fork.TaskID, "fork's child": fork.enter().TaskID} {
+				if got, want := h.callModel(id), creator == ""; got != want {
+					w.t.Errorf("%s with creator %q: admitted %t, want %t", name, creator, got, want)
+				}
+			}
+		}
+	})
+}
+
+func TestSharedTokenKeepsTheRulesOfEveryClaim(t *testing.T) {
+	inTeam(t, func(w *team) {
+		h := w.claimPersonalTask()
+		w.Advance(time.Second)
+		w.submit(w.sam, w.spec("job"))
+		h.tool("claim_task", `"me":"second","can":["job:*"],"wait":5`)
+		if got := h.tool("submit_task", toolArguments(w.spec("deploy"))); got != "rule_violated" {
+			w.t.Errorf("a task that the older claim forbids: got %s, want rule_violated", got)
+		}
+		payment := h.tool("submit_task", toolArguments(w.spec("pay")))
+		w.ExpectCode("self_approval", nodetest.Err(w.ann.Approve(w.t.Context(), payment, api.Judgement{})))
+		payment = h.tool("submit_task", toolArguments(w.spec("pay"))+`,"me":"second"`)
+		w.ok(w.ann.Approve(w.t.Context(), payment, api.Judgement{}))
+	})
+}
+
+func TestErasureAcrossFleets(t *testing.T) {
+	inTeam(t, func(w *team) {
+		ctx := w.t.Context()
+		root := w.submit(w.ann, w.spec("job"))
+		copied := w.submit(w.Admin, api.TaskSpec{FleetID: "judges", Action: "judge", Target: "it", ParentTaskID: root, IdempotencyKey: api.CopyKeyPrefix + "1"})
+		foreign := w.submit(w.Admin, api.TaskSpec{FleetID: "other", Action: "mail", Target: "it", CreatorTaskID: root})
+		for _, id := range []string{copied, foreign, root} {
+			w.ok(w.Admin.Cancel(ctx, id, ""))
+		}
+		_, err := w.ann.Erase(ctx, root, "request 7")
+		for id, want := range map[string]bool{root: true, copied: true, foreign: false} {
+			if got := w.Task(id); got.Erased != want {
+				w.t.Errorf("%s: erased %t, want %t", got.Action, got.Erased, want)
+			}
+		}
+		w.ExpectCode("fleet_not_yours", err)
+		w.ok(w.Admin.Erase(ctx, root, "request 7"))
+		w.ok(w.ann.Erase(ctx, root, "request 7"))
 	})
 }

@@ -233,7 +233,7 @@ func (t *Tallies) count(events []ledger.Event, changes []change) []change {
 // countEvent counts the attempt of r that an event ends, if any. Call with the lock held.
 func (t *Tallies) countEvent(log *shardLog, e *ledger.Event, r *record, now int64) {
 	o, ok := outcomeOf(e)
-	exempt := fleet.ForAgentTest(e.Fleet) || (o == failed || o == lost) && t.inExperiment(e, r.standing)
+	exempt := fleet.ForAgentTest(e.Fleet) || (o == failed || o == lost) && t.inExperiment(e)
 	if !ok || e.Said == ledger.SaidReleased || exempt {
 		r.run, r.standing.run = r.run.excuse(e.ID), r.standing.run.excuse(e.ID)
 		return

@@ -1,11 +1,12 @@
 package trust
 
 // A completion usually counts as good, and a wrong verdict amends it. Two kinds of completions are no evidence: those
-// of a standing's own tasks, and those of an evaluation of a certified version, whose cases may be chosen to fail.
+// of a standing's own tasks, and those of an evaluation, whose cases may be chosen to fail.
 // Since Format5:
 //
 //   - A verdict on such a completion adds the result, instead of amending one.
 //   - A verdict for an eval set that the version's certificate does not name leaves no result, good or bad.
+//   - Without a certificate, a wrong answer in an evaluation is a plain failure. It lowers the rank, but suspends nothing.
 //   - A withdrawal removes only a result that its verdict left.
 
 import (
@@ -20,9 +21,9 @@ func (t *Tallies) afterCertificate(e *ledger.Event, s *standing) bool {
 	return t.mu.format >= ledger.Format5 && s.tested != nil && e.Millis >= s.testedAt
 }
 
-// inExperiment reports whether a task belongs to an evaluation of a certified version.
-func (t *Tallies) inExperiment(e *ledger.Event, s *standing) bool {
-	return e.Evaluation && t.afterCertificate(e, s)
+// inExperiment reports whether a task belongs to an evaluation.
+func (t *Tallies) inExperiment(e *ledger.Event) bool {
+	return e.Evaluation && t.mu.format >= ledger.Format5
 }
 
 // otherSet reports whether an event has a verdict for an eval set that the version's certificate does not name.
@@ -39,10 +40,10 @@ func isAdvisory(v *ledger.ResultVerdict) bool {
 
 // resultOf returns how an event changes a standing's evidence. usual is the result for another submitter's live task.
 func (t *Tallies) resultOf(e *ledger.Event, r *record, s *standing, usual ledger.ResultKind) ledger.ResultKind {
-	counted := !e.Self && !t.submitted(e.Submitter, r) && !t.inExperiment(e, s) // the completion itself
+	counted := !e.Self && !t.submitted(e.Submitter, r) && !t.inExperiment(e) // the completion itself
 	newVerdict := e.Said == ledger.SaidCorrect || e.Said == ledger.SaidWrong
 	switch other := t.otherSet(e, s); {
-	case other && counted && newVerdict: // a case with a session of its own
+	case other && counted && newVerdict: // the task was not marked as an evaluation
 		return ledger.ResultCorrectWithdrawn
 	case other:
 		return noResult
@@ -52,6 +53,8 @@ func (t *Tallies) resultOf(e *ledger.Event, r *record, s *standing, usual ledger
 		return noResult
 	case e.Said == ledger.SaidCorrect:
 		return ledger.ResultGood
+	case e.Said == ledger.SaidWrong && e.Evaluation && !t.afterCertificate(e, s):
+		return ledger.ResultBad
 	case e.Said == ledger.SaidWrong:
 		return ledger.ResultRejected
 	}

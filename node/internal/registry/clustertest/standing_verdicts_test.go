@@ -1,6 +1,7 @@
 package clustertest_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/quorate/quorate/node/api"
@@ -80,4 +81,33 @@ func TestVerdictsOnOwnTasksCount(t *testing.T) {
 		s.withdraw(ids[0], ids[4])
 		s.wantEvidence("ada", 1, 2)
 	})
+}
+
+func TestExperimentsSuspendNoUncertifiedVersion(t *testing.T) {
+	const run = "eval-k3v7q2m4x6ab"
+	for session, keyPrefix := range map[string]string{run: "", "of-the-case": run + ":"} {
+		t.Run(session, func(t *testing.T) {
+			nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
+				s, n := school{c}, c.Nodes[0]
+				s.must(s.Admin.Register(t.Context(), replica("ada", "1")))
+				s.judged(40, true)
+				var wrong []string
+				for i := range 12 + 2*api.RestAfter {
+					id := c.Submit(api.TaskSpec{SessionID: session, IdempotencyKey: fmt.Sprint(keyPrefix, i), Action: "double", Target: "x",
+						RetryPolicy: &api.RetryPolicy{MaxRetries: new(0)}})
+					if i >= 12 {
+						n.MustSettle("ada", n.MustLease("ada"), api.VerdictFail)
+						continue
+					}
+					n.MustComplete("ada", n.MustLease("ada"), "0")
+					s.must(s.Admin.JudgeTask(t.Context(), id, api.TaskVerdict{EvalSet: otherSet}))
+					wrong = append(wrong, id)
+				}
+				s.receives("ada", "double", true)
+				s.wantEvidence("ada", 41, 12)
+				s.withdraw(wrong...)
+				s.wantEvidence("ada", 41, 0)
+			})
+		})
+	}
 }

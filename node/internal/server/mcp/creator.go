@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -20,23 +21,32 @@ import (
 // claimantDescription marks the agents that claim_task has registered.
 const claimantDescription = "by MCP"
 
-// creatorOf returns the task that the caller is working on, or "".
-func (s *server) creatorOf(ctx context.Context, in *taskFields) (string, error) {
+// withCreator returns a context whose tasks descend from the task that the caller is working on, if any.
+func (s *server) withCreator(ctx context.Context, in *taskFields) (context.Context, error) {
+	ids, err := s.possibleCreators(ctx, in)
+	if err != nil || len(ids) == 0 {
+		return ctx, err
+	}
+	return tasks.WithOtherCreators(api.WithCreator(ctx, ids[0]), ids[1:]), nil
+}
+
+// possibleCreators returns the tasks that the caller may be working on. The most likely one is first.
+func (s *server) possibleCreators(ctx context.Context, in *taskFields) ([]string, error) {
 	if in.Lease != "" {
 		l, err := readLease(in.Lease)
-		return l.task, err
+		return []string{l.task}, err
 	}
 	if task := cmp.Or(relayOf(ctx).Task, api.CreatorOf(ctx)); task != "" {
-		return task, nil
+		return []string{task}, nil
 	}
 	if in.Me != "" {
-		return s.newestHeld(ctx, []string{in.Me})
+		return s.heldBy(ctx, []string{in.Me})
 	}
 	agents, err := s.claimants(ctx)
-	if err != nil || len(agents) == 0 {
-		return "", err
+	if err != nil {
+		return nil, err
 	}
-	return s.newestHeld(ctx, agents)
+	return s.heldBy(ctx, agents)
 }
 
 // claimants returns the agents that claim_task has registered with the caller's token.
@@ -66,20 +76,25 @@ func (s *server) claimants(ctx context.Context) (agents []string, _ error) {
 	return agents, nil
 }
 
-// newestHeld returns the newest task that one of the agents has claimed, or "". An agent's own effects and the
+// heldBy returns the tasks that the agents have claimed, with the newest first. An agent's own effects and the
 // record of a coding session are nobody's request, so they do not count.
-func (s *server) newestHeld(ctx context.Context, agents []string) (string, error) {
-	var newest api.Task
+func (s *server) heldBy(ctx context.Context, agents []string) (ids []string, _ error) {
+	var newest time.Time
 	for _, agent := range agents {
 		page, err := tasks.ListOp.Call(ctx, s.table, api.TaskFilter{AgentID: agent, States: []string{"assigned", "running"}, Last: api.MaxPage, Brief: true})
 		if err != nil {
-			return "", err
+			return nil, err
 		}
 		for i := range page.Tasks {
-			if t := &page.Tasks[i]; !t.SelfLeased && t.Action != workspace.Action && t.CreatedAt.After(newest.CreatedAt) {
-				newest = *t
+			switch t := &page.Tasks[i]; {
+			case t.SelfLeased || t.Action == workspace.Action:
+			case t.CreatedAt.After(newest):
+				newest = t.CreatedAt
+				ids = slices.Insert(ids, 0, t.TaskID)
+			default:
+				ids = append(ids, t.TaskID)
 			}
 		}
 	}
-	return newest.TaskID, nil
+	return ids, nil
 }

@@ -42,6 +42,8 @@
 //  3. the newest task that "me" holds;
 //  4. without "me", the newest task of the agents that claim_task has registered with the caller's agent token.
 //
+// If 3 or 4 finds several tasks, the data classes and requesters of all apply. Costs and erasure follow the newest.
+//
 // # Tests
 //
 //   - MCP tools and the MCP tasks extension work. Run "go test ./node/internal/server/clustertest -run TestMCP".

@@ -63,7 +63,7 @@ func (s *server) declare(ctx context.Context, in *taskFields) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if spec.CreatorTaskID, err = s.creatorOf(ctx, in); err != nil {
+	if ctx, err = s.withCreator(ctx, in); err != nil {
 		return nil, err
 	}
 	spec.Guarantee = "exactly_once"

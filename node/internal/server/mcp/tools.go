@@ -84,7 +84,7 @@ func (s *server) submit(ctx context.Context, in *submitArgs) (any, error) {
 	if in.Key == "" {
 		return nil, problem.BadParameter.Errorf("key is required: choose one that is unique to this task, so that a retry does not create a duplicate")
 	}
-	if spec.CreatorTaskID, err = s.creatorOf(ctx, &in.taskFields); err != nil {
+	if ctx, err = s.withCreator(ctx, &in.taskFields); err != nil {
 		return nil, err
 	}
 	spec.After, spec.Affinity, spec.AffinityWaitSeconds = in.After, in.Affinity, in.AffinityWait

@@ -245,7 +245,7 @@ func eraseDeletedTree(t *testing.T, c *nodetest.Cluster, laterTasks int) {
 	c.ExpectCode("task_not_found", nodetest.Err(c.ClientIn("other", "bob", "admin").Erase(ctx, root, "request 7")))
 	c.ExpectCode("bad_state", nodetest.Err(admin.Erase(ctx, root, "request 7")))
 	cancel(last)
-	check(admin.Erase(ctx, root, "request 7"))(t)
+	c.ExpectCode("fleet_not_yours", nodetest.Err(admin.Erase(ctx, root, "request 7"))) // foreign remains
 	for _, id := range append(tree, unrelated) {
 		c.ExpectCode("task_not_found", nodetest.Err(c.Admin.Task(ctx, id, 0)))
 		reason := check(c.Admin.Audit(ctx, api.AuditFilter{TaskID: id, Verb: ledger.VerbCancel, Shard: -1}))(t).Records[0].Detail

@@ -23,8 +23,9 @@ func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) 
 	}
 	whole := n.FormatOf(spec.ControlShard) >= ledger.Format3 // older releases lack the RPC and the command
 	family := []ledger.TaskID{tid}
+	incomplete := false
 	if whole {
-		if family, err = n.family(ctx, tid); err != nil {
+		if family, incomplete, err = n.family(ctx, tid); err != nil {
 			return api.Task{}, err
 		}
 	}
@@ -45,6 +46,9 @@ func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) 
 		if err := n.commitErasures(ctx, shard, byShard[shard]); err != nil {
 			return api.Task{}, err
 		}
+	}
+	if incomplete {
+		return api.Task{}, problem.ErasedInPart(tid.String())
 	}
 	t, err := n.readTask(ctx, tid)
 	if (missing == nil || len(family) > 1) && isNotFound(err) { // retention had left only its notes or descendants
@@ -90,8 +94,9 @@ func (n *Tasks) commitErasures(ctx context.Context, shard uint32, cmds []ledger.
 
 // family returns a task followed by all tasks that were created from it. It fails if one of those has not finished.
 // The audit log links tasks that retention has deleted. The stored tasks link those whose records were archived or
-// predate format 4.
-func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger.TaskID, _ error) {
+// predate format 4. Of the fleets that the caller may not access, it includes only the family's own steps, hooks, forks
+// and copies. incomplete reports that another descendant there still has payloads.
+func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger.TaskID, incomplete bool, _ error) {
 	seen := map[ledger.TaskID]bool{}
 	for level := []derivedRequest{{ID: root}}; len(level) > 0; {
 		var origins []ledger.TaskID
@@ -100,7 +105,8 @@ func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger
 			if seen[q.ID] {
 				continue
 			}
-			if q.hidden { // its own descendants may be in the caller's fleet again
+			if q.hidden != nil && !slices.Contains(family, q.hidden.owner()) { // its descendants may be in the caller's fleet again
+				incomplete = incomplete || q.hidden.hasPayloads
 				seen[q.ID] = true
 				origins = append(origins, q.ID)
 				continue
@@ -108,13 +114,13 @@ func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger
 			a, err := route.OnLeader(ctx, n.Router, q.ID.Shard(), route.MethodDerived, q, n.derivedHere)
 			switch {
 			case err != nil:
-				return nil, err
+				return nil, false, err
 			case a.Foreign:
 				continue
 			case a.Unfinished && q.ID == root: // the ledger explains the rejection
-				return []ledger.TaskID{root}, nil
+				return []ledger.TaskID{root}, false, nil
 			case a.Unfinished:
-				return nil, problem.Refused(ledger.Outcome{Code: ledger.BadState, State: a.State}, q.ID).
+				return nil, false, problem.Refused(ledger.Outcome{Code: ledger.BadState, State: a.State}, q.ID).
 					WithHint("it was created from task %s and is erased with it; wait until it finishes, or cancel it", root)
 			}
 			family = append(family, q.ID)
@@ -131,11 +137,11 @@ func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger
 		}
 		recorded, err := n.createdFrom(ctx, origins)
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		level = append(recorded, linked...)
 	}
-	return family, nil
+	return family, incomplete, nil
 }
 
 // maxOrigins limits the tasks that one request looks up in the audit log.
@@ -153,32 +159,35 @@ func (n *Tasks) createdFrom(ctx context.Context, origins []ledger.TaskID) (found
 				return nil, err
 			}
 			for _, id := range a.Created {
-				visible, err := n.callerSees(ctx, id)
+				hidden, err := n.hiddenOrigin(ctx, id)
 				if err != nil {
 					return nil, err
 				}
-				found = append(found, derivedRequest{ID: id, hidden: !visible})
+				found = append(found, derivedRequest{ID: id, hidden: hidden})
 			}
 		}
 	}
 	return found, nil
 }
 
-// callerSees reports whether the caller may access the fleet of a stored or deleted task.
-func (n *Tasks) callerSees(ctx context.Context, id ledger.TaskID) (bool, error) {
+// hiddenOrigin returns the origin of a stored or deleted task, or nil if the caller may access its fleet.
+func (n *Tasks) hiddenOrigin(ctx context.Context, id ledger.TaskID) (*origin, error) {
 	caller := api.CallerOf(ctx)
 	if !caller.Confined() {
-		return true, nil
+		return nil, nil
 	}
 	o, err := n.recordedOrigin(ctx, id)
-	return o.fleet != "" && caller.Sees(o.fleet), err
+	if o.fleet != "" && caller.Sees(o.fleet) {
+		return nil, err
+	}
+	return &o, err
 }
 
 // derivedRequest asks a shard's leader for the tasks that were created from a task.
 type derivedRequest struct {
 	ID     ledger.TaskID `json:"id,omitzero"`
 	Parent ledger.TaskID `json:"parent,omitzero"` // the task whose step refers to it
-	hidden bool          // the task is in a fleet that the caller may not erase
+	hidden *origin       // set if the task is in a fleet that the caller may not access
 
 	// Since format 4, these fields can replace ID, to search a shard's audit log.
 	Shard   uint32          `json:"shard,omitempty"`

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -48,6 +49,9 @@ func (n *Tasks) Fork(ctx context.Context, id string, r api.ForkRequest) (api.Tas
 	p := CallerProvenance(ctx)
 	if _, err := n.inherit(ctx, &p, source, t.FleetID, true); err != nil {
 		return api.Task{}, err
+	}
+	if creator, err := ledger.ParseTaskID(api.CreatorOf(ctx)); err == nil && slices.Contains(p.Ancestors, creator) {
+		p.Ancestors = append(p.Ancestors, creator) // a second time; see independentFork
 	}
 	verdicts, err := n.SubmitWithin(WithProvenance(ctx, &p), []api.TaskSpec{s}, func(_ int, task ledger.Command) ledger.Command {
 		return &ledger.Fork{Source: source, Continuations: uint32(t.Continuations), Step: r.FromStep, Task: task.Append(nil)}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -28,6 +29,14 @@ func WithProvenance(ctx context.Context, p *ledger.Provenance) context.Context {
 	return context.WithValue(ctx, provenanceKey{}, p)
 }
 
+type otherCreatorsKey struct{}
+
+// WithOtherCreators returns a context whose tasks may have been created by one of these tasks instead of the creator
+// that they name. They inherit the people and data classes of all, so that a wrong guess bypasses no rule.
+func WithOtherCreators(ctx context.Context, ids []string) context.Context {
+	return context.WithValue(ctx, otherCreatorsKey{}, parseIDs(ids))
+}
+
 // inheritance holds the values that a new task gets from its caller, creator and parent.
 type inheritance struct {
 	provenance []byte // encoded
@@ -48,6 +57,14 @@ func (n *Tasks) inheritanceFor(ctx context.Context, b *builder, s *api.TaskSpec,
 	}
 	if given, ok := ctx.Value(provenanceKey{}).(*ledger.Provenance); ok {
 		p = *given
+	}
+	others, _ := ctx.Value(otherCreatorsKey{}).([]ledger.TaskID)
+	for _, id := range others {
+		ancestors := p.Ancestors
+		if _, err := n.inherit(ctx, &p, id, cmp.Or(s.FleetID, api.DefaultFleet), false); err != nil {
+			return inherited, problem.From(err)
+		}
+		p.Ancestors = ancestors
 	}
 	// The creator is last, because the audit log links a task to its parent and to its last ancestor.
 	for _, from := range [...]string{s.ParentTaskID, creator} {
@@ -90,9 +107,9 @@ func (n *Tasks) ProvenanceIn(ctx context.Context, fleet string) (ledger.Provenan
 const maxParentLinks = 1 << 8
 
 // AncestorsInFleet returns a task's ancestors from the nearest to the root. It omits those of other fleets, which
-// must neither pay for the task nor see its costs.
+// must neither pay for the task nor see its costs. A fork that no holder has created is a root.
 func (n *Tasks) AncestorsInFleet(ctx context.Context, t *api.Task) (list []ledger.TaskID, err error) {
-	for top := originOfTask(t); len(list) < maxParentLinks; {
+	for top := originOfTask(t); len(list) < maxParentLinks && !top.independentFork(); {
 		above := top.Ancestors
 		if len(above) == 0 && top.parent != "" { // it predates format 4
 			above = parseIDs([]string{top.parent})
@@ -108,6 +125,9 @@ func (n *Tasks) AncestorsInFleet(ctx context.Context, t *api.Task) (list []ledge
 				top = origin{}
 			} else if !slices.Contains(list, id) {
 				list = append(list, id)
+			}
+			if top.independentFork() {
+				break
 			}
 		}
 	}
@@ -136,9 +156,28 @@ func (n *Tasks) inherit(ctx context.Context, p *ledger.Provenance, from ledger.T
 type origin struct {
 	ledger.Provenance
 	fleet, by, class string
-	priority, parent string // empty after retention
-	creator          string // the task whose step or hook it is
-	unknown          string // an ancestor of which nothing is known
+	priority, parent string        // empty after retention
+	creator          string        // the task whose step or hook it is
+	unknown          string        // an ancestor of which nothing is known
+	forkedFrom       ledger.TaskID // zero after retention
+	copied           bool          // it holds a copy of its parent's data
+	hasPayloads      bool          // it is stored and not erased
+}
+
+// independentFork reports whether the task is a fork without a creator, which would follow the original in Ancestors.
+func (o *origin) independentFork() bool {
+	i := slices.Index(o.Ancestors, o.forkedFrom)
+	return i >= 0 && i == len(o.Ancestors)-1
+}
+
+// owner returns the task whose step, hook, fork or copy this one is, or zero.
+func (o *origin) owner() ledger.TaskID {
+	text := o.creator
+	if o.copied {
+		text = o.parent
+	}
+	id, _ := ledger.ParseTaskID(text) // zero if empty
+	return cmp.Or(id, o.forkedFrom)
 }
 
 // originOf returns a task's origin. For a task from before format 4, it reads the ancestors.
@@ -181,6 +220,11 @@ func (n *Tasks) recordedOrigin(ctx context.Context, id ledger.TaskID) (origin, e
 
 func originOfTask(t *api.Task) origin {
 	o := origin{fleet: t.FleetID, by: t.SubmittedBy, priority: t.Priority, parent: t.ParentTaskID, creator: t.AboutTaskID}
+	o.copied = strings.HasPrefix(t.IdempotencyKey, api.CopyKeyPrefix)
+	o.hasPayloads = !t.Erased
+	if t.ForkedFrom != "" {
+		o.forkedFrom, _ = ledger.ParseTaskID(t.ForkedFrom) // a node has rendered it
+	}
 	if t.CreatedByStep {
 		o.creator = t.ParentTaskID
 	}
