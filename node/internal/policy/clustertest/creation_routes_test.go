@@ -215,13 +215,14 @@ func TestSharedTokenKeepsTheRulesOfEveryClaim(t *testing.T) {
 func TestErasureAcrossFleets(t *testing.T) {
 	inTeam(t, func(w *team) {
 		ctx := w.t.Context()
-		root := w.submit(w.ann, w.spec("job"))
+		ann := w.ClientIn("open", "anna", api.RoleAdmin)
+		root := w.submit(ann, w.spec("job"))
 		copied := w.submit(w.Admin, api.TaskSpec{FleetID: "judges", Action: "judge", Target: "it", ParentTaskID: root, IdempotencyKey: api.CopyKeyPrefix + "1"})
 		foreign := w.submit(w.Admin, api.TaskSpec{FleetID: "other", Action: "mail", Target: "it", CreatorTaskID: root})
 		for _, id := range []string{copied, foreign, root} {
 			w.ok(w.Admin.Cancel(ctx, id, ""))
 		}
-		_, err := w.ann.Erase(ctx, root, "request 7")
+		_, err := ann.Erase(ctx, root, "request 7")
 		for id, want := range map[string]bool{root: true, copied: true, foreign: false} {
 			if got := w.Task(id); got.Erased != want {
 				w.t.Errorf("%s: erased %t, want %t", got.Action, got.Erased, want)
@@ -229,6 +230,6 @@ func TestErasureAcrossFleets(t *testing.T) {
 		}
 		w.ExpectCode("fleet_not_yours", err)
 		w.ok(w.Admin.Erase(ctx, root, "request 7"))
-		w.ok(w.ann.Erase(ctx, root, "request 7"))
+		w.ok(ann.Erase(ctx, root, "request 7"))
 	})
 }

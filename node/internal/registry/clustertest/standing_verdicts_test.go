@@ -105,6 +105,9 @@ func TestExperimentsSuspendNoUncertifiedVersion(t *testing.T) {
 				}
 				s.receives("ada", "double", true)
 				s.wantEvidence("ada", 41, 12)
+				if got, err := s.Admin.AgentEvidence(t.Context(), "ada"); err != nil || got.Evidence[0].Wrong > 0 {
+					t.Errorf("got %+v and %v, want no wrong answers, which count towards a suspension", got, err)
+				}
 				s.withdraw(wrong...)
 				s.wantEvidence("ada", 41, 0)
 			})
