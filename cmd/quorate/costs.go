@@ -173,7 +173,7 @@ func (c *budgetCostsCmd) printNotes(con console, v *api.CostList) (err error) {
 			err = cmp.Or(err, say(con.err, format+"\n", args...))
 		}
 	}
-	note(v.Total.Estimated.Calls > 0, "note: the usage of %d of %d calls is estimated, because the origin did not report it", v.Total.Estimated.Calls, v.Total.Calls)
+	note(v.Total.Estimated.Calls > 0, "note: the usage of %d of %d calls is estimated, because the origin did not report it or the calls were repriced", v.Total.Estimated.Calls, v.Total.Calls)
 	note(v.Total.Unpriced.Calls > 0, "note: %d of %d calls used a model without a price; --by model shows which", v.Total.Unpriced.Calls, v.Total.Calls)
 	note(c.Task != "" && v.TasksSince != "", "note: days before %s are no longer stored by task, and are omitted", v.TasksSince)
 	note(c.Agent != "" && v.AgentsSince != "", "note: days before %s are no longer stored by agent, and are omitted", v.AgentsSince)

@@ -274,6 +274,13 @@ func stateReason(t *api.Task) string {
 
 var errEnded = errors.New("the evaluation ended")
 
+// dismiss keeps a failed case out of production's dead letters, unless its rollback needs a person.
+func (e *evaluation) dismiss(t *api.Task) {
+	if t.DeadLetter && !t.RollbackFailed {
+		_, _ = e.Client.Dismiss(e.cleanup, t.TaskID) // on failure it stays a dead letter, which changes no score
+	}
+}
+
 // perform submits a task and returns it when it has finished. If ctx ends first, it cancels the task.
 func (e *evaluation) perform(ctx context.Context, spec api.TaskSpec) (api.Task, error) {
 	if ctx.Err() != nil {
@@ -288,6 +295,7 @@ func (e *evaluation) perform(ctx context.Context, spec api.TaskSpec) (api.Task, 
 	defer e.stalls.track(&spec, v.TaskID)()
 	t, err := e.Client.Wait(ctx, v.TaskID)
 	if err == nil && t.CompletedAt != nil {
+		e.dismiss(&t)
 		return t, nil
 	} else if ctx.Err() == nil {
 		e.stop(fatal{err})

@@ -42,6 +42,9 @@ func TestRuleNamesItsApprovers(t *testing.T) {
 					asking.Approval = json.RawMessage(impossible)
 					w.ExpectCode("rule_violated", nodetest.Err(w.ann.Submit(ctx, asking)))
 				}
+				asking.Approval = json.RawMessage(`{"approvers":2}`)
+				requester := w.ClientIn("pay", "cfo", api.RoleSubmitter)
+				w.ExpectCode("rule_violated", nodetest.Err(requester.Submit(ctx, asking)))
 			})
 		})
 	}

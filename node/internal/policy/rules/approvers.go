@@ -65,7 +65,7 @@ func (d *decision) requireNamed(given []ledger.Approval) {
 }
 
 // checkApprovable returns an error if too few people could approve a new task with the given terms.
-func (d *decision) checkApprovable(m *ledger.Terms) *api.Error {
+func (d *decision) checkApprovable(m *ledger.Terms, submitter string) *api.Error {
 	if len(d.named) == 0 {
 		return nil
 	}
@@ -73,10 +73,12 @@ func (d *decision) checkApprovable(m *ledger.Terms) *api.Error {
 	if len(candidates) == 0 {
 		candidates = d.named[0].Allowed
 	}
-	have := len(slices.DeleteFunc(slices.Clone(candidates), d.named.excludes))
+	have := len(slices.DeleteFunc(slices.Clone(candidates), func(person string) bool {
+		return d.named.excludes(person) || ledger.SameActor(person, submitter)
+	}))
 	if need := max(d.Approvers, int(m.Approvers)); have < need {
 		return problem.RuleViolated.Errorf("the task needs %d approvals, but %d people may give one: %s", need, have, d.named).
-			WithHint("an approver must be named by each of these rules and by the task's approval.allowed; change one of the lists")
+			WithHint("an approver must be named by each of these rules and by the task's approval.allowed, and cannot be the submitter; change one of the lists")
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func (n *Rules) ruleNew(id ledger.TaskID, hash [32]byte, in policy.Intent, m *le
 	if d.Refuse {
 		return r, record, errRule(d.Ruling)
 	}
-	if e := d.checkApprovable(m); e != nil {
+	if e := d.checkApprovable(m, in.By); e != nil {
 		return r, record, e
 	}
 	if n.policy == nil && len(packs) == 0 {
