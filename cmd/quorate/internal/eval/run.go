@@ -32,6 +32,7 @@ const (
 
 // Cluster is the part of client.Client that an evaluation uses.
 type Cluster interface {
+	Dismiss(ctx context.Context, id string) (api.Task, error)
 	Submit(context.Context, api.TaskSpec) (api.SubmitVerdict, error)
 	Wait(ctx context.Context, id string) (api.Task, error)
 	Task(ctx context.Context, id string, wait time.Duration) (api.Task, error)

@@ -313,3 +313,5 @@ func TestOlderClusterGetsOneWarning(t *testing.T) {
 		t.Errorf("%d requests, %d unreported: %s", len(s.verdicts), r.Unreported, s.log.String())
 	}
 }
+
+func (*mockCluster) Dismiss(context.Context, string) (api.Task, error) { return api.Task{}, nil }
