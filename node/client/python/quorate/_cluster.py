@@ -4,7 +4,9 @@ import asyncio
 import ipaddress
 import json
 import math
+import os
 import random
+import re
 import ssl
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
@@ -69,6 +71,9 @@ class Cluster:
         self.headers = {"Content-Type": "application/json", "X-Quorate-Nodes": "?"}
         if settings.token:
             self.headers["Authorization"] = f"Bearer {settings.token}"
+        creator = os.environ.get("QUORATE_TASK_ID", "")  # set if this program is the command of a task
+        if re.fullmatch("t[0-9a-v]{26}", creator):
+            self.headers["X-Quorate-Creator"] = creator
 
     def close(self) -> None:
         for node in self._nodes:

@@ -33,6 +33,14 @@ class OnCluster(harness.OnCluster):
         self.deploy()
         self.assertEqual((results[5].result(TIMEOUT), results[5].status()["priority"]), (["d", 1], "high"))
 
+    def test_a_commands_tasks_descend_from_its_task(self) -> None:
+        root = self.task("root", lambda t, x: x).submit(1).id
+        for variable, ancestors in {root: [root], "not an ID": None}.items():
+            with mock.patch.dict("os.environ", QUORATE_TASK_ID=variable):
+                self.new_app()
+                task = self.task("part", lambda t, x: x).submit(1).status()
+            self.assertEqual(task.get("provenance", {}).get("ancestors"), ancestors)
+
     def test_tasks_share_no_state_and_no_failure(self) -> None:
         local = threading.local()
         variable = contextvars.ContextVar("variable", default=0)

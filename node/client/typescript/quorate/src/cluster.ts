@@ -105,6 +105,8 @@ export class Cluster {
     this.current = this.nodes[0];
     this.defaultNode = settings.defaultAddress ? this.current : undefined;
     if (settings.token) this.headers.Authorization = `Bearer ${settings.token}`;
+    const creator = process.env.QUORATE_TASK_ID ?? ""; // set if this program is the command of a task
+    if (/^t[0-9a-v]{26}$/.test(creator)) this.headers["X-Quorate-Creator"] = creator;
   }
 
   warn(message: string): void {

@@ -26,6 +26,15 @@ test("batches are limited in tasks and bytes", async () => {
   }
 });
 
+test("a command names its task as the creator", (t) => {
+  t.after(() => delete process.env.QUORATE_TASK_ID);
+  const id = "t001038m1tokh020aufo9h5pljc";
+  for (const [variable, creator] of [[id, id], ["not an ID", undefined]]) {
+    process.env.QUORATE_TASK_ID = variable;
+    assert.equal(new App({ api: "node.invalid" }).cluster.headers["X-Quorate-Creator"], creator);
+  }
+});
+
 test("a batch is halved for a lower size limit", async () => {
   const { task } = mocked((specs) => {
     if (specs.length > 2) throw new QuorateError({ code: "unexpected_answer", status: 413 });
