@@ -154,6 +154,8 @@ func (t *Tasks) setKeyState(k *keyHead, state []byte) {
 		t.setKeyedRow(keyedRow(prefixKeyState, k.hash), clone(state))
 	}
 	k.stateBytes = int64(len(state))
+	k.classes = nil
+	k.salt = [16]byte{}
 }
 
 // clearKey deletes the data of an idle key. Its receipts still deduplicate.

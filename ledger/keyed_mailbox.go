@@ -76,13 +76,7 @@ func (t *Tasks) joinRun(e *entry, m *keyMessage) bool {
 		return false
 	}
 	if s.SubmittedBy != sent.Spec.SubmittedBy || !bytes.Equal(s.Provenance, sent.Spec.Provenance) {
-		s.Provenance = ofRun.Encode()
-		spec := s.Append(nil)
-		t.slab.bytes += len(spec) - len(e.spec)
-		e.spec = spec
-		var v specView
-		v.read(new(newReader(spec)))
-		e.flags |= v.related()
+		t.replaceProvenance(e, &s, &ofRun)
 	}
 	return true
 }

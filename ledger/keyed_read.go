@@ -28,7 +28,7 @@ func (k *keyHead) info(nowMillis int64) KeyInfo {
 		return KeyInfo{Revision: k.revision}
 	}
 	return KeyInfo{KeyRef: k.KeyRef, Found: true, StateBytes: k.stateBytes, Open: k.open, Last: k.last, Unread: len(k.mailbox),
-		Queued: len(k.queued), UpdatedMillis: k.updated, ExpiresMillis: k.expires, Revision: k.revision}
+		Queued: len(k.queued), UpdatedMillis: k.updated, ExpiresMillis: k.expiresMillis(), Revision: k.revision}
 }
 
 // KeySummary returns a key without its state. One whose lifetime has ended by nowMillis is not found.
@@ -82,7 +82,7 @@ func (t *Tasks) Keys(fleet, capability string, after KeyHash, limit int, nowMill
 	rows, more, err := t.rowsBetween(keyedRow(prefixKeyHead, after), payloadKey{prefixKeyHead + 1})
 	for _, row := range rows {
 		next = KeyHash(row.key[1:])
-		k, err := decodeKeyHead(next, row.stored)
+		k, err := t.loadKeyHead(next, row.stored)
 		if err != nil {
 			return nil, next, wrapCold(t.shard, err)
 		}
@@ -123,7 +123,11 @@ func (t *Tasks) KeyRuns(ref KeyRef, after KeyMessageID) (runs []TaskID, next Key
 
 // DueKeys returns the keys for one [KeysDue].
 func (t *Tasks) DueKeys(nowMillis int64) (keys []KeyHash, err error) {
-	rows, _, err := t.rowsBetween(payloadKey{prefixKeyDue}, keyDueRow(nowMillis+1, KeyHash{}))
+	skipped, err := t.readSkippedMillis()
+	if err != nil {
+		return nil, wrapCold(t.shard, err)
+	}
+	rows, _, err := t.rowsBetween(payloadKey{prefixKeyDue}, keyDueRow(max(nowMillis-skipped, 0)+1, KeyHash{}))
 	for _, row := range rows {
 		keys = append(keys, KeyHash(row.key[1+binary.Size(nowMillis):]))
 	}

@@ -95,6 +95,9 @@ func (r *keyRepairs) addRow(key, value []byte) error {
 
 // checkKeyIndex handles a row of a run's ring, or of the due keys. The heads precede both.
 func (p *repair) checkKeyIndex(key, value []byte) {
+	if payloadKey(key) == skippedTimeRow {
+		return
+	}
 	if key[0] == prefixKeyDue {
 		hash := KeyHash(key[9:])
 		p.deleteUnless(payloadKey(key) == keyDueRow(p.keyed.key(hash).old.expires, hash), key)
@@ -182,6 +185,7 @@ func (p *repair) rebuildHead(x *keyRepair) {
 	k, old := &x.head, &x.old
 	if old.exists {
 		k.KeyRef, k.last, k.sent = old.KeyRef, old.last, old.sent
+		k.classes, k.salt = old.classes, old.salt
 		k.ttl, k.expires = old.ttl, old.expires
 		k.updated, k.revision = old.updated, old.revision
 	}

@@ -13,7 +13,7 @@ import (
 //	'T' key hash              the state
 //	'V' key hash              the published values: version, JSON
 //	'W' task ID, place u32    the row key of the receipt of a message that the run has read
-//	'X' time u64, key hash    the key is due at that time
+//	'X' time u64, key hash    the key is due at that key time; see keyed_clock.go
 const (
 	prefixKeyHead    = 'K'
 	prefixKeyMessage = 'M'
@@ -69,14 +69,18 @@ type keyHead struct {
 	revision   uint64
 	receipts   int64
 	ttl        int64
-	expires    int64
+	expires    int64 // in key time
 	updated    int64
 
 	stateBytes, valueBytes int64
 
+	classes []string // the data classes of the state
+	salt    [16]byte // for the runs that inherit them
+
 	// These fields are not stored.
 	hash    KeyHash
 	exists  bool
+	skipped int64 // ledger time minus key time, if expires is set
 	counted int64 // the key's part of storedIndex
 }
 
@@ -100,6 +104,7 @@ func (k *keyHead) append(dst []byte) []byte {
 	for _, n := range k.numbers() {
 		dst = appendInt(dst, *n)
 	}
+	dst = append(appendStrings(dst, k.classes), k.salt[:]...)
 	dst = appendUint(dst, uint64(len(k.mailbox)))
 	for _, m := range k.mailbox {
 		dst = appendInt(appendUint(appendString(dst, m.name), m.number), m.bytes)
@@ -117,6 +122,8 @@ func decodeKeyHead(hash KeyHash, b []byte) (*keyHead, error) {
 	for _, n := range k.numbers() {
 		*n = r.int()
 	}
+	k.classes = readStrings(&r)
+	r.fixed(k.salt[:])
 	k.mailbox = make([]unreadMessage, r.count(len(KeyMessageID{})))
 	for i := range k.mailbox {
 		k.mailbox[i] = unreadMessage{name: r.text(), number: r.uint(), bytes: r.int(), ownRun: r.bool(), started: r.bool()}
@@ -141,15 +148,22 @@ func (k *keyHead) storedBytes() int64 {
 	return int64(len(k.Key)) + k.stateBytes + k.valueBytes + k.mailboxBytes()
 }
 
-func (k *keyHead) expired(nowMillis int64) bool { return k.expires != 0 && k.expires <= nowMillis }
-
 // readKeyHead returns an empty head for a key that does not exist.
 func (t *Tasks) readKeyHead(hash KeyHash) (*keyHead, error) {
 	b, err := t.readRow(keyedRow(prefixKeyHead, hash))
 	if b == nil || err != nil {
 		return &keyHead{hash: hash}, err
 	}
-	return decodeKeyHead(hash, b)
+	return t.loadKeyHead(hash, b)
+}
+
+// loadKeyHead is decodeKeyHead for a caller that needs the expiry time.
+func (t *Tasks) loadKeyHead(hash KeyHash, b []byte) (*keyHead, error) {
+	k, err := decodeKeyHead(hash, b)
+	if err == nil && k.expires != 0 {
+		k.skipped, err = t.readSkippedMillis()
+	}
+	return k, err
 }
 
 // saveKey writes a head, or deletes a key of which nothing is left.

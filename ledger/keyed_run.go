@@ -67,7 +67,8 @@ func (t *Tasks) startNextRun(k *keyHead) {
 		return
 	}
 	if k.ttl > 0 {
-		t.setKeyExpiry(k, t.now+k.ttl)
+		k.skipped = mustRead(t.readSkippedMillis())
+		t.setKeyExpiry(k, t.now-k.skipped+k.ttl)
 	}
 	t.publishKey(k)
 }
@@ -104,6 +105,7 @@ func (t *Tasks) createRun(k *keyHead) {
 		t.rec.Verb = VerbDeclare
 		t.rec.Detail = cut(c.Terms.Rule, maxDetailBytes)
 	}
+	t.inheritClasses(k, e)
 	t.move(i, e, t.waitingState(e), false)
 }
 
@@ -136,6 +138,7 @@ func (t *Tasks) reopenRun(k *keyHead, e *entry) {
 	run.Queued = false
 	k.open = e.id
 	t.publishKey(k)
+	t.inheritClasses(k, e)
 	state := t.keyState(k)
 	if run.applied || bytes.Equal(state, t.field(e, slotInput, mustRead(decodeSpec(e.spec)).Input)) {
 		return
@@ -164,7 +167,7 @@ func (t *Tasks) runFinished(i uint32, e *entry) {
 	}
 	t.settleMessages(e)
 	if e.state == StateCompleted && !run.applied {
-		t.setKeyState(k, t.resultOf(e))
+		t.saveState(k, e, t.resultOf(e))
 		run.applied = true
 	}
 	run.open = false
@@ -179,7 +182,7 @@ func (t *Tasks) runContinues(e *entry, input []byte) {
 	t.returnUnread(k, e)
 	t.settleMessages(e)
 	if !e.steps.run.applied {
-		t.setKeyState(k, input)
+		t.saveState(k, e, input)
 	}
 	t.publishKey(k)
 }

@@ -459,3 +459,48 @@ func BenchmarkIdleKeys(b *testing.B) {
 	b.ReportMetric((heap()-before)/float64(b.N), "B/key")
 	runtime.KeepAlive(s)
 }
+
+func TestKeyLifetimeExcludesAClockStep(t *testing.T) {
+	w := newKeyWorld(t, 1)
+	for _, value := range []string{"1", "2"} {
+		m := w.message(value)
+		m.StateTTLMillis = 1000
+		w.do(m)
+		w.complete(value)
+		expires := w.key().ExpiresMillis
+		w.do(&ClockStepSince{ToMillis: w.now + 5001})
+		w.now += 5000
+		s := w.shards[1]
+		w.checkpoint(1)
+		loadRepaired(t, s, w.colds[1], s.appendMeta(nil))
+		w.do(&KeysDue{[]KeyHash{w.ref.Hash()}})
+		w.equal("state after the step", string(w.key().State), value)
+		w.equal("its expiry", w.key().ExpiresMillis, expires+5000)
+		w.equal("due keys", len(must(s.DueKeys(w.now))), 0)
+		listed, _, err := s.Keys("", "", KeyHash{}, 0, w.now)
+		w.equal("listed keys", len(must(listed, err)), 1)
+		w.now += 1000
+		w.equal("the sweep finds nothing", w.do(&KeysDue{must(s.DueKeys(w.now))}).Replayed, false)
+	}
+}
+
+func TestKeyPassesDataClassesOnWithItsState(t *testing.T) {
+	w := newKeyWorld(t, 1)
+	classes := func() []string { return new(w.open().Spec).InheritedClasses() }
+	retried := w.do(&Cancel{ID: w.send("1")}).ID
+	m := w.message("2")
+	m.Task = (&Declare{ID: NewTaskID(1, w.now, 1), Spec: testSpec(), Terms: Terms{Classification: "pii", Salt: [16]byte{1}}}).Append(nil)
+	w.do(m)
+	w.complete("2")
+	w.send("3")
+	w.equal("classes of the next run", classes(), "[pii]")
+	w.equal("its own class", w.open().Txn.Terms.Classification, "pii")
+	w.equal("it has a salt", w.open().Txn.Terms.Salt != [16]byte{}, true)
+	w.do(&Retry{ID: retried})
+	w.complete("3")
+	w.equal("classes of a retried run", classes(), "[pii]")
+	w.complete("null")
+	w.send("4")
+	w.equal("classes without a state", classes(), "[]")
+	w.replay()
+}

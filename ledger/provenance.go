@@ -10,7 +10,7 @@ import (
 // each task therefore stores its provenance. Invariants:
 //
 //   - It is complete when the task is created, so it needs no ancestor, which retention may have deleted.
-//     Only a keyed run gains people later; see joinRun.
+//     Only a keyed run gains people and classes later; see joinRun and inheritClasses.
 //   - People and data classes pass down a tree. The authors of results pass up; see noteAuthor.
 //   - It is not part of the request's hash.
 
@@ -141,7 +141,7 @@ func (v *specView) inherits() bool {
 
 // InheritedClasses returns the Classes of the spec's provenance.
 func (s *Spec) InheritedClasses() []string {
-	if _, ancestors := splitProvenance(s.Provenance); len(ancestors) == 0 {
+	if v := (specView{provenance: s.Provenance}); !v.inherits() {
 		return nil
 	}
 	return DecodeProvenance(s.Provenance).Classes

@@ -35,6 +35,7 @@ func (t *Tasks) clockStep(x *ClockStepSince) Outcome {
 	t.now = step.ToMillis
 	t.postponeReservations(step)
 	t.postponeMessages(step)
+	t.postponeKeys(step)
 	t.postponeTasks(step, x.SinceMillis)
 	t.postponeLimits(step, x.SinceMillis)
 	t.rec = Record{Verb: VerbClockStep, Index: t.index, TimeMillis: t.now, Detail: step.detail()}

@@ -23,7 +23,7 @@ func TestClockStepLoadsOnlyTheTasksThatItChanges(t *testing.T) {
 		step := func() (reads int64) {
 			before := p.rows.gets.Load()
 			p.must(t, &ClockStepSince{ToMillis: p.now + 1 + skipped, SinceMillis: since})
-			return int64(p.rows.gets.Load() - before)
+			return int64(p.rows.gets.Load()-before) - 1 // without skippedTimeRow
 		}
 		if reads := step(); reads != 0 || p.cache.pagedIn != 0 {
 			t.Errorf("%s, no recent wait: %d reads, %d tasks loaded; want none", name, reads, p.cache.pagedIn)

@@ -198,5 +198,8 @@ func TestKeyedDeclaration(t *testing.T) {
 		expect(t, "the state after a fork", string(chatState(c).State), "1")
 		c.Advance(6 * time.Second)
 		expect(t, "the expired state", string(chatState(c).State), "")
+		c.Advance(20 * time.Second)
+		deletions := must(c.Admin.Audit(t.Context(), api.AuditFilter{Verb: ledger.VerbKeyDelete, Shard: -1}))(t)
+		expect(t, "the states that the sweep has deleted", len(deletions.Records), 1)
 	})
 }
