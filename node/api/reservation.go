@@ -30,6 +30,7 @@ type NewReservation struct {
 	TTLSeconds float64  `json:"ttl_seconds,omitempty" doc:"Duration, counted from the grant or the last renewal; default 600"`
 	NoWait     bool     `json:"no_wait,omitempty" doc:"Fail instead of queuing"`
 	Block      string   `json:"block,omitempty" doc:"With task_id, names a part of a workflow. Once the task has steps, the reservation outlasts its leases, by default for 366 days, and a replay gets it back by repeating the request"`
+	Replay     bool     `json:"replay,omitempty" doc:"With block, says that the task has finished the block before. The request fails with reserved if a holder is suspended or may be waiting for this task"`
 }
 
 // Reservation is a held or queued reservation.

@@ -19,8 +19,8 @@ import (
 // A replay must not act on a value that was read under a lock which it has since lost.
 //
 //   - Each call of Reserve is a block with a name, under which the cluster keeps its reservation between runs.
-//   - A block with steps ends with a step of its own. A replay then passes it without the lock, for which it could
-//     otherwise wait while it holds a later one.
+//   - A block with steps ends with a step of its own. A replay then takes the lock again, unless the cluster finds
+//     that it might wait forever.
 //   - After an error, such a block keeps the lock for the next attempt, until another operation shows that the
 //     handler has dealt with the error.
 
@@ -28,6 +28,7 @@ const (
 	reservationTTL = 24 * time.Hour // the maximum for one that ends with its attempt
 	maxLockWaiters = 256            // in a process; further tasks return to the queue, or they would leave no room for the holder
 	requeueDelay   = 5 * time.Second
+	replayPoll     = time.Second // how often a replay has the cluster check the holders
 	endStepPrefix  = "!unlock:"
 )
 
@@ -52,11 +53,12 @@ type block struct {
 	alone    bool // no other operation was in progress at its start
 	finished bool // in an earlier run
 	held     api.Reservation
+	retaken  string // the ID of the reservation with which a replay passes a finished block
 }
 
 // Reserve waits for a named resource, or for files of a repository, and holds them while use runs, also across
-// waits, crashes and retries. If use has steps, do all its work in steps: once it has succeeded, a replay runs it
-// without the lock. Reserve sets the request's agent, task, fleet and block. The epoch is a fencing token.
+// waits, crashes and retries. If use has steps, do all its work in steps: once it has succeeded, a replay does not wait
+// for a suspended holder. Reserve sets the request's agent, task, fleet and block. The epoch is a fencing token.
 func (a *Attempt) Reserve(ctx context.Context, r api.NewReservation, use func(api.Reservation) error) error {
 	r.AgentID, r.TaskID, r.FleetID = a.AgentID, a.ID, a.Fleet
 	b := a.claimBlock(ctx, &r)
@@ -64,10 +66,12 @@ func (a *Attempt) Reserve(ctx context.Context, r api.NewReservation, use func(ap
 	if b.name == "" {
 		r.TTLSeconds = cmp.Or(r.TTLSeconds, reservationTTL.Seconds())
 	}
-	if !b.finished {
-		if err := a.acquire(ctx, r, b); err != nil {
-			return err
-		}
+	acquire := a.acquire
+	if b.finished {
+		acquire = a.reacquire
+	}
+	if err := acquire(ctx, r, b); err != nil {
+		return err
 	}
 	if err := a.useBlock(ctx, b, use); err != nil {
 		return err
@@ -122,8 +126,8 @@ func (a *Attempt) useBlock(ctx context.Context, b *block, use func(api.Reservati
 	failed := true // also after a panic
 	defer func() {
 		switch possible, _ := b.hasSteps(); {
-		case b.finished:
-		case failed && possible:
+		case b.finished && b.retaken == "":
+		case failed && possible && !b.finished:
 			a.locks.mu.Lock()
 			defer a.locks.mu.Unlock()
 			a.locks.failed = append(a.locks.failed, b)
@@ -171,6 +175,34 @@ func (a *Attempt) acquire(ctx context.Context, r api.NewReservation, b *block) (
 	return nil
 }
 
+// reacquire protects the code between the steps of a finished block.
+func (a *Attempt) reacquire(ctx context.Context, r api.NewReservation, b *block) error {
+	if a.inTest() {
+		return nil
+	}
+	a.locks.acquiring.Add(1)
+	defer a.locks.acquiring.Add(-1)
+	a.releaseFailed(ctx, "")
+	r.Replay = true
+	r.NoWait = false // the block has succeeded, so its replay must not fail
+	request := func(wait time.Duration) (api.Reservation, error) {
+		return persist(b.in.run.Context, a.app, func(ctx context.Context) (api.Reservation, error) { return a.app.client.Reserve(ctx, r, wait) })
+	}
+	state, err := request(0)
+	if state.State == api.ReservationWaiting {
+		a.countWait(1)
+		defer a.countWait(-1)
+	}
+	for err == nil && state.State == api.ReservationWaiting {
+		state, err = request(replayPoll)
+	}
+	if e, ok := errors.AsType[*api.Error](err); ok && (e.Code == "reserved" || e.Code == "circular_wait") {
+		return nil
+	}
+	b.retaken = state.ReservationID
+	return err
+}
+
 func requeue(ctx context.Context, delay time.Duration) error {
 	s, err := begin(ctx, nil)
 	if err != nil {
@@ -204,7 +236,7 @@ func (a *Attempt) release(ctx context.Context, b *block) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	if err := a.app.client.Release(ctx, b.held.ReservationID, ""); err != nil {
+	if err := a.app.client.Release(ctx, cmp.Or(b.retaken, b.held.ReservationID), ""); err != nil {
 		a.app.log.Warn("the reservation lasts until its task ends", "layer", "L5", "task", a.ID, "error", err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client/durable"
@@ -111,5 +112,51 @@ func TestLockEndsWithAContinuationOrAHandledError(t *testing.T) {
 		})
 		p.start("")
 		c.AwaitState(c.Submit(api.TaskSpec{Action: "job", Target: "x", Input: []byte(`"first"`)}), "completed")
+	})
+}
+
+func TestLockCoversPlainCodeInAReplay(t *testing.T) {
+	nodetest.Run(t, fourShards, func(t *testing.T, c *nodetest.Cluster) {
+		p := newProgram(c)
+		var inside atomic.Int32
+		p.job(func(ctx context.Context) (any, error) {
+			err := locked(ctx, "x", func() error {
+				if n := inside.Add(1); n != 1 {
+					t.Errorf("%d tasks are inside the block, want 1", n)
+				}
+				c.Advance(5 * time.Second)
+				inside.Add(-1)
+				return nodetest.Err(durable.Do(ctx, "read", func(context.Context) (int, error) { return 1, nil }))
+			})
+			if err != nil {
+				return nil, err
+			}
+			return nil, replay(ctx)
+		})
+		p.start("")
+		for _, id := range []string{c.Submit(job), c.Submit(job)} {
+			c.AwaitState(id, "completed")
+		}
+	})
+}
+
+func TestLockPassesToAnUndoTask(t *testing.T) {
+	nodetest.Run(t, fourShards, func(t *testing.T, c *nodetest.Cluster) {
+		p := newProgram(c)
+		undo := durable.Task(p.App, "undo:x", func(ctx context.Context, name string) (any, error) {
+			return nil, locked(ctx, name, func() error { return nil })
+		})
+		p.job(func(ctx context.Context) (any, error) {
+			return nil, locked(ctx, "x", func() error {
+				_ = durable.Undo(ctx, "write", undo, "x")
+				_, _ = durable.Do(ctx, "write", func(context.Context) (int, error) { return 1, nil })
+				return durable.Sleep(ctx, "work", 24*time.Hour)
+			})
+		})
+		p.start("")
+		id := c.Submit(job)
+		awaitSuspension(c, id)
+		must(t, nodetest.Err(c.Admin.Cancel(t.Context(), id, "")))
+		c.AwaitState(id, "rolled_back")
 	})
 }

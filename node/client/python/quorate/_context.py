@@ -211,7 +211,7 @@ class Context(_BaseContext, BlockingSteps):
         """Waits for a named resource, or for files of a repository, and holds them inside a `with` block.
 
         The task keeps them across waits, crashes and retries. If the block has steps, do all its work in steps:
-        once it has ended, a replay passes it without the lock.
+        once it has ended, a replay does not wait for a suspended holder.
         """
         locks = locks_of(self._attempt)
         held = self._claim_block(self._created_steps, name, repository, paths, shared)

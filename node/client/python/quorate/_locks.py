@@ -1,8 +1,8 @@
 """The reservations of a handler. A replay must not act on a value that was read under a lock which it has since lost.
 
 - Each `with` block has a name, under which the cluster keeps its reservation between runs.
-- A block with steps ends with a step of its own. A replay then passes it without the lock, for which it could
-  otherwise wait while it holds a later one.
+- A block with steps ends with a step of its own. A replay then takes the lock again, unless the cluster finds
+  that it might wait forever.
 - After an exception, such a block keeps the lock for the next attempt, until another operation shows that the
   handler has caught the exception.
 """
@@ -31,6 +31,7 @@ from ._link import start
 RESERVATION_SECONDS = 24 * 3600  # the maximum for one that ends with its attempt
 MAX_WAITERS = 256  # in a process; further tasks return to the queue, or they would leave no room for the holder
 REQUEUE_SECONDS = 5
+REPLAY_POLL_SECONDS = 1  # how often a replay has the cluster check the holders
 
 
 @dataclass(eq=False)
@@ -41,6 +42,7 @@ class Block:
     epoch: int = 0
     is_finished: bool = False  # in an earlier run
     has_steps: bool = False
+    retaken: "Block | None" = None  # the reservation with which a replay passes a finished block
 
     def outcome(self) -> Json:
         return {"id": self.id, "epoch": self.epoch}
@@ -110,7 +112,7 @@ class Locks:
     async def acquire(self, block: Block, timeout: float) -> bool:
         """Returns False if the task must return to the queue."""
         attempt = self._attempt
-        if block.is_finished:
+        if block.is_finished and attempt.cluster.in_memory:
             return True
         until = time.monotonic() + timeout
         self.waiting += 1
@@ -118,6 +120,9 @@ class Locks:
             self._release_failed(block.end_step)
             for release in self._releases:
                 await asyncio.shield(asyncio.wrap_future(release))
+            if block.is_finished:
+                await self._reacquire(block)
+                return True
             state = await attempt.cluster.call("POST", "/v1/reservations", block.request, patience=math.inf)
             block.id = state["reservation_id"]
             if state["state"] != "held":
@@ -131,6 +136,28 @@ class Locks:
             return True
         finally:
             self.waiting -= 1
+
+    async def _reacquire(self, block: Block) -> None:
+        """Protects the code between the steps of a finished block."""
+        cluster = self._attempt.cluster
+        retaken = Block(block.request | {"replay": True}, "")
+        try:
+            state = await cluster.call("POST", "/v1/reservations", retaken.request, patience=math.inf)
+            retaken.id = state["reservation_id"]
+            while state["state"] != "held":
+                with self._attempt.waiting():
+                    path = f"/v1/reservations?wait={REPLAY_POLL_SECONDS}s"
+                    state = await cluster.call("POST", path, retaken.request, wait=REPLAY_POLL_SECONDS, patience=math.inf)
+            retaken.id = state["reservation_id"]
+            block.retaken = retaken
+        except QuorateError as error:
+            if error.code not in ("reserved", "circular_wait"):
+                raise
+        except asyncio.CancelledError:
+            if retaken.id:
+                with self._lock:
+                    self._releases.append(start(self._release(retaken)))
+            raise
 
     async def _await_grant(self, block: Block, state: Any, until: float) -> Any:
         _waiters.add(block)
@@ -156,6 +183,8 @@ class Locks:
 
     async def leave(self, block: Block, has_failed: bool) -> bool:
         """Returns whether the caller must run the block's end step."""
+        if block.retaken:
+            await self._release(block.retaken)
         if block.is_finished:
             return True
         is_durable = block.has_steps and bool(block.end_step)

@@ -10,6 +10,7 @@ import test_steps
 from test_runner import Case
 
 import quorate
+from quorate._attempt import block
 
 
 class LockTest(Case):
@@ -84,3 +85,21 @@ class ClusterLockTest(test_steps.Case):
 
     async def test_limit_on_unfinished_tasks(self):
         await self.increments(contextlib.nullcontext, limit=quorate.Limit(running=1, unfinished=True))
+
+    async def test_replay_takes_the_lock_of_a_finished_block_again(self):
+        counts = []
+
+        def count(t):
+            page = block(t._call("GET", f"/v1/reservations?task_id={t.id}"))
+            counts.append(len(page["reservations"]))
+
+        def handler(t):
+            with t.reserve(t.id):
+                t.step("read", int)
+                count(t)
+            count(t)
+            if len(counts) == 2:
+                raise ConnectionError
+
+        await self.result(handler)
+        self.assertEqual(counts, [1, 0, 1, 0])

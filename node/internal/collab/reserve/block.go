@@ -21,6 +21,8 @@ const blockTTL = 366 * 24 * time.Hour
 
 func (n *Reserve) parseBlock(in *api.NewReservation, x *ledger.Reservation) *api.Error {
 	switch {
+	case in.Block == "" && in.Replay:
+		return problem.InvalidReservation.Errorf("replay requires block")
 	case in.Block == "":
 		return nil
 	case in.TaskID == "":

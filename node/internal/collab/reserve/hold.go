@@ -67,7 +67,10 @@ func (n *Reserve) Hold(ctx context.Context, list []api.NewReservation, wait time
 	if len(look) == 0 {
 		return out, nil
 	}
-	return out, n.complete(ctx, out, cmds, look, wait-time.Since(asked))
+	if err := n.complete(ctx, out, cmds, look, wait-time.Since(asked)); err != nil {
+		return out, err
+	}
+	return out, n.withdrawStalledReplays(ctx, list, out)
 }
 
 // answer fills in the result of one request, and reports whether it needs a follow-up read.

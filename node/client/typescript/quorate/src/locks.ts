@@ -1,8 +1,8 @@
 // The reservations of a handler. A replay must not act on a value that was read under a lock which it has since lost.
 //
 // - Each block has a name, under which the cluster keeps its reservation between runs.
-// - A block with steps ends with a step of its own. A replay then passes it without the lock, for which it could
-//   otherwise wait while it holds a later one.
+// - A block with steps ends with a step of its own. A replay then takes the lock again, unless the cluster finds
+//   that it might wait forever.
 // - After an error, such a block keeps the lock for the next attempt, until another operation shows that the handler
 //   has caught the error.
 
@@ -19,6 +19,7 @@ import type { Reservation } from "./types.js";
 const reservationSeconds = 24 * 3600; // the maximum for one that ends with its attempt
 const maxWaiters = 256; // in a process; further tasks return to the queue, or they would leave no room for the holder
 const requeueMs = 5000;
+const replayPollMs = 1000; // how often a replay has the cluster check the holders
 
 export interface LockRequest {
   name?: string;
@@ -55,16 +56,17 @@ export class Locks {
     // With a checkpoint, the handler may have skipped blocks.
     const finished = attempt.lease.checkpoint ? undefined : attempt.journal?.get(frame.prefix + endStep)?.value as Reservation | undefined;
     const held = finished ?? await this.acquire(frame, { ...request, block }, timeoutMs);
+    const retaken = finished && !attempt.cluster.inMemory ? await this.reacquire({ ...request, block }) : undefined;
     const seen = { hasSteps: finished !== undefined };
     let result: T;
     try {
       result = await enclosing.run([...(enclosing.getStore() ?? []), seen], use, held);
     } catch (e) {
-      if (block && seen.hasSteps) this.failed.set(block, held);
+      if (block && seen.hasSteps) this.failed.set(block, retaken ?? held);
       else await this.release(held);
       throw e;
     }
-    if (!finished) await this.release(held);
+    if (retaken || !finished) await this.release(retaken ?? held);
     if (block && seen.hasSteps && !attempt.reason()) await step(frame, endStep, () => held, { identity: null });
     return result;
   }
@@ -109,6 +111,31 @@ export class Locks {
     if (!isCrowded && !attempt.cluster.inMemory) return this.awaitGrant(request, state, until);
     await this.release(held);
     return frame.journal.waits.park(frame, release("it waits for a reservation", isCrowded ? requeueMs : 0));
+  }
+
+  /** Protects the code between the steps of a finished block. */
+  private async reacquire(request: LockRequest): Promise<Reservation | undefined> {
+    const { attempt } = this;
+    const body = { ...request, replay: true, agent_id: attempt.claim.agent_id, task_id: attempt.lease.task_id, fleet_id: attempt.lease.fleet_id };
+    const waits = attempt.journal?.waits;
+    this.failed.delete(request.block ?? "");
+    this.releaseFailed();
+    waits?.busy(1);
+    try {
+      await this.releases;
+      let state = await this.send("POST", "/v1/reservations", body);
+      while (state.state !== "held") {
+        attempt.waits++;
+        attempt.slotsChanged();
+        state = await this.send("POST", `/v1/reservations?wait=${replayPollMs}ms`, body, replayPollMs).finally(() => attempt.waits--);
+      }
+      return { id: state.reservation_id, epoch: state.epoch };
+    } catch (e) {
+      if (e instanceof QuorateError && ["reserved", "circular_wait"].includes(e.code)) return undefined;
+      throw e;
+    } finally {
+      waits?.busy(-1);
+    }
   }
 
   /** Frees the handler's slot, which the holder may need. */

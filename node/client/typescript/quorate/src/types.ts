@@ -279,7 +279,7 @@ export interface Context extends Steps {
   /** Stores a checkpoint on a quorum. Later attempts find it in `checkpoint`. */
   save(state: unknown): Promise<void>;
   /** Waits for a resource, and holds it while `use` runs, also across waits, crashes and retries.
-   * If `use` has steps, do all its work in steps: once it has returned, a replay runs it without the lock. */
+   * If `use` has steps, do all its work in steps: once it has returned, a replay does not wait for a suspended holder. */
   reserve<T>(resource: Resource, use: (reservation: Reservation) => T | PromiseLike<T>): Promise<T>;
   /** Offers the task and waits. After true, another holder has the task and the handler must return. In an effect, it throws PermanentError. */
   handOff(context?: Readonly<Record<string, unknown>>, options?: HandoffOptions): Promise<boolean>;

@@ -356,6 +356,18 @@ describe("a cluster", { skip: !binary && "needs QUORATE_BINARY", timeout: 600_00
     assert.deepEqual([state, w.books], ["rolled_back", ["box", "refund box"]]);
   });
 
+  test("a replay takes the lock of a finished block again, and releases it", async (c) => {
+    const w = onCluster(c, cluster.api);
+    const count = async () => w.books.push((await (await fetch(`${cluster.api}/v1/reservations?name=${w.id}`)).json()).reservations.length);
+    const outage = failing(1);
+    await w.run(async (t) => {
+      await t.reserve(w.id, () => t.step("read", () => 1).then(count));
+      await count();
+      outage();
+    });
+    assert.deepEqual(w.books, [1, 0, 1, 0]);
+  });
+
   test("an effect without a key and an undo without a step are reported once", async (c) => {
     const w = onCluster(c, cluster.api);
     await w.run((t, { pay, refund }) => Promise.all([t.undo("typo", refund), t.call("a", pay, 1), t.call("b", pay, 2)]));
