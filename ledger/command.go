@@ -233,6 +233,7 @@ var commands = [256]commandInfo{
 	kindSaveStepsFormat5: onTxn[SaveSteps](Format5),
 	kindUndoChild:        onTxn[UndoChild](Format5),
 	kindIfFinished:       onTxn[IfFinished](Format5),
+	kindLoseLock:         onTxn[LoseLock](Format5),
 	kindDismiss:          onTxn[Dismiss](Format5),
 	kindRetryForChild:    onTxn[RetryForChild](Format5),
 

@@ -4,7 +4,11 @@ import (
 	"bytes"
 	"encoding/binary"
 	"slices"
+	"strings"
 )
+
+// sendStepPrefix starts the name of a step in which an SDK sends a message to a key.
+const sendStepPrefix = "!send:"
 
 // KeyedRun ties a task to a key. It is zero for other tasks.
 type KeyedRun struct {
@@ -56,9 +60,11 @@ func (t *Tasks) startNextRun(k *keyHead) {
 		i, e := t.find(k.queued[0])
 		k.queued = k.queued[1:]
 		if e.state == StateSubmitted { // otherwise it is ending
+			former := t.runInput(e)
 			t.reopenRun(k, e)
 			t.rec = Record{Verb: VerbResume}
 			t.move(i, e, t.waitingState(e), false)
+			t.rewindStaleRun(i, e, former)
 			return
 		}
 	}
@@ -140,11 +146,37 @@ func (t *Tasks) reopenRun(k *keyHead, e *entry) {
 	t.publishKey(k)
 	t.inheritClasses(k, e)
 	state := t.keyState(k)
-	if run.applied || bytes.Equal(state, t.field(e, slotInput, mustRead(decodeSpec(e.spec)).Input)) {
+	if run.applied || bytes.Equal(state, t.runInput(e)) {
 		return
 	}
 	t.replaceInput(e, state)
 	e.recoveryForUpdate().CodeSince = e.steps.seq // the arguments of its steps may contain the former state
+}
+
+// runInput returns a copy of the state that a run was given, or nil for another task.
+func (t *Tasks) runInput(e *entry) []byte {
+	if !e.keyed() {
+		return nil
+	}
+	return clone(t.field(e, slotInput, mustRead(decodeSpec(e.spec)).Input))
+}
+
+// rewindStaleRun restarts a retried run from its first step if its input is no longer former. Its saved steps would
+// otherwise overwrite the newer state. The messages that it has received and sent stay, like its effects.
+func (t *Tasks) rewindStaleRun(i uint32, e *entry, former []byte) {
+	if bytes.Equal(former, t.runInput(e)) {
+		return
+	}
+	w := newRewind(mustRead(t.visibleSteps(e)), e, rewindWorkflow)
+	w.from = 1
+	for _, s := range w.steps {
+		isMessage := s.Kind == StepSignal || strings.Contains("/"+s.Name, "/"+sendStepPrefix)
+		w.dropped[s] = !isMessage && !s.Unreached
+	}
+	if e.x != nil {
+		e.x.Saved = Saved{}
+	}
+	t.applyRewind(i, e, w)
 }
 
 // runFinished passes a key on from a run that has reached a final state.

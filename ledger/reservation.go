@@ -31,6 +31,7 @@ type Reservation struct {
 	// only the last agent that ran it. Since format 5.
 	Block        string `json:",omitempty"`
 	Continuation uint64 `json:",omitempty"` // with Block: how often Task had continued
+	StepSeq      uint32 `json:",omitempty"` // with Block: the latest change of Task's steps at the first request
 
 	Epoch       uint64 // fencing token, increasing within the shard; 0: queued
 	AskedMillis int64
@@ -229,6 +230,7 @@ func (x *Reservation) appendRequest(dst []byte) []byte {
 	}
 	if x.Block != "" {
 		dst = appendUint(appendString(dst, x.Block), x.Continuation)
+		dst = appendUint(dst, uint64(x.StepSeq))
 	}
 	dst = appendUint(appendUint(appendInt(dst, x.Millis), uint64(x.Trust)), uint64(len(x.Things)))
 	for i := range x.Things {
@@ -260,6 +262,7 @@ func (x *Reservation) readRequest(r *reader) {
 	if flags&reservationBlock != 0 {
 		x.Block = r.text()
 		x.Continuation = r.uint()
+		x.StepSeq = r.uint32()
 		if x.Block == "" {
 			r.fail("empty block")
 		}

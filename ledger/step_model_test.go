@@ -41,6 +41,7 @@ func fullStepCommands(id, parent TaskID, spec Spec) []Command {
 		&KeySend{KeyRef{"web", "chat:user", "u7"}, "message", []byte(`1`), "k", "ann", 300, task, true},
 		&KeyDelete{KeyRef{"web", "chat:user", "u7"}, "ann", true, 300},
 		&KeysDue{[]KeyHash{{1}}},
+		&LoseLock{id, 3},
 	}
 }
 

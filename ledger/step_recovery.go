@@ -35,13 +35,14 @@ type Recovery struct {
 	forChild      bool   // see RetryForChild
 	uncaught      string // names of the failures that end the attempt of uncaughtEpoch, separated by NUL
 	uncaughtEpoch uint64
+	unlockedFrom  uint32 // the first change under a lost lock, or 0; see LoseLock
 	undo          undoProgress
 }
 
 func (r *Recovery) append(dst []byte) []byte {
 	u := &r.undo
 	dst = append(dst, packFlags(r.Undone, r.Awaited, r.Dismissed, r.forChild, u.planned, u.busy, u.childActive, r.RetriedMillis != 0), uint8(r.UndoCause))
-	for _, n := range [...]uint32{r.CodeSince, r.Undos, r.Rollbacks} {
+	for _, n := range [...]uint32{r.CodeSince, r.Undos, r.Rollbacks, r.unlockedFrom} {
 		dst = appendUint(dst, uint64(n))
 	}
 	dst = appendUint(appendString(appendString(dst, r.Code), r.uncaught), r.uncaughtEpoch)
@@ -57,7 +58,7 @@ func (r *Recovery) append(dst []byte) []byte {
 func readRecovery(in *reader) *Recovery {
 	flags := in.u8()
 	r := &Recovery{Undone: flags&1 != 0, Awaited: flags&2 != 0, Dismissed: flags&4 != 0, forChild: flags&8 != 0,
-		UndoCause: State(in.u8()), CodeSince: in.uint32(), Undos: in.uint32(), Rollbacks: in.uint32(),
+		UndoCause: State(in.u8()), CodeSince: in.uint32(), Undos: in.uint32(), Rollbacks: in.uint32(), unlockedFrom: in.uint32(),
 		Code: strings.Clone(in.text()), uncaught: strings.Clone(in.text()), uncaughtEpoch: in.uint()}
 	if flags&128 != 0 {
 		r.RetriedMillis = in.int()
@@ -75,7 +76,7 @@ func readRecovery(in *reader) *Recovery {
 }
 
 func (r *Recovery) rowSize() int {
-	return 70 + len(r.Code) + len(r.uncaught) + len(r.undo.queue) + len(r.undo.requests)
+	return 75 + len(r.Code) + len(r.uncaught) + len(r.undo.queue) + len(r.undo.requests)
 }
 
 // recovery returns a copy of the task's recovery state.

@@ -19,6 +19,8 @@ type RetryPlan struct {
 	Kept    bool     // the task's error does not name Failure, so the retry would keep it
 	Unbound string   // an undo step that has run, but whose call is unknown
 
+	Unlocked string // the first step that the retry would keep from a block whose lock is lost
+
 	// Standing maps steps to an effect that a retry from them would keep, although Later or Unbound may have undone it.
 	Standing map[string]string
 }
@@ -51,6 +53,7 @@ func (t *Tasks) RetryPlan(id TaskID) (p RetryPlan, err error) {
 		w := planRetry(slices.DeleteFunc(slices.Clone(all), (*Step).hidden), e, 0)
 		w.addRewoundWork(all)
 		p.addFailures(e, w)
+		p.Unlocked = w.firstUnlocked(e)
 	}
 	return p, nil
 }

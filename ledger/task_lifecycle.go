@@ -650,6 +650,7 @@ func (t *Tasks) requeue(i uint32, e *entry, by string, fromStep uint32) Outcome 
 	if t.journal.rules >= Format5 {
 		e.recoveryForUpdate().RetriedMillis = t.now
 	}
+	former := t.runInput(e)
 	to := t.waitingState(e)
 	t.rec = Record{Verb: VerbRetry, Actor: by}
 	t.move(i, e, to, false)
@@ -659,6 +660,7 @@ func (t *Tasks) requeue(i uint32, e *entry, by string, fromStep uint32) Outcome 
 		t.applyRewind(i, e, plan)
 	}
 	e.resetRecovery()
+	t.rewindStaleRun(i, e, former)
 	if e.x != nil {
 		for _, id := range slices.Clone(e.x.Waits) {
 			t.await(e, id)

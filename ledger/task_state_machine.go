@@ -673,6 +673,8 @@ func (t *Tasks) decideAuxiliary(c Command) Outcome {
 		return t.keySend(c)
 	case *KeyDelete:
 		return t.keyDelete(c)
+	case *LoseLock:
+		return t.loseLock(c)
 	case *KeysDue:
 		return t.keysDue(c)
 	case *EraseCopies:

@@ -102,7 +102,7 @@ func TestKeyedOnCluster(t *testing.T) {
 		must(t, failed.Retry(ctx, ""))
 		expectText(t, "the retried reply", "[a b][d][bad c]")(sent["c"].Result(ctx))
 		expectText(t, "the latest value", "ann[bad c]")(durable.Published[string](ctx, ann, "last"))
-		collect.replies.expect(t, "[a b], [bad c], [d]")
+		collect.replies.expect(t, "[a b], [bad c], [d], [bad c]")
 
 		must(t, ann.Delete(ctx))
 		h, err := sender.Submit(ctx, false)
@@ -161,7 +161,7 @@ func TestKeyedInRunner(t *testing.T) {
 	collect.repaired.Store(true)
 	must(t, ann.RunOf(2).Retry(""))
 	expectText(t, "the state after a retry", "[a b][d][bad c]")(ann.State())
-	collect.replies.expect(t, "[a b], [bad c], [d]")
+	collect.replies.expect(t, "[a b], [bad c], [d], [bad c]")
 	must(t, ann.Advance(time.Hour))
 	expectText(t, "the expired state", "")(ann.State())
 

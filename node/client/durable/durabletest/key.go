@@ -98,6 +98,9 @@ func (k *key) begin(run *task) {
 		k.c.err = fmt.Errorf("durabletest: key %q has started %d runs; use Advance to test an endless loop", k.name, maxRuns)
 	}
 	k.open = run
+	if run.keyed != nil && string(run.Input) != string(k.state) {
+		run.restart()
+	}
 	run.keyed = k
 	run.Input = k.state
 	run.values = k.values

@@ -169,6 +169,18 @@ func (t *task) retry(fromStep string) {
 	t.readyAt = t.c.now
 }
 
+// restart makes the steps of a keyed run start again for a newer state. Its messages and effects stay.
+func (t *task) restart() {
+	t.rewind(t.list(func(s *step) bool { return s.Kind != api.StepSignal && !strings.Contains("/"+s.Name, "/!send:") }))
+	t.Checkpoint = nil
+	for _, s := range t.steps {
+		s.olderState = true
+		if s.Kind == api.StepChild {
+			s.Fingerprint = ""
+		}
+	}
+}
+
 // rewind makes steps run again. Signals, effects and undos are facts, so they stay for the replay to find.
 func (t *task) rewind(steps []*step) {
 	for _, s := range steps {

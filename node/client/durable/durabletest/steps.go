@@ -16,6 +16,8 @@ type step struct {
 	api.Step
 	spec  *api.TaskSpec // of a child or an undo
 	order uint64        // its first Seq
+
+	olderState bool // it has outlasted a restart
 }
 
 // change creates or finishes a step.

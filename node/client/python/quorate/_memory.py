@@ -260,6 +260,8 @@ class MemoryCluster(Cluster):
 
     def _is_repeated(self, task: Record, step: Json, request: Json) -> bool:
         """A question must keep its text, because only a real cluster recognizes a corrected typo."""
+        if step.get("older_state") and not step["name"].rpartition("/")[2].isdigit():
+            return all(step["task"][part] == request["task"][part] for part in ("action", "target"))
         if step["kind"] == "child":
             return is_same_call(step["name"], self._declared(step["task"]), request["task"], step["first"] <= task.code_since)
         return step["kind"] != "question" or question_identity(step["question"]) == question_identity(request["question"])
@@ -298,7 +300,7 @@ class MemoryCluster(Cluster):
         return None
 
     def _await_child(self, task: Record, name: str, child: Record) -> None:
-        task.steps[name]["task_id"] = child.id
+        task.steps[name].update(task_id=child.id, is_effect=child.is_effect)
         child.waiters.append((task, name))
         self._report(child)
 

@@ -20,6 +20,21 @@ class Mail:
     step: str = ""  # of the owner, while that has it
 
 
+def _restart(run: Record) -> None:
+    """Makes the steps of a retried run start again for a newer state. Its messages and effects stay."""
+    run.checkpoint = {}
+    for name, step in list(run.steps.items()):
+        if step["kind"] in ("signal", "undo") or "/!send:" in f"/{name}":
+            continue
+        if step.get("is_effect"):
+            step["older_state"] = True
+            continue
+        if "task_id" in step:
+            run.rewound.append(step["task_id"])
+        del run.steps[name]
+        run.due.pop(name, None)
+
+
 @dataclass(eq=False)
 class Key:
     name: str
@@ -44,6 +59,8 @@ class Key:
         return [mail for mail in self.messages if not mail.owner]
 
     def begin(self, run: Record) -> None:
+        if run.key and run.spec.get("input") != self.state:
+            _restart(run)
         run.key = self
         run.spec = run.spec | {"input": self.state}
         run.state = "ready"

@@ -65,7 +65,24 @@ class Scenarios:
         self.assertEqual(self.exchange(self.keyed(handler), 1, 2, 3), [[1], "failed", [1, 3]])
         broken.clear()
         self.assertEqual(self.retry(1), [1, 3, 2])
-        self.assertEqual(self.events, [1, 2, 3])
+        self.assertEqual(self.events, [1, 2, 3, 2])
+
+    def test_a_retry_computes_from_a_newer_state_without_paying_again(self):
+        broken = {5}
+        pay = self.app.effect(f"pay:{self.target}", lambda t, amount: self.note(amount))
+
+        def handler(t, total=0):
+            value = t.signal("m")
+            total = t.step("calc", sum, [total, value])
+            t.call("pay", pay, total)
+            if value in broken:
+                raise quorate.PermanentError("broken")
+            return total
+
+        self.assertEqual(self.exchange(self.keyed(handler), 5, 100), ["failed", 100])
+        broken.clear()
+        self.assertEqual(self.retry(0), 105)
+        self.assertEqual(self.events, [5, 100])
 
     def test_a_retry_keeps_its_batch(self):
         broken = [True]

@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -38,8 +39,32 @@ func (n *Reserve) parseBlock(in *api.NewReservation, x *ledger.Reservation) *api
 
 // progressOf returns the fields of a holder that decide about the task's blocks.
 func progressOf(t *ledger.Task) holder {
-	return holder{HasSteps: t.Steps.Count > 0, Continuation: uint64(t.Steps.Continuations),
+	return holder{HasSteps: t.Steps.Count > 0, StepSeq: t.Steps.Seq, Continuation: uint64(t.Steps.Continuations),
 		Stopped: t.State == ledger.StateRollingBack || t.State == ledger.StateUnknown}
+}
+
+// endBlocks releases the reservations of blocks that their tasks have left. If a block has steps, its task records
+// the loss first, so that a retry does not trust them. After an error, the next round tries again.
+func (n *Reserve) endBlocks(left []ownedReservation, holders map[ledger.TaskID]holder) {
+	var lost, unused []ownedReservation
+	var cmds []ledger.Command
+	for _, x := range left {
+		if h := holders[x.Task]; h.Continuation == x.Continuation && h.StepSeq > x.StepSeq {
+			lost = append(lost, x)
+			cmds = append(cmds, &ledger.LoseLock{ID: x.Task, Since: x.StepSeq})
+		} else {
+			unused = append(unused, x)
+		}
+	}
+	n.endOwned(unused)
+	if len(cmds) == 0 {
+		return
+	}
+	n.Decide(n.Ctx, cmds, func(i int) uint32 { return lost[i].Task.Shard() }, func(i int, a route.CommandResult) {
+		if a.Err == nil && a.Outcome.Code != ledger.BadState {
+			n.endOwned(lost[i : i+1])
+		}
+	})
 }
 
 // hasLeft reports whether no replay will return to the block of x.

@@ -92,7 +92,7 @@ func (n *Reserve) ownerLoop() {
 			return
 		}
 		n.owned.Store(&owned)
-		if round++; round%ownerRounds == 0 {
+		if round++; n.blockLeft.Swap(false) || round%ownerRounds == 0 {
 			lost = n.askOwners(owned, lost)
 		}
 	})
@@ -114,6 +114,8 @@ func (n *Reserve) TasksChanged(_ uint32, events []ledger.Event) {
 		for _, x := range (*owned)[e.ID] {
 			leaseEnded := e.Agent == x.Agent && e.State != ledger.StateRunning
 			switch h := e.Handoff; {
+			case e.State.Terminal() && e.State != ledger.StateCompleted && x.Block != "":
+				n.blockLeft.Store(true)
 			case e.State.Terminal() || leaseEnded && x.Block == "":
 				over = append(over, x)
 			case h != nil && h.State == ledger.HandoffAccepted && h.From == x.Agent && x.ID.Shard() != e.ID.Shard():
@@ -139,15 +141,16 @@ func (n *Reserve) endOwned(list []ownedReservation) {
 // holds, for each task without a holder, when it was first seen without one. The result is the updated map.
 func (n *Reserve) askOwners(owned ownedByTask, lost map[ledger.TaskID]time.Time) (still map[ledger.TaskID]time.Time) {
 	still = map[ledger.TaskID]time.Time{}
-	ids := slices.Collect(maps.Keys(owned))
-	for id, h := range n.holdersOf(n.Ctx, ids, nil) {
+	holders := n.holdersOf(n.Ctx, slices.Collect(maps.Keys(owned)), nil)
+	var left []ownedReservation
+	for id, h := range holders {
 		var over []ownedReservation
 		for _, x := range owned[id] {
 			switch {
 			case !h.Ended && h.Agent != x.Agent && slices.Contains(h.From, x.Agent):
 				n.Propose(x.ID.Shard(), []ledger.Command{&ledger.PassReservations{Task: id, From: x.Agent, To: h.Agent}})
 			case x.Block != "" && h.hasLeft(&x.Reservation):
-				over = append(over, x)
+				left = append(left, x)
 			case x.Block != "" && h.HasSteps: // it stays with the task
 			case h.Ended || h.Agent != "" && h.Agent != x.Agent:
 				over = append(over, x)
@@ -163,6 +166,7 @@ func (n *Reserve) askOwners(owned ownedByTask, lost map[ledger.TaskID]time.Time)
 		}
 		n.endOwned(over)
 	}
+	n.endBlocks(left, holders)
 	return still
 }
 
@@ -183,6 +187,7 @@ type holder struct {
 	HasSteps     bool   `json:"has_steps,omitempty"`
 	Stopped      bool   `json:"stopped,omitempty"` // the task is rolling back, or its outcome is unknown
 	Continuation uint64 `json:"continuation,omitempty"`
+	StepSeq      uint32 `json:"step_seq,omitempty"`
 }
 
 type holdersResponse struct {
@@ -275,6 +280,7 @@ func (n *Reserve) checkTasks(ctx context.Context, cmds []ledger.Command, out []a
 			out[i].Error, cmds[i] = problem.TaskNotHeld(c.Agent, c.Task.String()), nil
 		case c.Block != "":
 			c.Continuation = h.Continuation
+			c.StepSeq = h.StepSeq
 		}
 	}
 }

@@ -19,6 +19,8 @@ type Reserve struct {
 
 	changed chan struct{}               // capacity 1; signals a change to reservations
 	owned   atomic.Pointer[ownedByTask] // nil if there are no task-bound reservations
+
+	blockLeft atomic.Bool // a task has ended inside a block, so the next round of ownerLoop asks the owners
 }
 
 // ownedByTask maps each task to the reservations bound to it, in the shards that this node leads.

@@ -57,6 +57,8 @@ type readResponse struct {
 	// Since format 5; see ledger.Recovery.
 	Undos  uint32 `json:"undos,omitempty"`
 	Undone bool   `json:"undone,omitempty"`
+
+	Retried bool `json:"retried,omitempty"`
 }
 
 // Render converts a step to its API form.
@@ -138,6 +140,7 @@ func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err erro
 
 func (r *readResponse) addRecovery(x *ledger.Recovery) {
 	r.Code, r.CodeSince = x.Code, uint64(x.CodeSince)
+	r.Retried = x.RetriedMillis != 0
 	r.Undos, r.Undone = x.Undos, x.Undone
 	if x.Rollbacks > 0 {
 		r.Round = int(x.Rollbacks) + 1

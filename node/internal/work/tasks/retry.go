@@ -222,6 +222,9 @@ func choiceFor(id string, p *ledger.RetryPlan) *api.Error {
 			names += fmt.Sprintf(" and %d more", len(p.Later)-maxNamedSteps)
 		}
 		e := problem.RetryNeedsChoice.TaskErrorf(id, "after step %q of task %s had failed, these steps ran: %s", p.Failure, id, names)
+		if p.Unlocked != "" {
+			e.Detail += fmt.Sprintf("; the task has also lost the lock under which it saved step %q", p.Unlocked)
+		}
 		if p.Kept {
 			return e.WithHint("if they undid earlier work, %s; otherwise `quorate task retry %s --force` keeps all steps, and --from-step %q repeats the failed one in addition to their effects", ifUndone, id, p.Failure)
 		}
@@ -229,6 +232,9 @@ func choiceFor(id string, p *ledger.RetryPlan) *api.Error {
 	case p.Unbound != "":
 		return problem.RetryNeedsChoice.TaskErrorf(id, "undo step %q of task %s does not name exactly one saved step, so it is unknown what it undid", p.Unbound, id).
 			WithHint("if `quorate task steps` marks all finished work that it undid as undone, run `quorate task retry %s --force`; otherwise %s", id, ifUndone)
+	case p.Unlocked != "":
+		return problem.RetryNeedsChoice.TaskErrorf(id, "task %s has lost the lock under which it saved step %q, so the steps of that block may be stale", id, p.Unlocked).
+			WithHint("`quorate task retry %s --from-step %q` runs the block again; --force keeps its saved steps", id, p.Unlocked)
 	}
 	return nil
 }

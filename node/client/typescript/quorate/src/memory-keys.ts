@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { QuorateError } from "./errors.js";
+import { restart } from "./memory-retry.js";
 import type { MemoryCluster, MemoryTask, Spec } from "./memory.js";
 
 interface Mail {
@@ -42,7 +43,7 @@ export class MemoryKey {
   }
 
   begin(run: MemoryTask): void {
-    if (!isDeepStrictEqual(run.spec.input, this.state)) run.codeSince = run.seq; // its saved steps have seen another state
+    if (run.keyed && !isDeepStrictEqual(run.spec.input, this.state)) restart(run);
     run.spec.input = this.state;
     run.keyed = this;
     run.submitted = this.runs[0]?.submitted ?? run.submitted;

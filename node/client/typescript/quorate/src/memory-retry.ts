@@ -58,6 +58,14 @@ function drop(task: MemoryTask, steps: Step[]): void {
   }
 }
 
+/** Makes the steps of a keyed run start again for a newer state. Its messages and effects stay. */
+export function restart(run: MemoryTask): void {
+  drop(run, run.ordered.filter(({ kind, name }) => kind !== "signal" && kind !== "undo" && !`/${name}`.includes("/!send:")));
+  run.checkpoint = undefined;
+  run.codeSince = run.seq;
+  run.restarted = true;
+}
+
 /** Deletes the uncaught failures for the next attempt. Returns false if other steps ran after them. */
 export function repeatUncaught(task: MemoryTask): boolean {
   if (task.uncaught.length === 0) return true;

@@ -87,6 +87,7 @@ export class MemoryTask {
   deadline: number;
   code?: string;
   codeSince = 0;
+  restarted = false;
   round = 1;
   /** As its last attempt has reported them. */
   uncaught: string[] = [];
@@ -351,7 +352,9 @@ export class MemoryCluster extends Cluster {
     const step = task.steps.get(name) as Step;
     const saved = this.tasks.find(({ id }) => id === step.task_id);
     const mayChange = task.began(step) < task.codeSince && !/\/\d+$/.test(name); // by a deploy, unless it is a map's item
-    const same = saved && (saved.resumes && saved.state !== "completed" ? sameRequest(saved.spec, spec) : fits(saved.spec, spec, mayChange));
+    const olderState = task.restarted && mayChange;
+    const asked = olderState && saved?.isEffect ? { ...saved.spec, action: spec.action, target: spec.target } : spec;
+    const same = saved && (saved.resumes && saved.state !== "completed" ? sameRequest(saved.spec, spec) : fits(saved.spec, asked, mayChange && !olderState));
     const replaceable = step.unreached && !(saved?.isEffect && saved.state === "completed");
     if (saved && !same && !replaceable) throw rejection("step_differs", `step "${name}" was saved with another capability, input or key`);
     task.mark(name, { unreached: undefined, fingerprint: step.fingerprint ?? fingerprint });

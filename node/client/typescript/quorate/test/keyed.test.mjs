@@ -94,7 +94,7 @@ const scenarios = Object.entries({
     const task = s.keyed(async (t, seen) => (seen ? collect(t, seen) : t.continueWith(await collect(t))));
     assert.deepEqual(await s.exchange(task, 1, 2), [[1, 2], [1, 2]]);
   },
-  async "a retry gets its message, its steps and the current state"(s) {
+  async "a retry gets its message and the current state"(s) {
     const noted = [];
     let broken = 2;
     const task = s.keyed(async (t, seen = []) => {
@@ -105,7 +105,22 @@ const scenarios = Object.entries({
     assert.deepEqual(await s.exchange(task, 1, 2, 3), [[1], "failed", [1, 3]]);
     broken = 0;
     assert.deepEqual(await s.retry(1), [1, 3, 2]);
-    assert.deepEqual(noted, [1, 2, 3]);
+    assert.deepEqual(noted, [1, 2, 3, 2]);
+  },
+  async "a retry computes from a newer state without paying again"(s) {
+    const paid = [];
+    let broken = 5;
+    const pay = s.app.effect(`pay:n${++declared}`, (t, amount) => paid.push(amount));
+    const task = s.keyed(async (t, before = 0) => {
+      const value = await t.signal("m");
+      const total = await t.step("calc", () => before + value);
+      await t.call("pay", pay, total);
+      return value === broken ? new PermanentError("broken") : total;
+    });
+    assert.deepEqual(await s.exchange(task, 5, 100), ["failed", 100]);
+    broken = 0;
+    assert.equal(await s.retry(0), 105);
+    assert.deepEqual(paid, [5, 100]);
   },
   async "a retry keeps its batch"(s) {
     let error = new PermanentError("broken");
