@@ -4,13 +4,14 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
 // A message leaves the mailbox only when the open run waits for a signal of its name. A backlog is therefore never
 // copied from run to run.
 
-// messageKeyPrefix starts the idempotency key of a message's signal step. The message's ID follows.
+// messageKeyPrefix starts the idempotency key of a message's signal step. The message's ID, a space and its number follow.
 const messageKeyPrefix = "\x01"
 
 // deliverMessages finishes the signal steps of an open run for which there are messages. The caller calls resume.
@@ -88,7 +89,7 @@ func (t *Tasks) takeMessage(k *keyHead, at int, i uint32, e *entry) {
 	m := t.findKeyMessage(k.hash, id)
 	s, n := t.nextSignal(e, m.Name)
 	s.By = m.By
-	s.key = messageKeyPrefix + id.String()
+	s.key = messageKeyPrefix + id.String() + " " + strconv.FormatUint(m.number, 10)
 	t.rec = Record{Actor: m.By}
 	t.finishStep(i, e, s, m.Value)
 	t.indexSignal(e, s, n)
@@ -113,8 +114,20 @@ func (t *Tasks) takeMessage(k *keyHead, at int, i uint32, e *entry) {
 // messageID returns the ID of the message that a signal step holds.
 func (s *Step) messageID() (KeyMessageID, bool) {
 	text, isMessage := strings.CutPrefix(s.key, messageKeyPrefix)
+	text, _, _ = strings.Cut(text, " ")
 	id, valid := ParseKeyMessageID(text)
 	return id, isMessage && valid
+}
+
+// MessageNumber returns the position of a signal's message among those of its key, or 0 if the step holds no message.
+// Seq cannot order messages with different names, because it follows the order of the waits.
+func (s *Step) MessageNumber() uint64 {
+	if !strings.HasPrefix(s.key, messageKeyPrefix) {
+		return 0
+	}
+	_, text, _ := strings.Cut(s.key, " ")
+	number, _ := strconv.ParseUint(text, 10, 64)
+	return number
 }
 
 // returnUnread puts the messages back that a run was given but has not received, as when its wait lost a race.

@@ -17,7 +17,8 @@ type KeyInfo struct {
 	StateBytes    int64
 	Open, Last    TaskID // Last is the run that ended last
 	Unread        int
-	Queued        int // retried runs behind the open one
+	UnreadNames   []string // distinct, oldest first. Only [Tasks.Key] sets it.
+	Queued        int      // retried runs behind the open one
 	UpdatedMillis int64
 	ExpiresMillis int64  // 0: never, or a run is open
 	Revision      uint64 // log index of the latest change
@@ -46,11 +47,28 @@ func (t *Tasks) KeySummary(ref KeyRef, nowMillis int64) (KeyInfo, error) {
 // Key is like KeySummary, and includes the state.
 func (t *Tasks) Key(ref KeyRef, nowMillis int64) (KeyInfo, error) {
 	info, err := t.KeySummary(ref, nowMillis)
-	if info.StateBytes == 0 {
+	if info.Unread > 0 {
+		info.UnreadNames, err = t.UnreadNames(ref)
+	}
+	if info.StateBytes == 0 || err != nil {
 		return info, err
 	}
 	info.State, err = t.readRow(keyedRow(prefixKeyState, ref.Hash()))
 	return info, wrapCold(t.shard, err)
+}
+
+// UnreadNames returns the distinct names in a key's mailbox, oldest first.
+func (t *Tasks) UnreadNames(ref KeyRef) (names []string, err error) {
+	k, err := t.readKeyHead(ref.Hash())
+	if err != nil {
+		return nil, wrapCold(t.shard, err)
+	}
+	for _, m := range k.mailbox {
+		if !slices.Contains(names, m.name) {
+			names = append(names, m.name)
+		}
+	}
+	return names, nil
 }
 
 // KeyValues returns the values that a key's runs have published.

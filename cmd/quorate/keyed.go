@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -109,8 +110,12 @@ func (c *keyedGetCmd) Run(ctx context.Context, con console, cl *client.Client) e
 	if err != nil || c.JSON {
 		return asJSON(con, k, err)
 	}
+	unread := strconv.Itoa(k.Unread)
+	if len(k.UnreadNames) > 0 {
+		unread += " (" + short(strings.Join(k.UnreadNames, ", "), 200) + ")"
+	}
 	return table(con.out, "FIELD VALUE", [][]string{{"open run", dash(k.OpenTaskID)}, {"last run", dash(k.LastTaskID)},
-		{"unread", strconv.Itoa(k.Unread)}, {"expires", keyExpiry(&k)}, {"state", dash(text.Shown(string(k.State)))}})
+		{"unread", unread}, {"expires", keyExpiry(&k)}, {"state", dash(text.Shown(string(k.State)))}})
 }
 
 func keyExpiry(k *api.KeyedState) string {

@@ -79,7 +79,9 @@ func (p *streamPrinter) print(e api.StreamEvent) error {
 	case api.StreamEventQuestion:
 		return p.note("question %s: %s\n", text.Shown(e.Name), text.Shown(e.Step.Question.Text))
 	case api.StreamEventStep:
-		if e.Step.State == api.StepFailed {
+		// Every batch of signals ends with a timeout. An uncaught one is reported as the task's error.
+		signalTimeout := e.Step.Kind == api.StepSignal && e.Step.ErrorCode == "timed_out"
+		if e.Step.State == api.StepFailed && !signalTimeout {
 			return p.note("step %s failed: %s\n", text.Shown(e.Name), text.Shown(e.Step.Error))
 		}
 	case api.StreamEventEnd:

@@ -67,6 +67,8 @@ type KeyedState struct {
 	LastTaskID string          `json:"last_task_id,omitempty" doc:"The last run that has ended"`
 	Unread     int             `json:"unread" doc:"Number of messages that no run owns yet"`
 	ExpiresAt  *time.Time      `json:"expires_at,omitempty" doc:"When the state is deleted, unless a message arrives"`
+
+	UnreadNames []string `json:"unread_names,omitempty" doc:"The distinct names of the unread messages, oldest first; absent in a listing"`
 }
 
 // KeyedDelete deletes the state and the published values of a key that has no open run.

@@ -74,6 +74,8 @@ type Step struct {
 	Undone    bool `json:"undone,omitempty" doc:"A rollback has undone this step, or is undoing it"`
 
 	Tries uint32 `json:"tries,omitempty" doc:"How often the step's function was called for this outcome, if more than once"`
+
+	MessageNumber uint64 `json:"message_number,omitempty" doc:"Orders the signals that were messages to a key. Of those in a race, the lowest wins"`
 }
 
 // Question is a request for a person's answer.

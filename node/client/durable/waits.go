@@ -342,6 +342,11 @@ func (s *scope) race(ctx context.Context, names []string, waits []Wait) error {
 			first = s
 		}
 	}
+	for _, name := range names { // of a key's messages, the oldest wins
+		if s, _ := r.step(name); s.MessageNumber != 0 && s.MessageNumber < first.MessageNumber {
+			first = s
+		}
+	}
 	var withdrawn []string
 	for i, w := range waits {
 		if r.protocol2 && names[i] != first.Name && (w.kind == api.StepSignal || w.kind == api.StepQuestion) {

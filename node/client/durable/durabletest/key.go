@@ -113,11 +113,12 @@ func (k *key) deliver() (delivered bool) {
 		if s.Kind != api.StepSignal || s.Unread {
 			continue
 		}
-		for _, m := range k.messages {
+		for i, m := range k.messages {
 			available := m.step == nil && (m.owner == nil || m.owner == k.open)
 			if available && m.Name == s.Name[:strings.LastIndexByte(s.Name, '#')] {
 				m.owner = k.open
 				m.step = s
+				s.MessageNumber = uint64(i + 1)
 				k.open.complete(s, m.Value)
 				delivered = true
 				break

@@ -25,6 +25,7 @@ class Branch:
     def __init__(self, label: str, saved_winner: str) -> None:
         self.label, self.saved_winner = label, saved_winner
         self.frames: list[Frame] = []
+        self.signal_due: dict[str, object] | None = None  # the fields of the timeout, if it begins with a signal
         self.started, self.lost, self.outcome = promise(), promise(), promise()
         self.cancel: Callable[[], object] = lambda: None
 

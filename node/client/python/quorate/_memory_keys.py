@@ -79,7 +79,7 @@ class Key:
             if mail := next((mail for mail in available if mail.name == name.rpartition("#")[0]), None):
                 mail.owner = run
                 mail.step = name
-                run.change(name, state="done", value=mail.value)
+                run.change(name, state="done", value=mail.value, message_number=self.messages.index(mail) + 1)
 
     def take_back(self, run: Record) -> None:
         """Returns to the mailbox the messages whose waits the run has withdrawn."""

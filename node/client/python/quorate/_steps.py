@@ -348,6 +348,8 @@ class Steps:
 
     async def signal(self, name: str, hint: Any, timeout: Duration | None) -> Any:
         due = self._timeout(name, timeout)
+        if (branch := racing.get()) and not branch.frames:
+            branch.signal_due = due
         with self.operations.open(name, "signal") as frame:
             kept = await self._kept(frame.name, "signal")
             with self._store.lock:
@@ -488,6 +490,8 @@ class Steps:
         """Saves the winner, and withdraws the signals and questions that have lost."""
         await self._runner.wait(*(branch.outcome for branch in branches))
         winner = min(branches, key=self._finishing_order)
+        if self._message_number(winner):
+            winner = await self._oldest_message(branches)
         withdrawn: list[str] = []
         for branch in branches:
             if branch is not winner and (waits := [f.name for f in branch.frames if f.kind in ("signal", "question")]):
@@ -500,6 +504,16 @@ class Steps:
         with self._store.lock:
             self._withdrawn.update(withdrawn)
         return winner.frames[0].name
+
+    async def _oldest_message(self, branches: list[Branch]) -> Branch:
+        """Branches open their waits separately. One request for all of them sees the key's mailbox at a single moment."""
+        waits = [self.operations.request(b.frames[0], signal=True, **b.signal_due) for b in branches if b.signal_due is not None]
+        if len(waits) > 1:
+            await self.operations.save(*waits)
+        return min(filter(self._message_number, branches), key=self._message_number)
+
+    def _message_number(self, branch: Branch) -> int:
+        return int(self._store.known.get(branch.frames[0].name, {}).get("message_number", 0))
 
     def _finishing_order(self, branch: Branch) -> tuple[float, bool]:
         """After a suspension, several branches may have finished. The ledger's order decides."""

@@ -43,6 +43,21 @@ class Scenarios:
     def test_a_run_that_reads_nothing_takes_one_message(self):
         self.assertEqual(self.exchange(self.keyed(lambda t, count=0: count + 1), "a", "b"), [1, 2])
 
+    def check_races(self, per_run):
+        def cart(t, seen=()):
+            branches = {"add": lambda: t.signal("add"), "remove": lambda: t.signal("remove")}
+            return [*seen, *(t.first("op", **branches)[1] for _ in range(per_run))]
+
+        names = ["add", "remove", "add", "add", "remove", "remove"]
+        replies = self.exchange(self.keyed(cart), *range(6), name_of=names.__getitem__)
+        self.assertEqual(replies, [list(range((i // per_run + 1) * per_run)) for i in range(6)])
+
+    def test_the_oldest_message_wins_a_race(self):
+        self.check_races(per_run=1)
+
+    def test_a_message_that_loses_keeps_its_place(self):
+        self.check_races(per_run=6)
+
     def test_none_deletes_the_state(self):
         self.exchange(self.keyed(lambda t: t.signal("m")), 1, None)
         self.assertIsNone(self.state())
@@ -161,10 +176,10 @@ class Scenarios:
 
 
 class TestInMemory(Scenarios, harness.InMemory):
-    def exchange(self, task, *values):
+    def exchange(self, task, *values, name_of=lambda _: "m"):
         self.flow = testing.Run(self.app, task, key=KEY)
         for value in values:
-            self.flow.send("m", value)
+            self.flow.send(name_of(value), value)
         return [reply.state if isinstance(reply, Exception) else reply for reply in self.flow.resume().replies]
 
     def state(self):
@@ -218,9 +233,9 @@ class TestInMemory(Scenarios, harness.InMemory):
 
 
 class TestOnCluster(Scenarios, harness.OnCluster):
-    def exchange(self, task, *values):
+    def exchange(self, task, *values, name_of=lambda _: "m"):
         self.key = task.handle(key=KEY)
-        self.messages = [task.send(KEY, "m", value) for value in values]
+        self.messages = [task.send(KEY, name_of(value), value) for value in values]
         self.deploy()
         return [self.reply(message) for message in self.messages]
 

@@ -83,6 +83,7 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 	n.whyLocked(ctx, &w, &t)
 	whyMismatched(&w, &t)
 	n.whyPaused(&w, id)
+	n.whyUnreadMessages(&w, &t, id)
 	w.Details = append(w.Details, n.whyHistory(ctx, &t)...)
 	return w, err
 }

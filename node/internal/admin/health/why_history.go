@@ -77,6 +77,11 @@ func stepNames(all []api.Step, match func(*api.Step) bool) string {
 			names = append(names, fmt.Sprintf("%q", all[i].Name))
 		}
 	}
+	return joinFirst(names)
+}
+
+// joinFirst lists the first names, and counts the others.
+func joinFirst(names []string) string {
 	if more := len(names) - maxAwaitedShown; more > 0 {
 		names = append(names[:maxAwaitedShown], fmt.Sprintf("and %d more", more))
 	}

@@ -127,7 +127,8 @@ func readOwner(t *ledger.Tasks, q *query) (snapshot, error) {
 
 func render(k *ledger.KeyInfo) api.KeyedState {
 	return api.KeyedState{KeyRef: api.KeyRef{FleetID: k.Fleet, Capability: k.Capability, Key: k.Key}, State: text.Within(k.State),
-		StateBytes: int(k.StateBytes), OpenTaskID: renderID(k.Open), LastTaskID: renderID(k.Last), Unread: k.Unread, ExpiresAt: spec.TimePtr(k.ExpiresMillis)}
+		StateBytes: int(k.StateBytes), OpenTaskID: renderID(k.Open), LastTaskID: renderID(k.Last), Unread: k.Unread,
+		UnreadNames: k.UnreadNames, ExpiresAt: spec.TimePtr(k.ExpiresMillis)}
 }
 
 func renderID(id ledger.TaskID) string {

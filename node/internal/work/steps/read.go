@@ -69,6 +69,7 @@ func Render(s *ledger.Step) api.Step {
 	out.Scope, out.Unreached, out.Mismatched = s.Scope, s.Unreached, s.Mismatched
 	out.Retryable, out.Undone = s.Retryable && s.Kind == ledger.StepValue, s.Undone
 	out.Tries = s.Tries
+	out.MessageNumber = s.MessageNumber()
 	if s.Kind == ledger.StepQuestion && s.State != ledger.StepDone {
 		out.ReaddressedTo, out.By = s.By, ""
 	}

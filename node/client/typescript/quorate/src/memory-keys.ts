@@ -81,7 +81,7 @@ export class MemoryKey {
     const mail = available.find(({ name }) => name === step.replace(/#\d+$/, ""));
     if (!mail) return;
     Object.assign(mail, { owner: run, step });
-    run.change(step, { state: "done", value: mail.value });
+    run.change(step, { state: "done", value: mail.value, message_number: this.messages.indexOf(mail) + 1 });
   }
 
   /** Returns to the mailbox the messages whose waits the run has withdrawn. */

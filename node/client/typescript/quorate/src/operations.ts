@@ -400,7 +400,9 @@ async function decide(frame: Frame, name: string, waits: OpenWait<unknown>[]): P
     return kept;
   }
   await journal.waits.until(frame, waits.map((wait) => wait.step), "one");
-  const winner = waits.map(stepOf).filter((step) => step.state !== "open").reduce((a, b) => (b.seq < a.seq ? b : a));
+  const earliest = waits.map(stepOf).filter((step) => step.state !== "open").reduce((a, b) => (b.seq < a.seq ? b : a));
+  // Of a key's messages, the oldest wins.
+  const winner = waits.map(stepOf).reduce((a, b) => ((b.message_number ?? Infinity) < (a.message_number ?? 0) ? b : a), earliest);
   const losers = waits.filter((wait) => !wait.awaited).map(stepOf).filter((step) => step !== winner && withdraws(step));
   const race = await saveValue(frame, name, winner.name, 0, { withdrawn: losers.map((step) => step.name) });
   // An answer may have come before the withdrawal, and this run must see the same outcome as its replays.

@@ -97,6 +97,8 @@ export interface Step {
   readonly question?: { readonly text: string; readonly to?: string; readonly schema?: unknown };
   readonly due_at?: string;
   readonly unread?: boolean;
+  /** Orders the signals that were messages to a key. */
+  readonly message_number?: number;
   readonly streamed?: boolean;
   readonly fingerprint?: string;
   readonly scope?: string;

@@ -27,6 +27,7 @@ function inMemory() {
       run = await runTask(s.app, task, undefined, { key, signals: { m: values } });
       return run.replies.map(plain);
     },
+    exchangeNamed: async (task, signals) => (await runTask(s.app, task, undefined, { key, signals })).replies,
     state: () => run.keyState,
     retry: async (index) => (await run.retry()).replies[index],
     perform: async (task) => (await runTask(s.app, task)).result(),
@@ -46,8 +47,13 @@ function onCluster(context, api) {
   return {
     ...s,
     deploy,
-    async exchange(task, ...values) {
-      for (const value of values) messages.push(await task.send(key, "m", value));
+    exchange(task, ...values) {
+      return this.exchangeNamed(task, { m: values });
+    },
+    async exchangeNamed(task, signals) {
+      for (const [name, values] of Object.entries(signals)) {
+        for (const value of values) messages.push(await task.send(key, name, value));
+      }
       deploy();
       return Promise.all(messages.map((message) => message.result().catch(plain)));
     },
@@ -75,6 +81,11 @@ const scenarios = Object.entries({
   },
   async "a run that reads nothing takes one message"(s) {
     assert.deepEqual(await s.exchange(s.keyed((_, count = 0) => count + 1), "a", "b"), [1, 2]);
+  },
+  async "the oldest message wins a race, and the losers keep their places"(s) {
+    const next = async (t) => (await t.first("op", { a: t.signal("a"), b: t.signal("b"), c: t.signal("c") })).value;
+    const task = s.keyed(async (t) => [await next(t), await next(t)]);
+    assert.deepEqual(await s.exchangeNamed(task, { c: [1, 2], b: [3], a: [4] }), [[1, 2], [1, 2], [3, 4], [3, 4]]);
   },
   async "null deletes the state"(s) {
     const task = s.keyed((t) => t.signal("m"));
