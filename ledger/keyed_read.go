@@ -17,7 +17,8 @@ type KeyInfo struct {
 	StateBytes    int64
 	Open, Last    TaskID // Last is the run that ended last
 	Unread        int
-	Queued        int // retried runs behind the open one
+	UnreadNames   []string // distinct, oldest first. Only [Tasks.Key] sets it.
+	Queued        int      // retried runs behind the open one
 	UpdatedMillis int64
 	ExpiresMillis int64  // 0: never, or a run is open
 	Revision      uint64 // log index of the latest change
@@ -28,7 +29,7 @@ func (k *keyHead) info(nowMillis int64) KeyInfo {
 		return KeyInfo{Revision: k.revision}
 	}
 	return KeyInfo{KeyRef: k.KeyRef, Found: true, StateBytes: k.stateBytes, Open: k.open, Last: k.last, Unread: len(k.mailbox),
-		Queued: len(k.queued), UpdatedMillis: k.updated, ExpiresMillis: k.expires, Revision: k.revision}
+		Queued: len(k.queued), UpdatedMillis: k.updated, ExpiresMillis: k.expiresMillis(), Revision: k.revision}
 }
 
 // KeySummary returns a key without its state. One whose lifetime has ended by nowMillis is not found.
@@ -46,11 +47,28 @@ func (t *Tasks) KeySummary(ref KeyRef, nowMillis int64) (KeyInfo, error) {
 // Key is like KeySummary, and includes the state.
 func (t *Tasks) Key(ref KeyRef, nowMillis int64) (KeyInfo, error) {
 	info, err := t.KeySummary(ref, nowMillis)
-	if info.StateBytes == 0 {
+	if info.Unread > 0 {
+		info.UnreadNames, err = t.UnreadNames(ref)
+	}
+	if info.StateBytes == 0 || err != nil {
 		return info, err
 	}
 	info.State, err = t.readRow(keyedRow(prefixKeyState, ref.Hash()))
 	return info, wrapCold(t.shard, err)
+}
+
+// UnreadNames returns the distinct names in a key's mailbox, oldest first.
+func (t *Tasks) UnreadNames(ref KeyRef) (names []string, err error) {
+	k, err := t.readKeyHead(ref.Hash())
+	if err != nil {
+		return nil, wrapCold(t.shard, err)
+	}
+	for _, m := range k.mailbox {
+		if !slices.Contains(names, m.name) {
+			names = append(names, m.name)
+		}
+	}
+	return names, nil
 }
 
 // KeyValues returns the values that a key's runs have published.
@@ -82,7 +100,7 @@ func (t *Tasks) Keys(fleet, capability string, after KeyHash, limit int, nowMill
 	rows, more, err := t.rowsBetween(keyedRow(prefixKeyHead, after), payloadKey{prefixKeyHead + 1})
 	for _, row := range rows {
 		next = KeyHash(row.key[1:])
-		k, err := decodeKeyHead(next, row.stored)
+		k, err := t.loadKeyHead(next, row.stored)
 		if err != nil {
 			return nil, next, wrapCold(t.shard, err)
 		}
@@ -123,7 +141,11 @@ func (t *Tasks) KeyRuns(ref KeyRef, after KeyMessageID) (runs []TaskID, next Key
 
 // DueKeys returns the keys for one [KeysDue].
 func (t *Tasks) DueKeys(nowMillis int64) (keys []KeyHash, err error) {
-	rows, _, err := t.rowsBetween(payloadKey{prefixKeyDue}, keyDueRow(nowMillis+1, KeyHash{}))
+	skipped, err := t.readSkippedMillis()
+	if err != nil {
+		return nil, wrapCold(t.shard, err)
+	}
+	rows, _, err := t.rowsBetween(payloadKey{prefixKeyDue}, keyDueRow(max(nowMillis-skipped, 0)+1, KeyHash{}))
 	for _, row := range rows {
 		keys = append(keys, KeyHash(row.key[1+binary.Size(nowMillis):]))
 	}

@@ -27,6 +27,7 @@ function inMemory() {
       run = await runTask(s.app, task, undefined, { key, signals: { m: values } });
       return run.replies.map(plain);
     },
+    exchangeNamed: async (task, signals) => (await runTask(s.app, task, undefined, { key, signals })).replies,
     state: () => run.keyState,
     retry: async (index) => (await run.retry()).replies[index],
     perform: async (task) => (await runTask(s.app, task)).result(),
@@ -46,8 +47,13 @@ function onCluster(context, api) {
   return {
     ...s,
     deploy,
-    async exchange(task, ...values) {
-      for (const value of values) messages.push(await task.send(key, "m", value));
+    exchange(task, ...values) {
+      return this.exchangeNamed(task, { m: values });
+    },
+    async exchangeNamed(task, signals) {
+      for (const [name, values] of Object.entries(signals)) {
+        for (const value of values) messages.push(await task.send(key, name, value));
+      }
       deploy();
       return Promise.all(messages.map((message) => message.result().catch(plain)));
     },
@@ -76,6 +82,11 @@ const scenarios = Object.entries({
   async "a run that reads nothing takes one message"(s) {
     assert.deepEqual(await s.exchange(s.keyed((_, count = 0) => count + 1), "a", "b"), [1, 2]);
   },
+  async "the oldest message wins a race, and the losers keep their places"(s) {
+    const next = async (t) => (await t.first("op", { a: t.signal("a"), b: t.signal("b"), c: t.signal("c") })).value;
+    const task = s.keyed(async (t) => [await next(t), await next(t)]);
+    assert.deepEqual(await s.exchangeNamed(task, { c: [1, 2], b: [3], a: [4] }), [[1, 2], [1, 2], [3, 4], [3, 4]]);
+  },
   async "null deletes the state"(s) {
     const task = s.keyed((t) => t.signal("m"));
     assert.deepEqual(await s.exchange(task, 1, null), [1, null]);
@@ -94,7 +105,7 @@ const scenarios = Object.entries({
     const task = s.keyed(async (t, seen) => (seen ? collect(t, seen) : t.continueWith(await collect(t))));
     assert.deepEqual(await s.exchange(task, 1, 2), [[1, 2], [1, 2]]);
   },
-  async "a retry gets its message, its steps and the current state"(s) {
+  async "a retry gets its message and the current state"(s) {
     const noted = [];
     let broken = 2;
     const task = s.keyed(async (t, seen = []) => {
@@ -105,7 +116,22 @@ const scenarios = Object.entries({
     assert.deepEqual(await s.exchange(task, 1, 2, 3), [[1], "failed", [1, 3]]);
     broken = 0;
     assert.deepEqual(await s.retry(1), [1, 3, 2]);
-    assert.deepEqual(noted, [1, 2, 3]);
+    assert.deepEqual(noted, [1, 2, 3, 2]);
+  },
+  async "a retry computes from a newer state without paying again"(s) {
+    const paid = [];
+    let broken = 5;
+    const pay = s.app.effect(`pay:n${++declared}`, (t, amount) => paid.push(amount));
+    const task = s.keyed(async (t, before = 0) => {
+      const value = await t.signal("m");
+      const total = await t.step("calc", () => before + value);
+      await t.call("pay", pay, total);
+      return value === broken ? new PermanentError("broken") : total;
+    });
+    assert.deepEqual(await s.exchange(task, 5, 100), ["failed", 100]);
+    broken = 0;
+    assert.equal(await s.retry(0), 105);
+    assert.deepEqual(paid, [5, 100]);
   },
   async "a retry keeps its batch"(s) {
     let error = new PermanentError("broken");
