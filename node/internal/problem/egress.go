@@ -42,7 +42,7 @@ var (
 	})
 	CallNotAllowed = declare(entry{
 		code: "call_not_allowed", status: 403, layer: 2, retry: api.RetryNo,
-		meaning: "The credential does not allow this method and path, or a limit per task cannot tell which task is calling.",
+		meaning: "The credential does not allow this method, path, model or data class, or a limit per task cannot tell which task is calling.",
 		varies:  "The hint lists the credential's allow rules.",
 	})
 	CredentialNotYours = declare(entry{

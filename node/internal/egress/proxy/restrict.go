@@ -59,21 +59,22 @@ func (n *Proxy) checkClasses(ctx context.Context, c *call) error {
 	if len(c.of.DataClasses) == 0 {
 		return nil
 	}
-	refuse := func(reason string) *api.Error {
-		return problem.CallNotAllowed.Errorf("credential %s allows only the data classes %s, and %s", c.name, strings.Join(c.of.DataClasses, ", "), reason)
+	refuse := func(reason, hint string) *api.Error {
+		return problem.CallNotAllowed.Errorf("credential %s allows only the data classes %s, and %s", c.name, strings.Join(c.of.DataClasses, ", "), reason).
+			WithHint("%s", hint)
 	}
 	tasks, complete := n.possibleTasks(ctx, c)
 	if !complete {
-		return refuse("the task of this call is unknown").WithHint("call while the agent holds a task, and name it in the %s header", taskHeader)
+		return refuse("the task of this call is unknown", "call while the agent holds a task, and name it in the "+taskHeader+" header")
 	}
 	for _, w := range tasks {
 		if len(w.Classes) == 0 {
-			return refuse("task " + w.Task + " has none").WithHint("submit the task with --data-class, or give its fleet a --default-data-class")
+			return refuse("task "+w.Task+" has none", "submit the task with --data-class, or give its fleet a --default-data-class")
 		}
 		for _, class := range w.Classes {
 			if !slices.ContainsFunc(c.of.DataClasses, func(allowed string) bool { return pattern.Normal(allowed) == pattern.Normal(class) }) {
-				return refuse("task "+w.Task+" has the class "+class).
-					WithHint("use a credential that allows this class; if the call is for another task, name that in the %s header", taskHeader)
+				return refuse("task "+w.Task+" has the class "+class,
+					"use a credential that allows this class; if the call is for another task, name that in the "+taskHeader+" header")
 			}
 		}
 	}

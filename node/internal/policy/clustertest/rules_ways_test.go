@@ -155,6 +155,11 @@ var starts = []start{
 		out, err := s.Admin.Distribute(s.t.Context(), api.Distribution{FleetID: "default", AgentID: "helper1", Term: leader.Term, Tasks: []api.TaskSpec{s.spec()}})
 		return s.allAccepted(out.Tasks, err)
 	}},
+	{name: "keyed send", operations: []string{"send_keyed", "send_keyed_batch"}, obtain: polled, create: func(s *scene) bool {
+		spec := s.spec()
+		spec.IdempotencyKey = ""
+		return s.accepted(s.Admin.SendKeyed(s.t.Context(), api.KeyedSend{Task: spec, Key: "k", Name: "m", Value: []byte("{}")}))
+	}},
 	{name: "schedule", operations: []string{"put_schedule", "resume_schedule"}, obtain: polled, create: scheduled},
 	{name: "MCP", obtain: polled, create: func(s *scene) bool {
 		return s.tool("submit_task", "task_id", `"do":"%s:%s","key":%[2]q`, action, s.target)
