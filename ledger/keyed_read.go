@@ -91,6 +91,57 @@ func (t *Tasks) KeyReply(ref KeyRef, id KeyMessageID) (owner TaskID, found bool,
 	return receipt.owner, true, nil
 }
 
+// raceOpenMillis is the time that a handler gets to open the other waits of a race. After it, an older message in the
+// mailbox is taken for one that the handler does not read.
+const raceOpenMillis = 1000
+
+// MayReturnMessage reports whether an open run has withdrawn its wait for a message, or may still prefer an older
+// message of another name. A handler saves a race's winner as a value step, so only later signals can be in a race.
+func (t *Tasks) MayReturnMessage(run TaskID, id KeyMessageID, nowMillis int64) (bool, error) {
+	e, err := t.peekEntry(run)
+	if e == nil || err != nil || !e.openRun() {
+		return false, wrapCold(t.shard, err)
+	}
+	var own *Step
+	var racing []*Step
+	decided := false
+	for seq := e.steps.seq; seq > e.steps.past().base; seq-- {
+		s, err := t.stepAt(e, seq)
+		if err != nil {
+			return false, wrapCold(t.shard, err)
+		}
+		if s == nil {
+			continue
+		}
+		decided = decided || s.Kind == StepValue
+		if decided && (own != nil || e.steps.unread == 0) {
+			break
+		}
+		switch held, isMessage := s.messageID(); {
+		case !isMessage:
+		case held == id && (s.Unread || decided):
+			return s.Unread, nil
+		case held == id:
+			own = s
+		case !s.Unread && !decided:
+			racing = append(racing, s)
+		}
+	}
+	if own == nil {
+		return false, nil
+	}
+	wins := func(name string, number uint64) bool { return name != own.signalName() && number < own.MessageNumber() }
+	loses := slices.ContainsFunc(racing, func(s *Step) bool { return wins(s.signalName(), s.MessageNumber()) })
+	if loses || nowMillis >= own.Millis+raceOpenMillis {
+		return loses, nil
+	}
+	k, err := t.readKeyHead(e.steps.run.hash)
+	if err != nil {
+		return false, wrapCold(t.shard, err)
+	}
+	return slices.ContainsFunc(k.mailbox, func(m unreadMessage) bool { return wins(m.name, m.number) }), nil
+}
+
 // keyPageRows limits the rows that one call examines, and so how long it blocks Apply.
 const keyPageRows = 1024
 

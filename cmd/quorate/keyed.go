@@ -86,7 +86,10 @@ func (c *keyedSendCmd) Run(ctx context.Context, con console, cl *client.Client) 
 
 func (c *keyedSendCmd) printReply(ctx context.Context, con console, cl *client.Client, message string) (err error) {
 	var reply api.KeyedReply
-	done := explainWait(ctx, "a run to read message %s; `quorate keyed get` shows the open run", message)
+	done := explainWait(ctx, "the reply to message %s; `quorate keyed get` shows the open run", message)
+	for !c.Stream && reply.Task == nil && err == nil {
+		reply, err = cl.KeyedOutcome(ctx, c.ref(), message, time.Minute)
+	}
 	for reply.TaskID == "" && err == nil {
 		reply, err = cl.KeyedReply(ctx, c.ref(), message, time.Minute)
 	}

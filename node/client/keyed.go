@@ -28,6 +28,12 @@ func (c *Client) KeyedReply(ctx context.Context, key api.KeyRef, message string,
 	return get[api.KeyedReply](ctx, c, setWait(q, wait), "/v1/keyed/reply", q)
 }
 
+// KeyedOutcome is like [Client.KeyedReply], but waits for the run to end. The reply's Task is nil until then.
+func (c *Client) KeyedOutcome(ctx context.Context, key api.KeyRef, message string, wait time.Duration) (api.KeyedReply, error) {
+	q := keyQuery(key, "message", message, "outcome", "true")
+	return get[api.KeyedReply](ctx, c, setWait(q, wait), "/v1/keyed/reply", q)
+}
+
 // KeyedState returns the state of a key.
 func (c *Client) KeyedState(ctx context.Context, key api.KeyRef) (api.KeyedState, error) {
 	return get[api.KeyedState](ctx, c, requestTimeout, "/v1/keyed", keyQuery(key))

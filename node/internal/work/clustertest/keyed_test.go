@@ -122,6 +122,42 @@ func TestKeyedWaitsEndOnEveryNode(t *testing.T) {
 	})
 }
 
+func TestKeyedReplySkipsRunWhereMessageLosesRace(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
+		const reply = "/v1/keyed/reply?capability=chat:user&key=user/7&message="
+		send := func(name, value string) string {
+			m := chatMessage(value)
+			m.Name = name
+			return must(c.Admin.SendKeyed(t.Context(), m))(t).Message
+		}
+		owner := func(message string) string {
+			return must(c.Admin.KeyedReply(t.Context(), chatKey, message, 0))(t).TaskID
+		}
+		wait := func(name string) api.StepRequest { return api.StepRequest{Name: name, Signal: true} }
+		winner, batched := send("a", "1"), send("a", "2")
+		readLater, returned := send("b", "3"), send("c", "4")
+		h := take(c, "a", "chat:user")
+		h.save(wait("c#1"))
+		expect(t, "the run before the other waits open", owner(returned), "")
+		h.save(wait("b#1"), wait("a#1"), wait("a#2"))
+		expect(t, "the oldest message's run", owner(winner), h.TaskID)
+		expect(t, "the batched message's run", owner(batched), h.TaskID)
+		expect(t, "the racing message's run", owner(returned), "")
+		must(h.cl.SaveSteps(t.Context(), h.TaskID, api.StepsRequest{AgentID: h.agent, Epoch: h.Epoch,
+			Steps: []api.StepRequest{{Name: "race", Value: []byte(`"a"`)}}, Withdrawn: []string{"b#1", "c#1"}}))(t)
+		expect(t, "the winner's run", owner(winner), h.TaskID)
+		wakesEveryNode(c, reply+readLater, h.TaskID, func() { h.save(wait("b#1")) })
+		wakesEveryNode(c, reply+returned, `"task_id"`, func() {
+			h.complete("1")
+			h = take(c, "a", "chat:user")
+			h.save(wait("c#1"))
+		})
+		expect(t, "the returned message's run", owner(returned), h.TaskID)
+		h.complete("2")
+		expect(t, "its reply", string(must(c.Admin.KeyedOutcome(t.Context(), chatKey, returned, 0))(t).Task.Result), "2")
+	})
+}
+
 func TestBadMessagesChangeNothing(t *testing.T) {
 	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
 		type message = api.KeyedSend

@@ -33,6 +33,8 @@ type query struct {
 	Message ledger.KeyMessageID `json:"message,omitzero"`
 	After   uint64              `json:"after,omitempty"` // the version of the values that the caller has
 	Wait    time.Duration       `json:"wait,omitempty"`  // on the leader, for a node without a replica
+
+	undecided ledger.TaskID // of the latest snapshot
 }
 
 // snapshot is the response to a query.
@@ -41,6 +43,7 @@ type snapshot struct {
 	Revision   uint64              `json:"revision,omitempty"`
 	HasMessage bool                `json:"has_message,omitempty"`
 	Owner      string              `json:"owner,omitempty"`
+	Undecided  ledger.TaskID       `json:"undecided,omitzero"` // in place of Owner: a run that may return the message
 	Finished   bool                `json:"finished,omitempty"` // the owner, or the query's task
 	Values     json.RawMessage     `json:"values,omitempty"`
 	Version    uint64              `json:"version,omitempty"`
@@ -98,7 +101,7 @@ func readKey(t *ledger.Tasks, q *query, nowMillis int64) (found snapshot, _ erro
 	case partState:
 		info, err = t.Key(q.Key, nowMillis)
 	case partOwner, partOutcome:
-		found, err = readOwner(t, q)
+		found, err = readOwner(t, q, nowMillis)
 	case partValues:
 		var values ledger.Published
 		values, _, err = t.KeyValues(q.Key, nowMillis)
@@ -114,10 +117,17 @@ func readKey(t *ledger.Tasks, q *query, nowMillis int64) (found snapshot, _ erro
 	return found, nil
 }
 
-func readOwner(t *ledger.Tasks, q *query) (snapshot, error) {
+func readOwner(t *ledger.Tasks, q *query, nowMillis int64) (snapshot, error) {
 	owner, exists, err := t.KeyReply(q.Key, q.Message)
 	found := snapshot{HasMessage: exists, Owner: renderID(owner)}
-	if owner.IsZero() || q.Part != partOutcome {
+	if owner.IsZero() {
+		return found, err
+	}
+	if q.Part == partOwner {
+		undecided, err := t.MayReturnMessage(owner, q.Message, nowMillis)
+		if undecided {
+			found = snapshot{HasMessage: true, Undecided: owner}
+		}
 		return found, err
 	}
 	run, retained, err := t.Peek(owner)

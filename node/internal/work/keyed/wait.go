@@ -11,6 +11,7 @@ import (
 // Intervals of a long poll.
 const (
 	remoteWait = time.Second     // one wait on the leader
+	raceWait   = time.Second     // time alone can decide that a message is in no race
 	localWait  = 5 * time.Second // then the leader is asked, because the local replica may be cut off or removed
 )
 
@@ -28,10 +29,28 @@ func (q *query) endsWait(found *snapshot) bool {
 
 // subscribe is [route.TaskWatch.Next] for the query's key or task.
 func (q *query) subscribe(m *route.TaskMachine) (changed <-chan struct{}, stop func()) {
+	if !q.undecided.IsZero() { // deciding a race changes only the run's steps
+		return m.Steps.Next(q.undecided)
+	}
 	if q.Task.IsZero() {
 		return m.Keys.Next(q.Key.Hash())
 	}
 	return m.Steps.Next(q.Task)
+}
+
+// retarget makes the next subscription fit a snapshot, and reports whether the current one does not.
+func (q *query) retarget(found *snapshot) bool {
+	stale := q.undecided != found.Undecided
+	q.undecided = found.Undecided
+	return stale
+}
+
+// nextWait returns how long to wait for a change before reading again.
+func (q *query) nextWait(end time.Time) time.Duration {
+	if q.undecided.IsZero() {
+		return min(time.Until(end), localWait)
+	}
+	return min(time.Until(end), raceWait)
 }
 
 // await repeats a query until its result ends the wait, or until the given time.
@@ -51,7 +70,7 @@ func (s *Service) await(ctx context.Context, q query, end time.Time) (snapshot, 
 			return found, err
 		}
 		// A lagging replica may seem to end the wait, so it is consulted only after a change.
-		if m != nil && steps.AwaitChange(ctx, s.router, changed, min(time.Until(end), localWait)) {
+		if m != nil && !q.retarget(&found) && steps.AwaitChange(ctx, s.router, changed, q.nextWait(end)) {
 			s.watch(ctx, m, &q, min(time.Until(end), localWait))
 		}
 		stop()
@@ -67,7 +86,10 @@ func (s *Service) watch(ctx context.Context, m *route.TaskMachine, q *query, tim
 	for waiting := true; waiting; {
 		changed, stop := q.subscribe(m)
 		found, err := s.readReplica(m, q)
-		waiting = err == nil && !q.endsWait(&found) && steps.AwaitChange(ctx, s.router, changed, time.Until(end))
+		waiting = err == nil && !q.endsWait(&found)
+		if waiting && !q.retarget(&found) {
+			waiting = steps.AwaitChange(ctx, s.router, changed, q.nextWait(end))
+		}
 		stop()
 	}
 }
