@@ -26,7 +26,7 @@ var commandGroups = []struct {
 	commands []string
 }{
 	{"Get started", []string{"dev", "connect", "disconnect", "login", "console"}},
-	{"Work", []string{"submit", "task", "action", "agent", "crew", "keyed", "schedule"}},
+	{"Work", []string{"submit", "task", "action", "agent", "crew", "schedule"}},
 	{"Coordination", []string{"reservation", "handoff", "message", "pitfall"}},
 	{"Quality and audit", []string{"gate", "eval", "compliance", "ledger"}},
 	{"Access and integrations", []string{"fleet", "token", "credential", "budget", "webhook"}},
@@ -67,7 +67,7 @@ func writeOverview(b *strings.Builder, app *kong.Node) {
 	for _, c := range others {
 		names = append(names, c.Name)
 	}
-	for line := range slices.Chunk(names, 7) {
+	for line := range slices.Chunk(names, 8) {
 		say(b, "Other: %s\n", strings.Join(line, ", "))
 	}
 	say(b, "Global flags: --config=FILE, --version, --help (for a command's flags)\n")

@@ -29,9 +29,12 @@ func TestBacklogOnDiskSurvivesFailover(t *testing.T) {
 				t.Fatalf("the key of %s created %s", id, again)
 			}
 		}
-		if live := n.Router().LiveBytes(); live > count*300 {
-			t.Errorf("%d waiting tasks use %d bytes", count, live)
-		}
+		c.Eventually("a checkpoint of the replayed tasks", func() error {
+			if live := n.Router().LiveBytes(); live > count*300 {
+				return fmt.Errorf("%d waiting tasks use %d bytes", count, live)
+			}
+			return nil
+		})
 		c.Nodes[2].Kill()
 		c.Advance(time.Minute)
 		n.MustRegister("reader", "read:text")
