@@ -29,7 +29,8 @@ func TestReleasedDeclarations(t *testing.T) {
 		for _, name := range p.Scope().Names() {
 			if o := p.Scope().Lookup(name); o.Exported() {
 				lines = append(lines, declared(o)...)
-				if alias, ok := o.(*types.TypeName); ok && alias.IsAlias() {
+				_, named := types.Unalias(o.Type()).(*types.Named) // a type such as [16]byte has not moved
+				if alias, ok := o.(*types.TypeName); ok && alias.IsAlias() && named {
 					moved[short(types.Unalias(alias.Type()))] = short(alias.Type())
 				}
 			}
