@@ -125,7 +125,8 @@ func TestBacklogStaysOnDisk(t *testing.T) {
 	const floor = 7 << EpochTermShift
 	p.must(t, &ClockStep{ToMillis: p.now + 1000})
 	p.must(t, lossWithFloor(floor))
-	if reads := p.rows.gets.Load() - before; err != nil || reads != 0 || counted != len(ids) || p.slab.used != 0 {
+	reads := p.rows.gets.Load() - before - 1 // without skippedTimeRow
+	if err != nil || reads != 0 || counted != len(ids) || p.slab.used != 0 {
 		t.Errorf("%d reads, %d tasks counted, %d in memory: %v", reads, counted, p.slab.used, err)
 	}
 	p = newPagedTwin(t, 1, p.rows, p.checkpoint())

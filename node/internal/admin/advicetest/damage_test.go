@@ -133,7 +133,7 @@ func lostLogTail(o *operator) {
 
 func slowVerification(o *operator) {
 	o.Submit(job)
-	o.Advance(time.Minute)
+	o.Advance(time.Minute + 333*time.Millisecond) // between ticks, so that the doctor's read is the next one
 	var delayed atomic.Bool
 	o.Nodes[0].InjectErrors(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpFileReadAt && filepath.Ext(op.Path) == ".qj" && !delayed.Swap(true) {

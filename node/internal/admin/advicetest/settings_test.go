@@ -166,12 +166,12 @@ func credentials(o *operator) {
 	o.follow("credential put")
 	call(http.StatusOK)
 
+	o.Advance(5 * time.Second) // nodes record their calls in batches
 	o.run("quorate budget set monthly --credential llm --fleet web --money-per-month 1")
 	o.warned("unpriced models of budget monthly")
 	o.follow("credential put", "MODEL=IN/OUT", "m=450/450")
 	o.cured("unpriced models of budget monthly")
-	call(http.StatusOK)
-	o.warned("budgets")
+	o.warned("budgets") // the price also applies to the earlier calls
 	o.follow("budget list").shows("monthly")
 	o.follow("budget costs").shows("caller")
 }
