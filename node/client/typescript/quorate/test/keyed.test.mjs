@@ -238,7 +238,10 @@ describe("in the test runner", () => {
 
 describe("on a cluster", { skip: !binary }, () => {
   let cluster;
-  before(async () => { cluster = await startCluster(); });
+  before(async () => {
+    cluster = await startCluster();
+    await cluster.cli("fleet", "put", "default", "--auto-approve", "pay:*");
+  });
   after(() => cluster.stop());
   const check = (name, scenario) => test(name, (context) => scenario(onCluster(context, cluster.api)));
   for (const [name, scenario] of scenarios) check(name, scenario);
