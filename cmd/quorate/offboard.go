@@ -166,7 +166,9 @@ func printLeftovers(con console, who *api.OffboardRequest, left *api.Leftovers) 
 		say(con.out, "  question %s of task %s, now addressed to %s\n", text.Shown(q.Name), q.TaskID, text.Shown(q.To))
 	}
 	if !who.End && left.Successor == "" {
-		say(con.err, "%s\n", leftoverAdvice(who, left))
+		for line := range strings.SplitSeq(leftoverAdvice(who, left), "\n") {
+			say(con.err, "%s\n", line)
+		}
 	}
 }
 
