@@ -64,7 +64,7 @@ const metricsIntroduction = "# Metrics\n\n" +
 	"- The `doctor` metrics also name undeclared fleets. They omit `fleet` for the whole cluster, and beyond 100 fleets.\n" +
 	"- `quota` is `waiting_tasks`, `waiting_bytes`, `submit_rate`, `step_bytes` or `stored_bytes`. " +
 	"[Stored bytes](../quotas.md) include finished tasks.\n" +
-	"- Beyond the [limits](limits.md) on label combinations, the labels of the proxy's metrics are `*`. [Costs](../costs.md) has the exact totals.\n" +
+	"- Beyond 500 label combinations, or 50 for one credential, the labels of the proxy's metrics are `*`. [Costs](../costs.md) has the exact totals.\n" +
 	"- Denied requests are counted on every protocol, and for each task in a batch.\n"
 
 var metricName = regexp.MustCompile(`^quorate_(l\d|sched|build)_\w*[a-z]$`)
