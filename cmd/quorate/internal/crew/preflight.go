@@ -162,18 +162,8 @@ func (r *runner) checkBase(ctx context.Context, tree *repo.Tree, base string) er
 	if err != nil {
 		return err
 	}
-	r.say("Testing the base: %s", r.Test)
-	res, err := r.shell(ctx, place, r.Test, nil)
-	if res.failure != "" {
-		r.say("The base fails the tests; see %s. Testing it again.", r.keepOutput(ctx, nil, res.failure, "").Log)
-		res, err = r.test(ctx, tree, base, nil)
-	}
-	if err != nil {
+	if err := r.testBase(ctx, tree, base); err != nil {
 		return err
-	}
-	if res.failure != "" {
-		failure = describeFailure(r.keepOutput(ctx, nil, res.failure, ""))
-		return fmt.Errorf("the base %.12s does not pass the tests, so no task was started. The tests ran in a new worktree, without your uncommitted and ignored files; use --setup or .worktreeinclude for those.\n%s", base, failure)
 	}
 	r.say("Rehearsing a commit%s.", map[bool]string{true: " and a push"}[r.Repo.Remote != ""])
 	if err := tree.Rehearse(ctx, base, r.Into); err != nil {

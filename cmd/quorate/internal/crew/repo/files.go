@@ -95,3 +95,24 @@ func (r *Repo) Project(ctx context.Context, commit, test string) inspect.Project
 		return content
 	}}
 }
+
+// Paths returns the files that the work changes, with both names of a renamed file.
+func (r *Repo) Paths(ctx context.Context, w Work) ([]string, error) {
+	base, err := r.forkPoint(ctx, w, w.Base)
+	if err != nil {
+		return nil, err
+	}
+	out, err := r.git(ctx, "diff-tree", "-r", "-z", "--name-only", "--no-renames", base, w.Commit, "--")
+	return paths(out), err
+}
+
+// RegularFiles returns a commit's files, without links and submodules.
+func (r *Repo) RegularFiles(ctx context.Context, commit string) (files []string, err error) {
+	out, err := r.git(ctx, "ls-tree", "-r", "-z", "--full-tree", commit)
+	for _, entry := range paths(out) {
+		if mode, file, _ := strings.Cut(entry, "\t"); strings.HasPrefix(mode, "100") {
+			files = append(files, file)
+		}
+	}
+	return files, err
+}

@@ -1,0 +1,159 @@
+package probe
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
+)
+
+const (
+	// syntaxError is invalid in every programming language. PHP would print it without the tag.
+	syntaxError = "<?php )]} broken by quorate crew, to check that the tests can fail\n"
+	// quietTime is how long the checkout is watched without the tests, to notice other readers.
+	quietTime = time.Second
+	// maxRouteRuns limits the routes that get a run of the tests each.
+	maxRouteRuns = 16
+)
+
+// Probe examines one commit. Call [Probe.Observe] and then [Probe.Check].
+type Probe struct {
+	Checkout, Worktree string
+	Dir                string   // in which the commands start
+	Files              []string // the commit's regular files
+	Test, Setup        string
+	Env                []string
+
+	// Prepare restores the worktree, calls edit, and reports whether the setup then succeeds.
+	Prepare func(ctx context.Context, edit func() error) (bool, error)
+	// Run reports whether the tests pass.
+	Run func(ctx context.Context) (bool, error)
+
+	reads map[string]bool // during the last run; nil if unknown
+}
+
+// Result is what a probe has found. It is zero for a commit without source files.
+type Result struct {
+	Leaked []string // files that the tests take from the checkout
+	Via    string   // the route to them, if it is known
+	Sees   bool     // the tests fail if the worktree's source files are broken
+	Blind  bool     // they pass, but nothing shows that they use the checkout
+}
+
+// Observe calls test, which runs the tests, and notes the reads.
+func (p *Probe) Observe(test func()) { p.reads = watch(p.Checkout, p.Files, test) }
+
+// Check looks for a leak. The worktree must be set up, and may be left broken.
+func (p *Probe) Check(ctx context.Context) (Result, error) {
+	sources, documents := p.classify()
+	routes := p.routes()
+	used := slices.DeleteFunc(slices.Clone(routes), p.unused)
+	if res, err := p.checkReads(ctx, sources, routes); res.Leaked != nil || err != nil {
+		return res, err
+	}
+	if len(sources) == 0 {
+		return p.checkRoutes(ctx, documents, slices.DeleteFunc(used, func(r route) bool { return !r.explicit || r.path != "." }))
+	}
+	if res, err := p.checkRoutes(ctx, sources, used); res.Leaked != nil || err != nil {
+		return res, err
+	}
+	var passed bool
+	var err error
+	p.Observe(func() { passed, err = p.passesWith(ctx, sources, syntaxError) }) // with the setup, which may copy the checkout
+	for _, r := range p.into("the setup command", p.paths(p.Setup)) {
+		if files := r.filter(p.read(sources)); passed && len(files) > 0 && !p.unused(r) {
+			return Result{Leaked: files, Via: r.via}, err
+		}
+	}
+	return Result{Sees: !passed, Blind: passed}, err
+}
+
+// unused reports whether the tests are known not to take a route.
+func (p *Probe) unused(r route) bool {
+	if slices.Contains([]string{"true", ":", "exit 0"}, strings.TrimSpace(p.Test)) {
+		return true
+	}
+	return !r.explicit && p.reads != nil && len(r.filter(slices.Collect(maps.Keys(p.reads)))) == 0
+}
+
+// read returns those of the files that were opened during the last run.
+func (p *Probe) read(files []string) []string {
+	return slices.DeleteFunc(slices.Clone(files), func(f string) bool { return !p.reads[f] })
+}
+
+// checkReads looks for a leak among the source files that were opened in the checkout.
+func (p *Probe) checkReads(ctx context.Context, sources []string, routes []route) (Result, error) {
+	suspects := p.read(sources)
+	if len(suspects) == 0 {
+		return Result{}, nil
+	}
+	searched := slices.ContainsFunc(p.read(p.Files), prose().MatchString) // as by grep or a backup
+	p.Observe(func() { ctxtime.Sleep(ctx, quietTime) })
+	if len(p.read(suspects)) > 0 {
+		return Result{}, nil
+	}
+	// Unlike a syntax error, an empty file gets past a linter that runs before the tests.
+	passed, err := p.passesWith(ctx, suspects, "")
+	if !passed && !searched && err == nil { // some tests may use the worktree's copy, and others the checkout's
+		_, err = p.passesWith(ctx, nil, "")
+	}
+	suspects = p.read(suspects)
+	if err != nil || len(suspects) == 0 {
+		return Result{}, err
+	}
+	for _, r := range routes {
+		if files := r.filter(suspects); len(files) > 0 && (passed || !searched) {
+			return Result{Leaked: files, Via: r.via}, nil
+		}
+	}
+	if passed {
+		return Result{Leaked: suspects}, nil
+	}
+	return Result{}, nil
+}
+
+// checkRoutes breaks the files of one route at a time, so that a sound package cannot hide another's leak.
+func (p *Probe) checkRoutes(ctx context.Context, files []string, routes []route) (Result, error) {
+	tried := map[string]bool{}
+	for _, r := range routes {
+		reached := r.filter(files)
+		if len(reached) == 0 || tried[r.path] || len(tried) == maxRouteRuns {
+			continue
+		}
+		tried[r.path] = true
+		passed, err := p.passesWith(ctx, reached, syntaxError)
+		if err != nil {
+			return Result{}, err
+		}
+		if passed && !p.unused(r) {
+			return Result{Leaked: reached, Via: r.via}, nil
+		}
+	}
+	return Result{}, nil
+}
+
+// passesWith runs the tests with other content in the files. They are replaced before the setup, which may
+// build them, or link them to the checkout.
+func (p *Probe) passesWith(ctx context.Context, files []string, content string) (passed bool, err error) {
+	p.reads = nil
+	ready, err := p.Prepare(ctx, func() error {
+		root, err := os.OpenRoot(p.Worktree)
+		if err != nil {
+			return err
+		}
+		defer root.Close()
+		for _, f := range files {
+			err = errors.Join(err, root.WriteFile(f, []byte(content), 0o644))
+		}
+		return err
+	})
+	if ready && err == nil {
+		p.Observe(func() { passed, err = p.Run(ctx) })
+	}
+	return passed, err
+}
