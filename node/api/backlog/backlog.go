@@ -73,7 +73,17 @@ type State struct {
 	Accepted bool      `json:"accepted,omitempty"` // a person queued the change, so a failed merge causes no turn
 	Pending  *Decision `json:"pending,omitempty"`  // set by [LoadDecision], and never saved
 
+	Position Position `json:"position,omitzero"`
+
 	Cost Cost `json:"cost,omitzero"`
+}
+
+// Position is a change's place in the merge queue, among the changes that share a file with it.
+type Position struct {
+	Since     time.Time `json:"since,omitzero"`       // zero if the change is not queued
+	Files     []uint32  `json:"files,omitempty"`      // the sorted CRC-32s of its paths; empty means all files
+	Front     bool      `json:"front,omitempty"`      // the other changes wait for it
+	LostRaces int       `json:"lost_races,omitempty"` // its conflicts with the target
 }
 
 // Cost is the money that agents have spent.

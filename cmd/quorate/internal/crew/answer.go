@@ -17,6 +17,7 @@ import (
 func (j *job) ask(ctx context.Context, question string) error {
 	j.Round++
 	j.Accepted = false
+	j.leaveQueue()
 	j.Phase, j.Question, j.QuestionStep = backlog.PhaseAsk, tail(text.Redact(question), maxQuestion), fmt.Sprintf("question-%d", j.Round)
 	j.attachDiff(ctx)
 	j.note("needs you: %s", display.Short(j.Question, 300))

@@ -71,6 +71,9 @@ func TestFailingTestsFailTheTaskAndKeepItsWork(t *testing.T) {
 	}
 	it := f.expectItem(id, backlog.Failed, "file:BROKEN")
 	f.expect("git show "+it.Branch+":file; git rev-list --count main..night", "BROKEN\n0")
+	if !it.CanAccept() || !strings.Contains(it.Change.Diff, "+BROKEN") {
+		t.Errorf("the failed change has the diff %q, want its line before it is accepted", it.Change.Diff)
+	}
 	if n := len(a.seen()); n != maxRepairs+1 {
 		t.Errorf("%d turns", n)
 	}

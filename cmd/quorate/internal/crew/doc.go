@@ -59,7 +59,7 @@
 //   - A task's commits are squashed. Every commit in the target's history has then passed the tests, not only the
 //     merge commits.
 //   - A task keeps its slot while it is in the merge queue. Its conversation has the paths of that worktree, and a
-//     conflict returns to it at once.
+//     conflict returns to it at once. order.go explains which changes wait for it.
 //   - The runner commits, not the agent. Codex's sandbox cannot write to a worktree's git directory, and a killed
 //     agent commits nothing.
 //   - A task's phase is in its checkpoint, instead of being replayed from steps. A later run may have other agents,
@@ -73,6 +73,7 @@
 //   - Stored output of failed tests: 2 MiB, excerpted from the last 32 MiB.
 //   - Stored output of a hook: 64 KiB of stderr.
 //   - Pauses for a failing target before one change is sent back: 3.
+//   - Conflicts of one change before a person is asked: 10.
 //   - Trailers from an agent: 10.
 //   - Listed flags of a change: 50.
 //   - Wait for a change's quality gates: 1 hour.
@@ -99,6 +100,9 @@
 //     TestOnlyAMergeCompletesATask.
 //   - A conflict returns to its conversation, and the user's checkout is unchanged. Run
 //     TestConflictReturnsToItsConversation.
+//   - Tasks that share a file pay for one conflict each. Run TestSharedFileCostsOneConflictForEachTask.
+//   - The tests see the worktree. Run TestRunRefusesTestsOfTheCheckout and
+//     "go test ./cmd/quorate/internal/crew/probe".
 //   - Cost caps hold, and an unknown cost is not free. Run TestCostCapsStopATurn, TestUnknownCostIsNotFree,
 //     TestRestartAfterACrashKeepsTheBudget.
 //   - Unmerged work survives a crash and moves between hosts. Run TestWorkSurvivesACrash,

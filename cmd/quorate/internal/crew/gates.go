@@ -69,7 +69,13 @@ func (j *job) passGates(ctx context.Context) (passed bool, err error) {
 		return err == nil, err
 	}
 	j.note("waits for the quality gates: %s", listOf(names))
-	_, err = durable.Call(ctx, fmt.Sprintf("gates-%d", j.Round), j.gate, backlog.Input{Prompt: j.request}, durable.Spec(func(s *api.TaskSpec) {
+	waiting := ctx
+	if j.inFront { // a suspended task would lose its position
+		var cancel context.CancelFunc
+		waiting, cancel = context.WithTimeout(ctx, maxMergeWait)
+		defer cancel()
+	}
+	_, err = durable.Call(waiting, fmt.Sprintf("gates-%d", j.Round), j.gate, backlog.Input{Prompt: j.request}, durable.Spec(func(s *api.TaskSpec) {
 		s.Description = "Quality gates: " + j.title
 		s.Context, _ = json.Marshal(j.resultFor(j.Commit)) // the checkpoint has the same values
 		s.Gate, _ = json.Marshal(api.Gate{Gates: names})   // has only strings
@@ -106,6 +112,7 @@ func (j *job) complete(ctx context.Context, commit string) error {
 	if reason := j.refusal(ctx); reason != "" && j.MergedRound == j.Round {
 		return j.ask(ctx, fmt.Sprintf("The change is merged into %s as %.12s, but a quality gate then refused it: %s\nRevert the commit and cancel the task, or correct the gate and accept the change.", j.State.Into, commit, reason))
 	}
+	j.leaveQueue()
 	j.Merged, j.MergedRound = commit, j.Round
 	j.result = j.resultFor(commit)
 	return j.save(ctx)

@@ -80,6 +80,9 @@ func (j *job) awaitMerge(ctx context.Context) error {
 	}
 	approval := make(chan string, 1)
 	if j.Question == "" { // otherwise it awaits approval, and is suspended
+		if err := j.awaitFront(ctx, j.alive); err != nil {
+			return err
+		}
 		var cancel context.CancelFunc
 		waiting, cancel = context.WithTimeout(waiting, maxMergeWait)
 		defer cancel()
@@ -104,6 +107,7 @@ func (j *job) awaitMerge(ctx context.Context) error {
 	if errors.Is(err, errApproval) {
 		j.Question = "the merge needs approval; run `quorate task approve " + <-approval + "`"
 		j.note("%s", j.Question)
+		j.Position.Front = false
 		return errors.Join(client.Release(errApproval, 0), j.save(ctx))
 	}
 	if err != nil {
@@ -145,7 +149,7 @@ func (j *job) merged(ctx context.Context, res mergeResult) error {
 	case res.Missing:
 		return repo.ErrMissing
 	case len(res.Conflicts) > 0:
-		return j.sendBack(ctx, "it conflicts with the target in "+listOf(res.Conflicts), "Your change conflicts with work that was merged in the meantime.")
+		return j.resolve(ctx, res.Conflicts)
 	case res.Failure != "":
 		return j.repair(ctx, res)
 	}

@@ -63,6 +63,7 @@ type slot struct {
 	account *account
 	busy    bool
 	wanted  int // tasks that wait for it, because their conversations are here
+	lenders int // tasks in the merge queue that may return to it
 }
 
 // pool assigns slots to tasks.
@@ -154,16 +155,28 @@ func (p *pool) take(own *slot) (_ *slot, changed <-chan struct{}, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	err = errNoAgent
+	var best *slot
 	for _, s := range p.slots {
 		if !s.account.usable() || own != nil && own.account.usable() && s != own {
 			continue
 		}
-		if err = nil; !s.busy && (s == own || s.wanted == 0) {
-			s.busy = true
-			return s, nil, nil
+		err = nil
+		free := !s.busy && (s == own || s.wanted == 0)
+		if free && (best == nil || s.lenders < best.lenders) {
+			best = s
 		}
 	}
-	return nil, p.changed, err
+	if best != nil {
+		best.busy = true
+	}
+	return best, p.changed, err
+}
+
+// nextChange returns a channel that the next change closes, such as the release of a slot.
+func (p *pool) nextChange() <-chan struct{} {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.changed
 }
 
 func (p *pool) release(s *slot) { p.change(func() { s.busy = false }) }

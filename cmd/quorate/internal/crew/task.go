@@ -36,7 +36,11 @@ type job struct {
 	request string
 	slot    *slot      // nil until a phase needs one
 	tree    *repo.Tree // the slot's worktree
+	lent    *slot      // the slot that it has released while it waits for another change
 	result  *backlog.Result
+
+	inFront  bool      // this attempt has confirmed Position.Front
+	rejoinBy time.Time // see rejoinTime
 
 	overridden bool // a person has told the task to proceed despite its standing in git
 }
@@ -60,6 +64,9 @@ func (r *runner) perform(ctx context.Context, in board.Input) (*backlog.Result, 
 		return nil, client.Permanent(fmt.Errorf("the task's checkpoint was not written by a crew: %w", err))
 	}
 	j.State.Until = time.Time{}
+	if !j.Position.Since.IsZero() {
+		j.rejoinBy = time.Now().Add(rejoinTime)
+	}
 	for err == nil && j.result == nil {
 		err = j.advance(ctx, &t)
 		if errors.Is(err, repo.ErrMissing) {
@@ -80,6 +87,12 @@ func (j *job) advance(ctx context.Context, t *api.Task) error {
 	}
 	if err := j.reconcile(ctx, t); err != nil || j.result != nil {
 		return err
+	}
+	paid := j.Phase == backlog.PhaseWork || j.Phase == backlog.PhaseReview
+	if paid && j.Position.LostRaces > 0 && !j.inFront {
+		if err := j.awaitFront(ctx, j.working); err != nil {
+			return err
+		}
 	}
 	switch j.Phase {
 	case "", backlog.PhaseWork:
@@ -105,6 +118,9 @@ func (j *job) outcome(ctx context.Context, err error) error {
 		return err
 	case marks.NoRetry:
 		j.note("failed: %s", display.Short(err.Error(), 300))
+		j.leaveQueue()
+		j.attachDiff(ctx) // a person may accept a failed change
+		_ = j.save(ctx)   // the failure matters more
 		j.saveFailure(ctx, err)
 		return err
 	case errors.Is(err, repo.ErrRemote):
@@ -183,7 +199,19 @@ func (j *job) releaseSlot() {
 	if j.slot != nil {
 		j.pool.release(j.slot)
 	}
-	j.slot, j.tree = nil, nil
+	if j.lent != nil {
+		j.pool.change(func() { j.lent.lenders-- })
+	}
+	j.slot, j.tree, j.lent = nil, nil, nil
+}
+
+// lendSlot releases the job's slot for a task that can use no other.
+func (j *job) lendSlot() {
+	if s := j.slot; s != nil {
+		j.pool.change(func() { s.lenders++ })
+		j.releaseSlot()
+		j.lent = s
+	}
 }
 
 // sendBack returns the change to its author. After maxRepairs, it fails the task; a retry then starts
@@ -193,6 +221,9 @@ func (j *job) sendBack(ctx context.Context, reason, feedback string) error {
 		return j.ask(ctx, "The accepted change was not merged: "+reason+". A reply sends this to the agent:\n"+tail(feedback, maxQuestion*3/4))
 	}
 	j.Feedback = text.Redact(feedback)
+	if j.Position.LostRaces == 0 { // otherwise it would pay for its conflict again
+		j.leaveQueue()
+	}
 	j.Repairs++
 	if j.Repairs <= maxRepairs {
 		j.note("sent back: %s", reason)

@@ -138,8 +138,7 @@ func (r *Repo) Contains(ctx context.Context, commit, ancestor string) bool {
 // checkedOut returns the working tree in which branch is checked out, or the git directory in which it is
 // being rebased or bisected, or "".
 func (r *Repo) checkedOut(ctx context.Context, branch string) (dir string, err error) {
-	r.worktrees.Lock()
-	defer r.worktrees.Unlock()
+	defer r.lockWorktrees()()
 	out, err := r.git(ctx, "worktree", "list", "--porcelain")
 	for line := range strings.SplitSeq(out, "\n") {
 		if path, ok := strings.CutPrefix(line, "worktree "); ok {

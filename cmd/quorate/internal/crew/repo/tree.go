@@ -68,6 +68,17 @@ func (r *Repo) Lock(ctx context.Context, dir string) (*Tree, error) {
 // Unlock lets others use the worktree.
 func (t *Tree) Unlock() { _ = t.lock.Close() } // the lock also ends with the process
 
+// lockWorktrees keeps this and the clone's other runners from adding or listing worktrees.
+func (r *Repo) lockWorktrees() (unlock func()) {
+	r.worktrees.Lock()
+	others := flock.New(r.dir, flock.SetFlag(os.O_RDONLY))
+	_ = others.Lock() // some file systems cannot lock a directory, and a single runner does not need to
+	return func() {
+		_ = others.Close()
+		r.worktrees.Unlock()
+	}
+}
+
 // Recover saves the work that a crash has left in the worktrees below dir, except in those that are in use.
 func (r *Repo) Recover(ctx context.Context, dir string) error {
 	entries, _ := os.ReadDir(dir) // there are none before the first run
@@ -180,9 +191,9 @@ func (t *Tree) Checkout(ctx context.Context, commit string, pristine bool) error
 		return err
 	}
 	if _, err := os.Lstat(t.Dir); err != nil {
-		t.repo.worktrees.Lock()
+		unlock := t.repo.lockWorktrees()
 		_, err = t.repo.git(ctx, "worktree", "add", "--force", "--force", "--detach", "--no-checkout", t.Dir, commit)
-		t.repo.worktrees.Unlock()
+		unlock()
 		if err != nil {
 			return err
 		}
