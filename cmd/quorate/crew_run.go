@@ -57,13 +57,33 @@ cases:
   - An agent is not installed or not logged in.
   - The target is checked out, or the remote cannot be reached.
   - The target's commit, or HEAD for a new target, fails the tests twice.
+  - The tests use your checkout's code, as through an editable install. To find
+    out, the run breaks the source files in a worktree and tests again.
   - A rehearsed commit fails, or its push to a temporary crew-task/check-*
     branch.
   - Another run merges the same backlog somewhere else.
 
 The run exits when every task is finished or needs you, with code 1 if a task
 failed. "--until 07:00" stops the agents at that time, and lets queued merges
-finish; Ctrl-C stops both. The next run continues the saved work.`
+finish; Ctrl-C stops both. The next run continues the saved work.
+
+A --command program runs in the worktree once for each turn, with the whole
+request and any feedback on stdin. It edits files, and the crew commits them.
+The end of stdout is its message. Its exit code decides the turn:
+
+  0      Finished.
+  75     A usage limit. The task waits, and uses no attempt.
+  other  Failed. The program gets three more tries.
+
+The last line of stdout may be a JSON object with any of these fields:
+
+  cost_usd             The cost of the turn. Without it, the cost is unknown.
+  outcome              "done", or "partial" or "blocked" to hold the change.
+  message              Replaces the message.
+  retry_after_seconds  The time until a usage limit ends.
+
+QUORATE_TASK_ID names the task. Under a budget, QUORATE_CREW_MAX_USD is the
+amount that the turn may spend.`
 }
 
 func (c *crewRunCmd) Run(ctx context.Context, con console, cl *client.Client) error {
