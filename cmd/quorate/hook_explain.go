@@ -128,6 +128,9 @@ func explanationRows(x hook.Explanation) (rows [][]string) {
 			finding = "discard"
 		}
 		where := cmp.Or(strings.Join(g.Paths, " "), "the working tree of "+g.Dir)
+		if len(g.Except) > 0 {
+			where += ", except " + strings.Join(g.Except, " ")
+		}
 		rows = append(rows, []string{finding, g.Command, where})
 	}
 	if len(rows) == 0 {

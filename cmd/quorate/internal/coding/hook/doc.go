@@ -16,8 +16,8 @@
 //
 //   - An edit tool, or a shell write such as "sed -i", "cat >", mv or "rm -r" on a parent directory:
 //     Refused.
-//   - "git reset --hard", clean, restore, "checkout -- PATH", stash or "commit -a": Refused if the command
-//     would touch the holder's uncommitted changes in this working tree.
+//   - "git reset --hard", clean, restore, "checkout -- PATH", stash, add or commit: Refused if the command
+//     would touch the holder's uncommitted changes in this working tree, including those that it has staged.
 //   - "git clean -x", -X or -ff, "stash --all", "submodule update --force", deinit or foreach,
 //     --recurse-submodules or submodule.recurse: The same, for the ignored files, submodules and nested
 //     repositories that the command reaches.

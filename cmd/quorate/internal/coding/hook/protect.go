@@ -84,18 +84,24 @@ func resolveOps(ops []shell.GitOp) []shell.GitOp {
 	ops = slices.Clone(ops)
 	for i := range ops {
 		op := &ops[i]
-		dir := worktree.Resolve("", op.Dir)
-		op.Paths = slices.Clone(op.Paths)
-		for k, p := range op.Paths {
-			if p == op.Dir {
-				op.Paths[k] = dir
-			} else {
-				op.Paths[k] = worktree.ResolveParent("", p)
-			}
-		}
-		op.Dir = dir
+		op.Dir = worktree.Resolve("", op.Dir)
+		op.Paths = resolvePathspecs(op.Dir, op.Paths)
+		op.Except = resolvePathspecs(op.Dir, op.Except)
+		op.Stages.Unstaged = resolvePathspecs(op.Dir, op.Stages.Unstaged)
 	}
 	return ops
+}
+
+// resolvePathspecs resolves symbolic links. A pathspec names a link itself, unless the command runs below that link.
+func resolvePathspecs(dir string, specs []string) (resolved []string) {
+	for _, p := range specs {
+		target := worktree.Resolve("", p)
+		if target != dir && !within(target, dir) {
+			target = worktree.ResolveParent("", p)
+		}
+		resolved = append(resolved, target)
+	}
+	return resolved
 }
 
 // noteCommit records that the session may be about to commit, so that the pre-commit check knows who commits. An
@@ -219,7 +225,7 @@ func reservedPaths(held []api.Reservation) (paths []string) {
 	return paths
 }
 
-// checkGit refuses a git command that would discard, move or commit another holder's uncommitted files. If an
+// checkGit refuses a git command that would discard, move, stage or commit another holder's uncommitted files. If an
 // earlier cluster request has failed with the given error, it makes only the checks that need no cluster.
 func (s *session) checkGit(ctx context.Context, e coding.Event, op shell.GitOp, failed error) (why string, err error) {
 	t, err := s.tree(ctx, op.Dir, e.Dir)
@@ -233,7 +239,8 @@ func (s *session) checkGit(ctx context.Context, e coding.Event, op shell.GitOp, 
 				"Commit your changes instead, or save them with `git diff > FILE`.", command, other), failed
 		}
 	}
-	if failed != nil || s.run.crew || !op.Discards() && !op.Switch && !op.All {
+	touchesFiles := op.Discards() || op.Switch || op.Stages.Any()
+	if failed != nil || s.run.crew || !touchesFiles {
 		return "", failed
 	}
 	list, err := s.conflicts(ctx, t, discarding, func(held []api.Reservation) []string { return touchedFiles(ctx, t, op, held) })
@@ -247,8 +254,10 @@ func (s *session) checkGit(ctx context.Context, e coding.Event, op shell.GitOp, 
 	}
 	verb, advice := "discard", "Name only your own files, as in `git restore FILE`, or wait until that agent has committed."
 	switch {
-	case op.All:
+	case op.Name == "commit":
 		verb, advice = "commit", "Name only your own files, as in `git commit FILE`."
+	case op.Stages.Any():
+		verb, advice = "stage", "Name only your own files, as in `git add FILE`."
 	case !op.Discards():
 		verb, advice = "change the branch under", "Use a working tree of your own (`git worktree add`), or wait until that agent has committed."
 	}
@@ -258,6 +267,9 @@ func (s *session) checkGit(ctx context.Context, e coding.Event, op shell.GitOp, 
 // touchedFiles returns the uncommitted files that a git operation affects. If git cannot list them in
 // time, every reserved file counts as uncommitted.
 func touchedFiles(ctx context.Context, t worktree.Tree, op shell.GitOp, held []api.Reservation) (files []string) {
+	if op.Stages.Any() {
+		return stagedFiles(ctx, t, op, held)
+	}
 	if op.Branch != "" && !op.Tracked {
 		if current, _ := git.Output(ctx, t.Root, "branch", "--show-current"); current == op.Branch {
 			return nil
@@ -272,12 +284,40 @@ func touchedFiles(ctx context.Context, t worktree.Tree, op shell.GitOp, held []a
 		return slices.DeleteFunc(reservedFiles(t, held), func(f string) bool { return !op.Switch && !op.Covers(f) })
 	}
 	for f, state := range states {
-		if op.Switch || op.Covers(f) && state == worktree.Modified && (op.Tracked || op.All) {
+		if op.Switch || op.Covers(f) && state == worktree.Modified && op.Tracked {
 			files = append(files, f)
 		}
 	}
 	slices.Sort(files)
 	return files
+}
+
+// stagedFiles is touchedFiles for an operation that stages or commits.
+func stagedFiles(ctx context.Context, t worktree.Tree, op shell.GitOp, held []api.Reservation) (files []string) {
+	var states map[string]worktree.State
+	var index []string
+	var err error
+	if op.Stages.Tracked {
+		states, err = worktree.Status(ctx, t.Root)
+	}
+	if err == nil && op.Stages.Ignored {
+		files, err = removedFiles(ctx, t.Root, shell.GitOp{Ignored: true}, reservedPaths(held))
+	}
+	if err == nil && op.Stages.Index {
+		index, err = worktree.Staged(ctx, t.Root)
+	}
+	if err != nil {
+		files = reservedFiles(t, held)
+	}
+	for f, state := range states {
+		if state == worktree.Modified || op.Stages.Untracked {
+			files = append(files, f)
+		}
+	}
+	files = slices.DeleteFunc(files, func(f string) bool { return !op.Covers(f) })
+	files = append(files, slices.DeleteFunc(index, func(f string) bool { return !op.Stages.CommitsStaged(f) })...)
+	slices.Sort(files)
+	return slices.Compact(files)
 }
 
 // removedFiles returns the untracked and ignored files among paths that are of a kind that op removes.

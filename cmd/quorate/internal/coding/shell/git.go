@@ -3,7 +3,6 @@ package shell
 import (
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 )
 
@@ -14,6 +13,8 @@ type GitOp struct {
 	Command string `json:"command"`
 	// Paths are absolute pathspecs, which may contain wildcards. If there are none, it affects the whole tree.
 	Paths []string `json:"paths,omitempty"`
+	// Except are the pathspecs that it excludes.
+	Except []string `json:"except,omitempty"`
 	// Tracked, Untracked and Ignored report whose uncommitted changes it discards or stashes.
 	Tracked   bool `json:"discards_tracked,omitempty"`
 	Untracked bool `json:"discards_untracked,omitempty"`
@@ -28,20 +29,15 @@ type GitOp struct {
 	// Branch is the operand of a plain switch, which changes nothing if that branch is checked out.
 	Branch string `json:"-"`
 	// All means that it commits every changed file.
-	All bool `json:"all,omitempty"`
+	All    bool    `json:"all,omitempty"`
+	Stages Staging `json:"-"`
+
+	shellDir string // where the shell expands wildcards
+	globber  *globber
 }
 
 // Discards reports whether the command discards or stashes any changes.
 func (g GitOp) Discards() bool { return g.Tracked || g.Untracked || g.Ignored }
-
-// Covers reports whether the pathspecs include the file with the given absolute path.
-func (g GitOp) Covers(file string) bool {
-	flat := strings.NewReplacer(string(filepath.Separator), "\x00") // in a pathspec, * also matches a slash
-	return len(g.Paths) == 0 || slices.ContainsFunc(g.Paths, func(p string) bool {
-		_, ok := below(p, file)
-		return ok || matchName(flat.Replace(p), flat.Replace(file)) || matchName(flat.Replace(filepath.Join(p, "*")), flat.Replace(file))
-	})
-}
 
 const gitGlobalValued = "-C -c --git-dir --work-tree --namespace --config-env"
 
@@ -62,8 +58,10 @@ func gitCommand(c *command) (name, dir string, args []word) {
 	return a.first(), dir, a.after(1)
 }
 
-// Git returns the local git commands that commit, stash or discard changes, or that move HEAD.
+// Git returns the local git commands that stage, commit, stash or discard changes, or that move HEAD.
 func (s *Script) Git() (list []GitOp) {
+	var unstaged []string
+	globs := &globber{left: MaxGlobEntries}
 	for _, c := range s.commands {
 		if c.remote {
 			continue
@@ -76,7 +74,13 @@ func (s *Script) Git() (list []GitOp) {
 		}
 		name, dir, args := gitCommand(c)
 		op := GitOp{Name: name, Dir: dir, Command: c.String(), Config: texts(leadingArgs(c.args, gitGlobalValued).values("-c"))}
+		op.shellDir = c.dir
+		op.globber = globs
+		unstaged = append(unstaged, op.unstaged(args)...)
 		if op.classify(args) {
+			if op.Stages.Index {
+				op.Stages.Unstaged = unstaged
+			}
 			list = append(list, op)
 		}
 	}
@@ -84,7 +88,9 @@ func (s *Script) Git() (list []GitOp) {
 }
 
 var gitValued = map[string]string{
-	"commit":    "-m --message -F --file -C -c --author --date --fixup --squash --trailer -t",
+	"commit":    "-m --message -F --file -C -c --author --date --fixup --squash --trailer -t --template --cleanup --reuse-message --reedit-message --pathspec-from-file",
+	"add":       "--chmod --pathspec-from-file",
+	"stage":     "--chmod --pathspec-from-file",
 	"stash":     "-m --message",
 	"clean":     "-e --exclude",
 	"checkout":  "-b -B --orphan",
@@ -95,6 +101,9 @@ var gitValued = map[string]string{
 
 // classify fills in the operation and reports whether it matters.
 func (g *GitOp) classify(args []word) bool {
+	if g.Name == "commit" {
+		args = withoutAttachedValues(args)
+	}
 	a := parseArgs(args, gitValued[g.Name])
 	if a.has("--help -h") {
 		return false
@@ -106,9 +115,11 @@ func (g *GitOp) classify(args []word) bool {
 	case "submodule":
 		g.submodule(a)
 	case "commit":
-		g.All = a.has("-a --all")
-		g.setPaths(a.operands)
-		return !a.has("--dry-run")
+		return g.commit(a)
+	case "add", "stage":
+		return g.add(a)
+	case "update-index":
+		return g.updateIndex(a)
 	case "reset":
 		g.Tracked = a.has("--hard --merge")
 		g.Switch = a.has("--keep")
@@ -196,17 +207,6 @@ func (g *GitOp) looksLikePath(w word) bool {
 	}
 	st, err := os.Lstat(filepath.Join(repositoryRoot(g.Dir), ".git", "refs", "heads", w.text))
 	return err != nil || st.IsDir() || strings.Contains(w.text, "..") || filepath.IsAbs(w.text)
-}
-
-// setPaths sets the pathspecs. One that is unknown or uses pathspec magic stands for the whole tree.
-func (g *GitOp) setPaths(specs []word) {
-	for _, s := range specs {
-		if s.unknown || strings.HasPrefix(s.text, ":") {
-			g.Paths = nil
-			return
-		}
-		g.Paths = append(g.Paths, absolute(g.Dir, s.text))
-	}
 }
 
 // git adds the files that git rm, git mv and git apply change.

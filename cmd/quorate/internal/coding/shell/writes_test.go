@@ -146,3 +146,26 @@ func TestOpaque(t *testing.T) {
 		}
 	}
 }
+
+func TestStaging(t *testing.T) {
+	dir := newProject(t)
+	for want, lines := range map[string][]string{
+		"all": {"add -A", "add .", "-C src add -u", "-C src stage :/", "add -p", "add $F", "add --pathspec-from-file a.go", `add . ":!$F"`,
+			"commit -m x", "commit -uno --amend", "commit -i a.go", "reset --soft HEAD~; git commit", "reset; git commit -a"},
+		"a.go":          {"add *.go", "add --chmod +x a.go", "-C src add :/a.go", "add '*.go' :^src", "update-index --add a.go", "commit --cleanup strip a.go", "reset; git add a.go; git commit"},
+		"a.go,src/y.go": {"add '*.go'", "add **/*.go", "add $(find . -name '*.go')"},
+		"src/x.js":      {"add -A src ':(exclude)*.go'", "-C src add . ':(top,exclude)src/y.go'", "commit src :!src/y.go"},
+		"app/[id]/p.ts": {"add app/[id]/p.ts", "add ':(literal)app/[id]'"},
+		"":              {"add", "add -An", "add --dry-run .", "commit -a --dry-run", "commit -a --short", "commit --amend --only", "reset HEAD .; git commit"},
+	} {
+		for _, line := range lines {
+			ops := Parse("git "+line, dir).Git()
+			got := covered(dir, func(file string) bool {
+				return slices.ContainsFunc(ops, func(op GitOp) bool { return op.Stages.Tracked && op.Covers(file) || op.Stages.CommitsStaged(file) })
+			})
+			if got != want {
+				t.Errorf("git %s: %q, want %q", line, got, want)
+			}
+		}
+	}
+}

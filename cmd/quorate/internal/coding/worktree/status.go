@@ -60,6 +60,19 @@ func Status(ctx context.Context, root string, files ...string) (map[string]State
 	return states, nil
 }
 
+// Staged returns the absolute paths of the files with staged changes. During a merge it returns none, because
+// git has staged the merged files itself and permits no partial commit.
+func Staged(ctx context.Context, root string) (files []string, err error) {
+	if _, err := git.Output(ctx, root, "rev-parse", "--verify", "--quiet", "MERGE_HEAD"); err == nil {
+		return nil, nil
+	}
+	out, err := git.Output(ctx, root, "diff", "--cached", "--name-only", "--no-renames", "-z")
+	for name := range strings.FieldsFuncSeq(out, func(r rune) bool { return r == 0 }) {
+		files = append(files, filepath.Join(root, name))
+	}
+	return files, err
+}
+
 // pathspecs returns the arguments that select files. Their names may contain git's wildcards, as in [id].ts.
 func pathspecs(root string, files []string) []string {
 	args := []string{"--"}
