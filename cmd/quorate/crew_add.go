@@ -74,6 +74,9 @@ func (c *crewAddCmd) read(con console) (board.File, error) {
 			return board.File{}, err
 		}
 		f, err := board.Parse(b, c.Split)
+		if e, ok := errors.AsType[*board.AmbiguousError](err); ok {
+			e.PrintReadings(con.err, b, addCommand(os.Args[1:]))
+		}
 		if err != nil && c.File == "-" {
 			return f, fmt.Errorf("standard input: %w", err)
 		} else if err != nil {
@@ -91,6 +94,27 @@ func (c *crewAddCmd) read(con console) (board.File, error) {
 		return board.File{}, fmt.Errorf("the task %w", err)
 	}
 	return board.File{Entries: []board.Entry{{Text: text}}}, nil
+}
+
+// addCommand returns the shell line that repeats a command without --dry-run and --split. It hides a token.
+func addCommand(args []string) string {
+	line := "quorate"
+	for i := 0; i < len(args); i++ {
+		name, _, joined := strings.Cut(args[i], "=")
+		if !joined && (name == "--split" || name == "--token") {
+			i++
+		}
+		switch {
+		case name == "--dry-run", name == "--split":
+		case name == "--token":
+			line += " --token TOKEN"
+		case args[i] == "" || strings.ContainsAny(args[i], " \t\n'\"`$&|;<>()[]{}*?!#~\\"):
+			line += " '" + strings.ReplaceAll(args[i], "'", `'\''`) + "'"
+		default:
+			line += " " + args[i]
+		}
+	}
+	return line
 }
 
 type crewReplyCmd struct {

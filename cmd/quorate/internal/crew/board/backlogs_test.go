@@ -1,6 +1,7 @@
 package board
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -44,6 +45,8 @@ var backlogs = []struct{ name, file, want string }{
 	{"criteria of a phase", "## Phase 1\n- [ ] A\n\nDone when:\n- [ ] x\n## Acceptance criteria\n- [ ] y", "A"},
 	{"context first", "# Shop\n## Context\nx\n## Cart\n- [ ] A", "A"},
 	{"template", "## A\n### Why\nx\n## B\n### Why\ny\n```\nstatus: done\n```", "A|B"},
+	{"areas", "# Shop\n## Cart\n- The total is wrong\n## Menu\n- Dark mode\n## Workflow\n- Add a cache", "The total is wrong|Dark mode|Add a cache"},
+	{"task without details", "## Dark mode\nx\n## Order history\ny\n## Add a logo", "Dark mode|Order history|Add a logo"},
 	{"commas", "Fix the name, title and date\nAdd a, b and c", "Fix the name, title and date|Add a, b and c"},
 	{"commit style", "- fix: a\n- feat: b", "fix: a|feat: b"},
 	{"HTML in Markdown", "<h1>Shop</h1>\n\n- A\n\n<p>x</p>", "A"},
@@ -117,5 +120,37 @@ func TestTooManyDependencies(t *testing.T) {
 	}
 	if _, err := Parse([]byte(file), SplitAuto); err == nil || !strings.Contains(err.Error(), "65 dependencies") {
 		t.Errorf("got %v, want the limit", err)
+	}
+}
+
+func TestPossibleNotesNeedASplit(t *testing.T) {
+	for file, line := range map[string]int{
+		"## How we work\n- Small steps\n## Cart\n- Add tax":                         2,
+		"## Customs\n- We ship on Fridays\n- One PR per change\n## Cart\n- Add tax": 2,
+		"Our process:\n- Small steps\n\nCart:\n- Add tax":                           2,
+		"# Shop\n- Kleine Schritte\n## Warenkorb\n- Steuer":                         2,
+		"## Tasks\n- Tax\n## Friends\n- Ann":                                        4,
+		"## Cart\n- T1 Tax\n- T2 Fees\n## Friends\n- Ann":                           5,
+		"## Cart\n- Add tax\n## Reading\n- https://example.com":                     4,
+		"## Add tax\nx\n## Suggested order\ny":                                      3,
+		"## 1. Tax\nx\n## 2. Fees\ny\n## Reihenfolge\nz":                            5,
+		"## Add tax\nx\n## Add fees\ny\n## Game plan\nFees, then tax.":              5,
+		"## Cart\n### Tax\nx\n### Fees\ny\n## Wrapping up\nz":                       6,
+		"## Add tax\nx\n## Inbox":                                                   3,
+		"## Known bugs\nx\n\ny\n## Docs\nz":                                         1,
+		"* cart.c\n** Add tax\n** Add fees":                                         1,
+		"This file lists our plans.\n\nAdd tax":                                     1,
+	} {
+		_, err := Parse([]byte(file), SplitAuto)
+		e, ok := errors.AsType[*AmbiguousError](err)
+		if !ok || e.Line != line {
+			t.Errorf("%q: %v, want an ambiguity in line %d", file, err, line)
+			continue
+		}
+		var reading strings.Builder
+		e.PrintReadings(&reading, []byte(file), "add")
+		if want := fmt.Sprintf("  line %d: ", line); !strings.Contains(reading.String(), want) {
+			t.Errorf("%q: the reading is %q, want %q in it", file, &reading, want)
+		}
 	}
 }

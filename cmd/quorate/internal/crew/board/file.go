@@ -129,6 +129,9 @@ func (p *parser) read(split string) error {
 		p.Split, p.err = p.chooseSplit(root)
 	}
 	p.skipAll(p.walk(root, ""), skipOther)
+	if split == SplitAuto && p.err == nil {
+		return p.checkReading()
+	}
 	return p.err
 }
 
@@ -150,16 +153,20 @@ type parser struct {
 	lines   []string
 	leftOut map[string]string // the reason for each task that was skipped for its status, by its names
 	err     error             // a reason to reject the file
+
+	candidates []candidate // of the entries, except rows and issues
 }
 
 var uncheck = strings.NewReplacer(" [x] ", " [ ] ", " [X] ", " [ ] ")
 
-func (p *parser) add(b block, body []string, section string) {
+func (p *parser) add(b candidate, body []string, section string) {
 	text := strings.TrimSpace(b.text + "\n" + strings.Join(body, "\n"))
 	if text == "" {
 		p.skip(b.from, b.to, skipEmpty)
 		return
 	}
+	b.hasBody = len(body) > 0
+	p.candidates = append(p.candidates, b)
 	p.Entries = append(p.Entries, Entry{Line: b.from + 1, Text: text, ID: uncheck.Replace(text), Section: section})
 }
 

@@ -6,7 +6,6 @@ package board
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 )
 
@@ -195,8 +194,7 @@ func (p *parser) chooseSplit(root *outline) (string, error) {
 		list, heading = SplitCheckboxes, e.task
 	}
 	unsure := func(line int, question, yes, no string) (string, error) {
-		return "", fmt.Errorf("line %d: cannot tell whether %q %s; pass --split %s if so, or else --split %s, and check with --dry-run",
-			line, shorten(p.lines[line-1]), question, yes, no)
+		return "", p.ambiguous(line, question, yes, no)
 	}
 	switch {
 	case e.table > 0 && e.task > 0:
