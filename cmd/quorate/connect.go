@@ -35,10 +35,10 @@ stored in private files in your configuration directory, never in the agents'
 settings. To connect to an existing cluster, you need the role admin. On a
 node's host, set QUORATE_API=unix:DATA-DIR/admin.sock.
 
-Existing settings and comments are preserved. A file that is invalid JSON or
-TOML, is a symbolic link, or belongs to another user is not edited. The
-command prints the lines for you to add. Settings from --project work for
-every user who has connected that agent.
+Existing settings, comments and symbolic links are preserved. A file that is
+invalid, is read-only or belongs to another user is skipped. The command then
+prints the lines for you to add, and exits with 1. Settings from --project
+work for every user who has connected that agent.
 
 Claude Code and Gemini CLI connect only in folders that you trust. "quorate
 doctor" reports whether Codex trusts the hooks. opencode's plugin can be

@@ -241,10 +241,11 @@ func (a *Agent) Files(home, project, command string, m Models) (files []File) {
 		if project != "" {
 			path = filepath.Join(project, e.file)
 		}
-		if e.value = fill.Replace(e.value); len(files) == 0 || files[len(files)-1].Path != path {
-			if other := path + "c"; a.Name == OpenCode && exists(other) && !exists(path) { // opencode.jsonc
-				path = other
-			}
+		if other := path + "c"; a.Name == OpenCode && exists(other) && !exists(path) { // opencode.jsonc
+			path = other
+		}
+		e.value = fill.Replace(e.value)
+		if len(files) == 0 || files[len(files)-1].Path != path {
 			files = append(files, File{Path: path})
 		}
 		f := &files[len(files)-1]
@@ -378,6 +379,24 @@ func (f *File) Drop(text []byte) (_ []byte, err error) {
 		}
 	}
 	return text, nil
+}
+
+// Check returns an error unless text has all of f's entries, in any layout.
+func (f *File) Check(text []byte) error {
+	for _, e := range slices.Backward(f.entries) { // the hooks are last, and matter most
+		single := File{Path: f.Path, entries: []entry{e}}
+		without, err := single.Drop(text)
+		switch {
+		case err != nil:
+			return err
+		case e.path == "version", string(without) != string(text):
+		case e.list, e.path == "":
+			return errors.New("the hooks are missing, so edits and commands are not checked")
+		default:
+			return errors.New(e.path + " is missing")
+		}
+	}
+	return nil
 }
 
 // MissingEvents returns the events that an agent's settings file does not send to the hook, although it

@@ -174,6 +174,7 @@ type Agent struct {
 	TokenID string   `json:"token_id,omitempty"`
 	Fleet   string   `json:"fleet,omitempty"` // fleet that the token is restricted to
 	Changes []Change `json:"changes,omitempty"`
+	Files   []string `json:"files,omitempty"`  // settings files that the agent needs, including unchanged and skipped ones
 	Models  string   `json:"models,omitempty"` // URL of quorate local, if model calls are proxied
 	Program string   `json:"-"`                // name of the coding agent
 

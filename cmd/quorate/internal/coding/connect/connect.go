@@ -91,6 +91,7 @@ func (o *Options) Connect(ctx context.Context) error {
 			return UsageError{fmt.Errorf("%s is connected to another cluster at %s; run `quorate disconnect %s` first", a.Name, x.API[0], a.Name)}
 		}
 		p := o.plan(ctx, home, root, a)
+		p.skipSharedFiles(plans)
 		plans = append(plans, p)
 		changed = p.show(o.Out) || changed || !p.hasToken || p.models != p.login.ModelProxy()
 		changed = p.showSharing(o.Out) || changed
@@ -99,14 +100,24 @@ func (o *Options) Connect(ctx context.Context) error {
 		}
 	}
 	if o.DryRun {
-		return nil
+		return o.conclude(plans)
 	}
 	if !changed {
-		return o.restartLocalProxy(ctx, home, plans)
+		for _, p := range plans {
+			if p.recordFiles() {
+				err = errors.Join(err, p.login.Save())
+			}
+		}
+		return errors.Join(err, o.restartLocalProxy(ctx, home, plans), o.conclude(plans))
 	}
 	if err := o.Confirm("Change these files?"); err != nil {
 		return err
 	}
+	return o.apply(ctx, cl, at, home, plans)
+}
+
+// apply creates the agents' tokens and writes their settings.
+func (o *Options) apply(ctx context.Context, cl *client.Client, at logins.Login, home string, plans []agentPlan) (err error) {
 	for i := range plans {
 		p := &plans[i]
 		if !p.hasToken {
@@ -123,11 +134,12 @@ func (o *Options) Connect(ctx context.Context) error {
 		return err
 	}
 	for _, p := range plans {
-		if err := p.connect(o.Out); err != nil {
-			return fmt.Errorf("%s: %w", p.Name, err)
-		}
+		p.writeFiles()
+		p.showResult(o.Out)
 	}
-	return display.Say(o.Out, "\nTo undo these changes, run `quorate disconnect`.\n")
+	display.Say(o.Out, "\nTo also check the commits of scripts and aliases, run `quorate hook install-git` in each repository.\n")
+	display.Say(o.Out, "To undo these changes, run `quorate disconnect`.\n")
+	return o.conclude(plans)
 }
 
 // plan computes the changes needed to connect an agent.
@@ -292,6 +304,7 @@ func (o *Options) agentEndpoints(ctx context.Context, cl *client.Client) (x logi
 
 // saveSettings stores the prompt sharing and model proxy settings, and writes the proxy's token file.
 func (p *agentPlan) saveSettings() error {
+	p.recordFiles()
 	p.login.PrivatePrompts, p.login.Models = p.privatePrompts, p.models.Local
 	if p.models.Local != "" {
 		if err := logins.ReplaceFile(p.models.Token, []byte(p.login.Token), 0o600, 0o700); err != nil {
@@ -301,28 +314,24 @@ func (p *agentPlan) saveSettings() error {
 	return p.login.Save()
 }
 
-// connect writes an agent's settings files.
-func (p *agentPlan) connect(out io.Writer) error {
+// recordFiles adds the settings files to the login, for doctor. It reports whether any was new.
+func (p *agentPlan) recordFiles() (added bool) {
 	for _, f := range p.files {
-		if f.problem != nil || !f.differs() {
-			continue
-		}
-		if err := f.write(p.login); err != nil {
-			return err
+		if !slices.Contains(p.login.Files, f.Path) {
+			p.login.Files = append(p.login.Files, f.Path)
+			added = true
 		}
 	}
-	if p.unknownRelease {
-		display.Say(out, "`%s --version` did not run, so the hook for usage limits was left out: a limit is noticed only when the session ends. "+
-			"Add %[1]s to PATH, then run `quorate connect %s` again.\n", p.Program, p.Name)
+	return added
+}
+
+// writeFiles writes an agent's settings files, and records each failure as that file's problem.
+func (p *agentPlan) writeFiles() {
+	for i, f := range p.files {
+		if f.problem == nil && f.differs() {
+			p.files[i].problem = f.write(p.login)
+		}
 	}
-	display.Say(out, "%s is connected as %s. Next, in %s: %s.\n", p.Title, p.login.Name, p.Title, p.Confirm)
-	if line := p.StartLine(program(), p.models); line != "" && p.models.Local != "" {
-		display.Say(out, "This agent has no setting for the model URL, so start it like this: %s\n", line)
-	}
-	if p.missingDependency {
-		display.Say(out, "Its hooks need packages that it installs on first use. Run it once, then run `quorate connect %s` again.\n", p.Name)
-	}
-	return nil
 }
 
 // createToken creates a token that can act only as sessions of this coding agent, and saves it in a login.
@@ -346,6 +355,7 @@ func (p *agentPlan) createToken(ctx context.Context, cl *client.Client, at login
 	old := p.login
 	if old != nil {
 		x.Changes, x.Models = old.Changes, old.Models
+		x.Files = old.Files
 	}
 	p.login = x
 	if err := x.Save(); err != nil || old == nil || old.Fleet == x.Fleet {
@@ -371,6 +381,7 @@ func (o *Options) Disconnect(ctx context.Context) error {
 		if x == nil || len(o.Agents) > 0 && !slices.Contains(o.Agents, a.Name) {
 			continue
 		}
+		o.forgetFiles(a, x, home, root)
 		var left []logins.Change
 		for _, ch := range x.Changes {
 			if root != "" && !strings.HasPrefix(ch.Path, root+string(filepath.Separator)) {
@@ -387,7 +398,8 @@ func (o *Options) Disconnect(ctx context.Context) error {
 		if o.DryRun {
 			continue
 		}
-		if x.Changes = left; len(left) > 0 {
+		x.Changes = left
+		if len(left)+len(x.Files) > 0 {
 			failed = errors.Join(failed, x.Save())
 			continue
 		}
@@ -397,6 +409,20 @@ func (o *Options) Disconnect(ctx context.Context) error {
 		failed = errors.Join(failed, x.Delete())
 	}
 	return errors.Join(failed, o.stopLocalProxy(ctx, home), o.stopPersonalCluster(ctx, home))
+}
+
+// forgetFiles removes the files of a project, or all files, from the login. It names those that keep entries
+// which Connect did not add.
+func (o *Options) forgetFiles(a *coding.Agent, x *logins.Agent, home, root string) {
+	x.Files = slices.DeleteFunc(x.Files, func(path string) bool {
+		if root != "" && !strings.HasPrefix(path, root+string(filepath.Separator)) {
+			return false
+		}
+		if f, ok := settingsFile(a, home, path, coding.Models{}); ok && changeTo(x, path) == nil && checkFile(f) == nil {
+			display.Say(o.Out, "%s  not changed by connect; remove its quorate entries manually\n", path)
+		}
+		return true
+	})
 }
 
 // revoke revokes an agent's token. It first tries the user's default cluster. It then tries the cluster

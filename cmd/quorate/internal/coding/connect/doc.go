@@ -3,7 +3,8 @@
 // proxy.
 //
 // A settings file is backed up and the change is recorded before the file is modified, so Disconnect
-// can restore every byte even after a crash. Symlinks and other users' files are never modified.
+// can restore every byte even after a crash. Symbolic links are followed and kept. Read-only files and
+// other users' files are never modified, and Connect fails at its end if it has skipped a file.
 //
 // # Model calls through the proxy
 //

@@ -2,6 +2,7 @@ package connect
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -11,10 +12,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/coding"
 	"github.com/quorate/quorate/cmd/quorate/internal/coding/hook"
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 )
@@ -30,13 +31,8 @@ type filePlan struct {
 
 func planFile(home, project string, f coding.File, release string, x *logins.Agent) (p filePlan) {
 	p.File = f.For(release)
-	if p.problem = writable(home, project, f.Path); p.problem != nil {
-		return p
-	}
 	var err error
-	if p.current, err = os.ReadFile(f.Path); errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	}
+	p.current, err = readSettings(f.Path)
 	if err == nil {
 		if ch := changeTo(x, f.Path); ch != nil && ch.SHA256 == digest(p.current) {
 			p.base, err = original(ch)
@@ -47,39 +43,16 @@ func planFile(home, project string, f coding.File, release string, x *logins.Age
 	if err == nil {
 		p.planned, err = p.Put(p.base)
 	}
-	p.problem = err
+	locked := writable(home, project, f.Path)
+	if locked != nil && p.Check(p.current) == nil { // the user has added the entries
+		p.planned = p.current
+		return p
+	}
+	p.problem = cmp.Or(err, locked)
 	return p
 }
 
 func (p *filePlan) differs() bool { return !bytes.Equal(p.current, p.planned) }
-
-// writable returns an error if path goes through a symlink or belongs to another user. A symlink usually
-// points into a dotfiles repository, which must not be modified.
-func writable(home, project, path string) error {
-	top := home
-	if project != "" {
-		top = project
-	}
-	if !strings.HasPrefix(path, top+string(filepath.Separator)) {
-		top = filepath.Dir(path) // an environment variable moved the agent's directory
-	}
-	for at := path; len(at) > len(top); at = filepath.Dir(at) {
-		st, err := os.Lstat(at)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		if st.Mode()&fs.ModeSymlink != 0 {
-			return fmt.Errorf("%s is a symlink", at)
-		}
-		if err := checkOwner(at, st); err != nil {
-			return err
-		}
-	}
-	return nil
-}
 
 // show prints the planned changes and reports whether there are any.
 func (p *agentPlan) show(out io.Writer) (changed bool) {
@@ -91,6 +64,9 @@ func (p *agentPlan) show(out io.Writer) (changed bool) {
 		case !f.differs():
 			display.Say(out, "  %s is up to date\n", f.Path)
 			continue
+		case isLink(f.Path) || isLink(filepath.Dir(f.Path)):
+			changed = true
+			display.Say(out, "  %s -> %s\n", f.Path, worktree.Resolve("", f.Path))
 		default:
 			changed = true
 			display.Say(out, "  %s\n", f.Path)
@@ -163,13 +139,13 @@ func (p *filePlan) write(x *logins.Agent) error {
 	return nil
 }
 
-// replace writes a file atomically and keeps its permissions. A new file gets mode 0600.
+// replace writes a file atomically and keeps its permissions and the symbolic links to it. A new file gets mode 0600.
 func replace(path string, b []byte) error {
 	mode := fs.FileMode(0o600)
 	if st, err := os.Stat(path); err == nil {
 		mode = st.Mode().Perm()
 	}
-	return logins.ReplaceFile(path, b, mode, 0o755)
+	return logins.ReplaceFile(worktree.Resolve("", path), b, mode, 0o755)
 }
 
 // undo restores a file's original contents. If the file was edited since connect, undo removes only
@@ -187,24 +163,29 @@ func undo(c *logins.Change, a *coding.Agent, home string, dry bool) (result stri
 		return "", err
 	}
 	result = "restored"
-	if digest(current) != c.SHA256 && !bytes.Equal(current, old) {
+	moved := old == nil && isLink(c.Path) // deleting the file would break the user's link
+	if moved || digest(current) != c.SHA256 && !bytes.Equal(current, old) {
 		result = "edited since connect; removed only Quorate's entries"
 		if old, err = removeEntries(c, a, home, current); err != nil {
 			return "", fmt.Errorf("the file was edited since connect; remove the quorate entries manually, or restore %s: %w", c.Backup, err)
 		}
 	}
+	remove := old == nil && !isLink(c.Path)
+	changes := remove || !bytes.Equal(current, old)
+	if err := writable(home, "", c.Path); err != nil && changes {
+		return "", fmt.Errorf("%w; fix that or remove the quorate entries manually, then run `quorate disconnect` again", err)
+	}
 	if dry {
 		return result, nil
 	}
-	if err := writable(home, "", c.Path); err != nil {
-		return "", err
-	}
-	if old == nil {
+	if remove {
 		err = os.Remove(c.Path)
 		for _, dir := range c.CreatedDirs {
-			_ = os.Remove(dir) // fails if the directory is not empty
+			if !isLink(dir) {
+				_ = os.Remove(dir) // fails if the directory is not empty
+			}
 		}
-	} else {
+	} else if changes {
 		err = replace(c.Path, old)
 	}
 	if err == nil && c.Backup != "" {
@@ -215,14 +196,23 @@ func undo(c *logins.Change, a *coding.Agent, home string, dry bool) (result stri
 
 // removeEntries returns current with Quorate's entries removed.
 func removeEntries(c *logins.Change, a *coding.Agent, home string, current []byte) ([]byte, error) {
-	for _, root := range []string{"", c.Path} {
-		for _, f := range a.Files(home, root, "quorate", coding.Models{Local: "any"}) {
-			if f.Path == c.Path || root != "" && strings.HasSuffix(c.Path, strings.TrimPrefix(f.Path, root)) {
-				return f.Drop(current)
+	f, ok := settingsFile(a, home, c.Path, coding.Models{Local: "any"})
+	if !ok {
+		return nil, errors.New("not a settings file of " + a.Title)
+	}
+	return f.Drop(current)
+}
+
+// settingsFile returns the entries for a path in the user's settings or in those of any project.
+func settingsFile(a *coding.Agent, home, path string, m coding.Models) (coding.File, bool) {
+	for _, root := range []string{"", filepath.Dir(path), filepath.Dir(filepath.Dir(path))} {
+		for _, f := range a.Files(home, root, "quorate", m) {
+			if f.Path == path {
+				return f, true
 			}
 		}
 	}
-	return nil, errors.New("not a settings file of " + a.Title)
+	return coding.File{}, false
 }
 
 // showSharing prints whether the agent will share prompts, and reports whether the setting changes.

@@ -5,6 +5,7 @@ import (
 	"encoding/xml"
 	"errors"
 	"fmt"
+	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
 	"io"
 	"net/url"
 	"os"
@@ -172,7 +173,7 @@ func (s *service) start(ctx context.Context, home string) error {
 	if err := writable(home, "", s.unit); err != nil {
 		return err
 	}
-	if err := logins.ReplaceFile(s.unit, []byte(s.text), 0o644, 0o755); err != nil {
+	if err := logins.ReplaceFile(worktree.Resolve("", s.unit), []byte(s.text), 0o644, 0o755); err != nil {
 		return err
 	}
 	return run(ctx, s.enable)
