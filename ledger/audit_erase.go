@@ -194,7 +194,7 @@ func (t *Tasks) eraseCopies(c *EraseCopies) Outcome {
 	return Outcome{}
 }
 
-// copyKeyPrefix starts the idempotency key of a submitted task that format 4 erases with its parent.
+// copyKeyPrefix starts the idempotency key of a task that holds a copy of its parent's data, and is erased with it.
 const copyKeyPrefix = "copy-of-parent:"
 
 // createFrom applies the Submit or Declare of a child or fork of origin.
@@ -204,17 +204,15 @@ func (t *Tasks) createFrom(origin TaskID, task []byte) Outcome {
 	return t.decide(&reader{b: task, alias: true, names: t.names})
 }
 
-// originOf returns the [Record].Origin of a task that is being created. Since format 5, every task with an
-// ancestor has one.
+// originOf returns the [Record].Origin of a task that is being created. A parent that was only named is none.
 func (t *Tasks) originOf(e *entry, v *specView) TaskID {
-	_, ancestors := splitProvenance(v.provenance)
 	switch {
 	case t.journal.rules < Format4:
 		return TaskID{}
-	case t.journal.rules >= Format5 && t.origin.IsZero() && len(ancestors) > 0:
-		return TaskID(ancestors[len(ancestors)-len(TaskID{}):])
 	case e.x != nil && e.x.Role != RoleNone, bytes.HasPrefix(v.key, []byte(copyKeyPrefix)):
 		return v.parent
+	case t.journal.rules >= Format5 && t.origin.IsZero():
+		return createdIn(v.provenance)
 	}
 	return t.origin
 }

@@ -27,12 +27,12 @@ const (
 
 // Lookup is the part of a record that an index needs.
 type Lookup struct {
-	Millis int64  // record time
-	Task   TaskID // zero: no task
-	Origin TaskID // see [Record]; also in Names
-	Parent TaskID // set only if the record has a different Origin; in Names as a second FieldOrigin
-	Names  []byte // the other fields, encoded for [EachName]
-	Same   bool   // Names is unchanged from the previous record
+	Millis    int64  // record time
+	Task      TaskID // zero: no task
+	Origin    TaskID // see [Record]; also in Names
+	CreatedIn TaskID // see [Provenance]; set only if it is not Origin; in Names as a second FieldOrigin
+	Names     []byte // the other fields, encoded for [EachName]
+	Same      bool   // Names is unchanged from the previous record
 
 	level       int    // guarantee of the previous record; -1: it had no task
 	numbers     int    // number of varints between the previous record's mask and its names
@@ -48,7 +48,7 @@ func (t *Lookup) Read(body []byte) error {
 	}
 	t.Millis = int64(binary.BigEndian.Uint64(body[21:]))
 	t.Task, t.Origin = TaskID(body[29:45]), TaskID{}
-	t.Parent = TaskID{}
+	t.CreatedIn = TaskID{}
 	level := -1
 	if t.Task != (TaskID{}) {
 		level = int(body[45])
@@ -110,9 +110,9 @@ func (t *Lookup) readV2(names []byte, r *reader) []byte {
 	if m&maskOrigin != 0 {
 		t.Origin = TaskID(r.b[len(r.b)-len(t.Origin):])
 		names = appendBytes(append(names, byte(FieldOrigin)), t.Origin[:])
-		if parent := peekParent(*r, m); !parent.IsZero() && parent != t.Origin {
-			t.Parent = parent
-			names = appendBytes(append(names, byte(FieldOrigin)), t.Parent[:])
+		if creator := createdIn(peekProvenance(*r, m)); !creator.IsZero() && creator != t.Origin {
+			t.CreatedIn = creator
+			names = appendBytes(append(names, byte(FieldOrigin)), t.CreatedIn[:])
 		}
 	}
 	if m&maskRegulations != 0 {
@@ -126,13 +126,20 @@ func (t *Lookup) readV2(names []byte, r *reader) []byte {
 	return names
 }
 
-// peekParent returns the parent of a record with the mask m. r is positioned after the record's names.
-func peekParent(r reader, m uint64) (parent TaskID) {
-	if m&maskParent != 0 {
-		skipToRegulations(&r, m&(maskParent-1)) // only the fields before the parent
-		r.fixed(parent[:])
+// peekProvenance returns the provenance of a record with the mask m. r is positioned after the record's names.
+func peekProvenance(r reader, m uint64) []byte {
+	if m&maskProvenance == 0 {
+		return nil
 	}
-	return parent
+	skipToRegulations(&r, m)
+	skipped := bits.OnesCount64(m & (maskProvenance - maskPack))
+	if m&maskRegulations != 0 {
+		skipped += r.count(1)
+	}
+	for range skipped {
+		r.raw()
+	}
+	return r.view()
 }
 
 // appendName appends a field tag and its length-prefixed value, unless the value is empty.

@@ -1,6 +1,9 @@
 package ledger
 
-import "crypto/sha256"
+import (
+	"crypto/sha256"
+	"slices"
+)
 
 // A state carries data from one run to the next, whoever sends the next message. Like a child, a run therefore
 // inherits the data classes of the runs that wrote its state, and its audit records are salted if theirs were.
@@ -40,6 +43,42 @@ func (t *Tasks) inheritClasses(k *keyHead, e *entry) {
 	if terms.Salt == ([16]byte{}) {
 		terms.Salt = deriveSalt(k.salt, e.id)
 	}
+}
+
+// KeyClasses returns the sensitive data classes that a new message may meet in its run: those of the key's state, of
+// its open and retried runs, and of its unread messages.
+func (t *Tasks) KeyClasses(ref KeyRef, nowMillis int64) ([]string, error) {
+	k, err := t.readKeyHead(ref.Hash())
+	if err != nil || k.expired(nowMillis) {
+		return nil, wrapCold(t.shard, err)
+	}
+	classes := k.classes
+	for i := range k.mailbox {
+		classes = union(classes, k.mailbox[i].classes...)
+	}
+	for _, id := range append(k.queued, k.open) {
+		run, _, err := t.Peek(id)
+		if err != nil {
+			return nil, err
+		}
+		classes = union(classes, run.Spec.InheritedClasses()...)
+		if run.Txn != nil {
+			classes = union(classes, run.Txn.Terms.Classification)
+		}
+	}
+	return keepSensitive(classes), nil
+}
+
+func (m *keyMessage) sensitiveClasses() []string {
+	run, declared := decodeRun(m.Task)
+	if !declared {
+		return nil
+	}
+	return keepSensitive(union(run.Spec.InheritedClasses(), run.Terms.Classification))
+}
+
+func keepSensitive(classes []string) []string {
+	return slices.DeleteFunc(classes, func(class string) bool { return !Sensitive(class) })
 }
 
 // deriveSalt returns a salt that does not reveal the given one, or zero if that is zero.

@@ -57,6 +57,19 @@ func (t *Tasks) Key(ref KeyRef, nowMillis int64) (KeyInfo, error) {
 	return info, wrapCold(t.shard, err)
 }
 
+// RemainingKey returns the key of a run, also of an erased one, or nil if the key has neither a state nor published values.
+func (t *Tasks) RemainingKey(run TaskID, nowMillis int64) (*KeyRef, error) {
+	e, err := t.peekEntry(run)
+	if e == nil || err != nil || !e.keyed() {
+		return nil, wrapCold(t.shard, err)
+	}
+	k, err := t.readKeyHead(e.steps.run.hash)
+	if err != nil || k.stateBytes+k.valueBytes == 0 || k.expired(nowMillis) {
+		return nil, wrapCold(t.shard, err)
+	}
+	return &k.KeyRef, nil
+}
+
 // UnreadNames returns the distinct names in a key's mailbox, oldest first.
 func (t *Tasks) UnreadNames(ref KeyRef) (names []string, err error) {
 	k, err := t.readKeyHead(ref.Hash())

@@ -91,7 +91,8 @@ type unreadMessage struct {
 	number  uint64
 	bytes   int64
 	ownRun  bool
-	started bool // a run may have had the ID of its task
+	started bool     // a run may have had the ID of its task
+	classes []string // its sensitive data classes
 }
 
 func (k *keyHead) numbers() [6]*int64 {
@@ -109,6 +110,7 @@ func (k *keyHead) append(dst []byte) []byte {
 	for _, m := range k.mailbox {
 		dst = appendInt(appendUint(appendString(dst, m.name), m.number), m.bytes)
 		dst = append(appendBool(appendBool(dst, m.ownRun), m.started), m.id[:]...)
+		dst = appendStrings(dst, m.classes)
 	}
 	return dst
 }
@@ -128,6 +130,7 @@ func decodeKeyHead(hash KeyHash, b []byte) (*keyHead, error) {
 	for i := range k.mailbox {
 		k.mailbox[i] = unreadMessage{name: r.text(), number: r.uint(), bytes: r.int(), ownRun: r.bool(), started: r.bool()}
 		r.fixed(k.mailbox[i].id[:])
+		k.mailbox[i].classes = readStrings(&r)
 	}
 	k.counted = k.storedBytes()
 	return k, r.end()
@@ -221,7 +224,7 @@ func (m *keyMessage) encode() []byte {
 func (c *KeySend) bytes() int64 { return int64(len(c.Name) + len(c.Value) + len(c.Task)) }
 
 func (m *keyMessage) unread() unreadMessage {
-	return unreadMessage{id: m.MessageID(), name: m.Name, number: m.number, bytes: m.bytes(), ownRun: m.OwnRun}
+	return unreadMessage{id: m.MessageID(), name: m.Name, number: m.number, bytes: m.bytes(), ownRun: m.OwnRun, classes: m.sensitiveClasses()}
 }
 
 // decodeKeyMessage decodes a message's row. The result aliases b.

@@ -30,6 +30,7 @@ type Provenance struct {
 	Creators   []string // the [Principal].Creators of the submitter and the requesters
 	Sponsors   []string // the same for the tokens of agents that created a child or declared an action
 	Classes    []string // the data classes of its ancestors, nearest last
+	CreatedIn  TaskID   // the ancestor whose holder created it other than by a step; since format 5
 }
 
 // Encode returns the value of [Spec].Provenance, which is nil for the zero Provenance.
@@ -45,10 +46,15 @@ func (p *Provenance) Encode() []byte {
 	for _, list := range p.lists() {
 		b = appendStrings(b, *list)
 	}
+	if !p.CreatedIn.IsZero() {
+		b = append(b, p.CreatedIn[:]...)
+	}
 	return b
 }
 
-func (p *Provenance) lists() [5]*[]string {
+const provenanceLists = 5
+
+func (p *Provenance) lists() [provenanceLists]*[]string {
 	return [...]*[]string{&p.Requesters, &p.Tokens, &p.Creators, &p.Sponsors, &p.Classes}
 }
 
@@ -63,8 +69,30 @@ func DecodeProvenance(b []byte) (p Provenance) {
 		for _, list := range p.lists() {
 			*list = readStrings(&r)
 		}
+		copy(p.CreatedIn[:], r.rest())
 	}
 	return p
+}
+
+// createdIn returns the CreatedIn of an encoded provenance, without allocating.
+func createdIn(b []byte) (id TaskID) {
+	if len(b) < len(id) {
+		return id
+	}
+	r := newReader(b)
+	r.view()
+	if len(r.rest()) == 0 {
+		return id
+	}
+	ancestors := r.count(len(id))
+	r.at += ancestors * len(id)
+	for range provenanceLists {
+		for range r.count(1) {
+			r.view()
+		}
+	}
+	copy(id[:], r.rest())
+	return id
 }
 
 // Merge adds the people, tokens and classes of another provenance, whose submitter is by.

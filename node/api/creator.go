@@ -15,6 +15,13 @@ func WithCreator(ctx context.Context, taskID string) context.Context {
 
 // CreatorOf returns the task ID of [WithCreator], or "" if there is none.
 func CreatorOf(ctx context.Context) string {
-	id, _ := ctx.Value(creatorKey{}).(string)
-	return id
+	return CreatorOr(ctx, "")
+}
+
+// CreatorOr is like [CreatorOf], but returns fallback for a context without [WithCreator].
+func CreatorOr(ctx context.Context, fallback string) string {
+	if id, ok := ctx.Value(creatorKey{}).(string); ok {
+		return id
+	}
+	return fallback
 }

@@ -16,7 +16,7 @@ func (c *Client) Declare(ctx context.Context, a api.ActionRequest) (api.ActionVe
 	if err := validateUTF8(a.TaskSpec); err != nil {
 		return api.ActionVerdict{}, err
 	}
-	a.CreatorTaskID = cmp.Or(a.CreatorTaskID, api.CreatorOf(ctx)) // a node of format 4 reads only the field
+	a.CreatorTaskID = cmp.Or(a.CreatorTaskID, api.CreatorOr(ctx, c.creator)) // a node of format 4 reads only the field
 	v, err := post[api.ActionVerdict](ctx, c, requestTimeout+seconds(a.WaitSeconds), "/v1/actions", a)
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "unknown_field" && a.CreatorTaskID != "" { // an older node
 		a.CreatorTaskID = ""

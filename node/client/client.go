@@ -24,6 +24,7 @@ type Client struct {
 	http       *http.Client
 	tls        *tls.Config
 	actor      string
+	creator    string // see commandTask
 	trace      string
 	traceState string
 	token      string
@@ -73,7 +74,8 @@ type Config struct {
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
-// New returns a client for cfg.
+// New returns a client for cfg. In the command of a task, which has QUORATE_TASK_ID, the tasks that it creates descend
+// from that task. [api.WithCreator] overrides this.
 func New(cfg Config) (*Client, error) {
 	dial := boundedDial(cfg.Dial)
 	if len(cfg.URLs) == 0 {
@@ -84,6 +86,7 @@ func New(cfg Config) (*Client, error) {
 		cfg.MaxConns = 256
 	}
 	c := &Client{actor: cfg.Actor, trace: cfg.Traceparent, traceState: cfg.Tracestate, token: strings.Join(strings.Fields(cfg.Token), ""), patience: cfg.Patience, lines: cfg.Lines}
+	c.creator = commandTask()
 	c.renewals = &renewalBatcher{origin: time.Now(), open: map[renewalKey]*renewalBatch{}}
 	scheme := "http"
 	if cfg.TLS != nil {
@@ -191,7 +194,7 @@ func (c *Client) request(ctx context.Context, at *endpoint, method, path string,
 	}
 	c.head(req.Header)
 	c.setTrace(ctx, req.Header)
-	if creator := api.CreatorOf(ctx); creator != "" {
+	if creator := api.CreatorOr(ctx, c.creator); creator != "" {
 		req.Header.Set(api.CreatorHeader, creator)
 	}
 	for i := 0; i < len(header); i += 2 {

@@ -128,3 +128,13 @@ func movingPin(pin string, rotated func(old, next string)) (*tls.Config, error) 
 	}
 	return conf, nil
 }
+
+// commandTask returns the task whose command this program is, or "".
+func commandTask() string {
+	const idLength = 27
+	id := os.Getenv("QUORATE_TASK_ID")
+	if len(id) != idLength || id[0] != 't' || strings.Trim(id, "0123456789abcdefghijklmnopqrstuv") != "" {
+		return ""
+	}
+	return id
+}

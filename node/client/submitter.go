@@ -95,7 +95,7 @@ func (s *Submitter) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.Sub
 			}
 			keys = generatedKeys{}
 		}
-		return s.once(ctx, withCreator(specs, api.CreatorOf(ctx)), once, &keys)
+		return s.once(ctx, withCreator(specs, api.CreatorOr(ctx, s.c.creator)), once, &keys)
 	}
 	return eachRevising(ctx, s.c, specs, send,
 		func(v api.SubmitVerdict) *api.Error {

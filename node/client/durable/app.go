@@ -42,7 +42,6 @@ type App struct {
 	strict bool
 	*reporter
 
-	creator     string // see commandTask
 	testVersion string // makes each app other code for the test runner
 
 	mu struct {
@@ -61,7 +60,6 @@ func New(cfg Config) (app *App, err error) {
 	app.mu.performers = map[string]performer{}
 	app.mu.options = map[string]func() api.Declaration{}
 	app.testVersion = randomName()
-	app.creator = commandTask()
 	if app.client == nil {
 		app.client, err = cfg.newClient()
 	} else if len(cfg.URLs) > 0 || cfg.Token != "" || cfg.CA != "" || cfg.Login != "" || cfg.Patience != 0 || cfg.OnlyURLs {

@@ -32,7 +32,7 @@ func (n *Audit) CreatedFrom(ctx context.Context, shard uint32, origins []ledger.
 	read := func(offset int64, toEnd bool) bool {
 		err := journal.Read(offset, func(_, _ int64, b []byte) bool {
 			bad = cmp.Or(record.Read(b), ctx.Err())
-			if !record.Origin.IsZero() && (slices.Contains(origins, record.Origin) || slices.Contains(origins, record.Parent)) {
+			if !record.Origin.IsZero() && (slices.Contains(origins, record.Origin) || slices.Contains(origins, record.CreatedIn)) {
 				found = append(found, record.Task)
 			}
 			return toEnd && bad == nil

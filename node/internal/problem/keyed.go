@@ -22,6 +22,11 @@ var (
 		meaning: "The key has an open run.",
 		hint:    "wait for the run to end, or cancel it with `quorate task cancel`",
 	})
+	KeyStateRemains = declare(entry{
+		code: "key_state_remains", status: 409, layer: 7, retry: api.RetryNo,
+		meaning: "The tasks were erased, but one is a keyed run whose key still has a state or published values.",
+		hint:    "run `quorate keyed delete ACTION:TARGET KEY --erase`, and repeat the erasure",
+	})
 	KeyedMessageNotFound = declare(entry{
 		code: "keyed_message_not_found", status: 404, layer: 5, retry: api.RetryNo,
 		meaning: "The key has no such message, or retention has deleted its record.",

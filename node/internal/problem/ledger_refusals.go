@@ -27,7 +27,12 @@ var (
 	selfApproval = declare(entry{
 		code: "self_approval", status: 403, layer: 7, retry: api.RetryNo,
 		meaning: "A task cannot be approved by its submitter or its agent.",
-		hint:    "ask another person to run `quorate task approve ID --by NAME`, or to approve with QUORATE_ACTOR set to their name",
+		hint:    "ask another person to approve it with their own token or, on a cluster without authentication, with --by NAME",
+	})
+	CreatorAmbiguous = declare(entry{
+		code: "creator_ambiguous", status: 400, layer: 7, retry: api.RetryNo,
+		meaning: "An MCP call does not identify its caller's task, and a budget or the erasure of sensitive data depends on that task.",
+		hint:    "repeat the call with the lease of the task that you are doing or, if you have none, with your own name as me",
 	})
 	alreadyApproved = declare(entry{
 		code: "already_approved", status: 409, layer: 7, retry: api.RetryNo,
@@ -194,7 +199,7 @@ func refusedTask(o ledger.Outcome, id ledger.TaskID) *api.Error {
 		return digestMismatch.Errorf("the digest does not match the request of task %s", id)
 	case ledger.SelfApproval:
 		return selfApproval.Errorf("task %s cannot be approved by its submitter or its agent", id).
-			WithHint("ask another person to run `quorate task approve %s --by NAME`, or to approve with QUORATE_ACTOR set to their name", id)
+			WithHint("ask another person to run `quorate task approve %s` with their own token", id)
 	case ledger.AlreadyApproved:
 		return alreadyApproved.Errorf("this person has already approved task %s", id)
 	case ledger.NotVerifier:
@@ -231,5 +236,5 @@ func InPool(id ledger.TaskID) *api.Error {
 
 // AgentApproves rejects an agent's approval when the fleet requires a person's.
 func AgentApproves(id ledger.TaskID, by string) *api.Error {
-	return withTask(id.String(), notAnApprover.Errorf("%s is an agent, but task %s must be approved by a person", by, id)).WithHint("`quorate task approve %s --by NAME`", id)
+	return withTask(id.String(), notAnApprover.Errorf("%s is an agent, but task %s must be approved by a person", by, id)).WithHint("ask a person to run `quorate task approve %s` under their own name", id)
 }

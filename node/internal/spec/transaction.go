@@ -216,7 +216,7 @@ func parseApproval(m *ledger.Terms, a api.Approval, given bool) *api.Error {
 		return problem.InvalidTerms.Errorf("approval: allowed lists %d people; the limit is %d", len(a.Allowed), ledger.MaxAllowed)
 	}
 	if len(a.Allowed) > 0 && int(m.Approvers) > len(a.Allowed) {
-		return problem.InvalidTerms.Errorf("approval: %d approvals are required, but allowed lists only %d people", m.Approvers, len(a.Allowed))
+		return problem.InvalidTerms.Errorf("approval: %d approvals are required, but allowed lists only %d of the approvers", m.Approvers, len(a.Allowed))
 	}
 	return nil
 }

@@ -38,10 +38,11 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class Raw:
-    """A request body that is not JSON."""
+    """A request body that is already encoded."""
 
     data: bytes | bytearray
     content_type: str
+    creator: str = ""  # the task whose handler sends it
 
 
 class NoContent(Exception):
@@ -132,6 +133,8 @@ class Cluster:
         """Sends one request to one node. Every failure is a QuorateError."""
         if isinstance(body, Raw):
             data, headers = body.data, self.headers | {"Content-Type": body.content_type}
+            if body.creator:
+                headers["X-Quorate-Creator"] = body.creator
         else:
             data, headers = b"" if body is None else _codec.dump(body), self.headers
         try:

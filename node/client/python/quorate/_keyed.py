@@ -9,17 +9,16 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 from urllib.parse import urlencode
 
 from . import _codec
-from ._attempt import Attempt, block, bridge, running_loop
+from ._attempt import block, bridge, running_loop
 from ._errors import Cancelled, UnavailableError, WaitTimeoutError
 from ._events import EventReader
-from ._frames import Frame
 from ._link import start
 from ._long_poll import LongPoll
 from ._options import Duration
 from ._records import Event
 from ._runners import drive, on_thread
 from ._store import THROTTLED_SECONDS
-from ._threads import origin
+from ._threads import calling_attempt
 from ._values import PublishedValues
 
 if TYPE_CHECKING:
@@ -51,7 +50,7 @@ class KeyHandle(PublishedValues, Generic[Out]):
         self.key = key
         self._task = task
         self._link = task._link
-        attempt = _calling_attempt()
+        attempt = calling_attempt()
         fleet = task._link.fleet or (attempt.lease.get("fleet_id") if attempt else None)
         self._fleet = {"fleet_id": fleet} if fleet else {}
         self._query = {"capability": task.capability, "key": key, **self._fleet}
@@ -192,11 +191,6 @@ class _ReplyReader:
             await self._reader.close()
 
 
-def _calling_attempt() -> Attempt | None:
-    caller = origin()
-    return caller.attempt if isinstance(caller, Frame) else caller
-
-
 class Send(Generic[Out]):
     """One call of Task.send. In a handler it is a step, whichever thread or event loop calls it."""
 
@@ -208,7 +202,7 @@ class Send(Generic[Out]):
         self.idempotency_key = idempotency_key
         self.address = f"{task.capability}\n{key}\n{name}"
         self.value = _codec.encode(value)
-        self._attempt = _calling_attempt()
+        self._attempt = calling_attempt()
         spec = task._spec(None, {}) | self._key._fleet
         if task._keyed:  # the declared deadline counts from the start of each run
             spec.pop("deadline", None)

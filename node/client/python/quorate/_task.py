@@ -7,8 +7,8 @@ from typing import Any, Generic, TypeVar, Unpack, cast, overload
 from urllib.parse import quote
 
 from . import _codec, _direct, _keys, _round_trip
-from ._attempt import block, bridge, current
-from ._cluster import Node
+from ._attempt import Attempt, block, bridge, current
+from ._cluster import Node, Raw
 from ._config import log
 from ._errors import UNCAUGHT_MARK, OutcomeUnknownError, QuorateError, TaskFailedError, UnavailableError, WaitTimeoutError
 from ._events import EventReader
@@ -19,6 +19,7 @@ from ._options import Duration, SubmitManyOptions, SubmitOptions, TaskOptions, s
 from ._records import Event, Step, Ticket
 from ._rules import Limit, put_rule
 from ._submissions import Submissions
+from ._threads import calling_attempt
 from ._values import PublishedValues
 
 In = TypeVar("In")
@@ -63,10 +64,10 @@ class Handle(PublishedValues, Generic[Out]):
 
     def fork(self, from_step: str = "", *, key: str | None = None, force: bool = False) -> "Handle[Out]":
         """Starts a copy of the task with the steps before from_step. The copy does not repeat the task's effects."""
-        return block(self._fork(from_step, key, force))
+        return block(self._fork(from_step, key, force, calling_attempt()))
 
     async def fork_async(self, from_step: str = "", *, key: str | None = None, force: bool = False) -> "Handle[Out]":
-        return await bridge(self._fork(from_step, key, force))
+        return await bridge(self._fork(from_step, key, force, calling_attempt()))
 
     def ticket(self, *, origin: str = "", ttl: Duration = "15m") -> Ticket:
         """Returns a signed URL of the task's stream, for pages of the given web origin."""
@@ -144,12 +145,14 @@ class Handle(PublishedValues, Generic[Out]):
             if error.code != "bad_state" or not doubted.is_set():  # otherwise, only the response was lost
                 raise
 
-    async def _fork(self, from_step: str, key: str | None, force: bool) -> "Handle[Out]":
+    async def _fork(self, from_step: str, key: str | None, force: bool, attempt: Attempt | None) -> "Handle[Out]":
         body: dict[str, Any] = {"from_step": from_step, "key": key or f"auto-{uuid.uuid4().hex}"}
         if force:
             body["force"] = True
+        creator = attempt.id if attempt and not attempt.cluster.in_memory else ""
+        request = Raw(_codec.dump(body), "application/json", creator)
         try:
-            task = await self._link.cluster.call("POST", f"{self._path}/fork", body)
+            task = await self._link.cluster.call("POST", f"{self._path}/fork", request)
         except UnavailableError as error:
             error.key = body["key"]
             raise
@@ -352,7 +355,7 @@ class Task(Generic[In, Out]):
 
     def _submission(self, input: object, options: SubmitOptions) -> dict[str, Any]:
         self._refuse_if_keyed()
-        attempt = current.get()
+        attempt = calling_attempt()
         fleet = self._fleet()
         return {
             "idempotency_key": _keys.GeneratedKey(f"auto-{uuid.uuid4().hex}"),

@@ -27,6 +27,11 @@ def origin() -> Frame | Attempt | None:
     return None if isinstance(starter, Frame) and starter.ended and not starter.has_expired() else starter
 
 
+def calling_attempt() -> Attempt | None:
+    caller = origin()
+    return caller.attempt if isinstance(caller, Frame) else caller
+
+
 def _run_job(submitter: Frame | Attempt, function: Any, /, *args: Any, **options: Any) -> Any:
     token = _submitter.set(submitter)
     try:

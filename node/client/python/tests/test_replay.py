@@ -5,6 +5,7 @@ import threading
 import unittest.mock
 import uuid
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 
 import test_steps
 from test_steps import TIMEOUT
@@ -74,6 +75,20 @@ class Replays(test_steps.Case):
         self.assertEqual(await handle.result_async(TIMEOUT), list("nab"))
         self.assertEqual(await (await handle.fork_async("list")).result_async(TIMEOUT), list("bna"))
         self.assertEqual(self.calls, Counter("nab"))
+
+    async def test_forks_and_submissions_descend_from_their_handler(self):
+        other = self.task(lambda t: None)
+        original = await other.submit_async()
+
+        def handler(t):
+            with ThreadPoolExecutor() as pool:
+                return [original.fork().id, pool.submit(original.fork).result().id, pool.submit(other.submit).result().id]
+
+        handle = await self.submit(self.task(handler))
+        for created in await handle.result_async(TIMEOUT):
+            with self.subTest(created):
+                status = await self.app.handle(created).status_async()
+                self.assertIn(handle.id, status.get("provenance", {}).get("ancestors", []))
 
     async def test_continuing_keeps_unread_signals(self):
         def handler(t, seen):

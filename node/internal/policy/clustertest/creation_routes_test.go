@@ -9,7 +9,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
@@ -49,6 +48,23 @@ var creationRoutes = map[string]func(holder, api.TaskSpec) string{
 	},
 	"CLI": func(h holder, s api.TaskSpec) string {
 		return idOrCode(h.cl.Submit(api.WithCreator(h.w.t.Context(), h.TaskID), s))
+	},
+	"under an unrelated parent": func(h holder, s api.TaskSpec) string {
+		s.ParentTaskID = h.w.submit(h.cl, api.TaskSpec{Action: "other", Target: "it", Priority: "high"})
+		s.CreatorTaskID = h.TaskID
+		return idOrCode(h.cl.Submit(h.w.t.Context(), s))
+	},
+	"fork of an unrelated task": func(h holder, s api.TaskSpec) string {
+		s.Priority = "high"
+		s.Compliance = json.RawMessage(`{"data_classification":"internal"}`)
+		original := h.w.submit(h.cl, s)
+		h.w.ok(h.w.Admin.Cancel(h.w.t.Context(), original, ""))
+		fork, err := h.cl.Fork(api.WithCreator(h.w.t.Context(), h.TaskID), original, api.ForkRequest{})
+		return cmp.Or(fork.TaskID, nodetest.Code(err))
+	},
+	"message to a key": func(h holder, s api.TaskSpec) string {
+		sent, err := h.cl.SendKeyed(api.WithCreator(h.w.t.Context(), h.TaskID), api.KeyedSend{Task: s, Key: "k", Name: "m"})
+		return cmp.Or(sent.TaskID, nodetest.Code(err))
 	},
 	"stream": func(h holder, s api.TaskSpec) string {
 		stream := h.cl.Submitter()
@@ -100,7 +116,9 @@ func TestEveryCreationRouteMeetsEveryControl(t *testing.T) {
 				w.ok(w.Admin.Cancel(ctx, h.TaskID, ""))
 				w.ok(w.sam.Approve(ctx, payment, api.Judgement{})) // it outlives its creator
 				w.ok(w.Admin.Cancel(ctx, payment, ""))
-				w.ok(w.ann.Erase(ctx, h.TaskID, "request 7"))
+				if _, err := w.ann.Erase(ctx, h.TaskID, "request 7"); nodetest.Code(err) != "key_state_remains" {
+					w.ok(nil, err)
+				}
 				for _, id := range tree {
 					if got := w.Task(id); !got.Erased || got.Priority != "high" {
 						w.t.Errorf("%s: erased %t with priority %s, want true and high", got.Action, got.Erased, got.Priority)
@@ -171,6 +189,7 @@ func TestOnlyAHoldersWorkDescends(t *testing.T) {
 			}
 		}
 		independent("another token", holder{h.attempt, w.Token(api.NewToken{Name: "other", Roles: []string{api.RoleAgent}, FleetID: "pay"})}, "")
+		independent("a submitter of that name", holder{h.attempt, w.Token(api.NewToken{Name: "app", Roles: []string{api.RoleSubmitter}, FleetID: "pay"})}, `,"me":"model"`)
 		independent("another agent", h, `,"me":"idle"`)
 		h.settle("complete")
 		independent("after the task", h, "")
@@ -196,19 +215,86 @@ func TestOnlyAHoldersForkSharesItsBudget(t *testing.T) {
 	})
 }
 
-func TestSharedTokenKeepsTheRulesOfEveryClaim(t *testing.T) {
+func TestSharedTokenNeverGuessesTheCreator(t *testing.T) {
+	for _, role := range []string{api.RoleAgent, api.RoleAdmin} {
+		t.Run(role, func(t *testing.T) { inTeam(t, func(w *team) { w.shareToken(role) }) })
+	}
+}
+
+func (w *team) shareToken(role string) {
+	h := holder{attempt{w: w}, w.Token(api.NewToken{Name: "shared", Roles: []string{role}, FleetID: "pay"})}
+	claim := func(me string) string {
+		w.submit(w.ann, w.spec("job"))
+		return h.tool("claim_task", `"me":"`+me+`","can":["job:*"],"wait":5`)
+	}
+	expect := func(name, arguments, want string) {
+		got := h.tool("submit_task", toolArguments(w.spec("part"))+arguments)
+		if got != "creator_ambiguous" {
+			p := w.Task(got).Provenance
+			got = strings.Join(append(p.Ancestors, p.Requesters...), " ")
+		}
+		if got != want {
+			w.t.Errorf("%s: got %q, want %q", name, got, want)
+		}
+	}
+	first := claim("first")
+	expect("the only agent", "", first+" ann")
+	second := claim("second")
+	expect("one of two agents", "", "ann")
+	w.limitTrees()
+	expect("under a budget per task", "", "creator_ambiguous")
+	expect("the older claim by name", `,"me":"first"`, first+" ann")
+	w.ok(w.Admin.Cancel(w.t.Context(), second, ""))
+	expect("perhaps the idle agent", "", "creator_ambiguous")
+	expect("the idle agent by name", `,"me":"second"`, "")
+}
+
+func TestPersonalDataNeedsAKnownCreator(t *testing.T) {
 	inTeam(t, func(w *team) {
 		h := w.claimPersonalTask()
-		w.Advance(time.Second)
 		w.submit(w.sam, w.spec("job"))
 		h.tool("claim_task", `"me":"second","can":["job:*"],"wait":5`)
-		if got := h.tool("submit_task", toolArguments(w.spec("deploy"))); got != "rule_violated" {
-			w.t.Errorf("a task that the older claim forbids: got %s, want rule_violated", got)
+		if got := h.tool("submit_task", toolArguments(w.spec("part"))); got != "creator_ambiguous" {
+			w.t.Errorf("got %s, want creator_ambiguous", got)
 		}
-		payment := h.tool("submit_task", toolArguments(w.spec("pay")))
-		w.ExpectCode("self_approval", nodetest.Err(w.ann.Approve(w.t.Context(), payment, api.Judgement{})))
-		payment = h.tool("submit_task", toolArguments(w.spec("pay"))+`,"me":"second"`)
+		payment := h.tool("submit_task", toolArguments(w.spec("pay"))+`,"me":"second"`)
+		if _, err := w.sam.Approve(w.t.Context(), payment, api.Judgement{}); nodetest.Code(err) != "self_approval" {
+			w.t.Errorf("the requester's approval: got %v, want self_approval", err)
+		}
 		w.ok(w.ann.Approve(w.t.Context(), payment, api.Judgement{}))
+	})
+}
+
+func TestNamedParentSharesItsBudgetButNotItsErasure(t *testing.T) {
+	inTeam(t, func(w *team) {
+		h := w.claimPersonalTask()
+		named := func(_ holder, s api.TaskSpec) string {
+			s.ParentTaskID = h.TaskID
+			return w.submit(w.sam, s)
+		}
+		tasks := append(h.spendBudget(named), named(h, w.spec("unfinished")))
+		h.settle("complete")
+		w.ok(w.ann.Erase(w.t.Context(), h.TaskID, "request 7"))
+		for _, id := range tasks {
+			if got := w.Task(id); got.Erased {
+				w.t.Errorf("%s was erased with a parent that did not create it", got.Action)
+			}
+		}
+	})
+}
+
+func TestApprovalRefusalsFitTheCase(t *testing.T) {
+	inTeam(t, func(w *team) {
+		ctx := w.t.Context()
+		w.ok(w.Admin.PutPack(ctx, pack("named", "", "on_violation: require_approval\n  allowed_approvers: [sam]"), ""))
+		w.ok(w.Admin.BindFleet(ctx, "pay", []string{"named@1"}, ""))
+		if _, err := w.sam.Submit(ctx, w.spec("deploy")); !strings.Contains(fmt.Sprint(err), "needs 1 approval, but 0 people") {
+			w.t.Errorf("too few approvers: got %v", err)
+		}
+		_, err := w.ann.Approve(ctx, w.submit(w.ann, w.spec("deploy")), api.Judgement{})
+		if text := fmt.Sprint(err); strings.Contains(text, "--by") || !strings.Contains(text, "their own token") {
+			w.t.Errorf("self-approval: got %v, want a hint about tokens", err)
+		}
 	})
 }
 

@@ -2,6 +2,7 @@ package clustertest_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/node/api"
@@ -79,5 +80,58 @@ func TestMessageWithStricterTermsGetsItsOwnRun(t *testing.T) {
 		erase := api.KeyedDelete{Capability: key.Capability, Key: "k", Erase: true}
 		w.ExpectCode("role_missing", nodetest.Err(w.agent.DeleteKeyed(w.t.Context(), erase)))
 		w.ok(w.ann.DeleteKeyed(w.t.Context(), erase))
+	})
+}
+
+func TestMessageIsJudgedUnderItsKeysClasses(t *testing.T) {
+	inTeam(t, func(w *team) {
+		ctx := w.t.Context()
+		w.ok(w.Admin.PutPack(ctx, `{pack: ticket, version: "1", rules: [{id: r, trigger: {verbs: ["chat:*"], data_classification: [personal]},
+  validations: [{field: input.ticket, exists: true}], message: m, on_violation: refuse}]}`, ""))
+		w.ok(w.Admin.BindFleet(ctx, "pay", []string{"ticket@1"}, ""))
+		plain := w.spec("chat")
+		plain.Compliance = []byte(`{"data_classification":"internal"}`)
+		personal := plain
+		personal.Compliance = []byte(`{"data_classification":"personal"}`)
+		expectRefusal := func(place string) {
+			if _, err := w.send(w.sam, plain, `"`+place+`"`); nodetest.Code(err) != "rule_violated" {
+				w.t.Fatalf("personal data in the %s: got %v, want rule_violated", place, err)
+			}
+		}
+		w.ok(w.send(w.sam, plain, "1"))
+		w.ok(w.send(w.sam, personal, `{"ticket":1}`))
+		expectRefusal("mailbox")
+		w.hold(w.agent, plain).expectMessages("1")
+		run := w.hold(w.agent, plain)
+		run.save(api.StepRequest{Name: "m#1", Signal: true})
+		expectRefusal("open run")
+		w.ok(w.send(w.sam, plain, `{"ticket":2}`))
+		if got := run.save(api.StepRequest{Name: "m#2", Signal: true}); got.Value == nil {
+			w.t.Error("a permitted message has not joined the run")
+		}
+		run.settle("complete")
+		expectRefusal("state")
+		w.ok(w.ann.DeleteKeyed(ctx, api.KeyedDelete{Capability: "chat:" + plain.Target, Key: "k"}))
+		w.ok(w.send(w.sam, plain, "2"))
+	})
+}
+
+func TestErasureReportsTheStateThatRemains(t *testing.T) {
+	inTeam(t, func(w *team) {
+		ctx := w.t.Context()
+		s := w.spec("chat")
+		s.CreatorTaskID = w.submit(w.ann, w.spec("job"))
+		w.ok(w.send(w.ann, s, "1"))
+		w.ok(w.ann.Cancel(ctx, s.CreatorTaskID, ""))
+		run := w.hold(w.agent, s)
+		run.settle("complete")
+		for _, id := range []string{s.CreatorTaskID, run.TaskID} {
+			_, err := w.ann.Erase(ctx, id, "request 7")
+			if !strings.Contains(fmt.Sprint(err), "quorate keyed delete") || !w.Task(run.TaskID).Erased {
+				w.t.Errorf("got %v, want an erased run and the command for its key", err)
+			}
+		}
+		w.ok(w.ann.DeleteKeyed(ctx, api.KeyedDelete{Capability: "chat:" + s.Target, Key: "k", Erase: true}))
+		w.ok(w.ann.Erase(ctx, s.CreatorTaskID, "request 7"))
 	})
 }

@@ -54,7 +54,7 @@ func TestInvalidApproverLists(t *testing.T) {
 	inTeam(t, func(w *team) {
 		for effect, want := range map[string]string{
 			"allowed_approvers: [cfo]":               "requires on_violation",
-			allowApprovers + "[]":                    "lists 0 people",
+			allowApprovers + "[]":                    "has length 0",
 			allowApprovers + "[cfo]\n  approvers: 2": "want 2 to",
 			allowApprovers + "[cfo, cfo]":            "twice",
 			allowApprovers + "['c*']":                "exact name",

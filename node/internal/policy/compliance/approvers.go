@@ -30,7 +30,7 @@ func (r *Rule) checkAllowed() (errs []error) {
 	case r.Effect != RequireApproval:
 		return []error{errors.New("allowed_approvers requires on_violation require_approval")}
 	case len(r.Allowed) < r.Approvers || len(r.Allowed) > ledger.MaxAllowed:
-		return []error{fmt.Errorf("allowed_approvers lists %d people: want %d to %d", len(r.Allowed), r.Approvers, ledger.MaxAllowed)}
+		return []error{fmt.Errorf("allowed_approvers has length %d: want %d to %d people", len(r.Allowed), r.Approvers, ledger.MaxAllowed)}
 	}
 	for i, name := range r.Allowed {
 		if name == "" || name != strings.TrimSpace(name) || strings.Contains(name, "*") {

@@ -77,10 +77,17 @@ func (d *decision) checkApprovable(m *ledger.Terms, submitter string) *api.Error
 		return d.named.excludes(person) || ledger.SameActor(person, submitter)
 	}))
 	if need := max(d.Approvers, int(m.Approvers)); have < need {
-		return problem.RuleViolated.Errorf("the task needs %d approvals, but %d people may give one: %s", need, have, d.named).
+		return problem.RuleViolated.Errorf("the task needs %s, but %s may give one: %s", count(need, "approval", "approvals"), count(have, "person", "people"), d.named).
 			WithHint("an approver must be named by each of these rules and by the task's approval.allowed, and cannot be the submitter; change one of the lists")
 	}
 	return nil
+}
+
+func count(n int, singular, plural string) string {
+	if n == 1 {
+		return "1 " + singular
+	}
+	return fmt.Sprintf("%d %s", n, plural)
 }
 
 // CheckApprover returns an error unless the current rules let the caller, who signs as by, approve a task of a fleet.

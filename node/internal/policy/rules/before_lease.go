@@ -173,7 +173,7 @@ func (n *Rules) BeforeTransfer(id ledger.TaskID) *api.Error {
 	case d.Refuse:
 		return errRule(d.Ruling)
 	case need > have && (d.Approvers > have || d.Guarantee > t.Spec.Guarantee):
-		return errRule(d.Ruling).WithHint("the task needs %d approvals now; its holder can release it, so that it waits for them", need)
+		return errRule(d.Ruling).WithHint("the task needs %s now; its holder can release it, so that it waits for approval", count(need, "approval", "approvals"))
 	}
 	return nil
 }

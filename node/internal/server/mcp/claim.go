@@ -90,7 +90,7 @@ func (s *server) registered(ctx context.Context, in *claimArgs, want *api.Task) 
 	if !known && problem.From(err).Code != problem.NoAgent("").Code {
 		return me, err
 	}
-	m := api.Manifest{AgentID: in.Me, Description: claimantDescription, Handoffs: true}
+	m := api.Manifest{AgentID: in.Me, Description: claimantDescription, Handoffs: true, Metadata: adminMark(api.CallerOf(ctx))}
 	for _, can := range in.Can {
 		action, target, err := capability(can)
 		if err != nil {

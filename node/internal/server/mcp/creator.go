@@ -3,9 +3,10 @@ package mcp
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"slices"
-	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -16,43 +17,52 @@ import (
 )
 
 // A task's controls apply to everything that its holder creates. The server keeps no session, and a model may omit
-// any optional argument, so this file finds the caller's task from the cluster's state.
+// any optional argument, so this file finds the caller's task from the cluster's state. MCP sessions would not
+// identify a caller: the current revision has none, and some clients open one per call.
 
 // claimantDescription marks the agents that claim_task has registered.
 const claimantDescription = "by MCP"
 
+// adminMark returns the metadata that links an agent to the admin who claims as it, because the directory records
+// only other callers. It does not show the admin's name.
+func adminMark(c api.Caller) json.RawMessage {
+	if !c.Proven() || !slices.Contains(c.Roles, api.RoleAdmin) {
+		return nil
+	}
+	return fmt.Appendf(nil, `{"mcp_caller":"%.8x"}`, sha256.Sum256([]byte(c.Fleet+"/"+c.Name)))
+}
+
 // withCreator returns a context whose tasks descend from the task that the caller is working on, if any.
 func (s *server) withCreator(ctx context.Context, in *taskFields) (context.Context, error) {
-	ids, err := s.possibleCreators(ctx, in)
-	if err != nil || len(ids) == 0 {
-		return ctx, err
-	}
-	return tasks.WithOtherCreators(api.WithCreator(ctx, ids[0]), ids[1:]), nil
-}
-
-// possibleCreators returns the tasks that the caller may be working on. The most likely one is first.
-func (s *server) possibleCreators(ctx context.Context, in *taskFields) ([]string, error) {
 	if in.Lease != "" {
 		l, err := readLease(in.Lease)
-		return []string{l.task}, err
+		return api.WithCreator(ctx, l.task), err
 	}
 	if task := cmp.Or(relayOf(ctx).Task, api.CreatorOf(ctx)); task != "" {
-		return []string{task}, nil
+		return api.WithCreator(ctx, task), nil
 	}
-	if in.Me != "" {
-		return s.heldBy(ctx, []string{in.Me})
-	}
-	agents, err := s.claimants(ctx)
+	agents, err := s.possibleAgents(ctx, in.Me)
 	if err != nil {
-		return nil, err
+		return ctx, err
 	}
-	return s.heldBy(ctx, agents)
+	ids, err := s.heldBy(ctx, agents)
+	if len(agents) == 1 && len(ids) == 1 {
+		return api.WithCreator(ctx, ids[0]), nil
+	}
+	return tasks.WithPossibleCreators(ctx, ids), err
 }
 
-// claimants returns the agents that claim_task has registered with the caller's token.
-func (s *server) claimants(ctx context.Context) (agents []string, _ error) {
+// possibleAgents returns me if the caller may act as that agent, or else the agents that claim_task has registered
+// with the caller's token.
+func (s *server) possibleAgents(ctx context.Context, me string) (agents []string, _ error) {
 	caller := api.CallerOf(ctx)
-	if !caller.Proven() || !slices.Contains(caller.Roles, api.RoleAgent) {
+	mark := string(adminMark(caller))
+	switch {
+	case caller.Proven() && mark == "" && !slices.Contains(caller.Roles, api.RoleAgent):
+		return nil, nil
+	case me != "" && caller.SpeaksFor(me):
+		return []string{me}, nil
+	case !caller.Proven():
 		return nil, nil
 	}
 	service, err := ops.Service[*directory.Directory](s.table)
@@ -64,11 +74,14 @@ func (s *server) claimants(ctx context.Context) (agents []string, _ error) {
 	}
 	service.Control.View(func(c *ledger.Control) {
 		c.EachAgent(func(_ int, a *ledger.Agent) {
-			if a.RegisteredBy != caller.Name || !caller.SpeaksFor(a.ID) {
+			if mark == "" && a.RegisteredBy != caller.Name || !caller.SpeaksFor(a.ID) {
 				return
 			}
-			var m struct{ Description string }
-			if json.Unmarshal(a.Manifest, &m) == nil && m.Description == claimantDescription {
+			var m struct {
+				Description string
+				Metadata    json.RawMessage
+			}
+			if json.Unmarshal(a.Manifest, &m) == nil && m.Description == claimantDescription && string(m.Metadata) == mark {
 				agents = append(agents, a.ID)
 			}
 		})
@@ -76,22 +89,16 @@ func (s *server) claimants(ctx context.Context) (agents []string, _ error) {
 	return agents, nil
 }
 
-// heldBy returns the tasks that the agents have claimed, with the newest first. An agent's own effects and the
+// heldBy returns the tasks that the agents have claimed. An agent's own effects and the
 // record of a coding session are nobody's request, so they do not count.
 func (s *server) heldBy(ctx context.Context, agents []string) (ids []string, _ error) {
-	var newest time.Time
 	for _, agent := range agents {
 		page, err := tasks.ListOp.Call(ctx, s.table, api.TaskFilter{AgentID: agent, States: []string{"assigned", "running"}, Last: api.MaxPage, Brief: true})
 		if err != nil {
 			return nil, err
 		}
 		for i := range page.Tasks {
-			switch t := &page.Tasks[i]; {
-			case t.SelfLeased || t.Action == workspace.Action:
-			case t.CreatedAt.After(newest):
-				newest = t.CreatedAt
-				ids = slices.Insert(ids, 0, t.TaskID)
-			default:
+			if t := &page.Tasks[i]; !t.SelfLeased && t.Action != workspace.Action {
 				ids = append(ids, t.TaskID)
 			}
 		}

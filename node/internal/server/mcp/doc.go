@@ -39,10 +39,10 @@
 //
 //  1. the task of "lease";
 //  2. the task of the runner that started the client;
-//  3. the newest task that "me" holds;
-//  4. without "me", the newest task of the agents that claim_task has registered with the caller's agent token.
+//  3. the task that "me" holds. The schema requires "me", so that models send it. A call without it is accepted, and
+//     comes from the agent that claim_task has registered with the caller's token.
 //
-// If 3 or 4 finds several tasks, the data classes and requesters of all apply. Costs and erasure follow the newest.
+// If 3 finds several agents or tasks, none is chosen; see [tasks.WithPossibleCreators].
 //
 // # Tests
 //

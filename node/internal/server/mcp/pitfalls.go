@@ -13,7 +13,7 @@ var pitfallTools = []*tool{
 	row("find_pitfalls", "Find known problems and fixes for a tool, file or task. Check before you start.",
 		`{"type":"object","properties":{"about":{"type":"string"}},"required":["about"]}`, []string{"find_pitfalls"}, (*server).findPitfalls).readOnly(),
 	row("report_pitfall", "Report a problem and its fix.",
-		`{"type":"object","properties":{"me":{"type":"string"},"about":{"type":"string","description":"the tool, for example git"},"trap":{"type":"string"},"cure":{"type":"string"}},"required":["me","about","trap","cure"]}`,
+		`{"type":"object","properties":{"me":{"type":"string","description":"your agent name"},"about":{"type":"string","description":"the tool, for example git"},"trap":{"type":"string"},"cure":{"type":"string"}},"required":["me","about","trap","cure"]}`,
 		[]string{"report_pitfall"}, (*server).reportPitfall),
 }
 

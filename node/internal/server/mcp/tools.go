@@ -27,7 +27,7 @@ var tools = slices.Concat(submitTools, workerTools, coordinationTools, pitfallTo
 // submitTools holds the tools for submitting tasks.
 var submitTools = []*tool{
 	row("submit_task", "Submit a task to the fleet; returns a task_id at once. Safe to retry with the same key. With verify or verify_by it runs exactly once, after approval.",
-		`{"type":"object","properties":{"me":{"type":"string"},"do":{"type":"string","description":"action:target"},"input":{"type":"object"},"key":{"type":"string","description":"unique to this task"},"after":{"type":"array","items":{"type":"string"},"description":"task_ids to wait for"},"affinity":{"type":"string","description":"prefer the agent that last served this key"},"affinity_wait_seconds":{"type":"number"},"limit":{"type":"string"},"limit_key":{"type":"string"},`+attemptProperties+`},"required":["do","key"]}`,
+		`{"type":"object","properties":{"me":{"type":"string","description":"your agent name, as in claim_task; links the task to yours"},"do":{"type":"string","description":"action:target"},"input":{"type":"object"},"key":{"type":"string","description":"unique to this task"},"after":{"type":"array","items":{"type":"string"},"description":"task_ids to wait for"},"affinity":{"type":"string","description":"prefer the agent that last served this key"},"affinity_wait_seconds":{"type":"number"},"limit":{"type":"string"},"limit_key":{"type":"string"},`+attemptProperties+`},"required":["me","do","key"]}`,
 		[]string{"submit"}, (*server).submit),
 	row("await_task", "Wait up to 45 s for a task's result. If it is unfinished, call again.",
 		`{"type":"object","properties":{"task_id":{"type":"string"}},"required":["task_id"]}`, []string{"get_task"}, (*server).await).readOnly(),
@@ -160,10 +160,10 @@ const maxRows = 10
 // coordinationTools holds the tools for coordinating with other agents.
 var coordinationTools = []*tool{
 	row("reserve_files", "Reserve files before you edit them. On a conflict, returns who holds them.",
-		`{"type":"object","properties":{"me":{"type":"string"},"repo":{"type":"string","description":"output of git remote get-url origin; default yours"},"tree":{"type":"string","description":"HOST:PATH of the working tree; default yours"},"paths":{"type":"array","items":{"type":"string"},"description":"globs from the repository root"},"why":{"type":"string"},"minutes":{"type":"integer"}},"required":["me","paths"]}`,
+		`{"type":"object","properties":{"me":{"type":"string","description":"your agent name"},"repo":{"type":"string","description":"output of git remote get-url origin; default yours"},"tree":{"type":"string","description":"HOST:PATH of the working tree; default yours"},"paths":{"type":"array","items":{"type":"string"},"description":"globs from the repository root"},"why":{"type":"string"},"minutes":{"type":"integer"}},"required":["me","paths"]}`,
 		[]string{"reserve"}, (*server).reserve),
 	row("release_files", "Release reserved files; without paths, all of yours.",
-		`{"type":"object","properties":{"me":{"type":"string"},"repo":{"type":"string"},"paths":{"type":"array","items":{"type":"string"}}},"required":["me"]}`,
+		`{"type":"object","properties":{"me":{"type":"string","description":"your agent name"},"repo":{"type":"string"},"paths":{"type":"array","items":{"type":"string"}}},"required":["me"]}`,
 		[]string{"release_all"}, (*server).release),
 	row("hand_off", "Hand off your task with the context the next agent needs. It receives it through claim_task.",
 		`{"type":"object","properties":{"lease":{"type":"string"},"me":{"type":"string","description":"your name, if you have no lease"},"summary":{"type":"string","description":"done, decided, open, pitfalls"},"to":{"type":"string","description":"agent; default any capable one"}},"required":["summary"]}`,

@@ -28,7 +28,7 @@ var workerTools = []*tool{
 		`{"type":"object","properties":{"lease":{"type":"string"},"outcome":{"type":"string","enum":["done","failed","not_done","unknown","release"]},"not_done":{"type":"boolean","description":"with release: it certainly had no effect"},"retry_after_seconds":{"type":"number","description":"defers the next attempt"},"result":{"type":"object"},"error":{"type":"string"}},"required":["lease","outcome"]}`,
 		[]string{"complete"}, (*server).finish),
 	row("declare_effect", "Call before anything that must not happen twice (deploy, pay, send, delete). Act only on decision go, then finish_task.",
-		`{"type":"object","properties":{"me":{"type":"string"},"do":{"type":"string","description":"verb:target"},"key":{"type":"string","description":"unique to this effect"},"input":{"type":"object"},`+attemptProperties+`},"required":["me","do","key"]}`,
+		`{"type":"object","properties":{"me":{"type":"string","description":"your agent name"},"do":{"type":"string","description":"verb:target"},"key":{"type":"string","description":"unique to this effect"},"input":{"type":"object"},`+attemptProperties+`},"required":["me","do","key"]}`,
 		[]string{"declare_action", "renew"}, (*server).declare),
 }
 

@@ -229,8 +229,8 @@ func eraseDeletedTree(t *testing.T, c *nodetest.Cluster, laterTasks int) {
 		tree = append(tree, cancel(l.TaskID))
 	}
 	tree = append(tree, cancel(c.Submit(letter(api.CopyKeyPrefix+"1", root))))
-	unrelated := cancel(c.Submit(letter("unrelated", "")))
-	for i, link := range []struct{ parent, creator string }{{root, ""}, {"", root}, {root, unrelated}, {unrelated, root}} {
+	unrelated := cancel(c.Submit(letter("unrelated", root)))
+	for i, link := range []struct{ parent, creator string }{{root, root}, {"", root}, {unrelated, root}} {
 		s := letter(fmt.Sprint("linked", i), link.parent)
 		s.CreatorTaskID = link.creator
 		tree = append(tree, cancel(c.Submit(s)))

@@ -63,6 +63,8 @@ func (s *Service) eraseRuns(ctx context.Context, q query) (failure error) {
 			case e == nil || e.Code == "task_not_found":
 			case e.Retry != api.RetryNo:
 				return e
+			case e.Code == "key_state_remains": // the run has sent a message to another key
+				failure = e
 			default:
 				failure = e.WithHint("the key is deleted; repeat the erasure when that task has finished")
 			}

@@ -3,7 +3,8 @@
 //
 // # Invariants
 //
-//   - Every message is admitted as the run that it may start, with its value as the input.
+//   - Every message is admitted as the run that it may start, with its value as the input. Rules also judge it
+//     under the data classes that its key has when the send begins.
 //   - A stored message is acknowledged again, even if a rule, a quota or a full node would now reject it.
 //   - A request passes a former owner of a key only when that shard reports the key as moved. The report is final, so
 //     any replica may give it.

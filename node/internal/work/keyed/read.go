@@ -34,6 +34,8 @@ type query struct {
 	After   uint64              `json:"after,omitempty"` // the version of the values that the caller has
 	Wait    time.Duration       `json:"wait,omitempty"`  // on the leader, for a node without a replica
 
+	ClassesOf []ledger.KeyRef `json:"classes_of,omitempty"` // in place of Key
+
 	undecided ledger.TaskID // of the latest snapshot
 }
 
@@ -49,6 +51,7 @@ type snapshot struct {
 	Version    uint64              `json:"version,omitempty"`
 	Runs       []ledger.TaskID     `json:"runs,omitempty"`
 	NextRuns   ledger.KeyMessageID `json:"next_runs,omitzero"`
+	Classes    [][]string          `json:"classes,omitempty"` // for each of ClassesOf
 }
 
 func (s *Service) read(ctx context.Context, q query) (snapshot, error) {
@@ -69,13 +72,27 @@ func (s *Service) readHere(ctx context.Context, q query) (snapshot, error) {
 func (s *Service) readReplica(m *route.TaskMachine, q *query) (found snapshot, err error) {
 	now := s.router.LedgerMillis()
 	m.View(func(t *ledger.Tasks) {
-		if q.Task.IsZero() {
+		switch {
+		case len(q.ClassesOf) > 0:
+			found, err = readKeyClasses(t, q.ClassesOf, now)
+		case q.Task.IsZero():
 			found, err = readKey(t, q, now)
-		} else {
+		default:
 			found, err = readTaskValues(t, q.Task)
 		}
 	})
 	return found, err
+}
+
+func readKeyClasses(t *ledger.Tasks, keys []ledger.KeyRef, nowMillis int64) (found snapshot, _ error) {
+	for _, key := range keys {
+		classes, err := t.KeyClasses(key, nowMillis)
+		if err != nil {
+			return snapshot{}, problem.Internal(err)
+		}
+		found.Classes = append(found.Classes, classes)
+	}
+	return found, nil
 }
 
 func readTaskValues(t *ledger.Tasks, id ledger.TaskID) (snapshot, error) {

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"maps"
 	"math"
+	"slices"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -49,6 +51,11 @@ func (s *Service) SendMany(ctx context.Context, in api.KeyedBatch) (out api.Keye
 	}
 	s.router.Reroute(ctx, func() bool {
 		s.assignShards(ctx, pending)
+		failures := s.readClasses(ctx, pending)
+		pending = slices.DeleteFunc(pending, func(m *tasks.Message) bool {
+			out.Messages[position[m]].Error = failures[m.Shard]
+			return failures[m.Shard] != nil
+		})
 		var verdicts []api.SubmitVerdict
 		verdicts, err = s.tasks.SubmitMessages(ctx, pending, func(m *tasks.Message) bool {
 			stored, _ := s.lookUp(ctx, m) // in doubt, the rules' decision is recorded
@@ -78,6 +85,29 @@ func (s *Service) assignShards(ctx context.Context, messages []*tasks.Message) {
 		}
 		m.Shard = shards[ref]
 	}
+}
+
+// readClasses sets the KeyClasses of the messages that rules judge, with one read per shard. It returns the errors by shard.
+func (s *Service) readClasses(ctx context.Context, messages []*tasks.Message) map[uint32]*api.Error {
+	byShard := map[uint32][]*tasks.Message{}
+	for _, m := range messages {
+		if s.tasks.Governed(m.Send.Fleet) {
+			byShard[m.Shard] = append(byShard[m.Shard], m)
+		}
+	}
+	failures := map[uint32]*api.Error{}
+	for _, shard := range slices.Sorted(maps.Keys(byShard)) {
+		q := query{Shard: shard}
+		for _, m := range byShard[shard] {
+			q.ClassesOf = append(q.ClassesOf, m.Send.KeyRef)
+		}
+		found, err := s.read(ctx, q)
+		failures[shard] = problem.FromOrNil(err)
+		for i, classes := range found.Classes {
+			byShard[shard][i].KeyClasses = classes
+		}
+	}
+	return failures
 }
 
 func (s *Service) lookUp(ctx context.Context, m *tasks.Message) (snapshot, error) {

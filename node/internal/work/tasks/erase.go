@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/advice"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -23,9 +24,9 @@ func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) 
 	}
 	whole := n.FormatOf(spec.ControlShard) >= ledger.Format3 // older releases lack the RPC and the command
 	family := []ledger.TaskID{tid}
-	incomplete := false
+	var remains *api.Error
 	if whole {
-		if family, incomplete, err = n.family(ctx, tid); err != nil {
+		if family, remains, err = n.family(ctx, tid); err != nil {
 			return api.Task{}, err
 		}
 	}
@@ -47,8 +48,8 @@ func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) 
 			return api.Task{}, err
 		}
 	}
-	if incomplete {
-		return api.Task{}, problem.ErasedInPart(tid.String())
+	if remains != nil {
+		return api.Task{}, remains
 	}
 	t, err := n.readTask(ctx, tid)
 	if (missing == nil || len(family) > 1) && isNotFound(err) { // retention had left only its notes or descendants
@@ -95,8 +96,8 @@ func (n *Tasks) commitErasures(ctx context.Context, shard uint32, cmds []ledger.
 // family returns a task followed by all tasks that were created from it. It fails if one of those has not finished.
 // The audit log links tasks that retention has deleted. The stored tasks link those whose records were archived or
 // predate format 4. Of the fleets that the caller may not access, it includes only the family's own steps, hooks, forks
-// and copies. incomplete reports that another descendant there still has payloads.
-func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger.TaskID, incomplete bool, _ error) {
+// and copies. remains reports the data that outlives the family's erasure: another descendant there, or a key's state.
+func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger.TaskID, remains *api.Error, _ error) {
 	seen := map[ledger.TaskID]bool{}
 	for level := []derivedRequest{{ID: root}}; len(level) > 0; {
 		var origins []ledger.TaskID
@@ -106,7 +107,9 @@ func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger
 				continue
 			}
 			if q.hidden != nil && !slices.Contains(family, q.hidden.owner()) { // its descendants may be in the caller's fleet again
-				incomplete = incomplete || q.hidden.hasPayloads
+				if q.hidden.hasPayloads {
+					remains = problem.ErasedInPart(root.String())
+				}
 				seen[q.ID] = true
 				origins = append(origins, q.ID)
 				continue
@@ -114,16 +117,19 @@ func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger
 			a, err := route.OnLeader(ctx, n.Router, q.ID.Shard(), route.MethodDerived, q, n.derivedHere)
 			switch {
 			case err != nil:
-				return nil, false, err
+				return nil, nil, err
 			case a.Foreign:
 				continue
 			case a.Unfinished && q.ID == root: // the ledger explains the rejection
-				return []ledger.TaskID{root}, false, nil
+				return []ledger.TaskID{root}, nil, nil
 			case a.Unfinished:
-				return nil, false, problem.Refused(ledger.Outcome{Code: ledger.BadState, State: a.State}, q.ID).
+				return nil, nil, problem.Refused(ledger.Outcome{Code: ledger.BadState, State: a.State}, q.ID).
 					WithHint("it was created from task %s and is erased with it; wait until it finishes, or cancel it", root)
 			}
 			family = append(family, q.ID)
+			if remains == nil && a.RemainingKey != nil {
+				remains = keyRemains(root, a.RemainingKey)
+			}
 			if a.State == 0 && !q.Parent.IsZero() { // it was deleted and may be foreign, so spare its descendants
 				continue
 			}
@@ -137,11 +143,17 @@ func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger
 		}
 		recorded, err := n.createdFrom(ctx, origins)
 		if err != nil {
-			return nil, false, err
+			return nil, nil, err
 		}
 		level = append(recorded, linked...)
 	}
-	return family, incomplete, nil
+	return family, remains, nil
+}
+
+func keyRemains(root ledger.TaskID, k *ledger.KeyRef) *api.Error {
+	return problem.KeyStateRemains.Errorf("task %s was erased, but key %q of %s keeps the state that its runs wrote", root, k.Key, k.Capability).
+		WithHint("to erase the key with all its runs, run `quorate keyed delete --erase%s -- %s %s`, and repeat this erasure",
+			advice.Flag("fleet", k.Fleet), advice.Quote(k.Capability), advice.Quote(k.Key))
 }
 
 // maxOrigins limits the tasks that one request looks up in the audit log.
@@ -195,12 +207,13 @@ type derivedRequest struct {
 }
 
 type derivedResponse struct {
-	Foreign    bool            `json:"foreign,omitempty"` // Parent did not create the task, but found it by its idempotency key
-	Unfinished bool            `json:"unfinished,omitempty"`
-	State      ledger.State    `json:"state,omitempty"`
-	Hooks      []ledger.TaskID `json:"hooks,omitempty"`
-	Children   []ledger.TaskID `json:"children,omitempty"`
-	Created    []ledger.TaskID `json:"created,omitempty"` // the forks of ID, or the tasks created from Origins
+	Foreign      bool            `json:"foreign,omitempty"` // Parent did not create the task, but found it by its idempotency key
+	Unfinished   bool            `json:"unfinished,omitempty"`
+	State        ledger.State    `json:"state,omitempty"`
+	Hooks        []ledger.TaskID `json:"hooks,omitempty"`
+	Children     []ledger.TaskID `json:"children,omitempty"`
+	Created      []ledger.TaskID `json:"created,omitempty"`       // the forks of ID, or the tasks created from Origins
+	RemainingKey *ledger.KeyRef  `json:"remaining_key,omitempty"` // the key of a run, if it has a state or published values
 }
 
 func (n *Tasks) derivedHere(ctx context.Context, q derivedRequest) (a derivedResponse, err error) {
@@ -212,6 +225,7 @@ func (n *Tasks) derivedHere(ctx context.Context, q derivedRequest) (a derivedRes
 		a.Created, err = n.audit.CreatedFrom(ctx, q.Shard, q.Origins)
 		return a, err
 	}
+	now := n.LedgerMillis()
 	m.View(func(l *ledger.Tasks) {
 		var t ledger.Task
 		var found bool
@@ -223,6 +237,9 @@ func (n *Tasks) derivedHere(ctx context.Context, q derivedRequest) (a derivedRes
 			a.Hooks, a.Children, err = l.Derived(q.ID)
 		}
 		a.Created = t.Steps.Forks()
+		if err == nil {
+			a.RemainingKey, err = l.RemainingKey(q.ID, now)
+		}
 	})
 	return a, err
 }

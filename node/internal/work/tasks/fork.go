@@ -46,7 +46,12 @@ func (n *Tasks) Fork(ctx context.Context, id string, r api.ForkRequest) (api.Tas
 	if t.RunKey != "" {
 		ctx = allowKeyed(ctx)
 	}
+	held, e := n.ProvenanceIn(ctx, t.FleetID)
+	if e != nil {
+		return api.Task{}, e
+	}
 	p := CallerProvenance(ctx)
+	p.Ancestors = held.Ancestors // before the original, so that the creator's root pays
 	if _, err := n.inherit(ctx, &p, source, t.FleetID, true); err != nil {
 		return api.Task{}, err
 	}

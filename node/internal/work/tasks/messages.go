@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"context"
+	"slices"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -15,6 +16,8 @@ type Message struct {
 	Send  ledger.KeySend // without its task
 	Run   api.TaskSpec   // with its declaration applied, and with the message's value as its input
 	Shard uint32
+
+	KeyClasses []string // see [ledger.Tasks.KeyClasses]; needed only if [Tasks.Governed]
 }
 
 // SubmitMessages admits messages and proposes them in order. delivered reports whether a message is already stored.
@@ -24,6 +27,7 @@ func (n *Tasks) SubmitMessages(ctx context.Context, messages []*Message, deliver
 		return nil, err
 	}
 	b.pinned = true
+	admitted := map[ledger.KeyRef][]string{} // the data classes of this batch's earlier messages
 	ctx = allowKeyed(ctx)
 	envelope := Envelope(func(i int, run ledger.Command) ledger.Command {
 		spec.DeclaredSpec(run).Input = nil // the ledger passes the state
@@ -41,6 +45,15 @@ func (n *Tasks) SubmitMessages(ctx context.Context, messages []*Message, deliver
 			b.by = m.Send.By
 			b.keyless = m.Shard
 			c, ruled, err := n.checkedCommand(ctx, &b, new(ledger.Submit), &m.Run, i, nil)
+			if key := m.Send.KeyRef; err == nil && n.Governed(key.Fleet) {
+				if classes := slices.Concat(m.KeyClasses, admitted[key]); len(classes) > 0 {
+					c, ruled, err = n.judgeUnder(classes, b, m, i, c)
+				}
+				if run, ok := c.(*ledger.Declare); ok && err == nil && ledger.Sensitive(run.Terms.Classification) {
+					all := slices.Concat(admitted[key], run.Spec.InheritedClasses(), []string{run.Terms.Classification})
+					admitted[key] = slices.Compact(slices.Sorted(slices.Values(all)))
+				}
+			}
 			if ruled != nil && delivered(m) {
 				ruled = nil
 			}
@@ -50,6 +63,22 @@ func (n *Tasks) SubmitMessages(ctx context.Context, messages []*Message, deliver
 			n.Decide(ctx, envelope.enclose(cmds), shardsOf(cmds), func(i int, a route.CommandResult) { verdicts[i] = messageVerdict(a) })
 		},
 	}), nil
+}
+
+// Governed reports whether rules judge the tasks of a fleet.
+func (n *Tasks) Governed(fleet string) bool { return n.rules.Governs(fleet) }
+
+// judgeUnder judges the i-th message again, with further data classes. If the rules demand nothing, the message keeps
+// its own command, so that it can still join a run that lacks those classes.
+func (n *Tasks) judgeUnder(classes []string, b builder, m *Message, i int, own ledger.Command) (ledger.Command, *ledger.Ruled, *api.Error) {
+	p := ledger.DecodeProvenance(b.inherited.provenance)
+	p.Merge(&ledger.Provenance{Classes: classes}, "")
+	b.inherited.provenance = p.Encode()
+	c, ruled, err := n.taskCommand(&b, new(ledger.Submit), &m.Run, i, nil)
+	if strict, ok := c.(*ledger.Declare); ok && (strict.Terms.Approvers > 0 || strict.Spec.Guarantee != ledger.AtLeastOnce) {
+		return c, ruled, err
+	}
+	return own, ruled, err
 }
 
 func messageVerdict(a route.CommandResult) api.SubmitVerdict {

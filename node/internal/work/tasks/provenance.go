@@ -29,14 +29,6 @@ func WithProvenance(ctx context.Context, p *ledger.Provenance) context.Context {
 	return context.WithValue(ctx, provenanceKey{}, p)
 }
 
-type otherCreatorsKey struct{}
-
-// WithOtherCreators returns a context whose tasks may have been created by one of these tasks instead of the creator
-// that they name. They inherit the people and data classes of all, so that a wrong guess bypasses no rule.
-func WithOtherCreators(ctx context.Context, ids []string) context.Context {
-	return context.WithValue(ctx, otherCreatorsKey{}, parseIDs(ids))
-}
-
 // inheritance holds the values that a new task gets from its caller, creator and parent.
 type inheritance struct {
 	provenance []byte // encoded
@@ -58,16 +50,12 @@ func (n *Tasks) inheritanceFor(ctx context.Context, b *builder, s *api.TaskSpec,
 	if given, ok := ctx.Value(provenanceKey{}).(*ledger.Provenance); ok {
 		p = *given
 	}
-	others, _ := ctx.Value(otherCreatorsKey{}).([]ledger.TaskID)
-	for _, id := range others {
-		ancestors := p.Ancestors
-		if _, err := n.inherit(ctx, &p, id, cmp.Or(s.FleetID, api.DefaultFleet), false); err != nil {
-			return inherited, problem.From(err)
-		}
-		p.Ancestors = ancestors
+	if e := n.inheritFromPossibleCreators(ctx, &p, cmp.Or(s.FleetID, api.DefaultFleet)); e != nil {
+		return inherited, e
 	}
-	// The creator is last, because the audit log links a task to its parent and to its last ancestor.
-	for _, from := range [...]string{s.ParentTaskID, creator} {
+	format5 := n.FormatOf(spec.ControlShard) >= ledger.Format5
+	// The creator is first, so that its root pays whichever parent the holder names.
+	for _, from := range [...]string{creator, s.ParentTaskID} {
 		if from == "" {
 			continue
 		}
@@ -83,8 +71,11 @@ func (n *Tasks) inheritanceFor(ctx context.Context, b *builder, s *api.TaskSpec,
 			return inherited, problem.From(err)
 		}
 		// An action is never queued. Before format 5, a leader may reject a repeated key whose priority differs.
-		if !action && n.FormatOf(spec.ControlShard) >= ledger.Format5 {
-			inherited.priority = cmp.Or(inherited.priority, priority)
+		if !action && format5 {
+			inherited.priority = cmp.Or(priority, inherited.priority)
+		}
+		if format5 && from == creator && slices.Contains(p.Ancestors, id) {
+			p.CreatedIn = id
 		}
 	}
 	if p.TooLarge() {
@@ -117,7 +108,11 @@ func (n *Tasks) AncestorsInFleet(ctx context.Context, t *api.Task) (list []ledge
 		if len(above) == 0 || slices.Contains(list, above[0]) {
 			break
 		}
-		for _, id := range slices.Backward(above) {
+		var aboveFork []ledger.TaskID
+		for i, id := range slices.Backward(above) {
+			if slices.Contains(above[:i], id) || slices.Contains(aboveFork, id) {
+				continue
+			}
 			if top, err = n.recordedOrigin(ctx, id); err != nil {
 				return nil, err
 			}
@@ -127,7 +122,7 @@ func (n *Tasks) AncestorsInFleet(ctx context.Context, t *api.Task) (list []ledge
 				list = append(list, id)
 			}
 			if top.independentFork() {
-				break
+				aboveFork = append(aboveFork, top.Ancestors...)
 			}
 		}
 	}

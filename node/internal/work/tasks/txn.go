@@ -29,7 +29,11 @@ func (n *Tasks) govern(ctx context.Context, id ledger.TaskID, c ledger.Command) 
 
 // Approve records one person's approval of a task.
 func (n *Tasks) Approve(ctx context.Context, id string, j api.Judgement) (api.Task, error) {
-	return n.judge(ctx, id, j, false)
+	t, err := n.judge(ctx, id, j, false)
+	if e := problem.FromOrNil(err); e != nil && e.Code == ledger.SelfApproval.String() && !api.CallerOf(ctx).Proven() {
+		return t, e.WithHint("ask another person to run `quorate task approve %s --by NAME`, or to approve with QUORATE_ACTOR set to their name", id)
+	}
+	return t, err
 }
 
 // Reject cancels a task that is awaiting approval.

@@ -27,6 +27,8 @@ export interface CallOptions {
   /** An encoded body, in place of `body`. */
   raw?: string | Buffer;
   contentType?: string;
+  /** The task whose handler sends the request. */
+  creator?: string;
   /** Returns a successful response's bytes, not its JSON. */
   bytes?: boolean;
   waitMs?: number;
@@ -180,7 +182,8 @@ export class Cluster {
     const caller = current.getStore()?.attempt.cluster;
     if (caller?.inMemory) return caller.send(node, method, path, o); // a handler under test must not reach a real cluster
     const body = o.raw ?? (o.body === undefined ? "" : JSON.stringify(o.body));
-    const headers = o.contentType ? { ...this.headers, "Content-Type": o.contentType } : this.headers;
+    let headers = o.contentType ? { ...this.headers, "Content-Type": o.contentType } : this.headers;
+    if (o.creator) headers = { ...headers, "X-Quorate-Creator": o.creator };
     const scope = new Scope(o.signal);
     const cancel = after((o.waitMs ?? 0) + responseMs, () => scope.abort(new Error("timed out")));
     let response: http.IncomingMessage;

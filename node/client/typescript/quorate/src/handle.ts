@@ -6,6 +6,7 @@ import { decode } from "./decode.js";
 import { OutcomeUnknownError, QuorateError, TaskFailedError, UnavailableError, WaitTimeoutError } from "./errors.js";
 import { events } from "./events.js";
 import { filePath, transferMs } from "./files.js";
+import { current } from "./frame.js";
 import { readSteps } from "./journal.js";
 import { longPoll } from "./long-poll.js";
 import { requireKnown, seconds, toJSON } from "./options.js";
@@ -56,7 +57,8 @@ export function handleOf<Out>(cluster: Cluster, id: string): Handle<Out> {
     async fork(fromStep, options = {}) {
       requireKnown(options, ["key", "force"]);
       const body = { from_step: fromStep, force: options.force || undefined, key: options.key || `auto-${randomUUID()}` };
-      return handleOf(cluster, (await cluster.call<TaskStatus>("POST", `${path}/fork`, { body })).task_id);
+      const creator = current.getStore()?.attempt.lease.task_id;
+      return handleOf(cluster, (await cluster.call<TaskStatus>("POST", `${path}/fork`, { body, creator })).task_id);
     },
     async ticket(options = {}) {
       requireKnown(options, ["origin", "ttl"]);

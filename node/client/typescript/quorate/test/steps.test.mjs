@@ -259,6 +259,15 @@ describe("steps", { skip: !binary && "needs QUORATE_BINARY", timeout: 600_000, c
     });
   });
 
+  test("a fork descends from the handler that makes it", () => withWorker((app, id) => app.task(`forks:${id}`, async (t, original) => {
+    return original ? (await (await app.handle(original).fork()).status()).provenance.ancestors : [];
+  }), async (task) => {
+    const original = await task.submit();
+    await original.result();
+    const handle = await task.submit(original.id);
+    assert.ok((await handle.result()).includes(handle.id));
+  }));
+
   test("a losing question stays open outside strict mode, and a continuation keeps a losing signal", () => withWorker((app, id) => app.task(`continue:${id}`, async (t, code) => {
     if (code) return [code, await t.signal("go")];
     await t.first("race", { go: t.signal("go"), ok: t.ask("ok", "Ship?"), now: t.sleep("now", 0) });
