@@ -11,7 +11,7 @@ import (
 func fullResourceAndTallyCommands() []Command {
 	id := ResourceID{"schedule", "fleet", "nightly"}
 	tallies := []Tally{{"w1", Counts{1, 2, 3, 4, 5, 1}, 6, 7, []DayScore{{20_000, 600}},
-		[]Evidence{{"vet:go", "v1", 8, 9, 10, 11, []RecentResult{{10, true, ResultBad}, {12, false, ResultGood}}, 0, 0}}, 13, "fleet", Membership{}}}
+		[]Evidence{{"vet:go", "v1", 8, 9, 10, 11, []RecentResult{{10, true, ResultBad}, {12, false, ResultGood}}, 0, 0, 0}}, 13, "fleet", Membership{}}}
 	return []Command{
 		&ResourcePut{id, 7, 8, []byte(`{}`), true, "sha256:01", []byte{1}, "ann"},
 		&ResourceDelete{id, AnyRevision, "ann"},

@@ -53,15 +53,21 @@ const minTallyBytes = 13
 
 func (t *Tally) key() string { return t.Agent }
 
-// append encodes a row. It has the fields of Format4 only if one is set.
+// append encodes a row. It has the fields of Format4, and those of Format5, only if one is set.
 func (t *Tally) append(dst []byte) []byte {
 	dst = t.appendFields(dst)
-	if t.Last == (Membership{}) && !slices.ContainsFunc(t.Evidence, func(e Evidence) bool { return e.Wrong+e.Declined > 0 }) {
+	live := slices.ContainsFunc(t.Evidence, func(e Evidence) bool { return e.LiveMillis != 0 })
+	if !live && t.Last == (Membership{}) && !slices.ContainsFunc(t.Evidence, func(e Evidence) bool { return e.Wrong+e.Declined > 0 }) {
 		return dst
 	}
 	dst = appendString(appendString(appendString(dst, t.Last.Deployment), t.Last.RegisteredBy), t.Last.Version)
 	for _, e := range t.Evidence {
 		dst = appendUint(appendUint(dst, e.Wrong), e.Declined)
+	}
+	if live {
+		for _, e := range t.Evidence {
+			dst = appendInt(dst, e.LiveMillis)
+		}
 	}
 	return dst
 }
@@ -74,6 +80,11 @@ func (t *Tally) read(r *reader) {
 	t.Last = Membership{r.string(), r.string(), r.string()}
 	for i := range t.Evidence {
 		t.Evidence[i].Wrong, t.Evidence[i].Declined = r.uint(), r.uint()
+	}
+	if r.err == nil && len(r.rest()) > 0 {
+		for i := range t.Evidence {
+			t.Evidence[i].LiveMillis = r.int()
+		}
 	}
 }
 
@@ -395,6 +406,7 @@ type Evidence struct {
 	Recent      []RecentResult // oldest first
 
 	Wrong, Declined uint64 // the parts of Bad that are wrong answers and refused inputs; since Format4
+	LiveMillis      int64  // time of its first ResultFirstLive, or 0
 }
 
 // RecentResult is one of the latest results in an [Evidence].
@@ -443,11 +455,14 @@ const (
 	ResultDeclined // the agent refused the input
 	ResultJudged   // a verdict turns the given version's completion at Millis into a wrong answer
 	ResultRetried  // the failure at Millis no longer counts, because a retry of its task succeeded
+
+	ResultFirstLive // since Format5: like ResultGood, for a version's first completion outside an evaluation
 )
 
 // Amends reports whether the kind changes an earlier result instead of adding one.
 func (k ResultKind) Amends() bool {
-	return k >= ResultWrong && k != ResultRejected && k != ResultDeclined
+	adds := k == ResultRejected || k == ResultDeclined || k == ResultFirstLive
+	return k >= ResultWrong && !adds
 }
 
 // Results are consecutive attempts that ended in the same way.
@@ -509,6 +524,10 @@ func (e *Evidence) weighAs(kind ResultKind, weight uint64) {
 
 func (e *Evidence) add(r Results) {
 	*e = e.At(r.Millis)
+	if r.Kind == ResultFirstLive {
+		r.Kind = ResultGood
+		e.LiveMillis = cmp.Or(e.LiveMillis, r.Millis)
+	}
 	weight := uint64(min(r.N, EvidenceWindow)) * ResultWeight
 	if r.Kind == ResultWrong || r.Kind == ResultJudged {
 		kind := ResultBad
@@ -621,6 +640,7 @@ func makeRoom(list []Evidence, version string, now int64) []Evidence {
 		list[to].Wrong += e.Wrong
 		list[to].Declined += e.Declined
 		list[to].FirstMillis = min(list[to].FirstMillis, e.FirstMillis)
+		list[to].LiveMillis = cmp.Or(min(list[to].LiveMillis, e.LiveMillis), list[to].LiveMillis, e.LiveMillis)
 		recent := append(list[to].Recent, e.Recent...)
 		sortStable(recent, func(a, b RecentResult) int { return cmp.Compare(a.Millis, b.Millis) })
 		list[to].Recent = slices.Delete(recent, 0, max(0, len(recent)-MaxRecentResults))
@@ -677,7 +697,7 @@ func appendEvidence(dst []byte, list []Evidence) []byte {
 
 func readEvidence(r *reader) (list []Evidence) {
 	for range r.count(7) {
-		e := Evidence{r.string(), r.string(), r.uint(), r.uint(), r.int(), r.int(), nil, 0, 0}
+		e := Evidence{r.string(), r.string(), r.uint(), r.uint(), r.int(), r.int(), nil, 0, 0, 0}
 		last := e.FadedMillis
 		for range r.count(2) {
 			last += r.int()

@@ -136,6 +136,8 @@ func (t *Tallies) evidence(e *ledger.Event, r *record, s *standing, kind ledger.
 	}
 	kind = t.resultOf(e, r, s, kind)
 	switch {
+	case kind == ledger.ResultGood && t.startsProduction(e, s):
+		kind = ledger.ResultFirstLive
 	case t.mu.format >= ledger.Format4:
 	case kind == ledger.ResultJudged:
 		kind = ledger.ResultWrong

@@ -5,8 +5,10 @@ package trust
 // Since Format5:
 //
 //   - A verdict on such a completion adds the result, instead of amending one.
-//   - A verdict for an eval set that the version's certificate does not name leaves no result, good or bad.
-//   - Without a certificate, a wrong answer in an evaluation is a plain failure. It lowers the rank, but suspends nothing.
+//   - A version is in production from its first live completion or its certificate. From then on, a verdict for an eval
+//     set that no certificate of it names leaves no result, good or bad. The time of the answer decides, so that a
+//     withdrawal agrees with its verdict.
+//   - Before that, a wrong answer in an evaluation is a plain failure. It lowers the rank, but suspends nothing.
 //   - A withdrawal removes only a result that its verdict left.
 
 import (
@@ -21,17 +23,35 @@ func (t *Tallies) afterCertificate(e *ledger.Event, s *standing) bool {
 	return t.mu.format >= ledger.Format5 && s.tested != nil && e.Millis >= s.testedAt
 }
 
+// liveAt reports whether the version had completed live work by a ledger time.
+func (s *standing) liveAt(millis int64) bool {
+	for i := range s.holder.Evidence {
+		if e := &s.holder.Evidence[i]; e.LiveMillis != 0 && e.LiveMillis <= millis && e.Version == s.version {
+			return true
+		}
+	}
+	return false
+}
+
+// startsProduction reports whether a good result is its version's first outside an evaluation.
+func (t *Tallies) startsProduction(e *ledger.Event, s *standing) bool {
+	return t.mu.format >= ledger.Format5 && !e.Evaluation && !s.liveAt(e.Millis)
+}
+
 // inExperiment reports whether a task belongs to an evaluation.
 func (t *Tallies) inExperiment(e *ledger.Event) bool {
 	return e.Evaluation && t.mu.format >= ledger.Format5
 }
 
-// otherSet reports whether an event has a verdict for an eval set that the version's certificate does not name.
+// otherSet reports whether an event has a verdict on a version in production, for a set that its certificate does not name.
 func (t *Tallies) otherSet(e *ledger.Event, s *standing) bool {
 	if e.Verdict == nil || e.Verdict.EvalSet == "" || isAdvisory(e.Verdict) {
 		return false
 	}
-	return t.afterCertificate(e, s) && !slices.ContainsFunc(s.tested, func(r ledger.TestResult) bool { return r.Set == e.Verdict.EvalSet })
+	if !t.afterCertificate(e, s) {
+		return t.inExperiment(e) && s.liveAt(e.Millis)
+	}
+	return !slices.ContainsFunc(s.tested, func(r ledger.TestResult) bool { return r.Set == e.Verdict.EvalSet })
 }
 
 func isAdvisory(v *ledger.ResultVerdict) bool {

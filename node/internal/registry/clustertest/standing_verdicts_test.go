@@ -3,6 +3,7 @@ package clustertest_test
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
@@ -83,33 +84,51 @@ func TestVerdictsOnOwnTasksCount(t *testing.T) {
 	})
 }
 
-func TestExperimentsSuspendNoUncertifiedVersion(t *testing.T) {
+func TestExperimentsCountOnlyBeforeProduction(t *testing.T) {
 	const run = "eval-k3v7q2m4x6ab"
 	for session, keyPrefix := range map[string]string{run: "", "of-the-case": run + ":"} {
 		t.Run(session, func(t *testing.T) {
 			nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
 				s, n := school{c}, c.Nodes[0]
 				s.must(s.Admin.Register(t.Context(), replica("ada", "1")))
-				s.judged(40, true)
-				var wrong []string
-				for i := range 12 + 2*api.RestAfter {
-					id := c.Submit(api.TaskSpec{SessionID: session, IdempotencyKey: fmt.Sprint(keyPrefix, i), Action: "double", Target: "x",
+				cases := 0
+				submit := func() string {
+					cases++
+					return c.Submit(api.TaskSpec{SessionID: session, IdempotencyKey: fmt.Sprint(keyPrefix, cases), Action: "double", Target: "x",
 						RetryPolicy: &api.RetryPolicy{MaxRetries: new(0)}})
-					if i >= 12 {
-						n.MustSettle("ada", n.MustLease("ada"), api.VerdictFail)
-						continue
-					}
-					n.MustComplete("ada", n.MustLease("ada"), "0")
-					s.must(s.Admin.JudgeTask(t.Context(), id, api.TaskVerdict{EvalSet: otherSet}))
-					wrong = append(wrong, id)
 				}
-				s.receives("ada", "double", true)
-				s.wantEvidence("ada", 41, 12)
+				evaluate := func() (ids []string) {
+					for i := range 12 {
+						ids = append(ids, submit())
+						n.MustComplete("ada", n.MustLease("ada"), "0")
+						s.must(s.Admin.JudgeTask(t.Context(), ids[i], api.TaskVerdict{Correct: i < 2, EvalSet: otherSet}))
+					}
+					for range 2 * api.RestAfter {
+						submit()
+						n.MustSettle("ada", n.MustLease("ada"), api.VerdictFail)
+					}
+					return ids
+				}
+				early := evaluate()
+				s.wantEvidence("ada", 2, 10)
 				if got, err := s.Admin.AgentEvidence(t.Context(), "ada"); err != nil || got.Evidence[0].Wrong > 0 {
 					t.Errorf("got %+v and %v, want no wrong answers, which count towards a suspension", got, err)
 				}
-				s.withdraw(wrong...)
-				s.wantEvidence("ada", 41, 0)
+				s.receives("ada", "double", true)
+				evaluate()
+				s.wantEvidence("ada", 3, 10)
+				c.RestartAll()
+				s.must(s.Admin.Register(t.Context(), replica("ada", "1")))
+				late := evaluate()
+				s.wantEvidence("ada", 3, 10)
+				s.withdraw(late...)
+				s.wantEvidence("ada", 3, 10)
+				s.withdraw(early...)
+				s.wantEvidence("ada", 1, 0)
+				s.must(s.Admin.Register(t.Context(), replica("ada", "2")))
+				c.Advance(time.Second)
+				evaluate()
+				s.wantEvidence("ada", 3, 10)
 			})
 		})
 	}
