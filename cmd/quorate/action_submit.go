@@ -25,7 +25,7 @@ func (*actionSubmitCmd) Help() string {
   - rollback.target: Defaults to the action's target.
   - result, created_at: Ignored.
 
-Rules and the agent find the other fields in the task's context.`
+Rules and the agent find the other fields in the task's context. A name that is one typo away from a known field is refused.`
 }
 
 func (c *actionSubmitCmd) Run(ctx context.Context, con console, cl *client.Client) error {

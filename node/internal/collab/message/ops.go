@@ -3,6 +3,7 @@ package message
 import (
 	"context"
 	"net/http"
+	"strings"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
@@ -15,12 +16,23 @@ var Ops = &ops.Group{Tag: "Messages"}
 // Operations on messages.
 var (
 	SendOp = ops.Declare(Ops, "send_message", "POST /v1/messages", "Send a message to an agent or person. It stays in the inbox until it is marked as read or expires.",
-		ops.Submit, ops.Checked(checkSender), (*Messages).Send, ops.Decoder(ops.Lenient[api.Envelope]))
+		ops.Submit, ops.Checked(checkSender).And(ops.Checked(checkRecipient)), (*Messages).Send, ops.Decoder(ops.Lenient[api.Envelope]))
 	ListOp = ops.Declare(Ops, "list_messages", "GET /v1/messages", "List a recipient's unread messages, oldest first, without marking them as read.",
 		ops.View, ops.Of("Recipient", ops.OwnsInbox), (*Messages).List)
 	_ = ops.Declare(Ops, "read_messages", "POST /v1/messages/read", "Mark a recipient's messages as read, which deletes them.",
 		ops.Receive, ops.Of("Recipient", checkReader), ops.NoOutput((*Messages).Read))
 )
+
+// HistoryInboxPrefix starts the names of the inboxes in which the A2A server keeps the histories of tasks.
+const HistoryInboxPrefix = "a2a-history-"
+
+// checkRecipient keeps callers from adding to a task's history.
+func checkRecipient(_ context.Context, _ *ops.Table, in *api.Envelope) error {
+	if name := in.Recipient.Name(); strings.HasPrefix(name, HistoryInboxPrefix) {
+		return problem.InvalidMessage.Errorf("recipient %.80q is reserved for a task's history", name).WithHint("reply to the task through /a2a")
+	}
+	return nil
+}
 
 // checkReader returns an error unless the caller may delete the messages in an inbox. An approver
 // may delete only its own.

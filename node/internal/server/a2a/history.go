@@ -19,7 +19,7 @@ type exchange struct {
 	Reply    a2awire.Message `json:"reply"`
 }
 
-func historyInbox(t *api.Task) string { return "a2a-history-" + t.TaskID }
+func historyInbox(t *api.Task) string { return messages.HistoryInboxPrefix + t.TaskID }
 
 // keepReply adds a delivered reply to the history. A resent reply is stored once.
 func (s *server) keepReply(ctx context.Context, t *api.Task, question string, m *a2awire.Message) {

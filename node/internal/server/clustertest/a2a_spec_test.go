@@ -154,6 +154,10 @@ func TestA2AAnswersDurableQuestions(t *testing.T) {
 		expect(ann.submitReview("new"), "error.message", "may not submit")
 		expect(reply(ann, "r1", `{"text":"a"}`), "task.id", l.TaskID)
 		f.c.AwaitState(l.TaskID, "ready")
+		forged := `{"message_id":"x","sender":{"person":"admin"},"recipient":{"person":"a2a-history-` + l.TaskID + `"},"message":{"payload":{}}}`
+		if status, body := f.n.Fetch("POST", "/v1/messages", f.c.AdminToken, forged); !strings.Contains(body, "reserved") {
+			t.Errorf("a message to the history: got %d %s, want a refusal", status, body)
+		}
 		task := f.call("GetTask", `{"id":"`+l.TaskID+`"}`) // without resent and refused replies
 		expect(task, "history.2.messageId", "r1")
 		expect(task, "history.3.parts.0.text", "Second?")

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
@@ -42,6 +43,17 @@ func TestActionDocument(t *testing.T) {
 		}
 		for old, bad := range map[string]string{"1.0.0": "2.0.0", "verb: pay,": "", "atp-3": "atp-4", "{verb: refund}": "null", "[PSD2]": "["} {
 			post(strings.Replace(paymentDocument, old, bad, 1), 422)
+		}
+		for field, typo := range map[string]string{"human_approver": "human_aprover", "guarantee_level": "guaranteeLevel", "sign_off_by": "signoff_by", "parameters": "paramters"} {
+			post(strings.Replace(paymentDocument, field, typo, 1), 422, typo, field)
+		}
+		timed := "action_id: timed\naction: {verb: a, target: b}\nticket: 7\ndeadline: "
+		deadline := time.Now().Add(time.Minute)
+		post(timed+deadline.Format(time.DateTime), 422, "time zone")
+		post(timed+deadline.Format(time.RFC3339), 201)
+		c.Advance(2 * time.Minute)
+		for _, layout := range []string{time.RFC3339, "2006-01-02 15:04:05-07:00", "2006-01-02T15:04:05-0700"} {
+			post(timed+deadline.Format(layout), 200, `"state":"FAILED"`)
 		}
 		post(`{"action_id":"2","guarantee_level":"ATP-3","action":{"verb":"a","target":"b"},"rollback":{"verb":"c"}}`, 201, "awaiting_approval")
 		id := post(paymentDocument, 201, `"state":"INTENDED"`, `"human_approver":null`).At("task_id")

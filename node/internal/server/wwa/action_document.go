@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -29,7 +28,7 @@ type actionDocument struct {
 	Action     actionCall       `json:"action"`
 	Reversible bool             `json:"reversible"`
 	Rollback   *actionCall      `json:"rollback"`
-	Deadline   *time.Time       `json:"deadline"`
+	Deadline   string           `json:"deadline"`
 	Retry      *api.RetryPolicy `json:"retry_policy"`
 	Compliance struct {
 		api.Compliance
@@ -54,6 +53,10 @@ func parseAction(body []byte) (s api.TaskSpec, err error) {
 	}
 	var d actionDocument
 	if err := ops.DecodeLenient(body, &d); err != nil {
+		return s, problem.From(err).WithHint("see section 6 of the Agent Transaction Protocol; in YAML, quote IDs and versions")
+	}
+	deadline, err := parseDeadline(d.Deadline)
+	if err := cmp.Or(err, checkSpelling("", body)); err != nil {
 		return s, err
 	}
 	switch major, _, _ := strings.Cut(d.Version, "."); {
@@ -66,7 +69,7 @@ func parseAction(body []byte) (s api.TaskSpec, err error) {
 	}
 	s = api.TaskSpec{FleetID: d.Fleet, SessionID: d.Session, Action: d.Action.Verb, Target: d.Action.Target, Description: d.Action.Description,
 		Input: d.Action.Parameters, Context: actionContext(body), Guarantee: d.Level, IdempotencyKey: cmp.Or(d.Key, d.ID),
-		Reversible: d.Reversible, Deadline: d.Deadline, RetryPolicy: d.Retry, Approval: d.approval()}
+		Reversible: d.Reversible, Deadline: deadline, RetryPolicy: d.Retry, Approval: d.approval()}
 	if d.Agent != "" {
 		s.Affinity = api.AgentAffinity + d.Agent
 	}
