@@ -56,7 +56,11 @@ func (c *blueprintMatchCmd) Run(ctx context.Context, con console, cl *client.Cli
 	say(con.out, "%s, %.0f GB of memory, GPU %s, %.0f GB of disk free\n", s.OS, s.RAM, cmp.Or(s.GPU, "none"), s.Disk)
 	fits := slices.Concat(v.Matches, v.Insufficient)
 	if err := printList(con.out, "ID MODEL HARNESS FIT NEEDS", fits, func(b api.BlueprintFit) []string {
-		return []string{b.ID, b.Model, dash(b.Harness), strings.ReplaceAll(b.Fit, "_", " "), fmt.Sprintf("%g GB", b.MinRAM)}
+		needs := "-" // the blueprint states no minimum
+		if b.MinRAM > 0 {
+			needs = fmt.Sprintf("%g GB", b.MinRAM)
+		}
+		return []string{b.ID, b.Model, dash(b.Harness), strings.ReplaceAll(b.Fit, "_", " "), needs}
 	}); err != nil {
 		return err
 	}
