@@ -130,12 +130,8 @@ func (c *Control) eachCostRow(tier costTier, fromDay, beforeDay uint32, visit fu
 	if fromDay >= beforeDay {
 		return
 	}
-	err := c.Costs().scan(costDayKey(tier, fromDay), costDayKey(tier, beforeDay), func(key, value []byte) bool {
-		row, ancestors, err := readCostRow(key, value)
-		if err != nil {
-			panic(err.Error())
-		}
-		visit(&row, ancestors)
+	err := c.Costs().eachRow(costDayKey(tier, fromDay), costDayKey(tier, beforeDay), func(row *CostRow, ancestors []byte) bool {
+		visit(row, ancestors)
 		return true
 	})
 	if err != nil {

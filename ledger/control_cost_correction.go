@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"fmt"
 	"math/bits"
 )
@@ -13,6 +14,7 @@ import (
 //   - Each row's difference also goes to the coarser tiers and to the budgets, so all of them still agree.
 //   - A stored [Charge] gets its part of its row's new cost, so a later settlement subtracts the right amount.
 //   - Repeating a correction changes nothing.
+//   - A day can have millions of rows, so [CostView.PlanCorrection] divides it into commands of a bounded size.
 
 const kindCostCorrect kind = 197
 
@@ -58,6 +60,7 @@ type CostCorrect struct {
 	Price, Fallback   TokenPrice
 	Nano              uint64
 	By, Reason        string
+	From, To          string // the range of row keys, without To; empty: the whole day
 }
 
 func (*CostCorrect) kind() kind { return kindCostCorrect }
@@ -69,12 +72,18 @@ func (c *CostCorrect) Append(dst []byte) []byte {
 	for _, n := range []uint64{c.Price.In, c.Price.Out, c.Fallback.In, c.Fallback.Out, c.Nano} {
 		dst = appendUint(dst, n)
 	}
-	return appendString(appendString(dst, c.By), c.Reason)
+	return appendString(appendString(appendString(appendString(dst, c.By), c.Reason), c.From), c.To)
 }
 
 func (c *CostCorrect) read(r *reader) {
 	*c = CostCorrect{r.uint32(), r.string(), r.string(), r.string(), CorrectionBasis(r.u8()),
-		TokenPrice{r.uint(), r.uint()}, TokenPrice{r.uint(), r.uint()}, r.uint(), r.string(), r.string()}
+		TokenPrice{r.uint(), r.uint()}, TokenPrice{r.uint(), r.uint()}, r.uint(), r.string(), r.string(), r.string(), r.string()}
+}
+
+func (c *CostCorrect) matches(row *CostRow) bool {
+	sameModel := row.Credential == c.Credential && row.Model == c.Model
+	inFleet := c.Fleet == "" || c.Fleet == row.Fleet
+	return sameModel && inFleet && row.Calls > 0
 }
 
 // weight returns the size of a row's part in a total.
@@ -114,20 +123,30 @@ func (c *Control) costCorrect(x *CostCorrect) Outcome {
 	if x.Basis > CorrectToTotal || x.Nano > maxAmount {
 		return invalid("the correction has an unknown basis, or its amount is too large")
 	}
-	tier := tierTasks
-	for x.Day < c.costIndexNow().since[tier] {
-		tier--
+	view := c.Costs()
+	tier := view.finestTier(x.Day)
+	first, end := string(costDayKey(tier, x.Day)), string(costDayKey(tier, x.Day+1))
+	from, to := cmp.Or(x.From, first), cmp.Or(x.To, end)
+	if from < first || from >= to || to > end {
+		return invalid("the day's detail has expired during the correction; repeat it")
 	}
 	var rows []correctedRow
 	var weight uint64
-	c.eachCostRow(tier, x.Day, x.Day+1, func(row *CostRow, ancestors []byte) {
-		sameModel := row.Credential == x.Credential && row.Model == x.Model
-		inFleet := x.Fleet == "" || x.Fleet == row.Fleet
-		if sameModel && inFleet && row.Calls > 0 {
+	scanned := 0
+	err := view.eachRow([]byte(from), []byte(to), func(row *CostRow, ancestors []byte) bool {
+		if x.matches(row) {
 			rows = append(rows, correctedRow{CostRow: *row, ancestors: string(ancestors)})
 			weight = addAmounts(weight, x.weight(row.CostUsage))
 		}
+		scanned++
+		return scanned <= maxCorrectionRows
 	})
+	if err != nil {
+		panic(fmt.Sprintf("ledger: control shard: checkpoint: %v", err))
+	}
+	if scanned > maxCorrectionRows {
+		return invalid("too many costs were recorded during the correction; repeat it")
+	}
 	if len(rows) == 0 {
 		return Outcome{Code: NotFound, Detail: "there are no such costs"}
 	}

@@ -48,3 +48,35 @@ func TestCorrectionKeepsCostsAndBudgetsEqual(t *testing.T) {
 	f.apply(&ChargeAdjust{ID: f.Charges()[0].ID, Model: "m", Nano: 9, Settles: true})
 	expect("settlement", 50+9)
 }
+
+func TestCorrectionOfALargeDayIsDivided(t *testing.T) {
+	f := newAccountFixture(t)
+	f.apply(&Format{Version: Format5})
+	f.at.TimeMillis = dayMillis
+	var calls []Call
+	for i := range maxCorrectionRows + 1 {
+		calls = append(calls, Call{Millis: dayMillis, Credential: "k", Model: []string{"m", "m-001"}[i%2], Task: TaskID{1, byte(i >> 8), byte(i)}, In: 1, Nano: 5})
+	}
+	f.apply(&Spending{Node: 1, Number: 1, Calls: calls[:1]})
+	f.apply(&Spending{Node: 1, Number: 2, Calls: calls[1:]})
+	bare := CostCorrect{Day: 1, Credential: "k", Model: "m", Basis: CorrectToTotal}
+	expired, dated := bare, bare
+	expired.From = string(costDayKey(tierAgents, 1))
+	dated.Model = "m-001"
+	for _, x := range []*CostCorrect{&bare, &expired} {
+		if got := f.costCorrect(x); got.Code != Invalid {
+			t.Errorf("%+v: got %+v, want a refusal", x, got)
+		}
+	}
+	const total = 1_000_003
+	parts, err := f.Costs().PlanCorrection(total, bare, dated)
+	if err != nil || len(parts) != 9 {
+		t.Fatalf("got %d parts and %v, want 9", len(parts), err)
+	}
+	for _, part := range append(parts, parts[0]) { // one is resent
+		f.apply(&part.Command)
+	}
+	if got, err := f.Costs().Total(CostQuery{}); err != nil || got.Nano != total {
+		t.Errorf("got %+v and %v, want the cost %d", got, err, total)
+	}
+}

@@ -411,6 +411,10 @@ type CostQuery struct {
 	Hidden                          []string // fleets to omit
 	DefaultFleet                    string   // the fleet of calls that were recorded without one
 	RawFleet                        bool     // DefaultFleet applies only to the filters, not to the groups
+
+	// DeploymentOf, if set, returns an agent's deployment, or else its ID. Agent then matches either name.
+	DeploymentOf func(agent string) string
+	ByDeployment bool // CostByAgent groups by DeploymentOf
 }
 
 // filterTier returns the coarsest tier that can evaluate the filters.
@@ -619,12 +623,19 @@ func (p *costPage) inTaskOrder(day uint32, k *CostKey) bool {
 }
 
 func (p *costPage) add(row *CostRow, ancestors []byte) {
-	recorded := row.Fleet
+	recorded, agent := row.Fleet, row.Agent
+	if p.q.DeploymentOf != nil && IsDeployment(p.q.Agent) {
+		row.Agent = p.q.DeploymentOf(agent)
+	}
 	if row.Fleet = cmp.Or(recorded, p.q.DefaultFleet); row.Calls == 0 || !p.q.matches(&row.CostKey, ancestors) { // an adjustment can empty a row
 		return
 	}
 	if p.q.RawFleet {
 		row.Fleet = recorded
+	}
+	row.Agent = agent
+	if p.q.ByDeployment && p.q.By&CostByAgent != 0 {
+		row.Agent = p.q.DeploymentOf(agent)
 	}
 	k := row.project(p.q.By)
 	if p.after != nil && k.compare(p.after) <= 0 || p.last != nil && k.compare(p.last) > 0 {

@@ -31,7 +31,7 @@ func fullCollaborationCommands() []Command {
 		&LeadersDue{},
 		&ClockStepSince{ToMillis: 1_790_000_000_000, SinceMillis: 1000},
 		&Spending{Node: 1, Number: 2, Calls: []Call{{Credential: "k", Estimated: true}}, Charges: []Charge{{Pending: "/v1/batches/b", Accounts: []AccountID{{"b", MeterNano, "a"}}}}},
-		&CostCorrect{Day: 1, Credential: "k", Model: "m", Fleet: "f", Basis: CorrectToTotal, Price: TokenPrice{2, 3}, Fallback: TokenPrice{4, 5}, Nano: 6, By: "ann", Reason: "invoice"},
+		&CostCorrect{Day: 1, Credential: "k", Model: "m", Fleet: "f", Basis: CorrectToTotal, Price: TokenPrice{2, 3}, Fallback: TokenPrice{4, 5}, Nano: 6, By: "ann", Reason: "invoice", From: "a", To: "b"},
 		&ChargeAdjust{ID: 7, Model: "m", In: 1, Out: 2, Nano: 3, Estimated: true, Unpriced: true, Settles: true, By: "ann", Reason: "invoice"},
 		&Wake{ID: NewTaskID(3, 1000, 9), Epoch: 4},
 	}

@@ -265,7 +265,7 @@ func (c *budgetAdjustCmd) Run(ctx context.Context, con console, cl *client.Clien
 type budgetCorrectCmd struct {
 	apiFlags   `embed:""`
 	Credential string   `arg:"" help:"Credential name."`
-	Model      string   `arg:"" help:"Model, as quorate budget costs --by model lists it."`
+	Model      string   `arg:"" help:"Model, including its dated versions."`
 	Day        []string `env:"-" placeholder:"YYYY-MM-DD" help:"Day in UTC; repeatable. Default: today."`
 	Money      *float64 `env:"-" help:"Total of each day's calls, as billed. Default: their tokens at the current price, without discounts or fees."`
 	Reason     string   `required:"" help:"Reason for the audit log."`
@@ -274,14 +274,21 @@ type budgetCorrectCmd struct {
 func (*budgetCorrectCmd) Help() string {
 	return `Store the right price first. The new cost is divided among fleets, agents and tasks by their tokens at that price. Costs do not record cache hits, so without --money the result is marked as an estimate.
 
-A correction needs an administrator of the whole cluster. It changes the costs, and the budgets that have not reset since that day. The audit record charge_adjust has both amounts.`
+A correction needs an administrator of the whole cluster. It changes the costs, and the budgets that have not reset since that day. Each audit record charge_adjust has both amounts for about a thousand rows. Repeat the command if it is interrupted.`
 }
 
 func (c *budgetCorrectCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if len(c.Day) == 0 {
 		c.Day = []string{time.Now().UTC().Format(time.DateOnly)}
 	}
-	return forEach(ctx, con, c.Day, "corrected the costs of %s\n", func(ctx context.Context, day string) error {
-		return cl.CorrectCosts(ctx, api.CostCorrection{Credential: c.Credential, Model: c.Model, Day: day, Money: c.Money, Reason: c.Reason})
-	})
+	for _, day := range c.Day {
+		v, err := cl.CorrectCosts(ctx, api.CostCorrection{Credential: c.Credential, Model: c.Model, Day: day, Money: c.Money, Reason: c.Reason})
+		if err != nil {
+			return err
+		}
+		if err := say(con.out, "%s: corrected %s from %s to %s (calls: %d)\n", day, strings.Join(v.Models, ", "), v.Before, v.After, v.Calls); err != nil {
+			return err
+		}
+	}
+	return nil
 }

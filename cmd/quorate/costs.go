@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,8 +15,8 @@ import (
 
 type budgetCostsCmd struct {
 	clusterView `embed:""`
-	By          []string `env:"-" placeholder:"DIMENSION" help:"Group by any of day, fleet, credential, model, agent and task. Default: all except model; with --csv, all."`
-	Agent       string   `env:"-" help:"Filter by agent."`
+	By          []string `env:"-" placeholder:"DIMENSION" help:"Group by any of day, fleet, credential, model, agent (or deployment) and task. Default: all except model; with --csv, all."`
+	Agent       string   `env:"-" help:"Filter by agent or deployment."`
 	Task        string   `env:"-" task:"" help:"Filter by task."`
 	Children    bool     `env:"-" help:"With --task, include the task's descendants in its fleet."`
 	Fleet       string   `env:"-" help:"Filter by fleet."`
@@ -32,6 +33,8 @@ type budgetCostsCmd struct {
 
 func (*budgetCostsCmd) Help() string {
 	return `Pages start with the newest day. Within a page and a day, the most expensive row is first. Every page carries "total", the sum of all pages. New calls never move a row to another page, but they can make the total exceed rows that you have already read.
+
+--by deployment combines the agents of each deployment, as they last registered, in the agent column. In a table, --by agent does the same; JSON and CSV keep the IDs.
 
 GET /v1/costs takes the flags as parameters, with fleet_id, agent_id and task_id for those filters. Over HTTP, pass next_cursor as cursor, with the same parameters, until a response has none.
 
@@ -58,7 +61,7 @@ func (c *budgetCostsCmd) Run(ctx context.Context, con console, cl *client.Client
 			c.By = append(c.By, d.name)
 		}
 	}
-	v, err := c.read(ctx, cl)
+	v, err := c.readGrouped(ctx, cl)
 	switch {
 	case err != nil || c.JSON && !c.CSV: // QUORATE_JSON may be set for all commands
 		return asJSON(con, v, err)
@@ -70,10 +73,22 @@ func (c *budgetCostsCmd) Run(ctx context.Context, con console, cl *client.Client
 	return cmp.Or(err, c.printNotes(con, &v))
 }
 
+// readGrouped is like read, but a table by agent combines each deployment. Programs rely on the agents' IDs.
+func (c *budgetCostsCmd) readGrouped(ctx context.Context, cl *client.Client) (api.CostList, error) {
+	by := strings.Join(c.By, ",")
+	if !c.JSON && !c.CSV && slices.Contains(c.By, "agent") {
+		v, err := c.read(ctx, cl, by+",deployment")
+		if e, ok := errors.AsType[*api.Error](err); !ok || e.Code != "bad_parameter" { // an earlier release lacks the dimension
+			return v, err
+		}
+	}
+	return c.read(ctx, cl, by)
+}
+
 // read returns all pages as one, or the single page that the flags select.
-func (c *budgetCostsCmd) read(ctx context.Context, cl *client.Client) (api.CostList, error) {
+func (c *budgetCostsCmd) read(ctx context.Context, cl *client.Client, by string) (api.CostList, error) {
 	f := api.CostFilter{AgentID: c.Agent, TaskID: c.Task, FleetID: c.Fleet, Days: c.Days, Credential: c.Credential, Model: c.Model, Children: c.Children,
-		From: c.From, To: c.To, By: strings.Join(c.By, ","), Limit: c.Limit, Cursor: c.Cursor, Top: c.Top}
+		From: c.From, To: c.To, By: by, Limit: c.Limit, Cursor: c.Cursor, Top: c.Top}
 	var rows []api.Cost
 	for {
 		v, err := cl.Costs(ctx, f)
@@ -91,7 +106,7 @@ func (c *budgetCostsCmd) read(ctx context.Context, cl *client.Client) (api.CostL
 // keyColumns returns the names of the dimensions in by, and x's values for them.
 func keyColumns(by []string, x *api.Cost) (names, values []string) {
 	for _, d := range costDimensions {
-		if slices.Contains(by, d.name) {
+		if slices.Contains(by, d.name) || d.name == "agent" && slices.Contains(by, "deployment") {
 			names, values = append(names, d.name), append(values, d.of(x))
 		}
 	}

@@ -38,3 +38,32 @@ func TestCostsPrintEveryPage(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyATableCombinesAgentsUnasked(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		var reply any = api.CostList{Costs: []api.Cost{{AgentID: "bot-1"}}}
+		switch {
+		case !strings.Contains(r.FormValue("by"), "deployment"):
+		case r.FormValue("fleet_id") == "old-release":
+			w.WriteHeader(http.StatusBadRequest)
+			reply = api.Error{Status: http.StatusBadRequest, Code: "bad_parameter"}
+		default:
+			reply = api.CostList{Costs: []api.Cost{{AgentID: "web/bot"}}}
+		}
+		_ = json.NewEncoder(w).Encode(reply)
+	}))
+	defer s.Close()
+	cl, err := client.New(client.Config{URLs: []string{s.URL}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	agent := []string{"agent"}
+	for cmd, want := range map[*budgetCostsCmd]string{{By: agent}: "web/bot", {By: agent, CSV: true}: "bot-1",
+		{By: agent, Fleet: "old-release"}: "bot-1", {By: []string{"deployment"}, CSV: true}: "web/bot"} {
+		var out strings.Builder
+		if err := cmd.Run(t.Context(), console{out: &out, err: &out}, cl); err != nil || !strings.Contains(out.String(), want) {
+			t.Errorf("%+v: got %s and %v, want %s", cmd, out.String(), err, want)
+		}
+	}
+}

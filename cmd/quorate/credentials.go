@@ -59,7 +59,7 @@ type credentialPutCmd struct {
 func (*credentialPutCmd) Help() string {
 	return `Changing the origin, header or CA requires the secret again. A new origin does not inherit the CA. --replace ("replace": true in the API) resets omitted settings to their defaults. Use it to remove a restriction. In an update without --replace, --preset only adds the built-in prices, and its origin and header must match.
 
-With --model, every model that a request names must be allowed, including fallbacks and the models of tools. Unknown endpoints and OpenAI's batches are refused, because their model is unknown. Free endpoints, such as uploads and token counts, are limited only by --allow.
+With --model, every model that a request names must be allowed, including fallbacks and the models of tools. This includes free calls, such as token counts. Uploads, stored conversations, OpenAI's batches and unknown endpoints are refused, because their model is unknown. Reading, deleting or cancelling an object needs no model.
 
 With --data-class, the task's class and its ancestors' sensitive classes must be listed. A call without X-Quorate-Task must be allowed for every task that its caller holds, of at most 63.
 

@@ -69,10 +69,18 @@ type ChargeList struct {
 // CostCorrection replaces the cost of one day's calls to a model.
 type CostCorrection struct {
 	Credential string   `json:"credential"`
-	Model      string   `json:"model" doc:"As the costs list it"`
+	Model      string   `json:"model" doc:"Includes its dated versions"`
 	Day        string   `json:"day,omitempty" doc:"YYYY-MM-DD in UTC; default today"`
 	Money      *float64 `json:"money,omitempty" doc:"Total of the calls. Defaults to their tokens at the current price, without discounts or fees"`
 	Reason     string   `json:"reason" doc:"For the audit log"`
+}
+
+// CorrectedCosts is the result of a [CostCorrection].
+type CorrectedCosts struct {
+	Models []string `json:"models" doc:"As the costs list them"`
+	Calls  uint64   `json:"calls"`
+	Before string   `json:"money_before" doc:"An exact decimal"`
+	After  string   `json:"money_after" doc:"An exact decimal"`
 }
 
 // ChargeAdjustment replaces the amounts of a charge. An omitted amount is kept.

@@ -13,6 +13,7 @@ type CostFilter struct {
 	From       string `query:"from"`     // first day, as YYYY-MM-DD in UTC
 	To         string `query:"to"`       // last day, inclusive
 	// By lists the dimensions of a row, separated by commas: day, fleet, credential, model, agent, task.
+	// With deployment, AgentID is the deployment of the agents that have one.
 	// The default is [DefaultCostDimensions].
 	By     string `query:"by"`
 	Limit  int    `query:"limit"`  // 1..[MaxPage], 0 = [MaxPage]

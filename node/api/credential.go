@@ -40,7 +40,7 @@ type NewCredential struct {
 	Preset     string   `json:"preset,omitempty" enum:"anthropic,openai,google,bedrock,ollama" doc:"Model provider whose API and built-in prices apply; defaults to the provider of the origin. It sets no other field"`
 	PriceTable []string `json:"price_table,omitempty" doc:"Prices by exact model name, in the syntax of prices. They apply if none of prices matches, and win over the built-in prices"`
 
-	Models      []string `json:"models,omitempty" doc:"Allowed models, which may contain * wildcards; default all. A call whose model cannot be determined is refused, unless its endpoint is free"`
+	Models      []string `json:"models,omitempty" doc:"Allowed models, which may contain * wildcards; default all. A call whose model cannot be determined is refused, unless it reads, deletes or cancels an object"`
 	DataClasses []string `json:"data_classes,omitempty" doc:"Allowed data classes of the calling task; default all. A call without a task or a class is refused"`
 }
 

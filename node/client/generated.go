@@ -204,8 +204,9 @@ func (c *Client) AdjustCharge(ctx context.Context, id string, in api.ChargeAdjus
 }
 
 // CorrectCosts calls PUT /v1/costs. Replace the cost of one day's calls to a model in the costs and budgets, with an audit record.
-func (c *Client) CorrectCosts(ctx context.Context, in api.CostCorrection) error {
-	return c.call(ctx, requestTimeout, "PUT", "/v1/costs", in, nil)
+func (c *Client) CorrectCosts(ctx context.Context, in api.CostCorrection) (out api.CorrectedCosts, err error) {
+	err = c.call(ctx, requestTimeout, "PUT", "/v1/costs", in, &out)
+	return out, err
 }
 
 // Costs calls GET /v1/costs. List the cost of proxied calls by day, fleet, credential, model, agent or task, with the total of all pages.

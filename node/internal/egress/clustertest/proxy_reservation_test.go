@@ -80,7 +80,7 @@ func TestEachBudgetFollowsTheDeployment(t *testing.T) {
 			m.ExpectCode("", m.Admin.Deregister(t.Context(), id))
 		}
 		m.expectSpent(1)
-		m.ExpectCode("", m.Admin.CorrectCosts(t.Context(), api.CostCorrection{Credential: "models", Model: "m", Money: new(0.5), Reason: "invoice"}))
+		m.ExpectCode("", nodetest.Err(m.Admin.CorrectCosts(t.Context(), api.CostCorrection{Credential: "models", Model: "m", Money: new(0.5), Reason: "invoice"})))
 		m.expectSpent(0.25)
 	})
 }
@@ -97,16 +97,16 @@ func TestNewPriceRepairsCostsAndBudgets(t *testing.T) {
 		call(4)
 		expect(4, 4.0004)
 		correction := api.CostCorrection{Credential: "models", Model: "novel", Reason: "typo"}
-		m.ExpectCode("bad_parameter", m.Admin.CorrectCosts(t.Context(), correction))
+		m.ExpectCode("bad_parameter", nodetest.Err(m.Admin.CorrectCosts(t.Context(), correction)))
 		call(1) // recorded after the new price
 		m.put(api.NewCredential{Prices: []string{"novel=0/200"}})
 		expect(5, 20)
 		m.put(api.NewCredential{Prices: []string{"novel=0/2"}})
 		expect(5, 20) // a change of a price applies only to later calls
-		if m.ClientIn("web", "ann", api.RoleAdmin).CorrectCosts(t.Context(), correction) == nil {
+		if _, err := m.ClientIn("web", "ann", api.RoleAdmin).CorrectCosts(t.Context(), correction); err == nil {
 			t.Error("a fleet's administrator corrected the costs")
 		}
-		m.ExpectCode("", m.Admin.CorrectCosts(t.Context(), correction))
+		m.ExpectCode("", nodetest.Err(m.Admin.CorrectCosts(t.Context(), correction)))
 		call(1)
 		expect(6, 0.24)
 		want := "novel on " + time.Now().UTC().Format(time.DateOnly) + " from cost 20 to cost 0.2: typo"
@@ -115,7 +115,62 @@ func TestNewPriceRepairsCostsAndBudgets(t *testing.T) {
 		}
 		for day, code := range map[string]string{"2020-01-01": "charge_not_found", "yesterday": "bad_parameter"} {
 			correction.Day = day
-			m.ExpectCode(code, m.Admin.CorrectCosts(t.Context(), correction))
+			m.ExpectCode(code, nodetest.Err(m.Admin.CorrectCosts(t.Context(), correction)))
 		}
+	})
+}
+
+func TestCostsFollowTheDeployment(t *testing.T) {
+	runMetered(t, 1, answersWith(100_000, 0), func(t *testing.T, m metered) {
+		m.Advance(time.Minute) // a new cluster keeps no record of deregistered agents at first
+		m.limit(5, "m=0/10")
+		register := func(id, fleet string) {
+			manifest := api.Manifest{AgentID: id, Name: "bot", FleetID: fleet, Capabilities: []api.Capability{{Action: "do", Target: "it"}}}
+			m.ExpectCode("", nodetest.Err(m.Admin.Register(t.Context(), manifest)))
+		}
+		for _, id := range []string{"bot-1", "bot-2"} {
+			register(id, "web")
+			m.post("/v1/responses", `{"model":"m"}`, "X-Quorate-Agent", id)
+			m.ExpectCode("", m.Admin.Deregister(t.Context(), id))
+		}
+		m.awaitCosts(2, 2)
+		reader := m.ClientIn("web", "ann", api.RoleAdmin)
+		expect := func(f api.CostFilter, want string) {
+			t.Helper()
+			list, err := reader.Costs(t.Context(), f)
+			var rows []string
+			for _, row := range list.Costs {
+				rows = append(rows, row.AgentID+"="+row.MoneyExact)
+			}
+			if got := strings.Join(rows, " "); err != nil || got != want {
+				t.Errorf("%+v: got %q and %v, want %q", f, got, err, want)
+			}
+		}
+		expect(api.CostFilter{By: "deployment"}, "*web/bot=2")
+		expect(api.CostFilter{By: "agent"}, "bot-1=1 bot-2=1")
+		expect(api.CostFilter{AgentID: "*web/bot"}, "bot-1=1 bot-2=1")
+		expect(api.CostFilter{By: "deployment", AgentID: "bot-1"}, "*web/bot=1")
+		register("bot-2", "secret")
+		expect(api.CostFilter{By: "deployment"}, "*web/bot=1 bot-2=1")
+	})
+}
+
+func TestCorrectionIncludesDatedVersions(t *testing.T) {
+	runMetered(t, 1, answersWith(100_000, 0), func(t *testing.T, m metered) {
+		m.limit(5, "m*=0/10")
+		for _, model := range []string{"m-2025-08-07", "m-2026-01-02", "m-mini"} {
+			m.post("/v1/responses", `{"model":"`+model+`"}`)
+		}
+		m.awaitCosts(3, 3)
+		expect := func(model string, money *float64, want string) {
+			t.Helper()
+			got, err := m.Admin.CorrectCosts(t.Context(), api.CostCorrection{Credential: "models", Model: model, Money: money, Reason: "invoice"})
+			if err != nil || fmt.Sprint(got) != want {
+				t.Errorf("%s: got %v and %v, want %s", model, got, err, want)
+			}
+		}
+		expect("m", new(0.5), "{[m-2025-08-07 m-2026-01-02] 2 2 0.5}")
+		expect("m-2025-08-07", nil, "{[m-2025-08-07] 1 0.25 1}")
+		m.expectSpent(2.25)
 	})
 }

@@ -41,6 +41,9 @@ func TestRestrictedCallsDoNotReachTheOrigin(t *testing.T) {
 		expect("names model", path, `{"model":"x"}`, "")
 		expect("names model", path+"?model=x", request, "")
 		expect("cannot be determined", "/v1/batches", `{"input_file_id":"f"}`, "")
+		expect("cannot be determined", "/v1/files", "text", "")
+		expect("names model", path+"/count_tokens", `{"model":"x"}`, "")
+		expect("", path+"/count_tokens", request, "")
 		sensitive := hold(1, "special_category", "")
 		for _, task := range []string{sensitive, "", hold(2, "personal", sensitive)} {
 			expect("class special_category", path, request, task)
@@ -53,6 +56,12 @@ func TestRestrictedCallsDoNotReachTheOrigin(t *testing.T) {
 		}
 		expect("credential put models --keep --allow 'POST /v1/files' --allow 'POST /v1/messages'", path, request, allowed)
 		expect("--allow 'METHOD /PATH'", "/**", request, allowed)
+		for _, want := range []bool{true, false} { // only when the class is added
+			v := m.put(api.NewCredential{DataClasses: []string{"Internal", "personal", "Public", "confidental"}})
+			if strings.Contains(v.Warning, `"confidental"`) != want || strings.Contains(v.Warning, "Public") {
+				t.Errorf("the warning is %q, want the mistyped class: %t", v.Warning, want)
+			}
+		}
 		for _, bad := range []api.NewCredential{{Models: []string{""}}, {Models: slices.Repeat([]string{"m"}, 65)}, {DataClasses: []string{"*"}}, {ModelAPI: "none"}} {
 			bad.Name = "models"
 			m.ExpectCode("invalid_credential", nodetest.Err(m.Admin.PutCredential(t.Context(), bad)))

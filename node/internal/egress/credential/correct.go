@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,45 +18,86 @@ import (
 // repriceDays is the age up to which a new price replaces the fallback price. It covers a monthly budget.
 const repriceDays = 31
 
-// CorrectCosts replaces the cost of one day's calls to a model, in the costs and the budgets.
-func (n *Credentials) CorrectCosts(ctx context.Context, in api.CostCorrection) error {
+// CorrectCosts replaces the cost of one day's calls to a model and its dated versions, in the costs and the budgets.
+func (n *Credentials) CorrectCosts(ctx context.Context, in api.CostCorrection) (out api.CorrectedCosts, err error) {
 	switch {
 	case in.Credential == "" || strings.TrimSpace(in.Reason) == "" || len(in.Reason) > maxReasonBytes:
-		return problem.BadParameter.Errorf("a correction needs a credential, and a reason of 1 to %d bytes", maxReasonBytes)
+		return out, problem.BadParameter.Errorf("a correction needs a credential, and a reason of 1 to %d bytes", maxReasonBytes)
 	case in.Money != nil && !(*in.Money >= 0 && *in.Money <= maxMoney):
-		return problem.BadParameter.Errorf("money is %g; it must be 0 to %.0f", *in.Money, maxMoney)
+		return out, problem.BadParameter.Errorf("money is %g; it must be 0 to %.0f", *in.Money, maxMoney)
 	}
 	if e := spec.CheckNames("credential and model", in.Credential, in.Model); e != nil {
-		return e
+		return out, e
 	}
 	in.Day = cmp.Or(in.Day, spec.TimeOf(n.LedgerMillis()).UTC().Format(time.DateOnly))
 	day, err := parseDay("day", in.Day)
 	if err != nil {
-		return err
+		return out, err
 	}
 	if err := n.RequireFormat(ctx, ledger.Format5, "corrections of costs"); err != nil {
-		return err
+		return out, err
 	}
 	if err := n.AwaitControl(ctx); err != nil {
-		return err
+		return out, err
 	}
-	price := n.priceOn(day, in.Credential, in.Model)
-	c := &ledger.CostCorrect{Day: day, Credential: in.Credential, Model: in.Model, Basis: ledger.CorrectToPrice, Price: tokenPrice(price),
-		By: api.CallerOf(ctx).Name, Reason: spec.SanitizeText(in.Reason)}
-	if in.Money != nil {
-		c.Basis = ledger.CorrectToTotal
-		c.Nano = uint64(math.Round(*in.Money * nano))
-	} else if price.Source == metering.FromFallback {
-		return problem.BadParameter.Errorf("credential %s has no price for model %q", in.Credential, in.Model).
-			WithHint("state the amount with --money, or %s", PriceRemedy(in.Credential))
+	parts, err := n.planCorrection(ctx, day, &in)
+	if err != nil {
+		return out, err
 	}
-	missing := problem.ChargeNotFound.Errorf("credential %s has no costs for model %q on %s", in.Credential, in.Model, in.Day).
-		WithHint("quorate budget costs --by day,credential,model lists the rows")
-	if err := n.CommitControl(ctx, c, problem.RefusedOr(missing)); err != nil {
-		return err
+	var before, after uint64
+	for _, part := range parts {
+		if err := n.CommitControl(ctx, &part.Command, problem.RefusedChange); err != nil {
+			return api.CorrectedCosts{}, err
+		}
+		out.Models = slices.Compact(append(out.Models, part.Command.Model))
+		out.Calls += part.Before.Calls
+		before += part.Before.Nano
+		after += part.AfterNano
 	}
 	n.Propagate(ctx)
-	return nil
+	out.Before, out.After = exactMoney(before), exactMoney(after)
+	return out, nil
+}
+
+// planCorrection returns at least one command, or an error.
+func (n *Credentials) planCorrection(ctx context.Context, day uint32, in *api.CostCorrection) ([]ledger.CorrectionPart, error) {
+	view := n.costView()
+	rows, _, err := view.Page(ledger.CostQuery{By: ledger.CostByModel, Credential: in.Credential, FromDay: day, BeforeDay: day + 1}, nil, ledger.MaxCostRows)
+	if err != nil {
+		return nil, problem.Internal(err)
+	}
+	var corrections []ledger.CostCorrect
+	var total uint64
+	for _, row := range rows {
+		if !metering.IsVersionOf(row.Model, in.Model) {
+			continue
+		}
+		price := n.priceOn(day, in.Credential, row.Model)
+		c := ledger.CostCorrect{Day: day, Credential: in.Credential, Model: row.Model, Basis: ledger.CorrectToPrice, Price: tokenPrice(price),
+			By: api.CallerOf(ctx).Name, Reason: spec.SanitizeText(in.Reason)}
+		if in.Money != nil {
+			c.Basis = ledger.CorrectToTotal
+			total = uint64(math.Round(*in.Money * nano))
+		} else if price.Source == metering.FromFallback {
+			return nil, problem.BadParameter.Errorf("credential %s has no price for model %q", in.Credential, row.Model).
+				WithHint("state the amount with --money, or %s", PriceRemedy(in.Credential))
+		}
+		corrections = append(corrections, c)
+	}
+	parts, err := view.PlanCorrection(total, corrections...)
+	if err != nil {
+		return nil, problem.Internal(err)
+	}
+	if len(parts) == 0 {
+		return nil, problem.ChargeNotFound.Errorf("credential %s has no costs for model %q on %s", in.Credential, in.Model, in.Day).
+			WithHint("quorate budget costs --by day,credential,model lists the rows")
+	}
+	return parts, nil
+}
+
+func (n *Credentials) costView() (view *ledger.CostView) {
+	n.Control.View(func(c *ledger.Control) { view = c.Costs() })
+	return view
 }
 
 // priceOn returns the price that a credential's current settings give a model on a day.
@@ -84,10 +126,16 @@ func (n *Credentials) reprice(ctx context.Context, name string) {
 		if !known || price.Source == metering.FromFallback {
 			continue
 		}
-		c := &ledger.CostCorrect{Day: r.Day, Credential: r.Credential, Model: r.Model, Fleet: r.Fleet, Price: tokenPrice(price),
+		c := ledger.CostCorrect{Day: r.Day, Credential: r.Credential, Model: r.Model, Fleet: r.Fleet, Price: tokenPrice(price),
 			Fallback: tokenPrice(metering.Fallback()), By: x.By, Reason: "the model has a price now"}
-		if !x.FleetManaged || x.Fleet == r.Fleet { // another fleet may have used the name earlier
-			n.Do(ctx, spec.ControlShard, []ledger.Command{c})
+		if x.FleetManaged && x.Fleet != r.Fleet { // another fleet may have used the name earlier
+			continue
+		}
+		parts, _ := n.costView().PlanCorrection(0, c) // like a failed command, this is repeated
+		for _, part := range parts {
+			if part.Before.UnpricedCalls > 0 {
+				n.Do(ctx, spec.ControlShard, []ledger.Command{&part.Command})
+			}
 		}
 	}
 }

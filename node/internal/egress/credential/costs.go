@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,16 +20,16 @@ import (
 
 const (
 	daySeconds     = 24 * 3600
-	costDimensions = "day, fleet, credential, model, agent, task"
+	costDimensions = "day, fleet, credential, model, agent, deployment, task"
 )
 
 var dimensionNamed = map[string]ledger.CostDimensions{"day": ledger.CostByDay, "fleet": ledger.CostByFleet, "credential": ledger.CostByCredential,
-	"model": ledger.CostByModel, "agent": ledger.CostByAgent, "task": ledger.CostByTask}
+	"model": ledger.CostByModel, "agent": ledger.CostByAgent, "deployment": ledger.CostByAgent, "task": ledger.CostByTask}
 
 // Costs returns one page of the costs of proxied calls. It reads the local replica, because a leader of an
 // earlier release would ignore the newer filters.
 func (n *Credentials) Costs(ctx context.Context, f api.CostFilter) (api.CostList, error) {
-	q := costRequest{f, api.CallerOf(ctx).Hidden()}
+	q := costRequest{f, api.CallerOf(ctx).Hidden(), api.CallerOf(ctx).Fleet}
 	if !n.HasControlReplica() {
 		if f != (api.CostFilter{AgentID: f.AgentID, TaskID: f.TaskID, FleetID: f.FleetID, Days: f.Days}) {
 			return api.CostList{}, problem.NotThereYet.Errorf("this node has no replica of the control shard yet")
@@ -46,6 +47,17 @@ func (n *Credentials) Costs(ctx context.Context, f api.CostFilter) (api.CostList
 type costRequest struct {
 	api.CostFilter
 	Hidden []string `json:"hidden,omitempty"` // fleets to omit
+	Reader string   `json:"reader,omitempty"` // the fleet of the caller's token, if any
+}
+
+// deploymentOf returns an agent's deployment, or its ID if it has none that the caller may see.
+func (n *Credentials) deploymentOf(agent string, f *costRequest) (name string) {
+	n.Control.View(func(c *ledger.Control) { name = c.Payer(agent) })
+	fleet, _, _ := strings.Cut(strings.TrimPrefix(name, "*"), "/")
+	if f.Reader != "" && f.Reader != fleet || slices.Contains(f.Hidden, fleet) {
+		return agent
+	}
+	return name
 }
 
 func (n *Credentials) costsHere(ctx context.Context, f costRequest) (api.CostList, error) {
@@ -60,6 +72,7 @@ func (n *Credentials) readCosts(f *costRequest) (api.CostList, error) {
 	if err != nil {
 		return api.CostList{}, err
 	}
+	q.DeploymentOf = func(agent string) string { return n.deploymentOf(agent, f) }
 	after, err := f.position(q.By)
 	if err != nil {
 		return api.CostList{}, err
@@ -89,6 +102,7 @@ func (f *costRequest) query(today uint32) (q ledger.CostQuery, err error) {
 		DefaultFleet: api.DefaultFleet, RawFleet: f.By == ""} // the default list has always omitted a missing fleet
 	for name := range strings.SplitSeq(cmp.Or(f.By, api.DefaultCostDimensions), ",") {
 		d := dimensionNamed[strings.TrimSpace(name)]
+		q.ByDeployment = q.ByDeployment || strings.TrimSpace(name) == "deployment"
 		if q.By |= d; d == 0 {
 			return q, problem.BadParameter.Errorf("by %.40q is not a dimension of costs", name).WithHint("list any of %s, separated by commas", costDimensions)
 		}

@@ -3,11 +3,13 @@ package credential
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -86,12 +88,27 @@ func (n *Credentials) tryPut(ctx context.Context, in api.NewCredential) (api.Cre
 	x.Millis = n.LedgerMillis()
 	n.EndHolds(x.Name) // an unchanged put keeps the version that holds refer to
 	out := credentialToAPI(&x, in.FleetManaged)
-	out.Warning = placeholderWarning(in.Secret)
+	out.Warning = strings.Trim(placeholderWarning(in.Secret)+"; "+classWarning(old, x.DataClasses), "; ")
 	if old != nil {
 		out.Warning = strings.Trim(out.Warning+"; "+removalWarning(old.Credential, &x), "; ")
 		n.reprice(ctx, x.Name)
 	}
 	return out, nil
+}
+
+// standardClasses are the data classes of the Agent Transaction Protocol and of the built-in rule packs.
+var standardClasses = []string{"public", "internal", "confidential", "restricted", "personal", "special_category", "clinical", "high_risk", "biometric"}
+
+// classWarning names the added data classes that may be mistyped, or returns "". old may be nil.
+func classWarning(old *Parsed, classes []string) string {
+	unusual := slices.DeleteFunc(slices.Clone(classes), func(class string) bool {
+		same := func(other string) bool { return pattern.Normal(other) == pattern.Normal(class) }
+		return slices.ContainsFunc(standardClasses, same) || old != nil && slices.ContainsFunc(old.DataClasses, same)
+	})
+	if len(unusual) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("check the spelling of --data-class %q: the standard classes are %s", strings.Join(unusual, ","), strings.Join(standardClasses, ", "))
 }
 
 // removalWarning names the entries that an update has removed from a credential's lists, or returns "".

@@ -22,6 +22,7 @@ type Meter struct {
 	stores   bool // the endpoint only stores data
 
 	pathModel string
+	use       modelUse
 
 	prompt prompt
 	quote  Quote
@@ -46,6 +47,7 @@ func New(prices *Prices, method string, path []string, now int64) *Meter {
 		m.endpoint = free
 	}
 	m.stores = m.endpoint == unknown && !slices.Contains(path, "runs") && slices.ContainsFunc(path, func(s string) bool { return slices.Contains(storage[prices.api], s) })
+	m.use = m.modelUseOf(method, path)
 	m.billable = prices.api != "" && method == "POST" && m.endpoint != free && !m.stores
 	if m.endpoint == free || prices.api == "" && !prices.Charged.Load() && !providerPath(path) {
 		m.quote = Quote{Charge: Charge{Model: m.prompt.model}, Free: true}
@@ -59,6 +61,10 @@ func (m *Meter) WantsRequest() bool { return m.billable || m.endpoint != unknown
 // ReadRequest computes the quote from a decoded body. size is its length as sent. A body that cannot be
 // read or parsed is quoted by its size; whether it is valid is for the origin to decide.
 func (m *Meter) ReadRequest(body io.Reader, contentType string, size int64) {
+	if !m.WantsRequest() {
+		_, _ = io.Copy(io.Discard, body) // the caller measures the decoded size
+		return
+	}
 	r := &request{}
 	if m.endpoint == batch {
 		r.item = m.addToBatch

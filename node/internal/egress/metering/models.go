@@ -4,6 +4,7 @@ package metering
 // file reads a request more strictly: each repeated key, each spelling of the key, and fallbacks all count.
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -17,13 +18,47 @@ import (
 
 var errUnknownModel = errors.New("the model of this call cannot be determined")
 
-// CheckModels returns an error unless a call is free, or every model that it names matches one of the patterns.
-// body is the decoded request, and may be nil unless [Meter.WantsRequest] is true.
-func (m *Meter) CheckModels(patterns []string, inQuery []string, body io.Reader, contentType string) error {
+// modelUse says how a call relates to a model.
+type modelUse uint8
+
+const (
+	hidesModel modelUse = iota // its content may reach a model that it does not name
+	namesModel
+	needsNoModel // it reads, deletes or cancels an object
+)
+
+// modelUseOf classifies a call. Its price plays no part, because a free call also sends data.
+func (m *Meter) modelUseOf(method string, path []string) modelUse {
+	last := ""
+	for _, segment := range path {
+		last = cmp.Or(segment, last)
+	}
+	unbilled := m.endpoint == free || m.stores
+	cancels := method == "POST" && (last == "cancel" || strings.HasSuffix(last, ":cancel"))
 	switch {
-	case m.endpoint == free || m.stores:
+	case unbilled && (cancels || slices.Contains([]string{"GET", "HEAD", "DELETE"}, method)):
+		return needsNoModel
+	case method != "POST" || m.endpoint == unknown:
+		return hidesModel
+	case last == "files" || last == "create" || last == "copy": // Ollama can give any model an allowed name
+		return hidesModel
+	}
+	return namesModel
+}
+
+// NamesModel reports whether [Meter.CheckModels] reads the request body.
+func (m *Meter) NamesModel() bool { return m.use == namesModel }
+
+// IsVersionOf reports whether name is a model, or one of its dated versions.
+func IsVersionOf(name, model string) bool { return name == model || undated(name) == model }
+
+// CheckModels returns an error unless a call needs no model, or names only models that match one of the patterns.
+// body is the decoded request, and may be nil unless [Meter.NamesModel] is true.
+func (m *Meter) CheckModels(patterns []string, inQuery []string, body io.Reader, contentType string) error {
+	switch m.use {
+	case needsNoModel:
 		return nil
-	case m.endpoint == unknown:
+	case hidesModel:
 		return errUnknownModel
 	}
 	c := &modelCheck{patterns: patterns, batch: m.endpoint == batch}
@@ -108,12 +143,13 @@ func (c *modelCheck) value(s *scanner) {
 	isModel := strings.EqualFold(string(s.key.text()), "model")
 	inList := parent == "models" || strings.HasSuffix(parent, "fallbacks")
 	inItem := s.depth == base+2 && (parent == "tools" || parent == "requests")
+	inCount := s.depth == base+1 && strings.ReplaceAll(parent, "_", "") == "generatecontentrequest"
 	switch {
 	case s.depth == 1 && s.key.is("input_file_id"):
 		c.refusal = errUnknownModel
 	case isModel && s.depth == base:
 		c.check(string(s.token.text()), s.key.is("model") && c.batch == (base > 1))
-	case isModel && (inList || inItem), inList && s.key.size == 0:
+	case isModel && (inList || inItem), isModel && inCount, inList && s.key.size == 0:
 		c.check(string(s.token.text()), false)
 	}
 }

@@ -37,7 +37,20 @@ func TestCheckModels(t *testing.T) {
 		{"POST /v1/audio/transcriptions", field("m") + field("x") + "--b--", false},
 		{"POST /v1/novel", `{"model":"m"}`, false},
 		{"GET /v1/models", "", true},
-		{"POST /v1/conversations", "{}", true},
+		{"POST /v1/conversations", `{"model":"m"}`, false},
+		{"GET /v1/conversations/c", "", true},
+		{"POST /v1/files", `{"model":"m"}`, false},
+		{"PUT /v1/files/f", "text", false},
+		{"DELETE /v1/files/f", "", true},
+		{"POST /v1/batches/b/cancel", "", true},
+		{"POST /v1beta/batches/b:cancel", "{}", true},
+		{"POST /v1/moderations", `{"input":"text"}`, false},
+		{"POST /v1/messages/count_tokens", `{"model":"m"}`, true},
+		{"POST /v1/messages/count_tokens", `{"model":"x"}`, false},
+		{"POST /v1beta/models/m:countTokens", `{}`, true},
+		{"POST /v1beta/models/m:countTokens", `{"generateContentRequest":{"model":"x"}}`, false},
+		{"POST /api/create/", `{"model":"m","from":"x"}`, false},
+		{"POST /api/copy", `{"model":"m","source":"x","destination":"m"}`, false},
 	} {
 		m := quoted(testPrices, x.call, strings.NewReader(x.body))
 		if err := m.CheckModels([]string{"m", "small-*"}, nil, strings.NewReader(x.body), "multipart/form-data; boundary=b"); (err == nil) != x.allowed {

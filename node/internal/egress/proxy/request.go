@@ -29,7 +29,7 @@ func (n *Proxy) readQuote(c *call, r *http.Request) error {
 	kind := r.Header.Get("Content-Type")
 	n.secrets.RecallCharged(c.of)
 	c.meter = metering.New(c.of.Pricing, r.Method, c.place.parts, n.LedgerMillis())
-	if c.meter.WantsRequest() {
+	if c.meter.WantsRequest() || len(c.of.Models) > 0 && c.meter.NamesModel() {
 		h, limit := &c.held, n.cfg.MaxCallBytes
 		h.spool = &spool{of: &n.spools}
 		if err := h.fill(io.LimitReader(r.Body, limit+1), r.ContentLength); err != nil {
@@ -54,7 +54,7 @@ func (n *Proxy) readQuote(c *call, r *http.Request) error {
 	if err := c.checkModels(r); err != nil {
 		return err
 	}
-	if c.held.spool != nil {
+	if c.meter.WantsRequest() {
 		n.quoteBatchFile(c, r)
 	}
 	c.quote = c.meter.Quote()

@@ -32,7 +32,7 @@ func (c *call) checkModels(r *http.Request) error {
 	}
 	if err != nil {
 		return problem.CallNotAllowed.Errorf("credential %s allows only the models %s, and %v", c.name, strings.Join(c.of.Models, ", "), err).
-			WithHint("name an allowed model in the request, or use another credential")
+			WithHint("name an allowed model in the request, or use another credential; uploads and batch files need one without --model")
 	}
 	return nil
 }

@@ -194,7 +194,7 @@ func (d *openAPIChecker) value(operation string, b []byte, at string) {
 }
 
 // unreachableResponses lists the responses that a single node without a cluster key cannot return.
-var unreachableResponses = map[string]bool{"drain_node 200": true, "put_credential 200": true, "get_credential 200": true, "get_model_price 200": true, "remove_credential 204": true, "adjust_charge 204": true, "correct_costs 204": true}
+var unreachableResponses = map[string]bool{"drain_node 200": true, "put_credential 200": true, "get_credential 200": true, "get_model_price 200": true, "remove_credential 204": true, "adjust_charge 204": true, "correct_costs 200": true}
 
 // Every operation responds as /openapi.json describes, with each documented success status.
 func TestResponsesMatchOpenAPI(t *testing.T) {
