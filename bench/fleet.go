@@ -41,6 +41,8 @@ type FleetConfig struct {
 	Profile      string        // optional directory for CPU profiles of the nodes and the load generator
 	JSON         bool
 	Out          io.Writer
+
+	minLifecycles int64 // extends Duration, by at most drainWait
 }
 
 // WorkloadConnect is the workload that [Connect] runs.
@@ -140,6 +142,10 @@ func Fleet(ctx context.Context, cfg FleetConfig) (FleetReport, error) {
 }
 
 func measureFleet(ctx context.Context, cfg FleetConfig, nodes []*proc.Node, q FleetQueue) (FleetReport, error) {
+	// A node's first scrape starts its periodic health checks, which would weigh too much in a short measurement.
+	if _, err := countNodes(ctx, nodes); err != nil {
+		return FleetReport{}, err
+	}
 	l := newFleetLoad(cfg)
 	var got period
 	var before, after nodeUsage
@@ -153,7 +159,9 @@ func measureFleet(ctx context.Context, cfg FleetConfig, nodes []*proc.Node, q Fl
 		if err != nil {
 			return err
 		}
-		if got, err = l.measure(ctx, nodes, 0, cfg.Duration, l.endLag.hasSamples); err != nil {
+		target := l.completed.Load() + cfg.minLifecycles
+		enough := func() bool { return l.endLag.hasSamples() && l.completed.Load() >= target }
+		if got, err = l.measure(ctx, nodes, 0, cfg.Duration, enough); err != nil {
 			return err
 		}
 		if got.completed == 0 {

@@ -103,10 +103,10 @@ func TestConnectOnProcesses(t *testing.T) {
 	}
 }
 
-// The bound leaves room for a slow machine, on which periodic work is shared by fewer lifecycles.
+// The number of lifecycles has a minimum, because they share the cost of reading the counters.
 func TestFleetAllocations(t *testing.T) {
 	const most = 80
-	r, err := Fleet(t.Context(), FleetConfig{Binary: executable(t), Agents: 120, Duration: 2 * time.Second, WarmUp: 2 * time.Second})
+	r, err := Fleet(t.Context(), FleetConfig{Binary: executable(t), Agents: 120, Duration: time.Second, WarmUp: 2 * time.Second, minLifecycles: 10_000})
 	if err != nil || r.Allocations == 0 || r.Allocations > most {
 		t.Errorf("got %+v, error %v; want at most %d allocations per lifecycle", r.FleetCounts, err, most)
 	}
