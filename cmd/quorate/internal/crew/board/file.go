@@ -130,7 +130,7 @@ func (p *parser) read(split string) error {
 	}
 	p.skipAll(p.walk(root, ""), skipOther)
 	if split == SplitAuto && p.err == nil {
-		return p.checkReading()
+		return p.checkUniform(root)
 	}
 	return p.err
 }

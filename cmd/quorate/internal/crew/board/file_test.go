@@ -20,7 +20,7 @@ var layouts = []struct {
 	{name: "indented list", file: "Tasks:\n    - One\n    \t- part\n    - Two\nNext:\n- Three", prompts: []string{"One\n- part", "Two", "Three"}, skipped: "1 not a task, 5 not a task"},
 	{name: "sections", file: "# Shop\n## Cart\n- One\n## Search\nSlow.\n- Two\n## UI\n### Menu\n- Three\n## Later\n## Done\n- Four",
 		prompts: []string{"One\n\nBacklog section: Cart", "Two\n\nBacklog section: Search", "Three\n\nBacklog section: UI > Menu"}, skipped: "1 heading, 5 notes, 10 not ready, 11 done"},
-	{name: "headings with criteria", split: SplitHeadings, file: "# Shop\nIntro.\n## Round totals\nUse cents.\n- a\n- b\n## Coupons ##\n\nAcceptance:\n- c\n### Notes\nd\n## [x] Old\ne\n## Logo",
+	{name: "headings with criteria", file: "# Shop\nIntro.\n## Round totals\nUse cents.\n- a\n- b\n## Coupons ##\n\nAcceptance:\n- c\n### Notes\nd\n## [x] Old\ne\n## Logo",
 		prompts: []string{"Round totals\nUse cents.\n- a\n- b", "Coupons\n\nAcceptance:\n- c\n### Notes\nd", "Logo"}, skipped: "1 heading, 2 notes, 13 done"},
 	{name: "verbs over bullets", split: SplitHeadings, file: "## Fix login\n- a\n## Dark mode\n- b", prompts: []string{"Fix login\n- a", "Dark mode\n- b"}},
 	{name: "headings in sections", file: "# Cart\n## One\na\n# Search\n## Two\nb", prompts: []string{"One\na\n\nBacklog section: Cart", "Two\nb\n\nBacklog section: Search"}},

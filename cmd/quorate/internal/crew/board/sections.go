@@ -66,10 +66,13 @@ func bodyStatus(head block, body []string) string {
 func (p *parser) addBlocks(o *outline, section string) (notes []block) {
 	blocks := applyLabels(o.blocks)
 	inChecklist := checklistItems(blocks)
-	intro := ""
+	var intro block
 	for i, b := range blocks {
-		if b.kind == textBlock || b.kind == labelBlock {
-			intro = b.text
+		switch {
+		case b.text == "</details>":
+			intro = block{}
+		case b.kind == textBlock, b.kind == labelBlock:
+			intro = b
 		}
 		isTask := b.isItem() && p.Split != SplitTable || b.kind == textBlock && p.Split == SplitLines
 		plain := p.Split == SplitCheckboxes && !inChecklist[i]

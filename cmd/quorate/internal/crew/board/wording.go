@@ -27,7 +27,8 @@ var (
 	groupWords = lazyregexp.New(`^(?:(?:phase|milestone|sprint|stage|week|wave|version|release) (?:v?\d+|[a-z]|[ivx]+|one|two|three)\b.*|[vpq]\d+(?: \d+)*|(?:\S+ )?priority|` +
 		`now|(?:up )?next(?: up| steps)?|open|ready|planned|bugs|features|roadmap|backlog|to ?dos?|tasks)$`)
 	ruleWords = lazyregexp.New(`^(?:(?:ground|general|house|global|project|coding|agent|working|status|priority) )?` +
-		`(?:rules|conventions|guidelines|constraints|instructions|legend|definition of done|before you start|(?:please )?keep in mind|how to use)(?: (?:for|this) .*)?$`)
+		`(?:rules|conventions|guidelines|constraints|instructions|legend|definition of done|before you start|(?:please )?keep in mind|how to use|` +
+		`how we work|before you open a (?:pr|pull request)|order of work|(?:suggested|recommended) order)(?: (?:for|this) .*)?$`)
 	noteWords   = lazyregexp.New(`^(?:notes?|context|background|overview|about|intro(?:duction)?|summary|references|risks|open questions|(?:table of )?contents|current stat(?:e|us))$`)
 	detailWords = lazyregexp.New(`^(?:(?:acceptance|done when|steps|describe the|(?:how )?to reproduce)\b.*|(?:expected|actual|current)(?: behaviou?r| results?)?|` +
 		`(?:additional )?context|background|description|details|requirements|summary|environment|problem|motivation|(?:proposed )?solution|reproduction|screenshots|logs)$`)
