@@ -244,6 +244,10 @@ func (s *session) checkGit(ctx context.Context, e coding.Event, op shell.GitOp, 
 		return "", failed
 	}
 	list, err := s.conflicts(ctx, t, discarding, func(held []api.Reservation) []string { return touchedFiles(ctx, t, op, held) })
+	namesFiles := len(op.Paths) > 0 && !slices.Contains(op.Paths, t.Root)
+	if op.Stages.Any() && (namesFiles || !op.Stages.Tracked) { // or else no holder of a shared file could commit it
+		list = slices.DeleteFunc(list, func(c conflict) bool { return c.reservation != nil && c.reservation.Mode == api.ModeShared })
+	}
 	if len(list) == 0 {
 		return "", err
 	}
