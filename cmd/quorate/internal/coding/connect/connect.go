@@ -376,12 +376,13 @@ func (o *Options) Disconnect(ctx context.Context) error {
 		return err
 	}
 	var failed error
+	var unchanged []coding.File
 	for _, a := range coding.Agents {
 		x := logins.OfAgent(a.Name)
 		if x == nil || len(o.Agents) > 0 && !slices.Contains(o.Agents, a.Name) {
 			continue
 		}
-		o.forgetFiles(a, x, home, root)
+		unchanged = append(unchanged, o.forgetFiles(a, x, home, root)...)
 		var left []logins.Change
 		for _, ch := range x.Changes {
 			if root != "" && !strings.HasPrefix(ch.Path, root+string(filepath.Separator)) {
@@ -408,21 +409,31 @@ func (o *Options) Disconnect(ctx context.Context) error {
 		}
 		failed = errors.Join(failed, x.Delete())
 	}
+	for _, f := range unchanged { // last, because another agent's file may be a link to the same one
+		if !o.DryRun && checkFile(f) == nil {
+			failed = errors.Join(failed, fmt.Errorf("%s still has quorate entries, which connect did not add on this machine; remove them manually", f.Path))
+		}
+	}
 	return errors.Join(failed, o.stopLocalProxy(ctx, home), o.stopPersonalCluster(ctx, home))
 }
 
 // forgetFiles removes the files of a project, or all files, from the login. It names those that keep entries
-// which Connect did not add.
-func (o *Options) forgetFiles(a *coding.Agent, x *logins.Agent, home, root string) {
+// which Connect did not add, and returns the user's own among them. A project's entries may serve other users.
+func (o *Options) forgetFiles(a *coding.Agent, x *logins.Agent, home, root string) (unchanged []coding.File) {
+	own := a.Files(home, "", "quorate", coding.Models{})
 	x.Files = slices.DeleteFunc(x.Files, func(path string) bool {
 		if root != "" && !strings.HasPrefix(path, root+string(filepath.Separator)) {
 			return false
 		}
 		if f, ok := settingsFile(a, home, path, coding.Models{}); ok && changeTo(x, path) == nil && checkFile(f) == nil {
 			display.Say(o.Out, "%s  not changed by connect; remove its quorate entries manually\n", path)
+			if slices.ContainsFunc(own, func(f coding.File) bool { return f.Path == path }) {
+				unchanged = append(unchanged, f)
+			}
 		}
 		return true
 	})
+	return unchanged
 }
 
 // revoke revokes an agent's token. It first tries the user's default cluster. It then tries the cluster

@@ -33,8 +33,10 @@ func planFile(home, project string, f coding.File, release string, x *logins.Age
 	p.File = f.For(release)
 	var err error
 	p.current, err = readSettings(f.Path)
+	ch := changeTo(x, f.Path)
+	unedited := ch != nil && ch.SHA256 == digest(p.current)
 	if err == nil {
-		if ch := changeTo(x, f.Path); ch != nil && ch.SHA256 == digest(p.current) {
+		if unedited {
 			p.base, err = original(ch)
 		} else {
 			p.base, err = f.Drop(p.current)
@@ -44,7 +46,8 @@ func planFile(home, project string, f coding.File, release string, x *logins.Age
 		p.planned, err = p.Put(p.base)
 	}
 	locked := writable(home, project, f.Path)
-	if locked != nil && p.Check(p.current) == nil { // the user has added the entries
+	outdated := unedited && p.differs()
+	if locked != nil && !outdated && p.Check(p.current) == nil { // the user may have added the entries in another layout
 		p.planned = p.current
 		return p
 	}
@@ -140,10 +143,14 @@ func (p *filePlan) write(x *logins.Agent) error {
 }
 
 // replace writes a file atomically and keeps its permissions and the symbolic links to it. A new file gets mode 0600.
+// A rename would separate hard links, so such a file is written in place, and only its backup covers a crash.
 func replace(path string, b []byte) error {
 	mode := fs.FileMode(0o600)
 	if st, err := os.Stat(path); err == nil {
 		mode = st.Mode().Perm()
+		if hasHardLinks(st) {
+			return os.WriteFile(path, b, mode)
+		}
 	}
 	return logins.ReplaceFile(worktree.Resolve("", path), b, mode, 0o755)
 }

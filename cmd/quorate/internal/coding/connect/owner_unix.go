@@ -16,3 +16,8 @@ func checkOwner(path string, st fs.FileInfo) error {
 	}
 	return nil
 }
+
+func hasHardLinks(st fs.FileInfo) bool {
+	s, ok := st.Sys().(*syscall.Stat_t)
+	return ok && s.Nlink > 1
+}

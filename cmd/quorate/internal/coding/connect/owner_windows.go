@@ -9,3 +9,5 @@ import (
 func checkOwner(path string, _ fs.FileInfo) error {
 	return fmt.Errorf("cannot check the owner of %s on Windows", path)
 }
+
+func hasHardLinks(fs.FileInfo) bool { return false }

@@ -19,7 +19,11 @@ func (p *agentPlan) showResult(out io.Writer) {
 		display.Say(out, "`%s --version` did not run, so the hook for usage limits was left out: a limit is noticed only when the session ends. "+
 			"Add %[1]s to PATH, then run `quorate connect %s` again.\n", p.Program, p.Name)
 	}
-	display.Say(out, "%s is connected as %s. Next, in %s: %s.\n", p.Title, p.login.Name, p.Title, p.Confirm)
+	limit := ""
+	if p.missingDependency {
+		limit = ", but without hooks"
+	}
+	display.Say(out, "%s is connected as %s%s. Next, in %s: %s.\n", p.Title, p.login.Name, limit, p.Title, p.Confirm)
 	if line := p.StartLine(program(), p.models); line != "" && p.models.Local != "" {
 		display.Say(out, "This agent has no setting for the model URL, so start it like this: %s\n", line)
 	}

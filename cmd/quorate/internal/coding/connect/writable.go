@@ -48,6 +48,10 @@ func writable(home, project, path string) error {
 		}
 	}
 	target := worktree.Resolve("", path)
+	if _, inside := worktree.Rel(worktree.Resolve("", top), target); project != "" && !inside {
+		// The link may have come with a clone, and its target may be the settings of all projects.
+		return fmt.Errorf("it links to %s, outside the project", target)
+	}
 	for _, at := range []string{target, filepath.Dir(target)} {
 		if st, err := os.Stat(at); err == nil && st.Mode()&0o200 == 0 {
 			return fmt.Errorf("%s is read-only", at)
