@@ -22,10 +22,15 @@ type holder struct {
 
 var taskOrCode = regexp.MustCompile(`"(?:task_id|code)":"(\w+)"`)
 
-// tool calls an MCP tool, and returns the task's ID or the error's code.
-func (h holder) tool(name, arguments string, header ...string) string {
+func (h holder) toolResponse(name, arguments string, header ...string) string {
 	_, body := h.w.Nodes[0].Fetch("POST", "/mcp", h.token, `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"`+name+`","arguments":{`+arguments+`}}}`,
 		append(header, "Accept", "application/json, text/event-stream")...)
+	return body
+}
+
+// tool calls an MCP tool, and returns the task's ID or the error's code.
+func (h holder) tool(name, arguments string, header ...string) string {
+	body := h.toolResponse(name, arguments, header...)
 	match := taskOrCode.FindStringSubmatch(body)
 	if match == nil {
 		h.w.t.Fatalf("%s: %s", name, body)
@@ -228,12 +233,8 @@ func (w *team) shareToken(role string) {
 		return h.tool("claim_task", `"me":"`+me+`","can":["job:*"],"wait":5`)
 	}
 	expect := func(name, arguments, want string) {
-		got := h.tool("submit_task", toolArguments(w.spec("part"))+arguments)
-		if got != "creator_ambiguous" {
-			p := w.Task(got).Provenance
-			got = strings.Join(append(p.Ancestors, p.Requesters...), " ")
-		}
-		if got != want {
+		p := w.Task(h.tool("submit_task", toolArguments(w.spec("part"))+arguments)).Provenance
+		if got := strings.Join(append(p.Ancestors, p.Requesters...), " "); got != want {
 			w.t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 	}
@@ -242,20 +243,23 @@ func (w *team) shareToken(role string) {
 	second := claim("second")
 	expect("one of two agents", "", "ann")
 	w.limitTrees()
-	expect("under a budget per task", "", "creator_ambiguous")
+	expect("under a budget per task", "", "ann")
 	expect("the older claim by name", `,"me":"first"`, first+" ann")
 	w.ok(w.Admin.Cancel(w.t.Context(), second, ""))
-	expect("perhaps the idle agent", "", "creator_ambiguous")
+	expect("perhaps the idle agent", "", "ann")
 	expect("the idle agent by name", `,"me":"second"`, "")
 }
 
-func TestPersonalDataNeedsAKnownCreator(t *testing.T) {
+func TestUnknownCreatorEscapesNoRule(t *testing.T) {
 	inTeam(t, func(w *team) {
 		h := w.claimPersonalTask()
 		w.submit(w.sam, w.spec("job"))
 		h.tool("claim_task", `"me":"second","can":["job:*"],"wait":5`)
-		if got := h.tool("submit_task", toolArguments(w.spec("part"))); got != "creator_ambiguous" {
-			w.t.Errorf("got %s, want creator_ambiguous", got)
+		if got := h.tool("submit_task", toolArguments(w.spec("deploy"))); got != "rule_violated" {
+			w.t.Errorf("a forbidden task: got %s, want rule_violated", got)
+		}
+		if got := h.toolResponse("submit_task", toolArguments(w.spec("part"))); !strings.Contains(got, "not linked") {
+			w.t.Errorf("a permitted task: got %s, want a task with a warning", got)
 		}
 		payment := h.tool("submit_task", toolArguments(w.spec("pay"))+`,"me":"second"`)
 		if _, err := w.sam.Approve(w.t.Context(), payment, api.Judgement{}); nodetest.Code(err) != "self_approval" {

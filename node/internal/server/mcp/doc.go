@@ -39,8 +39,8 @@
 //
 //  1. the task of "lease";
 //  2. the task of the runner that started the client;
-//  3. the task that "me" holds. The schema requires "me", so that models send it. A call without it is accepted, and
-//     comes from the agent that claim_task has registered with the caller's token.
+//  3. the task that "me" holds. A call without "me" comes from the agent that claim_task has registered with the
+//     caller's token.
 //
 // If 3 finds several agents or tasks, none is chosen; see [tasks.WithPossibleCreators].
 //

@@ -27,7 +27,7 @@ var tools = slices.Concat(submitTools, workerTools, coordinationTools, pitfallTo
 // submitTools holds the tools for submitting tasks.
 var submitTools = []*tool{
 	row("submit_task", "Submit a task to the fleet; returns a task_id at once. Safe to retry with the same key. With verify or verify_by it runs exactly once, after approval.",
-		`{"type":"object","properties":{"me":{"type":"string","description":"your agent name, as in claim_task; links the task to yours"},"do":{"type":"string","description":"action:target"},"input":{"type":"object"},"key":{"type":"string","description":"unique to this task"},"after":{"type":"array","items":{"type":"string"},"description":"task_ids to wait for"},"affinity":{"type":"string","description":"prefer the agent that last served this key"},"affinity_wait_seconds":{"type":"number"},"limit":{"type":"string"},"limit_key":{"type":"string"},`+attemptProperties+`},"required":["me","do","key"]}`,
+		`{"type":"object","properties":{"me":{"type":"string","description":"your name in claim_task; always send it if you hold a task"},"do":{"type":"string","description":"action:target"},"input":{"type":"object"},"key":{"type":"string","description":"unique to this task"},"after":{"type":"array","items":{"type":"string"},"description":"task_ids to wait for"},"affinity":{"type":"string","description":"prefer the agent that last served this key"},"affinity_wait_seconds":{"type":"number"},"limit":{"type":"string"},"limit_key":{"type":"string"},`+attemptProperties+`},"required":["do","key"]}`,
 		[]string{"submit"}, (*server).submit),
 	row("await_task", "Wait up to 45 s for a task's result. If it is unfinished, call again.",
 		`{"type":"object","properties":{"task_id":{"type":"string"}},"required":["task_id"]}`, []string{"get_task"}, (*server).await).readOnly(),
@@ -98,7 +98,11 @@ func (s *server) submit(ctx context.Context, in *submitArgs) (any, error) {
 	if v[0].Error != nil {
 		return nil, v[0].Error
 	}
-	return toolOutput{TaskID: v[0].TaskID, State: v[0].State}, nil
+	out := toolOutput{TaskID: v[0].TaskID, State: v[0].State}
+	if len(tasks.PossibleCreators(ctx)) > 0 {
+		out.Next = "it is submitted, but not linked to a claimed task's budget and erasure: in later calls, pass your lease, or else me"
+	}
+	return out, nil
 }
 
 type taskArgs struct {
