@@ -18,7 +18,7 @@ type actionSubmitCmd struct {
 func (*actionSubmitCmd) Help() string {
 	return `The document follows section 6 of the Agent Transaction Protocol. It becomes a task for action.verb and action.target, with action.parameters as the input. The output is JSON. Submit the document again to see its current result.
 
-  - idempotency_key: Defaults to action_id.
+  - idempotency_key: Defaults to action_id. A repeat returns the first action, even with a new action_id, session_id or audit_trail_id.
   - agent_id: The preferred agent. Any capable agent may take the task.
   - human_approver, compliance.sign_off_by: The task waits until these people approve it. Naming them grants nothing.
   - guarantee_level atp-3, compliance.sign_off_required: The task waits for an approval.

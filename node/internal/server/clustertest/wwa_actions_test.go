@@ -71,6 +71,11 @@ func TestActionDocument(t *testing.T) {
 		last := page.Records[len(page.Records)-2:]
 		post(paymentDocument, 200, `"result_state":"COMPLETED"`, `"confirmation":{"receipt":9}`, `"human_approver":"ann"`, `"action_id":"act-1"`,
 			`"retry_count":0`, `["PSD2"]`, `"atp-3"`, `"previous_hash":"sha256:`+last[0].Hash, `"hash":"sha256:`+last[1].Hash)
+		resent := strings.NewReplacer("act-1", "act-2\nsession_id: later", "sign_off_by", "audit_trail_id: a2, sign_off_by").Replace(paymentDocument)
+		post(resent, 200, id, `"action_id":"act-1"`, `"confirmation":{"receipt":9}`)
+		for _, other := range []string{strings.Replace(resent, "amount: 5", "amount: 6", 1), resent + "ticket: 8"} {
+			post(other, 422, "idempotency_key_reused")
+		}
 
 		c.ExpectCode("", nodetest.Err(c.Admin.Rollback(t.Context(), id, "", "a mistake")))
 		n.MustComplete("payer", n.MustLease("payer"), "true")
@@ -86,6 +91,17 @@ func TestMCPWithTrailingSlash(t *testing.T) {
 			if status != want {
 				t.Errorf("status %d, want %d: %.200s", status, want, body)
 			}
+		}
+	})
+}
+
+// A client that validates its arguments would refuse a released call if the schema required more.
+func TestSubmitTaskRequiresOnlyItsReleasedArguments(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1, Secure: true}, func(t *testing.T, c *nodetest.Cluster) {
+		_, body := c.Nodes[0].Fetch("POST", "/mcp", c.AdminToken, `{"jsonrpc":"2.0","id":1,"method":"tools/list"}`,
+			"Content-Type", "application/json", "Accept", "application/json, text/event-stream")
+		if want := `"required":["do","key"]`; !strings.Contains(body, want) {
+			t.Errorf("no tool has %s: %s", want, body)
 		}
 	})
 }

@@ -103,6 +103,22 @@ func actionContext(body []byte) json.RawMessage {
 	return encoded(fields)
 }
 
+// sameAction reports whether two contexts differ only in IDs, which a client may generate for each request.
+func sameAction(a, b json.RawMessage) bool { return bytes.Equal(withoutIDs(a), withoutIDs(b)) }
+
+func withoutIDs(document json.RawMessage) json.RawMessage {
+	var fields map[string]any
+	d := json.NewDecoder(bytes.NewReader(document))
+	d.UseNumber()
+	_ = d.Decode(&fields) // any other context becomes null, which equals no document
+	for _, name := range []string{"action_id", "idempotency_key", "session_id"} {
+		delete(fields, name)
+	}
+	compliance, _ := fields["compliance"].(map[string]any)
+	delete(compliance, "audit_trail_id")
+	return encoded(fields)
+}
+
 // encoded returns the JSON of a value that was decoded from JSON, and therefore encodes.
 func encoded(v any) json.RawMessage {
 	b, _ := json.Marshal(v)

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -30,18 +32,35 @@ func (f *adapter) submitAction(ctx context.Context, _ *ops.Request, body []byte)
 	if err != nil {
 		return nil, err
 	}
-	v, err := tasks.SubmitOp.Call(ctx, f.table, tasks.Batch[api.TaskSpec]{Items: []api.TaskSpec{s}, By: api.CallerOf(ctx).Name})
-	if err != nil {
-		return nil, err
+	v := f.submitTask(ctx, s)
+	if v.Error != nil && v.Error.Code == ledger.KeyReused.String() {
+		// Under the first document's IDs, the ledger recognizes a repeat.
+		first, err := tasks.GetOp.Call(ctx, f.table, ops.Wait{ID: v.Error.Task})
+		if e := problem.FromOrNil(err); e != nil && e.Retry != api.RetryNo {
+			return nil, e
+		}
+		if sameAction(first.Context, s.Context) {
+			s.Context = first.Context
+			s.SessionID = first.SessionID
+			v = f.submitTask(ctx, s)
+		}
 	}
-	if v[0].Error != nil {
-		return nil, v[0].Error
+	if v.Error != nil {
+		return nil, v.Error
 	}
-	status, err := f.actionStatus(ctx, v[0].TaskID)
-	if err != nil || v[0].Replayed {
+	status, err := f.actionStatus(ctx, v.TaskID)
+	if err != nil || v.Replayed {
 		return status, err
 	}
 	return created(status), nil
+}
+
+func (f *adapter) submitTask(ctx context.Context, s api.TaskSpec) api.SubmitVerdict {
+	v, err := tasks.SubmitOp.Call(ctx, f.table, tasks.Batch[api.TaskSpec]{Items: []api.TaskSpec{s}, By: api.CallerOf(ctx).Name})
+	if err != nil {
+		return api.SubmitVerdict{Error: problem.From(err)}
+	}
+	return v[0]
 }
 
 // actionStatus returns a task's result and audit entry. Only action_id comes from the submitted document.
