@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 )
 
 // Message is a message to an agent or a person, stored until it is read or expires. It lives in the
@@ -266,6 +267,17 @@ func (t *Tasks) Messages(to string, fn func(*Message) bool) {
 			}
 		}
 	}
+}
+
+// MessagesByPrefix returns the unread messages of all recipients whose names start with prefix, oldest first.
+func (t *Tasks) MessagesByPrefix(prefix string) (list []*Message) {
+	for to, b := range t.mail.boxes {
+		if strings.HasPrefix(to, prefix) {
+			list = append(list, b.list...)
+		}
+	}
+	slices.SortFunc(list, func(a, b *Message) int { return cmp.Compare(a.Number, b.Number) })
+	return slices.DeleteFunc(list, func(m *Message) bool { return m.Read })
 }
 
 // MailboxRoom returns [MailboxFull] if the message would exceed a limit, and OK otherwise.

@@ -23,9 +23,6 @@ var (
 		ops.Receive, ops.Of("Recipient", checkReader), ops.NoOutput((*Messages).Read))
 )
 
-// HistoryInboxPrefix starts the names of the inboxes in which the A2A server keeps the histories of tasks.
-const HistoryInboxPrefix = "a2a-history-"
-
 // checkRecipient keeps callers from adding to a task's history.
 func checkRecipient(_ context.Context, _ *ops.Table, in *api.Envelope) error {
 	if name := in.Recipient.Name(); strings.HasPrefix(name, HistoryInboxPrefix) {

@@ -45,8 +45,9 @@ func New(r *route.Router, fleets *fleet.Service, task TaskLookup) *Messages {
 	return n
 }
 
-// Run starts the loop that expires messages on the shards that this node leads.
+// Run starts the loops that expire messages on the shards that this node leads.
 func (n *Messages) Run() {
+	n.Loop(func() { n.Every(historyInterval, n.sweepHistories) })
 	n.Loop(func() {
 		n.Every(expiryInterval, func() {
 			now := n.LedgerMillis()

@@ -14,7 +14,8 @@
 //   - Requests may go to /a2a/, and use protobuf field names such as task_id, enum numbers and URL-safe base64.
 //   - A stream reports each state and progress report that it observes. Progress can take 2 s to appear. If
 //     several changes follow quickly, it reports only the last.
-//   - A task's history has the message that created it, and the last 24 hours of replies with their questions.
+//   - A task's history has the message that created it, and the last 30 days of replies with their questions.
+//     Each shard keeps the latest 4,096 replies, up to 4 MiB.
 //   - ListTasks pages through all matching tasks in groups of 1,000, newest group first. Within a group, the
 //     most recently changed task comes first. totalSize counts only the tasks examined for the current page.
 //   - The agent card lists at most 50 skills, ordered by the number of agents that offer them. Clients may cache

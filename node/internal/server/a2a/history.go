@@ -2,7 +2,7 @@ package a2a
 
 // A task stores only the message that created it, and an agent deletes a reply by reading it. Each accepted reply is
 // therefore copied, with the question that it answers, to an inbox named after the task. A copy names its task, so it
-// belongs to the task's fleet and is erased with it. It expires after replySeconds.
+// belongs to the task's fleet and is erased with it. The message service deletes it after the task.
 
 import (
 	"context"
@@ -25,7 +25,7 @@ func historyInbox(t *api.Task) string { return messages.HistoryInboxPrefix + t.T
 func (s *server) keepReply(ctx context.Context, t *api.Task, question string, m *a2awire.Message) {
 	payload, _ := json.Marshal(exchange{question, *m}) // it was decoded from JSON
 	// The reply has taken effect, so a full inbox must not fail the request. A2A allows a history to omit messages.
-	_, _ = messages.SendOp.Unchecked(ctx, s.table, api.Envelope{MessageID: "history-" + scopedID(ctx, m), TaskID: t.TaskID, TTLSeconds: replySeconds,
+	_, _ = messages.SendOp.Unchecked(ctx, s.table, api.Envelope{MessageID: "history-" + scopedID(ctx, m), TaskID: t.TaskID, TTLSeconds: messages.HistoryTTL.Seconds(),
 		Sender: api.Correspondent{Person: api.CallerOf(ctx).Name}, Recipient: api.Correspondent{Person: historyInbox(t)}, Message: api.MessageBody{Payload: payload}})
 }
 
