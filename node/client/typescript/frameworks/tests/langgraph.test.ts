@@ -178,3 +178,15 @@ test("a graph in a handler retries a node's step, and starts again after a rollb
   await handle.retry();
   expect([await handle.result(), books]).toEqual(["ok", ["booked", "cancelled", "booked"]]);
 });
+
+test("a thread descends from the handler that starts it, and others can continue it", async (test) => {
+  const saver = savers();
+  const first = await perform(test, () => put(saver(), 1, "secret"), { dataClass: "personal" });
+  await first.result();
+  await (await perform(test, () => put(saver(), 2, "more"), { dataClass: "internal" })).result();
+  await put(saver(), 3, "outside a handler");
+  await expect(admin("ledger", "erase", first.id, "--reason", "request")).rejects.toThrow("is erased with it");
+  await saver().deleteThread("thread");
+  await admin("ledger", "erase", first.id, "--reason", "request");
+  expect(await saver.tasks()).toMatchObject([{ erased: true }]);
+});

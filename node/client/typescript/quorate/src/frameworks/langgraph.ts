@@ -26,6 +26,8 @@
 //   tasks.
 // - Deletion: `saver.deleteThread(id)` cancels the tasks, and the ID can be used again at once. Their data is
 //   deleted by retention.
+// - Erasure: A thread descends from the task whose handler starts it. Delete the thread before you erase that
+//   task. Its ID is then unusable until retention.
 // - Size: One checkpoint, or the writes of one node, may have 32 MiB. A thread may have about 9,500 segments. A
 //   write beyond either limit throws.
 // - Memory: A checkpointer caches up to 1,000 threads and 64 MiB, besides the thread in use. Every read checks

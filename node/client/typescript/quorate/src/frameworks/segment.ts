@@ -2,6 +2,7 @@
 
 import type { Cluster } from "../cluster.js";
 import { QuorateError } from "../errors.js";
+import { current } from "../frame.js";
 import type { TaskState, TaskStatus } from "../types.js";
 
 const requestBytes = 768 << 10; // below the default request limit of nginx
@@ -134,7 +135,7 @@ export class Segment {
     };
     let verdict: { decision: string; task_id: string; state: TaskState; epoch: number };
     try {
-      verdict = await cluster.call("POST", "/v1/actions", { body });
+      verdict = await cluster.call("POST", "/v1/actions", { body, creator: current.getStore()?.attempt.lease.task_id });
     } catch (e) {
       if (hasCode(e, "action_ended")) return this.read();
       throw e;
