@@ -78,7 +78,7 @@ type Record struct {
 	Object     string // the changed control, as KIND/NAME
 	Old, New   string // its values, as JSON that may be truncated; empty: it does not exist
 	Provenance string // encoded, in the record that creates a task or names a token's creators; see [DecodeProvenance]; empty if it has only Token
-	Origin     TaskID // in the record that creates a task: the task whose erasure includes it
+	Origin     TaskID // in the record that creates a task: the task whose erasure includes it; see also keyed_senders.go
 }
 
 // The audit record verbs.

@@ -92,8 +92,7 @@ func (t *Tasks) keySend(c *KeySend) Outcome {
 	k.mailbox = append(k.mailbox, m.unread())
 	t.setKeyedRow(messageRow(prefixKeyMessage, k.hash, id), m.encode())
 	t.setKeyedRow(receiptRow, keyReceipt{sum: c.checksum()}.encode())
-	token, _ := splitProvenance(run.Spec.Provenance)
-	t.recordKey(k, Record{Verb: VerbKeySend, Actor: c.By, Token: string(token), Detail: "message " + id.String()})
+	t.recordSend(k, id, c.By, run.Spec.Provenance)
 	if k.open.IsZero() {
 		t.startNextRun(k)
 	} else {

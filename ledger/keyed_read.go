@@ -64,7 +64,7 @@ func (t *Tasks) RemainingKey(run TaskID, nowMillis int64) (*KeyRef, error) {
 		return nil, wrapCold(t.shard, err)
 	}
 	k, err := t.readKeyHead(e.steps.run.hash)
-	if err != nil || k.stateBytes+k.valueBytes == 0 || k.expired(nowMillis) {
+	if err != nil || !k.hasData(nowMillis) {
 		return nil, wrapCold(t.shard, err)
 	}
 	return &k.KeyRef, nil

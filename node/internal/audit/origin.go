@@ -12,27 +12,34 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// CreatedFrom returns the tasks whose [ledger.Lookup] has one of origins as Origin or Parent, according to this node's
-// journal of a shard. The result may list a task twice.
-func (n *Audit) CreatedFrom(ctx context.Context, shard uint32, origins []ledger.TaskID) (found []ledger.TaskID, _ error) {
+// CreatedFrom returns the tasks whose [ledger.Lookup] has one of origins as Origin or CreatedIn, according to this node's
+// journal of a shard. The result may list a task twice. sends holds the records of their messages to busy keys.
+func (n *Audit) CreatedFrom(ctx context.Context, shard uint32, origins []ledger.TaskID) (found []ledger.TaskID, sends []*ledger.Record, _ error) {
 	journal := n.Store.Journal(shard)
 	if journal == nil {
-		return nil, problem.ErrNotLeader
+		return nil, nil, problem.ErrNotLeader
 	}
 	index, err := n.MerkleLogs.index(shard, n.journal(shard))
 	if err != nil {
-		return nil, problem.Internal(err)
+		return nil, nil, problem.Internal(err)
 	}
 	start, err := n.FloorHere(shard)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	var record ledger.Lookup
 	var bad error
 	read := func(offset int64, toEnd bool) bool {
 		err := journal.Read(offset, func(_, _ int64, b []byte) bool {
 			bad = cmp.Or(record.Read(b), ctx.Err())
-			if !record.Origin.IsZero() && (slices.Contains(origins, record.Origin) || slices.Contains(origins, record.CreatedIn)) {
+			matches := !record.Origin.IsZero() && (slices.Contains(origins, record.Origin) || slices.Contains(origins, record.CreatedIn))
+			switch {
+			case !matches || bad != nil:
+			case record.Task.IsZero():
+				var send *ledger.Record
+				send, bad = ledger.DecodeRecord(b)
+				sends = append(sends, send)
+			default:
 				found = append(found, record.Task)
 			}
 			return toEnd && bad == nil
@@ -48,10 +55,10 @@ func (n *Audit) CreatedFrom(ctx context.Context, shard uint32, origins []ledger.
 			end, err = 0, index.Renew()
 		}
 		if err = cmp.Or(err, bad); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		unindexed = min(unindexed, end)
 	}
 	read(max(unindexed, start.offset), true)
-	return found, bad
+	return found, sends, bad
 }

@@ -24,7 +24,7 @@ var (
 	})
 	KeyStateRemains = declare(entry{
 		code: "key_state_remains", status: 409, layer: 7, retry: api.RetryNo,
-		meaning: "The tasks were erased, but one is a keyed run whose key still has a state or published values.",
+		meaning: "The tasks were erased, but a key still has a state, published values or a message from one of them.",
 		hint:    "run `quorate keyed delete ACTION:TARGET KEY --erase`, and repeat the erasure",
 	})
 	KeyedMessageNotFound = declare(entry{

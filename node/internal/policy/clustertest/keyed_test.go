@@ -135,3 +135,28 @@ func TestErasureReportsTheStateThatRemains(t *testing.T) {
 		w.ok(w.ann.Erase(ctx, s.CreatorTaskID, "request 7"))
 	})
 }
+
+func TestErasureReportsAMessageInAnotherRun(t *testing.T) {
+	inTeam(t, func(w *team) {
+		ctx := w.t.Context()
+		s := w.spec("chat")
+		w.ok(w.send(w.sam, s, "1"))
+		s.CreatorTaskID = w.submit(w.ann, w.spec("job"))
+		w.ok(w.send(w.ann, s, "2"))
+		w.ok(w.ann.Cancel(ctx, s.CreatorTaskID, ""))
+		expectHint := func(place, want string) {
+			_, err := w.ann.Erase(ctx, s.CreatorTaskID, "request 7")
+			if !strings.Contains(fmt.Sprint(err), want) || !w.Task(s.CreatorTaskID).Erased {
+				w.t.Errorf("a message in %s: got %v, want an erased sender and %q", place, err, want)
+			}
+		}
+		expectHint("the mailbox", "quorate keyed delete")
+		run := w.hold(w.agent, s)
+		run.expectMessages("1", "2")
+		expectHint("a run", "quorate keyed delete")
+		w.ok(w.ann.DeleteKeyed(ctx, api.KeyedDelete{Capability: "chat:" + s.Target, Key: "k"}))
+		expectHint("a run of a deleted key", "quorate ledger erase "+run.TaskID)
+		w.ok(w.ann.Erase(ctx, run.TaskID, "request 7"))
+		w.ok(w.ann.Erase(ctx, s.CreatorTaskID, "request 7"))
+	})
+}

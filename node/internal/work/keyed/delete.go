@@ -31,7 +31,12 @@ func (s *Service) Delete(ctx context.Context, in api.KeyedDelete) (out api.Keyed
 		if err != nil || !in.Erase {
 			return err
 		}
-		return cmp.Or(s.purgeFormerOwners(ctx, c, q.Shard), s.eraseRuns(ops.WithActor(ctx, by), q))
+		purgeErr := s.purgeFormerOwners(ctx, c, q.Shard)
+		err = s.eraseRuns(ops.WithActor(ctx, by), q)
+		if err != nil && problem.From(err).Code == "key_state_remains" { // perhaps a message in a run that was erased later
+			err = s.eraseRuns(ops.WithActor(ctx, by), q)
+		}
+		return cmp.Or(purgeErr, err)
 	})
 	return out, err
 }

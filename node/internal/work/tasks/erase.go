@@ -96,9 +96,11 @@ func (n *Tasks) commitErasures(ctx context.Context, shard uint32, cmds []ledger.
 // family returns a task followed by all tasks that were created from it. It fails if one of those has not finished.
 // The audit log links tasks that retention has deleted. The stored tasks link those whose records were archived or
 // predate format 4. Of the fleets that the caller may not access, it includes only the family's own steps, hooks, forks
-// and copies. remains reports the data that outlives the family's erasure: another descendant there, or a key's state.
+// and copies. remains reports the data that outlives the family's erasure: another descendant there, or a key's state
+// or message.
 func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger.TaskID, remains *api.Error, _ error) {
 	seen := map[ledger.TaskID]bool{}
+	var messages []ledger.MessagePlace
 	for level := []derivedRequest{{ID: root}}; len(level) > 0; {
 		var origins []ledger.TaskID
 		var linked []derivedRequest
@@ -128,7 +130,7 @@ func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger
 			}
 			family = append(family, q.ID)
 			if remains == nil && a.RemainingKey != nil {
-				remains = keyRemains(root, a.RemainingKey)
+				remains = keyRemains(root, a.RemainingKey, "the state that its runs wrote")
 			}
 			if a.State == 0 && !q.Parent.IsZero() { // it was deleted and may be foreign, so spare its descendants
 				continue
@@ -141,17 +143,36 @@ func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger
 				linked = append(linked, derivedRequest{ID: id, Parent: q.ID})
 			}
 		}
-		recorded, err := n.createdFrom(ctx, origins)
+		recorded, sent, err := n.createdFrom(ctx, origins)
 		if err != nil {
 			return nil, nil, err
 		}
 		level = append(recorded, linked...)
+		messages = append(messages, sent...)
 	}
-	return family, remains, nil
+	return family, cmp.Or(remains, messageRemains(ctx, family, messages)), nil
 }
 
-func keyRemains(root ledger.TaskID, k *ledger.KeyRef) *api.Error {
-	return problem.KeyStateRemains.Errorf("task %s was erased, but key %q of %s keeps the state that its runs wrote", root, k.Key, k.Capability).
+// messageRemains returns an error if one of the messages that a family has sent is stored outside it.
+func messageRemains(ctx context.Context, family []ledger.TaskID, sent []ledger.MessagePlace) *api.Error {
+	caller := api.CallerOf(ctx)
+	for _, m := range sent {
+		switch {
+		case slices.Contains(family, m.Run):
+		case !caller.Sees(m.Key.Fleet):
+			return problem.ErasedInPart(family[0].String())
+		case m.Key.Key == "":
+			return problem.KeyStateRemains.Errorf("task %s was erased, but run %s keeps a message from it", family[0], m.Run).
+				WithHint("run `quorate ledger erase %s --reason REASON`, and repeat this erasure", m.Run)
+		default:
+			return keyRemains(family[0], &m.Key, "data from a message that it sent")
+		}
+	}
+	return nil
+}
+
+func keyRemains(root ledger.TaskID, k *ledger.KeyRef, data string) *api.Error {
+	return problem.KeyStateRemains.Errorf("task %s was erased, but key %q of %s keeps %s", root, k.Key, k.Capability, data).
 		WithHint("to erase the key with all its runs, run `quorate keyed delete --erase%s -- %s %s`, and repeat this erasure",
 			advice.Flag("fleet", k.Fleet), advice.Quote(k.Capability), advice.Quote(k.Key))
 }
@@ -159,27 +180,29 @@ func keyRemains(root ledger.TaskID, k *ledger.KeyRef) *api.Error {
 // maxOrigins limits the tasks that one request looks up in the audit log.
 const maxOrigins = 256
 
-// createdFrom searches the audit log of every task shard for the tasks that were created from origins.
-func (n *Tasks) createdFrom(ctx context.Context, origins []ledger.TaskID) (found []derivedRequest, _ error) {
+// createdFrom searches the audit log of every task shard for the tasks that were created from origins, and for
+// their remaining messages.
+func (n *Tasks) createdFrom(ctx context.Context, origins []ledger.TaskID) (found []derivedRequest, sent []ledger.MessagePlace, _ error) {
 	if n.FormatOf(spec.ControlShard) < ledger.Format4 {
-		return nil, nil
+		return nil, nil, nil
 	}
 	for shard := uint32(1); shard < n.Shards(); shard++ {
 		for ids := range slices.Chunk(origins, maxOrigins) {
 			a, err := route.OnLeader(ctx, n.Router, shard, route.MethodDerived, derivedRequest{Shard: shard, Origins: ids}, n.derivedHere)
 			if err != nil {
-				return nil, err
+				return nil, nil, err
 			}
+			sent = append(sent, a.Messages...)
 			for _, id := range a.Created {
 				hidden, err := n.hiddenOrigin(ctx, id)
 				if err != nil {
-					return nil, err
+					return nil, nil, err
 				}
 				found = append(found, derivedRequest{ID: id, hidden: hidden})
 			}
 		}
 	}
-	return found, nil
+	return found, sent, nil
 }
 
 // hiddenOrigin returns the origin of a stored or deleted task, or nil if the caller may access its fleet.
@@ -214,6 +237,8 @@ type derivedResponse struct {
 	Children     []ledger.TaskID `json:"children,omitempty"`
 	Created      []ledger.TaskID `json:"created,omitempty"`       // the forks of ID, or the tasks created from Origins
 	RemainingKey *ledger.KeyRef  `json:"remaining_key,omitempty"` // the key of a run, if it has a state or published values
+
+	Messages []ledger.MessagePlace `json:"messages,omitempty"` // the remaining messages from Origins to busy keys
 }
 
 func (n *Tasks) derivedHere(ctx context.Context, q derivedRequest) (a derivedResponse, err error) {
@@ -222,8 +247,7 @@ func (n *Tasks) derivedHere(ctx context.Context, q derivedRequest) (a derivedRes
 		return a, err
 	}
 	if len(q.Origins) > 0 {
-		a.Created, err = n.audit.CreatedFrom(ctx, q.Shard, q.Origins)
-		return a, err
+		return n.searchOrigins(ctx, m, q)
 	}
 	now := n.LedgerMillis()
 	m.View(func(l *ledger.Tasks) {
@@ -241,5 +265,19 @@ func (n *Tasks) derivedHere(ctx context.Context, q derivedRequest) (a derivedRes
 			a.RemainingKey, err = l.RemainingKey(q.ID, now)
 		}
 	})
+	return a, err
+}
+
+func (n *Tasks) searchOrigins(ctx context.Context, m *route.TaskMachine, q derivedRequest) (a derivedResponse, err error) {
+	var sends []*ledger.Record
+	a.Created, sends, err = n.audit.CreatedFrom(ctx, q.Shard, q.Origins)
+	now := n.LedgerMillis()
+	for i := 0; i < len(sends) && err == nil; i++ {
+		var place *ledger.MessagePlace
+		m.View(func(l *ledger.Tasks) { place, err = l.RemainingMessage(sends[i], now) })
+		if place != nil {
+			a.Messages = append(a.Messages, *place)
+		}
+	}
 	return a, err
 }
