@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/crew"
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/board"
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
 	"github.com/quorate/quorate/node/api"
@@ -67,10 +68,30 @@ func (c *crewShowCmd) Run(ctx context.Context, con console, cl *client.Client) e
 	}
 	others, err := board.Tasks(ctx, cl, t.FleetID, t.Target) // for the titles of its dependencies
 	it := board.OpenRecord(ctx, ".").Items(ctx, append(others, t))[len(others)]
+	if err == nil && it.CanAccept() {
+		err = refreshChange(ctx, &t, &it)
+	}
 	if err != nil || c.JSON {
 		return asJSON(con, it, err)
 	}
 	return board.Show(con.out, it)
+}
+
+// refreshChange gives an item the change that crew accept would queue in this clone.
+func refreshChange(ctx context.Context, t *api.Task, it *backlog.Item) error {
+	commit := editedCommit(ctx, t)
+	current := commit == it.Commit && it.Change != nil && it.Change.Diff != ""
+	r, err := repo.Open(ctx, ".", "")
+	if current || err != nil { // outside a clone, only the stored change can be accepted
+		return nil
+	}
+	change, err := crew.ChangeAt(ctx, r, t, commit)
+	if err == nil {
+		it.Commit, it.Change = commit, change
+	} else if commit != it.Commit { // otherwise the work is in another clone
+		return fmt.Errorf("cannot read the edits on %s: %w", repo.Branch(t.TaskID), err)
+	}
+	return nil
 }
 
 type crewDecisionFlags struct {

@@ -14,7 +14,7 @@ type Change struct {
 	Flags   []Flag     `json:"flags,omitempty"`
 	// AcceptedBy is the person who accepted the change despite its flags or an open question.
 	AcceptedBy string `json:"accepted_by,omitempty"`
-	// Diff is an excerpt of the patch, flagged files first. It is set while the change waits for a person.
+	// Diff is an excerpt of the patch, flagged files first. It is set until the change is merged.
 	Diff string `json:"diff,omitempty"`
 }
 

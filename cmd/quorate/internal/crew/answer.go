@@ -19,7 +19,6 @@ func (j *job) ask(ctx context.Context, question string) error {
 	j.Accepted = false
 	j.leaveQueue()
 	j.Phase, j.Question, j.QuestionStep = backlog.PhaseAsk, tail(text.Redact(question), maxQuestion), fmt.Sprintf("question-%d", j.Round)
-	j.attachDiff(ctx)
 	j.note("needs you: %s", display.Short(j.Question, 300))
 	return j.save(ctx)
 }

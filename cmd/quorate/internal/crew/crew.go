@@ -75,7 +75,8 @@ type runner struct {
 	merge  *durable.Declared[mergeRequest, mergeResult]
 	gate   *durable.Declared[backlog.Input, json.RawMessage]
 
-	rechecked time.Time // when watch last checked the suspended tasks against git
+	rechecked     time.Time // when watch last checked the suspended tasks against git
+	sharedInstall bool      // see lockInstall; constant after the preflight
 
 	// working ends when no turn may run any longer; merges continue. Its cause is the reason.
 	working context.Context
@@ -172,8 +173,9 @@ func (r *runner) serve() error {
 			}
 		})
 	}
-	start(slots, durable.RunConfig{Name: agentPrefix(backlog.Action), Slots: len(r.pool.slots), Capacity: r.capacity})
-	start(queue, durable.RunConfig{AgentID: r.merger, Slots: len(r.pool.slots) + queueSlots})
+	held := len(r.pool.slots) + min(len(r.pool.slots)*lendersPerSlot, maxLenders)
+	start(slots, durable.RunConfig{Name: agentPrefix(backlog.Action), Slots: held, Capacity: r.capacity})
+	start(queue, durable.RunConfig{AgentID: r.merger, Slots: held + queueSlots})
 	r.watch()
 	err = context.Cause(r.alive)
 	r.abort(nil)
@@ -186,7 +188,7 @@ func (r *runner) serve() error {
 	return err
 }
 
-// queueSlots is how many tasks the merge worker takes beyond one merge per slot: checks, and merges of other hosts.
+// queueSlots is how many tasks the merge worker takes beyond one merge per backlog task: checks, and merges of other hosts.
 const queueSlots = 2
 
 // counted counts a handler in r.handlers while it runs.
@@ -213,7 +215,7 @@ func (r *runner) capacity() int {
 	if r.working.Err() != nil {
 		return 0
 	}
-	return r.pool.usable()
+	return r.pool.capacity()
 }
 
 func (r *runner) awaitHandlers() {

@@ -59,7 +59,7 @@
 //   - A task's commits are squashed. Every commit in the target's history has then passed the tests, not only the
 //     merge commits.
 //   - A task keeps its slot while it is in the merge queue. Its conversation has the paths of that worktree, and a
-//     conflict returns to it at once. order.go explains which changes wait for it.
+//     conflict returns to it at once. A task that waits for another change lends its slot out; see order.go.
 //   - The runner commits, not the agent. Codex's sandbox cannot write to a worktree's git directory, and a killed
 //     agent commits nothing.
 //   - A task's phase is in its checkpoint, instead of being replayed from steps. A later run may have other agents,
@@ -74,6 +74,7 @@
 //   - Stored output of a hook: 64 KiB of stderr.
 //   - Pauses for a failing target before one change is sent back: 3.
 //   - Conflicts of one change before a person is asked: 10.
+//   - Waiting changes whose slots start new tasks: 2 for each slot, and 16 in all.
 //   - Trailers from an agent: 10.
 //   - Listed flags of a change: 50.
 //   - Wait for a change's quality gates: 1 hour.

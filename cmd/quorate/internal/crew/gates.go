@@ -58,8 +58,14 @@ func (r *runner) checkGates(ctx context.Context) error {
 	return err
 }
 
+// resultFor returns the task's result. It omits the diff, which the commit has.
 func (j *job) resultFor(commit string) *backlog.Result {
-	return &backlog.Result{Into: j.State.Into, Commit: commit, Cost: j.Cost, Summary: j.Summary, Change: j.Change}
+	res := &backlog.Result{Into: j.State.Into, Commit: commit, Cost: j.Cost, Summary: j.Summary}
+	if j.Change != nil {
+		res.Change = new(*j.Change)
+		res.Change.Diff = ""
+	}
+	return res
 }
 
 // passGates reports whether the gates accept the change. If not, it has chosen the next phase.
@@ -115,6 +121,7 @@ func (j *job) complete(ctx context.Context, commit string) error {
 	j.leaveQueue()
 	j.Merged, j.MergedRound = commit, j.Round
 	j.result = j.resultFor(commit)
+	j.Change = j.result.Change
 	return j.save(ctx)
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/inspect"
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
 )
 
@@ -69,14 +70,33 @@ func (j *job) inspect(ctx context.Context) error {
 
 // attachDiff adds an excerpt of the patch for the person who decides. The next inspection removes it.
 func (j *job) attachDiff(ctx context.Context) {
-	if j.Change == nil || j.Change.Files == 0 {
+	if j.Change == nil || j.Change.Files == 0 || j.Change.Diff != "" {
 		return
 	}
 	diff, err := j.Repo.Excerpt(ctx, j.change(), j.Change.Flags)
-	if err != nil { // the question must still be asked, as when the work is in another clone
+	if err != nil { // the checkpoint must still be saved, as when the work is in another clone
 		diff = "(the diff could not be read; review the branch " + j.Branch + ")"
 	}
 	j.Change.Diff = diff
+}
+
+// ChangeAt returns a task's change with its diff, as of a commit that may have a person's edits. It keeps the
+// stored flags, because only a run knows the test command.
+func ChangeAt(ctx context.Context, clone *repo.Repo, t *api.Task, commit string) (*backlog.Change, error) {
+	s := backlog.StateOf(t)
+	w := repo.Work{Task: t.TaskID, Branch: s.Branch, Commit: commit, Base: s.Base}
+	r := &runner{Config: Config{Repo: clone}}
+	c, err := r.describe(ctx, w, &s)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range cmp.Or(s.Change, c).Flags {
+		if !slices.Contains(c.Flags, f) {
+			c.Flags = append(c.Flags, f)
+		}
+	}
+	c.Diff, err = clone.Excerpt(ctx, w, c.Flags)
+	return c, err
 }
 
 func unfinishedFlags(reason string) []backlog.Flag {

@@ -229,3 +229,30 @@ func TestHeldChangeHasItsDiff(t *testing.T) {
 		t.Errorf("got %d bytes, want at most 17 KiB, the flagged file first and no secret:\n%.600s", len(diff), diff)
 	}
 }
+
+func TestCancelledChangeHasItsDiff(t *testing.T) {
+	f := newFixture(t)
+	reviewing := make(chan struct{})
+	f.agent("a", 1, f.obey)
+	f.agent("b", 0, func(ctx context.Context, _ driver.Turn) driver.Outcome {
+		close(reviewing)
+		<-ctx.Done()
+		return driver.Outcome{}
+	})
+	f.Reviewers = []string{"b"}
+	id := f.add("echo new > file")
+	stop := f.start(f.Config)
+	<-reviewing
+	_, err := f.Client.Cancel(t.Context(), id, "")
+	f.must(err)
+	stop()
+	if it := f.item(id); !it.CanAccept() || !strings.Contains(it.Change.Diff, "+new") {
+		t.Errorf("got the diff %q, want the change's line before it is accepted", it.Change.Diff)
+	}
+	f.Reviewers = nil
+	id = f.add("echo new > other")
+	f.run()
+	if diff := f.expectItem(id, backlog.Merged, "").Change.Diff; diff != "" {
+		t.Errorf("a merged task stores the diff %q, want none", diff)
+	}
+}

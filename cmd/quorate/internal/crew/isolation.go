@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path/filepath"
 	"time"
+
+	"github.com/gofrs/flock"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/probe"
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
@@ -14,6 +17,9 @@ import (
 // probeSlack is how long the tests may run on broken files, beyond twice their normal time. They may wait
 // forever for a server that cannot start.
 const probeSlack = time.Minute
+
+// installRetry is the pause between two attempts to lock a shared install.
+const installRetry = 50 * time.Millisecond
 
 const isolationAdvice = `Use relative paths, and install the project inside each worktree with --setup, as in:
   --setup 'python3 -m venv .venv && .venv/bin/pip install -e . pytest' --test '.venv/bin/python -m pytest'
@@ -30,7 +36,9 @@ func (r *runner) testBase(ctx context.Context, tree *repo.Tree, base string) err
 	r.say("Testing the base: %s", r.Test)
 	began := time.Now()
 	var res commandResult
-	p.Observe(func() { res, err = r.shell(ctx, place, r.Test, nil) })
+	p.TraceImports(func(env ...string) {
+		p.Observe(func() { res, err = r.shell(ctx, place, r.Test, nil, env...) })
+	})
 	if res.failure != "" {
 		r.say("The base fails the tests; see %s. Testing it again.", r.keepOutput(ctx, nil, res.failure, "").Log)
 		p.Observe(func() { res, err = r.test(ctx, tree, base, nil) })
@@ -42,22 +50,37 @@ func (r *runner) testBase(ctx context.Context, tree *repo.Tree, base string) err
 		failure := describeFailure(r.keepOutput(ctx, nil, res.failure, ""))
 		return fmt.Errorf("the base %.12s does not pass the tests, so no task was started. The tests ran in a new worktree, without your uncommitted and ignored files; use --setup or .worktreeinclude for those.\n%s", base, failure)
 	}
-	if install := p.SharedInstall(); install != "" {
-		r.say("Warning: all worktrees share the install %s, so with several slots the tests can run another task's code.\n%s", install, display.Lines(isolationAdvice))
-	}
+	editable := p.SharedInstall()
 	found, err := r.runProbe(ctx, p, tree, base, 2*time.Since(began)+probeSlack)
 	switch {
 	case err != nil:
 		return err
+	case found.Copy != "":
+		return fmt.Errorf("the tests use another copy of the project instead of the worktree, so a broken change would pass, and no task was started. They import %s.\n%s", found.Copy, isolationAdvice)
 	case len(found.Leaked) > 0:
 		return fmt.Errorf("the tests use your checkout instead of the worktree, so a broken change would pass, and no task was started. They take %s from %s, through %s.\n%s",
 			listOf(found.Leaked), r.Repo.Root, cmp.Or(found.Via, "an installed package, a search path or a link"), isolationAdvice)
 	case found.Blind:
 		r.say("Warning: the tests also pass when the worktree's source files are broken, so a broken change can be merged. If they use an installed copy, install the worktree's with --setup.")
 	case found.Sees:
-		r.say("The tests see the worktree.")
+		r.say("The test command sees the worktree.")
+	}
+	if install := cmp.Or(editable, found.Shared); install != "" {
+		r.sharedInstall = true
+		r.say("Warning: the project is installed outside the worktree, in %s. Setups and merge tests therefore run one at a time, and an agent's own tests may run another task's code. If you use that environment, install your checkout again after the run.\n%s", install, display.Lines(isolationAdvice))
 	}
 	return nil
+}
+
+// lockInstall waits until no other worktree of the clone sets up or tests a shared install. A setup would
+// otherwise replace the code that a merge is testing.
+func (r *runner) lockInstall(ctx context.Context) (unlock func(), err error) {
+	if !r.sharedInstall {
+		return func() {}, nil
+	}
+	lock := flock.New(filepath.Join(filepath.Dir(r.home), "install.lock"))
+	_, err = lock.TryLockContext(ctx, installRetry)
+	return func() { _ = lock.Close() }, err // the lock also ends with the process
 }
 
 // runProbe runs the probe in tree, with a time limit for each run of the tests, and then restores the base.
@@ -77,18 +100,21 @@ func (r *runner) runProbe(ctx context.Context, p *probe.Probe, tree *repo.Tree, 
 		failure, err := r.setUp(ctx, tree, r.pool.mergePlace, nil)
 		return failure == "", err
 	}
-	p.Run = func(ctx context.Context) (bool, error) {
+	p.Run = func(ctx context.Context, env ...string) (bool, error) {
 		limited, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
-		res, err := r.shell(limited, r.pool.mergePlace, r.Test, nil)
+		res, err := r.shell(limited, r.pool.mergePlace, r.Test, nil, env...)
 		if limited.Err() != nil {
 			return false, ctx.Err()
 		}
 		return res.failure == "", err
 	}
 	found, err := p.Check(ctx)
-	if edited { // the setup may have installed the broken files somewhere
-		_, restoreErr := p.Prepare(ctx, func() error { return nil })
+	if edited { // the setup may have installed the broken files somewhere, so this outlasts an interrupt
+		restoring, cancel := context.WithCancel(context.WithoutCancel(ctx))
+		defer cancel()
+		defer context.AfterFunc(ctx, func() { time.AfterFunc(stopTimeout, cancel) })()
+		_, restoreErr := p.Prepare(restoring, func() error { return nil })
 		err = cmp.Or(err, restoreErr)
 	}
 	return found, err

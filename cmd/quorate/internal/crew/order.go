@@ -8,7 +8,8 @@ package crew
 //   - A task saves Front before it looks for another task in front, so two never both proceed.
 //   - A task waits only for a task in front, which waits for none, or for an older position. There is no cycle.
 //   - A position counts only under the lease that saved it, and a waiting task lends out its worktree. The
-//     task in front therefore never needs a lease or a slot from the tasks behind it.
+//     task in front therefore never needs a lease or a slot from the tasks behind it. It may wait for a
+//     new task that has borrowed its worktree.
 //   - The order only saves turns. The merge's compare-and-swap protects the target without it.
 
 import (

@@ -60,7 +60,7 @@ func TestSharedFileCostsOneConflictForEachTask(t *testing.T) {
 func TestQueueLetsOtherFilesPassAndSurvivesARestart(t *testing.T) {
 	f := newFixture(t)
 	resolving := make(chan struct{})
-	a := f.changelog(4, 4, func(ctx context.Context, _ driver.Turn, n int32) driver.Outcome {
+	a := f.changelog(4, 2, func(ctx context.Context, _ driver.Turn, n int32) driver.Outcome {
 		if n > 1 {
 			return finish("Resolved.", 0)
 		}

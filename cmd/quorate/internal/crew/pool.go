@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -23,6 +25,10 @@ const (
 	maxPause   = 30 * time.Minute
 	// outageTasks is the number of tasks on which an agent must fail in a row to be paused.
 	outageTasks = 3
+	// Up to lendersPerSlot tasks for each slot, and maxLenders in all, may wait for another change without
+	// keeping a new task from starting. More would spend the budget on changes that only lengthen the queue.
+	lendersPerSlot = 2
+	maxLenders     = 16
 )
 
 // place is a worktree, and the port that its commands may use.
@@ -37,6 +43,13 @@ func (p place) id() string { return logins.Hostname() + ":" + p.dir }
 // environ returns the environment of the commands in the worktree. It has none of the runner's credentials.
 func (p place) environ(more ...string) []string {
 	set := append([]string{"PWD=" + p.dir, "PORT=" + strconv.Itoa(p.port), "QUORATE_CREW=1", "QUORATE_CREW_SLOT=" + p.name}, more...)
+	// Cargo compares only modification times, so in a shared directory it would test another worktree's build.
+	for _, name := range []string{"CARGO_TARGET_DIR", "CARGO_BUILD_TARGET_DIR"} {
+		if shared := os.Getenv(name); filepath.IsAbs(shared) {
+			own := fmt.Sprintf("%s-%08x", p.name, crc32.ChecksumIEEE([]byte(p.dir)))
+			set = append(set, name+"="+filepath.Join(shared, "quorate-crew", own))
+		}
+	}
 	drop := []string{"QUORATE_TOKEN=", "QUORATE_CLUSTER_KEY", "QUORATE_TLS_KEY=", "QUORATE_TLS_CERT=", "QUORATE_TASK_ID=", "QUORATE_AGENT_ID="}
 	for _, v := range set {
 		drop = append(drop, v[:strings.IndexByte(v, '=')+1])
@@ -118,16 +131,18 @@ func (p *pool) change(f func()) {
 	p.changed = make(chan struct{})
 }
 
-// usable returns the number of slots whose agents can work now.
-func (p *pool) usable() (n int) {
+// capacity returns the number of slots whose agents can work now, plus the tasks that have lent out theirs.
+func (p *pool) capacity() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	var usable, lenders int
 	for _, s := range p.slots {
+		lenders += s.lenders
 		if s.account.usable() {
-			n++
+			usable++
 		}
 	}
-	return n
+	return usable + min(lenders, usable*lendersPerSlot, maxLenders)
 }
 
 // acquire waits for the slot whose worktree has the given ID, if its agent can work, and otherwise for any slot.

@@ -26,7 +26,12 @@ func (r *runner) test(ctx context.Context, tree *repo.Tree, commit string, a *du
 	if err := tree.Checkout(ctx, commit, true); err != nil {
 		return commandResult{}, err
 	}
-	if failure, err := r.setUp(ctx, tree, r.pool.mergePlace, a); failure != "" || err != nil {
+	unlock, err := r.lockInstall(ctx)
+	if err != nil {
+		return commandResult{}, err
+	}
+	defer unlock()
+	if failure, err := r.setUpLocked(ctx, tree, r.pool.mergePlace, a); failure != "" || err != nil {
 		return commandResult{failure: failure}, err
 	}
 	return r.shell(ctx, r.pool.mergePlace, r.Test, a)
@@ -35,6 +40,16 @@ func (r *runner) test(ctx context.Context, tree *repo.Tree, commit string, a *du
 // setUp copies the included files into a worktree and runs the setup command. It returns a description
 // of that command's failure, or "".
 func (r *runner) setUp(ctx context.Context, tree *repo.Tree, at place, a *durable.Attempt) (failure string, err error) {
+	unlock, err := r.lockInstall(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	return r.setUpLocked(ctx, tree, at, a)
+}
+
+// setUpLocked is setUp for a caller of lockInstall.
+func (r *runner) setUpLocked(ctx context.Context, tree *repo.Tree, at place, a *durable.Attempt) (failure string, err error) {
 	if _, err := os.Stat(tree.WorkDir()); err != nil {
 		return "The starting directory " + r.Repo.Subdir + " is not in the commit.", os.MkdirAll(tree.WorkDir(), 0o755)
 	}
@@ -52,7 +67,7 @@ func (r *runner) setUp(ctx context.Context, tree *repo.Tree, at place, a *durabl
 
 // shell runs a command line, if it is not empty, in the starting directory. The end
 // of its output goes to the log of a, which may be nil.
-func (r *runner) shell(ctx context.Context, at place, line string, a *durable.Attempt) (res commandResult, err error) {
+func (r *runner) shell(ctx context.Context, at place, line string, a *durable.Attempt, env ...string) (res commandResult, err error) {
 	if line == "" {
 		return res, nil
 	}
@@ -63,7 +78,7 @@ func (r *runner) shell(ctx context.Context, at place, line string, a *durable.At
 		defer cancel()
 	}
 	end := &proc.Tail{Max: maxCapture}
-	err = proc.Run(limited, proc.Spec{Args: proc.Shell(line), Dir: filepath.Join(at.dir, r.Repo.Subdir), Env: at.environ(), Stdout: end, Stderr: end})
+	err = proc.Run(limited, proc.Spec{Args: proc.Shell(line), Dir: filepath.Join(at.dir, r.Repo.Subdir), Env: at.environ(env...), Stdout: end, Stderr: end})
 	output := colorCode().ReplaceAllString(strings.TrimSpace(end.String()), "")
 	if a != nil && output != "" {
 		a.Logf("%s", tail(text.Redact(tail(output, 2*maxOutput)), maxOutput)) // the redaction needs whole lines

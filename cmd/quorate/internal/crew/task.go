@@ -119,8 +119,7 @@ func (j *job) outcome(ctx context.Context, err error) error {
 	case marks.NoRetry:
 		j.note("failed: %s", display.Short(err.Error(), 300))
 		j.leaveQueue()
-		j.attachDiff(ctx) // a person may accept a failed change
-		_ = j.save(ctx)   // the failure matters more
+		_ = j.save(ctx) // the failure matters more
 		j.saveFailure(ctx, err)
 		return err
 	case errors.Is(err, repo.ErrRemote):
@@ -163,7 +162,14 @@ func (j *job) note(format string, args ...any) {
 	j.say("%s  %s: %s", j.attempt.ID, display.Short(j.title, 40), line)
 }
 
-func (j *job) save(ctx context.Context) error { return j.attempt.Save(ctx, j.State) }
+// save stores the checkpoint. A cancellation or a crash can make any checkpoint the one that a person
+// accepts, so each has the diff until the task has a result.
+func (j *job) save(ctx context.Context) error {
+	if j.result == nil {
+		j.attachDiff(ctx)
+	}
+	return j.attempt.Save(ctx, j.State)
+}
 
 // enter saves the start of a phase.
 func (j *job) enter(ctx context.Context, phase string) error {
@@ -205,7 +211,7 @@ func (j *job) releaseSlot() {
 	j.slot, j.tree, j.lent = nil, nil, nil
 }
 
-// lendSlot releases the job's slot for a task that can use no other.
+// lendSlot releases the job's slot while the job waits for another change.
 func (j *job) lendSlot() {
 	if s := j.slot; s != nil {
 		j.pool.change(func() { s.lenders++ })

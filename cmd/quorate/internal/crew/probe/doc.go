@@ -12,5 +12,7 @@
 // None is proof alone, so a leak takes two that agree on the files. Tests, their helpers and configuration
 // are never broken, because they would fail the command wherever the code comes from.
 //
+// Python also reports its imports, which reveal an installed copy; see python.go.
+//
 // Without a suspicion, the probe costs one run of the tests, with every source file broken.
 package probe

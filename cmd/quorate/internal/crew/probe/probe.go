@@ -2,7 +2,6 @@ package probe
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"os"
 	"slices"
@@ -21,7 +20,7 @@ const (
 	maxRouteRuns = 16
 )
 
-// Probe examines one commit. Call [Probe.Observe] and then [Probe.Check].
+// Probe examines one commit. Run its tests within [Probe.Observe] and [Probe.TraceImports], and then call [Probe.Check].
 type Probe struct {
 	Checkout, Worktree string
 	Dir                string   // in which the commands start
@@ -31,18 +30,21 @@ type Probe struct {
 
 	// Prepare restores the worktree, calls edit, and reports whether the setup then succeeds.
 	Prepare func(ctx context.Context, edit func() error) (bool, error)
-	// Run reports whether the tests pass.
-	Run func(ctx context.Context) (bool, error)
+	// Run reports whether the tests pass, with more environment variables.
+	Run func(ctx context.Context, env ...string) (bool, error)
 
-	reads map[string]bool // during the last run; nil if unknown
+	reads   map[string]bool // during the last run; nil if unknown
+	imports map[string]bool // Python's, as real paths; nil if unknown
 }
 
 // Result is what a probe has found. It is zero for a commit without source files.
 type Result struct {
-	Leaked []string // files that the tests take from the checkout
+	Leaked []string // files that the tests take from the checkout, or from a copy
 	Via    string   // the route to them, if it is known
-	Sees   bool     // the tests fail if the worktree's source files are broken
-	Blind  bool     // they pass, but nothing shows that they use the checkout
+	Copy   string   // one of the copies
+	Shared string   // a copy outside the worktree that the setup or the tests update
+	Sees   bool     // an edit of the worktree's source files reaches the tests
+	Blind  bool     // they pass on broken files, but nothing shows that they use the checkout
 }
 
 // Observe calls test, which runs the tests, and notes the reads.
@@ -62,6 +64,9 @@ func (p *Probe) Check(ctx context.Context) (Result, error) {
 	if res, err := p.checkRoutes(ctx, sources, used); res.Leaked != nil || err != nil {
 		return res, err
 	}
+	if res, err := p.checkCopies(ctx, sources); res.Leaked != nil || res.Sees || err != nil {
+		return res, err
+	}
 	var passed bool
 	var err error
 	p.Observe(func() { passed, err = p.passesWith(ctx, sources, syntaxError) }) // with the setup, which may copy the checkout
@@ -77,6 +82,9 @@ func (p *Probe) Check(ctx context.Context) (Result, error) {
 func (p *Probe) unused(r route) bool {
 	if slices.Contains([]string{"true", ":", "exit 0"}, strings.TrimSpace(p.Test)) {
 		return true
+	}
+	if r.python && p.reads == nil && p.imports != nil {
+		return len(r.filter(p.imported(p.Checkout))) == 0
 	}
 	return !r.explicit && p.reads != nil && len(r.filter(slices.Collect(maps.Keys(p.reads)))) == 0
 }
@@ -137,23 +145,34 @@ func (p *Probe) checkRoutes(ctx context.Context, files []string, routes []route)
 	return Result{}, nil
 }
 
-// passesWith runs the tests with other content in the files. They are replaced before the setup, which may
-// build them, or link them to the checkout.
+// passesWith runs the tests with other content in the files.
 func (p *Probe) passesWith(ctx context.Context, files []string, content string) (passed bool, err error) {
 	p.reads = nil
-	ready, err := p.Prepare(ctx, func() error {
+	ready, err := p.rewrite(ctx, files, func(string) string { return content })
+	if ready && err == nil {
+		p.Observe(func() { passed, err = p.Run(ctx) })
+	}
+	return passed, err
+}
+
+// rewrite edits the files, and reports whether the setup then succeeds. The setup comes last, because it may
+// build them, or link them to the checkout.
+func (p *Probe) rewrite(ctx context.Context, files []string, edit func(old string) string) (bool, error) {
+	return p.Prepare(ctx, func() error {
 		root, err := os.OpenRoot(p.Worktree)
 		if err != nil {
 			return err
 		}
 		defer root.Close()
 		for _, f := range files {
-			err = errors.Join(err, root.WriteFile(f, []byte(content), 0o644))
+			old, err := root.ReadFile(f)
+			if err == nil {
+				err = root.WriteFile(f, []byte(edit(string(old))), 0o644)
+			}
+			if err != nil {
+				return err
+			}
 		}
-		return err
+		return nil
 	})
-	if ready && err == nil {
-		p.Observe(func() { passed, err = p.Run(ctx) })
-	}
-	return passed, err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -40,7 +39,7 @@ func newProbe(t *testing.T, setup, test string) *Probe {
 		cmd.Dir, cmd.Env = p.Dir, p.Env
 		return cmd.Run() == nil
 	}
-	p.Run = func(context.Context) (bool, error) { return sh(test), nil }
+	p.Run = func(context.Context, ...string) (bool, error) { return sh(test), nil }
 	p.Prepare = func(_ context.Context, edit func() error) (bool, error) {
 		must(os.RemoveAll(p.Worktree))
 		must(os.CopyFS(p.Worktree, commit))
@@ -106,9 +105,34 @@ func TestSharedInstall(t *testing.T) {
 	for env, want := range map[string]bool{"~/env": true, "./env": false} {
 		site := env + "/lib/python3.12/site-packages"
 		p := newProbe(t, "mkdir -p "+site+"; pwd > "+site+"/a.pth", ": "+env+"/bin/python")
-		p.Worktree, _ = filepath.EvalSymlinks(p.Worktree)
 		if got := p.SharedInstall(); (got != "") != want {
 			t.Errorf("%s: got %q, want shared = %t", env, got, want)
+		}
+	}
+}
+
+func TestImportsShowWithoutReadsWhetherAnInstallIsUsed(t *testing.T) {
+	p := &Probe{Checkout: t.TempDir(), Files: []string{"core.py"}}
+	install := p.into(viaEditable+"a.pth", []string{p.Checkout})[0]
+	for name, want := range map[string]bool{realPath(p.Checkout) + "/core.py": false, "/lib/os.py": true} {
+		p.imports = map[string]bool{name: true}
+		if got := p.unused(install); got != want {
+			t.Errorf("after importing %s: unused is %t, want %t", name, got, want)
+		}
+	}
+}
+
+func TestNamesakeIsNoCopy(t *testing.T) {
+	p := &Probe{Worktree: t.TempDir()}
+	if err := os.CopyFS(p.Worktree, fstest.MapFS{"setup.py": {}, "lib/__init__.py": {}, "sub/pyproject.toml": {}}); err != nil {
+		t.Fatal(err)
+	}
+	for source, want := range map[string]bool{
+		"pkg/a.py": true, "src/pkg/a.py": true, "sub/src/pkg/a.py": true,
+		"a.py": false, "mypkg/a.py": false, "lib/pkg/a.py": false, "third_party/pkg/a.py": false,
+	} {
+		if got := p.isCopy("/env/site-packages/pkg/a.py", source); got != want {
+			t.Errorf("%s: got %t, want %t", source, got, want)
 		}
 	}
 }

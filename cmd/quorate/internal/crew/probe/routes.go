@@ -14,6 +14,8 @@ import (
 // maxScanBytes limits a file that is searched for paths.
 const maxScanBytes = 256 << 10
 
+const viaEditable = "the editable install "
+
 var (
 	searchVariable = lazyregexp.New(`.PATH$|LIBS?$|OPT(S|IONS)?$|FLAGS$|^GOWORK$|^BUNDLE_GEMFILE$`)
 	pathSeparator  = lazyregexp.New(`(^|\s)-[CIL]|[\s"'=:;,&|<>(){}\[\]]`)
@@ -25,6 +27,7 @@ type route struct {
 	path     string // relative to the checkout
 	via      string
 	explicit bool // the test command changes to that directory
+	python   bool // only an import can take it
 }
 
 // filter returns the files that the route reaches.
@@ -62,7 +65,7 @@ func (p *Probe) routes() (found []route) {
 		}
 	}
 	for _, f := range p.editableInstalls(mentioned) {
-		scan("the editable install "+f, readSmall(f))
+		scan(viaEditable+f, readSmall(f))
 	}
 	scan("GOWORK", readSmall(p.getenv("GOWORK")))
 	return found
@@ -71,13 +74,14 @@ func (p *Probe) routes() (found []route) {
 // into returns a route for each path that leads into the checkout.
 func (p *Probe) into(via string, paths []string) (found []route) {
 	checkout, _ := filepath.EvalSymlinks(p.Checkout) // nothing leads into a missing checkout
+	python := via == "PYTHONPATH" || strings.HasPrefix(via, viaEditable)
 	for _, name := range paths {
 		if base := filepath.Base(name); base == "go.work" || base == "Cargo.toml" || base == "Gemfile" {
 			name = filepath.Dir(name)
 		}
 		target, err := filepath.EvalSymlinks(name)
 		if rel, _ := filepath.Rel(checkout, target); err == nil && filepath.IsLocal(rel) {
-			found = append(found, route{path: filepath.ToSlash(rel), via: via})
+			found = append(found, route{path: filepath.ToSlash(rel), via: via, python: python})
 		}
 	}
 	return found
@@ -127,6 +131,11 @@ func (p *Probe) editableInstalls(mentioned []string) (files []string) {
 			prefixes = append(prefixes, name[:i])
 		}
 	}
+	for name := range p.imports {
+		if prefix, _, ok := strings.Cut(name, "/lib/python"); ok {
+			prefixes = append(prefixes, prefix)
+		}
+	}
 	slices.Sort(prefixes)
 	for _, prefix := range slices.Compact(prefixes) {
 		for _, pattern := range []string{"*.pth", "*.egg-link", "_*editable*.py"} {
@@ -139,9 +148,12 @@ func (p *Probe) editableInstalls(mentioned []string) (files []string) {
 // SharedInstall returns an editable install of the worktree in an environment outside it, or "". The setup
 // of any other worktree redirects such an install.
 func (p *Probe) SharedInstall() string {
-	for _, f := range p.editableInstalls(p.paths(p.Test)) {
-		target, _ := filepath.EvalSymlinks(f) // a missing file has no content
-		if !strings.HasPrefix(target, p.Worktree+"/") && strings.Contains(readSmall(target), p.Worktree) {
+	worktree := realPath(p.Worktree)
+	for _, f := range p.editableInstalls(p.paths(p.Test + " " + p.Setup)) {
+		target := realPath(f)
+		content := readSmall(target)
+		leadsHere := strings.Contains(content, worktree) || strings.Contains(content, p.Worktree)
+		if leadsHere && !strings.HasPrefix(target, worktree+"/") {
 			return target
 		}
 	}
