@@ -19,6 +19,7 @@ var mainFlags = map[string]string{
 	"agent run":      "id can fleet max timeout drain last-line unknown-exit not-done-exit state-dir",
 	"agent test":     "can limit skip json cases min-score scorer",
 	"credential put": "preset model-api origin header allow fleet agent while keep replace json",
+	"crew run":       "test setup agents command acp agent-args review into remote budget task-budget until keep-running",
 	"eval":           "capability against each-agent input-field expect-field scorer within threshold dry-run json",
 	"start":          "data-dir node-id zone api peer gossip join advertise bootstrap-expect preset task-retention backup-dir cluster-key",
 	"submit":         "input guarantee key priority after deadline delay max-retries attempt-timeout fleet affinity limit limit-key file wait json",
