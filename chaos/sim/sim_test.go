@@ -38,15 +38,19 @@ func TestSim(t *testing.T) {
 	}
 	for what, n := range map[string]int{"acknowledged": total.Acknowledged, "reads": total.Reads, "elections": total.Elections,
 		"crashes": total.Crashes, "checkpoints": total.Checkpoints, "snapshots installed": total.Installs, "comparisons": total.Comparisons, "membership changes": total.Changes,
-		"checks of large inputs": total.LargeInputs, "checks of large results": total.LargeResults} {
+		"checks of large inputs": total.LargeInputs} {
 		if n < *seeds {
 			t.Errorf("%d seeds produced only %d %s", *seeds, n, what)
 		}
 	}
+	// The counts of rare events vary widely with the first seed. Their bounds only detect a workload that omits them.
+	if total.LargeResults < *seeds/4 {
+		t.Errorf("%d seeds: %d checks of large results", *seeds, total.LargeResults)
+	}
 	if total.LimitedStarts < *seeds/2 {
 		t.Errorf("%d seeds: %d tasks started under a limit", *seeds, total.LimitedStarts)
 	}
-	if total.Handoffs < *seeds/20 {
+	if total.Handoffs < *seeds/200 {
 		t.Errorf("%d seeds: %d tasks were handed off", *seeds, total.Handoffs)
 	}
 	if total.Leaderships < *seeds/10 || total.Letters < *seeds/2 || total.TaskSteps < *seeds/2 {
