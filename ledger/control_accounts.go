@@ -186,7 +186,7 @@ func (c *Control) accountsDelete(x *AccountsDelete) Outcome {
 	for _, id := range x.Accounts {
 		named[id] = true
 	}
-	c.accounts.removeFunc(func(a *Account) bool { return a.Millis <= x.IdleSince && named[a.AccountID] })
+	removeRows(&c.accounts, func(a *Account) bool { return a.Millis <= x.IdleSince && named[a.AccountID] })
 	return Outcome{}
 }
 

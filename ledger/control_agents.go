@@ -372,7 +372,7 @@ func (c *Control) agentOwner(x *AgentOwner) Outcome {
 		return invalidf("an agent ID is required, and names must not exceed %d bytes", maxNameBytes)
 	case old == x.Fleet:
 		return Outcome{Replayed: true}
-	case old == "" && c.owners.full() && !c.owners.removeFunc(func(o *owner) bool { return !c.AgentIDInUse(o.agent) }):
+	case old == "" && c.owners.full() && !removeRows(&c.owners, func(o *owner) bool { return !c.AgentIDInUse(o.agent) }):
 		return invalidf("the limit of %d agent IDs that belong to a fleet is reached", c.owners.limit)
 	case x.Fleet == "":
 		c.record(Record{Verb: VerbAgentOwner, Agent: x.Agent, Actor: x.By, Detail: "removed"})

@@ -193,12 +193,12 @@ func (x *Budget) detail() string {
 }
 
 func (c *Control) budgetRemove(x *BudgetRemove) Outcome {
-	old, o := c.budgets.removable(x.Name, x.By, "budget")
+	old, o := removableRow(&c.budgets, x.Name, x.By, "budget")
 	if old != nil {
 		c.budgets.remove(x.Name)
 		c.managers.remove(managedKey(TableBudgets, x.Name))
-		c.shares.removeFunc(func(s *Share) bool { return s.Budget == x.Name })
-		c.accounts.removeFunc(func(a *Account) bool { return a.Budget == x.Name })
+		removeRows(&c.shares, func(s *Share) bool { return s.Budget == x.Name })
+		removeRows(&c.accounts, func(a *Account) bool { return a.Budget == x.Name })
 		c.detachCharges(x.Name)
 		c.record(Record{Verb: VerbBudgetRemove, Actor: x.By, Fleet: old.Fleet, Detail: x.Name})
 	}
@@ -227,7 +227,7 @@ func (c *Control) budgetDraw(x *BudgetDraw) Outcome {
 	}
 	if !drew {
 		past := func(s *Share) bool { return s.Window != s.Meter.Window(c.now) }
-		if c.node(x.Node) == nil || len(s.Nodes) == maxDrawnNodes || !has && c.shares.full() && !c.shares.removeFunc(past) {
+		if c.node(x.Node) == nil || len(s.Nodes) == maxDrawnNodes || !has && c.shares.full() && !removeRows(&c.shares, past) {
 			return invalid("the node is unknown, or too many budget shares are in use")
 		}
 		s.Nodes = slices.Insert(s.Nodes, k, NodeDraw{Node: x.Node})

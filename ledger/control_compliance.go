@@ -113,7 +113,7 @@ func (c *Control) packPut(x *PackPut) Outcome {
 }
 
 func (c *Control) packRemove(x *PackRemove) Outcome {
-	if old, o := c.packs.removable(x.Name, x.By, "pack"); old == nil {
+	if old, o := removableRow(&c.packs, x.Name, x.By, "pack"); old == nil {
 		return o
 	}
 	for _, b := range c.bindings.rows {

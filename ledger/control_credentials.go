@@ -172,7 +172,7 @@ func (x *Credential) detail() string {
 }
 
 func (c *Control) credentialRemove(x *CredentialRemove) Outcome {
-	old, o := c.credentials.removable(x.Name, x.By, "credential")
+	old, o := removableRow(&c.credentials, x.Name, x.By, "credential")
 	if old != nil {
 		c.credentials.remove(x.Name)
 		c.managers.remove(managedKey(TableCredentials, x.Name))

@@ -112,7 +112,7 @@ func (c *Control) documentPut(x *DocumentPut) Outcome {
 }
 
 func (c *Control) documentRemove(x *DocumentRemove) Outcome {
-	old, o := c.documents.removable(x.Name, x.By, "document")
+	old, o := removableRow(&c.documents, x.Name, x.By, "document")
 	if old != nil {
 		c.documents.remove(x.Name)
 		_, verb := old.verbs()

@@ -205,8 +205,8 @@ func (c *Control) placementDigest(h uint64) uint64 {
 
 // clearMembers deletes the old cluster's members after a restore. Removed nodes stay removed.
 func (c *Control) clearMembers() {
-	c.members.removeFunc(func(*Member) bool { return true })
-	c.invites.removeFunc(func(*Invite) bool { return true })
+	removeRows(&c.members, func(*Member) bool { return true })
+	removeRows(&c.invites, func(*Invite) bool { return true })
 	for i := range c.placements {
 		c.touch(rowPlacement, shardRow(uint32(i)))
 	}

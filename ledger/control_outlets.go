@@ -136,11 +136,11 @@ func (c *Control) outletPut(x *OutletPut) Outcome {
 }
 
 func (c *Control) outletRemove(x *OutletRemove) Outcome {
-	old, o := c.outlets.removable(x.Name, x.By, "destination")
+	old, o := removableRow(&c.outlets, x.Name, x.By, "destination")
 	if old != nil {
 		c.outlets.remove(x.Name)
 		if len(c.Undelivered(x.Name)) > 0 {
-			c.undelivered.removeFunc(func(e *Undelivered) bool { return e.Outlet == x.Name })
+			removeRows(&c.undelivered, func(e *Undelivered) bool { return e.Outlet == x.Name })
 		}
 		c.record(Record{Verb: VerbOutletRemove, Actor: x.By, Fleet: old.Fleet, Detail: cut(c.journal.recordText(x.Name), maxDetailBytes)})
 	}

@@ -30,8 +30,6 @@ type controlTable[T any, P controlRow[T]] struct {
 	withPrefix             func(prefix string) []*T
 	put, putUnwatched, set func(*T)
 	remove                 func(key string)
-	removeFunc             func(match func(*T) bool) bool
-	removable              func(key, by, noun string) (*T, Outcome)
 }
 
 // tableMethods holds most methods of a controlTable. The compiler instantiates every method of every generic type
@@ -79,7 +77,7 @@ func initTable[T any, P controlRow[T]](t *controlTable[T, P], c *Control, prefix
 	m := tableMethods[T, P]{t}
 	*t = controlTable[T, P]{c: c, prefix: prefix, limit: limit, compare: strings.Compare,
 		value: m.value, values: m.values, withPrefix: m.withPrefix, put: m.put, putUnwatched: m.putUnwatched, set: m.set,
-		remove: m.remove, removeFunc: m.removeFunc, removable: m.removable}
+		remove: m.remove}
 	return tableCodec{prefix, m.row, m.restore, m.digest, m}
 }
 
@@ -153,8 +151,9 @@ func (t tableMethods[T, P]) remove(key string) {
 	}
 }
 
-// removeFunc deletes the objects that match, in order, and reports whether there were any.
-func (t tableMethods[T, P]) removeFunc(match func(*T) bool) bool {
+// removeRows deletes the objects that match, in order, and reports whether there were any. Unlike a method,
+// it is compiled only for the tables that use it.
+func removeRows[T any, P controlRow[T]](t *controlTable[T, P], match func(*T) bool) bool {
 	before := len(t.rows)
 	t.rows = slices.DeleteFunc(t.rows, func(x *T) bool {
 		if !match(x) {
@@ -167,8 +166,8 @@ func (t tableMethods[T, P]) removeFunc(match func(*T) bool) bool {
 	return len(t.rows) < before
 }
 
-// removable validates a delete command. It returns the object to delete, or nil and the rejection.
-func (t tableMethods[T, P]) removable(key, by, noun string) (*T, Outcome) {
+// removableRow validates a delete command. It returns the object to delete, or nil and the rejection.
+func removableRow[T any, P controlRow[T]](t *controlTable[T, P], key, by, noun string) (*T, Outcome) {
 	if len(by) > maxNameBytes {
 		return nil, invalidf("the caller name exceeds %d bytes", maxNameBytes)
 	}

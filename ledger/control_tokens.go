@@ -133,7 +133,7 @@ func (t *Token) detail() string {
 }
 
 func (c *Control) tokenRemove(x *TokenRemove) Outcome {
-	old, o := c.tokens.removable(string(x.Hash[:]), x.By, "token")
+	old, o := removableRow(&c.tokens, string(x.Hash[:]), x.By, "token")
 	if old != nil {
 		c.dropToken(old, x.By, "")
 	}

@@ -391,8 +391,8 @@ func (c *Control) forgetDeparted() {
 	for _, t := range departed[:(len(departed)+1)/2] {
 		gone[t.Agent] = true
 	}
-	c.tallies.removeFunc(func(t *Tally) bool { return gone[t.Agent] })
-	c.opinions.removeFunc(func(r *ratings) bool { return gone[r.key()] })
+	removeRows(&c.tallies, func(t *Tally) bool { return gone[t.Agent] })
+	removeRows(&c.opinions, func(r *ratings) bool { return gone[r.key()] })
 }
 
 // Evidence is what is known about the results of one version of an agent for one capability. The

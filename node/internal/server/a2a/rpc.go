@@ -42,14 +42,15 @@ type Config struct {
 }
 
 type server struct {
-	table *ops.Table
-	cfg   Config
+	table   *ops.Table
+	cfg     Config
+	methods map[string]method
 }
 
 // New returns a handler that serves the agent card at [CardPath] and JSON-RPC at all other paths.
 func New(table *ops.Table, cfg Config) http.Handler {
-	s := &server{table, cfg}
-	for _, m := range methods {
+	s := &server{table, cfg, methods()}
+	for _, m := range s.methods {
 		for _, name := range m.uses {
 			table.Named(name) // panics if there is no such operation
 		}
@@ -82,11 +83,10 @@ func newMethod[In any](run func(s *server, ctx context.Context, c *call, in *In)
 	}}
 }
 
-// methods maps JSON-RPC method names to their implementations.
-var methods map[string]method
-
-func init() { // avoids an initialization cycle
-	methods = map[string]method{
+// methods maps JSON-RPC method names to their implementations. A package variable would link the whole
+// server into the slim build.
+func methods() map[string]method {
+	return map[string]method{
 		"SendMessage":          newMethod((*server).send, "get_task"),
 		"SendStreamingMessage": newMethod((*server).stream, "get_task"),
 		"GetTask":              newMethod((*server).get, "get_task"),
@@ -104,7 +104,7 @@ func init() { // avoids an initialization cycle
 }
 
 // Methods returns the sorted names of the JSON-RPC methods.
-func Methods() []string { return slices.Sorted(maps.Keys(methods)) }
+func Methods() []string { return slices.Sorted(maps.Keys(methods())) }
 
 // call holds one request and the state of its response.
 type call struct {
@@ -235,7 +235,7 @@ func (s *server) do(ctx context.Context, c *call) error {
 	if v := requestVersion(cmp.Or(c.r.Header.Get("A2A-Version"), c.r.URL.Query().Get("A2A-Version")), req.Method); v != a2awire.Version {
 		return problem.RPCVersion.Errorf("unsupported A2A version %s; use %s", text.Header(v, 16), a2awire.Version)
 	}
-	m, ok := methods[req.Method]
+	m, ok := s.methods[req.Method]
 	if !ok {
 		return problem.UnknownRPCMethod.Errorf("there is no method %s", text.Header(req.Method, 64))
 	}
