@@ -38,7 +38,7 @@ const (
 // Schedule submits a task at the times of a cron expression. A request ignores the fields from NextAt on.
 type Schedule struct {
 	Name    string   `json:"name,omitempty" doc:"Unique in its fleet; up to 128 bytes"`
-	FleetID string   `json:"fleet_id,omitempty" doc:"The fleet of the schedule and its tasks; default \"default\""`
+	FleetID string   `json:"fleet_id,omitempty" doc:"The fleet of the schedule and its tasks. Default: the token's fleet, or \"default\""`
 	Cron    string   `json:"cron" doc:"Five fields, six with leading seconds, or a descriptor such as @daily or @every 90s"`
 	Zone    string   `json:"zone,omitempty" doc:"IANA time zone, such as Europe/Berlin; default UTC"`
 	Task    TaskSpec `json:"task" doc:"The task to submit. Its context receives the member schedule, with name and at"`

@@ -29,6 +29,11 @@ var (
 		meaning: "A task cannot be approved by its submitter or its agent.",
 		hint:    "ask another person to approve it with their own token or, on a cluster without authentication, with --by NAME",
 	})
+	CreatorAmbiguous = declare(entry{
+		code: "creator_ambiguous", status: 400, layer: 7, retry: api.RetryNo,
+		meaning: "An MCP call does not identify its caller's task, and a budget or the erasure of sensitive data depends on that task.",
+		hint:    "repeat the call with the lease of the task that you are doing or, if you have none, with your own name as me",
+	})
 	alreadyApproved = declare(entry{
 		code: "already_approved", status: 409, layer: 7, retry: api.RetryNo,
 		meaning: "This person has already approved the task.",

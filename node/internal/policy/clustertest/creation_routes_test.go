@@ -243,7 +243,9 @@ func (w *team) shareToken(role string) {
 	second := claim("second")
 	expect("one of two agents", "", "ann")
 	w.limitTrees()
-	expect("under a budget per task", "", "ann")
+	if got := h.tool("submit_task", toolArguments(w.spec("part"))); got != "creator_ambiguous" {
+		w.t.Errorf("under a budget per task: got %s, want creator_ambiguous", got)
+	}
 	expect("the older claim by name", `,"me":"first"`, first+" ann")
 	w.ok(w.Admin.Cancel(w.t.Context(), second, ""))
 	expect("perhaps the idle agent", "", "ann")
@@ -253,13 +255,17 @@ func (w *team) shareToken(role string) {
 func TestUnknownCreatorEscapesNoRule(t *testing.T) {
 	inTeam(t, func(w *team) {
 		h := w.claimPersonalTask()
-		w.submit(w.sam, w.spec("job"))
-		h.tool("claim_task", `"me":"second","can":["job:*"],"wait":5`)
+		h.toolResponse("claim_task", `"me":"second","can":["job:*"],"wait":1`) // stays idle
 		if got := h.tool("submit_task", toolArguments(w.spec("deploy"))); got != "rule_violated" {
 			w.t.Errorf("a forbidden task: got %s, want rule_violated", got)
 		}
 		if got := h.toolResponse("submit_task", toolArguments(w.spec("part"))); !strings.Contains(got, "not linked") {
 			w.t.Errorf("a permitted task: got %s, want a task with a warning", got)
+		}
+		w.submit(w.sam, w.spec("job"))
+		h.tool("claim_task", `"me":"second","can":["job:*"],"wait":5`)
+		if got := h.tool("submit_task", toolArguments(w.spec("part"))); got != "creator_ambiguous" {
+			w.t.Errorf("both agents hold a task: got %s, want creator_ambiguous", got)
 		}
 		payment := h.tool("submit_task", toolArguments(w.spec("pay"))+`,"me":"second"`)
 		if _, err := w.sam.Approve(w.t.Context(), payment, api.Judgement{}); nodetest.Code(err) != "self_approval" {

@@ -45,11 +45,11 @@ func (s *server) withCreator(ctx context.Context, in *taskFields) (context.Conte
 	if err != nil {
 		return ctx, err
 	}
-	ids, err := s.heldBy(ctx, agents)
-	if len(agents) == 1 && len(ids) == 1 {
-		return api.WithCreator(ctx, ids[0]), nil
+	held, err := s.heldBy(ctx, agents)
+	if held.Certain && len(held.IDs) == 1 {
+		return api.WithCreator(ctx, held.IDs[0]), nil
 	}
-	return tasks.WithPossibleCreators(ctx, ids), err
+	return tasks.WithPossibleCreators(ctx, held), err
 }
 
 // possibleAgents returns me if the caller may act as that agent, or else the agents that claim_task has registered
@@ -91,17 +91,20 @@ func (s *server) possibleAgents(ctx context.Context, me string) (agents []string
 
 // heldBy returns the tasks that the agents have claimed. An agent's own effects and the
 // record of a coding session are nobody's request, so they do not count.
-func (s *server) heldBy(ctx context.Context, agents []string) (ids []string, _ error) {
+func (s *server) heldBy(ctx context.Context, agents []string) (tasks.PossibleCreators, error) {
+	held := tasks.PossibleCreators{Certain: len(agents) > 0}
 	for _, agent := range agents {
 		page, err := tasks.ListOp.Call(ctx, s.table, api.TaskFilter{AgentID: agent, States: []string{"assigned", "running"}, Last: api.MaxPage, Brief: true})
 		if err != nil {
-			return nil, err
+			return tasks.PossibleCreators{}, err
 		}
+		before := len(held.IDs)
 		for i := range page.Tasks {
 			if t := &page.Tasks[i]; !t.SelfLeased && t.Action != workspace.Action {
-				ids = append(ids, t.TaskID)
+				held.IDs = append(held.IDs, t.TaskID)
 			}
 		}
+		held.Certain = held.Certain && len(held.IDs) > before
 	}
-	return ids, nil
+	return held, nil
 }

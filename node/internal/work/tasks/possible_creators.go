@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"context"
+	"slices"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -9,29 +10,56 @@ import (
 )
 
 // A request may come from the holder of one of several tasks, or from somebody who only shares their token. A wrong
-// guess would charge and erase unrelated work, so the new task gets no ancestor. It inherits the people and data classes
-// of every possible creator, so their rules apply. It cannot be rejected, because released clients name no creator.
+// guess would charge and erase unrelated work, so the new task gets no ancestor. Instead:
+//
+//   - It inherits the people and data classes of every possible creator, so their rules apply.
+//   - If the caller certainly holds one of them, it is rejected if it could escape a budget for a tree, or the erasure
+//     of sensitive data. A caller who may be idle is not rejected, because its task may rightly have no ancestor.
+
+// PossibleCreators lists the tasks that a caller may hold.
+type PossibleCreators struct {
+	IDs     []string
+	Certain bool // the caller holds at least one
+}
 
 type possibleCreatorsKey struct{}
 
 // WithPossibleCreators returns a context for a caller who may hold one of these tasks.
-func WithPossibleCreators(ctx context.Context, ids []string) context.Context {
-	return context.WithValue(ctx, possibleCreatorsKey{}, parseIDs(ids))
+func WithPossibleCreators(ctx context.Context, possible PossibleCreators) context.Context {
+	return context.WithValue(ctx, possibleCreatorsKey{}, possible)
 }
 
-// PossibleCreators returns the tasks of [WithPossibleCreators].
-func PossibleCreators(ctx context.Context) []ledger.TaskID {
-	ids, _ := ctx.Value(possibleCreatorsKey{}).([]ledger.TaskID)
-	return ids
+// PossibleCreatorsOf returns the value of [WithPossibleCreators].
+func PossibleCreatorsOf(ctx context.Context) PossibleCreators {
+	possible, _ := ctx.Value(possibleCreatorsKey{}).(PossibleCreators)
+	return possible
 }
 
 func (n *Tasks) inheritFromPossibleCreators(ctx context.Context, p *ledger.Provenance, fleet string) *api.Error {
-	for _, id := range PossibleCreators(ctx) {
+	possible := PossibleCreatorsOf(ctx)
+	for _, id := range parseIDs(possible.IDs) {
 		var from ledger.Provenance
 		if _, err := n.inherit(ctx, &from, id, fleet, false); err != nil {
 			return problem.From(err)
 		}
+		if possible.Certain && (slices.ContainsFunc(from.Classes, ledger.Sensitive) || n.hasTreeBudget(fleet, from.Ancestors)) {
+			return problem.CreatorAmbiguous.Errorf("the call does not say whether it is part of task %s, which has sensitive data or a budget", id)
+		}
 		p.Merge(&from, "")
 	}
 	return nil
+}
+
+// hasTreeBudget reports whether a budget may count a fleet's task together with one of its ancestors.
+func (n *Tasks) hasTreeBudget(fleet string, ancestors []ledger.TaskID) (found bool) {
+	n.Control.View(func(c *ledger.Control) {
+		found = slices.ContainsFunc(c.Budgets(), func(b *ledger.Budget) bool {
+			if !b.Extension.Task.IsZero() {
+				return slices.Contains(ancestors, b.Extension.Task)
+			}
+			perTask := b.Limit(ledger.MeterTaskTokens) > 0 || b.Limit(ledger.MeterTaskNano) > 0
+			return perTask && (b.Fleet == "" || b.Fleet == fleet)
+		})
+	})
+	return found
 }
