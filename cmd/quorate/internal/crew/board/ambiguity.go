@@ -19,6 +19,8 @@ func (e *AmbiguousError) Error() string {
 	otherwise := `move it below a heading "Notes"`
 	if len(e.Splits) > 1 {
 		otherwise = "--split " + e.Splits[1]
+	} else if e.Splits[0] == SplitLines { // a heading would change how the other lines are read
+		otherwise = `begin each task with "- [ ] "`
 	}
 	return fmt.Sprintf("line %d: cannot tell whether %q %s, so nothing was added; pass --split %s if so, or else %s",
 		e.Line, e.Text, e.Question, e.Splits[0], otherwise)
