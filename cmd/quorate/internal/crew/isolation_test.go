@@ -82,3 +82,12 @@ func TestInterruptedProbeRestoresTheInstall(t *testing.T) {
 	run.Wait()
 	f.expect("cat "+out+"/src/core.sh", ":")
 }
+
+func TestRefusalExpandsTheTabsOfACommand(t *testing.T) {
+	f := newFixture(t)
+	f.agent("a", 1, f.obey)
+	f.Test = `printf 'FAIL\tshop'; false`
+	f.expectRefusal("FAIL    shop")
+	f.Setup = f.Test
+	f.expectRefusal("FAIL    shop")
+}

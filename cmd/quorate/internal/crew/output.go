@@ -100,6 +100,9 @@ func (r *runner) keepOutput(ctx context.Context, a *durable.Attempt, output, pas
 	return f
 }
 
+// expandTabs prepares a command's output for an error, in which the CLI would print a tab as an escape.
+func expandTabs(output string) string { return strings.ReplaceAll(output, "\t", "    ") }
+
 // describeFailure returns the excerpt and the location of the whole output.
 func describeFailure(f *backlog.TestFailure) string {
 	if f.Log == "" {

@@ -149,7 +149,7 @@ func (r *runner) checkBase(ctx context.Context, tree *repo.Tree, base string) er
 	// The setup comes first, because it may install an agent.
 	failure, err := r.setUp(ctx, tree, place, nil)
 	if failure != "" {
-		return fmt.Errorf("the setup command fails on the base %.12s, so no task was started.\n%s", base, failure)
+		return fmt.Errorf("the setup command fails on the base %.12s, so no task was started.\n%s", base, expandTabs(failure))
 	} else if err != nil {
 		return err
 	}
