@@ -276,7 +276,7 @@ func (r *runner) drained() bool {
 	}
 	tasks, err := board.Tasks(r.alive, r.Client, r.Fleet, r.Backlog)
 	pending, _ := outlook(tasks, nil)
-	return err == nil && !pending
+	return err == nil && !pending && !r.revive(r.alive, tasks)
 }
 
 // outlook reports whether any task can continue without a person, and whether one only awaits its gate, or

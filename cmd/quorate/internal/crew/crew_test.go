@@ -322,19 +322,23 @@ func TestOnlyAMergeCompletesATask(t *testing.T) {
 	f.expect("git rev-parse night; git diff --name-only main night", f.expectItem(id, backlog.Merged, "").Commit+"\nfile")
 }
 
-func TestRuleCanRequireApprovalOfAMerge(t *testing.T) {
-	f := newFixture(t)
-	_, err := f.Client.PutPack(t.Context(), `{pack: merges, version: 1, title: Merges, rules: [{id: ask, title: Ask, trigger: {verbs: ["crew-merge:*"]},
+func (f *fixture) requireMergeApproval() {
+	_, err := f.Client.PutPack(f.Context(), `{pack: merges, version: 1, title: Merges, rules: [{id: ask, title: Ask, trigger: {verbs: ["crew-merge:*"]},
   validations: [{cel: task.approvers >= 1}], on_violation: require_approval, approvers: 1, message: ask first}]}`, "admin")
 	f.must(err)
-	_, err = f.Client.BindFleet(t.Context(), api.DefaultFleet, []string{"merges@1"}, "admin")
+	_, err = f.Client.BindFleet(f.Context(), api.DefaultFleet, []string{"merges@1"}, "admin")
 	f.must(err)
+}
+
+func TestRuleCanRequireApprovalOfAMerge(t *testing.T) {
+	f := newFixture(t)
+	f.requireMergeApproval()
 	f.agent("a", 1, f.obey)
 	id := f.add("touch file")
 	f.run()
 	_, merge, _ := strings.Cut(f.expectItem(id, backlog.NeedsYou, "approval").Detail, "approve ")
 	f.expect("git rev-list --count main..night", "0")
-	_, err = f.Client.Approve(t.Context(), strings.Trim(merge, "`"), api.Judgement{By: "approver"})
+	_, err := f.Client.Approve(t.Context(), strings.Trim(merge, "`"), api.Judgement{By: "approver"})
 	f.must(err)
 	f.run()
 	f.expectItem(id, backlog.Merged, "")

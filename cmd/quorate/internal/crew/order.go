@@ -10,6 +10,8 @@ package crew
 //   - A position counts only under the lease that saved it, and a waiting task lends out its worktree. The
 //     task in front therefore never needs a lease or a slot from the tasks behind it. It may wait for a
 //     new task that has borrowed its worktree.
+//   - A merge that awaits approval has no lease. If its change has resolved a conflict, the conflicting changes
+//     behind it are suspended, so that the run can end. A run later resumes them one at a time.
 //   - The order only saves turns. The merge's compare-and-swap protects the target without it.
 
 import (
@@ -70,6 +72,38 @@ func ahead(tasks []api.Task, id string, own backlog.Position, rejoining bool) st
 		}
 	}
 	return ""
+}
+
+// behindApproval is the obstacle of a conflicting change whose resolution an approval would outdate.
+const behindApproval = "another change to the same files awaits approval; approve or reject that merge first"
+
+// otherConflicts looks at the unfinished changes that share a file with a position, and have had a conflict. It
+// reports whether the merge of any awaits approval, and whether any is older.
+func otherConflicts(tasks []api.Task, own backlog.Position) (unapproved, older bool) {
+	for i := range tasks {
+		s := backlog.StateOf(&tasks[i])
+		queued := s.Position.LostRaces > 0 && s.Merged == "" && !finished(&tasks[i])
+		if queued && shareFile(own.Files, s.Position.Files) {
+			unapproved = unapproved || s.Phase == backlog.PhaseMerge && s.Question != ""
+			older = older || s.Position.Since.Before(own.Since)
+		}
+	}
+	return unapproved, older
+}
+
+// queueObstacle returns behindApproval if the task's next turn would be wasted, or "".
+func (j *job) queueObstacle(ctx context.Context) (string, error) {
+	if j.Phase != backlog.PhaseWork || j.Position.LostRaces == 0 {
+		return "", nil
+	}
+	tasks, err := board.Tasks(ctx, j.Client, j.Fleet, j.Backlog, "submitted", "ready", "assigned", "running")
+	if err != nil {
+		return "", client.Release(err, time.Second)
+	}
+	if unapproved, _ := otherConflicts(tasks, j.Position); unapproved {
+		return behindApproval, nil
+	}
+	return "", nil
 }
 
 // awaitFront gives the change a position if it has none, and returns when it is in front. until ends the wait.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/driver"
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
 )
 
@@ -75,6 +76,30 @@ func TestQueueLetsOtherFilesPassAndSurvivesARestart(t *testing.T) {
 	f.Agents[0].Slots = 1
 	f.run()
 	f.expectLines(a, 4, 9)
+}
+
+func TestResolvedChangeKeepsItsPlaceWhileItAwaitsApproval(t *testing.T) {
+	f := newFixture(t)
+	f.requireMergeApproval()
+	a := f.changelog(4, 4, func(context.Context, driver.Turn, int32) driver.Outcome { return finish("Resolved.", 0) })
+	for round, want := range []int{4, 1, 1, 1} {
+		f.run()
+		page, err := f.Client.Tasks(t.Context(), api.TaskFilter{States: []string{"awaiting_approval"}})
+		f.must(err)
+		if len(page.Tasks) != want {
+			t.Fatalf("round %d: %d merges await approval, want %d", round, len(page.Tasks), want)
+		}
+		for i := range page.Tasks {
+			if round == 2 { // the last change must continue without this one
+				_, err = f.Client.Cancel(t.Context(), page.Tasks[i].TaskID, "unwanted")
+			} else {
+				_, err = f.Client.Approve(t.Context(), page.Tasks[i].TaskID, api.Judgement{By: "approver"})
+			}
+			f.must(err)
+		}
+	}
+	f.run()
+	f.expectLines(a, 3, 7)
 }
 
 func TestHeldChangeLeavesTheQueue(t *testing.T) {

@@ -38,6 +38,9 @@ type standing struct {
 func (j *job) reconcile(ctx context.Context, t *api.Task) error {
 	for !j.overridden {
 		s, err := j.standingOf(ctx, t, j.State.Into)
+		if err == nil && s == (standing{}) {
+			s.obstacle, err = j.queueObstacle(ctx)
+		}
 		if err != nil {
 			return err
 		}
@@ -54,6 +57,8 @@ func (j *job) reconcile(ctx context.Context, t *api.Task) error {
 			break
 		}
 		j.releaseSlot()
+		j.Position.Front = false
+		j.inFront = false
 		j.Blocked = fmt.Sprintf("%s\nTo continue regardless, run `quorate task signal %s %s %s`", s.obstacle, t.TaskID, proceedSignal, proceedAnyway)
 		j.note("waits: %s", s.obstacle)
 		if err := j.save(ctx); err != nil {
@@ -189,24 +194,26 @@ func (r *runner) revive(ctx context.Context, tasks []api.Task) (changed bool) {
 				r.say("%s  is retried, because its dependency has recovered", t.TaskID)
 				states[t.TaskID], changed = retried.State, true
 			}
-		case recheck && t.Suspended:
-			changed = r.resume(ctx, t) || changed
+		case t.Suspended && r.obstacleGone(ctx, t, tasks, recheck):
+			_, err := r.Client.Signal(ctx, t.TaskID, api.SignalRequest{Name: proceedSignal, Value: json.RawMessage("true"), Key: fmt.Sprint("epoch-", t.Epoch)})
+			changed = err == nil || changed
 		}
 	}
 	return changed
 }
 
-// resume signals a suspended task if its obstacle is gone, and reports whether it did.
-func (r *runner) resume(ctx context.Context, t *api.Task) bool {
+// obstacleGone reports whether a task that an obstacle has suspended can proceed. It reads git only with recheck.
+func (r *runner) obstacleGone(ctx context.Context, t *api.Task, tasks []api.Task, recheck bool) bool {
 	state := backlog.StateOf(t)
-	if state.Blocked == "" {
+	if strings.HasPrefix(state.Blocked, behindApproval) {
+		unapproved, older := otherConflicts(tasks, state.Position)
+		return !unapproved && !older
+	}
+	if state.Blocked == "" || !recheck {
 		return false
 	}
-	if s, err := r.standingOf(ctx, t, state.Into); err != nil || s.obstacle != "" {
-		return false
-	}
-	_, err := r.Client.Signal(ctx, t.TaskID, api.SignalRequest{Name: proceedSignal, Value: json.RawMessage("true"), Key: fmt.Sprint("epoch-", t.Epoch)})
-	return err == nil
+	s, err := r.standingOf(ctx, t, state.Into)
+	return err == nil && s.obstacle == ""
 }
 
 // remember keeps the commits of merged items in this clone. After an error, the next run tries again.

@@ -90,9 +90,7 @@ func (j *job) advance(ctx context.Context, t *api.Task) error {
 	}
 	paid := j.Phase == backlog.PhaseWork || j.Phase == backlog.PhaseReview
 	if paid && j.Position.LostRaces > 0 && !j.inFront {
-		if err := j.awaitFront(ctx, j.working); err != nil {
-			return err
-		}
+		return j.awaitFront(ctx, j.working) // the checks above are repeated after the wait
 	}
 	switch j.Phase {
 	case "", backlog.PhaseWork:
