@@ -29,6 +29,10 @@ func TestSpareKeyReplacesOnlyAGeneratedKeyThatIsNotInDoubt(t *testing.T) {
 	} {
 		var requests atomic.Int32
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method != http.MethodPost || r.Header.Get("X-Quorate-Actor") != "tester" {
+				http.NotFound(w, r) // a health probe, or another test's client of a stopped node with this port
+				return
+			}
 			body, _ := io.ReadAll(r.Body)
 			v := api.SubmitVerdict{TaskID: string(body)}
 			if n := int(requests.Add(1)); n <= len(x.script) {
