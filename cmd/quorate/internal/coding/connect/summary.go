@@ -40,7 +40,7 @@ func (o *Options) conclude(plans []agentPlan) error {
 		}
 		for _, f := range p.files {
 			if f.problem != nil {
-				fmt.Fprintf(&skipped, "  %s, %s: %v\n", p.Title, f.Path, f.problem)
+				display.Say(&skipped, "  %s, %s: %v\n", p.Title, f.Path, f.problem)
 			}
 		}
 	}
