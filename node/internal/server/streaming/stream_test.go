@@ -266,7 +266,7 @@ func TestSession(t *testing.T) {
 // A protocol violation ends only the offending session, with a layer 2 or 3 error.
 func TestProtocolViolations(t *testing.T) {
 	f := newFake()
-	url := serve(t, f, Config{HelloTimeout: 200 * time.Millisecond})
+	url := serve(t, f, Config{HelloTimeout: time.Minute})
 	other := open(t, dial(t, url), hello("other", 0))
 	receive(t, other)
 	for _, c := range brokenRules() {
@@ -285,7 +285,8 @@ func TestProtocolViolations(t *testing.T) {
 	t.Run("silence", func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 		defer cancel()
-		st := dial(t, url).Session(ctx)
+		impatient := serve(t, newFake(), Config{HelloTimeout: 200 * time.Millisecond})
+		st := dial(t, impatient).Session(ctx)
 		defer st.CloseRequest()
 		if err := st.Send(nil); err != nil {
 			t.Fatal(err)
