@@ -105,7 +105,7 @@ func (s *session) outcome(ctx context.Context) (verdict, reason string) {
 		}
 		return verdictCancel, "" // the user reviews the changes and commits them
 	case len(s.Lost) > 0:
-		return verdictCancel, "the changes to " + display.Short(filepath.Base(s.Lost[0]), 80) + " were discarded; `quorate hook restore` recovers them"
+		return verdictCancel, "the changes to " + display.Short(filepath.Base(slices.Min(s.Lost)), 80) + " were discarded; `quorate hook restore` recovers them"
 	case s.Edited && !s.Committed:
 		return verdictCancel, "the session left no changes"
 	}
