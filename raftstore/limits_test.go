@@ -262,7 +262,8 @@ func TestMalformedMessages(t *testing.T) {
 	if _, err := s.ReadIndex(context.Background(), 0); err != nil {
 		t.Error(err)
 	}
-	if after := s.Status()[0]; after.Term != before.Term || after.LastIndex != before.LastIndex {
+	// LastIndex lags by up to a tick, whereas Commit is current.
+	if after := s.Status()[0]; after.Term != before.Term || max(after.LastIndex, after.Commit) != before.Commit {
 		t.Errorf("changed: %+v, before %+v", after, before)
 	}
 }
