@@ -109,14 +109,19 @@ func divergedHistory(o *operator) {
 
 // One node is lost, and another has lost the end of its log, so there is no leader.
 func lostLogTail(o *operator) {
-	const endMarker = 64 // bytes
-	id, n := o.Submit(job), o.Nodes[0]
-	o.Advance(time.Second)
+	n := o.Nodes[0]
+	log := slices.Max(n.Files("*/*.wal"))
+	end := func() int { return len(bytes.TrimRight(o.readOf(n, log), "\x00")) }
+	beforeTask := end()
+	id := o.Submit(job)
+	o.Advance(3 * time.Second) // until the node has recorded how far its log reaches
 	for _, each := range o.Nodes {
 		each.Kill()
 	}
-	log := slices.Max(n.Files("*/*.wal"))
-	n.FlipBit(log, len(bytes.TrimRight(o.readOf(n, log), "\x00"))-endMarker)
+	// The task's record need not be the last, so all later ones are lost too.
+	file := must(n.FS.OpenReadWrite(log, ""))(o.t)
+	o.ok(file.WriteAt(make([]byte, end()-beforeTask), int64(beforeTask)))
+	o.ok(nil, file.Close())
 	n.Restart()
 	o.Nodes[1].Restart()
 	o.warned("placement")
