@@ -26,7 +26,7 @@ func (s *Store) stop(abort bool) error {
 	}
 	close(s.quit)
 	s.env.group.pace.hurry.Store(true)
-	s.admin.Lock() // waits for a running Create or Drop and blocks new ones
+	s.admin.Lock() // waits for a running Start, Create or Drop and blocks new ones
 	defer s.admin.Unlock()
 	if !s.started.Swap(true) {
 		for _, sh := range s.all() { // never ran

@@ -22,7 +22,7 @@ type Store struct {
 	loops   sync.WaitGroup // ticker, marks writer
 
 	started   atomic.Bool
-	admin     sync.Mutex // held by Bootstrap, Create and Drop
+	admin     sync.Mutex // held by Bootstrap, Start, Create, Drop and Close
 	watch     diskWatch
 	reached   peerPositions
 	receiving sync.Map      // shard → true while a snapshot for it is being received
@@ -177,6 +177,8 @@ func (s *Store) Bootstrap(shards uint32, voters []uint64) error {
 
 // Start starts the store's goroutines. Call it before Step and Receive.
 func (s *Store) Start() {
+	s.admin.Lock()
+	defer s.admin.Unlock()
 	if s.started.Swap(true) {
 		return
 	}
