@@ -149,7 +149,7 @@ smoke-cross: build
 # processes, which the race detector cannot see. RACE_SKIP names tests of volume,
 # which take minutes with the detector; `make race RACE_SKIP=` runs them too.
 # RACE_SHORT=1 also skips the scheduler's model checks, which start no goroutine.
-RACE_SKIP ?= ^Test($(if $(RACE_SHORT),.*Exhaustive|)Chaos|LargeAcrossNodes|ManyAgentsAreListed|OneKeyTenThousandTimes|TenBudgets|ShortMinorityStandsAside|GrowthDoublesCapacity|Model|Conformance|TypeScript.*|Python.*|.*InABrowser)$$
+RACE_SKIP ?= ^Test($(if $(RACE_SHORT),.*Exhaustive|)Chaos|LargeAcrossNodes|ManyAgentsAreListed|OneKeyTenThousandTimes|TenBudgets|ShortMinorityStandsAside|GrowthDoublesCapacity|GrownClusterAvoidsFullShards|LargestCluster|Headroom|SmallTasksAndArchive|BacklogWithStepsDrains|Model|Conformance|TypeScript.*|Python.*|.*InABrowser)$$
 RACE_PACKAGES = ./ledger/... ./raftstore/... ./sched/... ./gossip/... ./node/... ./cmd/quorate/internal/crew/...
 RACE          = CGO_ENABLED=1 $(GOTEST) $(TOOLS) -race -timeout 20m -parallel 4 -skip '$(RACE_SKIP)'
 VIRTUAL_TIME  = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(RACE_PACKAGES) | awk '/testing\/synctest|\/nodetest/ {print $$1}'
