@@ -10,7 +10,7 @@ import (
 
 // statuses has three groups, in the order of statusReasons.
 const statuses = `(?:(done|completed?|finished|closed|fixed|resolved|shipped|deployed|released|merged|implemented|archived|` +
-	`erledigt|fertig|terminée?s?|fait|hecho|completad[oa]s?|concluíd[oa]s?|fatto|готово|сделано|已完成|完了|완료)|` +
+	`erledigt|fertig|terminée?s?|fait|hecho|listo|completad[oa]s?|concluíd[oa]s?|fatto|готово|сделано|已完成|完了|완료)|` +
 	`(wo?n.?t ?(?:do|fix)|(?:will|do) not (?:do|fix)|rejected|cancell?ed|dropped|abandoned|declined|obsolete|out.of.scope|` +
 	`not (?:planned|doing|in scope)|non.?goals)|` +
 	`(in.(?:progress|review|flight|qa|testing)|(?:ready for|under|needs|awaiting) (?:review|discussion)|doing|wip|ongoing|blocked|waiting|on.hold|paused|` +
@@ -21,7 +21,7 @@ var statusReasons = []string{skipDone, skipDropped, skipInactive}
 // These match the result of [words].
 var (
 	statusWords = lazyregexp.New(`^(?:(?:please|recently|already|currently|explicitly|work|maybe|for|tasks|what i?s) )?` + statuses +
-		`(?: (?:tasks|items|features|work|issues|bugs|goals|plans|enhancements|improvements|ideas|someday|maybe|(?:these|the following)(?: .*)?|yet|so far|(?:and )?(?:deployed|merged|shipped)|today|yesterday|(?:(?:in|on|by|for|this|last|until) |v?\d).*))?$`)
+		`(?: (?:tasks|items|things|features|work|issues|bugs|goals|plans|enhancements|improvements|ideas|someday|maybe|(?:these|the following)(?: .*)?|yet|so far|(?:and )?(?:deployed|merged|shipped)|today|yesterday|(?:(?:in|on|by|for|this|last|until) |v?\d).*))?$`)
 	openWords  = lazyregexp.New(`^(?:|open(?:ed)?|reopened|to ?do|new|no|ready|next|planned|pending|backlog|not (?:started|done))$`)
 	listWords  = lazyregexp.New(`^(?:\S+ ){0,2}(?:backlog|to ?dos?|tasks|tonight)$`)
 	groupWords = lazyregexp.New(`^(?:(?:phase|milestone|sprint|stage|week|wave|version|release) (?:v?\d+|[a-z]|[ivx]+|one|two|three)\b.*|[vpq]\d+(?: \d+)*|(?:\S+ )?priority|` +
@@ -29,6 +29,7 @@ var (
 	ruleWords = lazyregexp.New(`^(?:(?:ground|general|house|global|project|coding|agent|working|status|priority) )?` +
 		`(?:rules|conventions|guidelines|constraints|instructions|legend|definition of done|before you start|(?:please )?keep in mind|how to use|` +
 		`how we work|before you open a (?:pr|pull request)|order of work|(?:suggested|recommended) order)(?: (?:for|this) .*)?$`)
+	areaWords   = lazyregexp.New(`^(?:tests|testing|docs|documentation|ui|ux|api|cli|(?:front|back) ?end|performance|security|others?|misc(?:ellaneous)?)$`)
 	noteWords   = lazyregexp.New(`^(?:notes?|context|background|overview|about|intro(?:duction)?|summary|references|risks|open questions|(?:table of )?contents|current stat(?:e|us))$`)
 	detailWords = lazyregexp.New(`^(?:(?:acceptance|done when|steps|describe the|(?:how )?to reproduce)\b.*|(?:expected|actual|current)(?: behaviou?r| results?)?|` +
 		`(?:additional )?context|background|description|details|requirements|summary|environment|problem|motivation|(?:proposed )?solution|reproduction|screenshots|logs)$`)
@@ -42,9 +43,10 @@ var (
 	prohibition   = lazyregexp.New(`(?i)^\W*(?:please )?(?:(?:do not|don.?t|never) (?:touch|modify|edit|change|commit|push)|always run|rules?:)\s`)
 	statusField   = lazyregexp.New(`(?i)(?:^| [|·] )\W*(?:status|state)[*_]*:([^|·]*)`)
 	doneMark      = lazyregexp.New(`^[*_]*[✅✔✓☑☒]|[✅✔✓☑]\x{FE0F}?[*_ \d-]*$|✅\W*(?i:done|complete)|\((?i:done|fixed) by [^()]*\)$|^x \d{4}-|^\[[xX]\]\pL|^DONE\s|\s@done\b|^:(?:white|heavy)_check_mark:|_check_mark:$`)
-	struck        = lazyregexp.New(`^\**~~[^~]+~~(?:$|\s*[^\pL\s]|\s+(?i:done|fixed))`)
-	statusMark    = lazyregexp.New(`(?i)^\PL*` + statuses + `[*_]*(?:[:\])]| [-–—] )|\s[*_]*[(\[]` + statuses + `(?:(?:[:,]| in | on | for | \d)[^()]*)?[)\]]\W*$|\s[-–—]+ \W*` + statuses + `(?: in (?:PR )?#\d+)?\W*$`)
-	headingParts  = lazyregexp.New(`[/(\[:,–—]| - `)
+	struck        = lazyregexp.New(`^\**(?:~~[^~]+~~|<(?:del|s|strike)>[^<]+</(?:del|s|strike)>)(?:$|\s*[^\pL\s]|\s+(?i:done|fixed))`)
+	statusMark    = lazyregexp.New(`(?i)^\PL*` + statuses + `[*_]*(?:[:\])]| [-–—] )|\s[*_]*[(\[]` + statuses + `(?:(?:[:,]| in | on | for | \d)[^()]*)?[)\]]\W*$|\s[-–—]+ \W*` + statuses + `(?: in (?:PR )?#\d+)?\W*$|` +
+		`^\*\*[^*]+\*\* [-–—] ` + statuses + `:`)
+	headingParts = lazyregexp.New(`[/(\[:,–—]| - `)
 )
 
 // words returns text in lower case, without punctuation, symbols and a leading number.
