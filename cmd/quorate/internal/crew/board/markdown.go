@@ -136,7 +136,7 @@ func blockAt(lines []string, i int) (b block, err error) {
 		if b.kind, b.text = itemBlock, rest[len(marker):]; fenceLine().MatchString(b.text) {
 			b.to, err = fenceEnd(lines, i, b.text)
 		}
-	case i+1 < len(lines) && underline().MatchString(lines[i+1]) && (beginsParagraph(lines, i) || isOverlined(lines, i)):
+	case i+1 < len(lines) && underline().MatchString(lines[i+1]) && (i == 0 || lines[i-1] == ""):
 		if b.kind, b.level, b.to = headingBlock, 1, i+2; lines[i+1][0] == '-' {
 			b.level = 2
 		}
@@ -146,13 +146,6 @@ func blockAt(lines []string, i int) (b block, err error) {
 	}
 	b.status = cmp.Or(b.status, markedStatus(b.text))
 	return b, err
-}
-
-func beginsParagraph(lines []string, i int) bool { return i == 0 || lines[i-1] == "" }
-
-// isOverlined reports whether line i has its underline above it too, as a reStructuredText title may.
-func isOverlined(lines []string, i int) bool {
-	return lines[i-1] == lines[i+1] && len(lines[i-1]) >= len(lines[i]) && beginsParagraph(lines, i-1)
 }
 
 // countCheckboxes counts the list items with a checkbox, at any depth.

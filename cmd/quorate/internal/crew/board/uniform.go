@@ -110,7 +110,7 @@ func (p *parser) followsBlank(b block) bool { return b.from > 0 && p.lines[b.fro
 func (p *parser) checkLines() error {
 	var spaced, adjacent bool
 	for i, c := range p.candidates {
-		if words(c.text) == "" || strings.HasSuffix(c.text, ":") && !c.hasBody {
+		if words(c.text) == "" || strings.HasSuffix(c.text, ":") && !c.hasBody || p.isBanner(c.from) {
 			return p.doubt(c, "it has the form of a caption")
 		}
 		if i > 0 && isURL(c.text) && !isURL(p.candidates[i-1].text) {
@@ -129,6 +129,14 @@ func (p *parser) checkLines() error {
 		return p.doubt(p.candidates[i], "the file has paragraphs of several lines")
 	}
 	return nil
+}
+
+// isBanner reports whether line i is between two equal rules, like a title in reStructuredText.
+func (p *parser) isBanner(i int) bool {
+	if i == 0 || i+1 == len(p.lines) || i > 1 && p.lines[i-2] != "" {
+		return false
+	}
+	return p.lines[i-1] == p.lines[i+1] && underline().MatchString(p.lines[i-1])
 }
 
 func isURL(text string) bool { return strings.Contains(text, "://") && !strings.Contains(text, " ") }

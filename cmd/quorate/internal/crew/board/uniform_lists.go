@@ -57,7 +57,13 @@ func (p *parser) checkLists(root *outline) error {
 
 // sharesFields reports whether two sections fill in one template, so that their items may be the details of tasks.
 func (l listForm) sharesFields(other listForm) bool {
-	return l.first.owner != other.first.owner && len(l.fields) > 1 && slices.Equal(l.fields, other.fields)
+	shared := 0
+	for _, label := range l.fields {
+		if slices.Contains(other.fields, label) {
+			shared++
+		}
+	}
+	return shared > 1 && l.first.owner != other.first.owner
 }
 
 // hasLongHeading reports whether a heading is too long for the name of a section.
@@ -65,15 +71,16 @@ func (o *outline) hasLongHeading() bool {
 	return !o.title && o.role == unknownRole && len(strings.Fields(words(o.head.text))) > maxGroupWords
 }
 
-// opensFile reports whether nothing but the title "TODO" introduces the list that c begins.
-func (c candidate) opensFile() bool {
-	return c.intro.text == "" && slices.Contains([]string{"", "todo", "todos", "to do"}, words(c.owner.head.text))
+// opensFile reports whether nothing but the title "To do" introduces a list, and it is not the file's metadata.
+func (l listForm) opensFile() bool {
+	title := words(l.first.owner.head.text)
+	return l.first.intro.text == "" && len(l.fields) == 0 && slices.Contains([]string{"", "todo", "todos", "to do"}, title)
 }
 
 // lacks names a feature that only the other list has, or returns "".
 func (l listForm) lacks(other listForm) string {
 	switch {
-	case other.captioned && !l.captioned && !l.first.opensFile():
+	case other.captioned && !l.captioned && !l.opensFile():
 		return "heading"
 	case other.workCaption && !l.workCaption:
 		return `heading such as "Tasks"`
@@ -101,8 +108,8 @@ func (p *parser) listForms(root *outline) (lists []listForm) {
 		if c.marked() {
 			list.marked++
 		}
-		label, _, isField := strings.Cut(c.text, ":")
-		if isField && !slices.Contains(list.fields, label) {
+		label := fieldLabel().FindString(c.text)
+		if label != "" && !c.marked() && !slices.Contains(list.fields, label) {
 			list.fields = append(list.fields, label)
 		}
 		list.numbered = list.numbered && numberedTitle().MatchString(c.text)
