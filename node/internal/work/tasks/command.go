@@ -73,6 +73,9 @@ func (n *Tasks) checkedCommand(ctx context.Context, b *builder, plain *ledger.Su
 		b.like = s
 	}
 	c, ruled, err := n.taskCommand(b, plain, s, i, action)
+	if err == nil {
+		err = b.inherited.rejection
+	}
 	if err == nil && (b.child || action != nil) {
 		err = n.checkGrant(ctx, c, s)
 	}

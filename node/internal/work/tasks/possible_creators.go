@@ -35,19 +35,20 @@ func PossibleCreatorsOf(ctx context.Context) PossibleCreators {
 	return possible
 }
 
-func (n *Tasks) inheritFromPossibleCreators(ctx context.Context, p *ledger.Provenance, fleet string) *api.Error {
+// inheritFromPossibleCreators adds their provenance to p. It returns the reason to reject a new task, if there is one.
+func (n *Tasks) inheritFromPossibleCreators(ctx context.Context, p *ledger.Provenance, fleet string) (rejection *api.Error, _ error) {
 	possible := PossibleCreatorsOf(ctx)
 	for _, id := range parseIDs(possible.IDs) {
 		var from ledger.Provenance
 		if _, err := n.inherit(ctx, &from, id, fleet, false); err != nil {
-			return problem.From(err)
+			return nil, err
 		}
 		if possible.Certain && (slices.ContainsFunc(from.Classes, ledger.Sensitive) || n.hasTreeBudget(fleet, from.Ancestors)) {
-			return problem.CreatorAmbiguous.Errorf("the call does not say whether it is part of task %s, which has sensitive data or a budget", id)
+			return problem.CreatorAmbiguous.Errorf("the call does not say whether it is part of task %s, which has sensitive data or a budget", id), nil
 		}
 		p.Merge(&from, "")
 	}
-	return nil
+	return nil, nil
 }
 
 // hasTreeBudget reports whether a budget may count a fleet's task together with one of its ancestors.

@@ -31,8 +31,9 @@ func WithProvenance(ctx context.Context, p *ledger.Provenance) context.Context {
 
 // inheritance holds the values that a new task gets from its caller, creator and parent.
 type inheritance struct {
-	provenance []byte // encoded
-	priority   string // of the parent, or else the creator; empty if there is none to inherit
+	provenance []byte     // encoded
+	priority   string     // of the parent, or else the creator; empty if there is none to inherit
+	rejection  *api.Error // applies only to a new task, so that a repeated key is still replayed
 }
 
 func (n *Tasks) inheritanceFor(ctx context.Context, b *builder, s *api.TaskSpec, action bool) (inherited inheritance, _ *api.Error) {
@@ -50,9 +51,11 @@ func (n *Tasks) inheritanceFor(ctx context.Context, b *builder, s *api.TaskSpec,
 	if given, ok := ctx.Value(provenanceKey{}).(*ledger.Provenance); ok {
 		p = *given
 	}
-	if e := n.inheritFromPossibleCreators(ctx, &p, cmp.Or(s.FleetID, api.DefaultFleet)); e != nil {
-		return inherited, e
+	rejection, err := n.inheritFromPossibleCreators(ctx, &p, cmp.Or(s.FleetID, api.DefaultFleet))
+	if err != nil {
+		return inherited, problem.From(err)
 	}
+	inherited.rejection = rejection
 	format5 := n.FormatOf(spec.ControlShard) >= ledger.Format5
 	// The creator is first, so that its root pays whichever parent the holder names.
 	for _, from := range [...]string{creator, s.ParentTaskID} {
