@@ -168,6 +168,7 @@ func TestPossibleNotesNeedASplit(t *testing.T) {
 		"====\nMenu\n====\n\nx\n\ny":                                                          2,
 		"# To do\n- Owner: A\n## Cart\n- Tax":                                                 2,
 		"## Cart\n- Add tax\n## Testing\n- CI is slow":                                        4,
+		"## Tax\n- owner: A\n- follow-up: x\n## Logo\n- owner: B\n- follow-up: y":             1,
 		"Cart:\nTax":    1,
 		"Shop\n~~\nTax": 2,
 		"The shop, which we rewrote in the spring of last year,\nhas many users.\n\nTax": 1,

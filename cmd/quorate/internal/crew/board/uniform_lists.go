@@ -109,7 +109,7 @@ func (p *parser) listForms(root *outline) (lists []listForm) {
 			list.marked++
 		}
 		label := fieldLabel().FindString(c.text)
-		if label != "" && !c.marked() && !slices.Contains(list.fields, label) {
+		if label != "" && !c.marked() && !changeType().MatchString(label) && !slices.Contains(list.fields, label) {
 			list.fields = append(list.fields, label)
 		}
 		list.numbered = list.numbered && numberedTitle().MatchString(c.text)
