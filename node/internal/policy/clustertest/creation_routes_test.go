@@ -248,8 +248,8 @@ func (w *team) shareToken(role string) {
 	if got := h.tool("submit_task", toolArguments(w.spec("part"))); got != "creator_ambiguous" {
 		w.t.Errorf("under a budget per task: got %s, want creator_ambiguous", got)
 	}
-	if got := h.toolResponse("submit_task", early); !strings.Contains(got, accepted) || strings.Contains(got, "not linked") {
-		w.t.Errorf("a repeated key: got %s, want task %s without a warning", got, accepted)
+	if got := h.toolResponse("submit_task", early); !strings.Contains(got, accepted) || !strings.Contains(got, "submitted before") {
+		w.t.Errorf("a repeated key: got %s, want task %s, replayed", got, accepted)
 	}
 	expect("the older claim by name", `,"me":"first"`, first+" ann")
 	w.ok(w.Admin.Cancel(w.t.Context(), second, ""))

@@ -99,8 +99,11 @@ func (s *server) submit(ctx context.Context, in *submitArgs) (any, error) {
 		return nil, v[0].Error
 	}
 	out := toolOutput{TaskID: v[0].TaskID, State: v[0].State}
-	if len(tasks.PossibleCreatorsOf(ctx).IDs) > 0 && !v[0].Replayed {
+	if len(tasks.PossibleCreatorsOf(ctx).IDs) > 0 {
 		out.Next = "it is submitted, but not linked to a claimed task's budget and erasure: in later calls, pass your lease, or else me"
+		if v[0].Replayed {
+			out.Next = "it was submitted before, and may lack the link to a claimed task's budget and erasure: in later calls, pass your lease, or else me"
+		}
 	}
 	return out, nil
 }
