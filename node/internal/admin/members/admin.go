@@ -370,10 +370,28 @@ func (n *Members) hostsHere(context.Context, struct{}) ([]uint32, error) {
 func (n *Members) promoteJoined(members []ledger.Member, views []shardView) {
 	for _, m := range members {
 		if (m.State == ledger.MemberJoining || m.State == ledger.MemberAway) && slices.Contains(views[spec.ControlShard].Learners, m.RaftID) && n.learnerReady(spec.ControlShard, m.RaftID) {
-			a := n.DoLocal(n.Ctx, spec.ControlShard, []ledger.Command{&ledger.NodeState{RaftID: m.RaftID, State: ledger.MemberActive, By: "administrator"}})[0]
-			n.Cfg.Logger.Info("node is now a full member", "layer", "L5", "node", m.NodeID, "code", a.Outcome.Code.String())
+			n.promote(m)
 		}
 	}
+}
+
+// promote makes m a full member, unless its state has changed since the start of the pass. The ledger would take the
+// command for the cancellation of a removal.
+func (n *Members) promote(m ledger.Member) {
+	if n.lockMembership(n.Ctx) != nil {
+		return
+	}
+	defer n.unlockMembership()
+	if n.AwaitControl(n.Ctx) != nil { // another node may have led the shard during this pass
+		return
+	}
+	var current ledger.Member
+	n.Control.View(func(c *ledger.Control) { current, _ = c.Member(m.RaftID) })
+	if current.State != m.State {
+		return
+	}
+	a := n.DoLocal(n.Ctx, spec.ControlShard, []ledger.Command{&ledger.NodeState{RaftID: m.RaftID, State: ledger.MemberActive, By: "administrator"}})[0]
+	n.Cfg.Logger.Info("node is now a full member", "layer", "L5", "node", m.NodeID, "code", a.Outcome.Code.String())
 }
 
 // sweep deletes replicas that belong to no raft group, and retires nodes that are being removed and

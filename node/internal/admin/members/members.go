@@ -153,15 +153,38 @@ func (n *Members) nodesHere(ctx context.Context, q nodesRequest) (nodesResponse,
 		}
 		err = n.decideWithinLimit(ctx, q.NodeID, cmd)
 	default:
-		cmd, err = n.stateCommand(ctx, q)
-		if err == nil {
-			err = n.decideNode(ctx, cmd)
-		}
+		err = n.changeState(ctx, q)
 	}
 	if err != nil {
 		return nodesResponse{}, err
 	}
 	return nodesResponse{Nodes: n.listNodes(q.NodeID)}, nil
+}
+
+// lockMembership orders the commands that depend on the current members. It is held from reading them until the
+// command is applied. Only the leader of the control shard proposes such commands.
+func (n *Members) lockMembership(ctx context.Context) error {
+	select {
+	case n.deciding <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (n *Members) unlockMembership() { <-n.deciding }
+
+// changeState changes a member's state as q requests.
+func (n *Members) changeState(ctx context.Context, q nodesRequest) error {
+	if err := n.lockMembership(ctx); err != nil {
+		return err
+	}
+	defer n.unlockMembership()
+	cmd, err := n.stateCommand(ctx, q)
+	if err != nil {
+		return err
+	}
+	return n.decideNode(ctx, cmd)
 }
 
 // decideNode proposes a membership command to the control shard, and returns a rejection as an

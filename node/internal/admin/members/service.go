@@ -20,7 +20,7 @@ type Members struct {
 	depths    queueDepths
 	admin     administrator
 	failed    failedChanges
-	admitting chan struct{}                  // capacity 1; held from counting the members until the command is applied
+	deciding  chan struct{}                  // capacity 1; see lockMembership
 	replicaMu sync.Mutex                     // serializes the creation and deletion of replicas
 	hosts     atomic.Pointer[map[uint64]int] // replica count per member; nil if unknown
 	Laggards  laggards
@@ -38,7 +38,7 @@ type queueDepths interface {
 
 // New returns a Members and registers its peer RPC handlers.
 func New(r *route.Router, logs *audit.Audit, depths queueDepths) *Members {
-	n := &Members{Router: r, audit: logs, depths: depths, admitting: make(chan struct{}, 1)}
+	n := &Members{Router: r, audit: logs, depths: depths, deciding: make(chan struct{}, 1)}
 	n.registerRPCs()
 	return n
 }

@@ -19,12 +19,10 @@ const maxMembersBeforeFormat5 = 15
 
 // decideWithinLimit is like decideNode for a command that admits a node or lets it join.
 func (n *Members) decideWithinLimit(ctx context.Context, nodeID string, cmd ledger.Command) error {
-	select {
-	case n.admitting <- struct{}{}:
-		defer func() { <-n.admitting }()
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := n.lockMembership(ctx); err != nil {
+		return err
 	}
+	defer n.unlockMembership()
 	var size clusterSize
 	var member, admitted bool
 	n.Control.View(func(c *ledger.Control) {
