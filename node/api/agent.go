@@ -158,6 +158,7 @@ type AgentHeartbeat struct {
 type Heartbeats struct {
 	Heartbeats []AgentHeartbeat   `json:"heartbeats" doc:"At most 1,024"`
 	Abandoned  *AbandonedHandlers `json:"abandoned_handlers,omitempty" doc:"A worker's handlers that ignore their stop signal. The report is no heartbeat, and expires after 30 seconds"`
+	Keepalive  *Keepalive         `json:"keepalive,omitempty" doc:"Shows that a worker's process runs. It is no heartbeat, so missing it ends no lease"`
 }
 
 // HeartbeatsAck is the response to [Heartbeats]. It lists the rejected heartbeats.
