@@ -70,6 +70,8 @@ const (
 	MethodRelatedTasks Method = 135 // unfinished tasks of a session or parent
 	MethodFleetRows    Method = 239 // the rows that the purge of a fleet deletes; needs ledger format 6
 
+	MethodCoveredChildren Method = 136 // the children that a workflow's undo steps cover; needs ledger format 6
+
 	MethodAgentPage Method = 132 // one page of agents
 
 	MethodReservations    Method = 150 // reservations that match a filter, in the shards a node leads

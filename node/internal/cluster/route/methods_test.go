@@ -78,10 +78,13 @@ var (
 		MethodAgentPage:    132,
 		MethodRelatedTasks: 135,
 		MethodFleetRows:    239,
-		MethodIdleAgents:   34,
-		MethodEvidence:     35,
-		MethodActivities:   175,
-		MethodUnreadable:   176,
+
+		MethodCoveredChildren: 136,
+
+		MethodIdleAgents: 34,
+		MethodEvidence:   35,
+		MethodActivities: 175,
+		MethodUnreadable: 176,
 
 		MethodAutonomy:  172,
 		MethodTrustDays: 170,

@@ -192,7 +192,7 @@ func (n *Tasks) RollbackSession(ctx context.Context, session string, r api.Sessi
 		return api.Task{}, err
 	case len(fixed) > 0 && !r.SkipIrreversible:
 		return api.Task{}, problem.Irreversible.Errorf("session %s has %d completed steps without a rollback: %s", session, len(fixed), strings.Join(fixed[:min(len(fixed), 5)], ", ")).
-			WithHint("set skip_irreversible to roll back only the other steps")
+			WithHint("to roll back only the other steps, pass --skip-irreversible, or skip_irreversible in the API")
 	case len(steps) == 0:
 		return api.Task{}, problem.NothingToRollBack.Errorf("session %s of fleet %s has nothing to roll back", session, r.FleetID)
 	}
@@ -206,17 +206,18 @@ func (n *Tasks) RollbackSession(ctx context.Context, session string, r api.Sessi
 // without completing are included only if an attempt may have had an effect. The result fixed lists the
 // completed tasks that are irreversible.
 func (n *Tasks) steps(ctx context.Context, fleet, session string) (steps []ledger.TaskID, fixed []string, err error) {
-	var found []api.Task
+	var all, found []api.Task
 	f := api.TaskFilter{FleetID: fleet, SessionID: session, Limit: api.MaxPage,
-		States: []string{"submitted", "awaiting_approval", "ready", "assigned", "running", "unknown", "rolling_back", "completed", "failed", "timed_out", "cancelled"}}
+		States: []string{"submitted", "awaiting_approval", "ready", "assigned", "running", "unknown", "rolling_back", "completed", "failed", "timed_out", "cancelled", "rolled_back"}}
 	for {
 		p, err := n.Tasks(ctx, f)
 		if err != nil {
 			return nil, nil, err
 		}
+		all = append(all, p.Tasks...)
 		for _, t := range p.Tasks {
 			switch {
-			case t.Role != "":
+			case t.Role != "", t.State == "rolled_back":
 				continue
 			case t.State != "failed" && t.State != "timed_out" && t.State != "cancelled" || t.RollbackFailed:
 			case t.Epoch == 0 || !undoable(&t) || api.ExactlyOnce(t.Guarantee): // same rule as in the ledger
@@ -228,9 +229,15 @@ func (n *Tasks) steps(ctx context.Context, fleet, session string) (steps []ledge
 			break
 		}
 	}
+	undos, err := n.undosOf(ctx, all)
+	if err != nil {
+		return nil, nil, err
+	}
 	for _, t := range undoOrder(found) {
 		if t.State == "completed" && !undoable(t) {
-			fixed = append(fixed, t.TaskID)
+			if !undos.covers(t.TaskID) {
+				fixed = append(fixed, t.TaskID)
+			}
 			continue
 		}
 		id, err := ledger.ParseTaskID(t.TaskID)
