@@ -101,7 +101,7 @@ func (c *Control) recount(b *Budget, m Meter) {
 		}
 	}
 	c.eachCostRow(tier, uint32(m.End(window-1)/dayMillis), uint32(m.End(window)/dayMillis), func(row *CostRow, _ []byte) {
-		if call := row.asCall(""); b.Matches(&call) {
+		if call := row.asCall(""); b.Matches(&call) && !c.predatesBudget(b, row) {
 			id, _ := b.AccountOf(m, &call, c.Payer(call.Agent))
 			sums[id.Of] = addAmounts(sums[id.Of], call.amount(m))
 		}
@@ -113,7 +113,8 @@ func (c *Control) recount(b *Budget, m Meter) {
 	}
 	for _, x := range c.charges.values() { // later adjustments must reach the accounts that now count the call
 		accounts := slices.DeleteFunc(slices.Clone(x.Accounts), func(id AccountID) bool { return id.Budget == b.Name && id.Meter == m })
-		if b.Matches(&x.Call) && m.Window(x.Call.Millis) == window {
+		inherited := c.PurgedFleet(b.Fleet).OwnsCall(x.Call.Millis)
+		if b.Matches(&x.Call) && m.Window(x.Call.Millis) == window && !inherited {
 			id, _ := b.AccountOf(m, &x.Call, c.Payer(x.Call.Agent))
 			accounts = append(accounts, id)
 		}

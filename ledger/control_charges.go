@@ -137,7 +137,7 @@ func (c *Control) chargeAdjust(x *ChargeAdjust) Outcome {
 	detail := fmt.Sprintf("%s: charge %d from cost %s and %d tokens to cost %s and %d tokens: %s",
 		old.Credential, x.ID, moneyText(old.Nano), old.amount(MeterTokens), moneyText(x.Nano), next.amount(MeterTokens), x.Reason)
 	c.record(Record{Verb: VerbChargeAdjust, Task: old.Task, Fleet: cut(old.Fleet, maxNameBytes), Agent: cut(old.Agent, maxNameBytes),
-		Actor: cut(x.By, maxNameBytes), Detail: cut(detail, maxDetailBytes)})
+		Actor: cut(x.By, maxNameBytes), Detail: cut(detail, maxDetailBytes), StartedMillis: c.purgedCallStart(&old)})
 	for _, id := range charge.Accounts {
 		c.adjustAccount(id, &old, next)
 	}

@@ -64,6 +64,7 @@ import (
 //	'U'                 tally log: since, [log index], imported at
 //	'O' table u8, name  fleet-managed credential or budget: key, fleet
 //	'P' table u8, key    ownership: key, writer (name, token, fleet, level u8, [creator]), level u8
+//	'X' fleet           purged fleet: fleet, purged at, number of purges, revision, [last record]
 //
 // Since format 3, rows 'g' and 'a' may end with revisions (see journal.revision), and the rows '$' and '#'
 // (see control_costs.go) take over from 'S'.
@@ -162,6 +163,7 @@ func (c *Control) reset(cold Cold, appendRecord func([]byte)) {
 		initTable(&c.ownerships, c, rowOwnership, unlimited),
 		initTable(&c.growth, c, rowGrowth, unlimited),
 		initTable(&c.charges, c, rowCharge, MaxCharges),
+		initTable(&c.purgedFleets, c, rowPurgedFleet, unlimited),
 	}
 	c.pitfalls.compare = comparePitfallKeys
 }

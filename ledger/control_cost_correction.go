@@ -160,7 +160,7 @@ func (c *Control) costCorrect(x *CostCorrect) Outcome {
 		before.add(row.CostUsage)
 		after.add(row.next)
 		if row.next != row.CostUsage {
-			c.replaceCost(row.CostKey, row.ancestors, row.CostUsage, row.next)
+			c.replaceCost(row.CostRow, row.ancestors, row.CostUsage, row.next)
 			changed = true
 		}
 	}
@@ -170,7 +170,8 @@ func (c *Control) costCorrect(x *CostCorrect) Outcome {
 	month := MeterMonthNano.Window(int64(x.Day) * dayMillis)
 	detail := fmt.Sprintf("%s: %d calls to %s on %d-%02d-%02d from cost %s to cost %s: %s", x.Credential, before.Calls, x.Model,
 		1970+month/12, month%12+1, int64(x.Day)-monthStart(month)/dayMillis+1, moneyText(before.Nano), moneyText(after.Nano), x.Reason)
-	c.record(Record{Verb: VerbChargeAdjust, Fleet: cut(x.Fleet, maxNameBytes), Actor: cut(x.By, maxNameBytes), Detail: cut(detail, maxDetailBytes)})
+	record := Record{Verb: VerbChargeAdjust, Fleet: cut(x.Fleet, maxNameBytes), Actor: cut(x.By, maxNameBytes), Detail: cut(detail, maxDetailBytes)}
+	c.record(c.withPurgedCosts(record, rows))
 	c.correctCharges(x, tier, rows)
 	for _, b := range c.budgets.rows {
 		for _, m := range []Meter{MeterNano, MeterMonthNano, MeterTaskNano} {
@@ -211,7 +212,7 @@ func (c *Control) correctAccounts(b *Budget, m Meter, rows []correctedRow) {
 	}
 	for i := range rows {
 		old := rows[i].asCall(rows[i].ancestors)
-		if !b.Matches(&old) {
+		if !b.Matches(&old) || c.predatesBudget(b, &rows[i].CostRow) {
 			continue
 		}
 		if !b.Each && !m.PerTask() && b.Extension.Task.IsZero() {

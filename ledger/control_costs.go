@@ -19,6 +19,8 @@ import (
 //	'$' 2, day u32 BE, task, fleet, credential, model, agent  usage, ancestors
 //	'#'                                                       costIndex
 //
+// The key ends with the number of the fleet's earlier purges, unless that is 0; see [PurgedFleet].
+//
 // Each tier is complete by itself. Detail expires by whole days: queries then read those days from the
 // next coarser tier, so no total changes. Tier 0 never expires.
 const (
@@ -106,7 +108,7 @@ func costDayKey(tier costTier, day uint32) []byte {
 	return binary.BigEndian.AppendUint32(append(make([]byte, 0, 128), rowCost, byte(tier)), day)
 }
 
-func (k *CostKey) rowKey(tier costTier) []byte {
+func (k *CostRow) rowKey(tier costTier) []byte {
 	b := costDayKey(tier, k.Day)
 	if tier == tierTasks {
 		b = append(b, k.Task[:]...)
@@ -114,6 +116,9 @@ func (k *CostKey) rowKey(tier costTier) []byte {
 	b = appendString(appendString(appendString(b, k.Fleet), k.Credential), k.Model)
 	if tier >= tierAgents {
 		b = appendString(b, k.Agent)
+	}
+	if k.purges > 0 {
+		b = appendUint(b, uint64(k.purges))
 	}
 	return b
 }
@@ -130,6 +135,9 @@ func readCostRow(key, value []byte) (row CostRow, ancestors []byte, err error) {
 	row.Fleet, row.Credential, row.Model = r.text(), r.text(), r.text()
 	if tier >= tierAgents {
 		row.Agent = r.text()
+	}
+	if len(r.rest()) > 0 {
+		row.purges = r.uint32()
 	}
 	if err = r.end(); err == nil {
 		r = newReader(value)
@@ -224,18 +232,19 @@ func (c *Control) changeCost(x *Call, refund bool) {
 	}
 }
 
-// costKeyOf returns a call's row. The call belongs to the day on which it began, as on a provider's bill.
-func (c *Control) costKeyOf(x *Call) CostKey {
+// costKeyOf returns a call's row, without usage. The call belongs to the day on which it began, as on a provider's bill.
+func (c *Control) costKeyOf(x *Call) CostRow {
 	began := c.now
 	if x.Millis > 0 {
 		began = min(began, x.Millis)
 	}
-	return CostKey{Day: uint32(began / dayMillis), Task: x.Task, Fleet: cut(x.Fleet, maxNameBytes), Credential: cut(x.Credential, maxNameBytes),
+	k := CostKey{Day: uint32(began / dayMillis), Task: x.Task, Fleet: cut(x.Fleet, maxNameBytes), Credential: cut(x.Credential, maxNameBytes),
 		Model: cut(x.Model, maxNameBytes), Agent: cut(x.Agent, maxNameBytes)}
+	return CostRow{CostKey: k, purges: c.PurgedFleet(x.Fleet).purgesBefore(x.Millis)}
 }
 
 // replaceCost subtracts one usage from a row in each tier, and adds another.
-func (c *Control) replaceCost(k CostKey, lineage string, removed, added CostUsage) {
+func (c *Control) replaceCost(k CostRow, lineage string, removed, added CostUsage) {
 	s := &c.costs
 	if s.next == nil {
 		s.next = new(c.costIndexNow())
@@ -399,6 +408,8 @@ func keepIf[T any](set CostDimensions, v T) (kept T) {
 type CostRow struct {
 	CostKey
 	CostUsage
+
+	purges uint32 // of the fleet's name, before the calls began; zero in a group
 }
 
 // CostQuery selects and groups calls. Zero fields match all.
@@ -409,6 +420,7 @@ type CostQuery struct {
 	Task                            TaskID
 	Descendants                     bool     // with Task: also match its descendants
 	Hidden                          []string // fleets to omit
+	OmitPurged                      bool     // omit the calls of purged fleets
 	DefaultFleet                    string   // the fleet of calls that were recorded without one
 	RawFleet                        bool     // DefaultFleet applies only to the filters, not to the groups
 
@@ -463,6 +475,7 @@ type CostView struct {
 	cold     Cold
 	index    costIndex
 	released []*Spend
+	purged   []*PurgedFleet    // sorted by name
 	recent   map[string][]byte // overrides cold
 	keys     []string          // of recent, sorted; built on first use
 }
@@ -470,6 +483,7 @@ type CostView struct {
 // Costs returns a view of the recorded costs.
 func (c *Control) Costs() *CostView {
 	v := &CostView{cold: c.cold, index: c.costIndexNow(), released: slices.Clone(c.spends.rows), recent: make(map[string][]byte, len(c.costs.frozen)+len(c.costs.open))}
+	v.purged = slices.Clone(c.purgedFleets.rows)
 	maps.Copy(v.recent, c.costs.frozen)
 	maps.Copy(v.recent, c.costs.open)
 	return v
@@ -520,8 +534,12 @@ func (v *CostView) Top(q CostQuery, limit int) (top []CostRow, err error) {
 func (v *CostView) Page(q CostQuery, after *CostKey, limit int) (rows []CostRow, more bool, err error) {
 	q.BeforeDay = cmp.Or(q.BeforeDay, math.MaxUint32)
 	p := &costPage{q: &q, after: after, limit: limit, groups: map[CostKey]*CostRow{}}
+	if q.OmitPurged {
+		p.omitted = v.purged
+	}
 	for _, s := range v.released {
-		p.add(&CostRow{CostKey{Day: s.Day, Task: s.Task, Fleet: s.Fleet, Credential: s.Credential, Agent: s.Agent}, CostUsage{Calls: s.Calls, In: s.In, Out: s.Out, Nano: s.Nano}}, nil)
+		p.add(&CostRow{CostKey: CostKey{Day: s.Day, Task: s.Task, Fleet: s.Fleet, Credential: s.Credential, Agent: s.Agent},
+			CostUsage: CostUsage{Calls: s.Calls, In: s.In, Out: s.Out, Nano: s.Nano}}, nil)
 	}
 	need, totalsBefore := q.tier(), q.BeforeDay
 	if need > tierTotals {
@@ -608,6 +626,14 @@ type costPage struct {
 	limit  int
 	groups map[CostKey]*CostRow
 	last   *CostKey // set once there are more than limit groups; later groups are not on the page
+
+	omitted []*PurgedFleet // sorted by name
+}
+
+// omits reports whether a row belongs to a purged fleet that the query omits.
+func (p *costPage) omits(row *CostRow) bool {
+	i, found := slices.BinarySearchFunc(p.omitted, row.Fleet, func(x *PurgedFleet, name string) int { return strings.Compare(x.Fleet, name) })
+	return found && p.omitted[i].ownsCost(row)
 }
 
 func (p *costPage) wantsDay(day uint32) bool {
@@ -630,6 +656,9 @@ func (p *costPage) add(row *CostRow, ancestors []byte) {
 	if row.Fleet = cmp.Or(recorded, p.q.DefaultFleet); row.Calls == 0 || !p.q.matches(&row.CostKey, ancestors) { // an adjustment can empty a row
 		return
 	}
+	if p.omits(row) {
+		return
+	}
 	if p.q.RawFleet {
 		row.Fleet = recorded
 	}
@@ -643,7 +672,7 @@ func (p *costPage) add(row *CostRow, ancestors []byte) {
 	}
 	if g := p.groups[k]; g != nil {
 		g.add(row.CostUsage)
-	} else if p.groups[k] = (&CostRow{k, row.CostUsage}); len(p.groups) > 2*p.limit {
+	} else if p.groups[k] = (&CostRow{CostKey: k, CostUsage: row.CostUsage}); len(p.groups) > 2*p.limit {
 		p.trim()
 	}
 }

@@ -13,16 +13,22 @@ type PurgeControlRows struct {
 	Fleet    string
 	Revision uint64
 	By       string
+
+	// LastRecords has the number of the last audit record of each task shard, from shard 1; see [PurgedFleet].
+	LastRecords []uint64
 }
 
 func (*PurgeControlRows) kind() kind { return kindPurgeControlRows }
 
 // Append implements Command.
 func (c *PurgeControlRows) Append(dst []byte) []byte {
-	return appendString(appendUint(appendString(appendHead(dst, kindPurgeControlRows), c.Fleet), c.Revision), c.By)
+	dst = appendString(appendUint(appendString(appendHead(dst, kindPurgeControlRows), c.Fleet), c.Revision), c.By)
+	return appendRecordNumbers(dst, c.LastRecords)
 }
 
-func (c *PurgeControlRows) read(r *reader) { *c = PurgeControlRows{r.string(), r.uint(), r.string()} }
+func (c *PurgeControlRows) read(r *reader) {
+	*c = PurgeControlRows{r.string(), r.uint(), r.string(), readRecordNumbers(r)}
+}
 
 func (c *Control) purgeRows(x *PurgeControlRows) Outcome {
 	id := ResourceID{FleetResource, x.Fleet, x.Fleet}
@@ -39,12 +45,12 @@ func (c *Control) purgeRows(x *PurgeControlRows) Outcome {
 			deleted = append(deleted, k.Name)
 		}
 	}
-	if deleted == nil {
-		return Outcome{Replayed: true}
+	if deleted != nil {
+		c.record(Record{Verb: VerbEvict, Fleet: x.Fleet, Actor: x.By,
+			Detail: fmt.Sprintf("the rows of kind %s, because the fleet is purged", strings.Join(deleted, ", "))})
 	}
-	c.record(Record{Verb: VerbEvict, Fleet: x.Fleet, Actor: x.By,
-		Detail: fmt.Sprintf("the rows of kind %s, because the fleet is purged", strings.Join(deleted, ", "))})
-	return Outcome{}
+	marked := c.markPurged(x)
+	return Outcome{Replayed: deleted == nil && !marked}
 }
 
 // purgeKind deletes a fleet's rows of one kind, and reports whether there were any.

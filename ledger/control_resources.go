@@ -205,6 +205,7 @@ func (c *Control) resourceDelete(x *ResourceDelete) Outcome {
 	c.resources.remove(x.key())
 	c.purgeSchedule(old, nil)
 	c.recordResource(VerbResourceDelete, old, x.By, "")
+	c.endPurge(old)
 	return Outcome{}
 }
 

@@ -57,6 +57,8 @@ type Control struct {
 	tallies     controlTable[Tally, *Tally]
 	tallyLog    controlTable[TallyLog, *TallyLog]
 
+	purgedFleets controlTable[PurgedFleet, *PurgedFleet]
+
 	retentions       controlTable[Retention, *Retention]
 	recordRetentions controlTable[RecordRetention, *RecordRetention]
 	strictness       controlTable[Strictness, *Strictness]

@@ -158,7 +158,9 @@ var StoredKinds = []StoredKind{
 	fleetRow("O", "fleet_managed_mark", PurgeWithOwner),
 	fleetRow("P", "ownership", PurgeWithOwner),
 
-	// The accounts of the cluster's administrators outlive a fleet, like its audit records.
+	// The accounts of the cluster's administrators outlive a fleet, like its audit records. A [PurgedFleet] hides them
+	// from a later fleet of the same name.
+	fleetRow("X", "purged_fleet", PurgeKeeps),
 	fleetRow("l", "record_retention", PurgeKeeps),
 	fleetRow("$", "cost", PurgeKeeps).retained(RetainNewest),
 	fleetRow("S", "legacy_cost", PurgeKeeps).retained(RetainNewest),

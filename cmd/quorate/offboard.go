@@ -271,7 +271,7 @@ type fleetRemoveCmd struct {
 func (*fleetRemoveCmd) Help() string {
 	return `An open fleet keeps its objects. A closed or disabled one must have none, and stays closed until you declare it again.
 
---purge disables the fleet, cancels and erases its tasks, deletes its keys, messages, reservations, pitfalls, tokens, dedicated agents and settings, and removes it. Audit records, their retention and costs stay.
+--purge disables the fleet, cancels and erases its tasks, deletes its keys, messages, reservations, pitfalls, tokens, dedicated agents and settings, and removes it. Audit records, their retention and costs stay, for the cluster's administrators, auditors and viewers. A later fleet of the same name cannot read them, nor can shared agents, and its budgets start at zero.
 
 A purge changes nothing while a workflow owes an undo, or an effect is running or has an unknown outcome. The error names those tasks. Keep the fleet enabled and its workers running, cancel the tasks, and repeat the command when they have finished. If no worker is left, do the undo yourself, cancel the undo task, and record it with "quorate task resolve".`
 }

@@ -323,7 +323,7 @@ func (n *Audit) ProveRecord(ctx context.Context, shard uint32, seq uint64) (proo
 	if err != nil {
 		return proof.RecordProof{}, n.errCorrupt(&api.BadRecord{Shard: shard, Seq: seq, Reason: err.Error()})
 	}
-	if caller := api.CallerOf(ctx); !mayRead(&caller, shard, rec.Verb, rec.Fleet) {
+	if caller := api.CallerOf(ctx); !n.mayRead(&caller, rec) {
 		return proof.RecordProof{}, problem.RecordGone(shard, seq)
 	}
 	return proof.NewRecordProof(x.Body, rec, head.Size, x.Path, signed), nil

@@ -134,7 +134,7 @@ func (n *Audit) eventsOf(ctx context.Context, shard uint32, at map[uint32]positi
 	bad, err := source(shard, func(r *ledger.Record, body []byte, next position) bool {
 		at[shard] = next
 		some = true
-		if x := renderRecord(r, body); selects(f, &x) && mayRead(&caller, shard, r.Verb, r.Fleet) {
+		if x := renderRecord(r, body); selects(f, &x) && n.mayRead(&caller, r) {
 			x.Bytes = nil
 			if !mayAudit(&caller) {
 				x.Old, x.New = "", ""

@@ -17,7 +17,7 @@ import (
 // For a caller that is restricted to a fleet, it withholds all other records, except those that report a loss of history.
 func (n *Audit) Export(ctx context.Context, sizes map[uint32]uint64, w io.Writer) error {
 	caller := api.CallerOf(ctx)
-	if caller.Fleet == "" && caller.Confined() {
+	if caller.Fleet == "" && (caller.Confined() || n.hidesPurgedFleets(&caller)) {
 		return problem.CoversClosedFleets("an export without a filter")
 	}
 	c := proof.Checkpoint{Cluster: [16]byte(n.ID.ClusterID)}
@@ -57,14 +57,14 @@ func (n *Audit) Export(ctx context.Context, sizes map[uint32]uint64, w io.Writer
 		return err
 	}
 	for _, s := range c.Shards {
-		if err := n.exportShard(ctx, s, starts[s.Shard], h.Fleet, buf); err != nil {
+		if err := n.exportShard(ctx, s, starts[s.Shard], &caller, buf); err != nil {
 			return err
 		}
 	}
 	return buf.Flush()
 }
 
-func (n *Audit) exportShard(ctx context.Context, s proof.Head, from floor, fleet string, w io.Writer) error {
+func (n *Audit) exportShard(ctx context.Context, s proof.Head, from floor, caller *api.Caller, w io.Writer) error {
 	lines := proof.Lines{Shard: s.Shard, Tree: from.tree.Clone()}
 	var out []byte
 	var failed error
@@ -73,7 +73,8 @@ func (n *Audit) exportShard(ctx context.Context, s proof.Head, from floor, fleet
 	}
 	bad, err := n.walkShard(ctx, s.Shard, from.position, func(r *ledger.Record, body []byte, at position) bool {
 		_, loss := r.LostSince()
-		if fleet == "" || r.Fleet == fleet || loss {
+		own := r.Fleet == caller.Fleet && !n.OfPurgedFleet(caller, r)
+		if caller.Fleet == "" || own || loss {
 			out = lines.Append(out[:0], body, r)
 		} else {
 			out = lines.Withhold(out[:0], body)

@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/merkle"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -86,14 +87,16 @@ func (n *Audit) find(ctx context.Context, f api.AuditFilter, list []merkle.Term,
 	if s.page.Archived, err = n.archivedOf(ctx, f.Shard); err != nil {
 		return api.RecordPage{}, err
 	}
+	caller := api.CallerOf(ctx)
+	purge := fleet.HiddenPurge(n.Router, &caller, f.FleetID)
 	for shard := range n.Shards() {
 		used := shard == spec.ControlShard && f.TaskID != "" && f.Verb == ledger.VerbCredentialUse
 		if shard < cur.Shard || f.Shard >= 0 && uint32(f.Shard) != shard && !used {
 			continue
 		}
-		from := uint64(1)
+		from := purge.LastRecord(shard) + 1 // hidden records would fill the first pages
 		if shard == cur.Shard {
-			from = cur.Seq + 1
+			from = max(from, cur.Seq+1)
 		}
 		s.last = problem.Cursor{Kind: "find", Shard: shard, Seq: from - 1}
 		if err := s.search(shard, from); err != nil {

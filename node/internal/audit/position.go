@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -25,6 +26,28 @@ func importPosition(p Position) position {
 
 // End returns the position after a shard's last local record.
 func (n *Audit) End(shard uint32) Position { return exportPosition(n.journalEnd(shard)) }
+
+// Ends returns the position after the last acknowledged record of every shard, by shard.
+func (n *Audit) Ends(ctx context.Context) (ends []Position, err error) {
+	for shard := range n.Shards() {
+		p, err := route.QueryLeader(ctx, n.Router, shard, route.MethodLogPosition, route.ShardRequest{Shard: shard}, n.endAtLeader)
+		if err != nil {
+			return nil, problem.From(err)
+		}
+		ends = append(ends, p)
+	}
+	return ends, nil
+}
+
+func (n *Audit) endAtLeader(ctx context.Context, q route.ShardRequest) (Position, error) {
+	if leader, _ := n.Leaders.Of(q.Shard); leader != n.ID.RaftID {
+		return Position{}, problem.ErrNotLeader
+	}
+	if err := n.Barrier(ctx, q.Shard); err != nil {
+		return Position{}, err
+	}
+	return n.End(q.Shard), nil
+}
 
 // Floor returns the position before a shard's first local record.
 func (n *Audit) Floor(shard uint32) (Position, error) {

@@ -24,6 +24,7 @@ func New(r *route.Router) (*Audit, error) {
 	n.archives.mu.until, n.archives.mu.failed = map[uint32]recordsWait{}, map[uint32]error{}
 	n.archives.mu.turn = map[uint32]chan struct{}{}
 	n.registerHandlers()
+	route.Handle(r, route.MethodLogPosition, n.endAtLeader)
 	return n, nil
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -29,7 +30,7 @@ var (
 		ops.Operate, ops.InFleet("FleetID"), (*Service).list, ops.Client("Objects"))
 	_ = ops.Declare(Ops, "offboard", "POST /v1/offboard", "List or end the tokens, schedules, webhooks and open questions that a person leaves behind.",
 		ops.Operate, ops.InFleet("FleetID"), offboard, ops.Client("Offboard"))
-	_ = ops.Declare(Ops, "purge_fleet", "POST /v1/fleets/{fleet}/purge", "Disable a fleet, delete its tasks, keys, messages, tokens, agents and settings, and remove it. Its audit records and costs stay. It changes nothing while a task owes an undo.",
+	_ = ops.Declare(Ops, "purge_fleet", "POST /v1/fleets/{fleet}/purge", "Disable a fleet, delete its tasks, keys, messages, tokens, agents and settings, and remove it. Its audit records and costs stay, but not for a later fleet of that name. It changes nothing while a task owes an undo.",
 		ops.Operate, ops.ClusterWide, purge, ops.LongPoll, ops.Client("PurgeFleet"))
 )
 
@@ -40,13 +41,14 @@ type Service struct {
 	tasks  *tasks.Tasks
 	steps  *steps.Service
 	store  *resource.Store
+	audit  *audit.Audit
 
 	successions resource.Kind[succession]
 }
 
 // New returns the service of r's node.
-func New(r *route.Router, store *resource.Store, fleets *fleet.Service, t *tasks.Tasks, s *steps.Service) *Service {
-	return &Service{r, fleets, t, s, store, resource.NewKind[succession](store, successionKind)}
+func New(r *route.Router, store *resource.Store, fleets *fleet.Service, t *tasks.Tasks, s *steps.Service, log *audit.Audit) *Service {
+	return &Service{r, fleets, t, s, store, log, resource.NewKind[succession](store, successionKind)}
 }
 
 func (s *Service) render(x *ledger.OwnedObject) api.StoredObject {

@@ -42,6 +42,9 @@ func purge(t *ops.Table, ctx context.Context, name string) (out api.ObjectList, 
 	if err := s.tasks.PurgeRows(ctx, name); err != nil {
 		return out, err
 	}
+	if err := s.purgeControlRows(ctx, name); err != nil {
+		return out, err
+	}
 	if err := s.fleets.LeavePools(ctx, name); err != nil {
 		return out, err
 	}
@@ -78,7 +81,7 @@ func (s *Service) checkPurge(ctx context.Context, name string) error {
 	return s.r.RequireFormat(ctx, ledger.Format6, "purging a fleet with keyed workflows")
 }
 
-// purgeObjects deletes a fleet's rows in the control shard, and marks the given objects among them as deleted.
+// purgeObjects deletes a fleet's objects, and marks them as deleted.
 func (s *Service) purgeObjects(ctx context.Context, t *ops.Table, name string, objects []api.StoredObject) error {
 	for i := range objects {
 		var err error
@@ -91,14 +94,27 @@ func (s *Service) purgeObjects(ctx context.Context, t *ops.Table, name string, o
 			return err
 		}
 	}
-	if err := s.deleteUnusedSuccessions(route.KeepingOwner(ctx)); err != nil || s.r.FormatOf(spec.ControlShard) < ledger.Format6 {
-		return err
+	return s.deleteUnusedSuccessions(route.KeepingOwner(ctx))
+}
+
+// purgeControlRows deletes a fleet's other rows in the control shard, and marks the end of its audit records. The task
+// shards must have written their last record about the fleet.
+func (s *Service) purgeControlRows(ctx context.Context, name string) error {
+	if s.r.FormatOf(spec.ControlShard) < ledger.Format6 {
+		return nil
 	}
 	record, err := s.fleets.Get(ctx, name)
 	if err != nil {
 		return err
 	}
 	c := &ledger.PurgeControlRows{Fleet: name, Revision: record.Revision, By: api.CallerOf(ctx).Name}
+	ends, err := s.audit.Ends(ctx)
+	if err != nil {
+		return err
+	}
+	for _, end := range ends[1:] {
+		c.LastRecords = append(c.LastRecords, end.Seq)
+	}
 	return s.r.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error {
 		return problem.RefusedResource(ledger.ResourceID{Kind: ledger.FleetResource, Fleet: name, Name: name}, o)
 	})

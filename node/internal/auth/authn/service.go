@@ -108,15 +108,10 @@ func (t *token) expired(now int64) bool { return t.EndMillis != 0 && now >= t.En
 // callerOf returns the identity that a token authenticates.
 func (n *Service) callerOf(t *ledger.Token) api.Caller {
 	c := api.Caller{Name: t.Name, Known: api.KnownToken, Roles: t.Roles, Fleet: t.Fleet, Agents: t.Agents, Token: idOf(t.Hash)}
-	if isShared(t.Roles, t.Fleet) {
+	if fleet.IsShared(t.Roles, t.Fleet) {
 		return c.Hiding(n.fleets.Closed)
 	}
 	return c
-}
-
-// isShared reports whether a token is an agent token without a fleet, which has no access to closed fleets.
-func isShared(roles []string, fleet string) bool {
-	return fleet == "" && slices.Contains(roles, api.RoleAgent) && !slices.Contains(roles, api.RoleAdmin)
 }
 
 // creatorsOf returns the admins that a token counts as for separation of duties. Cluster administrators vouch for people, so

@@ -189,7 +189,7 @@ func (n *Service) SharedTokens(ctx context.Context) ([]api.Token, error) {
 	list, err := n.List(ctx)
 	now := n.LedgerMillis()
 	return slices.DeleteFunc(list.Tokens, func(t api.Token) bool {
-		return !isShared(t.Roles, t.FleetID) || t.ExpiresAt != nil && t.ExpiresAt.UnixMilli() <= now
+		return !fleet.IsShared(t.Roles, t.FleetID) || t.ExpiresAt != nil && t.ExpiresAt.UnixMilli() <= now
 	}), err
 }
 

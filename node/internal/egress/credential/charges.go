@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -26,7 +27,7 @@ func (n *Credentials) Charges(ctx context.Context) (api.ChargeList, error) {
 	var stored []*ledger.Charge
 	n.Control.View(func(c *ledger.Control) { stored = c.Charges() })
 	for _, x := range slices.Backward(stored) {
-		if !caller.Sees(x.Call.Fleet) {
+		if !caller.Sees(x.Call.Fleet) || fleet.HiddenPurge(n.Router, &caller, x.Call.Fleet).OwnsCall(x.Call.Millis) {
 			continue
 		}
 		c := &x.Call

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/sorting"
@@ -29,7 +30,8 @@ var dimensionNamed = map[string]ledger.CostDimensions{"day": ledger.CostByDay, "
 // Costs returns one page of the costs of proxied calls. It reads the local replica, because a leader of an
 // earlier release would ignore the newer filters.
 func (n *Credentials) Costs(ctx context.Context, f api.CostFilter) (api.CostList, error) {
-	q := costRequest{f, api.CallerOf(ctx).Hidden(), api.CallerOf(ctx).Fleet}
+	caller := api.CallerOf(ctx)
+	q := costRequest{f, caller.Hidden(), caller.Fleet, !fleet.SeesPurged(&caller)}
 	if !n.HasControlReplica() {
 		if f != (api.CostFilter{AgentID: f.AgentID, TaskID: f.TaskID, FleetID: f.FleetID, Days: f.Days}) {
 			return api.CostList{}, problem.NotThereYet.Errorf("this node has no replica of the control shard yet")
@@ -48,13 +50,15 @@ type costRequest struct {
 	api.CostFilter
 	Hidden []string `json:"hidden,omitempty"` // fleets to omit
 	Reader string   `json:"reader,omitempty"` // the fleet of the caller's token, if any
+
+	OmitPurged bool `json:"omit_purged,omitempty"`
 }
 
 // deploymentOf returns an agent's deployment, or its ID if it has none that the caller may see.
 func (n *Credentials) deploymentOf(agent string, f *costRequest) (name string) {
 	n.Control.View(func(c *ledger.Control) { name = c.Payer(agent) })
-	fleet, _, _ := strings.Cut(strings.TrimPrefix(name, "*"), "/")
-	if f.Reader != "" && f.Reader != fleet || slices.Contains(f.Hidden, fleet) {
+	owner, _, _ := strings.Cut(strings.TrimPrefix(name, "*"), "/")
+	if f.Reader != "" && f.Reader != owner || slices.Contains(f.Hidden, owner) {
 		return agent
 	}
 	return name
@@ -98,7 +102,7 @@ func (n *Credentials) readCosts(f *costRequest) (api.CostList, error) {
 
 // query validates the filters.
 func (f *costRequest) query(today uint32) (q ledger.CostQuery, err error) {
-	q = ledger.CostQuery{Fleet: f.FleetID, Credential: f.Credential, Model: f.Model, Agent: f.AgentID, Descendants: f.Children, Hidden: f.Hidden,
+	q = ledger.CostQuery{Fleet: f.FleetID, Credential: f.Credential, Model: f.Model, Agent: f.AgentID, Descendants: f.Children, Hidden: f.Hidden, OmitPurged: f.OmitPurged,
 		DefaultFleet: api.DefaultFleet, RawFleet: f.By == ""} // the default list has always omitted a missing fleet
 	for name := range strings.SplitSeq(cmp.Or(f.By, api.DefaultCostDimensions), ",") {
 		d := dimensionNamed[strings.TrimSpace(name)]

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/egress/metering"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -27,7 +28,7 @@ type unpricedCalls []ledger.CostKey
 // unpriced returns the calls of today and yesterday that the caller may see, and whose model still has no price.
 func (n *Credentials) unpriced(ctx context.Context) (list unpricedCalls, err error) {
 	caller, now := api.CallerOf(ctx), n.LedgerMillis()
-	rows, err := n.fallbackRows(ledger.CostQuery{DefaultFleet: api.DefaultFleet}, 1)
+	rows, err := n.fallbackRows(ledger.CostQuery{DefaultFleet: api.DefaultFleet, OmitPurged: !fleet.SeesPurged(&caller)}, 1)
 	for _, r := range rows {
 		if x, ok := n.Known(r.Credential); ok && caller.Sees(r.Fleet) && x.Pricing.Resolve(r.Model, now).Source == metering.FromFallback {
 			list = append(list, r)

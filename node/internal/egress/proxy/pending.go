@@ -101,7 +101,9 @@ func (n *Proxy) pendingCharges() (list []*ledger.Charge) {
 func (n *Proxy) raiseToLastSettled(c *ledger.Call) {
 	n.Control.View(func(control *ledger.Control) {
 		for _, x := range slices.Backward(control.Charges()) {
-			if old := &x.Call; !old.Estimated && old.Credential == c.Credential && old.Path == c.Path && old.Model == c.Model {
+			old := &x.Call
+			similar := old.Credential == c.Credential && old.Path == c.Path && old.Model == c.Model
+			if similar && !old.Estimated && !control.PurgedFleet(old.Fleet).OwnsCall(old.Millis) {
 				c.In, c.Out, c.Nano = max(c.In, old.In), max(c.Out, old.Out), max(c.Nano, old.Nano)
 				return
 			}

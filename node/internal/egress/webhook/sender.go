@@ -151,7 +151,7 @@ func (s *sender) readEvents(ctx context.Context) (more, hasRoom bool) {
 		if r.Seq != s.read.Seq+1 {
 			return false // pruned just now; the next call skips to the floor
 		}
-		if s.config.wants(s.outlet.Fleet, r) {
+		if s.config.wants(s.outlet.Fleet, r) && !s.audit.OfPurgedFleet(&api.Caller{Fleet: s.outlet.Fleet}, audit.Header(r)) {
 			s.add(&event{record: r, Undelivered: ledger.Undelivered{Outlet: s.outlet.Name, EventRef: ledger.EventRef{Shard: s.shard, Seq: r.Seq},
 				Offset: s.read.Offset, Previous: s.read.Hash, Index: r.Index, Verb: r.Verb, Task: r.TaskID, Fleet: r.FleetID}})
 			room--

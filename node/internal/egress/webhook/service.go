@@ -73,7 +73,6 @@ func New(r *route.Router, fleets *fleet.Service, a *audit.Audit, t *tasks.Tasks,
 	n.leaderWorkers = map[string]func(context.Context, *ledger.Outlet){}
 	n.all.Store(&snapshot{})
 	n.registerMetrics()
-	route.Handle(r, route.MethodLogPosition, n.placeHere)
 	r.Control.Watch(ledger.TableOutlets, n.Changed)
 	return n
 }
@@ -262,29 +261,15 @@ func short(err error) string { return spec.Truncate(spec.SanitizeText(err.Error(
 
 const maxWhy = 200 // bytes
 
-// placeHere returns the end of a shard's audit log. It must run on the shard's leader.
-func (n *Service) placeHere(ctx context.Context, q route.ShardRequest) (audit.Position, error) {
-	if leader, _ := n.Leaders.Of(q.Shard); leader != n.ID.RaftID {
-		return audit.Position{}, problem.ErrNotLeader
-	}
-	if err := n.Barrier(ctx, q.Shard); err != nil {
-		return audit.Position{}, err
-	}
-	return n.audit.End(q.Shard), nil
-}
-
 // places returns the current end of every shard's audit log.
 func (n *Service) places(ctx context.Context) (list []ledger.Sent, err error) {
 	ctx, cancel := n.WithPeerTimeout(ctx, placeTimeout)
 	defer cancel()
-	for shard := range n.Shards() {
-		p, err := route.QueryLeader(ctx, n.Router, shard, route.MethodLogPosition, route.ShardRequest{Shard: shard}, n.placeHere)
-		if err != nil {
-			return nil, problem.From(err)
-		}
-		list = append(list, ledger.Sent{Shard: shard, Seq: p.Seq, Offset: p.Offset, Hash: p.Hash})
+	ends, err := n.audit.Ends(ctx)
+	for shard, p := range ends {
+		list = append(list, ledger.Sent{Shard: uint32(shard), Seq: p.Seq, Offset: p.Offset, Hash: p.Hash})
 	}
-	return list, nil
+	return list, err
 }
 
 // change proposes a command that creates, updates or deletes a destination.

@@ -159,6 +159,7 @@ func (s *Service) snapshot(ctx context.Context, c *report.Config) (sizes map[uin
 
 func (s *Service) issuer(ctx context.Context, caller *api.Caller, fleet string) report.Issuer {
 	by := report.Issuer{Fleet: caller.Fleet}
+	by.Hides = func(r *ledger.Record) bool { return s.log.OfPurgedFleet(caller, r) }
 	if caller.Confined() {
 		by.Sees = caller.Sees
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
 )
@@ -59,6 +60,8 @@ type Summary struct {
 type Issuer struct {
 	// Sees reports whether the reader may see a fleet. It is nil if the reader may see all.
 	Sees func(fleet string) bool
+	// Hides reports whether the reader may not see a record, although it may see its fleet. It may be nil.
+	Hides func(*ledger.Record) bool
 	// Fleet is the fleet that the reader is restricted to, if any. It need not appear in the log.
 	Fleet string
 	// Seal records a report's digest in the audit log and returns the JSON of that record's proof. It is nil if

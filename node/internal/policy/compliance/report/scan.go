@@ -33,6 +33,7 @@ type scan struct {
 	tasks   bloomFilter
 	fleets  map[string]bool // the reader's fleets that the log names
 	files   []*os.File
+	hides   func(*ledger.Record) bool // see Issuer
 
 	partial       bool  // the export withholds the records of other fleets
 	gapsListed    bool  // a fleet may have a period without a pack whose actions are listed
@@ -65,7 +66,7 @@ const controlShard = 0
 func newScan(c *Config, by *Issuer, export io.Reader, cp *proof.Checkpoint, dir string) *scan {
 	from, to := c.From.UnixMilli(), c.To.UnixMilli()
 	s := &scan{c: c, in: bufio.NewReaderSize(export, 1<<20), cp: cp, scope: newScope(c), sorter: sorter{dir: dir, from: from, to: to},
-		fleets: map[string]bool{by.Fleet: true}, archivedUntil: math.MinInt64}
+		fleets: map[string]bool{by.Fleet: true}, archivedUntil: math.MinInt64, hides: by.Hides}
 	s.history = history{c: c, scope: s.scope, sees: by.Sees, from: from, to: min(to, cp.TimeMillis),
 		current: map[source]string{}, gates: map[string]string{}, fleets: map[string]*fleetHistory{}}
 	return s
@@ -253,6 +254,9 @@ func (s *scan) take(shard uint32) error {
 	r, err := ledger.DecodeRecord(b)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrExport, err)
+	}
+	if s.hides != nil && s.hides(r) {
+		return nil
 	}
 	if s.history.sees == nil || s.history.sees(r.Fleet) {
 		s.fleets[r.Fleet] = true
