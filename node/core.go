@@ -203,7 +203,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) (err error) {
 	n.proxy = proxy.New(r, n.fleets, n.secrets, n.agents, n.tasks, n.spans, cfg.proxy)
 
 	n.members = members.New(r, n.audit, n.agents.Dispatcher.Depths)
-	n.health = health.New(r, n.fleets, n.audit, n.tasks, n.steps, n.limits, n.reserve, n.eligibility, n.agents, n.handoffs, n.members, cfg.certificate)
+	n.health = health.New(r, n.fleets, n.audit, n.tasks, n.steps, n.limits, n.reserve, n.eligibility, n.agents, n.directory.Tracker, n.handoffs, n.members, cfg.certificate)
 	describer, _ := self.(backups.Node) // nil in a sandbox
 	n.backups = backups.New(r, n.resources, describer, cfg.backupSchedule(), n.trust.Flush)
 	listServices(n, cfg)

@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/line"
 	"github.com/quorate/quorate/node/internal/admin/health"
+	"github.com/quorate/quorate/node/internal/cluster/forwarded"
 	"github.com/quorate/quorate/node/internal/cluster/liveness"
 	"github.com/quorate/quorate/node/internal/cluster/pki"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -106,14 +107,17 @@ const pingAfter = 15 * time.Second
 // http2PingInterval is how long an HTTP/2 connection may be idle before the node pings it.
 func (c *Config) http2PingInterval() time.Duration { return min(c.pingAfter, line.NodeTimes.Beat) }
 
-// expectPings is middleware that tells package liveness how often an HTTP/2 connection is pinged. An
-// HTTP/1.0 connection belongs to a reverse proxy, so its end does not show that the agent has exited.
+// expectPings is middleware that tells package liveness how often an HTTP/2 connection is pinged, and which
+// connections belong to a proxy. The end of an HTTP/1.0 connection does not show at all that the agent has exited.
 func (n *Node) expectPings(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ProtoMajor == 2 {
 			liveness.From(r.Context()).Expect(n.cfg.http2PingInterval())
 		} else if !r.ProtoAtLeast(1, 1) {
 			liveness.From(r.Context()).Abandoned()
+		}
+		if forwarded.Proxied(r) {
+			liveness.From(r.Context()).SetProxied()
 		}
 		next.ServeHTTP(w, r)
 	})

@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -57,7 +58,7 @@ var errSilent = errors.New("client: the node stopped responding")
 // Session connects an agent to one node and passes the node's events to on, until ctx is done or
 // the connection ends. It always returns an error, which is the node's if the node ended the
 // session. The caller should reconnect, possibly to another node, with the leases that it holds at
-// that time.
+// that time. Session also sends keepalives, so the agent is unresponsive while its process is frozen.
 func (c *Client) Session(ctx context.Context, id string, held []api.Held, on func(api.SessionEvent)) error {
 	body, err := encode(map[string]any{"held": held})
 	if err != nil {
@@ -82,7 +83,16 @@ func (c *Client) Session(ctx context.Context, id string, held []api.Held, on fun
 }
 
 func (c *Client) session(ctx context.Context, at *endpoint, id string, body []byte, on func(api.SessionEvent)) error {
-	resp, err := c.send(ctx, at, "POST", "/v1/agents/"+segment(id)+"/session", body)
+	var keepalives sync.WaitGroup
+	defer keepalives.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	req, err := c.request(ctx, at, "POST", "/v1/agents/"+segment(id)+"/session", body, api.KeepalivesHeader, "true")
+	if err != nil {
+		return err
+	}
+	keepalives.Go(func() { c.sendKeepalives(ctx, id) }) // before the response, which a proxy may buffer
+	resp, err := c.do(at, withSourcePort(req))
 	if err != nil {
 		return err
 	}

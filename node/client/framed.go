@@ -62,7 +62,7 @@ func open[Out, In any](ctx context.Context, c *Client, l *streamConn, base, path
 	if err := l.checkHTTP2(ctx, c, base, path); err != nil {
 		return nil, err
 	}
-	st := connect.NewClient[Out, In](l.http, base+path, streamOptions).CallBidiStream(ctx)
+	st := connect.NewClient[Out, In](sourcePortClient{l.http}, base+path, streamOptions).CallBidiStream(ctx)
 	maps.Copy(st.RequestHeader(), h)
 	return st, nil
 }
@@ -82,6 +82,7 @@ func openFramed[Out, In any](ctx context.Context, l *streamConn, base, path stri
 		req.Header.Set("Connection", "Upgrade")
 		req.Header.Set("Upgrade", line.Protocol)
 		req.Header.Set(line.BeatHeader, line.ClientTimes.Beat.String())
+		setSourcePort(req.Header, conn)
 		err = req.Write(conn)
 	}
 	var resp *http.Response

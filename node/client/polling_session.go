@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	pb "github.com/quorate/quorate/node/api/quoratev1"
 	"github.com/quorate/quorate/node/api/wire"
+	"github.com/quorate/quorate/node/client/internal/stopping"
 )
 
 // Timings of a polled session.
@@ -70,7 +71,9 @@ func (s *polledSession) serve(l *pollLink[wire.SessionRequest, wire.SessionRespo
 	defer calls.Wait() // before the event stream closes, which tells the node that the agent has left
 	opened, welcomed := make(chan struct{}), make(chan struct{})
 	held := heldOf(m.Hello.Held)
-	background.Go(func() { s.events(lasting, held, sync.OnceFunc(func() { close(opened) }), welcomed) })
+	background.Go(func() {
+		s.events(stopping.With(lasting, s.draining.Done()), held, sync.OnceFunc(func() { close(opened) }), welcomed)
+	})
 	background.Go(func() { s.report(lasting) })
 	select {
 	case <-opened:

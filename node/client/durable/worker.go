@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/client/internal/abandon"
 	"github.com/quorate/quorate/node/client/internal/drainlog"
+	"github.com/quorate/quorate/node/client/internal/stopping"
 	"github.com/quorate/quorate/node/internal/inproc/host"
 )
 
@@ -132,7 +133,7 @@ func (w *worker) run(ctx context.Context) error {
 	var background sync.WaitGroup
 	defer background.Wait()
 	defer end()
-	background.Go(func() { w.keepSession(alive) })
+	background.Go(func() { w.keepSession(alive, stopping.Done()) })
 	background.Go(func() { w.declareAfterUpgrade(stopping) })
 	w.tracker = abandon.NewTracker(abandon.Config{AgentID: w.id, Slots: w.cfg.Slots, Logger: w.app.log, Report: w.app.client.ReportAbandoned})
 	defer w.tracker.Close()
@@ -357,7 +358,8 @@ func (w *worker) releaseUnreceived(ctx context.Context) {
 
 // keepSession holds a connection open. If the process dies, the cluster sees it close and does not
 // wait for the leases to expire.
-func (w *worker) keepSession(ctx context.Context) {
+func (w *worker) keepSession(ctx context.Context, draining <-chan struct{}) {
+	ctx = stopping.With(ctx, draining)
 	for ctx.Err() == nil {
 		opened := time.Now()
 		err := w.app.client.Session(ctx, w.id, nil, func(api.SessionEvent) {})

@@ -84,11 +84,13 @@ class Endpoint:
 
     @asynccontextmanager
     async def request(
-        self, method: str, path: str, headers: Mapping[str, str], body: bytes | bytearray
+        self, method: str, path: str, headers: Mapping[str, str], body: bytes | bytearray, *, names_port: bool = False
     ) -> AsyncIterator[Response]:
         reader, writer = await self._pool.take(path)
         response = None
         try:
+            if names_port and (local := writer.get_extra_info("sockname")):  # so that the node can detect a proxy
+                headers = {**headers, "X-Quorate-Source-Port": str(local[1])}
             writer.write(self.head(method, path, headers, len(body)) + body)  # no drain: a rejection may precede the body's end
             response = Response(await reader.readuntil(b"\r\n\r\n"), reader)
             yield response

@@ -31,6 +31,7 @@ STOP_SECONDS = 1  # for a handler to return after its stop signal
 LAST_REPORT_SECONDS = 10  # after a stop, for outcomes that no node has acknowledged
 SESSION_SILENCE_SECONDS = 15  # three pings
 SESSION_RETRY_SECONDS = 0.2
+KEEPALIVE_SECONDS = 5
 DECLARE_SECONDS = 5  # between tries while the cluster's upgrade is not finished
 
 
@@ -85,6 +86,7 @@ class Worker:
         log.info("agent %s is ready for %s", self._id, ", ".join(self._handlers))
         session, poller = asyncio.create_task(self._keep_session()), asyncio.create_task(self._poll())
         monitor = asyncio.create_task(self._abandoned.monitor(self._stop_hung))
+        keepalives = asyncio.create_task(self._send_keepalives())
         try:
             await _first(poller, self._stopping.wait())
             self._stopping.set()
@@ -97,7 +99,7 @@ class Worker:
             if self._hung:
                 raise self._hung
         finally:
-            for task in (declaring, session, poller, monitor, *self._held.values()):
+            for task in (declaring, session, poller, monitor, keepalives, *self._held.values()):
                 task.cancel()
             self._renewals.close()
             self._completions.close()
@@ -304,15 +306,27 @@ class Worker:
         if verdict and verdict.get("reason"):
             log.warning("the result of task %s was rejected: %s", lease["task_id"], verdict["reason"])
 
+    async def _send_keepalives(self) -> None:
+        """Shows that the process is not frozen, which an open connection does not. It reports the start of a drain at once."""
+        draining = False
+        while True:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(KEEPALIVE_SECONDS):
+                    await (asyncio.Future() if draining else self._stopping.wait())
+            draining = self._stopping.is_set()
+            body = {"heartbeats": [], "keepalive": {"agent_id": self._id, "draining": draining}}
+            with suppress(QuorateError):  # an older node rejects it, and the next one replaces a lost one
+                await self._cluster.call("POST", "/v1/agents/heartbeats", body, patience=KEEPALIVE_SECONDS)
+
     async def _keep_session(self) -> None:
         """Holds a connection open. If the process dies, the cluster sees it close and does not wait for the leases to expire."""
-        node = self._cluster.current
+        node, headers = self._cluster.current, self._cluster.headers | {"X-Quorate-Keepalives": "true"}
         while True:
             opened, tail = time.monotonic(), b""
             with suppress(*NETWORK_ERRORS):
                 async with (
                     asyncio.timeout(None) as silence,  # a buffering proxy passes no pings
-                    node.request("POST", f"{self._path}/session", self._cluster.headers, b"{}") as response,
+                    node.request("POST", f"{self._path}/session", headers, b"{}", names_port=True) as response,
                 ):
                     async for chunk in response.chunks():
                         tail = chunk or tail

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/handoff"
 	"github.com/quorate/quorate/node/internal/work/limit"
 	"github.com/quorate/quorate/node/internal/work/steps"
@@ -27,6 +28,7 @@ type Health struct {
 	locks       Reservations
 	eligibility *eligibility.Service
 	agents      *agents.Agents
+	tracker     *directory.Tracker
 	members     *members.Members
 	handoffs    *handoff.Handoffs
 	named       capabilityLabels // capability labels in metrics
@@ -48,9 +50,9 @@ type Checker interface {
 
 // New returns a Health that reads from the given services.
 func New(r *route.Router, fleets *fleet.Service, logs *audit.Audit, t *tasks.Tasks, s *steps.Service, limits *limit.Service, locks Reservations,
-	e *eligibility.Service, a *agents.Agents, h *handoff.Handoffs, m *members.Members, certificate *pki.Server) *Health {
+	e *eligibility.Service, a *agents.Agents, tracker *directory.Tracker, h *handoff.Handoffs, m *members.Members, certificate *pki.Server) *Health {
 	n := &Health{Router: r, fleets: fleets, audit: logs, tasks: t, steps: s, limits: limits, locks: locks,
-		eligibility: e, agents: a, handoffs: h, members: m, certificate: certificate}
+		eligibility: e, agents: a, tracker: tracker, handoffs: h, members: m, certificate: certificate}
 	n.registerRPCs()
 	return n
 }

@@ -264,6 +264,9 @@ func (n *Health) clusterQueue(c *api.Cluster, queue map[string]queueStats, calle
 	now := n.LedgerMillis()
 	var all []ledger.Agent
 	n.Control.View(func(ctl *ledger.Control) { all = ctl.Agents() })
+	for i := range all {
+		all[i].State, _ = n.tracker.ShownState(&all[i])
+	}
 	confined := caller.Confined()
 	all = slices.DeleteFunc(all, func(a ledger.Agent) bool { // keeps the agents that can work for the caller
 		if !confined {

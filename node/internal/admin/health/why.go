@@ -225,6 +225,7 @@ func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id le
 	well := 0
 	for _, a := range n.eligibility.Serving(fleet) {
 		if able(a.Capabilities, capability) {
+			a.State, a.Reason = n.tracker.ShownState(&a)
 			if could = append(could, a); a.State == ledger.AgentHealthy && !rules.Among(excluded, a.ID) {
 				well++
 			}

@@ -1,2 +1,2 @@
-// Package forwarded reads the X-Forwarded headers of a reverse proxy.
+// Package forwarded detects proxies, and reads the X-Forwarded headers of a reverse proxy.
 package forwarded

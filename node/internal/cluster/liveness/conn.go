@@ -28,6 +28,7 @@ type Conn struct {
 	ended    atomic.Int64 // when reading failed; 0 if it has not failed
 
 	unreachable atomic.Bool
+	proxied     atomic.Bool
 
 	corked atomic.Pointer[[]byte] // holds the writes since Cork; nil if the connection is not corked
 }
@@ -140,6 +141,16 @@ func (c *Conn) Abandoned() {
 		c.unreachable.Store(true)
 	}
 }
+
+// SetProxied records that the connection comes from a proxy, whose restart would close it although the client runs.
+func (c *Conn) SetProxied() {
+	if c != nil {
+		c.proxied.Store(true)
+	}
+}
+
+// Proxied reports whether SetProxied was called.
+func (c *Conn) Proxied() bool { return c != nil && c.proxied.Load() }
 
 // Stalled reports whether a keepalive is overdue.
 func (c *Conn) Stalled() bool { return c != nil && c.gapAt(c.now()) }

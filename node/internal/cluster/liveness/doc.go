@@ -8,4 +8,7 @@
 // A client also closes a connection that it finds silent, and the node sees that
 // close when the link recovers. A close therefore counts only if data arrived
 // regularly until shortly before it. In unclear cases, the client counts as silent.
+//
+// A proxy closes its connection both when its client exits and when it restarts
+// itself. Only a reconnection tells these apart, so its clients get more time.
 package liveness

@@ -98,12 +98,18 @@ func (n *Agents) expireAgent(id, pool string) {
 // session lasts, and as lost when the connection breaks. The holding argument lists the agent's existing
 // leases; Session renews the valid ones and revokes the rest.
 func (n *Agents) Session(ctx context.Context, id string, holding []api.Held, send func(api.SessionEvent) error) error {
+	return n.serveSession(ctx, SessionInput{AgentID: id, Held: holding, Send: send})
+}
+
+func (n *Agents) serveSession(ctx context.Context, in SessionInput) error {
+	id, send := in.AgentID, in.Send
 	if _, err := n.directory.AwaitLocal(ctx, id); err != nil {
 		return err
 	}
 	turn := n.Turns.next(id, 0)
 	s := n.Sessions.open(id, turn)
-	defer func() { n.sessionEnded(id, s, liveness.From(ctx).Silent()) }()
+	s.keepalives.Store(in.Keepalives)
+	defer n.sessionEnded(id, s, liveness.From(ctx))
 	n.announceSession(id, turn)
 	if err := send(api.SessionEvent{Type: "hello"}); err != nil {
 		return nil
@@ -111,7 +117,7 @@ func (n *Agents) Session(ctx context.Context, id string, holding []api.Held, sen
 	n.checkHeartbeatInterval(id)
 	n.directory.ReportConnected(id)
 	reconciled := true
-	for _, h := range holding {
+	for _, h := range in.Held {
 		if _, err := n.Renew(ctx, h.TaskID, api.Claim{AgentID: id, Epoch: h.Epoch}); err != nil {
 			if e := problem.From(err); e.Retry == api.RetryNo {
 				s.revoke(api.SessionEvent{Type: "revoked", TaskID: h.TaskID, Epoch: h.Epoch, Reason: revocationReason(e.State, e.Code)})
@@ -151,15 +157,23 @@ func (n *Agents) Session(ctx context.Context, id string, holding []api.Held, sen
 
 const sessionPing = 5 * time.Second
 
+// proxiedGrace replaces dispatch.SessionGrace behind a proxy. It covers the proxy's restart and the client's backoff.
+const proxiedGrace = 10 * time.Second
+
 // sessionEnded reports a lost connection to the control leader, unless the agent
-// reconnects within dispatch.SessionGrace. A silent agent keeps its leases until they expire.
-func (n *Agents) sessionEnded(id string, s *session, silent bool) {
+// reconnects in time. A silent agent keeps its leases until they expire.
+func (n *Agents) sessionEnded(id string, s *session, conn *liveness.Conn) {
+	silent := conn.Silent()
+	grace := dispatch.SessionGrace
+	if conn.Proxied() && !silent {
+		grace = proxiedGrace
+	}
 	if !n.Sessions.close(id, s) || n.Closing() { // a newer session has replaced this one, or the node is stopping
 		return
 	}
 	ended := n.NowMillis()
 	n.Background(func() {
-		t := time.NewTimer(dispatch.SessionGrace)
+		t := time.NewTimer(grace)
 		defer t.Stop()
 		select {
 		case <-t.C:

@@ -116,6 +116,7 @@ func (n *Agents) handleRemoteSession(from uint64, body string) {
 	agent, number, _ := strings.Cut(body, "\x00")
 	turn, _ := strconv.ParseUint(number, 10, 32) // older releases send no turn
 	n.Turns.hear(agent, uint32(turn))
+	n.tracker.ForgetReports(agent)
 	stays, mine := false, uint32(0)
 	fenced := n.Sessions.moved(agent, n.NowMillis(), func(x *session) bool {
 		mine = x.turn

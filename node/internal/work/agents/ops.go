@@ -58,6 +58,8 @@ type SessionInput struct {
 	AgentID string
 	Held    []api.Held
 	Send    func(api.SessionEvent) error
+
+	Keepalives bool // see api.KeepalivesHeader
 }
 
 // theft is an idle agent's request to steal work.
@@ -98,7 +100,7 @@ var (
 var (
 	SessionOp = ops.Declare(Ops, "session", "POST /v1/agents/{id}/session", "Open a session that streams NDJSON events. The agent is considered lost when the connection closes.",
 		ops.Work, directory.Runs("AgentID"), ops.NoOutput(func(n *Agents, ctx context.Context, in SessionInput) error {
-			return n.Session(ctx, in.AgentID, in.Held, in.Send)
+			return n.serveSession(ctx, in)
 		}),
 		ops.Custom[ops.ByID[SessionBody], api.SessionEvent])
 	_ = ops.Declare(Ops, "disconnect_agent", "POST /v1/agents/{id}/disconnect", "Close an agent's connection to simulate a node failure. The agent keeps its leases if it reconnects.",

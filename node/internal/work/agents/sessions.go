@@ -33,6 +33,7 @@ type session struct {
 	stream     *dispatch.Stream // nil unless it is a work session, whose leases the node renews
 	turn       uint32
 	reconciled atomic.Bool // this node has recorded or revoked every lease that the agent listed
+	keepalives atomic.Bool // the client has promised to send keepalives
 
 	// Liveness reporting, guarded by the lock of sessions.
 	serial    uint64 // spreads the sessions over the ticks
@@ -143,6 +144,12 @@ func (s *sessions) Connected(id string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.of[id] != nil
+}
+
+// SendsKeepalives reports whether an agent has a session whose client has promised keepalives.
+func (s *sessions) SendsKeepalives(id string) bool {
+	x := s.of(id)
+	return x != nil && x.keepalives.Load()
 }
 
 // Count returns the number of sessions on this node.

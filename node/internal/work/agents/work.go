@@ -5,12 +5,14 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/liveness"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/stream"
 )
@@ -24,6 +26,8 @@ type work struct {
 	conn    *liveness.Conn
 	welcome api.WorkWelcome
 	lost    []api.SessionEvent // revocations for the leases in the hello message that have ended
+
+	draining atomic.Bool
 }
 
 var _ stream.Worker = (*work)(nil)
@@ -230,8 +234,25 @@ func (w *work) Claim(ctx context.Context, list []api.HeldClaim) ([]api.SessionEv
 // Return releases unstarted tasks without counting an attempt.
 func (w *work) Return(list []api.Held) { w.session.stream.Return(list) }
 
-// Drain records that the agent takes no more tasks in this session, so that none waits for it.
-func (w *work) Drain() { w.session.stream.Drain() }
+// drainReportDelay lets an idle worker leave without a report, which could reach a peer after the session of its
+// successor has opened.
+const drainReportDelay = 250 * time.Millisecond
+
+// Drain records that the agent takes no more tasks in this session, so that none waits for it. The node reports the
+// drain on the agent's behalf for as long as the session lasts.
+func (w *work) Drain() {
+	w.session.stream.Drain()
+	if w.draining.Swap(true) {
+		return
+	}
+	w.n.Background(func() {
+		wait := drainReportDelay
+		for route.Sleep(w.n.Ctx, wait) && w.n.Sessions.of(w.agent) == w.session {
+			w.n.directory.ReportDraining(w.agent, true)
+			wait = api.KeepaliveInterval
+		}
+	})
+}
 
 // Told returns a channel that is signalled when the Events method may have new events to return.
 func (w *work) Told() <-chan struct{} { return w.session.notify }
@@ -249,5 +270,5 @@ func (w *work) Leaving() <-chan struct{} { return w.n.Leaving }
 // Why returns the reason that the session ended.
 func (w *work) Why() error { return w.session.over(w.agent) }
 
-// Close ends the session. The agent is lost unless it reconnects to any node within dispatch.SessionGrace.
-func (w *work) Close() { w.n.sessionEnded(w.agent, w.session, w.conn.Silent()) }
+// Close ends the session. The agent is lost unless it reconnects to any node in time.
+func (w *work) Close() { w.n.sessionEnded(w.agent, w.session, w.conn) }

@@ -12,13 +12,12 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
 // A worker reports the handlers that ignore their stop signal, and repeats that while it has any. The node
-// broadcasts each report, and every node keeps it in memory until it expires. Reports are only displayed: they
-// decide nothing, and unlike a heartbeat they do not change how the agent's liveness is judged.
+// broadcasts each report, and every node keeps it in memory until it expires. Reports change the displayed
+// state (draining.go), but unlike a heartbeat not how the agent's liveness is judged.
 
 const (
 	abandonedReportLife = 3 * api.AbandonedReportInterval
@@ -76,26 +75,17 @@ func (n *Directory) ReportAbandoned(ctx context.Context, report api.AbandonedHan
 	if report.Count < 0 || report.Limit < 1 {
 		return problem.BadHeartbeat.Errorf("the count of abandoned handlers (%d) must not be negative, and their limit (%d) must be at least 1", report.Count, report.Limit)
 	}
-	if err := ops.CheckSpeaksFor(ctx, report.AgentID); err != nil {
+	if err := n.checkReporter(ctx, report.AgentID); err != nil {
 		return err
 	}
-	if err := n.CheckRuns(ctx, report.AgentID); err != nil {
-		return err
-	}
-	if report.AgentID == "" {
-		return problem.NoAgent(report.AgentID)
-	}
-	if _, err := n.AwaitLocal(ctx, report.AgentID); err != nil {
-		return err
-	}
-	n.abandoned.put(report, n.NowMillis())
+	n.Tracker.abandoned.put(report, n.NowMillis())
 	n.NotifyPeers(route.NotifyLoads, []livenessReport{{Agent: report.AgentID, Abandoned: &report}})
 	return nil
 }
 
 // describeAbandoned adds an agent's abandoned handlers to its record.
 func (n *Directory) describeAbandoned(x *api.Agent, a *ledger.Agent) {
-	report := n.abandoned.of(a, n.NowMillis())
+	report := n.Tracker.abandoned.of(a, n.NowMillis())
 	x.Abandoned = report.Count
 	if report.Count > 0 && x.State == api.AgentHealthy {
 		x.StateReason = abandonedSummary(report)
@@ -115,9 +105,9 @@ func abandonedSummary(report api.AbandonedHandlers) string {
 // Check reports the agents that have abandoned handlers, by fleet. Without any, there is no such check.
 func (n *Directory) Check(_ context.Context, add route.AddCheck) {
 	byFleet := map[string][]api.AbandonedHandlers{}
-	for _, id := range n.abandoned.agents() {
+	for _, id := range n.Tracker.abandoned.agents() {
 		a, ok := n.Local(id)
-		if report := n.abandoned.of(&a, n.NowMillis()); ok && report.Count > 0 {
+		if report := n.Tracker.abandoned.of(&a, n.NowMillis()); ok && report.Count > 0 {
 			fleet := n.fleets.LocalHome(id).Pool()
 			byFleet[fleet] = append(byFleet[fleet], report)
 		}

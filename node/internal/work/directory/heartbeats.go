@@ -56,14 +56,17 @@ func (r *Tracker) attachHeartbeat(s *livenessReport) {
 	s.Load, s.Current, s.State, s.Says, s.Whole = &b.load, b.current, b.as, b.says, true
 }
 
-// heardLoads records agent loads and abandoned handlers received from a peer.
+// heardLoads records agent loads, drains and abandoned handlers received from a peer.
 func (n *Directory) heardLoads(_ uint64, list []livenessReport) {
 	for _, s := range list {
 		if s.Load != nil {
 			n.Tracker.recordLoad(s.Agent, *s.Load)
 		}
+		if s.Draining != nil {
+			n.Tracker.drains.put(s.Agent, *s.Draining, n.NowMillis())
+		}
 		if s.Abandoned != nil {
-			n.abandoned.put(*s.Abandoned, n.NowMillis())
+			n.Tracker.abandoned.put(*s.Abandoned, n.NowMillis())
 		}
 	}
 }

@@ -18,6 +18,7 @@ func (n *Directory) LivenessTick() time.Duration { return min(n.Cfg.AgentInterva
 
 // ReportConnected tells the control leader that an agent has opened a session.
 func (n *Directory) ReportConnected(agent string) {
+	n.Tracker.ForgetReports(agent)
 	n.Tracker.Seen(agent)
 	route.Wake(n.Tracker.urgent)
 }
@@ -41,6 +42,7 @@ type Sessions interface {
 	// no more often if sparing is true.
 	Due(maxTurns int, sparing bool) []string
 	Connected(agent string) bool
+	SendsKeepalives(agent string) bool
 }
 
 // FlushSeen sends the periodic liveness reports. holders lists the local agents that hold a valid lease. Only
@@ -55,8 +57,9 @@ func (n *Directory) FlushSeen(sessions Sessions, holders []string) {
 	if leader, _ := n.Leaders.Of(spec.ControlShard); r.missed.Swap(false) || leader != r.reportedTo {
 		turns, r.reportedTo = 1, leader
 	}
-	r.seenAll(sessions.Due(turns, sparing))
-	list := n.freshReports()
+	seen, open := n.splitByKeepalives(sessions, sessions.Due(turns, sparing))
+	r.seenAll(seen)
+	list := append(n.freshReports(), open...)
 	list = append(list, n.silentHolders(list, sessions, holders)...)
 	if len(list) > 0 {
 		n.Background(func() { n.sendLiveness(list) })

@@ -58,10 +58,13 @@ func heartbeatBatch(t *ops.Table, ctx context.Context, in api.Heartbeats) (out a
 	if n := len(in.Heartbeats); n > api.MaxBatch {
 		return out, problem.BatchTooLarge.Errorf("the request has %d heartbeats; the limit is %d", n, api.MaxBatch)
 	}
-	if in.Abandoned != nil {
+	if in.Abandoned != nil || in.Keepalive != nil {
 		n, err := ops.Service[*Directory](t)
-		if err == nil {
+		if err == nil && in.Abandoned != nil {
 			err = n.ReportAbandoned(ctx, *in.Abandoned)
+		}
+		if err == nil && in.Keepalive != nil {
+			err = n.Keepalive(ctx, *in.Keepalive)
 		}
 		if err != nil {
 			return out, err

@@ -167,7 +167,8 @@ func (r *Tracker) outlines(each func(func(i int, a *ledger.Agent)), scorer *trus
 			return
 		}
 		tally, record := r.tallies.Standing(a.ID, now)
-		l := r.snapshot(a.ID, a.State.String(), tally)
+		state, _ := r.ShownState(a)
+		l := r.snapshot(a.ID, state.String(), tally)
 		if f.State != "" && f.State != l.state || q.Tier != "" && !scorer.InTier(q.Tier, a.ID) {
 			return
 		}

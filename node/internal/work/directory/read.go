@@ -109,7 +109,8 @@ func CanDo(caps []ledger.CapabilitySpec, action, target string) bool {
 }
 
 func (n *Directory) renderAgent(a *ledger.Agent) (api.Agent, error) {
-	x := api.Agent{State: a.State.String(), StateReason: a.Reason, RegisteredAt: spec.TimeOf(a.RegisteredMillis), LastHeartbeat: spec.TimePtr(a.ContactMillis)}
+	state, reason := n.Tracker.ShownState(a)
+	x := api.Agent{State: state.String(), StateReason: reason, RegisteredAt: spec.TimeOf(a.RegisteredMillis), LastHeartbeat: spec.TimePtr(a.ContactMillis)}
 	if err := json.Unmarshal(text.Within(a.Manifest), &x.Manifest); err != nil {
 		return x, fmt.Errorf("manifest of agent %s: %w", a.ID, err)
 	}

@@ -21,7 +21,6 @@ type Directory struct {
 	versionKeys resource.Kind[versionKey]
 	weights     lease.RankWeights
 	overview    overview
-	abandoned   abandonedReports
 	watchers    []func(agent string)
 }
 

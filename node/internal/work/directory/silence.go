@@ -14,7 +14,7 @@ import (
 // A silent agent may be busy, for example with a long build. An agent therefore counts as healthy
 // while it holds a valid lease, which its node reports on its behalf. The exception is an agent
 // that declares or sends heartbeats: it is lost after missedBeats intervals. An agent with a
-// session is lost when its connection ends.
+// session is lost when its connection ends; see also keepalive.go.
 
 const missedBeats = 3
 
@@ -85,7 +85,9 @@ func (r *Tracker) silent(a *ledger.Agent, interval int64) string {
 		limit = missedBeats * v.every
 	}
 	switch {
-	case v.lastMillis > now-limit:
+	case v.open-v.lastMillis >= keepaliveTimeout.Milliseconds():
+		return missedKeepalives
+	case max(v.lastMillis, v.open) > now-limit:
 		return ""
 	case v.beats || told || v.every > 0:
 		return MissedHeartbeats

@@ -20,6 +20,9 @@ type Tracker struct {
 	ahead   func() int64 // returns how far ledger time is ahead; used for displayed times
 	tallies *trust.Tallies
 
+	abandoned abandonedReports
+	drains    drainReports
+
 	urgent     chan struct{} // capacity 1; an agent has connected
 	missed     atomic.Bool   // a report did not reach the leader
 	reportedTo uint64        // the control leader at the last tick; owned by FlushSeen
@@ -37,6 +40,7 @@ type agentView struct {
 	lastMillis    int64 // start of the current silence; a new leader restarts it
 	contactMillis int64 // the last contact; 0: none since this node became the leader
 	holds         int64 // when a node last reported that the agent holds a lease
+	open          int64 // when a node last reported a session that needs keepalives
 	backoffReason string
 	heartbeatPolicy
 	load      float64
@@ -59,7 +63,9 @@ type livenessReport struct {
 	Backoff string   `json:"rests,omitempty"`  // reason for a backoff, if any
 	Whole   bool     `json:"whole,omitempty"`  // the Backoff field is valid even though Load is set
 	Holds   bool     `json:"holds,omitempty"`  // the agent is silent but holds a valid lease (silence.go)
+	Open    bool     `json:"open,omitempty"`   // the agent has a session that is no contact by itself (keepalive.go)
 
+	Draining  *bool                  `json:"draining,omitempty"`  // only in broadcasts (draining.go)
 	Abandoned *api.AbandonedHandlers `json:"abandoned,omitempty"` // only in broadcasts (abandoned.go)
 }
 
@@ -146,6 +152,10 @@ func (r *Tracker) merge(list []livenessReport) (news []livenessReport) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, s := range list {
+		if s.Open {
+			r.viewOf(s.Agent).open = now
+			continue
+		}
 		if s.Holds {
 			r.viewOf(s.Agent).holds = now
 			continue

@@ -72,7 +72,7 @@ export class Node extends http.Agent {
   }
 
   /** Resolves when the response's headers have arrived. */
-  request(method: string, path: string, headers: Record<string, string>, body: string | Buffer, signal: Signal): Promise<http.IncomingMessage> {
+  request(method: string, path: string, headers: Record<string, string>, body: string | Buffer, signal: Signal, namesPort = false): Promise<http.IncomingMessage> {
     return new Promise((resolve, reject) => {
       signal.throwIfAborted();
       const { host, pathname } = this.address;
@@ -85,7 +85,12 @@ export class Node extends http.Agent {
         reject(signal.reason);
       };
       signal.addEventListener("abort", abort);
-      request.on("error", reject).on("close", () => signal.removeEventListener("abort", abort)).end(body);
+      request.on("error", reject).on("close", () => signal.removeEventListener("abort", abort));
+      if (!namesPort) return void request.end(body);
+      request.once("socket", ({ localPort }) => {
+        if (localPort) request.setHeader("X-Quorate-Source-Port", localPort); // so that the node can detect a proxy
+        request.end(body);
+      });
     });
   }
 }

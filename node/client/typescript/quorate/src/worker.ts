@@ -18,6 +18,7 @@ const pollMs = 2000; // short, because a stop waits for the poll: aborting it co
 const stopMs = 1000; // for a handler to return after its stop signal
 const lastReportMs = 10_000; // after a stop, for outcomes that no node has acknowledged
 const sessionSilenceMs = 15_000; // three pings
+const keepaliveMs = 5000;
 const sessionRetryMs = 200;
 
 export interface WorkerOptions {
@@ -79,6 +80,7 @@ export class Worker {
       throw e;
     }
     void this.keepSession();
+    void this.sendKeepalives();
     const poller = this.poll();
     try {
       await settles(poller, Infinity, this.stopping);
@@ -261,6 +263,19 @@ export class Worker {
     if (answer?.reason) this.cluster.warn(`the result of task ${lease.task_id} was rejected: ${answer.reason}`);
   }
 
+  /** Shows that the event loop is not blocked, which an open connection does not. It reports the start of a drain at once. */
+  private async sendKeepalives(): Promise<void> {
+    const { cluster, ended, stopping } = this;
+    let draining = false;
+    while (!ended.aborted) {
+      await pause(keepaliveMs, draining ? ended : stopping);
+      draining = stopping.aborted;
+      const body = { heartbeats: [], keepalive: { agent_id: this.o.agentId, draining } };
+      // An older node rejects it, and the next one replaces a lost one.
+      await cluster.call("POST", "/v1/agents/heartbeats", { body, patienceMs: keepaliveMs, signal: ended }).catch(() => {});
+    }
+  }
+
   /** Holds a connection open. If the process dies, the cluster sees it close and does not wait for the leases to expire. */
   private async keepSession(): Promise<void> {
     const { cluster, ended } = this;
@@ -270,7 +285,7 @@ export class Worker {
       let tail = "";
       let cancel = (): void => {}; // a buffering proxy passes no pings, so silence counts only after the first
       try {
-        const response = await node.request("POST", `${this.path}/session`, cluster.headers, "{}", scope);
+        const response = await node.request("POST", `${this.path}/session`, { ...cluster.headers, "X-Quorate-Keepalives": "true" }, "{}", scope, true);
         for await (const chunk of response.setEncoding("utf8")) {
           tail = chunk as string;
           cancel();

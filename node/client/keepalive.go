@@ -1,0 +1,57 @@
+package client
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"strconv"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client/internal/stopping"
+)
+
+// sendKeepalives shows the cluster that this process runs, until ctx is done. It reports the start of a drain at once.
+func (c *Client) sendKeepalives(ctx context.Context, agent string) {
+	ticker := time.NewTicker(api.KeepaliveInterval)
+	defer ticker.Stop()
+	keepalive := &api.Keepalive{AgentID: agent}
+	drain := stopping.From(ctx)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-drain:
+			keepalive.Draining = true
+			drain = nil
+		case <-ticker.C:
+		}
+		// An older node rejects it, and the next one replaces a lost one.
+		_, _ = post[api.HeartbeatsAck](ctx, c, requestTimeout, "/v1/agents/heartbeats", api.Heartbeats{Heartbeats: []api.AgentHeartbeat{}, Keepalive: keepalive})
+	}
+}
+
+// setSourcePort names the local port of conn in a request's header, so that the node can detect a proxy.
+func setSourcePort(h http.Header, conn net.Conn) {
+	if local, ok := conn.LocalAddr().(*net.TCPAddr); ok {
+		h.Set(api.SourcePortHeader, strconv.Itoa(local.Port))
+	}
+}
+
+// withSourcePort returns a copy of req that names its source port. The transport picks the connection before it writes the header.
+func withSourcePort(req *http.Request) *http.Request {
+	header := req.Header.Clone()
+	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { setSourcePort(header, got.Conn) }}
+	req = req.WithContext(httptrace.WithClientTrace(req.Context(), trace))
+	req.Header = header
+	return req
+}
+
+// sourcePortClient opens streams that name their source port.
+type sourcePortClient struct{ next *http.Client }
+
+// Do implements connect.HTTPClient.
+func (c sourcePortClient) Do(req *http.Request) (*http.Response, error) {
+	return c.next.Do(withSourcePort(req))
+}
