@@ -189,6 +189,9 @@ type Config struct {
 	// TaskRetention counts as a default, and dead letters are kept for at least 14 days. Clear it to apply
 	// TaskRetention to them too.
 	PresetRetention time.Duration
+	// DeadLetterRetention replaces TaskRetention for dead letters. At least MinTaskRetention; negative, forever.
+	// For the default, see PresetRetention.
+	DeadLetterRetention time.Duration
 	// EffectKeyRetention is the minimum time for which the idempotency key of an exactly_once task is
 	// kept, even after the task is deleted. At least MinTaskRetention; default 90 days; negative, forever.
 	EffectKeyRetention time.Duration
@@ -402,6 +405,9 @@ func (c *Config) validateRetention(bad func(format string, args ...any)) {
 	if fi, err := os.Stat(c.ArchiveDir); c.onDisk() && c.ArchiveDir != filepath.Join(c.DataDir, "archive") && (err == nil && !fi.IsDir() || errors.Is(err, syscall.ENOTDIR)) {
 		bad("archive directory %s: it or one of its parents is a file", c.ArchiveDir)
 	}
+	if c.DeadLetterRetention > 0 && c.DeadLetterRetention < tasks.MinTaskRetention {
+		bad("dead letter retention %v: want at least %v", c.DeadLetterRetention, tasks.MinTaskRetention)
+	}
 	if c.EffectKeyRetention > 0 && c.EffectKeyRetention < tasks.MinTaskRetention {
 		bad("effect key retention %v: want at least %v", c.EffectKeyRetention, tasks.MinTaskRetention)
 	}
@@ -435,6 +441,6 @@ func (c *Config) settings() *route.Settings {
 		Timing: c.timing(), AgentInterval: c.AgentInterval, RepairAfter: c.RepairAfter, TaskRetention: c.TaskRetention, EffectKeyRetention: c.EffectKeyRetention, SampleLeases: c.SampleLeases,
 		MemoryBudgetBytes: c.MemoryBudgetBytes, TaskMemoryBytes: c.taskMemory(), TaskCacheBytes: c.taskCache(),
 		HasPolicy: c.Policy != nil, Unhashed: c.AuditLevel == audit.AuditLog, TallyInterval: c.TallyInterval,
-		PruneDisk: c.DiskPolicy == DiskPrune, Zone: c.Zone, DefaultRetention: c.TaskRetention == c.PresetRetention,
+		PruneDisk: c.DiskPolicy == DiskPrune, Zone: c.Zone, DefaultRetention: c.TaskRetention == c.PresetRetention, DeadLetterRetention: c.DeadLetterRetention,
 		HealthyFor: c.healthyFor, PingAfter: c.pingAfter, HoldFormat: uint8(c.HoldFormat), Reads: c.reads, Archives: c.archives, Dial: c.hooks.Dial}
 }

@@ -46,68 +46,69 @@ func (f logFlags) adjustableLogger(w io.Writer, level *slog.LevelVar) *slog.Logg
 }
 
 type startCmd struct {
-	DataDir            string         `required:"" placeholder:"DIR" help:"Directory for all of the node's data."`
-	NodeID             string         `placeholder:"N" help:"Permanent ID of the node. Default: generated at the first start."`
-	Zone               string         `placeholder:"NAME" help:"Availability zone or rack of the node. Replicas are spread over zones, so that with three the cluster survives the loss of one."`
-	API                string         `name:"api" default:"127.0.0.1:7700" env:"QUORATE_LISTEN_API" help:"API listen address: HOST:PORT, HOST or PORT."`
-	Peer               string         `default:"127.0.0.1:7701" help:"Listen address for node-to-node traffic."`
-	Gossip             string         `default:"127.0.0.1:7702" help:"Listen address for gossip."`
-	Join               []string       `placeholder:"A,B" help:"Gossip addresses of other nodes (default port 7702). The list may include this node."`
-	Advertise          string         `placeholder:"HOST" help:"Host that others use to reach this node, or any of api=HOST:PORT,peer=HOST:PORT,gossip=HOST:PORT. Default: detected when listening on 0.0.0.0."`
-	Rejoin             bool           `help:"With an empty data directory, take over --node-id from a member that is down. Needs --cluster-key. A new cluster then forms only after every address in --join has responded."`
-	BootstrapExpect    int            `default:"3" help:"Number of nodes required to bootstrap a new cluster."`
-	Cluster            string         `placeholder:"NAME" help:"Cluster name. Default: quorate."`
-	Shards             *int           `placeholder:"N" help:"Number of task shards in a new cluster; it grows when nodes are added. 0 uses one per four CPUs of the bootstrapping node."`
-	NetworkProfile     string         `enum:"lan,wan" default:"lan" help:"Network between the nodes: lan or wan. wan suits slow, distant or metered links: longer timeouts, less idle traffic and slower failover. Use the same value on every node."`
-	HeartbeatInterval  time.Duration  `placeholder:"DURATION" help:"Interval between raft heartbeats, a multiple of 100ms. Default: 300ms for lan, 3s for wan."`
-	ElectionTimeout    time.Duration  `placeholder:"DURATION" help:"Silence after which a leader is replaced: 1s to 1m, and at least three heartbeat intervals. Other timeouts between nodes derive from it. Default: 1s for lan, 10s for wan."`
-	RepairAfter        time.Duration  `default:"5m" help:"How long a node may be down before its replicas move to other nodes; 0 disables this. Replicas move only while there are more nodes than the replication factor."`
-	AgentInterval      time.Duration  `default:"30s" help:"Expected interval between agent heartbeats."`
-	MaxPayload         *int           `type:"bytes" placeholder:"1048576" help:"Maximum size in bytes of a task's input, context or result."`
-	DiskReserve        *int64         `type:"bytes" placeholder:"268435456" help:"Free disk space to reserve, in bytes. Below it, new tasks are rejected but existing tasks can finish. A negative value disables the reserve."`
-	DiskBudget         *int64         `type:"bytes" placeholder:"BYTES" help:"Maximum size of the data directory. New tasks are rejected at seven eighths of it. 0 means no limit."`
-	DiskPolicy         string         `enum:"refuse,prune" default:"refuse" help:"What to do as disk space runs out: refuse rejects new tasks; prune deletes the oldest finished tasks and audit records, whatever their retention."`
-	SelfRescue         *bool          `help:"If the node has no peers, continue after damage to its files: keep the intact data, and report the rest in repair/rescues."`
-	MemoryBudget       *int64         `type:"bytes" placeholder:"BYTES" help:"Memory budget used to size caches, memtables and queues. 0 sizes them for throughput, and gives unfinished tasks a quarter of the cgroup's or host's memory."`
-	TaskCache          int64          `type:"bytes" placeholder:"BYTES" help:"Memory per shard for waiting tasks that are also on disk. 0 selects up to 4 MiB."`
-	Preset             string         `enum:"none,edge" default:"none" help:"Defaults to apply: none or edge. edge suits small devices: 32 MiB memory budget, 1 GiB disk budget, one task shard, one day of task retention and --self-rescue. Other flags override it."`
-	TaskRetention      *time.Duration `placeholder:"24h" help:"How long to keep finished tasks and their idempotency keys (minimum 1m); 0 keeps them forever. If unset, dead letters stay for 14 days. Override it per fleet with quorate ledger retention."`
-	EffectKeyRetention time.Duration  `default:"2160h" help:"Minimum time to keep the idempotency keys of exactly_once tasks (at least 1m); 0 keeps them forever."`
-	ArchiveDir         string         `type:"path" placeholder:"DIR" help:"Directory for expired audit records (see quorate ledger retention --records). Default: archive in the data directory."`
-	BackupDir          string         `type:"path" placeholder:"DIR" help:"Write backups of the whole cluster to this directory on a schedule. Default: no scheduled backups."`
-	BackupInterval     *time.Duration `placeholder:"24h" help:"Time between scheduled backups (minimum 1s)."`
-	BackupKeep         *int           `placeholder:"7" help:"Number of scheduled backups to keep. Older ones are deleted after a new one is verified."`
-	HoldFormat         int            `placeholder:"FORMAT" help:"Adopt no ledger format above this one until quorate cluster format --release, so that an upgrade can be rolled back."`
-	AuditLevel         string         `default:"hash" enum:"hash,log" help:"Audit level: hash adds records to Merkle trees for checkpoints and proofs; log only stores them."`
-	AutoApprove        []string       `placeholder:"ACTION:TARGET" help:"exactly_once actions that need no human approval; * is a wildcard. Must be the same on every node."`
-	RankSuccess        float64        `help:"Weight of success rate in agent ranking. If all three weights are 0, success, load and trust use 1, 0.3 and 0.3."`
-	RankLoad           float64        `help:"Weight of load in agent ranking."`
-	RankTrust          float64        `help:"Weight of trust in agent ranking."`
-	SampleLeases       int            `placeholder:"N" default:"100" help:"Record the candidate agents of one in N leases in the audit log, for quorate compliance replay --weights. 0 disables sampling."`
-	FleetWeight        map[string]int `mapsep:"," placeholder:"FLEET=N" help:"Relative share of agents that a fleet gets when fleets compete for them. Default: 1."`
-	ClusterKey         string         `placeholder:"FILE" env:"QUORATE_CLUSTER_KEY_FILE" help:"Cluster key file from quorate keygen, the same on every node. Enables TLS, token authentication and gossip encryption. The file is needed only until the node has joined."`
-	FirstToken         string         `placeholder:"FILE" env:"QUORATE_FIRST_TOKEN_FILE" help:"File from quorate keygen --first-token. Its token gets the admin role if the cluster has never had a token."`
-	TLSCert            string         `name:"tls-cert" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_CERT" help:"Server certificate (PEM) for the API. Reloaded when the file changes."`
-	TLSKey             string         `name:"tls-key" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_KEY" help:"Private key (PEM) for --tls-cert."`
-	TLSCA              string         `name:"tls-ca" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_CA" help:"CA certificates (PEM) for mutual TLS. API clients must present a certificate from these CAs, which also identifies the caller."`
-	Auth               bool           `help:"Require a token from every caller; the data directory remembers it. A cluster created with --cluster-key always requires tokens."`
-	NoAuth             bool           `help:"Accept callers without a token for this run, although the data directory requires authentication."`
-	AcceptNewKey       bool           `help:"The cluster key is lost: use the one in --cluster-key instead. Stored secrets must be set again. No effect while the data directory has the cluster's key."`
-	OIDCIssuer         string         `name:"oidc-issuer" placeholder:"URL" env:"QUORATE_OIDC_ISSUER" help:"OpenID Connect issuer for single sign-on to the console. Register https://NODE:7700/ui/signin/back as a redirect URI."`
-	OIDCClient         string         `name:"oidc-client" placeholder:"ID" env:"QUORATE_OIDC_CLIENT" help:"OIDC client ID."`
-	OIDCSecret         string         `name:"oidc-secret" placeholder:"FILE" env:"QUORATE_OIDC_SECRET_FILE" help:"File with the OIDC client secret. Read at each sign-in."`
-	OIDCGroup          []string       `name:"oidc-group" placeholder:"GROUP=ROLE" env:"QUORATE_OIDC_GROUP" help:"Map an OIDC group to token roles. Join roles with +, and append @FLEET to restrict them to one fleet. The group * matches everyone. An entry without a fleet also covers closed fleets."`
-	OIDCGroupsClaim    string         `name:"oidc-groups-claim" placeholder:"CLAIM" env:"QUORATE_OIDC_GROUPS_CLAIM" help:"Claim with the user's groups: a name, or a path such as realm_access.roles. Default: groups."`
-	OIDCNameClaim      string         `name:"oidc-name-claim" placeholder:"CLAIM" env:"QUORATE_OIDC_NAME_CLAIM" help:"Claim to trust as the user's name. Default: email if it is verified, otherwise sub."`
-	OTLPEndpoint       string         `name:"otlp-endpoint" placeholder:"URL" env:"OTEL_EXPORTER_OTLP_ENDPOINT" help:"OpenTelemetry collector that receives task spans over OTLP/HTTP, such as http://127.0.0.1:4318."`
-	OTLPHeader         []string       `name:"otlp-header" placeholder:"NAME=VALUE" env:"OTEL_EXPORTER_OTLP_HEADERS" help:"Headers for OTLP requests, with percent-encoded values."`
-	CallDrain          time.Duration  `default:"1m" help:"How long proxied calls in progress may run after SIGTERM. Give the service manager 15 seconds more."`
-	InsecureListen     bool           `help:"Allow unauthenticated listeners on non-loopback addresses. This covers the API without tokens or --tls-ca, and all listeners without --cluster-key."`
-	AllowHost          []string       `placeholder:"NAME" help:"Extra Host header values to accept on a loopback API address, for a reverse proxy; * accepts any. localhost, IP addresses and this machine's names are always accepted. The names are also added to the API's certificate."`
-	Pprof              string         `placeholder:"ADDR" help:"Serve Go profiles (/debug/pprof/) on this loopback address."`
-	Profile            string         `placeholder:"DIR" help:"Write a CPU profile to this directory when the node stops."`
-	ClockOffsetFile    string         `hidden:"" placeholder:"FILE" help:"For fault injection: add the duration in this file to the system clock."`
-	logFlags           `embed:""`
+	DataDir             string         `required:"" placeholder:"DIR" help:"Directory for all of the node's data."`
+	NodeID              string         `placeholder:"N" help:"Permanent ID of the node. Default: generated at the first start."`
+	Zone                string         `placeholder:"NAME" help:"Availability zone or rack of the node. Replicas are spread over zones, so that with three the cluster survives the loss of one."`
+	API                 string         `name:"api" default:"127.0.0.1:7700" env:"QUORATE_LISTEN_API" help:"API listen address: HOST:PORT, HOST or PORT."`
+	Peer                string         `default:"127.0.0.1:7701" help:"Listen address for node-to-node traffic."`
+	Gossip              string         `default:"127.0.0.1:7702" help:"Listen address for gossip."`
+	Join                []string       `placeholder:"A,B" help:"Gossip addresses of other nodes (default port 7702). The list may include this node."`
+	Advertise           string         `placeholder:"HOST" help:"Host that others use to reach this node, or any of api=HOST:PORT,peer=HOST:PORT,gossip=HOST:PORT. Default: detected when listening on 0.0.0.0."`
+	Rejoin              bool           `help:"With an empty data directory, take over --node-id from a member that is down. Needs --cluster-key. A new cluster then forms only after every address in --join has responded."`
+	BootstrapExpect     int            `default:"3" help:"Number of nodes required to bootstrap a new cluster."`
+	Cluster             string         `placeholder:"NAME" help:"Cluster name. Default: quorate."`
+	Shards              *int           `placeholder:"N" help:"Number of task shards in a new cluster; it grows when nodes are added. 0 uses one per four CPUs of the bootstrapping node."`
+	NetworkProfile      string         `enum:"lan,wan" default:"lan" help:"Network between the nodes: lan or wan. wan suits slow, distant or metered links: longer timeouts, less idle traffic and slower failover. Use the same value on every node."`
+	HeartbeatInterval   time.Duration  `placeholder:"DURATION" help:"Interval between raft heartbeats, a multiple of 100ms. Default: 300ms for lan, 3s for wan."`
+	ElectionTimeout     time.Duration  `placeholder:"DURATION" help:"Silence after which a leader is replaced: 1s to 1m, and at least three heartbeat intervals. Other timeouts between nodes derive from it. Default: 1s for lan, 10s for wan."`
+	RepairAfter         time.Duration  `default:"5m" help:"How long a node may be down before its replicas move to other nodes; 0 disables this. Replicas move only while there are more nodes than the replication factor."`
+	AgentInterval       time.Duration  `default:"30s" help:"Expected interval between agent heartbeats."`
+	MaxPayload          *int           `type:"bytes" placeholder:"1048576" help:"Maximum size in bytes of a task's input, context or result."`
+	DiskReserve         *int64         `type:"bytes" placeholder:"268435456" help:"Free disk space to reserve, in bytes. Below it, new tasks are rejected but existing tasks can finish. A negative value disables the reserve."`
+	DiskBudget          *int64         `type:"bytes" placeholder:"BYTES" help:"Maximum size of the data directory. New tasks are rejected at seven eighths of it. 0 means no limit."`
+	DiskPolicy          string         `enum:"refuse,prune" default:"refuse" help:"What to do as disk space runs out: refuse rejects new tasks; prune deletes the oldest finished tasks and audit records, whatever their retention."`
+	SelfRescue          *bool          `help:"If the node has no peers, continue after damage to its files: keep the intact data, and report the rest in repair/rescues."`
+	MemoryBudget        *int64         `type:"bytes" placeholder:"BYTES" help:"Memory budget used to size caches, memtables and queues. 0 sizes them for throughput, and gives unfinished tasks a quarter of the cgroup's or host's memory."`
+	TaskCache           int64          `type:"bytes" placeholder:"BYTES" help:"Memory per shard for waiting tasks that are also on disk. 0 selects up to 4 MiB."`
+	Preset              string         `enum:"none,edge" default:"none" help:"Defaults to apply: none or edge. edge suits small devices: 32 MiB memory budget, 1 GiB disk budget, one task shard, one day of task retention and --self-rescue. Other flags override it."`
+	TaskRetention       *time.Duration `placeholder:"24h" help:"How long to keep finished tasks and their idempotency keys (minimum 1m); 0 keeps them forever. Override it per fleet with quorate ledger retention."`
+	DeadLetterRetention *time.Duration `placeholder:"336h" help:"How long to keep dead letters (minimum 1m); 0 keeps them forever. Default: --task-retention if that is set, and otherwise 14 days."`
+	EffectKeyRetention  time.Duration  `default:"2160h" help:"Minimum time to keep the idempotency keys of exactly_once tasks (at least 1m); 0 keeps them forever."`
+	ArchiveDir          string         `type:"path" placeholder:"DIR" help:"Directory for expired audit records (see quorate ledger retention --records). Default: archive in the data directory."`
+	BackupDir           string         `type:"path" placeholder:"DIR" help:"Write backups of the whole cluster to this directory on a schedule. Default: no scheduled backups."`
+	BackupInterval      *time.Duration `placeholder:"24h" help:"Time between scheduled backups (minimum 1s)."`
+	BackupKeep          *int           `placeholder:"7" help:"Number of scheduled backups to keep. Older ones are deleted after a new one is verified."`
+	HoldFormat          int            `placeholder:"FORMAT" help:"Adopt no ledger format above this one until quorate cluster format --release, so that an upgrade can be rolled back."`
+	AuditLevel          string         `default:"hash" enum:"hash,log" help:"Audit level: hash adds records to Merkle trees for checkpoints and proofs; log only stores them."`
+	AutoApprove         []string       `placeholder:"ACTION:TARGET" help:"exactly_once actions that need no human approval; * is a wildcard. Must be the same on every node."`
+	RankSuccess         float64        `help:"Weight of success rate in agent ranking. If all three weights are 0, success, load and trust use 1, 0.3 and 0.3."`
+	RankLoad            float64        `help:"Weight of load in agent ranking."`
+	RankTrust           float64        `help:"Weight of trust in agent ranking."`
+	SampleLeases        int            `placeholder:"N" default:"100" help:"Record the candidate agents of one in N leases in the audit log, for quorate compliance replay --weights. 0 disables sampling."`
+	FleetWeight         map[string]int `mapsep:"," placeholder:"FLEET=N" help:"Relative share of agents that a fleet gets when fleets compete for them. Default: 1."`
+	ClusterKey          string         `placeholder:"FILE" env:"QUORATE_CLUSTER_KEY_FILE" help:"Cluster key file from quorate keygen, the same on every node. Enables TLS, token authentication and gossip encryption. The file is needed only until the node has joined."`
+	FirstToken          string         `placeholder:"FILE" env:"QUORATE_FIRST_TOKEN_FILE" help:"File from quorate keygen --first-token. Its token gets the admin role if the cluster has never had a token."`
+	TLSCert             string         `name:"tls-cert" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_CERT" help:"Server certificate (PEM) for the API. Reloaded when the file changes."`
+	TLSKey              string         `name:"tls-key" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_KEY" help:"Private key (PEM) for --tls-cert."`
+	TLSCA               string         `name:"tls-ca" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_CA" help:"CA certificates (PEM) for mutual TLS. API clients must present a certificate from these CAs, which also identifies the caller."`
+	Auth                bool           `help:"Require a token from every caller; the data directory remembers it. A cluster created with --cluster-key always requires tokens."`
+	NoAuth              bool           `help:"Accept callers without a token for this run, although the data directory requires authentication."`
+	AcceptNewKey        bool           `help:"The cluster key is lost: use the one in --cluster-key instead. Stored secrets must be set again. No effect while the data directory has the cluster's key."`
+	OIDCIssuer          string         `name:"oidc-issuer" placeholder:"URL" env:"QUORATE_OIDC_ISSUER" help:"OpenID Connect issuer for single sign-on to the console. Register https://NODE:7700/ui/signin/back as a redirect URI."`
+	OIDCClient          string         `name:"oidc-client" placeholder:"ID" env:"QUORATE_OIDC_CLIENT" help:"OIDC client ID."`
+	OIDCSecret          string         `name:"oidc-secret" placeholder:"FILE" env:"QUORATE_OIDC_SECRET_FILE" help:"File with the OIDC client secret. Read at each sign-in."`
+	OIDCGroup           []string       `name:"oidc-group" placeholder:"GROUP=ROLE" env:"QUORATE_OIDC_GROUP" help:"Map an OIDC group to token roles. Join roles with +, and append @FLEET to restrict them to one fleet. The group * matches everyone. An entry without a fleet also covers closed fleets."`
+	OIDCGroupsClaim     string         `name:"oidc-groups-claim" placeholder:"CLAIM" env:"QUORATE_OIDC_GROUPS_CLAIM" help:"Claim with the user's groups: a name, or a path such as realm_access.roles. Default: groups."`
+	OIDCNameClaim       string         `name:"oidc-name-claim" placeholder:"CLAIM" env:"QUORATE_OIDC_NAME_CLAIM" help:"Claim to trust as the user's name. Default: email if it is verified, otherwise sub."`
+	OTLPEndpoint        string         `name:"otlp-endpoint" placeholder:"URL" env:"OTEL_EXPORTER_OTLP_ENDPOINT" help:"OpenTelemetry collector that receives task spans over OTLP/HTTP, such as http://127.0.0.1:4318."`
+	OTLPHeader          []string       `name:"otlp-header" placeholder:"NAME=VALUE" env:"OTEL_EXPORTER_OTLP_HEADERS" help:"Headers for OTLP requests, with percent-encoded values."`
+	CallDrain           time.Duration  `default:"1m" help:"How long proxied calls in progress may run after SIGTERM. Give the service manager 15 seconds more."`
+	InsecureListen      bool           `help:"Allow unauthenticated listeners on non-loopback addresses. This covers the API without tokens or --tls-ca, and all listeners without --cluster-key."`
+	AllowHost           []string       `placeholder:"NAME" help:"Extra Host header values to accept on a loopback API address, for a reverse proxy; * accepts any. localhost, IP addresses and this machine's names are always accepted. The names are also added to the API's certificate."`
+	Pprof               string         `placeholder:"ADDR" help:"Serve Go profiles (/debug/pprof/) on this loopback address."`
+	Profile             string         `placeholder:"DIR" help:"Write a CPU profile to this directory when the node stops."`
+	ClockOffsetFile     string         `hidden:"" placeholder:"FILE" help:"For fault injection: add the duration in this file to the system clock."`
+	logFlags            `embed:""`
 }
 
 // Help returns the details that --help prints.
@@ -171,7 +172,10 @@ func (c *startCmd) config(log *slog.Logger) node.Config {
 	if c.TaskRetention != nil {
 		e.PresetRetention = 0
 	}
-	return node.Config{DataDir: c.DataDir, NodeID: c.NodeID, Zone: c.Zone, APIAddr: c.API, PeerAddr: c.Peer, GossipAddr: c.Gossip,
+	if period := c.DeadLetterRetention; period != nil {
+		e.DeadLetterRetention = deadLetterRetention(*period)
+	}
+	return node.Config{DeadLetterRetention: e.DeadLetterRetention, DataDir: c.DataDir, NodeID: c.NodeID, Zone: c.Zone, APIAddr: c.API, PeerAddr: c.Peer, GossipAddr: c.Gossip,
 		CallDrain: cmp.Or(c.CallDrain, -1), Join: c.Join, Advertise: c.Advertise, BootstrapExpect: c.BootstrapExpect, Cluster: c.Cluster, Shards: valueOr(c.Shards, e.Shards), AgentInterval: c.AgentInterval, RepairAfter: cmp.Or(c.RepairAfter, -1),
 		MaxPayloadBytes: valueOr(c.MaxPayload, e.MaxPayloadBytes), RankSuccess: c.RankSuccess, RankLoad: c.RankLoad, RankTrust: c.RankTrust, SampleLeases: cmp.Or(c.SampleLeases, -1), FleetWeights: c.FleetWeight,
 		NetworkProfile: c.NetworkProfile, HeartbeatInterval: c.HeartbeatInterval, ElectionTimeout: c.ElectionTimeout,
@@ -183,6 +187,14 @@ func (c *startCmd) config(log *slog.Logger) node.Config {
 		TaskRetention: valueOr(c.TaskRetention, e.TaskRetention), EffectKeyRetention: cmp.Or(c.EffectKeyRetention, -1), TLSCert: c.TLSCert, TLSKey: c.TLSKey, TLSCA: c.TLSCA, Auth: c.Auth, NoAuth: c.NoAuth, AcceptNewKey: c.AcceptNewKey,
 		OIDCIssuer: c.OIDCIssuer, OIDCClient: c.OIDCClient, OIDCSecretFile: c.OIDCSecret, OIDCGroups: c.OIDCGroup, OIDCGroupsClaim: c.OIDCGroupsClaim, OIDCNameClaim: c.OIDCNameClaim,
 		OTLPEndpoint: c.OTLPEndpoint, OTLPHeaders: c.OTLPHeader, OTLPEnv: os.Getenv, InsecureListen: c.InsecureListen, AllowHosts: c.AllowHost, AutoApprove: c.AutoApprove, Logger: log}
+}
+
+// deadLetterRetention converts the flag to its value in a node.Config, where a negative period means forever.
+func deadLetterRetention(flag time.Duration) time.Duration {
+	if flag == 0 {
+		return -1
+	}
+	return max(flag, time.Nanosecond) // a negative flag is invalid, like a short one
 }
 
 // nonZero returns 0, the default in a node.Config, if option is nil. An explicit 0 becomes the invalid -1.

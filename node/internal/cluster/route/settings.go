@@ -39,6 +39,8 @@ type Settings struct {
 
 	DefaultRetention bool // the operator has not set TaskRetention, so dead letters stay longer
 
+	DeadLetterRetention time.Duration // 0: unset; negative: forever
+
 	Sampler *spec.Sampler // nil if the node exports no spans
 
 	HealthyFor time.Duration

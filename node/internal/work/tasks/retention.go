@@ -38,6 +38,8 @@ type retentionPolicy struct {
 	preset     bool             // the node's own retention is a default, not the operator's choice
 	clockJumps func(millis int64) int64
 
+	nodeDeadLetters time.Duration // the node's own period for dead letters; see route.Settings
+
 	ancestors *ancestry
 	pruning   *pruning // if set, it replaces every retention
 }
@@ -45,6 +47,7 @@ type retentionPolicy struct {
 func (n *Tasks) retentionPolicy() *retentionPolicy {
 	ms := n.Cfg.TaskRetention.Milliseconds()
 	p := &retentionPolicy{fleets: map[string]ledger.Retention{}, rest: ledger.Retention{TaskMillis: ms, KeyMillis: ms}, nodeMillis: ms, clockJumps: n.Cfg.Clock.RecentJumps, preset: n.Cfg.DefaultRetention}
+	p.nodeDeadLetters = n.Cfg.DeadLetterRetention
 	p.ancestors = n.newAncestry(p)
 	n.Control.View(func(c *ledger.Control) {
 		for _, x := range c.Retentions() {
@@ -115,7 +118,7 @@ func (p *retentionPolicy) shortest() int64 {
 	if p.pruning != nil {
 		return p.pruning.ageMillis
 	}
-	least := p.rest.KeepMillis(false)
+	least := shorterPeriod(p.rest.KeepMillis(false), p.deadLetterMillis(p.rest))
 	for _, x := range p.fleets {
 		least = shorterPeriod(least, shorterPeriod(x.KeepMillis(false), p.deadLetterMillis(x)))
 	}
@@ -125,6 +128,7 @@ func (p *retentionPolicy) shortest() int64 {
 // retentionLoop proposes the eviction of expired tasks on the shards that this node leads. The
 // ledger rechecks each task.
 func (n *Tasks) retentionLoop() {
+	n.warnOfShortDeadLetterPeriod()
 	from := map[uint32]ledger.TaskID{}
 	n.Every(retentionInterval, func() {
 		if fleet.ClusterPaused(n.Router) {

@@ -1,8 +1,9 @@
 package tasks
 
 // Dead letters have their own period, because people need longer to notice a failure than programs need to read a
-// result. Only a setting that names them shortens it. Settings from before format 6 and the node's own flag could not,
-// and keep applying to all tasks.
+// result. Only a setting that names them shortens it. Settings from before format 6 could not, and keep applying to
+// all tasks. So does the node's own task retention, which may be a promise to delete data, unless the node has a period
+// for dead letters.
 
 import (
 	"context"
@@ -39,6 +40,8 @@ func (p *retentionPolicy) deadLetterMillis(x ledger.Retention) int64 {
 	switch {
 	case stated:
 		return millis
+	case x.Fleet == "" && p.nodeDeadLetters != 0:
+		return max(p.nodeDeadLetters, 0).Milliseconds()
 	case x.Fleet == "" && p.preset:
 		return longerPeriod(x.TaskMillis, defaultDeadLetterMillis)
 	case x.DeadLetterMillis == ledger.DeadLettersLikeTasks:
@@ -57,7 +60,20 @@ func (p *retentionPolicy) inheritedDeadLetterMillis(fleet string) int64 {
 	if millis, stated := above.StatedDeadLetterMillis(); stated {
 		return millis
 	}
+	if above.Fleet == "" && p.nodeDeadLetters != 0 {
+		return p.deadLetterMillis(above)
+	}
 	return shorterPeriod(p.deadLetterMillis(above), defaultDeadLetterMillis)
+}
+
+// warnOfShortDeadLetterPeriod logs a warning if the node's task retention shortens the period of dead letters.
+func (n *Tasks) warnOfShortDeadLetterPeriod() {
+	period := n.Cfg.TaskRetention
+	applies := !n.Cfg.DefaultRetention && n.Cfg.DeadLetterRetention == 0
+	if applies && period > 0 && period.Milliseconds() < defaultDeadLetterMillis {
+		n.Cfg.Logger.Warn("--task-retention also deletes dead letters, which otherwise stay for 14 days; to keep them, add --dead-letter-retention 336h",
+			"layer", "L1", "retention", period)
+	}
 }
 
 // keepDeadLetter is keep for a dead letter.

@@ -1,0 +1,33 @@
+package clustertest_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/node/internal/nodetest"
+)
+
+func TestNodeHasItsOwnPeriodForDeadLetters(t *testing.T) {
+	for name, x := range map[string]struct {
+		tasks, deadLetters time.Duration
+		kept, warns        bool
+	}{
+		"unset":   {time.Minute, 0, false, true},
+		"longer":  {time.Minute, time.Hour, true, false},
+		"forever": {time.Minute, -1, true, false},
+		"shorter": {0, time.Minute, false, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			set := func(c *node.Config) { c.TaskRetention, c.DeadLetterRetention = x.tasks, x.deadLetters }
+			nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 2, Config: set}, func(t *testing.T, c *nodetest.Cluster) {
+				expect(t, "the warning", strings.Contains(c.Log(), "--dead-letter-retention"), x.warns)
+				h, _ := withFailedPart(c)
+				h.failBecauseOf("part")
+				c.Advance(3 * time.Minute)
+				expect(t, "the dead letter is retained", isRetained(c, h.TaskID), x.kept)
+			})
+		})
+	}
+}
