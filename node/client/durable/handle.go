@@ -56,6 +56,8 @@ func (h *Handle[Out]) Result(ctx context.Context) (out Out, err error) {
 		err = errors.New("its result was pruned for lack of disk space")
 	case t.Evicted:
 		err = errors.New("retention has deleted its result")
+	case t.Erased:
+		err = errors.New("its result was erased")
 	case len(t.Result) > 0:
 		err = json.Unmarshal(t.Result, &out)
 	}

@@ -295,6 +295,8 @@ class Handle(PublishedValues, Generic[Out]):
         try:
             if task.get("evicted"):
                 raise ValueError("retention has deleted its result")
+            if task.get("erased"):
+                raise ValueError("its result was erased")
             return cast(Out, _codec.read(self._result_type(), task.get("result"), "its result", self._link.strict))
         except ValueError as error:
             raise ValueError(f"task {self.id} has completed, but {error}") from error

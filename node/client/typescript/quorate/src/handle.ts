@@ -170,6 +170,7 @@ export function handleOf<Out>(cluster: Cluster, id: string): Handle<Out> {
 export function resultOf<Out>(cluster: Cluster, id: string, task: TaskStatus | undefined): Out {
   if (task?.state === "completed") {
     if (task.evicted) throw new Error(`task ${id} has completed, but retention has deleted its result`);
+    if (task.erased) throw new Error(`task ${id} has completed, but its result was erased`);
     return (decode(task, "result", cluster.strict) ?? null) as Out;
   }
   if (task?.completed_at) throw new TaskFailedError(id, task.state, task.error ?? "");
