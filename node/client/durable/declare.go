@@ -85,6 +85,9 @@ func Effect[In, Out any](app *App, capability string, handler func(context.Conte
 	perform := d.performer(handler)
 	app.add(capability, d.declaration, func(ctx context.Context, a *Attempt) (any, error) {
 		if !a.isEffect() {
+			if c, ok := a.asRollback(); ok {
+				return d.performRollback(ctx, a, c)
+			}
 			return nil, unfit(errors.New("this capability is an effect; submit it with the guarantee exactly_once"))
 		}
 		a.verifyAfter.Store(int64(d.verifyAfter))

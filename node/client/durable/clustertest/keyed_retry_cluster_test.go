@@ -187,6 +187,7 @@ func TestKeyedRetryAfterAnEffectNeedsAChoice(t *testing.T) {
 					if len(bulk.Skipped) != 1 || bulk.Skipped[0].Code != "retry_needs_choice" || !strings.Contains(bulk.Skipped[0].Hint, run.ID+" --force") {
 						t.Fatalf("the bulk retry has skipped %+v, want the run with retry_needs_choice and its remedy", bulk.Skipped)
 					}
+					expectAdvice(c, run.ID, run.ID+" --force")
 					c.ExpectCode("retry_needs_choice", run.Retry(ctx, ""))
 					c.ExpectCode("retry_needs_choice", run.Retry(ctx, "m#1"))
 					must(t, run.ForceRetry(ctx))

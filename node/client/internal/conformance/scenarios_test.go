@@ -21,6 +21,8 @@ var scenarios = map[string]func(*fixture){
 		verifiedEffects(f)
 		unverifiedEffects(f)
 	},
+	"effect as a rollback": effectAsRollback,
+
 	"replicas":       replicas,
 	"lost responses": lostResponses,
 	"nginx":          behindNginx,

@@ -17,7 +17,7 @@ from ._attempt import block, bridge
 from ._code import code_digest
 from ._config import log, resolve
 from ._context import AsyncContext, Context
-from ._effects import EffectHandler, Verdict, VerifyHandler
+from ._effects import EffectHandler, RollbackHandler, Verdict, VerifyHandler
 from ._errors import HungHandlersError
 from ._handler import Handler, KeyedHandler
 from ._link import Link, io_loop, start
@@ -225,7 +225,11 @@ class App:
         if approvers is not None and approvers < 1:
             raise ValueError("approvers must be at least 1; to need none, omit it and run `quorate fleet put F --auto-approve`")
         action, _, target = capability.partition(":")
-        effect = EffectHandler(handler, seconds(verify_after))
+
+        def for_rollback(leased: str, context: object) -> Task[Any, Any]:
+            return Task(self._link, leased, defaults, {**terms, "context": context}, lambda: Any, limit)
+
+        effect = EffectHandler(handler, seconds(verify_after), RollbackHandler(for_rollback))
         handlers: dict[str, Handler] = {capability: effect}
         terms: dict[str, object] = {"guarantee": "exactly_once", "verify": {"person": "*"}}
         if verify:

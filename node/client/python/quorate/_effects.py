@@ -1,13 +1,17 @@
 """Handlers of exactly_once tasks and of their verify hooks."""
 
+import asyncio
+import concurrent.futures
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Literal
 
 from . import _codec, _round_trip
 from ._attempt import Attempt
+from ._context import AsyncContext
 from ._errors import NotDoneError, PermanentError
 from ._handler import Handler, Settlement
+from ._task import Task
 
 
 @dataclass(frozen=True)
@@ -18,19 +22,49 @@ class Verdict:
     result: object = None
 
 
+class RollbackHandler(Handler):
+    """A rollback task may run more than once, so it calls its effect as a child, which has the guarantee and the verifier."""
+
+    def __init__(self, declare: Callable[[str, object], Task[Any, Any]]) -> None:
+        async def call_effect(t: AsyncContext, input: Any) -> Any:
+            return await t.call("effect", declare(t.capability, t.context), input, key=f"{t.key}-effect")
+
+        super().__init__(call_effect)
+
+    async def load_input(self, attempt: Attempt) -> Any:
+        """Returns the task's own input, or else that of the original task."""
+        original = attempt.lease["context"]
+        if "input" in attempt.lease or "step" in original:
+            return attempt.lease.get("input")
+        if "input" not in original:  # the context omits a large input
+            original = await attempt.cluster.call("GET", f"/v1/tasks/{original['rollback']}")
+        return original.get("input")
+
+
+def _is_rollback(attempt: Attempt) -> bool:
+    context = attempt.lease.get("context")
+    return isinstance(context, dict) and "rollback" in context and context["rollback"] == attempt.lease.get("parent_task_id", "")
+
+
 class EffectHandler(Handler):
-    def __init__(self, function: Callable[..., Any], verify_after: float) -> None:
+    def __init__(self, function: Callable[..., Any], verify_after: float, rollback: RollbackHandler) -> None:
         super().__init__(function, context_optional=True)
         self._verify_after = verify_after
+        self._rollback = rollback
 
     def encode_result(self, result: Any, strict: bool) -> Any:
         # The effect has happened, so a date as text is better than no result.
         return _codec.encode(result) if self.result_type is Any else super().encode_result(result, strict)
 
     async def load_input(self, attempt: Attempt) -> Any:
-        if not attempt.is_effect:
-            raise NotDoneError("this capability is an effect; submit it with the guarantee exactly_once", retry=False)
-        return await super().load_input(attempt)
+        if attempt.is_effect:
+            return await super().load_input(attempt)
+        if _is_rollback(attempt):
+            return await self._rollback.load_input(attempt)
+        raise NotDoneError("this capability is an effect; submit it with the guarantee exactly_once", retry=False)
+
+    def start(self, attempt: Attempt, input: Any, loop: asyncio.AbstractEventLoop) -> concurrent.futures.Future[Settlement]:
+        return super().start(attempt, input, loop) if attempt.is_effect else self._rollback.start(attempt, input, loop)
 
     def settle(self, attempt: Attempt, result: Any, error: BaseException | None) -> Settlement:
         settlement = super().settle(attempt, result, error)

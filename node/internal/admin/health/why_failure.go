@@ -22,6 +22,10 @@ func (n *Health) whyEnded(ctx context.Context, w *api.Why, t *api.Task) {
 		add("its steps were undone because %s", undoReasons[t.UndoCause])
 	}
 	w.Details = append(w.Details, n.skippedUndos(ctx, t)...)
+	var choice *api.Error
+	if t.RunKey != "" && t.State != "completed" {
+		choice = n.tasks.RetryRefusal(ctx, t)
+	}
 	switch {
 	case t.State == "completed":
 	case t.RollbackFailed && strings.Contains(t.LastError, ledger.UndoBlockedText):
@@ -31,10 +35,16 @@ func (n *Health) whyEnded(ctx context.Context, w *api.Why, t *api.Task) {
 		add("after you have fixed the cause, quorate task retry %s retries that task and continues the rollback", t.TaskID)
 	case t.RollbackFailed:
 		add("its rollback failed; undo the effect by hand, then run: quorate task resolve %s --as rolled-back --evidence TEXT", t.TaskID)
+		if t.RollbackTaskID != "" {
+			add("or fix the cause, and run the rollback again: quorate task retry %s", t.TaskID)
+		}
 	case t.Role == "rollback":
 		add("it belongs to the rollback of another task: quorate task why %s", t.AboutTaskID)
 	case t.CreatedByStep && !t.DeadLetter:
 		add("%s", n.describeWorkflow(ctx, t.ParentTaskID))
+	case choice != nil:
+		add("its retry needs a choice: %s", choice.Detail)
+		add("%s", choice.Hint)
 	case undone:
 		add("quorate task retry %s runs it again from the first undone step, and repeats the undone effects under new keys", t.TaskID)
 	case t.State == "failed" && t.StepCount > 0 && !guarded:

@@ -44,7 +44,7 @@ func (n *Tasks) Retry(ctx context.Context, id string, choice RetryChoice) (api.T
 	if err != nil {
 		return t, err
 	}
-	if t.RollbackFailed && t.UndoCause != "" && choice.FromStep == "" {
+	if stoppedInRollback(&t) && choice.FromStep == "" {
 		return n.retryUndo(ctx, &t, by)
 	}
 	if t.CompletedAt == nil && choice.FromStep == "" && n.canEndBackoffs() {
@@ -66,7 +66,27 @@ func (n *Tasks) Retry(ctx context.Context, id string, choice RetryChoice) (api.T
 	return n.retryWithWorkflow(ctx, &t, retry, choice)
 }
 
-// retryUndo continues a workflow's failed rollback.
+// stoppedInRollback reports whether the retry of a task continues its failed rollback.
+func stoppedInRollback(t *api.Task) bool {
+	return t.RollbackFailed && (t.UndoCause != "" || t.RollbackTaskID != "")
+}
+
+// RetryRefusal returns the error with which the retry of a finished task would ask for a choice, or nil.
+func (n *Tasks) RetryRefusal(ctx context.Context, t *api.Task) *api.Error {
+	id, err := n.TaskID(t.TaskID)
+	if err != nil || n.FormatOf(spec.ControlShard) < ledger.Format5 {
+		return nil
+	}
+	if err = n.checkChoice(ctx, id, RetryChoice{}); err == nil {
+		_, err = n.decideRunRetry(ctx, t, false)
+	}
+	if e := problem.FromOrNil(err); e != nil && e.Code == "retry_needs_choice" {
+		return e
+	}
+	return nil
+}
+
+// retryUndo continues a task's failed rollback.
 func (n *Tasks) retryUndo(ctx context.Context, t *api.Task, by string) (api.Task, error) {
 	id, err := n.failedUndo(t)
 	if err != nil {
@@ -123,7 +143,7 @@ func (n *Tasks) retryWithWorkflow(ctx context.Context, t *api.Task, retry ledger
 // retryTarget applies the checks of [Tasks.Retry] to a failed task, and returns the single task whose retry covers it,
 // so that no interruption leaves a workflow half retried. It returns zero if that task is running again.
 func (n *Tasks) retryTarget(ctx context.Context, t *api.Task, id ledger.TaskID) (ledger.TaskID, error) {
-	if t.RollbackFailed && t.UndoCause != "" {
+	if stoppedInRollback(t) {
 		return n.failedUndo(t)
 	}
 	if t.StepCount > 0 {

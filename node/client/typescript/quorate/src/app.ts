@@ -5,7 +5,7 @@ import { codeDigest } from "./code.js";
 import { resolve } from "./config.js";
 import { current } from "./frame.js";
 import { namedHandle } from "./handle.js";
-import { effectPerformer, type Performer, taskPerformer, verifyPerformer } from "./handlers.js";
+import { effectPerformer, type Performer, rollbackPerformer, taskPerformer, verifyPerformer } from "./handlers.js";
 import { milliseconds, requireKnown } from "./options.js";
 import type { BulkOptions, BulkResult, BulkVerb, TaskFilter } from "./query-types.js";
 import { Query } from "./query.js";
@@ -66,7 +66,8 @@ export class App {
     const [action, target] = splitCapability(capability);
     const terms = { guarantee: "exactly_once", verify: verify ? { action: `${action}.verify` } : { person: "*" }, approval: approvers && { approvers } };
     const task = new Declaration(this.cluster, this.fleet, capability, defaults, terms);
-    const performers: [string, Performer][] = [[capability, effectPerformer(handler, milliseconds(verifyAfter) / 1000, options.parse, this.outageWaitMs)]];
+    const rollback = rollbackPerformer((leased, context) => new Declaration(this.cluster, this.fleet, leased, defaults, { ...terms, context }));
+    const performers: [string, Performer][] = [[capability, effectPerformer(handler, rollback, milliseconds(verifyAfter) / 1000, options.parse, this.outageWaitMs)]];
     if (verify) performers.push([`${action}.verify:${target}`, verifyPerformer(verify, options.parse, this.outageWaitMs)]);
     return this.add(task, performers, handler);
   }

@@ -13,7 +13,7 @@ import { describe, failure, type Settlement, success } from "./outcome.js";
 import { deferral } from "./proxy.js";
 import type { Validator } from "./step-types.js";
 import { settles } from "./timers.js";
-import type { EffectFunction, Handler } from "./types.js";
+import type { EffectFunction, Handler, Task } from "./types.js";
 
 /** Performs an attempt. It never throws. */
 export type Performer = (attempt: Attempt) => Promise<Settlement>;
@@ -115,9 +115,42 @@ function withContext(handler: EffectFunction<unknown, unknown>): Handler<unknown
   return handler as Handler<unknown, unknown>;
 }
 
-export function effectPerformer(handler: EffectFunction<unknown, unknown>, verifyAfterSeconds: number, parse?: Validator<unknown>, outageWaitMs = 0): Performer {
+/** The context of a rollback or undo task. It has the original task's input unless that is large. */
+interface RollbackContext {
+  rollback?: string;
+  step?: string;
+  input?: unknown;
+}
+
+function isRollback({ lease }: Attempt): boolean {
+  const original = (lease.context as RollbackContext | null | undefined)?.rollback;
+  return original !== undefined && original === lease.parent_task_id;
+}
+
+/** A rollback task may run more than once, so it calls its effect as a child, which has the guarantee and the verifier.
+ * The effect gets the task's own input, or else that of the original task. */
+export function rollbackPerformer(declare: (capability: string, context: unknown) => Task<unknown, unknown>): Performer {
+  return async (attempt) => {
+    const { lease, cluster } = attempt;
+    const context = lease.context as RollbackContext;
+    try {
+      if (lease.input === undefined && context.step === undefined) {
+        const original = "input" in context ? context : await cluster.call<{ input?: unknown }>("GET", `/v1/tasks/${context.rollback}`, { signal: attempt.stopping });
+        Object.assign(lease, { input: await decode(original, "input", cluster.strict) });
+      }
+    } catch (e) {
+      return failure(attempt, e);
+    }
+    return taskPerformer(async (t, input) => await t.call("effect", declare(`${lease.action}:${lease.target}`, context), input, { key: `${t.key}-effect` }))(attempt);
+  };
+}
+
+export function effectPerformer(
+  handler: EffectFunction<unknown, unknown>, rollback: Performer, verifyAfterSeconds: number, parse?: Validator<unknown>, outageWaitMs = 0,
+): Performer {
   const perform = taskPerformer(withContext(handler), parse, outageWaitMs);
   return async (attempt) => {
+    if (!attempt.isEffect && isRollback(attempt)) return rollback(attempt);
     if (!attempt.isEffect) return failure(attempt, new NotDoneError("this capability is an effect; submit it with the guarantee exactly_once", { retry: false }));
     const s = await perform(attempt);
     if (verifyAfterSeconds === 0 || s.verdict === "complete" || s.not_done) return s;
