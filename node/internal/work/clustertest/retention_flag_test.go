@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
@@ -23,10 +24,11 @@ func TestNodeHasItsOwnPeriodForDeadLetters(t *testing.T) {
 			set := func(c *node.Config) { c.TaskRetention, c.DeadLetterRetention = x.tasks, x.deadLetters }
 			nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 2, Config: set}, func(t *testing.T, c *nodetest.Cluster) {
 				expect(t, "the warning", strings.Contains(c.Log(), "--dead-letter-retention"), x.warns)
-				h, _ := withFailedPart(c)
-				h.failBecauseOf("part")
+				c.Register("w", "job:x")
+				id := c.Nodes[0].MustSubmit(api.TaskSpec{Action: "job", Target: "x", Guarantee: "at_least_once"}) // without a key, which would keep it
+				c.Settle("w", c.Lease("w"), api.Settlement{Verdict: api.VerdictFail, NoRetry: true})
 				c.Advance(3 * time.Minute)
-				expect(t, "the dead letter is retained", isRetained(c, h.TaskID), x.kept)
+				expect(t, "the dead letter is retained", isRetained(c, id), x.kept)
 			})
 		})
 	}
