@@ -91,6 +91,12 @@ func (e *endpoints) replace(i int, id string) {
 	e.ids[i], e.successors[e.addrs[i]] = id, addr
 }
 
+// directConn hides its local port. A node would otherwise take the fault injector, which stands for a plain network, for
+// a proxy, and wait longer for a crashed worker.
+type directConn struct{ net.Conn }
+
+func (directConn) LocalAddr() net.Addr { return &net.IPAddr{} }
+
 // config returns an administrator's client settings for a host.
 func (e *endpoints) config(host string) client.Config {
 	cfg := client.Config{OnlyURLs: true, Token: e.token,
@@ -99,7 +105,11 @@ func (e *endpoints) config(host string) client.Config {
 			e.mu.Lock()
 			addr = cmp.Or(e.successors[addr], addr)
 			e.mu.Unlock()
-			return e.cluster.Dial(ctx, host, addr)
+			conn, err := e.cluster.Dial(ctx, host, addr)
+			if err != nil {
+				return nil, err
+			}
+			return directConn{conn}, nil
 		}}
 	for _, addr := range e.addrs {
 		cfg.URLs = append(cfg.URLs, e.url(addr))
