@@ -66,11 +66,12 @@ func (c *Client) Session(ctx context.Context, id string, held []api.Held, on fun
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silent := time.AfterFunc(sessionSilence, func() { cancel(errSilent) })
-	defer silent.Stop()
+	silent := silenceTimer{expire: func() { cancel(errSilent) }}
+	silent.restart()
+	defer silent.stop()
 	at := c.nodes.current()
 	err = c.session(ctx, at, id, body, func(ev api.SessionEvent) {
-		silent.Reset(sessionSilence)
+		silent.restart()
 		on(ev)
 	})
 	if errors.Is(context.Cause(ctx), errSilent) {

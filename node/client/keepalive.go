@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -29,6 +30,42 @@ func (c *Client) sendKeepalives(ctx context.Context, agent string) {
 		}
 		// An older node rejects it, and the next one replaces a lost one.
 		_, _ = post[api.HeartbeatsAck](ctx, c, requestTimeout, "/v1/agents/heartbeats", api.Heartbeats{Heartbeats: []api.AgentHeartbeat{}, Keepalive: keepalive})
+	}
+}
+
+// sessionThaw is the last part of sessionSilence. It is timed anew, so that a process that was frozen reads its pings
+// before it closes the session, which the node would take for its exit.
+const sessionThaw = time.Second
+
+// silenceTimer calls a function sessionSilence after its last restart.
+type silenceTimer struct {
+	expire func()
+
+	mu    sync.Mutex
+	timer *time.Timer // nil while stopped
+}
+
+func (t *silenceTimer) restart() {
+	t.stop()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var timer *time.Timer
+	timer = time.AfterFunc(sessionSilence-sessionThaw, func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if t.timer == timer { // otherwise a ping has just arrived
+			t.timer = time.AfterFunc(sessionThaw, t.expire)
+		}
+	})
+	t.timer = timer
+}
+
+func (t *silenceTimer) stop() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.timer != nil {
+		t.timer.Stop()
+		t.timer = nil
 	}
 }
 

@@ -135,9 +135,8 @@ func (s *polledSession) note(m *wire.SessionRequest) {
 
 // events holds the agent's event stream open, and ends the link when that stream ends.
 func (s *polledSession) events(ctx context.Context, held []api.Held, opened func(), welcomed <-chan struct{}) {
-	silent := time.AfterFunc(sessionSilence, func() { s.fail(errSilent) })
-	silent.Stop() // until the first line shows that lines arrive
-	defer silent.Stop()
+	silent := silenceTimer{expire: func() { s.fail(errSilent) }} // stopped until the first line shows that lines arrive
+	defer silent.stop()
 	body, err := encode(map[string]any{"held": held})
 	if err == nil {
 		err = s.c.session(ctx, s.at, s.agent, body, func(ev api.SessionEvent) {
@@ -147,7 +146,8 @@ func (s *polledSession) events(ctx context.Context, held []api.Held, opened func
 			case <-ctx.Done():
 				return
 			}
-			if silent.Reset(sessionSilence); ev.Type == "revoked" {
+			silent.restart()
+			if ev.Type == "revoked" {
 				m := &wire.SessionResponse{}
 				m.Revoked = []*pb.Revoked{{TaskId: ev.TaskID, Epoch: ev.Epoch, Reason: ev.Reason}}
 				s.deliver(m)

@@ -8,7 +8,7 @@ import concurrent.futures
 import math
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote
@@ -30,6 +30,7 @@ POLL_SECONDS = 2  # short, because a stop waits for the poll: cancelling it coul
 STOP_SECONDS = 1  # for a handler to return after its stop signal
 LAST_REPORT_SECONDS = 10  # after a stop, for outcomes that no node has acknowledged
 SESSION_SILENCE_SECONDS = 15  # three pings
+SESSION_THAW_SECONDS = 1  # the last part of the silence, timed anew so that a process that was frozen reads its pings first
 SESSION_RETRY_SECONDS = 0.2
 KEEPALIVE_SECONDS = 5
 DECLARE_SECONDS = 5  # between tries while the cluster's upgrade is not finished
@@ -328,15 +329,37 @@ class Worker:
                     asyncio.timeout(None) as silence,  # a buffering proxy passes no pings
                     node.request("POST", f"{self._path}/session", headers, b"{}", names_port=True) as response,
                 ):
-                    async for chunk in response.chunks():
-                        tail = chunk or tail
-                        silence.reschedule(asyncio.get_running_loop().time() + SESSION_SILENCE_SECONDS)
+                    with closing(_SilenceTimer(silence)) as timer:
+                        async for chunk in response.chunks():
+                            tail = chunk or tail
+                            timer.restart()
             if b"session_fenced" in tail and not self._options.generated_id:
                 log.warning("another process uses the agent ID %s; omit agent_id to get a unique one", self._id)
                 await asyncio.sleep(SESSION_SILENCE_SECONDS)
             elif time.monotonic() - opened < 1:
                 await asyncio.sleep(SESSION_RETRY_SECONDS)
             node = self._cluster.current if self._cluster.current is not node else self._cluster.after(node)
+
+
+class _SilenceTimer:
+    """Lets a timeout expire SESSION_SILENCE_SECONDS after the last restart."""
+
+    def __init__(self, timeout: asyncio.Timeout) -> None:
+        self._timeout = timeout
+        self._loop = asyncio.get_running_loop()
+        self._timer: asyncio.TimerHandle | None = None
+
+    def restart(self) -> None:
+        self.close()
+        self._timeout.reschedule(None)
+        self._timer = self._loop.call_later(SESSION_SILENCE_SECONDS - SESSION_THAW_SECONDS, self._begin_last_part)
+
+    def _begin_last_part(self) -> None:
+        self._timeout.reschedule(self._loop.time() + SESSION_THAW_SECONDS)
+
+    def close(self) -> None:
+        if self._timer:
+            self._timer.cancel()
 
 
 async def _ended_or_stopped(attempt: Attempt, outcome: concurrent.futures.Future[Settlement], limit: float | None) -> None:

@@ -18,6 +18,7 @@ const pollMs = 2000; // short, because a stop waits for the poll: aborting it co
 const stopMs = 1000; // for a handler to return after its stop signal
 const lastReportMs = 10_000; // after a stop, for outcomes that no node has acknowledged
 const sessionSilenceMs = 15_000; // three pings
+const sessionThawMs = 1000; // the last part of the silence, timed anew so that a process that was frozen reads its pings first
 const keepaliveMs = 5000;
 const sessionRetryMs = 200;
 
@@ -289,7 +290,7 @@ export class Worker {
         for await (const chunk of response.setEncoding("utf8")) {
           tail = chunk as string;
           cancel();
-          cancel = after(sessionSilenceMs, () => scope.close());
+          cancel = after(sessionSilenceMs - sessionThawMs, () => { cancel = after(sessionThawMs, () => scope.close()); });
         }
       } catch {
         // the lease requests report connection failures
