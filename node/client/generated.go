@@ -257,7 +257,7 @@ func (c *Client) Objects(ctx context.Context, f api.ObjectFilter) (out api.Objec
 	return out, err
 }
 
-// PurgeFleet calls POST /v1/fleets/{fleet}/purge. Disable a fleet, delete its tasks, keys, messages, tokens, agents and settings, and remove it. Its audit records and costs stay. It changes nothing while a task owes an undo.
+// PurgeFleet calls POST /v1/fleets/{fleet}/purge. Disable a fleet, delete its tasks, keys, messages, tokens, agents and settings, and remove it. Its audit records and costs stay, but not for a later fleet of that name. It changes nothing while a task owes an undo.
 func (c *Client) PurgeFleet(ctx context.Context, fleet string) (out api.ObjectList, err error) {
 	err = c.call(ctx, requestTimeout, "POST", "/v1/fleets/"+segment(fleet)+"/purge", nil, &out)
 	return out, err
