@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/stream"
+	"github.com/quorate/quorate/node/internal/work/agents"
 )
 
 // Lease assigns ready tasks to an agent.
@@ -84,7 +85,9 @@ func (n *Node) Deregister(ctx context.Context, id string) error {
 
 // Session keeps an agent connected until ctx or the connection ends.
 func (n *Node) Session(ctx context.Context, agentID string, held []api.Held, send func(api.SessionEvent) error) error {
-	return do(n, func(c *core) error { return c.agents.Session(ctx, agentID, held, send) })
+	return do(n, func(c *core) error {
+		return c.agents.Session(ctx, agents.SessionInput{AgentID: agentID, Held: held, Send: send})
+	})
 }
 
 // Overview returns the fleets and their agents' capabilities. A caller that is limited to one fleet

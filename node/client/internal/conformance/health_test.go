@@ -119,7 +119,7 @@ func proxyRestart(f *fixture) {
 
 	down.Store(true)
 	server.CloseClientConnections()
-	time.Sleep(downtime)
+	time.Sleep(downtime) // the length of the outage is under test
 	hasSession.Store(false)
 	down.Store(false)
 	eventually(f.T, "the next session", hasSession.Load)

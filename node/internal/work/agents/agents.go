@@ -95,13 +95,9 @@ func (n *Agents) expireAgent(id, pool string) {
 }
 
 // Session keeps an agent connected and notifies it of revoked leases. The agent counts as alive while the
-// session lasts, and as lost when the connection breaks. The holding argument lists the agent's existing
+// session lasts, and as lost when the connection breaks. in.Held lists the agent's existing
 // leases; Session renews the valid ones and revokes the rest.
-func (n *Agents) Session(ctx context.Context, id string, holding []api.Held, send func(api.SessionEvent) error) error {
-	return n.serveSession(ctx, SessionInput{AgentID: id, Held: holding, Send: send})
-}
-
-func (n *Agents) serveSession(ctx context.Context, in SessionInput) error {
+func (n *Agents) Session(ctx context.Context, in SessionInput) error {
 	id, send := in.AgentID, in.Send
 	if _, err := n.directory.AwaitLocal(ctx, id); err != nil {
 		return err

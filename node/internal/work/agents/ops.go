@@ -99,9 +99,7 @@ var (
 // Operations on sessions.
 var (
 	SessionOp = ops.Declare(Ops, "session", "POST /v1/agents/{id}/session", "Open a session that streams NDJSON events. The agent is considered lost when the connection closes.",
-		ops.Work, directory.Runs("AgentID"), ops.NoOutput(func(n *Agents, ctx context.Context, in SessionInput) error {
-			return n.serveSession(ctx, in)
-		}),
+		ops.Work, directory.Runs("AgentID"), ops.NoOutput((*Agents).Session),
 		ops.Custom[ops.ByID[SessionBody], api.SessionEvent])
 	_ = ops.Declare(Ops, "disconnect_agent", "POST /v1/agents/{id}/disconnect", "Close an agent's connection to simulate a node failure. The agent keeps its leases if it reconnects.",
 		ops.Operate, directory.Runs(""), ops.NoOutput((*Agents).Disconnect))
