@@ -98,8 +98,8 @@ func (c *clusterCACmd) read(ctx context.Context) (text []byte, pin string, err e
 		case err != nil:
 			return nil, "", usageError{err}
 		case u.Scheme == "https" || strings.HasPrefix(c.API[0], "unix:"):
-		case strings.HasPrefix(c.TLSCA, authority.Scheme):
-			pin = strings.ToLower(strings.TrimSpace(c.TLSCA))
+		case logins.Fingerprint(c.TLSCA) != "":
+			pin = logins.Fingerprint(c.TLSCA)
 		case !logins.IsLoopback(u.Hostname()):
 			return nil, "", usageError{fmt.Errorf("cannot verify a certificate that arrives from %s without TLS; pass the CA fingerprint with --tls-ca sha256:…", at)}
 		}

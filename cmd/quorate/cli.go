@@ -134,12 +134,7 @@ func (f apiFlags) clientWithRetry(patience time.Duration) (*client.Client, error
 // AfterApply fills in missing connection flags from the saved login. An explicit --login overrides
 // environment variables.
 func (f *apiFlags) AfterApply(k *kong.Context) error {
-	explicit := map[string]bool{}
-	for _, p := range k.Path {
-		if p.Flag != nil {
-			explicit[p.Flag.Name] = true
-		}
-	}
+	explicit := explicitFlags(k)
 	if explicit["login"] {
 		if !explicit["api"] {
 			f.API = nil
@@ -152,6 +147,17 @@ func (f *apiFlags) AfterApply(k *kong.Context) error {
 		}
 	}
 	return f.complete()
+}
+
+// explicitFlags returns the names of the flags on the command line, as opposed to those set by variables.
+func explicitFlags(k *kong.Context) map[string]bool {
+	explicit := map[string]bool{}
+	for _, p := range k.Path {
+		if p.Flag != nil {
+			explicit[p.Flag.Name] = true
+		}
+	}
+	return explicit
 }
 
 // complete fills in missing connection flags from a saved login. Unless --login is set, a saved token is

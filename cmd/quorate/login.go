@@ -10,10 +10,11 @@ import (
 	"net"
 	"net/url"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/alecthomas/kong"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api/authority"
@@ -23,7 +24,7 @@ type loginCmd struct {
 	URL       []string `arg:"" optional:"" name:"url" help:"One or more node addresses (https://HOST:PORT). Omit them to list the saved logins."`
 	Name      string   `help:"Name for the saved login. Default: the cluster's name."`
 	Authority string   `placeholder:"sha256:…" help:"The cluster's CA fingerprint, as printed by quorate token create or quorate status --json."`
-	TLSCA     string   `name:"tls-ca" placeholder:"FILE" help:"CA certificates (PEM) to trust instead of a fingerprint."`
+	TLSCA     string   `name:"tls-ca" placeholder:"FILE" help:"CA certificates (PEM) to trust, or a fingerprint as with --authority."`
 	SSO       bool     `name:"sso" help:"Get a token by single sign-on (OIDC) in a browser, and paste it at the prompt."`
 	Forget    string   `placeholder:"NAME" help:"Delete this saved login."`
 }
@@ -40,6 +41,18 @@ QUORATE_*.
 
 With single sign-on, a user whose groups map to several fleets chooses one at
 each sign-in. --name keeps a login for each.`
+}
+
+// AfterApply lets a flag that names the CA override a variable that does.
+func (c *loginCmd) AfterApply(k *kong.Context) error {
+	switch explicit := explicitFlags(k); {
+	case c.Authority == "" || c.TLSCA == "":
+	case explicit["authority"] && !explicit["tls-ca"]:
+		c.TLSCA = ""
+	case explicit["tls-ca"] && !explicit["authority"]:
+		c.Authority = ""
+	}
+	return nil
 }
 
 // Run saves a cluster's address, CA fingerprint and token. It reads the token from standard input
@@ -68,10 +81,8 @@ func (c *loginCmd) Run(ctx context.Context, con console) error {
 			x.API[i] = "https://" + u
 		}
 	}
-	if c.TLSCA != "" {
-		if x.TLSCA, err = filepath.Abs(c.TLSCA); err != nil {
-			return err
-		}
+	if err := x.SetCA(c.TLSCA); err != nil {
+		return err
 	}
 	if err := c.resolveCA(ctx, con, x); err != nil {
 		return err
@@ -116,16 +127,21 @@ func (c *loginCmd) resolveCA(ctx context.Context, con console, x *logins.Login) 
 	switch {
 	case err != nil || u.Host == "":
 		return usageError{fmt.Errorf("%q is not a node's address: want https://host:port", x.API[0])}
+	case c.Authority != "" && c.TLSCA != "" && logins.Fingerprint(c.Authority) != x.CA():
+		return usageError{fmt.Errorf("--authority %s and --tls-ca %s name different CAs; use one of them", c.Authority, c.TLSCA)}
 	case c.Authority != "":
-		x.Authority = c.Authority
+		x.Authority = logins.Fingerprint(c.Authority)
 		_, err := authority.Pin(c.Authority)
 		return asUsage(err)
-	case c.TLSCA != "":
+	case x.TLSCA != "":
 		return nil
 	case u.Scheme == "http":
 		if !logins.IsLoopback(u.Hostname()) {
 			return usageError{errors.New("refusing to send a token without TLS; use https://")}
 		}
+		x.Authority = "" // it cannot be checked, so the SDKs would reject the login
+		return nil
+	case x.Authority != "":
 		return nil
 	}
 	chain, err := logins.ServerChain(ctx, net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443")))

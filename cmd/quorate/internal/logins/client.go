@@ -26,6 +26,15 @@ type TLS struct {
 	OnNewCA   func(fingerprint string) // called after a key rotation; may be nil
 }
 
+// Fingerprint returns the normalized fingerprint in a value of --tls-ca, or "" if the value is the path of a file. The
+// SDKs read QUORATE_TLS_CA in the same way.
+func Fingerprint(ca string) string {
+	if ca = strings.ToLower(strings.TrimSpace(ca)); strings.HasPrefix(ca, authority.Scheme) {
+		return ca
+	}
+	return ""
+}
+
 // NewClient returns a client with the given TLS settings.
 func NewClient(cfg client.Config, t TLS) (cl *client.Client, err error) {
 	if cfg.TLS, err = t.config(); err != nil {
@@ -55,8 +64,8 @@ func (t TLS) config() (*tls.Config, error) {
 		return nil, err
 	}
 	conf := &tls.Config{MinVersion: tls.VersionTLS12}
-	if strings.HasPrefix(t.CA, authority.Scheme) {
-		if conf, err = authority.Follow(t.CA, t.OnNewCA); err != nil {
+	if pin := Fingerprint(t.CA); pin != "" {
+		if conf, err = authority.Follow(pin, t.OnNewCA); err != nil {
 			return nil, fmt.Errorf("--tls-ca: %w", err)
 		}
 	} else if t.CA != "" {

@@ -3,6 +3,7 @@
 package logins
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -111,7 +112,17 @@ func HostPort(addr string) string {
 }
 
 // CA returns the CA file or fingerprint, whichever is set.
-func (x *Login) CA() string { return x.TLSCA + x.Authority }
+func (x *Login) CA() string { return cmp.Or(x.TLSCA, x.Authority) }
+
+// SetCA stores a value of --tls-ca, in a form that works from any directory.
+func (x *Login) SetCA(ca string) (err error) {
+	x.Authority = Fingerprint(ca)
+	x.TLSCA = ""
+	if x.Authority == "" && ca != "" {
+		x.TLSCA, err = filepath.Abs(ca)
+	}
+	return err
+}
 
 // writePrivateJSON atomically writes v as JSON to a file that only the user can read.
 func writePrivateJSON(path string, v any) error {

@@ -18,7 +18,6 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/git"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/api/authority"
 	"github.com/quorate/quorate/node/client"
 )
 
@@ -294,11 +293,7 @@ func (o *Options) agentEndpoints(ctx context.Context, cl *client.Client) (x logi
 		return x, err
 	}
 	x.API = cl.URLs()
-	if strings.HasPrefix(o.CA, authority.Scheme) {
-		x.Authority = o.CA
-	} else if o.CA != "" {
-		x.TLSCA, err = filepath.Abs(o.CA)
-	}
+	err = x.SetCA(o.CA)
 	return x, err
 }
 
