@@ -72,6 +72,7 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 		}
 		w.Summary, w.Details = n.whyWaiting(ctx, t.FleetID, t.Action+":"+t.Target, id, t.ApprovedBy)
 		n.whyBackoff(ctx, &w, t.Action+":"+t.Target)
+		n.whyIsolated(ctx, &w, &t, id)
 		n.whyDistrusted(ctx, &w, &t)
 		n.whyInLane(&w, id)
 		n.whyUnreadable(&w, &t, id)
@@ -276,6 +277,8 @@ func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id le
 		return "waits: disk space is short, so few tasks may run again; free space or raise --disk-budget", details
 	case q.InLine:
 		return "waits: for its turn among the tasks of this capability that keep being released, for " + workers, details
+	case q.ShelvedTill > 0 && q.Isolation != ledger.IsolationNone:
+		return "waits: for its turn on " + workers, details // whyIsolated adds the reason
 	case q.ShelvedTill > 0:
 		return fmt.Sprintf("waits until %s, when it is offered again: it is kept for another agent, its last lease was refused, or its class had no queue",
 			spec.TimeOf(q.ShelvedTill).Format(time.RFC3339)), details

@@ -65,6 +65,7 @@ type hold struct {
 	settling       bool       // its outcome is being committed, so it counts against no limit
 	abandoned      bool       // see [Holdings.StopRenewing]
 	isolation      ledger.Isolation
+	priority       ledger.Priority
 
 	throttle *Throttle // nil: no proxied call was refused
 }

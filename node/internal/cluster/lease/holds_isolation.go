@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/sched"
 )
 
 // The ledger isolates a task that keeps losing its agent; see [ledger.Isolation]. Only the agent's node sees the
@@ -14,10 +15,13 @@ import (
 //   - Alone. The agent gets no other task until its tasks have ended or are drainMillis old, and then for aloneMillis.
 //     It never starts beside an isolated task, and no isolated task starts beside it, for up to exclusiveMillis. Either
 //     could be the cause of the crashes, and the task that runs alone would be blamed.
+//   - Priority. A task that runs alone, or is about to, keeps only tasks of its own or a lower priority off the agent.
+//     Priority never lifts the exclusion between isolated tasks, but decides which of them starts first.
 //
 // A refused lease returns to its leader, which keeps the task out of the queue for a while. The node remembers the
 // task, and asks for it when its turn comes ([Holdings.NextIsolated]). Otherwise it would wait behind the whole queue
-// each time. Every wait is bounded, because a running task may itself wait for the refused one.
+// each time. Queued tasks of a higher priority still go first, but only maxOvertakes of them, and they extend a drain
+// by at most drainMillis. Every wait is bounded, because a running task may itself wait for the refused one.
 const (
 	probationMillis = 5_000
 	maxApart        = 32
@@ -27,30 +31,68 @@ const (
 
 	minRefusedMillis = 1_000 // with drainMillis, bounds the time for which a refused task is offered to no other agent
 	maxRefused       = 1024  // tasks remembered per agent and level; the others only return to their queue
+
+	maxOvertakes = sched.OldestEvery - 1 // as in a queue
 )
 
 // isolation is the state of an agent that holds isolated tasks, or has been refused some.
 type isolation struct {
-	admitted     int             // leases with IsolationApart
-	apart, alone []ledger.TaskID // refused tasks, oldest first
+	admitted     int       // leases with IsolationApart
+	apart, alone []suspect // refused tasks, by priority and then oldest first
+
+	// Since an isolated task last started: the tasks that went ahead of a refused one, and when the first of them did.
+	overtakes   int
+	overtakenAt int64
 }
 
-// startTime returns the earliest time at which the agent's current leases allow a lease of the given level. Call with
-// the lock held.
-func (h *Holdings) startTime(agent string, x *isolation, level ledger.Isolation, nowMillis int64) (at int64) {
+// suspect is an isolated task.
+type suspect struct {
+	id       ledger.TaskID
+	priority ledger.Priority
+}
+
+// refusedAt returns the list of refused tasks for a level of isolation.
+func (x *isolation) refusedAt(level ledger.Isolation) *[]suspect {
+	if level == ledger.IsolationAlone {
+		return &x.alone
+	}
+	return &x.apart
+}
+
+// noteOvertake counts an ordinary task that starts ahead of a refused task of a lower priority.
+func (x *isolation) noteOvertake(priority ledger.Priority, nowMillis int64) {
+	outranks := func(list []suspect) bool { return len(list) > 0 && priority > list[0].priority }
+	if !outranks(x.alone) && !outranks(x.apart) {
+		return
+	}
+	if x.overtakes == 0 {
+		x.overtakenAt = nowMillis
+	}
+	x.overtakes++
+}
+
+// startTime returns the earliest time at which the agent's current leases allow a lease of the given level and
+// priority. Call with the lock held.
+func (h *Holdings) startTime(agent string, x *isolation, level ledger.Isolation, priority ledger.Priority, nowMillis int64) (at int64) {
 	onProbation, firstEnd := 0, nowMillis+probationMillis
 	var exclusiveUntil, isolatedUntil, drainedAt int64
 	for _, held := range h.leasesOf(agent) {
 		if held.settling {
 			continue
 		}
-		drainedAt = max(drainedAt, held.since+drainMillis)
+		since := held.since
+		if held.priority > priority && x.overtakes > 0 { // such tasks keep starting during a drain
+			since = min(since, x.overtakenAt)
+		}
+		drainedAt = max(drainedAt, since+drainMillis)
 		if held.isolation != ledger.IsolationNone {
 			isolatedUntil = max(isolatedUntil, held.since+exclusiveMillis)
 		}
 		switch end := held.since + probationMillis; {
 		case held.isolation == ledger.IsolationAlone:
-			at = max(at, held.since+aloneMillis)
+			if held.priority >= priority {
+				at = max(at, held.since+aloneMillis)
+			}
 			exclusiveUntil = max(exclusiveUntil, held.since+exclusiveMillis)
 		case held.isolation == ledger.IsolationApart && end > nowMillis:
 			onProbation++
@@ -60,8 +102,13 @@ func (h *Holdings) startTime(agent string, x *isolation, level ledger.Isolation,
 	if level == ledger.IsolationAlone {
 		return max(isolatedUntil, drainedAt)
 	}
-	if len(x.alone) > 0 && isolatedUntil <= nowMillis { // the agent drains for that task
-		at = max(at, drainedAt, nowMillis+1)
+	if len(x.alone) > 0 {
+		next := x.alone[0].priority
+		drains := next >= priority && isolatedUntil <= nowMillis
+		outranked := next > priority && level == ledger.IsolationApart // it would make the other task wait even longer
+		if drains || outranked {
+			at = max(at, drainedAt, nowMillis+1)
+		}
 	}
 	if level == ledger.IsolationNone {
 		return at
@@ -83,23 +130,30 @@ func (h *Holdings) admitIsolated(g *Grant, agent string, nowMillis int64) bool {
 		x = new(isolation)
 		h.mu.isolations[agent] = x
 	}
-	wait := h.startTime(agent, x, g.Isolation, nowMillis) - nowMillis
+	wait := h.startTime(agent, x, g.Isolation, g.Priority, nowMillis) - nowMillis
 	if g.Isolation == ledger.IsolationNone {
-		return wait <= 0 || g.Handed
+		if wait > 0 && !g.Handed {
+			return false
+		}
+		x.noteOvertake(g.Priority, nowMillis)
+		return true
 	}
-	refused := &x.apart
-	if g.Isolation == ledger.IsolationAlone {
-		refused = &x.alone
-	}
+	refused := x.refusedAt(g.Isolation)
+	same := func(s suspect) bool { return s.id == g.ID }
 	if wait <= 0 {
-		*refused = slices.DeleteFunc(*refused, func(id ledger.TaskID) bool { return id == g.ID })
+		*refused = slices.DeleteFunc(*refused, same)
 		if g.Isolation == ledger.IsolationApart {
 			x.admitted++
 		}
+		x.overtakes = 0
 		return true
 	}
-	if len(*refused) < maxRefused && !slices.Contains(*refused, g.ID) {
-		*refused = append(*refused, g.ID)
+	if len(*refused) < maxRefused && !slices.ContainsFunc(*refused, same) {
+		i := len(*refused)
+		for i > 0 && (*refused)[i-1].priority < g.Priority {
+			i--
+		}
+		*refused = slices.Insert(*refused, i, suspect{g.ID, g.Priority})
 	}
 	g.DelayMillis = min(wait, drainMillis) + minRefusedMillis
 	return false
@@ -107,12 +161,14 @@ func (h *Holdings) admitIsolated(g *Grant, agent string, nowMillis int64) bool {
 
 // IsolationTurn tells a lease call what the isolation of tasks allows.
 type IsolationTurn struct {
-	Task    ledger.TaskID // if not zero, a refused task that the call should ask for
-	Blocked bool          // the agent may take no task from the queues
-	Pending bool          // a refused task is waiting for its turn
+	Task    ledger.TaskID   // if not zero, a refused task that the call should claim and ask for
+	Blocked bool            // the agent may take no task from the queues, except as Yields allows
+	Pending bool            // a refused task is waiting for its turn
+	Yields  bool            // the call should first look for queued tasks with a priority above Above
+	Above   ledger.Priority // see Yields
 }
 
-// NextIsolated returns what an agent's lease call may do now. It returns each refused task once.
+// NextIsolated returns what an agent's lease call may do now.
 func (h *Holdings) NextIsolated(agent string, nowMillis int64) (turn IsolationTurn) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -120,21 +176,72 @@ func (h *Holdings) NextIsolated(agent string, nowMillis int64) (turn IsolationTu
 	if x == nil {
 		return turn
 	}
-	allows := func(level ledger.Isolation) bool { return h.startTime(agent, x, level, nowMillis) <= nowMillis }
 	turn.Pending = len(x.alone)+len(x.apart) > 0
-	switch {
-	case len(x.alone) > 0 && allows(ledger.IsolationAlone):
-		turn.Task = x.alone[0]
-		x.alone = x.alone[1:]
-	case !allows(ledger.IsolationNone):
-		turn.Blocked = true
-	case len(x.apart) > 0 && allows(ledger.IsolationApart):
-		turn.Task = x.apart[0]
-		x.apart = x.apart[1:]
-	case !turn.Pending && !h.holdsIsolated(agent):
+	for _, level := range []ledger.Isolation{ledger.IsolationApart, ledger.IsolationAlone} { // both may start only if the first has a higher priority
+		if list := *x.refusedAt(level); len(list) > 0 && h.startTime(agent, x, level, list[0].priority, nowMillis) <= nowMillis {
+			turn.Task = list[0].id
+			turn.Above = list[0].priority
+			turn.Yields = turn.Above < ledger.PriorityCritical && x.overtakes < maxOvertakes
+			return turn
+		}
+	}
+	turn.Above, turn.Blocked = h.blockedUpTo(agent, x, nowMillis)
+	turn.Yields = turn.Blocked && turn.Above < ledger.PriorityCritical
+	if !turn.Pending && !h.holdsIsolated(agent) {
 		delete(h.mu.isolations, agent)
 	}
 	return turn
+}
+
+// ClaimTurn forgets a refused task. It returns false if another lease call has claimed the task.
+func (h *Holdings) ClaimTurn(agent string, id ledger.TaskID) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	x := h.mu.isolations[agent]
+	if x == nil {
+		return false
+	}
+	before := len(x.apart) + len(x.alone)
+	same := func(s suspect) bool { return s.id == id }
+	x.apart = slices.DeleteFunc(x.apart, same)
+	x.alone = slices.DeleteFunc(x.alone, same)
+	return len(x.apart)+len(x.alone) < before
+}
+
+// blockedUpTo returns the highest priority at which an agent may take no ordinary task, if there is one. Call with the
+// lock held.
+func (h *Holdings) blockedUpTo(agent string, x *isolation, nowMillis int64) (highest ledger.Priority, blocked bool) {
+	for p := ledger.PriorityLow; p <= ledger.PriorityCritical && h.startTime(agent, x, ledger.IsolationNone, p, nowMillis) > nowMillis; p++ {
+		highest = p
+		blocked = true
+	}
+	return highest, blocked
+}
+
+// Exclusion describes an agent that is reserved for a task that runs alone, or is about to.
+type Exclusion struct {
+	Task ledger.TaskID   `json:"task"`
+	UpTo ledger.Priority `json:"up_to"` // the highest priority that the agent refuses
+}
+
+// ExclusionOf returns the task for which an agent is reserved, or nil.
+func (h *Holdings) ExclusionOf(agent string, nowMillis int64) *Exclusion {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	x := h.mu.isolations[agent]
+	if x == nil {
+		return nil
+	}
+	upTo, blocked := h.blockedUpTo(agent, x, nowMillis)
+	if !blocked {
+		return nil
+	}
+	for id, held := range h.leasesOf(agent) {
+		if held.isolation == ledger.IsolationAlone && !held.settling && held.since+aloneMillis > nowMillis {
+			return &Exclusion{id, upTo}
+		}
+	}
+	return &Exclusion{x.alone[0].id, upTo}
 }
 
 // holdsIsolated reports whether one of an agent's leases is isolated. Call with the lock held.
@@ -147,12 +254,12 @@ func (h *Holdings) holdsIsolated(agent string) bool {
 	return false
 }
 
-// Blocked reports whether an agent may take no ordinary task now, because another task runs alone or is about to.
+// Blocked reports whether an agent refuses ordinary tasks now, because another task runs alone or is about to.
 func (h *Holdings) Blocked(agent string, nowMillis int64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	x := h.mu.isolations[agent]
-	return x != nil && h.startTime(agent, x, ledger.IsolationNone, nowMillis) > nowMillis
+	return x != nil && h.startTime(agent, x, ledger.IsolationNone, ledger.PriorityLow, nowMillis) > nowMillis
 }
 
 // Isolates reports whether an agent holds isolated tasks or waits for some.

@@ -42,3 +42,57 @@ func TestCommittedHandoffIsAdmitted(t *testing.T) {
 		t.Error("the handed task was refused, want it admitted")
 	}
 }
+
+func TestIsolationRespectsPriority(t *testing.T) {
+	const none, apart, alone = ledger.IsolationNone, ledger.IsolationApart, ledger.IsolationAlone
+	const normal, high = ledger.PriorityNormal, ledger.PriorityHigh
+	type offer struct {
+		level    ledger.Isolation
+		priority ledger.Priority
+		millis   int64
+		admitted bool
+	}
+	for name, offers := range map[string][]offer{
+		"beside alone":        {{alone, normal, 0, true}, {none, normal, 1, false}, {none, high, 1, true}},
+		"suspects still wait": {{alone, normal, 0, true}, {apart, high, 1, false}, {alone, high, 1, false}},
+		"during a drain":      {{none, normal, 0, true}, {alone, normal, 1, false}, {none, high, 2, true}, {apart, high, 2, true}},
+		"no lower suspect":    {{apart, normal, 0, true}, {alone, high, 1, false}, {apart, normal, probationMillis, false}, {none, normal, probationMillis, true}},
+		"drain is extended once": {
+			{none, normal, 0, true}, {alone, normal, 1, false}, {none, high, 1000, true}, {none, high, drainMillis, true},
+			{alone, normal, drainMillis, false}, {alone, normal, 1000 + drainMillis, true},
+		},
+	} {
+		h := NewHoldings(time.Now)
+		for i, o := range offers {
+			g := Grant{ID: ledger.NewTaskID(1, 1000, uint64(i+1)), Epoch: 1, Isolation: o.level, Priority: o.priority}
+			if got := h.Admit(&g, "a", "", o.millis); got != o.admitted {
+				t.Errorf("%s: offer %d: admitted is %t, want %t", name, i, got, o.admitted)
+			}
+		}
+	}
+}
+
+func TestRefusedTasksTakeTurnsByPriority(t *testing.T) {
+	h := NewHoldings(time.Now)
+	running := Grant{ID: ledger.NewTaskID(1, 1000, 100), Epoch: 1, Isolation: ledger.IsolationAlone}
+	h.Admit(&running, "a", "", 0)
+	refused := []Grant{
+		{Isolation: ledger.IsolationAlone, Priority: ledger.PriorityNormal},
+		{Isolation: ledger.IsolationApart, Priority: ledger.PriorityNormal},
+		{Isolation: ledger.IsolationAlone, Priority: ledger.PriorityCritical},
+		{Isolation: ledger.IsolationApart, Priority: ledger.PriorityHigh},
+		{Isolation: ledger.IsolationAlone, Priority: ledger.PriorityNormal},
+	}
+	for i := range refused {
+		refused[i].ID = ledger.NewTaskID(1, 1000, uint64(i+1))
+		refused[i].Epoch = 1
+		h.Admit(&refused[i], "a", "", 1)
+	}
+	h.Drop(running.ID, running.Epoch)
+	for turn, i := range []int{2, 3, 0, 4, 1} {
+		got := h.NextIsolated("a", 2).Task
+		if got != refused[i].ID || !h.ClaimTurn("a", got) || h.ClaimTurn("a", got) {
+			t.Fatalf("turn %d: got task %s, want %s, to be claimed once", turn, got, refused[i].ID)
+		}
+	}
+}

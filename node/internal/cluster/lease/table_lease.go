@@ -21,7 +21,8 @@ type Grant struct {
 	Repeated       bool // the task keeps being released; set only on the leader
 	Handed         bool // a handoff has ended the sender's lease, so it is too late to refuse the task for an isolation
 	Isolation      ledger.Isolation
-	DelayMillis    int64 // once the lease is returned, how long its task stays out of the queue
+	Priority       ledger.Priority // set by the holder's node
+	DelayMillis    int64           // once the lease is returned, how long its task stays out of the queue
 }
 
 // LeaseTo leases the tasks that the handles refer to, to an agent connected to the given node. It skips stale

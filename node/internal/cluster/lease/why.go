@@ -18,6 +18,8 @@ type QueueAhead struct {
 	InLine      bool  // the task waits for its turn among tasks that keep being released
 	Rationed    bool  // the task waits for disk space
 	Postponed   bool  // the task's delay was extended, because many tasks keep being released
+
+	Isolation ledger.Isolation
 }
 
 // Ahead returns the queue position of a task. The count leaves out the leases that go to the oldest task.
@@ -35,6 +37,7 @@ func (d *Table) Ahead(id ledger.TaskID) (q QueueAhead) {
 	q.Postponed = mine.wait != nil && slices.Contains(mine.wait.group.postponed, d.handle(i, mine.gen))
 	d.mu.Unlock()
 	q.Leasing = mine.leasing
+	q.Isolation = mine.brief.Isolation
 	if mine.deferred {
 		q.ShelvedTill = mine.nextTry
 	}

@@ -60,11 +60,16 @@ func (d *Dispatcher) localSources(list []sched.Source, agent string, w *sched.Wo
 
 // takeBest leases tasks from the best sources, of which the first is a peer's. A peer's source that has no task is
 // forgotten until it is announced again.
-func (d *Dispatcher) takeBest(s *agentSlot, w *sched.Worker, caps []string, room int, list []sched.Source) (got []lease.Grant) {
+func (d *Dispatcher) takeBest(s *agentSlot, w *sched.Worker, caps []string, room int, list []sched.Source) []lease.Grant {
 	first := list[0].Scheduler
 	if !slices.ContainsFunc(list, func(x sched.Source) bool { return x.Scheduler != first }) {
 		return d.takeFromPeer(s, first, caps, room)
 	}
+	return d.takePlanned(s, w, caps, room, list)
+}
+
+// takePlanned leases tasks from the given sources, in the planner's order.
+func (d *Dispatcher) takePlanned(s *agentSlot, w *sched.Worker, caps []string, room int, list []sched.Source) (got []lease.Grant) {
 	s.mu.Lock()
 	list = d.planner.Plan(&s.mu.shares, list, room)
 	s.mu.Unlock()

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -30,7 +31,18 @@ type isolatedRequest struct {
 // leaseInTurn is leaseOnce under the rules of isolation. It may return no task before ctx ends.
 func (d *Dispatcher) leaseInTurn(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int, wait bool, only *Selection) []api.Lease {
 	turn := d.holds.NextIsolated(s.agent, d.router.NowMillis())
-	for ; !turn.Task.IsZero(); turn = d.holds.NextIsolated(s.agent, d.router.NowMillis()) {
+	for ; ; turn = d.holds.NextIsolated(s.agent, d.router.NowMillis()) {
+		if turn.Yields {
+			if leases := d.leaseAbove(ctx, s, w, caps, room, turn.Above, only); len(leases) > 0 {
+				return leases
+			}
+		}
+		if turn.Task.IsZero() {
+			break
+		}
+		if !d.holds.ClaimTurn(s.agent, turn.Task) {
+			continue
+		}
 		q := isolatedRequest{ID: turn.Task, Agent: s.agent, Node: d.router.ID.RaftID, Caps: caps}
 		got, err := route.OnLeader(context.WithoutCancel(ctx), d.router, q.ID.Shard(), route.MethodLeaseIsolated, q, d.leaseIsolatedHere)
 		if err != nil { // the task returns to its queue
@@ -52,6 +64,25 @@ func (d *Dispatcher) leaseInTurn(ctx context.Context, s *agentSlot, w *sched.Wor
 		defer cancel()
 	}
 	return d.leaseOnce(ctx, s, w, caps, room, wait, only)
+}
+
+// leaseAbove leases queued tasks whose priority is higher than the given one, without waiting for new ones.
+func (d *Dispatcher) leaseAbove(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int, priority ledger.Priority, only *Selection) []api.Lease {
+	list := d.Depths.sources(s.remoteLanes(nil, caps, d.router.ID.RaftID, 0), caps, 0)
+	list = slices.DeleteFunc(d.localSources(list, s.agent, w, caps), func(x sched.Source) bool {
+		return x.Band <= sched.Band(priority) || !sched.Matches(caps, x.Capability)
+	})
+	if len(list) == 0 {
+		return nil
+	}
+	got := only.keep(d.takePlanned(s, w, caps, queueLimit(ctx, room), list))
+	if len(got) == 0 {
+		return nil
+	}
+	for i := range got {
+		got[i].Priority = priority + 1 // a near deadline may have raised the task above its own priority
+	}
+	return d.bodies(ctx, s.agent, got)
 }
 
 // leaseIsolatedHere runs on the shard leader. It returns no lease if another agent has taken the task.

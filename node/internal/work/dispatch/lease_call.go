@@ -283,6 +283,8 @@ func (d *Dispatcher) bodies(ctx context.Context, agent string, got []lease.Grant
 			continue
 		}
 		g.Action, g.Target = lease.Action, d.eligibility.Scoped(lease.FleetID, lease.Target)
+		priority, _ := ledger.ParsePriority(lease.Priority) // a node has rendered it
+		g.Priority = max(g.Priority, priority)
 		capability := ""
 		if perCapability {
 			capability = lease.Action + ":" + lease.Target

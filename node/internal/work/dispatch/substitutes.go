@@ -69,6 +69,8 @@ type Activity struct {
 	Failing  bool     `json:"failing,omitempty"`  // the agent's last attempt failed
 	Withheld []string `json:"withheld,omitempty"` // capabilities that substitutes have taken over
 	Backoff  string   `json:"backoff,omitempty"`  // until when, and why
+
+	Exclusion *lease.Exclusion `json:"exclusion,omitempty"`
 }
 
 // Activities queries all nodes about the given agents. The result omits idle agents, and has nothing from
@@ -98,7 +100,8 @@ func (d *Dispatcher) activitiesHere(_ context.Context, agents []string) (list []
 		if x, now := d.scores.Suspension(agent), d.router.NowMillis(); x != nil && x.TrialAt > now {
 			a.Withheld, a.Backoff = x.Covered, x.Backoff(now, d.router.Cfg.Clock.Ahead.Load())
 		}
-		if a.Working || a.Backoff != "" {
+		a.Exclusion = d.holds.ExclusionOf(agent, d.router.NowMillis())
+		if a.Working || a.Backoff != "" || a.Exclusion != nil {
 			list = append(list, a)
 		}
 	}
