@@ -160,6 +160,7 @@ func (w *worker) run(ctx context.Context, r route) error {
 		case errors.As(err, &e) && e.Retry == api.RetryNo:
 			return err
 		}
+		failed := r.node()
 		r.next()
 		if time.Since(began) > backoffResetAfter || errors.Is(err, errNodeLeaves) {
 			pause = backoff{}
@@ -169,7 +170,7 @@ func (w *worker) run(ctx context.Context, r route) error {
 		}
 		if pause.since.IsZero() || time.Since(loggedAt) > reconnectLogInterval {
 			loggedAt = time.Now()
-			w.cfg.Logger.Info("session ended; reconnecting", "layer", "L2", "agent", w.cfg.Manifest.AgentID, "node", r.node(), "error", err)
+			w.cfg.Logger.Info("session ended; reconnecting", "layer", "L2", "agent", w.cfg.Manifest.AgentID, "node", failed, "error", err)
 		}
 		if !pause.since.IsZero() || r.alone() {
 			pause.again(session, err)
