@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -220,6 +221,9 @@ func (d *Dialer) race(ctx context.Context, p *proxy, addr string, conf *tls.Conf
 	err := p.explain(addr, directErr, tunnelErr)
 	if errors.Is(tunnelErr, timeoutError{}) {
 		err = slowTunnelError{err}
+	}
+	if trace := httptrace.ContextClientTrace(ctx); trace != nil && trace.ConnectDone != nil && ctx.Err() == nil {
+		trace.ConnectDone("tcp", p.addr, err) // a worker logs it at once, while the client still retries
 	}
 	return nil, err
 }

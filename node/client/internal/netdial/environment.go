@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/base64"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -134,6 +135,9 @@ func (p *proxy) explain(addr string, direct, tunnel error) error {
 	if p.addr == "" {
 		return fmt.Errorf("%w; %s was ignored, because it does not have the form http[s]://[USER:PASSWORD@]HOST:PORT", direct, p.variable)
 	}
-	return fmt.Errorf("proxy %s (%s): %s; direct connection: %w; if the node is running, let the proxy allow CONNECT to %s "+
-		"without TLS inspection, or list the host in NO_PROXY", p.addr, p.variable, tunnel.Error(), direct, addr)
+	remedy := "if the node is running, let the proxy allow CONNECT to " + addr + " without TLS inspection, or list the host in NO_PROXY"
+	if errors.As(tunnel, new(credentialsError)) {
+		remedy = "the proxy requires valid credentials: check USER:PASSWORD in " + p.variable
+	}
+	return fmt.Errorf("proxy %s (%s): %s; direct connection: %w; %s", p.addr, p.variable, tunnel.Error(), direct, remedy)
 }

@@ -20,6 +20,9 @@ const maxHeadBytes = 64 << 10
 // checkID is the request ID of the health check. A node returns it, unlike a proxy's own page.
 const checkID = "quorate-route-check"
 
+// credentialsError means that the proxy requires other credentials.
+type credentialsError struct{ error }
+
 // tunnel opens a connection to a node through a proxy.
 func (d *Dialer) tunnel(ctx context.Context, p *proxy, addr string, conf *tls.Config) (net.Conn, error) {
 	timeout, began := d.timeout(addr), time.Now()
@@ -84,7 +87,7 @@ func (d *Dialer) openTunnel(ctx context.Context, p *proxy, addr string, conf *tl
 		err = fmt.Errorf("CONNECT returned status %d", status)
 	}
 	if status == http.StatusProxyAuthRequired || status == http.StatusUnauthorized {
-		err = fmt.Errorf("%w: check USER:PASSWORD in the proxy's URL", err)
+		err = credentialsError{err}
 	}
 	if err != nil {
 		conn.Close()

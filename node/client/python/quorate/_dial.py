@@ -27,6 +27,10 @@ class ConnectError(OSError):
     """No connection was made, so no request was sent. __cause__ is the reason."""
 
 
+class _CredentialsError(OSError):
+    """The proxy requires other credentials."""
+
+
 class Target(NamedTuple):
     is_secure: bool
     host: str
@@ -115,10 +119,15 @@ class Dialer:
             self.responded()
             return winner.result()
         cause = direct_errors[-1] if direct_errors else direct.exception()
+        remedy = (
+            f"if the node is running, let the proxy allow CONNECT to {_address(target.host, target.port)} "
+            "without TLS inspection, or list the host in NO_PROXY"
+        )
+        if isinstance(tunnel.exception(), _CredentialsError):
+            remedy = f"the proxy requires valid credentials: check USER:PASSWORD in {proxy.variable}"
         raise ConnectError(
             f"proxy {_address(proxy.host, proxy.port)} ({proxy.variable}): {describe(tunnel.exception())}; "
-            f"direct connection: {describe(cause)}; if the node is running, let the proxy allow CONNECT to "
-            f"{_address(target.host, target.port)} without TLS inspection, or list the host in NO_PROXY"
+            f"direct connection: {describe(cause)}; {remedy}"
         ) from cause
 
     async def _direct(self, target: Target) -> Streams:
@@ -190,8 +199,8 @@ class Dialer:
         try:
             status, _ = await _exchange(streams, head)
             if status // 100 != 2:
-                advice = ": check USER:PASSWORD in the proxy's URL" if status in (401, 407) else ""
-                raise OSError(f"CONNECT returned status {status}{advice}")
+                kind = _CredentialsError if status in (401, 407) else OSError
+                raise kind(f"CONNECT returned status {status}")
             if context:
                 await streams[1].start_tls(context, server_hostname=target.host)
         except BaseException:

@@ -12,6 +12,9 @@ const directGraceMs = 10_000; // how long direct connections fail before the pro
 const maxHeadBytes = 64 << 10; // of a response to CONNECT or to the health check
 const checkId = "quorate-route-check"; // the request ID of the health check; a node returns it, unlike a proxy's own page
 
+/** The proxy requires other credentials. */
+class CredentialsError extends Error {}
+
 /** Opens the connections of one cluster. Its timers and sockets do not keep the process alive; a pending request does. */
 export class Dialer {
   /** The timeout of a lookup or a tunnel once one was slow. Requests get that much longer. */
@@ -165,8 +168,8 @@ export class Dialer {
     const { status } = await exchange(tunnel, `CONNECT ${address} HTTP/1.1\r\nHost: ${address}\r\n${authorization}`, signal);
     if (status < 200 || status >= 300) {
       tunnel.destroy();
-      const advice = [401, 407].includes(status) ? ": check USER:PASSWORD in the proxy's URL" : "";
-      throw new Error(`CONNECT returned status ${status}${advice}`);
+      const message = `CONNECT returned status ${status}`;
+      throw [401, 407].includes(status) ? new CredentialsError(message) : new Error(message);
     }
     return this.trust.connect(target.secure, target.host, target.port, { signal, tunnel });
   }
@@ -213,8 +216,11 @@ function exchange(socket: net.Socket, request: string, signal: AbortSignal): Pro
 
 /** Adds the proxy's failure and the remedy to the error of the direct route, whose class decides about retries. */
 function explained(direct: Error, tunnel: NodeJS.ErrnoException, target: Target, proxy: ForwardProxy): Error {
-  direct.message = `proxy ${addressOf(proxy)} (${proxy.variable}): ${tunnel.message || tunnel.code}; direct connection: ${direct.message}; ` +
-    `if the node is running, let the proxy allow CONNECT to ${addressOf(target)} without TLS inspection, or list the host in NO_PROXY`;
+  const cause = tunnel.message || tunnel.code;
+  const remedy = tunnel instanceof CredentialsError
+    ? `the proxy requires valid credentials: check USER:PASSWORD in ${proxy.variable}`
+    : `if the node is running, let the proxy allow CONNECT to ${addressOf(target)} without TLS inspection, or list the host in NO_PROXY`;
+  direct.message = `proxy ${addressOf(proxy)} (${proxy.variable}): ${cause}; direct connection: ${direct.message}; ${remedy}`;
   return direct;
 }
 
