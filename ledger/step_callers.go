@@ -15,6 +15,7 @@ import (
 //   - A caller does not report its end. The child asks each one when it is claimed, so a child with one caller costs nothing.
 //   - A caller that gives up a child does not use its saved result again. Its retry repeats the call.
 //   - The child's first verdict on a claim is final, so a repeated message cannot win a claim that nobody waits for.
+//   - An undo does not wait for a detached child, nor stop it. Such a claim is recorded only in the list of callers.
 //   - A call that finds a claimed child waits for the undo, and is then repeated. The node gives it the next key.
 //
 // This file has the side of the child and of its other callers. step_undo_claim.go has the side of the rollback.
@@ -29,6 +30,7 @@ const (
 	callerLeft
 	callerDenied  // it has left, and lost its claim
 	callerBlocked // it has left, and its claim has ended as claimTooDeep
+	callerUndid   // it has left, and won its claim of an open child
 )
 
 // caller is a task that has called a child.
@@ -106,6 +108,14 @@ func (r *Recovery) Callers() (ids []TaskID) {
 		if c.state == callerRelies {
 			ids = append(ids, c.id)
 		}
+	}
+	return ids
+}
+
+// AllCallers is like [Recovery.Callers], and includes those that have given the child up. Their retries call it again.
+func (r *Recovery) AllCallers() (ids []TaskID) {
+	for _, c := range r.sharing.list() {
+		ids = append(ids, c.id)
 	}
 	return ids
 }
@@ -301,6 +311,9 @@ func (t *Tasks) verdictOn(e *entry, evicted bool, c *UndoClaim) claimStage {
 		return t.grantClaim(e, evicted, c)
 	case e.undoneAlone() && (c.Whole || e.guarantee == ExactlyOnce):
 		return claimAlreadyUndone
+	case c.Open:
+		c.Work = true
+		return e.pollCallers(c)
 	case e.sharedBeyond(c.Caller):
 		if stage := e.pollCallers(c); stage != claimGranted {
 			return stage
@@ -344,7 +357,13 @@ func (e *entry) pollCallers(c *UndoClaim) claimStage {
 	if k := slices.IndexFunc(list, func(x caller) bool { return x.state == callerRelies }); k >= 0 {
 		next, asked = list[k].id, k
 	}
+	winner := slices.IndexFunc(list, func(x caller) bool { return x.state == callerUndid })
+	goesOn := !c.Open && !e.state.Terminal() && !e.undoing()
 	switch {
+	case self.state == callerUndid:
+		return claimGranted
+	case winner >= 0:
+		c.Rival = cmp.Or(c.Rival, list[winner].id)
 	case c.TooDeep, self.state == callerBlocked:
 		self.state = callerBlocked
 		return claimTooDeep
@@ -352,7 +371,7 @@ func (e *entry) pollCallers(c *UndoClaim) claimStage {
 		c.Rival = cmp.Or(c.Rival, c.Asked)
 	case e.keptBySubmitter(c.Caller):
 		c.Rival = cmp.Or(c.Rival, e.id)
-	case self.state == callerDenied, indexOfCaller(list, c.Rival) >= 0, !e.state.Terminal() && !e.undoing():
+	case self.state == callerDenied, indexOfCaller(list, c.Rival) >= 0, goesOn:
 		c.Rival = cmp.Or(c.Rival, next, e.id)
 	case !next.IsZero() && (listed || c.Stage == claimRequest):
 		self.asks = uint16(asked + 1)
@@ -361,6 +380,9 @@ func (e *entry) pollCallers(c *UndoClaim) claimStage {
 	case s.overflow:
 		return claimTooManyCallers
 	default:
+		if c.Open && c.Rival.IsZero() {
+			self.state = callerUndid
+		}
 		return claimGranted
 	}
 	self.state = callerDenied
@@ -394,7 +416,7 @@ func (t *Tasks) grantClaim(e *entry, evicted bool, c *UndoClaim) claimStage {
 		var below []claimTarget
 		t.eachStep(e, func(s *Step) {
 			if s.needsClaim() {
-				below = append(below, claimTarget{e.id, s.Child, e.steps.seq, s.Effect})
+				below = append(below, e.targetOf(s))
 			}
 		})
 		c.Below = encodeTargets(below)

@@ -71,7 +71,7 @@ func (t *Tasks) fork(c *Fork) Outcome {
 	case source.steps.past().Continuations != c.Continuations:
 		return source.rejectStep(Invalid, "the task has continued meanwhile; fork it again")
 	}
-	w := t.planRewind(source, from)
+	w := t.planFork(source, from)
 	binding := w.dropRepeatedUndos()
 	rows := w.steps[:len(w.steps):len(w.steps)]
 	t.eachStep(source, func(s *Step) {
@@ -107,6 +107,20 @@ func (t *Tasks) fork(c *Fork) Outcome {
 	t.record(e, e.state, e.state)
 	t.noteFork(c.Source, o.ID)
 	return o
+}
+
+// planFork is planRewind for a copy. As in a retry, the children that the original has given up count as undone.
+func (t *Tasks) planFork(source *entry, from uint32) *rewind {
+	if !source.recovery().sharing.gaveUp {
+		return t.planRewind(source, from)
+	}
+	steps := mustRead(t.visibleSteps(source))
+	for _, s := range steps {
+		if s.Kind == StepChild && !s.Undone && t.givenUp(source, s.Child) != 0 {
+			s.Undone, s.undoable, s.childRound = true, false, givenUpRound
+		}
+	}
+	return planRetry(steps, source, from)
 }
 
 // forkReliesOn reports whether a fork uses the result of a finished child, and so becomes one of its callers.

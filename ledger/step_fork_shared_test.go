@@ -34,3 +34,17 @@ func TestSharedEffectStaysForACompletedFork(t *testing.T) {
 		w.want("pay", 0, map[TaskID]State{original: StateRolledBack, fork: StateCompleted})
 	})
 }
+
+func TestForkCallsAgainWhatItsOriginalHasGivenUp(t *testing.T) {
+	eachSharingWorld(t, func(w sharingWorld) {
+		a, b, _ := w.duplicates()
+		w.cancel(a)
+		w.cancel(b)
+		w.want("pay", 1, map[TaskID]State{a: StateRolledBack})
+		c := w.newTask(a.Shard(), DefaultRetryPolicy())
+		w.do(a, &Fork{Source: a, Task: submitOf(c.ID, c.Spec).Append(nil)})
+		if s := w.step(c.ID, "pay"); s.State == StepDone && !s.Unreached {
+			w.t.Error("the fork keeps the result of an effect that was undone")
+		}
+	})
+}

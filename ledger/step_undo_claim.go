@@ -67,10 +67,13 @@ type UndoClaim struct {
 	Shards  shardMask // those of Workflow, Caller and the tasks between them, and possibly others
 	TooDeep bool      // with claimKept: the search for Workflow has reached maxProbeHops
 	Session string    // set in the poll of a saga's step; see txn_shared_steps.go
+	Open    bool      // Child is detached, and had not finished as far as Caller knew
 }
 
 // hasExtension reports whether the message needs its optional last fields.
-func (c *UndoClaim) hasExtension() bool { return c.Shards != 0 || c.TooDeep || c.Session != "" }
+func (c *UndoClaim) hasExtension() bool {
+	return c.Shards != 0 || c.TooDeep || c.Session != "" || c.Open
+}
 
 func (*UndoClaim) kind() kind { return kindUndoClaim }
 
@@ -95,7 +98,8 @@ func (c *UndoClaim) Append(dst []byte) []byte {
 	if !c.hasExtension() {
 		return dst
 	}
-	return appendString(appendBool(appendUint(dst, uint64(c.Shards)), c.TooDeep), c.Session)
+	dst = append(appendUint(dst, uint64(c.Shards)), packFlags(c.TooDeep, c.Open))
+	return appendString(dst, c.Session)
 }
 
 func (c *UndoClaim) read(r *reader) {
@@ -113,9 +117,12 @@ func (c *UndoClaim) read(r *reader) {
 	if r.err != nil || len(r.rest()) == 0 {
 		return
 	}
-	c.Shards, c.TooDeep, c.Session = shardMask(r.uint()), r.bool(), r.text()
-	if !c.hasExtension() {
-		r.fail("the last fields are empty")
+	c.Shards = shardMask(r.uint())
+	flags := r.u8()
+	c.TooDeep, c.Open = flags&1 != 0, flags&2 != 0
+	c.Session = r.text()
+	if !c.hasExtension() || flags > 3 {
+		r.fail("the last fields are empty or invalid")
 	}
 }
 
@@ -155,7 +162,12 @@ func (t *Tasks) undoClaim(c *UndoClaim) Outcome {
 type claimTarget struct {
 	caller, child TaskID
 	callerSeq     uint32
-	effect        bool
+	effect, open  bool
+}
+
+// targetOf returns the claimTarget of a step of e.
+func (e *entry) targetOf(s *Step) claimTarget {
+	return claimTarget{e.id, s.Child, e.steps.seq, s.Effect, s.State == StepOpen}
 }
 
 const claimTargetBytes = 2*len(TaskID{}) + 5
@@ -166,7 +178,7 @@ func encodeTargets(list []claimTarget) string {
 	b := make([]byte, 0, len(list)*claimTargetBytes)
 	for _, x := range list {
 		b = append(append(b, x.caller[:]...), x.child[:]...)
-		b = appendBool(binary.BigEndian.AppendUint32(b, x.callerSeq), x.effect)
+		b = append(binary.BigEndian.AppendUint32(b, x.callerSeq), packFlags(x.effect, x.open))
 	}
 	return string(b)
 }
@@ -174,7 +186,8 @@ func encodeTargets(list []claimTarget) string {
 func decodeTargets(encoded string) (list []claimTarget) {
 	const n = len(TaskID{})
 	for b := range slices.Chunk([]byte(encoded), claimTargetBytes) {
-		list = append(list, claimTarget{TaskID(b), TaskID(b[n:]), binary.BigEndian.Uint32(b[2*n:]), b[2*n+4] != 0})
+		flags := b[2*n+4]
+		list = append(list, claimTarget{TaskID(b), TaskID(b[n:]), binary.BigEndian.Uint32(b[2*n:]), flags&1 != 0, flags&2 != 0})
 	}
 	return list
 }
@@ -235,7 +248,8 @@ func (u *undoClaims) add(targets []claimTarget) {
 
 // needsClaim reports whether a step has a child that an undo of the step would undo.
 func (s *Step) needsClaim() bool {
-	return s.Kind == StepChild && s.State != StepOpen && !s.didNotHappen() && !s.Child.IsZero()
+	notAwaited := s.State != StepOpen || s.Detached
+	return s.Kind == StepChild && notAwaited && !s.didNotHappen() && !s.Child.IsZero()
 }
 
 // queueClaims appends the claims for the children among steps, which precede the item that undoes them.
@@ -254,7 +268,7 @@ func (t *Tasks) beginClaims(e *entry) {
 	var targets []claimTarget
 	for r.undo.first().target == childClaim {
 		if s := mustRead(t.stepAt(e, r.undo.first().seq)); s != nil {
-			targets = append(targets, claimTarget{e.id, s.Child, e.steps.seq, s.Effect})
+			targets = append(targets, e.targetOf(s))
 		}
 		r.undo.pop()
 	}
@@ -272,7 +286,7 @@ func (t *Tasks) awaitedClaim(e *entry) *UndoClaim {
 	}
 	x := decodeTargets((*u.current())[:claimTargetBytes])[0]
 	c := &UndoClaim{Stage: claimRequest, Workflow: e.id, Round: r.Rollbacks, Item: r.undo.first().seq,
-		Caller: x.caller, CallerSeq: x.callerSeq, Child: x.child, Whole: u.whole, Rival: u.rival}
+		Caller: x.caller, CallerSeq: x.callerSeq, Child: x.child, Whole: u.whole, Open: x.open, Rival: u.rival}
 	c.Shards = u.shards | shardBit(x.caller.Shard())
 	if s := mustRead(t.stepAt(e, c.Item)); s != nil && !u.whole {
 		c.ChildRound = s.childRound

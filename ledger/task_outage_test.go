@@ -22,7 +22,7 @@ func fullOutageCommands(id TaskID) []Command {
 		&MarkBlock{ID: id, Block: "c0de.1", Left: true},
 		&PurgeTaskRows{Fleet: "pay", Kind: "key", Rows: []FleetRow{{id, 9}}, By: "ann"},
 		&PurgeControlRows{Fleet: "pay", Revision: 7, By: "ann", LastRecords: []uint64{5, 9}},
-		&UndoClaim{claimGranted, id, 1, 2, id, 3, id, true, 4, id, id, 5, id, id, 6, true, encodeTargets([]claimTarget{{id, id, 300, true}}), 0, false, ""},
+		&UndoClaim{claimGranted, id, 1, 2, id, 3, id, true, 4, id, id, 5, id, id, 6, true, encodeTargets([]claimTarget{{id, id, 300, true, false}}), 0, false, "", false},
 	}
 }
 
