@@ -11,7 +11,7 @@ import (
 )
 
 // A retried parent resubmits its children with the same idempotency keys and relies on their stored
-// results. A task is therefore retained while any ancestor is unfinished. An ancestor that finished
+// results. A task is therefore retained while any ancestor or other caller is unfinished. An ancestor that finished
 // without completing can still be retried, so retention then counts from that ancestor's finish
 // time, and lasts as long as its own if it is a dead letter.
 // A task that has continued no longer needs the descendants that had finished by then, unless an ancestor of it does.
@@ -68,8 +68,17 @@ func (a *ancestry) neededUntil(id ledger.TaskID, finished int64) int64 {
 	return need.neededUntil
 }
 
+// neededByCallers is like neededUntil for the parent of a finished task and for all workflows that share it.
+func (a *ancestry) neededByCallers(t *ledger.Task) int64 {
+	until := a.neededUntil(t.Spec.Parent, t.CompletedMillis)
+	for _, id := range t.Steps.AllCallers() {
+		until = max(until, a.neededUntil(id, t.CompletedMillis))
+	}
+	return until
+}
+
 // mayUndo reports whether an unfinished workflow can still run a completed task's undo steps, which read its step values,
-// or shares the task. Without the task's list of callers, that workflow's rollback would undo work that others rely on.
+// or shares the task.
 func (a *ancestry) mayUndo(t ledger.Task) bool {
 	callers := t.Steps.Callers()
 	if t.Steps.Undos > 0 {
@@ -83,14 +92,21 @@ func (a *ancestry) anyUnfinished(callers []ledger.TaskID, finished int64) bool {
 	return slices.ContainsFunc(callers, func(id ledger.TaskID) bool { return a.neededUntil(id, finished) == stillNeeded })
 }
 
-// sharedWithUnfinished reports whether an unfinished workflow shares a finished task.
-func (a *ancestry) sharedWithUnfinished(t *api.Task) bool {
-	var callers []ledger.TaskID
+// neededBy returns the task's parent if that may still need a finished task, or else an unfinished workflow that
+// shares it, or "".
+func (a *ancestry) neededBy(t *api.Task) string {
+	finished := t.CompletedAt.UnixMilli()
+	parent, _ := ledger.ParseTaskID(t.ParentTaskID) // zero if it has none
+	if a.neededUntil(parent, finished) > 0 {
+		return t.ParentTaskID
+	}
 	for _, text := range t.Callers {
 		id, _ := ledger.ParseTaskID(text) // this node has rendered it
-		callers = append(callers, id)
+		if a.neededUntil(id, finished) == stillNeeded {
+			return text
+		}
 	}
-	return a.anyUnfinished(callers, t.CompletedAt.UnixMilli())
+	return ""
 }
 
 // newAncestry returns an ancestry that reads from the cluster. An ancestor that cannot be read counts as

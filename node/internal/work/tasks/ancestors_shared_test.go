@@ -14,7 +14,7 @@ func TestSharedTaskWithoutUndoStepsIsKeptForAnUnfinishedCaller(t *testing.T) {
 		var shared api.Task
 		shared.Callers = []string{ledger.NewTaskID(1, 1, 1).String()}
 		shared.CompletedAt = new(time.UnixMilli(1))
-		if got, want := a.sharedWithUnfinished(&shared), until == stillNeeded; got != want {
+		if got, want := a.neededBy(&shared) == shared.Callers[0], until == stillNeeded; got != want {
 			t.Errorf("caller needed until %d: got %v, want %v", until, got, want)
 		}
 	}

@@ -118,12 +118,12 @@ func (b *bulk) refuseNeeded(ctx context.Context, items []*bulkItem, ancestors *a
 		return open[session]
 	}
 	for _, x := range items {
-		parent, _ := ledger.ParseTaskID(x.ParentTaskID) // zero if it has none
+		workflow := ancestors.neededBy(x.Task)
 		switch {
 		case x.RollbackFailed, x.Role == ledger.RoleSaga.String() && x.State == "failed":
 			x.refuse("its rollback has failed", "see `quorate task why "+x.TaskID+"`")
-		case ancestors.neededUntil(parent, x.CompletedAt.UnixMilli()) > 0, ancestors.sharedWithUnfinished(x.Task):
-			x.refuse("its workflow may still need it", "keep it until its workflow has completed, because a retry or rollback uses it; see `quorate task why "+x.ParentTaskID+"`")
+		case workflow != "":
+			x.refuse("its workflow may still need it", "keep it until its workflow has completed, because a retry or rollback uses it; see `quorate task why "+workflow+"`")
 		case len(x.Rollback) > 0 && inOpenSession(x):
 			x.refuse("its session may still roll it back", "purge it when the session's tasks have finished")
 		}

@@ -220,9 +220,9 @@ func (s *evictions) of(tasks []ledger.Task) (cmds []ledger.Command) {
 		switch {
 		case s.policy.pruning.done():
 			continue
-		case keep == 0 || t.CompletedMillis >= s.now-keep || s.policy.ancestors.neededUntil(t.Spec.Parent, t.CompletedMillis) >= s.now-keep:
+		case keep == 0 || t.CompletedMillis >= s.now-keep || s.policy.ancestors.neededByCallers(t) >= s.now-keep:
 			continue
-		case t.Txn != nil && (t.Txn.Stuck || s.undoable(t)), s.policy.ancestors.mayUndo(*t):
+		case t.Txn != nil && (t.Txn.Stuck || s.undoable(t)):
 			continue
 		case s.policy.pruning != nil && s.n.FormatOf(t.ID.Shard()) >= ledger.Format4:
 			x, ok := withFingerprint(*t)
