@@ -210,7 +210,7 @@ type taskRollbackCmd struct {
 func (*taskRollbackCmd) Help() string {
 	return `The cluster undoes each step before the steps that it depends on. Independent steps are undone newest first.
 
-It also undoes steps that started and then failed, timed out or were cancelled, because they may have had an effect. It skips a failed exactly_once step, because that failure means that the effect did not happen. It waits for a running step to finish and then undoes it. It records and counts the steps that cannot be undone.
+It also undoes steps that started and then failed, timed out or were cancelled, because they may have had an effect. It skips an exactly_once step that was reported or verified as not done, and a step that another workflow still relies on. It waits for a running step to finish and then undoes it. It records and counts the steps that cannot be undone.
 
 A step is in the state rolling_back while its rollback task runs, and rolled_back afterwards.
 

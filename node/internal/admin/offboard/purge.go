@@ -28,7 +28,7 @@ func purge(t *ops.Table, ctx context.Context, name string) (out api.ObjectList, 
 	}
 	if s.r.FormatOf(spec.ControlShard) < ledger.Format6 {
 		out.Warning = fmt.Sprintf("before format 6, a purge leaves rows that a later fleet of the same name would inherit, such as the keys of effects, messages and pitfalls; "+
-			"after the upgrade, declare the fleet with `quorate fleet disable %s`, and purge it again", name)
+			"do not reuse the name until you have upgraded, declared the fleet with `quorate fleet disable %s`, and purged it again", name)
 	}
 	if err := s.tasks.Purge(ctx, name); err != nil {
 		return out, err
