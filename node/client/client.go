@@ -76,8 +76,8 @@ type Config struct {
 	// net.Dialer. Its context expires after two seconds. While no node responds, that
 	// time doubles after each timeout, up to 30 seconds.
 	//
-	// Without Dial, the client tries the proxy in HTTPS_PROXY or HTTP_PROXY first, unless
-	// the node is on loopback or in NO_PROXY. If the proxy fails, it connects directly.
+	// Without Dial, the client obeys HTTPS_PROXY and HTTP_PROXY, unless the node is on loopback
+	// or in NO_PROXY. It tries the proxy first for https, and last for http.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// DialObeysProxy applies the proxy variables although Dial is set. Dial then opens only
 	// the direct connections.
