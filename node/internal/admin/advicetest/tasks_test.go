@@ -229,6 +229,13 @@ func rollback(o *operator) {
 	o.follow("task why", "ID", id)
 	o.follow("task resolve", "TEXT", "undone")
 	o.cured("rollbacks")
+
+	id = o.start(undone).fail()
+	o.take("undo", "job").fail()
+	o.why(id)
+	o.follow("task retry")
+	o.take("undo", "job").complete("1")
+	o.AwaitState(id, "rolled_back")
 }
 
 func rollbackOfAChild(o *operator) {
