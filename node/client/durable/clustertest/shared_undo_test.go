@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client/durable"
 	"github.com/quorate/quorate/node/internal/nodetest"
@@ -122,4 +123,30 @@ func TestDuplicateOrdersShareOneRefund(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The dead letter has skipped its undo, so its retry calls the charge again, and needs the result.
+func TestSharedEffectIsRetainedForADeadLetter(t *testing.T) {
+	options := nodetest.Options{Nodes: 1, Shards: 4, Config: func(c *node.Config) {
+		c.TaskRetention = time.Minute
+		c.DeadLetterRetention = time.Hour
+	}}
+	nodetest.Run(t, options, func(t *testing.T, c *nodetest.Cluster) {
+		books, place := orders(c, false)
+		first := place()
+		must(t, nodetest.Err(c.Admin.Signal(t.Context(), first, api.SignalRequest{Name: "ship", Value: []byte("1")})))
+		c.AwaitState(first, "completed")
+		duplicate := c.Submit(api.TaskSpec{Action: "job", Target: "x", Deadline: new(time.Now().Add(10 * time.Second))})
+		c.Advance(5 * time.Minute)
+
+		books.expect(t, "charge")
+		if !c.Task(duplicate).DeadLetter {
+			t.Fatal("the duplicate is no dead letter")
+		}
+		c.ExpectCode("task_not_found", nodetest.Err(c.Admin.Task(t.Context(), first, 0)))
+		page, err := c.Admin.Tasks(t.Context(), api.TaskFilter{Action: "charge"})
+		if err != nil || len(page.Tasks) != 1 {
+			t.Errorf("got %d charges and %v, want the shared one", len(page.Tasks), err)
+		}
+	})
 }
