@@ -33,9 +33,9 @@ func (c *Client) sendKeepalives(ctx context.Context, agent string) {
 	}
 }
 
-// sessionThaw is the last part of sessionSilence. It is timed anew, so that a process that was frozen reads its pings
+// silenceGrace is the end of sessionSilence. It has its own timer, so that a resumed process reads its pending pings
 // before it closes the session, which the node would take for its exit.
-const sessionThaw = time.Second
+const silenceGrace = time.Second
 
 // silenceTimer calls a function sessionSilence after its last restart.
 type silenceTimer struct {
@@ -50,11 +50,11 @@ func (t *silenceTimer) restart() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var timer *time.Timer
-	timer = time.AfterFunc(sessionSilence-sessionThaw, func() {
+	timer = time.AfterFunc(sessionSilence-silenceGrace, func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		if t.timer == timer { // otherwise a ping has just arrived
-			t.timer = time.AfterFunc(sessionThaw, t.expire)
+			t.timer = time.AfterFunc(silenceGrace, t.expire)
 		}
 	})
 	t.timer = timer

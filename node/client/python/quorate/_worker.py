@@ -30,7 +30,7 @@ POLL_SECONDS = 2  # short, because a stop waits for the poll: cancelling it coul
 STOP_SECONDS = 1  # for a handler to return after its stop signal
 LAST_REPORT_SECONDS = 10  # after a stop, for outcomes that no node has acknowledged
 SESSION_SILENCE_SECONDS = 15  # three pings
-SESSION_THAW_SECONDS = 1  # the last part of the silence, timed anew so that a process that was frozen reads its pings first
+SILENCE_GRACE_SECONDS = 1  # the end of the silence has its own timer, so that a resumed process reads its pending pings
 SESSION_RETRY_SECONDS = 0.2
 KEEPALIVE_SECONDS = 5
 DECLARE_SECONDS = 5  # between tries while the cluster's upgrade is not finished
@@ -352,10 +352,10 @@ class _SilenceTimer:
     def restart(self) -> None:
         self.close()
         self._timeout.reschedule(None)
-        self._timer = self._loop.call_later(SESSION_SILENCE_SECONDS - SESSION_THAW_SECONDS, self._begin_last_part)
+        self._timer = self._loop.call_later(SESSION_SILENCE_SECONDS - SILENCE_GRACE_SECONDS, self._begin_last_part)
 
     def _begin_last_part(self) -> None:
-        self._timeout.reschedule(self._loop.time() + SESSION_THAW_SECONDS)
+        self._timeout.reschedule(self._loop.time() + SILENCE_GRACE_SECONDS)
 
     def close(self) -> None:
         if self._timer:

@@ -18,7 +18,7 @@ const pollMs = 2000; // short, because a stop waits for the poll: aborting it co
 const stopMs = 1000; // for a handler to return after its stop signal
 const lastReportMs = 10_000; // after a stop, for outcomes that no node has acknowledged
 const sessionSilenceMs = 15_000; // three pings
-const sessionThawMs = 1000; // the last part of the silence, timed anew so that a process that was frozen reads its pings first
+const silenceGraceMs = 1000; // the end of the silence has its own timer, so that a resumed process reads its pending pings
 const keepaliveMs = 5000;
 const sessionRetryMs = 200;
 
@@ -290,7 +290,7 @@ export class Worker {
         for await (const chunk of response.setEncoding("utf8")) {
           tail = chunk as string;
           cancel();
-          cancel = after(sessionSilenceMs - sessionThawMs, () => { cancel = after(sessionThawMs, () => scope.close()); });
+          cancel = after(sessionSilenceMs - silenceGraceMs, () => { cancel = after(silenceGraceMs, () => scope.close()); });
         }
       } catch {
         // the lease requests report connection failures
