@@ -22,6 +22,7 @@ type Grant struct {
 	Handed         bool // a handoff has ended the sender's lease, so it is too late to refuse the task for an isolation
 	Isolation      ledger.Isolation
 	Priority       ledger.Priority // set by the holder's node
+	Parent         ledger.TaskID   // set by the holder's node; zero: none
 	DelayMillis    int64           // once the lease is returned, how long its task stays out of the queue
 }
 

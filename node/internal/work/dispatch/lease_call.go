@@ -252,9 +252,6 @@ func (d *Dispatcher) leaseHandles(out []lease.Grant, hs []sched.Handle, agent st
 	return out
 }
 
-// overdueDelayMillis keeps a leader whose clock is behind from granting an overdue task again at once.
-const overdueDelayMillis = 2_000
-
 // bodies loads the task of each grant and records that the agent holds its lease. If the caller has cancelled
 // the request, bodies instead returns all the leases to their shards.
 func (d *Dispatcher) bodies(ctx context.Context, agent string, got []lease.Grant) []api.Lease {
@@ -272,8 +269,11 @@ func (d *Dispatcher) bodies(ctx context.Context, agent string, got []lease.Grant
 		if lease.TaskID == "" {
 			d.failIfDamaged(ctx, agent, g)
 		}
-		if lease.Deadline != nil && lease.Deadline.UnixMilli() <= d.router.LedgerMillis() { // it passed while the grant was in transit
-			g.DelayMillis = overdueDelayMillis
+		if lease.ParentTaskID != "" {
+			g.Parent, _ = ledger.ParseTaskID(lease.ParentTaskID) // a node has rendered it
+		}
+		if d.lapsedInTransit(&g, &lease) {
+			g.DelayMillis = lapsedDelayMillis
 			refused = append(refused, g)
 			continue
 		}
