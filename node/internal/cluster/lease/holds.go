@@ -66,6 +66,7 @@ type hold struct {
 	abandoned      bool       // see [Holdings.StopRenewing]
 	isolation      ledger.Isolation
 	priority       ledger.Priority
+	parent         ledger.TaskID
 
 	throttle *Throttle // nil: no proxied call was refused
 }

@@ -39,6 +39,7 @@ func (h *Holdings) Admit(g *Grant, agent, capability string, nowMillis int64) bo
 		x.action, x.target, x.stealInfo = g.Action, g.Target, g.Theft
 		x.isolation = g.Isolation
 		x.priority = g.Priority
+		x.parent = g.Parent
 	}
 	return true
 }

@@ -17,6 +17,7 @@ import (
 //     could be the cause of the crashes, and the task that runs alone would be blamed.
 //   - Priority. A task that runs alone, or is about to, keeps only tasks of its own or a lower priority off the agent.
 //     Priority never lifts the exclusion between isolated tasks, but decides which of them starts first.
+//   - Ancestors. A task never waits for an ancestor that the agent holds, because that one may be waiting for it.
 //
 // A refused lease returns to its leader, which keeps the task out of the queue for a while. The node remembers the
 // task, and asks for it when its turn comes ([Holdings.NextIsolated]). Otherwise it would wait behind the whole queue
@@ -45,10 +46,10 @@ type isolation struct {
 	overtakenAt int64
 }
 
-// suspect is an isolated task.
+// suspect is a task that wants to start. Only isolated ones are remembered.
 type suspect struct {
-	id       ledger.TaskID
-	priority ledger.Priority
+	id, parent ledger.TaskID
+	priority   ledger.Priority
 }
 
 // refusedAt returns the list of refused tasks for a level of isolation.
@@ -71,13 +72,27 @@ func (x *isolation) noteOvertake(priority ledger.Priority, nowMillis int64) {
 	x.overtakes++
 }
 
-// startTime returns the earliest time at which the agent's current leases allow a lease of the given level and
-// priority. Call with the lock held.
-func (h *Holdings) startTime(agent string, x *isolation, level ledger.Isolation, priority ledger.Priority, nowMillis int64) (at int64) {
+// heldAncestors returns a task's ancestors, as far as their leases are held through this node. Call with the lock held.
+func (h *Holdings) heldAncestors(task suspect) (list []*hold) {
+	for id := task.parent; !id.IsZero(); {
+		x := h.of(id)
+		if x == nil {
+			break
+		}
+		list = append(list, x)
+		id = x.parent
+	}
+	return list
+}
+
+// startTime returns the earliest time at which the agent's current leases allow a task to start at the given level.
+// Call with the lock held.
+func (h *Holdings) startTime(agent string, x *isolation, level ledger.Isolation, task suspect, nowMillis int64) (at int64) {
+	priority, ancestors := task.priority, h.heldAncestors(task)
 	onProbation, firstEnd := 0, nowMillis+probationMillis
 	var exclusiveUntil, isolatedUntil, drainedAt int64
 	for _, held := range h.leasesOf(agent) {
-		if held.settling {
+		if held.settling || slices.Contains(ancestors, held) {
 			continue
 		}
 		since := held.since
@@ -130,7 +145,8 @@ func (h *Holdings) admitIsolated(g *Grant, agent string, nowMillis int64) bool {
 		x = new(isolation)
 		h.mu.isolations[agent] = x
 	}
-	wait := h.startTime(agent, x, g.Isolation, g.Priority, nowMillis) - nowMillis
+	task := suspect{id: g.ID, parent: g.Parent, priority: g.Priority}
+	wait := h.startTime(agent, x, g.Isolation, task, nowMillis) - nowMillis
 	if g.Isolation == ledger.IsolationNone {
 		if wait > 0 && !g.Handed {
 			return false
@@ -153,7 +169,7 @@ func (h *Holdings) admitIsolated(g *Grant, agent string, nowMillis int64) bool {
 		for i > 0 && (*refused)[i-1].priority < g.Priority {
 			i--
 		}
-		*refused = slices.Insert(*refused, i, suspect{g.ID, g.Priority})
+		*refused = slices.Insert(*refused, i, task)
 	}
 	g.DelayMillis = min(wait, drainMillis) + minRefusedMillis
 	return false
@@ -178,7 +194,7 @@ func (h *Holdings) NextIsolated(agent string, nowMillis int64) (turn IsolationTu
 	}
 	turn.Pending = len(x.alone)+len(x.apart) > 0
 	for _, level := range []ledger.Isolation{ledger.IsolationApart, ledger.IsolationAlone} { // both may start only if the first has a higher priority
-		if list := *x.refusedAt(level); len(list) > 0 && h.startTime(agent, x, level, list[0].priority, nowMillis) <= nowMillis {
+		if list := *x.refusedAt(level); len(list) > 0 && h.startTime(agent, x, level, list[0], nowMillis) <= nowMillis {
 			turn.Task = list[0].id
 			turn.Above = list[0].priority
 			turn.Yields = turn.Above < ledger.PriorityCritical && x.overtakes < maxOvertakes
@@ -211,7 +227,7 @@ func (h *Holdings) ClaimTurn(agent string, id ledger.TaskID) bool {
 // blockedUpTo returns the highest priority at which an agent may take no ordinary task, if there is one. Call with the
 // lock held.
 func (h *Holdings) blockedUpTo(agent string, x *isolation, nowMillis int64) (highest ledger.Priority, blocked bool) {
-	for p := ledger.PriorityLow; p <= ledger.PriorityCritical && h.startTime(agent, x, ledger.IsolationNone, p, nowMillis) > nowMillis; p++ {
+	for p := ledger.PriorityLow; p <= ledger.PriorityCritical && h.startTime(agent, x, ledger.IsolationNone, suspect{priority: p}, nowMillis) > nowMillis; p++ {
 		highest = p
 		blocked = true
 	}
@@ -259,7 +275,7 @@ func (h *Holdings) Blocked(agent string, nowMillis int64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	x := h.mu.isolations[agent]
-	return x != nil && h.startTime(agent, x, ledger.IsolationNone, ledger.PriorityLow, nowMillis) > nowMillis
+	return x != nil && h.startTime(agent, x, ledger.IsolationNone, suspect{priority: ledger.PriorityLow}, nowMillis) > nowMillis
 }
 
 // Isolates reports whether an agent holds isolated tasks or waits for some.

@@ -96,3 +96,23 @@ func TestRefusedTasksTakeTurnsByPriority(t *testing.T) {
 		}
 	}
 }
+
+func TestIsolatedTaskDoesNotWaitForItsAncestors(t *testing.T) {
+	levels := []ledger.Isolation{ledger.IsolationApart, ledger.IsolationAlone}
+	for _, first := range levels {
+		for _, second := range levels {
+			h := NewHoldings(time.Now)
+			var parent ledger.TaskID
+			for i, level := range []ledger.Isolation{first, ledger.IsolationNone, second} {
+				g := Grant{ID: ledger.NewTaskID(1, 1000, uint64(i+1)), Epoch: 1, Isolation: level, Parent: parent}
+				if !h.Admit(&g, "a", "", int64(i)) {
+					t.Errorf("levels %d and %d: generation %d was refused, want it admitted", first, second, i)
+				}
+				parent = g.ID
+			}
+			if stranger := (Grant{ID: ledger.NewTaskID(1, 1000, 9), Epoch: 1, Isolation: ledger.IsolationAlone}); h.Admit(&stranger, "a", "", 3) {
+				t.Errorf("levels %d and %d: an unrelated task was admitted, want it refused", first, second)
+			}
+		}
+	}
+}
