@@ -29,6 +29,7 @@ type embedded struct {
 	abort          context.Context // when done, handlers are cancelled
 	cancelHandlers context.CancelFunc
 	active         sync.WaitGroup
+	running        sync.Map // the *host.Worker of each agent ID
 }
 
 func newEmbedded(n *Node) *embedded {
@@ -83,6 +84,8 @@ func (e *embedded) Run(ctx context.Context, w host.Worker) error {
 	defer cancel()
 	defer context.AfterFunc(e.drain, cancel)()
 	e.roster.awaitExpiry(working, w.AgentID)
+	e.running.Store(w.AgentID, &w)
+	defer e.running.CompareAndDelete(w.AgentID, &w) // another worker may have taken the ID
 	listed := !w.ResumesLeases && e.roster.add(w.AgentID)
 	holdsLeases, err := w.Work(working)
 	if listed && holdsLeases {
@@ -94,6 +97,12 @@ func (e *embedded) Run(ctx context.Context, w host.Worker) error {
 		return problem.NodeClosed()
 	}
 	return err
+}
+
+// isRunning reports whether an agent works in this process.
+func (e *embedded) isRunning(agent string) bool {
+	_, ok := e.running.Load(agent)
+	return ok
 }
 
 // Aborted implements host.Node.

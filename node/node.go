@@ -276,6 +276,7 @@ func (n *Node) join(id bootstrap.Identity) error {
 		return err
 	}
 	c.members.DrainClients = (&departure{node: n, core: c}).start
+	c.agents.Dispatcher.IsEmbedded = n.embedded.isRunning
 	c.members.NoListen = n.cfg.NoListen
 	n.core.Store(c)
 	return n.peers.SetCluster(id.ClusterID)

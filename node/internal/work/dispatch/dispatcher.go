@@ -87,6 +87,8 @@ type Dispatcher struct {
 
 	Crashed atomic.Bool // the node's previous process did not stop cleanly; set before a shard's older tasks are leased, cleared if it has peers
 
+	IsEmbedded func(agent string) bool // reports whether an agent runs in this node's process; set before the first lease call
+
 	// The node sets these to call package handoff. LoadOffers finds pending offers for an agent that is new on
 	// this node. AcceptOffer accepts an offer and reports whether the agent got the task.
 	LoadOffers  func(agent string)

@@ -100,14 +100,27 @@ func (d *Dispatcher) leaseIsolatedHere(_ context.Context, q isolatedRequest) ([]
 	return got, nil
 }
 
-// pinAfterCrash writes the leases of tasks from before a crash of this node to the log, before the agent gets them. One
-// of these tasks may end the process sooner than a lease is pinned, and would then never use an attempt.
-func (d *Dispatcher) pinAfterCrash(agent string, got []lease.Grant) {
-	if !d.Crashed.Load() {
-		return
+// mayHaveEndedLeader reports whether a task of an earlier term may have ended that term's leader, and would end this
+// node too if the agent ran it. A node with peers cannot tell why the term has changed.
+func (d *Dispatcher) mayHaveEndedLeader(agent string) bool {
+	embedded := d.IsEmbedded != nil && d.IsEmbedded(agent)
+	crashed := d.Crashed.Load()
+	if !embedded && !crashed {
+		return false
 	}
-	if len(d.router.Others()) > 0 { // they outlive a crash of this node, and count it
+	if len(d.router.Others()) == 0 {
+		return crashed
+	}
+	if crashed {
 		d.Crashed.Store(false)
+	}
+	return embedded
+}
+
+// pinAfterCrash writes the leases of tasks from before a possible crash of their leader to the log, before the agent gets
+// them. One of these tasks may end this process sooner than a lease is pinned, and would then never use an attempt.
+func (d *Dispatcher) pinAfterCrash(agent string, got []lease.Grant) {
+	if len(got) == 0 || !d.mayHaveEndedLeader(agent) {
 		return
 	}
 	byShard := map[uint32][]ledger.Command{}

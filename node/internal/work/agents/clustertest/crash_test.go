@@ -260,3 +260,29 @@ func TestPoisonTaskEndsABootLoop(t *testing.T) {
 		})
 	}
 }
+
+// Every node embeds a worker, so the task may end the very leader that would count the crash.
+func TestPoisonTaskEndsACrashLoopOfLeaders(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Shards: 4, Latency: time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {
+		poison := c.Submit(api.TaskSpec{Action: "run", Target: "poison"})
+		for crashes, crashed := 0, true; crashed; crashes++ {
+			if crashes > 5 {
+				t.Fatalf("%d crashes, want at most 5", crashes)
+			}
+			n := c.Leader(c.ShardOf(poison))
+			w := crashingWorker{slots: 8, kill: make(chan struct{})}
+			process := n.Node
+			c.Go(func(ctx context.Context) { _ = process.WorkWith(ctx, w.config(c, fmt.Sprint("device", crashes))) })
+			select {
+			case <-w.kill:
+				n.Kill()
+				n.Restart()
+				c.AwaitReady()
+				c.Advance(time.Minute) // the leaders settle
+			case <-time.After(3 * time.Minute):
+				crashed = false
+			}
+		}
+		expectCulprit(t, c, poison)
+	})
+}
