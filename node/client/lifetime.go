@@ -60,7 +60,11 @@ func (w *worker) serve(ctx context.Context, r route) error {
 // shutDown drains the worker, then stops its handlers, and finally calls end, unless the session has ended before.
 func (w *worker) shutDown(session context.Context, end func()) {
 	w.drain()
-	drainlog.Log(w.cfg.Logger, w.cfg.Drain, w.runningTasks())
+	select {
+	case <-w.cfg.Abort: // there is no wait
+	default:
+		drainlog.Log(w.drainLog, w.cfg.Drain, w.runningTasks())
+	}
 	var aborted <-chan struct{}
 	lastReport := drainAckTimeout
 	if w.host != nil {

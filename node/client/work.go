@@ -93,7 +93,9 @@ type WorkConfig struct {
 	// Settled, if set, is called with acknowledged settlements. It must not block, because it runs
 	// on the goroutine that reads from the node.
 	Settled func([]api.Settlement)
-	Logger  *slog.Logger // default: none
+	// Logger receives the worker's log. Without one, only the tasks that a drain waits for are logged, to the
+	// embedded node's logger or to slog.Default.
+	Logger *slog.Logger
 	// Store, if set, keeps unacknowledged settlements through a restart; default: only memory does.
 	Store SettlementStore
 }
@@ -172,14 +174,17 @@ func WorkOver(ctx context.Context, cfg WorkConfig, open func(context.Context) (L
 
 // newHostedWorker returns a worker that starts and stops with n, unless that is nil.
 func newHostedWorker(cfg WorkConfig, n host.Node) (*worker, error) {
+	defaultLog := slog.Default()
 	if n != nil {
 		cfg.Drain = cmp.Or(cfg.Drain, host.Drain)
+		defaultLog = n.Logger()
 	}
 	w, err := newWorker(cfg)
 	if err != nil {
 		return nil, err
 	}
 	w.host = n
+	w.drainLog = cmp.Or(cfg.Logger, defaultLog)
 	return w, nil
 }
 

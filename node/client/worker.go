@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -34,6 +35,7 @@ type worker struct {
 
 	host      host.Node // the node in whose process the worker runs, or nil
 	abandoned *abandon.Tracker
+	drainLog  *slog.Logger // unlike cfg.Logger, it is not silent by default
 
 	origin       time.Time                                                  // lease times are offsets from it
 	renew        func(context.Context, renewal) (sent time.Time, err error) // nil: only the node renews
@@ -101,7 +103,7 @@ func newWorker(cfg WorkConfig) (*worker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("client: manifest: %w", err)
 	}
-	w := &worker{cfg: cfg, manifest: manifest, cluster: cfg.Renewer, wake: make(chan struct{}, 1), starts: time.NewTimer(startedAfter)}
+	w := &worker{cfg: cfg, drainLog: cfg.Logger, manifest: manifest, cluster: cfg.Renewer, wake: make(chan struct{}, 1), starts: time.NewTimer(startedAfter)}
 	w.starts.Stop()
 	w.abandoned = abandon.NewTracker(abandon.Config{AgentID: cfg.Manifest.AgentID, Slots: cfg.Concurrency, Logger: cfg.Logger})
 	w.running, w.stop = context.WithCancelCause(context.Background())

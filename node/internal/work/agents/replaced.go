@@ -14,8 +14,8 @@ import (
 // connection and leases have ended. Its deployment keeps its evidence.
 //
 // A closed connection does not prove that the process has ended. The agent may come back with late results, which count
-// only while it is registered. It stays until a healthy agent offers one of its capabilities, and can thus run those
-// tasks again.
+// only while it is registered. It stays until a healthy agent of its pool offers one of its capabilities, and can thus run
+// those tasks again.
 const (
 	replacedAfter    = time.Minute
 	replacedInterval = 5 * time.Second
@@ -68,7 +68,11 @@ func isAbsent(a *ledger.Agent) bool {
 // list returns the agents with a generated ID that have been absent since the given time, and are replaced.
 func (r replacedAgents) list(sinceMillis int64) (ids []string) {
 	var absent []ledger.Agent
-	offered := map[[2]string]bool{}
+	type offer struct{ pool, action, target string }
+	offerOf := func(a *ledger.Agent, c ledger.CapabilitySpec) offer {
+		return offer{r.agents.fleets.HomeOf(a).Pool(), c.Action, c.Target}
+	}
+	offered := map[offer]bool{}
 	r.agents.Control.View(func(c *ledger.Control) {
 		c.EachAgent(func(_ int, a *ledger.Agent) {
 			if isAbsent(a) && a.UpdatedMillis <= sinceMillis && directory.HasGeneratedID(a.Manifest) {
@@ -80,13 +84,13 @@ func (r replacedAgents) list(sinceMillis int64) (ids []string) {
 		}
 		c.EachAgent(func(_ int, a *ledger.Agent) {
 			for i := 0; a.State == ledger.AgentHealthy && i < len(a.Capabilities); i++ {
-				offered[[2]string{a.Capabilities[i].Action, a.Capabilities[i].Target}] = true
+				offered[offerOf(a, a.Capabilities[i])] = true
 			}
 		})
 	})
-	isOffered := func(c ledger.CapabilitySpec) bool { return offered[[2]string{c.Action, c.Target}] }
 	for i := range absent {
-		if a := &absent[i]; slices.ContainsFunc(a.Capabilities, isOffered) {
+		a := &absent[i]
+		if slices.ContainsFunc(a.Capabilities, func(c ledger.CapabilitySpec) bool { return offered[offerOf(a, c)] }) {
 			ids = append(ids, a.ID)
 		}
 	}

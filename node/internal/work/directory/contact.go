@@ -19,12 +19,13 @@ const contactSlackMillis = 2_000
 func (n *Directory) contactUpdate(a *ledger.Agent) ledger.Command {
 	r := n.Tracker
 	r.mu.Lock()
-	contact := r.viewOf(a.ID).contactMillis
+	view := r.viewOf(a.ID)
+	contact, interval := view.contactMillis, max(view.every, n.Cfg.AgentInterval.Milliseconds())
 	r.mu.Unlock()
 	if contact == 0 {
 		return nil
 	}
-	silent := contact <= r.now()-missedBeats*n.Cfg.AgentInterval.Milliseconds()
+	silent := contact <= r.now()-missedBeats*interval
 	var want int64
 	if silent || a.State == ledger.AgentOffline || a.State == ledger.AgentUnresponsive {
 		want = contact + r.ahead()

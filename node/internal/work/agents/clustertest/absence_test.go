@@ -2,10 +2,13 @@ package clustertest_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/client/durable"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
@@ -84,6 +87,66 @@ func TestReplacedWorkerDisappears(t *testing.T) {
 		expect("after its lease; the other silent worker has no replacement", 3*time.Minute, 3)
 		if _, err := c.Admin.Agent(t.Context(), "cut-off"); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+func TestWorkerOfAnotherPoolIsNoReplacement(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		manifest := func(id, fleet string) api.Manifest {
+			m := c.Manifest(id, "x:y")
+			m.FleetID = fleet
+			m.Dedicated = true
+			m.Metadata = []byte(`{"generated_id":true}`)
+			return m
+		}
+		start := func(id, fleet string) {
+			c.StartWorker(c.Admin, client.WorkConfig{Manifest: manifest(id, fleet), Handler: func(context.Context, *client.Task) (any, error) { return nil, nil }})
+			c.Advance(5 * time.Minute)
+		}
+		_, err := c.Admin.Register(t.Context(), manifest("cut-off", "red"))
+		c.ExpectCode("", err)
+		start("stranger", "blue")
+		c.ExpectCode("", nodetest.Err(c.Admin.Agent(t.Context(), "cut-off")))
+		start("successor", "red")
+		c.ExpectCode("agent_not_registered", nodetest.Err(c.Admin.Agent(t.Context(), "cut-off")))
+	})
+}
+
+func TestSlowHeartbeatsAreNotLogged(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		const interval = 5 * time.Minute
+		m := c.Manifest("sensor", "x:y")
+		m.Heartbeat = interval.Seconds()
+		_, err := c.Admin.Register(t.Context(), m)
+		c.ExpectCode("", err)
+		for range 3 {
+			c.Advance(interval)
+			c.Nodes[0].Router().Control.View(func(control *ledger.Control) {
+				if a, _ := control.Agent("sensor"); a.ContactMillis != 0 {
+					t.Error("the contact of a punctual agent is in the log")
+				}
+			})
+			if status, body := c.Post("/v1/agents/heartbeats", `{"heartbeats":[{"agent_id":"sensor"}]}`); status != 200 {
+				t.Fatalf("heartbeat: %d %s", status, body)
+			}
+		}
+	})
+}
+
+func TestEmbeddedWorkerLogsItsDrain(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		id := c.Submit(api.TaskSpec{Action: "x", Target: "y"})
+		running, stop := context.WithCancel(t.Context())
+		defer stop()
+		err := c.Nodes[0].Work(running, c.Manifest("w", "x:y"), func(ctx context.Context, _ *client.Task) (any, error) {
+			stop()
+			<-ctx.Done()
+			return nil, ctx.Err()
+		})
+		c.ExpectCode("", err)
+		if log := c.Log(); !strings.Contains(log, "waiting up to 5 s") || !strings.Contains(log, "x:y "+id) {
+			t.Errorf("the node's log does not name the task that the worker waits for:\n%s", log)
 		}
 	})
 }
