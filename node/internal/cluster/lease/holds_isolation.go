@@ -17,7 +17,7 @@ import (
 //     could be the cause of the crashes, and the task that runs alone would be blamed.
 //   - Priority. A task that runs alone, or is about to, keeps only tasks of its own or a lower priority off the agent.
 //     Priority never lifts the exclusion between isolated tasks, but decides which of them starts first.
-//   - Ancestors. A task never waits for an ancestor that the agent holds, because that one may be waiting for it.
+//   - Ancestors. A granted task is not refused for an ancestor that the agent holds, which may be waiting for it.
 //
 // A refused lease returns to its leader, which keeps the task out of the queue for a while. The node remembers the
 // task, and asks for it when its turn comes ([Holdings.NextIsolated]). Otherwise it would wait behind the whole queue
@@ -91,8 +91,13 @@ func (h *Holdings) startTime(agent string, x *isolation, level ledger.Isolation,
 	priority, ancestors := task.priority, h.heldAncestors(task)
 	onProbation, firstEnd := 0, nowMillis+probationMillis
 	var exclusiveUntil, isolatedUntil, drainedAt int64
+	underIsolatedAncestor := false
 	for _, held := range h.leasesOf(agent) {
-		if held.settling || slices.Contains(ancestors, held) {
+		if held.settling {
+			continue
+		}
+		if slices.Contains(ancestors, held) {
+			underIsolatedAncestor = underIsolatedAncestor || held.isolation != ledger.IsolationNone
 			continue
 		}
 		since := held.since
@@ -117,7 +122,7 @@ func (h *Holdings) startTime(agent string, x *isolation, level ledger.Isolation,
 	if level == ledger.IsolationAlone {
 		return max(isolatedUntil, drainedAt)
 	}
-	if len(x.alone) > 0 {
+	if len(x.alone) > 0 && !underIsolatedAncestor { // otherwise the refused task waits for that ancestor anyway
 		next := x.alone[0].priority
 		drains := next >= priority && isolatedUntil <= nowMillis
 		outranked := next > priority && level == ledger.IsolationApart // it would make the other task wait even longer

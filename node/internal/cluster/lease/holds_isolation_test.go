@@ -116,3 +116,15 @@ func TestIsolatedTaskDoesNotWaitForItsAncestors(t *testing.T) {
 		}
 	}
 }
+
+func TestChildStartsWhileANeighbourWaitsForItsParent(t *testing.T) {
+	h := NewHoldings(time.Now)
+	parent := Grant{ID: ledger.NewTaskID(1, 1000, 1), Epoch: 1, Isolation: ledger.IsolationAlone}
+	neighbour := Grant{ID: ledger.NewTaskID(1, 1000, 2), Epoch: 1, Isolation: ledger.IsolationAlone}
+	if !h.Admit(&parent, "a", "", 0) || h.Admit(&neighbour, "a", "", 1) {
+		t.Fatal("want the parent admitted and its neighbour refused")
+	}
+	if !h.Admit(&Grant{ID: ledger.NewTaskID(1, 1000, 3), Epoch: 1, Parent: parent.ID}, "a", "", aloneMillis) {
+		t.Error("the child was refused, want it admitted")
+	}
+}
