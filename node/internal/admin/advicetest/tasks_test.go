@@ -18,6 +18,7 @@ var taskCases = []adviceCase{
 	{"unknown outcome", single, unknownOutcome},
 	{"rollback", single, rollback},
 	{"rollback of a child", single, rollbackOfAChild},
+	{"retried rollback", single, retriedRollback},
 	{"blocked undo", single, blockedUndo},
 	{"suspended", single, suspended},
 	{"history", single, history},
@@ -229,8 +230,10 @@ func rollback(o *operator) {
 	o.follow("task why", "ID", id)
 	o.follow("task resolve", "TEXT", "undone")
 	o.cured("rollbacks")
+}
 
-	id = o.start(undone).fail()
+func retriedRollback(o *operator) {
+	id := o.start(undone).fail()
 	o.take("undo", "job").fail()
 	o.why(id)
 	o.follow("task retry")
