@@ -3,6 +3,7 @@ package workload
 import (
 	"context"
 	"encoding/json"
+	"log/slog"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -74,6 +75,7 @@ func (w *Workload) startHandlerIn(g *group, id, pool string, h client.Handler) {
 
 // work runs a worker on a client of its own until ctx is done.
 func (w *Workload) work(ctx context.Context, cfg client.Config, work client.WorkConfig) {
+	work.Logger = slog.New(slog.DiscardHandler) // the report has no use for the drain of each crashed worker
 	c, err := client.New(cfg)
 	if err == nil {
 		defer c.Close()
