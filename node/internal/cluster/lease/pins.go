@@ -69,9 +69,28 @@ func (d *Table) PinForReservation(id ledger.TaskID, agent string, nowMillis int6
 	return d.pinIf(id, agent, nowMillis, func(*slot) bool { return true })
 }
 
-// PinIfInherited returns the pin of a lease whose task predates this term, or nil.
-func (d *Table) PinIfInherited(id ledger.TaskID, agent string, nowMillis int64) *ledger.Pin {
-	return d.pinIf(id, agent, nowMillis, func(s *slot) bool { return s.old })
+// Inherited reports whether a task predates this term.
+func (d *Table) Inherited(id ledger.TaskID) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	i, ok := d.find(id)
+	return ok && d.mu.slots[i].old
+}
+
+// maxInFlightSuspects is the number of inherited tasks without attempts that the previous leader is assumed to have
+// leased. They were at the heads of their queues, so they are granted first again.
+const maxInFlightSuspects = 1024
+
+// PinIfInherited returns the pin of a lease whose task predates this term, or nil. With onlySuspects, it leaves out
+// the rest of a long backlog, which would otherwise cost a commit per lease.
+func (d *Table) PinIfInherited(id ledger.TaskID, agent string, onlySuspects bool, nowMillis int64) *ledger.Pin {
+	return d.pinIf(id, agent, nowMillis, func(s *slot) bool {
+		if !s.old || !onlySuspects || s.brief.Attempts > 0 {
+			return s.old
+		}
+		d.mu.suspects++
+		return d.mu.suspects <= maxInFlightSuspects
+	})
 }
 
 func (d *Table) pinIf(id ledger.TaskID, agent string, nowMillis int64, needed func(*slot) bool) *ledger.Pin {

@@ -44,6 +44,7 @@ type Table struct {
 		term      uint64  // 0: this node does not lead the shard
 		fresh     bool    // tasks created in this term may be leased
 		opened    bool    // recovery is complete, so all tasks may be leased
+		suspects  int     // inherited tasks without attempts that [Table.PinIfInherited] has seen in this term
 		slots     []*slot // nil: packed
 		packed    packedSlots
 		firstGen  uint32 // generation of a new slot; above those of earlier terms
@@ -248,6 +249,7 @@ func (d *Table) Open(term uint64, reports []Report, nowMillis int64) {
 		return
 	}
 	d.mu.opened = true
+	d.mu.suspects = 0
 	for _, r := range reports {
 		if r.Epoch>>EpochTermShift < term {
 			d.restore(r, nowMillis)

@@ -100,33 +100,34 @@ func (d *Dispatcher) leaseIsolatedHere(_ context.Context, q isolatedRequest) ([]
 	return got, nil
 }
 
-// mayHaveEndedLeader reports whether a task of an earlier term may have ended that term's leader, and would end this
-// node too if the agent ran it. A node with peers cannot tell why the term has changed.
-func (d *Dispatcher) mayHaveEndedLeader(agent string) bool {
-	embedded := d.IsEmbedded != nil && d.IsEmbedded(agent)
-	crashed := d.Crashed.Load()
-	if !embedded && !crashed {
-		return false
-	}
-	if len(d.router.Others()) == 0 {
-		return crashed
-	}
-	if crashed {
-		d.Crashed.Store(false)
-	}
-	return embedded
+// inherited reports whether this node has granted a task from before its term.
+func (d *Dispatcher) inherited(g lease.Grant) bool {
+	table := d.router.LeaseTable(g.ID.Shard())
+	return table != nil && table.Inherited(g.ID)
 }
 
 // pinAfterCrash writes the leases of tasks from before a possible crash of their leader to the log, before the agent gets
 // them. One of these tasks may end this process sooner than a lease is pinned, and would then never use an attempt.
+//
+// A node without peers knows whether it has crashed. A node with peers cannot tell why a term has changed, but they
+// count the crash of any agent that does not run in the leader's own process.
 func (d *Dispatcher) pinAfterCrash(agent string, got []lease.Grant) {
-	if len(got) == 0 || !d.mayHaveEndedLeader(agent) {
+	crashed := d.Crashed.Load()
+	embedded := d.IsEmbedded != nil && d.IsEmbedded(agent)
+	if !crashed && !embedded || !slices.ContainsFunc(got, d.inherited) {
+		return
+	}
+	hasPeers := len(d.router.Others()) > 0
+	if hasPeers {
+		d.Crashed.Store(false)
+	}
+	if hasPeers && !embedded || !hasPeers && !crashed {
 		return
 	}
 	byShard := map[uint32][]ledger.Command{}
 	for _, g := range got {
 		if table := d.router.LeaseTable(g.ID.Shard()); table != nil {
-			if pin := table.PinIfInherited(g.ID, agent, d.router.NowMillis()); pin != nil {
+			if pin := table.PinIfInherited(g.ID, agent, hasPeers, d.router.NowMillis()); pin != nil {
 				byShard[g.ID.Shard()] = append(byShard[g.ID.Shard()], pin)
 			}
 		}

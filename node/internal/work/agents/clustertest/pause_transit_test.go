@@ -13,10 +13,13 @@ import (
 
 // The task is granted before the pause, but reaches the agent's node after it.
 func TestPauseStopsAGrantInTransit(t *testing.T) {
-	for name, pauseOf := range map[string]func(id string) api.Pause{
-		"capability": func(string) api.Pause { return api.Pause{Capability: "pay:*"} },
-		"fleet":      func(string) api.Pause { return api.Pause{FleetID: api.DefaultFleet} },
-		"task":       func(id string) api.Pause { return api.Pause{TaskID: id} },
+	for name, x := range map[string]struct {
+		attemptTimeout float64 // puts the lease in the log
+		pauseOf        func(id string) api.Pause
+	}{
+		"capability": {0, func(string) api.Pause { return api.Pause{Capability: "pay:*"} }},
+		"fleet":      {3600, func(string) api.Pause { return api.Pause{FleetID: api.DefaultFleet} }},
+		"task":       {0, func(id string) api.Pause { return api.Pause{TaskID: id} }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			nodetest.Run(t, nodetest.Options{Latency: time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {
@@ -33,9 +36,12 @@ func TestPauseStopsAGrantInTransit(t *testing.T) {
 				c.Advance(2 * time.Second)
 
 				c.CutOneWay(leader.Host, agents.Host)
-				id := leader.MustSubmit(api.TaskSpec{Action: "pay", Target: "bank"})
+				id := leader.MustSubmit(api.TaskSpec{Action: "pay", Target: "bank", AttemptTimeoutSeconds: x.attemptTimeout})
 				c.Advance(20 * time.Millisecond)
-				pause := pauseOf(id)
+				if task := leader.MustTask(id); task.AgentID != "payer" {
+					t.Fatalf("the task is %s with agent %q, want it granted", task.State, task.AgentID)
+				}
+				pause := x.pauseOf(id)
 				_, err := c.ClientOf(control).PauseTasks(t.Context(), pause)
 				c.ExpectCode("", err)
 				c.Heal()
@@ -46,8 +52,8 @@ func TestPauseStopsAGrantInTransit(t *testing.T) {
 
 				_, err = c.Admin.ResumeTasks(t.Context(), pause)
 				c.ExpectCode("", err)
-				if x := c.AwaitState(id, "completed"); x.Attempts != 1 {
-					t.Errorf("%d attempts, want 1", x.Attempts)
+				if task := c.AwaitState(id, "completed"); task.Attempts != 1 {
+					t.Errorf("%d attempts, want 1", task.Attempts)
 				}
 			})
 		})
