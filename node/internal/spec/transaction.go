@@ -3,6 +3,7 @@ package spec
 import (
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
@@ -59,8 +60,10 @@ func (l *Limits) ParseTerms(s *api.TaskSpec, spec *ledger.Spec) (m ledger.Terms,
 		return m, false, problem.Invalid(fmt.Sprintf("attempt_timeout_seconds %g must be between %g and one year", s.AttemptTimeoutSeconds, MinLease.Seconds()))
 	}
 	m.AttemptMillis = int64(s.AttemptTimeoutSeconds * 1000)
-	if m.Rollback, e = l.hook("rollback", s.Rollback, f.rollback, s.Target); e != nil {
-		return m, false, e
+	if !onlyFailsSession(f.rollback) {
+		if m.Rollback, e = l.hook("rollback", s.Rollback, f.rollback, s.Target); e != nil {
+			return m, false, e
+		}
 	}
 	if e := parseRollback(&m, f.rollback, spec); e != nil {
 		return m, false, e
@@ -177,16 +180,16 @@ func (l *Limits) Hook(name string, h api.Hook, target string) (out ledger.Hook, 
 	return out, l.CheckJSON(name+".input", h.Input)
 }
 
+// onlyFailsSession reports whether a rollback hook is that of a step with nothing to undo, whose failure rolls back
+// its session.
+func onlyFailsSession(h api.Hook) bool {
+	return h.OnFailure == "session" && reflect.DeepEqual(h, api.Hook{OnFailure: "session"})
+}
+
 // parseRollback parses the conditions for automatic rollback. By default, a rollback runs
 // automatically if the task is in doubt and cannot be verified.
 func parseRollback(m *ledger.Terms, h api.Hook, spec *ledger.Spec) *api.Error {
-	if m.Verify.Declared() && !m.Rollback.Declared() && (h.OnUnknown != nil || h.OnFailure != "") {
-		return problem.InvalidTerms.Errorf("on_unknown and on_failure need a rollback")
-	}
-	if !m.Rollback.Declared() {
-		return nil
-	}
-	m.OnUnknown = !m.Verifiable()
+	m.OnUnknown = m.Rollback.Declared() && !m.Verifiable()
 	if h.OnUnknown != nil {
 		m.OnUnknown = *h.OnUnknown
 	}
