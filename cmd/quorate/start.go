@@ -72,7 +72,7 @@ type startCmd struct {
 	TaskCache           int64          `type:"bytes" placeholder:"BYTES" help:"Memory per shard for waiting tasks that are also on disk. 0 selects up to 4 MiB."`
 	Preset              string         `enum:"none,edge" default:"none" help:"Defaults to apply: none or edge. edge suits small devices: 32 MiB memory budget, 1 GiB disk budget, one task shard, one day of task retention and --self-rescue. Other flags override it."`
 	TaskRetention       *time.Duration `placeholder:"24h" help:"How long to keep finished tasks and their idempotency keys (minimum 1m); 0 keeps them forever. Override it per fleet with quorate ledger retention."`
-	DeadLetterRetention *time.Duration `placeholder:"336h" help:"How long to keep dead letters (minimum 1m); 0 keeps them forever. Default: --task-retention if that is set, and otherwise 14 days. A dead letter with an idempotency key stays at least for --task-retention."`
+	DeadLetterRetention *time.Duration `placeholder:"336h" help:"How long to keep dead letters (minimum 1m); 0 keeps them forever. Default: --task-retention if that is set, and otherwise 14 days. A dead letter with a chosen idempotency key stays at least for --task-retention."`
 	EffectKeyRetention  time.Duration  `default:"2160h" help:"Minimum time to keep the idempotency keys of exactly_once tasks (at least 1m); 0 keeps them forever."`
 	ArchiveDir          string         `type:"path" placeholder:"DIR" help:"Directory for expired audit records (see quorate ledger retention --records). Default: archive in the data directory."`
 	BackupDir           string         `type:"path" placeholder:"DIR" help:"Write backups of the whole cluster to this directory on a schedule. Default: no scheduled backups."`

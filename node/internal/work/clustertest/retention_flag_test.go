@@ -25,7 +25,7 @@ func TestNodeHasItsOwnPeriodForDeadLetters(t *testing.T) {
 			nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 2, Config: set}, func(t *testing.T, c *nodetest.Cluster) {
 				expect(t, "the warning", strings.Contains(c.Log(), "--dead-letter-retention"), x.warns)
 				c.Register("w", "job:x")
-				id := c.Nodes[0].MustSubmit(api.TaskSpec{Action: "job", Target: "x", Guarantee: "at_least_once"}) // without a key, which would keep it
+				id := c.Nodes[0].MustSubmit(api.TaskSpec{Action: "job", Target: "x", IdempotencyKey: "auto-1"}) // a chosen key would keep it
 				c.Settle("w", c.Lease("w"), api.Settlement{Verdict: api.VerdictFail, NoRetry: true})
 				c.Advance(3 * time.Minute)
 				expect(t, "the dead letter is retained", isRetained(c, id), x.kept)

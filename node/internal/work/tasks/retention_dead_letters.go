@@ -8,6 +8,7 @@ package tasks
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -80,7 +81,10 @@ func (n *Tasks) warnOfShortDeadLetterPeriod() {
 func (p *retentionPolicy) keepDeadLetter(t *ledger.Task) int64 {
 	x := p.settingOf(t.Spec.Fleet)
 	millis := p.deadLetterMillis(x)
-	if deduplicates(t) {
+	_, stated := x.StatedDeadLetterMillis()
+	stated = stated || x.Fleet == "" && p.nodeDeadLetters != 0
+	generated := strings.HasPrefix(t.Spec.Key, generatedKeyPrefix) // nobody submits it again
+	if deduplicates(t) && (!stated || !generated) {
 		millis = longerPeriod(millis, x.KeyMillis)
 	}
 	return p.withClockJumps(millis)
