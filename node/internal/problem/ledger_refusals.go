@@ -32,7 +32,7 @@ var (
 	CreatorAmbiguous = declare(entry{
 		code: "creator_ambiguous", status: 400, layer: 7, retry: api.RetryNo,
 		meaning: "An MCP call does not identify its caller's task, and a budget or the erasure of sensitive data depends on that task.",
-		hint:    "repeat the call with the lease of the task that you are doing (from claim_task); only if you hold no task, pass your own name as me",
+		hint:    "repeat the call with the lease of the task that you are doing (from claim_task); only if you hold no task, register your own name with claim_task and pass it as me",
 	})
 	alreadyApproved = declare(entry{
 		code: "already_approved", status: 409, layer: 7, retry: api.RetryNo,

@@ -195,6 +195,7 @@ func TestOnlyAHoldersWorkDescends(t *testing.T) {
 		}
 		independent("another token", holder{h.attempt, w.Token(api.NewToken{Name: "other", Roles: []string{api.RoleAgent}, FleetID: "pay"})}, "")
 		independent("a submitter of that name", holder{h.attempt, w.Token(api.NewToken{Name: "app", Roles: []string{api.RoleSubmitter}, FleetID: "pay"})}, `,"me":"model"`)
+		w.ok(h.cl.Register(w.t.Context(), w.Manifest("idle", "plan:*")))
 		independent("another agent", h, `,"me":"idle"`)
 		h.settle("complete")
 		independent("after the task", h, "")
@@ -253,7 +254,9 @@ func (w *team) shareToken(role string) {
 	}
 	expect("the older claim by name", `,"me":"first"`, first+" ann")
 	w.ok(w.Admin.Cancel(w.t.Context(), second, ""))
-	expect("perhaps the idle agent", "", "ann")
+	if got := h.tool("submit_task", toolArguments(w.spec("part"))); got != "creator_ambiguous" {
+		w.t.Errorf("perhaps the idle agent: got %s, want creator_ambiguous", got)
+	}
 	expect("the idle agent by name", `,"me":"second"`, "")
 }
 
@@ -264,8 +267,8 @@ func TestUnknownCreatorEscapesNoRule(t *testing.T) {
 		if got := h.tool("submit_task", toolArguments(w.spec("deploy"))); got != "rule_violated" {
 			w.t.Errorf("a forbidden task: got %s, want rule_violated", got)
 		}
-		if got := h.toolResponse("submit_task", toolArguments(w.spec("part"))); !strings.Contains(got, "not linked") {
-			w.t.Errorf("a permitted task: got %s, want a task with a warning", got)
+		if got := h.toolResponse("submit_task", toolArguments(w.spec("part"))); !strings.Contains(got, "creator_ambiguous") {
+			w.t.Errorf("a permitted task: got %s, want creator_ambiguous", got)
 		}
 		w.submit(w.sam, w.spec("job"))
 		h.tool("claim_task", `"me":"second","can":["job:*"],"wait":5`)

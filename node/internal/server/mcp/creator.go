@@ -16,12 +16,16 @@ import (
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
-// A task's controls apply to everything that its holder creates. The server keeps no session, and a model may omit
-// any optional argument, so this file finds the caller's task from the cluster's state. MCP sessions would not
-// identify a caller: the current revision has none, and some clients open one per call.
+// A task's controls apply to everything that its holder creates. The server keeps no session, and a model may omit or
+// mistype any optional argument. The caller's token and the leases of its agents therefore decide, and the arguments
+// only choose among them. MCP sessions would not identify a caller: the current revision has none, and some clients open
+// one per call.
 
 // claimantDescription marks the agents that claim_task has registered.
 const claimantDescription = "by MCP"
+
+// maxAgentQueries is the number of agents beyond which one list of all held tasks is cheaper than a list for each.
+const maxAgentQueries = 8
 
 // adminMark returns the metadata that links an agent to the admin who claims as it, because the directory records
 // only other callers. It does not show the admin's name.
@@ -34,77 +38,134 @@ func adminMark(c api.Caller) json.RawMessage {
 
 // withCreator returns a context whose tasks descend from the task that the caller is working on, if any.
 func (s *server) withCreator(ctx context.Context, in *taskFields) (context.Context, error) {
+	runner := cmp.Or(relayOf(ctx).Task, api.CreatorOf(ctx))
 	if in.Lease != "" {
-		l, err := readLease(in.Lease)
-		return api.WithCreator(ctx, l.task), err
+		return s.withLeaseAsCreator(ctx, in.Lease, runner)
 	}
-	if task := cmp.Or(relayOf(ctx).Task, api.CreatorOf(ctx)); task != "" {
-		return api.WithCreator(ctx, task), nil
+	if runner != "" {
+		return api.WithCreator(ctx, runner), nil
 	}
-	agents, err := s.possibleAgents(ctx, in.Me)
-	if err != nil {
-		return ctx, err
-	}
-	held, err := s.heldBy(ctx, agents)
-	if held.Certain && len(held.IDs) == 1 {
-		return api.WithCreator(ctx, held.IDs[0]), nil
+	held, certain, err := s.candidates(ctx, in.Me)
+	if certain {
+		return api.WithCreator(ctx, held[0]), err
 	}
 	return tasks.WithPossibleCreators(ctx, held), err
 }
 
-// possibleAgents returns me if the caller may act as that agent, or else the agents that claim_task has registered
-// with the caller's token.
-func (s *server) possibleAgents(ctx context.Context, me string) (agents []string, _ error) {
+// withLeaseAsCreator is withCreator for a call that names a lease. An earlier lease does not hide the current ones.
+func (s *server) withLeaseAsCreator(ctx context.Context, text, runner string) (context.Context, error) {
+	l, err := readLease(text)
+	if err != nil {
+		return ctx, err
+	}
+	held := []string{runner}
+	if runner == "" {
+		held, _, err = s.candidates(ctx, l.agent)
+	}
+	if !slices.Contains(held, l.task) {
+		ctx = tasks.WithPossibleCreators(ctx, held)
+	}
+	return api.WithCreator(ctx, l.task), err
+}
+
+// candidates returns the tasks that the caller may be working on. certain means that there is one, and that the caller
+// can only be its holder.
+func (s *server) candidates(ctx context.Context, me string) (held []string, certain bool, _ error) {
+	agents, err := s.agentsOfCaller(ctx, me)
+	if err != nil {
+		return nil, false, err
+	}
+	holders, err := s.holders(ctx, append(slices.Clone(agents.own), agents.named...))
+	for id, holder := range holders {
+		held = append(held, id)
+		only := []string{holder}
+		certain = len(holders) == 1 && (slices.Equal(agents.own, only) || slices.Equal(agents.clients, only) || slices.Equal(agents.named, only))
+	}
+	slices.Sort(held)
+	return held, certain, err
+}
+
+// callerAgents lists the agents that a caller may be.
+type callerAgents struct {
+	own     []string // the agents of its token, or only the one that it names
+	clients []string // those of them that are known to use MCP; an idle worker of another kind makes no calls
+	named   []string // the agent that it names, if somebody else has registered that
+}
+
+func (s *server) agentsOfCaller(ctx context.Context, me string) (agents callerAgents, _ error) {
 	caller := api.CallerOf(ctx)
 	mark := string(adminMark(caller))
 	switch {
-	case caller.Proven() && mark == "" && !slices.Contains(caller.Roles, api.RoleAgent):
-		return nil, nil
-	case me != "" && caller.SpeaksFor(me):
-		return []string{me}, nil
-	case !caller.Proven():
-		return nil, nil
+	case !caller.Proven() && me != "": // without tokens, only the name tells callers apart
+		return callerAgents{named: []string{me}}, nil
+	case !caller.Proven(), mark == "" && !slices.Contains(caller.Roles, api.RoleAgent):
+		return agents, nil
 	}
 	service, err := ops.Service[*directory.Directory](s.table)
 	if err == nil {
 		err = service.AwaitControl(ctx) // another node may have served the claim
 	}
 	if err != nil {
-		return nil, err
+		return agents, err
+	}
+	add := func(_ int, a *ledger.Agent) {
+		byAdmin := a.RegisteredBy == "" && (mark != "" || len(caller.Agents) > 0)
+		if !caller.SpeaksFor(a.ID) || !byAdmin && a.RegisteredBy != caller.Name {
+			return
+		}
+		var m struct {
+			Description string
+			Metadata    json.RawMessage
+		}
+		if json.Unmarshal(a.Manifest, &m) != nil || mark != "" && string(m.Metadata) != mark {
+			return
+		}
+		agents.own = append(agents.own, a.ID)
+		if m.Description == claimantDescription || workspace.Of(m.Metadata).Repository != "" {
+			agents.clients = append(agents.clients, a.ID)
+		}
 	}
 	service.Control.View(func(c *ledger.Control) {
-		c.EachAgent(func(_ int, a *ledger.Agent) {
-			if mark == "" && a.RegisteredBy != caller.Name || !caller.SpeaksFor(a.ID) {
+		if a, known := c.Agent(me); known && caller.SpeaksFor(me) {
+			add(0, &a)
+			if len(agents.own) > 0 {
 				return
 			}
-			var m struct {
-				Description string
-				Metadata    json.RawMessage
-			}
-			if json.Unmarshal(a.Manifest, &m) == nil && m.Description == claimantDescription && string(m.Metadata) == mark {
-				agents = append(agents, a.ID)
-			}
-		})
+			agents.named = []string{me}
+		}
+		c.EachAgent(add)
 	})
 	return agents, nil
 }
 
-// heldBy returns the tasks that the agents have claimed. An agent's own effects and the
-// record of a coding session are nobody's request, so they do not count.
-func (s *server) heldBy(ctx context.Context, agents []string) (tasks.PossibleCreators, error) {
-	held := tasks.PossibleCreators{Certain: len(agents) > 0}
+// holders returns the agent of each task that these agents hold. An agent's own effects and the record of a coding
+// session are nobody's request, so they do not count.
+func (s *server) holders(ctx context.Context, agents []string) (map[string]string, error) {
+	wanted := map[string]bool{}
 	for _, agent := range agents {
-		page, err := tasks.ListOp.Call(ctx, s.table, api.TaskFilter{AgentID: agent, States: []string{"assigned", "running"}, Last: api.MaxPage, Brief: true})
-		if err != nil {
-			return tasks.PossibleCreators{}, err
-		}
-		before := len(held.IDs)
-		for i := range page.Tasks {
-			if t := &page.Tasks[i]; !t.SelfLeased && t.Action != workspace.Action {
-				held.IDs = append(held.IDs, t.TaskID)
-			}
-		}
-		held.Certain = held.Certain && len(held.IDs) > before
+		wanted[agent] = true
 	}
-	return held, nil
+	if len(agents) > maxAgentQueries {
+		agents = []string{""}
+	}
+	holders := map[string]string{}
+	for _, agent := range agents {
+		filter := api.TaskFilter{AgentID: agent, States: []string{"assigned", "running"}, Limit: api.MaxPage}
+		for {
+			page, err := tasks.ListOp.Call(ctx, s.table, filter)
+			if err != nil {
+				return nil, err
+			}
+			for i := range page.Tasks {
+				if t := &page.Tasks[i]; wanted[t.AgentID] && !t.SelfLeased && t.Action != workspace.Action {
+					holders[t.TaskID] = t.AgentID
+				}
+			}
+			if page.NextCursor == "" {
+				break
+			}
+			filter.Cursor = page.NextCursor
+		}
+	}
+	return holders, nil
 }

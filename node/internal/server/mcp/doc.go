@@ -39,10 +39,11 @@
 //
 //  1. the task of "lease";
 //  2. the task of the runner that started the client;
-//  3. the task that "me" holds. A call without "me" comes from the agent that claim_task has registered with the
-//     caller's token.
+//  3. the task that "me" holds, if that is an agent of the caller's token;
+//  4. the task that the token's only agent holds.
 //
-// If 3 finds several agents or tasks, none is chosen; see [tasks.WithPossibleCreators].
+// If there are several agents or tasks, none is chosen; see [tasks.WithPossibleCreators]. The same holds for the
+// caller's current tasks if "lease" names none of them.
 //
 // # Tests
 //

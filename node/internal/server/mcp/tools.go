@@ -99,7 +99,7 @@ func (s *server) submit(ctx context.Context, in *submitArgs) (any, error) {
 		return nil, v[0].Error
 	}
 	out := toolOutput{TaskID: v[0].TaskID, State: v[0].State}
-	if len(tasks.PossibleCreatorsOf(ctx).IDs) > 0 {
+	if in.Lease == "" && len(tasks.PossibleCreatorsOf(ctx)) > 0 {
 		out.Next = "it is submitted, but not linked to a claimed task's budget and erasure: in later calls, pass your lease, or else me"
 		if v[0].Replayed {
 			out.Next = "it was submitted before, and may lack the link to a claimed task's budget and erasure: in later calls, pass your lease, or else me"

@@ -13,40 +13,36 @@ import (
 // guess would charge and erase unrelated work, so the new task gets no ancestor. Instead:
 //
 //   - It inherits the people and data classes of every possible creator, so their rules apply.
-//   - If the caller certainly holds one of them, it is rejected if it could escape a budget for a tree, or the erasure
-//     of sensitive data. A caller who may be idle is not rejected, because its task may rightly have no ancestor.
-
-// PossibleCreators lists the tasks that a caller may hold.
-type PossibleCreators struct {
-	IDs     []string
-	Certain bool // the caller holds at least one
-}
+//   - It is rejected if it could escape a budget for a tree, or the erasure of sensitive data.
 
 type possibleCreatorsKey struct{}
 
 // WithPossibleCreators returns a context for a caller who may hold one of these tasks.
-func WithPossibleCreators(ctx context.Context, possible PossibleCreators) context.Context {
-	return context.WithValue(ctx, possibleCreatorsKey{}, possible)
+func WithPossibleCreators(ctx context.Context, ids []string) context.Context {
+	return context.WithValue(ctx, possibleCreatorsKey{}, ids)
 }
 
 // PossibleCreatorsOf returns the value of [WithPossibleCreators].
-func PossibleCreatorsOf(ctx context.Context) PossibleCreators {
-	possible, _ := ctx.Value(possibleCreatorsKey{}).(PossibleCreators)
-	return possible
+func PossibleCreatorsOf(ctx context.Context) []string {
+	ids, _ := ctx.Value(possibleCreatorsKey{}).([]string)
+	return ids
 }
 
-// inheritFromPossibleCreators adds their provenance to p. It returns the reason to reject a new task, if there is one.
+// inheritFromPossibleCreators adds their provenance to p, which must have the task's known ancestors. It returns the
+// reason to reject a new task, if there is one.
 func (n *Tasks) inheritFromPossibleCreators(ctx context.Context, p *ledger.Provenance, fleet string) (rejection *api.Error, _ error) {
-	possible := PossibleCreatorsOf(ctx)
-	for _, id := range parseIDs(possible.IDs) {
+	for _, id := range parseIDs(PossibleCreatorsOf(ctx)) {
+		if slices.Contains(p.Ancestors, id) {
+			continue
+		}
 		var from ledger.Provenance
 		if _, err := n.inherit(ctx, &from, id, fleet, false); err != nil {
 			return nil, err
 		}
-		if possible.Certain && (slices.ContainsFunc(from.Classes, ledger.Sensitive) || n.hasTreeBudget(fleet, from.Ancestors)) {
+		p.Merge(&from, "")
+		if slices.ContainsFunc(from.Classes, ledger.Sensitive) || n.hasTreeBudget(fleet, from.Ancestors) {
 			return problem.CreatorAmbiguous.Errorf("the call does not say whether it is part of task %s, which has sensitive data or a budget", id), nil
 		}
-		p.Merge(&from, "")
 	}
 	return nil, nil
 }

@@ -51,11 +51,6 @@ func (n *Tasks) inheritanceFor(ctx context.Context, b *builder, s *api.TaskSpec,
 	if given, ok := ctx.Value(provenanceKey{}).(*ledger.Provenance); ok {
 		p = *given
 	}
-	rejection, err := n.inheritFromPossibleCreators(ctx, &p, cmp.Or(s.FleetID, api.DefaultFleet))
-	if err != nil {
-		return inherited, problem.From(err)
-	}
-	inherited.rejection = rejection
 	format5 := n.FormatOf(spec.ControlShard) >= ledger.Format5
 	// The creator is first, so that its root pays whichever parent the holder names.
 	for _, from := range [...]string{creator, s.ParentTaskID} {
@@ -81,6 +76,11 @@ func (n *Tasks) inheritanceFor(ctx context.Context, b *builder, s *api.TaskSpec,
 			p.CreatedIn = id
 		}
 	}
+	rejection, err := n.inheritFromPossibleCreators(ctx, &p, cmp.Or(s.FleetID, api.DefaultFleet))
+	if err != nil {
+		return inherited, problem.From(err)
+	}
+	inherited.rejection = rejection
 	if p.TooLarge() {
 		return inherited, problem.Invalid(fmt.Sprintf("more than %d people or data classes are behind the task", ledger.MaxRequesters)).WithHint("submit it without a parent")
 	}
