@@ -12,8 +12,11 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 )
 
-// Decode is like [text.Decode] for a pointer to a zero value. Raw values in the result may alias b.
+// Decode is like [Strict] for a pointer to a zero value. Raw values in the result may alias b.
 func Decode(b []byte, into any) error {
+	if e := CheckLists(b, into); e != nil {
+		return e
+	}
 	v := reflect.ValueOf(into).Elem()
 	if text.JSON(b) == nil && (&decoder{b: b}).value(v) {
 		return nil

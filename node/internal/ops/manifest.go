@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/api/textfile"
+	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/yamlfile"
 )
@@ -108,7 +109,7 @@ func manifestOf(b []byte) (m api.Manifest, err error) {
 	if json.Unmarshal(b, &is) == nil && is.Version != nil {
 		return PublishedManifest(b)
 	}
-	if e := text.Decode(b, &m); e != nil {
+	if e := fastjson.Strict(b, &m); e != nil {
 		return m, e
 	}
 	if e := text.Misfit(b, &m); e != nil { // Capability.UnmarshalJSON accepts unknown fields
@@ -126,7 +127,7 @@ func PublishedManifest(b []byte) (m api.Manifest, err error) {
 		}
 	}
 	var p published
-	if e := text.Take(b, &p); e != nil {
+	if e := fastjson.Lenient(b, &p); e != nil {
 		return m, e
 	}
 	m = api.Manifest{AgentID: p.AgentID, Name: p.Name, Version: p.Version, Description: p.Description, FleetID: p.FleetID, Endpoint: string(p.Endpoint),
@@ -177,7 +178,7 @@ func DecodeLenient(b []byte, v any) error {
 	if len(bytes.TrimSpace(b)) == 0 {
 		return nil
 	}
-	if e := text.Take(b, v); e != nil {
+	if e := fastjson.Lenient(b, v); e != nil {
 		return e
 	}
 	return nil
@@ -205,7 +206,7 @@ func PublishedHeartbeat(b []byte) (h api.Heartbeat, err error) {
 		Status status  `json:"status"`
 	}
 	if len(bytes.TrimSpace(b)) > 0 {
-		if e := text.Take(b, &p); e != nil {
+		if e := fastjson.Lenient(b, &p); e != nil {
 			return h, e
 		}
 	}

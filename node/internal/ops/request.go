@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -187,7 +188,7 @@ func DecodeStrict(b []byte, v any) error {
 	if len(bytes.TrimSpace(b)) == 0 {
 		return nil
 	}
-	if e := text.Decode(b, v); e != nil {
+	if e := fastjson.Strict(b, v); e != nil {
 		return e
 	}
 	return nil
@@ -195,7 +196,7 @@ func DecodeStrict(b []byte, v any) error {
 
 // Lenient is a [Decoder] that ignores unknown fields, as the Works With Agents formats require.
 func Lenient[B any](b []byte, into *B) error {
-	if e := text.Take(b, into); e != nil {
+	if e := fastjson.Lenient(b, into); e != nil {
 		return e
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -140,7 +140,7 @@ func strictField(name string, raw json.RawMessage, into any) *api.Error {
 	if len(raw) == 0 || string(raw) == "null" {
 		return nil
 	}
-	if e := text.Decode(raw, into); e != nil {
+	if e := fastjson.Strict(raw, into); e != nil {
 		return problem.InvalidTerms.Errorf("%s: %s", name, e.Detail).WithHint("see GET /openapi.json for the valid fields")
 	}
 	return nil

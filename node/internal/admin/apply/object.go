@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -131,7 +132,7 @@ func decode(kind *ops.Managed, all fields, values map[string]string, fleet strin
 		}
 	}
 	value := reflect.New(kind.Type).Interface()
-	if e := text.Decode(all.json(), value); e != nil {
+	if e := fastjson.Strict(all.json(), value); e != nil {
 		if strings.HasSuffix(e.Detail, "want a string") {
 			e.Hint = "put the value in quotes"
 		}

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -59,7 +59,7 @@ func decodeSecret(b []byte, into *api.NewCredential) error {
 		Holds   []api.CredentialHold `json:"holds"`
 		Warning string               `json:"warning"`
 	}
-	if err := text.Decode(b, &body); err != nil {
+	if err := fastjson.Strict(b, &body); err != nil {
 		return problem.MalformedCredential.Errorf("the body is not valid JSON, or has an unknown field or a field of the wrong type")
 	}
 	*into = body.NewCredential

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/a2awire"
+	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -87,7 +88,7 @@ func parseCard(b []byte, u *url.URL, header string) (r Remote, about string, err
 		return r, "", problem.BadAgentCard.Errorf("the card of %s exceeds %d bytes", u.Host, maxCard)
 	}
 	var c a2awire.Card
-	if e := text.Take(a2awire.Canonical(b), &c); e != nil {
+	if e := fastjson.Lenient(a2awire.Canonical(b), &c); e != nil {
 		return r, "", problem.BadAgentCard.Errorf("%s did not return a valid agent card: %s", u.Host, e.Detail)
 	}
 	i := slices.IndexFunc(c.Interfaces, func(f a2awire.Interface) bool {

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/a2awire"
 	"github.com/quorate/quorate/node/internal/egress/dial"
+	"github.com/quorate/quorate/node/internal/fastjson"
 )
 
 // A person's reply must reach the remote task despite errors and failovers, but must not answer a second question.
@@ -87,7 +87,7 @@ func (a *attempt) sendReply(ctx context.Context, t *remoteTask, r reply) error {
 		return err
 	}
 	var in a2awire.Input
-	if text.Decode(r.Payload, &in) == nil && in.Text != "" && len(in.Parts) == 0 { // any other field makes it data
+	if fastjson.Strict(r.Payload, &in) == nil && in.Text != "" && len(in.Parts) == 0 { // any other field makes it data
 		in.Parts = []a2awire.Part{a2awire.TextPart(in.Text)}
 	} else if json.Unmarshal(r.Payload, &in) != nil || len(in.Parts) == 0 {
 		in.Parts = []a2awire.Part{a2awire.PartOf(r.Payload)}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/a2awire"
+	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -92,7 +93,7 @@ func parseEnvelope(httpStatus int, body []byte) (json.RawMessage, error) {
 		Result json.RawMessage `json:"result"`
 		Error  *remoteError    `json:"error"`
 	}
-	e := text.Take(body, &x)
+	e := fastjson.Lenient(body, &x)
 	failed := e == nil && x.Error != nil && !present(x.Result)
 	switch {
 	case httpStatus == http.StatusUnauthorized || httpStatus == http.StatusForbidden:

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
-	jsontext "github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/api/textfile"
+	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/yamlfile"
 )
 
@@ -77,7 +77,7 @@ func readFields(front string) (api.Blueprint, error) {
 	if err != nil {
 		return x.Blueprint, err
 	}
-	if e := jsontext.Take(raw, &x); e != nil {
+	if e := fastjson.Lenient(raw, &x); e != nil {
 		return x.Blueprint, errors.New(e.Detail)
 	}
 	if err := checkSpelling(raw); err != nil {
@@ -88,7 +88,7 @@ func readFields(front string) (api.Blueprint, error) {
 	}
 	_ = json.Unmarshal(raw, &strict) // it was decoded above
 	for i, check := range strict.Checks {
-		if e := jsontext.Decode(check, new(api.BlueprintCheck)); e != nil {
+		if e := fastjson.Strict(check, new(api.BlueprintCheck)); e != nil {
 			return x.Blueprint, fmt.Errorf("check %d: %s", i+1, e.Detail)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 )
 
@@ -54,7 +54,7 @@ type part struct {
 // NewReplay parses a gate, given in the form of a task's gate or of a cluster gate.
 func NewReplay(raw []byte) (*Replay, error) {
 	r := &Replay{}
-	if f := text.Decode(raw, &r.gate); f != nil {
+	if f := fastjson.Strict(raw, &r.gate); f != nil {
 		return nil, errors.New(f.Detail)
 	}
 	if _, e := encode(&r.gate.Gate); e != nil {

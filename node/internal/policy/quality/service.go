@@ -12,10 +12,10 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -130,7 +130,7 @@ func (n *Quality) ParseTaskGate(raw json.RawMessage, target string) ([]byte, *ap
 		return nil, nil
 	}
 	var g api.Gate
-	if f := text.Decode(raw, &g); f != nil {
+	if f := fastjson.Strict(raw, &g); f != nil {
 		return nil, problem.InvalidGate.Errorf("%s", f.Detail)
 	}
 	if e := n.check(&g, target); e != nil {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/policy/blueprint"
 	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -57,7 +57,7 @@ func (n *Certificates) Certify(ctx context.Context, in api.CertificationRequest)
 		return none, problem.PayloadTooLarge("the report", len(in.Report), maxReportBytes)
 	}
 	var r api.TestReport
-	if e := text.Take(in.Report, &r); e != nil {
+	if e := fastjson.Lenient(in.Report, &r); e != nil {
 		return none, problem.InvalidReport.Errorf("%s", e.Detail)
 	}
 	if err := n.Upgraded(ctx, "certification"); err != nil {

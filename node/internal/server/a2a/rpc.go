@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/a2awire"
+	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/server/limiter"
@@ -75,7 +76,7 @@ func newMethod[In any](run func(s *server, ctx context.Context, c *call, in *In)
 	return method{uses: uses, run: func(s *server, ctx context.Context, c *call, params []byte) error {
 		in := new(In)
 		if len(params) > 0 {
-			if e := text.Take(a2awire.Canonical(params), in); e != nil {
+			if e := fastjson.Lenient(a2awire.Canonical(params), in); e != nil {
 				return e
 			}
 		}
@@ -222,7 +223,7 @@ func (s *server) do(ctx context.Context, c *call) error {
 		}
 		return problem.MalformedJSON.Errorf("at %v", f)
 	}
-	if e := text.Take(body, &req); e != nil {
+	if e := fastjson.Lenient(body, &req); e != nil {
 		return problem.BadRPC.Errorf("%s", e.Detail)
 	}
 	if len(req.ID) == 0 || strings.ContainsRune("{[tf", rune(req.ID[0])) {

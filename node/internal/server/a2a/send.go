@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/a2awire"
 	messages "github.com/quorate/quorate/node/internal/collab/message"
+	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	taskspec "github.com/quorate/quorate/node/internal/spec"
@@ -49,7 +49,7 @@ func metadataValue[T comparable](key, kind string, metadata ...json.RawMessage) 
 			return zero, problem.BadMessage.Errorf("metadata must be an object")
 		}
 		var m map[string]json.RawMessage
-		if e := text.Take(b, &m); e != nil {
+		if e := fastjson.Lenient(b, &m); e != nil {
 			return zero, e
 		}
 		var value T

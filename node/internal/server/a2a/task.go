@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/a2awire"
+	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -116,7 +116,7 @@ func artifacts(t *api.Task) []a2awire.Artifact {
 		Artifacts []a2awire.Artifact `json:"artifacts"`
 	}
 	malformed := func(a a2awire.Artifact) bool { return a.ID == "" || a2awire.CheckParts(a.Parts) != nil }
-	if text.Decode(t.Result, &own) == nil && len(own.Artifacts) > 0 && !slices.ContainsFunc(own.Artifacts, malformed) {
+	if fastjson.Strict(t.Result, &own) == nil && len(own.Artifacts) > 0 && !slices.ContainsFunc(own.Artifacts, malformed) {
 		return own.Artifacts
 	}
 	return []a2awire.Artifact{{ID: "result", Name: "result", Parts: []a2awire.Part{a2awire.PartOf(t.Result)}}}
@@ -125,7 +125,7 @@ func artifacts(t *api.Task) []a2awire.Artifact {
 // directMessage returns the result of a completed task if that is an agent's A2A message, and otherwise nil.
 func directMessage(t *api.Task) *a2awire.Message {
 	var m a2awire.Message
-	if t.State != "completed" || text.Decode(t.Result, &m) != nil || m.Role != a2awire.RoleAgent || a2awire.CheckParts(m.Parts) != nil {
+	if t.State != "completed" || fastjson.Strict(t.Result, &m) != nil || m.Role != a2awire.RoleAgent || a2awire.CheckParts(m.Parts) != nil {
 		return nil
 	}
 	m.MessageID, m.ContextID, m.TaskID = t.TaskID+"-result", a2awire.ContextOf(t), t.TaskID

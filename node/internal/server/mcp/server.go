@@ -9,8 +9,8 @@ import (
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -112,7 +112,7 @@ func row[In any](name, about, schema string, uses []string, run func(s *server, 
 	return &tool{name: name, about: about, schema: schema, uses: uses, idempotent: true, run: func(s *server, ctx context.Context, args []byte) (any, error) {
 		in := new(In)
 		if len(args) > 0 {
-			if e := text.Decode(args, in); e != nil {
+			if e := fastjson.Strict(args, in); e != nil {
 				return nil, e.WithHint("see the tool's inputSchema for the argument types")
 			}
 		}

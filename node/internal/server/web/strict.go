@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -54,9 +55,9 @@ func strict[T any](r *http.Request) (v T, err error) {
 	return v, decode(b, &v)
 }
 
-// decode calls text.Decode and returns its result as an error.
+// decode calls fastjson.Strict and returns its result as an error.
 func decode(b []byte, v any) error {
-	if e := text.Decode(b, v); e != nil {
+	if e := fastjson.Strict(b, v); e != nil {
 		return e
 	}
 	return nil

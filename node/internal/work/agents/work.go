@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/liveness"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/stream"
 )
@@ -96,7 +97,7 @@ func (n *Agents) manifestOf(ctx context.Context, h api.WorkHello) (digest string
 	}
 	if len(h.Manifest) > 0 {
 		var m api.Manifest
-		if e := text.Take(h.Manifest, &m); e != nil {
+		if e := fastjson.Lenient(h.Manifest, &m); e != nil {
 			return "", false, problem.InvalidManifest(e.Detail)
 		}
 		if m.AgentID != h.AgentID {

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/fastjson"
 )
 
 // Apply completes a task of a fleet with the declaration of its capability, if there is one. It sets no idempotency key.
@@ -114,7 +115,7 @@ func isSet(field json.RawMessage) bool { return len(field) > 0 && string(field) 
 
 // decode reports whether a field is unset or well-formed.
 func decode(field json.RawMessage, into any) bool {
-	return !isSet(field) || text.Decode(field, into) == nil
+	return !isSet(field) || fastjson.Strict(field, into) == nil
 }
 
 func mergeRetries(own, declared *api.RetryPolicy) *api.RetryPolicy {
