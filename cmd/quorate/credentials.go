@@ -53,6 +53,8 @@ type credentialPutCmd struct {
 	Model     []string `env:"-" placeholder:"NAME" help:"Allowed model, with its dated versions; repeatable, and * is a wildcard. Default: all. API field: models."`
 	DataClass []string `env:"-" placeholder:"CLASS" help:"Allowed data class of the calling task; repeatable. Default: all. API field: data_classes."`
 
+	MCP bool `name:"mcp" env:"-" help:"The origin is an MCP server. Each tool call is admitted as the action NAME:TOOL. Only --replace removes this setting."`
+
 	FleetManaged bool `help:"Let the fleet's administrators change and delete the credential."`
 }
 
@@ -62,6 +64,8 @@ func (*credentialPutCmd) Help() string {
 With --model, every model that a request names must be allowed, including fallbacks and the models of tools. This includes free calls, such as token counts. Uploads, stored conversations, OpenAI's batches and unknown endpoints are refused, because their model is unknown. Reading, deleting or cancelling an object needs no model.
 
 With --data-class, the task's class and its ancestors' sensitive classes must be listed. A call without X-Quorate-Task must be allowed for every task that its caller holds, of at most 63.
+
+With --mcp, see "quorate help mcp-servers". The proxy forwards POST with one JSON-RPC message, and DELETE, as far as --allow permits them. It answers GET with 405, so a client cannot resume a broken stream. It refuses batches, duplicate keys, unknown methods and members, compressed bodies, and Mcp-Method or Mcp-Name headers that disagree with the body. Rules see only tool calls, not the reading of resources and prompts. Budgets count requests, but not notifications, responses and subscriptions. If the server asks for input, the approval stays valid for the next round with the same arguments. So it does if the server is unreachable, or rejects the request with a status such as 401, 404 or 429.
 
 "credential put" warns about a placeholder secret such as EMPTY, which would be replaced in ordinary text. Store a long random string instead.
 
@@ -76,7 +80,7 @@ Some origins read %2F as a path separator, which could bypass a rule. A path seg
 
 func (c *credentialPutCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	in := api.NewCredential{Name: c.Name, Origin: c.Origin, Header: c.Header, Allow: c.Allow, FleetID: c.Fleet, Agents: c.Agent, While: c.While, Prices: c.Price, Preset: c.Preset, ModelAPI: c.ModelAPI, Replace: c.Replace, FleetManaged: c.FleetManaged,
-		Models: c.Model, DataClasses: c.DataClass}
+		Models: c.Model, DataClasses: c.DataClass, MCP: c.MCP}
 	if in.Header != "" && strings.Count(in.Header, api.SecretMark) != 1 {
 		return usageError{errors.New("--header must contain @- once, in place of the secret; pass the secret on standard input, because other users can read command lines")}
 	}
@@ -150,6 +154,9 @@ func (c *credentialListCmd) Run(ctx context.Context, con console, cl *client.Cli
 		return asJSON(con, v, err)
 	}
 	return printList(con.out, "NAME ORIGIN WHILE FLEET AGENTS PUT-AT PUT-BY STATE", v.Credentials, func(x api.Credential) []string {
+		if x.MCP {
+			x.Origin += " (MCP)"
+		}
 		return []string{x.Name, x.Origin, x.While, dash(x.FleetID), dash(strings.Join(x.Agents, ",")), x.PutAt.Format(time.RFC3339), dash(x.PutBy), cmp.Or(x.Problem, heldModels(x.Holds), x.PriceWarning, "ok")}
 	})
 }
@@ -177,6 +184,9 @@ func (c *credentialGetCmd) Run(ctx context.Context, con console, cl *client.Clie
 	rows := [][]string{{"origin", v.Origin}, {"header", v.Header}, {"allow", strings.Join(v.Allow, ", ")}, {"while", v.While},
 		{"fleet", dash(v.FleetID)}, {"agents", dash(strings.Join(v.Agents, ", "))}, {"put", fmt.Sprintf("%s by %s", v.PutAt.Format(time.RFC3339), dash(v.PutBy))},
 		{"managed by", managedBy(v.FleetManaged)}}
+	if v.MCP {
+		rows = append(rows, []string{"MCP server", "tool calls are the actions " + v.Name + ":TOOL"})
+	}
 	if len(v.Models)+len(v.DataClasses) > 0 {
 		rows = append(rows, []string{"models", cmp.Or(strings.Join(v.Models, ", "), "all")}, []string{"data classes", cmp.Or(strings.Join(v.DataClasses, ", "), "all")})
 	}

@@ -204,6 +204,7 @@ var examples = map[string][]string{
 	"credential put": {
 		"quorate credential put anthropic --preset anthropic < anthropic.key",
 		"quorate credential put github --origin https://api.github.com \\\n    --header 'Authorization: Bearer @-' --allow 'GET /repos/**' < github.token",
+		"quorate credential put crm --mcp --origin https://mcp.crm.example \\\n    --header 'Authorization: Bearer @-' --allow '* /mcp' < crm.token",
 	},
 	"credential list":   {"quorate credential list"},
 	"credential get":    {"quorate credential get github"},
@@ -270,7 +271,7 @@ var examples = map[string][]string{
 	"bench skew":         {"quorate bench skew --turns 5"},
 	"bench actions":      {"quorate bench actions --rate 1000"},
 	"bench submits":      {"quorate bench submits --batch 64 --payload 1024"},
-	"bench calls":        {"quorate bench calls --connections 32"},
+	"bench calls":        {"quorate bench calls --connections 32", "quorate bench calls --mcp"},
 	"bench reservations": {"quorate bench reservations --repositories 10"},
 	"bench suite":        {"quorate bench suite --workloads levels,failover --out results"},
 	"bench compare":      {"quorate bench compare before/results.jsonl after/results.jsonl"},

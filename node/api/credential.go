@@ -42,6 +42,8 @@ type NewCredential struct {
 
 	Models      []string `json:"models,omitempty" doc:"Allowed models, which may contain * wildcards; default all. A call whose model cannot be determined is refused, unless it reads, deletes or cancels an object"`
 	DataClasses []string `json:"data_classes,omitempty" doc:"Allowed data classes of the calling task; default all. A call without a task or a class is refused"`
+
+	MCP bool `json:"mcp,omitempty" doc:"The origin is an MCP server. The proxy admits each tool call as the action CREDENTIAL:TOOL, and refuses messages that it cannot classify. Only replace removes this setting"`
 }
 
 // Credential is a stored credential without its secret.
@@ -73,6 +75,8 @@ type Credential struct {
 
 	Models      []string `json:"models,omitempty"`
 	DataClasses []string `json:"data_classes,omitempty"`
+
+	MCP bool `json:"mcp,omitempty" doc:"The origin is an MCP server, whose tool calls are admitted as actions"`
 }
 
 // CredentialHold describes calls that are held back because their origin asked clients to back off.

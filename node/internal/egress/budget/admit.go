@@ -20,6 +20,7 @@ type Request struct {
 	Call    ledger.Call
 	Free    bool // the endpoint is known to cost nothing
 	Urgency int  // waiting calls with a higher value go first
+	Exempt  bool // the call is recorded, but no budget counts it
 
 	Tokens, Nano uint64 // to reserve
 }
@@ -60,6 +61,11 @@ func (k *Keeper) Admit(ctx context.Context, r Request) (*Ticket, error) {
 	}
 	k.serial++
 	t.id = k.serial
+	if t.Exempt {
+		t.Call.Millis = k.Cluster.Now()
+		k.start(t)
+		return t, nil
+	}
 	for {
 		err := k.reserve(ctx, t)
 		if err == nil {

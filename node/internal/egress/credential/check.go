@@ -53,7 +53,7 @@ func check(in *api.NewCredential) error {
 			return problem.InvalidCredential.Errorf("allow rule %.256q must be a method (or *) and a path, such as GET /repos/**, or REDIRECT and an origin, such as REDIRECT https://*.example.org", a)
 		}
 	}
-	if err := cmp.Or(checkPrices(in), checkRestrictions(in)); err != nil {
+	if err := cmp.Or(checkPrices(in), checkRestrictions(in), checkMCP(in)); err != nil {
 		return err
 	}
 	if e := spec.CheckBy(in.By); e != nil {

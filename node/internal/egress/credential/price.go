@@ -38,7 +38,7 @@ var presetMarks = map[string]struct {
 
 // presetOf returns a credential's preset: the stored one, or the one that has its origin, or its header and rules.
 func presetOf(x *ledger.Credential) string {
-	if x.Preset != "" {
+	if x.Preset != "" || isMCP(x) {
 		return x.Preset
 	}
 	found := ""
@@ -63,6 +63,9 @@ func hasBuiltInPrices(preset string) bool { return presetMarks[preset].origin !=
 
 // modelAPIOf returns the API that a credential declares or implies, or "".
 func modelAPIOf(x *ledger.Credential) string {
+	if isMCP(x) {
+		return metering.NoAPI
+	}
 	if len(x.Prices) > 0 || x.PriceTable != "" {
 		return cmp.Or(x.ModelAPI, presetOf(x), otherAPI)
 	}

@@ -183,6 +183,10 @@ func (n *Credentials) Get(ctx context.Context, name string) (api.Credential, err
 func credentialToAPI(x *ledger.Credential, fleetManaged bool) api.Credential {
 	v := api.Credential{Name: x.Name, Origin: x.Origin, Header: x.Header, Allow: x.Allow, FleetID: x.Fleet, Agents: x.Agents, While: api.WhileTask, Prices: x.Prices, CA: x.CA,
 		PutBy: x.By, PutAt: time.UnixMilli(x.Millis).UTC(), FleetManaged: fleetManaged, ModelAPI: x.ModelAPI, Models: x.Models, DataClasses: x.DataClasses}
+	if isMCP(x) {
+		v.MCP = true
+		v.ModelAPI = ""
+	}
 	if x.Registered {
 		v.While = api.WhileRegistered
 	}

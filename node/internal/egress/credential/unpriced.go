@@ -115,7 +115,7 @@ func (n *Credentials) priceProblems(b *api.Budget, calls unpricedCalls) (why, re
 	}
 	switch x, ok := n.Known(b.Credential); {
 	case !ok || x.Fleet != "" && b.FleetID != "" && x.Fleet != b.FleetID:
-	case x.ModelAPI == metering.NoAPI:
+	case modelAPIOf(x.Credential) == metering.NoAPI:
 		return fmt.Sprintf("credential %s is not a model API, so its calls cost nothing", x.Name), "limit its calls with --calls, or change its --model-api"
 	case !x.Pricing.Any():
 		return fmt.Sprintf("credential %s has no prices, so its models are unpriced and are charged %s", x.Name, FallbackPrice), PriceRemedy(x.Name)
@@ -177,7 +177,7 @@ func (n *Credentials) checkMetering(add route.AddCheck) {
 	rows, _, _ := costs.Page(q, nil, ledger.MaxCredentials) // checkUnpriced reports a failure
 	for _, r := range rows {
 		switch x, ok := n.Known(r.Credential); {
-		case !ok || x.ModelAPI == metering.NoAPI:
+		case !ok || modelAPIOf(x.Credential) == metering.NoAPI:
 		case modelAPIOf(x.Credential) == "":
 			add.About(route.Subject{Object: x.Name})(2, "metering of credential", "warn", "run quorate credential put "+x.Name+" --keep --model-api API",
 				"it calls models but declares no API, so calls to unknown endpoints can pass a budget")

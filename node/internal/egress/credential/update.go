@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/egress/metering"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -67,6 +68,11 @@ func (n *Credentials) tryPut(ctx context.Context, in api.NewCredential) (api.Cre
 	}
 	if x.Restricted() {
 		if err := n.RequireFormat(ctx, ledger.Format5, "a credential's models and data classes"); err != nil {
+			return api.Credential{}, err
+		}
+	}
+	if isMCP(&x) {
+		if err := n.RequireFormat(ctx, ledger.Format6, "a credential for an MCP server"); err != nil {
 			return api.Credential{}, err
 		}
 	}
@@ -159,6 +165,9 @@ func (n *Credentials) merge(in *api.NewCredential, old *Parsed) (x ledger.Creden
 	}
 	x = ledger.Credential{Name: in.Name, Origin: in.Origin, Header: in.Header, Allow: in.Allow, Fleet: in.FleetID,
 		Agents: in.Agents, Registered: in.While == api.WhileRegistered, CA: in.CA, ModelAPI: in.ModelAPI, Models: in.Models, DataClasses: in.DataClasses, By: in.By}
+	if in.MCP {
+		x.ModelAPI = mcpAPI
+	}
 	setPricing(&x, in)
 	if in.Secret == "" {
 		if old == nil || purpose(old.Credential) != purpose(&x) || old.CA != in.CA {
@@ -198,6 +207,10 @@ func inherit(in *api.NewCredential, old api.Credential) {
 	}
 	if in.PriceTable == nil {
 		in.PriceTable = old.PriceTable
+	}
+	in.MCP = in.MCP || old.MCP
+	if in.MCP && old.ModelAPI == metering.NoAPI { // MCP implies it
+		old.ModelAPI = ""
 	}
 	in.Preset, in.ModelAPI = cmp.Or(in.Preset, old.Preset), cmp.Or(in.ModelAPI, old.ModelAPI)
 }

@@ -38,6 +38,7 @@ type worker struct {
 	// Set only in the response to a request for all tasks.
 	Started      bool          `json:"started,omitempty"`
 	StartKnownIn time.Duration `json:"start_known_in,omitempty"`
+	Requeued     bool          `json:"requeued,omitempty"` // see errRequeued
 }
 
 // attribute sets the fields of a call that say whose it is.

@@ -41,11 +41,11 @@ func (n *Proxy) admit(r *http.Request, c *call) (*budget.Ticket, error) {
 			q = c.meter.QuoteWithContext(size)
 		}
 	}
-	record := ledger.Call{Credential: c.name, Actor: api.CallerOf(r.Context()).Name, Method: shorten(r.Method), Path: shorten(c.place.escaped),
+	record := ledger.Call{Credential: c.name, Actor: api.CallerOf(r.Context()).Name, Method: shorten(r.Method), Path: c.recordedPath(),
 		Model: shorten(q.Model), In: q.In, Out: q.Out, Nano: q.Nano, Unpriced: q.Unpriced}
 	c.who.attribute(&record)
 	reserved := c.meter.Reservation()
-	return n.budgets.Admit(r.Context(), budget.Request{Call: record, Free: q.Free, Urgency: urgencies[c.who.Priority], Tokens: reserved.Tokens(), Nano: reserved.Nano})
+	return n.budgets.Admit(r.Context(), budget.Request{Call: record, Free: q.Free, Exempt: c.exempt(), Urgency: urgencies[c.who.Priority], Tokens: reserved.Tokens(), Nano: reserved.Nano})
 }
 
 // record returns the audit record of an admitted call.
@@ -91,10 +91,11 @@ func (s *contextSizes) put(credential, id string, tokens uint64) {
 // shorten limits text that a caller or an origin chooses, so that a batch of calls fits into a log entry.
 func shorten(s string) string { return spec.Truncate(s, maxTextBytes) }
 
-// Flush records the remaining calls and returns the node's budget shares at shutdown.
+// Flush settles and records the remaining calls, and returns the node's budget shares at shutdown.
 func (n *Proxy) Flush(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, flushWithin)
 	defer cancel()
+	n.awaitToolCalls(ctx)
 	n.budgets.Flush(ctx)
 }
 

@@ -15,6 +15,13 @@
 // Calls are recorded in the audit log in batches.
 // These audit records are written twice a second, and recovered after a crash.
 //
+// # MCP servers
+//
+// If a credential declares an MCP server, the proxy reads each message whole, and package mcpwire classifies it
+// (mcp.go). A tool call becomes a declared action: tool_creator.go finds its creator, tool_admit.go and
+// tool_approval.go declare it, and tool_settle.go renews its lease and reports its outcome. No byte of a tool call is
+// sent before its action has a lease.
+//
 // # Headers and bodies
 //
 // The proxy removes every header and query parameter that contains the token. It forwards other parameters, and headers
@@ -91,6 +98,8 @@
 //     "go test ./node/internal/egress/clustertest -run 'RateLimit|StopLets'".
 //   - An egress proxy does not weaken the address check. A redirect's target gets no secret. Run
 //     "go test ./node/internal/egress/dial ./node/internal/egress/clustertest -run 'EgressProxy|Redirects'".
+//   - An MCP server receives only the tool calls that the rules allow, and one call for each approval. Run
+//     "go test ./node/internal/egress/clustertest -run MCP".
 //   - Octokit, git and standardwebhooks work unchanged. Run ".ci/run interop".
 //   - Agents never see a credential's secret. Run
 //     "go test ./node ./node/internal/egress/clustertest -run Credentials".

@@ -3,6 +3,8 @@ package proxy
 import (
 	"cmp"
 	"context"
+	"errors"
+	"net/http"
 	"slices"
 	"sync"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/sorting"
 )
 
@@ -27,6 +30,9 @@ type heldTasksRequest struct {
 	Fleet string   `json:"fleet,omitempty"`
 	Task  string   `json:"task,omitempty"`
 	All   bool     `json:"all,omitempty"` // also list the less likely tasks
+
+	// Strict also reports the leases that cannot be confirmed: as an error, or as a task that was requeued. Since format 6.
+	Strict bool `json:"strict,omitempty"`
 
 	Caller tenancy `json:"caller,omitzero"`
 }
@@ -101,7 +107,15 @@ func (n *Proxy) workingHere(ctx context.Context, q heldTasksRequest) ([]worker, 
 	}
 	list := []worker{}
 	for _, h := range held[:min(len(held), maxWorking)] {
-		if who, ok := n.confirm(ctx, h); ok && (q.Fleet == "" || who.Fleet == q.Fleet) && n.mayCharge(q.Caller, h.Agent, who.Fleet) {
+		who, err := n.confirm(ctx, h)
+		switch {
+		case !q.Strict || err == nil || errors.Is(err, errNotHeld):
+		case errors.Is(err, errRequeued):
+			err = nil
+		default:
+			return nil, err
+		}
+		if err == nil && (q.Fleet == "" || who.Fleet == q.Fleet) && n.mayCharge(q.Caller, h.Agent, who.Fleet) {
 			if !q.All {
 				return []worker{who}, nil
 			}
@@ -158,16 +172,31 @@ func (c *confirmedLeases) put(id ledger.TaskID, x confirmedLease) {
 	c.of[id] = x
 }
 
-// confirm describes a task that is held through this node, unless the agent has lost it.
-func (n *Proxy) confirm(ctx context.Context, h lease.ActiveTask) (worker, bool) {
+// The errors of confirm for a lease that its shard's leader does not have.
+var (
+	errNotHeld  = errors.New("the agent does not hold the task")
+	errRequeued = errors.New("the task is queued again") // after a failover, its handler may not know that yet
+)
+
+// confirm describes a held task, unless the agent has lost it.
+func (n *Proxy) confirm(ctx context.Context, h lease.ActiveTask) (worker, error) {
 	now := n.NowMillis()
 	old, known := n.confirmed.get(h.ID)
 	if known && old.epoch == h.Epoch && old.who.Agent == h.Agent && now < old.until {
-		return old.who, true
+		return old.who, nil
 	}
 	t, err := n.tasks.Task(ctx, h.ID.String(), 0)
-	if err != nil || t.AgentID != h.Agent || t.State != "running" && t.State != "assigned" {
-		return worker{}, false
+	switch {
+	case isGone(err):
+		return worker{}, errNotHeld
+	case err != nil:
+		return worker{}, err
+	case isToolCall(&t):
+		return worker{}, errNotHeld
+	case t.State == "ready":
+		return worker{Agent: h.Agent, Task: t.TaskID, Fleet: t.FleetID, Requeued: true}, errRequeued
+	case t.AgentID != h.Agent || t.State != "running" && t.State != "assigned":
+		return worker{}, errNotHeld
 	}
 	who := worker{Agent: h.Agent, Task: t.TaskID, Fleet: t.FleetID, Priority: t.Priority, Ancestors: old.who.Ancestors}
 	who.Classes = classesOf(&t)
@@ -176,9 +205,15 @@ func (n *Proxy) confirm(ctx context.Context, h lease.ActiveTask) (worker, bool) 
 	}
 	if !known {
 		if who.Ancestors, err = n.tasks.AncestorsInFleet(ctx, &t); err != nil {
-			return worker{}, false // without its root, the call would escape that task's budget
+			return worker{}, err // without its root, the call would escape that task's budget
 		}
 	}
 	n.confirmed.put(h.ID, confirmedLease{who, h.Epoch, now + entitledMillis})
-	return who, true
+	return who, nil
+}
+
+// isGone reports whether the read of a task has failed because there is no such task.
+func isGone(err error) bool {
+	e := problem.FromOrNil(err)
+	return e != nil && slices.Contains([]int{http.StatusBadRequest, http.StatusNotFound, http.StatusGone}, e.Status)
 }

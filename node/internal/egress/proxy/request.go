@@ -31,12 +31,8 @@ func (n *Proxy) readQuote(c *call, r *http.Request) error {
 	c.meter = metering.New(c.of.Pricing, r.Method, c.place.parts, n.LedgerMillis())
 	if c.meter.WantsRequest() || len(c.of.Models) > 0 && c.meter.NamesModel() {
 		h, limit := &c.held, n.cfg.MaxCallBytes
-		h.spool = &spool{of: &n.spools}
-		if err := h.fill(io.LimitReader(r.Body, limit+1), r.ContentLength); err != nil {
-			if e, ok := errors.AsType[*api.Error](err); ok {
-				return e
-			}
-			return problem.CallIncomplete.Errorf("the request body did not arrive completely: %v", err)
+		if err := c.holdBody(r, limit); err != nil {
+			return err
 		}
 		h.codings, _ = codingsOf(r.Header) // an unknown coding gets the quote of an unreadable body
 		h.decoded = h.size
@@ -61,9 +57,19 @@ func (n *Proxy) readQuote(c *call, r *http.Request) error {
 	return nil
 }
 
+// holdBody reads the request body, or one byte more than limit.
+func (c *call) holdBody(r *http.Request, limit int64) error {
+	c.held.spool = &spool{of: &c.n.spools}
+	err := c.held.fill(io.LimitReader(r.Body, limit+1), r.ContentLength)
+	if _, ok := errors.AsType[*api.Error](err); ok || err == nil {
+		return err
+	}
+	return problem.CallIncomplete.Errorf("the request body did not arrive completely: %v", err)
+}
+
 // prepareBody returns the request to relay.
 func (c *call) prepareBody(ctx context.Context, r *http.Request) (*http.Request, error) {
-	if c.meter.WantsRequest() {
+	if c.meter.WantsRequest() || c.tool != nil {
 		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { c.wrote.Store(true) }})
 	}
 	if r = r.WithContext(ctx); c.held.spool != nil {

@@ -41,6 +41,9 @@ func (c *call) relayBody(r *http.Response) error {
 		body = bufio.NewReaderSize(body, 2*len(c.secret))
 	}
 	stream := strings.HasPrefix(r.Header.Get("Content-Type"), "text/event-stream")
+	if c.tool != nil {
+		body = c.tool.watch(body, r.StatusCode, stream)
+	}
 	if c.askedUsage && stream {
 		body = metering.HideUsage(body)
 		forgetLength(r)

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/node/internal/egress/budget"
 	"github.com/quorate/quorate/node/internal/egress/credential"
 	"github.com/quorate/quorate/node/internal/egress/dial"
+	"github.com/quorate/quorate/node/internal/egress/mcpwire"
 	"github.com/quorate/quorate/node/internal/egress/metering"
 	"github.com/quorate/quorate/node/internal/outage"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -60,6 +61,9 @@ type call struct {
 	outageReported bool
 	interrupted    bool // the call has ended early, and is charged
 	lasting        bool // the request has failed, but not for lack of a connection
+
+	message *mcpwire.Message // nil unless the origin is an MCP server
+	tool    *toolCall        // nil unless the message is a tool call
 }
 
 type callKey struct{}
@@ -70,9 +74,15 @@ var errOriginTimeout = errors.New("the origin timed out")
 // Serve proxies a call. The request's context must carry an authenticated caller. If Serve returns
 // an error, it has written no response, and the error is meant for the client.
 func (n *Proxy) Serve(w http.ResponseWriter, r *http.Request) error {
-	c, err := n.begin(w, r)
-	if err == nil {
-		err = n.forward(c, w, r)
+	c, err := n.newCall(r)
+	switch {
+	case err != nil:
+	case c.of.IsMCP():
+		err = n.serveMCP(c, w, r)
+	default:
+		if err = n.begin(c, w, r); err == nil {
+			err = n.forward(c, w, r)
+		}
 	}
 	if err != nil {
 		markError(w.Header(), c, err)
@@ -100,8 +110,8 @@ func (n *Proxy) forward(c *call, w http.ResponseWriter, r *http.Request) (err er
 	return c.err
 }
 
-// begin authorizes a call, decrypts the secret, quotes the request and reserves budget.
-func (n *Proxy) begin(w http.ResponseWriter, r *http.Request) (*call, error) {
+// newCall finds the credential of a request.
+func (n *Proxy) newCall(r *http.Request) (*call, error) {
 	p, err := parsePath(r.URL.EscapedPath())
 	if err != nil {
 		return nil, err
@@ -114,49 +124,72 @@ func (n *Proxy) begin(w http.ResponseWriter, r *http.Request) (*call, error) {
 	if err := n.checkFleet(&caller, x); err != nil {
 		return nil, err
 	}
+	return &call{n: n, in: r, name: p.name, of: x, place: p, token: TokenOf(r), began: n.Cfg.Now()}, nil
+}
+
+// checkRequest checks what does not depend on the caller's agent.
+func (n *Proxy) checkRequest(c *call, r *http.Request) error {
+	p, x := c.place, c.of
 	if err := fleet.CheckClusterPaused(r.Context(), n.Router); err != nil {
-		return nil, err
+		return err
 	}
 	if p.slashes && !x.AllowsEncodedSlashes() {
-		return nil, problem.AmbiguousPath("it has an encoded slash")
+		return problem.AmbiguousPath("it has an encoded slash")
 	}
 	if !x.Allows(r.Method, p.parts) {
-		return nil, problem.CallNotAllowed.Errorf("credential %s does not allow %.16s %.256s", p.name, r.Method, p.escaped).WithHint("%s", x.AllowHint(r.Method, p.escaped))
+		return problem.CallNotAllowed.Errorf("credential %s does not allow %.16s %.256s", p.name, r.Method, p.escaped).WithHint("%s", x.AllowHint(r.Method, p.escaped))
 	}
 	if r.ContentLength > n.cfg.MaxCallBytes {
-		return nil, problem.CallTooLarge(n.cfg.MaxCallBytes)
+		return problem.CallTooLarge(n.cfg.MaxCallBytes)
 	}
-	c := &call{n: n, in: r, name: p.name, of: x, place: p, token: TokenOf(r), began: n.Cfg.Now()}
 	if strings.Contains(p.escaped, c.token) {
-		return nil, problem.AmbiguousPath("it contains the caller's token, which would be written to the audit log")
+		return problem.AmbiguousPath("it contains the caller's token, which would be written to the audit log")
 	}
-	if c.who, err = n.authorize(r.Context(), x, r.Header.Get(agentHeader), r.Header.Get(taskHeader)); err != nil {
-		return nil, err
+	return nil
+}
+
+// begin authorizes a call, decrypts the secret, quotes the request and reserves budget.
+func (n *Proxy) begin(c *call, w http.ResponseWriter, r *http.Request) (err error) {
+	if err = n.checkRequest(c, r); err != nil {
+		return err
+	}
+	if c.who, err = n.authorize(r.Context(), c.of, r.Header.Get(agentHeader), r.Header.Get(taskHeader)); err != nil {
+		return err
 	}
 	if err = c.openCredential(); err != nil {
-		return nil, err
+		return err
 	}
 	c.tasks = callerTasks(r, c)
+	if c.tool != nil {
+		if err = n.findCreator(r.Context(), c); err != nil {
+			return err
+		}
+	}
 	if err = n.checkClasses(r.Context(), c); err != nil {
-		return nil, err
+		return err
 	}
 	if err = n.readQuote(c, r); err == nil {
+		err = n.keepTaskBudget(r.Context(), c)
+	}
+	if err == nil {
 		err = n.disambiguate(r.Context(), c)
 	}
 	if err != nil {
 		c.held.close()
-		return nil, err
+		return err
 	}
-	if err = n.awaitOrigin(r.Context(), c); err == nil {
+	if !c.exempt() {
+		err = n.awaitOrigin(r.Context(), c)
+	}
+	if err == nil {
 		c.taken, err = n.admit(r, c)
 	}
 	if err != nil {
 		c.held.close()
 		c.reportUnpriced(w.Header())
 		n.refused(c, err)
-		return nil, err
 	}
-	return c, nil
+	return err
 }
 
 // openCredential decrypts the secret and checks the origin.

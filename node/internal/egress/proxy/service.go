@@ -72,6 +72,9 @@ type Proxy struct {
 	spools   spools
 	contexts contextSizes
 	followed atomic.Int64 // calls in follow
+
+	unsettled atomic.Int64 // tool calls whose actions are running
+	listings  listings
 }
 
 // New returns the proxy of r's node and registers its RPC handlers.

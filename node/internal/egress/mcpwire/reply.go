@@ -1,0 +1,40 @@
+package mcpwire
+
+import (
+	"encoding/json"
+	"errors"
+)
+
+// The codes of JSON-RPC errors.
+const (
+	codeInvalidRequest = -32600
+	codeMethodNotFound = -32601
+	codeServerError    = -32000
+)
+
+// detailsKey holds the details of a refusal in a result's _meta. Clients would check structuredContent against the
+// tool's output schema.
+const detailsKey = "dev.quorate/error"
+
+// ToolError returns the response to a tool call that tells the model why the call failed. It is valid in every
+// protocol revision.
+func ToolError(id json.RawMessage, message string, details any) any {
+	return map[string]any{"jsonrpc": "2.0", "id": id, "result": map[string]any{
+		"resultType": "complete",
+		"isError":    true,
+		"content":    []any{map[string]string{"type": "text", "text": message}},
+		"_meta":      map[string]any{detailsKey: details},
+	}}
+}
+
+// RPCError returns the error response to any other message. id may be nil. malformed is the reason that the message
+// could not be classified, or nil.
+func RPCError(id json.RawMessage, malformed error, message string, details any) any {
+	code := codeServerError
+	if errors.Is(malformed, ErrUnknownMethod) {
+		code = codeMethodNotFound
+	} else if malformed != nil {
+		code = codeInvalidRequest
+	}
+	return map[string]any{"jsonrpc": "2.0", "id": id, "error": map[string]any{"code": code, "message": message, "data": details}}
+}

@@ -1,0 +1,165 @@
+package proxy
+
+// An approval permits one call, and a client cannot say which approval it means: it just repeats the call, perhaps at
+// another node. All identical calls for one task therefore form a series. Its actions share a session ID, by which a
+// node finds the latest. The idempotency key of each action derives from the ID of the one before.
+//
+// Invariants:
+//   - Concurrent calls derive the same key, so they share one request for approval.
+//   - The ledger leases an approved action to one instance ID, and each call has its own.
+//   - A series continues only after an action that has ended, or that needed no approval. It stops at a rejection, and
+//     at an exactly_once action whose outcome is unknown.
+//   - Session IDs and keys are MACs. They outlast an erasure, and must not confirm a guess of the arguments.
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/problem"
+)
+
+const (
+	maxSeriesSteps = 256             // actions that one call passes over
+	inUseWait      = 2 * time.Second // for an identical call to end or to return its approval
+)
+
+// anyVerifier lets a rule raise the action to exactly_once. A person then resolves an unknown outcome.
+var anyVerifier = json.RawMessage(`{"person":"*"}`)
+
+// seriesName returns a name that only this cluster can derive from parts.
+func (n *Proxy) seriesName(parts ...string) string {
+	mac := hmac.New(sha256.New, n.CursorKey)
+	fmt.Fprintf(mac, "tool call %q", parts)
+	return instancePrefix + hex.EncodeToString(mac.Sum(nil)[:16])
+}
+
+// series returns the session ID of the calls that may use each other's approval.
+func (t *toolCall) series(ctx context.Context, action *api.ActionRequest) string {
+	c := t.call
+	arguments := text.Digest(action.Input)
+	parts := []string{action.FleetID, c.name, c.of.Origin, c.place.escaped, withoutToken(c.in.URL.RawQuery, c.token), action.Target, string(arguments[:])}
+	if len(t.creators) != 1 { // otherwise the task's next holder may use the approval
+		parts = append(parts, api.CallerOf(ctx).Name, c.in.Header.Get(agentHeader))
+	}
+	return c.n.seriesName(append(parts, t.creators...)...)
+}
+
+// declareInSeries takes the lease of the series' open action, which it creates if there is none.
+func (t *toolCall) declareInSeries(ctx context.Context, action api.ActionRequest) error {
+	n := t.call.n
+	t.keyed = true
+	action.SessionID = t.series(ctx, &action)
+	action.Verify = anyVerifier
+	action.IdempotencyKey = n.seriesName(action.SessionID, "")
+	approvals, _ := n.tasks.ApprovalsFor(ctx, &action) // the declaration repeats a refusal
+	latest, err := n.tasks.Tasks(ctx, api.TaskFilter{FleetID: action.FleetID, SessionID: action.SessionID, Last: 1, Brief: true})
+	if err != nil {
+		return err
+	}
+	if len(latest.Tasks) > 0 && latest.Tasks[0].IdempotencyKey != "" {
+		action.IdempotencyKey = latest.Tasks[0].IdempotencyKey
+	}
+	for range maxSeriesSteps {
+		v := t.declare(ctx, action)
+		if v.Decision == api.DecisionInProgress && approvals > 0 {
+			waiting := action
+			waiting.WaitSeconds = inUseWait.Seconds()
+			v = t.declare(ctx, waiting)
+		}
+		if v.Decision == api.DecisionGo {
+			return t.checkLeased(ctx, approvals)
+		}
+		if err := t.obstacle(ctx, v, approvals); err != nil {
+			return err
+		}
+		action.IdempotencyKey = n.seriesName(action.SessionID, v.TaskID)
+	}
+	return problem.CallsFull.Errorf("more than %d identical calls are in progress", maxSeriesSteps).WithHint("call again shortly")
+}
+
+// obstacle returns why an action that the call has not leased stops the series, or nil.
+func (t *toolCall) obstacle(ctx context.Context, v api.ActionVerdict, approvals int) error {
+	refuse := func(format string, args ...any) *api.Error {
+		e := problem.CallNotAllowed.TaskErrorf(v.TaskID, format, args...)
+		e.State = v.State
+		return e
+	}
+	state, _ := ledger.ParseState(v.State) // an unknown state is not terminal
+	switch {
+	case v.Decision == api.DecisionWait:
+		e := refuse("%s:%s needs a person's approval, which task %s requests%s", t.call.name, t.call.message.Name, v.TaskID, t.describeApproval(ctx, v.TaskID))
+		e.Retry = api.RetryLater
+		return e.WithHint("ask an approver who is not behind this work to run `quorate task approve %s`, then call again with exactly the same arguments; an approval permits one call", v.TaskID)
+	case v.Decision == api.DecisionInProgress && approvals > 0:
+		e := refuse("an identical call is using the approval of task %s", v.TaskID)
+		e.Retry = api.RetryLater
+		return e.WithHint("wait for its result; if you need a second call, call again afterwards to request another approval")
+	case v.Decision == api.DecisionUnknown:
+		return refuse("an identical call (task %s) may have had its effect, and the rules forbid repeating it blindly", v.TaskID).
+			WithHint("ask a person to check, and to run `quorate task resolve %s --as completed|not-done --evidence TEXT`", v.TaskID)
+	case v.Decision == api.DecisionInProgress, v.Error != nil && v.Error.Code == ledger.KeyReused.String():
+		return nil
+	case state == ledger.StateCancelled:
+		stored, err := t.call.n.tasks.Task(ctx, v.TaskID, 0)
+		if err != nil && !isGone(err) {
+			return err
+		}
+		if strings.HasPrefix(stored.LastError, "rejected by ") {
+			return refuse("the request for this call (task %s) was %s", v.TaskID, stored.LastError).
+				WithHint("do not try another way to do it, and tell your user; `quorate task retry %s` requests the approval again", v.TaskID)
+		}
+	case !state.Terminal():
+		return refusalOf(v)
+	}
+	return nil
+}
+
+// describeApproval returns the rules' messages and the approvers that they name, or "" if the task cannot be read.
+func (t *toolCall) describeApproval(ctx context.Context, task string) string {
+	n := t.call.n
+	id, _ := ledger.ParseTaskID(task) // a node has rendered it
+	var reasons []string
+	if n.TaskShard(id.Shard()) != nil && n.WaitCaughtUp(ctx, id.Shard()) == nil {
+		for _, control := range n.tasks.Controls(ctx, id) {
+			if control.Verdict == api.ControlRequireApproval {
+				reasons = append(reasons, strings.TrimSpace(control.Control+" "+control.Name)+": "+control.Detail)
+			}
+		}
+	}
+	if len(reasons) == 0 {
+		stored, err := n.tasks.Task(ctx, task, 0)
+		if err != nil {
+			return ""
+		}
+		reasons = append(reasons, fmt.Sprintf("approval: %d of %d, required by rule %s", len(stored.ApprovedBy), stored.ApproversNeeded, stored.Rule))
+	}
+	return " (" + strings.Join(reasons, "; ") + ")"
+}
+
+// checkLeased gives up an action that has passed fewer controls than a new one would. An agent can declare an equal
+// action itself, without the creator, and the creator may have gained a data class since the first call.
+func (t *toolCall) checkLeased(ctx context.Context, approvals int) error {
+	stored, err := t.call.n.tasks.Task(ctx, t.task, 0)
+	if err != nil {
+		_ = t.settle(ctx, toolEnding{notDone: true, reason: "the call was not sent"}) // or else its lease expires
+		return err
+	}
+	hasCreator := len(t.creators) != 1 || stored.Provenance != nil && slices.Contains(stored.Provenance.Ancestors, t.creators[0])
+	if hasCreator && len(stored.ApprovedBy) >= approvals {
+		return nil
+	}
+	if err := t.settle(ctx, toolEnding{notDone: true, final: true, reason: "the call has other controls than this request had"}); err != nil {
+		return err
+	}
+	return problem.ActionEnded.TaskErrorf(t.task, "task %s was requested under other controls than this call has", t.task).WithHint("call again to make a new request")
+}

@@ -1,0 +1,69 @@
+package proxy
+
+// The task for which a tool is called decides the call's fleet, its data classes, and who may not approve it. A model
+// call can be charged to the likeliest task, but a guess here would remove a control. So a tool call counts as one
+// without a task only if its caller certainly holds none.
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/sorting"
+)
+
+const nameTaskHint = "configure the MCP client to name its task in the " + taskHeader + " header, or run one task at a time with this token"
+
+// findCreator sets the tasks that a tool call may be part of, or refuses the call.
+func (n *Proxy) findCreator(ctx context.Context, c *call) error {
+	if c.tasks.Task != "" {
+		if c.who.Task == "" {
+			if _, err := n.confirmNamed(ctx, c); err != nil {
+				return errUnconfirmed(c.tasks.Task)
+			}
+		}
+		c.tool.creators = []string{c.who.Task}
+		return nil
+	}
+	held, err := n.everyHeldTask(ctx, c)
+	if err != nil {
+		return err
+	}
+	confirmed := slices.IndexFunc(held, func(w worker) bool { return !w.Requeued })
+	switch {
+	case len(held) == 0:
+	case confirmed < 0:
+		return errUnconfirmed(held[0].Task)
+	case c.who.Task == "" && (c.of.Fleet == "" || c.of.Fleet == held[confirmed].Fleet):
+		c.attributeTo(held[confirmed])
+	}
+	for _, w := range held {
+		if w.Fleet != c.who.Fleet {
+			return problem.CreatorAmbiguous.Errorf("the call may be part of task %s, whose fleet has other controls", w.Task).
+				WithHint("%s; the credential must serve the task's fleet", nameTaskHint)
+		}
+		c.tool.creators = append(c.tool.creators, w.Task)
+	}
+	if len(held) > 1 && n.fleets.HasPauses() {
+		return problem.CreatorAmbiguous.Errorf("the call may be part of task %s or %s, and one of them may be paused", held[0].Task, held[1].Task).WithHint("%s", nameTaskHint)
+	}
+	return nil
+}
+
+// everyHeldTask returns the tasks that the caller may hold, sorted by ID.
+func (n *Proxy) everyHeldTask(ctx context.Context, c *call) ([]worker, error) {
+	held, err := n.listHeld(ctx, c)
+	if err != nil {
+		return nil, problem.NotThereYet.Errorf("the caller's tasks cannot be determined: %s", problem.From(err).Detail).WithHint("call again shortly")
+	}
+	if len(held) >= maxWorking {
+		return nil, problem.CreatorAmbiguous.Errorf("the call may be part of any of %d or more tasks", maxWorking).WithHint("%s", nameTaskHint)
+	}
+	held = slices.Clone(held)
+	if c.who.Task != "" {
+		held = append(held, c.who)
+	}
+	sorting.Func(held, func(a, b worker) int { return strings.Compare(a.Task, b.Task) })
+	return slices.CompactFunc(held, func(a, b worker) bool { return a.Task == b.Task }), nil
+}

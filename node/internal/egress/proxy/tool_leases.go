@@ -1,0 +1,153 @@
+package proxy
+
+// A tool call that names no task needs all leases of its caller. Nodes list the leases that they have granted or
+// renewed, which is cheap. But a node may be down, and it forgets its list when it restarts. The shards' leaders are
+// therefore asked too, unless they have agreed with the nodes within the last second and no lease has vanished since.
+//
+// A new leader in turn learns recent leases from the nodes. While a node is down, a task that the caller has recently
+// held therefore still counts if it is queued again.
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/contain"
+)
+
+// recentMillis is how long a listing stands in for a node that is down.
+const recentMillis = 60_000
+
+// listing is the last list of a caller's tasks to which every node has contributed.
+type listing struct {
+	held         []worker // read-only
+	at, agreedAt int64    // when it was made, and when the shards last had no further lease
+}
+
+type listingKey struct{ credential, token, agent string }
+
+type listings struct {
+	mu sync.Mutex
+	of map[listingKey]listing
+}
+
+func (l *listings) get(caller listingKey) listing {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.of[caller]
+}
+
+func (l *listings) put(caller listingKey, x listing) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.of == nil || len(l.of) >= maxEntitled {
+		l.of = map[listingKey]listing{}
+	}
+	l.of[caller] = x
+}
+
+// without returns the tasks of list that others lacks.
+func without(list, others []worker) []worker {
+	return slices.DeleteFunc(slices.Clone(list), func(w worker) bool {
+		return slices.ContainsFunc(others, func(other worker) bool { return other.Task == w.Task })
+	})
+}
+
+// listHeld returns the tasks that the caller may hold. The result is read-only.
+func (n *Proxy) listHeld(ctx context.Context, c *call) ([]worker, error) {
+	q := c.tasks
+	q.All = true
+	q.Strict = true
+	q.Fleet = ""
+	q.Agent = c.in.Header.Get(agentHeader)
+	caller, now := listingKey{c.name, api.CallerOf(ctx).Token, q.Agent}, n.NowMillis()
+	last := n.listings.get(caller)
+	held, incomplete := n.askEveryNode(ctx, q)
+	agreedAt := last.agreedAt
+	if incomplete != nil || now >= agreedAt+entitledMillis || len(without(last.held, held)) > 0 {
+		leased, err := n.askEveryShard(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		unlisted := without(leased, held)
+		held = append(held, unlisted...)
+		agreedAt = 0
+		if len(unlisted) == 0 {
+			agreedAt = now
+		}
+	}
+	if incomplete == nil {
+		n.listings.put(caller, listing{held: held, at: now, agreedAt: agreedAt})
+		return held, nil
+	}
+	if now >= last.at+recentMillis {
+		return held, nil
+	}
+	for _, w := range without(last.held, held) {
+		id, _ := ledger.ParseTaskID(w.Task) // it comes from a lease
+		switch who, err := n.confirm(ctx, lease.ActiveTask{ID: id, Agent: w.Agent}); {
+		case err == nil || errors.Is(err, errRequeued):
+			held = append(held, who)
+		case !errors.Is(err, errNotHeld):
+			return nil, err
+		}
+	}
+	return held, nil
+}
+
+var errNodeDown = errors.New("a node is down")
+
+func (n *Proxy) askEveryNode(ctx context.Context, q heldTasksRequest) ([]worker, error) {
+	others := n.Others()
+	lists, errs := make([][]worker, len(others)+1), make([]error, len(others)+1)
+	var calls contain.Group
+	for i, peer := range others {
+		if !n.Peers.Up(peer.RaftID) {
+			errs[i] = errNodeDown
+			continue
+		}
+		calls.Go(func() {
+			lists[i], errs[i] = route.CallPeer[heldTasksRequest, []worker](ctx, n.Router, peer.RaftID, route.MethodHeldTasks, q)
+		})
+	}
+	lists[len(others)], errs[len(others)] = n.workingHere(ctx, q)
+	calls.Wait()
+	return slices.Concat(lists...), errors.Join(errs...)
+}
+
+// askEveryShard lists the caller's leases at the shards' leaders, without its declared actions. It reads all running
+// tasks, unless the call or its token names one agent.
+func (n *Proxy) askEveryShard(ctx context.Context, c *call) (held []worker, _ error) {
+	filter := api.TaskFilter{AgentID: c.in.Header.Get(agentHeader), States: []string{"assigned", "running"}, Limit: api.MaxPage, Newest: true, Brief: true}
+	if mine := c.tasks.Mine; filter.AgentID == "" && len(mine) == 1 && !strings.Contains(mine[0], "*") {
+		filter.AgentID = mine[0]
+	}
+	for {
+		page, err := n.tasks.Tasks(ctx, filter)
+		if err != nil {
+			return nil, err
+		}
+		for i := range page.Tasks {
+			if page.Tasks[i].SelfLeased {
+				continue
+			}
+			who, err := n.confirmOwn(ctx, c, &page.Tasks[i])
+			switch {
+			case err == nil:
+				held = append(held, who)
+			case !errors.Is(err, errNotHeld):
+				return nil, err
+			}
+		}
+		filter.Cursor = page.NextCursor
+		if filter.Cursor == "" || len(held) >= maxWorking {
+			return held, nil
+		}
+	}
+}
