@@ -30,3 +30,26 @@ func TestRemovalOfJoiningNodeOutlastsItsPromotion(t *testing.T) {
 		joining.Stop()
 	})
 }
+
+// An operator adds a node and removes another, without waiting in between.
+func TestRemovalWaitsForAJoiningReplacement(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitPlacement()
+		control := c.Leader(0)
+		leaving := c.Running(control)[0]
+		joining := c.StartNode()
+		c.ExpectCode("", nodetest.Err(control.AddNode(t.Context(), joining.ID, "", "ann")))
+		c.AwaitMembership(joining, "joining")
+		c.ExpectCode("", nodetest.Err(control.RemoveNode(t.Context(), leaving.ID, "ann")))
+		for range 300 {
+			c.Advance(100 * time.Millisecond)
+			for shard := range uint32(3) {
+				if status, _ := control.Router().Store.ShardStatus(shard); len(status.Voters) < 3 {
+					t.Fatalf("shard %d has %d voters, want at least 3", shard, len(status.Voters))
+				}
+			}
+		}
+		c.AwaitMembership(leaving, "removed")
+		leaving.Stop()
+	})
+}

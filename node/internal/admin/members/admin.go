@@ -232,11 +232,15 @@ func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
 		return true // remove no replica before its replacement is a voter
 	}
 	silent := slices.DeleteFunc(slices.Clone(v.Voters), func(id uint64) bool { return id == v.Leader || slices.Contains(v.Active, id) })
+	factor, _ := n.Replication()
+	aboutToJoin := func(m ledger.Member) bool { return m.State == ledger.MemberJoining && n.Peers.Up(m.RaftID) }
 	for _, id := range slices.Concat(silent, v.Voters) { // removing a working voter first could cost the quorum
 		switch {
 		case slices.Contains(p.Voters, id):
 		case id == v.Leader: // the leader's balanceLoop must transfer leadership first
 			return true
+		case len(v.Voters) <= factor && !slices.Contains(silent, id) && slices.ContainsFunc(n.admin.members, aboutToJoin):
+			return true // the placement will soon name a replacement
 		default:
 			n.removeReplica(shard, id)
 			return true
