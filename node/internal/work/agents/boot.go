@@ -1,6 +1,10 @@
 package agents
 
-import "time"
+import (
+	"time"
+
+	"github.com/quorate/quorate/node/internal/cluster/route"
+)
 
 // A leader reads pauses and rules from its own control replica. After a boot, that replica lacks what happened while
 // the node was down, and applies the end of its own log only once the control shard has a leader. A task shard may
@@ -9,23 +13,28 @@ import "time"
 // controlWait limits that wait, because tasks must also run while the control shard has no quorum.
 const controlWait = 10 * time.Second
 
-// catchUpAfterBoot closes n.caughtUp once the control replica has every write from before this node's start.
-func (n *Agents) catchUpAfterBoot() {
-	for n.AwaitControl(n.Ctx) != nil {
-		if !n.Pause(n.Ctx, nil) {
+// bootBarrier opens once the control replica has every write from before this node's start.
+type bootBarrier struct {
+	router *route.Router
+	opened chan struct{}
+}
+
+func (b bootBarrier) run() {
+	for b.router.AwaitControl(b.router.Ctx) != nil {
+		if !b.router.Pause(b.router.Ctx, nil) {
 			return
 		}
 	}
-	close(n.caughtUp)
+	close(b.opened)
 }
 
-// awaitCaughtUp waits for catchUpAfterBoot, for at most controlWait.
-func (n *Agents) awaitCaughtUp() {
-	t := time.NewTimer(n.PeerTimeout(controlWait))
+// wait waits until the barrier opens, for at most controlWait.
+func (b bootBarrier) wait() {
+	t := time.NewTimer(b.router.PeerTimeout(controlWait))
 	defer t.Stop()
 	select {
-	case <-n.caughtUp:
+	case <-b.opened:
 	case <-t.C:
-	case <-n.Ctx.Done():
+	case <-b.router.Ctx.Done():
 	}
 }

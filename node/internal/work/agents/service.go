@@ -35,7 +35,7 @@ type Agents struct {
 	rejections rejections
 	outages    outages
 	witnesses  witnesses
-	caughtUp   chan struct{} // see catchUpAfterBoot
+	boot       bootBarrier
 }
 
 // New returns an Agents that ranks agents with the given weights. attachPitfalls adds known pitfalls from similar
@@ -47,7 +47,7 @@ func New(r *route.Router, d *directory.Directory, e *eligibility.Service, decide
 	n.Tenants = &ops.Tenants{Home: n.fleets.Home, FleetOfTask: t.FleetOf, Serves: e.Serves, HeldByPool: n.heldByPool}
 	n.Dispatcher = dispatch.New(r, dispatch.Config{Directory: d, Eligibility: e, Rules: decide, Tasks: t, Scores: scores,
 		Holds: n.Holds, Sessions: n.Sessions, Weights: weights, AttachPitfalls: attachPitfalls})
-	n.caughtUp = make(chan struct{})
+	n.boot = bootBarrier{r, make(chan struct{})}
 	n.Turns.clock = r.Cfg.Now
 	n.witnesses.wake = make(chan struct{}, 1)
 	n.registerHandlers()
@@ -63,7 +63,7 @@ func (n *Agents) Run() {
 	n.Loop(n.renewLoop)
 	n.Loop(n.overdueLoop)
 	n.Loop(n.witnessLoop)
-	n.Background(n.catchUpAfterBoot)
+	n.Background(n.boot.run)
 	n.Dispatcher.Run()
 }
 

@@ -27,7 +27,7 @@ func (n *Agents) TasksReloaded(shard uint32) {
 // StartTable enables leasing after this node becomes a shard's leader. Tasks from earlier terms wait
 // until existing leases are recovered.
 func (n *Agents) StartTable(shard uint32, term uint64) {
-	n.awaitCaughtUp()
+	n.boot.wait()
 	if !n.fleets.AwaitRestore() {
 		return
 	}

@@ -114,7 +114,7 @@ func (d *Dispatcher) inherited(g lease.Grant) bool {
 func (d *Dispatcher) pinAfterCrash(agent string, got []lease.Grant) {
 	crashed := d.Crashed.Load()
 	embedded := d.IsEmbedded != nil && d.IsEmbedded(agent)
-	if !crashed && !embedded || !slices.ContainsFunc(got, d.inherited) {
+	if !crashed && (!embedded || !slices.ContainsFunc(got, d.inherited)) {
 		return
 	}
 	hasPeers := len(d.router.Others()) > 0
