@@ -59,13 +59,29 @@ func (s *server) withLeaseAsCreator(ctx context.Context, text, runner string) (c
 		return ctx, err
 	}
 	held := []string{runner}
-	if runner == "" {
+	if runner == "" && s.isHeld(ctx, l) {
+		held = []string{l.task}
+	} else if runner == "" {
 		held, _, err = s.candidates(ctx, l.agent)
 	}
 	if !slices.Contains(held, l.task) {
 		ctx = tasks.WithPossibleCreators(ctx, held)
 	}
 	return api.WithCreator(ctx, l.task), err
+}
+
+// isHeld reports whether a lease's agent is working on its task. That usual case needs no search.
+func (s *server) isHeld(ctx context.Context, l lease) bool {
+	t, err := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: l.task})
+	return err == nil && t.AgentID == l.agent && isClaimed(&t)
+}
+
+var heldStates = []string{"assigned", "running"}
+
+// isClaimed reports whether an agent holds a task for somebody. Its own effects and the record of a coding session are
+// nobody's request.
+func isClaimed(t *api.Task) bool {
+	return slices.Contains(heldStates, t.State) && !t.SelfLeased && t.Action != workspace.Action
 }
 
 // candidates returns the tasks that the caller may be working on. certain means that there is one, and that the caller
@@ -138,8 +154,7 @@ func (s *server) agentsOfCaller(ctx context.Context, me string) (agents callerAg
 	return agents, nil
 }
 
-// holders returns the agent of each task that these agents hold. An agent's own effects and the record of a coding
-// session are nobody's request, so they do not count.
+// holders returns the agent of each task that these agents have claimed.
 func (s *server) holders(ctx context.Context, agents []string) (map[string]string, error) {
 	wanted := map[string]bool{}
 	for _, agent := range agents {
@@ -150,14 +165,14 @@ func (s *server) holders(ctx context.Context, agents []string) (map[string]strin
 	}
 	holders := map[string]string{}
 	for _, agent := range agents {
-		filter := api.TaskFilter{AgentID: agent, States: []string{"assigned", "running"}, Limit: api.MaxPage}
+		filter := api.TaskFilter{AgentID: agent, States: heldStates, Limit: api.MaxPage, Newest: true, Brief: true}
 		for {
 			page, err := tasks.ListOp.Call(ctx, s.table, filter)
 			if err != nil {
 				return nil, err
 			}
 			for i := range page.Tasks {
-				if t := &page.Tasks[i]; wanted[t.AgentID] && !t.SelfLeased && t.Action != workspace.Action {
+				if t := &page.Tasks[i]; wanted[t.AgentID] && isClaimed(t) {
 					holders[t.TaskID] = t.AgentID
 				}
 			}
