@@ -11,9 +11,10 @@ import (
 // folders lists the folders of node/internal in layers, from the bottom up. A folder may import only
 // itself and lower layers, and none may import package node.
 var folders = [][]string{
-	{"advice", "cache", "contain", "fastjson", "files", "hostmemory", "inproc", "outage", "pattern", "refpage", "slim", "sorting", "stream", "testhook", "yamlfile"},
+	{"advice", "cache", "contain", "files", "hostmemory", "inproc", "outage", "pattern", "refpage", "slim", "sorting", "stream", "testhook", "yamlfile"},
 	{"merkle"},
 	{"problem"},
+	{"fastjson"},
 	{"a2awire", "ops", "spec"},
 	{"cluster"},
 	{"audit", "auth", "collab"},
