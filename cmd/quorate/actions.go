@@ -53,7 +53,7 @@ func (c *termFlags) terms(s *api.TaskSpec) (err error) {
 	if s.Rollback, err = hookFlag("--rollback", c.Rollback, c.OnFailure); err != nil {
 		return err
 	}
-	if s.Rollback == nil && c.OnFailure == "session" { // the task itself has nothing to undo
+	if s.Rollback == nil && c.OnFailure == "session" && s.SessionID != "" { // the task itself has nothing to undo
 		s.Rollback = json.RawMessage(`{"on_failure":"session"}`)
 	}
 	if c.Approvers != 0 || len(c.AllowedBy) > 0 {

@@ -7,7 +7,7 @@ import (
 )
 
 func TestOnFailureSessionNeedsNoRollback(t *testing.T) {
-	var s api.TaskSpec
+	s := api.TaskSpec{SessionID: "trip"}
 	if err := (&termFlags{OnFailure: "session"}).terms(&s); err != nil || string(s.Rollback) != `{"on_failure":"session"}` {
 		t.Errorf("the rollback is %q (%v), want only on_failure", s.Rollback, err)
 	}

@@ -180,6 +180,13 @@ func (l *Limits) Hook(name string, h api.Hook, target string) (out ledger.Hook, 
 	return out, l.CheckJSON(name+".input", h.Input)
 }
 
+// NamesTask reports whether a task's verify or rollback field names a task. It may name only a person, or only fail
+// the session.
+func NamesTask(hook json.RawMessage) bool {
+	var h api.Hook
+	return len(hook) > 0 && json.Unmarshal(hook, &h) == nil && h.Action != ""
+}
+
 // onlyFailsSession reports whether a rollback hook is that of a step with nothing to undo, whose failure rolls back
 // its session.
 func onlyFailsSession(h api.Hook) bool {

@@ -64,9 +64,7 @@ func (w *Worker) newAttempt(t *api.Task, l *api.Lease) *attempt {
 	a := &attempt{Worker: w, lease: *l, once: api.ExactlyOnce(t.Guarantee)}
 	a.unverifiable = a.once && len(t.Verify) == 0
 	a.lease.LeaseSeconds = t.LeaseSeconds
-	var verify api.Hook
-	_ = json.Unmarshal(t.Verify, &verify) // absent, or validated at submission
-	a.automatic = a.once && (verify.Action != "" || present(t.Rollback))
+	a.automatic = a.once && (spec.NamesTask(t.Verify) || spec.NamesTask(t.Rollback))
 	if t.AttemptTimeoutSeconds > 0 { // after a takeover this limit is too late, but the shard leader enforces the original one
 		a.limit = time.Now().Add(time.Duration(t.AttemptTimeoutSeconds * float64(time.Second)))
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/node/internal/admin/health"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/keyed"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
@@ -154,7 +155,7 @@ func (x taskPage) Forceable() bool {
 func (x taskPage) Repeats() bool { return x.Epoch > 0 && api.ExactlyOnce(x.Guarantee) }
 
 // Undoable reports whether the task can be rolled back.
-func (x taskPage) Undoable() bool { return x.State == "completed" && len(x.Rollback) > 0 }
+func (x taskPage) Undoable() bool { return x.State == "completed" && spec.NamesTask(x.Rollback) }
 
 // changes is the difference between a task's input and that of the last completed task with the
 // same capability.

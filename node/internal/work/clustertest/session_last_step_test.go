@@ -27,5 +27,12 @@ func TestStepWithNothingToUndoRollsBackItsSession(t *testing.T) {
 		c.Settle("w", undo, api.Settlement{Verdict: api.VerdictComplete})
 		c.AwaitState(booking, "rolled_back")
 		c.AwaitState(id, "failed")
+
+		last.SessionID = "sent"
+		c.Submit(last)
+		c.Settle("w", c.Lease("w"), api.Settlement{Verdict: api.VerdictComplete})
+		c.Submit(api.TaskSpec{Action: "book", Target: "hotel", SessionID: "sent", Rollback: json.RawMessage(`{"action":"cancel"}`)})
+		c.Settle("w", c.Lease("w"), api.Settlement{Verdict: api.VerdictComplete})
+		c.ExpectCode("irreversible", nodetest.Err(c.Nodes[0].RollbackSession(t.Context(), "sent", api.SessionRollback{By: "ann"})))
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
 func (b *bulk) purge(ctx context.Context, items []*bulkItem) {
@@ -124,7 +125,7 @@ func (b *bulk) refuseNeeded(ctx context.Context, items []*bulkItem, ancestors *a
 			x.refuse("its rollback has failed", "see `quorate task why "+x.TaskID+"`")
 		case workflow != "":
 			x.refuse("its workflow may still need it", "keep it until its workflow has completed, because a retry or rollback uses it; see `quorate task why "+workflow+"`")
-		case len(x.Rollback) > 0 && inOpenSession(x):
+		case spec.NamesTask(x.Rollback) && inOpenSession(x):
 			x.refuse("its session may still roll it back", "purge it when the session's tasks have finished")
 		}
 	}

@@ -251,7 +251,7 @@ func (n *Tasks) steps(ctx context.Context, fleet, session string) (steps []ledge
 
 // undoable reports whether a task declares a rollback or has undo steps.
 func undoable(t *api.Task) bool {
-	return t.Undos > 0 || len(t.Rollback) > 0 && string(t.Rollback) != "null"
+	return t.Undos > 0 || spec.NamesTask(t.Rollback)
 }
 
 // newestSteps truncates steps to the maximum that one saga can hold. If it drops any, the result part is a
