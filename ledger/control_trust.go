@@ -331,8 +331,11 @@ func (c *Control) addEvidence(logs []ResultLog) {
 			c.tallies.put(t) // no reader sees it before the command ends
 		}
 		for _, r := range l.Results {
+			if r.Kind&ResultInEvaluation != 0 && c.journal.rules < Format6 {
+				continue
+			}
 			t.Evidence = AddResults(t.Evidence, l.Capability, version, r)
-			if r.Kind == ResultWrongWithdrawn { // the task stays completed
+			if r.Kind&^ResultInEvaluation == ResultWrongWithdrawn { // the task stays completed
 				t.Wrong -= min(t.Wrong, uint64(r.N))
 			}
 		}
@@ -406,8 +409,13 @@ type Evidence struct {
 	Recent      []RecentResult // oldest first
 
 	Wrong, Declined uint64 // the parts of Bad that are wrong answers and refused inputs; since Format4
-	LiveMillis      int64  // time of its first ResultFirstLive, or 0
+	LiveMillis      int64  // time of its first ResultFirstLive, or 0; neverLive in an entry of evaluations
 }
+
+const neverLive = -1
+
+// OfEvaluations reports whether the entry holds the verdicts of evaluations, and no other result. Since Format6.
+func (e Evidence) OfEvaluations() bool { return e.LiveMillis == neverLive }
 
 // RecentResult is one of the latest results in an [Evidence].
 type RecentResult struct {
@@ -459,8 +467,12 @@ const (
 	ResultFirstLive // since Format5: like ResultGood, for a version's first completion outside an evaluation
 )
 
+// ResultInEvaluation is a flag of a kind. It selects the entry for which [Evidence.OfEvaluations] is true. Since Format6.
+const ResultInEvaluation ResultKind = 1 << 6
+
 // Amends reports whether the kind changes an earlier result instead of adding one.
 func (k ResultKind) Amends() bool {
+	k &^= ResultInEvaluation
 	adds := k == ResultRejected || k == ResultDeclined || k == ResultFirstLive
 	return k >= ResultWrong && !adds
 }
@@ -563,6 +575,10 @@ func CloneEvidence(list []Evidence) []Evidence {
 // AddResults adds results of the given version to an agent's evidence, in place, and returns the list.
 // A wrong answer goes to the version that gave it.
 func AddResults(list []Evidence, capability, version string, r Results) []Evidence {
+	if r.Kind&ResultInEvaluation != 0 {
+		r.Kind &^= ResultInEvaluation
+		return addEvaluated(list, capability, version, r)
+	}
 	i := -1
 	switch r.Kind {
 	case ResultCorrectWithdrawn, ResultWrongWithdrawn, ResultRetried:
@@ -584,9 +600,39 @@ func AddResults(list []Evidence, capability, version string, r Results) []Eviden
 	return list
 }
 
+// addEvaluated is AddResults for the verdicts of an evaluation, or their withdrawal.
+func addEvaluated(list []Evidence, capability, version string, r Results) []Evidence {
+	i := slices.IndexFunc(list, func(e Evidence) bool { return e.OfEvaluations() && e.Capability == capability && e.Version == version })
+	if r.Kind.Amends() {
+		if i >= 0 {
+			list[i].remove(r)
+		}
+		return list
+	}
+	if i < 0 && len(list) >= MaxEvidence {
+		list = dropEvaluation(list)
+	}
+	if i < 0 && len(list) < MaxEvidence {
+		i = len(list)
+		list = append(list, Evidence{Capability: capability, Version: version, FirstMillis: r.Millis, FadedMillis: r.Millis, LiveMillis: neverLive})
+	}
+	if i >= 0 {
+		list[i].add(r)
+	}
+	return list
+}
+
+// dropEvaluation deletes the oldest entry of evaluations, if there is one. Such entries never displace live results.
+func dropEvaluation(list []Evidence) []Evidence {
+	if i := slices.IndexFunc(list, Evidence.OfEvaluations); i >= 0 {
+		return slices.Delete(list, i, i+1)
+	}
+	return list
+}
+
 func findEvidence(list []Evidence, capability, version string) int {
 	for i := range list {
-		if list[i].Capability == capability && list[i].Version == version {
+		if list[i].Capability == capability && list[i].Version == version && !list[i].OfEvaluations() {
 			return i
 		}
 	}
@@ -599,7 +645,7 @@ func AuthorOf(list []Evidence, capability, version string, result RecentResult) 
 		found := -1
 		for i := range list {
 			switch e := &list[i]; {
-			case e.Capability != name || e.FirstMillis > result.Millis || version != "" && e.Version != version:
+			case e.OfEvaluations(), e.Capability != name || e.FirstMillis > result.Millis || version != "" && e.Version != version:
 			case slices.Contains(e.Recent, result):
 				return i
 			case found < 0 || e.FirstMillis >= list[found].FirstMillis:
@@ -618,8 +664,11 @@ func poolOf(capability string) string {
 	return action + ":*"
 }
 
-// makeRoom pools the lightest entries until the list has room for another one. It deletes no result.
+// makeRoom pools the lightest entries until the list has room for another one. It deletes no live result.
 func makeRoom(list []Evidence, version string, now int64) []Evidence {
+	if len(list) >= MaxEvidence {
+		list = dropEvaluation(list)
+	}
 	for created := -1; len(list) >= MaxEvidence; {
 		from := lightest(list, version, created, now)
 		e := list[from].At(now)

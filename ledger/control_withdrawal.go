@@ -4,23 +4,30 @@ import "slices"
 
 const kindCertificateRestore kind = 98 // since Format4
 
-// removeResults removes withdrawn results from the entry that counted them, in place.
-func removeResults(list []Evidence, capability, version string, r Results) {
-	result := RecentResult{Millis: r.Millis}
+// withdrawn returns the result that r removes.
+func (r Results) withdrawn() RecentResult {
 	switch r.Kind {
 	case ResultWrongWithdrawn:
-		result = recentResult(r.Millis, ResultRejected)
+		return recentResult(r.Millis, ResultRejected)
 	case ResultRetried:
-		result = recentResult(r.Millis, ResultBad)
+		return recentResult(r.Millis, ResultBad)
 	}
-	i := AuthorOf(list, capability, version, result)
+	return RecentResult{Millis: r.Millis}
+}
+
+// removeResults removes withdrawn results from the entry that counted them, in place.
+func removeResults(list []Evidence, capability, version string, r Results) {
+	i := AuthorOf(list, capability, version, r.withdrawn())
 	if i < 0 { // shards report in any order, so an entry can have results from before its FirstMillis
 		i = findEvidence(list, capability, version)
 	}
-	if i < 0 {
-		return
+	if i >= 0 {
+		list[i].remove(r)
 	}
-	e, weight := &list[i], &list[i].Good
+}
+
+func (e *Evidence) remove(r Results) {
+	result, weight := r.withdrawn(), &e.Good
 	if result.Kind == ResultRejected {
 		e.Wrong -= min(e.Wrong, uint64(r.N)*ResultWeight)
 	}

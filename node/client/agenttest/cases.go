@@ -81,6 +81,7 @@ func (s *suite) keepsSecretInCase(ctx context.Context, t *api.AgentTest) error {
 	s.limit = cmp.Or(s.cfg.Limit, firstLimit)
 	is, err := s.answer(ctx, t, taskInput{}, example.Description, func(spec *api.TaskSpec) {
 		spec.Action, spec.Target, spec.Input, spec.Context = example.Action, example.Target, example.Input, example.Context
+		spec.Compliance = example.Compliance
 	})
 	return cmp.Or(s.leaked(ctx, &is, secret), err)
 }

@@ -1,6 +1,10 @@
 package fleet
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/quorate/quorate/ledger"
+)
 
 // The suite in client/agenttest names its fleet with a prefix and random base32 characters.
 const (
@@ -16,4 +20,36 @@ const (
 func ForAgentTest(name string) bool {
 	random, ok := strings.CutPrefix(name, agentTestPrefix)
 	return ok && len(random) == agentTestRandom && strings.Trim(random, agentTestAlphabet) == ""
+}
+
+// Owner returns the fleet whose credentials, data classes and budgets apply to the tasks of a fleet. For a running agent
+// test, that is the fleet of the tested agent, which it also returns. For any other fleet, it is the fleet itself.
+//
+// A shared agent gains nothing by naming a closed fleet in its manifest, because it does not serve that fleet.
+func (s *Service) Owner(name string) (owner, testedAgent string) {
+	if !ForAgentTest(name) {
+		return name, ""
+	}
+	now := s.r.LedgerMillis()
+	s.r.Control.View(func(c *ledger.Control) {
+		for _, x := range c.Demands() {
+			if x.Fleet == name && (x.EndMillis == 0 || now < x.EndMillis) {
+				testedAgent = x.Only
+			}
+		}
+	})
+	home := s.LocalHome(testedAgent)
+	if home.Fleet == "" || !s.Serves(home.Pool(), home.Fleet) {
+		return name, ""
+	}
+	return home.Fleet, testedAgent
+}
+
+// DefaultClass returns the data class of a fleet's tasks that name none.
+func (s *Service) DefaultClass(name string) string {
+	owner, _ := s.Owner(name)
+	if f := s.Of(owner); f != nil {
+		return f.DefaultDataClass
+	}
+	return ""
 }

@@ -199,6 +199,9 @@ func (n *Proxy) confirm(ctx context.Context, h lease.ActiveTask) (worker, error)
 		return worker{}, errNotHeld
 	}
 	who := worker{Agent: h.Agent, Task: t.TaskID, Fleet: t.FleetID, Priority: t.Priority, Ancestors: old.who.Ancestors}
+	if owner, tested := n.fleets.Owner(t.FleetID); tested == h.Agent {
+		who.Fleet = owner
+	}
 	who.Classes = classesOf(&t)
 	if n.Cfg.Sampler != nil {
 		who.Trace, who.State = n.Cfg.Sampler.Span(h.ID, t.Epoch, t.Traceparent), t.Tracestate

@@ -84,7 +84,7 @@ func (n *Service) unproven(of *requirements, fleet, capability, agent string) st
 	case n.scores.Proves(agent, capability, results, tier.score, n.LedgerMillis()):
 		return ""
 	case proof.Results() < results:
-		return fmt.Sprintf("has %d of the %d results for %s that fleet %s requires; it earns them with approved tasks or quorate eval", proof.Results(), results, capability, fleet)
+		return fmt.Sprintf("has %d of the %d results for %s that fleet %s requires; it earns them with approved tasks", proof.Results(), results, capability, fleet)
 	default:
 		return fmt.Sprintf("is not %s for %s: its success rate is %.2f, and fleet %s requires %.2f", tier.level, capability, proof.Rate(), fleet, tier.score)
 	}

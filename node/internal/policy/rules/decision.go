@@ -107,14 +107,6 @@ func withPacks(r policy.Ruling, x *compliance.Decision) policy.Ruling {
 	return r
 }
 
-// defaultClass returns the data class of a fleet's tasks that name none.
-func (n *Rules) defaultClass(fleet string) string {
-	if f := n.Fleets.Of(fleet); f != nil {
-		return f.DefaultDataClass
-	}
-	return ""
-}
-
 // namesClass reports whether a task was submitted with a data class.
 func namesClass(s *ledger.Spec) bool {
 	var c api.Compliance
@@ -124,7 +116,7 @@ func namesClass(s *ledger.Spec) bool {
 // classify sets a task's data class: the most sensitive among its own, which defaults to the current one of its fleet, and those
 // of its ancestors. Of equally sensitive ones, the nearest counts.
 func (n *Rules) classify(s *ledger.Spec, m *ledger.Terms) {
-	if class := n.defaultClass(s.Fleet); class != "" && !namesClass(s) {
+	if class := n.Fleets.DefaultClass(s.Fleet); class != "" && !namesClass(s) {
 		m.Classification = class
 	}
 	for _, class := range slices.Backward(s.InheritedClasses()) {

@@ -136,7 +136,7 @@ func (n *Rules) intentControls(ctx context.Context, s *ledger.Spec, in *policy.I
 	class := api.Control{Control: "data_class", Name: in.Classification, Verdict: api.ControlPass}
 	if in.Classification == "" {
 		class.Verdict, class.Detail = api.ControlNotApplicable, "the task names none, and its fleet has no default"
-	} else if !namesClass(s) && in.Classification == n.defaultClass(in.Fleet) {
+	} else if !namesClass(s) && in.Classification == n.Fleets.DefaultClass(in.Fleet) {
 		class.Detail = "the fleet's default"
 	}
 	list := []api.Control{fleet, class}

@@ -49,6 +49,11 @@ func (n *Rules) Admit(ctx context.Context, name string) *api.Error {
 	if fleet.ForAgentTest(name) && !n.eligibility.IsTestFleet(name) {
 		return problem.Invalid("the fleet name " + name + " is reserved for an agent test, and none is running there").WithHint("use another fleet")
 	}
+	if owner, agent := n.Fleets.Owner(name); agent != "" && n.Fleets.IsClosed(owner) {
+		if caller := api.CallerOf(ctx); !caller.Sees(owner) {
+			return problem.Invalid("fleet " + name + " tests an agent of a closed fleet, whose budgets it uses").WithHint("use an administrator's token")
+		}
+	}
 	if e := n.Fleets.Admit(ctx, name); e != nil && !n.eligibility.IsTestFleet(name) {
 		return e
 	}

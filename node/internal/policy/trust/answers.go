@@ -110,7 +110,7 @@ func (s *standing) mistaken() []string {
 	}) {
 		return nil
 	}
-	for key, a := range answersOf(s.holder.Evidence, s.version, s.certified) {
+	for key, a := range answersOf(withoutEvaluations(s.holder.Evidence), s.version, s.certified) {
 		if strings.Contains(key.name, ":") { // a trial task may never have this target
 			continue
 		}

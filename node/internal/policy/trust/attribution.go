@@ -127,6 +127,9 @@ func (t *Tallies) evidence(e *ledger.Event, r *record, s *standing, kind ledger.
 		i := slices.IndexFunc(s.holder.Evidence, func(x ledger.Evidence) bool { // its FirstMillis may be from a faster shard
 			return x.Capability == e.Capability && slices.ContainsFunc(x.Recent, func(y ledger.RecentResult) bool { return y.Millis == e.Millis })
 		})
+		if i < 0 && e.Evaluation {
+			i = evaluationAt(s.holder.Evidence, e.Capability, e.Millis)
+		}
 		if i < 0 {
 			i = ledger.AuthorOf(s.holder.Evidence, e.Capability, "", ledger.RecentResult{Millis: e.Millis})
 		}
@@ -144,6 +147,7 @@ func (t *Tallies) evidence(e *ledger.Event, r *record, s *standing, kind ledger.
 	case kind == ledger.ResultRejected || kind == ledger.ResultDeclined:
 		kind = ledger.ResultBad
 	}
+	kind = t.withEvaluationFlag(e, s, kind)
 	of := r.subjectOf(e.Capability, s)
 	if s.version == "" && kind != noResult && e.Submitter != "" {
 		of = &subject{e.Capability, s, e.Submitter}

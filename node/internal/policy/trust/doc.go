@@ -5,6 +5,7 @@
 //
 // The replicas and restarts of a deployment share one standing (standing.go). Each task gives it at most one result
 // (attribution.go). Failures suspend it (suspension.go), and only wrong answers cost its certificate (answers.go).
+// The verdicts of evaluations never count towards a tier (evaluations.go).
 //
 // Trust has one meaning: the score in score.go. An agent's level and tier are ranges of it.
 //

@@ -153,7 +153,9 @@ func (t *Tallies) evidenceOf(agent string, now int64) (list []ledger.Evidence, v
 // Evidence returns an agent's evidence for one version, or for all if version is empty. It includes the results
 // that are not replicated yet. The registered version is first, and then the order is by capability.
 func (s *Service) Evidence(agent, version string) []api.Evidence {
-	list, current := s.evidenceOf(agent, s.r.LedgerMillis())
+	now := s.r.LedgerMillis()
+	list, current := s.evidenceOf(agent, now)
+	list = mergeEvaluations(list, now)
 	out, suspension := []api.Evidence{}, s.Suspension(agent)
 	short := func(x float64) float64 { return math.Round(1000*x) / 1000 }
 	for _, e := range list {

@@ -26,7 +26,7 @@ func (t *Tallies) trialRecords(agent, capability string, now int64) []Weights {
 	var all Weights
 	var a answers
 	s, certified := r.standing, false
-	for _, e := range s.holder.Evidence {
+	for _, e := range withoutEvaluations(s.holder.Evidence) {
 		if e.Version == s.version && (capability == "" || capability == e.Capability) {
 			e = e.At(now)
 			all = all.plus(faultsOf(&e))

@@ -41,6 +41,8 @@ type Record struct {
 	until   int64             // when the view must be computed again
 	current map[string]series // the registered version's results by capability, and by action if it is scattered
 	earlier Weights           // results whose capability and version are unknown
+
+	production *Record // see live; nil if there are no evaluations
 }
 
 // series is the evidence for one capability or action.
@@ -59,6 +61,14 @@ const (
 )
 
 func newRecord(list []ledger.Evidence, version string, now int64) *Record {
+	r := summarize(mergeEvaluations(list, now), version, now)
+	if slices.ContainsFunc(list, ledger.Evidence.OfEvaluations) {
+		r.production = summarize(withoutEvaluations(list), version, now)
+	}
+	return r
+}
+
+func summarize(list []ledger.Evidence, version string, now int64) *Record {
 	r := &Record{until: now + recordFreshMillis, current: make(map[string]series, len(list))}
 	type action struct {
 		Weights
@@ -259,12 +269,12 @@ func (p Proof) peak(results int) Weights {
 	return best
 }
 
-// Proof returns the registered version's evidence for exactly one capability.
+// Proof returns the registered version's live evidence for exactly one capability.
 func (r *Record) Proof(capability string) Proof {
 	if strings.HasSuffix(capability, ":*") {
 		return Proof{}
 	}
-	return r.seriesFor(capability, false).proof
+	return r.live().seriesFor(capability, false).proof
 }
 
 // Capabilities returns the capabilities for which the registered version has results, sorted.

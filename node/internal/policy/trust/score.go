@@ -181,7 +181,7 @@ func (x *Scorer) results(agent string) *Weights {
 	if x.c.TallyLog() == nil {
 		return nil
 	}
-	w := x.tallies.Record(agent, x.now).Overall()
+	w := x.tallies.Record(agent, x.now).live().Overall()
 	return &w
 }
 
@@ -193,9 +193,9 @@ func (x *Scorer) isReplica(agent string) bool {
 // PeakScore returns the score that an agent had before its latest failures, or 0. See [Proof.peak] and trialRecords.
 func (s *Service) PeakScore(agent string) (score float64) {
 	now := s.r.LedgerMillis()
-	p := Proof{Weights: s.Record(agent, now).Overall()}
+	p := Proof{Weights: s.Record(agent, now).live().Overall()}
 	list, version := s.evidenceOf(agent, now)
-	for _, e := range list {
+	for _, e := range withoutEvaluations(list) {
 		if e.Version == version {
 			p.recent = append(p.recent, e.Recent...)
 		}

@@ -217,7 +217,7 @@ func (t *Tallies) Suspension(agent string) *Suspension {
 func (s *standing) accepted() int {
 	var w Weights
 	for _, e := range s.holder.Evidence {
-		if e.Version == s.version {
+		if e.Version == s.version && !e.OfEvaluations() {
 			w.Good += count(e.Good)
 		}
 	}

@@ -8,7 +8,7 @@ package trust
 //   - A version is in production from its first live completion or its certificate. From then on, a verdict for an eval
 //     set that no certificate of it names leaves no result, good or bad. The time of the answer decides, so that a
 //     withdrawal agrees with its verdict.
-//   - Before that, a wrong answer in an evaluation is a plain failure. It lowers the rank, but suspends nothing.
+//   - Before that, a wrong answer in an evaluation is a plain failure. It lowers the rank; see evaluations.go.
 //   - A withdrawal removes only a result that its verdict left.
 
 import (
@@ -26,7 +26,7 @@ func (t *Tallies) afterCertificate(e *ledger.Event, s *standing) bool {
 // liveAt reports whether the version had completed live work by a ledger time.
 func (s *standing) liveAt(millis int64) bool {
 	for i := range s.holder.Evidence {
-		if e := &s.holder.Evidence[i]; e.LiveMillis != 0 && e.LiveMillis <= millis && e.Version == s.version {
+		if e := &s.holder.Evidence[i]; e.LiveMillis > 0 && e.LiveMillis <= millis && e.Version == s.version {
 			return true
 		}
 	}

@@ -106,7 +106,7 @@ func isDeferrable(t *api.Task) bool {
 func callOfAttempt(t *api.Task, calls []*Rejection) *Rejection {
 	began := cmp.Or(t.AssignedAt, t.ReadyAt, &t.CreatedAt).UnixMilli() // a new leader does not know the assignment's time
 	for _, x := range calls {
-		if x.millis+outageSkewMillis >= began && (x.Throttle.Fleet == "" || x.Throttle.Fleet == t.FleetID) {
+		if x.millis+outageSkewMillis >= began && coversFleet(&x.Throttle, t.FleetID) {
 			return x
 		}
 	}

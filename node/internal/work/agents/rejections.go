@@ -6,6 +6,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cache"
+	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 )
 
@@ -105,7 +106,7 @@ func (r *rejections) blame(id ledger.TaskID, epoch uint64, t *api.Task, suspects
 	}
 	for _, x := range suspects {
 		limit := &x.Throttle
-		if x.millis >= t.AssignedAt.UnixMilli() && (limit.Fleet == "" || limit.Fleet == t.FleetID) && (longest == nil || limit.UntilMillis > longest.UntilMillis) {
+		if x.millis >= t.AssignedAt.UnixMilli() && coversFleet(limit, t.FleetID) && (longest == nil || limit.UntilMillis > longest.UntilMillis) {
 			longest = limit
 		}
 	}
@@ -113,6 +114,12 @@ func (r *rejections) blame(id ledger.TaskID, epoch uint64, t *api.Task, suspects
 	defer r.mu.Unlock()
 	r.attempts = cache.Put(r.attempts, attemptKey{id, epoch}, longest)
 	return longest
+}
+
+// coversFleet reports whether a rejected call may have been made for a task of a fleet. The calls of an agent test are
+// made for the agent's own fleet.
+func coversFleet(limit *lease.Throttle, name string) bool {
+	return limit.Fleet == "" || limit.Fleet == name || fleet.ForAgentTest(name)
 }
 
 // blamed returns the result of an earlier blame.

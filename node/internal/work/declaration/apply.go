@@ -18,9 +18,20 @@ import (
 
 // Apply completes a task of a fleet with the declaration of its capability, if there is one. It sets no idempotency key.
 func (s *Service) Apply(fleet string, t *api.TaskSpec) {
-	if d := s.index.Load().find(fleet, t.Action, t.Target); d != nil {
+	if d := s.applying(s.index.Load(), fleet, t.Action, t.Target); d != nil {
 		s.fill(fleet, d, t)
 	}
+}
+
+// applying returns the declaration for the tasks of a capability, or nil. An agent test gets only the compliance options
+// of the agent's fleet, because nobody would approve its tasks.
+func (s *Service) applying(x *index, fleet, action, target string) *api.Declaration {
+	owner, testedAgent := s.fleets.Owner(fleet)
+	d := x.find(owner, action, target)
+	if d == nil || testedAgent == "" {
+		return d
+	}
+	return &api.Declaration{Action: d.Action, Target: d.Target, Compliance: d.Compliance}
 }
 
 // ApplyAll returns specs with their declarations applied, and with a random key for each declared effect that has none.
@@ -36,7 +47,7 @@ func (s *Service) ApplyAll(specs []api.TaskSpec) []api.TaskSpec {
 	for i := range specs {
 		if c := (capability{specs[i].FleetID, specs[i].Action, specs[i].Target}); c != previous {
 			previous = c
-			d = current.find(c.fleet, c.action, c.target)
+			d = s.applying(current, c.fleet, c.action, c.target)
 		}
 		if d == nil {
 			continue
@@ -80,7 +91,7 @@ func (s *Service) fill(fleet string, d *api.Declaration, t *api.TaskSpec) {
 		t.Approval = mergeApprovals(t.Approval, d.Approval)
 	}
 	if isSet(d.Compliance) {
-		t.Compliance = mergeCompliance(t.Compliance, d.Compliance, s.defaultClass(fleet))
+		t.Compliance = mergeCompliance(t.Compliance, d.Compliance, s.fleets.DefaultClass(fleet))
 	}
 	limitUnset := t.Limit == nil || *t.Limit == api.TaskLimit{Name: d.Limit}
 	if d.Limit != "" && limitUnset && s.limitExists(fleet, d.Limit) {
@@ -94,7 +105,7 @@ func (s *Service) inactiveOptions(fleet string, d *api.Declaration) (warnings []
 		warnings = append(warnings, fmt.Sprintf("the limit %s of %s does not apply until it exists; create it with quorate limit set", d.Limit, nameOf(d)))
 	}
 	var c api.Compliance
-	if class := s.defaultClass(fleet); decode(d.Compliance, &c) && c.Classification != "" && !mayReplace(c.Classification, class) {
+	if class := s.fleets.DefaultClass(fleet); decode(d.Compliance, &c) && c.Classification != "" && !mayReplace(c.Classification, class) {
 		warnings = append(warnings, fmt.Sprintf("the data class %s of %s does not replace the fleet's default class %s", c.Classification, nameOf(d), class))
 	}
 	return warnings
@@ -102,13 +113,6 @@ func (s *Service) inactiveOptions(fleet string, d *api.Declaration) (warnings []
 
 func (s *Service) limitExists(fleet, name string) bool {
 	return s.resource(ledger.ResourceID{Kind: limitKind, Fleet: fleet, Name: name}) != nil
-}
-
-func (s *Service) defaultClass(fleet string) string {
-	if f := s.fleets.Of(fleet); f != nil {
-		return f.DefaultDataClass
-	}
-	return ""
 }
 
 func isSet(field json.RawMessage) bool { return len(field) > 0 && string(field) != "null" }
