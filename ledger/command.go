@@ -247,6 +247,9 @@ var commands = [256]commandInfo{
 	kindLendReservation: onTxn[LendReservation](Format6),
 	kindMarkBlock:       onTxn[MarkBlock](Format6),
 
+	// Data classes
+	kindTakeClasses: onTxn[TakeClasses](Format6),
+
 	// Shared children
 	kindUndoClaim: onTxn[UndoClaim](Format6),
 

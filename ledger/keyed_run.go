@@ -102,7 +102,7 @@ func (t *Tasks) createRun(k *keyHead) {
 	oldest.started = true
 	t.publishKey(k)
 	i, e := t.newRun(k, m, k.open, t.keyState(k))
-	t.inheritClasses(k, e)
+	t.takeClasses(e, k.classes, k.salt)
 	t.move(i, e, t.waitingState(e), false)
 }
 
@@ -171,7 +171,7 @@ func (t *Tasks) reopenRun(k *keyHead, e *entry) {
 	run.Queued = false
 	k.open = e.id
 	t.publishKey(k)
-	t.inheritClasses(k, e)
+	t.takeClasses(e, k.classes, k.salt)
 	if !t.isStale(k, e) {
 		return
 	}

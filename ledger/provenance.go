@@ -10,7 +10,7 @@ import (
 // each task therefore stores its provenance. Invariants:
 //
 //   - It is complete when the task is created, so it needs no ancestor, which retention may have deleted.
-//     Only a keyed run gains people and classes later; see joinRun and inheritClasses.
+//     A task gains classes with the data that it receives (task_classes.go), and a keyed run gains people (joinRun).
 //   - People and data classes pass down a tree. The authors of results pass up; see noteAuthor.
 //   - It is not part of the request's hash.
 
@@ -29,14 +29,17 @@ type Provenance struct {
 	Tokens     []string // the IDs of their tokens
 	Creators   []string // the [Principal].Creators of the submitter and the requesters
 	Sponsors   []string // the same for the tokens of agents that created a child or declared an action
-	Classes    []string // the data classes of its ancestors, nearest last
+	Classes    []string // the data classes of the data that it has received, then those of its ancestors, nearest last
 	CreatedIn  TaskID   // the ancestor whose holder created it other than by a step; since format 5
+
+	// ResultClass replaces the task's classes for its result. It is not inherited. Since format 6.
+	ResultClass string
 }
 
 // Encode returns the value of [Spec].Provenance, which is nil for the zero Provenance.
 func (p *Provenance) Encode() []byte {
 	b := appendString(nil, p.Token)
-	if len(p.Ancestors)+len(p.Requesters)+len(p.Tokens)+len(p.Creators)+len(p.Sponsors)+len(p.Classes) == 0 {
+	if len(p.Ancestors)+len(p.Requesters)+len(p.Tokens)+len(p.Creators)+len(p.Sponsors)+len(p.Classes)+len(p.ResultClass) == 0 {
 		if p.Token == "" {
 			return nil
 		}
@@ -46,8 +49,11 @@ func (p *Provenance) Encode() []byte {
 	for _, list := range p.lists() {
 		b = appendStrings(b, *list)
 	}
-	if !p.CreatedIn.IsZero() {
+	if !p.CreatedIn.IsZero() || p.ResultClass != "" {
 		b = append(b, p.CreatedIn[:]...)
+	}
+	if p.ResultClass != "" {
+		b = appendString(b, p.ResultClass)
 	}
 	return b
 }
@@ -70,8 +76,41 @@ func DecodeProvenance(b []byte) (p Provenance) {
 			*list = readStrings(&r)
 		}
 		copy(p.CreatedIn[:], r.rest())
+		p.ResultClass = readResultClass(&r)
 	}
 	return p
+}
+
+// readResultClass reads the part of an encoded provenance that follows its classes.
+func readResultClass(r *reader) string {
+	if len(r.rest()) <= len(TaskID{}) {
+		return ""
+	}
+	r.at += len(TaskID{})
+	return r.string()
+}
+
+// skipToClasses reads an encoded provenance up to its last list, and reports whether it has lists.
+func skipToClasses(r *reader) bool {
+	if len(r.rest()) == 0 {
+		return false
+	}
+	r.view()
+	if len(r.rest()) == 0 {
+		return false
+	}
+	ancestors := r.count(len(TaskID{}))
+	r.at += ancestors * len(TaskID{})
+	for range provenanceLists - 1 {
+		skipStrings(r)
+	}
+	return true
+}
+
+func skipStrings(r *reader) {
+	for range r.count(1) {
+		r.view()
+	}
 }
 
 // createdIn returns the CreatedIn of an encoded provenance, without allocating.
@@ -79,19 +118,10 @@ func createdIn(b []byte) (id TaskID) {
 	if len(b) < len(id) {
 		return id
 	}
-	r := newReader(b)
-	r.view()
-	if len(r.rest()) == 0 {
-		return id
+	if r := newReader(b); skipToClasses(&r) {
+		skipStrings(&r)
+		copy(id[:], r.rest())
 	}
-	ancestors := r.count(len(id))
-	r.at += ancestors * len(id)
-	for range provenanceLists {
-		for range r.count(1) {
-			r.view()
-		}
-	}
-	copy(id[:], r.rest())
 	return id
 }
 

@@ -27,7 +27,9 @@ func (t *Tasks) decideSteps(c Command) (o Outcome, ok bool) {
 	case *Spawn:
 		return t.spawn(c), true
 	case *ChildReport:
-		return t.childReport(c), true
+		return t.childReport(c, nil, [16]byte{}), true
+	case *TakeClasses:
+		return t.applyTakeClasses(c), true
 	case *ChildRelease:
 		return t.childRelease(c), true
 	case *Continue:

@@ -118,7 +118,7 @@ func (t *Tasks) spawn(c *Spawn) Outcome {
 	case id == c.Parent:
 		t.rejectChild(c, CircularWait, "a task cannot be its own child")
 	case e.state.Terminal() && !e.undoFailed():
-		t.sendReport(t.reportOf(e, c.StepRef))
+		t.sendOutcome(e, c.StepRef)
 	case e.steps != nil && len(e.steps.parents) >= maxWatchers:
 		t.rejectChild(c, TooManyDependents, tooManyDependentsDetail(id))
 	default:
@@ -200,11 +200,12 @@ func (t *Tasks) sendReport(c *ChildReport) {
 		t.sendToShard(shard, c)
 		return
 	}
-	t.childReport(c)
+	t.childReport(c, nil, [16]byte{})
 }
 
-// childReport updates a parent's step, even if the parent has finished: a retry needs the outcome.
-func (t *Tasks) childReport(c *ChildReport) Outcome {
+// childReport updates a parent's step, even if the parent has finished: a retry needs the outcome. classes and salt
+// are as in [TakeClasses].
+func (t *Tasks) childReport(c *ChildReport, classes []string, salt [16]byte) Outcome {
 	if c.State == 0 || c.State >= stepStateEnd || (c.State == StepFailed) != (c.Error != "") {
 		return Outcome{Code: Invalid, ID: c.Parent, Detail: "the report's state is unknown, or contradicts its error"}
 	}
@@ -245,6 +246,7 @@ func (t *Tasks) childReport(c *ChildReport) Outcome {
 		return e.outcome(OK, false)
 	}
 	if s.Child = c.Child; c.State != StepOpen {
+		t.receiveClasses(i, e, classes, salt)
 		t.childFinished(i, e, s, c)
 		return e.outcome(OK, false)
 	}
@@ -346,7 +348,7 @@ func (t *Tasks) stepsFinished(i uint32, e *entry) {
 	x.parents = nil
 	t.touch(i, e)
 	for _, p := range parents {
-		t.sendReport(t.reportOf(e, p.StepRef))
+		t.sendOutcome(e, p.StepRef)
 	}
 	t.releaseChildren(e)
 }

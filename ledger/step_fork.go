@@ -89,6 +89,9 @@ func (t *Tasks) fork(c *Fork) Outcome {
 	}
 	i, e := t.find(o.ID)
 	t.inheritSteps(e, source)
+	if t.journal.rules >= Format6 { // the original may have gained some since the proposer read it
+		t.receiveClasses(i, e, source.dataClasses().Sensitive(), source.saltFor())
+	}
 	for _, s := range rows {
 		if t.journal.rules >= Format6 && !w.dropped[s] && binding.undoesOnlyChildren(s) {
 			e.recoveryForUpdate().Undos++

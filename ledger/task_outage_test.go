@@ -19,6 +19,7 @@ func fullOutageCommands(id TaskID) []Command {
 		&FleetRetention{Fleet: "web", TaskMillis: 60_000, DeadLetterMillis: 120_000, By: "ann"},
 		&KeyCancel{KeyHash{1}, KeyMessageID{2}, "ann", "spam"},
 		&KeyDeleteForReason{KeyDelete{KeyRef{"web", "chat:user", "u7"}, "ann", true, 300}, "request 7"},
+		&TakeClasses{ID: id, Classes: []string{"personal"}, Salt: [16]byte{1}, Report: &ChildReport{StepRef: StepRef{id, "a", 1}, State: StepDone}},
 		&MarkBlock{ID: id, Block: "c0de.1", Left: true},
 		&PurgeTaskRows{Fleet: "pay", Kind: "key", Rows: []FleetRow{{id, 9}}, By: "ann"},
 		&PurgeControlRows{Fleet: "pay", Revision: 7, By: "ann", LastRecords: []uint64{5, 9}},

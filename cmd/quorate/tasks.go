@@ -511,7 +511,9 @@ func requestRows(t *api.Task) (rows [][]string) {
 	}
 	from := cmp.Or(t.Provenance, new(api.Provenance))
 	people := slices.Compact(slices.Sorted(slices.Values(slices.Concat(from.Requesters, from.Creators, from.Sponsors))))
+	classes := slices.DeleteFunc(slices.Clone(from.Classes), func(class string) bool { return class == from.DataClass })
 	for _, f := range [][]string{{"requester", text.Shown(t.SubmittedBy)}, {"behind it", text.Shown(strings.Join(people, ", "))}, {"data class", text.Shown(from.DataClass)},
+		{"other classes", text.Shown(strings.Join(classes, ", "))}, {"result class", text.Shown(from.ResultClass)},
 		{"key", text.Shown(t.IdempotencyKey)}, {"command", command}, {"description", text.Shown(t.Description)}} {
 		if f[1] != "" {
 			rows = append(rows, f)

@@ -27,6 +27,8 @@ type Approval struct {
 type Compliance struct {
 	Regulations    []string `json:"regulation_refs,omitempty"`
 	Classification string   `json:"data_classification,omitempty" doc:"Classification of the data that the task accesses"`
+
+	ResultClassification string `json:"result_classification,omitempty" doc:"The class of a handler's results, in place of the classes of its tasks. Only the handler's declaration counts, not a submission"`
 }
 
 // Checkpoint is an agent's saved progress.

@@ -8,7 +8,8 @@ const CreatorHeader = "X-Quorate-Creator"
 type creatorKey struct{}
 
 // WithCreator returns a context for the work of a task's holder. The tasks, actions, forks and schedules that are
-// created with it descend from that task, unless [TaskSpec].CreatorTaskID names another. An empty ID names none.
+// created with it descend from that task, unless [TaskSpec].CreatorTaskID names another. The task takes on
+// the sensitive data classes of what is read with it, and passes its own on with signals. An empty ID names none.
 func WithCreator(ctx context.Context, taskID string) context.Context {
 	return context.WithValue(ctx, creatorKey{}, taskID)
 }

@@ -8,8 +8,8 @@ import (
 
 // Provenance describes where a task comes from. The tasks that it creates inherit it.
 type Provenance struct {
-	DataClass  string   `json:"data_class,omitempty" doc:"Its own class, an inherited one or the fleet's default"`
-	Classes    []string `json:"inherited_classes,omitempty" doc:"The classes of its ancestors. The rules of each sensitive one apply"`
+	DataClass  string   `json:"data_class,omitempty" doc:"Its own class, an inherited one, that of data that it has received, or the fleet's default"`
+	Classes    []string `json:"inherited_classes,omitempty" doc:"The classes of its ancestors and of the data that it has received. The rules of each sensitive one apply"`
 	TokenID    string   `json:"token_id,omitempty" doc:"The submitter's token"`
 	Ancestors  []string `json:"ancestors,omitempty" doc:"Its root, and then up to 31 of its nearest ancestors. A fork descends from its original"`
 	Requesters []string `json:"requesters,omitempty" doc:"The submitters of its ancestors and the authors of their schedule. None of them can approve it"`
@@ -17,6 +17,8 @@ type Provenance struct {
 	Creators   []string `json:"creators,omitempty" doc:"The fleet's admins who created those tokens or the submitter's"`
 	Sponsors   []string `json:"sponsors,omitempty" doc:"Like creators, for agent tokens"`
 	Authors    []string `json:"authors,omitempty" doc:"The agents that wrote its steps or its descendants' results. None of them checks its result"`
+
+	ResultClass string `json:"result_class,omitempty" doc:"The class that its handler has declared for its result"`
 }
 
 // Owner is the caller that last wrote a stored object.

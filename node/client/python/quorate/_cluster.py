@@ -1,6 +1,7 @@
 """Requests to a cluster, with discovery, failover and retries. Every request sent here is idempotent."""
 
 import asyncio
+import contextvars
 import ipaddress
 import json
 import math
@@ -36,6 +37,13 @@ NO_LOCAL_NODE = (
 )
 
 T = TypeVar("T")
+
+# The task whose handler is running. It takes on the data classes of what it reads, and passes its own on with signals.
+handler_task: contextvars.ContextVar[str] = contextvars.ContextVar("quorate_handler_task", default="")
+
+
+def _handler_headers() -> dict[str, str]:
+    return {"X-Quorate-Creator": task} if (task := handler_task.get()) else {}
 
 
 @dataclass(frozen=True)
@@ -147,6 +155,8 @@ class Cluster:
                 headers["X-Quorate-Creator"] = body.creator
         else:
             data, headers = b"" if body is None else _codec.dump(body), self.headers
+        if handler_task.get() and (method == "GET" or path.endswith("/signals")):
+            headers = headers | _handler_headers()
         timeout = wait + RESPONSE_SECONDS + self.dialer.lookup_seconds
         try:
             async with asyncio.timeout(timeout), node.request(method, path, headers, data) as response:
@@ -170,6 +180,7 @@ class Cluster:
 
     async def download(self, node: Node, path: str, headers: Mapping[str, str]) -> AsyncGenerator[bytes, None]:
         """Yields a response body of any type and length as it arrives. Every failure is a QuorateError."""
+        headers = {**headers, **_handler_headers()}
         try:
             async with AsyncExitStack() as stack:
                 async with asyncio.timeout(RESPONSE_SECONDS + self.dialer.lookup_seconds):

@@ -12,6 +12,7 @@ from typing import Any
 
 from . import _codec, _round_trip
 from ._attempt import HANDED_OFF, STOPPED, Attempt, current
+from ._cluster import handler_task
 from ._config import log
 from ._context import AsyncContext, Context
 from ._errors import (
@@ -99,6 +100,7 @@ class Handler:
         """
         scope = contextvars.Context()
         scope.run(current.set, attempt)
+        scope.run(handler_task.set, attempt.id)
         if attempt.cluster.in_memory:
             scope.run(test_cluster.set, attempt.cluster)
         track_threads()

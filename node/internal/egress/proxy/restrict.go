@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // checkModels refuses a call that may use a model which its credential does not list.
@@ -37,21 +38,22 @@ func (c *call) checkModels(r *http.Request) error {
 	return nil
 }
 
-// classesOf returns a task's data class and the sensitive classes of its ancestors.
-func classesOf(t *api.Task) (classes []string) {
-	p := t.Provenance
-	if p == nil {
-		return nil
+// classesOf returns a task's data class and the sensitive classes of its ancestors and of the data that it has received.
+func classesOf(t *api.Task) []string {
+	all := tasks.DataClassesOf(t)
+	if all.Own == "" || ledger.Sensitive(all.Own) {
+		return all.Sensitive()
 	}
-	if p.DataClass != "" {
-		classes = append(classes, p.DataClass)
+	return append([]string{all.Own}, all.Sensitive()...)
+}
+
+// currentClasses bypasses the cache of leases, because a task gains classes while it runs.
+func (n *Proxy) currentClasses(ctx context.Context, w *worker) ([]string, error) {
+	t, err := n.tasks.Task(ctx, w.Task, 0)
+	if e := problem.FromOrNil(err); e != nil && e.Status == http.StatusNotFound { // it has just been deleted
+		return w.Classes, nil
 	}
-	for _, class := range p.Classes {
-		if ledger.Sensitive(class) {
-			classes = append(classes, class)
-		}
-	}
-	return classes
+	return classesOf(&t), err
 }
 
 // checkClasses refuses a call unless its credential lists the classes of every task that the call may belong to.
@@ -63,15 +65,22 @@ func (n *Proxy) checkClasses(ctx context.Context, c *call) error {
 		return problem.CallNotAllowed.Errorf("credential %s allows only the data classes %s, and %s", c.name, strings.Join(c.of.DataClasses, ", "), reason).
 			WithHint("%s", hint)
 	}
-	tasks, complete := n.possibleTasks(ctx, c)
+	possible, complete := n.possibleTasks(ctx, c)
 	if !complete {
 		return refuse("the task of this call is unknown", "call while the agent holds a task, and name it in the "+taskHeader+" header")
 	}
-	for _, w := range tasks {
-		if len(w.Classes) == 0 {
+	for i, w := range possible {
+		if slices.ContainsFunc(possible[:i], func(earlier worker) bool { return earlier.Task == w.Task }) {
+			continue
+		}
+		classes, err := n.currentClasses(ctx, &w)
+		if err != nil {
+			return err
+		}
+		if len(classes) == 0 {
 			return refuse("task "+w.Task+" has none", "submit the task with --data-class, or give its fleet a --default-data-class")
 		}
-		for _, class := range w.Classes {
+		for _, class := range classes {
 			if !slices.ContainsFunc(c.of.DataClasses, func(allowed string) bool { return pattern.Normal(allowed) == pattern.Normal(class) }) {
 				return refuse("task "+w.Task+" has the class "+class,
 					"use a credential that allows this class; if the call is for another task, name that in the "+taskHeader+" header")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
@@ -32,6 +33,7 @@ type index struct {
 	stored       []*ledger.Resource // sorted by fleet and name
 	decoded      map[*ledger.Resource]*api.Declaration
 	byCapability map[capability]*api.Declaration
+	resultClass  map[*api.Declaration]string // of those that have one
 }
 
 type capability struct{ fleet, action, target string }
@@ -48,6 +50,7 @@ func New(r *route.Router, fleets *fleet.Service) *Service {
 func (s *Service) reload() {
 	old := s.index.Load()
 	next := &index{decoded: map[*ledger.Resource]*api.Declaration{}, byCapability: map[capability]*api.Declaration{}}
+	next.resultClass = map[*api.Declaration]string{}
 	s.r.Control.View(func(c *ledger.Control) { next.stored = c.Resources(resourceKind) })
 	if slices.Equal(old.stored, next.stored) {
 		return
@@ -63,6 +66,9 @@ func (s *Service) reload() {
 		}
 		next.decoded[x] = d
 		next.byCapability[capability{x.Fleet, d.Action, d.Target}] = d
+		if class := resultClassOf(d); class != "" {
+			next.resultClass[d] = class
+		}
 	}
 	s.index.Store(next)
 }
@@ -93,6 +99,24 @@ func (x *index) find(fleet, action, target string) *api.Declaration {
 // Covers reports whether a declaration applies to the tasks of a capability.
 func (s *Service) Covers(fleet, action, target string) bool {
 	return s.index.Load().find(fleet, action, target) != nil
+}
+
+// ResultClass returns the data class that a capability's handler has declared for its results, or "".
+func (s *Service) ResultClass(fleet, action, target string) string {
+	x := s.index.Load()
+	if len(x.resultClass) == 0 {
+		return ""
+	}
+	owner, _ := s.fleets.Owner(fleet)
+	return x.resultClass[x.find(owner, action, target)]
+}
+
+func resultClassOf(d *api.Declaration) string {
+	var c api.Compliance
+	if !decode(d.Compliance, &c) {
+		return ""
+	}
+	return strings.TrimSpace(c.ResultClassification)
 }
 
 // Keyed reports whether a capability's handler is keyed, and returns the declared lifetime of its states.

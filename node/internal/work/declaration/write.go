@@ -146,7 +146,20 @@ func (s *Service) encode(agent *ledger.Agent, fleet string, d *api.Declaration) 
 	case d.Keyed && api.ExactlyOnce(d.Guarantee):
 		return nil, problem.BadParameter.Errorf("an effect cannot be keyed; call it from a keyed handler")
 	}
-	return encoded, cmp.Or(spec.CheckStateTTL(d.StateTTLSeconds), s.checkOptions(fleet, d))
+	return encoded, cmp.Or(spec.CheckStateTTL(d.StateTTLSeconds), s.checkOptions(fleet, d), s.checkResultClass(d))
+}
+
+func (s *Service) checkResultClass(d *api.Declaration) *api.Error {
+	class := resultClassOf(d)
+	switch {
+	case class == "":
+		return nil
+	case d.Keyed:
+		return problem.BadParameter.Errorf("a keyed handler cannot have a result_classification, because its result is its state; anonymise in a child")
+	case s.r.FormatOf(spec.ControlShard) < ledger.Format6:
+		return problem.BadParameter.Errorf("result_classification requires ledger format 6; finish the upgrade, and restart the worker")
+	}
+	return cmp.Or(spec.CheckNames("result_classification", class), spec.CheckText("result_classification", class))
 }
 
 // checkOptions validates a task that has all the options of d.

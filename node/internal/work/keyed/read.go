@@ -37,6 +37,8 @@ type query struct {
 
 	ClassesOf []ledger.KeyRef `json:"classes_of,omitempty"` // in place of Key
 
+	WithClasses bool `json:"with_classes,omitempty"` // also return the data classes of the state or the values
+
 	undecided ledger.TaskID // of the latest snapshot
 }
 
@@ -53,7 +55,8 @@ type snapshot struct {
 	Runs       []ledger.TaskID       `json:"runs,omitempty"`
 	Messages   []ledger.KeyMessageID `json:"messages,omitempty"`
 	NextRuns   ledger.KeyMessageID   `json:"next_runs,omitzero"`
-	Classes    [][]string            `json:"classes,omitempty"` // for each of ClassesOf
+	Classes    [][]string            `json:"classes,omitempty"`   // for each of ClassesOf
+	Sensitive  []string              `json:"sensitive,omitempty"` // see WithClasses
 }
 
 func (s *Service) read(ctx context.Context, q query) (snapshot, error) {
@@ -82,6 +85,9 @@ func (s *Service) readReplica(m *route.TaskMachine, q *query) (found snapshot, e
 		default:
 			found, err = readTaskValues(t, q.Task)
 		}
+		if err == nil && q.WithClasses {
+			found.Sensitive, err = readSensitive(t, q, &found, now)
+		}
 	})
 	return found, err
 }
@@ -95,6 +101,25 @@ func readKeyClasses(t *ledger.Tasks, keys []ledger.KeyRef, nowMillis int64) (fou
 		found.Classes = append(found.Classes, classes)
 	}
 	return found, nil
+}
+
+// readSensitive returns the sensitive classes of the state or the values in a snapshot.
+func readSensitive(t *ledger.Tasks, q *query, found *snapshot, nowMillis int64) (classes []string, err error) {
+	if len(found.Values) == 0 && len(found.Key.State) == 0 {
+		return nil, nil
+	}
+	writer := q.Task
+	if writer.IsZero() {
+		if classes, err = t.KeyClasses(q.Key, nowMillis); err != nil {
+			return nil, problem.Internal(err)
+		}
+		writer, _ = ledger.ParseTaskID(found.Key.LastTaskID) // its values outlive a state that it has deleted
+	}
+	task, _, err := t.Peek(writer)
+	if err != nil {
+		return nil, problem.Internal(err)
+	}
+	return append(classes, task.DataClasses().Sensitive()...), nil
 }
 
 func readTaskValues(t *ledger.Tasks, id ledger.TaskID) (snapshot, error) {
@@ -174,10 +199,17 @@ func (s *Service) Get(ctx context.Context, in api.KeyRef) (api.KeyedState, error
 	var found snapshot
 	err := s.atOwner(ctx, in, func(q query) (err error) {
 		q.Part = partState
+		q.WithClasses = s.tasks.TracksReader(ctx)
 		found, err = s.read(ctx, q)
 		return err
 	})
-	return found.Key, err
+	if err == nil {
+		err = s.tasks.NoteRead(ctx, found.Sensitive)
+	}
+	if err != nil {
+		return api.KeyedState{}, err
+	}
+	return found.Key, nil
 }
 
 // Reply returns the run that owns a message.
@@ -206,6 +238,9 @@ func (s *Service) Reply(ctx context.Context, in ReplyInput) (api.KeyedReply, err
 	}
 	run, err := s.tasks.Task(ctx, found.Owner, 0)
 	if run.CompletedAt != nil { // it may have been retried since
+		if err := s.tasks.NoteOutcomeRead(ctx, &run); err != nil {
+			return reply, err
+		}
 		reply.Task = &run
 	}
 	return reply, err

@@ -38,7 +38,11 @@ func (s *Service) values(ctx context.Context, q query, in ValuesQuery, end time.
 	if in.After != nil {
 		q.After = *in.After
 	}
+	q.WithClasses = s.tasks.TracksReader(ctx)
 	found, err := s.await(ctx, q, end)
+	if err == nil {
+		err = s.tasks.NoteRead(ctx, found.Sensitive)
+	}
 	out := api.PublishedValues{Values: map[string]json.RawMessage{}, Version: found.Version, Finished: found.Finished}
 	if err != nil || len(found.Values) == 0 {
 		return out, err

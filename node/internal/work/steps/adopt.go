@@ -252,6 +252,7 @@ func (a *adoption) attach(ctx context.Context, p *pool, c *candidate, n *ledger.
 		r, err := a.read(ctx, readRequest{ID: c.parent, Names: []string{c.Name}})
 		if len(r.Steps) == 1 && r.Steps[0].TaskID == c.ID.String() {
 			n.Value = r.Steps[0].Value
+			return a.tasks.PassClasses(ctx, c.parent, a.by.ID)
 		}
 		return err
 	}

@@ -40,7 +40,7 @@ func (s *Service) commitWithChildren(ctx context.Context, c *ledger.SaveSteps, a
 	if err != nil {
 		return o, err
 	}
-	return s.submitChildren(ctx, c, specs, at, have.Salted, s.outageTerms(asked, at, &have))
+	return s.submitChildren(tasks.WithParentClasses(ctx, have.Classes), c, specs, at, have.Salted, s.outageTerms(asked, at, &have))
 }
 
 // submitChildren admits the specs of the steps of c at the given indexes, and commits c.

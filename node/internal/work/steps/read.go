@@ -33,7 +33,8 @@ type readRequest struct {
 
 type readResponse struct {
 	api.StepPage
-	Salted      bool     `json:"salted,omitempty"` // the task's digests are salted
+	Salted      bool     `json:"salted,omitempty"`  // the task's digests are salted
+	Classes     []string `json:"classes,omitempty"` // its sensitive data classes
 	Seq         uint32   `json:"seq"`
 	Need        uint32   `json:"need,omitempty"`
 	First       []uint32 `json:"first,omitempty"` // for a read by name: each step's ledger.Step.First
@@ -148,6 +149,7 @@ func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err erro
 		r.Session, r.Owned, r.Path = t.Spec.Session, p.Owned, p.Path[:]
 		r.ParentRetries = t.Spec.Retry.RetriesForChild()
 		r.Salted = t.Txn != nil && t.Txn.Terms.Salt != [16]byte{}
+		r.Classes = t.DataClasses().Sensitive()
 		r.Traceparent, r.Tracestate, _ = spec.TraceOf(t.Spec.Context)
 	}
 	if q.Children && format >= ledger.Format4 {

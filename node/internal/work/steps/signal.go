@@ -44,6 +44,9 @@ func (s *Service) Signal(ctx context.Context, id string, r api.SignalRequest) (a
 	if !hasRole(ctx, api.RoleSubmitter, api.RoleAgent) {
 		return s.answer(ctx, tid, &r)
 	}
+	if err := s.tasks.NoteMessage(ctx, tid, r.Value); err != nil {
+		return api.Step{}, err
+	}
 	key := "k" + r.Key
 	if r.Key == "" { // the router may repeat the command
 		key = "r" + strconv.FormatUint(s.Random(), 36)
@@ -111,6 +114,9 @@ func (s *Service) answer(ctx context.Context, id ledger.TaskID, r *api.SignalReq
 		if invalid+failures != "" {
 			return api.Step{}, problem.InvalidAnswer.Errorf("the answer to %.80q is invalid: %s", r.Name, invalid+failures)
 		}
+	}
+	if err := s.tasks.NoteMessage(ctx, id, r.Value); err != nil {
+		return api.Step{}, err
 	}
 	if _, err = s.commit(ctx, id, &ledger.AnswerStep{ID: id, Name: r.Name, First: found.First[0], By: r.By, Value: r.Value}); err != nil {
 		return api.Step{}, err

@@ -54,7 +54,7 @@ func (s *Service) admitUndos(ctx context.Context, c *ledger.SaveSteps, asked []a
 			policy.MaxRetries = new(spec.UndoRetries)
 		}
 		t.RetryPolicy = &policy
-		task, err := s.tasks.CheckUndo(ctx, c.ID, t, have.Salted)
+		task, err := s.tasks.CheckUndo(tasks.WithParentClasses(ctx, have.Classes), c.ID, t, have.Salted)
 		if err != nil {
 			return inStep(c.Steps[i].Name, err)
 		}

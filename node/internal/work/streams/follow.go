@@ -54,6 +54,11 @@ func (s *Service) Follow(ctx context.Context, in FollowInput) error {
 		} else if ctx.Err() != nil {
 			return ctx.Err()
 		}
+		if len(r.Events) > 0 {
+			if err := s.tasks.NoteContentRead(ctx, id); err != nil {
+				return err
+			}
+		}
 		if len(r.Events) > 0 || q.Sync && !r.Ended {
 			if err := in.Send(r.Events); err != nil {
 				return err

@@ -32,6 +32,9 @@ func (s *Service) Open(ctx context.Context, in Name) (*Reader, error) {
 	case r.File == nil:
 		return nil, problem.FileNotFound.Errorf("task %s has no complete file %.80q", id, in.Name)
 	}
+	if err := s.tasks.NoteContentRead(ctx, id); err != nil {
+		return nil, err
+	}
 	q.Seq = r.Seq
 	f := &Reader{File: *r.File, part: &parts{s: s, ctx: ctx, request: q}}
 	f.ReadSeeker = io.NewSectionReader(f.part, 0, f.File.Size)

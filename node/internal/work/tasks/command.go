@@ -122,6 +122,9 @@ func (n *Tasks) taskCommand(b *builder, plain *ledger.Submit, s *api.TaskSpec, i
 		return nil, nil, err
 	}
 	terms.Self, task.Provenance = action != nil, b.inherited.provenance
+	if !terms.Self { // no handler performs an action
+		n.declareResultClass(task)
+	}
 	n.markExplicitRetries(task, s.RetryPolicy)
 	hashed := task
 	if b.child && task.Key != "" {

@@ -75,7 +75,13 @@ var (
 			if c := api.CallerOf(ctx); t.CreatedByStep && c.Sees(t.FleetID) {
 				t.SimilarEffects = n.SimilarEffects(ctx, &t)
 			}
-			return t, err
+			if err != nil {
+				return t, err
+			}
+			if err := n.NoteOutcomeRead(ctx, &t); err != nil {
+				return api.Task{}, err
+			}
+			return t, nil
 		}), ops.StaleReads)
 	FollowOp = ops.Declare(Ops, "follow_task", "", "Get a task when it changes.",
 		ops.View, ops.OfTask("Seen.TaskID"), func(n *Tasks, ctx context.Context, in FollowInput) (api.Task, error) {

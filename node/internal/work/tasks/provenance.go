@@ -81,6 +81,7 @@ func (n *Tasks) inheritanceFor(ctx context.Context, b *builder, s *api.TaskSpec,
 		return inherited, problem.From(err)
 	}
 	inherited.rejection = rejection
+	addParentClasses(ctx, &p)
 	if p.TooLarge() {
 		return inherited, problem.Invalid(fmt.Sprintf("more than %d people or data classes are behind the task", ledger.MaxRequesters)).WithHint("submit it without a parent")
 	}
@@ -138,6 +139,11 @@ func (n *Tasks) AncestorsInFleet(ctx context.Context, t *api.Task) (list []ledge
 // inherit adds to p what a task passes on, and returns its priority if that is known. Without authentication, names
 // count only along steps: one user has all roles.
 func (n *Tasks) inherit(ctx context.Context, p *ledger.Provenance, from ledger.TaskID, fleet string, byStep bool) (priority string, _ error) {
+	if !byStep { // the ledger or WithParentClasses supplies the latest classes otherwise
+		if err := n.awaitClasses(ctx, from); err != nil {
+			return "", err
+		}
+	}
 	o, err := n.originOf(ctx, from)
 	caller := api.CallerOf(ctx)
 	if o.fleet != "" && o.fleet != fleet && !caller.Sees(o.fleet) { // it must not reveal that fleet's people
@@ -249,7 +255,7 @@ func renderProvenance(t *ledger.Task) *api.Provenance {
 	}
 	p := ledger.DecodeProvenance(t.Spec.Provenance)
 	out := &api.Provenance{DataClass: class, Classes: p.Classes, TokenID: p.Token, Requesters: p.Requesters, TokenIDs: p.Tokens,
-		Creators: p.Creators, Sponsors: p.Sponsors, Authors: authors}
+		Creators: p.Creators, Sponsors: p.Sponsors, Authors: authors, ResultClass: p.ResultClass}
 	for _, id := range p.Ancestors {
 		out.Ancestors = append(out.Ancestors, id.String())
 	}

@@ -169,7 +169,7 @@ export class Cluster {
       let response: http.IncomingMessage;
       let bytes: Buffer;
       try {
-        response = await node.request("GET", path, { ...this.headers, Accept: "text/event-stream" }, "", scope);
+        response = await node.request("GET", path, asHandler({ ...this.headers, Accept: "text/event-stream" }), "", scope);
         const open = response.statusCode === 204 || (response.statusCode === 200 && response.headers["content-type"]?.startsWith("text/event-stream"));
         if (open) return (this.answered(node, response.headers), { node, response });
         bytes = await bodyOf(response);
@@ -216,6 +216,7 @@ export class Cluster {
     const body = o.raw ?? (o.body === undefined ? "" : JSON.stringify(o.body));
     let headers = o.contentType ? { ...this.headers, "Content-Type": o.contentType } : this.headers;
     if (o.creator) headers = { ...headers, "X-Quorate-Creator": o.creator };
+    if (method === "GET" || path.endsWith("/signals")) headers = asHandler(headers);
     const scope = new Scope(o.signal);
     const cancel = after((o.waitMs ?? 0) + responseMs + this.dialer.lookupMs, () => scope.abort(new Error("timed out")));
     let response: http.IncomingMessage;
@@ -317,4 +318,10 @@ function reachable(url: string, reportedBy: URL): boolean {
   const loopback = (host: string): boolean => /^(localhost|127(\.\d+){3}|\[::1\])$/.test(host);
   const host = URL.canParse(url) ? new URL(url).hostname : "";
   return !["", "0.0.0.0", "[::]"].includes(host) && (!loopback(host) || loopback(reportedBy.hostname));
+}
+
+/** Names the calling handler's task. It takes on the data classes of what it reads, and passes its own on with signals. */
+function asHandler(headers: Record<string, string>): Record<string, string> {
+  const task = current.getStore()?.attempt.lease.task_id;
+  return task ? { ...headers, "X-Quorate-Creator": task } : headers;
 }

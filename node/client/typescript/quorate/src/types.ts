@@ -60,7 +60,7 @@ export interface TaskOptions {
   priority?: "low" | "normal" | "high" | "critical";
   /** The classification of the data that the task accesses, for compliance rules. */
   dataClass?: string;
-  compliance?: { regulation_refs?: readonly string[]; data_classification?: string };
+  compliance?: { regulation_refs?: readonly string[]; data_classification?: string; result_classification?: string };
 }
 
 /** Limits how many of a capability's tasks run and start, across all workers. */

@@ -1,0 +1,53 @@
+package ledger
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+)
+
+func TestResultClassIsNotInherited(t *testing.T) {
+	for _, p := range []Provenance{{}, {Token: "t", Classes: []string{"personal"}, Ancestors: []TaskID{{1}}, CreatedIn: TaskID{1}}} {
+		p.ResultClass = "internal"
+		b := p.Encode()
+		got := classesIn(b, nil)
+		if got.Result != p.ResultClass || !slices.Equal(got.Inherited, p.Classes) || createdIn(b) != p.CreatedIn {
+			t.Errorf("%+v decodes as %+v, created in %s", p, got, createdIn(b))
+		}
+		var child Provenance
+		child.Inherit(TaskID{2}, new(DecodeProvenance(b)), "ann", "")
+		if child.ResultClass != "" {
+			t.Errorf("a child has the result class %q, want none", child.ResultClass)
+		}
+	}
+}
+
+func TestOutcomeWithoutSensitiveClassesAllocatesNothing(t *testing.T) {
+	s := testSpec()
+	s.Provenance = (&Provenance{Token: "t", Ancestors: []TaskID{{1}}, Requesters: []string{"ann"}}).Encode()
+	e, result := &entry{spec: s.Append(nil)}, []byte("1")
+	if n := testing.AllocsPerRun(10, func() { e.dataClasses().OfOutcome(StateCompleted, result, "") }); n != 0 {
+		t.Errorf("%g allocations, want 0", n)
+	}
+}
+
+func TestTakeClasses(t *testing.T) {
+	w := newOutageWorld(t, 1)
+	id := w.submit(RetryPolicy{})
+	if o := w.apply(id.Shard(), &TakeClasses{ID: id, Classes: []string{"public"}}); o.Code != Invalid {
+		t.Errorf("a class that is not sensitive: %+v, want Invalid", o)
+	}
+	take := &TakeClasses{ID: id, Classes: []string{"personal"}, Salt: [16]byte{1}}
+	w.do(id, take)
+	if o := w.apply(id.Shard(), take); !o.Replayed {
+		t.Errorf("a repetition: %+v, want Replayed", o)
+	}
+	for i := range 2 * maxTakenClasses {
+		w.do(id, &TakeClasses{ID: id, Classes: []string{fmt.Sprint("class", i)}})
+	}
+	task := w.get(id)
+	got := task.DataClasses()
+	if got.Own != "personal" || len(got.Inherited) != maxTakenClasses || task.Txn.Terms.Salt == ([16]byte{}) {
+		t.Errorf("got the class %q and %d others, want personal, %d others and a salt", got.Own, len(got.Inherited), maxTakenClasses)
+	}
+}

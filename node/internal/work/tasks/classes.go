@@ -1,0 +1,176 @@
+package tasks
+
+import (
+	"context"
+	"slices"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/policy/rules"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// A task that receives data takes on its sensitive classes; see [ledger.DataClasses]. The ledger applies that rule to
+// children and states. This file applies it to the data that a node hands over: the reads of a holder, which names its
+// task as the request's creator, and signals. The classes are committed first, so a request fails if they cannot be.
+
+// DataClassesOf returns the classes of a rendered task.
+func DataClassesOf(t *api.Task) ledger.DataClasses {
+	if p := t.Provenance; p != nil {
+		return ledger.DataClasses{Own: p.DataClass, Inherited: p.Classes, Result: p.ResultClass}
+	}
+	return ledger.DataClasses{}
+}
+
+// TracksReader reports whether a request's reads pass their classes to a task.
+func (n *Tasks) TracksReader(ctx context.Context) bool {
+	return api.CreatorOf(ctx) != "" && n.FormatOf(spec.ControlShard) >= ledger.Format6
+}
+
+// NoteRead gives sensitive classes to the task for which the caller reads, if there is one.
+func (n *Tasks) NoteRead(ctx context.Context, classes []string) error {
+	if len(classes) == 0 || !n.TracksReader(ctx) {
+		return nil
+	}
+	id, invalid := n.TaskID(api.CreatorOf(ctx))
+	if invalid != nil {
+		return nil // a task of another cluster
+	}
+	reader, err := n.recordedOrigin(ctx, id)
+	if err == nil && reader.fleet == "" {
+		return nil
+	}
+	has := ledger.DataClasses{Own: reader.class, Inherited: reader.Classes}
+	if err != nil || len(has.Lacks(classes)) == 0 || !n.mayReadFor(ctx, reader.fleet) {
+		return err
+	}
+	return n.giveClasses(ctx, id, classes)
+}
+
+// mayReadFor reports whether the caller may restrict a fleet's tasks, as it could by holding or signalling them.
+func (n *Tasks) mayReadFor(ctx context.Context, fleet string) bool {
+	c := api.CallerOf(ctx)
+	acts := ops.Unrestricted(&c) || ops.HasScope(&c, ops.Work) || ops.HasScope(&c, ops.Submit)
+	return acts && (c.Sees(fleet) || c.Fleet != "" && n.eligibility.Serves(c.Fleet, fleet))
+}
+
+// NoteOutcomeRead is NoteRead for the result or error of t.
+func (n *Tasks) NoteOutcomeRead(ctx context.Context, t *api.Task) error {
+	if !n.TracksReader(ctx) {
+		return nil
+	}
+	state, _ := ledger.ParseState(t.State) // a node has rendered it
+	return n.NoteRead(ctx, DataClassesOf(t).OfOutcome(state, t.Result, t.LastError))
+}
+
+// NoteContentRead is NoteRead for the stream or a file of a task.
+func (n *Tasks) NoteContentRead(ctx context.Context, id ledger.TaskID) error {
+	if !n.TracksReader(ctx) || api.CreatorOf(ctx) == id.String() {
+		return nil
+	}
+	classes, err := n.sensitiveClassesOf(ctx, id)
+	if err != nil {
+		return err
+	}
+	return n.NoteRead(ctx, classes)
+}
+
+// NoteMessage gives a task the sensitive classes of the task for which the caller sends it a value.
+func (n *Tasks) NoteMessage(ctx context.Context, to ledger.TaskID, value []byte) error {
+	if !n.TracksReader(ctx) || ledger.IsNull(value) {
+		return nil
+	}
+	sender, invalid := ledger.ParseTaskID(api.CreatorOf(ctx))
+	if invalid != nil {
+		return nil
+	}
+	return n.PassClasses(ctx, sender, to)
+}
+
+// PassClasses gives one task the sensitive classes of another.
+func (n *Tasks) PassClasses(ctx context.Context, from, to ledger.TaskID) error {
+	if from == to || n.FormatOf(spec.ControlShard) < ledger.Format6 {
+		return nil
+	}
+	classes, err := n.sensitiveClassesOf(ctx, from)
+	if err != nil || len(classes) == 0 {
+		return err
+	}
+	return n.giveClasses(ctx, to, classes)
+}
+
+// sensitiveClassesOf returns the current classes of a task, or none if the caller neither sees nor serves its fleet.
+func (n *Tasks) sensitiveClassesOf(ctx context.Context, id ledger.TaskID) ([]string, error) {
+	if err := n.awaitClasses(ctx, id); err != nil {
+		return nil, err
+	}
+	o, err := n.recordedOrigin(ctx, id)
+	c := api.CallerOf(ctx)
+	if err != nil || !c.Sees(o.fleet) && (c.Fleet == "" || !n.eligibility.Serves(c.Fleet, o.fleet)) {
+		return nil, err
+	}
+	return ledger.DataClasses{Own: o.class, Inherited: o.Classes}.Sensitive(), nil
+}
+
+// giveClasses ignores a task that has finished or does not exist, because it receives nothing.
+func (n *Tasks) giveClasses(ctx context.Context, id ledger.TaskID, classes []string) error {
+	a := n.Do(ctx, id.Shard(), []ledger.Command{&ledger.TakeClasses{ID: id, Classes: classes, Salt: rules.NewSalt()}})[0]
+	switch code := a.Outcome.Code; {
+	case a.Err != nil:
+		return problem.From(a.Err)
+	case code == ledger.OK, code == ledger.NotFound, code == ledger.TaskFinished:
+		return nil
+	}
+	return problem.Refused(a.Outcome, id)
+}
+
+// awaitClasses waits until the local replica, if there is one, has the classes that a task has gained.
+func (n *Tasks) awaitClasses(ctx context.Context, id ledger.TaskID) error {
+	if id.Shard() == spec.ControlShard || id.Shard() >= n.Shards() || n.FormatOf(spec.ControlShard) < ledger.Format6 {
+		return nil
+	}
+	m := n.TaskShard(id.Shard())
+	if m == nil {
+		return nil
+	}
+	if t, ok, _ := m.Peek(id); !ok || t.State == ledger.StateCompleted { // recordedOrigin asks the leader for a missing task
+		return nil
+	}
+	ctx, cancel := n.WithCallTimeout(ctx)
+	defer cancel()
+	return n.WaitCaughtUp(ctx, id.Shard())
+}
+
+type parentClassesKey struct{}
+
+// WithParentClasses returns a context for the children of a task whose current sensitive classes are known. It saves
+// waiting for the local replica.
+func WithParentClasses(ctx context.Context, classes []string) context.Context {
+	if len(classes) == 0 {
+		return ctx
+	}
+	return context.WithValue(ctx, parentClassesKey{}, classes)
+}
+
+// addParentClasses adds the classes of [WithParentClasses] that p lacks.
+func addParentClasses(ctx context.Context, p *ledger.Provenance) {
+	classes, _ := ctx.Value(parentClassesKey{}).([]string)
+	for _, class := range classes {
+		if !slices.Contains(p.Classes, class) {
+			p.Classes = append(slices.Clip(p.Classes), class)
+		}
+	}
+}
+
+// declareResultClass stores the class that the handler of a new task has declared for its results.
+func (n *Tasks) declareResultClass(task *ledger.Spec) {
+	class := n.Declarations.ResultClass(task.Fleet, task.Action, task.Target)
+	if class == "" {
+		return
+	}
+	p := ledger.DecodeProvenance(task.Provenance)
+	p.ResultClass = class
+	task.Provenance = p.Encode()
+}
