@@ -65,9 +65,9 @@ With --model, every model that a request names must be allowed, including fallba
 
 With --data-class, the task's class must be listed, and so must the sensitive classes of its ancestors and of the data that it has received. A call without X-Quorate-Task must be allowed for every task that its caller holds, of at most 63.
 
-With --mcp, see "quorate help mcp-servers". The proxy forwards POST with one JSON-RPC message, and DELETE, as far as --allow permits them. It answers GET with 405, so a client cannot resume a broken stream. It refuses batches, duplicate keys, unknown methods and members, compressed bodies, and Mcp-Method or Mcp-Name headers that disagree with the body. Rules see only tool calls, not the reading of resources and prompts. Budgets count requests, but not notifications, responses and subscriptions. If the server asks for input, the approval stays valid for the next round with the same arguments. So it does if the server is unreachable, or rejects the request with a status such as 401, 404 or 429.
-
 "credential put" warns about a placeholder secret such as EMPTY, which would be replaced in ordinary text. Store a long random string instead.
+
+With --mcp, see "quorate help mcp-servers". The proxy forwards POST with one JSON-RPC message, and DELETE, as far as --allow permits them. It answers GET with 405, so a client cannot resume a broken stream. It refuses batches, duplicate keys, unknown methods and members, compressed bodies, and Mcp-Method or Mcp-Name headers that disagree with the body. Rules see only tool calls, not the reading of resources and prompts. Budgets count requests, but not notifications, responses and subscriptions. If the server asks for input, the approval stays valid for the next round with the same arguments. So it does if the server is unreachable, or rejects the request with a status such as 401, 404 or 429.
 
 Some origins read %2F as a path separator, which could bypass a rule. A path segment with %2F therefore matches only a pattern that contains %2F:
 
