@@ -134,6 +134,9 @@ func removalWarning(old, next *ledger.Credential) string {
 	note("price", old.Prices, next.Prices)
 	note("model", old.Models, next.Models)
 	note("data-class", old.DataClasses, next.DataClasses)
+	if isMCP(old) && !isMCP(next) {
+		removed = append(removed, "--mcp")
+	}
 	if len(removed) == 0 {
 		return ""
 	}
