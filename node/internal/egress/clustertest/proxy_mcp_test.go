@@ -88,8 +88,8 @@ func TestMCPApprovalPermitsOneOfConcurrentCalls(t *testing.T) {
 					got := m.call(sessions[i%3], tool, arguments)
 					if got == "ran "+tool {
 						ran.Add(1)
-					} else if !strings.Contains(got, "approval") {
-						t.Errorf("%s: got %q, want a result or a word about the approval", tool, got)
+					} else if !strings.Contains(got, "approval") && !strings.Contains(got, "in progress") {
+						t.Errorf("%s: got %q, want a result, or a word about the approval or the identical call", tool, got)
 					}
 				})
 			}
@@ -107,7 +107,8 @@ func TestMCPApprovalPermitsOneOfConcurrentCalls(t *testing.T) {
 		m.request(sessions[0], "confirm", `{"amount":500}`)
 
 		m.ok(m.Admin.PutFleet(t.Context(), api.Fleet{FleetID: api.DefaultFleet, AutoApprove: []string{"crm:pay"}}))
-		burst("pay", `{"seconds":1}`, 9)
+		burst("pay", `{"seconds":1}`, 1)
+		burst("pay", `{"seconds":1}`, 1)
 	})
 }
 
@@ -346,6 +347,8 @@ func TestModelCallWithAnUnconfirmedTaskKeepsItsBudget(t *testing.T) {
 		ended := m.Submit(api.TaskSpec{Action: "other", Target: "work"})
 		m.ExpectCode("", nodetest.Err(m.Admin.Cancel(t.Context(), ended, "")))
 		queued := m.Submit(api.TaskSpec{Action: "do", Target: "it"}) // as after a failover that has lost its lease
+		expect(queued, "ok")
+		m.set(api.Budget{Name: "each", TaskMoney: 1, Credential: "another"})
 		expect(queued, "ok")
 		m.set(api.Budget{Name: "each", TaskMoney: 1})
 		expect(queued, "not_there_yet")

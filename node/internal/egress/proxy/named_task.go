@@ -84,8 +84,11 @@ func (n *Proxy) keepTaskBudget(ctx context.Context, c *call) error {
 // mayEscapeBudget reports whether a budget would count a call only if it belonged to a task of a fleet. An empty fleet
 // stands for any.
 func (n *Proxy) mayEscapeBudget(c *call, fleet string) bool {
-	return n.budgets.LimitsTasks() || slices.ContainsFunc(n.secrets.Budgets(), func(b *ledger.Budget) bool {
-		ofOtherFleet := b.Fleet != "" && b.Fleet != c.who.Fleet
-		return ofOtherFleet && (fleet == "" || fleet == b.Fleet)
+	return slices.ContainsFunc(n.secrets.Budgets(), func(b *ledger.Budget) bool {
+		if b.Credential != "" && b.Credential != c.name || b.Fleet != "" && fleet != "" && b.Fleet != fleet {
+			return false
+		}
+		perTask := b.Limit(ledger.MeterTaskTokens) > 0 || b.Limit(ledger.MeterTaskNano) > 0
+		return perTask || b.Fleet != "" && b.Fleet != c.who.Fleet
 	})
 }

@@ -7,8 +7,8 @@ package proxy
 // Invariants:
 //   - Concurrent calls derive the same key, so they share one request for approval.
 //   - The ledger leases an approved action to one instance ID, and each call has its own.
-//   - A series continues only after an action that has ended, or that needed no approval. It stops at a rejection, and
-//     at an exactly_once action whose outcome is unknown.
+//   - A series continues only after an action that has ended. It stops at a rejection, and at an
+//     exactly_once action whose outcome is unknown.
 //   - Session IDs and keys are MACs. They outlast an erasure, and must not confirm a guess of the arguments.
 
 import (
@@ -104,10 +104,14 @@ func (t *toolCall) obstacle(ctx context.Context, v api.ActionVerdict, approvals 
 		e := refuse("an identical call is using the approval of task %s", v.TaskID)
 		e.Retry = api.RetryLater
 		return e.WithHint("wait for its result; if you need a second call, call again afterwards to request another approval")
+	case v.Decision == api.DecisionInProgress: // its outcome may become unknown
+		e := refuse("an identical call (task %s) is in progress, and the rules forbid repeating it blindly", v.TaskID)
+		e.Retry = api.RetryLater
+		return e.WithHint("wait for its result; if you need a second call, call again afterwards")
 	case v.Decision == api.DecisionUnknown:
 		return refuse("an identical call (task %s) may have had its effect, and the rules forbid repeating it blindly", v.TaskID).
 			WithHint("ask a person to check, and to run `quorate task resolve %s --as completed|not-done --evidence TEXT`", v.TaskID)
-	case v.Decision == api.DecisionInProgress, v.Error != nil && v.Error.Code == ledger.KeyReused.String():
+	case v.Error != nil && v.Error.Code == ledger.KeyReused.String():
 		return nil
 	case state == ledger.StateCancelled:
 		stored, err := t.call.n.tasks.Task(ctx, v.TaskID, 0)
