@@ -81,7 +81,9 @@ func TestAgentTestBelongsToTheAgentsFleet(t *testing.T) {
 					declare(c, "ada", `{"data_classification":"internal"}`)
 				}
 				outsider := c.ClientIn("", "outsider", api.RoleAgent)
+				submitter := c.ClientIn("", "submitter", api.RoleSubmitter)
 				got := certify(c, token, m, "models", func(fleet string) {
+					c.ExpectCode("invalid_task", nodetest.Err(submitter.Submit(ctx, api.TaskSpec{FleetID: fleet, Action: "do", Target: "it"})))
 					if x.fleet.Closed {
 						c.ExpectCode("invalid_task", nodetest.Err(outsider.Submit(ctx, api.TaskSpec{FleetID: fleet, Action: "do", Target: "it"})))
 					}

@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/policy"
@@ -49,9 +50,11 @@ func (n *Rules) Admit(ctx context.Context, name string) *api.Error {
 	if fleet.ForAgentTest(name) && !n.eligibility.IsTestFleet(name) {
 		return problem.Invalid("the fleet name " + name + " is reserved for an agent test, and none is running there").WithHint("use another fleet")
 	}
-	if owner, agent := n.Fleets.Owner(name); agent != "" && n.Fleets.IsClosed(owner) {
-		if caller := api.CallerOf(ctx); !caller.Sees(owner) {
-			return problem.Invalid("fleet " + name + " tests an agent of a closed fleet, whose budgets it uses").WithHint("use an administrator's token")
+	if owner, agent := n.Fleets.Owner(name); agent != "" { // its tasks get the owner's credentials, but not its rules
+		caller := api.CallerOf(ctx)
+		takesPart := ops.Unrestricted(&caller) || ops.HasScope(&caller, ops.Operate) || ops.HasScope(&caller, ops.Work) && caller.SpeaksFor(agent)
+		if !takesPart || n.Fleets.IsClosed(owner) && !caller.Sees(owner) {
+			return problem.Invalid("fleet " + name + " tests an agent of another fleet, whose credentials and budgets it uses").WithHint("use an administrator's token")
 		}
 	}
 	if e := n.Fleets.Admit(ctx, name); e != nil && !n.eligibility.IsTestFleet(name) {
