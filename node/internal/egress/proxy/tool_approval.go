@@ -89,28 +89,27 @@ func (t *toolCall) declareInSeries(ctx context.Context, action api.ActionRequest
 
 // obstacle returns why an action that the call has not leased stops the series, or nil.
 func (t *toolCall) obstacle(ctx context.Context, v api.ActionVerdict, approvals int) error {
-	refuse := func(format string, args ...any) *api.Error {
-		e := problem.CallNotAllowed.TaskErrorf(v.TaskID, format, args...)
+	refuse := func(retry api.Retry, detail, hint string) *api.Error {
+		e := problem.CallNotAllowed.TaskErrorf(v.TaskID, "%s", detail).WithHint("%s", hint)
 		e.State = v.State
+		e.Retry = retry
 		return e
 	}
 	state, _ := ledger.ParseState(v.State) // an unknown state is not terminal
 	switch {
 	case v.Decision == api.DecisionWait:
-		e := refuse("%s:%s needs a person's approval, which task %s requests%s", t.call.name, t.call.message.Name, v.TaskID, t.describeApproval(ctx, v.TaskID))
-		e.Retry = api.RetryLater
-		return e.WithHint("ask an approver who is not behind this work to run `quorate task approve %s`, then call again with exactly the same arguments; an approval permits one call", v.TaskID)
+		return refuse(api.RetryLater,
+			fmt.Sprintf("%s:%s needs a person's approval, which task %s requests%s", t.call.name, t.call.message.Name, v.TaskID, t.describeApproval(ctx, v.TaskID)),
+			fmt.Sprintf("ask an approver who is not behind this work to run `quorate task approve %s`, then call again with exactly the same arguments; an approval permits one call", v.TaskID))
 	case v.Decision == api.DecisionInProgress && approvals > 0:
-		e := refuse("an identical call is using the approval of task %s", v.TaskID)
-		e.Retry = api.RetryLater
-		return e.WithHint("wait for its result; if you need a second call, call again afterwards to request another approval")
+		return refuse(api.RetryLater, "an identical call is using the approval of task "+v.TaskID,
+			"wait for its result; if you need a second call, call again afterwards to request another approval")
 	case v.Decision == api.DecisionInProgress: // its outcome may become unknown
-		e := refuse("an identical call (task %s) is in progress, and the rules forbid repeating it blindly", v.TaskID)
-		e.Retry = api.RetryLater
-		return e.WithHint("wait for its result; if you need a second call, call again afterwards")
+		return refuse(api.RetryLater, fmt.Sprintf("an identical call (task %s) is in progress, and the rules forbid repeating it blindly", v.TaskID),
+			"wait for its result; if you need a second call, call again afterwards")
 	case v.Decision == api.DecisionUnknown:
-		return refuse("an identical call (task %s) may have had its effect, and the rules forbid repeating it blindly", v.TaskID).
-			WithHint("ask a person to check, and to run `quorate task resolve %s --as completed|not-done --evidence TEXT`", v.TaskID)
+		return refuse(api.RetryNo, fmt.Sprintf("an identical call (task %s) may have had its effect, and the rules forbid repeating it blindly", v.TaskID),
+			fmt.Sprintf("ask a person to check, and to run `quorate task resolve %s --as completed|not-done --evidence TEXT`", v.TaskID))
 	case v.Error != nil && v.Error.Code == ledger.KeyReused.String():
 		return nil
 	case state == ledger.StateCancelled:
@@ -119,8 +118,8 @@ func (t *toolCall) obstacle(ctx context.Context, v api.ActionVerdict, approvals 
 			return err
 		}
 		if strings.HasPrefix(stored.LastError, "rejected by ") {
-			return refuse("the request for this call (task %s) was %s", v.TaskID, stored.LastError).
-				WithHint("do not try another way to do it, and tell your user; `quorate task retry %s` requests the approval again", v.TaskID)
+			return refuse(api.RetryNo, fmt.Sprintf("the request for this call (task %s) was %s", v.TaskID, stored.LastError),
+				fmt.Sprintf("do not try another way to do it, and tell your user; `quorate task retry %s` requests the approval again", v.TaskID))
 		}
 	case !state.Terminal():
 		return refusalOf(v)
