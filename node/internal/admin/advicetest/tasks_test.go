@@ -233,6 +233,8 @@ func rollback(o *operator) {
 }
 
 func retriedRollback(o *operator) {
+	undone := job
+	undone.Rollback = []byte(`{"action":"undo","target":"job","on_failure":"task"}`)
 	id := o.start(undone).fail()
 	o.take("undo", "job").fail()
 	o.why(id)
