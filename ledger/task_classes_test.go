@@ -51,3 +51,32 @@ func TestTakeClasses(t *testing.T) {
 		t.Errorf("got the class %q and %d others, want personal, %d others and a salt", got.Own, len(got.Inherited), maxTakenClasses)
 	}
 }
+
+func TestRepairedReportKeepsItsClasses(t *testing.T) {
+	c := newLossRun(t, 1)
+	var parent TaskID
+	var child *Declare
+	for child == nil || child.ID.Shard() == parent.Shard() {
+		parent = c.declare("parent", nil)
+		child = c.declaration("look", fmt.Sprint("look-", len(c.ids)), func(d *Declare) {
+			d.Spec.Parent = parent
+			d.Terms.Classification = "personal"
+		})
+	}
+	c.must(parent.Shard(), &SaveSteps{Claim: c.claim(parent), Steps: []NewStep{{Name: "look", Kind: StepChild, Task: child.Append(nil)}}})
+	c.settle()
+	before := map[uint32]shardCopy{parent.Shard(): c.checkpoint(parent.Shard())}
+	claim := c.claim(child.ID)
+	c.must(child.ID.Shard(), &Complete{ID: child.ID, Agent: claim.Agent, Epoch: claim.Epoch, Result: []byte(`"record"`)})
+	c.settle()
+
+	c.lose(before)
+	classes := func() []string { return DecodeProvenance(c.task(parent).Spec.Provenance).Classes }
+	if got := classes(); len(got) > 0 {
+		t.Fatalf("the restored parent has the classes %v, want none", got)
+	}
+	c.settle()
+	if got := classes(); !slices.Equal(got, []string{"personal"}) {
+		t.Errorf("after the repair, the parent has the classes %v, want personal", got)
+	}
+}

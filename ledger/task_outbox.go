@@ -72,7 +72,11 @@ func (l Letter) IsSagaAsk() bool { return len(l.Command) > 1 && kind(l.Command[1
 func (t *Tasks) Stuck() []TaskID { return slices.Clone(t.stuck) }
 
 func (t *Tasks) sendToShard(shard uint32, c Command) {
-	if !reconciled[c.kind()] {
+	message := c
+	if wrapper, ok := c.(*TakeClasses); ok && wrapper.Report != nil { // the repair of a report also sends its classes
+		message = wrapper.Report
+	}
+	if !reconciled[message.kind()] {
 		panic(fmt.Sprintf("ledger: invariant: no entry of links repairs a lost message of kind %d", c.kind()))
 	}
 	t.outbox.last++

@@ -26,7 +26,7 @@ type link struct {
 // links returns every kind of link. It is a function because the repairs send messages themselves.
 func links() []link {
 	return []link{
-		{messages: []kind{kindSpawn, kindChildReport, kindTakeClasses, kindChildRelease}, task: (*Tasks).reconcileChildren},
+		{messages: []kind{kindSpawn, kindChildReport, kindChildRelease}, task: (*Tasks).reconcileChildren},
 		{task: (*Tasks).reconcileSuccessors},
 		{messages: []kind{kindWatch, kindDependency}, task: (*Tasks).reconcileDependencies},
 		{messages: []kind{kindRollback, kindStepEnded}, task: (*Tasks).reconcileSaga},
