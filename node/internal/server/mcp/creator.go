@@ -78,8 +78,8 @@ func (s *server) isHeld(ctx context.Context, l lease) bool {
 
 var heldStates = []string{"assigned", "running"}
 
-// isClaimed reports whether an agent holds a task for somebody. Its own effects and the record of a coding session are
-// nobody's request.
+// isClaimed reports whether an agent holds a task that was submitted to it. Declared actions and the record of a coding
+// session have no separate submitter.
 func isClaimed(t *api.Task) bool {
 	return slices.Contains(heldStates, t.State) && !t.SelfLeased && t.Action != workspace.Action
 }
@@ -105,7 +105,7 @@ func (s *server) candidates(ctx context.Context, me string) (held []string, cert
 type callerAgents struct {
 	own     []string // the agents of its token, or only the one that it names
 	clients []string // those of them that are known to use MCP; an idle worker of another kind makes no calls
-	named   []string // the agent that it names, if somebody else has registered that
+	named   []string // the agent that it names, if another token has registered it
 }
 
 func (s *server) agentsOfCaller(ctx context.Context, me string) (agents callerAgents, _ error) {
