@@ -55,7 +55,8 @@ package: release
 	@ls -l dist/*.deb
 
 # Packages whose tests run clusters and workers in real time, on real sockets and disks.
-E2E = ./bench ./chaos ./chaos/e2e/applications ./chaos/e2e/backlog ./chaos/e2e/install ./chaos/e2e/thresholds ./chaos/proc ./cmd/quorate ./cmd/quorate/internal/crew ./node ./node/client ./node/client/execagent ./node/client/internal/workertest ./node/client/internal/conformance ./node/internal/admin/advicetest
+E2E = ./bench ./chaos ./chaos/e2e/applications ./chaos/e2e/backlog ./chaos/e2e/install ./chaos/e2e/thresholds ./chaos/proc ./cmd/quorate ./cmd/quorate/internal/crew ./node ./node/client ./node/client/execagent ./node/client/internal/workertest ./node/client/internal/conformance ./node/internal/admin/advicetest \
+	$(wildcard ./node/internal/*/e2etest)
 
 # Real-time tests mostly wait, so each core runs two.
 PARALLEL ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
@@ -64,7 +65,7 @@ PARALLEL ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
 TEST = RAPID_SEED=$${RAPID_SEED:-1} $(GOTEST) $(TOOLS) -timeout 15m -parallel 8 -vet=off
 
 # Tests of volume, without the prefix Test. Each takes several seconds, for its many seeds, cases, tasks or bytes.
-VOLUME = Chaos Sim MonthOfAFleet NeverTwoClusters LostHistoryAtRandomCuts Mutations WakeupSweep [A-Za-z]*Exhaustive \
+VOLUME = Chaos SiteSimulation Sim MonthOfAFleet NeverTwoClusters LostHistoryAtRandomCuts Mutations WakeupSweep [A-Za-z]*Exhaustive \
 	QueryBoundsLargeCounts GrowthDoublesCapacity GrownClusterAvoidsFullShards ShortMinorityStandsAside TenBudgets Headroom SmallTasksAndArchive \
 	BacklogWithStepsDrains WorkResumesAfterRetention LargestFile LargeAcrossNodes ManyAgentsAreListed ConstantMemory \
 	DamagedSurvivorLosesOnlyWhatItNames DamagedPayloadFailsOnlyItsTask DamagedNodeKeepsLastIntactBackup RepairOfAnyFile \
@@ -74,6 +75,18 @@ VOLUME = Chaos Sim MonthOfAFleet NeverTwoClusters LostHistoryAtRandomCuts Mutati
 	ConversationsStayWarm LimitsSkipGeneratedFilesFirst ErasedTextLeavesEveryFileAndAPI LimitUnderRandomFaults \
 	LargestCluster \
 	ShortRuns Bloom LineWithErrorIsNotHarmless LargeYAML LargeTaskOnAThinLink GrowthSurvivesKillsAndShrinking SchemaWork
+# Slow variations of a guarantee that another test checks in `make test`.
+VOLUME += LinkedWorktreesHaveOwnSnapshots ConcurrentSaves SubmoduleFiles FailureRuleInTheRunner KeyedRetryAfterAnEffectNeedsAChoice \
+	RunnerMakesAsManyCallsAsACluster MapWaitsOnlyForCallsThroughTheProxy ChildBorrowsTheLockOfItsWaitingAncestor FailureIsVisibleAndRetried \
+	ThroughOneNode VerifyNamesTheCause DiagnosisOutlastsANodeAndEndsByItself GrowthDuringABackup GrowthBetweenRestores \
+	GrowthWithoutMostFoundersEndsByARestore QueriesDuringGrowth GrownClusterIsKnownToALaterMember GrownClusterServesPoolsBesideALeaderlessShard \
+	GrownClusterListsTasksInTheConsole RejoinWhileAnotherNodeIsDown RejoinWhenTheVolumeReturns RepairOfTwoRunningNodes RescueReplaysCompleteLog \
+	DamagedNodeReclaimsAndPostponesPurge BootBehind BootAheadOnce WaitsOnADeviceWithoutABatteryClock ItemThatAlwaysMeetsAnOutageFailsItsTask \
+	MapOutlastsAnOutage WorkflowOutlastsAnOutage OutageIsWaitedForOnlyOnce CallMayTakeAnHour PaidCallUsesAttempts LimitsWithoutAResetBackOff \
+	MCPLongCallStreamsProgressAndKeepsItsLease ReaderTakesOnSensitiveClasses TransactionClient HandoffMessagesWithOwnIDs AuditQueryListsActions \
+	HigherPriorityStartsBesideATaskThatRunsAlone OnlyThePoisonTaskFails SilentLinkDoesNotEndALease IdleAgentsAddLittleTraffic \
+	EraseFindsTheTreeAfterRetention LinkOutagesAreOneWarning LinkOutageIsOneWarningAtTheSite RetryOutlastsTheReceiversRetention \
+	LinkExplainsAFullReceiverAndAStalledCopy
 VOLUME_TESTS = Test($(shell echo '$(strip $(VOLUME))' | tr ' ' '|'))
 
 # The directories of the packages that have tests, except those of `make e2e`, `make tidy` and `make apidiff`.
@@ -207,6 +220,7 @@ bench: build
 # they need Node.js 24, PostgreSQL and the npm registry.
 # sdk compares the TypeScript and Python SDKs with BullMQ and Celery over five rounds;
 # it needs Node.js 24, redis-server, the npm registry, and micromamba or pip.
+# sites and sites-bytes compare a link with a NATS leaf node; sites-bytes needs DURATION=220s.
 # DURATION: measured period per metric and round; use 30s for sustained load.
 # Peers that are not installed, such as redis-server, are skipped with a notice.
 #   make bench-peers WORKLOAD=raftstore PEERS=dragonboat,etcd JSON=1 DURATION=30s

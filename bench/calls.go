@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -15,7 +14,6 @@ import (
 	"github.com/quorate/quorate/bench/internal/harness"
 	"github.com/quorate/quorate/chaos/proc"
 	"github.com/quorate/quorate/node/api"
-	qclient "github.com/quorate/quorate/node/client"
 )
 
 // CallsConfig configures [Calls]. Zero fields take their defaults.
@@ -76,23 +74,14 @@ func Calls(ctx context.Context, cfg CallsConfig) (CallsReport, error) {
 
 // run starts the mock service, creates a credential with built-in prices, a money budget and an agent token, and measures.
 func (m *calls) run(ctx context.Context, r *CallsReport) error {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	fixture, err := newProxyFixture(ctx, m.cluster, mockService())
 	if err != nil {
 		return err
 	}
-	service := &http.Server{Handler: mockService(), ReadHeaderTimeout: time.Minute}
-	go service.Serve(l) //nolint:errcheck // ends with the run
-	defer service.Close()
-	m.direct, m.through = "http://"+l.Addr().String(), m.cluster.Nodes()[0].URL()+"/v1/proxy/models"
-	login, err := m.cluster.Client(ctx, "bench-admin", api.RoleAdmin)
-	if err != nil {
-		return err
-	}
-	admin, err := qclient.New(login)
-	if err != nil {
-		return err
-	}
-	defer admin.Close()
+	defer fixture.close()
+	admin := fixture.admin
+	m.direct, m.through = fixture.origin, m.cluster.Nodes()[0].URL()+"/v1/proxy/models"
+	m.http = fixture.http
 	if _, err := admin.PutCredential(ctx, api.NewCredential{Name: "models", Origin: m.direct, Header: "x-api-key: @-", Secret: "bench-has-no-secret", Allow: []string{"POST /v1/**"}, While: api.WhileRegistered, Preset: "anthropic"}); err != nil {
 		return err
 	}
@@ -104,7 +93,6 @@ func (m *calls) run(ctx context.Context, r *CallsReport) error {
 		return err
 	}
 	m.token = t.Token
-	m.http = &http.Client{Transport: &http.Transport{TLSClientConfig: login.TLS, MaxIdleConnsPerHost: maxAgents, DisableCompression: true}}
 	for _, phase := range []func(context.Context, *CallsReport) error{m.measureStreams, m.measureLatency, m.measureThroughput} {
 		if err := phase(ctx, r); err != nil {
 			return err

@@ -23,6 +23,7 @@
 //   - [Calls]: the overhead of the credential proxy.
 //   - [Idle]: the resource use of idle nodes and agents.
 //   - [Edge]: device writes, idle traffic, program size and idle memory with the edge preset.
+//   - [Sites]: the uploads, links and traffic of sites and their hub.
 //   - [Curve]: lifecycles at several rates. Like Lifecycle, it can plot to SVG or PNG.
 //
 // All benchmarks run on a single host. For comparisons with other systems, run make bench-peers.
@@ -36,6 +37,7 @@
 //     on cancellation, after the pending response.
 //   - Fleet agents and submitters each own a connection. They stop on cancellation, after the drain.
 //   - Idle agents and Calls callers each own a connection. They stop when the measurement ends.
+//   - The links and workers of Sites stop when their part ends.
 //   - The clients in generate each own tokens and a histogram. They stop after the last response.
 //
 // # Method: fleets
@@ -151,6 +153,30 @@
 //   - Idle memory: The resident set of that program 15 s after it starts. It includes the mapped executable, which
 //     the kernel can evict.
 //
+// # Method: sites
+//
+// "quorate bench sites" starts a secure hub of three node processes with default settings for each part. A site is one
+// node with the edge preset. Links (link.Run) and workers run in the benchmark's process. Tasks have keys, random
+// inputs of 128 bytes and results of 40. Everything runs on loopback, so no figure includes a network's delay.
+//
+//   - backlog: A site process collects uploads while its link is stopped. The time runs from the link's start until no
+//     upload is open at the site. Two workers in the hub's pool complete the copies in batches of up to 256.
+//   - links: Each site is embedded in the benchmark's process with NoListen. The sites are added one at a time, and
+//     their links start together. After the idle period, each link in turn carries one task down, and then one up.
+//   - bytes: A TCP proxy between the link and the hub counts both directions, with TLS. The figure for a task includes
+//     its result and the link's polls. One at a time means that the previous task has its result.
+//   - Idle periods follow a pause of 150 s, because a link compares often for 90 s and keeps spare connections for
+//     another minute. The default period covers four polls of 55 s, and is scaled to a day. It omits the link's hourly
+//     comparison. On Linux, a second figure adds 52 bytes of IPv4 and TCP headers for each segment that TCP_INFO
+//     counts, including acknowledgements and keepalive probes.
+//   - "--profile DIR" writes the backlog's profiles to DIR/hub, DIR/site and DIR/link. The site's includes the
+//     submissions and the final check. "go tool pprof -tagfocus role=link" separates the link from the workers.
+//
+// The peer is a NATS leaf node with a file-backed stream, which a stream with three replicas at the hub sources over
+// TLS. Its time runs from the creation of the hub's stream, with the leaf already connected, until that stream has every
+// message. NATS does less work: it copies messages one way, no worker consumes them, and no result returns. Its leaf
+// connection has the default compression, which is off below a round trip of 10 ms, as on loopback.
+//
 // # Measure a change
 //
 //   - Run workloads in alternation, with medians, spreads and plots: "quorate bench suite --out DIR".
@@ -160,6 +186,6 @@
 //   - Profile the nodes: "quorate bench lifecycle --profile DIR", "quorate bench fleet --profile DIR".
 //   - Compare two builds on the working and http fleets: make bench-peers WORKLOAD=baseline ARGS="-baseline PATH".
 //   - Compare Quorate with other systems: "make bench-peers".
-//   - Measure embedding, MCP, A2A, handoffs or webhooks: "go test ./node -run xxx -bench NAME"; "-list Benchmark"
-//     prints the names.
+//   - Measure embedding, MCP, A2A, handoffs or webhooks: "go test ./node ./node/internal/*/e2etest -run xxx -bench NAME";
+//     "-list Benchmark" prints the names.
 package bench

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"time"
@@ -81,33 +80,24 @@ func ToolCalls(ctx context.Context, cfg ToolCallsConfig) (ToolCallsReport, error
 	})
 }
 
+func serveMockTool(w http.ResponseWriter, r *http.Request) {
+	_, _ = io.Copy(io.Discard, r.Body) // a truncated request also fails the response
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = io.WriteString(w, toolResponse)
+}
+
 func (m *toolCalls) run(ctx context.Context, cluster *proc.Cluster, r *ToolCallsReport) error {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	fixture, err := newProxyFixture(ctx, cluster, http.HandlerFunc(serveMockTool))
 	if err != nil {
 		return err
 	}
-	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body) // a truncated request also fails the response
-		w.Header().Set("Content-Type", "application/json")
-		_, _ = io.WriteString(w, toolResponse)
-	})}
-	go server.Serve(l) //nolint:errcheck // ends with the run
-	defer server.Close()
-	m.direct = "http://" + l.Addr().String()
+	defer fixture.close()
+	admin := fixture.admin
+	m.direct = fixture.origin
+	m.http = fixture.http
 	for _, node := range cluster.Nodes() {
 		m.through = append(m.through, node.URL()+"/v1/proxy/crm")
 	}
-	login, err := cluster.Client(ctx, "bench-admin", api.RoleAdmin)
-	if err != nil {
-		return err
-	}
-	admin, err := qclient.New(login)
-	if err != nil {
-		return err
-	}
-	defer admin.Close()
-	m.http = &http.Client{Transport: &http.Transport{TLSClientConfig: login.TLS, DisableCompression: true}}
-	defer m.http.CloseIdleConnections()
 	if err := m.prepare(ctx, admin); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/chaos/internal/orders"
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -222,7 +223,7 @@ func (c *checker) latestTerms() map[uint32]uint64 {
 	latest := map[uint32]uint64{}
 	for _, g := range c.h.Grants {
 		if id, err := ledger.ParseTaskID(g.TaskID); err == nil {
-			latest[id.Shard()] = max(latest[id.Shard()], g.Epoch>>ledger.EpochTermShift)
+			latest[id.Shard()] = max(latest[id.Shard()], g.Epoch>>task.EpochTermShift)
 		}
 	}
 	return latest
@@ -248,9 +249,9 @@ func (c *checker) stale(id string, l *taskHistory) {
 
 // forgotten reports whether a leader change may have lost the newer of two grants. That is possible if the
 // newer epoch is from a later Raft term than the old one, and yet another term followed.
-func (c *checker) forgotten(task string, old, newer uint64) bool {
-	id, err := ledger.ParseTaskID(task)
-	return err == nil && old>>ledger.EpochTermShift < newer>>ledger.EpochTermShift && c.latest[id.Shard()] > newer>>ledger.EpochTermShift
+func (c *checker) forgotten(taskID string, old, newer uint64) bool {
+	id, err := ledger.ParseTaskID(taskID)
+	return err == nil && old>>task.EpochTermShift < newer>>task.EpochTermShift && c.latest[id.Shard()] > newer>>task.EpochTermShift
 }
 
 // ledgers checks that each ledger passes verification and has no gaps, and that for any two ledgers, one is

@@ -47,6 +47,10 @@
 // node's median memory, goroutines and descriptors for each quarter of the run. Nodes get a memory budget of 32 MiB,
 // so that their caches fill early.
 //
+// # Sites
+//
+// "--sites 3" is a run of its own. Package sites has its cases, and package crossing its workload and rules.
+//
 // # Workload
 //
 // Polling, streaming, "agent run", MCP and remote A2A workers perform tasks. The work includes approved exactly_once
@@ -150,5 +154,6 @@
 //	go test ./node/internal/nodetest -run TestChaos -seed 7   # virtual time: this run without disk faults, and the simulation
 //	make sim-cluster SEEDS=200                                # the simulation: package orders under overlapping faults
 //	go test ./chaos -run NothingIsLost                        # processes, with the Python and TypeScript workers
+//	go test ./chaos -run Sites                                # a hub and three sites, with shortened cases
 //	go test ./chaos -run MissingFsync                         # nodes whose fsync does nothing must fail the run
 package chaos

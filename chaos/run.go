@@ -57,6 +57,9 @@ type RunConfig struct {
 	Spare bool
 	// Grow takes the cluster to six nodes and back to three before the other faults, and after an upgrade.
 	Grow bool
+	// Sites, if positive, replaces the run with one that links that many edge nodes to a hub; see [SiteCase]. Faults
+	// then selects cases, and a Duration below a minute shortens them.
+	Sites int
 	// Secure gives the cluster of an upgrade run a key, which From must support. Other runs always have one.
 	Secure bool
 	// Keep leaves the data directories, the logs and the history for inspection.
@@ -120,6 +123,8 @@ type RunReport struct {
 	Exercised map[string]int `json:"exercised,omitempty"`
 	// Spared is the resource use of the node that [RunConfig.Spare] keeps alive.
 	Spared []Usage `json:"spared,omitempty"`
+	// Cases has the verdicts of a run with [RunConfig.Sites].
+	Cases []SiteCase `json:"cases,omitempty"`
 }
 
 func (c RunConfig) withDefaults() (RunConfig, error) {
@@ -129,6 +134,9 @@ func (c RunConfig) withDefaults() (RunConfig, error) {
 	c.Duration, c.Drain, c.Out = cmp.Or(c.Duration, defaultRunDuration), cmp.Or(c.Drain, defaultDrain), cmp.Or(c.Out, io.Discard)
 	if c.Duration < 0 || c.Duration > MaxRunDuration {
 		return c, fmt.Errorf("chaos: duration %v: must be between 0 and %v", c.Duration, MaxRunDuration)
+	}
+	if c.Sites != 0 {
+		return c, c.checkSites()
 	}
 	if c.Edge && c.From != "" {
 		return c, errors.New("chaos: an upgrade run cannot use the edge preset")
@@ -165,14 +173,17 @@ func (c RunConfig) slowdown() int {
 // rule was violated or the run failed. The error ends with the command that replays the fault
 // schedule.
 func Run(ctx context.Context, cfg RunConfig) (RunReport, error) {
+	if cfg.Sites != 0 {
+		return runSites(ctx, cfg)
+	}
 	return execute(cfg, func(r *run, rep *RunReport) error { return r.onProcesses(ctx, rep) })
 }
 
 // RunOn is [Run] on a cluster that the caller provides, for example in virtual
 // time. It has no disk faults, no thin links and no `agent run` workers.
 func RunOn(ctx context.Context, c Cluster, cfg RunConfig) (RunReport, error) {
-	if cfg.Binary != "" || cfg.From != "" || cfg.Keep || cfg.Edge || cfg.Spare || cfg.Shards != 0 {
-		return RunReport{}, errors.New("chaos: Binary, From, Edge, Shards, Spare and Keep apply to processes only; use Run")
+	if cfg.Binary != "" || cfg.From != "" || cfg.Keep || cfg.Edge || cfg.Spare || cfg.Shards != 0 || cfg.Sites != 0 {
+		return RunReport{}, errors.New("chaos: Binary, From, Edge, Shards, Sites, Spare and Keep apply to processes only; use Run")
 	}
 	return execute(cfg, func(r *run, rep *RunReport) error { return r.on(ctx, c, rep) })
 }
@@ -189,18 +200,22 @@ func execute(cfg RunConfig, do func(*run, *RunReport) error) (RunReport, error) 
 	r.addFindings(&rep, err == nil)
 	err = errors.Join(err, r.save())
 	rep.Seconds = time.Since(r.progress.Began).Seconds()
+	return rep, cfg.conclude(rep, err, r.print)
+}
+
+// conclude prints the report, and returns the run's error.
+func (c RunConfig) conclude(rep RunReport, err error, printText func(rep RunReport, passed bool)) error {
 	if err == nil && len(rep.Violations) > 0 {
 		err = fmt.Errorf("chaos: %d violations, the first: %s", len(rep.Violations), rep.Violations[0])
 	}
 	if err != nil {
 		err = fmt.Errorf("%w\nreplay: %s", err, rep.Replay)
 	}
-	if cfg.JSON {
-		err = errors.Join(err, json.NewEncoder(cfg.Out).Encode(rep))
-	} else {
-		r.print(rep, err == nil)
+	if c.JSON {
+		return errors.Join(err, json.NewEncoder(c.Out).Encode(rep))
 	}
-	return rep, err
+	printText(rep, err == nil)
+	return err
 }
 
 type run struct {

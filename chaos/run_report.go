@@ -20,6 +20,9 @@ func (c RunConfig) replay() string {
 	if c.Binary != "" {
 		s += " --binary " + c.Binary
 	}
+	if c.Sites != 0 {
+		s += fmt.Sprint(" --sites ", c.Sites)
+	}
 	if c.Edge {
 		s += " --preset edge"
 	}

@@ -133,6 +133,13 @@ groups:
           summary: "{{ $labels.job }}: {{ $value }} agents are {{ $labels.state }}."
           description: "Registered agents are unresponsive or offline."
           response: "Run `quorate agent list`, and deregister agents that will not return."
+      - alert: QuorateSiteOffline
+        expr: max by (job) (quorate_l2_site_longest_absence_seconds) > 86400
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.job }}: A site has been offline for {{ $value | humanizeDuration }}."
+          description: "The link between a site and its hub has been down for over a day. Its tasks wait, and none is lost."
+          response: "Run `quorate site list --offline` at the hub, and check the link at each site."
       - alert: QuorateBackupOld
         expr: |
           min by (job) (quorate_l5_backup_age_seconds > 0)
@@ -201,7 +208,7 @@ groups:
       - alert: QuorateCheckWarns
         # The omitted checks have their own rules. A pause is deliberate, and a single node always warns about placement.
         expr: |
-          max by (job, check, fleet) (quorate_l5_doctor_check{check!~"peers|disks|clock|agents|damage|API certificate|format|pauses|placement"}) == 1
+          max by (job, check, fleet) (quorate_l5_doctor_check{check!~"peers|disks|clock|agents|sites|link|damage|API certificate|format|pauses|placement"}) == 1
           unless on (job, check, fleet) quorate_l5_doctor_tasks
         for: 10m
         labels: {severity: ticket}

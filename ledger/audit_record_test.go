@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"errors"
 	"math/rand/v2"
-	"os"
 	"reflect"
-	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/ledger/internal/goldenfile"
+	"github.com/quorate/quorate/ledger/internal/journal"
+	"github.com/quorate/quorate/ledger/internal/ledgertest"
+	"github.com/quorate/quorate/ledger/internal/wire"
 )
 
 func fullRecord() *Record {
@@ -28,7 +31,7 @@ func fullRecord2() *Record {
 
 // TestRecordsV1 checks that version 1 records still decode. Their encoding is a documented format.
 func TestRecordsV1(t *testing.T) {
-	now := map[string][]byte{"full": fullRecord().appendV1(nil), "empty": (&Record{}).appendV1(nil)}
+	now := map[string][]byte{"full": fullRecord().AppendV1(nil), "empty": (&Record{}).AppendV1(nil)}
 	testRecords(t, "testdata/records_v1.txt", now, fullRecord())
 }
 
@@ -39,12 +42,12 @@ func TestRecordsV2(t *testing.T) {
 }
 
 func testRecords(t *testing.T, path string, now map[string][]byte, full *Record) {
-	checkGolden(t, path, now, []string{"full", "empty"}, func(_ string, b []byte) ([]byte, error) {
+	goldenfile.Check(t, path, now, []string{"full", "empty"}, func(_ string, b []byte) ([]byte, error) {
 		r, err := DecodeRecord(b)
 		if err != nil {
 			return nil, err
 		}
-		return appendAs(b[0], r), nil
+		return ledgertest.AppendAs(b[0], r), nil
 	})
 	r, err := DecodeRecord(now["full"])
 	if err != nil || !reflect.DeepEqual(r, full) {
@@ -55,7 +58,7 @@ func testRecords(t *testing.T, path string, now map[string][]byte, full *Record)
 			t.Errorf("cut to %d bytes: %v", i, err)
 		}
 	}
-	for at, word := range map[int]byte{0: 3, 45: 4, 46: byte(stateEnd), 47: byte(stateEnd), 48: byte(codeEnd)} {
+	for at, word := range map[int]byte{0: 3, 45: 4, 46: byte(NumStates), 47: byte(NumStates), 48: byte(privateConstant("shard", "codeEnd"))} {
 		b := bytes.Clone(now["full"])
 		b[at] = word
 		if _, err := DecodeRecord(b); !errors.Is(err, ErrMalformed) {
@@ -70,21 +73,21 @@ func TestRecordBounds(t *testing.T) {
 	long := strings.Repeat("ä", 1<<14)
 	r := fullRecord2()
 	text := []*string{&r.Verb, &r.Fleet, &r.Capability, &r.Agent, &r.Actor, &r.Approver, &r.Session, &r.StolenFrom, &r.Classification, &r.Pack, &r.Evidence, &r.Detail}
-	limits := []int{maxNameBytes, maxNameBytes, maxCapabilityBytes, maxNameBytes, maxNameBytes, maxNameBytes, maxNameBytes, maxNameBytes,
-		maxClassificationBytes, maxPackBytes, maxEvidenceBytes, 2 * maxDetailBytes}
+	limits := []int{wire.MaxNameBytes, wire.MaxNameBytes, wire.MaxCapabilityBytes, wire.MaxNameBytes, wire.MaxNameBytes, wire.MaxNameBytes, wire.MaxNameBytes, wire.MaxNameBytes,
+		wire.MaxClassificationBytes, wire.MaxPackBytes, wire.MaxEvidenceBytes, 2 * wire.MaxDetailBytes}
 	for _, s := range text {
 		*s = long
 	}
 	r.Epoch, r.Attempt, r.AssignedMillis, r.StartedMillis, r.FromLoad, r.ToLoad = 1<<64-1, 1<<32-1, -1<<63, -1<<63, 1<<32-1, 1<<32-1
-	r.Regulations = make([]string, maxRegulations+1)
+	r.Regulations = make([]string, wire.MaxRegulations+1)
 	for i := range r.Regulations {
 		r.Regulations[i] = long
 	}
 	r.Token, r.Object, r.Origin = long, long, r.Parent
-	r.Old = strings.Repeat("x ", maxValueBytes)
+	r.Old = strings.Repeat("x ", wire.MaxValueBytes)
 	r.New, r.Provenance = r.Old, r.Old
 	regulations := r.Regulations
-	r.bound()
+	journal.BoundRecord(r)
 	if regulations[0] != long {
 		t.Error("the caller's list was changed")
 	}
@@ -108,19 +111,19 @@ func TestRecordBounds(t *testing.T) {
 		refused("one over", false)
 		*s = ""
 	}
-	r.Regulations = []string{strings.Repeat("x", maxRegulationBytes)}
+	r.Regulations = []string{strings.Repeat("x", wire.MaxRegulationBytes)}
 	refused("regulation at the limit", true)
 	r.Regulations[0] += "x"
 	refused("regulation one over", false)
-	r.Regulations = make([]string, maxRegulations)
+	r.Regulations = make([]string, wire.MaxRegulations)
 	refused("regulations at the limit", true)
-	r.Regulations = make([]string, maxRegulations+1)
+	r.Regulations = make([]string, wire.MaxRegulations+1)
 	refused("regulations one over", false)
 }
 
 // TestRecordOneEncoding checks that present but empty fields and unknown mask bits are rejected.
 func TestRecordOneEncoding(t *testing.T) {
-	head := (&Record{}).Append(nil)[:recordFixedSize]
+	head := (&Record{}).Append(nil)[:wire.RecordFixedSize]
 	with := func(b ...byte) []byte { return append(append(bytes.Clone(head), 0), b...) }
 	for name, b := range map[string][]byte{
 		"empty epoch": with(1, 0), "empty fleet": with(1<<4, 0), "unknown bit": with(0x80, 0x80, 0x80, 0x04),
@@ -149,8 +152,8 @@ func TestRedact(t *testing.T) {
 			t.Errorf("%q gives %q, want %q", in, got, want)
 		}
 	}
-	var j memJournal
-	s := NewTasks(1, newMemCold(), j.append)
+	var j ledgertest.MemJournal
+	s := NewTasks(1, ledgertest.NewMemCold(), j.Append)
 	apply := func(c Command) { s.Apply(At{Index: 1, TimeMillis: 1}, c.Append(nil), nil) }
 	apply(&AuditFormat{Version: AuditFormatNow})
 	id := NewTaskID(1, 1, 1)
@@ -160,20 +163,20 @@ func TestRedact(t *testing.T) {
 	apply(&Fail{ID: id, Agent: "w1", Epoch: 1, Error: "ERROR", Result: []byte(`"RESULT"`)})
 	apply(&Retry{ID: id})
 	apply(&Cancel{ID: id, Reason: "token=HUNTER2"})
-	all := bytes.Join(j.records, nil)
+	all := bytes.Join(j.Records, nil)
 	for _, secret := range []string{"INPUT", "CONTEXT", "ERROR", "RESULT", "HUNTER2"} {
 		if bytes.Contains(all, []byte(secret)) {
 			t.Errorf("%s was not redacted from a record", secret)
 		}
 	}
-	if len(j.records) != 5 {
-		t.Errorf("%d records", len(j.records))
+	if len(j.Records) != 5 {
+		t.Errorf("%d records", len(j.Records))
 	}
 }
 
 func FuzzDecodeRecord(f *testing.F) {
-	f.Add(fullRecord().appendV1(nil))
-	f.Add((&Record{}).appendV1(nil))
+	f.Add(fullRecord().AppendV1(nil))
+	f.Add((&Record{}).AppendV1(nil))
 	f.Add(fullRecord2().Append(nil))
 	f.Add((&Record{}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -181,7 +184,7 @@ func FuzzDecodeRecord(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if again := appendAs(b[0], r); !bytes.Equal(again, b) {
+		if again := ledgertest.AppendAs(b[0], r); !bytes.Equal(again, b) {
 			t.Fatalf("two encodings\n%x\n%x", b, again)
 		}
 	})
@@ -190,7 +193,7 @@ func FuzzDecodeRecord(f *testing.F) {
 // TestTerms checks that a record's index terms match its decoded fields.
 func TestTerms(t *testing.T) {
 	var terms Lookup
-	for _, body := range [][]byte{fullRecord().appendV1(nil), fullRecord2().Append(nil), (&Record{Verb: VerbNodeUp}).Append(nil)} {
+	for _, body := range [][]byte{fullRecord().AppendV1(nil), fullRecord2().Append(nil), (&Record{Verb: VerbNodeUp}).Append(nil)} {
 		r, err := DecodeRecord(body)
 		if err != nil {
 			t.Fatal(err)
@@ -236,22 +239,5 @@ func TestTerms(t *testing.T) {
 	}
 	if same < 500 {
 		t.Errorf("%d records matched their predecessor", same)
-	}
-}
-
-// The verb list must be complete, because it is used to reject subscriptions to unknown verbs.
-func TestVerbs(t *testing.T) {
-	source, err := os.ReadFile("audit_record.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	found := regexp.MustCompile(`(?m)^\t(Verb\w+) += "(\w+)"`).FindAllSubmatch(source, -1)
-	for _, m := range found {
-		if !KnownVerb(string(m[2])) {
-			t.Errorf("%s is missing from verbs", m[1])
-		}
-	}
-	if len(found) != len(verbs) || KnownVerb("completed") {
-		t.Errorf("verbs has %d entries, audit_record.go declares %d", len(verbs), len(found))
 	}
 }

@@ -1,178 +1,68 @@
-// Package ledger implements Quorate's deterministic state machines and their audit log.
+// Package ledger is the entry to Quorate's deterministic state machines and their audit log.
 //
-// [Tasks] is the state machine of a task shard, and [Control] is that of the control
-// shard. [Tasks.Apply] takes one [Command] from the replicated log, with its proposer's
-// timestamp. It updates the state, appends an audit [Record] for each change, and returns
-// an [Outcome] and [Event]s. The same log always produces the same state, outcomes and
-// records on every replica.
+// A state machine takes one [Command] from a shard's replicated log, with its proposer's timestamp. It updates the
+// state, appends an audit [Record] for each change, and returns an [Outcome] and events. The same log always produces the
+// same state, outcomes and records on every replica.
+//
+// # Packages
+//
+//	task      a task shard: tasks, transactions, steps, keys, limits, reservations and messages
+//	control   the control shard: members, agents, tokens, rules and budgets
+//	shard     what both share: IDs, states, outcomes, formats, audit records and five commands
+//	proof     signed checkpoints and proofs of the audit log
+//
+// The two state machines do not import each other. Below them, internal/wire has the encoding and internal/journal writes
+// the audit log. This package decodes the commands of any shard, and has an alias for each released name. Callers write
+// task.Reserve and control.PitfallReport, but ledger.TaskID, which leaves them "shard" as the name of a variable.
+//
+// Released exported names, encodings and the decisions of a released [Format] are stable. Most names are exported only for
+// package node; export another only if node needs it.
 //
 // # Life cycle
 //
-//	NewTasks → Restore → { Apply | Freeze … Thaw }*
+//	NewTasks or NewControl → Restore → { Apply | Freeze … Thaw }*
 //
-// Restore loads a checkpoint. Freeze encodes the changes since the previous one. Once those
-// are durable, Thaw drops finished tasks from memory. Apply may run in between; its changes
-// go into the next checkpoint. BeginFreeze, FreezeSome and ThawSome do the same work
-// incrementally, so that a checkpoint does not stall Apply. All of these methods require
-// exclusive access. Methods that only read may run concurrently.
+// Restore loads a checkpoint. Freeze encodes the changes since the previous one, and Thaw follows once those are durable.
+// Apply may run in between; its changes go into the next checkpoint. All of these methods require exclusive access. Methods
+// that only read may run concurrently.
 //
 // # Invariants
 //
-//   - Only a retry, rollback or manual resolution moves a task out of a terminal state.
-//   - A task's epochs increase strictly. A stale epoch is rejected, and the rejection
-//     is recorded.
-//   - An idempotency key identifies one task for as long as the key is retained.
 //   - Records are numbered from 1 without gaps. Their version is part of the state (see
 //     [AuditFormat]), so replaying an old log reproduces its original records.
-//   - Apply depends only on its input. The package uses no clock, randomness, goroutines,
-//     locks, floating point or map order. Results do not depend on whether a task is
-//     read from memory or from the checkpoint.
+//   - Apply depends only on its input. The packages use no clock, randomness, goroutines,
+//     locks, floating point or map order.
+//   - Ledger time is the latest timestamp applied. Timers run outside the ledger: a node proposes a command
+//     such as [task.Expire], and the ledger validates it.
 //
-// A rejection is an Outcome with a [Code]. Apply panics on an undecodable command or an
-// unreadable checkpoint, because the replica must stop rather than diverge. Restore and
-// the read methods return an error for corrupt data.
-//
-// # Time
-//
-// Ledger time is the latest timestamp applied. Timers run outside the ledger: a node
-// proposes [Expire], [Due] or [Timeout], and the ledger validates the command.
-//
-// # Memory
-//
-// Unfinished tasks are entries in a slab. Frequently used fields are decoded. The rest stay
-// in an immutable encoded spec, which readers may retain. Bloom filters over keys and old
-// IDs (3 bytes each) avoid a checkpoint read per submit, which would cost 40% of throughput.
-// Writes are batched into checkpoints, because each key costs 2 µs per replica.
-// Large payloads and most waiting tasks are only on disk; see store_payload.go and store_paging.go.
-// [Tasks.Find] searches through summaries of blocks of tasks; see store_summary.go.
-//
-// # Transactions
-//
-// [Declare] creates a task with [Terms]; see also [Txn]. The task's leases are replicated
-// through [Lease] if, for example, it is exactly_once, is self-performed, needs approval or
-// has a rollback. Other leases exist only in the shard leader's memory, and the ledger
-// sees those tasks as ready until the attempt ends.
-//
-// If the holder of an exactly_once task disappears, the task becomes unknown instead of
-// ready (see txn_doubt.go). The ledger creates verify and rollback tasks in the same shard. A
-// failed exactly_once task had no effect, so a session rollback skips it. A person can
-// still roll it back individually.
-//
-// Dependencies and saga steps cross shards as [Letter] messages, which are redelivered until
-// acknowledged. A task can depend only on existing tasks, so cycles are impossible. After a loss
-// of history, task_reconcile.go repairs every link between shards.
-//
-// # Files and compatibility
-//
-// Start at task_state_machine.go or control_state_machine.go. A prefix names a file's subject:
-//
-//	task_         a task's life cycle, leases, queries and eviction
-//	txn_          transactions: approvals, hooks, gates, dependencies, sagas and handoffs
-//	step_         durable steps, child tasks and suspension
-//	keyed_        one workflow per key: its state, mailbox and runs
-//	limit_        concurrency and rate limits
-//	reservation_  locks on files and names
-//	store_        checkpoints, payloads and in-memory indexes
-//	audit_        audit records, their hash chain, and erasure
-//	control_      the control shard; these files and those of [Tasks] never refer to each other
-//
-// Both state machines share the files listed in chaos/checks/tidy, such as state.go, command.go,
-// wire.go and json.go. Released exported names, encodings and the decisions of a released [Format]
-// are stable. Most names are exported only for package node; export another only if node needs it.
-//
-// # Payload store
-//
-// An input, context or result of 2 KiB or more is kept in the shard's payload store, and the task refers to it.
-// Storage does not change a payload, but a JSON response may omit white space and escape characters such as <.
-//
-//   - From 8 KiB, the node that receives a payload compresses it with s2 if that saves an eighth. The Raft log, the
-//     other replicas and the store all get the compressed form.
-//   - The next state checkpoint writes the payload once and releases its memory. Later changes to the task do not
-//     rewrite it.
-//   - A task that is leased before that checkpoint is served from memory. Otherwise the node that delivers the task
-//     reads the payload from disk.
-//   - The store is part of the replicated state, so snapshots, backups, retention and erasure cover it.
-//   - Size limits, quotas, idempotency and audit digests use the uncompressed bytes.
-//
-// Descriptions, hook inputs, snapshots, task checkpoints and handoff contexts are part of the task's row.
-//
-//   - Payloads that a shard holds in memory until its next state checkpoint: 128 MiB, or a quarter of the memory
-//     budget; new tasks then wait.
-//
-// # Waiting tasks
-//
-// A task that is queued, delayed or suspended, or that waits for a limit, a dependency or an approval, costs disk
-// space and little memory.
-//
-//   - Once a state checkpoint has written the task, it enters its shard's cache (--task-cache). When the cache is
-//     full, the oldest tasks leave only an index entry in memory. A task that finishes before the checkpoint is never
-//     read from disk.
-//   - A lease or a change reads the task again, together with up to 31 tasks behind it in its queue. Results do not
-//     depend on the cache, so its size may differ between nodes.
-//   - Counts, quotas and a change of leader use only the index. A list reads the tasks that may match, and does not
-//     keep them. A restart reads every waiting task once to rebuild the index.
-//   - Each shard makes about 20,000 delayed tasks ready per second, so a larger number with one due time takes
-//     longer.
-//
-// Two rare events bring waiting tasks into memory until the next checkpoint, regardless of the memory budget. A
-// restore loads those with steps, limits, dependencies, approvals, hooks or the exactly_once guarantee. A clock step
-// loads those whose sleep or retry delay it postpones.
-//
-// # Design decisions
-//
-//   - Large payloads are rows of their own (store_payload.go) in the state, not pointers into the Raft log or
-//     separate files. Snapshots, backups and atomic checkpoints cover them without further code. Pointers would keep
-//     old log files alive.
-//   - Payload keys descend with time and sort after all other rows. A checkpoint's tables overlap no older payload,
-//     so compaction does not rewrite it.
-//   - The ledger names the key ranges to compact (raftstore/reclaim.go) after evictions. Pebble would keep large
-//     values behind a few small deletions indefinitely.
-//   - Erasure replaces the files (raftstore/purge.go) that held the text, instead of deleting a per-task encryption
-//     key. The key would pass through the same log and tables, and every task would pay for encryption.
-//   - A payload is compressed once, with s2, by the node that receives it. Replicas check a plain submission's
-//     checksum and size without decoding it. Compressing or decoding on every replica costs more CPU time than the
-//     smaller writes save.
-//   - Open tasks and leases use custom hash tables. They are faster than Go maps for this workload.
-//   - Each hash table has 64 parts that grow independently, and the lease table grows in chunks. Resizing one large
-//     structure pauses the shard.
-//   - Task IDs within a batch are ascending. Ordered IDs need less CPU time to store than random IDs.
-//   - A waiting task keeps a 48-byte index entry on every replica, and a packed lease table slot on the leader.
-//     Without the entry, a new leader would read the whole backlog from disk before its first lease.
+// A rejection is an Outcome with a [Code]. A command of the other state machine is rejected without being decoded.
+// Apply panics on an unknown kind, an undecodable command or an unreadable checkpoint, because the replica must stop
+// rather than diverge. Restore and the read methods return an error for corrupt data.
 //
 // # Add a command
 //
 // A replica stops if it does not know a command, or if it applies one differently from its peers. Every new command,
-// field, row and decision therefore belongs to a ledger format (ledger/format.go). A released format never changes.
-// Format 4 is released, so a new command, field, verb or outcome belongs to Format5. TestReleasedFormatsAreFrozen
+// field, row and decision therefore belongs to a ledger format (ledger/shard/format.go). A released format never changes.
+// Format 5 is released, so a new command, field, verb or outcome belongs to Format6. TestReleasedFormatsAreFrozen
 // fails otherwise.
 //
-//  1. Define a type with the methods kind, Append and read, in a control_ file if the control shard applies it. Use a
-//     kind number that was never used. To add a field to a released command, define a new kind.
-//  2. Add its row to ledger/command.go, with the newest format. Shards with an older format then reject it on every
-//     replica.
+//  1. Define a struct in package task or control. To add a field to a released command, define a new kind.
+//  2. Add its row to that package's command.go, with the newest format and a number that ledger/internal/wire/kinds_generated.go
+//     does not list. Shards with an older format then reject it on every replica. Run "go generate ./ledger/..." to write
+//     its codec; see "go doc ./ledger/internal/codecgen" for field types and directives.
 //  3. For a control command, name its apply function in that row, and store its objects in a controlTable that is
-//     listed last in Control.reset. For a task command, add a case to decideTxn in ledger/task_state_machine.go. A
-//     cross-shard message also needs a repair in ledger/task_reconcile.go.
+//     listed last in Control.reset. For a task command, declare the row with onTxn, and add a case to decideTxn in
+//     ledger/task/state_machine.go. A cross-shard message also needs a repair in ledger/task/reconcile.go.
 //  4. Apply it without a clock, randomness, I/O, floating point or map order. Write an audit record for every change.
-//     Add verbs to ledger/audit_record.go, and outcomes to the end of the list in ledger/outcome.go.
+//     Add verbs to ledger/shard/audit_record.go, and outcomes to the end of the list in ledger/shard/outcome.go.
 //  5. To change how an existing command is applied, keep both behaviours:
-//     "if t.journal.rules >= Format3 { … } else { … }".
+//     "if t.journal.Rules >= shard.Format3 { … } else { … }".
 //  6. Call route.Router.RequireFormat before you propose it. That returns upgrade_not_finished until every node runs
 //     the release.
-//  7. Add an example to fullCommands in ledger/codec_test.go, and record its bytes with
-//     "go test ./ledger -run CommandsV1 -golden". Add a script to ledger/testdata, and any new transition to
-//     docs/reference/task-states.md.
-//  8. Declare a new kind of row in ledger/stored_kinds.go.
+//  7. Add an example to fullCommands in ledger/command_examples_test.go, and record its bytes with
+//     "go test ./ledger -run CommandsV1 -golden". Add a script to ledger/task/testdata/tasks or
+//     ledger/control/testdata/control, and any new transition to docs/reference/task-states.md.
+//  8. Declare a new kind of row in ledger/shard/stored_kinds.go.
 //
-// # Tests
-//
-// "go test ./ledger -run Scripts -rewrite" regenerates the golden scripts; review the diff. After you change how the
-// ledger applies commands or writes checkpoints, run "go test ./ledger -run Replay -seeds 50".
-//
-//   - The documented state transitions match the ledger. Run "go test ./ledger -run TransitionsTable".
-//   - Replicas decide alike whichever waiting tasks they have in memory. Run "go test ./ledger -run Paging".
-//   - Waiting tasks keep large payloads on disk, and every reader gets the submitted bytes. Run
-//     "go test ./ledger ./node/internal/work/clustertest -run Payloads".
-//   - Costs equal the sum of the calls in every grouping, and expiry changes no total. Run
-//     "go test ./ledger -run Cost".
+// "go test ./ledger/task ./ledger/control -run Scripts -rewrite" regenerates the golden scripts; review the diff.
 package ledger

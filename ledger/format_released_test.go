@@ -4,26 +4,28 @@ import (
 	"errors"
 	"fmt"
 	"go/ast"
-	"go/parser"
 	"go/token"
 	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/ledger/internal/goldenfile"
+	"github.com/quorate/quorate/ledger/internal/ledgertest"
+	"github.com/quorate/quorate/ledger/internal/wire"
 )
 
 // A replica of a release stops at a command, row or decision that it does not know, so nothing may be
 // added to a released format. testdata/formatN.txt describes each since format 4. At a release,
 // -golden writes the file of a new format; it never changes an existing one.
 func TestReleasedFormatsAreFrozen(t *testing.T) {
-	uses := identifierUses(t)
+	uses := identifierUses()
 	for format := uint8(Format4); format <= FormatNow; format++ {
 		path := fmt.Sprintf("testdata/format%d.txt", format)
 		now := describeFormat(format, uses)
 		b, err := os.ReadFile(path)
-		if errors.Is(err, os.ErrNotExist) && *golden {
+		if errors.Is(err, os.ErrNotExist) && *goldenfile.Add {
 			b = []byte(strings.Join(now, "\n") + "\n")
 			err = os.WriteFile(path, b, 0o644)
 		}
@@ -66,12 +68,16 @@ func isReleased(released []string, line string) bool {
 // describeFormat returns the sorted lines that describe a format and its predecessors. Fields, tables, verbs
 // and enumerations do not name their format, so they count towards the newest one.
 func describeFormat(format uint8, uses map[string]int) (list []string) {
-	for k, info := range commands {
-		if info.empty == nil || info.since > format {
+	commandTypes := map[wire.Kind]reflect.Type{}
+	for _, c := range fullCommands() {
+		commandTypes[c.CommandKind()] = reflect.TypeOf(c).Elem()
+	}
+	for k, info := range wire.Kinds {
+		if info.Owner == 0 || info.Since > format {
 			continue
 		}
-		command := reflect.TypeOf(info.empty()).Elem()
-		list = append(list, fmt.Sprintf("command %03d %s since format %d", k, command.Name(), info.since))
+		command := commandTypes[wire.Kind(k)]
+		list = append(list, fmt.Sprintf("command %03d %s since format %d", k, command.Name(), info.Since))
 		if format == FormatNow {
 			list = append(list, describeFields(command)...)
 		}
@@ -110,50 +116,40 @@ func describeStoredValues(uses map[string]int) []string {
 		}
 	}
 	for name, end := range map[string]any{
-		"audit record fields":   maskEnd,
+		"audit record fields":   wire.MaskEnd,
 		"audit record versions": AuditFormatNow + 1,
-		"certificate tiers":     tierEnd,
-		"control tables":        len(NewControl(newMemCold(), func([]byte) {}).tables),
-		"handoff states":        handoffEnd,
-		"limit phases":          limitPhaseEnd,
-		"limit request states":  requestStateEnd,
-		"limit slot states":     slotStateEnd,
-		"meters":                meterEnd,
-		"outcome codes":         codeEnd,
-		"reservation states":    reservationEnd,
-		"resolutions":           resolutionEnd,
-		"spec flags":            specFlagsEnd,
-		"step kinds":            stepKindEnd,
-		"step states":           stepStateEnd,
-		"task roles":            roleEnd,
-		"task states":           stateEnd,
-		"terms flags":           termsFlagsEnd,
-		"transaction flags":     txnFlagsEnd,
+		"certificate tiers":     privateConstant("control", "tierEnd"),
+		"control tables":        reflect.ValueOf(NewControl(ledgertest.NewMemCold(), func([]byte) {})).Elem().FieldByName("tables").Len(),
+		"handoff states":        privateConstant("task", "handoffEnd"),
+		"limit phases":          privateConstant("task", "limitPhaseEnd"),
+		"limit request states":  privateConstant("task", "requestStateEnd"),
+		"limit slot states":     privateConstant("task", "slotStateEnd"),
+		"meters":                privateConstant("control", "meterEnd"),
+		"outcome codes":         privateConstant("shard", "codeEnd"),
+		"reservation states":    privateConstant("task", "reservationEnd"),
+		"resolutions":           privateConstant("task", "resolutionEnd"),
+		"spec flags":            privateConstant("task", "specFlagsEnd"),
+		"step kinds":            privateConstant("task", "stepKindEnd"),
+		"step states":           privateConstant("task", "stepStateEnd"),
+		"task roles":            privateConstant("task", "roleEnd"),
+		"task states":           privateConstant("shard", "stateEnd"),
+		"terms flags":           privateConstant("task", "termsFlagsEnd"),
+		"transaction flags":     privateConstant("task", "txnFlagsEnd"),
 	} {
 		list = append(list, fmt.Sprintf("range of %s ends at %d", name, end))
 	}
 	return list
 }
 
-// identifierUses counts the identifiers in the package's source, without its tests.
-func identifierUses(t *testing.T) map[string]int {
-	t.Helper()
-	names, err := filepath.Glob("*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
+// identifierUses counts the identifiers in the source of the state machines, without their tests.
+func identifierUses() map[string]int {
 	uses := map[string]int{}
-	for _, name := range names {
-		if strings.HasSuffix(name, "_test.go") {
-			continue
-		}
-		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for n := range ast.Preorder(file) {
-			if id, ok := n.(*ast.Ident); ok {
-				uses[id.Name]++
+	for _, dir := range []string{"control", "shard", "task", "internal/journal", "internal/wire"} {
+		for _, file := range parseSource(token.NewFileSet(), dir) {
+			for n := range ast.Preorder(file) {
+				if id, ok := n.(*ast.Ident); ok {
+					uses[id.Name]++
+				}
 			}
 		}
 	}
@@ -161,14 +157,14 @@ func identifierUses(t *testing.T) map[string]int {
 }
 
 func TestEveryCommandKindHasRecordedBytes(t *testing.T) {
-	_, encodings := lines(t, "testdata/commands_v1.txt")
-	recorded := map[kind]bool{}
+	_, encodings := goldenfile.Lines(t, "testdata/commands_v1.txt")
+	recorded := map[wire.Kind]bool{}
 	for _, b := range encodings {
-		recorded[kind(b[1])] = true
+		recorded[wire.Kind(b[1])] = true
 	}
-	for k, info := range commands {
-		if info.empty != nil && !recorded[kind(k)] {
-			t.Errorf("kind %d (%T) has no recorded bytes: give it its own name in commandName", k, info.empty())
+	for k, info := range wire.Kinds {
+		if info.Owner != 0 && !recorded[wire.Kind(k)] {
+			t.Errorf("kind %d (%s) has no recorded bytes: add an example to fullCommands", k, info.Name)
 		}
 	}
 }

@@ -3,6 +3,9 @@ package ledger
 import (
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/ledger/internal/journal"
+	"github.com/quorate/quorate/ledger/internal/ledgertest"
 )
 
 // TestFormatSurvivesCheckpoints checks that a shard keeps its format across checkpoints and is never
@@ -25,15 +28,15 @@ func TestFormatSurvivesCheckpoints(t *testing.T) {
 		}},
 	} {
 		t.Run(shard.name, func(t *testing.T) {
-			cold := newMemCold()
+			cold := ledgertest.NewMemCold()
 			apply, format, freeze, _ := shard.state(cold)
 			apply(&AuditFormat{Version: AuditFormatNow})
-			if meta := freeze(); format() != Format1 || meta[0] != metaVersion2 {
-				t.Fatalf("format %d writes checkpoints of version %d, build 5c1d095 reads up to %d", format(), meta[0], metaVersion2)
+			if meta := freeze(); format() != Format1 || meta[0] != journal.MetaVersion2 {
+				t.Fatalf("format %d writes checkpoints of version %d, build 5c1d095 reads up to %d", format(), meta[0], journal.MetaVersion2)
 			}
 			apply(&Format{Version: Format2})
-			if meta := freeze(); format() != Format2 || meta[0] != metaVersion3 || meta[2] != Format2 {
-				t.Fatalf("format %d writes checkpoints of version %d for format %d, build 2074e12 reads version %d and format 2", format(), meta[0], meta[2], metaVersion3)
+			if meta := freeze(); format() != Format2 || meta[0] != journal.MetaVersion3 || meta[2] != Format2 {
+				t.Fatalf("format %d writes checkpoints of version %d for format %d, build 2074e12 reads version %d and format 2", format(), meta[0], meta[2], journal.MetaVersion3)
 			}
 			if o := apply(&Format{Version: FormatNow}); o.Code != OK || format() != FormatNow {
 				t.Fatalf("raised to %d: %+v", format(), o)

@@ -2,6 +2,7 @@ package node
 
 import (
 	"log/slog"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -60,5 +61,24 @@ func TestAdvertisedAddresses(t *testing.T) {
 	c := Config{Join: []string{"127.0.0.1:1"}, Logger: slog.New(slog.DiscardHandler)}
 	if got := c.advertisedAddrs(t.Context(), all); got.peer != "127.0.0.1:7701" || got.gossip != "127.0.0.1:7702" || address.IsWildcard(got.api) || !strings.HasSuffix(got.api, ":7700") {
 		t.Errorf("found: %+v", got)
+	}
+}
+
+// An advertised IP address is lost if the host no longer has it, or if it was a loopback fallback.
+// A host name is never lost.
+func TestLostAddress(t *testing.T) {
+	here := []netip.Addr{netip.MustParseAddr("10.0.0.5"), netip.MustParseAddr("fd00::5")}
+	for _, x := range []struct {
+		told addresses
+		want bool
+	}{
+		{addresses{"10.0.0.5:7700", "10.0.0.5:7701", "[fd00::5]:7702"}, false},
+		{addresses{"10.0.0.5:7700", "10.0.0.5:7701", "10.0.0.6:7702"}, true},
+		{addresses{"127.0.0.1:7700", "127.0.0.1:7701", "127.0.0.1:7702"}, true},
+		{addresses{"n1:7700", "n1:7701", "n1:7702"}, false},
+	} {
+		if got := x.told.lost(here); got != x.want {
+			t.Errorf("%+v: %t", x.told, got)
+		}
 	}
 }

@@ -2,11 +2,13 @@
 
 // Excluded under the race detector, which allocates.
 
-package node
+package node_test
 
 import (
 	"runtime"
 	"testing"
+
+	"github.com/quorate/quorate/node/internal/nodetest/realtime"
 )
 
 // Allocation limits for one in-process lifecycle, including submitter and worker. The measured
@@ -18,7 +20,7 @@ const (
 
 // One more allocation per task on the hot path fails this test.
 func TestLifecycleAllocations(t *testing.T) {
-	n := benchNodes(t, 1)[0]
+	n := realtime.BenchNodes(t, 1)[0]
 	lifecycles(t, n, 2000) // warm up
 	const count = 20_000
 	var objects, bytes float64

@@ -35,6 +35,7 @@ func (n *Node) beforeFormat4() bool {
 // publicHandler returns the handler of the API listener. Unlike the admin socket, it serves /wwa.
 func (n *Node) publicHandler(table *ops.Table, wc web.Config) http.Handler {
 	wc.ExtraOps, wc.BesidePrefix = wwa.Table, wwa.Prefix
+	wc.AdaptOp = wwa.AdaptValidation
 	return wwa.Callers(web.New(n, table, wc))
 }
 

@@ -4,7 +4,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/policy/compliance/report"
@@ -96,7 +96,7 @@ func CompileGate(g api.Gate, variables ...string) (*GateCheck, error) {
 
 // ReadVerdict parses the result of a gate's check task, as a cluster does. ok is false if it is no verdict.
 func ReadVerdict(result []byte) (passed bool, reason string, ok bool) {
-	return ledger.ReadVerdict(result)
+	return task.ReadVerdict(result)
 }
 
 // GateReplay evaluates past results against a quality gate.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/admin/members"
@@ -22,7 +23,6 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/keyring"
 	"github.com/quorate/quorate/node/internal/cluster/pki"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/egress/proxy"
 	"github.com/quorate/quorate/node/internal/egress/telemetry"
 	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -234,18 +234,10 @@ type Config struct {
 
 	clock *clock.Clock // source of ledger time, based on Now and the peers; withDefaults replaces Now with clock.Steady
 
-	hooks         testhook.Hooks     // set by package nodetest only
-	ring          *keyring.Ring      // the cluster's keys; nil without a cluster key
-	repair        *repair.State      // set by Open
-	certificate   *pki.Server        // the API's certificate files; nil without TLSCert
-	healthyFor    time.Duration      // tests only; 0: HealthyFor
-	archives      func(string) error // tests only: injects a failure between archiving steps
-	reads         func() uint8       // tests only: the newest ledger format that this node advertises
-	logRetain     uint64             // tests only: raft log entries to retain; 0: default
-	proxy         proxy.Config       // tests only: shorter timeouts for the credential proxy
-	pingAfter     time.Duration      // tests only: idle time before an HTTP/2 ping; 0: pingAfter
-	tick          time.Duration      // tests only: raft tick interval; 0: raftstore's default
-	electionTicks int                // tests only: election timeout in ticks; 0: raftstore's default
+	hooks       testhook.Hooks // set by tests only
+	ring        *keyring.Ring  // the cluster's keys; nil without a cluster key
+	repair      *repair.State  // set by Open
+	certificate *pki.Server    // the API's certificate files; nil without TLSCert
 }
 
 // Edge returns a preset for small devices and memory-constrained programs: under 64 MiB of memory
@@ -319,8 +311,6 @@ func (c Config) withDefaults() Config {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
-	c.healthyFor = cmp.Or(c.healthyFor, members.HealthyFor)
-	c.pingAfter = cmp.Or(c.pingAfter, pingAfter)
 	if c.Now == nil {
 		c.Now = time.Now
 	}
@@ -442,5 +432,6 @@ func (c *Config) settings() *route.Settings {
 		MemoryBudgetBytes: c.MemoryBudgetBytes, TaskMemoryBytes: c.taskMemory(), TaskCacheBytes: c.taskCache(),
 		HasPolicy: c.Policy != nil, Unhashed: c.AuditLevel == audit.AuditLog, TallyInterval: c.TallyInterval,
 		PruneDisk: c.DiskPolicy == DiskPrune, Zone: c.Zone, DefaultRetention: c.TaskRetention == c.PresetRetention, DeadLetterRetention: c.DeadLetterRetention,
-		HealthyFor: c.healthyFor, PingAfter: c.pingAfter, HoldFormat: uint8(c.HoldFormat), Reads: c.reads, Archives: c.archives, Dial: c.hooks.Dial}
+		HealthyFor: cmp.Or(c.hooks.HealthyFor, members.HealthyFor), PingAfter: c.pingAfter(), HoldFormat: uint8(c.HoldFormat),
+		Reads: c.hooks.MaxFormat, Archives: c.hooks.Archives, Dial: c.hooks.Dial}
 }

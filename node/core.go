@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/admin/apply"
 	"github.com/quorate/quorate/node/internal/admin/backups"
 	"github.com/quorate/quorate/node/internal/admin/health"
@@ -50,6 +50,7 @@ import (
 	"github.com/quorate/quorate/node/internal/work/limit"
 	"github.com/quorate/quorate/node/internal/work/quota"
 	"github.com/quorate/quorate/node/internal/work/schedule"
+	"github.com/quorate/quorate/node/internal/work/sites"
 	"github.com/quorate/quorate/node/internal/work/steps"
 	"github.com/quorate/quorate/node/internal/work/streams"
 	"github.com/quorate/quorate/node/internal/work/taskfile"
@@ -92,6 +93,7 @@ type core struct {
 	ids          *identity.Identities
 
 	limits       *limit.Service
+	sites        *sites.Service
 	handoffs     *handoff.Handoffs
 	reserve      *reserve.Reserve
 	registry     *registry.Registry
@@ -102,6 +104,8 @@ type core struct {
 
 	halted   atomic.Bool // the store has failed, so the state machines may be partly updated
 	services []any       // in start order
+
+	wrapMachine func(raftstore.Machine) raftstore.Machine // set by tests only
 	*route.Router
 }
 
@@ -127,11 +131,12 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remo
 	n.audit.JournalRepaired = cfg.repair.RepairedInPlace
 	cfg.storeTiming(&sc, peers)
 	cfg.storeBudget(&sc, id.Shards)
+	n.wrapMachine, _ = cfg.hooks.WrapTaskMachine.(func(raftstore.Machine) raftstore.Machine)
 	if cfg.hooks.NoBlockCache {
 		sc.CacheBytes = 1
 	}
-	if cfg.logRetain > 0 {
-		sc.LogRetainEntries, sc.LogRetainMax, sc.CheckpointMinBytes = cfg.logRetain, cfg.logRetain, 0
+	if cfg.hooks.LogRetain > 0 {
+		sc.LogRetainEntries, sc.LogRetainMax, sc.CheckpointMinBytes = cfg.hooks.LogRetain, cfg.hooks.LogRetain, 0
 	}
 	store, err := raftstore.Open(sc)
 	if err != nil {
@@ -176,22 +181,24 @@ func (n *core) createServices(cfg Config, self remote.Cluster) (err error) {
 	n.directory = directory.New(r, n.resources, n.fleets, n.trust, n.ids.Claim, weights)
 	n.eligibility = eligibility.New(r, n.fleets, n.trust, n.directory.Agent, cfg.AutoApprove)
 	n.rules = rules.New(r, n.fleets, n.eligibility, cfg.Policy)
+	n.rules.Streaks = &n.meter.Streaks
 	n.quality = quality.New(r, n.fleets, n.trust.Checkers)
 	n.tasks = tasks.New(r, n.rules, n.eligibility, n.quality, quota.New(r, n.fleets, n.meter), n.audit, n.directory.Tracker)
 
 	n.pitfalls = pitfall.New(r, n.fleets)
 	n.messages = message.New(r, n.fleets, n.tasks.Task)
-	n.reserve = reserve.New(r, n.fleets, n.directory.Trusted)
-	n.leaders = election.New(r, n.fleets, n.directory.Trusted)
+	n.reserve = reserve.New(r, n.fleets, n.trust.Score)
+	n.leaders = election.New(r, n.fleets, n.trust.Score)
 
 	n.agents = agents.New(r, n.directory, n.eligibility, n.rules, n.tasks, n.trust, n.pitfalls.Warn, weights)
-	n.handoffs = handoff.New(r, n.fleets, n.directory, n.eligibility, n.tasks, n.agents, n.messages, n.reserve)
+	n.handoffs = handoff.New(r, n.fleets, n.directory, n.eligibility, n.tasks, n.agents, n.messages, n.reserve, &n.meter.Streaks)
 	n.steps = steps.New(r, n.tasks, n.quality, n.directory.Tracker, n.agents.Holds, agents.Attempts{Agents: n.agents})
 	n.tasks.SimilarEffects = n.steps.SimilarEffects
 	n.streams = streams.New(r, n.tasks)
 	n.keyed = keyed.New(r, n.tasks)
 	n.files = taskfile.New(r, n.tasks, n.directory.Tracker)
 	n.limits = limit.New(r, n.resources, n.fleets)
+	n.sites = sites.New(r, n.resources, n.fleets, n.tokenService, n.directory, n.eligibility, n.tasks, n.agents, n.steps)
 
 	n.blueprints = blueprint.New(r, n.directory.ByBlueprint, n.tasks.Task)
 	n.certificates = certification.New(r, n.fleets, n.ids, n.tasks, n.trust)
@@ -200,10 +207,12 @@ func (n *core) createServices(cfg Config, self remote.Cluster) (err error) {
 	n.webhooks = webhook.New(r, n.fleets, n.audit, n.tasks, cfg.ring, a2a.Notification)
 	n.remote = remote.New(r, n.fleets, n.webhooks, self)
 	n.secrets = credential.New(r, n.fleets, cfg.ring, n.webhooks.AllowsPrivate, n.tasks.FleetOf)
-	n.proxy = proxy.New(r, n.fleets, n.secrets, n.agents, n.tasks, n.spans, cfg.proxy)
+	proxyConfig, _ := cfg.hooks.Proxy.(proxy.Config)
+	proxyConfig.Dial = cfg.hooks.Dial
+	n.proxy = proxy.New(r, n.fleets, n.secrets, n.agents, n.tasks, n.spans, proxyConfig)
 
 	n.members = members.New(r, n.audit, n.agents.Dispatcher.Depths)
-	n.health = health.New(r, n.fleets, n.audit, n.tasks, n.steps, n.limits, n.reserve, n.eligibility, n.agents, n.directory.Tracker, n.handoffs, n.members, cfg.certificate)
+	n.health = health.New(r, n.fleets, n.audit, n.tasks, n.steps, n.limits, n.reserve, n.eligibility, n.agents, n.directory.Tracker, n.handoffs, n.sites, n.members, cfg.certificate, &n.meter.Streaks)
 	describer, _ := self.(backups.Node) // nil in a sandbox
 	n.backups = backups.New(r, n.resources, describer, cfg.backupSchedule(), n.trust.Flush)
 	listServices(n, cfg)
@@ -232,6 +241,7 @@ func closeCycles(n *core, rank sched.Config) {
 
 	// Explanations include gates, and operations on tasks reach their leases and streams.
 	n.rules.GateControls = n.tasks.GateControls
+	n.rules.Links = n.sites
 	n.tasks.RenewActionLease = n.agents.Renew
 	n.tasks.AppendStream, n.tasks.ForgetStreams = n.streams.Append, n.streams.Forget
 
@@ -256,7 +266,7 @@ func listServices(n *core, cfg Config) {
 	n.services = []any{n.agents, n.directory, n.eligibility, n.trust, n.resources, n.fleets, n.agents.Tenants, n.tasks, n.steps,
 		n.audit, n.members, n.tokenService, n.keys, n.secrets, n.proxy, n.webhooks,
 		n.remote, n.limits, n.handoffs, n.reserve, n.pitfalls, n.messages, n.leaders, n.rules, n.quality, n.blueprints, n.ids, n.registry,
-		n.certificates, n.health, n.backups}
+		n.certificates, n.health, n.backups, n.sites}
 	n.services = append(n.services, n.streams, n.keyed, n.files, n.tasks.Quotas, n.tasks.Declarations, prune.New(n.Router, n.tasks, n.audit, n.health.MeasureDisk))
 	n.services = append(n.services, schedule.New(n.Router, n.resources, n.fleets, n.tasks))
 	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)}, offboard.New(n.Router, n.resources, n.fleets, n.tasks, n.steps, n.audit))
@@ -313,22 +323,19 @@ func (n *core) machine(shard uint32, r raftstore.Reader, j raftstore.Journal) (r
 	}
 	d := n.agents.Dispatcher.NewTable(shard)
 	m := &route.TaskMachine{Shard: shard, LeaseTable: d, OutboxReady: n.OutboxReady, OnLead: n.onLead, OnFollow: n.onFollow, Waits: n.Counters.ApplyWaits}
-	m.Observers = []route.TaskObserver{&n.Applied, n.meter, n.tasks, n.streams, n.agents, n.handoffs, n.reserve}
-	m.Mu.Tasks, m.Reserved.Changed = ledger.NewTasks(shard, r, j.Append), n.reserve.Changed
+	m.Observers = []route.TaskObserver{&n.Applied, n.meter, &n.meter.Streaks, n.tasks, n.streams, n.agents, n.handoffs, n.reserve}
+	m.Mu.Tasks, m.Reserved.Changed = task.NewTasks(shard, r, j.Append), n.reserve.Changed
 	m.Mu.Tasks.KeepCommands() // safe because log entries are never modified
 	m.CacheBytes, m.MemoryShare = n.Cfg.TaskCacheBytes, n.MemoryShare
 	d.Unpacked = int(n.Cfg.TaskCacheBytes / cacheBytesPerSlot)
 	m.MemoryBudget, m.MemoryFull, m.Limits.Earlier = n.Cfg.TaskMemoryBytes, n.MemoryFull, n.limits.Timer
 	m.Inboxes.Changed, m.Time.Clock = n.handoffs.Tell, n.Cfg.Clock
 	n.Replicas.Put(shard, route.TaskReplica{Machine: m, LeaseTable: d})
-	if wrapMachine != nil {
-		return wrapMachine(m), nil
+	if n.wrapMachine != nil {
+		return n.wrapMachine(m), nil
 	}
 	return m, nil
 }
-
-// wrapMachine lets tests observe calls to a state machine.
-var wrapMachine func(raftstore.Machine) raftstore.Machine
 
 // onLead runs on the shard's goroutine once this node leads the shard and has applied all entries
 // of earlier terms.

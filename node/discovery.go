@@ -9,6 +9,8 @@ import (
 
 	"github.com/quorate/quorate/gossip"
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/node/internal/admin/join"
 	"github.com/quorate/quorate/node/internal/cluster/address"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -23,7 +25,7 @@ func (n *Node) knownGossip() (addrs []string) {
 	if c == nil {
 		return nil
 	}
-	c.Registry(func(ctl *ledger.Control) {
+	c.Registry(func(ctl *control.Control) {
 		for _, x := range ctl.Nodes() {
 			if x.RaftID != c.ID.RaftID && x.GossipAddr != "" {
 				addrs = append(addrs, x.GossipAddr)
@@ -188,7 +190,7 @@ func (n *core) registerAddrs(told *atomic.Pointer[addresses], version string) {
 	n.Background(func() {
 		for n.Ctx.Err() == nil {
 			at := told.Load() // reload on each retry: the address may have changed
-			up := &ledger.NodeUp{RaftID: n.ID.RaftID, NodeID: n.ID.NodeID, PeerAddr: at.peer, APIAddr: at.api, GossipAddr: at.gossip, Version: version}
+			up := &control.NodeUp{RaftID: n.ID.RaftID, NodeID: n.ID.NodeID, PeerAddr: at.peer, APIAddr: at.api, GossipAddr: at.gossip, Version: version}
 			a := n.Do(n.Ctx, spec.ControlShard, []ledger.Command{up})[0]
 			if a.Err != nil {
 				continue
@@ -200,4 +202,23 @@ func (n *core) registerAddrs(told *atomic.Pointer[addresses], version string) {
 			return
 		}
 	})
+}
+
+// describeKeys returns the text with which this node's gossip explains a rejected key.
+func (n *Node) describeKeys() string {
+	var rekeys []control.Rekey
+	if c := n.core.Load(); c != nil {
+		c.Registry(func(ctl *control.Control) { rekeys = ctl.Rekeys() })
+	}
+	return join.DescribeKeys(n.cfg.ring.Authority(), rekeys)
+}
+
+// wrongKey is [join.WrongKey] if the cluster key caused a seed's rejection; otherwise it returns nil.
+func (n *Node) wrongKey(seed string, rejection error) (outdated bool, _ error) {
+	g := n.gossip.Load()
+	if n.cfg.ring == nil || g == nil || !gossip.IsKeyMismatch(rejection) {
+		return false, nil
+	}
+	described, _ := g.KeysAt(seed) // an earlier release does not respond
+	return join.WrongKey(n.cfg.ring.Authority(), seed, described)
 }

@@ -6,10 +6,10 @@
 // # Packages
 //
 // The services live under node/internal, where a folder imports only the rows below it. This
-// package wires them together (core.go) and provides Config, Open, Restore and the methods of Node.
+// package wires them together (core.go) and provides Config, Open, Close and the methods of Node.
 //
 //	server/                  HTTP, streams, MCP, A2A, the console, /wwa
-//	admin/ egress/ registry/ health, members, backups; proxy, webhooks; identities, certification
+//	admin/ egress/ registry/ health, joining, repair, backups, restore; proxy, webhooks; identities
 //	work/                    tasks, the agent directory, dispatch (agents), steps, handoffs, schedules
 //	policy/                  rules, eligibility, quality gates, trust, blueprints, compliance
 //	audit/ auth/ collab/     audit log; tokens; reservations, messages, pitfalls, elections
@@ -18,13 +18,13 @@
 //	problem                  the error catalogue
 //	merkle                   Merkle trees and proofs
 //
-// Package nodetest runs whole clusters in virtual time, for tests.
+// A folder's tests of whole clusters are in its packages clustertest (virtual time; see nodetest) and e2etest (real time).
 //
 // # Life of a task
 //
 //  1. tasks.Submit validates the task, applies the rules and assigns an ID that encodes its shard.
 //  2. route.Do, the entry point for all writes, sends the command to the shard's
-//     leader. The leader proposes it, and ledger.Tasks.Apply runs on every replica.
+//     leader. The leader proposes it, and task.Tasks.Apply runs on every replica.
 //  3. The leader's lease table (lease.Table) passes the ready task to the scheduler, in
 //     a class that only eligible agents match (eligibility.ClassFor).
 //  4. The scheduler picks the best-ranked agent waiting on this node, or a much
@@ -116,14 +116,14 @@
 //
 // # Where decisions are made
 //
-//   - When does a task get a slot of its limit? ledger/limit_slot.go.
-//   - May a task run again? ledger/task_attempt.go.
-//   - Where are steps stored and decided? ledger/step.go; node/internal/work/steps serves them.
-//   - Where are large payloads stored? ledger/store_payload.go.
+//   - When does a task get a slot of its limit? ledger/task/limit_slot.go.
+//   - May a task run again? ledger/task/attempt.go.
+//   - Where are steps stored and decided? ledger/task/step.go; node/internal/work/steps serves them.
+//   - Where are large payloads stored? ledger/task/store_payload.go.
 //   - Which commands does a full node reject? node/internal/cluster/route/admission.go.
 //   - Where is disk space freed? raftstore/garbage.go; node/internal/admin/prune chooses the data to prune.
 //   - How does a service follow the ledger, also through a snapshot? node/internal/cluster/route/observer.go.
-//   - How is a damaged node repaired? node/internal/admin/repair.
+//   - How does a node join, get repaired or get restored? node/internal/admin/enrol, join, repair and restore.
 //   - Where does a lease expire? node/internal/cluster/lease/timers.go.
 //   - Where is an agent chosen? sched/match.go; by evidence and across nodes, node/internal/work/dispatch/routing.go.
 //   - Where do network timeouts come from? node/internal/cluster/timing; wait for a peer with Router.WithPeerTimeout.

@@ -1,44 +1,24 @@
-package node
+package node_test
 
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/internal/nodetest/realtime"
 )
-
-func benchNodes(b testing.TB, count int) []*Node {
-	b.Helper()
-	var nodes []*Node
-	var join []string
-	for i := range count {
-		n, err := Open(Config{DataDir: b.TempDir(), NodeID: fmt.Sprint("n", i), APIAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0",
-			Join: join, BootstrapExpect: count, Logger: slog.New(slog.DiscardHandler)})
-		if err != nil {
-			b.Fatal(err)
-		}
-		b.Cleanup(func() { _ = n.Close() })
-		nodes, join = append(nodes, n), append(join, n.GossipAddr())
-	}
-	for _, n := range nodes {
-		if err := n.AwaitReady(b.Context()); err != nil {
-			b.Fatal(err)
-		}
-	}
-	return nodes
-}
 
 // BenchmarkEmbedded measures whole lifecycles in one process: 16 goroutines submit 128-byte tasks
 // in batches of 256 to agents that use Batch.
 func BenchmarkEmbedded(b *testing.B) {
-	n := benchNodes(b, 1)[0]
+	n := realtime.BenchNodes(b, 1)[0]
 	b.ReportAllocs()
 	b.ResetTimer()
 	lifecycles(b, n, b.N)
@@ -46,14 +26,14 @@ func BenchmarkEmbedded(b *testing.B) {
 }
 
 // lifecycles submits and completes count tasks on n.
-func lifecycles(b testing.TB, n *Node, count int) {
+func lifecycles(b testing.TB, n *node.Node, count int) {
 	ctx, stop := context.WithCancel(b.Context())
 	var done atomic.Int64
 	all := make(chan struct{})
 	var working sync.WaitGroup
 	for i := range 2 {
 		working.Go(func() {
-			_ = n.WorkWith(ctx, client.WorkConfig{Manifest: manifest(fmt.Sprint("w", i), 0, "do:it"), Credit: 8192, Batch: func(_ context.Context, tasks []client.Task) []api.Settlement {
+			_ = n.WorkWith(ctx, client.WorkConfig{Manifest: realtime.Manifest(fmt.Sprint("w", i), 0, "do:it"), Credit: 8192, Batch: func(_ context.Context, tasks []client.Task) []api.Settlement {
 				out := make([]api.Settlement, len(tasks))
 				for i := range tasks {
 					out[i] = api.Settlement{TaskID: tasks[i].TaskID, Epoch: tasks[i].Epoch, Verdict: "complete"}
@@ -102,7 +82,7 @@ func lifecycles(b testing.TB, n *Node, count int) {
 
 // BenchmarkOneCaller measures the latency of sequential submissions to three nodes in one process.
 func BenchmarkOneCaller(b *testing.B) {
-	nodes := benchNodes(b, 3)
+	nodes := realtime.BenchNodes(b, 3)
 	c, err := client.New(client.Config{URLs: []string{"http://" + nodes[0].APIAddr()}})
 	if err != nil {
 		b.Fatal(err)

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"bufio"
@@ -13,8 +13,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/internal/nodetest/realtime"
 )
 
 // A thousand idle connections, some with partial requests or open streams, do not block other
@@ -23,8 +25,8 @@ import (
 func TestThousandIdleClients(t *testing.T) {
 	t.Parallel()
 	const clients, budget = 1000, 16 << 20 // 1024 connections, at most 768 from one host
-	c := startCluster(t, 1, func(cfg *Config) { single(cfg); cfg.MemoryBudgetBytes = 2 * budget })
-	n := c.nodes[0]
+	c := realtime.Start(t, 1, func(cfg *node.Config) { realtime.Single(cfg); cfg.MemoryBudgetBytes = 2 * budget })
+	n := c.Nodes[0]
 	var conns []net.Conn
 	hang := func(say string) {
 		conn, err := net.Dial("tcp", n.APIAddr())
@@ -44,7 +46,7 @@ func TestThousandIdleClients(t *testing.T) {
 	for i := range clients {
 		hang([]string{"", "POST /v1/tasks HTTP/1.1\r\nHost: x\r\nContent-Le", "GET /v1/events HTTP/1.1\r\nHost: x\r\n\r\n"}[i%3])
 	}
-	cl := clientOf(t, n)
+	cl := realtime.ClientOf(t, n)
 	one := func(key string) {
 		t.Helper()
 		v, err := cl.Submit(t.Context(), api.TaskSpec{Action: "do", Target: "it", IdempotencyKey: key})
@@ -55,7 +57,7 @@ func TestThousandIdleClients(t *testing.T) {
 			t.Fatalf("%+v, %v", task, err)
 		}
 	}
-	stop := startWorker(t, cl, client.WorkConfig{Manifest: manifest("w", 1, "do:it"), Handler: func(context.Context, *client.Task) (any, error) { return 1, nil }})
+	stop := realtime.StartWorker(t, cl, client.WorkConfig{Manifest: realtime.Manifest("w", 1, "do:it"), Handler: func(context.Context, *client.Task) (any, error) { return 1, nil }})
 	one("beside a thousand")
 
 	for refused := false; !refused && len(conns) < 5*clients; {
@@ -70,8 +72,8 @@ func TestThousandIdleClients(t *testing.T) {
 		}
 		_ = answer.Body.Close()
 	}
-	c.eventually("the rejected connection to close", func() error {
-		if got, want := open(conns), 2*budget/connBytes*3/4; got > want {
+	c.Eventually("the rejected connection to close", func() error {
+		if got, want := open(conns), 2*budget/node.ConnBytes*3/4; got > want {
 			return fmt.Errorf("%d connections of one host, the limit is %d", got, want)
 		}
 		return nil
@@ -81,8 +83,8 @@ func TestThousandIdleClients(t *testing.T) {
 		_ = conn.Close()
 	}
 	conns = conns[:len(conns)/2]
-	other := clientOf(t, n)
-	c.eventually("room for another connection", func() error {
+	other := realtime.ClientOf(t, n)
+	c.Eventually("room for another connection", func() error {
 		_, err := other.Cluster(t.Context())
 		return err
 	})

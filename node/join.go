@@ -6,25 +6,17 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"path/filepath"
-	"strconv"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/admin/join"
 	"github.com/quorate/quorate/node/internal/admin/members"
 	"github.com/quorate/quorate/node/internal/admin/repair"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
-	"github.com/quorate/quorate/node/internal/cluster/lease"
-	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/files"
 	"github.com/quorate/quorate/node/internal/problem"
 )
-
-// A node that discovers an existing cluster acts as a gateway and keeps requesting membership until
-// `quorate node add` admits its node ID. It starts as a learner of the control shard, and serves
-// requests itself once its replica has applied its own join entry.
 
 // joinLoop sends join requests until this node is a member, then leaves gateway mode.
 func (n *Node) joinLoop(id bootstrap.Identity) {
@@ -39,18 +31,13 @@ func (n *Node) joinLoop(id bootstrap.Identity) {
 			n.cfg.Logger.Info("this node is now a member", "layer", "L5")
 			return
 		}
+		if fatal := n.applicant(id).Fatal(err); fatal != nil {
+			n.fail(fatal)
+			return
+		}
 		text := ""
 		if err != nil {
 			text = err.Error()
-			var refused *api.Error
-			if errors.As(err, &refused) && refused.Code == "node_removed" {
-				n.fail(removalError(refused, id.RaftID))
-				return
-			}
-			if refused != nil && n.isIDTaken(refused) {
-				n.fail(problem.NodeIDTaken(id.NodeID, refused.Detail))
-				return
-			}
 		}
 		if n.replacedID() != 0 && n.cfg.repair.BeginRetry(time.Since(began)) {
 			n.fail(repair.ErrRestart)
@@ -72,10 +59,9 @@ func (n *Node) joinLoop(id bootstrap.Identity) {
 	}
 }
 
-// isIDTaken reports whether a refusal means that another data directory owns this node's ID. A leader of an older
-// release refuses every repair with the same code, so a damaged node stops only if the owner has responded.
-func (n *Node) isIDTaken(refused *api.Error) bool {
-	return refused.Code == "node_id_taken" && (n.replacedID() == 0 || refused.Detail == problem.NodeIsAlive(n.id.NodeID).Detail)
+func (n *Node) applicant(id bootstrap.Identity) *join.Applicant {
+	return &join.Applicant{ID: id, Peers: n.peers, Dial: n.cfg.hooks.Dial, Timeout: n.cfg.timing().RoundTrip(members.JoinTimeout),
+		HasKey: n.cfg.ring != nil, Rejoin: n.cfg.Rejoin, Replaces: n.replacedID()}
 }
 
 // requestJoin sends a join request to each member in turn, and opens this node's store when one
@@ -89,87 +75,12 @@ func (n *Node) requestJoin(id bootstrap.Identity) error {
 	told := n.advertised.Load()
 	j := api.JoinRequest{ClusterID: id.ClusterID.String(), RaftID: fmt.Sprintf("%016x", id.RaftID), NodeID: id.NodeID,
 		PeerAddr: told.peer, APIAddr: told.api, GossipAddr: told.gossip, Version: Version()}
-	err := errors.New("no member of the cluster is known yet")
-	for _, m := range n.members() {
-		if m.Meta.ClusterID != id.ClusterID || m.Meta.Gateway || m.NodeID == id.NodeID || m.Meta.APIAddr == "" {
-			continue
-		}
-		var a joinResponse
-		if a, err = n.joinByPeer(m.Meta.PeerAddr, j); errors.Is(err, errJoinUnsupported) && n.cfg.ring == nil {
-			a.Authentication = api.AuthNone                             // such a member requires no token
-			a.JoinAnswer, err = n.postJoin("http://"+m.Meta.APIAddr, j) // older releases accept joins only over HTTP
-		}
-		if err != nil {
-			var refused *api.Error
-			if errors.As(err, &refused) && refused.Retry == api.RetryNo {
-				return err
-			}
-			continue
-		}
-		return n.onAdmitted(id, a)
-	}
-	return err
-}
-
-// joinPrefix starts every join request, to distinguish it from bootstrap requests.
-const joinPrefix = "join "
-
-// joinRequest is a join request on the peer transport.
-type joinRequest struct {
-	api.JoinRequest
-	Rejoin   bool   `json:"rejoin,omitempty"`          // see Config.Rejoin; not part of the API, whose callers do not prove that they hold the cluster key
-	Replaces uint64 `json:"replaces,omitempty,string"` // the raft ID of the node's damaged store
-}
-
-// joinResponse is the response to a join request.
-type joinResponse struct {
-	api.JoinAnswer
-	Error *api.Error `json:"error,omitempty"`
-
-	Authentication string `json:"authentication,omitempty"`
-	Seal           []byte `json:"seal,omitempty"` // sent only to an admitted peer that has the cluster key
-}
-
-// mode returns the cluster's authentication mode. Earlier releases set only the field Open.
-func (a joinResponse) mode() string {
-	switch {
-	case a.Authentication != "":
-		return a.Authentication
-	case a.Open:
-		return api.AuthNone
-	}
-	return api.AuthToken
-}
-
-// joinByPeer sends a join request over the peer transport, which authenticates nodes and works even
-// if the member's API is on loopback.
-func (n *Node) joinByPeer(addr string, j api.JoinRequest) (joinResponse, error) {
-	request := joinRequest{JoinRequest: j, Rejoin: n.cfg.Rejoin}
-	if !request.Rejoin { // a rejoin replaces whichever raft ID the member has now
-		request.Replaces = n.replacedID()
-	}
-	body, err := json.Marshal(request)
+	response, err := n.applicant(id).Request(n.ctx, n.members(), j)
 	if err != nil {
-		return joinResponse{}, err
+		return err
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.timing().RoundTrip(members.JoinTimeout))
-	defer cancel()
-	b, err := n.peers.CallForm(ctx, addr, append([]byte(joinPrefix), body...))
-	if err != nil {
-		return joinResponse{}, err
-	}
-	var a joinResponse
-	if err := json.Unmarshal(b, &a); err != nil || a.Error == nil && len(a.Members) == 0 {
-		return joinResponse{}, fmt.Errorf("%s: %w", addr, errJoinUnsupported)
-	}
-	if a.Error != nil {
-		return joinResponse{}, a.Error
-	}
-	return a, nil
+	return n.onAdmitted(id, response)
 }
-
-// errJoinUnsupported indicates that the member does not support joins over the peer transport.
-var errJoinUnsupported = errors.New("invalid response to the join request")
 
 // handleNonPeer handles requests from nodes that are not peers: bootstrap requests, join requests,
 // and node list requests from nodes that may have been removed.
@@ -183,31 +94,23 @@ func (n *Node) handleNonPeer(req []byte) []byte {
 		}
 		return encoded(list)
 	}
-	body, joins := bytes.CutPrefix(req, []byte(joinPrefix))
+	body, joins := bytes.CutPrefix(req, []byte(join.Prefix))
 	if !joins {
 		return n.bootstrapper.Answer(req)
 	}
-	a := joinResponse{Authentication: *n.authMode.Load()}
+	var q join.Request
+	response := join.Response{Authentication: *n.authMode.Load()}
 	if n.cfg.ring != nil {
-		a.Seal = n.cfg.ring.Now().Seal
+		response.Seal = n.cfg.ring.Now().Seal
 	}
-	var j joinRequest
-	err := json.Unmarshal(body, &j)
-	switch {
-	case err != nil:
-	case j.Replaces != 0:
-		a.JoinAnswer, err = n.answerJoin(ctx, j.JoinRequest, func(m *members.Members, ctx context.Context, q api.JoinRequest) (api.JoinAnswer, error) {
-			return m.Replace(ctx, q, members.Damaged{RaftID: j.Replaces})
-		})
-	case j.Rejoin && n.cfg.ring != nil: // the transport has verified the requester's certificate
-		a.JoinAnswer, err = n.answerJoin(ctx, j.JoinRequest, (*members.Members).Rejoin)
-	default:
-		a.JoinAnswer, err = n.Join(ctx, j.JoinRequest)
+	err := json.Unmarshal(body, &q)
+	if err == nil {
+		response.JoinAnswer, err = n.answerJoin(ctx, q)
 	}
 	if err != nil {
-		a = joinResponse{Error: problem.From(err)}
+		response = join.Response{Error: problem.From(err)}
 	}
-	return encoded(a)
+	return encoded(response)
 }
 
 func encoded(v any) []byte {
@@ -218,53 +121,14 @@ func encoded(v any) []byte {
 	return b
 }
 
-func (n *Node) postJoin(base string, j api.JoinRequest) (api.JoinAnswer, error) {
-	var a api.JoinAnswer
-	body, err := json.Marshal(j)
-	if err != nil {
-		return a, err
-	}
-	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.timing().RoundTrip(members.JoinTimeout))
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, base+"/v1/nodes/join", bytes.NewReader(body))
-	if err != nil {
-		return a, err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := route.Direct(n.cfg.hooks.Dial).Do(req)
-	if err != nil {
-		return a, err
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
-	if err != nil {
-		return a, err
-	}
-	if resp.StatusCode != http.StatusOK {
-		e := &api.Error{}
-		if json.Unmarshal(b, e) != nil || e.Code == "" {
-			return a, fmt.Errorf("%s responded with %s", base, resp.Status)
-		}
-		return a, e
-	}
-	return a, json.Unmarshal(b, &a)
-}
-
 // onAdmitted opens the store if necessary, and records the members to contact.
-func (n *Node) onAdmitted(id bootstrap.Identity, a joinResponse) error {
-	var contacts []lease.NodeRef
-	for _, m := range a.Members {
-		raftID, err := strconv.ParseUint(m.RaftID, 16, 64)
-		if err != nil {
-			return fmt.Errorf("join response: invalid raft ID %q", m.RaftID)
-		}
-		if raftID != id.RaftID {
-			contacts = append(contacts, lease.NodeRef{RaftID: raftID, NodeID: m.NodeID, PeerAddr: m.PeerAddr})
-		}
+func (n *Node) onAdmitted(id bootstrap.Identity, a join.Response) error {
+	contacts, err := a.Contacts(id.RaftID)
+	if err != nil {
+		return err
 	}
 	c := n.core.Load()
 	if c == nil {
-		var err error
 		if n.replacedID() != 0 {
 			err = n.cfg.repair.SetAside(id)
 		} else {
@@ -314,3 +178,5 @@ func (n *Node) admit(raftID uint64, nodeID string) error {
 	}
 	return fmt.Errorf("node %q is not a member of this cluster", nodeID)
 }
+
+func (n *Node) gateways(c *core) join.Gateways { return join.GatewaysOf(c.ID.ClusterID, n.members()) }

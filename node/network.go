@@ -24,8 +24,8 @@ func (c *Config) timing() timing.Timing {
 // storeTiming applies the network settings to the raft store's configuration.
 func (c *Config) storeTiming(s *raftstore.Config, peers *peer.Transport) {
 	t := c.timing()
-	s.TickInterval = cmp.Or(c.tick, timing.Tick)
-	s.HeartbeatTicks, s.ElectionTicks = int(t.Heartbeat/timing.Tick), max(c.electionTicks, int(t.Election/timing.Tick))
+	s.TickInterval = cmp.Or(c.hooks.Tick, timing.Tick)
+	s.HeartbeatTicks, s.ElectionTicks = int(t.Heartbeat/timing.Tick), max(c.hooks.ElectionTicks, int(t.Election/timing.Tick))
 	s.PeerHeartbeat = peers.ShortestHeartbeat
 }
 

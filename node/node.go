@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -105,7 +104,7 @@ func Open(cfg Config) (*Node, error) {
 }
 
 func (n *Node) open() (err error) {
-	if n.lock, err = lockDir(files.FS{FS: n.cfg.FS}, n.cfg.DataDir); err != nil {
+	if n.lock, err = files.LockDir(files.FS{FS: n.cfg.FS}, n.cfg.DataDir); err != nil {
 		return startError(1, err)
 	}
 	decision, err := n.cfg.decideSecurity() // again, now that the directory is locked
@@ -224,21 +223,6 @@ func (c *Config) inheritOwner() func() {
 			c.Logger.Warn("some of the node's files still belong to root", "layer", "L1", "error", err)
 		}
 	}
-}
-
-// lockDir creates the data directory and locks it for this process.
-func lockDir(fs files.FS, dir string) (io.Closer, error) {
-	if err := fs.MkdirAll(dir); err != nil {
-		return nil, fmt.Errorf("data directory: %w", err)
-	}
-	lock, err := fs.Lock(filepath.Join(dir, "LOCK"))
-	if errors.Is(err, files.ErrLocked) {
-		return nil, fmt.Errorf("data directory %s is held by another process: stop that process, or use a different directory", dir)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("data directory: %w", err)
-	}
-	return lock, nil
 }
 
 // form bootstraps a new cluster or joins an existing one.

@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/admin/members"
+	"github.com/quorate/quorate/node/internal/admin/join"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -14,7 +14,10 @@ import (
 func (n *Node) Cluster(ctx context.Context) (api.Cluster, error) {
 	if c := n.core.Load(); c != nil {
 		v, err := c.health.Cluster(ctx)
-		n.completeStatus(c, &v)
+		n.gateways(c).CompleteStatus(&v)
+		if n.cfg.ring != nil {
+			v.Authority = n.cfg.ring.Authority()
+		}
 		v.Authentication = *n.authMode.Load()
 		return v, err
 	}
@@ -30,12 +33,12 @@ func (n *Node) Cluster(ctx context.Context) (api.Cluster, error) {
 func (n *Node) Doctor(ctx context.Context) (api.Doctor, error) {
 	if c := n.core.Load(); c != nil {
 		d, err := c.health.Doctor(ctx)
-		n.completeDoctor(c, &d)
+		n.gateways(c).CompleteDoctor(c.Router, &d)
 		return d, err
 	}
 	if n.replacedID() != 0 {
 		detail := n.id.NodeID + " has damaged data: " + n.cfg.repair.Pending().Reason
-		return api.Doctor{NodeID: n.id.NodeID, Checks: []api.DoctorCheck{{Layer: 5, Name: "damage", Status: "fail", Detail: detail, Hint: waitingHint}}}, nil
+		return api.Doctor{NodeID: n.id.NodeID, Checks: []api.DoctorCheck{{Layer: 5, Name: "damage", Status: "fail", Detail: detail, Hint: join.WaitingHint}}}, nil
 	}
 	_, err := n.member()
 	e := problem.From(err)
@@ -47,7 +50,7 @@ func (n *Node) Nodes(ctx context.Context) (api.NodeList, error) {
 	return on(n, func(c *core) (api.NodeList, error) {
 		list, err := c.members.Nodes(ctx)
 		if err == nil {
-			n.complete(c, &list)
+			n.gateways(c).CompleteList(&list)
 		}
 		return list, err
 	})
@@ -82,12 +85,12 @@ func (n *Node) RemoveNode(ctx context.Context, nodeID, by string) (api.ClusterNo
 
 // Join handles the join request of an admitted node.
 func (n *Node) Join(ctx context.Context, j api.JoinRequest) (api.JoinAnswer, error) {
-	return n.answerJoin(ctx, j, (*members.Members).Join)
+	return n.answerJoin(ctx, join.Request{JoinRequest: j})
 }
 
-func (n *Node) answerJoin(ctx context.Context, j api.JoinRequest, join func(*members.Members, context.Context, api.JoinRequest) (api.JoinAnswer, error)) (api.JoinAnswer, error) {
+func (n *Node) answerJoin(ctx context.Context, q join.Request) (api.JoinAnswer, error) {
 	return on(n, func(c *core) (api.JoinAnswer, error) {
-		a, err := join(c.members, ctx, j)
+		a, err := q.Admit(ctx, c.members, n.cfg.ring != nil)
 		a.Open = !n.requireToken.Load() && *n.authMode.Load() != api.AuthToken
 		return a, err
 	})

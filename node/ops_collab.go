@@ -1,12 +1,10 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/problem"
 )
 
 // Reserve reserves repository files or names for agents' exclusive use, and returns one result per request,
@@ -105,15 +103,7 @@ func (n *Node) FleetLeaders(ctx context.Context, fleet string) (api.FleetLeaders
 
 // Distribute submits tasks to a fleet, provided that the agent leads the fleet in the given term.
 func (n *Node) Distribute(ctx context.Context, d api.Distribution) (out api.Distributed, err error) {
-	d.FleetID = cmp.Or(d.FleetID, api.DefaultFleet)
-	for i := range d.Tasks {
-		if of := &d.Tasks[i].FleetID; *of == "" {
-			*of = d.FleetID
-		} else if *of != d.FleetID {
-			return out, problem.InvalidCandidacy.Errorf("task %d belongs to fleet %.64q, not to %s", i+1, *of, d.FleetID)
-		}
-	}
-	if err = do(n, func(c *core) error { return c.leaders.Leads(ctx, d.FleetID, d.AgentID, d.Term) }); err != nil {
+	if err = do(n, func(c *core) error { return c.leaders.CheckDistribution(ctx, d) }); err != nil {
 		return out, err
 	}
 	out.Tasks, err = n.Submit(ctx, d.Tasks, d.AgentID)

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/nodetest/realtime"
 )
 
 var goldenFlag = flag.Bool("golden", false, "add new message fields to the golden list")
@@ -47,7 +48,10 @@ var methodNames = map[route.Method]string{
 	route.MethodPendingAttempts: "pending_attempts",
 	route.MethodLeaseIsolated:   "lease_isolated",
 	route.MethodScheduleCursors: "schedule_cursors",
-	route.MethodPitfalls:        "pitfalls", route.MethodMessages: "messages", route.MethodLeaders: "leaders",
+
+	route.MethodDelegate: "delegate", route.MethodLinkLeases: "link_leases", route.MethodLinkStates: "link_states", route.MethodLinkCounts: "link_counts",
+
+	route.MethodPitfalls: "pitfalls", route.MethodMessages: "messages", route.MethodLeaders: "leaders",
 	route.MethodCredentials: "credentials", route.MethodLogPosition: "place", route.MethodHeldTasks: "working", route.MethodBudgets: "budgets", route.MethodCosts: "costs", route.MethodGates: "gates", route.MethodBlueprints: "blueprints",
 }
 
@@ -57,7 +61,7 @@ var noticeNames = map[uint8]string{route.NotifyHold: "hold", route.NotifyKeyOwne
 // renamed, retyped or removed. `go test ./node -run BodiesKeep -golden` adds new fields.
 func TestBodiesKeepTheirFields(t *testing.T) {
 	var now []string
-	k := startCluster(t, 1, single).nodes[0].core.Load()
+	k := realtime.CoreOf(realtime.Start(t, 1, realtime.Single).Nodes[0])
 	for m, types := range k.Bodies() {
 		name := methodNames[m]
 		if name == "" {

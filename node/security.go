@@ -2,15 +2,13 @@ package node
 
 import (
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/admin/join"
 	"github.com/quorate/quorate/node/internal/auth/security"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/cluster/keyring"
 	"github.com/quorate/quorate/node/internal/cluster/pki"
 	"github.com/quorate/quorate/node/internal/files"
 )
-
-// secretFile holds the cluster key in a data directory.
-const secretFile = security.KeyFile
 
 func (c *Config) securityDir() security.Dir {
 	return security.Dir{FS: files.FS{FS: c.FS}, Path: c.DataDir}
@@ -64,7 +62,7 @@ func (n *Node) setupSecurity(d security.Decision) error {
 
 // adoptSecurity adopts the authentication mode and the sealing key of the cluster that admits this
 // node. It runs once, before the node opens its store.
-func (n *Node) adoptSecurity(id bootstrap.Identity, a joinResponse) error {
+func (n *Node) adoptSecurity(id bootstrap.Identity, a join.Response) error {
 	if n.cfg.ring != nil && a.Seal != nil {
 		if err := n.cfg.ring.SetSeal(a.Seal); err != nil {
 			return err
@@ -74,7 +72,7 @@ func (n *Node) adoptSecurity(id bootstrap.Identity, a joinResponse) error {
 	if err != nil {
 		return err
 	}
-	d, err := security.Join(s, n.cfg.securityOptions(), a.mode())
+	d, err := security.Join(s, n.cfg.securityOptions(), a.Mode())
 	if err != nil {
 		return err
 	}

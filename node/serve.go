@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -104,8 +105,10 @@ func (n *Node) withNodeList(next http.Handler) http.Handler {
 // respond for 5/3 of this interval (25 s).
 const pingAfter = 15 * time.Second
 
+func (c *Config) pingAfter() time.Duration { return cmp.Or(c.hooks.PingAfter, pingAfter) }
+
 // http2PingInterval is how long an HTTP/2 connection may be idle before the node pings it.
-func (c *Config) http2PingInterval() time.Duration { return min(c.pingAfter, line.NodeTimes.Beat) }
+func (c *Config) http2PingInterval() time.Duration { return min(c.pingAfter(), line.NodeTimes.Beat) }
 
 // expectPings is middleware that tells package liveness how often an HTTP/2 connection is pinged, and which
 // connections belong to a proxy. The end of an HTTP/1.0 connection does not show at all that the agent has exited.
@@ -127,7 +130,7 @@ func (n *Node) expectPings(next http.Handler) http.Handler {
 func (c *Config) http2Limits() *http.HTTP2Config {
 	return &http.HTTP2Config{MaxConcurrentStreams: 1024, MaxReadFrameSize: 256 << 10, MaxReceiveBufferPerStream: 1 << 20,
 		MaxReceiveBufferPerConnection: 4<<20 - 1, WriteByteTimeout: 30 * time.Second,
-		SendPingTimeout: c.http2PingInterval(), PingTimeout: c.pingAfter*5/3 - c.http2PingInterval()}
+		SendPingTimeout: c.http2PingInterval(), PingTimeout: c.pingAfter()*5/3 - c.http2PingInterval()}
 }
 
 // nonMemberMetrics returns the metrics handler of a non-member: a gateway, or a node whose cluster

@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
-	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/admin/repair"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/raftstore"
@@ -24,13 +23,13 @@ type openError struct {
 func startError(layer int, cause error) error {
 	e := problem.CannotStart(layer, cause)
 	var data *unreadableDataError
-	var unrescued *unrescuedError
+	var unrescued *repair.UnrescuedError
 	switch {
 	case errors.Is(cause, raftstore.ErrDiverged): // its message already has a hint
 	case OutOfSpace(cause):
 		e = e.WithHint("free space on the data directory's disk and start the node again; its data is intact")
 	case errors.As(cause, &unrescued):
-		e = e.WithHint("%v", unrescued.remedy)
+		e = e.WithHint("%v", unrescued.Remedy)
 	case errors.As(cause, &data):
 		e = e.WithHint("if its data is damaged: %s", problem.ReplaceNode(data.nodeID))
 	case errors.Is(cause, bootstrap.ErrCorrupt):
@@ -42,7 +41,7 @@ func startError(layer int, cause error) error {
 // OutOfSpace reports whether an error from [Open] or [Node.Fatal] was caused by a full disk. The node can be opened
 // again once there is space.
 func OutOfSpace(err error) bool {
-	return err != nil && (errors.Is(err, syscall.ENOSPC) || strings.Contains(err.Error(), syscall.ENOSPC.Error())) // Pebble reports fatal errors as text
+	return repair.OutOfSpace(err)
 }
 
 // unreadableDataError wraps an error from opening a node's replicas.
@@ -52,14 +51,6 @@ type unreadableDataError struct {
 }
 
 func (e *unreadableDataError) Unwrap() error { return e.error }
-
-// unrescuedError is damage that keeps a node without peers from starting.
-type unrescuedError struct {
-	error
-	remedy error
-}
-
-func (e *unrescuedError) Unwrap() error { return e.error }
 
 func (e *openError) Error() string { return e.e.Error() }
 

@@ -3,15 +3,14 @@ package node
 import "github.com/quorate/quorate/node/internal/testhook"
 
 func init() {
-	testhook.Install = func(config any, h testhook.Hooks) {
-		c := config.(*Config)
-		c.hooks, c.proxy.Dial, c.reads, c.logRetain = h, h.Dial, h.MaxFormat, h.LogRetain
-	}
+	testhook.Of = func(config any) *testhook.Hooks { return &config.(*Config).hooks }
 	testhook.Resources = func(node any) any { return node.(*Node).core.Load().resources }
-	testhook.Router = func(node any) any {
-		if c := node.(*Node).core.Load(); c != nil {
-			return c.Router
+	testhook.Inspect = func(node any) testhook.Parts {
+		n := node.(*Node)
+		parts := testhook.Parts{Config: &n.cfg, Ring: n.cfg.ring}
+		if c := n.core.Load(); c != nil {
+			parts.Router, parts.Services = c.Router, c.services
 		}
-		return nil
+		return parts
 	}
 }

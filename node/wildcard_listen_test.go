@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"fmt"
@@ -11,16 +11,18 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/nodetest/realtime"
 )
 
 // Three nodes that listen on wildcard addresses, as in containers, form a cluster, advertise
 // specific addresses and restart in any order.
 func TestWildcardListeners(t *testing.T) {
 	t.Parallel()
-	c := &testCluster{t: t, dir: t.TempDir()}
-	t.Cleanup(c.close)
+	c := &realtime.Cluster{T: t, Dir: t.TempDir()}
+	t.Cleanup(c.Close)
 	var join []string
 	var gossip []string
 	for i := range 3 { // one loopback address per simulated host
@@ -30,23 +32,23 @@ func TestWildcardListeners(t *testing.T) {
 	}
 	open := func(i int) {
 		t.Helper()
-		n, err := Open(Config{DataDir: filepath.Join(c.dir, fmt.Sprint("n", i+1)), NodeID: fmt.Sprint("n", i+1), Cluster: c.name(), APIAddr: "0.0.0.0:0", PeerAddr: "0.0.0.0:0", GossipAddr: gossip[i],
+		n, err := node.Open(node.Config{DataDir: filepath.Join(c.Dir, fmt.Sprint("n", i+1)), NodeID: fmt.Sprint("n", i+1), Cluster: c.Name(), APIAddr: "0.0.0.0:0", PeerAddr: "0.0.0.0:0", GossipAddr: gossip[i],
 			Advertise: fmt.Sprint("127.0.0.", i+1), InsecureListen: true, Join: join, Shards: 1, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.nodes = append(c.nodes, n)
+		c.Nodes = append(c.Nodes, n)
 	}
 	var id string
 	for _, order := range [][]int{{0, 1, 2}, {2, 0, 1}} {
-		c.close()
+		c.Close()
 		for _, i := range order {
 			open(i)
 		}
-		for _, n := range c.nodes {
-			c.eventually("ready", n.Ready)
-			c.eventually("addresses", func() error {
-				addrs := n.core.Load().APIAddrs()
+		for _, n := range c.Nodes {
+			c.Eventually("ready", n.Ready)
+			c.Eventually("addresses", func() error {
+				addrs := realtime.CoreOf(n).APIAddrs()
 				if all := strings.Join(addrs, ","); len(addrs) != 3 || strings.Contains(all, "0.0.0.0") || strings.Contains(all, "[::]") || strings.Count(all, "127.0.0.") != 3 {
 					return fmt.Errorf("%s advertises %q", n.NodeID(), addrs)
 				}
@@ -54,9 +56,9 @@ func TestWildcardListeners(t *testing.T) {
 			})
 		}
 		if id == "" {
-			id = c.submit(c.nodes[0], api.TaskSpec{Action: "x", Target: "y"})
+			id = c.Submit(c.Nodes[0], api.TaskSpec{Action: "x", Target: "y"})
 		}
-		c.task(c.nodes[2], id)
+		c.Task(c.Nodes[2], id)
 	}
 }
 

@@ -16,8 +16,8 @@ rm -rf dist/debian dist/image
 mkdir -p "$doc" "$shared/usr/bin" "$shared/var/lib/quorate" "$shared/usr/share/lintian/overrides" dist/image/data
 
 # Everything but the binary is the same for all architectures.
-install -D -m 644 package/quorate.service "$shared/lib/systemd/system/quorate.service"
-install -D -m 644 package/quorate.yaml "$shared/etc/quorate/quorate.yaml"
+install -D -m 644 -t "$shared/lib/systemd/system" package/quorate.service package/quorate-link.service
+install -D -m 644 -t "$shared/etc/quorate" package/quorate.yaml package/link.yaml
 install -m 644 package/debian/copyright "$doc/copyright"
 install -m 644 package/debian/overrides "$shared/usr/share/lintian/overrides/quorate"
 install -m 644 docs/*.md docs/*.svg docs/*.png docs/alerts.yaml docs/dashboard.json "$doc"
@@ -55,7 +55,7 @@ for arch in amd64 arm64; do
   mkdir "$root/DEBIAN"
   install -m 755 package/debian/postinst package/debian/prerm package/debian/postrm "$root/DEBIAN"
   install -m 644 package/debian/templates "$root/DEBIAN"
-  echo /etc/quorate/quorate.yaml >"$root/DEBIAN/conffiles"
+  printf '/etc/quorate/%s\n' quorate.yaml link.yaml >"$root/DEBIAN/conffiles"
   (cd "$root" && find usr lib -type f -exec md5sum {} + | LC_ALL=C sort -k 2) >"$root/DEBIAN/md5sums"
   cat >"$root/DEBIAN/control" <<CONTROL
 Package: quorate
@@ -74,8 +74,8 @@ Description: coordination for fleets of AI agents
  runs as three identical nodes, without a database or broker, and keeps a
  verifiable record of every change.
  .
- This package contains the node, its CLI and a systemd service. Configure
- /etc/quorate/quorate.yaml before enabling the service.
+ This package contains the node, its CLI, and systemd services for the node and
+ for an edge site's link. Configure /etc/quorate before enabling them.
 CONTROL
   find "$root" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
   dpkg-deb --root-owner-group -Zxz -z2 --build "$root" "dist/quorate_${version}_$arch.deb"

@@ -106,7 +106,7 @@
 //   - Replicas stagger their checkpoints (pace.go). Simultaneous checkpoints increase tail latency.
 //   - Pending checkpoints of all shards share one Pebble ingestion. With many shards, this lowers tail latency.
 //   - Tables are split by row type and time (table_tops.go), and keys are grouped into eras
-//     (ledger/store_checkpoint.go) of a million tasks. Compaction rewrites far less data.
+//     (ledger/task/store_checkpoint.go) of a million tasks. Compaction rewrites far less data.
 //   - Key tables are compacted rarely and searched through filters with 24 bits per key. Frequent compaction costs
 //     more CPU time, and smaller filters cause more disk reads. The cost is up to 512 open tables per node, or 128
 //     with a memory budget of 32 MiB or less.

@@ -9,6 +9,7 @@ package raftstore
 type lagWindow struct {
 	term  uint64   // term of this leadership
 	lasts []uint64 // last index at each recent tick, oldest first
+	ticks int      // since the first tick of this leadership
 }
 
 func (r *Replica) tickTrail() {
@@ -22,6 +23,7 @@ func (r *Replica) tickTrail() {
 			t.lasts[i] = r.lastIndex()
 		}
 	default:
+		t.ticks++
 		copy(t.lasts, t.lasts[1:])
 		t.lasts[len(t.lasts)-1] = r.lastIndex()
 	}
@@ -33,6 +35,11 @@ func (r *Replica) keepsUp(match uint64) bool {
 		return match >= r.lastIndex()
 	}
 	return match >= r.trail.lasts[0]
+}
+
+// justElected reports whether this replica has been the leader for less than half an election timeout.
+func (r *Replica) justElected() bool {
+	return r.trail.term != r.term || r.trail.ticks < len(r.trail.lasts)
 }
 
 // catchUp tracks a follower that received a snapshot and still needs the entries after it.

@@ -196,6 +196,7 @@ type ShardStatus struct {
 	Voters          []uint64
 	Learners        []uint64
 	Followers       []FollowerStatus // on the leader only
+	JustElected     bool             // the leader may not have heard from its healthy followers yet
 	JournalBytes    int64            // total bytes ever appended
 	JournalStart    int64            // bytes trimmed
 	QueuedCommands  int

@@ -46,6 +46,8 @@ type Replica struct {
 	appliedBytes         int64       // entry bytes applied since the driver reset this field
 	committed            *pb.Message // entries found by Collect, for Apply
 	commands             [][]byte    // scratch
+	// onApplied, if set, is called once the machine has applied an entry, before its proposers get their results.
+	onApplied func(index uint64)
 
 	logStopped bool // commands and changes wait; see Pin
 
@@ -68,6 +70,7 @@ type Replica struct {
 
 	trail       lagWindow
 	transfer    *transfer
+	offered     leadershipOffer
 	change      *pendingChange
 	confChanged bool // membership changed since the driver reset this field
 }
@@ -150,6 +153,7 @@ func (r *Replica) Step(m *pb.Message) error {
 		if !r.acceptsElectionMessage(m) {
 			return nil
 		}
+		r.observeLateTarget(m)
 		fallthrough
 	case pb.MsgVoteResp:
 		if err := r.observeLoss(m); err != nil {
@@ -481,6 +485,9 @@ func (r *Replica) applyEntry(e *pb.Entry) error {
 	outcomes := r.cfg.Machine.Apply(Entry{
 		Index: e.GetIndex(), Term: e.GetTerm(), TimeMillis: h.timeMillis, Commands: commands, Local: ours,
 	})
+	if r.onApplied != nil {
+		r.onApplied(e.GetIndex())
+	}
 	if ours {
 		batch.answer(e.GetIndex(), outcomes)
 		r.pending.recycle(batch)

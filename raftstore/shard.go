@@ -75,6 +75,7 @@ type shard struct {
 
 	offered         atomic.Pointer[journalBase] // last result of JournalBase
 	applied, commit atomic.Uint64               // written by the engine, read by any goroutine
+	published       atomic.Uint64               // applied index at the last publish, which status reflects
 	status          atomic.Pointer[ShardStatus]
 	done            chan struct{} // closed when the shard has stopped
 }
@@ -101,6 +102,7 @@ func newShard(env *shardEnv, id uint32, l *shardLog, j *journal, m Machine) (*sh
 		return nil, err
 	}
 	s.replica.queue.left = s.mail.left
+	s.replica.onApplied = s.publishIndexes
 	l.owner, l.sink = s, &env.engine(id).sink
 	s.publish()
 	return s, nil
@@ -210,10 +212,17 @@ func (s *shard) publish() { s.publishUnless(s.status.Load()) }
 // forcePublish is like publish, but always rebuilds the status.
 func (s *shard) forcePublish() { s.publishUnless(nil) }
 
+// publishIndexes exposes the commit and applied indexes. It also runs for each entry with commands, because a
+// proposer can read the status before the engine's turn ends.
+func (s *shard) publishIndexes(applied uint64) {
+	s.commit.Store(s.replica.commit) // first, so that describe never finds it below the applied index
+	s.applied.Store(applied)
+}
+
 func (s *shard) publishUnless(old *ShardStatus) {
 	r := s.replica
-	s.applied.Store(r.applied)
-	s.commit.Store(r.commit)
+	s.publishIndexes(r.applied)
+	defer s.published.Store(r.applied)
 	if old != nil && old.statusTick == r.ticks && old.Term == r.term && old.Leader == r.lead && old.Role == roleOf(r.role) &&
 		!r.confChanged && old.Ready == (r.ledTerm == r.term) && old.CheckpointIndex == s.log.checkpoint.index {
 		return
@@ -228,6 +237,7 @@ func (s *shard) publishUnless(old *ShardStatus) {
 	}
 	if r.role == raft.StateLeader {
 		st.Followers = r.followers()
+		st.JustElected = r.justElected()
 	}
 	s.status.Store(st)
 	s.compareIdleDigest(st.reach)

@@ -337,7 +337,7 @@ func (s *Store) WaitApplied(ctx context.Context, shard uint32, index uint64) err
 	if err != nil {
 		return err
 	}
-	if sh.applied.Load() >= index {
+	if sh.published.Load() >= index {
 		return nil
 	}
 	_, err = callOnShard(ctx, sh, func(answer func(struct{}, error)) {
@@ -480,7 +480,8 @@ func (s *Store) ShardStatus(shard uint32) (ShardStatus, bool) {
 
 func (s *shard) describe() ShardStatus {
 	st := *s.status.Load()
-	st.Commit, st.Applied = s.commit.Load(), s.applied.Load()
+	st.Applied = s.applied.Load()
+	st.Commit = s.commit.Load()
 	st.QueuedCommands = s.mail.queued()
 	return st
 }

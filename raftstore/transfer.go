@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
 )
 
 // Raft sends MsgTimeoutNow once and silently abandons a leadership transfer after an election
@@ -71,6 +72,7 @@ func (r *Replica) pursueTransfer() {
 	for _, f := range r.followers() {
 		if f.RaftID == t.to && f.Match+tolerable >= r.lastIndex() {
 			t.started = true
+			r.offered = leadershipOffer{to: t.to, term: r.term}
 			r.raftTransfer(t.to)
 		}
 	}
@@ -141,6 +143,21 @@ func (r *Replica) observeTransfer() {
 		r.finishTransfer(nil)
 	case r.lead != 0:
 		r.endTransfer(fmt.Sprintf("%x leads now", r.lead))
+	}
+}
+
+// leadershipOffer identifies the last replica that was told to campaign. It outlasts its transfer, because the message may
+// still be in transit.
+type leadershipOffer struct{ to, term uint64 }
+
+// observeLateTarget schedules early campaigns if a target acts on an offer after the log has grown. Its vote request deposes
+// this leader although it cannot win, so the shard would have no leader until an election timeout.
+func (r *Replica) observeLateTarget(m *pb.Message) {
+	if m.GetType() != pb.MsgVote || r.offered != (leadershipOffer{to: m.GetFrom(), term: m.GetTerm() - 1}) {
+		return
+	}
+	if m.GetIndex() < r.lastIndex() {
+		r.campaign = campaignPlan{attempts: r.cfg.ElectionTicks / campaignRetryTicks}
 	}
 }
 

@@ -58,7 +58,7 @@ const (
 
 func run(ctx context.Context, args []string) error {
 	f := flag.NewFlagSet("bench-peers", flag.ContinueOnError)
-	names := f.String("workload", "lifecycle", "comma-separated workloads: lifecycle, fleet, backlog, baseline, embedded, raftstore, sched, durable, durable-replicated, durable-waiting, durable-keyed, sdk")
+	names := f.String("workload", "lifecycle", "comma-separated workloads: lifecycle, fleet, backlog, baseline, embedded, raftstore, sched, durable, durable-replicated, durable-waiting, durable-keyed, sdk, sites, sites-bytes")
 	peers := f.String("peers", "", "comma-separated peers (default: all of the workload's peers that can run on this machine)")
 	asJSON := f.Bool("json", false, "print one JSON object per line")
 	before := f.String("compare", "", "compare this file of -json output with the one given as the only argument")
@@ -68,6 +68,7 @@ func run(ctx context.Context, args []string) error {
 	f.StringVar(&o.Baseline, "baseline", "", "path of the quorate executable that the baseline workload compares with")
 	f.DurationVar(&o.Duration, "duration", 10*time.Second, "measured period per metric and round; use 30s for published results")
 	f.DurationVar(&o.WarmUp, "warm-up", 2*time.Second, "how long the load runs before measurement starts")
+	f.IntVar(&o.Uploads, "uploads", harness.SiteUploads, "size of the backlog in the sites workloads; sites-bytes uses at most 10000")
 	rates := f.String("rates", "2000,8000", "comma-separated rates, in tasks per second, at which lifecycle measures latency; empty to skip")
 	if err := f.Parse(args); err != nil {
 		return err
@@ -77,6 +78,9 @@ func run(ctx context.Context, args []string) error {
 	}
 	if f.NArg() > 0 || *before != "" || *rounds < 1 || *rounds > maxRounds || o.Duration <= 0 || o.Duration > maxDuration || o.WarmUp < 0 || o.WarmUp > maxDuration {
 		return errors.New("rounds must be 1 to 99 and duration at most 1h; the only positional argument allowed is NEW in -compare OLD NEW")
+	}
+	if o.Uploads < 1 {
+		return fmt.Errorf("uploads %d: want at least 1", o.Uploads)
 	}
 	var err error
 	if o.Rates, err = parseRates(*rates); err != nil {

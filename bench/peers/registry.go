@@ -50,12 +50,13 @@ type Options struct {
 	Duration time.Duration // measured period per metric
 	WarmUp   time.Duration // load before measurement starts
 	Rates    []int         // tasks per second at which the lifecycle workload measures latency
+	Uploads  int           // size of the backlog in the sites workloads
 	Logf     func(format string, args ...any)
 }
 
 // workloads lists all workloads. Each is declared in its own file.
 var workloads = []Workload{lifecycleWorkload, fleetWorkload, backlogWorkload, baselineWorkload, embeddedWorkload, raftstoreWorkload, schedWorkload,
-	durableWorkload, replicatedWorkload, waitingWorkload, keyedWorkload, sdkWorkload}
+	durableWorkload, replicatedWorkload, waitingWorkload, keyedWorkload, sdkWorkload, sitesWorkload, sitesBytesWorkload}
 
 func findWorkload(name string) (Workload, error) {
 	names := make([]string, len(workloads))

@@ -1,10 +1,14 @@
 package released
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"go/token"
 	"go/types"
+	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -33,16 +37,44 @@ func TestReleasedDeclarations(t *testing.T) {
 				if alias, ok := o.(*types.TypeName); ok && alias.IsAlias() && named {
 					moved[short(types.Unalias(alias.Type()))] = short(alias.Type())
 				}
+				if alias, ok := o.Type().(*types.Alias); ok && alias.Obj() == o {
+					if target, ok := alias.Rhs().(*types.Alias); ok && target.Obj().Name() == name { // an alias that has moved
+						moved[short(target)] = short(alias)
+					}
+				}
 			}
 		}
 	}
 	for i, line := range lines {
-		for from, to := range moved {
-			line = strings.ReplaceAll(line, from, to)
-		}
-		lines[i] = line
+		own := qualifiedName.FindStringIndex(line)[1] // a declaration cannot stand in for its alias
+		lines[i] = line[:own] + qualifiedName.ReplaceAllStringFunc(line[own:], func(name string) string { return cmp.Or(moved[name], name) })
 	}
-	Check(t, "testdata/declarations.txt", *golden, lines)
+	Check(t, "testdata/declarations.txt", *golden, append(lines, keptSealedInterfaces(t, lines)...))
+}
+
+var qualifiedName = regexp.MustCompile(`[\w/]+\.\w+`)
+
+// sealedInterface matches the line of an interface with unexported methods, which are listed last.
+var sealedInterface = regexp.MustCompile(`(?m)^(type \S+ interface\{)(.*?); [a-z]\w*\(.*$`)
+
+// keptSealedInterfaces returns the released lines of the sealed interfaces that still have their exported methods. No
+// program can implement such an interface, so its other methods may change.
+func keptSealedInterfaces(t *testing.T, now []string) (kept []string) {
+	list, err := os.ReadFile("testdata/declarations.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, match := range sealedInterface.FindAllStringSubmatch(string(list), -1) {
+		for _, line := range now {
+			rest, found := strings.CutPrefix(line, match[1])
+			methods := strings.Split(strings.TrimSuffix(rest, "}"), "; ")
+			isMissing := func(method string) bool { return !slices.Contains(methods, method) }
+			if found && !slices.ContainsFunc(strings.Split(match[2], "; "), isMissing) {
+				kept = append(kept, match[0])
+			}
+		}
+	}
+	return kept
 }
 
 func short(t types.Type) string {

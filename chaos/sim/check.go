@@ -7,6 +7,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/raftstore"
 )
 
@@ -57,7 +58,7 @@ func newChecker(s *sim) *checker {
 			committed: map[uint64]committedEntry{}, last: bootIndex, digests: map[uint64]digestAt{}, outcomes: map[[2]uint64]uint64{}, floor: bootIndex,
 			holders:  map[ledger.TaskID]holder{},
 			reserved: reserved{epochs: map[string]uint64{}},
-			led:      led{now: map[string]ledger.Leadership{}, ever: map[string]string{}}}
+			led:      led{now: map[string]control.Leadership{}, ever: map[string]string{}}}
 	}
 	return c
 }

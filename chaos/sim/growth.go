@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 // The growth model runs real ledgers without raft, which the rest of the package covers. A shard is a log with a
@@ -23,7 +24,7 @@ var growthPlants = []Plant{PlantUnfencedTrusted, PlantTombstoneIgnored, PlantMov
 
 type growthShard struct {
 	log             [][]byte
-	leader, replica *ledger.Tasks
+	leader, replica *task.Tasks
 	replicated      int
 	backupFrom      int // the log's length at the latest announcement, which no backup overlaps
 }
@@ -39,8 +40,8 @@ type growthModel struct {
 	generations ledger.Generations
 	groups      []*growthShard // by shard; the parents of all children are in shard 0, which is not modelled
 	transit     []growthMessage
-	created     []*ledger.Declare      // without the tasks whose keys have expired
-	unanswered  map[ledger.StepRef]int // the step at which each Spawn was sent
+	created     []*task.Declare      // without the tasks whose keys have expired
+	unanswered  map[task.StepRef]int // the step at which each Spawn was sent
 }
 
 // noRows is the checkpoint of a shard that writes none.
@@ -49,14 +50,14 @@ type noRows struct{}
 func (noRows) Get([]byte) ([]byte, bool, error)                 { return nil, false, nil }
 func (noRows) Scan(_, _ []byte, _ func(_, _ []byte) bool) error { return nil }
 
-func applyAt(t *ledger.Tasks, position int, cmd []byte) ledger.Outcome {
+func applyAt(t *task.Tasks, position int, cmd []byte) ledger.Outcome {
 	o, _ := t.Apply(ledger.At{Index: uint64(position + 1), Term: 1, TimeMillis: int64(position + 1)}, cmd, nil)
 	return o
 }
 
 func newGrowthShard(shard uint32, log [][]byte) *growthShard {
 	discard := func([]byte) {}
-	g := &growthShard{log: log, leader: ledger.NewTasks(shard, noRows{}, discard), replica: ledger.NewTasks(shard, noRows{}, discard)}
+	g := &growthShard{log: log, leader: task.NewTasks(shard, noRows{}, discard), replica: task.NewTasks(shard, noRows{}, discard)}
 	for i, cmd := range log {
 		applyAt(g.leader, i, cmd)
 	}
@@ -69,7 +70,7 @@ func (g *growthShard) commit(c ledger.Command) ledger.Outcome {
 }
 
 func (s *sim) runGrowth() {
-	m := &growthModel{sim: s, groups: []*growthShard{nil}, unanswered: map[ledger.StepRef]int{}}
+	m := &growthModel{sim: s, groups: []*growthShard{nil}, unanswered: map[task.StepRef]int{}}
 	m.announce(1 + s.rng.Uint32N(3))
 	for range growthSteps {
 		s.now++
@@ -105,7 +106,7 @@ func (m *growthModel) announce(taskShards uint32) {
 	m.generations = append(slices.Clone(m.generations), taskShards)
 	for shard := uint32(len(m.groups)); shard <= taskShards; shard++ {
 		m.groups = append(m.groups, newGrowthShard(shard, nil))
-		for _, c := range (&ledger.Fence{Generations: m.generations}).InFormat(ledger.FormatNow) {
+		for _, c := range (&task.Fence{Generations: m.generations}).InFormat(ledger.FormatNow) {
 			m.groups[shard].commit(c) // a fence with one generation is rejected
 		}
 	}
@@ -118,7 +119,7 @@ func (m *growthModel) announce(taskShards uint32) {
 func (m *growthModel) grow() {
 	for shard := uint32(1); len(m.generations) > 1 && shard <= m.generations.TaskShards(); shard++ {
 		if len(m.groups[shard].leader.Generations()) < len(m.generations) {
-			m.transit = append(m.transit, growthMessage{shard, &ledger.Fence{Generations: m.generations}})
+			m.transit = append(m.transit, growthMessage{shard, &task.Fence{Generations: m.generations}})
 			return
 		}
 	}
@@ -155,11 +156,11 @@ func (m *growthModel) route(key string) uint32 {
 func (m *growthModel) request() {
 	key := fmt.Sprint(m.rng.IntN(growthKeys))
 	id := ledger.NewTaskID(m.route(key), 1, uint64(m.now))
-	var c ledger.Command = &ledger.Declare{ID: id,
-		Spec: ledger.Spec{Fleet: growthFleet, Action: "sim", Target: "t", Key: key, LeaseMillis: 1000, Guarantee: ledger.AtLeastOnce}}
+	var c ledger.Command = &task.Declare{ID: id,
+		Spec: task.Spec{Fleet: growthFleet, Action: "sim", Target: "t", Key: key, LeaseMillis: 1000, Guarantee: ledger.AtLeastOnce}}
 	if m.chance(3) {
-		ref := ledger.StepRef{Parent: ledger.NewTaskID(0, 1, uint64(m.now)), Name: "child"}
-		c = &ledger.Spawn{StepRef: ref, Task: c.Append(nil)}
+		ref := task.StepRef{Parent: ledger.NewTaskID(0, 1, uint64(m.now)), Name: "child"}
+		c = &task.Spawn{StepRef: ref, Task: c.Append(nil)}
 		m.unanswered[ref] = m.now
 	}
 	m.transit = append(m.transit, growthMessage{id.Shard(), c})
@@ -177,24 +178,24 @@ func (m *growthModel) deliver() {
 	}
 	o := g.commit(c)
 	m.tracef("%T: %v, task %s", c, o.Code, o.ID)
-	if spawn, ok := c.(*ledger.Spawn); ok {
+	if spawn, ok := c.(*task.Spawn); ok {
 		c, _ = ledger.DecodeCommand(spawn.Task)
 	}
-	if task, ok := c.(*ledger.Declare); ok && m.holds(task.ID) && !o.Replayed {
+	if task, ok := c.(*task.Declare); ok && m.holds(task.ID) && !o.Replayed {
 		m.checkUnique(task)
 	}
 	for _, l := range g.leader.Outbox(math.MaxInt) {
 		switch c, _ := ledger.DecodeCommand(l.Command); c := c.(type) {
-		case *ledger.Spawn:
+		case *task.Spawn:
 			if m.plant != PlantMovedSpawnRejected {
 				m.transit = append(m.transit, growthMessage{l.Shard, c})
 			}
-		case *ledger.ChildReport:
+		case *task.ChildReport:
 			if !c.Child.IsZero() {
 				delete(m.unanswered, c.StepRef)
 			}
 		}
-		g.commit(&ledger.Ack{Seqs: []uint64{l.Seq}})
+		g.commit(&task.Ack{Seqs: []uint64{l.Seq}})
 	}
 }
 
@@ -207,12 +208,12 @@ func (m *growthModel) holds(id ledger.TaskID) bool {
 }
 
 // checkUnique checks that no other task has the key of a stored one.
-func (m *growthModel) checkUnique(task *ledger.Declare) {
-	i := slices.IndexFunc(m.created, func(x *ledger.Declare) bool { return x.Spec.Key == task.Spec.Key })
+func (m *growthModel) checkUnique(created *task.Declare) {
+	i := slices.IndexFunc(m.created, func(x *task.Declare) bool { return x.Spec.Key == created.Spec.Key })
 	if i < 0 {
-		m.created = append(m.created, task)
-	} else if other := m.created[i].ID; other != task.ID {
-		m.failf("key %s has task %s in shard %d and task %s in shard %d", task.Spec.Key, other, other.Shard(), task.ID, task.ID.Shard())
+		m.created = append(m.created, created)
+	} else if other := m.created[i].ID; other != created.ID {
+		m.failf("key %s has task %s in shard %d and task %s in shard %d", created.Spec.Key, other, other.Shard(), created.ID, created.ID.Shard())
 	}
 }
 
@@ -223,16 +224,16 @@ func (m *growthModel) evict() {
 	}
 	id := m.created[m.rng.IntN(len(m.created))].ID
 	g := m.groups[id.Shard()]
-	g.commit(&ledger.Cancel{ID: id})
-	g.commit(&ledger.EvictEffects{BeforeMillis: math.MaxInt64, Effects: []ledger.EvictedEffect{{ID: id}}})
+	g.commit(&task.Cancel{ID: id})
+	g.commit(&task.EvictEffects{BeforeMillis: math.MaxInt64, Effects: []task.EvictedEffect{{ID: id}}})
 	if m.chance(2) {
-		g.commit(&ledger.ExpireTombstones{BeforeMillis: math.MaxInt64, IDs: []ledger.TaskID{id}})
+		g.commit(&task.ExpireTombstones{BeforeMillis: math.MaxInt64, IDs: []ledger.TaskID{id}})
 	}
 	m.forgetDeleted()
 }
 
 func (m *growthModel) forgetDeleted() {
-	m.created = slices.DeleteFunc(m.created, func(x *ledger.Declare) bool { return !m.holds(x.ID) })
+	m.created = slices.DeleteFunc(m.created, func(x *task.Declare) bool { return !m.holds(x.ID) })
 }
 
 // restore replaces each shard by a copy from a different moment.
@@ -242,7 +243,7 @@ func (m *growthModel) restore() {
 		old := m.groups[shard]
 		g := newGrowthShard(shard, old.log[:old.backupFrom+m.rng.IntN(len(old.log)-old.backupFrom+1)])
 		if m.plant != PlantRestoreUnfenced {
-			g.commit(&ledger.Fence{Generations: m.generations})
+			g.commit(&task.Fence{Generations: m.generations})
 		}
 		g.backupFrom = len(g.log)
 		m.groups[shard] = g

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/raftstore"
 )
 
@@ -34,27 +35,27 @@ func (c *checker) checkHolders(t *shardHistory, e raftstore.Entry, outcomes [][]
 		if err != nil {
 			return err
 		}
-		cmd = ledger.Unwrap(cmd)
+		cmd = task.Unwrap(cmd)
 		if op := c.s.ops[string(b)]; op != nil { // the caller reports a command that was never proposed
 			t.recordContent(cmd, op.n, e.Index)
 		}
 		var by, next holder
 		switch x := cmd.(type) {
-		case *ledger.HandoffOffer:
+		case *task.HandoffOffer:
 			by = holder{x.Agent, x.Epoch}
 			next = by
 			t.recordOffer(x)
-		case *ledger.HandoffAccept:
+		case *task.HandoffAccept:
 			by, next = t.holders[x.ID], holder{x.Agent, o.Epoch}
 			c.s.stats.Handoffs++
 			if by.epoch == 0 || next.epoch <= by.epoch {
 				return fmt.Errorf("%s accepts task %s at epoch %d, but %s held it at epoch %d", x.Agent, o.ID, o.Epoch, by.agent, by.epoch)
 			}
-		case *ledger.Complete:
+		case *task.Complete:
 			by = holder{x.Agent, x.Epoch}
-		case *ledger.Fail:
+		case *task.Fail:
 			by = holder{x.Agent, x.Epoch}
-		case *ledger.HandoffAnswer:
+		case *task.HandoffAnswer:
 			continue
 		}
 		if was, ok := t.holders[o.ID]; ok && by != (holder{}) && by != was {
@@ -68,7 +69,7 @@ func (c *checker) checkHolders(t *shardHistory, e raftstore.Entry, outcomes [][]
 	return nil
 }
 
-func (t *shardHistory) recordOffer(c *ledger.HandoffOffer) {
+func (t *shardHistory) recordOffer(c *task.HandoffOffer) {
 	at := slices.IndexFunc(t.offers, func(h *offeredTask) bool { return h.id == c.ID })
 	if at < 0 {
 		at = len(t.offers)
@@ -96,11 +97,11 @@ func (s *sim) handoffCommand(id ledger.TaskID, n int) []byte {
 	}
 	switch s.rng.IntN(6) {
 	case 0:
-		return (&ledger.HandoffAnswer{ID: h.id, Number: uint32(h.offers), As: ledger.HandoffRefused, By: to, Node: node}).Append(nil)
+		return (&task.HandoffAnswer{ID: h.id, Number: uint32(h.offers), As: task.HandoffRefused, By: to, Node: node}).Append(nil)
 	case 1, 2:
-		return (&ledger.HandoffAccept{ID: h.id, Number: uint32(h.offers), Agent: to, Node: node}).Append(nil)
+		return (&task.HandoffAccept{ID: h.id, Number: uint32(h.offers), Agent: to, Node: node}).Append(nil)
 	case 3:
-		return encode(&ledger.Complete{ID: h.id, Agent: who.agent, Epoch: who.epoch, Result: payloadOf(n), Node: node}, n)
+		return encode(&task.Complete{ID: h.id, Agent: who.agent, Epoch: who.epoch, Result: payloadOf(n), Node: node}, n)
 	}
-	return (&ledger.HandoffOffer{ID: h.id, Agent: who.agent, Epoch: who.epoch, Key: node, To: string(rune('a' + s.rng.IntN(3))), Pack: []byte(`{}`)}).Append(nil)
+	return (&task.HandoffOffer{ID: h.id, Agent: who.agent, Epoch: who.epoch, Key: node, To: string(rune('a' + s.rng.IntN(3))), Pack: []byte(`{}`)}).Append(nil)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/raftstore"
 )
 
@@ -13,8 +14,8 @@ import (
 // also relay the cross-shard messages, in any order and any number of times.
 
 var (
-	limitName = ledger.LimitName{Fleet: "f", Name: "sim"}
-	limitRule = ledger.LimitRule{Running: 3, RunningEach: 2, StartsEach: 3, WindowMillis: 3000}
+	limitName = task.LimitName{Fleet: "f", Name: "sim"}
+	limitRule = task.LimitRule{Running: 3, RunningEach: 2, StartsEach: 3, WindowMillis: 3000}
 )
 
 // maxSkewMillis is the largest difference between two nodes' clocks.
@@ -55,20 +56,20 @@ func (m limitMachine) Apply(e raftstore.Entry) [][]byte {
 	for i := range e.Commands {
 		e.Commands[i], _ = openEnvelope(e.Commands[i])
 		c, _ := ledger.DecodeCommand(e.Commands[i]) // the ledger panics if it is invalid
-		if use, ok := c.(*ledger.LimitUse); ok && m.leaky && use.Phase == ledger.LimitBegun {
-			use.Phase = ledger.LimitOver
+		if use, ok := c.(*task.LimitUse); ok && m.leaky && use.Phase == task.LimitBegun {
+			use.Phase = task.LimitOver
 			e.Commands[i] = use.Append(nil)
 		}
 	}
 	return m.tasks.Apply(e)
 }
 
-func shardOf(r *replica) *ledger.Tasks { return r.machine.Machine.(limitMachine).Tasks }
+func shardOf(r *replica) *task.Tasks { return r.machine.Machine.(limitMachine).Tasks }
 
 // limitCommand generates the n-th command for the replica's shard, from the replica's own state.
 func (s *sim) limitCommand(r *replica, n int) []byte {
 	if from := s.pick(s.rng.IntN(s.shards)); from != nil && s.rng.IntN(3) > 0 {
-		letters := slices.DeleteFunc(shardOf(from).Outbox(64), func(l ledger.Letter) bool {
+		letters := slices.DeleteFunc(shardOf(from).Outbox(64), func(l task.Letter) bool {
 			return l.Shard != r.shard || s.check.limit.delivered[letterID{from.shard, uint32(l.Seq)}] && !s.chance(8)
 		})
 		if len(letters) > 0 {
@@ -82,8 +83,8 @@ func (s *sim) limitCommand(r *replica, n int) []byte {
 // limitedWork generates a command that is not a cross-shard message.
 func (s *sim) limitedWork(r *replica, n int) ledger.Command {
 	t := shardOf(r)
-	var open, active []ledger.Brief
-	t.Live(func(b ledger.Brief) bool {
+	var open, active []task.Brief
+	t.Live(func(b task.Brief) bool {
 		if open = append(open, b); b.State != ledger.StateSubmitted {
 			active = append(active, b)
 		}
@@ -91,7 +92,7 @@ func (s *sim) limitedWork(r *replica, n int) ledger.Command {
 	})
 	switch choice := s.rng.IntN(12); {
 	case choice == 0:
-		var ack ledger.Ack
+		var ack task.Ack
 		for _, l := range t.Outbox(64) {
 			if s.check.limit.delivered[letterID{r.shard, uint32(l.Seq)}] {
 				ack.Seqs = append(ack.Seqs, l.Seq)
@@ -99,21 +100,21 @@ func (s *sim) limitedWork(r *replica, n int) ledger.Command {
 		}
 		return &ack
 	case choice < 3 && r.shard == 0:
-		return []ledger.Command{&ledger.LimitsDue{}, &ledger.LimitPut{LimitName: limitName, Rule: limitRule}}[choice-1]
+		return []ledger.Command{&task.LimitsDue{}, &task.LimitPut{LimitName: limitName, Rule: limitRule}}[choice-1]
 	case choice == 3 && len(open) > 0 && s.chance(4):
-		return &ledger.Cancel{ID: open[s.rng.IntN(len(open))].ID}
+		return &task.Cancel{ID: open[s.rng.IntN(len(open))].ID}
 	case choice > 4 && len(active) > 0:
 		b := active[s.rng.IntN(len(active))]
 		if b.State == ledger.StateReady {
-			return &ledger.Lease{ID: b.ID, Agent: "a"}
+			return &task.Lease{ID: b.ID, Agent: "a"}
 		}
-		return []ledger.Command{&ledger.Complete{ID: b.ID, Agent: "a", Epoch: b.Epoch}, &ledger.Fail{ID: b.ID, Agent: "a", Epoch: b.Epoch, Retryable: true},
-			&ledger.Expire{ID: b.ID, Agent: "a", Epoch: b.Epoch}}[s.rng.IntN(3)]
+		return []ledger.Command{&task.Complete{ID: b.ID, Agent: "a", Epoch: b.Epoch}, &task.Fail{ID: b.ID, Agent: "a", Epoch: b.Epoch, Retryable: true},
+			&task.Expire{ID: b.ID, Agent: "a", Epoch: b.Epoch}}[s.rng.IntN(3)]
 	case len(open) >= 8:
-		return &ledger.LimitsDue{}
+		return &task.LimitsDue{}
 	}
-	return &ledger.Declare{ID: ledger.NewTaskID(r.shard, s.millis(), uint64(n)), Terms: ledger.Terms{Limit: &ledger.LimitRef{Name: limitName.Name, Key: fmt.Sprint(s.rng.IntN(3))}},
-		Spec: ledger.Spec{Fleet: limitName.Fleet, Action: "sim", Target: "t", LeaseMillis: 1000, Guarantee: ledger.AtLeastOnce, Retry: ledger.RetryPolicy{MaxRetries: 1}}}
+	return &task.Declare{ID: ledger.NewTaskID(r.shard, s.millis(), uint64(n)), Terms: task.Terms{Limit: &task.LimitRef{Name: limitName.Name, Key: fmt.Sprint(s.rng.IntN(3))}},
+		Spec: task.Spec{Fleet: limitName.Fleet, Action: "sim", Target: "t", LeaseMillis: 1000, Guarantee: ledger.AtLeastOnce, Retry: task.RetryPolicy{MaxRetries: 1}}}
 }
 
 // checkLimit checks, when an entry is first applied, that the shards together respect the limit.
@@ -128,13 +129,13 @@ func (c *checker) checkLimit(w *checkedMachine, e raftstore.Entry, outcomes [][]
 		h.delivered[letter] = true
 		cmd, _ := ledger.DecodeCommand(b)
 		if o, _ := ledger.DecodeOutcome(outcomes[i]); o.Code == ledger.OK {
-			if _, ok := cmd.(*ledger.Lease); ok {
+			if _, ok := cmd.(*task.Lease); ok {
 				c.checkStart(keyOf(o.ID))
 			}
 		}
 	}
 	h.holders[w.shard] = nil
-	t.Live(func(b ledger.Brief) bool {
+	t.Live(func(b task.Brief) bool {
 		if b.State != ledger.StateSubmitted {
 			h.holders[w.shard] = append(h.holders[w.shard], keyOf(b.ID))
 		}
@@ -160,24 +161,24 @@ func (c *checker) checkStart(key string) {
 // checkSlotsAreFreed cancels every task, delivers every message and checks that no slot is left. It changes
 // the leaders' state outside the log, so it must run last.
 func (s *sim) checkSlotsAreFreed() {
-	leader := func(shard uint32) *ledger.Tasks { return shardOf(s.nodes[s.leader(shard).Leader-1].replicas[shard]) }
+	leader := func(shard uint32) *task.Tasks { return shardOf(s.nodes[s.leader(shard).Leader-1].replicas[shard]) }
 	apply := func(shard uint32, cmd []byte) { leader(shard).Apply(ledger.At{}, cmd, nil) }
 	now := s.millis() + maxSkewMillis
 	for busy := true; busy; {
 		// A repeated request for a past round waits for the rate like any other, so time must pass.
 		now += limitRule.WindowMillis + 1
-		leader(0).Apply(ledger.At{TimeMillis: now}, (&ledger.LimitsDue{}).Append(nil), nil)
+		leader(0).Apply(ledger.At{TimeMillis: now}, (&task.LimitsDue{}).Append(nil), nil)
 		busy = false
 		for shard := range uint32(s.shards) {
 			t := leader(shard)
 			var open []ledger.TaskID
-			t.Live(func(b ledger.Brief) bool { open = append(open, b.ID); return true })
+			t.Live(func(b task.Brief) bool { open = append(open, b.ID); return true })
 			for _, id := range open {
-				apply(shard, (&ledger.Cancel{ID: id}).Append(nil))
+				apply(shard, (&task.Cancel{ID: id}).Append(nil))
 			}
 			for _, l := range t.Outbox(256) {
 				apply(l.Shard, l.Command)
-				apply(shard, (&ledger.Ack{Seqs: []uint64{l.Seq}}).Append(nil))
+				apply(shard, (&task.Ack{Seqs: []uint64{l.Seq}}).Append(nil))
 				busy = true
 			}
 		}

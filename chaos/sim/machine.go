@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/raftstore"
 )
 
@@ -157,7 +158,7 @@ func (l *registerMachine) Digest() uint64 {
 
 // tasks is the ledger's task shard.
 type tasks struct {
-	*ledger.Tasks
+	*task.Tasks
 	ignoresLeader
 }
 
@@ -210,23 +211,23 @@ func (s *sim) command(n int) []byte {
 		return s.stepCommand(n)
 	}
 	if len(s.ids) == 0 || s.rng.IntN(2) == 0 {
-		spec := ledger.Spec{Fleet: "f", Action: "sim", Target: "t", Description: fmt.Sprint(n), SubmittedBy: "sim", LeaseMillis: 1000,
-			Guarantee: ledger.AtLeastOnce, Key: fmt.Sprint("key", s.rng.IntN(40)), Retry: ledger.RetryPolicy{MaxRetries: 1}, Input: payloadOf(n)}
+		spec := task.Spec{Fleet: "f", Action: "sim", Target: "t", Description: fmt.Sprint(n), SubmittedBy: "sim", LeaseMillis: 1000,
+			Guarantee: ledger.AtLeastOnce, Key: fmt.Sprint("key", s.rng.IntN(40)), Retry: task.RetryPolicy{MaxRetries: 1}, Input: payloadOf(n)}
 		s.addAffinity(&spec, n)
 		id := ledger.NewTaskID(shard, s.millis(), uint64(n))
 		s.ids = append(s.ids, id)
-		return encode(&ledger.Submit{ID: id, RequestHash: ledger.RequestHash(&spec), Spec: spec}, n)
+		return encode(&task.Submit{ID: id, RequestHash: task.RequestHash(&spec), Spec: spec}, n)
 	}
 	id, node := s.ids[s.rng.IntN(len(s.ids))], fmt.Sprint("op", n)
 	switch s.rng.IntN(8) {
 	case 0:
-		return (&ledger.Cancel{ID: id, By: node}).Append(nil)
+		return (&task.Cancel{ID: id, By: node}).Append(nil)
 	case 1:
-		return (&ledger.Fail{ID: id, Agent: "a", Epoch: 1 + s.rng.Uint64N(4), Error: "no", Retryable: true, Node: node}).Append(nil)
+		return (&task.Fail{ID: id, Agent: "a", Epoch: 1 + s.rng.Uint64N(4), Error: "no", Retryable: true, Node: node}).Append(nil)
 	case 2:
-		return (&ledger.Retry{ID: id, By: node}).Append(nil)
+		return (&task.Retry{ID: id, By: node}).Append(nil)
 	case 3, 4, 5, 6:
 		return s.handoffCommand(id, n)
 	}
-	return encode(&ledger.Complete{ID: id, Agent: "a", Epoch: 1 + s.rng.Uint64N(4), Result: payloadOf(n), Node: node}, n)
+	return encode(&task.Complete{ID: id, Agent: "a", Epoch: 1 + s.rng.Uint64N(4), Result: payloadOf(n), Node: node}, n)
 }

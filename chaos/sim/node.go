@@ -9,7 +9,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/raftstore"
 )
 
@@ -146,9 +147,9 @@ func (n *node) newMachine(shard uint32, write func([]byte)) raftstore.Machine {
 		return &registerMachine{write: write, differs: plant == PlantApplyDiffers && n.id == 1}
 	}
 	if n.sim.control {
-		return &control{Control: ledger.NewControl(rows, write), expiresEarly: plant == PlantLeaderHurried}
+		return &controlMachine{Control: control.NewControl(rows, write), expiresEarly: plant == PlantLeaderHurried}
 	}
-	m := tasks{Tasks: ledger.NewTasks(shard, rows, write)}
+	m := tasks{Tasks: task.NewTasks(shard, rows, write)}
 	m.SetCacheBytes([]int64{0, 1, 4 << 10}[n.id%3]) // replicas must agree whether they page out no, all or some waiting tasks
 	if n.sim.limits {
 		return limitMachine{m, plant == PlantSlotFreedEarly}

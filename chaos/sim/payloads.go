@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 // largePayload is the size from which the simulation counts a payload as large.
@@ -39,13 +40,13 @@ func payloadOf(n int) []byte {
 // encode encodes the n-th command. Most commands are compressed if that pays, as on a node.
 func encode(c ledger.Command, n int) []byte {
 	if n%5 != 0 {
-		c = new(ledger.Compressor).Compress(c)
+		c = new(task.Compressor).Compress(c)
 	}
 	return c.Append(nil)
 }
 
 // addAffinity gives the n-th command's task an affinity key, a parent, both or neither.
-func (s *sim) addAffinity(spec *ledger.Spec, n int) {
+func (s *sim) addAffinity(spec *task.Spec, n int) {
 	if n%2 == 0 {
 		spec.Affinity = fmt.Sprint("chat-", n%7)
 	}
@@ -60,7 +61,7 @@ func (s *sim) addAffinity(spec *ledger.Spec, n int) {
 // storedTask is the content that every replica must return for a task.
 type storedTask struct {
 	id                 ledger.TaskID
-	spec               ledger.Spec
+	spec               task.Spec
 	result             []byte
 	created, completed uint64 // log indexes; completed is 0 until then
 }
@@ -69,10 +70,10 @@ type storedTask struct {
 // generates the payloads again, because the command may hold them compressed.
 func (t *shardHistory) recordContent(cmd ledger.Command, n int, index uint64) {
 	switch x := cmd.(type) {
-	case *ledger.Submit:
+	case *task.Submit:
 		x.Spec.Input = payloadOf(n)
 		t.stored = append(t.stored, storedTask{id: x.ID, spec: x.Spec, created: index})
-	case *ledger.Complete:
+	case *task.Complete:
 		for i := range t.stored {
 			if s := &t.stored[i]; s.id == x.ID {
 				s.result, s.completed = payloadOf(n), index
@@ -83,8 +84,8 @@ func (t *shardHistory) recordContent(cmd ledger.Command, n int, index uint64) {
 
 // taskReader is the part of a task shard that checkContent uses.
 type taskReader interface {
-	Task(ledger.TaskID) (ledger.Task, bool, error)
-	Live(func(ledger.Brief) bool)
+	Task(ledger.TaskID) (task.Task, bool, error)
+	Live(func(task.Brief) bool)
 }
 
 // checkContent checks that a replica returns the input, result and affinity of every task that it
@@ -95,8 +96,8 @@ func (c *checker) checkContent(w *checkedMachine) {
 		return
 	}
 	c.checkSteps(w, w.applied)
-	live := map[ledger.TaskID]ledger.Brief{}
-	shard.Live(func(b ledger.Brief) bool {
+	live := map[ledger.TaskID]task.Brief{}
+	shard.Live(func(b task.Brief) bool {
 		live[b.ID] = b
 		return true
 	})

@@ -6,18 +6,19 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/raftstore"
 )
 
 // reservationStore is a state machine that stores reservations.
 type reservationStore interface {
-	Reservations(after ledger.TaskID, limit int, fn func(*ledger.Reservation) bool) ([]ledger.Reservation, bool)
+	Reservations(after ledger.TaskID, limit int, fn func(*task.Reservation) bool) ([]task.Reservation, bool)
 }
 
 // reserved records the reservations granted on a shard.
 type reserved struct {
-	held   map[ledger.TaskID]ledger.Reservation // currently granted
-	epochs map[string]uint64                    // highest epoch so far, by name
+	held   map[ledger.TaskID]task.Reservation // currently granted
+	epochs map[string]uint64                  // highest epoch so far, by name
 }
 
 // reservation generates a reservation command. Three agents compete for three names.
@@ -25,22 +26,22 @@ func (s *sim) reservation(n int) []byte {
 	if len(s.reservationIDs) > 0 && s.rng.IntN(3) == 0 {
 		id := s.reservationIDs[s.rng.IntN(len(s.reservationIDs))]
 		if s.rng.IntN(3) == 0 {
-			return (&ledger.Prolong{ID: id, Millis: int64(1000 + n)}).Append(nil)
+			return (&task.Prolong{ID: id, Millis: int64(1000 + n)}).Append(nil)
 		}
-		return (&ledger.Unreserve{IDs: []ledger.TaskID{id}, Reason: fmt.Sprint("op", n)}).Append(nil)
+		return (&task.Unreserve{IDs: []ledger.TaskID{id}, Reason: fmt.Sprint("op", n)}).Append(nil)
 	}
-	task := ledger.NewTaskID(uint32(s.shard)+1, 1, 1) // a task on another shard
+	holder := ledger.NewTaskID(uint32(s.shard)+1, 1, 1) // a task on another shard
 	if s.rng.IntN(5) == 0 {
-		return (&ledger.PassReservations{Task: task, From: fmt.Sprint("w", s.rng.IntN(3)), To: fmt.Sprint("w", s.rng.IntN(3)), Millis: int64(n)}).Append(nil)
+		return (&task.PassReservations{Task: holder, From: fmt.Sprint("w", s.rng.IntN(3)), To: fmt.Sprint("w", s.rng.IntN(3)), Millis: int64(n)}).Append(nil)
 	}
 	if s.rng.IntN(2) == 0 {
-		task = ledger.TaskID{}
+		holder = ledger.TaskID{}
 	}
 	name := fmt.Sprint("name", s.rng.IntN(3))
 	id := ledger.NewTaskID(uint32(s.shard), s.millis(), uint64(n))
 	s.reservationIDs = append(s.reservationIDs, id)
-	return (&ledger.Reserve{Now: s.rng.IntN(4) == 0, Reservation: ledger.Reservation{ID: id, Fleet: "f", Things: []ledger.Thing{{Name: name, Key: name}},
-		Task: task, Agent: fmt.Sprint("w", s.rng.IntN(3)), Reason: fmt.Sprint("op", n), Millis: 100 + s.rng.Int64N(3000)}}).Append(nil)
+	return (&task.Reserve{Now: s.rng.IntN(4) == 0, Reservation: task.Reservation{ID: id, Fleet: "f", Things: []task.Thing{{Name: name, Key: name}},
+		Task: holder, Agent: fmt.Sprint("w", s.rng.IntN(3)), Reason: fmt.Sprint("op", n), Millis: 100 + s.rng.Int64N(3000)}}).Append(nil)
 }
 
 // reserved checks that an agent holds a reservation exclusively until the reservation is released or
@@ -51,14 +52,14 @@ func (c *checker) reserved(w *checkedMachine, e raftstore.Entry) {
 	for _, b := range e.Commands {
 		cmd, _ := ledger.DecodeCommand(b) // the ledger has applied it, so it is valid
 		switch x := cmd.(type) {
-		case *ledger.Unreserve:
+		case *task.Unreserve:
 			released[x.IDs[0]] = true
-		case *ledger.PassReservations:
+		case *task.PassReservations:
 			passed[x.From] = true
 		}
 	}
-	list, _ := w.Machine.(reservationStore).Reservations(ledger.TaskID{}, ledger.MaxReservations, (*ledger.Reservation).Held)
-	now, holder, before := map[ledger.TaskID]ledger.Reservation{}, map[string]string{}, maps.Clone(t.epochs)
+	list, _ := w.Machine.(reservationStore).Reservations(ledger.TaskID{}, task.MaxReservations, (*task.Reservation).Held)
+	now, holder, before := map[ledger.TaskID]task.Reservation{}, map[string]string{}, maps.Clone(t.epochs)
 	for _, x := range list {
 		name := x.Things[0].Name
 		if who := holder[name]; who != "" && who != x.Agent {
@@ -91,7 +92,7 @@ func (m doubleGrantMachine) Apply(e raftstore.Entry) [][]byte {
 	e.Commands = slices.Clone(e.Commands)
 	for i, b := range e.Commands {
 		c, err := ledger.DecodeCommand(b)
-		if x, ok := c.(*ledger.Reserve); ok && err == nil {
+		if x, ok := c.(*task.Reserve); ok && err == nil {
 			x.Things[0].Key = x.ID.String()
 			e.Commands[i] = x.Append(nil)
 		}

@@ -108,7 +108,7 @@ type sim struct {
 	nodes       []*node
 	net         *network
 	check       *checker
-	todo        []task
+	todo        []deferred
 	removed     []*replica // removed from their shard, not yet deleted
 	initialConf *pb.ConfState
 	retain      uint64
@@ -127,8 +127,8 @@ type sim struct {
 	stats          Stats
 }
 
-// task is deferred work for a replica. The work is dropped if the node crashes before it runs.
-type task struct {
+// deferred is deferred work for a replica. The work is dropped if the node crashes before it runs.
+type deferred struct {
 	due int
 	r   *replica
 	fn  func()
@@ -317,12 +317,12 @@ func (n *node) tick() {
 
 // later schedules fn on a replica after a random delay.
 func (s *sim) later(r *replica, fn func()) {
-	s.todo = append(s.todo, task{s.now + 1 + s.rng.IntN(10), r, fn})
+	s.todo = append(s.todo, deferred{s.now + 1 + s.rng.IntN(10), r, fn})
 }
 
 func (s *sim) work() {
-	var due []task
-	s.todo = slices.DeleteFunc(s.todo, func(t task) bool {
+	var due []deferred
+	s.todo = slices.DeleteFunc(s.todo, func(t deferred) bool {
 		gone := t.r.ended()
 		if !gone && t.due <= s.now {
 			due = append(due, t)

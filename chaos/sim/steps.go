@@ -6,12 +6,13 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/raftstore"
 )
 
 // stepStore is a state machine that stores steps.
 type stepStore interface {
-	Steps(ledger.StepQuery) (ledger.StepPage, error)
+	Steps(task.StepQuery) (task.StepPage, error)
 }
 
 // savedStep is a step whose value was acknowledged at a log index.
@@ -26,20 +27,20 @@ type savedStep struct {
 // increase with n, so a delayed command is stale.
 func (s *sim) stepCommand(n int) []byte {
 	id, node := ledger.NewTaskID(uint32(s.shard), 1, s.rng.Uint64N(2)), fmt.Sprint("op", n)
-	by, name := ledger.Claim{ID: id, Agent: "a", Epoch: uint64(1 + n), Node: node}, fmt.Sprint(s.rng.IntN(4))
-	spec := ledger.Spec{Fleet: "f", Action: "sim", Target: "steps", SubmittedBy: node, Input: payloadOf(n), LeaseMillis: 1000, Guarantee: ledger.AtLeastOnce}
+	by, name := task.Claim{ID: id, Agent: "a", Epoch: uint64(1 + n), Node: node}, fmt.Sprint(s.rng.IntN(4))
+	spec := task.Spec{Fleet: "f", Action: "sim", Target: "steps", SubmittedBy: node, Input: payloadOf(n), LeaseMillis: 1000, Guarantee: ledger.AtLeastOnce}
 	child := ledger.NewTaskID(id.Shard(), 2, uint64(id[len(id)-1])<<8|uint64(name[0]))
-	save := func(x ledger.NewStep) ledger.Command { return &ledger.SaveSteps{Claim: by, Steps: []ledger.NewStep{x}} }
+	save := func(x task.NewStep) ledger.Command { return &task.SaveSteps{Claim: by, Steps: []task.NewStep{x}} }
 	commands := []ledger.Command{
-		&ledger.Submit{ID: id, Spec: spec},
-		save(ledger.NewStep{Name: "value" + name, Kind: ledger.StepValue, Value: payloadOf(n)}),
-		save(ledger.NewStep{Name: "value" + name, Kind: ledger.StepValue, Value: payloadOf(n)}),
-		save(ledger.NewStep{Name: "child" + name, Kind: ledger.StepChild, Task: (&ledger.Submit{ID: child, Spec: spec}).Append(nil)}),
-		&ledger.Complete{ID: child, Agent: "a", Epoch: by.Epoch, Result: payloadOf(n), Node: node},
-		save(ledger.NewStep{Name: "go#" + name, Kind: ledger.StepSignal, Millis: 2000, Relative: true}),
-		&ledger.Signal{ID: id, Name: "go", Key: node, Value: payloadOf(n)},
-		&ledger.Suspend{Claim: by, Names: []string{"go#" + name}, Need: 1},
-		&ledger.FilePart{Claim: by, Name: "file" + name, Upload: uint64(n), Data: payloadOf(n), Value: fmt.Append(nil, n)},
+		&task.Submit{ID: id, Spec: spec},
+		save(task.NewStep{Name: "value" + name, Kind: task.StepValue, Value: payloadOf(n)}),
+		save(task.NewStep{Name: "value" + name, Kind: task.StepValue, Value: payloadOf(n)}),
+		save(task.NewStep{Name: "child" + name, Kind: task.StepChild, Task: (&task.Submit{ID: child, Spec: spec}).Append(nil)}),
+		&task.Complete{ID: child, Agent: "a", Epoch: by.Epoch, Result: payloadOf(n), Node: node},
+		save(task.NewStep{Name: "go#" + name, Kind: task.StepSignal, Millis: 2000, Relative: true}),
+		&task.Signal{ID: id, Name: "go", Key: node, Value: payloadOf(n)},
+		&task.Suspend{Claim: by, Names: []string{"go#" + name}, Need: 1},
+		&task.FilePart{Claim: by, Name: "file" + name, Upload: uint64(n), Data: payloadOf(n), Value: fmt.Append(nil, n)},
 	}
 	if len(s.check.shards[uint32(s.shard)].steps) == 0 && s.chance(3) {
 		return commands[0].Append(nil)
@@ -59,11 +60,11 @@ func (c *checker) recordSteps(w *checkedMachine, e raftstore.Entry, outcomes [][
 		}
 		s := savedStep{task: o.ID, index: e.Index}
 		switch x := x.(type) {
-		case *ledger.SaveSteps:
+		case *task.SaveSteps:
 			s.name, s.value = x.Steps[0].Name, x.Steps[0].Value
-		case *ledger.Signal:
+		case *task.Signal:
 			s.name, s.value = o.Detail, x.Value
-		case *ledger.FilePart:
+		case *task.FilePart:
 			s.name, s.value = x.Name, x.Value
 		}
 		if s.value == nil {
@@ -87,7 +88,7 @@ func (c *checker) checkSteps(w *checkedMachine, index uint64) {
 		if !ok || want.index > index {
 			break
 		}
-		p, err := store.Steps(ledger.StepQuery{ID: want.task, Names: []string{want.name}})
+		p, err := store.Steps(task.StepQuery{ID: want.task, Names: []string{want.name}})
 		if err != nil || len(p.Steps) != 1 || p.Steps[0].Load() != nil || !bytes.Equal(p.Steps[0].Value, want.value) {
 			c.s.failf("node %d shard %d at index %d: step %s of task %s lacks its first value (%v)", w.n.id, w.shard, index, want.name, want.task, err)
 		}
@@ -102,7 +103,7 @@ func (m forgetfulStepsMachine) Apply(e raftstore.Entry) [][]byte {
 	e.Commands = slices.Clone(e.Commands)
 	for i, b := range e.Commands {
 		c, err := ledger.DecodeCommand(b)
-		if x, ok := c.(*ledger.SaveSteps); ok && err == nil && x.Steps[0].Name == "value3" {
+		if x, ok := c.(*task.SaveSteps); ok && err == nil && x.Steps[0].Name == "value3" {
 			x.Steps[0].Value = []byte("null")
 			e.Commands[i] = x.Append(nil)
 		}

@@ -18,6 +18,7 @@ type benchCmd struct {
 	Idle          benchIdleCmd          `cmd:"" help:"Measure CPU and memory use of three idle nodes."`
 	Backlog       benchBacklogCmd       `cmd:"" help:"Measure the memory and restart time of a node with many waiting tasks."`
 	Edge          benchEdgeCmd          `cmd:"" help:"Measure device writes, idle traffic, program size and idle memory."`
+	Sites         benchSitesCmd         `cmd:"" help:"Measure the uploads, links and traffic of sites and their hub."`
 	Skew          benchSkewCmd          `cmd:"" help:"Measure the cost of sending all work to one node."`
 	Actions       benchActionsCmd       `cmd:"" help:"Measure exactly-once actions per second."`
 	Submits       benchSubmitsCmd       `cmd:"" help:"Measure submissions per second with no agents running."`
@@ -330,5 +331,28 @@ type benchEdgeCmd struct {
 func (c *benchEdgeCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Edge(ctx, bench.EdgeConfig{Program: c.Program, Dir: c.Dir, NetworkProfile: c.NetworkProfile, Duration: c.Duration,
 		Isolated: c.Isolated, JSON: c.JSON, Out: con.out})
+	return err
+}
+
+type benchSitesCmd struct {
+	Parts   []string      `env:"-" help:"Parts to run: backlog, links, bytes. Default: all."`
+	Uploads int           `env:"-" default:"100000" help:"Number of uploads in the backlog. The part bytes uses at most 10000."`
+	Links   int           `env:"-" default:"200" help:"Number of sites in the part links."`
+	Samples int           `env:"-" default:"200" help:"Number of tasks of each kind that the part bytes sends one at a time."`
+	Idle    time.Duration `env:"-" default:"220s" help:"How long to measure idle links. Use a multiple of their 55s poll. A pause of up to 150s precedes it."`
+	Profile string        `placeholder:"DIR" help:"Directory for CPU and heap profiles of the hub, the site and the link in the part backlog."`
+	JSON    bool          `name:"json" help:"Print JSON."`
+}
+
+func (benchSitesCmd) Help() string {
+	return `Links sites with the edge preset to a secure hub of three node processes.
+The part backlog drains the uploads that one site has collected offline, links
+connects many sites, and bytes counts the traffic of one link. All three take
+about 20 minutes. The command fails unless every task runs exactly once.`
+}
+
+func (c *benchSitesCmd) Run(ctx context.Context, con console) error {
+	_, err := bench.Sites(ctx, bench.SitesConfig{Parts: c.Parts, Uploads: c.Uploads, Links: c.Links, Samples: c.Samples, Idle: c.Idle,
+		Profile: c.Profile, JSON: c.JSON, Out: con.out})
 	return err
 }

@@ -48,6 +48,7 @@ type chaosRunCmd struct {
 	Faults   string        `placeholder:"KIND,..." help:"Inject only these faults, such as power3,flip,truncate. Default: all."`
 	Load     string        `enum:"normal,low" default:"normal" help:"normal, or low: clients pause ten times as long."`
 	Grow     bool          `help:"First grow to six nodes and shrink to three, and kill leaders at each step."`
+	Sites    int           `placeholder:"N" help:"Instead, link N edge nodes to a hub, and test their links."`
 	Secure   bool          `help:"With --from: use TLS and tokens, as all other runs do."`
 	Spare    bool          `help:"Never kill one node, and report its memory, goroutines and descriptors. From 20m on, growth is a violation."`
 	Keep     bool          `help:"Keep data and logs."`
@@ -59,13 +60,32 @@ func (chaosRunCmd) Help() string {
 workers. It kills, freezes, partitions and replaces nodes, boots them with wrong
 clocks, cuts their power, damages their files, fills their disks, throttles their
 links, rotates the key, restores a slow backup and prunes. It exits with 1 if a
-guarantee is violated. Only power cuts need root; without it they are omitted.`
+guarantee is violated. Only power cuts need root; without it they are omitted.
+
+With --sites 3, it starts a hub, three edge nodes and their links, and prints a
+verdict for each case in about three minutes. --faults selects cases:
+
+  silence   130 s offline with a retention of 1m; every process is killed
+  faults    20 kills and silences, and 50 cut responses, under load
+  prune     the site prunes while it holds results
+  thin      results overtake uploads at 256 kbit/s
+  deadline  a deadline passes at the site: timed_out
+  lease     an outage outlasts the leases, and fails nothing
+  cancel    effects are cancelled in an outage
+  wipe      the site loses its disk after half of its effects
+  restore   the site is restored from a backup
+  clone     a second device and a copied data directory are refused
+  fleets    200 sites share a pool, and get only their own tasks
+  hub       the hub is restored from a backup
+  week      both clusters' clocks advance by a week in an outage
+
+A --duration below 1m shortens the cases, and omits prune.`
 }
 
 // Run injects faults into a cluster and checks its guarantees.
 func (c *chaosRunCmd) Run(ctx context.Context, con console) error {
 	_, err := chaos.Run(ctx, chaos.RunConfig{Seed: c.Seed, Duration: c.Duration, Binary: c.Binary, From: c.From, Edge: c.Preset == "edge",
-		Shards: c.Shards, Faults: c.Faults, LowLoad: c.Load == "low", Grow: c.Grow, Secure: c.Secure, Spare: c.Spare, Keep: c.Keep, JSON: c.JSON, Out: con.out})
+		Shards: c.Shards, Faults: c.Faults, LowLoad: c.Load == "low", Grow: c.Grow, Sites: c.Sites, Secure: c.Secure, Spare: c.Spare, Keep: c.Keep, JSON: c.JSON, Out: con.out})
 	return err
 }
 

@@ -68,8 +68,11 @@ type cli struct {
 	Backup  backupCmd  `cmd:"" help:"Back up a cluster, and verify backups."`
 	Restore restoreCmd `cmd:"" help:"Restore a cluster."`
 
-	Bench      benchCmd      `cmd:"" help:"Run benchmarks."`
-	Chaos      chaosCmd      `cmd:"" help:"Run fault-injection tests."`
+	Site siteCmd `cmd:"" help:"Add, list, replace and remove a hub's edge sites."`
+	Link linkCmd `cmd:"" help:"Link an edge site to its hub."`
+
+	Bench      benchCmd      `cmd:"" help:"Measure throughput, latency, memory and failover time."`
+	Chaos      chaosCmd      `cmd:"" help:"Inject crashes and partitions, and check the guarantees."`
 	Hook       hookCmd       `cmd:"" help:"Handle coding agent and git hooks."`
 	Completion completionCmd `cmd:"" help:"Print a shell completion script."`
 	Version    versionCmd    `cmd:"" help:"Print the version."`

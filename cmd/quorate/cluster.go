@@ -231,6 +231,8 @@ type doctorCmd struct {
 func (*doctorCmd) Help() string {
 	return `Checks each layer of the cluster and suggests a fix for each problem.
 
+A layer also warns while a capability's attempts, handoffs or submissions keep failing: three in a row, or one permanent failure without a recent success. The warning ends with the next success, or after 10 minutes without a failure. Three rejected tokens in 10 minutes are reported too.
+
 The exit code is that of the most serious result:
 
   1  a layer is broken

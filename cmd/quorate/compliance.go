@@ -99,7 +99,8 @@ func (*packPutCmd) Help() string {
   - These fields are read from the task's input, its context and context.parameters.
   - The human_in_the_loop triggers apply unless enabled is false.
   - With "enabled: true", auto_approve also covers the approval that exactly_once tasks need. Its action and target may end in *.
-  - audit_level, timeout_seconds, legal_required and regulations are not enforced. For legal_required, the approval message asks for an approver from the legal department.`
+  - A mandatory regulation is enforced only by a pack that is bound beside the manifest. "bind", "quorate doctor" and reports name each one that has no pack.
+  - audit_level, timeout_seconds and legal_required are not enforced. For legal_required, the approval message asks for an approver from the legal department.`
 }
 
 func (c *packPutCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -140,7 +141,7 @@ func (*packBindCmd) Help() string {
 
 The last kind only adds restrictions: such a pack does not auto-approve tasks or add data classes to the others. If a cluster administrator repeats it in "bind", it becomes the cluster's and has its full effect.
 
-"bind" replaces the fleet's whole binding, so a fleet's administrator must repeat the packs that a cluster administrator bound. It warns if the fleet has no record, tasks or agents, which suggests a typo.`
+"bind" replaces the fleet's whole binding, so a fleet's administrator must repeat the packs that a cluster administrator bound. It warns if the fleet has no record, tasks or agents, which suggests a typo, and if no pack covers a mandatory regulation of the fleet's manifest.`
 }
 
 func (c *packBindCmd) Run(ctx context.Context, con console, cl *client.Client) error {

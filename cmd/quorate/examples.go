@@ -23,7 +23,7 @@ func examplesOf(command *kong.Node) []string {
 // examples maps a command's path to its example command lines. TestExamples checks that every
 // visible command has one and that each one parses.
 var examples = map[string][]string{
-	"":           {"quorate dev", "quorate submit --help"},
+	"":           {"quorate dev"},
 	"dev":        {"quorate dev", "quorate dev --nodes 1 --data-dir ./data"},
 	"connect":    {"quorate connect --dry-run", "quorate connect claude-code codex --yes"},
 	"apply":      {"quorate apply -f teams.yaml --dry-run", "quorate apply -f config/ --prune"},
@@ -198,6 +198,12 @@ var examples = map[string][]string{
 	"resume":         {"quorate resume --fleet payments", "quorate resume"},
 	"fleet settings": {"quorate fleet settings --require-declared"},
 
+	"site add":     {"quorate site add shop-7 shop-8 --pool hq --out links", "quorate site add shop-9 --address https://hub.example:7700"},
+	"site list":    {"quorate site list --offline"},
+	"site replace": {"quorate site replace shop-7 --out links"},
+	"site remove":  {"quorate site remove shop-7"},
+	"link run":     {"quorate link run shop-7.link --take 'count:*,dose:*' --send 'store:*'"},
+
 	"token create": {"quorate token create --name ann --role approver --ttl 90d > ann.token"},
 	"token list":   {"quorate token list"},
 	"token revoke": {"quorate token revoke ann", "quorate token revoke ann --fleet payments --to sam", "quorate token revoke ann --fleet payments --end"},
@@ -266,6 +272,7 @@ var examples = map[string][]string{
 	"bench backlog":      {"quorate bench backlog --tasks 200000"},
 	"bench idle":         {"quorate bench idle --preset edge --agents 100"},
 	"bench edge":         {"quorate bench edge", "quorate bench edge --program ./sensor --dir /mnt/sdcard --json"},
+	"bench sites":        {"quorate bench sites --parts backlog --uploads 10000", "quorate bench sites --parts links,bytes --json"},
 	"bench affinity":     {"quorate bench affinity", "quorate bench affinity --load 80 --cold-start 40ms --json"},
 	"bench routing":      {"quorate bench routing --seed 7", "quorate bench routing --agents 12 --tasks 6000 --json"},
 	"bench skew":         {"quorate bench skew --turns 5"},
@@ -278,7 +285,7 @@ var examples = map[string][]string{
 	"bench sched":        {"quorate bench sched --rounds 3"},
 	"chaos demo":         {"quorate chaos demo"},
 	"chaos agents":       {"quorate chaos agents"},
-	"chaos run":          {"quorate chaos run --seed 1 --duration 10m", "quorate chaos run --binary ./quorate-previous"},
+	"chaos run":          {"quorate chaos run --seed 1 --duration 10m", "quorate chaos run --binary ./quorate-previous", "quorate chaos run --sites 3"},
 	"chaos sim":          {"quorate chaos sim --seed 1 --seeds 100"},
 	"hook event":         {"quorate hook event < event.json"},
 	"hook explain":       {"quorate hook explain 'kubectl -n prod apply -f k8s/'", "quorate hook explain --patterns"},

@@ -14,7 +14,7 @@ import (
 )
 
 // serverCommands run until they are stopped. Hooks that rotate certificates and logs send SIGHUP to such processes.
-var serverCommands = []string{"start", "dev", "local", "agent run", "crew run"}
+var serverCommands = []string{"start", "dev", "local", "agent run", "crew run", "link run"}
 
 // surviveHangups keeps SIGHUP from killing a server command. If the command's terminal has closed, the signal
 // cancels the returned context, as SIGTERM does. It is caught instead of ignored, which child processes would inherit.

@@ -25,12 +25,13 @@ var commandGroups = []struct {
 	title    string
 	commands []string
 }{
-	{"Get started", []string{"dev", "connect", "disconnect", "login", "console"}},
+	{"Get started", []string{"dev", "connect", "login", "console"}},
 	{"Work", []string{"submit", "task", "action", "agent", "crew", "schedule"}},
-	{"Coordination", []string{"reservation", "handoff", "message", "pitfall"}},
+	{"Coordination", []string{"reservation", "handoff", "message"}},
 	{"Quality and audit", []string{"gate", "eval", "compliance", "ledger"}},
 	{"Access and integrations", []string{"fleet", "token", "credential", "budget", "webhook"}},
 	{"Operations", []string{"start", "status", "doctor", "pause", "apply", "node", "cluster", "backup", "restore"}},
+	{"Test Quorate on a temporary cluster", []string{"bench", "chaos"}},
 }
 
 // printHelp implements kong.HelpPrinter. It prints the overview or a command's help, followed by
@@ -51,6 +52,8 @@ func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 	return err
 }
 
+const overviewColumns = 80
+
 // writeOverview writes the top-level help: one line per command, without subcommands.
 func writeOverview(b *strings.Builder, app *kong.Node) {
 	say(b, "Usage: quorate <command> [flags]\n%s Most commands need `quorate dev` first.\n", app.Help)
@@ -63,13 +66,16 @@ func writeOverview(b *strings.Builder, app *kong.Node) {
 			others = slices.Delete(others, i, i+1)
 		}
 	}
-	var names []string
-	for _, c := range others {
-		names = append(names, c.Name)
+	line := "Other: " + others[0].Name
+	for _, c := range others[1:] {
+		if longer := line + ", " + c.Name; len(longer) <= overviewColumns {
+			line = longer
+			continue
+		}
+		say(b, "%s\n", line)
+		line = "Other: " + c.Name
 	}
-	for line := range slices.Chunk(names, 8) {
-		say(b, "Other: %s\n", strings.Join(line, ", "))
-	}
+	say(b, "%s\n", line)
 	say(b, "Global flags: --config=FILE, --version, --help (for a command's flags)\n")
 }
 

@@ -35,14 +35,14 @@ type recordFilter struct {
 	Agent      string `help:"Filter by agent."`
 	Person     string `help:"Filter by person: the actor, the approver, or someone behind a new task."`
 	Task       string `task:"" help:"Filter by task."`
-	Verb       string `help:"Filter by audit verb, such as submit or approve."`
+	Verb       string `help:"Filter by audit verb, such as submit or approve. For a task's action, use --can."`
 	Fleet      string `help:"Filter by fleet."`
 	From       string `help:"Start date (UTC) or time (RFC 3339)."`
 	To         string `help:"End date (UTC) or time (RFC 3339), exclusive."`
 	Guarantee  string `help:"Filter by guarantee level."`
 	Regulation string `help:"Filter by regulation reference."`
 	Session    string `help:"Filter by session."`
-	Can        string `placeholder:"ACTION:TARGET" help:"Filter by capability."`
+	Can        string `placeholder:"ACTION:TARGET" help:"Filter by capability; * is a wildcard."`
 	Shard      int    `default:"-1" help:"Filter by shard; -1 means all shards."`
 }
 
@@ -89,8 +89,9 @@ func (c *ledgerLogCmd) Run(ctx context.Context, con console, cl *client.Client) 
 	if c.Stale {
 		ctx = api.WithStale(ctx)
 	}
+	unindexed := f.Person != "" || strings.Contains(c.Can+c.Verb, "*")
 	p, err := cl.Audit(ctx, f)
-	for err == nil && f.Person != "" && p.NextCursor != "" && len(p.Records) < c.Limit { // a node returns a short page when its search time is up
+	for err == nil && unindexed && p.NextCursor != "" && len(p.Records) < c.Limit { // a node returns a short page when its search time is up
 		found := p.Records
 		f.Limit, f.Cursor = c.Limit-len(found), p.NextCursor
 		p, err = cl.Audit(ctx, f)
@@ -131,7 +132,16 @@ func recordDetail(r *api.Record) string {
 		add(r.Action+":", r.Target)
 		add("", short(r.Evidence, 50))
 	}
-	add("", cmp.Or(r.Object, short(r.Detail, 50)))
+	width := 50
+	if r.Verb == "credential_use" { // the name of a tool is at the end
+		width = 200
+	}
+	add("", cmp.Or(r.Object, short(r.Detail, width)))
+	for pair := range slices.Chunk(strings.Fields(r.Evidence), 2) {
+		if name, is := strings.CutPrefix(pair[0], "evidence."); is && r.Verb == "compliance" {
+			add(name+" ", pair[len(pair)-1])
+		}
+	}
 	add("", short(strings.Join(r.Changes(), ", "), 200))
 	if r.From == "" {
 		add("child of ", r.ParentTaskID)

@@ -35,7 +35,9 @@ func (*reportCmd) Help() string {
 
 A node generates one report at a time, from its whole audit log. A fleet's token gets a report of that fleet.
 
-The ticket is the value of a field that a triggered rule reads, and whose name is change_ref, change_id, change_ticket, ticket, ticket_id, ticket_ref, request_id, request_ref, case_ref, safety_case_ref or dpia_ref. A ticket that overlaps another value of the task, such as the ID of a person, is shown as "withheld".`
+The ticket is the value of a field that a triggered rule reads, and whose name is change_ref, change_id, change_ticket, ticket, ticket_id, ticket_ref, request_id, request_ref, case_ref, safety_case_ref or dpia_ref. A ticket that overlaps another value of the task, such as the ID of a person, is shown as "withheld".
+
+The same applies to each compliance.*_ref in the context or input of a task that triggers a rule. If a task lacks evidence that a rule requires, its row names the evidence, and the report has a caveat.`
 }
 
 // Run writes the report to standard output.

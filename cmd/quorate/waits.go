@@ -16,7 +16,7 @@ import (
 
 var (
 	// selfReporting commands have their own log, or leave standard error to another program.
-	selfReporting = []string{"agent run", "crew run", "local", "hook", "step"}
+	selfReporting = []string{"agent run", "crew run", "link run", "local", "hook", "step"}
 	// longPolling commands expect slow responses, and print their own progress.
 	longPolling = []string{"action run", "eval", "task logs", "task watch"}
 )

@@ -106,6 +106,9 @@ type TaskTxn struct {
 	SkippedUndos int      `json:"skipped_undos,omitempty" doc:"Number of undos that the task's rollback has left to another workflow, which shares the work"`
 
 	RetriedAt *time.Time `json:"retried_at,omitempty" doc:"When the task was last retried after it had finished"`
+
+	CancelRequested bool `json:"cancel_requested,omitempty" doc:"The unknown effect was cancelled while it ran. It is not retried if it did not happen"`
+	AwaitsLink      bool `json:"awaits_link,omitempty" doc:"A link has taken the task, which stays open until the link reports"`
 }
 
 // ActionRequest declares an intent, which the declaring agent then performs itself.

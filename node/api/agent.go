@@ -95,7 +95,7 @@ type Agent struct {
 	Failed        uint64     `json:"failed_tasks"`
 	Success       float64    `json:"measured_success" doc:"Smoothed share of completed attempts"`
 	Lost          uint64     `json:"lost_tasks" doc:"Leases that ended without the agent reporting an outcome"`
-	Trust         float64    `json:"measured_trust" doc:"Report rate, an input of ranking: the smoothed share of leases for which the agent reported an outcome"`
+	Trust         float64    `json:"measured_trust" doc:"Report rate, not the trust score: the smoothed share of leases for which the agent reported an outcome"`
 	Score         float64    `json:"trust_score,omitempty" doc:"Trust score; see GET /v1/trust/{id} for its components"`
 	MeasuredBy    string     `json:"measured_by,omitempty" doc:"Node that reported the counts"`
 	MeasuredFrom  time.Time  `json:"measured_since,omitzero" doc:"Time when the cluster started counting; earlier attempts are not included"`
@@ -112,7 +112,7 @@ type Rank struct {
 	Score   float64 `json:"score" doc:"Higher is better"`
 	Success float64 `json:"success" doc:"Estimated success rate for the queried capability"`
 	Load    float64 `json:"load" doc:"The larger of the reported load and the fraction of max_concurrent_tasks in use"`
-	Trust   float64 `json:"trust" doc:"Same as measured_trust"`
+	Trust   float64 `json:"trust" doc:"The agent's trust score"`
 	Why     string  `json:"why"`
 
 	Bonus float64 `json:"bonus,omitempty" doc:"The part of the score that rewards uncertainty, so that untried agents get tasks"`

@@ -88,7 +88,7 @@ type Trust struct {
 	AgentID      string    `json:"agent_id"`
 	FleetID      string    `json:"fleet_id,omitempty"`
 	Tier         string    `json:"tier" enum:"unproven,low,fair,high" doc:"unproven before 20 attempts; then high if the level is trusted, fair if it is reliable, and otherwise low"`
-	Trust        float64   `json:"trust" doc:"Report rate, an input of ranking; see score for trust. Share of leases for which the agent reported an outcome, from 0 to 1: (completed+failed+1)/(completed+failed+lost+2)"`
+	Trust        float64   `json:"trust" doc:"Report rate; see score for trust. Share of leases for which the agent reported an outcome, from 0 to 1: (completed+failed+1)/(completed+failed+lost+2)"`
 	Success      float64   `json:"success" doc:"Share of completed attempts, from 0 to 1, with the declared confidence as the prior"`
 	Completed    uint64    `json:"completed_tasks"`
 	Failed       uint64    `json:"failed_tasks"`

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"io"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 // MaxDoubts limits the items that [Doubts] lists.
@@ -23,22 +23,22 @@ type Doubt struct {
 	FleetID    string `json:"fleet_id"`
 	Capability string `json:"capability"`
 	State      string `json:"state"`  // before the restore
-	Reason     string `json:"reason"` // as in ledger.InDoubt
+	Reason     string `json:"reason"` // as in task.InDoubt
 	Missing    string `json:"missing_task_id,omitempty"`
 }
 
 // Consequence describes what happens to the task after a restore.
 func (d Doubt) Consequence() string {
 	return map[string]string{
-		ledger.DoubtOpenEffect:     "may have run; verified before it runs",
-		ledger.DoubtEndedEffect:    "may have been retried; verified before a retry",
-		ledger.DoubtLostChild:      "repeats the step of its lost child " + d.Missing,
-		ledger.DoubtLostDependency: "fails without its lost dependency " + d.Missing,
+		task.DoubtOpenEffect:     "may have run; verified before it runs",
+		task.DoubtEndedEffect:    "may have been retried; verified before a retry",
+		task.DoubtLostChild:      "repeats the step of its lost child " + d.Missing,
+		task.DoubtLostDependency: "fails without its lost dependency " + d.Missing,
 	}[d.Reason]
 }
 
 // NewDoubts returns the result of a survey, during which err occurred unless it is nil.
-func NewDoubts(s *ledger.Survey, err error) Doubts {
+func NewDoubts(s *task.Survey, err error) Doubts {
 	all := s.InDoubt()
 	d := Doubts{Total: len(all), Tasks: make([]Doubt, min(len(all), MaxDoubts))}
 	for i, x := range all[:len(d.Tasks)] {
@@ -65,7 +65,7 @@ func Inspect(in io.Reader, name string) (Inspection, error) {
 	if err != nil {
 		return Inspection{}, err
 	}
-	survey := ledger.NewSurvey()
+	survey := task.NewSurvey()
 	var unreadable error
 	m, err := r.check(func(key, value []byte) { unreadable = cmp.Or(unreadable, survey.Add(key, value)) })
 	if err != nil {

@@ -273,3 +273,44 @@ func (c *Client) Offboard(ctx context.Context, in api.OffboardRequest) (out api.
 func (c *Client) RecordBackup(ctx context.Context, in api.BackupReport) error {
 	return c.call(ctx, requestTimeout, "POST", "/v1/backups", in, nil)
 }
+
+// AddSite calls POST /v1/sites. Add a site, with a closed fleet of the same name and a token for its link.
+func (c *Client) AddSite(ctx context.Context, in api.NewSite) (out api.SiteEnrolment, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/sites", in, &out)
+	return out, err
+}
+
+// Sites calls GET /v1/sites. List the sites, with their last contact and their waiting and held tasks.
+func (c *Client) Sites(ctx context.Context) (out api.SiteList, err error) {
+	err = c.call(ctx, requestTimeout, "GET", "/v1/sites", nil, &out)
+	return out, err
+}
+
+// ReplaceSite calls POST /v1/sites/{name}/replace. Replace a site's token. The next device that connects with it takes over the site's tasks.
+func (c *Client) ReplaceSite(ctx context.Context, name string) (out api.SiteEnrolment, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/sites/"+segment(name)+"/replace", nil, &out)
+	return out, err
+}
+
+// RemoveSite calls DELETE /v1/sites/{name}. Remove a site and revoke its token. Its fleet and tasks stay, and the effects that it holds become unknown.
+func (c *Client) RemoveSite(ctx context.Context, name string) error {
+	return c.call(ctx, requestTimeout, "DELETE", "/v1/sites/"+segment(name), nil, nil)
+}
+
+// LinkConnect calls POST /v1/links/connect. Register a link with its site or its hub. It is part of the protocol of package link.
+func (c *Client) LinkConnect(ctx context.Context, in api.LinkConnect) (out api.LinkConnected, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/links/connect", in, &out)
+	return out, err
+}
+
+// LinkExchange calls POST /v1/links/exchange. Apply a batch of a link's requests. It is part of the protocol of package link.
+func (c *Client) LinkExchange(ctx context.Context, in api.LinkExchange) (out api.LinkResults, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/links/exchange", in, &out)
+	return out, err
+}
+
+// LinkCompare calls POST /v1/links/compare. List the tasks that a link holds, or its carriers. It is part of the protocol of package link.
+func (c *Client) LinkCompare(ctx context.Context, in api.LinkCompare) (out api.LinkState, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/links/compare", in, &out)
+	return out, err
+}

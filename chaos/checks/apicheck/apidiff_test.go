@@ -28,7 +28,11 @@ func TestReleasedAPIIsCompatible(t *testing.T) {
 	now := loadAPI(t, "../../..", deps)
 	var history []*apidiff.Module
 	for _, r := range releases.All {
-		history = append(history, loadAPI(t, r.Source(t), deps))
+		source := r.Source(t)
+		if _, err := os.Stat(filepath.Join(source, ledgerParts[0])); err == nil {
+			t.Fatalf("release %s has the ledger's parts: compare them with it as packages, without ledgerParts and their releasedPaths", r.Commit)
+		}
+		history = append(history, loadAPI(t, source, deps))
 	}
 	checkDeclarationsAreListed(t, history[len(history)-1])
 	for i, r := range releases.All {
@@ -54,13 +58,13 @@ func breaks(old, now *apidiff.Module, later []*apidiff.Module) (messages []strin
 }
 
 func incompatible(old, now *apidiff.Module) (messages []string) {
-	for _, c := range apidiff.ModuleChanges(old, now).Changes {
-		if !c.Compatible {
-			messages = append(messages, c.Message)
+	for _, c := range slices.Concat(apidiff.ModuleChanges(old, now).Changes, movedChanges(old, now)) {
+		if message, differs := withoutOwnPath(c.Message); differs && !c.Compatible {
+			messages = append(messages, message)
 		}
 	}
 	slices.Sort(messages)
-	return messages
+	return slices.Compact(messages)
 }
 
 // cannotUndo reports whether undoing a change would break the release that
@@ -132,7 +136,7 @@ func loadAPI(t *testing.T, root string, deps types.Importer) *apidiff.Module {
 			return nil
 		}
 		// A package of tests exports nothing, so no program depends on its path.
-		if err == nil && slices.ContainsFunc(p.Scope().Names(), token.IsExported) {
+		if err == nil && slices.ContainsFunc(p.Scope().Names(), token.IsExported) && !slices.Contains(ledgerParts, dir) {
 			m.Packages = append(m.Packages, p)
 		}
 		return err
@@ -143,9 +147,10 @@ func loadAPI(t *testing.T, root string, deps types.Importer) *apidiff.Module {
 	return m
 }
 
-// releasedPaths maps moved internal packages to their paths in the releases. Programs reach
-// their types only through aliases in package node, so the move does not affect them.
-var releasedPaths = strings.NewReplacer("/internal/work/dispatch", "/internal/agents",
+// releasedPaths maps moved packages to their paths in the releases. Released programs reach
+// their types through aliases in the packages node and ledger, so the move does not affect them.
+var releasedPaths = strings.NewReplacer("/ledger/control", "/ledger", "/ledger/shard", "/ledger", "/ledger/task", "/ledger",
+	"/internal/admin/restore", "", "/internal/work/dispatch", "/internal/agents",
 	"/internal/policy/", "/internal/", "/internal/work/", "/internal/", "/internal/audit/merkle", "/internal/merkle")
 
 // sourceImporter loads this module's packages from source and others from deps.

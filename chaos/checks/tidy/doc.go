@@ -1,7 +1,7 @@
 // Package tidy contains only tests, which lint every Go file of the main module. They check that:
 //   - imports follow the designed dependency graph;
 //   - package ledger is deterministic (no clock, randomness, I/O, lock, goroutine, channel or
-//     float) and keeps its control and task states separate;
+//     float), and neither of its state machines imports the other;
 //   - libraries do not exit the process or handle signals;
 //   - logs use consistent layer and error attributes, and CLI output is escaped;
 //   - API errors come from the error catalogue;
@@ -24,6 +24,7 @@
 //     adds: "make check-platforms vet-peers": type checks of other platforms and bench/peers.
 //   - compat: "make apidiff".
 //   - quick: "make test".
+//   - tour: The commands and output of docs/layers.md.
 //   - volume: "make test-volume", the tests with many seeds, cases, tasks or bytes, and six seeds of "make sim-cluster".
 //     A full run has 100 new seeds instead.
 //   - e2e: "make e2e-short", "make kills KILLS=10", and the released SDKs if an SDK changed. A full run adds:
@@ -60,6 +61,17 @@
 //     under qemu-user.
 //   - "make demo-agents": Runs three scripted coding agents, and searches all files, logs and records for a leaked
 //     API key.
-//   - "go test ./node -run Browser -shots DIR": Drives the console in Chromium and saves screenshots. After
+//   - "go test ./node/internal/server/e2etest -run Browser -shots DIR": Drives the console in Chromium and saves screenshots. After
 //     "npm ci --prefix node/internal/server/console/check", it also checks accessibility.
+//
+// # Released SDKs and size limits
+//
+// "make e2e" includes TestReleasedSuites, which runs each release's SDK tests against the current SDKs, and
+// TestThresholds, which crosses the documented size limits with the real binary. The gate runs only the latest
+// release's SDK tests, and only if an SDK has changed.
+//
+// # Checking that the tests catch bugs
+//
+// Choose one-line bugs before reading the tests, plant them with "go test -c -overlay", and switch each on by an
+// environment variable.
 package tidy

@@ -23,6 +23,8 @@ var mayImport = []struct {
 	from string
 	to   []string
 }{
+	{"ledger/control", []string{"ledger/internal", "ledger/shard"}},
+	{"ledger/task", []string{"ledger/internal", "ledger/shard"}},
 	{"ledger", nil},
 	{"raftstore", []string{"ledger"}},
 	{"sched", nil},
@@ -60,6 +62,9 @@ func imports(tr *tree) (found []finding) {
 			if to == "chaos/testseed" && (f.test() || f.dir() == "node/internal/nodetest") {
 				continue
 			}
+			if f.test() && within(f.dir(), "ledger") && within(to, "ledger") { // a machine's tests send it the other's commands
+				continue
+			}
 			if clusterTest && (within(to, "node") || within(to, "chaos") || within(to, "ledger")) {
 				continue
 			}
@@ -75,10 +80,13 @@ func imports(tr *tree) (found []finding) {
 // impure lists imports that could make replicas diverge. An entry includes its subpackages.
 var impure = []string{"time", "math/rand", "crypto/rand", "os", "io/fs", "io/ioutil", "sync", "net", "runtime", "context", "log", "syscall", "unsafe", "plugin"}
 
+// ledgerTools lists the generators and the test support, which are no part of the ledger at run time.
+var ledgerTools = []string{"ledger/internal/aliasgen", "ledger/internal/codecgen", "ledger/internal/goldenfile", "ledger/internal/ledgertest"}
+
 // pure finds sources of nondeterminism in package ledger.
 func pure(tr *tree) (found []finding) {
 	for _, f := range tr.files {
-		if !within(f.dir(), "ledger") || f.test() {
+		if !within(f.dir(), "ledger") || f.test() || slices.Contains(ledgerTools, f.dir()) {
 			continue
 		}
 		bad := func(n ast.Node, what string) {
@@ -126,7 +134,7 @@ var exits = map[string][]string{
 // embeddable finds libraries that exit the process or handle signals.
 func embeddable(tr *tree) (found []finding) {
 	for _, f := range tr.files {
-		if f.test() || !slices.ContainsFunc(libraries, func(l string) bool { return within(f.dir(), l) }) {
+		if f.test() || slices.Contains(ledgerTools, f.dir()) || !slices.ContainsFunc(libraries, func(l string) bool { return within(f.dir(), l) }) {
 			continue
 		}
 		bad := func(n ast.Node, what string) {
@@ -233,7 +241,7 @@ func documents(tr *tree) (found []finding) {
 		}
 	}
 	for _, d := range dirs {
-		if !has[d] && !within(d, "cmd") && !within(d, "docs/examples") && !strings.HasSuffix(d, "/clustertest") {
+		if !has[d] && !within(d, "cmd") && !within(d, "docs/examples") && !strings.HasSuffix(d, "/clustertest") && !strings.HasSuffix(d, "/e2etest") {
 			found = append(found, finding{text: d + " has no doc.go with a package comment"})
 		}
 	}

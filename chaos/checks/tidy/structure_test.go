@@ -45,7 +45,7 @@ func structure(tr *tree) map[string][]int {
 					add("methods:"+name, n)
 				}
 			case *ast.TypeSpec:
-				if name := f.dir() + "." + n.Name.Name; embedders[name] && !f.test() {
+				if name := f.dir() + "." + n.Name.Name; embedders[name] && !f.test() && folderOf(f.dir()) != "nodetest" {
 					add("embeds-router:"+name, n)
 				}
 			case *ast.IfStmt:

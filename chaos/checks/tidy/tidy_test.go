@@ -103,6 +103,7 @@ func TestRulesFindWhatIsPlanted(t *testing.T) {
 	}{
 		{"imports", imports, []string{
 			"ledger may not import sched",
+			"ledger/control may not import ledger/task",
 			"node/api may not import node",
 			"raftstore may not import node",
 			"extra/extra.go: package is outside",
@@ -112,7 +113,6 @@ func TestRulesFindWhatIsPlanted(t *testing.T) {
 			"import of time", "import of math/rand/v2", "import of os", "import of sync/atomic", "import of net/http",
 			"no go statement", "no select statement", "no channel", "no float64", "no float 0.5",
 		}},
-		{"states", statesApart, []string{"control.go:5: slot belongs to the other ledger state", "slot.go:5: node belongs to the other ledger state"}},
 		{"embeddable", embeddable, []string{
 			"import of os/signal", "exit.go:13: os.Exit", "exit.go:15: log.Fatalf", "exit.go:17: syscall.Exit", "exit.go:19: os.Exit",
 		}},

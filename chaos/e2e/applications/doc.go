@@ -7,7 +7,7 @@
 //   - The three SDKs behave alike through lost responses, key rotations and a node kill. None repeats a finished step
 //     after a SIGKILL, a handoff, changed code or a move to another language. Run
 //     "go test ./node/client/internal/conformance -run Conformance".
-//   - A bad task does not terminate a worker. Run "go test ./node -run BadTasks".
+//   - A bad task does not terminate a worker. Run "go test ./node/internal/work/e2etest -run BadTasks".
 //   - In TypeScript, suspensions, concurrent branches and effects replay correctly, and one bad item of a batch
 //     affects only itself. Run "QUORATE_BINARY=$PWD/bin/quorate npm test --prefix node/client/typescript/quorate".
 //   - The applications in docs/examples work in all three languages, through a kill during a question and after a

@@ -23,12 +23,13 @@ type Network struct {
 	pids   func() map[int]string
 	owners socketOwners
 
-	mu      sync.Mutex // guards the fields below
-	cuts    map[*cut]struct{}
-	dialed  map[string]string // host name by local address, until the proxy accepts the connection
-	senders map[string]string // host name by UDP source address
-	proxied map[string]bool
-	links   map[direction]*link
+	mu       sync.Mutex // guards the fields below
+	cuts     map[*cut]struct{}
+	dialed   map[string]string // host name by local address, until the proxy accepts the connection
+	senders  map[string]string // host name by UDP source address
+	proxied  map[string]bool
+	links    map[direction]*link
+	breakers map[string]func(size int) bool // by the receiving host
 }
 
 type cut struct {
@@ -40,7 +41,7 @@ type cut struct {
 // to find the source of connections that were not made by [Network.Dial].
 func New(pids func() map[int]string) *Network {
 	n := &Network{pids: pids, cuts: map[*cut]struct{}{}, dialed: map[string]string{}, senders: map[string]string{},
-		proxied: map[string]bool{}, links: map[direction]*link{}}
+		proxied: map[string]bool{}, links: map[direction]*link{}, breakers: map[string]func(int) bool{}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n
 }
@@ -131,22 +132,39 @@ func (n *Network) Proxy(host, front, back string) error {
 	n.mu.Lock()
 	n.senders[back], n.proxied[host] = host, true
 	n.mu.Unlock()
-	n.wg.Go(func() {
-		<-n.ctx.Done()
-		l.Close()
-		packets.Close()
-	})
+	context.AfterFunc(n.ctx, func() { packets.Close() })
 	n.wg.Go(func() { n.forwardPackets(packets, host, net.UDPAddrFromAddrPort(to)) })
+	n.accept(l, func(c net.Conn) { n.forward(c, n.source(c), host, back) })
+	return nil
+}
+
+// Uplink returns the address of a TCP proxy to a host, whose real address is back. All its connections count as
+// coming from one other host.
+func (n *Network) Uplink(from, host, back string) (front string, _ error) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return "", fmt.Errorf("uplink of %s: %w", from, err)
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.proxied[from] = true
+	n.proxied[host] = true
+	n.accept(l, func(c net.Conn) { n.forward(c, from, host, back) })
+	return l.Addr().String(), nil
+}
+
+// accept serves a listener's connections until the network is closed.
+func (n *Network) accept(l net.Listener, serve func(net.Conn)) {
+	context.AfterFunc(n.ctx, func() { l.Close() })
 	n.wg.Go(func() {
 		for {
 			c, err := l.Accept()
 			if err != nil {
 				return
 			}
-			n.wg.Go(func() { n.forward(c, host, back) })
+			n.wg.Go(func() { serve(c) })
 		}
 	})
-	return nil
 }
 
 // forwardPackets forwards datagrams in one direction only, because gossip sends replies to advertised addresses.
@@ -166,9 +184,8 @@ func (n *Network) forwardPackets(c net.PacketConn, host string, back net.Addr) {
 	}
 }
 
-func (n *Network) forward(in net.Conn, host, back string) {
+func (n *Network) forward(in net.Conn, from, host, back string) {
 	defer in.Close()
-	from := n.source(in)
 	n.awaitOpen(from, host) // a handshake needs both directions
 	n.awaitOpen(host, from)
 	out, err := new(net.Dialer).DialContext(n.ctx, "tcp", back)
@@ -192,11 +209,34 @@ func (n *Network) pump(dst, src net.Conn, from, to string) {
 	for {
 		size, err := src.Read(buf)
 		n.awaitOpen(from, to)
+		if n.breaks(to, size) {
+			return
+		}
 		n.send(dst, buf[:size], from, to)
 		if err != nil {
 			return
 		}
 	}
+}
+
+// Break calls drop with the size of each chunk of TCP data for a host, until heal is called. If drop returns true, the
+// chunk is lost and its connection is closed. Calls of drop do not overlap.
+func (n *Network) Break(host string, drop func(size int) bool) (heal func()) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.breakers[host] = drop
+	return sync.OnceFunc(func() {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		delete(n.breakers, host)
+	})
+}
+
+func (n *Network) breaks(to string, size int) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	drop := n.breakers[to]
+	return drop != nil && size > 0 && drop(size)
 }
 
 // segmentBytes is the unit in which the connections of a throttled link take turns.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 // Rules that a run can violate.
@@ -153,7 +153,7 @@ func (t *Task) checkStarts(bad reporter) {
 	for i, first := range t.Starts {
 		for _, next := range t.Starts[i+1:] {
 			reserved := !first.Reserved.IsZero() && !next.At.Before(first.Reserved)
-			sameLeader := t.Steady && first.Epoch>>ledger.EpochTermShift == next.Epoch>>ledger.EpochTermShift
+			sameLeader := t.Steady && first.Epoch>>task.EpochTermShift == next.Epoch>>task.EpochTermShift
 			// A start with a lower epoch is not a restart: it is an older lease that the network delivered late.
 			if (reserved || sameLeader) && next.Epoch >= first.Epoch && next.At.Before(t.LeasedUntil) {
 				bad(RuleRestarted, "was started again by %s %v after %s started it, with at least %v of the lease left",

@@ -32,4 +32,9 @@
 //   - blocked: Every scenario ends, so a retry never blocks its key.
 //   - tenant: A purged fleet leaves nothing to its next tenant.
 //   - operation, crash: No valid request fails permanently, and no worker exits.
+//
+// # Running it
+//
+// "make sim-cluster SEED=1 SEEDS=200" runs this workload. A seed takes about 7 CPU seconds, and fixes the operations
+// but not their interleaving. Failed seeds leave logs in bin/sim-cluster.
 package orders

@@ -172,4 +172,25 @@
 //   - A stop, a cancellation, a lost lease, ReleaseError and NotDoneError are never saved as a step's error.
 //   - In Python and TypeScript, an invalid argument, such as the duration "soon", fails the task without further
 //     attempts.
+//
+// # Generators in Python and TypeScript
+//
+// A generator function is rejected as a handler, because calling it runs nothing. A result that contains a generator,
+// or a coroutine or promise that was not awaited, is a permanent failure; an exactly_once task becomes unknown first.
+//
+// # Model calls through the proxy
+//
+// Through the proxy, a rate limit without a reset defers the task without using an attempt, for 5 to 30 s.
+//
+// # Retries in an outage
+//
+// Each backoff is up to 25 % longer at random, so that tasks do not return to a service together.
+//
+// While a task is retried for an outage, each attempt tries the failed step only once, and queues behind the tasks
+// that were ready earlier.
+//
+// # Task logs in all SDKs
+//
+// A replay does not repeat the log lines before its saved steps. The last lines are dropped if no node takes them
+// within 8 s after the handler returns.
 package durable

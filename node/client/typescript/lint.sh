@@ -8,7 +8,7 @@ quorate/node_modules/.bin/tsc --noEmit --project quorate
 quorate/node_modules/.bin/tsc --project quorate/tsconfig.examples.json
 tools=$(mktemp -d)
 trap 'rm -rf "$tools"' EXIT
-npm install --no-audit --no-fund --prefix "$tools" eslint@9.39.5 typescript-eslint@8.77.0 typescript@5.9.3
+npm install --no-audit --no-fund --prefix "$tools" eslint@9.39.5 eslint-plugin-import-x@4.20.5 typescript-eslint@8.77.0 typescript@5.9.3
 cp eslint.config.mjs "$tools"
 cd ../../..
 "$tools/node_modules/.bin/eslint" --config "$tools/eslint.config.mjs" node/client/typescript/src node/client/typescript/quorate/src node/client/typescript/quorate/test \

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/ops"
@@ -31,7 +32,7 @@ func (n *Audit) OfPurgedFleet(c *api.Caller, r *ledger.Record) bool {
 
 // hidesPurgedFleets reports whether the records of any purged fleet are hidden from a caller.
 func (n *Audit) hidesPurgedFleets(c *api.Caller) (hides bool) {
-	n.Control.View(func(control *ledger.Control) { hides = control.HasPurgedFleets() && !fleet.SeesPurged(c) })
+	n.Control.View(func(control *control.Control) { hides = control.HasPurgedFleets() && !fleet.SeesPurged(c) })
 	return hides
 }
 

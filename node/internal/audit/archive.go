@@ -12,7 +12,10 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/mod/sumdb/tlog"
+
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
@@ -22,7 +25,6 @@ import (
 	"github.com/quorate/quorate/node/internal/merkle"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/sorting"
-	"golang.org/x/mod/sumdb/tlog"
 )
 
 // Every node archives its own journals, and deletes records only after its own archive has them (but see prune.go). A
@@ -60,7 +62,7 @@ func (n *Audit) archiveHook(step string) error {
 
 // recordPolicy holds each fleet's audit record retention, as read from the local control replica.
 type recordPolicy struct {
-	fleets map[string]ledger.RecordRetention
+	fleets map[string]control.RecordRetention
 	name   string // identifies the whole policy, to detect changes
 
 	pruneTo  int64 // if not 0, exactly the records before this journal offset count as expired
@@ -68,8 +70,8 @@ type recordPolicy struct {
 }
 
 func (n *Audit) recordPolicy() recordPolicy {
-	p := recordPolicy{fleets: map[string]ledger.RecordRetention{}}
-	n.Control.View(func(c *ledger.Control) {
+	p := recordPolicy{fleets: map[string]control.RecordRetention{}}
+	n.Control.View(func(c *control.Control) {
 		for _, x := range c.RecordRetentions() {
 			if x.Millis > 0 {
 				x.Millis += n.Cfg.Clock.RecentJumps(x.Millis)
@@ -89,7 +91,7 @@ func (n *Audit) recordPolicy() recordPolicy {
 func (p *recordPolicy) expiry(r *ledger.Record, end int64) (millis int64, ok, drop bool) {
 	x, known := p.fleets[r.Fleet]
 	if !known || r.Fleet == "" {
-		x = p.fleets[ledger.EveryFleet]
+		x = p.fleets[control.EveryFleet]
 	}
 	if p.pruneTo != 0 {
 		return 0, end <= p.pruneTo, x.Drop || !p.archives
@@ -319,7 +321,7 @@ func (a *archiver) waits(shard uint32, policy string, now int64) bool {
 func (n *Audit) findCut(ctx context.Context, shard uint32, from floor, written uint64, policy *recordPolicy, now int64) (*cut, error) {
 	starts := n.Store.JournalFiles(shard)
 	last := starts[len(starts)-1]
-	at, wait := cut{to: from, drop: true}, int64(ledger.MaxRetentionMillis)+now
+	at, wait := cut{to: from, drop: true}, int64(control.MaxRetentionMillis)+now
 	at.to.tree = from.tree.Clone()
 	var best *cut
 	i, _ := slices.BinarySearch(starts, from.offset+1)

@@ -4,9 +4,10 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
-	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -35,6 +36,9 @@ func (n *Audit) Audit(ctx context.Context, f api.AuditFilter) (api.RecordPage, e
 		return page, problem.NoShard(uint32(f.Shard))
 	}
 	if err := n.auditBarrier(ctx, f.Shard); err != nil {
+		return page, err
+	}
+	if err := n.checkVerb(ctx, &f); err != nil {
 		return page, err
 	}
 	if some {
@@ -67,6 +71,9 @@ func (n *Audit) Audit(ctx context.Context, f api.AuditFilter) (api.RecordPage, e
 // ExportAudit streams records, including the raw bytes that their hashes cover.
 func (n *Audit) ExportAudit(ctx context.Context, f api.AuditFilter, fn func(api.Record) error) error {
 	if _, _, err := terms(&f); err != nil {
+		return err
+	}
+	if err := n.checkVerb(ctx, &f); err != nil {
 		return err
 	}
 	return n.walkRecords(ctx, f, problem.Cursor{}, func(r api.Record, _ problem.Cursor) error { return fn(r) })
@@ -179,31 +186,17 @@ func (n *Audit) walkJournal(ctx context.Context, shard uint32, read func(int64, 
 func (n *Audit) RaiseAuditFormat(shard uint32) {
 	var have uint8
 	if shard == spec.ControlShard {
-		n.Control.View(func(c *ledger.Control) { have = c.AuditVersion() })
+		n.Control.View(func(c *control.Control) { have = c.AuditVersion() })
 	} else {
 		m := n.TaskShard(shard)
 		if m == nil {
 			return // the replica was removed concurrently
 		}
-		m.View(func(t *ledger.Tasks) { have = t.AuditVersion() })
+		m.View(func(t *task.Tasks) { have = t.AuditVersion() })
 	}
 	if have < ledger.AuditFormatNow {
 		n.Propose(shard, []ledger.Command{&ledger.AuditFormat{Version: ledger.AuditFormatNow}})
 	}
-}
-
-func selects(f *api.AuditFilter, r *api.Record) bool {
-	is := func(want, have string) bool { return want == "" || want == have }
-	return is(f.AgentID, r.AgentID) && is(f.Verb, r.Verb) && is(f.TaskID, r.TaskID) && is(f.FleetID, r.FleetID) &&
-		is(f.SessionID, r.SessionID) && (f.Action == "" || ledger.ActionCovers(f.Action, r.Action)) && is(f.Target, r.Target) &&
-		is(f.GuaranteeLevel, r.Guarantee) && (f.RegulationRef == "" || slices.Contains(r.RegulationRefs, f.RegulationRef)) &&
-		(f.From.IsZero() || !r.Time.Before(f.From)) && (f.To.IsZero() || r.Time.Before(f.To)) && (f.Person == "" || involves(r, f.Person))
-}
-
-// involves reports whether a person acted in a record, or is behind the task that it creates.
-func involves(r *api.Record, person string) bool {
-	people := slices.Concat([]string{r.Actor, r.Approver}, r.Requesters, r.Creators, r.Sponsors)
-	return slices.ContainsFunc(people, func(name string) bool { return ledger.SameActor(name, person) })
 }
 
 func renderRecord(r *ledger.Record, body []byte) api.Record {
@@ -282,9 +275,9 @@ func (n *Audit) LedgerHeads(context.Context) ([]api.LedgerHead, error) {
 // Head returns the hash chain head of a shard's local replica.
 func (n *Audit) Head(shard uint32) (h ledger.Head) {
 	if shard == spec.ControlShard {
-		n.Control.View(func(c *ledger.Control) { h = c.Head() })
+		n.Control.View(func(c *control.Control) { h = c.Head() })
 	} else if m := n.TaskShard(shard); m != nil {
-		m.View(func(t *ledger.Tasks) { h = t.Head() })
+		m.View(func(t *task.Tasks) { h = t.Head() })
 	}
 	return h
 }

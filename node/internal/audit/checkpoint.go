@@ -9,7 +9,11 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/mod/sumdb/note"
+	"golang.org/x/mod/sumdb/tlog"
+
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
@@ -19,8 +23,6 @@ import (
 	"github.com/quorate/quorate/node/internal/merkle"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
-	"golang.org/x/mod/sumdb/note"
-	"golang.org/x/mod/sumdb/tlog"
 )
 
 // cosignRequest asks a peer to sign a checkpoint. A repeated request includes the consistency
@@ -275,10 +277,10 @@ func (n *Audit) checkLocalTree(ctx context.Context, last, head proof.Head) error
 // replaced, or whose node has left, are commented out.
 func (n *Audit) AuditKeys(context.Context) (string, error) {
 	var b strings.Builder
-	n.Control.View(func(c *ledger.Control) {
-		signs := map[uint64]ledger.Key{} // newest key of each current member
+	n.Control.View(func(c *control.Control) {
+		signs := map[uint64]control.Key{} // newest key of each current member
 		for _, x := range c.Nodes() {
-			signs[x.RaftID] = ledger.Key{}
+			signs[x.RaftID] = control.Key{}
 		}
 		for _, k := range c.Keys() {
 			if last, here := signs[k.RaftID]; here && k.EnteredMillis >= last.EnteredMillis {

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -209,9 +211,9 @@ func (n *Audit) journalEnd(shard uint32) (p position) {
 		return position{head: ledger.NewChain(shard)}
 	}
 	if shard == spec.ControlShard {
-		n.Control.View(func(c *ledger.Control) { p = position{offset: j.Size(), head: c.Head()} })
+		n.Control.View(func(c *control.Control) { p = position{offset: j.Size(), head: c.Head()} })
 	} else if m := n.TaskShard(shard); m != nil {
-		m.View(func(t *ledger.Tasks) { p = position{offset: j.Size(), head: t.Head()} })
+		m.View(func(t *task.Tasks) { p = position{offset: j.Size(), head: t.Head()} })
 	}
 	return p
 }

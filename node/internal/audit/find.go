@@ -7,37 +7,42 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/mod/sumdb/tlog"
+
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/proof"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/merkle"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
-	"golang.org/x/mod/sumdb/tlog"
 )
 
 // findBudget limits the search time for one page; the next page continues the search. With ten
 // million records, most pages take 5 ms.
 const findBudget = 30 * time.Millisecond
 
-// terms returns the index terms for a filter, and reports whether it needs a search. People are not indexed,
-// but their search needs the time budget.
+// terms returns the index terms for a filter, and reports whether it needs a search. People and patterns are not
+// indexed, but their search needs the time budget.
 func terms(f *api.AuditFilter) ([]merkle.Term, bool, error) {
 	var list []merkle.Term
-	add := func(field ledger.Field, v string) {
+	add := func(field task.Field, v string) {
 		if v != "" {
 			list = append(list, merkle.TermOf(field, []byte(v)))
 		}
 	}
-	add(ledger.FieldVerb, f.Verb)
-	add(ledger.FieldFleet, f.FleetID)
-	add(ledger.FieldAgent, f.AgentID)
-	add(ledger.FieldSession, f.SessionID)
-	add(ledger.FieldRegulation, f.RegulationRef)
-	if add(ledger.FieldAction, f.Action); f.Action != "" && f.Target != "" {
-		add(ledger.FieldCapability, f.Action+":"+f.Target)
+	indexed := withoutPatterns(*f)
+	hasPattern := indexed != *f
+	add(task.FieldVerb, indexed.Verb)
+	add(task.FieldFleet, f.FleetID)
+	add(task.FieldAgent, f.AgentID)
+	add(task.FieldSession, f.SessionID)
+	add(task.FieldRegulation, f.RegulationRef)
+	add(task.FieldAction, indexed.Action)
+	if indexed.Action != "" && indexed.Target != "" {
+		add(task.FieldCapability, f.Action+":"+f.Target)
 	}
 	if f.GuaranteeLevel != "" {
 		g, err := ledger.ParseGuarantee(f.GuaranteeLevel)
@@ -45,19 +50,19 @@ func terms(f *api.AuditFilter) ([]merkle.Term, bool, error) {
 			return nil, false, problem.UnknownGuarantee.Errorf("unknown guarantee level %q", f.GuaranteeLevel)
 		}
 		f.GuaranteeLevel = g.String()
-		list = append(list, merkle.TermOf(ledger.FieldGuarantee, []byte{byte(g)}))
+		list = append(list, merkle.TermOf(task.FieldGuarantee, []byte{byte(g)}))
 	}
 	if f.TaskID != "" {
 		id, err := ledger.ParseTaskID(f.TaskID)
 		if err != nil {
 			return nil, false, problem.BadTaskID(f.TaskID)
 		}
-		list = append(list, merkle.TermOf(ledger.FieldTask, id[:]))
+		list = append(list, merkle.TermOf(task.FieldTask, id[:]))
 		if f.Shard < 0 {
 			f.Shard = int(id.Shard()) // all of a task's records are in its shard, except credential use
 		}
 	}
-	return list, len(list) > 0 || f.Person != "" || !f.From.IsZero() || !f.To.IsZero(), nil
+	return list, len(list) > 0 || hasPattern || f.Person != "" || !f.From.IsZero() || !f.To.IsZero(), nil
 }
 
 // finder builds a page of search results using the index.
@@ -130,7 +135,7 @@ func (s *finder) search(shard uint32, from uint64) error {
 		return s.searchLocal(shard, from)
 	}
 	left := s.limit - len(s.page.Records)
-	a, err := atHolder(s.ctx, s.n, shard, route.MethodFind, findRequest{*s.f, shard, from, left}, s.n.findHere)
+	a, err := atHolder(s.ctx, s.n, shard, route.MethodFind, findRequest{withoutPatterns(*s.f), shard, from, left}, s.n.findHere)
 	if err != nil {
 		return err
 	}

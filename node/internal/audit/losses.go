@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -14,9 +16,9 @@ import (
 // Losses returns the losses of history that this node's replica of a shard knows.
 func (n *Audit) Losses(shard uint32) (list []ledger.Loss) {
 	if shard == spec.ControlShard {
-		n.Control.View(func(c *ledger.Control) { list = c.Losses() })
+		n.Control.View(func(c *control.Control) { list = c.Losses() })
 	} else if m := n.TaskShard(shard); m != nil {
-		m.View(func(t *ledger.Tasks) { list = t.Losses() })
+		m.View(func(t *task.Tasks) { list = t.Losses() })
 	}
 	return list
 }

@@ -5,7 +5,7 @@ import (
 	"encoding/hex"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -18,8 +18,8 @@ type noteRequest struct {
 }
 
 type noteResponse struct {
-	Note  *ledger.Note `json:"note,omitempty"`
-	Moved bool         `json:"moved,omitempty"` // the note is too old to be in the state
+	Note  *task.Note `json:"note,omitempty"`
+	Moved bool       `json:"moved,omitempty"` // the note is too old to be in the state
 }
 
 func (n *Audit) noteHere(_ context.Context, q noteRequest) (a noteResponse, err error) {
@@ -27,7 +27,7 @@ func (n *Audit) noteHere(_ context.Context, q noteRequest) (a noteResponse, err 
 	if m == nil {
 		return a, problem.ErrNotLeader
 	}
-	m.View(func(t *ledger.Tasks) { a.Note, a.Moved, err = t.FindNote(q.Number) })
+	m.View(func(t *task.Tasks) { a.Note, a.Moved, err = t.FindNote(q.Number) })
 	return a, err
 }
 
@@ -47,7 +47,7 @@ func (n *Audit) fillNote(ctx context.Context, x *api.Record) error {
 		return nil
 	}
 	for _, field := range []*string{&x.Detail, &x.Evidence} {
-		reference, number := ledger.NoteIn(*field)
+		reference, number := task.NoteIn(*field)
 		if reference == "" {
 			continue
 		}
@@ -56,7 +56,7 @@ func (n *Audit) fillNote(ctx context.Context, x *api.Record) error {
 		case err != nil:
 			return err
 		case a.Note == nil && !a.Moved:
-			*field = strings.Replace(*field, reference, ledger.NoteErased, 1)
+			*field = strings.Replace(*field, reference, task.NoteErased, 1)
 		case a.Note != nil && a.Note.Task.String() == x.TaskID && a.Note.Reference(number) == reference: // other text can imitate a reference
 			*field, x.NoteSalt = strings.Replace(*field, reference, a.Note.Text, 1), hex.EncodeToString(a.Note.Salt[:])
 		}

@@ -8,11 +8,12 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/merkle"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// CreatedFrom returns the tasks whose [ledger.Lookup] has one of origins as Origin or CreatedIn, according to this node's
+// CreatedFrom returns the tasks whose [task.Lookup] has one of origins as Origin or CreatedIn, according to this node's
 // journal of a shard. The result may list a task twice. sends holds the records of their messages to busy keys.
 func (n *Audit) CreatedFrom(ctx context.Context, shard uint32, origins []ledger.TaskID) (found []ledger.TaskID, sends []*ledger.Record, _ error) {
 	journal := n.Store.Journal(shard)
@@ -27,7 +28,7 @@ func (n *Audit) CreatedFrom(ctx context.Context, shard uint32, origins []ledger.
 	if err != nil {
 		return nil, nil, err
 	}
-	var record ledger.Lookup
+	var record task.Lookup
 	var bad error
 	read := func(offset int64, toEnd bool) bool {
 		err := journal.Read(offset, func(_, _ int64, b []byte) bool {
@@ -49,7 +50,7 @@ func (n *Audit) CreatedFrom(ctx context.Context, shard uint32, origins []ledger.
 	}
 	unindexed := journal.Size()
 	for _, id := range origins {
-		_, end, err := index.Find(start.Records+1, []merkle.Term{merkle.TermOf(ledger.FieldOrigin, id[:])}, math.MinInt64, math.MaxInt64,
+		_, end, err := index.Find(start.Records+1, []merkle.Term{merkle.TermOf(task.FieldOrigin, id[:])}, math.MinInt64, math.MaxInt64,
 			func() bool { return true }, func(_ uint64, offset int64) bool { return read(offset, false) })
 		if errors.Is(err, merkle.ErrIndex) {
 			end, err = 0, index.Renew()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/files"
 	"github.com/quorate/quorate/node/internal/merkle"
@@ -246,7 +247,7 @@ func (n *Audit) indexNew(shard uint32, size uint64) error {
 // RegisterKey registers this node's public key in the control shard.
 func (n *Audit) RegisterKey() {
 	known := false
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, k := range c.Keys() {
 			known = known || k.Key == n.MerkleLogs.signer.Key()
 		}
@@ -254,7 +255,7 @@ func (n *Audit) RegisterKey() {
 	if known {
 		return
 	}
-	key := &ledger.NodeKey{RaftID: n.ID.RaftID, Key: n.MerkleLogs.signer.Key()}
+	key := &control.NodeKey{RaftID: n.ID.RaftID, Key: n.MerkleLogs.signer.Key()}
 	for n.Ctx.Err() == nil {
 		a := n.Do(n.Ctx, spec.ControlShard, []ledger.Command{key})[0]
 		if a.Err != nil {
@@ -274,7 +275,7 @@ func (n *Audit) warnIfKeyReplaced() {
 		return // shutting down
 	}
 	var old []string
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, k := range c.Keys() {
 			if k.RaftID == n.ID.RaftID && k.Key != n.MerkleLogs.signer.Key() {
 				old = append(old, k.Key)

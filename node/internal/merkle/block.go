@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 // Term is an index key: a hash of a field and its value, with one bit set if the field is the task
@@ -18,8 +19,8 @@ type Term uint64
 const termOfTask = 1 << 63
 
 // TermOf hashes a field's value.
-func TermOf(f ledger.Field, value []byte) Term {
-	if f == ledger.FieldTask && len(value) == len(ledger.TaskID{}) {
+func TermOf(f task.Field, value []byte) Term {
+	if f == task.FieldTask && len(value) == len(ledger.TaskID{}) {
 		return taskTerm((*ledger.TaskID)(value))
 	}
 	h := uint64(14695981039346656037) // FNV-1a
@@ -114,12 +115,12 @@ type blockBuilder struct {
 	n       int
 	offsets []byte            // u32 journal offsets relative to the first record; records are at most 16 KiB
 	tasks   []byte            // low 16 bits of each record's task term, or 0
-	kinds   map[string]uint32 // keyed by ledger.Lookup.Names
+	kinds   map[string]uint32 // keyed by task.Lookup.Names
 	names   []byte            // encoded terms of each kind
 	runs    []byte            // run-length encoded kinds: uvarint pairs of kind and count
 	kind    uint32            // kind of the current run, which is not yet in runs
 	run     int
-	terms   ledger.Lookup
+	terms   task.Lookup
 }
 
 // begin resets u to an empty block.
@@ -173,21 +174,21 @@ func (u *blockBuilder) endRun() {
 func (u *blockBuilder) addKind(names []byte) {
 	at := len(u.names)
 	u.names = append(u.names, 0)
-	add := func(f ledger.Field, v []byte) {
+	add := func(f task.Field, v []byte) {
 		t := TermOf(f, v)
 		u.block.add(t)
 		u.names[at]++ // fits in a byte: at most 12 terms plus 16 regulations
 		u.names = binary.LittleEndian.AppendUint64(u.names, uint64(t))
 	}
-	ledger.EachName(names, func(f ledger.Field, v []byte) {
+	task.EachName(names, func(f task.Field, v []byte) {
 		add(f, v)
-		if f != ledger.FieldCapability {
+		if f != task.FieldCapability {
 			return
 		}
 		action, target, _ := strings.Cut(string(v), ":")
-		for _, plainer := range ledger.CoveringActions(action) {
-			add(ledger.FieldAction, []byte(plainer))
-			add(ledger.FieldCapability, []byte(plainer+":"+target))
+		for _, plainer := range task.CoveringActions(action) {
+			add(task.FieldAction, []byte(plainer))
+			add(task.FieldCapability, []byte(plainer+":"+target))
 		}
 	})
 }

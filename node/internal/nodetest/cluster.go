@@ -222,6 +222,9 @@ func (c *Cluster) CutOneWay(from, to *Host) { c.Net.Cut(from.Host, to.Host) }
 // Heal restores all links and delivers the bytes that were held.
 func (c *Cluster) Heal() { c.Net.Heal() }
 
+// Key returns the key of a secure cluster, or nil.
+func (c *Cluster) Key() []byte { return c.key }
+
 // RotateKey starts a rotation of the cluster key. New nodes get the new key, and Admin
 // and later clients trust the new CA.
 func (c *Cluster) RotateKey() {

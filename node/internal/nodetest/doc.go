@@ -42,7 +42,7 @@
 //
 // Each clustertest package links a whole node, which takes longer than most of its tests.
 //
-// The tests in ./node run in real time, for real sockets, disks, subprocesses or the node's private state. Use real
+// Package realtime runs a cluster in real time, for tests that need real sockets, disks or subprocesses. Use real
 // processes (chaos/proc) for signals, real file systems and upgrades.
 //
 // # Panics

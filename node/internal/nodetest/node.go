@@ -119,7 +119,7 @@ func (n *Node) config() node.Config {
 	if o.MaxFormat != nil {
 		hooks.MaxFormat = func() uint8 { return o.MaxFormat(n.ID) }
 	}
-	testhook.Install(&cfg, hooks)
+	*testhook.Of(&cfg) = hooks
 	if o.Config != nil {
 		o.Config(&cfg)
 	}
@@ -181,7 +181,7 @@ func (n *Node) reportFatal() {
 
 // Router returns the node's internals, or nil if it is no member.
 func (n *Node) Router() *route.Router {
-	r, _ := testhook.Router(n.Node).(*route.Router)
+	r, _ := testhook.Inspect(n.Node).Router.(*route.Router)
 	return r
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -323,12 +324,12 @@ func DiskExhausted(node, cause string) *api.Error {
 func NodeClosed() *api.Error { return nodeClosed.Errorf("the node in this process was closed") }
 
 // NoResource reports that a resource does not exist.
-func NoResource(id ledger.ResourceID) *api.Error {
+func NoResource(id control.ResourceID) *api.Error {
 	return resourceNotFound.Errorf("there is no %s %.80q", id.Kind, id.Name)
 }
 
 // RefusedResource converts the ledger's rejection of a resource command to an API error.
-func RefusedResource(id ledger.ResourceID, o ledger.Outcome) *api.Error {
+func RefusedResource(id control.ResourceID, o ledger.Outcome) *api.Error {
 	switch o.Code {
 	case ledger.NotFound:
 		return NoResource(id)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -103,16 +104,16 @@ func FleetOwesUndo(fleet string, owing, unknown []string) *api.Error {
 }
 
 // NotOwner rejects a change of an object by a caller of a lower level. Some kinds have released codes of their own.
-func NotOwner(x ledger.OwnedObject, caller ledger.Level) *api.Error {
+func NotOwner(x control.OwnedObject, caller ledger.Level) *api.Error {
 	noun := strings.ReplaceAll(x.Kind(), "_", " ")
 	switch {
 	case caller == ledger.LevelApplication && x.Kind() == "limit":
 		return LimitSetByAdmin(x.Name, x.Writer.Name)
-	case caller == ledger.LevelApplication && x.Kind() == ledger.ScheduleResource:
+	case caller == ledger.LevelApplication && x.Kind() == control.ScheduleResource:
 		return ScheduleProtected.Errorf("schedule %q was last written by the admin %s", x.Name, x.Writer.Name)
 	case x.Level < ledger.LevelPlatform:
 		return notOwner.Errorf("%s %.80q was last written by the admin %s", noun, x.Name, x.Writer.Name)
-	case x.Fleet == ledger.EveryFleet:
+	case x.Fleet == control.EveryFleet:
 		return ManagedByCluster("the default "+noun+" of fleet", x.Fleet).WithHint("use a setting that is at least as strict as that default, or ask a cluster administrator")
 	case x.Kind() == "pause":
 		return ManagedByCluster("the pause by", x.Writer.Name).WithHint("ask a cluster administrator to end it")

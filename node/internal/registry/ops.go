@@ -35,9 +35,9 @@ var (
 	TrustOp = ops.Declare(Ops, "trust", "GET /v1/trust/{id}", "Get an agent's trust measurements, score and tiers.",
 		ops.View, ops.Of("", ops.AgentVisible), (*Registry).Trust)
 	RateOp = ops.Declare(Ops, "rate_agent", "POST /v1/trust/rate", "Submit one agent's rating of another agent that it has worked with.",
-		ops.Work, ops.ByHandler.As("From").And(ops.Checked(ratesVisible)), (*Registry).Rate)
+		ops.Work, ops.ByHandler.As("From").And(ops.Checked(ratesVisible)), (*Registry).Rate, ops.DecoderWithYAML(ops.Strict[api.Rating]))
 	ClaimOp = ops.Declare(Ops, "claim_trust", "POST /v1/trust/report", "Store an agent's claims about itself. They are displayed but do not affect its score.",
-		ops.Work, ops.ByHandler.As("AgentID"), (*Registry).Claim)
+		ops.Work, ops.ByHandler.As("AgentID"), (*Registry).Claim, ops.DecoderWithYAML(ops.Strict[api.TrustClaims]))
 )
 
 func ratesVisible(ctx context.Context, t *ops.Table, in *api.Rating) error {

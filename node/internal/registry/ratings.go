@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -29,7 +30,7 @@ func (n *Registry) Rate(ctx context.Context, in api.Rating) (api.Trust, error) {
 	if err := n.checkSharedWork(ctx, in.From, in.To); err != nil {
 		return api.Trust{}, err
 	}
-	return n.proposeRating(ctx, &ledger.AgentOpinion{About: in.To, From: in.From, Rating: uint32(math.Round(100 * in.Rating))})
+	return n.proposeRating(ctx, &control.AgentOpinion{About: in.To, From: in.From, Rating: uint32(math.Round(100 * in.Rating))})
 }
 
 // Claim records an agent's claims about itself.
@@ -37,16 +38,16 @@ func (n *Registry) Claim(ctx context.Context, in api.TrustClaims) (api.Trust, er
 	if in.AgentID == "" {
 		return api.Trust{}, problem.AgentIDMissing("claims require agent_id")
 	}
-	if e := spec.CheckValue("claims", in.Claims, ledger.MaxClaimsBytes); e != nil {
+	if e := spec.CheckValue("claims", in.Claims, control.MaxClaimsBytes); e != nil {
 		return api.Trust{}, e
 	}
 	if len(in.Claims) == 0 || !json.Valid(in.Claims) {
 		return api.Trust{}, problem.BadRating.Errorf("claims are required")
 	}
-	return n.proposeRating(ctx, &ledger.AgentOpinion{About: in.AgentID, From: in.AgentID, Claims: in.Claims})
+	return n.proposeRating(ctx, &control.AgentOpinion{About: in.AgentID, From: in.AgentID, Claims: in.Claims})
 }
 
-func (n *Registry) proposeRating(ctx context.Context, c *ledger.AgentOpinion) (api.Trust, error) {
+func (n *Registry) proposeRating(ctx context.Context, c *control.AgentOpinion) (api.Trust, error) {
 	if err := n.Upgraded(ctx, "agent ratings and claims"); err != nil {
 		return api.Trust{}, err
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/trust"
@@ -123,7 +124,7 @@ func (n *Registry) Permit(ctx context.Context, id string, in api.CapabilityChang
 	if err := n.Upgraded(ctx, "agent permits"); err != nil {
 		return api.Entry{}, err
 	}
-	c := &ledger.AgentPermit{Agent: id, Remove: remove, By: api.CallerOf(ctx).Name}
+	c := &control.AgentPermit{Agent: id, Remove: remove, By: api.CallerOf(ctx).Name}
 	if !remove {
 		c.Capabilities = CapabilityNames(capabilitiesOf(in.Capabilities, nil))
 		if e := spec.CheckText("capabilities", c.Capabilities...); e != nil {
@@ -152,7 +153,7 @@ func (n *Registry) Entry(ctx context.Context, id string) (e api.Entry, err error
 		return e, err
 	}
 	found, caller := false, api.CallerOf(ctx)
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		a, known := c.Agent(id)
 		x, has := c.Identity(id)
 		if found = (known || has) && n.ids.Visible(c, &caller, id); found {
@@ -167,8 +168,8 @@ func (n *Registry) Entry(ctx context.Context, id string) (e api.Entry, err error
 
 // entry builds an entry from an agent, an identity or both. If details is true, it also decodes the
 // manifest.
-func (n *Registry) entry(c *ledger.Control, a *ledger.Agent, x *ledger.Identity, details bool) api.Entry {
-	e := api.Entry{AgentID: cmp.Or(a.ID, x.Agent), Status: ledger.IdentityActive.String(), Capabilities: []string{}, Available: []string{}}
+func (n *Registry) entry(c *control.Control, a *control.Agent, x *control.Identity, details bool) api.Entry {
+	e := api.Entry{AgentID: cmp.Or(a.ID, x.Agent), Status: control.IdentityActive.String(), Capabilities: []string{}, Available: []string{}}
 	if x.Agent != "" {
 		id := n.ids.Render(x)
 		e.PublicKey, e.Status, e.Reason, e.Owner, e.OldKeyEnds = "ed25519:"+hex.EncodeToString(x.Key[:]), id.Status, id.Reason, id.Owner, id.OldKeyEnds
@@ -190,7 +191,7 @@ func (n *Registry) entry(c *ledger.Control, a *ledger.Agent, x *ledger.Identity,
 	for _, c := range a.Capabilities {
 		e.Capabilities = append(e.Capabilities, c.Action+":"+c.Target)
 	}
-	if a.State == ledger.AgentHealthy {
+	if a.State == control.AgentHealthy {
 		e.Available = e.Capabilities
 	}
 	var m api.Manifest
@@ -220,9 +221,9 @@ func (n *Registry) Entries(ctx context.Context, f api.EntryFilter) (api.EntryPag
 	}
 	action, target, _ := strings.Cut(f.Capability, ":")
 	caller := api.CallerOf(ctx)
-	n.Control.View(func(c *ledger.Control) {
-		each(c.Agents(), c.Identities(), string(cur.After), func(a *ledger.Agent, x *ledger.Identity) bool {
-			if f.Capability != "" && !directory.CanDo(a.Capabilities, action, target) || !n.ids.Visible(c, &caller, cmp.Or(a.ID, x.Agent)) {
+	n.Control.View(func(c *control.Control) {
+		each(c.Agents(), c.Identities(), string(cur.After), func(a *control.Agent, x *control.Identity) bool {
+			if f.Capability != "" && !directory.MatchesQuery(a.Capabilities, action, target) || !n.ids.Visible(c, &caller, cmp.Or(a.ID, x.Agent)) {
 				return true
 			}
 			e := n.entry(c, a, x, false)
@@ -242,11 +243,11 @@ func (n *Registry) Entries(ctx context.Context, f api.EntryFilter) (api.EntryPag
 
 // each merges agents and identities, both sorted by agent ID. It calls fn for every ID that sorts after the
 // given one, until fn returns false. A missing agent or identity is passed as a zero value.
-func each(as []ledger.Agent, xs []ledger.Identity, after string, fn func(*ledger.Agent, *ledger.Identity) bool) {
+func each(as []control.Agent, xs []control.Identity, after string, fn func(*control.Agent, *control.Identity) bool) {
 	i := sort.Search(len(as), func(i int) bool { return as[i].ID > after })
 	k := sort.Search(len(xs), func(k int) bool { return xs[k].Agent > after })
 	for i < len(as) || k < len(xs) {
-		a, x := &ledger.Agent{}, &ledger.Identity{}
+		a, x := &control.Agent{}, &control.Identity{}
 		order := 0
 		switch {
 		case i == len(as):

@@ -5,22 +5,22 @@ import (
 	"math"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
 // Limits of a task's affinity.
 const (
-	MaxAffinityBytes = ledger.MaxAffinityBytes
-	MaxAffinityWait  = ledger.MaxAffinityWaitMillis * time.Millisecond
+	MaxAffinityBytes = task.MaxAffinityBytes
+	MaxAffinityWait  = task.MaxAffinityWaitMillis * time.Millisecond
 )
 
 // HasAffinity reports whether a task sets an affinity key or wait, which require ledger format 3.
 func HasAffinity(s *api.TaskSpec) bool { return s.Affinity != "" || s.AffinityWaitSeconds != 0 }
 
 // parseAffinity validates the affinity key and wait, and copies them to spec.
-func parseAffinity(s *api.TaskSpec, spec *ledger.Spec) *api.Error {
+func parseAffinity(s *api.TaskSpec, spec *task.Spec) *api.Error {
 	switch {
 	case !HasAffinity(s):
 		return nil

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -36,7 +37,7 @@ func StateNames() string {
 }
 
 // RenderSpec converts a task specification to its API form.
-func RenderSpec(s *ledger.Spec) api.TaskSpec {
+func RenderSpec(s *task.Spec) api.TaskSpec {
 	retries := int(s.Retry.MaxRetries)
 	t := api.TaskSpec{FleetID: s.Fleet, Action: s.Action, Target: s.Target, Description: s.Description,
 		Input: s.Input, Context: s.Context, Priority: s.Priority.String(), Guarantee: s.Guarantee.String(),
@@ -58,32 +59,32 @@ func RenderSpec(s *ledger.Spec) api.TaskSpec {
 
 // DeclaredHash returns the request digest of a Submit or Declare command.
 func DeclaredHash(c ledger.Command) [32]byte {
-	if d, ok := c.(*ledger.Declare); ok {
+	if d, ok := c.(*task.Declare); ok {
 		return d.RequestHash
 	}
-	return c.(*ledger.Submit).RequestHash
+	return c.(*task.Submit).RequestHash
 }
 
 // DeclaredID returns the task ID of a command that creates a task.
 func DeclaredID(c ledger.Command) ledger.TaskID {
 	switch c := c.(type) {
-	case *ledger.Declare:
+	case *task.Declare:
 		return c.ID
-	case *ledger.Sealed:
+	case *task.Sealed:
 		return c.ID()
 	}
-	return c.(*ledger.Submit).ID
+	return c.(*task.Submit).ID
 }
 
 // DeclaredSpec returns the task specification of a command that creates a task.
-func DeclaredSpec(c ledger.Command) *ledger.Spec {
+func DeclaredSpec(c ledger.Command) *task.Spec {
 	switch c := c.(type) {
-	case *ledger.Declare:
+	case *task.Declare:
 		return &c.Spec
-	case *ledger.Sealed:
+	case *task.Sealed:
 		return &c.Open().Spec
 	}
-	return &c.(*ledger.Submit).Spec
+	return &c.(*task.Submit).Spec
 }
 
 // TaskID parses a task ID and checks that its shard exists in this cluster.

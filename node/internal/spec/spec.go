@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -31,7 +33,7 @@ type Limits struct {
 	// ToLedger converts a time in a request to ledger time, in Unix milliseconds. If it is nil, they are equal.
 	ToLedger func(time.Time) int64
 
-	growth atomic.Pointer[ledger.Growth]
+	growth atomic.Pointer[control.Growth]
 }
 
 // LedgerTimeOf converts a time in a request to ledger time.
@@ -42,15 +44,15 @@ func (l *Limits) LedgerTimeOf(t time.Time) int64 {
 	return l.ToLedger(t)
 }
 
-// ParseSpec validates a submitted task and converts it to a ledger.Spec.
-func (l *Limits) ParseSpec(s *api.TaskSpec, now int64) (*ledger.Spec, *api.Error) {
-	spec := new(ledger.Spec)
+// ParseSpec validates a submitted task and converts it to a task.Spec.
+func (l *Limits) ParseSpec(s *api.TaskSpec, now int64) (*task.Spec, *api.Error) {
+	spec := new(task.Spec)
 	return spec, l.ParseSpecInto(spec, s, now)
 }
 
 // ParseSpecInto is like ParseSpec, but writes to spec to avoid an allocation.
-func (l *Limits) ParseSpecInto(spec *ledger.Spec, s *api.TaskSpec, now int64) *api.Error {
-	*spec = ledger.Spec{Fleet: s.FleetID, Action: s.Action, Target: s.Target, Description: s.Description,
+func (l *Limits) ParseSpecInto(spec *task.Spec, s *api.TaskSpec, now int64) *api.Error {
+	*spec = task.Spec{Fleet: s.FleetID, Action: s.Action, Target: s.Target, Description: s.Description,
 		Input: s.Input, Context: s.Context, Key: s.IdempotencyKey, Reversible: s.Reversible, Rollback: s.Rollback,
 		Verify: s.Verify, Approval: s.Approval, Compliance: s.Compliance, Session: s.SessionID}
 	if spec.Fleet == "" {
@@ -102,7 +104,7 @@ func (l *Limits) ParseSpecInto(spec *ledger.Spec, s *api.TaskSpec, now int64) *a
 
 // CheckNew runs the checks that apply only to new tasks. Call it last: a request that repeats a
 // stored idempotency key must be replayed even if its names are invalid or its deadline has passed.
-func CheckNew(s *ledger.Spec, m *ledger.Terms, now int64) *api.Error {
+func CheckNew(s *task.Spec, m *task.Terms, now int64) *api.Error {
 	if s.DeadlineMillis != 0 && s.DeadlineMillis <= now {
 		return problem.Invalid(fmt.Sprintf("deadline %s has passed", TimeOf(s.DeadlineMillis).Format(time.RFC3339)))
 	}
@@ -110,7 +112,7 @@ func CheckNew(s *ledger.Spec, m *ledger.Terms, now int64) *api.Error {
 }
 
 // checkTexts rejects invalid UTF-8 in a task's description and invalid characters in its names.
-func checkTexts(s *ledger.Spec, m *ledger.Terms) *api.Error {
+func checkTexts(s *task.Spec, m *task.Terms) *api.Error {
 	if f := text.UTF8(s.Description); f != nil {
 		return problem.InvalidText("description", f)
 	}
@@ -160,11 +162,11 @@ func CheckNames(field string, names ...string) *api.Error {
 }
 
 // parseRest parses the enum, time and reference fields for ParseSpec.
-func (l *Limits) parseRest(s *api.TaskSpec, spec *ledger.Spec, now int64) *api.Error {
+func (l *Limits) parseRest(s *api.TaskSpec, spec *task.Spec, now int64) *api.Error {
 	var err error
-	spec.Priority, spec.Guarantee = ledger.PriorityNormal, ledger.AtLeastOnce
+	spec.Priority, spec.Guarantee = task.PriorityNormal, ledger.AtLeastOnce
 	if s.Priority != "" {
-		if spec.Priority, err = ledger.ParsePriority(s.Priority); err != nil {
+		if spec.Priority, err = task.ParsePriority(s.Priority); err != nil {
 			return problem.Invalid(fmt.Sprintf("priority %q: want low, normal, high or critical", s.Priority))
 		}
 	}
@@ -207,12 +209,12 @@ func Between(seconds float64, low, high time.Duration) bool {
 
 // HasDefaultValues reports whether a retry policy is valid and equals the default one.
 func HasDefaultValues(p *api.RetryPolicy) bool {
-	var s ledger.Spec
+	var s task.Spec
 	return parseRetry(p, &s) == nil && s.Retry.IsDefault()
 }
 
-func parseRetry(p *api.RetryPolicy, spec *ledger.Spec) *api.Error {
-	spec.Retry = ledger.DefaultRetryPolicy()
+func parseRetry(p *api.RetryPolicy, spec *task.Spec) *api.Error {
+	spec.Retry = task.DefaultRetryPolicy()
 	if p == nil {
 		return nil
 	}
@@ -224,7 +226,7 @@ func parseRetry(p *api.RetryPolicy, spec *ledger.Spec) *api.Error {
 	}
 	if p.Backoff != "" {
 		var err error
-		if spec.Retry.Backoff, err = ledger.ParseBackoff(p.Backoff); err != nil {
+		if spec.Retry.Backoff, err = task.ParseBackoff(p.Backoff); err != nil {
 			return problem.Invalid(fmt.Sprintf("backoff %q: want exponential, linear or fixed", p.Backoff))
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -48,7 +49,7 @@ func parseTermFields(s *api.TaskSpec) (*termFields, *api.Error) {
 
 // ParseTerms parses a task's terms, such as its hooks and approval requirements. The result has is false for
 // a plain task, which has no terms.
-func (l *Limits) ParseTerms(s *api.TaskSpec, spec *ledger.Spec) (m ledger.Terms, has bool, e *api.Error) {
+func (l *Limits) ParseTerms(s *api.TaskSpec, spec *task.Spec) (m task.Terms, has bool, e *api.Error) {
 	f, e := parseTermFields(s)
 	if e != nil {
 		return m, false, e
@@ -72,8 +73,8 @@ func (l *Limits) ParseTerms(s *api.TaskSpec, spec *ledger.Spec) (m ledger.Terms,
 		return m, false, e
 	}
 	m.Regulations, m.Classification = f.compliance.Regulations, f.compliance.Classification
-	if len(m.Regulations) > ledger.MaxRegulations {
-		return m, false, problem.InvalidTerms.Errorf("compliance lists %d regulations; the limit is %d", len(m.Regulations), ledger.MaxRegulations)
+	if len(m.Regulations) > task.MaxRegulations {
+		return m, false, problem.InvalidTerms.Errorf("compliance lists %d regulations; the limit is %d", len(m.Regulations), task.MaxRegulations)
 	}
 	if e := CheckNames("data_classification", m.Classification); e != nil {
 		return m, false, e
@@ -88,8 +89,8 @@ func (l *Limits) ParseTerms(s *api.TaskSpec, spec *ledger.Spec) (m ledger.Terms,
 	default:
 		return m, false, problem.InvalidTerms.Errorf("on_dependency_failure %q: want fail or skip", s.OnDependencyFailure)
 	}
-	if len(s.Snapshot) > ledger.MaxSnapshotBytes {
-		return m, false, problem.PayloadTooLarge("snapshot", len(s.Snapshot), ledger.MaxSnapshotBytes).
+	if len(s.Snapshot) > task.MaxSnapshotBytes {
+		return m, false, problem.PayloadTooLarge("snapshot", len(s.Snapshot), task.MaxSnapshotBytes).
 			WithHint("store it elsewhere and attach a reference")
 	}
 	m.Snapshot = s.Snapshot
@@ -106,12 +107,12 @@ func (l *Limits) ParseTerms(s *api.TaskSpec, spec *ledger.Spec) (m ledger.Terms,
 }
 
 // parseVerify parses the verify hook, the human verifier, or both.
-func (l *Limits) parseVerify(m *ledger.Terms, s *api.TaskSpec, h api.Hook) (e *api.Error) {
+func (l *Limits) parseVerify(m *task.Terms, s *api.TaskSpec, h api.Hook) (e *api.Error) {
 	if m.Verifier, h.Person = h.Person, ""; m.Verifier != "" {
 		if e := CheckName(problem.InvalidTerms.Errorf, "verify.person", m.Verifier); e != nil {
 			return e
 		}
-		if m.Verifier != ledger.AnyVerifier && strings.Contains(m.Verifier, "*") {
+		if m.Verifier != task.AnyVerifier && strings.Contains(m.Verifier, "*") {
 			return problem.InvalidTerms.Errorf("verify.person %q: use one person's name, or * for any approver", m.Verifier)
 		}
 		if h.Action == "" && h.Target == "" && h.Input == nil && h.MaxRetries == nil && h.LeaseSeconds == 0 {
@@ -124,7 +125,7 @@ func (l *Limits) parseVerify(m *ledger.Terms, s *api.TaskSpec, h api.Hook) (e *a
 
 // CheckExactlyOnce checks that an exactly_once task has an idempotency key and can be verified or rolled
 // back.
-func CheckExactlyOnce(spec *ledger.Spec, m *ledger.Terms) *api.Error {
+func CheckExactlyOnce(spec *task.Spec, m *task.Terms) *api.Error {
 	switch {
 	case spec.Key == "":
 		return problem.IdempotencyKeyMissing.Errorf("exactly_once needs an idempotency_key")
@@ -146,7 +147,7 @@ func strictField(name string, raw json.RawMessage, into any) *api.Error {
 	return nil
 }
 
-func (l *Limits) hook(name string, raw json.RawMessage, h api.Hook, target string) (out ledger.Hook, e *api.Error) {
+func (l *Limits) hook(name string, raw json.RawMessage, h api.Hook, target string) (out task.Hook, e *api.Error) {
 	if len(raw) == 0 || string(raw) == "null" {
 		return out, nil
 	}
@@ -154,8 +155,8 @@ func (l *Limits) hook(name string, raw json.RawMessage, h api.Hook, target strin
 }
 
 // Hook validates a hook, such as a verify or rollback task. If the hook names no target, it gets the given one.
-func (l *Limits) Hook(name string, h api.Hook, target string) (out ledger.Hook, e *api.Error) {
-	out = ledger.Hook{Action: h.Action, Target: h.Target, Input: h.Input, MaxRetries: HookRetries, LeaseMillis: int64(h.LeaseSeconds * 1000)}
+func (l *Limits) Hook(name string, h api.Hook, target string) (out task.Hook, e *api.Error) {
+	out = task.Hook{Action: h.Action, Target: h.Target, Input: h.Input, MaxRetries: HookRetries, LeaseMillis: int64(h.LeaseSeconds * 1000)}
 	if h.Person != "" {
 		return out, problem.InvalidTerms.Errorf("%s: only verify can name a person", name)
 	}
@@ -195,7 +196,7 @@ func onlyFailsSession(h api.Hook) bool {
 
 // parseRollback parses the conditions for automatic rollback. By default, a rollback runs
 // automatically if the task is in doubt and cannot be verified.
-func parseRollback(m *ledger.Terms, h api.Hook, spec *ledger.Spec) *api.Error {
+func parseRollback(m *task.Terms, h api.Hook, spec *task.Spec) *api.Error {
 	m.OnUnknown = m.Rollback.Declared() && !m.Verifiable()
 	if h.OnUnknown != nil {
 		m.OnUnknown = *h.OnUnknown
@@ -214,19 +215,19 @@ func parseRollback(m *ledger.Terms, h api.Hook, spec *ledger.Spec) *api.Error {
 	return nil
 }
 
-func parseApproval(m *ledger.Terms, a api.Approval, given bool) *api.Error {
+func parseApproval(m *task.Terms, a api.Approval, given bool) *api.Error {
 	if !given {
 		return nil
 	}
 	m.Approvers, m.Allowed = uint32(max(a.Approvers, 0)), a.Allowed
 	switch {
-	case a.Approvers < 0 || a.Approvers > ledger.MaxApprovers:
-		return problem.InvalidTerms.Errorf("approval: approvers %d must be between 0 and %d", a.Approvers, ledger.MaxApprovers)
+	case a.Approvers < 0 || a.Approvers > task.MaxApprovers:
+		return problem.InvalidTerms.Errorf("approval: approvers %d must be between 0 and %d", a.Approvers, task.MaxApprovers)
 	case a.Approvers == 0:
 		m.Approvers = 1
 	}
-	if len(a.Allowed) > ledger.MaxAllowed {
-		return problem.InvalidTerms.Errorf("approval: allowed lists %d people; the limit is %d", len(a.Allowed), ledger.MaxAllowed)
+	if len(a.Allowed) > task.MaxAllowed {
+		return problem.InvalidTerms.Errorf("approval: allowed lists %d people; the limit is %d", len(a.Allowed), task.MaxAllowed)
 	}
 	if len(a.Allowed) > 0 && int(m.Approvers) > len(a.Allowed) {
 		return problem.InvalidTerms.Errorf("approval: %d approvals are required, but allowed lists only %d of the approvers", m.Approvers, len(a.Allowed))
@@ -236,8 +237,8 @@ func parseApproval(m *ledger.Terms, a api.Approval, given bool) *api.Error {
 
 // parseAfter parses the IDs of a task's dependencies.
 func (l *Limits) parseAfter(after []string) ([]ledger.TaskID, *api.Error) {
-	if len(after) > ledger.MaxAfter {
-		return nil, problem.Invalid(fmt.Sprintf("after lists %d tasks; the limit is %d", len(after), ledger.MaxAfter))
+	if len(after) > task.MaxAfter {
+		return nil, problem.Invalid(fmt.Sprintf("after lists %d tasks; the limit is %d", len(after), task.MaxAfter))
 	}
 	var ids []ledger.TaskID
 	for _, s := range after {

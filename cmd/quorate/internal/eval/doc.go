@@ -87,6 +87,21 @@
 // has an unsupported setting. Unsupported settings of the whole file are still rejected. An unused --judge or
 // --ignore-prompts only warns, so the same flags serve a folder of files.
 //
+// # Usual field names
+//
+// The usual input fields are inputs, question, q, prompt, query, text, problem, instruction, messages, content,
+// context, contexts, passage, document, article, sentence, premise, hypothesis, choices, options, endings, numbered
+// ones such as option_1, and the choices A to J.
+//
+// # Variables of promptfoo
+//
+// A variable that only assertions use is not sent if there are prompts, or if it is named like an expected value.
+//
+// # Errors and unanswered cases
+//
+// ERRORS counts attempts that failed or timed out, and results that a judge could not score; their text is always
+// shown. UNANSWERED tasks were cancelled or never ran.
+//
 // # Tests
 //
 //   - A case file's layout changes neither its cases nor its digest, and unsupported options are rejected. Run

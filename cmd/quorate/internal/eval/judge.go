@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
@@ -96,6 +97,17 @@ func (e *evaluation) avoidAuthor(spec *api.TaskSpec, author string) error {
 	return nil
 }
 
+// matchesOnlyInOtherCase reports whether a query has found an agent only because it ignores letter case. Scheduling
+// does not.
+func matchesOnlyInOtherCase(a *api.Agent, f *api.AgentFilter) bool {
+	offers := func(equal func(x, y string) bool) bool {
+		return slices.ContainsFunc(a.Capabilities, func(c api.Capability) bool {
+			return (c.Action == "*" || equal(c.Action, f.Action)) && (c.Target == "*" || equal(c.Target, f.Target))
+		})
+	}
+	return offers(strings.EqualFold) && !offers(func(x, y string) bool { return x == y })
+}
+
 // CapableAgents returns the sorted IDs of the running agents that offer a capability. If fleet is set, it
 // omits the agents that are dedicated to other fleets.
 func CapableAgents(ctx context.Context, cl Cluster, fleet, capability string) (ids []string, err error) {
@@ -111,7 +123,7 @@ func CapableAgents(ctx context.Context, cl Cluster, fleet, capability string) (i
 		for i := range page.Agents {
 			a := &page.Agents[i]
 			gone := a.State == api.AgentOffline || a.State == api.AgentUnresponsive || a.State == api.AgentStuck
-			if !gone && (fleet == "" || !a.Dedicated || a.FleetID == fleet) {
+			if !gone && !matchesOnlyInOtherCase(a, &f) && (fleet == "" || !a.Dedicated || a.FleetID == fleet) {
 				ids = append(ids, a.AgentID)
 			}
 		}

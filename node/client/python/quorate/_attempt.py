@@ -11,12 +11,14 @@ from contextlib import contextmanager
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
-from ._cluster import Cluster, Node
+from ._cluster import Cluster, Node, handler_task
 from ._config import log
 from ._errors import Cancelled, QuorateError, ReleaseError, StepError, Suspended
 from ._frames import enclosing, expiries
 from ._link import io_loop, start
 from ._requests import Requests
+from ._threads import calling_attempt
+from ._threads import current as current
 
 if TYPE_CHECKING:
     from ._locks import Locks
@@ -39,8 +41,6 @@ LEASE_LOST = "no node acknowledged a renewal of the lease"
 HANDED_OFF = "the task was handed off"
 SUSPENDED = "the task was suspended until an awaited step finishes"
 YIELDED = "the task continues in another run of its handler"
-
-current: contextvars.ContextVar["Attempt | None"] = contextvars.ContextVar("quorate_attempt", default=None)
 
 
 class StepsInProgress(Protocol):
@@ -238,13 +238,22 @@ class TaskLog:
                 continue
 
 
+def _start_for_caller(coroutine: Coroutine[Any, Any, T]) -> concurrent.futures.Future[T]:
+    """Starts a request that names the handler's task, also on a thread that has not inherited its context."""
+    if handler_task.get() or not (attempt := calling_attempt()):
+        return start(coroutine)
+    scope = contextvars.copy_context()
+    scope.run(handler_task.set, attempt.id)
+    return scope.run(start, coroutine)
+
+
 def block(coroutine: Coroutine[Any, Any, T], interruptible: bool = True) -> T:
     """Runs a coroutine on the I/O loop. In a handler, the stop signal interrupts it with Cancelled."""
     attempt = current.get()
     if attempt and attempt.handler_loop and attempt.handler_loop is running_loop():
         coroutine.close()
         raise RuntimeError("a blocking call would stall every async handler; await the method whose name ends in _async")
-    future = start(coroutine)
+    future = _start_for_caller(coroutine)
     try:
         if attempt and interruptible:
             either: list[concurrent.futures.Future[Any]] = [future, attempt.stopped, *expiries()]
@@ -258,7 +267,7 @@ def block(coroutine: Coroutine[Any, Any, T], interruptible: bool = True) -> T:
 
 async def bridge(coroutine: Coroutine[Any, Any, T]) -> T:
     """Runs a coroutine on the I/O loop from another loop."""
-    return await asyncio.wrap_future(start(coroutine))
+    return await asyncio.wrap_future(_start_for_caller(coroutine))
 
 
 def running_loop() -> asyncio.AbstractEventLoop | None:

@@ -5,16 +5,21 @@ no hook for this. Thread.start and ThreadPoolExecutor.submit are therefore wrapp
 handler, the wrappers do nothing.
 """
 
+from __future__ import annotations
+
 import contextvars
 import functools
 import threading
 import weakref
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from ._attempt import Attempt, current
 from ._frames import Frame, enclosing
 
+if TYPE_CHECKING:
+    from ._attempt import Attempt
+
+current: contextvars.ContextVar[Attempt | None] = contextvars.ContextVar("quorate_attempt", default=None)
 _submitter: contextvars.ContextVar[Frame | Attempt | None] = contextvars.ContextVar("quorate_submitter", default=None)
 
 

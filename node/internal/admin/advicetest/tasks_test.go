@@ -28,6 +28,7 @@ var taskCases = []adviceCase{
 	{"missing limit", single, missingLimit},
 	{"autonomy", single, autonomy},
 	{"long backoff", single, longBackoff},
+	{"failing layers", secure, failingLayers},
 }
 
 var (

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -66,7 +67,7 @@ func (s *Service) note(o outcome, by string) outcome {
 }
 
 func (s *Service) store(ctx context.Context, o outcome, by string) (err error) {
-	c := &ledger.BackupReport{Name: "succeeded/" + o.Node, Request: o.Request, By: by, Failed: o.Error != "", Detail: fmt.Sprintf("%s, %d bytes", o.File, o.Bytes)}
+	c := &control.BackupReport{Name: "succeeded/" + o.Node, Request: o.Request, By: by, Failed: o.Error != "", Detail: fmt.Sprintf("%s, %d bytes", o.File, o.Bytes)}
 	if c.Failed {
 		c.Name, c.Detail = "failed/"+o.Node, o.Error
 	} else if o.Warning != "" {
@@ -79,7 +80,7 @@ func (s *Service) store(ctx context.Context, o outcome, by string) (err error) {
 		return err
 	}
 	return s.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error {
-		return problem.RefusedResource(ledger.ResourceID{Kind: ledger.BackupResource, Name: c.Name}, o)
+		return problem.RefusedResource(control.ResourceID{Kind: control.BackupResource, Name: c.Name}, o)
 	})
 }
 

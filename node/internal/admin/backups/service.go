@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -53,7 +53,7 @@ func New(r *route.Router, store *resource.Store, node Node, schedule Schedule, f
 	s := &Service{Router: r, node: node, schedule: schedule, flush: flush}
 	s.pins.cuts = map[uint64]*pinSet{}
 	s.outcomes.Store(new([]resource.Item[outcome]))
-	resource.NewKind[outcome](store, ledger.BackupResource).Watch(func(all []resource.Item[outcome], _ error) { s.outcomes.Store(&all) })
+	resource.NewKind[outcome](store, control.BackupResource).Watch(func(all []resource.Item[outcome], _ error) { s.outcomes.Store(&all) })
 	transfer.Serve(r, route.MethodBackup, func(ctx context.Context, shard uint32, w io.Writer) error {
 		if shard == spec.ControlShard { // a node of an earlier release leaves the flush to the leader
 			brief, cancel := context.WithTimeout(ctx, leaderFlushTimeout)

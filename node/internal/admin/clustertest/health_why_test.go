@@ -51,7 +51,7 @@ func TestWhy(t *testing.T) {
 			other = second
 		}
 		for _, of := range c.Nodes {
-			why(of, l.TaskID, "given to a: success .95, load .00, trust .50; b ranked lower on load; c lacks deploy:sharepoint")
+			why(of, l.TaskID, "given to a: success .95, load .00, trust .60; b ranked lower on load; c lacks deploy:sharepoint")
 		}
 		n.MustSettle("a", l, "complete")
 		why(n, l.TaskID, "ended: completed")

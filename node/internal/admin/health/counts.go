@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -118,6 +119,7 @@ func (n *Health) countShard(r replica, q statsRequest, budget time.Duration) (c 
 		leases := map[string]*lease.TableCounts{}
 		r.machine.View(states.add)
 		r.leases.Counts(leases)
+		n.delayForLinks(r, caller, leases)
 		c = countsOf(&states, leases, n.deadLetters(r.shard, r.machine))
 	}
 	if q.Survey && err == nil {
@@ -137,6 +139,9 @@ func countsOf(states *stateCounts, leases map[string]*lease.TableCounts, deadLet
 		}
 	}
 	for capability, q := range leases {
+		if eligibility.IsCarrier(capability) {
+			continue
+		}
 		declared := q.Queued - q.Offered // these actions wait for their own agent to declare them again, and need no worker
 		c.Queue[capability] = queueStats{Queued: q.Offered, Leased: q.Leased, Delayed: q.Delayed + declared, Oldest: q.Oldest}
 	}

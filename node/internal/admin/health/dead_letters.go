@@ -2,6 +2,7 @@ package health
 
 import (
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
@@ -9,7 +10,7 @@ import (
 // letters, or if they cannot be read, so that an alert never clears by mistake.
 func (n *Health) deadLetters(shard uint32, m *route.TaskMachine) (count int) {
 	supported := n.FormatOf(shard) >= ledger.Format5
-	m.View(func(t *ledger.Tasks) {
+	m.View(func(t *task.Tasks) {
 		count = int(t.Counts()[ledger.StateFailed])
 		if !supported {
 			return

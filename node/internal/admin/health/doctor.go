@@ -8,9 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/cluster/streak"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/sorting"
@@ -43,7 +44,7 @@ func mayRead(caller api.Caller, fleet string) bool {
 }
 
 func (n *Health) check(ctx context.Context) (results []result, err error) {
-	c, parts, err := n.cluster(ctx, statsRequest{Survey: true})
+	c, nodes, err := n.cluster(ctx, statsRequest{Survey: true})
 	if err != nil {
 		return nil, err
 	}
@@ -58,11 +59,18 @@ func (n *Health) check(ctx context.Context) (results []result, err error) {
 		}
 		results = append(results, result{x, name, subject.Tasks})
 	}
+	parts, _ := disjointCounts(nodes, uint32(len(c.Shards)))
+	var streaks []streak.Streak
+	for _, s := range nodes {
+		streaks = append(streaks, s.Streaks...)
+	}
+	n.checkStreaks(ctx, streaks, add)
 	n.checkTasks(ctx, &c, mergeSurveys(parts, c.Queue), add)
 	n.checkMismatches(ctx, &c, add)
 	n.checkPeers(&c, add)
 	checkCertificates(&c, n.Cfg.Clock.Wall(), add)
 	n.checkNetwork(add)
+	n.checkLinks(ctx, add)
 	checkDiscovery(&c, add)
 	checkCoordination(&c, add)
 	checkReplicas(&c, add)
@@ -84,14 +92,15 @@ func (n *Health) check(ctx context.Context) (results []result, err error) {
 		}
 	}
 	n.checkTokens(addVisible)
+	n.checkStuck(addVisible)
 	if !caller.Confined() {
 		err = n.checkAllFleets(ctx, add)
-		return results, err
+		return dropContradictions(results), err
 	}
 	for _, s := range n.Checkers { // so that a team can look up each of its alerts
 		s.Check(ctx, addVisible)
 	}
-	return results, nil
+	return dropContradictions(results), nil
 }
 
 // checkAllFleets runs the checks that read the data of every fleet.
@@ -315,11 +324,11 @@ func longDuration(d time.Duration) string {
 
 // checkPacks warns about packs that let tasks pass unchecked, unless no fleet is bound to them.
 func (n *Health) checkPacks(add route.AddCheck) {
-	var bound []ledger.Pack
-	n.Control.View(func(c *ledger.Control) {
+	var bound []control.Pack
+	n.Control.View(func(c *control.Control) {
 		bindings := c.Bindings()
 		for _, p := range c.Packs() {
-			if slices.ContainsFunc(bindings, func(b ledger.Binding) bool { return slices.Contains(b.Packs, p.Name) }) {
+			if slices.ContainsFunc(bindings, func(b control.Binding) bool { return slices.Contains(b.Packs, p.Name) }) {
 				bound = append(bound, p)
 			}
 		}

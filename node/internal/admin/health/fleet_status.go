@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/peer"
@@ -79,20 +80,21 @@ func (n *Health) countFleets(r replica, caller *api.Caller, budget time.Duration
 		}
 		deadLetters += counts.deadLettersIn(n.FormatOf(r.shard))
 	}
-	unfinished := ledger.Search{States: unfinishedStates}
-	unfinished.Count = func(x ledger.TaskTally) {
+	unfinished := task.Search{States: unfinishedStates}
+	unfinished.Count = func(x task.TaskTally) {
 		if caller.Sees(x.Fleet) {
 			states[x.State] += uint64(x.Tasks)
 		}
 	}
 	for more := true; more; {
-		r.machine.View(func(t *ledger.Tasks) {
+		r.machine.View(func(t *task.Tasks) {
 			found, _ := t.Find(&unfinished) // reads only memory, so it cannot fail
 			more = found.More
 		})
 	}
 	leases := map[string]*lease.TableCounts{}
 	r.leases.CountFleets(caller.Sees, leases)
+	n.delayForLinks(r, caller, leases)
 	c := countsOf(&states, leases, deadLetters)
 	c.Partial = !n.isCurrent(r, finished)
 	return c, nil
@@ -164,7 +166,7 @@ type census struct {
 
 // counts scans for at most about budget and returns the last complete result, which is nil until
 // the first scan has finished.
-func (c *census) counts(view func(func(*ledger.Tasks)), now func() time.Time, budget time.Duration) (_ map[string]*fleetCounts, err error) {
+func (c *census) counts(view func(func(*task.Tasks)), now func() time.Time, budget time.Duration) (_ map[string]*fleetCounts, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	began := now()
@@ -175,8 +177,8 @@ func (c *census) counts(view func(func(*ledger.Tasks)), now func() time.Time, bu
 		c.partial, c.after, c.tasks, c.spent = map[string]*fleetCounts{}, ledger.TaskID{}, 0, 0
 	}
 	for {
-		var page ledger.Page
-		view(func(t *ledger.Tasks) { page, err = c.countPage(t) })
+		var page task.Page
+		view(func(t *task.Tasks) { page, err = c.countPage(t) })
 		if err != nil {
 			c.partial = nil
 			return nil, err
@@ -196,8 +198,8 @@ func (c *census) counts(view func(func(*ledger.Tasks)), now func() time.Time, bu
 }
 
 // countPage adds the next page of finished tasks to the scan in progress.
-func (c *census) countPage(t *ledger.Tasks) (ledger.Page, error) {
-	found, err := t.Find(&ledger.Search{States: finishedStates, After: c.after, Count: func(x ledger.TaskTally) {
+func (c *census) countPage(t *task.Tasks) (task.Page, error) {
+	found, err := t.Find(&task.Search{States: finishedStates, After: c.after, Count: func(x task.TaskTally) {
 		if c.partial[x.Fleet] == nil {
 			c.partial[x.Fleet] = &fleetCounts{}
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/raftstore"
@@ -106,7 +106,7 @@ func (n *Health) checkPlacement(c *api.Cluster, add route.AddCheck) {
 		}
 	}
 	invites := 0
-	n.Control.View(func(ctl *ledger.Control) { invites = len(ctl.Invites()) })
+	n.Control.View(func(ctl *control.Control) { invites = len(ctl.Invites()) })
 	switch {
 	case len(doubtful) > 0:
 		add(5, "placement", "fail", raftstore.DoubtHint, "this node lost log entries that it had acknowledged: shard %s", strings.Join(doubtful, ", "))

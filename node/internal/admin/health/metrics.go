@@ -10,10 +10,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/meter"
+	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -89,11 +92,13 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 			if m := n.TaskShard(s.Shard); m != nil {
 				leads = true
 				deadLetters += n.deadLetters(s.Shard, m)
-				m.View(func(t *ledger.Tasks) {
+				m.View(func(t *task.Tasks) {
 					states.add(t)
 					stuck += len(t.Stuck())
 				})
-				n.LeaseTable(s.Shard).Counts(queue)
+				r := replica{s.Shard, m, n.LeaseTable(s.Shard)}
+				r.leases.Counts(queue)
+				n.delayForLinks(r, &api.Caller{}, queue)
 			}
 		}
 		gauge(descLeader, led, shard)
@@ -117,6 +122,7 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 		gauge(descTasks, float64(states[s]), ledger.State(s).String())
 	}
 	g.waits(gauge, queue)
+	g.links(gauge)
 	g.disk(ch)
 	up := 0
 	for _, v := range n.Others() {
@@ -200,19 +206,22 @@ func (n *capabilityLabels) label(capability string) string {
 // capabilities of the healthy agents.
 func (g gauges) agents(gauge gaugeFunc) (able capabilitySet) {
 	able = capabilitySet{}
-	var states [ledger.AgentOffline + 1]int
-	g.n.Control.View(func(c *ledger.Control) {
-		c.EachAgent(func(_ int, a *ledger.Agent) {
-			states[a.State]++
+	var states [control.AgentOffline + 1]int
+	links := g.n.sites.Index()
+	g.n.Control.View(func(c *control.Control) {
+		c.EachAgent(func(_ int, a *control.Agent) {
+			if links.OfAgent(a.ID) == nil {
+				states[a.State]++
+			}
 			for _, of := range a.Capabilities {
-				if a.State == ledger.AgentHealthy && !able[of.Action+":"+of.Target] { // a lookup does not allocate the key
+				if a.State == control.AgentHealthy && !able[of.Action+":"+of.Target] { // a lookup does not allocate the key
 					able[of.Action+":"+of.Target] = true
 				}
 			}
 		})
 	})
 	if id, _ := g.n.Leaders.Of(spec.ControlShard); id == g.n.ID.RaftID {
-		for s := ledger.AgentHealthy; s <= ledger.AgentOffline; s++ {
+		for s := control.AgentHealthy; s <= control.AgentOffline; s++ {
 			gauge(descAgents, float64(states[s]), s.String())
 		}
 	}
@@ -226,6 +235,9 @@ func (g gauges) waits(gauge gaugeFunc, queue map[string]*lease.TableCounts) {
 	var oldest, asked int64
 	unserved := 0
 	for capability, q := range queue {
+		if eligibility.IsCarrier(capability) {
+			continue
+		}
 		oldest, asked = lease.Earlier(oldest, q.Oldest), lease.Earlier(asked, q.Asked)
 		if !able.covers(capability) {
 			unserved += q.Offered
@@ -243,8 +255,8 @@ func (g gauges) waits(gauge gaugeFunc, queue map[string]*lease.TableCounts) {
 		gauge(descQueue, float64(c.Leased), label, "leased")
 		gauge(descQueue, float64(c.Delayed), label, "delayed")
 	}
-	if g.n.fleets.HasPauses() {
-		oldest = g.oldestUnpaused()
+	if g.n.fleets.HasPauses() || g.n.hasAbsentLink() {
+		oldest = g.oldestSurveyed()
 	}
 	now := g.n.LedgerMillis()
 	since := func(at int64) float64 {
@@ -258,7 +270,8 @@ func (g gauges) waits(gauge gaugeFunc, queue map[string]*lease.TableCounts) {
 	gauge(descApproval, since(asked))
 }
 
-func (g gauges) oldestUnpaused() (oldest int64) {
+// oldestSurveyed omits the tasks that are paused, or wait for an absent link.
+func (g gauges) oldestSurveyed() (oldest int64) {
 	for shard := range g.n.LedHere() {
 		if r := (replica{shard, g.n.TaskShard(shard), g.n.LeaseTable(shard)}); r.machine != nil && r.leases != nil {
 			oldest = lease.Earlier(oldest, g.n.surveyLive(r).oldest)
@@ -270,8 +283,8 @@ func (g gauges) oldestUnpaused() (oldest int64) {
 // Metrics of queued tasks and of agents.
 var (
 	descQueue    = prometheus.NewDesc("quorate_l5_queue_length", "Queued, leased or delayed tasks per capability in the shards that this node leads. Beyond 32 actions or 8 targets per action, the rest are grouped as *:* or ACTION:*.", []string{"capability", "phase"}, nil)
-	descOldest   = prometheus.NewDesc("quorate_l5_oldest_waiting_seconds", "Time since the oldest unassigned task became ready, in the shards that this node leads. Paused tasks do not count.", nil, nil)
+	descOldest   = prometheus.NewDesc("quorate_l5_oldest_waiting_seconds", "Time since the oldest unassigned task became ready, in the shards that this node leads. Paused tasks, and those of offline sites, do not count.", nil, nil)
 	descUnserved = prometheus.NewDesc("quorate_l5_tasks_without_agent", "Ready tasks without a healthy, capable agent, in the shards that this node leads.", nil, nil)
 	descApproval = prometheus.NewDesc("quorate_l7_oldest_approval_seconds", "Age of the oldest task awaiting approval, in the shards that this node leads.", nil, nil)
-	descAgents   = prometheus.NewDesc("quorate_l3_agents", "Registered agents by state. Only the control shard's leader reports it.", []string{"state"}, nil)
+	descAgents   = prometheus.NewDesc("quorate_l3_agents", "Registered agents by state, without the links of sites. Only the control shard's leader reports it.", []string{"state"}, nil)
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 )
@@ -56,13 +56,13 @@ func checkTolerance(c *api.Cluster, add route.AddCheck) {
 	}
 	detail += describePairs(c)
 	switch {
-	case members < r.Factor && r.Factor > ledger.ReplicationFactor:
-		add(5, "tolerance", "warn", fmt.Sprintf("add nodes with quorate node add ID, or run quorate cluster replication %d", ledger.ReplicationFactor),
+	case members < r.Factor && r.Factor > control.ReplicationFactor:
+		add(5, "tolerance", "warn", fmt.Sprintf("add nodes with quorate node add ID, or run quorate cluster replication %d", control.ReplicationFactor),
 			"%s; there are only %d full members", detail, members)
 	case r.Survives == 0 && members > 1:
 		add(5, "tolerance", "warn", "start the nodes that are down, or follow the advice of the placement check", "%s", detail)
-	case members >= ledger.MaxReplicationFactor && r.Factor < ledger.MaxReplicationFactor:
-		add(5, "tolerance", "ok", "", "%s; `quorate cluster replication %d` makes it survive two", detail, ledger.MaxReplicationFactor)
+	case members >= control.MaxReplicationFactor && r.Factor < control.MaxReplicationFactor:
+		add(5, "tolerance", "ok", "", "%s; `quorate cluster replication %d` makes it survive two", detail, control.MaxReplicationFactor)
 	default:
 		add(5, "tolerance", "ok", "", "%s", detail)
 	}

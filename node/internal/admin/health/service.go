@@ -9,11 +9,13 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/pki"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/cluster/streak"
 	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/handoff"
 	"github.com/quorate/quorate/node/internal/work/limit"
+	"github.com/quorate/quorate/node/internal/work/sites"
 	"github.com/quorate/quorate/node/internal/work/steps"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
@@ -31,12 +33,14 @@ type Health struct {
 	tracker     *directory.Tracker
 	members     *members.Members
 	handoffs    *handoff.Handoffs
+	sites       *sites.Service
 	named       capabilityLabels // capability labels in metrics
 	ledger      ledgerCheckCache
 	fleets      *fleet.Service
 	censuses    sync.Map // shard → *census
 	surveys     sync.Map // shard → *surveyCache
 	monitor     monitor
+	streaks     *streak.Recorder
 
 	certificate *pki.Server // nil unless the API has certificate files
 
@@ -50,9 +54,10 @@ type Checker interface {
 
 // New returns a Health that reads from the given services.
 func New(r *route.Router, fleets *fleet.Service, logs *audit.Audit, t *tasks.Tasks, s *steps.Service, limits *limit.Service, locks Reservations,
-	e *eligibility.Service, a *agents.Agents, tracker *directory.Tracker, h *handoff.Handoffs, m *members.Members, certificate *pki.Server) *Health {
+	e *eligibility.Service, a *agents.Agents, tracker *directory.Tracker, h *handoff.Handoffs, links *sites.Service, m *members.Members,
+	certificate *pki.Server, streaks *streak.Recorder) *Health {
 	n := &Health{Router: r, fleets: fleets, audit: logs, tasks: t, steps: s, limits: limits, locks: locks,
-		eligibility: e, agents: a, tracker: tracker, handoffs: h, members: m, certificate: certificate}
+		eligibility: e, agents: a, tracker: tracker, handoffs: h, sites: links, members: m, certificate: certificate, streaks: streaks}
 	n.registerRPCs()
 	return n
 }

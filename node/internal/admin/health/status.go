@@ -11,10 +11,13 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/admin/members"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/cluster/streak"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -38,6 +41,8 @@ type stats struct {
 
 	CertificateExpiresAt *time.Time `json:"certificate_expires_at,omitempty"`
 
+	Streaks []streak.Streak `json:"streaks,omitempty"` // only with a survey
+
 	taskCounts                       // the total of Led, unless the request asked for Shards
 	Shards     map[uint32]taskCounts `json:"shards,omitzero"` // nil from older releases
 }
@@ -59,7 +64,7 @@ type queueStats struct {
 type stateCounts [ledger.NumStates]uint64
 
 // add adds the counts of one shard's ledger.
-func (c *stateCounts) add(t *ledger.Tasks) {
+func (c *stateCounts) add(t *task.Tasks) {
 	for state, k := range t.Counts() {
 		c[state] += k
 	}
@@ -103,6 +108,9 @@ func (n *Health) statsHere(_ context.Context, q statsRequest) (stats, error) {
 	} else {
 		s.Sessions, s.Steals = n.agents.Sessions.Count(), n.agents.Dispatcher.Counts.List()
 	}
+	if q.Survey {
+		s.Streaks = n.streaksHere(q.caller())
+	}
 	err := n.countLed(&s, q)
 	return s, err
 }
@@ -136,7 +144,8 @@ func (n *Health) ShardStatus(shard uint32) api.ShardStatus {
 		}
 		for _, v := range st.Voters {
 			out.Voters = append(out.Voters, n.NodeName(v))
-			if st.Leader == n.ID.RaftID && v != n.ID.RaftID && (!n.Peers.Up(v) || !members.CaughtUp(&st, v)) {
+			behind := !st.JustElected && !members.CaughtUp(&st, v)
+			if st.Leader == n.ID.RaftID && v != n.ID.RaftID && (behind || !n.Peers.Up(v)) {
 				out.Lagging = append(out.Lagging, n.NodeName(v))
 			}
 		}
@@ -190,8 +199,8 @@ func (n *Health) Cluster(ctx context.Context) (api.Cluster, error) {
 	return c, err
 }
 
-// cluster also returns the counts that the status adds up.
-func (n *Health) cluster(ctx context.Context, of statsRequest) (api.Cluster, []taskCounts, error) {
+// cluster also returns the nodes' stats, which the status adds up.
+func (n *Health) cluster(ctx context.Context, of statsRequest) (api.Cluster, map[uint64]stats, error) {
 	caller := api.CallerOf(ctx)
 	of.scope = scope{caller.Fleet, caller.Hidden()}
 	of.ByShard = true
@@ -231,12 +240,12 @@ func (n *Health) cluster(ctx context.Context, of statsRequest) (api.Cluster, []t
 	c.Growth = n.members.GrowthStatus()
 	c.Format, c.Pauses = n.formatStatus(all), n.fleets.LocalPauses(ctx)
 	n.clusterQueue(&c, sum.Queue, of.caller())
-	return c, parts, nil
+	return c, all, nil
 }
 
 func (n *Health) clusterNodes(c *api.Cluster, all map[uint64]stats) {
-	known, membership := map[uint64]ledger.Node{}, map[uint64]ledger.Member{}
-	n.Control.View(func(ctl *ledger.Control) {
+	known, membership := map[uint64]ledger.Node{}, map[uint64]control.Member{}
+	n.Control.View(func(ctl *control.Control) {
 		for _, m := range ctl.Members() {
 			membership[m.RaftID] = m
 		}
@@ -262,20 +271,26 @@ func (n *Health) clusterNodes(c *api.Cluster, all map[uint64]stats) {
 
 func (n *Health) clusterQueue(c *api.Cluster, queue map[string]queueStats, caller *api.Caller) {
 	now := n.LedgerMillis()
-	var all []ledger.Agent
-	n.Control.View(func(ctl *ledger.Control) { all = ctl.Agents() })
+	var all []control.Agent
+	n.Control.View(func(ctl *control.Control) { all = ctl.Agents() })
 	for i := range all {
 		all[i].State, _ = n.tracker.ShownState(&all[i])
 	}
-	confined := caller.Confined()
-	all = slices.DeleteFunc(all, func(a ledger.Agent) bool { // keeps the agents that can work for the caller
-		if !confined {
+	links := n.sites.Index()
+	count := func(a *control.Agent) {
+		if links.OfAgent(a.ID) == nil {
 			c.Agents[a.State.String()]++
+		}
+	}
+	confined := caller.Confined()
+	all = slices.DeleteFunc(all, func(a control.Agent) bool { // keeps the agents that can work for the caller
+		if !confined {
+			count(&a)
 			return false
 		}
 		home := n.fleets.HomeOf(&a)
 		if home.VisibleTo(caller) {
-			c.Agents[a.State.String()]++
+			count(&a)
 		}
 		if caller.Fleet == "" {
 			return !home.VisibleTo(caller)
@@ -289,7 +304,7 @@ func (n *Health) clusterQueue(c *api.Cluster, queue map[string]queueStats, calle
 		}
 		action, target, _ := api.SplitCapability(name)
 		for i := range all {
-			if all[i].State == ledger.AgentHealthy && directory.CanDo(all[i].Capabilities, action, target) {
+			if all[i].State == control.AgentHealthy && directory.CanDo(all[i].Capabilities, action, target) {
 				s.Workers++
 			}
 		}

@@ -9,10 +9,14 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/workspace"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/policy/eligibility"
+	"github.com/quorate/quorate/node/internal/work/sites"
 )
 
 // The waits after which the doctor warns.
@@ -117,8 +121,13 @@ func (n *Health) surveyFor(caller *api.Caller, r replica, deadLetters int, budge
 // liveSurvey is the result of reading a shard's tasks in memory. It is never modified.
 type liveSurvey struct {
 	fleets survey
-	oldest int64 // when the oldest task that is not paused became ready; 0 if there is none
+	oldest int64 // when the oldest task that waits for an agent became ready; 0 if there is none
+
+	forLinks map[fleetQueue]int // the ready tasks that only an absent link can take
 }
+
+// fleetQueue identifies the ready tasks of one fleet and capability.
+type fleetQueue struct{ fleet, capability string }
 
 // surveyCache limits the surveys of a large shard to the same share of the time as its census.
 type surveyCache struct {
@@ -136,8 +145,9 @@ func (n *Health) surveyLive(r replica) liveSurvey {
 	if began.Before(c.until) {
 		return c.last
 	}
-	c.last = liveSurvey{fleets: survey{}}
-	read := n.surveyWaits(r, &c.last) + surveyEffects(r, c.last.fleets)
+	c.last = liveSurvey{fleets: survey{}, forLinks: map[fleetQueue]int{}}
+	links := n.sites.Index()
+	read := n.surveyWaits(r, links, &c.last) + surveyEffects(r, links, c.last.fleets)
 	if read >= censusCached {
 		c.until = began.Add(censusShare * time.Since(began))
 	}
@@ -145,9 +155,15 @@ func (n *Health) surveyLive(r replica) liveSurvey {
 }
 
 // surveyWaits adds the tasks that wait for an agent or an approver, and returns the number of tasks that it read.
-func (n *Health) surveyWaits(r replica, s *liveSurvey) (read int) {
-	type queue struct{ fleet, capability string }
-	ready := map[queue]int{}
+func (n *Health) surveyWaits(r replica, links sites.Index, s *liveSurvey) (read int) {
+	ready := map[fleetQueue]int{}
+	pools := n.capabilitiesByPool()
+	needsLink := func(q fleetQueue) bool {
+		if s.forLinks[q] > 0 || ready[q] > 0 { // it has been decided
+			return s.forLinks[q] > 0
+		}
+		return isAbsent(links.Taker(q.fleet, q.capability)) && !n.isServed(q, pools)
+	}
 	now := n.LedgerMillis()
 	differ := func(oldest, newest int64) bool {
 		divides := func(wait time.Duration) bool {
@@ -155,11 +171,13 @@ func (n *Health) surveyWaits(r replica, s *liveSurvey) (read int) {
 		}
 		return divides(longWait) || divides(longApprovalWait) || n.fleets.HasTaskPauses()
 	}
-	read = r.leases.EachWaiting(differ, func(b *ledger.Brief, tasks int) {
-		switch {
-		case n.fleets.PauseOf(b) != nil:
+	read = r.leases.EachWaiting(differ, func(b *task.Brief, tasks int) {
+		switch q := (fleetQueue{b.Fleet, b.Capability}); {
+		case n.fleets.PauseOf(b) != nil, eligibility.IsCarrier(b.Capability):
+		case b.State == ledger.StateReady && needsLink(q):
+			s.forLinks[q] += tasks
 		case b.State == ledger.StateReady:
-			ready[queue{b.Fleet, b.Capability}] += tasks
+			ready[q] += tasks
 			s.oldest = lease.Earlier(s.oldest, b.ReadyMillis)
 			if now-b.ReadyMillis > longWait.Milliseconds() {
 				a := s.fleets.of(b.Fleet)
@@ -172,24 +190,29 @@ func (n *Health) surveyWaits(r replica, s *liveSurvey) (read int) {
 			s.fleets.of(b.Fleet).Unapproved += tasks
 		}
 	})
-	pools := n.capabilitiesByPool()
 	for q, tasks := range ready {
-		served := !needsAgent(q.capability) || n.eligibility.IsTestFleet(q.fleet)
-		for pool, able := range pools {
-			served = served || able.covers(q.capability) && n.eligibility.Serves(pool, q.fleet)
-		}
-		if !served {
+		if !n.isServed(q, pools) {
 			s.fleets.of(q.fleet).addWithoutAgent(tasks, q.capability)
 		}
 	}
 	return read
 }
 
+// isServed reports whether a queue has a healthy agent, or needs none.
+func (n *Health) isServed(q fleetQueue, pools map[string]capabilitySet) bool {
+	for pool, able := range pools {
+		if able.covers(q.capability) && n.eligibility.Serves(pool, q.fleet) {
+			return true
+		}
+	}
+	return !needsAgent(q.capability) || n.eligibility.IsTestFleet(q.fleet)
+}
+
 // surveyEffects adds the unknown outcomes and the failed rollbacks, and returns the number of tasks that it read.
-func surveyEffects(r replica, s survey) (read int) {
+func surveyEffects(r replica, links sites.Index, s survey) (read int) {
 	var stuck []ledger.TaskID
 	more := false
-	r.machine.View(func(t *ledger.Tasks) {
+	r.machine.View(func(t *task.Tasks) {
 		stuck = t.Stuck()
 		more = t.Counts()[ledger.StateUnknown] > 0
 	})
@@ -197,8 +220,8 @@ func surveyEffects(r replica, s survey) (read int) {
 		t, _, _ := r.machine.Peek(id) // after an error, the fleet is not known
 		s.of(t.Spec.Fleet).FailedRollbacks++
 	}
-	for q := (ledger.Query{States: []ledger.State{ledger.StateUnknown}}); more; {
-		r.machine.View(func(t *ledger.Tasks) {
+	for q := (task.Query{States: []ledger.State{ledger.StateUnknown}}); more; {
+		r.machine.View(func(t *task.Tasks) {
 			page, _ := t.Count(q, func(fleet string, _ ledger.State) { // reads only memory, so it cannot fail
 				s.of(fleet).InDoubt++
 				read++
@@ -206,6 +229,9 @@ func surveyEffects(r replica, s survey) (read int) {
 			q.After, more = page.Next, page.More
 		})
 	}
+	links.EachAwaited(r.machine, func(_ *sites.Link, fleet string) {
+		s.of(fleet).InDoubt = max(s.of(fleet).InDoubt-1, 0) // the task may be newer than the count
+	})
 	return read + len(stuck)
 }
 
@@ -220,9 +246,9 @@ func (c capabilitySet) covers(capability string) bool {
 // capabilitiesByPool returns the capabilities of the healthy agents.
 func (n *Health) capabilitiesByPool() map[string]capabilitySet {
 	pools := map[string]capabilitySet{}
-	n.Control.View(func(c *ledger.Control) {
-		c.EachAgent(func(_ int, a *ledger.Agent) {
-			if a.State != ledger.AgentHealthy {
+	n.Control.View(func(c *control.Control) {
+		c.EachAgent(func(_ int, a *control.Agent) {
+			if a.State != control.AgentHealthy {
 				return
 			}
 			pool := n.fleets.HomeOf(a).Pool()

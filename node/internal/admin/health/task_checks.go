@@ -35,9 +35,10 @@ func (n *Health) checkTasks(ctx context.Context, c *api.Cluster, s survey, add r
 			delete(s, fleet)
 		}
 	}
+	causes := n.deadLetterCauses(ctx, s)
 	for _, fleet := range slices.Sorted(maps.Keys(s)) {
 		total.add(s[fleet])
-		n.checkFleetTasks(fleet, s[fleet], c.Partial, add)
+		n.checkFleetTasks(fleet, s[fleet], causes[fleet], c.Partial, add)
 	}
 	counted := ""
 	if c.Partial {
@@ -54,7 +55,7 @@ func (n *Health) checkTasks(ctx context.Context, c *api.Cluster, s survey, add r
 	}
 }
 
-func (n *Health) checkFleetTasks(fleet string, a *attention, partial bool, add route.AddCheck) {
+func (n *Health) checkFleetTasks(fleet string, a *attention, deadLetterCause string, partial bool, add route.AddCheck) {
 	warn := func(layer int, name string, tasks int, hint, cause string) {
 		if tasks == 0 {
 			return
@@ -90,7 +91,7 @@ func (n *Health) checkFleetTasks(fleet string, a *attention, partial bool, add r
 	if n.FormatOf(spec.ControlShard) < ledger.Format5 { // nothing refuses the retry of a handled failure yet
 		hint = "see the errors with quorate task list --state failed" + in + "; run quorate task why ID before a retry, because a workflow may have handled the failure"
 	}
-	warn(5, api.CheckDeadLetters, a.DeadLetters, hint, "failed permanently")
+	warn(5, api.CheckDeadLetters, a.DeadLetters, hint, "failed permanently"+deadLetterCause)
 }
 
 // maxDoctorPages limits the pages of ready tasks in which the doctor looks for an unmet requirement.

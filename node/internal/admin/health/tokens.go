@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/advice"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -18,8 +18,8 @@ const maxTokenWarning = 7 * 24 * time.Hour
 
 // expiringTokens returns the tokens of workers and submitters that are near their expiry and have no successor.
 // A successor has the same name and access, and expires later.
-func expiringTokens(all []ledger.Token, now int64) (list []ledger.Token) {
-	latest := map[string]*ledger.Token{}
+func expiringTokens(all []control.Token, now int64) (list []control.Token) {
+	latest := map[string]*control.Token{}
 	for i := range all {
 		t := &all[i]
 		flags := tokenFlags(t)
@@ -39,15 +39,15 @@ func expiringTokens(all []ledger.Token, now int64) (list []ledger.Token) {
 }
 
 // tokenFlags returns the flags that create a token with the same name and access.
-func tokenFlags(t *ledger.Token) string {
+func tokenFlags(t *control.Token) string {
 	join := func(list []string) string { return strings.Join(slices.Sorted(slices.Values(list)), ",") }
 	return advice.Flag("name", t.Name) + advice.Flag("role", join(t.Roles)) + advice.Flag("fleet", t.Fleet) + advice.Flag("agent", join(t.Agents))
 }
 
 // checkTokens warns before a program loses its access.
 func (n *Health) checkTokens(add route.AddCheck) {
-	var all []ledger.Token
-	n.Control.View(func(c *ledger.Control) { all = c.Tokens() })
+	var all []control.Token
+	n.Control.View(func(c *control.Control) { all = c.Tokens() })
 	for _, t := range expiringTokens(all, n.LedgerMillis()) {
 		ttl := (time.Duration(t.EndMillis-t.Millis) * time.Millisecond).Round(time.Second)
 		add.In(t.Fleet)(7, "token expiry", "warn", "give its holder a new one: quorate token create"+tokenFlags(&t)+" --ttl "+ttl.String(),

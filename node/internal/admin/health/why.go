@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/advice"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
@@ -81,6 +83,7 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 	default:
 		n.whyEnded(ctx, &w, &t)
 	}
+	linkLayer, linked := n.whyLinked(ctx, &w, &t)
 	n.whyOutage(ctx, &w, &t, id)
 	n.whyCrashed(&w, &t, id)
 	n.whyLocked(ctx, &w, &t)
@@ -88,6 +91,11 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 	n.whyPaused(&w, id)
 	n.whyUnreadMessages(&w, &t, id)
 	w.Details = append(w.Details, n.whyHistory(ctx, &t)...)
+	if linked {
+		nameLayer(&w, linkLayer)
+	} else {
+		n.whyLayer(ctx, &w, &t)
+	}
 	return w, err
 }
 
@@ -218,16 +226,16 @@ func (n *Health) whyInLane(w *api.Why, id ledger.TaskID) {
 
 // whyWaiting explains why a ready task is not assigned.
 func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id ledger.TaskID, approvers []api.Consent) (string, []string) {
-	approved := func(a *ledger.Agent) bool {
+	approved := func(a *control.Agent) bool {
 		return slices.ContainsFunc(approvers, func(c api.Consent) bool { return ledger.SameActor(c.By, a.ID) })
 	}
 	excluded := n.tasks.ExcludedFrom(id)
-	var could []ledger.Agent
+	var could []control.Agent
 	well := 0
 	for _, a := range n.eligibility.Serving(fleet) {
 		if able(a.Capabilities, capability) {
 			a.State, a.Reason = n.tracker.ShownState(&a)
-			if could = append(could, a); a.State == ledger.AgentHealthy && !rules.Among(excluded, a.ID) {
+			if could = append(could, a); a.State == control.AgentHealthy && !rules.Among(excluded, a.ID) {
 				well++
 			}
 		}
@@ -241,7 +249,7 @@ func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id le
 			details = append(details, fmt.Sprintf("%s could, but approved it: an approver cannot perform the task", a.ID))
 		case rules.Among(excluded, a.ID):
 			details = append(details, fmt.Sprintf("%s could, but wrote a part of the result, or its token approved the task; start another agent", a.ID))
-		case a.State != ledger.AgentHealthy:
+		case a.State != control.AgentHealthy:
 			details = append(details, fmt.Sprintf("%s could, but is %s: %s", a.ID, a.State, a.Reason))
 		default:
 			if limit := n.atLimit(ctx, a, capability); limit != "" {
@@ -277,7 +285,7 @@ func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id le
 		return "waits: disk space is short, so few tasks may run again; free space or raise --disk-budget", details
 	case q.InLine:
 		return "waits: for its turn among the tasks of this capability that keep being released, for " + workers, details
-	case q.ShelvedTill > 0 && q.Isolation != ledger.IsolationNone:
+	case q.ShelvedTill > 0 && q.Isolation != task.IsolationNone:
 		return "waits: for its turn on " + workers, details // whyIsolated adds the reason
 	case q.ShelvedTill > 0:
 		return fmt.Sprintf("waits until %s, when it is offered again: it is kept for another agent, its last lease was refused, or its class had no queue",
@@ -290,7 +298,7 @@ func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id le
 
 // atLimit describes the manifest limit that prevents an agent from taking another task with this
 // capability, or returns "". It counts the agent's leases on all nodes.
-func (n *Health) atLimit(ctx context.Context, a *ledger.Agent, capability string) string {
+func (n *Health) atLimit(ctx context.Context, a *control.Agent, capability string) string {
 	limits := dispatch.LimitsOf(a)
 	if !limits.Limited() {
 		return ""
@@ -353,7 +361,7 @@ func (n *Health) heldAnywhere(ctx context.Context, agent string) (held map[ledge
 const maxWhyDetails = 16
 
 // able reports whether any of caps matches the given capability, using the scheduler's rules.
-func able(caps []ledger.CapabilitySpec, capability string) bool {
+func able(caps []control.CapabilitySpec, capability string) bool {
 	for _, c := range caps {
 		if sched.Matches([]string{c.Action + ":" + c.Target}, capability) {
 			return true
@@ -363,7 +371,7 @@ func able(caps []ledger.CapabilitySpec, capability string) bool {
 }
 
 // states summarizes the capable agents and their states, for example "(2 could, both offline)".
-func states(could []ledger.Agent) string {
+func states(could []control.Agent) string {
 	if len(could) == 0 {
 		return ""
 	}
@@ -393,7 +401,7 @@ func states(could []ledger.Agent) string {
 
 // whyUnknown explains why the outcome of a task's side effect is unknown, and which evidence would resolve it.
 func (n *Health) whyUnknown(ctx context.Context, w *api.Why, t *api.Task, id ledger.TaskID) {
-	x := new(ledger.Txn)
+	x := new(task.Txn)
 	if m := n.TaskShard(id.Shard()); m != nil {
 		if stored, ok, err := m.Peek(id); err == nil && ok && stored.Txn != nil {
 			x = stored.Txn
@@ -418,7 +426,7 @@ func (n *Health) whyUnknown(ctx context.Context, w *api.Why, t *api.Task, id led
 		w.Details = append(w.Details, fmt.Sprintf(`an agent may still perform it until %s; "did not happen" is reliable only after that`, spec.TimeOf(q.ActiveMillis).Format(time.RFC3339)))
 	}
 	person := x.Terms.Verifier
-	if person == "" || person == ledger.AnyVerifier {
+	if person == "" || person == task.AnyVerifier {
 		person = "any approver"
 	}
 	w.Details = append(w.Details, person+" can resolve it: quorate task resolve "+t.TaskID+" --as OUTCOME --evidence TEXT; the outcome is completed, not-done or rolled-back")

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/sched"
 )
@@ -17,13 +17,13 @@ func (n *Health) whyDistrusted(ctx context.Context, w *api.Why, t *api.Task) boo
 	if len(t.ApprovedBy) > 0 || n.eligibility.Approves(t.FleetID, capability) {
 		tier = ""
 	}
-	if tier == "" && needs == ledger.TierNone || t.SelfLeased || n.eligibility.IsTestFleet(t.FleetID) {
+	if tier == "" && needs == control.TierNone || t.SelfLeased || n.eligibility.IsTestFleet(t.FleetID) {
 		return false
 	}
 	var details []string
 	capable, excluded, suspended := 0, 0, 0
 	for _, a := range n.eligibility.Serving(t.FleetID) {
-		if a.State != ledger.AgentHealthy || !able(a.Capabilities, capability) {
+		if a.State != control.AgentHealthy || !able(a.Capabilities, capability) {
 			continue
 		}
 		capable++
@@ -64,9 +64,9 @@ func (n *Health) whyDistrusted(ctx context.Context, w *api.Why, t *api.Task) boo
 // whyBackoff lists the agents that could take a ready task but are currently backing off.
 func (n *Health) whyBackoff(ctx context.Context, w *api.Why, capability string) {
 	var capable []string
-	n.Control.View(func(c *ledger.Control) {
-		c.EachAgent(func(_ int, a *ledger.Agent) {
-			if a.State == ledger.AgentHealthy && able(a.Capabilities, capability) {
+	n.Control.View(func(c *control.Control) {
+		c.EachAgent(func(_ int, a *control.Agent) {
+			if a.State == control.AgentHealthy && able(a.Capabilities, capability) {
 				capable = append(capable, a.ID)
 			}
 		})

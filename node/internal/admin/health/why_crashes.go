@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -12,7 +14,7 @@ import (
 func (n *Health) whyIsolated(ctx context.Context, w *api.Why, t *api.Task, id ledger.TaskID) {
 	var capable []string
 	for _, a := range n.eligibility.Serving(t.FleetID) {
-		if a.State == ledger.AgentHealthy && able(a.Capabilities, t.Action+":"+t.Target) {
+		if a.State == control.AgentHealthy && able(a.Capabilities, t.Action+":"+t.Target) {
 			capable = append(capable, a.ID)
 		}
 	}
@@ -22,9 +24,9 @@ func (n *Health) whyIsolated(ctx context.Context, w *api.Why, t *api.Task, id le
 	}
 	brief, _ := table.BriefOf(id)
 	switch brief.Isolation {
-	case ledger.IsolationAlone:
+	case task.IsolationAlone:
 		w.Summary += "; it must run alone, because it keeps losing its agent"
-	case ledger.IsolationApart:
+	case task.IsolationApart:
 		w.Summary += "; it must start apart from other tasks that keep losing their agent"
 	}
 	named := 0
@@ -33,7 +35,7 @@ func (n *Health) whyIsolated(ctx context.Context, w *api.Why, t *api.Task, id le
 		if x == nil || x.Task == id || named == maxWhyDetails {
 			continue
 		}
-		if brief.Isolation == ledger.IsolationNone && brief.Priority > x.UpTo {
+		if brief.Isolation == task.IsolationNone && brief.Priority > x.UpTo {
 			continue
 		}
 		text := fmt.Sprintf("%s is reserved for task %s, which keeps losing its agent and must run alone", a.Agent, x.Task)
@@ -59,9 +61,9 @@ func (n *Health) whyCrashed(w *api.Why, t *api.Task, id ledger.TaskID) {
 	case ranAlone:
 		w.Details = append(w.Details, fmt.Sprintf("%s, also when it ran alone, so it probably crashes its worker or outlasts its lease; see the log of %s", lost, stored.Agent))
 	case stored.State.Terminal():
-	case level == ledger.IsolationAlone:
+	case level == task.IsolationAlone:
 		w.Details = append(w.Details, lost+", so it runs alone, once a worker has finished its recent tasks")
-	case level == ledger.IsolationApart:
+	case level == task.IsolationApart:
 		w.Details = append(w.Details, lost+", so a worker starts it apart from other such tasks")
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -13,9 +14,9 @@ func (n *Health) whyUnreadMessages(w *api.Why, t *api.Task, id ledger.TaskID) {
 	if m == nil || t.RunKey == "" || t.CompletedAt != nil {
 		return
 	}
-	ref := ledger.KeyRef{Fleet: t.FleetID, Capability: t.Action + ":" + t.Target, Key: t.RunKey}
+	ref := task.KeyRef{Fleet: t.FleetID, Capability: t.Action + ":" + t.Target, Key: t.RunKey}
 	var names []string
-	m.View(func(tasks *ledger.Tasks) { names, _ = tasks.UnreadNames(ref) }) // on error, omit the detail
+	m.View(func(tasks *task.Tasks) { names, _ = tasks.UnreadNames(ref) }) // on error, omit the detail
 	for i, name := range names {
 		names[i] = strconv.Quote(name)
 	}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/pattern"
@@ -21,8 +21,8 @@ const maxWildcardsListed = 10
 // lists, without a warning, settings whose * is a wildcard now but was a literal in earlier releases.
 func (n *Health) checkWildcards(add route.AddCheck) {
 	var changed, literal []string
-	var packs []ledger.Pack
-	n.Control.View(func(c *ledger.Control) {
+	var packs []control.Pack
+	n.Control.View(func(c *control.Control) {
 		changed, literal, packs = changedWildcards(c, n.LedgerMillis()), literalWildcards(c, n.LedgerMillis()), c.Packs()
 	})
 	for _, x := range packs {
@@ -44,13 +44,13 @@ func (n *Health) checkWildcards(add route.AddCheck) {
 }
 
 // changedWildcards describes the gates and requirements that earlier releases matched literally.
-func changedWildcards(c *ledger.Control, now int64) (list []string) {
-	for _, x := range c.Documents(ledger.ClassGate) {
+func changedWildcards(c *control.Control, now int64) (list []string) {
+	for _, x := range c.Documents(control.ClassGate) {
 		var g api.NamedGate
 		if json.Unmarshal(x.Text, &g) != nil { // reported by package quality
 			continue
 		}
-		name := strings.TrimPrefix(x.Name, ledger.ClassGate+"/")
+		name := strings.TrimPrefix(x.Name, control.ClassGate+"/")
 		if pattern.Has(g.FleetID) {
 			list = append(list, fmt.Sprintf("gate %s (fleet %s)", name, g.FleetID))
 		}
@@ -69,7 +69,7 @@ func changedWildcards(c *ledger.Control, now int64) (list []string) {
 }
 
 // literalWildcards describes the settings that have a * where only an exact name applies.
-func literalWildcards(c *ledger.Control, now int64) (list []string) {
+func literalWildcards(c *control.Control, now int64) (list []string) {
 	note := func(literal bool, format string, args ...any) {
 		if literal {
 			list = append(list, fmt.Sprintf(format, args...))
@@ -87,7 +87,7 @@ func literalWildcards(c *ledger.Control, now int64) (list []string) {
 	for _, x := range c.Budgets() {
 		note(pattern.Has(x.Fleet+x.Credential), "budget %s (its fleet or credential)", x.Name)
 	}
-	c.EachAgent(func(_ int, a *ledger.Agent) {
+	c.EachAgent(func(_ int, a *control.Agent) {
 		for _, x := range a.Capabilities {
 			if pattern.Partial(x.Action) || pattern.Partial(x.Target) {
 				list = append(list, fmt.Sprintf("agent %s (%s:%s)", a.ID, x.Action, x.Target))

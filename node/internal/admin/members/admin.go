@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -37,8 +38,9 @@ type administrator struct {
 	// idle records that the last pass found every replica in place. Most passes are then skipped
 	// until members or placements change.
 	idle       bool
-	members    []ledger.Member
-	placements []ledger.Placement
+	members    []control.Member
+	placements []control.Placement
+	invites    []control.Invite // read together with members, so that a joining node is in one of the two
 }
 
 type replicaKey struct {
@@ -77,11 +79,12 @@ func (n *Members) adminLoop() {
 
 // administer runs one pass, with at most one step per shard.
 func (n *Members) administer() {
-	var members []ledger.Member
-	var placements []ledger.Placement
+	var members []control.Member
+	var placements []control.Placement
 	named := false
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		members, placements, named = c.Members(), c.Placements(), c.Cluster().Name != ""
+		n.admin.invites = c.Invites()
 	})
 	if !named {
 		return
@@ -127,7 +130,7 @@ func (n *Members) administer() {
 
 // noteHosts counts each member's task shard replicas, plus one if it votes in the control shard. The node
 // list shows these counts. They are unknown unless every shard's leader has responded.
-func (n *Members) noteHosts(members []ledger.Member, views []shardView) {
+func (n *Members) noteHosts(members []control.Member, views []shardView) {
 	hosts := map[uint64]int{}
 	for i := range views {
 		if views[i].Leader == 0 {
@@ -145,7 +148,7 @@ func (n *Members) noteHosts(members []ledger.Member, views []shardView) {
 
 // beginPlacement registers the founders as the initial members.
 func (n *Members) beginPlacement() {
-	c := &ledger.PlacementInit{}
+	c := &control.PlacementInit{}
 	for _, v := range n.ID.Voters {
 		c.Members = append(c.Members, v.RaftID)
 	}
@@ -197,7 +200,7 @@ func (n *Members) changeHere(ctx context.Context, q changeRequest) (struct{}, er
 }
 
 // step makes one change that moves a shard toward its placement. It reports whether the two differed.
-func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
+func (n *Members) step(shard uint32, p *control.Placement, v *shardView) bool {
 	n.admin.trackLearners(shard, v, n.Cfg.Now())
 	due := func(id uint64) bool { return n.failed.due(replicaKey{shard, id}, n.Cfg.Now()) }
 	if id := n.replacedReplica(v); id != 0 {
@@ -233,13 +236,12 @@ func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
 	}
 	silent := slices.DeleteFunc(slices.Clone(v.Voters), func(id uint64) bool { return id == v.Leader || slices.Contains(v.Active, id) })
 	factor, _ := n.Replication()
-	aboutToJoin := func(m ledger.Member) bool { return m.State == ledger.MemberJoining && n.Peers.Up(m.RaftID) }
 	for _, id := range slices.Concat(silent, v.Voters) { // removing a working voter first could cost the quorum
 		switch {
 		case slices.Contains(p.Voters, id):
 		case id == v.Leader: // the leader's balanceLoop must transfer leadership first
 			return true
-		case len(v.Voters) <= factor && !slices.Contains(silent, id) && slices.ContainsFunc(n.admin.members, aboutToJoin):
+		case len(v.Voters) <= factor && !n.isDown(id) && n.expectsNewMember():
 			return true // the placement will soon name a replacement
 		default:
 			n.removeReplica(shard, id)
@@ -253,6 +255,16 @@ func (n *Members) step(shard uint32, p *ledger.Placement, v *shardView) bool {
 		}
 	}
 	return postponed
+}
+
+// expectsNewMember reports whether a node is about to become a full member. A new node needs a moment to join and
+// to connect, so only one that stays absent for replaceAfter no longer counts.
+func (n *Members) expectsNewMember() bool {
+	joining := func(m control.Member) bool { return m.State == control.MemberJoining && !n.isDown(m.RaftID) }
+	justAdmitted := func(v control.Invite) bool {
+		return n.LedgerMillis()-v.SinceMillis < n.PeerTimeout(replaceAfter).Milliseconds()
+	}
+	return slices.ContainsFunc(n.admin.members, joining) || slices.ContainsFunc(n.admin.invites, justAdmitted)
 }
 
 // replacedReplica returns a voter whose raft ID was replaced, or 0. It is removed before its successor is
@@ -328,8 +340,8 @@ func (n *Members) founders() []uint64 {
 }
 
 func (n *Members) createHere(_ context.Context, shard uint32) (struct{}, error) {
-	var g ledger.Growth
-	n.Registry(func(c *ledger.Control) { g = c.Growth() })
+	var g control.Growth
+	n.Registry(func(c *control.Control) { g = c.Growth() })
 	if shard >= n.FoundingShards && shard > g.Planned().TaskShards() {
 		return struct{}{}, problem.NotThereYet.Errorf("this node does not know of shard %d yet", shard)
 	}
@@ -371,9 +383,9 @@ func (n *Members) hostsHere(context.Context, struct{}) ([]uint32, error) {
 
 // promoteJoined promotes joining and returning nodes to full members once they have caught up with
 // the control shard.
-func (n *Members) promoteJoined(members []ledger.Member, views []shardView) {
+func (n *Members) promoteJoined(members []control.Member, views []shardView) {
 	for _, m := range members {
-		if (m.State == ledger.MemberJoining || m.State == ledger.MemberAway) && slices.Contains(views[spec.ControlShard].Learners, m.RaftID) && n.learnerReady(spec.ControlShard, m.RaftID) {
+		if (m.State == control.MemberJoining || m.State == control.MemberAway) && slices.Contains(views[spec.ControlShard].Learners, m.RaftID) && n.learnerReady(spec.ControlShard, m.RaftID) {
 			n.promote(m)
 		}
 	}
@@ -381,7 +393,7 @@ func (n *Members) promoteJoined(members []ledger.Member, views []shardView) {
 
 // promote makes m a full member, unless its state has changed since the start of the pass. The ledger would take the
 // command for the cancellation of a removal.
-func (n *Members) promote(m ledger.Member) {
+func (n *Members) promote(m control.Member) {
 	if n.lockMembership(n.Ctx) != nil {
 		return
 	}
@@ -389,18 +401,18 @@ func (n *Members) promote(m ledger.Member) {
 	if n.AwaitControl(n.Ctx) != nil { // another node may have led the shard during this pass
 		return
 	}
-	var current ledger.Member
-	n.Control.View(func(c *ledger.Control) { current, _ = c.Member(m.RaftID) })
+	var current control.Member
+	n.Control.View(func(c *control.Control) { current, _ = c.Member(m.RaftID) })
 	if current.State != m.State {
 		return
 	}
-	a := n.DoLocal(n.Ctx, spec.ControlShard, []ledger.Command{&ledger.NodeState{RaftID: m.RaftID, State: ledger.MemberActive, By: "administrator"}})[0]
+	a := n.DoLocal(n.Ctx, spec.ControlShard, []ledger.Command{&control.NodeState{RaftID: m.RaftID, State: control.MemberActive, By: "administrator"}})[0]
 	n.Cfg.Logger.Info("node is now a full member", "layer", "L5", "node", m.NodeID, "code", a.Outcome.Code.String())
 }
 
 // sweep deletes replicas that belong to no raft group, and retires nodes that are being removed and
 // have no replicas left. It runs only when every shard matches its placement.
-func (n *Members) sweep(members []ledger.Member, placements []ledger.Placement, views []shardView) {
+func (n *Members) sweep(members []control.Member, placements []control.Placement, views []shardView) {
 	for _, m := range members {
 		left := 0
 		for i := range views {
@@ -409,7 +421,7 @@ func (n *Members) sweep(members []ledger.Member, placements []ledger.Placement, 
 				left++
 			}
 		}
-		if m.State == ledger.MemberRemoving && left == 0 {
+		if m.State == control.MemberRemoving && left == 0 {
 			n.retire(m)
 			continue
 		}
@@ -433,14 +445,14 @@ func (n *Members) sweep(members []ledger.Member, placements []ledger.Placement, 
 
 // retire completes a node's removal, unless the removal was cancelled. If the node is up, retire asks it to
 // stop, but does not wait until it has stopped.
-func (n *Members) retire(m ledger.Member) {
+func (n *Members) retire(m control.Member) {
 	if m.RaftID == n.ID.RaftID {
 		return // a later leader of the control shard retires this node
 	}
 	if !n.clientsDrained(m.RaftID) { // it may have restarted since its drain
 		return
 	}
-	a := n.DoLocal(n.Ctx, spec.ControlShard, []ledger.Command{&ledger.NodeRetire{RaftID: m.RaftID}})[0]
+	a := n.DoLocal(n.Ctx, spec.ControlShard, []ledger.Command{&control.NodeRetire{RaftID: m.RaftID}})[0]
 	if a.Err != nil || a.Outcome.Code != ledger.OK {
 		n.Cfg.Logger.Warn("node not removed yet", "layer", "L5", "node", m.NodeID, "code", a.Outcome.Code.String(), "error", a.Err)
 		return

@@ -10,6 +10,12 @@
 //
 // [Members] also balances leadership and diagnoses leaderless shards. It never modifies tasks.
 //
+// # Removal
+//
+// A shard keeps a leaving voter while a new node is about to take its place. The removal proceeds without the new node
+// if that has not joined 10 s after its admission, or if either node has been disconnected for 10 s (longer with the
+// wan profile).
+//
 // # Replacement
 //
 // One step, audited as node_replace, gives the node a new raft ID and permanently removes the old one. The
@@ -48,9 +54,9 @@
 // # Design decisions
 //
 //   - The default is one task shard per four processors. More shards increase latency on small machines.
-//   - A cluster adds empty shards (ledger/shard_generations.go) and never splits one. A task's ID and audit records
+//   - A cluster adds empty shards (ledger/shard/generations.go) and never splits one. A task's ID and audit records
 //     name its shard. Tasks finish, so it is enough to send new keys elsewhere.
-//   - An old shard commits a fence (ledger/task_fence.go). It then replays the keys that it has, and creates only
+//   - An old shard commits a fence (ledger/task/fence.go). It then replays the keys that it has, and creates only
 //     those that it still owns. Any fenced replica can prove that a key is absent, without a quorum or a write.
 //   - The check for a key is exact, not only a Bloom filter. A false positive would record a rule's decision for a
 //     task ID that is never used.
@@ -77,6 +83,6 @@
 //   - A node that lost its disk rejoins, but never replaces a live node or forms a second cluster. Run
 //     "go test ./node/internal/admin/clustertest -run 'Rejoin|LostMajority'".
 //   - The Kubernetes manifest is valid, and its pods recover. Run ".ci/run kubernetes".
-//   - Node removals can run concurrently. Run "go test ./node ./node/internal/admin/clustertest -run Removal".
-//   - A new ledger format is used only after every node supports it. Run "go test ./node -run UpgradeWaitsForAll".
+//   - Node removals can run concurrently. Run "go test ./node/internal/admin/e2etest ./node/internal/admin/clustertest -run Removal".
+//   - A new ledger format is used only after every node supports it. Run "go test ./node/internal/cluster/e2etest -run UpgradeWaitsForAll".
 package members

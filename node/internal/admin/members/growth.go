@@ -8,13 +8,15 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// The control shard's leader adds task shards while the cluster serves requests; ledger/shard_generations.go explains
+// The control shard's leader adds task shards while the cluster serves requests; ledger/shard/generations.go explains
 // how keys stay unique. Every step is idempotent, so a new leader continues from the last recorded one. Invariants:
 //
 //   - A shard is announced only after it has had a leader, so a shard that cannot form fails no request.
@@ -46,27 +48,27 @@ func (n *Members) startGrowth() {
 }
 
 // nextGrowthStep returns the step that this node should take now, or nil.
-func (n *Members) nextGrowthStep() *ledger.Grow {
+func (n *Members) nextGrowthStep() *control.Grow {
 	if leader, _ := n.Leaders.Of(spec.ControlShard); leader != n.ID.RaftID {
 		return nil
 	}
 	if g := n.Growth(); g.InProgress() {
-		return &ledger.Grow{TaskShards: g.Target, Step: g.Step + 1}
+		return &control.Grow{TaskShards: g.Target, Step: g.Step + 1}
 	}
 	s := n.GrowthStatus()
 	if s.Stage != api.GrowthWaiting || len(s.WaitsFor) > 0 || n.LedgerMillis() < s.NotBefore.UnixMilli() {
 		return nil
 	}
-	return &ledger.Grow{TaskShards: uint32(s.Target), Step: ledger.GrowthPlace}
+	return &control.Grow{TaskShards: uint32(s.Target), Step: control.GrowthPlace}
 }
 
 // takeGrowthStep establishes what a step states, and then records it.
-func (n *Members) takeGrowthStep(c *ledger.Grow) (err error) {
+func (n *Members) takeGrowthStep(c *control.Grow) (err error) {
 	switch g := n.Growth(); {
-	case c.Step == ledger.GrowthPlace:
+	case c.Step == control.GrowthPlace:
 	case g.Target != c.TaskShards || g.Step+1 != c.Step:
 		err = problem.ErrNotLeader // another leader has taken the step
-	case c.Step == ledger.GrowthAnnounce:
+	case c.Step == control.GrowthAnnounce:
 		err = n.createShards(g)
 	default:
 		err = n.fenceShards(g.Generations)
@@ -78,14 +80,14 @@ func (n *Members) takeGrowthStep(c *ledger.Grow) (err error) {
 }
 
 // createShards bootstraps the new raft groups, and gives each the fence with its parent's doubts.
-func (n *Members) createShards(g *ledger.Growth) (err error) {
+func (n *Members) createShards(g *control.Growth) (err error) {
 	old := g.Generations.TaskShards()
 	for shard := old + 1; shard <= g.Target; shard++ {
 		err = cmp.Or(n.createFounders(shard, g.Founders[shard]), err)
 	}
 	for shard := old + 1; shard <= g.Target && err == nil; shard++ {
 		parent := 1 + (shard-1)%old
-		var f ledger.Fence
+		var f task.Fence
 		f, err = route.QueryLeader(n.Ctx, n.Router, parent, route.MethodFence, parent, n.fenceHere)
 		if err == nil {
 			f.Generations = g.Planned()
@@ -125,14 +127,14 @@ func (n *Members) fenceShards(g ledger.Generations) error {
 		}
 	}
 	for shard := uint32(1); shard <= g[len(g)-2]; shard++ {
-		if err := n.commitFence(shard, &ledger.Fence{Generations: g}); err != nil {
+		if err := n.commitFence(shard, &task.Fence{Generations: g}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (n *Members) commitFence(shard uint32, f *ledger.Fence) error {
+func (n *Members) commitFence(shard uint32, f *task.Fence) error {
 	for _, c := range f.InFormat(n.FormatOf(spec.ControlShard)) {
 		if _, err := n.Commit(n.Ctx, shard, c, problem.RefusedChange); err != nil {
 			return fmt.Errorf("fencing shard %d: %w", shard, err)
@@ -141,10 +143,10 @@ func (n *Members) commitFence(shard uint32, f *ledger.Fence) error {
 	return nil
 }
 
-func (n *Members) fenceHere(ctx context.Context, shard uint32) (f ledger.Fence, _ error) {
+func (n *Members) fenceHere(ctx context.Context, shard uint32) (f task.Fence, _ error) {
 	m, err := n.CurrentShard(ctx, shard)
 	if err == nil {
-		m.View(func(t *ledger.Tasks) { f = t.Fence() })
+		m.View(func(t *task.Tasks) { f = t.Fence() })
 	}
 	return f, err
 }

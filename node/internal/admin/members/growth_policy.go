@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -44,7 +45,7 @@ func (n *Members) SetGrowth(ctx context.Context, in api.Growth) (api.Growth, err
 	if err := n.RequireFormat(ctx, ledger.Format4, "the maximum number of task shards"); err != nil {
 		return in, err
 	}
-	c := &ledger.GrowthLimit{TaskShards: uint32(min(max(in.MaxTaskShards, 0), math.MaxInt32)), By: by}
+	c := &control.GrowthLimit{TaskShards: uint32(min(max(in.MaxTaskShards, 0), math.MaxInt32)), By: by}
 	err := n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error {
 		return problem.RefusedChange(o).WithHint("shards are never merged; to stop growth, set the current number")
 	})
@@ -56,7 +57,7 @@ func (n *Members) SetGrowth(ctx context.Context, in api.Growth) (api.Growth, err
 
 // growthTarget returns the number of task shards for a number of members, and how long those must be stable first. The
 // number is 0 if the cluster does not grow.
-func (n *Members) growthTarget(c *ledger.Control, members int) (target uint32, after time.Duration) {
+func (n *Members) growthTarget(c *control.Control, members int) (target uint32, after time.Duration) {
 	g := c.Growth()
 	have := g.Planned().TaskShards()
 	factor, _ := c.Replication()
@@ -74,30 +75,30 @@ func (n *Members) growthTarget(c *ledger.Control, members int) (target uint32, a
 }
 
 // stays reports whether a member holds replicas or is expected to.
-func stays(m ledger.Member) bool {
-	return m.State == ledger.MemberActive || m.State == ledger.MemberMaintenance || m.State == ledger.MemberJoining
+func stays(m control.Member) bool {
+	return m.State == control.MemberActive || m.State == control.MemberMaintenance || m.State == control.MemberJoining
 }
 
 // GrowthStatus returns the growth that is due or in progress, according to this node.
 func (n *Members) GrowthStatus() *api.GrowthStatus {
-	var members []ledger.Member
+	var members []control.Member
 	var target uint32
 	var after time.Duration
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		members = c.Members()
 		target, after = n.growthTarget(c, countFunc(members, stays))
 	})
 	g := n.Growth()
 	s := &api.GrowthStatus{TaskShards: int(n.OpenTaskShards()), MaxTaskShards: int(g.Most())}
 	switch {
-	case g.Step == ledger.GrowthPlace:
+	case g.Step == control.GrowthPlace:
 		s.Stage, s.Target = api.GrowthCreating, int(g.Target)
-	case g.Step == ledger.GrowthAnnounce:
+	case g.Step == control.GrowthAnnounce:
 		s.Stage, s.Target = api.GrowthFencing, int(g.Target)
 	case target == 0:
 		return s
 	default:
-		latest := slices.MaxFunc(members, func(a, b ledger.Member) int { return cmp.Compare(a.SinceMillis, b.SinceMillis) })
+		latest := slices.MaxFunc(members, func(a, b control.Member) int { return cmp.Compare(a.SinceMillis, b.SinceMillis) })
 		s.Stage, s.Target, s.NotBefore = api.GrowthWaiting, int(target), spec.TimeOf(latest.SinceMillis).Add(after)
 	}
 	for _, m := range members {
@@ -108,7 +109,7 @@ func (n *Members) GrowthStatus() *api.GrowthStatus {
 	return s
 }
 
-func countFunc(members []ledger.Member, is func(ledger.Member) bool) (count int) {
+func countFunc(members []control.Member, is func(control.Member) bool) (count int) {
 	for _, m := range members {
 		if is(m) {
 			count++

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -54,7 +55,7 @@ func (n *Members) watchLeaderless(h *route.Leaderless, now time.Time) {
 // response is enough, since it comes from the control shard's leader.
 func (n *Members) askMembers() {
 	var nodes []ledger.Node
-	n.Registry(func(c *ledger.Control) { nodes = c.Nodes() })
+	n.Registry(func(c *control.Control) { nodes = c.Nodes() })
 	for _, p := range n.Peers.Peers() { // gossip may have found newer addresses
 		if i := slices.IndexFunc(nodes, func(x ledger.Node) bool { return x.RaftID == p.RaftID }); i >= 0 && p.Addr != "" {
 			nodes[i].PeerAddr = p.Addr

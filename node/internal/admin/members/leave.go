@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -27,9 +27,9 @@ const leaveTimeout = 3 * time.Second
 
 // IsLeaving reports whether the local replica lists a node as removed or being removed.
 func (n *Members) IsLeaving(id uint64) (leaving bool) {
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		m, ok := c.Member(id)
-		leaving = ok && m.State == ledger.MemberRemoving
+		leaving = ok && m.State == control.MemberRemoving
 	})
 	return leaving || n.IsRemoved(id)
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/address"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -135,7 +136,7 @@ func (n *Members) nodesHere(ctx context.Context, q nodesRequest) (nodesResponse,
 		return nodesResponse{}, err
 	}
 	unplaced := false
-	n.Control.View(func(c *ledger.Control) { unplaced = c.Cluster().Name != "" && len(c.Members()) == 0 })
+	n.Control.View(func(c *control.Control) { unplaced = c.Cluster().Name != "" && len(c.Members()) == 0 })
 	if unplaced { // a new or restored cluster is ready before the administrator's first pass
 		n.beginPlacement()
 	}
@@ -147,9 +148,9 @@ func (n *Members) nodesHere(ctx context.Context, q nodesRequest) (nodesResponse,
 	case "join":
 		return n.joinHere(ctx, q.Join, q.Reuse, q.Damaged)
 	case "add":
-		cmd = &ledger.NodeAdmit{NodeID: q.NodeID, PeerAddr: q.PeerAddr, By: q.By}
+		cmd = &control.NodeAdmit{NodeID: q.NodeID, PeerAddr: q.PeerAddr, By: q.By}
 		if q.Reuse {
-			cmd = &ledger.NodeReadmit{NodeID: q.NodeID, PeerAddr: q.PeerAddr, By: q.By}
+			cmd = &control.NodeReadmit{NodeID: q.NodeID, PeerAddr: q.PeerAddr, By: q.By}
 		}
 		err = n.decideWithinLimit(ctx, q.NodeID, cmd)
 	default:
@@ -198,28 +199,28 @@ func (n *Members) decideNode(ctx context.Context, cmd ledger.Command) error {
 		return nil
 	}
 	e := problem.RefusedChange(a.Outcome)
-	if factor, _ := n.Replication(); a.Outcome.Code == ledger.LastMembers && factor > ledger.ReplicationFactor {
-		return e.WithHint("%s; or run `quorate cluster replication %d` first", e.Hint, ledger.ReplicationFactor)
+	if factor, _ := n.Replication(); a.Outcome.Code == ledger.LastMembers && factor > control.ReplicationFactor {
+		return e.WithHint("%s; or run `quorate cluster replication %d` first", e.Hint, control.ReplicationFactor)
 	}
 	return e
 }
 
 // stateCommand returns the ledger command that changes a member's state as q requests.
 func (n *Members) stateCommand(ctx context.Context, q nodesRequest) (ledger.Command, error) {
-	var m ledger.Member
+	var m control.Member
 	invited, retired := false, false
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, x := range c.Members() {
 			if x.NodeID == q.NodeID {
 				m = x
 			}
 		}
-		invited = slices.ContainsFunc(c.Invites(), func(v ledger.Invite) bool { return v.NodeID == q.NodeID })
-		retired = slices.ContainsFunc(c.Retired(), func(v ledger.RemovedNode) bool { return v.NodeID == q.NodeID })
+		invited = slices.ContainsFunc(c.Invites(), func(v control.Invite) bool { return v.NodeID == q.NodeID })
+		retired = slices.ContainsFunc(c.Retired(), func(v control.RemovedNode) bool { return v.NodeID == q.NodeID })
 	})
 	switch {
 	case m.RaftID == 0 && invited && q.Verb == "remove":
-		return &ledger.NodeUninvite{NodeID: q.NodeID, By: q.By}, nil
+		return &control.NodeUninvite{NodeID: q.NodeID, By: q.By}, nil
 	case m.RaftID == 0 && invited:
 		return nil, problem.NotJoined(q.NodeID)
 	case m.RaftID == 0 && retired:
@@ -227,20 +228,20 @@ func (n *Members) stateCommand(ctx context.Context, q nodesRequest) (ledger.Comm
 	case m.RaftID == 0:
 		return nil, problem.NoNode(q.NodeID)
 	}
-	to := map[string]ledger.MemberState{"promote": ledger.MemberActive, "drain": ledger.MemberDraining, "remove": ledger.MemberRemoving, "maintenance": ledger.MemberMaintenance}[q.Verb]
-	if to == ledger.MemberMaintenance {
+	to := map[string]control.MemberState{"promote": control.MemberActive, "drain": control.MemberDraining, "remove": control.MemberRemoving, "maintenance": control.MemberMaintenance}[q.Verb]
+	if to == control.MemberMaintenance {
 		if err := n.Upgraded(ctx, "maintenance"); err != nil {
 			return nil, err
 		}
 	}
-	if to == ledger.MemberActive && (m.State == ledger.MemberJoining || m.State == ledger.MemberAway) {
+	if to == control.MemberActive && (m.State == control.MemberJoining || m.State == control.MemberAway) {
 		if v, err := n.shardHere(context.Background(), spec.ControlShard); err != nil {
 			return nil, err
 		} else if !slices.Contains(v.Learners, m.RaftID) || !slices.Contains(v.Well, m.RaftID) {
 			return nil, problem.NotCaughtUp(q.NodeID, HealthyFor)
 		}
 	}
-	return &ledger.NodeState{RaftID: m.RaftID, State: to, By: q.By}, nil
+	return &control.NodeState{RaftID: m.RaftID, State: to, By: q.By}, nil
 }
 
 // joinHere registers an admitted node and returns the member list.
@@ -274,7 +275,7 @@ func (n *Members) joinHere(ctx context.Context, j api.JoinRequest, reuse bool, d
 // Otherwise it returns the reported address.
 func (n *Members) asInvited(ctx context.Context, j api.JoinRequest) string {
 	told := j.PeerAddr
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, v := range c.Invites() {
 			if v.NodeID == j.NodeID && v.PeerAddr != "" {
 				told = v.PeerAddr
@@ -290,7 +291,7 @@ func (n *Members) asInvited(ctx context.Context, j api.JoinRequest) string {
 // listNodes returns all nodes, or only the one with the given ID.
 func (n *Members) listNodes(nodeID string) []api.ClusterNode {
 	out := []api.ClusterNode{}
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		addrs := map[uint64]ledger.Node{}
 		for _, x := range c.Nodes() {
 			addrs[x.RaftID] = x
@@ -376,9 +377,9 @@ const JoinTimeout = 5 * time.Second
 // recorded. The control shard's leader calls it.
 func (n *Members) Announce() {
 	known := false
-	n.Control.View(func(c *ledger.Control) { known = c.Cluster().Name != "" })
+	n.Control.View(func(c *control.Control) { known = c.Cluster().Name != "" })
 	if !known {
-		c := &ledger.ClusterInit{ClusterID: n.ID.ClusterID, Name: n.ID.Cluster, Shards: n.ID.Shards}
+		c := &control.ClusterInit{ClusterID: n.ID.ClusterID, Name: n.ID.Cluster, Shards: n.ID.Shards}
 		for _, v := range n.ID.Voters {
 			c.Members = append(c.Members, ledger.Node{RaftID: v.RaftID, NodeID: v.NodeID, PeerAddr: v.PeerAddr})
 		}

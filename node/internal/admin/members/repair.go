@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -13,14 +14,14 @@ import (
 const DefaultRepairAfter = 5 * time.Minute
 
 // moving reports whether a member is joining, draining or being removed.
-func moving(m ledger.Member) bool {
-	return m.State == ledger.MemberJoining || m.State == ledger.MemberDraining || m.State == ledger.MemberRemoving
+func moving(m control.Member) bool {
+	return m.State == control.MemberJoining || m.State == control.MemberDraining || m.State == control.MemberRemoving
 }
 
 // repairLostNodes moves the replicas of members that have been unreachable for Config.RepairAfter, if enough
 // nodes remain. A member that comes back gets replicas again; see promoteJoined. A member in maintenance
 // keeps its replicas.
-func (n *Members) repairLostNodes(members []ledger.Member, views []shardView) {
+func (n *Members) repairLostNodes(members []control.Member, views []shardView) {
 	if n.Cfg.RepairAfter < 0 || n.FormatOf(spec.ControlShard) < ledger.Format2 {
 		return
 	}
@@ -30,12 +31,12 @@ func (n *Members) repairLostNodes(members []ledger.Member, views []shardView) {
 	now, here := n.Cfg.Now(), 0
 	factor, _ := n.Replication()
 	for _, m := range members {
-		if m.State != ledger.MemberActive || n.reachable(m.RaftID, views) {
+		if m.State != control.MemberActive || n.reachable(m.RaftID, views) {
 			delete(n.admin.downSince, m.RaftID)
 		} else if n.admin.downSince[m.RaftID].IsZero() {
 			n.admin.downSince[m.RaftID] = now
 		}
-		if m.State == ledger.MemberActive || m.State == ledger.MemberMaintenance {
+		if m.State == control.MemberActive || m.State == control.MemberMaintenance {
 			here++
 		}
 	}
@@ -44,7 +45,7 @@ func (n *Members) repairLostNodes(members []ledger.Member, views []shardView) {
 		if since.IsZero() || now.Sub(since) < n.Cfg.RepairAfter || here <= factor {
 			continue
 		}
-		a := n.DoLocal(n.Ctx, spec.ControlShard, []ledger.Command{&ledger.NodeState{RaftID: m.RaftID, State: ledger.MemberAway, By: "administrator"}})[0]
+		a := n.DoLocal(n.Ctx, spec.ControlShard, []ledger.Command{&control.NodeState{RaftID: m.RaftID, State: control.MemberAway, By: "administrator"}})[0]
 		n.Cfg.Logger.Warn("a node is unreachable; moving its replicas to other nodes", "layer", "L5", "node", m.NodeID, "since", since, "code", a.Outcome.Code.String(), "error", a.Err)
 		here-- // nodes that failed together are marked in one pass, before any replica moves
 	}

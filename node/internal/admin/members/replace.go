@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -51,7 +52,7 @@ func (n *Members) joinCommand(ctx context.Context, x ledger.Node, reuse bool, da
 		}
 	}
 	if old == 0 || !reuse && old != damaged.RaftID {
-		return (*ledger.NodeJoin)(&x), nil
+		return (*control.NodeJoin)(&x), nil
 	}
 	if err := n.RequireFormat(ctx, ledger.Format3, "replacing a node under its ID"); err != nil {
 		return nil, err
@@ -67,7 +68,18 @@ func (n *Members) joinCommand(ctx context.Context, x ledger.Node, reuse bool, da
 		return nil, err
 	}
 	n.Cfg.Logger.Warn("a node returned without its data; replacing its old raft ID", "layer", "L5", "peer", x.NodeID)
-	return &ledger.NodeReplace{Old: old, Node: x}, nil
+	return &control.NodeReplace{Old: old, Node: x}, nil
+}
+
+// isDown reports whether this node has been disconnected from a member for replaceAfter. A member that it has not
+// dialed yet is not down.
+func (n *Members) isDown(id uint64) bool {
+	for _, p := range n.Peers.Peers() {
+		if p.RaftID == id {
+			return !p.Up && time.Since(p.Since) >= n.PeerTimeout(replaceAfter)
+		}
+	}
+	return false
 }
 
 // checkDown returns nil if this node has been disconnected from a member for replaceAfter, and no other
@@ -81,12 +93,8 @@ func (n *Members) checkDown(ctx context.Context, old uint64, nodeID string) erro
 	if _, err := ask(old); err == nil {
 		return problem.NodeIsAlive(nodeID)
 	}
-	down, wait := false, n.PeerTimeout(replaceAfter)
-	for _, p := range n.Peers.Peers() {
-		down = down || p.RaftID == old && !p.Up && time.Since(p.Since) >= wait
-	}
-	if !down {
-		return problem.ReplacementWaits.Errorf("the previous node %s has not been down for %v yet", nodeID, wait)
+	if !n.isDown(old) {
+		return problem.ReplacementWaits.Errorf("the previous node %s has not been down for %v yet", nodeID, n.PeerTimeout(replaceAfter))
 	}
 	for _, x := range n.Others() {
 		if !n.Peers.Up(x.RaftID) {
@@ -121,9 +129,9 @@ func (n *Members) checkQuorumsWithout(ctx context.Context, old uint64, nodeID st
 
 // HoldsReplicas reports whether this node has joined fully and votes in every shard that is placed on it.
 func (n *Members) HoldsReplicas() bool {
-	var m ledger.Member
-	var placements []ledger.Placement
-	n.Control.View(func(c *ledger.Control) {
+	var m control.Member
+	var placements []control.Placement
+	n.Control.View(func(c *control.Control) {
 		m, _ = c.Member(n.ID.RaftID)
 		placements = c.Placements()
 	})
@@ -132,5 +140,5 @@ func (n *Members) HoldsReplicas() bool {
 			return false
 		}
 	}
-	return m.RaftID != 0 && m.State != ledger.MemberJoining && m.State != ledger.MemberAway
+	return m.RaftID != 0 && m.State != control.MemberJoining && m.State != control.MemberAway
 }

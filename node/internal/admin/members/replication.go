@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -24,13 +25,13 @@ var _ = ops.Manage(Ops, ops.Kind[api.Replication]{
 
 // Replication returns the replication factor, and whether it was set explicitly.
 func (n *Members) Replication() (factor int, set bool) {
-	n.Control.View(func(c *ledger.Control) { factor, set = c.Replication() })
+	n.Control.View(func(c *control.Control) { factor, set = c.Replication() })
 	return factor, set
 }
 
 // SetReplication records a new replication factor. The administrator then adds or removes replicas.
 func (n *Members) SetReplication(ctx context.Context, in api.Replication) (api.Replication, error) {
-	if in.Factor != ledger.ReplicationFactor && in.Factor != ledger.MaxReplicationFactor {
+	if in.Factor != control.ReplicationFactor && in.Factor != control.MaxReplicationFactor {
 		return in, problem.InvalidReplicationFactor.Errorf("replication factor %d is not supported", in.Factor)
 	}
 	by := api.CallerOf(ctx).Name
@@ -49,7 +50,7 @@ func (n *Members) SetReplication(ctx context.Context, in api.Replication) (api.R
 			return in, problem.ReplicasDown.Errorf("cannot lower the replication factor while these nodes are unreachable: %s", strings.Join(down, ", "))
 		}
 	}
-	if err := n.CommitControl(ctx, &ledger.ReplicationSet{Factor: uint8(in.Factor), By: by}, problem.RefusedChange); err != nil {
+	if err := n.CommitControl(ctx, &control.ReplicationSet{Factor: uint8(in.Factor), By: by}, problem.RefusedChange); err != nil {
 		return in, err
 	}
 	n.Propagate(ctx) // every node's status shows the change
@@ -59,9 +60,9 @@ func (n *Members) SetReplication(ctx context.Context, in api.Replication) (api.R
 // downHolders returns the unreachable members on which replicas can be placed.
 func (n *Members) downHolders() (names []string) {
 	for _, x := range n.Others() {
-		var m ledger.Member
-		n.Control.View(func(c *ledger.Control) { m, _ = c.Member(x.RaftID) })
-		if (m.State == ledger.MemberActive || m.State == ledger.MemberMaintenance) && !n.Peers.Up(x.RaftID) {
+		var m control.Member
+		n.Control.View(func(c *control.Control) { m, _ = c.Member(x.RaftID) })
+		if (m.State == control.MemberActive || m.State == control.MemberMaintenance) && !n.Peers.Up(x.RaftID) {
 			names = append(names, x.NodeID)
 		}
 	}
@@ -72,7 +73,7 @@ func (n *Members) downHolders() (names []string) {
 func (n *Members) forecast(nodeID string) *api.NodeForecast {
 	f := &api.NodeForecast{OfTaskShards: int(n.Growth().Planned().TaskShards())}
 	invited := 1
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, v := range c.Invites() {
 			if v.NodeID != nodeID {
 				invited++
@@ -91,7 +92,7 @@ func (n *Members) forecast(nodeID string) *api.NodeForecast {
 	case f.Growth != nil:
 		f.Hint = fmt.Sprintf("growth cannot be undone; if the nodes are only for `quorate cluster replication 5`, prevent it with `quorate cluster growth --max-shards %d`", f.OfTaskShards)
 	case f.TaskShards > 0:
-	case f.Factor < ledger.MaxReplicationFactor:
+	case f.Factor < control.MaxReplicationFactor:
 		f.Hint = "with five nodes, run `quorate cluster replication 5` to put each shard on five of them and survive two failures"
 	default:
 		f.Hint = fmt.Sprintf("the node is a spare: it gets the replicas of a node that is drained or stays down. To spread tasks over more than %d nodes, add more nodes and check the maximum with `quorate cluster growth`", f.Factor*f.OfTaskShards)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -25,13 +26,13 @@ func (n *Members) decideWithinLimit(ctx context.Context, nodeID string, cmd ledg
 	defer n.unlockMembership()
 	var size clusterSize
 	var member, admitted bool
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		size = clusterSize{members: len(c.Members()), admitted: len(c.Invites())}
-		member = slices.ContainsFunc(c.Members(), func(m ledger.Member) bool { return m.NodeID == nodeID })
-		admitted = slices.ContainsFunc(c.Invites(), func(v ledger.Invite) bool { return v.NodeID == nodeID })
+		member = slices.ContainsFunc(c.Members(), func(m control.Member) bool { return m.NodeID == nodeID })
+		admitted = slices.ContainsFunc(c.Invites(), func(v control.Invite) bool { return v.NodeID == nodeID })
 	})
 	grows := !member && !admitted
-	if _, joins := cmd.(*ledger.NodeJoin); joins { // an earlier release may have admitted too many
+	if _, joins := cmd.(*control.NodeJoin); joins { // an earlier release may have admitted too many
 		grows = admitted
 		size.admitted = 0
 	}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -14,12 +15,12 @@ const zoneInterval = time.Second
 func (n *Members) zoneLoop() {
 	n.Every(zoneInterval, func() {
 		differs := false
-		n.Control.View(func(c *ledger.Control) {
+		n.Control.View(func(c *control.Control) {
 			m, ok := c.Member(n.ID.RaftID)
 			differs = ok && m.Zone != n.Cfg.Zone && c.Format() >= ledger.Format4
 		})
 		if differs { // after a failure, the next pass tries again
-			n.Do(n.Ctx, spec.ControlShard, []ledger.Command{&ledger.NodeZone{RaftID: n.ID.RaftID, Zone: n.Cfg.Zone}})
+			n.Do(n.Ctx, spec.ControlShard, []ledger.Command{&control.NodeZone{RaftID: n.ID.RaftID, Zone: n.Cfg.Zone}})
 		}
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
@@ -51,11 +52,11 @@ func New(r *route.Router, store *resource.Store, fleets *fleet.Service, t *tasks
 	return &Service{r, fleets, t, s, store, log, resource.NewKind[succession](store, successionKind)}
 }
 
-func (s *Service) render(x *ledger.OwnedObject) api.StoredObject {
+func (s *Service) render(x *control.OwnedObject) api.StoredObject {
 	out := api.StoredObject{Kind: x.Kind(), FleetID: x.Fleet, Name: x.Name,
 		Owner: api.Owner{Name: x.Writer.Name, TokenID: x.Writer.Token, FleetID: writersFleet(x), Level: x.Level.String()}}
 	if prefix, _ := hex.DecodeString(x.Name); out.Kind == "token" {
-		s.r.Control.View(func(c *ledger.Control) {
+		s.r.Control.View(func(c *control.Control) {
 			t, _ := c.TokenWithPrefix(prefix)
 			out.ID, out.Name = x.Name, t.Name
 		})

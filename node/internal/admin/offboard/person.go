@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/advice"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -18,7 +19,7 @@ import (
 )
 
 // activeKinds go on acting for their owner. Offboarding keeps the other kinds, which restrict a fleet or are shared by it.
-var activeKinds = []string{"token", ledger.ScheduleResource, "webhook", "remote_agent"}
+var activeKinds = []string{"token", control.ScheduleResource, "webhook", "remote_agent"}
 
 func offboard(t *ops.Table, ctx context.Context, in api.OffboardRequest) (out api.Leftovers, _ error) {
 	if in.Name == "" {
@@ -61,7 +62,7 @@ func (s *Service) readdress(ctx context.Context, questions []api.OpenQuestion, t
 
 // groupByOwner returns a person's objects, including those of revoked tokens that descend from the person's. It
 // returns the other objects by their owner's token ID.
-func groupByOwner(all []object, tokens []ledger.Token, who *api.OffboardRequest) (own []*object, byToken map[string][]*object) {
+func groupByOwner(all []object, tokens []control.Token, who *api.OffboardRequest) (own []*object, byToken map[string][]*object) {
 	exists, idByName := map[string]bool{}, map[string]string{}
 	for _, t := range tokens {
 		exists[tokenID(&t)] = true
@@ -107,7 +108,7 @@ func (s *Service) leftBy(ctx context.Context, who *api.OffboardRequest) ([]api.S
 }
 
 // writersFleet returns the fleet of an object's writer. Where that was not recorded, it assumes the object's.
-func writersFleet(x *ledger.OwnedObject) string {
+func writersFleet(x *control.OwnedObject) string {
 	if x.Writer.Token == "" && x.Level != ledger.LevelPlatform && x.Writer.Level != ledger.LevelPlatform {
 		return x.Fleet
 	}
@@ -141,7 +142,7 @@ func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 	}
 	caller, left := api.CallerOf(ctx), map[string][]string{}
 	var example ledger.Principal // advice names a revoked token, because another fleet may use its name
-	s.r.Control.View(func(c *ledger.Control) {
+	s.r.Control.View(func(c *control.Control) {
 		present := map[[2]string]bool{}
 		for _, t := range c.Tokens() {
 			present[[2]string{t.Name, t.Fleet}] = true

@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/shard"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -16,7 +18,7 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// purge deletes a fleet with all that it owns, as [ledger.StoredKinds] declares. It refuses before it changes anything
+// purge deletes a fleet with all that it owns, as [shard.StoredKinds] declares. It refuses before it changes anything
 // if that would lose an undo. After a later failure, the fleet stays disabled.
 func purge(t *ops.Table, ctx context.Context, name string) (out api.ObjectList, _ error) {
 	s, err := ops.Service[*Service](t)
@@ -85,7 +87,7 @@ func (s *Service) checkPurge(ctx context.Context, name string) error {
 func (s *Service) purgeObjects(ctx context.Context, t *ops.Table, name string, objects []api.StoredObject) error {
 	for i := range objects {
 		var err error
-		if ledger.StoredKindNamed(objects[i].Kind).Purge == ledger.PurgeObject {
+		if shard.StoredKindNamed(objects[i].Kind).Purge == ledger.PurgeObject {
 			err = remove(ctx, t, &objects[i])
 		} else {
 			err = s.deleteResource(ctx, &objects[i])
@@ -107,7 +109,7 @@ func (s *Service) purgeControlRows(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	c := &ledger.PurgeControlRows{Fleet: name, Revision: record.Revision, By: api.CallerOf(ctx).Name}
+	c := &control.PurgeControlRows{Fleet: name, Revision: record.Revision, By: api.CallerOf(ctx).Name}
 	ends, err := s.audit.Ends(ctx)
 	if err != nil {
 		return err
@@ -116,7 +118,7 @@ func (s *Service) purgeControlRows(ctx context.Context, name string) error {
 		c.LastRecords = append(c.LastRecords, end.Seq)
 	}
 	return s.r.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error {
-		return problem.RefusedResource(ledger.ResourceID{Kind: ledger.FleetResource, Fleet: name, Name: name}, o)
+		return problem.RefusedResource(control.ResourceID{Kind: control.FleetResource, Fleet: name, Name: name}, o)
 	})
 }
 
@@ -137,8 +139,8 @@ func (s *Service) ownedBy(ctx context.Context, name string) ([]api.StoredObject,
 	for i := range slices.Backward(owned) { // budgets before their credentials
 		list = append(list, s.render(&owned[i]))
 	}
-	s.r.Control.View(func(c *ledger.Control) {
-		c.EachAgent(func(_ int, a *ledger.Agent) {
+	s.r.Control.View(func(c *control.Control) {
+		c.EachAgent(func(_ int, a *control.Agent) {
 			if s.fleets.HomeOf(a).Pool() == name {
 				list = append(list, api.StoredObject{Kind: "agent", FleetID: name, Name: a.ID, Owner: api.Owner{Level: ledger.LevelApplication.String()}})
 			}

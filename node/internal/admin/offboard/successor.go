@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -32,19 +33,19 @@ type succession struct {
 
 // object is a stored object whose Writer is its present owner.
 type object struct {
-	ledger.OwnedObject
+	control.OwnedObject
 	succession string // the name of the resource that transfers it
 }
 
 // objectsOf returns all stored objects with their present owners.
-func objectsOf(c *ledger.Control) (list []object) {
+func objectsOf(c *control.Control) (list []object) {
 	for _, x := range c.Objects() {
 		if x.Kind() == successionKind {
 			continue
 		}
 		name := fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", x.Writer.Name, writersFleet(&x), x.Writer.Token)))
 		var to succession
-		if stored := c.Resource(ledger.ResourceID{Kind: successionKind, Name: name}); stored != nil && json.Unmarshal(stored.JSON, &to) == nil {
+		if stored := c.Resource(control.ResourceID{Kind: successionKind, Name: name}); stored != nil && json.Unmarshal(stored.JSON, &to) == nil {
 			x.Writer = ledger.Principal{Name: to.Name, Token: to.Token, Fleet: to.Fleet, Level: x.Writer.Level}
 		}
 		list = append(list, object{x, name})
@@ -53,18 +54,18 @@ func objectsOf(c *ledger.Control) (list []object) {
 }
 
 // objects is like objectsOf, reflects every acknowledged change, and also returns the tokens.
-func (s *Service) objects(ctx context.Context) (all []object, tokens []ledger.Token, err error) {
+func (s *Service) objects(ctx context.Context) (all []object, tokens []control.Token, err error) {
 	if err := s.r.AwaitControl(ctx); err != nil {
 		return nil, nil, err
 	}
-	s.r.Control.View(func(c *ledger.Control) {
+	s.r.Control.View(func(c *control.Control) {
 		all = objectsOf(c)
 		tokens = c.Tokens()
 	})
 	return all, tokens, nil
 }
 
-func tokenID(t *ledger.Token) string { return fmt.Sprintf("%x", t.Hash[:8]) }
+func tokenID(t *control.Token) string { return fmt.Sprintf("%x", t.Hash[:8]) }
 
 // transfer gives a person's objects and questions to the successor. The tokens among them keep their own objects.
 func (s *Service) transfer(ctx context.Context, who *api.OffboardRequest) (api.Leftovers, error) {
@@ -104,7 +105,7 @@ func (s *Service) transfer(ctx context.Context, who *api.OffboardRequest) (api.L
 }
 
 // successorOf finds the successor's token in the person's fleet, or else in the caller's.
-func (s *Service) successorOf(ctx context.Context, who *api.OffboardRequest, tokens []ledger.Token) (succession, error) {
+func (s *Service) successorOf(ctx context.Context, who *api.OffboardRequest, tokens []control.Token) (succession, error) {
 	for _, fleet := range []string{who.FleetID, api.CallerOf(ctx).Fleet} {
 		for _, t := range tokens {
 			valid := t.EndMillis == 0 || t.EndMillis > s.r.LedgerMillis()
@@ -119,13 +120,13 @@ func (s *Service) successorOf(ctx context.Context, who *api.OffboardRequest, tok
 
 // deleteUnusedSuccessions deletes the successions whose objects were all deleted or written again.
 func (s *Service) deleteUnusedSuccessions(ctx context.Context) error {
-	var unused []*ledger.Resource
-	s.r.Control.View(func(c *ledger.Control) {
+	var unused []*control.Resource
+	s.r.Control.View(func(c *control.Control) {
 		used := map[string]bool{}
 		for _, x := range objectsOf(c) {
 			used[x.succession] = true
 		}
-		unused = slices.DeleteFunc(c.Resources(successionKind), func(x *ledger.Resource) bool { return used[x.Name] })
+		unused = slices.DeleteFunc(c.Resources(successionKind), func(x *control.Resource) bool { return used[x.Name] })
 	})
 	for _, x := range unused {
 		if err := s.successions.Delete(ctx, "", x.Name, x.Revision); err != nil && problem.From(err).Status != http.StatusNotFound {

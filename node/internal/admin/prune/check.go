@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -38,8 +40,8 @@ const earlyDeletionWarning = 24 * time.Hour
 
 // checkEarlyDeletions reports the tasks in this node's replicas that lost data before their retention ended.
 func (s *Service) checkEarlyDeletions(add route.AddCheck) {
-	var sum ledger.EarlyDeletions
-	s.eachShard(func(t *ledger.Tasks) {
+	var sum task.EarlyDeletions
+	s.eachShard(func(t *task.Tasks) {
 		x, err := t.EarlyDeletions()
 		if err != nil {
 			add(5, "early_deletion", "warn", "check this node's log and storage device", "cannot read the count of pruned tasks: %v", err)
@@ -93,7 +95,7 @@ func (s *Service) Check(_ context.Context, add route.AddCheck) {
 
 func (s *Service) checkPruning(space raftstore.Space, add route.AddCheck) {
 	retained := false
-	s.r.Control.View(func(c *ledger.Control) {
+	s.r.Control.View(func(c *control.Control) {
 		for _, x := range c.RecordRetentions() {
 			retained = retained || !x.Drop
 		}

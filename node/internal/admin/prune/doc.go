@@ -50,6 +50,13 @@
 //   - A webhook that falls behind the pruned records counts them as lost.
 //   - With "--audit-level log" there are no hashes, and no checkpoint is signed.
 //
+// # Trimming completed tasks
+//
+// When tasks are unfinished and half of the disk headroom is used, the oldest completed tasks lose their inputs,
+// contexts and step values of 256 bytes or more, until the headroom is back. This happens under either policy. Such a
+// task has pruned set, and early_deletion counts it. It keeps its result, files, answers and key, and its input if it
+// declares a rollback. Failed and cancelled tasks keep everything for a retry.
+//
 // # Limits
 //
 //   - Steps and reservations after the disk headroom is used up: 4 KiB each, up to 9/8 of the budget and while 4 MiB

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -264,17 +266,18 @@ func (s *Service) pruneAgents() {
 	if !st.Ready || s.r.FormatOf(spec.ControlShard) < ledger.Format3 {
 		return
 	}
-	var agents []ledger.Agent
-	s.r.Control.View(func(c *ledger.Control) {
-		c.EachAgent(func(_ int, a *ledger.Agent) {
-			if a.State == ledger.AgentUnresponsive || a.State == ledger.AgentOffline {
-				agents = append(agents, ledger.Agent{ID: a.ID, UpdatedMillis: a.UpdatedMillis})
+	var agents []control.Agent
+	s.r.Control.View(func(c *control.Control) {
+		c.EachAgent(func(_ int, a *control.Agent) {
+			isLink := strings.HasPrefix(a.ID, api.LinkAgentPrefix) // an absent link keeps its tasks
+			if !isLink && (a.State == control.AgentUnresponsive || a.State == control.AgentOffline) {
+				agents = append(agents, control.Agent{ID: a.ID, UpdatedMillis: a.UpdatedMillis})
 			}
 		})
 	})
 	var cmds []ledger.Command
 	for _, a := range surplusAgents(agents, s.r.LedgerMillis()) {
-		cmds = append(cmds, &ledger.AgentDeregisterAsOf{ID: a.ID, AsOf: st.Applied})
+		cmds = append(cmds, &control.AgentDeregisterAsOf{ID: a.ID, AsOf: st.Applied})
 	}
 	if len(cmds) > 0 {
 		s.r.DoLocal(s.r.Ctx, spec.ControlShard, cmds) // the next round repeats what fails
@@ -283,9 +286,9 @@ func (s *Service) pruneAgents() {
 }
 
 // surplusAgents returns the absent agents to deregister.
-func surplusAgents(absent []ledger.Agent, nowMillis int64) []ledger.Agent {
-	sorting.Func(absent, func(a, b ledger.Agent) int { return cmp.Compare(a.UpdatedMillis, b.UpdatedMillis) })
-	return slices.DeleteFunc(absent[:max(len(absent)-maxAbsentAgents, 0)], func(a ledger.Agent) bool {
+func surplusAgents(absent []control.Agent, nowMillis int64) []control.Agent {
+	sorting.Func(absent, func(a, b control.Agent) int { return cmp.Compare(a.UpdatedMillis, b.UpdatedMillis) })
+	return slices.DeleteFunc(absent[:max(len(absent)-maxAbsentAgents, 0)], func(a control.Agent) bool {
 		return a.UpdatedMillis > nowMillis-minAbsence.Milliseconds()
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/raftstore"
 )
 
@@ -39,7 +40,7 @@ func (s *Service) trim() (freed int64, err error) {
 
 // unfinishedTasks counts the unfinished tasks in this node's replicas.
 func (s *Service) unfinishedTasks() (sum uint64) {
-	s.eachShard(func(t *ledger.Tasks) {
+	s.eachShard(func(t *task.Tasks) {
 		for state, count := range t.Counts() {
 			if !ledger.State(state).Terminal() {
 				sum += count
@@ -49,7 +50,7 @@ func (s *Service) unfinishedTasks() (sum uint64) {
 	return sum
 }
 
-func (s *Service) eachShard(view func(*ledger.Tasks)) {
+func (s *Service) eachShard(view func(*task.Tasks)) {
 	for _, shard := range s.r.Store.Shards() {
 		if m := s.r.TaskShard(shard); m != nil {
 			m.View(view)

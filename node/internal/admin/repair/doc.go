@@ -69,6 +69,14 @@
 //   - The node refuses if it has lost a whole shard or rows of the control shard. To prevent that, it keeps spare
 //     copies of their small files, and checkpoints changed settings within a second, and resources within 10 minutes.
 //
+// # After a loss
+//
+//   - Reading a damaged result returns payload_damaged.
+//   - "task retry --from-step NAME" repeats a damaged step and the later ones, except effects. The handler must then
+//     request each effect with its earlier input, which "task get" of that child shows.
+//   - Effects that must be verified after a rescue stay unknown until one lease period after it (a minute by
+//     default), because an agent may still be acting.
+//
 // # Limits
 //
 //   - Replacements of damaged replicas: 3 per node in 24 hours; the damaged data stays for 1 minute after the repair;

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/files"
 	"github.com/quorate/quorate/node/internal/merkle"
 	"github.com/quorate/quorate/raftstore"
@@ -47,7 +48,7 @@ func (x *Loss) DescribeLostRows() string {
 // Patched is the result of [Patch].
 type Patched struct {
 	Loss
-	Marks     [][16]byte // see [ledger.CheckpointRepair.Marks]
+	Marks     [][16]byte // see [task.CheckpointRepair.Marks]
 	LacksKeys bool       // no row has the idempotency key of some lost task
 }
 
@@ -55,7 +56,7 @@ type Patched struct {
 func Patch(ctx context.Context, fs files.FS, shard uint32, c *raftstore.ShardCopy) (Patched, error) {
 	p := Patched{Loss: Loss{Shard: shard, LostEntries: c.LostEntries, Tables: c.Tables}}
 	if c.LostJournal {
-		head, err := ledger.CheckpointHead(shard, c.Meta())
+		head, err := task.CheckpointHead(shard, c.Meta())
 		if err != nil {
 			return p, err
 		}
@@ -66,7 +67,7 @@ func Patch(ctx context.Context, fs files.FS, shard uint32, c *raftstore.ShardCop
 	if !c.LostRows || shard == ledger.ControlShard {
 		return p, nil
 	}
-	fix, err := ledger.RepairCheckpoint(shard, c.Meta(), c.Unreadable, c.RemainingRows)
+	fix, err := task.RepairCheckpoint(shard, c.Meta(), c.Unreadable, c.RemainingRows)
 	if err == nil && fix.LacksKeys() {
 		p.LacksKeys = true
 		err = c.ReadJournal(ctx, VerifiedJournal(shard, new(ledger.Head), fix.AddRecord))

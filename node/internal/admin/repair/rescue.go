@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/raftstore"
@@ -164,7 +166,7 @@ func (s *State) patchCopies(ctx context.Context, copies []*raftstore.ShardCopy, 
 		lostSubmissions = lostSubmissions || c.LostEntries && shard != ledger.ControlShard
 		inDoubt = inDoubt || c.LostRows && !c.OnlyPayloads
 	}
-	return ledger.LostKeyRows(marks, lostSubmissions), inDoubt || lostSubmissions, nil
+	return task.LostKeyRows(marks, lostSubmissions), inDoubt || lostSubmissions, nil
 }
 
 // replayRescued proves that the node can start from the new store and is its cluster's only member. It sets
@@ -191,21 +193,21 @@ func replayRescued(cfg raftstore.Config, report *RescueReport) error {
 
 // replayShard returns the time of the shard's last entry.
 func replayShard(store *raftstore.Survivor, shard uint32, self uint64) (millis int64, err error) {
-	var control *ledger.Control
-	var tasks *ledger.Tasks
+	var state *control.Control
+	var tasks *task.Tasks
 	err = store.Replay(shard, func(rows raftstore.Reader, meta []byte) error {
 		if shard == ledger.ControlShard {
-			control = ledger.NewControl(rows, func([]byte) {})
-			return control.Restore(meta)
+			state = control.NewControl(rows, func([]byte) {})
+			return state.Restore(meta)
 		}
-		tasks = ledger.NewTasks(shard, rows, func([]byte) {})
+		tasks = task.NewTasks(shard, rows, func([]byte) {})
 		tasks.SetCacheBytes(1) // the backlog may not fit in memory
 		return tasks.Restore(meta)
 	}, func(e raftstore.Entry) {
 		at := ledger.At{Index: e.Index, Term: e.Term, TimeMillis: e.TimeMillis}
 		for _, command := range e.Commands {
-			if control != nil {
-				control.Apply(at, command, nil)
+			if state != nil {
+				state.Apply(at, command, nil)
 			} else {
 				tasks.Apply(at, command, nil)
 			}
@@ -214,10 +216,10 @@ func replayShard(store *raftstore.Survivor, shard uint32, self uint64) (millis i
 	switch {
 	case err != nil:
 		return 0, err
-	case control == nil:
+	case state == nil:
 		return tasks.NowMillis(), nil
-	case slices.ContainsFunc(control.Nodes(), func(x ledger.Node) bool { return x.RaftID != self }):
+	case slices.ContainsFunc(state.Nodes(), func(x ledger.Node) bool { return x.RaftID != self }):
 		return 0, raftstore.ErrHasPeers
 	}
-	return control.NowMillis(), nil
+	return state.NowMillis(), nil
 }

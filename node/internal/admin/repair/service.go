@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/admin/members"
 	"github.com/quorate/quorate/node/internal/audit"
@@ -54,7 +55,7 @@ func New(r *route.Router, state *State, a *audit.Audit, m *members.Members, keys
 		for _, table := range settingsTables {
 			r.Control.Watch(table, func() { s.unsaved.Store(true) })
 		}
-		r.Control.Watch(ledger.TableResources, func() { s.unsavedResources.Store(true) })
+		r.Control.Watch(control.TableResources, func() { s.unsavedResources.Store(true) })
 	}
 	route.Handle(r, route.MethodDamage, func(context.Context, struct{}) (report, error) { return s.report(), nil })
 	return s
@@ -101,8 +102,8 @@ func (s *Service) step() {
 }
 
 // settingsTables decide who may do what, and change rarely.
-var settingsTables = []ledger.Table{ledger.TableFormat, ledger.TableTokens, ledger.TableCredentials, ledger.TableBudgets, ledger.TableOutlets,
-	ledger.TableManagers, ledger.TableDocuments, ledger.TableAutonomies, ledger.TableDemands, ledger.TablePacks, ledger.TableBindings}
+var settingsTables = []control.Table{control.TableFormat, control.TableTokens, control.TableCredentials, control.TableBudgets, control.TableOutlets,
+	control.TableManagers, control.TableDocuments, control.TableAutonomies, control.TableDemands, control.TablePacks, control.TableBindings}
 
 // saveSettings writes the state checkpoints that a rescue needs. On a quiet node, only the log would have a new token,
 // a revocation or a shard's format.
@@ -151,7 +152,7 @@ func (s *Service) requestSwap(p Pending, self ledger.Node) error {
 // node's registration.
 func (s *Service) rememberPeers() (self ledger.Node) {
 	peers := []string{}
-	s.r.Registry(func(c *ledger.Control) {
+	s.r.Registry(func(c *control.Control) {
 		for _, x := range c.Nodes() {
 			if x.RaftID == s.r.ID.RaftID {
 				self = x

@@ -25,6 +25,9 @@ type Authenticator struct {
 // catch up. The token may have just been created through another node.
 const catchUp = time.Second
 
+// consolePath starts the paths of the console, where a visit without a valid token is the usual way to sign in.
+const consolePath = "/ui/"
+
 // Enter authenticates the request's bearer token and authorizes the caller for operation o. The returned context is
 // canceled when the token expires or is revoked. Call the returned function when the request is done.
 func (d *Authenticator) Enter(r *http.Request, o *ops.Operation) (ctx context.Context, leave func(), err error) {
@@ -41,6 +44,9 @@ func (d *Authenticator) Prove(r *http.Request, text string, o *ops.Operation) (c
 	defer func() {
 		if err != nil {
 			n.denials.Denied(who, o.Name, err)
+		}
+		if err != nil && text != "" && !strings.HasPrefix(r.URL.Path, consolePath) {
+			n.denials.NotAuthenticated(who, err)
 		}
 	}()
 	if text == "" {

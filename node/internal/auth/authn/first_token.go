@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/textfile"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -29,14 +30,14 @@ func ReadToken(file []byte) (string, error) {
 // FirstTokenPending reports whether this node has a first token on which the cluster is about to decide.
 func (n *Service) FirstTokenPending() (pending bool) {
 	if n.firstToken != "" {
-		n.Control.View(func(c *ledger.Control) { pending = c.Format() >= ledger.Format3 && !c.FirstTokenDecided() })
+		n.Control.View(func(c *control.Control) { pending = c.Format() >= ledger.Format3 && !c.FirstTokenDecided() })
 	}
 	return pending
 }
 
 // offerFirstToken proposes firstToken until the cluster has decided, and logs if it has no effect.
 func (n *Service) offerFirstToken() {
-	put := &ledger.FirstTokenPut{Hash: sha256.Sum256([]byte(n.firstToken)), Name: firstTokenName, Role: api.RoleAdmin, By: n.ID.NodeID}
+	put := &control.FirstTokenPut{Hash: sha256.Sum256([]byte(n.firstToken)), Name: firstTokenName, Role: api.RoleAdmin, By: n.ID.NodeID}
 	for n.Ctx.Err() == nil {
 		if n.RequireFormat(n.Ctx, ledger.Format3, "the first token") != nil {
 			continue // it has waited
@@ -46,7 +47,7 @@ func (n *Service) offerFirstToken() {
 			continue
 		}
 		valid := false
-		n.Control.View(func(c *ledger.Control) { _, valid = c.TokenWithPrefix(put.Hash[:]) })
+		n.Control.View(func(c *control.Control) { _, valid = c.TokenWithPrefix(put.Hash[:]) })
 		if !valid {
 			n.Cfg.Logger.Info("--first-token has no effect: it was revoked, or the cluster had another token first; use quorate token create", "layer", "L2")
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -25,11 +26,11 @@ func (n *Service) Invite(ctx context.Context, nodeID string) (text string, end t
 	admitted := false
 	var old []ledger.Command
 	by := api.CallerOf(ctx).Name
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		admitted = isAdmitted(c, nodeID)
 		for _, t := range c.Tokens() {
 			if t.Name == nodeID && slices.Equal(t.Roles, []string{ops.RoleNode}) {
-				old = append(old, &ledger.TokenRemove{Hash: t.Hash, By: by})
+				old = append(old, &control.TokenRemove{Hash: t.Hash, By: by})
 			}
 		}
 	})
@@ -41,7 +42,7 @@ func (n *Service) Invite(ctx context.Context, nodeID string) (text string, end t
 	}
 	text = newToken()
 	millis := n.LedgerMillis() + inviteTTL.Milliseconds()
-	put := &ledger.TokenPut{Hash: sha256.Sum256([]byte(text)), Name: nodeID, Roles: []string{ops.RoleNode}, EndMillis: millis, By: by}
+	put := &control.TokenPut{Hash: sha256.Sum256([]byte(text)), Name: nodeID, Roles: []string{ops.RoleNode}, EndMillis: millis, By: by}
 	return text, time.UnixMilli(millis).UTC(), errors.Join(n.proposeAll(ctx, old), n.CommitControl(ctx, put, problem.RefusedOr(problem.NoToken(""))))
 }
 
@@ -65,7 +66,7 @@ func (n *Service) Enrol(ctx context.Context) (nodeID string, err error) {
 		return "", problem.From(err)
 	}
 	admitted := false
-	n.Control.View(func(state *ledger.Control) { admitted = isAdmitted(state, c.Name) })
+	n.Control.View(func(state *control.Control) { admitted = isAdmitted(state, c.Name) })
 	if !admitted { // it was removed, or has joined without the invitation
 		return "", problem.NotInvited(c.Name)
 	}
@@ -76,6 +77,6 @@ func (n *Service) Enrol(ctx context.Context) (nodeID string, err error) {
 }
 
 // isAdmitted reports whether a node is admitted and has not joined yet.
-func isAdmitted(c *ledger.Control, nodeID string) bool {
-	return slices.ContainsFunc(c.Invites(), func(x ledger.Invite) bool { return x.NodeID == nodeID })
+func isAdmitted(c *control.Control, nodeID string) bool {
+	return slices.ContainsFunc(c.Invites(), func(x control.Invite) bool { return x.NodeID == nodeID })
 }

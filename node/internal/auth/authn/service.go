@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -18,7 +19,7 @@ import (
 // Service manages the cluster's API tokens.
 type Service struct {
 	*route.Router
-	denials    ops.DenialRecorder
+	denials    DenialRecorder
 	firstToken string // becomes an admin token if the cluster has never had one; may be empty
 
 	fleets *fleet.Service
@@ -29,9 +30,15 @@ type Service struct {
 	anonymous anonymousCallers
 }
 
+// DenialRecorder counts denied requests, and reports repeated authentication failures to the health checks.
+type DenialRecorder interface {
+	ops.DenialRecorder
+	NotAuthenticated(c api.Caller, err error)
+}
+
 // token is a cached token. Its context is canceled when the token expires or is revoked.
 type token struct {
-	ledger.Token
+	control.Token
 	caller  api.Caller
 	creator ledger.Principal
 	issuer  issuer
@@ -44,11 +51,11 @@ type token struct {
 const expiryInterval = time.Second
 
 // New returns the token service of r's node and registers its RPC handlers.
-func New(r *route.Router, fleets *fleet.Service, denials ops.DenialRecorder, firstToken string) *Service {
+func New(r *route.Router, fleets *fleet.Service, denials DenialRecorder, firstToken string) *Service {
 	n := &Service{Router: r, fleets: fleets, denials: denials, firstToken: firstToken}
 	n.tokens.Store(&map[hash]*token{})
 	n.registerHandlers()
-	r.Control.Watch(ledger.TableTokens, n.Changed)
+	r.Control.Watch(control.TableTokens, n.Changed)
 	fleets.WatchPauses(n.Changed)
 	return n
 }
@@ -66,8 +73,8 @@ func (n *Service) Run() {
 func (n *Service) Changed() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	var list []ledger.Token
-	n.Control.View(func(c *ledger.Control) { list = c.Tokens() })
+	var list []control.Token
+	n.Control.View(func(c *control.Control) { list = c.Tokens() })
 	old := *n.tokens.Load()
 	next := make(map[hash]*token, len(list))
 	for _, x := range list {
@@ -76,8 +83,8 @@ func (n *Service) Changed() {
 		if t == nil || t.ctx.Err() != nil && !disabled && !t.expired(n.LedgerMillis()) {
 			t = &token{Token: x, caller: n.callerOf(&x), issuer: issuerOf(x.Hash)}
 			t.ctx, t.end = context.WithCancelCause(n.Ctx)
-			n.Control.View(func(c *ledger.Control) {
-				t.creator = c.OwnershipOf(ledger.ObjectIn(ledger.TableTokens, string(x.Hash[:]))).Writer
+			n.Control.View(func(c *control.Control) {
+				t.creator = c.OwnershipOf(control.ObjectIn(control.TableTokens, string(x.Hash[:]))).Writer
 			})
 		}
 		if disabled {
@@ -106,7 +113,7 @@ func (n *Service) cancelExpired() {
 func (t *token) expired(now int64) bool { return t.EndMillis != 0 && now >= t.EndMillis }
 
 // callerOf returns the identity that a token authenticates.
-func (n *Service) callerOf(t *ledger.Token) api.Caller {
+func (n *Service) callerOf(t *control.Token) api.Caller {
 	c := api.Caller{Name: t.Name, Known: api.KnownToken, Roles: t.Roles, Fleet: t.Fleet, Agents: t.Agents, Token: idOf(t.Hash)}
 	if fleet.IsShared(t.Roles, t.Fleet) {
 		return c.Hiding(n.fleets.Closed)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -52,7 +53,7 @@ func (n *Service) Create(ctx context.Context, in api.NewToken) (api.Token, error
 		return api.Token{}, err
 	}
 	text := newToken()
-	c := &ledger.TokenPut{Hash: sha256.Sum256([]byte(text)), Name: in.Name, Roles: in.Roles, Fleet: in.FleetID, Agents: in.Agents, By: in.By}
+	c := &control.TokenPut{Hash: sha256.Sum256([]byte(text)), Name: in.Name, Roles: in.Roles, Fleet: in.FleetID, Agents: in.Agents, By: in.By}
 	now := n.LedgerMillis()
 	if in.TTLSeconds > 0 {
 		c.EndMillis = now + in.TTLSeconds*1000
@@ -60,7 +61,7 @@ func (n *Service) Create(ctx context.Context, in api.NewToken) (api.Token, error
 	if err := n.CommitControl(ctx, c, problem.RefusedOr(problem.NoToken(""))); err != nil {
 		return api.Token{}, err
 	}
-	made := toAPI(&ledger.Token{Hash: c.Hash, Name: c.Name, Roles: c.Roles, Fleet: c.Fleet, Agents: c.Agents, EndMillis: c.EndMillis, By: c.By, Millis: now})
+	made := toAPI(&control.Token{Hash: c.Hash, Name: c.Name, Roles: c.Roles, Fleet: c.Fleet, Agents: c.Agents, EndMillis: c.EndMillis, By: c.By, Millis: now})
 	made.Token = text
 	return made, nil
 }
@@ -164,7 +165,7 @@ func (n *Service) Revoke(ctx context.Context, id string) error {
 		return problem.From(err)
 	}
 	var found *hash
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, t := range c.Tokens() {
 			if idOf(t.Hash) == id && manages(ctx, t.Fleet) {
 				found = &t.Hash
@@ -175,7 +176,7 @@ func (n *Service) Revoke(ctx context.Context, id string) error {
 		return problem.NoToken(id)
 	}
 	// Applying the command cancels ctx if the caller uses this token, as an enrolling node does.
-	return n.CommitControl(context.WithoutCancel(ctx), &ledger.TokenRemove{Hash: *found, By: by}, problem.RefusedOr(problem.NoToken(id)))
+	return n.CommitControl(context.WithoutCancel(ctx), &control.TokenRemove{Hash: *found, By: by}, problem.RefusedOr(problem.NoToken(id)))
 }
 
 // manages reports whether the caller may list and revoke a token of the given fleet.
@@ -226,14 +227,14 @@ func (n *Service) listHere(ctx context.Context, _ usesRequest) (api.TokenList, e
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
 		return api.TokenList{}, err
 	}
-	var list []ledger.Token
-	n.Control.View(func(c *ledger.Control) { list = c.Tokens() })
+	var list []control.Token
+	n.Control.View(func(c *control.Control) { list = c.Tokens() })
 	return Describe(list), nil
 }
 
 // Describe sorts tokens, oldest first, and returns their API form.
-func Describe(list []ledger.Token) api.TokenList {
-	sorting.Func(list, func(a, b ledger.Token) int { return cmp.Compare(a.Millis, b.Millis) })
+func Describe(list []control.Token) api.TokenList {
+	sorting.Func(list, func(a, b control.Token) int { return cmp.Compare(a.Millis, b.Millis) })
 	out := api.TokenList{Tokens: make([]api.Token, len(list))}
 	for i := range list {
 		out.Tokens[i] = toAPI(&list[i])
@@ -251,7 +252,7 @@ func (n *Service) usesHere(context.Context, usesRequest) (uses, error) {
 	return u, nil
 }
 
-func toAPI(t *ledger.Token) api.Token {
+func toAPI(t *control.Token) api.Token {
 	out := api.Token{ID: idOf(t.Hash), Name: t.Name, Roles: t.Roles, FleetID: t.Fleet, Agents: t.Agents, CreatedBy: t.By, CreatedAt: time.UnixMilli(t.Millis).UTC()}
 	if t.EndMillis != 0 {
 		end := time.UnixMilli(t.EndMillis).UTC()

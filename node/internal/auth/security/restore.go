@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/pki"
 )
@@ -12,7 +12,7 @@ import (
 // Restored returns the security state of a restored data directory. c is the source's control shard, mode is
 // its authentication mode, and authority is the fingerprint of its key. Sources from earlier releases record
 // neither value, so Restored infers both from c.
-func Restored(c *ledger.Control, mode, authority string) State {
+func Restored(c *control.Control, mode, authority string) State {
 	s := State{Member: true, Authentication: stricter(cmp.Or(mode, api.AuthNone), api.AuthNone)}
 	uses := encryptedSecrets(c)
 	if authority == "" {
@@ -39,7 +39,7 @@ type keyUse struct {
 	millis    int64
 }
 
-func encryptedSecrets(c *ledger.Control) (uses []keyUse) {
+func encryptedSecrets(c *control.Control) (uses []keyUse) {
 	for _, x := range c.Credentials() {
 		uses = append(uses, keyUse{x.Key, x.Millis})
 	}
@@ -52,7 +52,7 @@ func encryptedSecrets(c *ledger.Control) (uses []keyUse) {
 }
 
 // newestKey returns the fingerprint of the most recently used key. Keys used earlier may have been lost.
-func newestKey(uses []keyUse, rotations []ledger.Rekey) string {
+func newestKey(uses []keyUse, rotations []control.Rekey) string {
 	uses = append([]keyUse{}, uses...)
 	for _, r := range rotations {
 		uses = append(uses, keyUse{r.From, r.Millis})
@@ -64,15 +64,15 @@ func newestKey(uses []keyUse, rotations []ledger.Rekey) string {
 }
 
 // followRotations determines the keys that the cluster needs now, by replaying rotations from an earlier key.
-func (s *State) followRotations(authority string, rotations []ledger.Rekey, uses []keyUse) {
+func (s *State) followRotations(authority string, rotations []control.Rekey, uses []keyUse) {
 	s.Authorities = []string{authority}
 	for _, r := range rotations {
-		if r.Stage == ledger.RekeyDone {
+		if r.Stage == control.RekeyDone {
 			s.Retired = append(s.Retired, r.From)
 		}
 		switch current := s.Authorities[0]; {
 		case r.From != current && r.To != current:
-		case r.Stage == ledger.RekeySpread:
+		case r.Stage == control.RekeySpread:
 			s.Authorities, s.Pending = []string{r.From}, r.To
 		case slices.ContainsFunc(uses, func(u keyUse) bool { return u.authority == r.From }):
 			s.Authorities = []string{r.To, r.From}
@@ -84,7 +84,7 @@ func (s *State) followRotations(authority string, rotations []ledger.Rekey, uses
 
 // Survivor returns the security state of a directory restored from the surviving node's directory d, whose
 // control shard is c. The state includes the survivor's cluster key.
-func (d Dir) Survivor(c *ledger.Control) (State, error) {
+func (d Dir) Survivor(c *control.Control) (State, error) {
 	old, err := d.Load()
 	if err != nil {
 		return old, err

@@ -3,7 +3,7 @@ package fleet
 import (
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 )
 
 // The suite in client/agenttest names its fleet with a prefix and random base32 characters.
@@ -31,7 +31,7 @@ func (s *Service) Owner(name string) (owner, testedAgent string) {
 		return name, ""
 	}
 	now := s.r.LedgerMillis()
-	s.r.Control.View(func(c *ledger.Control) {
+	s.r.Control.View(func(c *control.Control) {
 		for _, x := range c.Demands() {
 			if x.Fleet == name && (x.EndMillis == 0 || now < x.EndMillis) {
 				testedAgent = x.Only

@@ -4,7 +4,8 @@ import (
 	"context"
 	"encoding/json"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -25,14 +26,14 @@ import (
 // as paused until then.
 
 // ClusterPauseID identifies the cluster pause. The names of other pauses without a fleet contain a colon.
-var ClusterPauseID = ledger.ResourceID{Kind: PauseKind, Name: "cluster"}
+var ClusterPauseID = control.ResourceID{Kind: PauseKind, Name: "cluster"}
 
 var clusterPause = api.Pause{Cluster: true, PausedBy: "restore --paused", Reason: "no task, schedule, timer or outbound call runs until quorate resume"}
 
 // PauseCluster returns the command that stores the cluster pause.
-func PauseCluster() (*ledger.ResourcePut, error) {
+func PauseCluster() (*control.ResourcePut, error) {
 	value, err := json.Marshal(clusterPause)
-	return &ledger.ResourcePut{ResourceID: ClusterPauseID, Expect: ledger.AnyRevision, JSON: value, By: "restore"}, err
+	return &control.ResourcePut{ResourceID: ClusterPauseID, Expect: control.AnyRevision, JSON: value, By: "restore"}, err
 }
 
 // ClusterPaused reports whether the cluster is or may be paused, according to the local replicas.
@@ -54,7 +55,7 @@ func CheckClusterPaused(ctx context.Context, r *route.Router) error {
 // readClusterPause returns false for known while the local control replica lacks the entry of a restore.
 func readClusterPause(r *route.Router) (stored, known bool) {
 	initialized := false
-	r.Control.View(func(c *ledger.Control) {
+	r.Control.View(func(c *control.Control) {
 		stored = c.Resource(ClusterPauseID) != nil
 		initialized = c.Cluster().Name != ""
 		known = c.Cluster().ID == r.ID.ClusterID
@@ -64,7 +65,7 @@ func readClusterPause(r *route.Router) (stored, known bool) {
 	}
 	restored := false
 	for _, replica := range *r.Replicas.Of.Load() {
-		replica.Machine.View(func(t *ledger.Tasks) { restored = restored || t.LostUntilMillis() != 0 })
+		replica.Machine.View(func(t *task.Tasks) { restored = restored || t.LostUntilMillis() != 0 })
 	}
 	return stored, !restored
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -19,7 +20,7 @@ type Change struct {
 
 // Change calls write, unless that would override a stricter default that the caller may not change.
 func (s *Service) Change(ctx context.Context, c Change, write func() error) error {
-	o, level := ledger.ObjectOf(c.Setting), route.PrincipalOf(ctx).Level
+	o, level := control.ObjectOf(c.Setting), route.PrincipalOf(ctx).Level
 	if !c.Remove && !c.MeetsDefault {
 		if err := s.r.MayChange(ctx, o.Default()); err != nil {
 			return err
@@ -41,8 +42,8 @@ func (s *Service) Change(ctx context.Context, c Change, write func() error) erro
 }
 
 // Objects returns the stored objects of all fleets.
-func (s *Service) Objects(ctx context.Context) (list []ledger.OwnedObject, _ error) {
+func (s *Service) Objects(ctx context.Context) (list []control.OwnedObject, _ error) {
 	err := s.r.AwaitControl(ctx)
-	s.r.Control.View(func(c *ledger.Control) { list = c.Objects() })
+	s.r.Control.View(func(c *control.Control) { list = c.Objects() })
 	return list, err
 }

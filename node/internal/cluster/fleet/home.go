@@ -6,7 +6,7 @@ import (
 	"encoding/json"
 	"unsafe"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 )
@@ -18,7 +18,7 @@ type cachedHome struct {
 }
 
 // HomeOf returns the home in an agent's stored manifest.
-func (s *Service) HomeOf(a *ledger.Agent) ops.Home {
+func (s *Service) HomeOf(a *control.Agent) ops.Home {
 	version := unsafe.SliceData(a.Manifest)
 	if x, ok := s.homes.Load(a.ID); ok && x.(*cachedHome).manifest == version {
 		return x.(*cachedHome).home
@@ -36,7 +36,7 @@ func (s *Service) HomeOf(a *ledger.Agent) ops.Home {
 // LocalHome returns an agent's home from the local replica. It returns the zero value if the agent
 // is not registered there.
 func (s *Service) LocalHome(agent string) (home ops.Home) {
-	s.r.Control.View(func(c *ledger.Control) {
+	s.r.Control.View(func(c *control.Control) {
 		if a, ok := c.Agent(agent); ok {
 			home = s.HomeOf(&a)
 		}

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/ops"
@@ -79,7 +81,7 @@ func (s *Service) HasTaskPauses() bool {
 }
 
 // PauseOf returns a pause that covers a task, or nil. It reads the local replica.
-func (s *Service) PauseOf(b *ledger.Brief) *api.Pause {
+func (s *Service) PauseOf(b *task.Brief) *api.Pause {
 	x := s.paused.Load()
 	if x == nil {
 		return nil
@@ -103,11 +105,11 @@ func (s *Service) PauseOf(b *ledger.Brief) *api.Pause {
 func covers(p, capability string) bool {
 	p, capability = strings.ToLower(p), strings.ToLower(capability)
 	action, target, _ := strings.Cut(capability, ":")
-	return pattern.Match(p, capability) || slices.ContainsFunc(ledger.CoveringActions(action), func(plain string) bool { return pattern.Match(p, plain+":"+target) })
+	return pattern.Match(p, capability) || slices.ContainsFunc(task.CoveringActions(action), func(plain string) bool { return pattern.Match(p, plain+":"+target) })
 }
 
 // CheckPaused returns an error if a pause covers a task.
-func (s *Service) CheckPaused(id ledger.TaskID, task *ledger.Spec) *api.Error {
+func (s *Service) CheckPaused(id ledger.TaskID, task *task.Spec) *api.Error {
 	if !s.HasPauses() {
 		return nil
 	}
@@ -198,7 +200,7 @@ func (s *Service) Resume(ctx context.Context, p api.Pause) (api.PauseList, error
 		return x.Name == pauseName(&p) && (x.Fleet == p.FleetID || p.TaskID != "")
 	})
 	if i < 0 {
-		e := problem.NoResource(ledger.ResourceID{})
+		e := problem.NoResource(control.ResourceID{})
 		e.Detail = "there is no pause of " + p.Subject()
 		return api.PauseList{}, e.WithHint("quorate pause --list shows the pauses; resume one with the options that created it")
 	}

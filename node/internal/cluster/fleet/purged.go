@@ -3,7 +3,7 @@ package fleet
 import (
 	"slices"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 )
@@ -18,9 +18,9 @@ func IsShared(roles []string, fleet string) bool {
 func SeesPurged(c *api.Caller) bool { return c.Fleet == "" && !IsShared(c.Roles, c.Fleet) }
 
 // HiddenPurge returns the purge of a name whose records and calls a caller may not read, or nil.
-func HiddenPurge(r *route.Router, c *api.Caller, name string) (p *ledger.PurgedFleet) {
+func HiddenPurge(r *route.Router, c *api.Caller, name string) (p *control.PurgedFleet) {
 	if name != "" && !SeesPurged(c) {
-		r.Control.View(func(control *ledger.Control) { p = control.PurgedFleet(name) })
+		r.Control.View(func(control *control.Control) { p = control.PurgedFleet(name) })
 	}
 	return p
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/pattern"
@@ -44,7 +45,7 @@ func checkDefaultSkill(skill string) *api.Error {
 }
 
 func (s *Service) validate(ctx context.Context, f *api.Fleet) error {
-	if f.FleetID == ledger.EveryFleet {
+	if f.FleetID == control.EveryFleet {
 		if f.Closed || f.Weight != 0 || len(f.Pools)+len(f.PoolGrants)+len(f.PinnedPacks) > 0 || f.DefaultDataClass+f.DefaultSkill != "" {
 			return problem.InvalidFleet.Errorf("the record named * can hold only auto_approve and quota; set everything else on each fleet")
 		}
@@ -158,8 +159,8 @@ func (s *Service) Close(ctx context.Context, in api.CloseFleet) (api.FleetClosur
 	if out.Tokens, err = s.SharedTokens(ctx); err != nil {
 		return out, err
 	}
-	s.r.Control.View(func(c *ledger.Control) {
-		c.EachAgent(func(_ int, a *ledger.Agent) {
+	s.r.Control.View(func(c *control.Control) {
+		c.EachAgent(func(_ int, a *control.Agent) {
 			switch home := s.HomeOf(a); {
 			case !home.Dedicated:
 				if out.AgentCount++; len(out.Agents) < maxListedAgents {

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/shard"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -60,10 +62,10 @@ func (s *Service) IsDisabled(name string) bool {
 }
 
 // Owned returns the objects that a purge of a fleet deletes, except for its record.
-func (s *Service) Owned(ctx context.Context, name string) ([]ledger.OwnedObject, error) {
+func (s *Service) Owned(ctx context.Context, name string) ([]control.OwnedObject, error) {
 	all, err := s.Objects(ctx)
-	return slices.DeleteFunc(all, func(x ledger.OwnedObject) bool {
-		return x.Fleet != name || x.Kind() == ledger.FleetResource || ledger.StoredKindNamed(x.Kind()).Purge == ledger.PurgeKeeps
+	return slices.DeleteFunc(all, func(x control.OwnedObject) bool {
+		return x.Fleet != name || x.Kind() == control.FleetResource || shard.StoredKindNamed(x.Kind()).Purge == ledger.PurgeKeeps
 	}), err
 }
 
@@ -98,7 +100,7 @@ func (s *Service) checkEmpty(ctx context.Context, name string) error {
 	}
 	var kinds []string
 	for _, x := range objects {
-		if x.Kind() != ledger.ClassBlueprint { // a record neither protects nor restricts it
+		if x.Kind() != control.ClassBlueprint { // a record neither protects nor restricts it
 			kinds = append(kinds, x.Kind())
 		}
 	}

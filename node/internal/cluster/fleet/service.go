@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -18,7 +18,7 @@ type Service struct {
 	r        *route.Router
 	records  resource.Kind[api.Fleet]
 	settings resource.Kind[api.FleetSettings]
-	imposed  resource.Kind[struct{}] // see ledger.ImposedResource
+	imposed  resource.Kind[struct{}] // see control.ImposedResource
 	removed  resource.Kind[struct{}]
 	pauses   resource.Kind[api.Pause]
 
@@ -64,8 +64,8 @@ type snapshot struct {
 
 // New returns the fleet service of r's node.
 func New(r *route.Router, store *resource.Store) *Service {
-	s := &Service{r: r, records: resource.NewKind[api.Fleet](store, ledger.FleetResource), settings: resource.NewKind[api.FleetSettings](store, "fleet_settings"),
-		imposed: resource.NewKind[struct{}](store, ledger.ImposedResource), removed: resource.NewKind[struct{}](store, removedKind),
+	s := &Service{r: r, records: resource.NewKind[api.Fleet](store, control.FleetResource), settings: resource.NewKind[api.FleetSettings](store, "fleet_settings"),
+		imposed: resource.NewKind[struct{}](store, control.ImposedResource), removed: resource.NewKind[struct{}](store, removedKind),
 		pauses: resource.NewKind[api.Pause](store, PauseKind)}
 	s.current.Store(&snapshot{})
 	s.records.Watch(func(all []resource.Item[api.Fleet], err error) {
@@ -103,7 +103,7 @@ func (s *Service) reload() {
 	}
 	if err := s.loaded.err; err != nil {
 		s.r.Cfg.Logger.Error("cannot read a fleet record; treating the fleet as closed", "layer", "L7", "error", err)
-		s.r.Control.View(func(c *ledger.Control) {
+		s.r.Control.View(func(c *control.Control) {
 			for _, x := range c.Resources("fleet") {
 				if next.byName[x.Fleet] == nil {
 					next.byName[x.Fleet] = &api.Fleet{FleetID: x.Fleet, Closed: true}
@@ -174,7 +174,7 @@ func (s *Service) Admit(ctx context.Context, name string) *api.Error {
 		return nil
 	}
 	err := s.r.CheckControl(ctx, func() error {
-		if f := s.Of(name); s.declaredOnly.Load() && (name == ledger.EveryFleet || f == nil || f.Revision == 0) {
+		if f := s.Of(name); s.declaredOnly.Load() && (name == control.EveryFleet || f == nil || f.Revision == 0) {
 			return problem.FleetUndeclared(name)
 		}
 		return nil

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/pki"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -80,8 +81,8 @@ func (n *Keyring) authoritiesHere(context.Context, none) (a authorities, err err
 
 // rekeys returns the cluster's key rotations. A cluster restored with a different key has the
 // original cluster's rotations in its ledger; rekeys returns nil in that case.
-func (n *Keyring) rekeys() (list []ledger.Rekey) {
-	n.Registry(func(c *ledger.Control) { list = c.Rekeys() })
+func (n *Keyring) rekeys() (list []control.Rekey) {
+	n.Registry(func(c *control.Control) { list = c.Rekeys() })
 	if !involvesRing(n.Ring.Now(), list) {
 		return nil
 	}
@@ -91,22 +92,22 @@ func (n *Keyring) rekeys() (list []ledger.Rekey) {
 // finishRestoredRotation finishes a key rotation that was in progress when the restored backup was taken. The
 // unfinished rotation would otherwise block new ones.
 func (n *Keyring) finishRestoredRotation() {
-	var last ledger.Rekey
-	n.Registry(func(c *ledger.Control) {
+	var last control.Rekey
+	n.Registry(func(c *control.Control) {
 		if list := c.Rekeys(); len(list) > 0 {
 			last = list[len(list)-1]
 		}
 	})
-	if leader, _ := n.Leaders.Of(spec.ControlShard); leader == n.ID.RaftID && last.Stage == ledger.RekeyUse {
-		n.Propose(spec.ControlShard, []ledger.Command{&ledger.RekeyStep{To: last.To, Stage: ledger.RekeyDone}})
+	if leader, _ := n.Leaders.Of(spec.ControlShard); leader == n.ID.RaftID && last.Stage == control.RekeyUse {
+		n.Propose(spec.ControlShard, []ledger.Command{&control.RekeyStep{To: last.To, Stage: control.RekeyDone}})
 	}
 }
 
 // involvesRing reports whether any rotation in list involves a key in r.
-func involvesRing(r pki.Ring, list []ledger.Rekey) bool {
+func involvesRing(r pki.Ring, list []control.Rekey) bool {
 	return slices.ContainsFunc(r.Keys, func(k pki.Key) bool {
 		a := k.Authority()
-		return slices.ContainsFunc(list, func(x ledger.Rekey) bool { return x.From == a || x.To == a })
+		return slices.ContainsFunc(list, func(x control.Rekey) bool { return x.From == a || x.To == a })
 	})
 }
 
@@ -127,15 +128,15 @@ func (n *Keyring) follow() {
 	}
 	n.lastError = ""
 	last := &list[len(list)-1]
-	if leader, _ := n.Leaders.Of(spec.ControlShard); leader != n.ID.RaftID || last.Stage == ledger.RekeyDone {
+	if leader, _ := n.Leaders.Of(spec.ControlShard); leader != n.ID.RaftID || last.Stage == control.RekeyDone {
 		return
 	}
 	if len(n.laggingMembers(n.Ctx, last)) == 0 {
-		n.Propose(spec.ControlShard, []ledger.Command{&ledger.RekeyStep{To: last.To, Stage: last.Stage + 1}})
+		n.Propose(spec.ControlShard, []ledger.Command{&control.RekeyStep{To: last.To, Stage: last.Stage + 1}})
 	}
 }
 
-func (n *Keyring) keepUp(list []ledger.Rekey) error {
+func (n *Keyring) keepUp(list []control.Rekey) error {
 	var links [][]byte
 	for i := len(list) - 1; i >= 0; i-- {
 		links = append(links, list[i].Cross, list[i].Old) // a link is served only once its key signs
@@ -157,15 +158,15 @@ func (n *Keyring) keepUp(list []ledger.Rekey) error {
 
 // ringAtStage returns the key ring for the current stage of the rotation to the key next. It keeps keys that
 // the control shard does not know, because this node may be about to start a rotation to such a key.
-func ringAtStage(r pki.Ring, next pki.Key, list []ledger.Rekey) pki.Ring {
+func ringAtStage(r pki.Ring, next pki.Key, list []control.Rekey) pki.Ring {
 	last := &list[len(list)-1]
-	r = r.With(next, last.Stage > ledger.RekeySpread)
-	if last.Stage < ledger.RekeyDone {
+	r = r.With(next, last.Stage > control.RekeySpread)
+	if last.Stage < control.RekeyDone {
 		return r
 	}
 	out := pki.Ring{Seal: r.Seal}
 	for _, k := range r.Keys {
-		if a := k.Authority(); !slices.ContainsFunc(list, func(x ledger.Rekey) bool { return x.From == a }) {
+		if a := k.Authority(); !slices.ContainsFunc(list, func(x control.Rekey) bool { return x.From == a }) {
 			out.Keys = append(out.Keys, k)
 		}
 	}
@@ -187,10 +188,10 @@ func (n *Keyring) fetch(authority string) (pki.Key, error) {
 }
 
 // laggingMembers returns the members that are not ready for the next stage.
-func (n *Keyring) laggingMembers(ctx context.Context, now *ledger.Rekey) (nodes []string) {
+func (n *Keyring) laggingMembers(ctx context.Context, now *control.Rekey) (nodes []string) {
 	ready := func(a authorities) bool {
 		for i, has := range a.List {
-			if has == now.To && (i == 0 || now.Stage == ledger.RekeySpread) {
+			if has == now.To && (i == 0 || now.Stage == control.RekeySpread) {
 				return true
 			}
 		}
@@ -223,10 +224,10 @@ func (n *Keyring) Rotate(ctx context.Context, key []byte) (api.KeyRotation, erro
 	if err != nil || now.Authority == next.Authority() && now.Before != "" && now.Stage != api.KeySpread {
 		return now, err
 	}
-	var list []ledger.Rekey
-	n.Registry(func(c *ledger.Control) { list = c.Rekeys() })
+	var list []control.Rekey
+	n.Registry(func(c *control.Control) { list = c.Rekeys() })
 	r := n.Ring.Now()
-	if r.Keys[0].Equal(next) || slices.ContainsFunc(list, func(x ledger.Rekey) bool { return x.From == next.Authority() }) {
+	if r.Keys[0].Equal(next) || slices.ContainsFunc(list, func(x control.Rekey) bool { return x.From == next.Authority() }) {
 		return api.KeyRotation{}, problem.InvalidClusterKey("the cluster has already used " + next.Authority())
 	}
 	old, cross, err := pki.Link(r.Keys[0], next)
@@ -236,7 +237,7 @@ func (n *Keyring) Rotate(ctx context.Context, key []byte) (api.KeyRotation, erro
 	if err := n.Ring.change(func(r pki.Ring) pki.Ring { return r.With(next, r.Keys[0].Equal(next)) }); err != nil { // store the key before peers request it
 		return api.KeyRotation{}, problem.Internal(err)
 	}
-	a := n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.RekeyBegin{From: r.Authority(), To: next.Authority(), Old: old, Cross: cross, By: api.CallerOf(ctx).Name}})[0]
+	a := n.Do(ctx, spec.ControlShard, []ledger.Command{&control.RekeyBegin{From: r.Authority(), To: next.Authority(), Old: old, Cross: cross, By: api.CallerOf(ctx).Name}})[0]
 	if a.Err != nil {
 		return api.KeyRotation{}, problem.From(a.Err) // the rotation may have started, in which case it continues
 	}
@@ -273,7 +274,7 @@ func (n *Keyring) Rotation(ctx context.Context) (api.KeyRotation, error) {
 	}
 	last := &list[len(list)-1]
 	out := api.KeyRotation{Authority: last.To, Before: last.From, Stage: []string{"", api.KeySpread, api.KeyUse, api.KeyDone}[last.Stage]}
-	if last.Stage != ledger.RekeyDone {
+	if last.Stage != control.RekeyDone {
 		out.WaitsFor = n.laggingMembers(ctx, last)
 	}
 	return out, nil
@@ -285,7 +286,7 @@ func (n *Keyring) Check(ctx context.Context, add route.AddCheck) {
 		return
 	}
 	list := n.rekeys()
-	if len(list) == 0 || list[len(list)-1].Stage == ledger.RekeyDone {
+	if len(list) == 0 || list[len(list)-1].Stage == control.RekeyDone {
 		return
 	}
 	if behind := n.laggingMembers(ctx, &list[len(list)-1]); len(behind) > 0 {

@@ -46,4 +46,38 @@
 //
 // waits.go keeps repeated releases out of the log, and ration.go limits all repeated attempts while the disk is short.
 // holds_isolation.go separates the tasks that keep losing their agent.
+//
+// # Isolation after crashes
+//
+// docs/reference/attempts.md says when a task starts apart or runs alone.
+//
+//   - An isolated task gives a free slot to up to 15 tasks of a higher priority, and waits at most 30 s longer for
+//     them to end.
+//   - Isolated tasks start in the order of their priority, but exclude each other at any priority.
+//
+// The agent's node enforces these rules, so they need the agent to stay with one node. The hour in which a task
+// shares its worker with no other isolated task does not apply to a task's own ancestors. A leader logs the leases of
+// older tasks before it grants them to a worker that could have ended the previous leader. A task that ends an
+// embedding program at once thus fails after five crashes.
+//
+// # Repeated releases
+//
+// Each shard groups the tasks that release themselves with a delay by fleet, capability and priority. Once a group's
+// unfinished tasks have 64 releases, not counting those for budgets and provider outages:
+//
+//   - A release for up to five minutes leaves no audit record or event, unless the attempt added a step, checkpoint
+//     or reservation. A failover restarts the delay; after slow attempts, it lasts at least one lease.
+//   - If the due tasks take over a second together, they alternate with other work of the same or lower priority.
+//     Critical tasks keep their priority.
+//   - A group of 256 tasks backs off if disk space is low or the disk budget is at most 1 GiB. Delays then double up
+//     to an hour for tasks that have no deadline and whose leases are logged (exactly_once, approvals, rollbacks,
+//     limits or attempt timeouts). The group still tries one task every 50 s, and four per completion.
+//
+// # Late results
+//
+// The holder's completion still counts after its lease has expired, until the task is leased again. A late completion
+// gets stale_lease after a restore or a manual retry, and once the task has a final state. Unless the task is
+// unknown, the same holds after an attempt timeout and for a deregistered agent. It also holds if the shard's leader
+// changed after the expiry and the task's leases are not replicated, because the former leader may have leased it
+// again.
 package lease

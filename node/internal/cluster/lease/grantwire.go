@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -68,12 +69,12 @@ func ReadGrantsInto(list []WireGrant, b []byte) ([]WireGrant, error) {
 			}
 			v[i], b = n, b[w:]
 		}
-		if v[1]>>grantIsolationShift > uint64(ledger.IsolationAlone) || v[2]>>63 != 0 {
+		if v[1]>>grantIsolationShift > uint64(task.IsolationAlone) || v[2]>>63 != 0 {
 			return nil, problem.ErrShort
 		}
 		g.Epoch, g.Attempt, g.Logged, g.LeaseMillis = v[0], uint32(v[1]>>1), v[1]&1 != 0, int64(v[2])
 		g.HasSteps = v[1]&grantHasSteps != 0
-		g.Isolation = ledger.Isolation(v[1] >> grantIsolationShift)
+		g.Isolation = task.Isolation(v[1] >> grantIsolationShift)
 		list = append(list, g)
 	}
 	return list, nil

@@ -1,6 +1,9 @@
 package lease
 
-import "github.com/quorate/quorate/ledger"
+import (
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
+)
 
 // Holder returns the agent that holds a task, if any. The result knows reports whether the table has
 // recovered all leases.
@@ -13,19 +16,26 @@ func (d *Table) Holder(id ledger.TaskID) (agent string, knows bool) {
 	return agent, d.mu.term != 0 && d.mu.opened
 }
 
-// LeasesOf returns the leases that the scheduler granted to an agent. ok is false until
-// all leases are known.
-func (d *Table) LeasesOf(agent string) (list []WireGrant, ok bool) {
+// EachLease calls fn, with the lock held, for each lease that the scheduler has granted to an agent. It returns false
+// until all leases are known.
+func (d *Table) EachLease(agent string, fn func(task *task.Brief, epoch uint64)) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if h := d.mu.holders.of[agent]; h != nil {
 		for at := h.first; at != 0; at = d.mu.slots[at-1].next {
 			if s := d.mu.slots[at-1]; s.lease.Agent == agent {
-				list = append(list, WireGrant{ID: s.brief.ID, Epoch: s.lease.Epoch})
+				fn(&s.brief, s.lease.Epoch)
 			}
 		}
 	}
-	return list, d.mu.term != 0 && d.mu.opened
+	return d.mu.term != 0 && d.mu.opened
+}
+
+// LeasesOf returns the leases that the scheduler granted to an agent. ok is false until
+// all leases are known.
+func (d *Table) LeasesOf(agent string) (list []WireGrant, ok bool) {
+	ok = d.EachLease(agent, func(task *task.Brief, epoch uint64) { list = append(list, WireGrant{ID: task.ID, Epoch: epoch}) })
+	return list, ok
 }
 
 // Held returns the tasks with a current or pending lease, excluding self-declared actions. ok is false during

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 // Holdings tracks the leases of the agents connected to this node. A new shard leader collects these leases
@@ -64,8 +65,8 @@ type hold struct {
 	startOpen      bool       // no response has confirmed that the leader knows of the start
 	settling       bool       // its outcome is being committed, so it counts against no limit
 	abandoned      bool       // see [Holdings.StopRenewing]
-	isolation      ledger.Isolation
-	priority       ledger.Priority
+	isolation      task.Isolation
+	priority       task.Priority
 	parent         ledger.TaskID
 
 	throttle *Throttle // nil: no proxied call was refused
@@ -371,7 +372,7 @@ type Revoked struct {
 }
 
 // Applied removes the leases that events have ended, and returns those that were revoked.
-func (h *Holdings) Applied(events []ledger.Event) (gone []Revoked) {
+func (h *Holdings) Applied(events []task.Event) (gone []Revoked) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.mu.byTask.count+len(h.mu.witnessed) == 0 {
@@ -397,7 +398,7 @@ func (h *Holdings) Applied(events []ledger.Event) (gone []Revoked) {
 		if !e.State.Terminal() && e.State != ledger.StateUnknown {
 			reason = "stale_lease"
 		}
-		if h := e.Handoff; h != nil && h.State == ledger.HandoffAccepted {
+		if h := e.Handoff; h != nil && h.State == task.HandoffAccepted {
 			reason = "handed_over"
 		}
 		gone = append(gone, Revoked{ID: e.ID, Agent: x.agent, Epoch: x.epoch, Reason: reason})

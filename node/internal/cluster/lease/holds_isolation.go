@@ -4,10 +4,11 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/sched"
 )
 
-// The ledger isolates a task that keeps losing its agent; see [ledger.Isolation]. Only the agent's node sees the
+// The ledger isolates a task that keeps losing its agent; see [task.Isolation]. Only the agent's node sees the
 // agent's leases in all shards, so it enforces the isolation when it admits a lease:
 //
 //   - Apart. One such task starts first. Each that ends or outlasts probationMillis lets two more start, up to maxApart
@@ -49,19 +50,19 @@ type isolation struct {
 // suspect is a task that wants to start. Only isolated ones are remembered.
 type suspect struct {
 	id, parent ledger.TaskID
-	priority   ledger.Priority
+	priority   task.Priority
 }
 
 // refusedAt returns the list of refused tasks for a level of isolation.
-func (x *isolation) refusedAt(level ledger.Isolation) *[]suspect {
-	if level == ledger.IsolationAlone {
+func (x *isolation) refusedAt(level task.Isolation) *[]suspect {
+	if level == task.IsolationAlone {
 		return &x.alone
 	}
 	return &x.apart
 }
 
 // noteOvertake counts an ordinary task that starts ahead of a refused task of a lower priority.
-func (x *isolation) noteOvertake(priority ledger.Priority, nowMillis int64) {
+func (x *isolation) noteOvertake(priority task.Priority, nowMillis int64) {
 	outranks := func(list []suspect) bool { return len(list) > 0 && priority > list[0].priority }
 	if !outranks(x.alone) && !outranks(x.apart) {
 		return
@@ -87,8 +88,8 @@ func (h *Holdings) heldAncestors(task suspect) (list []*hold) {
 
 // startTime returns the earliest time at which the agent's current leases allow a task to start at the given level.
 // Call with the lock held.
-func (h *Holdings) startTime(agent string, x *isolation, level ledger.Isolation, task suspect, nowMillis int64) (at int64) {
-	priority, ancestors := task.priority, h.heldAncestors(task)
+func (h *Holdings) startTime(agent string, x *isolation, level task.Isolation, candidate suspect, nowMillis int64) (at int64) {
+	priority, ancestors := candidate.priority, h.heldAncestors(candidate)
 	onProbation, firstEnd := 0, nowMillis+probationMillis
 	var exclusiveUntil, isolatedUntil, drainedAt int64
 	underIsolatedAncestor := false
@@ -97,7 +98,7 @@ func (h *Holdings) startTime(agent string, x *isolation, level ledger.Isolation,
 			continue
 		}
 		if slices.Contains(ancestors, held) {
-			underIsolatedAncestor = underIsolatedAncestor || held.isolation != ledger.IsolationNone
+			underIsolatedAncestor = underIsolatedAncestor || held.isolation != task.IsolationNone
 			continue
 		}
 		since := held.since
@@ -105,32 +106,32 @@ func (h *Holdings) startTime(agent string, x *isolation, level ledger.Isolation,
 			since = min(since, x.overtakenAt)
 		}
 		drainedAt = max(drainedAt, since+drainMillis)
-		if held.isolation != ledger.IsolationNone {
+		if held.isolation != task.IsolationNone {
 			isolatedUntil = max(isolatedUntil, held.since+exclusiveMillis)
 		}
 		switch end := held.since + probationMillis; {
-		case held.isolation == ledger.IsolationAlone:
+		case held.isolation == task.IsolationAlone:
 			if held.priority >= priority {
 				at = max(at, held.since+aloneMillis)
 			}
 			exclusiveUntil = max(exclusiveUntil, held.since+exclusiveMillis)
-		case held.isolation == ledger.IsolationApart && end > nowMillis:
+		case held.isolation == task.IsolationApart && end > nowMillis:
 			onProbation++
 			firstEnd = min(firstEnd, end)
 		}
 	}
-	if level == ledger.IsolationAlone {
+	if level == task.IsolationAlone {
 		return max(isolatedUntil, drainedAt)
 	}
 	if len(x.alone) > 0 && !underIsolatedAncestor { // otherwise the refused task waits for that ancestor anyway
 		next := x.alone[0].priority
 		drains := next >= priority && isolatedUntil <= nowMillis
-		outranked := next > priority && level == ledger.IsolationApart // it would make the other task wait even longer
+		outranked := next > priority && level == task.IsolationApart // it would make the other task wait even longer
 		if drains || outranked {
 			at = max(at, drainedAt, nowMillis+1)
 		}
 	}
-	if level == ledger.IsolationNone {
+	if level == task.IsolationNone {
 		return at
 	}
 	if passed := x.admitted - onProbation; onProbation >= min(1+passed, maxApart) {
@@ -144,15 +145,15 @@ func (h *Holdings) startTime(agent string, x *isolation, level ledger.Isolation,
 func (h *Holdings) admitIsolated(g *Grant, agent string, nowMillis int64) bool {
 	x := h.mu.isolations[agent]
 	if x == nil {
-		if g.Isolation == ledger.IsolationNone {
+		if g.Isolation == task.IsolationNone {
 			return true
 		}
 		x = new(isolation)
 		h.mu.isolations[agent] = x
 	}
-	task := suspect{id: g.ID, parent: g.Parent, priority: g.Priority}
-	wait := h.startTime(agent, x, g.Isolation, task, nowMillis) - nowMillis
-	if g.Isolation == ledger.IsolationNone {
+	candidate := suspect{id: g.ID, parent: g.Parent, priority: g.Priority}
+	wait := h.startTime(agent, x, g.Isolation, candidate, nowMillis) - nowMillis
+	if g.Isolation == task.IsolationNone {
 		if wait > 0 && !g.Handed {
 			return false
 		}
@@ -163,7 +164,7 @@ func (h *Holdings) admitIsolated(g *Grant, agent string, nowMillis int64) bool {
 	same := func(s suspect) bool { return s.id == g.ID }
 	if wait <= 0 {
 		*refused = slices.DeleteFunc(*refused, same)
-		if g.Isolation == ledger.IsolationApart {
+		if g.Isolation == task.IsolationApart {
 			x.admitted++
 		}
 		x.overtakes = 0
@@ -174,7 +175,7 @@ func (h *Holdings) admitIsolated(g *Grant, agent string, nowMillis int64) bool {
 		for i > 0 && (*refused)[i-1].priority < g.Priority {
 			i--
 		}
-		*refused = slices.Insert(*refused, i, task)
+		*refused = slices.Insert(*refused, i, candidate)
 	}
 	g.DelayMillis = min(wait, drainMillis) + minRefusedMillis
 	return false
@@ -182,11 +183,11 @@ func (h *Holdings) admitIsolated(g *Grant, agent string, nowMillis int64) bool {
 
 // IsolationTurn tells a lease call what the isolation of tasks allows.
 type IsolationTurn struct {
-	Task    ledger.TaskID   // if not zero, a refused task that the call should claim and ask for
-	Blocked bool            // the agent may take no task from the queues, except as Yields allows
-	Pending bool            // a refused task is waiting for its turn
-	Yields  bool            // the call should first look for queued tasks with a priority above Above
-	Above   ledger.Priority // see Yields
+	Task    ledger.TaskID // if not zero, a refused task that the call should claim and ask for
+	Blocked bool          // the agent may take no task from the queues, except as Yields allows
+	Pending bool          // a refused task is waiting for its turn
+	Yields  bool          // the call should first look for queued tasks with a priority above Above
+	Above   task.Priority // see Yields
 }
 
 // NextIsolated returns what an agent's lease call may do now.
@@ -198,16 +199,16 @@ func (h *Holdings) NextIsolated(agent string, nowMillis int64) (turn IsolationTu
 		return turn
 	}
 	turn.Pending = len(x.alone)+len(x.apart) > 0
-	for _, level := range []ledger.Isolation{ledger.IsolationApart, ledger.IsolationAlone} { // both may start only if the first has a higher priority
+	for _, level := range []task.Isolation{task.IsolationApart, task.IsolationAlone} { // both may start only if the first has a higher priority
 		if list := *x.refusedAt(level); len(list) > 0 && h.startTime(agent, x, level, list[0], nowMillis) <= nowMillis {
 			turn.Task = list[0].id
 			turn.Above = list[0].priority
-			turn.Yields = turn.Above < ledger.PriorityCritical && x.overtakes < maxOvertakes
+			turn.Yields = turn.Above < task.PriorityCritical && x.overtakes < maxOvertakes
 			return turn
 		}
 	}
 	turn.Above, turn.Blocked = h.blockedUpTo(agent, x, nowMillis)
-	turn.Yields = turn.Blocked && turn.Above < ledger.PriorityCritical
+	turn.Yields = turn.Blocked && turn.Above < task.PriorityCritical
 	if !turn.Pending && !h.holdsIsolated(agent) {
 		delete(h.mu.isolations, agent)
 	}
@@ -231,8 +232,8 @@ func (h *Holdings) ClaimTurn(agent string, id ledger.TaskID) bool {
 
 // blockedUpTo returns the highest priority at which an agent may take no ordinary task, if there is one. Call with the
 // lock held.
-func (h *Holdings) blockedUpTo(agent string, x *isolation, nowMillis int64) (highest ledger.Priority, blocked bool) {
-	for p := ledger.PriorityLow; p <= ledger.PriorityCritical && h.startTime(agent, x, ledger.IsolationNone, suspect{priority: p}, nowMillis) > nowMillis; p++ {
+func (h *Holdings) blockedUpTo(agent string, x *isolation, nowMillis int64) (highest task.Priority, blocked bool) {
+	for p := task.PriorityLow; p <= task.PriorityCritical && h.startTime(agent, x, task.IsolationNone, suspect{priority: p}, nowMillis) > nowMillis; p++ {
 		highest = p
 		blocked = true
 	}
@@ -241,8 +242,8 @@ func (h *Holdings) blockedUpTo(agent string, x *isolation, nowMillis int64) (hig
 
 // Exclusion describes an agent that is reserved for a task that runs alone, or is about to.
 type Exclusion struct {
-	Task ledger.TaskID   `json:"task"`
-	UpTo ledger.Priority `json:"up_to"` // the highest priority that the agent refuses
+	Task ledger.TaskID `json:"task"`
+	UpTo task.Priority `json:"up_to"` // the highest priority that the agent refuses
 }
 
 // ExclusionOf returns the task for which an agent is reserved, or nil.
@@ -258,7 +259,7 @@ func (h *Holdings) ExclusionOf(agent string, nowMillis int64) *Exclusion {
 		return nil
 	}
 	for id, held := range h.leasesOf(agent) {
-		if held.isolation == ledger.IsolationAlone && !held.settling && held.since+aloneMillis > nowMillis {
+		if held.isolation == task.IsolationAlone && !held.settling && held.since+aloneMillis > nowMillis {
 			return &Exclusion{id, upTo}
 		}
 	}
@@ -268,7 +269,7 @@ func (h *Holdings) ExclusionOf(agent string, nowMillis int64) *Exclusion {
 // holdsIsolated reports whether one of an agent's leases is isolated. Call with the lock held.
 func (h *Holdings) holdsIsolated(agent string) bool {
 	for _, held := range h.leasesOf(agent) {
-		if held.isolation != ledger.IsolationNone {
+		if held.isolation != task.IsolationNone {
 			return true
 		}
 	}
@@ -280,7 +281,7 @@ func (h *Holdings) Blocked(agent string, nowMillis int64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	x := h.mu.isolations[agent]
-	return x != nil && h.startTime(agent, x, ledger.IsolationNone, suspect{priority: ledger.PriorityLow}, nowMillis) > nowMillis
+	return x != nil && h.startTime(agent, x, task.IsolationNone, suspect{priority: task.PriorityLow}, nowMillis) > nowMillis
 }
 
 // Isolates reports whether an agent holds isolated tasks or waits for some.

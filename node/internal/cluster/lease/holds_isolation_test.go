@@ -5,12 +5,13 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 func TestIsolatedTasksExcludeEachOther(t *testing.T) {
-	const none, apart, alone = ledger.IsolationNone, ledger.IsolationApart, ledger.IsolationAlone
+	const none, apart, alone = task.IsolationNone, task.IsolationApart, task.IsolationAlone
 	type offer struct {
-		level    ledger.Isolation
+		level    task.Isolation
 		millis   int64
 		admitted bool
 	}
@@ -34,7 +35,7 @@ func TestIsolatedTasksExcludeEachOther(t *testing.T) {
 // An isolation can begin while a handoff is being committed.
 func TestCommittedHandoffIsAdmitted(t *testing.T) {
 	h := NewHoldings(time.Now)
-	h.Admit(&Grant{ID: ledger.NewTaskID(1, 1000, 1), Epoch: 1, Isolation: ledger.IsolationAlone}, "a", "", 0)
+	h.Admit(&Grant{ID: ledger.NewTaskID(1, 1000, 1), Epoch: 1, Isolation: task.IsolationAlone}, "a", "", 0)
 	if !h.Blocked("a", 1) || h.Blocked("a", aloneMillis) || h.Blocked("b", 1) {
 		t.Error("want only agent a blocked, and only for aloneMillis")
 	}
@@ -44,10 +45,10 @@ func TestCommittedHandoffIsAdmitted(t *testing.T) {
 }
 
 func TestIsolationRespectsPriority(t *testing.T) {
-	const none, apart, alone = ledger.IsolationNone, ledger.IsolationApart, ledger.IsolationAlone
+	const none, apart, alone = task.IsolationNone, task.IsolationApart, task.IsolationAlone
 	const normal, high = ledger.PriorityNormal, ledger.PriorityHigh
 	type offer struct {
-		level    ledger.Isolation
+		level    task.Isolation
 		priority ledger.Priority
 		millis   int64
 		admitted bool
@@ -74,14 +75,14 @@ func TestIsolationRespectsPriority(t *testing.T) {
 
 func TestRefusedTasksTakeTurnsByPriority(t *testing.T) {
 	h := NewHoldings(time.Now)
-	running := Grant{ID: ledger.NewTaskID(1, 1000, 100), Epoch: 1, Isolation: ledger.IsolationAlone}
+	running := Grant{ID: ledger.NewTaskID(1, 1000, 100), Epoch: 1, Isolation: task.IsolationAlone}
 	h.Admit(&running, "a", "", 0)
 	refused := []Grant{
-		{Isolation: ledger.IsolationAlone, Priority: ledger.PriorityNormal},
-		{Isolation: ledger.IsolationApart, Priority: ledger.PriorityNormal},
-		{Isolation: ledger.IsolationAlone, Priority: ledger.PriorityCritical},
-		{Isolation: ledger.IsolationApart, Priority: ledger.PriorityHigh},
-		{Isolation: ledger.IsolationAlone, Priority: ledger.PriorityNormal},
+		{Isolation: task.IsolationAlone, Priority: ledger.PriorityNormal},
+		{Isolation: task.IsolationApart, Priority: ledger.PriorityNormal},
+		{Isolation: task.IsolationAlone, Priority: ledger.PriorityCritical},
+		{Isolation: task.IsolationApart, Priority: ledger.PriorityHigh},
+		{Isolation: task.IsolationAlone, Priority: ledger.PriorityNormal},
 	}
 	for i := range refused {
 		refused[i].ID = ledger.NewTaskID(1, 1000, uint64(i+1))
@@ -98,19 +99,19 @@ func TestRefusedTasksTakeTurnsByPriority(t *testing.T) {
 }
 
 func TestIsolatedTaskDoesNotWaitForItsAncestors(t *testing.T) {
-	levels := []ledger.Isolation{ledger.IsolationApart, ledger.IsolationAlone}
+	levels := []task.Isolation{task.IsolationApart, task.IsolationAlone}
 	for _, first := range levels {
 		for _, second := range levels {
 			h := NewHoldings(time.Now)
 			var parent ledger.TaskID
-			for i, level := range []ledger.Isolation{first, ledger.IsolationNone, second} {
+			for i, level := range []task.Isolation{first, task.IsolationNone, second} {
 				g := Grant{ID: ledger.NewTaskID(1, 1000, uint64(i+1)), Epoch: 1, Isolation: level, Parent: parent}
 				if !h.Admit(&g, "a", "", int64(i)) {
 					t.Errorf("levels %d and %d: generation %d was refused, want it admitted", first, second, i)
 				}
 				parent = g.ID
 			}
-			if stranger := (Grant{ID: ledger.NewTaskID(1, 1000, 9), Epoch: 1, Isolation: ledger.IsolationAlone}); h.Admit(&stranger, "a", "", 3) {
+			if stranger := (Grant{ID: ledger.NewTaskID(1, 1000, 9), Epoch: 1, Isolation: task.IsolationAlone}); h.Admit(&stranger, "a", "", 3) {
 				t.Errorf("levels %d and %d: an unrelated task was admitted, want it refused", first, second)
 			}
 		}
@@ -119,8 +120,8 @@ func TestIsolatedTaskDoesNotWaitForItsAncestors(t *testing.T) {
 
 func TestChildStartsWhileANeighbourWaitsForItsParent(t *testing.T) {
 	h := NewHoldings(time.Now)
-	parent := Grant{ID: ledger.NewTaskID(1, 1000, 1), Epoch: 1, Isolation: ledger.IsolationAlone}
-	neighbour := Grant{ID: ledger.NewTaskID(1, 1000, 2), Epoch: 1, Isolation: ledger.IsolationAlone}
+	parent := Grant{ID: ledger.NewTaskID(1, 1000, 1), Epoch: 1, Isolation: task.IsolationAlone}
+	neighbour := Grant{ID: ledger.NewTaskID(1, 1000, 2), Epoch: 1, Isolation: task.IsolationAlone}
 	if !h.Admit(&parent, "a", "", 0) || h.Admit(&neighbour, "a", "", 1) {
 		t.Fatal("want the parent admitted and its neighbour refused")
 	}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -50,15 +51,15 @@ const (
 
 // WireGrant is the wire form of a lease that is sent between nodes.
 type WireGrant struct {
-	ID          ledger.TaskID    `json:"id"`
-	Epoch       uint64           `json:"epoch"`
-	LeaseMillis int64            `json:"lease_ms"`
-	Attempt     uint32           `json:"attempt"`
-	Logged      bool             `json:"logged,omitempty"`
-	HasSteps    bool             `json:"has_steps,omitempty"`
-	Theft       *StealInfo       `json:"theft,omitempty"`
-	Isolation   ledger.Isolation `json:"isolation,omitempty"`
-	DelayMillis int64            `json:"delay_ms,omitempty"` // see Grant
+	ID          ledger.TaskID  `json:"id"`
+	Epoch       uint64         `json:"epoch"`
+	LeaseMillis int64          `json:"lease_ms"`
+	Attempt     uint32         `json:"attempt"`
+	Logged      bool           `json:"logged,omitempty"`
+	HasSteps    bool           `json:"has_steps,omitempty"`
+	Theft       *StealInfo     `json:"theft,omitempty"`
+	Isolation   task.Isolation `json:"isolation,omitempty"`
+	DelayMillis int64          `json:"delay_ms,omitempty"` // see Grant
 }
 
 // Depth describes one of a node's queues. Older releases send one for each capability, without fleet or band.

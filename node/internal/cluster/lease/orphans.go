@@ -2,6 +2,7 @@ package lease
 
 import (
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -21,7 +22,7 @@ func (h *Holdings) Orphans(agent string, list []api.Held) []ledger.Command {
 	var cmds []ledger.Command
 	for id, x := range h.leasesOf(agent) {
 		if epoch, ok := said[id.String()]; !ok || epoch != x.epoch {
-			cmds = append(cmds, &ledger.Expire{ID: id, Agent: agent, Epoch: x.epoch, Reason: ledger.ReasonAgentLost})
+			cmds = append(cmds, &task.Expire{ID: id, Agent: agent, Epoch: x.epoch, Reason: task.ReasonAgentLost})
 			h.forget(id, x)
 		}
 	}
@@ -30,8 +31,8 @@ func (h *Holdings) Orphans(agent string, list []api.Held) []ledger.Command {
 
 // AdmitExpire rejects the expiry of a lost agent's lease unless that exact lease is current. The
 // proposer's information may be stale.
-func (d *Table) AdmitExpire(c *ledger.Expire) error {
-	if c.Reason != ledger.ReasonAgentLost {
+func (d *Table) AdmitExpire(c *task.Expire) error {
+	if c.Reason != task.ReasonAgentLost {
 		return nil
 	}
 	d.mu.Lock()

@@ -4,22 +4,23 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 // Overlays returns the leases, and optionally the releases that are not in the log, sorted by task.
-func (d *Table) Overlays(withReleases bool) []ledger.Overlay {
+func (d *Table) Overlays(withReleases bool) []task.Overlay {
 	list := d.unsortedOverlays(withReleases)
-	slices.SortFunc(list, func(a, b ledger.Overlay) int { return a.ID.Compare(b.ID) })
+	slices.SortFunc(list, func(a, b task.Overlay) int { return a.ID.Compare(b.ID) })
 	return list
 }
 
-func (d *Table) unsortedOverlays(withReleases bool) (list []ledger.Overlay) {
+func (d *Table) unsortedOverlays(withReleases bool) (list []task.Overlay) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, h := range d.mu.holders.of {
 		for at := h.first; at != 0; at = d.mu.slots[at-1].next {
 			s := d.mu.slots[at-1]
-			o := ledger.Overlay{ID: s.brief.ID, State: ledger.StateAssigned, Agent: s.lease.Agent}
+			o := task.Overlay{ID: s.brief.ID, State: ledger.StateAssigned, Agent: s.lease.Agent}
 			if s.lease.Started != 0 {
 				o.State = ledger.StateRunning
 			}
@@ -40,7 +41,7 @@ func (d *Table) unsortedOverlays(withReleases bool) (list []ledger.Overlay) {
 				continue
 			}
 			if s := d.view(i, &unpacked); s.releasedLast() {
-				o := ledger.Overlay{ID: id, State: ledger.StateReady, Agent: s.wait.Agent, Error: s.wait.Error}
+				o := task.Overlay{ID: id, State: ledger.StateReady, Agent: s.wait.Agent, Error: s.wait.Error}
 				if s.delayed(now) {
 					o.State = ledger.StateSubmitted
 				}

@@ -4,10 +4,11 @@ import (
 	"iter"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 // A lease that is not in the log would be lost if its leader stopped responding. Such a lease is therefore
-// pinned, that is, written to the log (see [ledger.Pin]), once it has lasted pinAfterMillis. Short tasks thus
+// pinned, that is, written to the log (see [task.Pin]), once it has lasted pinAfterMillis. Short tasks thus
 // cost nothing. If the holder makes a reservation or extends the lease, the lease is pinned before the
 // request is acknowledged.
 //
@@ -18,7 +19,7 @@ const pinAfterMillis = 300
 
 // RestorePins reinstates the replicated leases after [Table.Lead]. Renewals are not in the log, so each lease
 // restarts with its full duration.
-func (d *Table) RestorePins(pins iter.Seq[ledger.Pin]) {
+func (d *Table) RestorePins(pins iter.Seq[task.Pin]) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now, offset := d.Now(), d.Offset()
@@ -44,13 +45,13 @@ func (d *Table) RestorePins(pins iter.Seq[ledger.Pin]) {
 
 // pin returns the command that replicates a slot's lease, and schedules a retry in case the command fails.
 // Call with the lock held.
-func (d *Table) pin(s *slot, nowMillis int64) *ledger.Pin {
+func (d *Table) pin(s *slot, nowMillis int64) *task.Pin {
 	if s.wait != nil {
 		s.wait.dropPin() // the ledger keeps one pin per task
 	}
 	l := &s.lease
 	l.pinAt, l.pinSent = nowMillis+ProposeAgainMs, true
-	c := &ledger.Pin{ID: s.brief.ID, Agent: l.Agent, Epoch: l.Epoch, HoldMillis: l.hold, AssignedMillis: l.Assigned + d.Offset()}
+	c := &task.Pin{ID: s.brief.ID, Agent: l.Agent, Epoch: l.Epoch, HoldMillis: l.hold, AssignedMillis: l.Assigned + d.Offset()}
 	if l.began != 0 {
 		c.StartedMillis = l.began + d.Offset()
 	}
@@ -58,13 +59,13 @@ func (d *Table) pin(s *slot, nowMillis int64) *ledger.Pin {
 }
 
 // PinForRenewal returns the pin that must commit before a renewal is acknowledged, or nil.
-func (d *Table) PinForRenewal(id ledger.TaskID, agent string, nowMillis int64) *ledger.Pin {
+func (d *Table) PinForRenewal(id ledger.TaskID, agent string, nowMillis int64) *task.Pin {
 	return d.pinIf(id, agent, nowMillis, func(s *slot) bool { return s.lease.hold > 0 || s.lease.Assigned+pinAfterMillis <= nowMillis })
 }
 
 // PinForReservation returns the pin that must commit before the task's holder is granted
 // a reservation, or nil.
-func (d *Table) PinForReservation(id ledger.TaskID, agent string, nowMillis int64) *ledger.Pin {
+func (d *Table) PinForReservation(id ledger.TaskID, agent string, nowMillis int64) *task.Pin {
 	d.Wrote(id, agent)
 	return d.pinIf(id, agent, nowMillis, func(*slot) bool { return true })
 }
@@ -83,7 +84,7 @@ const maxInFlightSuspects = 1024
 
 // PinIfInherited returns the pin of a lease whose task predates this term, or nil. With onlySuspects, it leaves out
 // the rest of a long backlog, which would otherwise cost a commit per lease.
-func (d *Table) PinIfInherited(id ledger.TaskID, agent string, onlySuspects bool, nowMillis int64) *ledger.Pin {
+func (d *Table) PinIfInherited(id ledger.TaskID, agent string, onlySuspects bool, nowMillis int64) *task.Pin {
 	return d.pinIf(id, agent, nowMillis, func(s *slot) bool {
 		if !s.old || !onlySuspects || s.brief.Attempts > 0 {
 			return s.old
@@ -93,7 +94,7 @@ func (d *Table) PinIfInherited(id ledger.TaskID, agent string, onlySuspects bool
 	})
 }
 
-func (d *Table) pinIf(id ledger.TaskID, agent string, nowMillis int64, needed func(*slot) bool) *ledger.Pin {
+func (d *Table) pinIf(id ledger.TaskID, agent string, nowMillis int64, needed func(*slot) bool) *task.Pin {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, ok := d.find(id)
@@ -110,7 +111,7 @@ func (d *Table) pinIf(id ledger.TaskID, agent string, nowMillis int64, needed fu
 }
 
 // Pinned records that a pin has committed.
-func (d *Table) Pinned(c *ledger.Pin) {
+func (d *Table) Pinned(c *task.Pin) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if i, ok := d.find(c.ID); ok {

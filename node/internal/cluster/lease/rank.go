@@ -18,7 +18,7 @@ const (
 type RankInputs struct {
 	Success float64 // success rate for the capability, starting from the declared rate
 	Load    float64 // the larger of the reported load and the used share of the concurrency limit
-	Trust   float64 // smoothed share of leases that the agent finished rather than lost
+	Trust   float64 // the trust score
 
 	SuccessBonus, TrustBonus float32 // added for uncertainty, so that an untried agent gets tasks
 	Good, Bad                float32 // the results behind Success

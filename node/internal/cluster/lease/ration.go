@@ -1,11 +1,7 @@
 package lease
 
-// The end of an attempt is never rejected, so tasks that keep being released, failing, expiring or sleeping could fill
-// the disk. While space is short, a task that has run before needs a credit to be queued again. Finished tasks earn
-// credits, so a backlog that can drain does so at full speed. Time earns a few, for trials. Unwritten releases need none.
-
 import (
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -30,11 +26,11 @@ const (
 
 type ration struct {
 	headroom   Headroom
-	spent      int                                         // of maxRationCredits
-	lastCredit int64                                       // when time last earned one
-	interval   int64                                       // until the next, in ms
-	served     int                                         // number of tasks taken from the lines
-	lines      [ledger.PriorityCritical + 1][]sched.Handle // by priority; may be stale
+	spent      int                                       // of maxRationCredits
+	lastCredit int64                                     // when time last earned one
+	interval   int64                                     // until the next, in ms
+	served     int                                       // number of tasks taken from the lines
+	lines      [task.PriorityCritical + 1][]sched.Handle // by priority; may be stale
 }
 
 func (r *ration) earn(credits int) { r.spent = max(r.spent-credits, 0) }
@@ -53,7 +49,7 @@ func (d *Table) SetHeadroom(h Headroom) {
 }
 
 // enqueueRationed is like enqueue for a task that an event has made ready.
-func (d *Table) enqueueRationed(i uint32, e *ledger.Event, out []Ready) []Ready {
+func (d *Table) enqueueRationed(i uint32, e *task.Event, out []Ready) []Ready {
 	r := &d.mu.ration
 	if r.headroom < HeadroomShort || e.From == 0 || e.Epoch == 0 {
 		return d.enqueue(i, out)

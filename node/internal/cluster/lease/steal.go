@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/sched"
 )
@@ -50,7 +51,7 @@ func (d *Table) Move(q *MoveRequest, node string, nowMillis int64) (moved []Wire
 		if d.pastDeadline(s, nowMillis) {
 			continue
 		}
-		c := &ledger.Steal{ID: x.ID, From: q.From, FromEpoch: x.Epoch, Agent: q.To, Node: node, FromLoad: thousandths(q.FromLoad), ToLoad: thousandths(q.ToLoad)}
+		c := &task.Steal{ID: x.ID, From: q.From, FromEpoch: x.Epoch, Agent: q.To, Node: node, FromLoad: thousandths(q.FromLoad), ToLoad: thousandths(q.ToLoad)}
 		g := WireGrant{ID: x.ID, LeaseMillis: b.LeaseMillis, Attempt: b.Attempts + 1, Logged: b.Logged, HasSteps: b.HasSteps, Isolation: b.Isolation}
 		if !b.Logged {
 			s.epoch, s.last = max(s.epoch+1, d.mu.term<<EpochTermShift|1), q.To
@@ -99,4 +100,4 @@ func (l *lease) From() string {
 	return l.stealInfo.From
 }
 
-func thousandths(load float64) uint32 { return uint32(min(max(load, 0), 1)*ledger.MaxLoad + 0.5) }
+func thousandths(load float64) uint32 { return uint32(min(max(load, 0), 1)*task.MaxLoad + 0.5) }

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 // suspended holds the tasks that wait for their steps. They may wait for months and outnumber all others, so they get no
@@ -53,7 +54,7 @@ func (x *suspended) Pop() any {
 }
 
 // update adds, changes or removes a task according to its new state.
-func (x *suspended) update(b *ledger.Brief) {
+func (x *suspended) update(b *task.Brief) {
 	if len(x.heap) > 0 {
 		if at := x.index.find(&b.ID); at != nil {
 			heap.Remove(x, int(*at))
@@ -85,9 +86,9 @@ func (x *suspended) due(cmds []ledger.Command, ledgerMillis int64) []ledger.Comm
 	for n := 0; n < maxDueAtOnce && len(x.heap) > 0 && x.heap[0].next <= ledgerMillis; n++ {
 		t := &x.heap[0]
 		if t.deadline > 0 && t.deadline <= ledgerMillis {
-			cmds = append(cmds, &ledger.Timeout{ID: t.id})
+			cmds = append(cmds, &task.Timeout{ID: t.id})
 		} else {
-			cmds = append(cmds, &ledger.Due{ID: t.id})
+			cmds = append(cmds, &task.Due{ID: t.id})
 		}
 		t.next = ledgerMillis + ProposeAgainMs
 		heap.Fix(x, 0)

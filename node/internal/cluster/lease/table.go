@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -28,8 +29,8 @@ type Table struct {
 	// and deadlines use ledger time.
 	Offset  func() int64
 	Why     func(capability, agent string) *Choice // explains the choice of an agent; called with the lock held
-	Class   func(*ledger.Brief) string             // returns a task's scheduling class; called with the lock held
-	Scoped  func(*ledger.Brief) string             // returns a task's capability with its fleet's scope, for Why
+	Class   func(*task.Brief) string               // returns a task's scheduling class; called with the lock held
+	Scoped  func(*task.Brief) string               // returns a task's capability with its fleet's scope, for Why
 	classes atomic.Uint32                          // number of calls of Reclassify
 	CanPin  atomic.Bool                            // true once the shard has ledger format 3, which pins require
 	Retried atomic.Int32                           // number of slots with failed attempts; if 0, retries.go takes a fast path
@@ -64,7 +65,7 @@ type Table struct {
 }
 
 // EpochTermShift is the bit offset of the raft term in an epoch.
-const EpochTermShift = ledger.EpochTermShift
+const EpochTermShift = task.EpochTermShift
 
 // Field widths of a scheduler handle: shard, generation, slot.
 const (
@@ -94,7 +95,7 @@ func (r *Ready) Position() sched.Position {
 type slot struct {
 	gen        uint32
 	classes    uint32 // Table.classes when the task was queued
-	brief      ledger.Brief
+	brief      task.Brief
 	epoch      uint64          // epoch of the latest lease
 	last       string          // holder of the latest lease
 	old        bool            // the task predates this term, so an earlier leader may have leased it
@@ -147,7 +148,7 @@ const (
 // NewTable returns the lease table for a shard. The table calls push with tasks as they become ready.
 func NewTable(shard uint32, push func([]Ready)) *Table {
 	d := &Table{shard: shard, push: push, Now: func() int64 { return 0 }, Why: func(string, string) *Choice { return nil }, Offset: func() int64 { return 0 },
-		Class: func(b *ledger.Brief) string { return b.Capability }}
+		Class: func(b *task.Brief) string { return b.Capability }}
 	d.Scoped, d.Unpacked = d.Class, defaultUnpacked
 	d.mu.lastSeen = map[ledger.TaskID]uint64{}
 	return d
@@ -163,12 +164,12 @@ func HandleShard(h sched.Handle) uint32 { return uint32(h >> (handleSlotBits + h
 
 // Lead loads the unfinished tasks at the start of a term. No leases are granted until [Table.Begin] or
 // [Table.Open]. It runs on the shard's goroutine, after all entries of earlier terms are applied.
-func (d *Table) Lead(term uint64, live func(func(ledger.Brief) bool)) {
+func (d *Table) Lead(term uint64, live func(func(task.Brief) bool)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.clear()
 	d.mu.term = term
-	live(func(b ledger.Brief) bool {
+	live(func(b task.Brief) bool {
 		if b.Suspended {
 			d.mu.suspended.update(&b)
 			return true
@@ -342,7 +343,7 @@ func (d *Table) ready(i uint32) Ready {
 
 // put creates or updates the slot of an open task. The caller must rearm the slot's timer after its
 // own changes.
-func (d *Table) put(b *ledger.Brief) uint32 {
+func (d *Table) put(b *task.Brief) uint32 {
 	m := &d.mu
 	if i, ok := m.packed.find(&b.ID); ok {
 		d.unpack(i)
@@ -395,7 +396,7 @@ func (d *Table) drop(i uint32) {
 }
 
 // Applied updates the table from ledger events. The shard's goroutine calls it in log order.
-func (d *Table) Applied(events []ledger.Event) {
+func (d *Table) Applied(events []task.Event) {
 	d.mu.Lock()
 	if d.mu.term == 0 {
 		d.mu.Unlock()
@@ -426,7 +427,8 @@ func (d *Table) Applied(events []ledger.Event) {
 			continue
 		}
 		var was lease
-		if e.Handoff != nil {
+		keeps := e.Handoff != nil || s.lease.Delegated()
+		if keeps {
 			was = s.lease
 		}
 		if s.affinity != nil && s.lease.began != 0 { // the agent has served the task's key
@@ -448,7 +450,7 @@ func (d *Table) Applied(events []ledger.Event) {
 		}
 		if !d.watch(i) {
 			d.rearm(i)
-		} else if e.Handoff != nil && was.Epoch == s.lease.Epoch && was.Agent == s.lease.Agent {
+		} else if keeps && was.Epoch == s.lease.Epoch && was.Agent == s.lease.Agent {
 			s.lease = was // handoff offers and replies leave the sender's lease unchanged
 			d.rearm(i)
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 // Every console page, metrics scrape and status request counts the table, and must not read a whole backlog for that.
@@ -29,7 +30,7 @@ type cohortKey struct {
 }
 
 // waitingSince returns when a task began to wait for an agent or an approver.
-func waitingSince(b *ledger.Brief) int64 {
+func waitingSince(b *task.Brief) int64 {
 	if b.State == ledger.StateReady {
 		return b.ReadyMillis
 	}

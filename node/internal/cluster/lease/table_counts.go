@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 // TableCounts holds a lease table's task counts for one capability.
@@ -115,7 +116,7 @@ func (c *TableCounts) add(s *slot, tasks int, nowMillis int64) {
 // read. One visit stands for a number of tasks with the same fleet, capability and state, and receives the oldest, unless
 // differ is true for the first and the last time at which they began to wait. Both functions run with the table's lock,
 // and visit must not retain the brief.
-func (d *Table) EachWaiting(differ func(oldest, newest int64) bool, visit func(b *ledger.Brief, tasks int)) (read int) {
+func (d *Table) EachWaiting(differ func(oldest, newest int64) bool, visit func(b *task.Brief, tasks int)) (read int) {
 	now := d.Now()
 	scan := cohortScan{differ: differ, visit: func(s *slot, tasks int) {
 		offered := s.brief.State == ledger.StateReady && !s.delayed(now) && !s.brief.Self

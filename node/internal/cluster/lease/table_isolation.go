@@ -2,6 +2,7 @@ package lease
 
 import (
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -32,7 +33,7 @@ func (d *Table) DequeueIsolated(id ledger.TaskID, caps []string) (sched.Handle, 
 		return 0, false
 	}
 	s := d.mu.slots[i]
-	available := s.waits() && !s.isAside() && s.brief.Isolation != ledger.IsolationNone
+	available := s.waits() && !s.isAside() && s.brief.Isolation != task.IsolationNone
 	if !available || !sched.Matches(caps, d.Class(&s.brief)) {
 		return 0, false
 	}

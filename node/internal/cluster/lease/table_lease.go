@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -20,10 +21,10 @@ type Grant struct {
 	HasSteps       bool // the task must be read from the leader, because a replica may lack its latest steps
 	Repeated       bool // the task keeps being released; set only on the leader
 	Handed         bool // a handoff has ended the sender's lease, so it is too late to refuse the task for an isolation
-	Isolation      ledger.Isolation
-	Priority       ledger.Priority // set by the holder's node
-	Parent         ledger.TaskID   // set by the holder's node; zero: none
-	DelayMillis    int64           // once the lease is returned, how long its task stays out of the queue
+	Isolation      task.Isolation
+	Priority       task.Priority // set by the holder's node
+	Parent         ledger.TaskID // set by the holder's node; zero: none
+	DelayMillis    int64         // once the lease is returned, how long its task stays out of the queue
 }
 
 // LeaseTo leases the tasks that the handles refer to, to an agent connected to the given node. It skips stale
@@ -227,10 +228,10 @@ func (d *Table) GiveBack(id ledger.TaskID, epoch uint64) (c ledger.Command, done
 	}
 	if s := d.mu.slots[i]; s.brief.Logged {
 		defer d.mu.Unlock()
-		return &ledger.Release{ID: id, Agent: s.lease.Agent, Epoch: epoch}, true
+		return &task.Release{ID: id, Agent: s.lease.Agent, Epoch: epoch}, true
 	} else if s.lease.pinSent {
 		defer d.mu.Unlock()
-		return &ledger.Unpin{ID: id, Agent: s.lease.Agent, Epoch: epoch}, true
+		return &task.Unpin{ID: id, Agent: s.lease.Agent, Epoch: epoch}, true
 	}
 	if s := d.mu.slots[i]; s.lease.requeueAt > 0 {
 		defer d.mu.Unlock()
@@ -277,7 +278,7 @@ func (d *Table) AdmitSettlement(id ledger.TaskID, agent string, epoch uint64, no
 	return s.lease.Assigned + d.Offset(), started + d.Offset(), s.lease.From(), v
 }
 
-// AdmitLate validates a completion whose lease has expired; see [ledger.Tasks.AcceptsLate]. If no newer lease was
+// AdmitLate validates a completion whose lease has expired; see [task.Tasks.AcceptsLate]. If no newer lease was
 // granted, it keeps the task out of the queue while the completion commits.
 func (d *Table) AdmitLate(id ledger.TaskID, epoch uint64, nowMillis int64) ClaimVerdict {
 	d.mu.Lock()
@@ -326,7 +327,7 @@ func (d *Table) Lost(agent string) []ledger.Command {
 		}
 		for at := h.first; at != 0; at = d.mu.slots[at-1].next {
 			if s := d.mu.slots[at-1]; s.lease.Agent == agent && !s.ending && !s.lease.unproven {
-				cmds = append(cmds, &ledger.Expire{ID: s.brief.ID, Agent: agent, Epoch: s.lease.Epoch, Reason: ledger.ReasonAgentLost})
+				cmds = append(cmds, &task.Expire{ID: s.brief.ID, Agent: agent, Epoch: s.lease.Epoch, Reason: task.ReasonAgentLost})
 			}
 		}
 	}
@@ -336,12 +337,12 @@ func (d *Table) Lost(agent string) []ledger.Command {
 
 // QueuedTask returns a handle's task and its last holder, or zero values if the task is not
 // queued.
-func (d *Table) QueuedTask(h sched.Handle) (b ledger.Brief, last string) {
+func (d *Table) QueuedTask(h sched.Handle) (b task.Brief, last string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, ok := d.slotOf(h)
 	if !ok || !d.mu.slots[i].waits() {
-		return ledger.Brief{}, ""
+		return task.Brief{}, ""
 	}
 	return d.mu.slots[i].brief, d.mu.slots[i].last
 }

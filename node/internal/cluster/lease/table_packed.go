@@ -1,8 +1,6 @@
 package lease
 
-import (
-	"github.com/quorate/quorate/ledger"
-)
+import "github.com/quorate/quorate/ledger/task"
 
 // A slot takes over 400 bytes, mostly for a lease that a waiting task does not have. Once a table has a backlog, it
 // packs the slots of waiting tasks into 56 bytes. Invariants:
@@ -14,7 +12,7 @@ import (
 
 // packedSlot is a slot without a lease. A free one has only a generation.
 type packedSlot struct {
-	brief   ledger.PackedBrief
+	brief   task.PackedBrief
 	queued  uint32 // low bits of slot.queued, which only explains a position in the queue
 	next    uint32 // see table_packed_index.go
 	gen     uint32
@@ -49,7 +47,7 @@ type packedSlots struct {
 	history map[uint32]*slotHistory // by slot; only if it differs from plainHistory
 	buckets []uint32                // see table_packed_index.go
 	indexed int                     // slots in buckets
-	packer  ledger.BriefPacker
+	packer  task.BriefPacker
 	loose   []uint32 // slots to pack at the next tick, if they still wait
 	spare   []*slot
 	cohorts [][]cohort // by span; nil: not known. See table_cohorts.go

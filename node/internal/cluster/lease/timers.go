@@ -1,6 +1,9 @@
 package lease
 
-import "github.com/quorate/quorate/ledger"
+import (
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
+)
 
 // attemptSlackMillis delays the end of an overdue attempt, so that a worker that
 // enforces the limit itself reports first.
@@ -9,7 +12,7 @@ const attemptSlackMillis = 1_000
 // attemptDeadline returns when the current attempt exceeds its time limit, or 0. The limit is measured from
 // the holder's start report or, if there is none yet, from the grant.
 func (s *slot) attemptDeadline(offset int64) int64 {
-	if s.brief.AttemptMillis == 0 || s.lease.Agent == "" {
+	if s.brief.AttemptMillis == 0 || s.lease.Agent == "" || s.lease.Delegated() {
 		return 0
 	}
 	if s.lease.granted == 0 { // converted once, so that a later clock jump does not shorten the attempt
@@ -42,7 +45,7 @@ func (d *Table) rearm(i uint32) {
 	} else if s.brief.State == ledger.StateSubmitted {
 		ledgerTime(s.brief.NotBeforeMillis)
 	}
-	ledgerTime(s.brief.DeadlineMillis)
+	ledgerTime(s.deadline())
 	if s.waits() {
 		ledgerTime(raiseAt(&s.brief, s.raised))
 	}
@@ -79,8 +82,8 @@ func (d *Table) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed)
 		propose := func(c ledger.Command) { cmds, s.nextTry = append(cmds, c), nowMillis+ProposeAgainMs }
 		switch {
 		case s.nextTry > nowMillis:
-		case passed(b.DeadlineMillis, ledgerMillis):
-			propose(&ledger.Timeout{ID: b.ID})
+		case passed(s.deadline(), ledgerMillis):
+			propose(&task.Timeout{ID: b.ID})
 		case s.deferred:
 			s.deferred = false
 			if b.State == ledger.StateReady && l.Agent == "" && !s.leasing {
@@ -91,9 +94,9 @@ func (d *Table) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed)
 		case l.unproven && !s.ending && l.Expires+leaseSlackMs <= nowMillis:
 			back = d.expireUnproven(i, nowMillis, back)
 		case l.Agent != "" && l.Expires+leaseSlackMs <= nowMillis:
-			propose(&ledger.Expire{ID: b.ID, Agent: l.Agent, Epoch: l.Epoch, Reason: ledger.ReasonLeaseExpired})
+			propose(&task.Expire{ID: b.ID, Agent: l.Agent, Epoch: l.Epoch, Reason: task.ReasonLeaseExpired})
 		case passed(s.attemptDeadline(offset), nowMillis):
-			propose(&ledger.Expire{ID: b.ID, Agent: l.Agent, Epoch: l.Epoch, Reason: ledger.ReasonAttemptTimeout})
+			propose(&task.Expire{ID: b.ID, Agent: l.Agent, Epoch: l.Epoch, Reason: task.ReasonAttemptTimeout})
 		case l.Agent != "" && !l.confirmed && l.confirmBy <= nowMillis && !s.ending:
 			asks = append(asks, Unconfirmed{ID: b.ID, Node: l.node, Epoch: l.Epoch})
 			l.confirmBy = nowMillis + confirmMillis
@@ -106,7 +109,7 @@ func (d *Table) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed)
 			cmds = append(cmds, d.pin(s, nowMillis))
 		case b.State == ledger.StateSubmitted && passed(b.NotBeforeMillis, ledgerMillis):
 			if !d.postpone(i, nowMillis) {
-				propose(&ledger.Due{ID: b.ID})
+				propose(&task.Due{ID: b.ID})
 			}
 		default:
 			if r, ok := d.raise(i, ledgerMillis); ok {

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -10,8 +11,8 @@ import (
 
 // raiseAt returns when a task that has had the given number of priority boosts gets its next one, or 0 if it
 // gets no more.
-func raiseAt(b *ledger.Brief, raised uint8) int64 {
-	if b.DeadlineMillis == 0 || raised >= uint8(ledger.PriorityCritical-b.Priority) {
+func raiseAt(b *task.Brief, raised uint8) int64 {
+	if b.DeadlineMillis == 0 || raised >= uint8(task.PriorityCritical-b.Priority) {
 		return 0
 	}
 	window := max(b.DeadlineMillis-max(b.CreatedMillis, b.NotBeforeMillis), 0)
@@ -19,7 +20,7 @@ func raiseAt(b *ledger.Brief, raised uint8) int64 {
 }
 
 // raises returns the number of bands that a task has gained by nowMillis.
-func raises(b *ledger.Brief, nowMillis int64) (n uint8) {
+func raises(b *task.Brief, nowMillis int64) (n uint8) {
 	for at := raiseAt(b, 0); at > 0 && at <= nowMillis; at = raiseAt(b, n) {
 		n++
 	}
@@ -28,8 +29,8 @@ func raises(b *ledger.Brief, nowMillis int64) (n uint8) {
 
 // band returns the slot's effective priority band.
 func (s *slot) band() sched.Band {
-	if s.turn() == turnLast && s.brief.Priority != ledger.PriorityCritical {
-		return sched.Band(ledger.PriorityLow)
+	if s.turn() == turnLast && s.brief.Priority != task.PriorityCritical {
+		return sched.Band(task.PriorityLow)
 	}
 	return sched.Band(uint8(s.brief.Priority) + s.raised)
 }

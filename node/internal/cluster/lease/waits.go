@@ -1,13 +1,5 @@
 package lease
 
-// A task that waits for something outside the cluster is leased and released again and again. Once the unfinished tasks
-// of a group have been released stallReleases times in all, the group is stalled, and three things change:
-//
-//   - A release is not written to the log. The task stays ready there, and this table keeps it out of the queue. Its
-//     wait pin tells the next leader (waits_pins.go).
-//   - Tasks whose delays have ended enter the queue a few at a time, so that other tasks get a worker (waits_line.go).
-//   - Tasks whose leases must be in the log are tried less often on a small disk (waits_backoff.go).
-
 import (
 	"bytes"
 	"strings"
@@ -15,6 +7,7 @@ import (
 	"unique"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -29,14 +22,14 @@ type waits struct {
 	groups    map[groupKey]*waitGroup
 	backedOff map[*waitGroup]struct{} // the groups with postponed tasks
 	lined     map[*waitGroup]struct{} // the groups with tasks that yield or wait in line
-	pins      []*ledger.Pin           // wait pins to propose by pinsDue
+	pins      []*task.Pin             // wait pins to propose by pinsDue
 	pinsDue   int64
 	hasPins   atomic.Bool // read without the lock
 }
 
 type groupKey struct {
 	taskClass
-	priority ledger.Priority
+	priority task.Priority
 }
 
 func (s *slot) groupKey() groupKey {
@@ -68,8 +61,8 @@ type wait struct {
 	unwritten  bool
 	tookMillis int64 // duration of its attempt
 
-	pin       *ledger.Pin // nil: the log has no open wait pin
-	pinned    bool        // pin has committed
+	pin       *task.Pin // nil: the log has no open wait pin
+	pinned    bool      // pin has committed
 	turn      turn
 	offerEnds int64 // 0: the task is not offered
 	backoff   int64 // time until which the task may be postponed; 0: it may not
@@ -86,17 +79,17 @@ type Deferral struct {
 
 // Released is the result of [Table.Release].
 type Released struct {
-	Unwritten bool        // the lease has ended, and the command must not be proposed
-	Replayed  bool        // it had ended before
-	Pin       *ledger.Pin // if not nil, it must commit before the release is acknowledged
+	Unwritten bool      // the lease has ended, and the command must not be proposed
+	Replayed  bool      // it had ended before
+	Pin       *task.Pin // if not nil, it must commit before the release is acknowledged
 }
 
 // Release counts a release, and applies it if it need not be written. It requires ledger format 5.
-func (d *Table) Release(c *ledger.EndAttempt, nowMillis int64) Released {
+func (d *Table) Release(c *task.EndAttempt, nowMillis int64) Released {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, ok := d.find(c.ID)
-	if !ok || c.Observed != ledger.ObservedRelease {
+	if !ok || c.Observed != task.ObservedRelease {
 		return Released{}
 	}
 	s := d.mu.slots[i]
@@ -130,11 +123,11 @@ func (d *Table) Release(c *ledger.EndAttempt, nowMillis int64) Released {
 }
 
 // deferredByNode reports whether a budget or a provider's outage caused a release. Nodes read its error from the log.
-func deferredByNode(c *ledger.EndAttempt) bool {
+func deferredByNode(c *task.EndAttempt) bool {
 	return c.Throttled || strings.Contains(c.Error, "(deferred: ") || strings.Contains(c.Error, " is exhausted: the limit is ")
 }
 
-func fitsInMemory(c *ledger.EndAttempt) bool {
+func fitsInMemory(c *task.EndAttempt) bool {
 	return c.DelayMillis <= maxUnwrittenMillis && len(c.Result) <= maxUnwrittenBytes
 }
 
@@ -229,7 +222,7 @@ func (d *Table) forgetWait(s *slot) {
 const followersPerFinish = 4
 
 // waitApplied updates a task's wait before an event changes its slot. It appends the tasks to queue to out.
-func (d *Table) waitApplied(e *ledger.Event, out []Ready) []Ready {
+func (d *Table) waitApplied(e *task.Event, out []Ready) []Ready {
 	i, ok := d.find(e.ID)
 	if !ok || d.mu.slots[i].wait == nil {
 		return out

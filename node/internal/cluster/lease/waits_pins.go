@@ -1,15 +1,9 @@
 package lease
 
-// A wait pin is a [ledger.Pin] with a negative AssignedMillis. It is written once for a run of unwritten releases, and
-// makes the next leader keep the task out of the queue for HoldMillis. If that is at least the task's lease duration, it
-// protects the task's later leases as their own pins would, so they need none.
-//
-//   - Its epoch is one above that of a released lease, and is never granted. It thus replaces that lease's pin.
-//   - StartedMillis is the duration of that attempt.
-//   - AssignedMillis is openWait, or the negated ledger time at which the delay ends. A new leader writes that time, or a
-//     node that restarts often would never reach it.
-
-import "github.com/quorate/quorate/ledger"
+import (
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
+)
 
 const (
 	openWait = -1
@@ -19,7 +13,7 @@ const (
 )
 
 // pinWait makes sure that a wait pin covers the release of the current lease. It returns the pin to commit now, or nil.
-func (d *Table) pinWait(s *slot, delayMillis, nowMillis int64) *ledger.Pin {
+func (d *Table) pinWait(s *slot, delayMillis, nowMillis int64) *task.Pin {
 	w, x := s.wait, &d.mu.waits
 	hold := delayMillis
 	if s.lease.pinSent && s.brief.LeaseMillis <= maxUnwrittenMillis {
@@ -32,7 +26,7 @@ func (d *Table) pinWait(s *slot, delayMillis, nowMillis int64) *ledger.Pin {
 		return w.uncommittedPin()
 	}
 	s.epoch++
-	w.pin = &ledger.Pin{ID: s.brief.ID, Agent: w.Agent, Epoch: s.epoch, HoldMillis: hold, AssignedMillis: openWait, StartedMillis: w.tookMillis}
+	w.pin = &task.Pin{ID: s.brief.ID, Agent: w.Agent, Epoch: s.epoch, HoldMillis: hold, AssignedMillis: openWait, StartedMillis: w.tookMillis}
 	w.pinned = false
 	isNew := w.releases == 1 && !s.lease.pinSent
 	if !isNew || hold > lazyPinMillis || len(x.pins) > 0 {
@@ -42,7 +36,7 @@ func (d *Table) pinWait(s *slot, delayMillis, nowMillis int64) *ledger.Pin {
 	return nil
 }
 
-func (w *wait) uncommittedPin() *ledger.Pin {
+func (w *wait) uncommittedPin() *task.Pin {
 	if w.pinned {
 		return nil
 	}
@@ -59,13 +53,13 @@ func (s *slot) covered() bool {
 	return s.wait != nil && s.wait.pinned && s.wait.pin.HoldMillis >= s.brief.LeaseMillis
 }
 
-func (x *waits) proposeBy(p *ledger.Pin, millis int64) {
+func (x *waits) proposeBy(p *task.Pin, millis int64) {
 	x.pins = append(x.pins, p)
 	x.pinsDue = millis
 	x.hasPins.Store(true)
 }
 
-func (x *waits) takePins() []*ledger.Pin {
+func (x *waits) takePins() []*task.Pin {
 	pins := x.pins
 	x.pins = nil
 	x.hasPins.Store(false)
@@ -84,7 +78,7 @@ func (x *waits) duePins(cmds []ledger.Command, nowMillis int64) []ledger.Command
 
 // LazyPin returns a wait pin to propose together with other commands, or nil. Pass it to [Table.Pinned] once it has
 // committed.
-func (d *Table) LazyPin() *ledger.Pin {
+func (d *Table) LazyPin() *task.Pin {
 	if !d.mu.waits.hasPins.Load() {
 		return nil
 	}
@@ -97,7 +91,7 @@ func (d *Table) LazyPin() *ledger.Pin {
 }
 
 // restoreWait restarts the delay of a wait pin from an earlier term.
-func (d *Table) restoreWait(p ledger.Pin, nowMillis int64) {
+func (d *Table) restoreWait(p task.Pin, nowMillis int64) {
 	i, ok := d.find(p.ID)
 	if !ok || !d.mu.slots[i].waits() || p.Epoch <= d.mu.slots[i].brief.Epoch {
 		return

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 // scanBatch is the number of slots scanned per lock acquisition.
@@ -19,7 +20,7 @@ type QueueAhead struct {
 	Rationed    bool  // the task waits for disk space
 	Postponed   bool  // the task's delay was extended, because many tasks keep being released
 
-	Isolation ledger.Isolation
+	Isolation task.Isolation
 }
 
 // Ahead returns the queue position of a task. The count leaves out the leases that go to the oldest task.
@@ -79,7 +80,7 @@ func (d *Table) LeaderTerm() uint64 {
 }
 
 // BriefOf returns the summary of an open task.
-func (d *Table) BriefOf(id ledger.TaskID) (b ledger.Brief, ok bool) {
+func (d *Table) BriefOf(id ledger.TaskID) (b task.Brief, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, ok := d.find(id)

@@ -1,6 +1,9 @@
 package lease
 
-import "github.com/quorate/quorate/ledger"
+import (
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
+)
 
 // Witness is a copy of a lease held by an agent without a session. Such an agent reports a lease
 // only when it renews or finishes it. Until then only its node and the shard leader know the lease,
@@ -21,7 +24,7 @@ func (h *Holdings) Witness(list []Witness) {
 	defer h.mu.Unlock()
 	for _, x := range list {
 		if x.Released {
-			h.dropWitness(&ledger.Event{Brief: ledger.Brief{ID: x.ID, Epoch: x.Epoch}})
+			h.dropWitness(&task.Event{Brief: task.Brief{ID: x.ID, Epoch: x.Epoch}})
 			if held := h.of(x.ID); held != nil && held.epoch <= x.Epoch {
 				h.forget(x.ID, held)
 			}
@@ -65,7 +68,7 @@ func (h *Holdings) WitnessedOf(shard uint32) (out []Report) {
 }
 
 // dropWitness removes the copy of a lease that the event e has ended. Call with the lock held.
-func (h *Holdings) dropWitness(e *ledger.Event) {
+func (h *Holdings) dropWitness(e *task.Event) {
 	if x, ok := h.mu.witnessed[e.ID]; ok && (e.State.Terminal() || e.Epoch >= x.Epoch) {
 		delete(h.mu.witnessed, e.ID)
 	}
@@ -75,7 +78,7 @@ func (h *Holdings) dropWitness(e *ledger.Event) {
 func (h *Holdings) DropWitness(id ledger.TaskID, epoch uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.dropWitness(&ledger.Event{Brief: ledger.Brief{ID: id, Epoch: epoch}})
+	h.dropWitness(&task.Event{Brief: task.Brief{ID: id, Epoch: epoch}})
 }
 
 // HasWitness reports whether this node has a copy of a task's lease.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 )
 
 // MaxRestores bounds the history so that it fits into one ledger document.
@@ -21,11 +21,11 @@ type Restore struct {
 // History lists the restores that led to a cluster, oldest first.
 type History []Restore
 
-const historyDocument = ledger.ClassRestore + "/history"
+const historyDocument = control.ClassRestore + "/history"
 
 // Read returns the history stored in a control shard.
-func Read(c *ledger.Control) (h History, err error) {
-	for _, d := range c.Documents(ledger.ClassRestore) {
+func Read(c *control.Control) (h History, err error) {
+	for _, d := range c.Documents(control.ClassRestore) {
 		if d.Name != historyDocument {
 			continue
 		}
@@ -37,13 +37,13 @@ func Read(c *ledger.Control) (h History, err error) {
 }
 
 // Extend returns the command that stores h with one more restore.
-func (h History) Extend(clusterID [16]byte, last []uint64) (*ledger.DocumentPut, error) {
+func (h History) Extend(clusterID [16]byte, last []uint64) (*control.DocumentPut, error) {
 	h = append(slices.Clone(h), Restore{"-" + hex.EncodeToString(clusterID[:8]), last})
 	if len(h) > MaxRestores {
 		h = slices.Delete(h, 1, 2) // keep the first entry, which marks where event IDs start to have a suffix
 	}
 	text, err := json.Marshal(h)
-	return &ledger.DocumentPut{Name: historyDocument, Text: text}, err
+	return &control.DocumentPut{Name: historyDocument, Text: text}, err
 }
 
 // Suffix returns the event ID suffix of the cluster that wrote a log entry, or "" for the original cluster.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 // Salvage describes a shard whose log lost acknowledged entries, in a cluster that keeps its ID and members.
@@ -20,7 +21,7 @@ type Salvage struct {
 // current time and precedes every new command. Every ledger format can apply them, and a repetition is harmless.
 func (s Salvage) Commands() [][]byte {
 	c := ledger.ClusterRestored{ClusterID: s.ClusterID, Name: "salvaged", Shards: s.Shards,
-		EpochFloor: (s.LastTerm+1)<<ledger.EpochTermShift - 1, Source: fmt.Sprintf("log salvaged up to index %d", s.Kept)}
+		EpochFloor: (s.LastTerm+1)<<task.EpochTermShift - 1, Source: fmt.Sprintf("log salvaged up to index %d", s.Kept)}
 	// Before format 4, the command is rejected unless it has members. A task shard ignores them, but the control shard
 	// would replace its own.
 	if s.Shard != ledger.ControlShard {
@@ -28,7 +29,7 @@ func (s Salvage) Commands() [][]byte {
 	}
 	var list [][]byte
 	if s.Shard != ledger.ControlShard && len(s.Generations) > 1 { // the lost entries may include a fence
-		for _, x := range (&ledger.Fence{Generations: s.Generations}).InFormat(ledger.Format4) {
+		for _, x := range (&task.Fence{Generations: s.Generations}).InFormat(ledger.Format4) {
 			list = append(list, x.Append(nil))
 		}
 	}
@@ -39,7 +40,7 @@ func (s Salvage) Commands() [][]byte {
 func SalvageSuffix(losses []ledger.Loss, index uint64) string {
 	for _, l := range slices.Backward(losses) {
 		if l.Salvaged && index >= l.Index {
-			return fmt.Sprintf("-%x", l.EpochFloor>>ledger.EpochTermShift)
+			return fmt.Sprintf("-%x", l.EpochFloor>>task.EpochTermShift)
 		}
 	}
 	return ""

@@ -3,7 +3,7 @@ package lineage
 import (
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 // Two restores of one backup cannot coordinate except through the clock, so a restored shard's first raft
@@ -13,7 +13,7 @@ const (
 	originMillis = 1735689600000 // 2025-01-01 UTC
 	tickMillis   = 250
 	// maxClockTerm keeps epochs exact in JavaScript numbers. The clock reaches it in 2090.
-	maxClockTerm = 1<<(53-ledger.EpochTermShift) - 1<<28
+	maxClockTerm = 1<<(53-task.EpochTermShift) - 1<<28
 
 	fallbackGap  = 1 << 20 // more elections than a shard sees in its life
 	fallbackSpan = 1 << 24 // ticks: 48 days

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cluster/streak"
 )
 
 // Values of the quota label.
@@ -106,6 +107,26 @@ func (m *Meter) DeniedIn(fleet string, c api.Caller, operation string, err error
 	if ok && (e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden || e.Code == "too_many_wrong_tokens") && m.recent.add(e) {
 		m.record(fleet, c, operation, "", e)
 	}
+}
+
+// NotAuthenticated adds a request to a streak if err rejects its token or role. A single such request is often a typing
+// mistake, so it is not final.
+func (m *Meter) NotAuthenticated(c api.Caller, err error) {
+	const communicationLayer = 2
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Layer == communicationLayer {
+		cause := text.Header(c.Name, maxLoggedBytes) + " got " + causeOf(e)
+		m.Streaks.Fail(streak.Key{Kind: streak.Request, Fleet: c.Fleet}, streak.Failure{Millis: m.r.LedgerMillis(), Serial: m.r.Random(), Cause: cause})
+	}
+}
+
+// RefusedByRule adds a task that the rules have refused to the streak of its capability.
+func (m *Meter) RefusedByRule(fleet, capability string, e *api.Error) {
+	key := streak.Key{Kind: streak.Submission, Fleet: fleet, Subject: capability}
+	m.Streaks.Fail(key, streak.Failure{Millis: m.r.LedgerMillis(), Serial: m.r.Random(), Cause: causeOf(e), Final: true})
+}
+
+func causeOf(e *api.Error) string {
+	return e.Code + ": " + text.Header(text.Redact(e.Detail), maxLoggedBytes)
 }
 
 // OverQuota counts and logs a task that exceeded one of its fleet's quotas.

@@ -5,22 +5,28 @@ import (
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/cluster/streak"
 )
 
 // MaxFleets limits the fleets that have their own label value.
 const MaxFleets = 100
 
 // Other is the label value of all other fleets, and of callers without a fleet.
-const Other = ledger.EveryFleet
+const Other = control.EveryFleet
 
 // Meter holds a node's counters by fleet.
 type Meter struct {
 	r       *route.Router
 	byFleet atomic.Pointer[map[string]*series] // copy-on-write; includes Other
 	recent  recentErrors
+
+	Streaks streak.Recorder // recent failures, for the health checks
 }
 
 // series holds the counters of one label value.
@@ -68,7 +74,7 @@ func (m *Meter) TasksReloaded(uint32) {}
 
 // TasksChanged counts the tasks that were created or finished. Only the shard's leader counts them, so that the sum
 // over all nodes is the cluster's total.
-func (m *Meter) TasksChanged(shard uint32, events []ledger.Event) {
+func (m *Meter) TasksChanged(shard uint32, events []task.Event) {
 	if id, _ := m.r.Leaders.Of(shard); id != m.r.ID.RaftID {
 		return
 	}
@@ -107,11 +113,11 @@ func (m *Meter) Describe(ch chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (m *Meter) Collect(ch chan<- prometheus.Metric) {
 	all := *m.byFleet.Load()
-	waiting := map[string]ledger.Waiting{}
+	waiting := map[string]task.Waiting{}
 	stored := map[*series]int64{}
 	for shard := range m.r.LedHere() {
 		if machine := m.r.TaskShard(shard); machine != nil {
-			machine.View(func(t *ledger.Tasks) {
+			machine.View(func(t *task.Tasks) {
 				for name, bytes := range t.StoredBytes() {
 					stored[m.of(name)] += bytes
 				}
@@ -121,7 +127,7 @@ func (m *Meter) Collect(ch chan<- prometheus.Metric) {
 			if all[name] == nil {
 				name = Other
 			}
-			waiting[name] = ledger.Waiting{Tasks: waiting[name].Tasks + w.Tasks, Bytes: waiting[name].Bytes + w.Bytes}
+			waiting[name] = task.Waiting{Tasks: waiting[name].Tasks + w.Tasks, Bytes: waiting[name].Bytes + w.Bytes}
 		}
 	}
 	for name, s := range all {
@@ -149,12 +155,12 @@ func (m *Meter) Collect(ch chan<- prometheus.Metric) {
 
 // Waiting returns the tasks that wait in a shard that this node leads, for one fleet or, if fleet is empty, for all.
 // While a new leader recovers the leases, leased tasks count as waiting.
-func Waiting(r *route.Router, shard uint32, fleet string) (byFleet map[string]ledger.Waiting) {
+func Waiting(r *route.Router, shard uint32, fleet string) (byFleet map[string]task.Waiting) {
 	machine, leases := r.TaskShard(shard), r.LeaseTable(shard)
 	if machine == nil || leases == nil {
 		return nil
 	}
 	leased, _ := leases.Held(math.MaxInt)
-	machine.View(func(t *ledger.Tasks) { byFleet = t.Waiting(fleet, leased) })
+	machine.View(func(t *task.Tasks) { byFleet = t.Waiting(fleet, leased) })
 	return byFleet
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -16,19 +17,44 @@ import (
 
 // Special values for the expected revision of a write. Any other value must equal the stored [Item.Revision].
 const (
-	Create = ledger.NoRevision  // the resource must not exist
-	Any    = ledger.AnyRevision // unconditional
+	Create = control.NoRevision  // the resource must not exist
+	Any    = control.AnyRevision // unconditional
 )
 
 // Kind reads and writes the resources of one kind, whose values have type T.
 type Kind[T any] struct {
+	// Get returns one resource, or the error resource_not_found.
+	Get func(ctx context.Context, fleet, name string) (Item[T], error)
+	// List returns a fleet's resources, sorted by name. If fleet is empty, List returns the resources of all
+	// fleets and the cluster-wide ones, sorted by fleet and then by name.
+	List func(ctx context.Context, fleet string) ([]Item[T], error)
+	// Put stores a resource on behalf of the caller in ctx and returns its new revision. It returns the error
+	// revision_conflict if the stored revision is not w.Expect.
+	Put func(ctx context.Context, w Write[T]) (revision uint64, err error)
+	// Delete deletes a resource if its stored revision equals expect. Pass Any to skip that check.
+	Delete func(ctx context.Context, fleet, name string, expect uint64) error
+	// Secret decrypts an item's secret. It returns nil if the item has none. If a key rotation has finished since
+	// the item was read, the caller must read the item again first.
+	Secret func(item Item[T]) ([]byte, error)
+	// Watch calls fn with all resources of the kind whenever they change in the local replica, and when the
+	// replica is loaded. Resources that cannot be decoded are omitted and reported in err; if the resources
+	// restrict access, fn must then deny it. See [route.ControlMachine.Watch] for the rules that fn must follow.
+	Watch func(fn func(all []Item[T], err error))
+}
+
+// methods implements the functions of a Kind. Methods of Kind itself would be compiled again in each of the many packages
+// that can reach one.
+type methods[T any] struct {
 	store *Store
 	name  string
 }
 
 // NewKind returns the kind with the given name, which appears in errors and audit records and must
 // never change.
-func NewKind[T any](s *Store, name string) Kind[T] { return Kind[T]{s, name} }
+func NewKind[T any](s *Store, name string) Kind[T] {
+	k := methods[T]{s, name}
+	return Kind[T]{Get: k.get, List: k.list, Put: k.put, Delete: k.delete, Secret: k.secret, Watch: k.watch}
+}
 
 // Item is a stored resource.
 type Item[T any] struct {
@@ -40,7 +66,7 @@ type Item[T any] struct {
 	By        string
 	UpdatedAt time.Time
 
-	stored *ledger.Resource
+	stored *control.Resource
 }
 
 // Write creates or replaces a resource.
@@ -52,11 +78,11 @@ type Write[T any] struct {
 	KeepSecret  bool   // keep the stored secret; Secret must be empty
 }
 
-func (k Kind[T]) id(fleet, name string) ledger.ResourceID {
-	return ledger.ResourceID{Kind: k.name, Fleet: fleet, Name: name}
+func (k methods[T]) id(fleet, name string) control.ResourceID {
+	return control.ResourceID{Kind: k.name, Fleet: fleet, Name: name}
 }
 
-func decode[T any](x *ledger.Resource) (Item[T], error) {
+func decode[T any](x *control.Resource) (Item[T], error) {
 	item := Item[T]{Fleet: x.Fleet, Name: x.Name, Revision: x.Revision, HasSecret: x.Key != "", By: x.By, UpdatedAt: spec.TimeOf(x.Millis), stored: x}
 	if err := json.Unmarshal(x.JSON, &item.Value); err != nil {
 		return Item[T]{}, problem.Internal(fmt.Errorf("%s %q of fleet %q: %w", x.Kind, x.Name, x.Fleet, err))
@@ -65,7 +91,7 @@ func decode[T any](x *ledger.Resource) (Item[T], error) {
 }
 
 // decodeAll returns the items that it can decode, and the errors of the others.
-func decodeAll[T any](stored []*ledger.Resource) (items []Item[T], err error) {
+func decodeAll[T any](stored []*control.Resource) (items []Item[T], err error) {
 	for _, x := range stored {
 		if item, bad := decode[T](x); bad != nil {
 			err = errors.Join(err, bad)
@@ -77,7 +103,7 @@ func decodeAll[T any](stored []*ledger.Resource) (items []Item[T], err error) {
 }
 
 // read calls fn with a state that includes every acknowledged write, unless ctx allows stale reads.
-func (s *Store) read(ctx context.Context, fn func(*ledger.Control)) error {
+func (s *Store) read(ctx context.Context, fn func(*control.Control)) error {
 	if !s.r.HasControlReplica() {
 		return problem.NotThereYet.Errorf("this node has no replica of the control shard yet")
 	}
@@ -92,10 +118,9 @@ func (s *Store) read(ctx context.Context, fn func(*ledger.Control)) error {
 	return nil
 }
 
-// Get returns one resource, or the error resource_not_found.
-func (k Kind[T]) Get(ctx context.Context, fleet, name string) (Item[T], error) {
-	var x *ledger.Resource
-	if err := k.store.read(ctx, func(c *ledger.Control) { x = c.Resource(k.id(fleet, name)) }); err != nil {
+func (k methods[T]) get(ctx context.Context, fleet, name string) (Item[T], error) {
+	var x *control.Resource
+	if err := k.store.read(ctx, func(c *control.Control) { x = c.Resource(k.id(fleet, name)) }); err != nil {
 		return Item[T]{}, err
 	}
 	if x == nil {
@@ -104,25 +129,21 @@ func (k Kind[T]) Get(ctx context.Context, fleet, name string) (Item[T], error) {
 	return decode[T](x)
 }
 
-// List returns a fleet's resources, sorted by name. If fleet is empty, List returns the resources of all
-// fleets and the cluster-wide ones, sorted by fleet and then by name.
-func (k Kind[T]) List(ctx context.Context, fleet string) ([]Item[T], error) {
-	var stored []*ledger.Resource
-	if err := k.store.read(ctx, func(c *ledger.Control) { stored = c.Resources(k.name) }); err != nil {
+func (k methods[T]) list(ctx context.Context, fleet string) ([]Item[T], error) {
+	var stored []*control.Resource
+	if err := k.store.read(ctx, func(c *control.Control) { stored = c.Resources(k.name) }); err != nil {
 		return nil, err
 	}
-	return decodeAll[T](slices.DeleteFunc(stored, func(x *ledger.Resource) bool { return fleet != "" && x.Fleet != fleet }))
+	return decodeAll[T](slices.DeleteFunc(stored, func(x *control.Resource) bool { return fleet != "" && x.Fleet != fleet }))
 }
 
-// Put stores a resource on behalf of the caller in ctx and returns its new revision. It returns the error
-// revision_conflict if the stored revision is not w.Expect.
-func (k Kind[T]) Put(ctx context.Context, w Write[T]) (revision uint64, err error) {
-	c := &ledger.ResourcePut{ResourceID: k.id(w.Fleet, w.Name), Expect: w.Expect, Request: k.store.r.Random(), KeepSecret: w.KeepSecret, By: api.CallerOf(ctx).Name}
+func (k methods[T]) put(ctx context.Context, w Write[T]) (revision uint64, err error) {
+	c := &control.ResourcePut{ResourceID: k.id(w.Fleet, w.Name), Expect: w.Expect, Request: k.store.r.Random(), KeepSecret: w.KeepSecret, By: api.CallerOf(ctx).Name}
 	if c.JSON, err = json.Marshal(w.Value); err != nil {
 		return 0, problem.BadParameter.Errorf("%s %.80q: %v", k.name, w.Name, err)
 	}
-	if len(c.JSON) > ledger.MaxResourceBytes {
-		return 0, problem.PayloadTooLarge("the "+k.name, len(c.JSON), ledger.MaxResourceBytes)
+	if len(c.JSON) > control.MaxResourceBytes {
+		return 0, problem.PayloadTooLarge("the "+k.name, len(c.JSON), control.MaxResourceBytes)
 	}
 	if len(w.Secret) > 0 {
 		if k.store.ring == nil {
@@ -133,14 +154,13 @@ func (k Kind[T]) Put(ctx context.Context, w Write[T]) (revision uint64, err erro
 	return k.store.write(ctx, c.ResourceID, c)
 }
 
-// Delete deletes a resource if its stored revision equals expect. Pass Any to skip that check.
-func (k Kind[T]) Delete(ctx context.Context, fleet, name string, expect uint64) error {
-	c := &ledger.ResourceDelete{ResourceID: k.id(fleet, name), Expect: expect, By: api.CallerOf(ctx).Name}
+func (k methods[T]) delete(ctx context.Context, fleet, name string, expect uint64) error {
+	c := &control.ResourceDelete{ResourceID: k.id(fleet, name), Expect: expect, By: api.CallerOf(ctx).Name}
 	_, err := k.store.write(ctx, c.ResourceID, c)
 	return err
 }
 
-func (s *Store) write(ctx context.Context, id ledger.ResourceID, c ledger.Command) (revision uint64, err error) {
+func (s *Store) write(ctx context.Context, id control.ResourceID, c ledger.Command) (revision uint64, err error) {
 	if e := spec.CheckBy(api.CallerOf(ctx).Name); e != nil {
 		return 0, e
 	}
@@ -159,24 +179,19 @@ func (s *Store) write(ctx context.Context, id ledger.ResourceID, c ledger.Comman
 	return o.Epoch, nil
 }
 
-// Secret decrypts an item's secret. It returns nil if the item has none. If a key rotation has finished since
-// the item was read, the caller must read the item again first.
-func (k Kind[T]) Secret(item Item[T]) ([]byte, error) {
+func (k methods[T]) secret(item Item[T]) ([]byte, error) {
 	if !item.HasSecret {
 		return nil, nil
 	}
 	return k.store.decrypt(item.stored)
 }
 
-// Watch calls fn with all resources of the kind whenever they change in the local replica, and when the
-// replica is loaded. Resources that cannot be decoded are omitted and reported in err; if the resources
-// restrict access, fn must then deny it. See [route.ControlMachine.Watch] for the rules that fn must follow.
-func (k Kind[T]) Watch(fn func(all []Item[T], err error)) {
-	var last []*ledger.Resource
+func (k methods[T]) watch(fn func(all []Item[T], err error)) {
+	var last []*control.Resource
 	called := false
-	k.store.r.Control.Watch(ledger.TableResources, func() {
-		var stored []*ledger.Resource
-		k.store.r.Control.View(func(c *ledger.Control) { stored = c.Resources(k.name) })
+	k.store.r.Control.Watch(control.TableResources, func() {
+		var stored []*control.Resource
+		k.store.r.Control.View(func(c *control.Control) { stored = c.Resources(k.name) })
 		if !called || !slices.Equal(stored, last) {
 			called, last = true, stored
 			fn(decodeAll[T](stored))

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/cluster/keyring"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -31,15 +32,15 @@ func (s *Store) Run() {
 }
 
 // purpose returns the associated data that binds a ciphertext to its resource.
-func purpose(id ledger.ResourceID) string { return "resource\x00" + id.SecretName() }
+func purpose(id control.ResourceID) string { return "resource\x00" + id.SecretName() }
 
 // encrypt encrypts a secret with the current cluster key, which must exist, and also returns the key's fingerprint.
-func (s *Store) encrypt(id ledger.ResourceID, secret []byte) (key string, sealed []byte) {
+func (s *Store) encrypt(id control.ResourceID, secret []byte) (key string, sealed []byte) {
 	k := s.ring.Now().Keys[0]
 	return k.Authority(), k.Seal(secret, purpose(id))
 }
 
-func (s *Store) decrypt(x *ledger.Resource) ([]byte, error) {
+func (s *Store) decrypt(x *control.Resource) ([]byte, error) {
 	if s.ring != nil {
 		ring := s.ring.Now()
 		if key, ok := ring.Find(x.Key); ok {
@@ -57,8 +58,8 @@ func (s *Store) reencrypt() {
 	if leader, _ := s.r.Leaders.Of(spec.ControlShard); leader != s.r.ID.RaftID {
 		return
 	}
-	var all []*ledger.Resource
-	if s.r.Control.View(func(c *ledger.Control) { all = c.Resources("") }); len(all) == 0 {
+	var all []*control.Resource
+	if s.r.Control.View(func(c *control.Control) { all = c.Resources("") }); len(all) == 0 {
 		return
 	}
 	current := s.ring.Authority()
@@ -67,7 +68,7 @@ func (s *Store) reencrypt() {
 			continue
 		}
 		if secret, err := s.decrypt(x); err == nil { // otherwise Kind.Secret reports the error
-			c := &ledger.SecretReseal{Name: x.SecretName(), Was: sha256.Sum256(x.Sealed)}
+			c := &control.SecretReseal{Name: x.SecretName(), Was: sha256.Sum256(x.Sealed)}
 			c.Key, c.Sealed = s.encrypt(x.ResourceID, secret)
 			s.r.Propose(spec.ControlShard, []ledger.Command{c}) // a failure is retried on the next tick
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/raftstore"
@@ -33,23 +34,23 @@ const (
 )
 
 func classOf(c ledger.Command) class {
-	switch c := ledger.Unwrap(c).(type) {
-	case *ledger.Sealed, *ledger.Submit, *ledger.Fork, *ledger.KeySend:
+	switch c := task.Unwrap(c).(type) {
+	case *task.Sealed, *task.Submit, *task.Fork, *task.KeySend:
 		return classTask
-	case *ledger.Declare:
+	case *task.Declare:
 		if c.Terms.Self { // an action, which its agent performs
 			return classHelper
 		}
 		return classTask
-	case *ledger.ScheduleAdvance:
+	case *task.ScheduleAdvance:
 		if len(c.Task) > 0 {
 			return classTask
 		}
-	case *ledger.FilePart:
+	case *task.FilePart:
 		if !c.Discards() {
 			return classHelper
 		}
-	case *ledger.Reserve, *ledger.MessageSend, *ledger.SaveSteps, *ledger.RecordRequests, *ledger.Signal, *ledger.AnswerStep:
+	case *task.Reserve, *task.MessageSend, *task.SaveSteps, *task.RecordRequests, *task.Signal, *task.AnswerStep:
 		return classHelper
 	}
 	return classOther
@@ -75,8 +76,8 @@ type admission struct {
 	live    int64 // see LiveBytes
 	diskLow bool
 
-	backlog map[string]ledger.Waiting // by fleet, including the tasks admitted from this batch; nil until needed
-	total   ledger.Waiting
+	backlog map[string]task.Waiting // by fleet, including the tasks admitted from this batch; nil until needed
+	total   task.Waiting
 }
 
 func (n *Router) newAdmission(shard uint32) admission {
@@ -110,8 +111,8 @@ func (a *admission) check(c ledger.Command) (needsDisk bool, err error) {
 		needsDisk = space.Level >= raftstore.SpaceScarce || onDisk(own) >= space.UsedBytes/smallOnDiskPart ||
 			onDisk(others) < space.UsedBytes/backlogPart
 		if !memoryFull && !(needsDisk && a.diskLow) {
-			a.backlog[fleet] = ledger.Waiting{Tasks: own.Tasks + 1, Bytes: own.Bytes + size}
-			a.total = ledger.Waiting{Tasks: a.total.Tasks + 1, Bytes: a.total.Bytes + size}
+			a.backlog[fleet] = task.Waiting{Tasks: own.Tasks + 1, Bytes: own.Bytes + size}
+			a.total = task.Waiting{Tasks: a.total.Tasks + 1, Bytes: a.total.Bytes + size}
 		}
 	}
 	if memoryFull {
@@ -129,8 +130,8 @@ const (
 
 // fitsBeyondHeadroom reports whether a command of classHelper is admitted although the headroom is used up.
 func (a *admission) fitsBeyondHeadroom(c ledger.Command) bool {
-	switch ledger.Unwrap(c).(type) {
-	case *ledger.Declare, *ledger.MessageSend: // these need no task, so they would use up any limit
+	switch task.Unwrap(c).(type) {
+	case *task.Declare, *task.MessageSend: // these need no task, so they would use up any limit
 		return false
 	}
 	h := a.n.Store.DiskHealth()
@@ -149,37 +150,37 @@ func (n *Router) DiskExhausted() *api.Error {
 }
 
 // onDisk estimates the disk space of a backlog, with its keys and audit records.
-func onDisk(w ledger.Waiting) int64 { return w.Bytes + w.Tasks*waitingDiskBytes }
+func onDisk(w task.Waiting) int64 { return w.Bytes + w.Tasks*waitingDiskBytes }
 
 func (a *admission) repeatsReservation(c ledger.Command) (repeats bool) {
-	if r, ok := c.(*ledger.Reserve); ok {
+	if r, ok := c.(*task.Reserve); ok {
 		if m := a.n.TaskShard(a.shard); m != nil {
-			m.View(func(t *ledger.Tasks) { repeats = t.HasReservation(r) })
+			m.View(func(t *task.Tasks) { repeats = t.HasReservation(r) })
 		}
 	}
 	return repeats
 }
 
 // backlogOf returns the waiting tasks of a fleet and of all other fleets, in this node's replicas.
-func (a *admission) backlogOf(fleet string) (own, others ledger.Waiting) {
+func (a *admission) backlogOf(fleet string) (own, others task.Waiting) {
 	if a.backlog == nil {
 		a.backlog, a.total = a.n.Backlogs()
 	}
 	own = a.backlog[fleet]
-	return own, ledger.Waiting{Tasks: a.total.Tasks - own.Tasks, Bytes: a.total.Bytes - own.Bytes}
+	return own, task.Waiting{Tasks: a.total.Tasks - own.Tasks, Bytes: a.total.Bytes - own.Bytes}
 }
 
 // Backlogs returns the waiting and leased tasks in this node's replicas, by fleet and in total.
-func (n *Router) Backlogs() (byFleet map[string]ledger.Waiting, total ledger.Waiting) {
-	byFleet = map[string]ledger.Waiting{}
+func (n *Router) Backlogs() (byFleet map[string]task.Waiting, total task.Waiting) {
+	byFleet = map[string]task.Waiting{}
 	for _, r := range *n.Replicas.Of.Load() {
 		if r.Machine == nil {
 			continue
 		}
-		r.Machine.View(func(t *ledger.Tasks) {
+		r.Machine.View(func(t *task.Tasks) {
 			for fleet, w := range t.Waiting("", nil) {
-				byFleet[fleet] = ledger.Waiting{Tasks: byFleet[fleet].Tasks + w.Tasks, Bytes: byFleet[fleet].Bytes + w.Bytes}
-				total = ledger.Waiting{Tasks: total.Tasks + w.Tasks, Bytes: total.Bytes + w.Bytes}
+				byFleet[fleet] = task.Waiting{Tasks: byFleet[fleet].Tasks + w.Tasks, Bytes: byFleet[fleet].Bytes + w.Bytes}
+				total = task.Waiting{Tasks: total.Tasks + w.Tasks, Bytes: total.Bytes + w.Bytes}
 			}
 		})
 	}
@@ -188,18 +189,18 @@ func (n *Router) Backlogs() (byFleet map[string]ledger.Waiting, total ledger.Wai
 
 // fleetAndSize returns the fleet and the encoded size of a command of classTask.
 func fleetAndSize(c ledger.Command) (fleet string, size int64) {
-	switch x := ledger.Unwrap(c).(type) {
-	case *ledger.Sealed:
+	switch x := task.Unwrap(c).(type) {
+	case *task.Sealed:
 		fleet = x.Open().Spec.Fleet
-	case *ledger.Submit:
+	case *task.Submit:
 		fleet = x.Spec.Fleet
-	case *ledger.Declare:
+	case *task.Declare:
 		fleet = x.Spec.Fleet
-	case *ledger.ScheduleAdvance:
+	case *task.ScheduleAdvance:
 		fleet = x.Fleet
-	case *ledger.KeySend:
+	case *task.KeySend:
 		fleet = x.Fleet
-	case *ledger.Fork:
+	case *task.Fork:
 		if task, err := ledger.DecodeCommand(x.Task); err == nil {
 			return fleetAndSize(task)
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/cutoff"
 	"github.com/quorate/quorate/node/internal/contain"
@@ -39,7 +40,7 @@ func (n *Router) Cutoff(ctx context.Context, subject string, shards ...uint32) (
 		return now, nil
 	}
 	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", api.CallerOf(ctx).Fleet, subject, r.Key))
-	c := &ledger.CutoffPut{Key: [16]byte(key[:16]), Cutoff: now.String()}
+	c := &control.CutoffPut{Key: [16]byte(key[:16]), Cutoff: now.String()}
 	o, err := n.Commit(ctx, spec.ControlShard, c, problem.RefusedChange)
 	if err != nil {
 		return nil, err

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/peer"
@@ -286,20 +288,20 @@ func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, buf []byte, don
 	ps := (*list)[:0]
 	now, room := n.NowMillis(), n.newAdmission(shard)
 	for i, c := range cmds {
-		if x, ok := ledger.Unwrap(c).(*ledger.Complete); ok && n.Policy != nil && n.Policy.LacksGates(x.ID) {
+		if x, ok := task.Unwrap(c).(*task.Complete); ok && n.Policy != nil && n.Policy.LacksGates(x.ID) {
 			done(raftstore.Result{Outcome: ledger.Outcome{Code: ledger.NotJudged, ID: x.ID}.Append(nil), Ref: uint32(i)})
 			continue
 		}
-		if end, ok := ledger.Unwrap(c).(*ledger.EndAttempt); ok {
+		if end, ok := task.Unwrap(c).(*task.EndAttempt); ok {
 			if ps, ok = releaseInTable(n, shard, end, ps, uint32(i), done); ok {
 				continue
 			}
 		}
 		needsDisk, err := room.check(c)
 		if err == nil {
-			err = n.admit(shard, ledger.Unwrap(c), now)
+			err = n.admit(shard, task.Unwrap(c), now)
 		}
-		if _, ok := ledger.Unwrap(c).(*ledger.Cancel); ok {
+		if _, ok := task.Unwrap(c).(*task.Cancel); ok {
 			c = n.Interrupting(shard, c)
 		}
 		if claim, ok := err.(laterClaim); ok {
@@ -311,7 +313,7 @@ func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, buf []byte, don
 			continue
 		}
 		var raw []byte
-		if sealed, ok := c.(*ledger.Sealed); ok {
+		if sealed, ok := c.(*task.Sealed); ok {
 			raw = sealed.Bytes()
 		} else {
 			start := len(buf)
@@ -333,16 +335,13 @@ func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, buf []byte, don
 }
 
 // isAsync reports whether a command is acknowledged as soon as it is proposed. This applies to
-// rejection records and to best_effort submissions without a key. A submission with a key must wait
-// for deduplication.
+// best_effort submissions without a key. A submission with a key must wait for deduplication.
 func isAsync(c ledger.Command) bool {
-	switch c := ledger.Unwrap(c).(type) {
-	case *ledger.Sealed:
+	switch c := task.Unwrap(c).(type) {
+	case *task.Sealed:
 		return c.Async()
-	case *ledger.Submit:
+	case *task.Submit:
 		return c.Spec.Guarantee == ledger.BestEffort && c.Spec.Key == ""
-	case *ledger.Refused:
-		return true
 	}
 	return false
 }
@@ -379,50 +378,50 @@ func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
 	var epoch uint64
 	v := lease.ClaimValid
 	switch c := c.(type) {
-	case *ledger.Complete:
+	case *task.Complete:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "complete"
 		v = n.admitCompletion(d, c, nowMillis)
-	case *ledger.Judged:
+	case *task.Judged:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "complete"
 		v = n.admitCompletion(d, &c.Complete, nowMillis)
-	case *ledger.JudgedVerification:
+	case *task.JudgedVerification:
 		return n.admit(shard, &c.Complete, nowMillis)
-	case *ledger.HandoffAccept:
+	case *task.HandoffAccept:
 		if e := n.Policy.BeforeTransfer(c.ID); e != nil {
 			return e
 		}
-	case *ledger.EndAttempt:
+	case *task.EndAttempt:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, c.Observed.Verb()
 		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
-	case *ledger.Doubt:
+	case *task.Doubt:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "unknown"
 		_, _, _, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
-	case *ledger.Attach:
+	case *task.Attach:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "checkpoint"
 		_, v = d.Renew(&lease.RenewRequest{ID: c.ID, Agent: c.Agent, Epoch: c.Epoch}, nowMillis)
 		d.Wrote(c.ID, c.Agent)
-	case *ledger.HandoffOffer:
+	case *task.HandoffOffer:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, ledger.VerbHandoffOffered
 		c.AssignedMillis, c.StartedMillis, v = d.AdmitOffer(c.ID, c.Agent, c.Epoch, nowMillis)
-	case *ledger.Expire:
+	case *task.Expire:
 		return d.AdmitExpire(c)
-	case *ledger.Retry:
+	case *task.Retry:
 		return n.admitRetry(c.ID)
-	case *ledger.RetryFrom:
+	case *task.RetryFrom:
 		return n.admitRetry(c.ID)
-	case *ledger.MessageSend:
+	case *task.MessageSend:
 		return n.admitMessage(shard, c)
-	case *ledger.Declare:
+	case *task.Declare:
 		if c.Terms.Self {
 			return n.admitAgain(shard, c.ID, c.Spec.Fleet, c.Spec.Key, c.Agent)
 		}
 		return nil
-	case *ledger.Recall:
+	case *task.Recall:
 		if c.Agent != "" {
 			return n.admitAgain(shard, ledger.TaskID{}, c.Fleet, c.Key, c.Agent)
 		}
 		return nil
-	case *ledger.Fail:
+	case *task.Fail:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "fail"
 		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
 	default:
@@ -434,12 +433,12 @@ func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
 	case lease.ClaimNotLeader:
 		return problem.ErrNotLeader
 	case lease.ClaimStale:
-		return n.rejectStale(d, ledger.Refused{ID: id, Agent: agent, Epoch: epoch, Verb: verb, Code: ledger.StaleLease})
+		return n.rejectStale(d, task.Refused{ID: id, Agent: agent, Epoch: epoch, Verb: verb, Code: ledger.StaleLease})
 	}
 	return nil
 }
 
-func (n *Router) rejectStale(d *lease.Table, c ledger.Refused) error {
+func (n *Router) rejectStale(d *lease.Table, c task.Refused) error {
 	if d.Predates(c.Epoch) {
 		return laterClaim{c}
 	}
@@ -449,12 +448,12 @@ func (n *Router) rejectStale(d *lease.Table, c ledger.Refused) error {
 
 // laterClaim is the error of admit for an epoch of a later term. Either no leader has granted it, or this node does
 // not know yet that it is deposed.
-type laterClaim struct{ ledger.Refused }
+type laterClaim struct{ task.Refused }
 
 func (laterClaim) Error() string { return "the epoch belongs to a later term" }
 
 // rejectIfLeader rejects a claim once the record of that has committed, which proves that this node still leads.
-func (n *Router) rejectIfLeader(shard uint32, c ledger.Refused, ref uint32, done func(raftstore.Result)) {
+func (n *Router) rejectIfLeader(shard uint32, c task.Refused, ref uint32, done func(raftstore.Result)) {
 	n.Store.Propose(shard, []raftstore.Proposal{{Command: c.Append(nil), Done: func(r raftstore.Result) {
 		var err error = problem.ErrNotLeader
 		if r.Err == nil {
@@ -465,17 +464,17 @@ func (n *Router) rejectIfLeader(shard uint32, c ledger.Refused, ref uint32, done
 }
 
 // admitCompletion validates a completion, which may be late, and adds the details of its lease.
-func (n *Router) admitCompletion(d *lease.Table, c *ledger.Complete, nowMillis int64) (v lease.ClaimVerdict) {
+func (n *Router) admitCompletion(d *lease.Table, c *task.Complete, nowMillis int64) (v lease.ClaimVerdict) {
 	c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
 	if v != lease.ClaimStale {
 		return v
 	}
 	late := false
 	if m := n.TaskShard(c.ID.Shard()); m != nil {
-		m.View(func(t *ledger.Tasks) { late = t.AcceptsLate(c.ID, c.Agent, c.Epoch) })
+		m.View(func(t *task.Tasks) { late = t.AcceptsLate(c.ID, c.Agent, c.Epoch) })
 	}
 	registered := false // deregistration revokes an agent's leases on purpose
-	n.Control.View(func(x *ledger.Control) { _, registered = x.Agent(c.Agent) })
+	n.Control.View(func(x *control.Control) { _, registered = x.Agent(c.Agent) })
 	if !late || !registered {
 		return v
 	}
@@ -492,7 +491,7 @@ func (n *Router) admitAgain(shard uint32, id ledger.TaskID, fleet, key, agent st
 	}
 	var err error
 	if key != "" {
-		m.View(func(t *ledger.Tasks) {
+		m.View(func(t *task.Tasks) {
 			id = t.LiveKey(fleet, key)
 			if id.IsZero() && t.Paging().Tasks > 0 { // an unreadable intent must not escape the rules
 				_, _, err = t.PeekKey(fleet, key)
@@ -514,6 +513,6 @@ func (n *Router) admitAgain(shard uint32, id ledger.TaskID, fleet, key, agent st
 
 // Refused records a stale-lease rejection in the audit log asynchronously.
 func (n *Router) Refused(shard uint32, id ledger.TaskID, agent string, epoch uint64, verb string) {
-	c := &ledger.Refused{ID: id, Agent: agent, Epoch: epoch, Verb: verb, Code: ledger.StaleLease}
+	c := &task.Refused{ID: id, Agent: agent, Epoch: epoch, Verb: verb, Code: ledger.StaleLease}
 	n.Store.Propose(shard, []raftstore.Proposal{{Command: c.Append(nil), Async: true, Done: func(raftstore.Result) {}}})
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -73,9 +75,9 @@ func (n *Router) formatsHere(context.Context, formatRequest) (formatResponse, er
 // FormatOf returns a shard's ledger format according to the local replica.
 func (n *Router) FormatOf(shard uint32) (format uint8) {
 	if shard == spec.ControlShard {
-		n.Control.View(func(c *ledger.Control) { format = c.Format() })
+		n.Control.View(func(c *control.Control) { format = c.Format() })
 	} else if m := n.TaskShard(shard); m != nil {
-		m.View(func(t *ledger.Tasks) { format = t.Format() })
+		m.View(func(t *task.Tasks) { format = t.Format() })
 	}
 	return format
 }
@@ -232,7 +234,7 @@ func (n *Router) admitRetry(id ledger.TaskID) error {
 		return nil
 	}
 	var lostUntil int64
-	m.View(func(t *ledger.Tasks) { lostUntil = t.LostUntilMillis() })
+	m.View(func(t *task.Tasks) { lostUntil = t.LostUntilMillis() })
 	t, found, err := m.Peek(id)
 	if !found || t.Spec.Guarantee != ledger.ExactlyOnce || t.CreatedMillis > lostUntil {
 		return err

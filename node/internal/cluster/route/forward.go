@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/raftstore"
@@ -44,7 +45,7 @@ func (n *Router) forward(ctx context.Context, id uint64, shard uint32, cmds []le
 	sent := 0
 	for i, c := range cmds {
 		var raw []byte
-		if sealed, ok := c.(*ledger.Sealed); ok {
+		if sealed, ok := c.(*task.Sealed); ok {
 			raw = sealed.Bytes()
 		} else {
 			*one = c.Append((*one)[:0])
@@ -154,8 +155,8 @@ func (n *Router) forwardedNow(b []byte, answer func(body []byte, err error)) boo
 		return true
 	}
 	for _, c := range cmds {
-		switch ledger.Unwrap(c).(type) {
-		case *ledger.Sealed, *ledger.Submit, *ledger.Complete, *ledger.Fail, *ledger.Reserve, *ledger.Prolong, *ledger.Unreserve, *ledger.UnreserveAsOf:
+		switch task.Unwrap(c).(type) {
+		case *task.Sealed, *task.Submit, *task.Complete, *task.Fail, *task.Reserve, *task.Prolong, *task.Unreserve, *task.UnreserveAsOf:
 		default:
 			w.free()
 			return false

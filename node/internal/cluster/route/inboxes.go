@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -23,9 +24,9 @@ func (m *TaskMachine) noteInboxes() []string {
 }
 
 // admitMessage rejects a message to a full inbox before it is proposed.
-func (n *Router) admitMessage(shard uint32, c *ledger.MessageSend) (err error) {
+func (n *Router) admitMessage(shard uint32, c *task.MessageSend) (err error) {
 	if m := n.TaskShard(shard); m != nil {
-		m.View(func(t *ledger.Tasks) {
+		m.View(func(t *task.Tasks) {
 			if o := t.MailboxRoom(c); o.Code != ledger.OK {
 				err = problem.RefusedMessage(o)
 			}

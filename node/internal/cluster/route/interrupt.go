@@ -1,6 +1,9 @@
 package route
 
-import "github.com/quorate/quorate/ledger"
+import (
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
+)
 
 // A task can be cancelled or time out while its lease exists only in the leader's memory. The audit
 // records must still name the lease holder.
@@ -8,14 +11,14 @@ import "github.com/quorate/quorate/ledger"
 // Interrupting converts a Cancel or Timeout of a task with an in-memory lease to an Interrupt command that
 // carries the lease. It returns other commands unchanged.
 func (n *Router) Interrupting(shard uint32, c ledger.Command) ledger.Command {
-	var x *ledger.Interrupt
+	var x *task.Interrupt
 	switch c := c.(type) {
 	case *ledger.Attributed:
 		return &ledger.Attributed{By: c.By, Command: n.Interrupting(shard, c.Command)}
-	case *ledger.Cancel:
-		x = &ledger.Interrupt{ID: c.ID, By: c.By, Reason: c.Reason}
-	case *ledger.Timeout:
-		x = &ledger.Interrupt{ID: c.ID, TimedOut: true}
+	case *task.Cancel:
+		x = &task.Interrupt{ID: c.ID, By: c.By, Reason: c.Reason}
+	case *task.Timeout:
+		x = &task.Interrupt{ID: c.ID, TimedOut: true}
 	default:
 		return c
 	}

@@ -6,13 +6,14 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
 // After a cluster has grown, an idempotency key may still belong to a task of a former owner; see
-// ledger/shard_generations.go. A request passes a former owner only with proof that it lacks the key. Stopping too early
+// ledger/shard/generations.go. A request passes a former owner only with proof that it lacks the key. Stopping too early
 // is always safe: the shard then responds with key_moved, and the request is routed again.
 
 // Key is an idempotency key and its fleet.
@@ -106,7 +107,7 @@ func (n *Router) passFormerOwners(ctx context.Context, o KeyOwners, keys []movin
 func (n *Router) lookUpIDs(ctx context.Context, o KeyOwners, ids []Key) {
 	var cmds []ledger.Command
 	for _, k := range ids {
-		cmds = append(cmds, &ledger.Recall{Fleet: k.Fleet, Key: k.Key})
+		cmds = append(cmds, &task.Recall{Fleet: k.Fleet, Key: k.Key})
 	}
 	n.Decide(ctx, cmds, func(i int) uint32 { return o.later[ids[i]] }, func(i int, a CommandResult) {
 		if a.Outcome.Code == ledger.Moved {
@@ -115,7 +116,7 @@ func (n *Router) lookUpIDs(ctx context.Context, o KeyOwners, ids []Key) {
 	})
 }
 
-// passesRequest asks a replica for [ledger.Tasks.PassesOn].
+// passesRequest asks a replica for [task.Tasks.PassesOn].
 type passesRequest struct {
 	Shard       uint32 `json:"shard"`
 	Generations int    `json:"generations"` // a follower responds only if its fence has as many
@@ -146,7 +147,7 @@ func (n *Router) passesHere(_ context.Context, q passesRequest) (passes []bool, 
 		return nil, problem.ErrNotLeader
 	}
 	leader, _ := n.Leaders.Of(q.Shard)
-	m.View(func(t *ledger.Tasks) {
+	m.View(func(t *task.Tasks) {
 		if len(t.Generations()) < q.Generations && leader != n.ID.RaftID {
 			err = problem.ErrNotLeader
 			return
@@ -167,12 +168,12 @@ func rejectMoved(results []CommandResult) {
 	}
 }
 
-// maxReroutes limits how often a request is routed again. Once is enough unless a replica lags.
-const maxReroutes = 8
+// MaxReroutes limits how often a request is routed again. Once is enough unless a replica lags.
+const MaxReroutes = 8
 
 // Reroute calls attempt again while it reports that a key has moved, a limited number of times.
 func (n *Router) Reroute(ctx context.Context, attempt func() (moved bool)) {
-	for i := 0; attempt() && i < maxReroutes && n.Pause(ctx, nil); {
+	for i := 0; attempt() && i < MaxReroutes && n.Pause(ctx, nil); {
 		i++
 	}
 }

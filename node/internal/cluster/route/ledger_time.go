@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/cluster/clock"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/raftstore"
@@ -111,7 +112,7 @@ func (n *Router) clockStep(shard uint32, s *ShardTime) ledger.Command {
 		return &ledger.ClockStep{ToMillis: n.LedgerMillis()}
 	}
 	s.leaderKnown()
-	return &ledger.ClockStepSince{ToMillis: n.LedgerMillis(), SinceMillis: s.since.Load()}
+	return &task.ClockStepSince{ToMillis: n.LedgerMillis(), SinceMillis: s.since.Load()}
 }
 
 // ClockMoved resets the lease tables' timers after ledger time jumps.

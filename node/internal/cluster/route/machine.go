@@ -7,7 +7,10 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/raftstore"
@@ -26,7 +29,7 @@ type TaskMachine struct {
 	Reserved    Reserved
 	Inboxes     Inboxes
 	Steps       TaskWatch // woken when a task's steps change or it finishes
-	Keys        TaskWatch // by ledger.KeyHash; woken when a workflow's key changes
+	Keys        TaskWatch // by task.KeyHash; woken when a workflow's key changes
 	Limits      LimitTimer
 	Time        ShardTime
 
@@ -37,13 +40,13 @@ type TaskMachine struct {
 
 	Mu struct {
 		sync.RWMutex
-		Tasks    *ledger.Tasks
+		Tasks    *task.Tasks
 		progress chan struct{} // closed after the next entry is applied; nil if there are no waiters
 	}
-	broken bool           // Apply has panicked, so the state is partly updated; guarded by Mu
-	events []ledger.Event // buffer reused by Apply
-	lent   []*ledger.Room // buffers that hold the rows of the checkpoint being written
-	held   atomic.Int64   // approximate bytes used by live tasks; written under Mu
+	broken bool         // Apply has panicked, so the state is partly updated; guarded by Mu
+	events []task.Event // buffer reused by Apply
+	lent   []*task.Room // buffers that hold the rows of the checkpoint being written
+	held   atomic.Int64 // approximate bytes used by live tasks; written under Mu
 
 	paged atomic.Int64  // approximate bytes used by the tasks that wait on disk; written under Mu
 	need  atomic.Uint32 // a raftstore.Need; written under Mu
@@ -247,7 +250,7 @@ func (m *TaskMachine) Freeze() raftstore.Changes {
 }
 
 func (m *TaskMachine) freezeSome() (puts []raftstore.KV, deletes [][]byte, more bool) {
-	room := freezeBuffers.Get().(*ledger.Room)
+	room := freezeBuffers.Get().(*task.Room)
 	m.lent = append(m.lent, room)
 	m.lockLowPriority()
 	defer m.Mu.Unlock()
@@ -256,7 +259,7 @@ func (m *TaskMachine) freezeSome() (puts []raftstore.KV, deletes [][]byte, more 
 
 // freezeBuffers pools checkpoint row buffers, which would otherwise be a fifth of a saturated node's
 // allocations.
-var freezeBuffers = sync.Pool{New: func() any { return new(ledger.Room) }}
+var freezeBuffers = sync.Pool{New: func() any { return new(task.Room) }}
 
 func (m *TaskMachine) thawSome() bool {
 	for _, room := range m.lent {
@@ -274,7 +277,7 @@ func (m *TaskMachine) Thaw() {} // thawSome does the work
 
 func (m *TaskMachine) Lead(term uint64) {
 	m.Time.leaderKnown()
-	m.View(func(t *ledger.Tasks) {
+	m.View(func(t *task.Tasks) {
 		m.LeaseTable.Lead(term, t.Live)
 		m.enablePins()
 		m.LeaseTable.RestorePins(t.Pins)
@@ -321,13 +324,13 @@ func (m *TaskMachine) Progress() <-chan struct{} {
 }
 
 // View calls fn with the shard's state under the read lock. fn must not retain or modify the state.
-func (m *TaskMachine) View(fn func(*ledger.Tasks)) {
+func (m *TaskMachine) View(fn func(*task.Tasks)) {
 	m.rlock()
 	defer m.Mu.RUnlock()
 	fn(m.Mu.Tasks)
 }
 
-// MaintainIndex calls [ledger.Tasks.MaintainIndex] under the lock.
+// MaintainIndex calls [task.Tasks.MaintainIndex] under the lock.
 func (m *TaskMachine) MaintainIndex(maxBytes int64) (more bool, err error) {
 	m.lockLowPriority()
 	defer m.Mu.Unlock()
@@ -343,35 +346,35 @@ type ControlMachine struct {
 	raised    Notifier // signalled when the ledger format changes
 	Mu        struct {
 		sync.RWMutex
-		Control *ledger.Control
+		Control *control.Control
 		watches []watch
 	}
 }
 
 type watch struct {
-	table ledger.Table
+	table control.Table
 	fn    func()
 	seen  uint64 // the table's revision at the last call
 }
 
 func newControlMachine() *ControlMachine {
 	m := &ControlMachine{}
-	m.Mu.Control = ledger.NewControl(nil, nil) // empty until there is a replica
-	m.Watch(ledger.TableFormat, m.raised.Ring)
+	m.Mu.Control = control.NewControl(nil, nil) // empty until there is a replica
+	m.Watch(control.TableFormat, m.raised.Ring)
 	return m
 }
 
 // Watch calls fn after each log entry that changes a table, and after the replica is loaded from a
 // checkpoint or snapshot. Services call it in their constructors. fn runs on the shard's goroutine,
 // before the entry is acknowledged and without the lock: it may call View but must not block.
-func (m *ControlMachine) Watch(table ledger.Table, fn func()) {
+func (m *ControlMachine) Watch(table control.Table, fn func()) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
 	m.Mu.watches = append(m.Mu.watches, watch{table, fn, m.Mu.Control.Revision(table)})
 }
 
 // change calls fn under Mu, which it releases also after a panic, and then notifies like unlockAndNotify.
-func (m *ControlMachine) change(all bool, fn func(*ledger.Control)) {
+func (m *ControlMachine) change(all bool, fn func(*control.Control)) {
 	m.Mu.Lock()
 	finished := false
 	defer func() {
@@ -408,13 +411,13 @@ var (
 func (m *ControlMachine) Reset(r raftstore.Reader, j raftstore.Journal) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
-	m.Mu.Control = ledger.NewControl(r, j.Append)
+	m.Mu.Control = control.NewControl(r, j.Append)
 }
 
 func (m *ControlMachine) Restore(_ raftstore.Reader, meta []byte) error {
-	var before []ledger.Agent
+	var before []control.Agent
 	var err error
-	m.change(true, func(c *ledger.Control) {
+	m.change(true, func(c *control.Control) {
 		before = c.Agents()
 		err = c.Restore(meta)
 		if m.Time.loaded(c.NowMillis(), c.Format()); m.Time.Clock != nil {
@@ -435,8 +438,8 @@ func (m *ControlMachine) Restore(_ raftstore.Reader, meta []byte) error {
 func (m *ControlMachine) Apply(e raftstore.Entry) [][]byte {
 	outcomes := make([][]byte, len(e.Commands))
 	at := ledger.At{Index: e.Index, Term: e.Term, TimeMillis: e.TimeMillis}
-	var events []ledger.AgentEvent
-	m.change(false, func(control *ledger.Control) {
+	var events []control.AgentEvent
+	m.change(false, func(control *control.Control) {
 		for i, c := range e.Commands {
 			var o ledger.Outcome
 			o, events = control.Apply(at, c, events)
@@ -492,7 +495,7 @@ func (m *ControlMachine) Changed() uint64 {
 }
 
 // View calls fn with the control state under the read lock. fn must not retain or modify the state.
-func (m *ControlMachine) View(fn func(*ledger.Control)) {
+func (m *ControlMachine) View(fn func(*control.Control)) {
 	m.Mu.RLock()
 	defer m.Mu.RUnlock()
 	fn(m.Mu.Control)

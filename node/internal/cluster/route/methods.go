@@ -147,6 +147,11 @@ const (
 	MethodFence      Method = 37 // what a new shard inherits from its parent
 	MethodSaveShards Method = 38 // waits until a node has stored the number of shards
 
+	MethodDelegate   Method = 50 // makes a link's leases last until it reports; this and the next three need ledger format 6
+	MethodLinkLeases Method = 51 // a link's leases in a shard
+	MethodLinkStates Method = 52 // every link's state and last contact
+	MethodLinkCounts Method = 53 // every link's waiting and held tasks in a shard
+
 	MethodLeave Method = 69 // drains the clients of a node that is being removed
 
 	MethodCatchUp Method = 200 // waits until a node has applied the control shard's acknowledged writes

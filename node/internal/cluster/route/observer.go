@@ -1,6 +1,10 @@
 package route
 
-import "github.com/quorate/quorate/ledger"
+import (
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
+)
 
 // A replica that catches up by snapshot skips log entries, and with them their events. State that is derived from
 // events alone would then be wrong indefinitely. Events are therefore delivered only to observers, whose interfaces
@@ -11,7 +15,7 @@ import "github.com/quorate/quorate/ledger"
 // TaskObserver keeps state that is derived from the task shards.
 type TaskObserver interface {
 	// TasksChanged handles the events of one log entry, after the lease table has seen them.
-	TasksChanged(shard uint32, events []ledger.Event)
+	TasksChanged(shard uint32, events []task.Event)
 	// TasksReloaded is called when any task of the shard may have changed without an event: the local replica was
 	// loaded from a checkpoint or snapshot, or deleted. The node does not lead the shard, and may not be running yet.
 	TasksReloaded(shard uint32)
@@ -20,10 +24,10 @@ type TaskObserver interface {
 // AgentObserver keeps state that is derived from the registered agents.
 type AgentObserver interface {
 	// AgentsChanged handles the events of one log entry.
-	AgentsChanged(events []ledger.AgentEvent)
+	AgentsChanged(events []control.AgentEvent)
 	// AgentsReloaded is called after the control shard was loaded from a checkpoint or snapshot, with the agents
 	// that it had before.
-	AgentsReloaded(before []ledger.Agent)
+	AgentsReloaded(before []control.Agent)
 }
 
 // reloaded wakes everything that waits for a change of the replica, and has the observers rebuild their state.
@@ -48,7 +52,7 @@ func (m *TaskMachine) noteProgress() {
 }
 
 // TasksChanged implements [TaskObserver] by waking all waiters.
-func (b *Notifier) TasksChanged(uint32, []ledger.Event) { b.Ring() }
+func (b *Notifier) TasksChanged(uint32, []task.Event) { b.Ring() }
 
 // TasksReloaded implements [TaskObserver] by waking all waiters.
 func (b *Notifier) TasksReloaded(uint32) { b.Ring() }
@@ -56,7 +60,7 @@ func (b *Notifier) TasksReloaded(uint32) { b.Ring() }
 // CurrentEvent returns an event with a task's ID, state and epoch in the local replica, to stand in for skipped
 // events. The state is 0 if the task is newer than the replica. The result known is false if no event will follow,
 // because the task or the replica is gone.
-func (n *Router) CurrentEvent(id ledger.TaskID) (e ledger.Event, known bool) {
+func (n *Router) CurrentEvent(id ledger.TaskID) (e task.Event, known bool) {
 	e.ID = id
 	m := n.TaskShard(id.Shard())
 	if m == nil {

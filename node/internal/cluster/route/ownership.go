@@ -5,13 +5,14 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // Every write passes through Do, which attributes it to the caller in its context. No service can therefore skip the
-// ownership rule; see [ledger.Ownership]. Before format 4, the local replica applies that rule in place of the ledger.
+// ownership rule; see [control.Ownership]. Before format 4, the local replica applies that rule in place of the ledger.
 
 // PrincipalOf returns the caller in ctx, or the zero Principal if it is not authenticated.
 func PrincipalOf(ctx context.Context) ledger.Principal {
@@ -39,10 +40,10 @@ func KeepingOwner(ctx context.Context) context.Context {
 
 // MayChange returns an error unless the caller may change an object that it can see. Do checks that too, so call this only
 // where a handler would otherwise reveal or do something first.
-func (n *Router) MayChange(ctx context.Context, o ledger.Object) error {
+func (n *Router) MayChange(ctx context.Context, o control.Object) error {
 	by := PrincipalOf(ctx)
 	return n.CheckControl(ctx, func() (err error) {
-		n.Control.View(func(c *ledger.Control) {
+		n.Control.View(func(c *control.Control) {
 			if !c.MayChange(o, &by) {
 				err = problem.NotOwner(c.Owned(o), by.Level)
 			}
@@ -65,7 +66,7 @@ func (n *Router) doAttributed(ctx context.Context, shard uint32, cmds []ledger.C
 		}
 		if n.FormatOf(spec.ControlShard) >= ledger.Format4 {
 			sent[i] = &ledger.Attributed{By: by, KeepOwner: ctx.Value(keepOwnerKey{}) != nil, Command: c}
-		} else if err := n.MayChange(ctx, ledger.ObjectOf(c)); err != nil {
+		} else if err := n.MayChange(ctx, control.ObjectOf(c)); err != nil {
 			return failAll(len(cmds), err)
 		}
 	}
@@ -73,8 +74,8 @@ func (n *Router) doAttributed(ctx context.Context, shard uint32, cmds []ledger.C
 	for i := range results {
 		if results[i].Outcome.Code == ledger.NotOwner {
 			_ = n.AwaitControl(ctx) // only to name the owner
-			n.Control.View(func(c *ledger.Control) {
-				results[i].Err = problem.NotOwner(c.Owned(ledger.ObjectOf(cmds[i])), by.Level)
+			n.Control.View(func(c *control.Control) {
+				results[i].Err = problem.NotOwner(c.Owned(control.ObjectOf(cmds[i])), by.Level)
 			})
 		}
 	}

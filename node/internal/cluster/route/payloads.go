@@ -7,18 +7,19 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/raftstore"
 )
 
 // Task reads one task with all of its payloads.
-func (m *TaskMachine) Task(id ledger.TaskID) (ledger.Task, bool, error) {
-	return m.TaskWith(id, ledger.AllPayloads)
+func (m *TaskMachine) Task(id ledger.TaskID) (task.Task, bool, error) {
+	return m.TaskWith(id, task.AllPayloads)
 }
 
 // TaskWith reads one task with the given payloads. The others may be missing.
-func (m *TaskMachine) TaskWith(id ledger.TaskID, want ledger.Payloads) (ledger.Task, bool, error) {
+func (m *TaskMachine) TaskWith(id ledger.TaskID, want task.Payloads) (task.Task, bool, error) {
 	t, ok, err := m.Peek(id)
 	if ok {
 		ok, err = m.Load(&t, want)
@@ -27,11 +28,11 @@ func (m *TaskMachine) TaskWith(id ledger.TaskID, want ledger.Payloads) (ledger.T
 }
 
 // Peek reads one task. Its input, context and result may be missing.
-func (m *TaskMachine) Peek(id ledger.TaskID) (ledger.Task, bool, error) {
+func (m *TaskMachine) Peek(id ledger.TaskID) (task.Task, bool, error) {
 	m.rlock()
 	defer m.Mu.RUnlock()
 	if m.broken {
-		return ledger.Task{}, false, raftstore.ErrStopped
+		return task.Task{}, false, raftstore.ErrStopped
 	}
 	return m.Mu.Tasks.Peek(id)
 }
@@ -42,9 +43,9 @@ const maxReloads = 3
 
 // Load reads payloads of a peeked task without holding the shard's lock. If the task has dropped one of them
 // in the meantime, Load replaces t with the task's current state. found is false if the task was evicted.
-func (m *TaskMachine) Load(t *ledger.Task, want ledger.Payloads) (found bool, err error) {
+func (m *TaskMachine) Load(t *task.Task, want task.Payloads) (found bool, err error) {
 	for n := 0; ; n++ {
-		if err = t.Load(want); !errors.Is(err, ledger.ErrPayloadGone) {
+		if err = t.Load(want); !errors.Is(err, task.ErrPayloadGone) {
 			return err == nil, err
 		}
 		if n == maxReloads {
@@ -61,16 +62,16 @@ func IsPayloadDamaged(err error) bool {
 	return err != nil && problem.From(err).Code == "payload_damaged"
 }
 
-// compressors is a pool of *ledger.Compressor.
-var compressors = sync.Pool{New: func() any { return new(ledger.Compressor) }}
+// compressors is a pool of *task.Compressor.
+var compressors = sync.Pool{New: func() any { return new(task.Compressor) }}
 
 // compress returns cmds with their large payloads compressed, once every shard accepts that form. It does
 // not modify cmds.
 func (n *Router) compress(cmds []ledger.Command) []ledger.Command {
-	if !slices.ContainsFunc(cmds, ledger.Compressible) || n.FormatOf(spec.ControlShard) < ledger.Format3 {
+	if !slices.ContainsFunc(cmds, task.Compressible) || n.FormatOf(spec.ControlShard) < ledger.Format3 {
 		return cmds
 	}
-	z := compressors.Get().(*ledger.Compressor)
+	z := compressors.Get().(*task.Compressor)
 	defer compressors.Put(z)
 	out := make([]ledger.Command, len(cmds))
 	for i, c := range cmds {

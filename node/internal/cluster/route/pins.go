@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 // CommitPins writes in-memory leases to the raft log of a shard that this node leads. It returns the number
@@ -19,7 +20,7 @@ func (n *Router) CommitPins(ctx context.Context, shard uint32, pins []ledger.Com
 			case a.Outcome.Code != ledger.OK:
 				ended++
 			case d != nil:
-				d.Pinned(part[i].(*ledger.Pin))
+				d.Pinned(part[i].(*task.Pin))
 			}
 		}
 	}

@@ -2,6 +2,7 @@ package route
 
 import (
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/raftstore"
@@ -9,7 +10,7 @@ import (
 
 // releaseInTable handles a release that need not be written; see [lease.Table.Release]. It appends the proposal that
 // replaces the command, if any, to ps. If handled is false, the caller must propose c.
-func releaseInTable(n *Router, shard uint32, c *ledger.EndAttempt, ps []raftstore.Proposal, ref uint32, done func(raftstore.Result)) (_ []raftstore.Proposal, handled bool) {
+func releaseInTable(n *Router, shard uint32, c *task.EndAttempt, ps []raftstore.Proposal, ref uint32, done func(raftstore.Result)) (_ []raftstore.Proposal, handled bool) {
 	table := n.LeaseTable(shard)
 	if table == nil || n.FormatOf(shard) < ledger.Format5 {
 		return ps, false
@@ -44,7 +45,7 @@ func withLazyPin(table *lease.Table, ps []raftstore.Proposal) []raftstore.Propos
 	return ps
 }
 
-func waitPinProposal(table *lease.Table, pin *ledger.Pin, done func(error)) raftstore.Proposal {
+func waitPinProposal(table *lease.Table, pin *task.Pin, done func(error)) raftstore.Proposal {
 	return raftstore.Proposal{Command: pin.Append(nil), Done: func(r raftstore.Result) {
 		if a := FromProposalResult(r); a.Err == nil && a.Outcome.Code == ledger.OK {
 			table.Pinned(pin)

@@ -2,16 +2,18 @@ package route
 
 import (
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
 // removes reports whether c is a delete command.
 func removes(c ledger.Command) bool {
-	switch c := ledger.Unwrap(c).(type) {
-	case *ledger.FleetManaged:
+	switch c := task.Unwrap(c).(type) {
+	case *control.FleetManaged:
 		return removes(c.Unwrap())
-	case *ledger.AgentDeregister, *ledger.BudgetRemove, *ledger.CertificateEnd, *ledger.CredentialRemove, *ledger.DocumentRemove, *ledger.OutletRemove,
-		*ledger.AgentDeregisterAsOf, *ledger.PackRemove, *ledger.PitfallRemove, *ledger.ResourceDelete, *ledger.TokenRemove:
+	case *control.AgentDeregister, *control.BudgetRemove, *control.CertificateEnd, *control.CredentialRemove, *control.DocumentRemove, *control.OutletRemove,
+		*control.AgentDeregisterAsOf, *control.PackRemove, *control.PitfallRemove, *control.ResourceDelete, *control.TokenRemove:
 		return true
 	}
 	return false

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/cluster/address"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 )
@@ -64,8 +64,8 @@ func (n *Router) LeaseTable(shard uint32) *lease.Table {
 // Registry calls the function see with the control state, unless that state belongs to another cluster. That
 // happens after a restore: until the replica applies its first command, it describes the old cluster, whose
 // nodes may still be running.
-func (n *Router) Registry(see func(*ledger.Control)) {
-	n.Control.View(func(c *ledger.Control) {
+func (n *Router) Registry(see func(*control.Control)) {
+	n.Control.View(func(c *control.Control) {
 		if id := c.Cluster().ID; id == n.ID.ClusterID || id == ([16]byte{}) {
 			see(c)
 		}
@@ -77,7 +77,7 @@ func (n *Router) Registry(see func(*ledger.Control)) {
 func (n *Router) Members() []lease.NodeRef {
 	var out, newer []lease.NodeRef
 	contacts, current := *n.Contacts.Load(), !n.ID.Joined
-	n.Registry(func(c *ledger.Control) {
+	n.Registry(func(c *control.Control) {
 		for _, x := range c.Nodes() {
 			if _, ok := c.Member(x.RaftID); ok {
 				out = append(out, lease.NodeRef{RaftID: x.RaftID, NodeID: x.NodeID, PeerAddr: x.PeerAddr})
@@ -114,7 +114,7 @@ func (n *Router) Others() []lease.NodeRef {
 
 // IsRemoved reports whether a node was permanently removed from the cluster.
 func (n *Router) IsRemoved(raftID uint64) (gone bool) {
-	n.Control.View(func(c *ledger.Control) { gone = c.IsRemoved(raftID) })
+	n.Control.View(func(c *control.Control) { gone = c.IsRemoved(raftID) })
 	return gone
 }
 
@@ -125,13 +125,13 @@ func (n *Router) Serving() bool {
 		return true
 	}
 	ok := false
-	n.Control.View(func(c *ledger.Control) { _, ok = c.Member(n.ID.RaftID) })
+	n.Control.View(func(c *control.Control) { _, ok = c.Member(n.ID.RaftID) })
 	return ok
 }
 
 // Placement returns a shard's assigned nodes. ok is false until placement has run.
-func (n *Router) Placement(shard uint32) (p ledger.Placement, ok bool) {
-	n.Control.View(func(c *ledger.Control) {
+func (n *Router) Placement(shard uint32) (p control.Placement, ok bool) {
+	n.Control.View(func(c *control.Control) {
 		if all := c.Placements(); shard < uint32(len(all)) {
 			p, ok = all[shard], true
 		}
@@ -199,7 +199,7 @@ func (n *Router) handleLeaderships(from uint64, body []byte) {
 
 // APIAddrs returns the externally reachable API addresses of the cluster's nodes.
 func (n *Router) APIAddrs() (addrs []string) {
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, x := range c.Nodes() {
 			if addr := address.ResolveWildcard(x.APIAddr, x.PeerAddr, x.GossipAddr); addr != "" { // older releases stored [::]
 				addrs = append(addrs, addr)

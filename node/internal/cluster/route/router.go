@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
@@ -85,8 +86,8 @@ func New(cfg *Settings, id bootstrap.Identity, maxPayloadBytes int, peers *peer.
 	}
 	n.Ctx, n.Stop = context.WithCancel(context.Background())
 	n.Contacts.Store(&[]lease.NodeRef{})
-	n.SetGrowth(ledger.Growth{})
-	n.Control.Watch(ledger.TableGrowth, func() { n.Control.View(func(c *ledger.Control) { n.SetGrowth(c.Growth()) }) })
+	n.SetGrowth(control.Growth{})
+	n.Control.Watch(control.TableGrowth, func() { n.Control.View(func(c *control.Control) { n.SetGrowth(c.Growth()) }) })
 	n.registerHandlers()
 	return n
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/raftstore"
@@ -43,7 +44,7 @@ func (n *Router) Sandbox(ctx context.Context, cfg *Settings, create func(*Router
 		return nil, err
 	}
 	s.Control.Mu.Lock()
-	n.Control.View(func(c *ledger.Control) { s.Control.Mu.Control = c.Clone() })
+	n.Control.View(func(c *control.Control) { s.Control.Mu.Control = c.Clone() })
 	s.Control.unlockAndNotify(true)
 	return s, nil
 }

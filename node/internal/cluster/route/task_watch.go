@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 // TaskWatch wakes the requests that wait for news of a task, such as a change of its steps. The zero value is ready to use.
@@ -41,7 +42,7 @@ func (w *TaskWatch) Next(id ledger.TaskID) (<-chan struct{}, func()) {
 }
 
 // Applied wakes the waiters of the changed tasks, and of those that the events finish.
-func (w *TaskWatch) Applied(changed []ledger.TaskID, events []ledger.Event) {
+func (w *TaskWatch) Applied(changed []ledger.TaskID, events []task.Event) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.mu.on) == 0 {

@@ -42,6 +42,10 @@
 //
 // If a link slows down abruptly under heavy load, the data already sent can delay heartbeats once.
 //
+// # Mixed settings
+//
+// A mixed cluster is stable, because nodes use the shortest heartbeat interval among them.
+//
 // # Tests
 //
 //   - A large task on a thin link causes no election, leaders stay near the quorum, and mixed network profiles are

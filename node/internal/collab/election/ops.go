@@ -9,7 +9,6 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/cutoff"
 	"github.com/quorate/quorate/node/internal/ops"
-	"github.com/quorate/quorate/node/internal/problem"
 )
 
 // Ops holds the API operations of this package.
@@ -18,7 +17,6 @@ var Ops = &ops.Group{Tag: "Fleet leaders"}
 // coordinator has the operations that also involve other services. The node implements it.
 type coordinator interface {
 	FleetHeartbeat(ctx context.Context, fleet, agent string, h api.Heartbeat) (api.FleetHeartbeat, error)
-	Distribute(ctx context.Context, d api.Distribution) (api.Distributed, error)
 }
 
 // StandInput holds an agent's candidacy and how long to wait for the election.
@@ -44,11 +42,11 @@ var (
 		ops.Work, ops.IntoFleet("Body.FleetID").As("Body.AgentID"), func(n *Leaders, ctx context.Context, in StandInput) (api.FleetLeader, error) {
 			return n.Stand(ctx, in.Body, in.Wait)
 		},
-		ops.Decoder(decodeCandidacy))
+		ops.DecoderWithYAML(decodeCandidacy))
 	HeartbeatOp = ops.Declare(Ops, "fleet_heartbeat", "POST /v1/coordination/heartbeat", "Send an agent's heartbeat and get its fleet's leader. A heartbeat from the leader renews its lease.",
 		ops.Work, ops.IntoFleet("FleetID").And(ops.Of("AgentID", ops.AgentVisible)).As("AgentID"), func(n coordinator, ctx context.Context, in FleetBeat) (api.FleetHeartbeat, error) {
 			return n.FleetHeartbeat(ctx, in.FleetID, in.AgentID, in.Heartbeat)
-		}, ops.Decoder(DecodeFleetBeat))
+		}, ops.DecoderWithYAML(decodeFleetBeat))
 	_ = ops.Declare(Ops, "resign", "POST /v1/coordination/resign", "Resign as a fleet's leader, or withdraw as a candidate.",
 		ops.Work, ops.IntoFleet("FleetID").As("AgentID"), func(n *Leaders, ctx context.Context, in api.Resignation) (api.FleetLeader, error) {
 			return n.Resign(cutoff.WithEpoch(ctx, in.Term), in.FleetID, in.AgentID)
@@ -60,28 +58,21 @@ var (
 			list.Leaders = slices.DeleteFunc(list.Leaders, func(l api.FleetLeader) bool { return !c.Sees(l.FleetID) })
 			return list, err
 		}, ops.StaleReads)
-	_ = ops.Declare(Ops, "distribute_work", "POST /v1/coordination/distribute-work", "Submit tasks as a fleet's leader. They are assigned to the best-ranked agents.",
-		ops.Work, ops.IntoFleet("FleetID").As("AgentID"), func(n coordinator, ctx context.Context, in api.Distribution) (api.Distributed, error) {
-			if size := len(in.Tasks); size > api.MaxBatch {
-				return api.Distributed{}, problem.BatchTooLarge.Errorf("the request has %d tasks; the limit is %d", size, api.MaxBatch)
-			}
-			return n.Distribute(ctx, in)
-		}, ops.Limit(ops.Many))
 )
 
 func decodeCandidacy(b []byte, c *api.Candidacy) error {
-	err := ops.Lenient(b, c)
+	err := ops.DecodeLenient(b, c)
 	c.AgentID = cmp.Or(c.AgentID, c.CandidateID)
 	return err
 }
 
-// DecodeFleetBeat decodes a Works With Agents heartbeat.
-func DecodeFleetBeat(b []byte, f *FleetBeat) (err error) {
+// decodeFleetBeat decodes a Works With Agents heartbeat.
+func decodeFleetBeat(b []byte, f *FleetBeat) (err error) {
 	var who struct {
 		AgentID string `json:"agent_id"`
 		FleetID string `json:"fleet_id"`
 	}
-	if err := ops.Lenient(b, &who); err != nil {
+	if err := ops.DecodeLenient(b, &who); err != nil {
 		return err
 	}
 	f.AgentID, f.FleetID = who.AgentID, who.FleetID

@@ -1,10 +1,13 @@
 package election
 
 import (
+	"cmp"
 	"context"
+	"math"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/cutoff"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
@@ -24,7 +27,7 @@ const (
 type Leaders struct {
 	*route.Router
 	fleets  *fleet.Service
-	trust   func(agent string) float64 // returns an agent's trust, from 0 to 1
+	trust   func(agent string) float64 // returns an agent's trust score, from 0 to 1
 	changed route.Notifier             // signalled when leaders or candidates change
 }
 
@@ -32,7 +35,7 @@ type Leaders struct {
 func New(r *route.Router, fleets *fleet.Service, trust func(agent string) float64) *Leaders {
 	n := &Leaders{Router: r, fleets: fleets, trust: trust}
 	route.Handle(r, route.MethodLeaders, n.listHere)
-	r.Control.Watch(ledger.TableLeaderships, n.changed.Ring)
+	r.Control.Watch(control.TableLeaderships, n.changed.Ring)
 	return n
 }
 
@@ -44,9 +47,9 @@ func (n *Leaders) Run() {
 				return
 			}
 			next := int64(0)
-			n.Control.View(func(c *ledger.Control) { next = c.LeadersEnd() })
+			n.Control.View(func(c *control.Control) { next = c.LeadersEnd() })
 			if next != 0 && next <= n.LedgerMillis() {
-				n.Propose(spec.ControlShard, []ledger.Command{&ledger.LeadersDue{}})
+				n.Propose(spec.ControlShard, []ledger.Command{&control.LeadersDue{}})
 			}
 		})
 	})
@@ -60,7 +63,7 @@ func (n *Leaders) listHere(ctx context.Context, q listRequest) (list []api.Fleet
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
 		return nil, err
 	}
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, l := range c.Leaderships() {
 			if q.Fleet == "" || q.Fleet == l.Fleet {
 				list = append(list, render(&l, n.LedgerMillis()))
@@ -71,7 +74,7 @@ func (n *Leaders) listHere(ctx context.Context, q listRequest) (list []api.Fleet
 }
 
 // render converts a leadership to its API form. An expired lease is shown as no leader.
-func render(l *ledger.Leadership, now int64) api.FleetLeader {
+func render(l *control.Leadership, now int64) api.FleetLeader {
 	out := api.FleetLeader{FleetID: l.Fleet, Term: l.Term}
 	if l.Leader != "" && l.EndMillis > now {
 		out.LeaderID, out.Since, out.EndsAt = l.Leader, spec.TimePtr(l.SinceMillis), spec.TimePtr(l.EndMillis)
@@ -123,6 +126,8 @@ func check(fleet, agent *string) *api.Error {
 	return spec.CheckName(problem.InvalidCandidacy.Errorf, "agent_id", *agent)
 }
 
+func (n *Leaders) trustMillis(agent string) uint32 { return uint32(math.Round(n.trust(agent) * 1000)) }
+
 func (n *Leaders) do(ctx context.Context, c ledger.Command) error {
 	if err := n.Upgraded(ctx, "fleet leader election"); err != nil {
 		return err
@@ -146,7 +151,7 @@ func (n *Leaders) Stand(ctx context.Context, in api.Candidacy, wait time.Duratio
 	if e := n.fleets.Admit(ctx, in.FleetID); e != nil {
 		return none, e
 	}
-	c := &ledger.LeaderStand{Fleet: in.FleetID, Agent: in.AgentID, Trust: uint32(n.trust(in.AgentID) * 1000), Millis: int64(in.LeaseSeconds * 1000)}
+	c := &control.LeaderStand{Fleet: in.FleetID, Agent: in.AgentID, Trust: n.trustMillis(in.AgentID), Millis: int64(in.LeaseSeconds * 1000)}
 	if err := n.do(ctx, c); err != nil {
 		return none, err
 	}
@@ -176,8 +181,8 @@ func (n *Leaders) Beat(ctx context.Context, fleet, agent string) (api.FleetLeade
 	if e := check(&fleet, &agent); e != nil {
 		return api.FleetLeader{}, e
 	}
-	var mine ledger.Leadership
-	n.Control.View(func(c *ledger.Control) {
+	var mine control.Leadership
+	n.Control.View(func(c *control.Control) {
 		for _, l := range c.Leaderships() {
 			if l.Fleet == fleet && l.Leader == agent {
 				mine = l
@@ -185,9 +190,9 @@ func (n *Leaders) Beat(ctx context.Context, fleet, agent string) (api.FleetLeade
 		}
 	})
 	if now := n.LedgerMillis(); mine.EndMillis > now && mine.EndMillis-now < mine.Millis-mine.Millis/renewParts {
-		var renew ledger.Command = &ledger.LeaderRenew{Fleet: fleet, Term: mine.Term}
+		var renew ledger.Command = &control.LeaderRenew{Fleet: fleet, Term: mine.Term}
 		if n.FormatOf(spec.ControlShard) < ledger.Format3 {
-			renew = &ledger.LeaderStand{Fleet: fleet, Agent: agent, Trust: uint32(n.trust(agent) * 1000), Millis: mine.Millis}
+			renew = &control.LeaderStand{Fleet: fleet, Agent: agent, Trust: n.trustMillis(agent), Millis: mine.Millis}
 		}
 		if err := n.do(ctx, renew); err != nil {
 			return api.FleetLeader{}, err
@@ -211,14 +216,35 @@ func (n *Leaders) Resign(ctx context.Context, fleet, agent string) (api.FleetLea
 			return l, err
 		}
 	}
-	var resign ledger.Command = &ledger.LeaderResign{Fleet: fleet, Agent: agent}
+	var resign ledger.Command = &control.LeaderResign{Fleet: fleet, Agent: agent}
 	if asOf != nil {
-		resign = &ledger.LeaderResignAsOf{Fleet: fleet, Agent: agent, AsOf: asOf[spec.ControlShard]}
+		resign = &control.LeaderResignAsOf{Fleet: fleet, Agent: agent, AsOf: asOf[spec.ControlShard]}
 	}
 	if err := n.do(ctx, resign); err != nil {
 		return api.FleetLeader{}, err
 	}
 	return n.of(ctx, fleet, agent)
+}
+
+// CheckDistribution returns an error unless d's term is that of the fleet's current leader, and its tasks belong to
+// that fleet. If d names an agent, it must be the leader. CheckDistribution sets the fleet of the tasks that have none.
+func (n *Leaders) CheckDistribution(ctx context.Context, d api.Distribution) error {
+	fleet := cmp.Or(d.FleetID, api.DefaultFleet)
+	for i := range d.Tasks {
+		task := &d.Tasks[i]
+		task.FleetID = cmp.Or(task.FleetID, fleet)
+		if task.FleetID != fleet {
+			return problem.InvalidCandidacy.Errorf("task %d belongs to fleet %.64q, not to %s", i+1, task.FleetID, fleet)
+		}
+	}
+	if d.AgentID != "" {
+		return n.Leads(ctx, fleet, d.AgentID, d.Term)
+	}
+	l, err := n.of(ctx, fleet, "")
+	if err == nil && (l.LeaderID == "" || l.Term != d.Term) {
+		return problem.NotTheLeader("(unnamed)", &l, d.Term)
+	}
+	return err
 }
 
 // Leads returns an error unless the agent leads the fleet in the given term.

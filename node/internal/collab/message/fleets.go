@@ -4,8 +4,9 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"slices"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -32,6 +33,8 @@ func (n *Messages) fleetFor(ctx context.Context, in *api.Envelope) (fleet string
 			return "", err
 		case home.Fleet != "" && task.AgentID == agent && (in.FleetID == "" || in.FleetID == task.FleetID):
 			return task.FleetID, nil // a shared agent or a pool agent receives messages about its task
+		case (home.Fleet == "" || !c.Sees(home.Fleet)) && answersHandoff(&task, in):
+			return task.FleetID, nil // the sender of an external task need not be registered
 		case home.Fleet == "" || !c.Sees(home.Fleet):
 			return "", problem.UnknownRecipient.Errorf("there is no agent %s", agent)
 		case in.FleetID != "" && in.FleetID != home.Fleet:
@@ -54,6 +57,11 @@ func (n *Messages) fleetFor(ctx context.Context, in *api.Envelope) (fleet string
 		fleet = api.DefaultFleet
 	}
 	return fleet, ops.ScopeFleet(ctx, &fleet)
+}
+
+// answersHandoff reports whether a message goes from the receiver of one of a task's handoffs to its sender.
+func answersHandoff(t *api.Task, in *api.Envelope) bool {
+	return slices.ContainsFunc(t.Handoffs, func(h api.Handoff) bool { return h.From == in.Recipient.AgentID && h.To == in.Sender.AgentID })
 }
 
 // relatedTask returns the task that a message refers to, if any. The caller must have access to it,
@@ -91,8 +99,8 @@ func (n *Messages) impliedFleet(e *api.Envelope) string {
 	if home := n.fleets.LocalHome(e.Sender.AgentID); home.Dedicated || home.Fleet != "" && home.Fleet != api.DefaultFleet {
 		return home.Fleet
 	}
-	var tokens []ledger.Token
-	n.Control.View(func(c *ledger.Control) { tokens = c.Tokens() })
+	var tokens []control.Token
+	n.Control.View(func(c *control.Control) { tokens = c.Tokens() })
 	only, now := "", n.LedgerMillis()
 	for i := range tokens {
 		t := &tokens[i]

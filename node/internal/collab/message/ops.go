@@ -16,7 +16,7 @@ var Ops = &ops.Group{Tag: "Messages"}
 // Operations on messages.
 var (
 	SendOp = ops.Declare(Ops, "send_message", "POST /v1/messages", "Send a message to an agent or person. It stays in the inbox until it is marked as read or expires.",
-		ops.Submit, ops.Checked(checkSender).And(ops.Checked(checkRecipient)), (*Messages).Send, ops.Decoder(ops.Lenient[api.Envelope]))
+		ops.Submit, ops.Checked(checkSender).And(ops.Checked(checkRecipient)), (*Messages).Send, ops.DecoderWithYAML(ops.Lenient[api.Envelope]))
 	ListOp = ops.Declare(Ops, "list_messages", "GET /v1/messages", "List a recipient's unread messages, oldest first, without marking them as read.",
 		ops.View, ops.Of("Recipient", ops.OwnsInbox), (*Messages).List)
 	_ = ops.Declare(Ops, "read_messages", "POST /v1/messages/read", "Mark a recipient's messages as read, which deletes them.",

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -53,8 +54,8 @@ func (n *Messages) listHere(ctx context.Context, q listRequest) (list []unreadMe
 	if err != nil {
 		return nil, err
 	}
-	m.View(func(t *ledger.Tasks) {
-		t.Messages(q.To, func(m *ledger.Message) bool {
+	m.View(func(t *task.Tasks) {
+		t.Messages(q.To, func(m *task.Message) bool {
 			if (q.Task.IsZero() || q.Task == m.Task) && m.SentMillis > q.Since && q.selectsID(m.ID) && (m.Fleet == "" || q.selectsFleet(m.Fleet)) {
 				list = append(list, unreadMessage{ID: m.ID, From: m.From, Sent: m.SentMillis, Envelope: m.Envelope, Fleet: m.Fleet})
 				if m.Fleet != "" {
@@ -80,7 +81,7 @@ func (n *Messages) read(ctx context.Context, fleet string, q listRequest) ([]unr
 		q.Fleets = []string{fleet}
 	}
 	if n.FormatOf(spec.ControlShard) < ledger.Format3 { // an older leader applies the limit, but not the filters
-		q.Limit = max(q.Limit, ledger.MaxMailbox)
+		q.Limit = max(q.Limit, task.MaxMailbox)
 	}
 	all, err := route.Read(ctx, n.Router, n.shardOf(q.To), route.MethodMessages, q, n.listHere)
 	if err != nil {
@@ -168,7 +169,7 @@ func (n *Messages) Read(ctx context.Context, r api.MessagesRead) error {
 		byFleet[list[i].Fleet] = append(byFleet[list[i].Fleet], list[i].ID)
 	}
 	for _, fleet := range slices.Sorted(maps.Keys(byFleet)) {
-		if _, err := n.do(ctx, r.Recipient, &ledger.MessageRead{To: r.Recipient, IDs: byFleet[fleet], Fleet: fleet}); err != nil {
+		if _, err := n.do(ctx, r.Recipient, &task.MessageRead{To: r.Recipient, IDs: byFleet[fleet], Fleet: fleet}); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
@@ -54,7 +55,7 @@ func (n *Messages) Run() {
 			for shard, r := range *n.Replicas.Of.Load() {
 				if ends := r.Machine.Inboxes.Ends.Load(); ends != 0 && ends <= now {
 					if leader, _ := n.Leaders.Of(shard); leader == n.ID.RaftID {
-						n.Propose(shard, []ledger.Command{&ledger.MessagesDue{}})
+						n.Propose(shard, []ledger.Command{&task.MessagesDue{}})
 					}
 				}
 			}
@@ -71,7 +72,7 @@ func (n *Messages) Send(ctx context.Context, in api.Envelope) (api.Sent, error) 
 	if e := n.complete(&in); e != nil {
 		return none, e
 	}
-	c := &ledger.MessageSend{ID: in.MessageID, To: in.Recipient.Name(), From: in.Sender.Name(), Millis: int64(in.TTLSeconds * 1000)}
+	c := &task.MessageSend{ID: in.MessageID, To: in.Recipient.Name(), From: in.Sender.Name(), Millis: int64(in.TTLSeconds * 1000)}
 	if in.TaskID != "" {
 		id, err := n.TaskID(in.TaskID)
 		if err != nil {
@@ -90,8 +91,8 @@ func (n *Messages) Send(ctx context.Context, in api.Envelope) (api.Sent, error) 
 	if err != nil {
 		return none, problem.InvalidMessage.Errorf("message.payload: %v", err)
 	}
-	if c.Envelope = b; len(b) > ledger.MaxMessageBytes {
-		return none, problem.InvalidMessage.Errorf("the message has %d bytes and the limit is %d; store the content elsewhere and send a reference", len(b), ledger.MaxMessageBytes)
+	if c.Envelope = b; len(b) > task.MaxMessageBytes {
+		return none, problem.InvalidMessage.Errorf("the message has %d bytes and the limit is %d; store the content elsewhere and send a reference", len(b), task.MaxMessageBytes)
 	}
 	if err := n.Upgraded(ctx, "messages"); err != nil {
 		return none, err

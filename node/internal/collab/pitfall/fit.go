@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -31,7 +31,7 @@ const (
 
 // item is a pitfall with precomputed data for matching.
 type item struct {
-	*ledger.Pitfall
+	*control.Pitfall
 	shown     api.Pitfall
 	tool      wordSet
 	signature // of the error text
@@ -40,7 +40,7 @@ type item struct {
 // index finds the pitfalls for a task. It is immutable.
 type index struct {
 	fleets map[string]*fleetIndex
-	items  map[*ledger.Pitfall]*item
+	items  map[*control.Pitfall]*item
 }
 
 type fleetIndex struct {
@@ -48,7 +48,7 @@ type fleetIndex struct {
 	tool       map[uint64][]*item // keyed by each word of the tool's name
 }
 
-func itemOf(p *ledger.Pitfall) *item {
+func itemOf(p *control.Pitfall) *item {
 	x := &item{Pitfall: p, tool: wordsOf(taskWords, p.Tool), signature: signatureOf(p.Error)}
 	s := render(p)
 	x.shown = api.Pitfall{PitfallID: s.PitfallID, Tool: s.Tool, Error: spec.Abbreviate(s.Error, leaseTextBytes), WrittenBy: s.WrittenBy, Fix: spec.Abbreviate(s.Fix, leaseTextBytes), FixBy: s.FixBy, Reports: s.Reports}
@@ -56,11 +56,11 @@ func itemOf(p *ledger.Pitfall) *item {
 }
 
 // indexOf builds an index, reusing items from the previous index. It returns nil if there are no pitfalls.
-func indexOf(list []*ledger.Pitfall, old *index) *index {
+func indexOf(list []*control.Pitfall, old *index) *index {
 	if len(list) == 0 {
 		return nil
 	}
-	x := &index{fleets: map[string]*fleetIndex{}, items: make(map[*ledger.Pitfall]*item, len(list))}
+	x := &index{fleets: map[string]*fleetIndex{}, items: make(map[*control.Pitfall]*item, len(list))}
 	for _, p := range list {
 		var i *item
 		if old != nil {

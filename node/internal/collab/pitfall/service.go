@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
@@ -31,7 +32,7 @@ type Pitfalls struct {
 func New(r *route.Router, fleets *fleet.Service) *Pitfalls {
 	n := &Pitfalls{Router: r, fleets: fleets, changed: make(chan struct{}, 1)}
 	route.Handle(r, route.MethodPitfalls, n.findHere)
-	r.Control.Watch(ledger.TablePitfalls, n.Changed)
+	r.Control.Watch(control.TablePitfalls, n.Changed)
 	return n
 }
 
@@ -60,8 +61,8 @@ func (n *Pitfalls) indexLoop() {
 	}
 }
 
-func (n *Pitfalls) all() (list []*ledger.Pitfall) {
-	n.Control.View(func(c *ledger.Control) { list = c.Pitfalls() })
+func (n *Pitfalls) all() (list []*control.Pitfall) {
+	n.Control.View(func(c *control.Control) { list = c.Pitfalls() })
 	return list
 }
 
@@ -78,7 +79,7 @@ func (n *Pitfalls) Report(ctx context.Context, in api.NewPitfall) (api.Pitfall, 
 	if err := n.Upgraded(ctx, "pitfalls"); err != nil {
 		return none, err
 	}
-	c := &ledger.PitfallReport{Fleet: in.FleetID, Tool: in.Tool, Error: sanitize(in.Error), Fix: sanitize(in.Fix), Capability: in.Capability, Agent: in.AgentID, Session: in.SessionID}
+	c := &control.PitfallReport{Fleet: in.FleetID, Tool: in.Tool, Error: sanitize(in.Error), Fix: sanitize(in.Fix), Capability: in.Capability, Agent: in.AgentID, Session: in.SessionID}
 	c.ID = n.matchingID(c)
 	if err := n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.RefusedPitfall(o, "") }); err != nil {
 		return none, err
@@ -88,7 +89,7 @@ func (n *Pitfalls) Report(ctx context.Context, in api.NewPitfall) (api.Pitfall, 
 
 // sanitize redacts secrets from s and truncates the result to the size limit.
 func sanitize(s string) string {
-	return spec.Truncate(ledger.Redact(strings.TrimSpace(s)), ledger.MaxPitfallText)
+	return spec.Truncate(ledger.Redact(strings.TrimSpace(s)), control.MaxPitfallText)
 }
 
 func check(in *api.NewPitfall) *api.Error {
@@ -97,10 +98,10 @@ func check(in *api.NewPitfall) *api.Error {
 		return problem.InvalidPitfall.Errorf("agent_id is required")
 	case strings.TrimSpace(in.Tool) == "" || strings.TrimSpace(in.Error) == "":
 		return problem.InvalidPitfall.Errorf("tool and error are required: name the tool and describe the problem")
-	case len(in.Tool) > ledger.MaxPitfallTool:
-		return problem.InvalidPitfall.Errorf("tool has %d bytes; the limit is %d", len(in.Tool), ledger.MaxPitfallTool)
-	case max(len(in.Error), len(in.Fix)) > ledger.MaxPitfallText:
-		return problem.InvalidPitfall.Errorf("error or fix has %d bytes; the limit is %d", max(len(in.Error), len(in.Fix)), ledger.MaxPitfallText)
+	case len(in.Tool) > control.MaxPitfallTool:
+		return problem.InvalidPitfall.Errorf("tool has %d bytes; the limit is %d", len(in.Tool), control.MaxPitfallTool)
+	case max(len(in.Error), len(in.Fix)) > control.MaxPitfallText:
+		return problem.InvalidPitfall.Errorf("error or fix has %d bytes; the limit is %d", max(len(in.Error), len(in.Fix)), control.MaxPitfallText)
 	}
 	if in.Capability != "" {
 		if _, _, err := api.SplitCapability(in.Capability); err != nil {
@@ -122,7 +123,7 @@ func check(in *api.NewPitfall) *api.Error {
 
 // matchingID returns the ID of the pitfall most similar to a report, or a new ID. It reads the local
 // replica, so similar concurrent reports may be stored separately.
-func (n *Pitfalls) matchingID(c *ledger.PitfallReport) uint64 {
+func (n *Pitfalls) matchingID(c *control.PitfallReport) uint64 {
 	id := idOf(c.Fleet, c.Tool, c.Error)
 	reported, index, most := signatureOf(c.Error), n.index.Load(), 0
 	for _, p := range n.all() {
@@ -156,7 +157,7 @@ type findRequest struct {
 	Hidden     []string `json:"hidden,omitempty"` // fleets to omit
 }
 
-func (q *findRequest) selects(p *ledger.Pitfall) bool {
+func (q *findRequest) selects(p *control.Pitfall) bool {
 	return (q.ID == 0 || q.ID == p.ID) && (q.Fleet == "" || q.Fleet == p.Fleet) && (q.Tool == "" || strings.EqualFold(q.Tool, p.Tool)) &&
 		(q.Capability == "" || q.Capability == p.Capability) && !slices.Contains(q.Hidden, p.Fleet)
 }
@@ -168,7 +169,7 @@ func (n *Pitfalls) findHere(ctx context.Context, q findRequest) (list []api.Pitf
 		return nil, err
 	}
 	type hit struct {
-		*ledger.Pitfall
+		*control.Pitfall
 		words int
 	}
 	var hits []hit
@@ -183,7 +184,7 @@ func (n *Pitfalls) findHere(ctx context.Context, q findRequest) (list []api.Pitf
 			for i := range p.Fixes {
 				texts = append(texts, p.Fixes[i].Text)
 			}
-			if h.words = words.shared(searchTerms(ledger.MaxPitfallText, texts...)); h.words == 0 {
+			if h.words = words.shared(searchTerms(control.MaxPitfallText, texts...)); h.words == 0 {
 				continue
 			}
 		}
@@ -238,21 +239,21 @@ func (n *Pitfalls) Remove(ctx context.Context, id, fleet, by, reason string) err
 	if e := spec.CheckBy(by); e != nil {
 		return e
 	}
-	if len(reason) > ledger.MaxPitfallText {
-		return problem.InvalidPitfall.Errorf("reason has %d bytes; the limit is %d", len(reason), ledger.MaxPitfallText)
+	if len(reason) > control.MaxPitfallText {
+		return problem.InvalidPitfall.Errorf("reason has %d bytes; the limit is %d", len(reason), control.MaxPitfallText)
 	}
 	p, err := n.one(ctx, findRequest{ID: number, Fleet: fleet})
 	if err != nil {
 		return err
 	}
-	c := &ledger.PitfallRemove{ID: number, Fleet: p.FleetID, By: by, Reason: spec.SanitizeText(reason)}
+	c := &control.PitfallRemove{ID: number, Fleet: p.FleetID, By: by, Reason: spec.SanitizeText(reason)}
 	return n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.RefusedPitfall(o, id) })
 }
 
 func textID(id uint64) string { return fmt.Sprintf("p%016x", id) }
 
 // render converts a pitfall to its API form.
-func render(p *ledger.Pitfall) api.Pitfall {
+func render(p *control.Pitfall) api.Pitfall {
 	out := api.Pitfall{PitfallID: textID(p.ID), FleetID: p.Fleet, Tool: p.Tool, Error: p.Error, WrittenBy: p.By, Capability: p.Capability, Reports: int(p.Reports),
 		LoggedAt: spec.TimePtr(p.Millis), LastAt: spec.TimePtr(p.LastMillis)}
 	for i, f := range p.Fixes {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -22,7 +23,7 @@ import (
 // blockTTL is the default duration of a block's reservation. Each replay renews it.
 const blockTTL = 366 * 24 * time.Hour
 
-func (n *Reserve) parseBlock(in *api.NewReservation, x *ledger.Reservation) *api.Error {
+func (n *Reserve) parseBlock(in *api.NewReservation, x *task.Reservation) *api.Error {
 	switch {
 	case in.Block == "" && in.Replay:
 		return problem.InvalidReservation.Errorf("replay requires block")
@@ -40,33 +41,33 @@ func (n *Reserve) parseBlock(in *api.NewReservation, x *ledger.Reservation) *api
 }
 
 // progressOf returns the fields of a holder that decide about the task's blocks.
-func progressOf(t *ledger.Task) holder {
+func progressOf(t *task.Task) holder {
 	return holder{HasSteps: t.Steps.Seq > 0, StepSeq: t.Steps.Seq, Continuation: uint64(t.Steps.Continuations),
 		Stopped: t.State == ledger.StateRollingBack || t.State == ledger.StateUnknown}
 }
 
 // enterBlock tells a child's shard about a block before its lock is requested, so that no step in it comes earlier.
-func (n *Reserve) enterBlock(ctx context.Context, x *ledger.Reservation, h *holder) error {
+func (n *Reserve) enterBlock(ctx context.Context, x *task.Reservation, h *holder) error {
 	if !h.MarksBlocks || slices.Contains(h.OpenBlocks, x.Block) {
 		return nil
 	}
-	return n.Do(ctx, x.Task.Shard(), []ledger.Command{&ledger.MarkBlock{ID: x.Task, Block: x.Block}})[0].Err
+	return n.Do(ctx, x.Task.Shard(), []ledger.Command{&task.MarkBlock{ID: x.Task, Block: x.Block}})[0].Err
 }
 
 // leaveBlock reverses enterBlock. If that fails, the child merely waits out its outages itself.
-func (n *Reserve) leaveBlock(ctx context.Context, x *ledger.Reservation) {
+func (n *Reserve) leaveBlock(ctx context.Context, x *task.Reservation) {
 	h := n.holdersOf(ctx, []ledger.TaskID{x.Task}, nil)[x.Task]
 	if slices.Contains(h.OpenBlocks, x.Block) {
-		n.Do(ctx, x.Task.Shard(), []ledger.Command{&ledger.MarkBlock{ID: x.Task, Block: x.Block, Left: true}})
+		n.Do(ctx, x.Task.Shard(), []ledger.Command{&task.MarkBlock{ID: x.Task, Block: x.Block, Left: true}})
 	}
 }
 
 // blockToRelease returns a reservation if it belongs to a block, and rejects its release while it is lent. A replay
 // that gives up waiting for the return would otherwise lose the lock and keep its steps.
-func (n *Reserve) blockToRelease(ctx context.Context, id ledger.TaskID) (*ledger.Reservation, error) {
+func (n *Reserve) blockToRelease(ctx context.Context, id ledger.TaskID) (*task.Reservation, error) {
 	isPlain := false
 	if m := n.TaskShard(id.Shard()); m != nil {
-		m.View(func(t *ledger.Tasks) {
+		m.View(func(t *task.Tasks) {
 			x, found := t.Reservation(id)
 			isPlain = found && x.Block == ""
 		})
@@ -94,7 +95,7 @@ func (n *Reserve) endBlocks(left []ownedReservation, holders map[ledger.TaskID]h
 	for _, x := range left {
 		if h := holders[x.Task]; h.Continuation == x.Continuation && h.StepSeq > x.StepSeq {
 			lost = append(lost, x)
-			cmds = append(cmds, &ledger.LoseLock{ID: x.Task, Since: x.StepSeq})
+			cmds = append(cmds, &task.LoseLock{ID: x.Task, Since: x.StepSeq})
 		} else {
 			unused = append(unused, x)
 		}
@@ -111,6 +112,6 @@ func (n *Reserve) endBlocks(left []ownedReservation, holders map[ledger.TaskID]h
 }
 
 // hasLeft reports whether no replay will return to the block of x.
-func (h *holder) hasLeft(x *ledger.Reservation) bool {
+func (h *holder) hasLeft(x *task.Reservation) bool {
 	return h.Ended || h.Stopped || h.Continuation != x.Continuation
 }

@@ -10,6 +10,16 @@
 //
 // The package never reads files or inspects a repository.
 //
+// # Lending a lock
+//
+// A workflow that waits inside a block lends the lock to the children and grandchildren that it waits for.
+//
+//   - Borrowers take turns, and other tasks wait until the ancestor and all borrowers have released the lock.
+//   - The ancestor continues once the lock is returned. A timeout of its reserve also limits that wait.
+//   - A workflow lends only if each call or map that it waits for needs one of its locks. While it also waits for a
+//     timer, a signal or another child, it keeps the lock. An effect does not lend, and a detached or submitted task
+//     does not borrow.
+//
 // # Limits
 //
 //   - Conflicting reservations listed in a response: 16.

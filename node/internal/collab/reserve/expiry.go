@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -38,8 +39,8 @@ func (n *Reserve) expiryLoop() {
 			ends := m.Reserved.Ends.Load()
 			if ends != 0 && ends <= now {
 				rounds := 1
-				m.View(func(t *ledger.Tasks) { rounds += t.ReservationCount() / ledger.MaxEnded }) // enough commands even if all have expired
-				n.Propose(shard, slices.Repeat([]ledger.Command{&ledger.ReservationsDue{}}, rounds))
+				m.View(func(t *task.Tasks) { rounds += t.ReservationCount() / task.MaxEnded }) // enough commands even if all have expired
+				n.Propose(shard, slices.Repeat([]ledger.Command{&task.ReservationsDue{}}, rounds))
 			}
 			if ends != 0 && (next == 0 || ends < next) {
 				next = ends
@@ -79,8 +80,8 @@ func (n *Reserve) ownerLoop() {
 		owned := ownedByTask{}
 		for _, m := range n.led() {
 			if m.Reserved.OfTasks.Load() > 0 {
-				m.View(func(t *ledger.Tasks) {
-					list, _ := t.Reservations(ledger.TaskID{}, ledger.MaxReservations, func(x *ledger.Reservation) bool { return !x.Task.IsZero() })
+				m.View(func(t *task.Tasks) {
+					list, _ := t.Reservations(ledger.TaskID{}, task.MaxReservations, func(x *task.Reservation) bool { return !x.Task.IsZero() })
 					for _, x := range list {
 						owned[x.Task] = append(owned[x.Task], ownedReservation{x, t.ReservationRevision(x.ID)})
 					}
@@ -103,7 +104,7 @@ func (n *Reserve) TasksReloaded(uint32) {}
 
 // TasksChanged handles task events on every replica. It releases a task's reservations as soon as
 // the attempt finishes, and transfers them after a handoff.
-func (n *Reserve) TasksChanged(_ uint32, events []ledger.Event) {
+func (n *Reserve) TasksChanged(_ uint32, events []task.Event) {
 	owned := n.owned.Load()
 	if owned == nil {
 		return
@@ -118,8 +119,8 @@ func (n *Reserve) TasksChanged(_ uint32, events []ledger.Event) {
 				n.blockLeft.Store(true)
 			case e.State.Terminal() || leaseEnded && x.Block == "":
 				over = append(over, x)
-			case h != nil && h.State == ledger.HandoffAccepted && h.From == x.Agent && x.ID.Shard() != e.ID.Shard():
-				n.Propose(x.ID.Shard(), []ledger.Command{&ledger.PassReservations{Task: e.ID, From: h.From, To: h.To}})
+			case h != nil && h.State == task.HandoffAccepted && h.From == x.Agent && x.ID.Shard() != e.ID.Shard():
+				n.Propose(x.ID.Shard(), []ledger.Command{&task.PassReservations{Task: e.ID, From: h.From, To: h.To}})
 			}
 		}
 		n.endOwned(over)
@@ -129,9 +130,9 @@ func (n *Reserve) TasksChanged(_ uint32, events []ledger.Event) {
 func (n *Reserve) endOwned(list []ownedReservation) {
 	const reason = "the agent no longer holds the task"
 	for _, x := range list {
-		var c ledger.Command = &ledger.Unreserve{IDs: []ledger.TaskID{x.ID}, Reason: reason}
+		var c ledger.Command = &task.Unreserve{IDs: []ledger.TaskID{x.ID}, Reason: reason}
 		if x.Block != "" { // another attempt may have adopted it since
-			c = &ledger.UnreserveAsOf{ID: x.ID, AsOf: x.revision, Reason: reason}
+			c = &task.UnreserveAsOf{ID: x.ID, AsOf: x.revision, Reason: reason}
 		}
 		n.Propose(x.ID.Shard(), []ledger.Command{c})
 	}
@@ -148,7 +149,7 @@ func (n *Reserve) askOwners(owned ownedByTask, lost map[ledger.TaskID]time.Time)
 		for _, x := range owned[id] {
 			switch {
 			case !h.Ended && h.Agent != x.Agent && slices.Contains(h.From, x.Agent):
-				n.Propose(x.ID.Shard(), []ledger.Command{&ledger.PassReservations{Task: id, From: x.Agent, To: h.Agent}})
+				n.Propose(x.ID.Shard(), []ledger.Command{&task.PassReservations{Task: id, From: x.Agent, To: h.Agent}})
 			case x.Block != "" && h.hasLeft(&x.Reservation):
 				left = append(left, x)
 			case x.Block != "" && h.HasSteps: // it stays with the task
@@ -193,11 +194,11 @@ type holder struct {
 	StepSeq      uint32 `json:"step_seq,omitempty"`
 
 	// Since format 6.
-	MarksBlocks bool                 `json:"marks_blocks,omitempty"` // it could pass an outage on to a parent; see ledger.MarkBlock
-	OpenBlocks  []string             `json:"open_blocks,omitempty"`
-	Parent      ledger.TaskID        `json:"parent,omitzero"` // set only if a step of the parent has created the task
-	Suspended   bool                 `json:"suspended,omitempty"`
-	Calls       []ledger.AwaitedCall `json:"calls,omitempty"`
+	MarksBlocks bool               `json:"marks_blocks,omitempty"` // it could pass an outage on to a parent; see task.MarkBlock
+	OpenBlocks  []string           `json:"open_blocks,omitempty"`
+	Parent      ledger.TaskID      `json:"parent,omitzero"` // set only if a step of the parent has created the task
+	Suspended   bool               `json:"suspended,omitempty"`
+	Calls       []task.AwaitedCall `json:"calls,omitempty"`
 }
 
 type holdersResponse struct {
@@ -277,7 +278,7 @@ func (n *Reserve) checkTasks(ctx context.Context, list []api.NewReservation, cmd
 	var ids []ledger.TaskID
 	claimants := map[string][]string{}
 	for _, c := range cmds {
-		if c, ok := c.(*ledger.Reserve); ok && c != nil && !c.Task.IsZero() {
+		if c, ok := c.(*task.Reserve); ok && c != nil && !c.Task.IsZero() {
 			ids = append(ids, c.Task)
 			claimants[c.Task.String()] = append(claimants[c.Task.String()], c.Agent)
 		}
@@ -287,7 +288,7 @@ func (n *Reserve) checkTasks(ctx context.Context, list []api.NewReservation, cmd
 	}
 	of := n.holdersOf(ctx, ids, claimants)
 	for i := range cmds {
-		c, ok := cmds[i].(*ledger.Reserve)
+		c, ok := cmds[i].(*task.Reserve)
 		if !ok || c.Task.IsZero() {
 			continue
 		}

@@ -3,11 +3,14 @@ package reserve
 import (
 	"cmp"
 	"context"
+	"math"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/repopath"
 	"github.com/quorate/quorate/node/api/text"
@@ -35,7 +38,7 @@ func (n *Reserve) Hold(ctx context.Context, list []api.NewReservation, wait time
 	asked := time.Now()
 	out := make([]api.Reservation, len(list))
 	cmds := make([]ledger.Command, len(list))
-	rules := map[string]ledger.Strictness{}
+	rules := map[string]control.Strictness{}
 	for i := range list {
 		c, e := n.parse(&list[i])
 		if e == nil {
@@ -47,7 +50,7 @@ func (n *Reserve) Hold(ctx context.Context, list []api.NewReservation, wait time
 		}
 		is, known := rules[c.Fleet]
 		if !known {
-			n.Control.View(func(x *ledger.Control) { is = x.StrictnessOf(c.Fleet) })
+			n.Control.View(func(x *control.Control) { is = x.StrictnessOf(c.Fleet) })
 			rules[c.Fleet] = is
 		}
 		c.Strict, c.Across, cmds[i] = is.Strict, is.Across && c.Repository != "", c
@@ -56,8 +59,8 @@ func (n *Reserve) Hold(ctx context.Context, list []api.NewReservation, wait time
 	now := n.LedgerMillis()
 	var mu sync.Mutex
 	var look []int // indexes of the results that need a follow-up read
-	n.Decide(ctx, cmds, func(i int) uint32 { return cmds[i].(*ledger.Reserve).ID.Shard() }, func(i int, a route.CommandResult) {
-		more := n.answer(&out[i], cmds[i].(*ledger.Reserve), a, now)
+	n.Decide(ctx, cmds, func(i int) uint32 { return cmds[i].(*task.Reserve).ID.Shard() }, func(i int, a route.CommandResult) {
+		more := n.answer(&out[i], cmds[i].(*task.Reserve), a, now)
 		mu.Lock()
 		defer mu.Unlock()
 		if more {
@@ -74,7 +77,7 @@ func (n *Reserve) Hold(ctx context.Context, list []api.NewReservation, wait time
 }
 
 // answer fills in the result of one request, and reports whether it needs a follow-up read.
-func (n *Reserve) answer(out *api.Reservation, c *ledger.Reserve, a route.CommandResult, now int64) (more bool) {
+func (n *Reserve) answer(out *api.Reservation, c *task.Reserve, a route.CommandResult, now int64) (more bool) {
 	if a.Err != nil {
 		out.Error = problem.From(a.Err)
 		return false
@@ -102,7 +105,7 @@ func (n *Reserve) answer(out *api.Reservation, c *ledger.Reserve, a route.Comman
 // grant times. It waits for queued reservations for at most the given duration.
 func (n *Reserve) complete(ctx context.Context, out []api.Reservation, cmds []ledger.Command, look []int, wait time.Duration) error {
 	for _, i := range look {
-		c := cmds[i].(*ledger.Reserve)
+		c := cmds[i].(*task.Reserve)
 		if out[i].ReservationID != "" {
 			continue
 		}
@@ -118,7 +121,7 @@ func (n *Reserve) complete(ctx context.Context, out []api.Reservation, cmds []le
 		if out[i].ReservationID == "" {
 			continue
 		}
-		r, err := n.await(ctx, cmds[i].(*ledger.Reserve).ID, time.Until(until))
+		r, err := n.await(ctx, cmds[i].(*task.Reserve).ID, time.Until(until))
 		if err != nil {
 			e := problem.From(err)
 			if e.Code != "reservation_not_found" { // not found means that it was released in the meantime
@@ -133,10 +136,10 @@ func (n *Reserve) complete(ctx context.Context, out []api.Reservation, cmds []le
 }
 
 // parse validates a request and converts it to a command.
-func (n *Reserve) parse(in *api.NewReservation) (*ledger.Reserve, *api.Error) {
-	c := &ledger.Reserve{Now: in.NoWait}
+func (n *Reserve) parse(in *api.NewReservation) (*task.Reserve, *api.Error) {
+	c := &task.Reserve{Now: in.NoWait}
 	x := &c.Reservation
-	*x = ledger.Reservation{Fleet: in.FleetID, Tree: in.Tree, Agent: in.AgentID, Session: in.SessionID, Reason: in.Reason}
+	*x = task.Reservation{Fleet: in.FleetID, Tree: in.Tree, Agent: in.AgentID, Session: in.SessionID, Reason: in.Reason}
 	x.Fleet = cmp.Or(x.Fleet, api.DefaultFleet)
 	if e := checkNames(in, x.Fleet); e != nil {
 		return nil, e
@@ -168,7 +171,7 @@ func (n *Reserve) parse(in *api.NewReservation) (*ledger.Reserve, *api.Error) {
 	}
 	x.ID = ledger.NewTaskID(n.shardOf(x.Fleet, key, x.Repository != ""), n.LedgerMillis(), n.Random())
 	if n.Trust != nil {
-		x.Trust = uint32(n.Trust(x.Agent) * 1000)
+		x.Trust = uint32(math.Round(n.Trust(x.Agent) * 1000))
 	}
 	return c, nil
 }
@@ -208,12 +211,12 @@ func millis(seconds float64) (int64, *api.Error) {
 }
 
 // parseResources normalizes the requested name or paths into x, and returns the key that selects the shard.
-func parseResources(in *api.NewReservation, x *ledger.Reservation) (key string, e *api.Error) {
+func parseResources(in *api.NewReservation, x *task.Reservation) (key string, e *api.Error) {
 	if in.Name != "" {
 		if in.Repository != "" || len(in.Paths) > 0 || in.Tree != "" {
 			return "", problem.InvalidReservation.Errorf("name cannot be combined with repository, paths or tree")
 		}
-		x.Things = []ledger.Thing{{Name: in.Name, Key: in.Name}}
+		x.Things = []task.Thing{{Name: in.Name, Key: in.Name}}
 		return nameKey(in.Name), nil
 	}
 	if in.Repository == "" || len(in.Paths) == 0 {
@@ -231,9 +234,9 @@ func parseResources(in *api.NewReservation, x *ledger.Reservation) (key string, 
 		return "", problem.InvalidReservation.Errorf("%v", err)
 	}
 	patterns := 0
-	x.Repository, x.Things = repository, make([]ledger.Thing, len(paths))
+	x.Repository, x.Things = repository, make([]task.Thing, len(paths))
 	for i, p := range paths {
-		x.Things[i] = ledger.Thing(p)
+		x.Things[i] = task.Thing(p)
 		if e := spec.CheckNames("paths", p.Name); e != nil {
 			return "", e
 		}
@@ -241,8 +244,8 @@ func parseResources(in *api.NewReservation, x *ledger.Reservation) (key string, 
 			patterns++
 		}
 	}
-	if patterns > ledger.MaxPatterns {
-		return "", problem.InvalidReservation.Errorf("%d paths have wildcards; the limit is %d", patterns, ledger.MaxPatterns)
+	if patterns > task.MaxPatterns {
+		return "", problem.InvalidReservation.Errorf("%d paths have wildcards; the limit is %d", patterns, task.MaxPatterns)
 	}
 	return repositoryKey(repository), nil
 }

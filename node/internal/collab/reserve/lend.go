@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -16,11 +17,11 @@ import (
 // the cluster cannot tell which branch of a concurrent handler is inside the block. A map counts as one call.
 //
 // The tasks are in several shards, so their states are no snapshot. A deadlock counts once two rounds have seen the
-// same steps. The ledger rejects the loan if the workflow has entered the block since; see ledger.LendReservation.
+// same steps. The ledger rejects the loan if the workflow has entered the block since; see task.LendReservation.
 
 // deadlock is a workflow that cannot continue until its descendants get its locks.
 type deadlock struct {
-	locks     []ledger.Reservation // held by the workflow's blocks, in all shards
+	locks     []task.Reservation // held by the workflow's blocks, in all shards
 	borrowers []ledger.TaskID
 	stepSeqs  map[ledger.TaskID]uint32 // of the suspended tasks in it
 }
@@ -67,7 +68,7 @@ func (n *Reserve) queuedBehindBlocks() map[ledger.TaskID][]ledger.TaskID {
 			if m == nil || x.Block == "" || !x.Held() {
 				continue
 			}
-			m.View(func(t *ledger.Tasks) {
+			m.View(func(t *task.Tasks) {
 				if tasks := t.TasksBehind(x.ID); len(tasks) > 0 {
 					behind[id] = append(behind[id], tasks...)
 				}
@@ -100,7 +101,7 @@ func (n *Reserve) findDeadlock(ctx context.Context, id ledger.TaskID) *deadlock 
 		return nil
 	}
 	locks, _, err := n.list(ctx, q)
-	locks = slices.DeleteFunc(locks, func(x ledger.Reservation) bool { return x.Block == "" || !x.Held() })
+	locks = slices.DeleteFunc(locks, func(x task.Reservation) bool { return x.Block == "" || !x.Held() })
 	if err != nil {
 		return nil
 	}
@@ -122,7 +123,7 @@ func (n *Reserve) findDeadlock(ctx context.Context, id ledger.TaskID) *deadlock 
 	if len(borrowers) == 0 {
 		return nil
 	}
-	return &deadlock{locks: locks, borrowers: borrowers[:min(len(borrowers), ledger.MaxBorrowers)], stepSeqs: g.stepSeqs}
+	return &deadlock{locks: locks, borrowers: borrowers[:min(len(borrowers), task.MaxBorrowers)], stepSeqs: g.stepSeqs}
 }
 
 // waitGraph has the tasks that are queued behind a workflow's locks, and their ancestors.
@@ -182,7 +183,7 @@ func (n *Reserve) lend(ctx context.Context, d *deadlock) {
 	}
 	var cmds []ledger.Command
 	for _, x := range d.locks {
-		cmds = append(cmds, &ledger.LendReservation{ID: x.ID, AsOf: asOf[x.ID.Shard()], Tasks: d.borrowers})
+		cmds = append(cmds, &task.LendReservation{ID: x.ID, AsOf: asOf[x.ID.Shard()], Tasks: d.borrowers})
 	}
 	n.Decide(ctx, cmds, func(i int) uint32 { return d.locks[i].ID.Shard() }, func(int, route.CommandResult) {})
 }
@@ -194,7 +195,7 @@ func (n *Reserve) inspect(ctx context.Context, id ledger.TaskID) (getResponse, e
 }
 
 // describeFamily sets the fields of a holder that concern its parent and its children.
-func (n *Reserve) describeFamily(m *route.TaskMachine, q *holdersRequest, t *ledger.Task, h *holder) (err error) {
+func (n *Reserve) describeFamily(m *route.TaskMachine, q *holdersRequest, t *task.Task, h *holder) (err error) {
 	h.MarksBlocks = t.Steps.Owned && t.Spec.Retry.IsDefault() && n.FormatOf(q.Shard) >= ledger.Format6
 	h.OpenBlocks = t.Steps.OpenBlocks()
 	h.Suspended = q.Family && t.Steps.Need > 0 && t.State == ledger.StateSubmitted
@@ -202,7 +203,7 @@ func (n *Reserve) describeFamily(m *route.TaskMachine, q *holdersRequest, t *led
 		h.Parent = t.Spec.Parent
 	}
 	if q.Calls {
-		m.View(func(tasks *ledger.Tasks) { h.Calls, err = tasks.AwaitedCalls(t.ID) })
+		m.View(func(tasks *task.Tasks) { h.Calls, err = tasks.AwaitedCalls(t.ID) })
 	}
 	return err
 }

@@ -3,7 +3,7 @@ package reserve
 import (
 	"context"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 )
@@ -14,7 +14,7 @@ var _ = ops.Manage(Ops, ops.Kind[api.ReservationRule]{
 })
 
 func (n *Reserve) storedRules(context.Context) (all []api.ReservationRule, err error) {
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, x := range c.Strictnesses() {
 			all = append(all, api.ReservationRule{FleetID: x.Fleet, Strict: x.Strict, Across: x.Across})
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/repopath"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -25,9 +26,9 @@ const (
 // getRequest requests one reservation and its conflicts. Either the ID field names an existing reservation,
 // or the Not field describes a hypothetical one.
 type getRequest struct {
-	Shard uint32              `json:"shard"`
-	ID    ledger.TaskID       `json:"id,omitzero"`
-	Not   *ledger.Reservation `json:"not,omitempty"`
+	Shard uint32            `json:"shard"`
+	ID    ledger.TaskID     `json:"id,omitzero"`
+	Not   *task.Reservation `json:"not,omitempty"`
 
 	Internals bool `json:"internals,omitempty"` // also read Stored and Behind; since format 6
 }
@@ -37,8 +38,8 @@ type getResponse struct {
 	Is    api.Reservation         `json:"is"`
 	Waits []api.ReservationHolder `json:"waits,omitempty"`
 
-	Stored *ledger.Reservation `json:"stored,omitempty"`
-	Behind []ledger.TaskID     `json:"behind,omitempty"` // see ledger.Tasks.TasksBehind
+	Stored *task.Reservation `json:"stored,omitempty"`
+	Behind []ledger.TaskID   `json:"behind,omitempty"` // see task.Tasks.TasksBehind
 }
 
 func (n *Reserve) readLocal(ctx context.Context, q getRequest) (a getResponse, err error) {
@@ -46,8 +47,8 @@ func (n *Reserve) readLocal(ctx context.Context, q getRequest) (a getResponse, e
 	if err != nil {
 		return a, err
 	}
-	m.View(func(t *ledger.Tasks) {
-		x, found := ledger.Reservation{}, false
+	m.View(func(t *task.Tasks) {
+		x, found := task.Reservation{}, false
 		if q.Not != nil {
 			x = *q.Not
 			x.AskedMillis = t.NowMillis() + 1 // places the hypothetical reservation last in the queue
@@ -100,7 +101,7 @@ func (n *Reserve) await(ctx context.Context, id ledger.TaskID, wait time.Duratio
 		case err != nil:
 			return api.Reservation{}, problem.From(err)
 		case !a.Found:
-			return api.Reservation{}, problem.NoReservation((&ledger.Reservation{ID: id}).Text())
+			return api.Reservation{}, problem.NoReservation((&task.Reservation{ID: id}).Text())
 		case over || a.Is.State == api.ReservationHeld:
 			a.Is.WaitsFor, a.Is.Beside = redactOtherFleets(ctx, a.Is.WaitsFor), redactOtherFleets(ctx, a.Is.Beside)
 			return a.Is, nil
@@ -118,7 +119,7 @@ func (n *Reserve) awaitGrant(ctx context.Context, id ledger.TaskID, end <-chan t
 			pause = localPollInterval
 			news := m.Reserved.News.Next()
 			moved := false
-			m.View(func(t *ledger.Tasks) {
+			m.View(func(t *task.Tasks) {
 				x, found := t.Reservation(id)
 				moved = !found || x.Usable()
 			})
@@ -170,17 +171,17 @@ type listRequest struct {
 }
 
 type listResponse struct {
-	Led  []uint32             `json:"led,omitempty"` // shards that List covers
-	List []ledger.Reservation `json:"list,omitempty"`
-	More bool                 `json:"more,omitempty"`
+	Led  []uint32           `json:"led,omitempty"` // shards that List covers
+	List []task.Reservation `json:"list,omitempty"`
+	More bool               `json:"more,omitempty"`
 }
 
-func (q *listRequest) selects(x *ledger.Reservation) bool {
+func (q *listRequest) selects(x *task.Reservation) bool {
 	is := func(want, has string) bool { return want == "" || want == has }
 	return is(q.Fleet, x.Fleet) && !slices.Contains(q.Hidden, x.Fleet) && is(q.Agent, x.Agent) && is(q.Session, x.Session) && is(q.Repository, x.Repository) &&
 		(q.Task.IsZero() || q.Task == x.Task) && (q.Name == "" || x.Repository == "" && x.Things[0].Name == q.Name) &&
 		(q.State == "" || (q.State == api.ReservationHeld) == x.Usable()) &&
-		(q.Path == "" || x.Repository != "" && slices.ContainsFunc(x.Things, func(t ledger.Thing) bool { return ledger.Overlap(t.Key, q.Path) }))
+		(q.Path == "" || x.Repository != "" && slices.ContainsFunc(x.Things, func(t task.Thing) bool { return task.Overlap(t.Key, q.Path) }))
 }
 
 func (n *Reserve) listHere(ctx context.Context, q listRequest) (a listResponse, err error) {
@@ -193,11 +194,11 @@ func (n *Reserve) listHere(ctx context.Context, q listRequest) (a listResponse, 
 	var wait contain.Group
 	for _, shard := range a.Led {
 		wait.Go(func() {
-			var list []ledger.Reservation
+			var list []task.Reservation
 			var more bool
 			e := n.Barrier(ctx, shard)
 			if e == nil { // outside mu, so that a busy shard does not hold up the others
-				n.TaskShard(shard).View(func(t *ledger.Tasks) { list, more = t.Reservations(q.After, q.Limit, q.selects) })
+				n.TaskShard(shard).View(func(t *task.Tasks) { list, more = t.Reservations(q.After, q.Limit, q.selects) })
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -216,8 +217,8 @@ func (n *Reserve) listHere(ctx context.Context, q listRequest) (a listResponse, 
 }
 
 // first sorts reservations by ID and keeps at most limit of them. It also reports whether more exist.
-func first(list []ledger.Reservation, limit int, more bool) ([]ledger.Reservation, bool) {
-	sorting.Func(list, func(a, b ledger.Reservation) int { return a.ID.Compare(b.ID) })
+func first(list []task.Reservation, limit int, more bool) ([]task.Reservation, bool) {
+	sorting.Func(list, func(a, b task.Reservation) int { return a.ID.Compare(b.ID) })
 	if len(list) > limit {
 		return list[:limit:limit], true
 	}
@@ -226,7 +227,7 @@ func first(list []ledger.Reservation, limit int, more bool) ([]ledger.Reservatio
 
 // list collects the matching reservations from the leaders of q.Shards, except those of fleets that are
 // hidden from the caller.
-func (n *Reserve) list(ctx context.Context, q listRequest) (list []ledger.Reservation, more bool, err error) {
+func (n *Reserve) list(ctx context.Context, q listRequest) (list []task.Reservation, more bool, err error) {
 	if err := n.Upgraded(ctx, "reservations"); err != nil {
 		return nil, false, err
 	}
@@ -339,7 +340,7 @@ func (n *Reserve) Reservations(ctx context.Context, f api.ReservationFilter) (ap
 }
 
 // render converts a reservation to its API form.
-func render(x *ledger.Reservation) api.Reservation {
+func render(x *task.Reservation) api.Reservation {
 	out := api.Reservation{ReservationID: x.Text(), State: state(x), AgentID: x.Agent, FleetID: x.Fleet, Repository: x.Repository, Tree: x.Tree,
 		Mode: api.ModeExclusive, SessionID: x.Session, Reason: x.Reason, Epoch: x.Epoch, AskedAt: spec.TimePtr(x.AskedMillis),
 		HeldAt: spec.TimePtr(x.HeldMillis), EndsAt: spec.TimePtr(x.EndMillis)}
@@ -364,7 +365,7 @@ func render(x *ledger.Reservation) api.Reservation {
 	return out
 }
 
-func state(x *ledger.Reservation) string {
+func state(x *task.Reservation) string {
 	if x.Usable() {
 		return api.ReservationHeld
 	}
@@ -372,7 +373,7 @@ func state(x *ledger.Reservation) string {
 }
 
 // holders converts to API form the reservations in list, which overlap the given reservation.
-func holders(of *ledger.Reservation, list []ledger.Reservation) (out []api.ReservationHolder) {
+func holders(of *task.Reservation, list []task.Reservation) (out []api.ReservationHolder) {
 	for i := range list {
 		x := &list[i]
 		h := api.ReservationHolder{OtherFleet: x.Fleet != of.Fleet, ReservationID: x.Text(), State: state(x), AgentID: x.Agent, Tree: x.Tree, Reason: x.Reason, EndsAt: spec.TimePtr(x.EndMillis)}

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/cutoff"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
@@ -32,7 +34,7 @@ func (n *Reserve) Renew(ctx context.Context, id string, r api.ReservationRenewal
 	if err := n.Upgraded(ctx, "reservations"); err != nil {
 		return api.Reservation{}, err
 	}
-	a := n.Do(ctx, rid.Shard(), []ledger.Command{&ledger.Prolong{ID: rid, Millis: ms}})[0]
+	a := n.Do(ctx, rid.Shard(), []ledger.Command{&task.Prolong{ID: rid, Millis: ms}})[0]
 	switch {
 	case a.Err != nil:
 		return api.Reservation{}, problem.From(a.Err)
@@ -88,7 +90,7 @@ func (n *Reserve) releaseMatching(ctx context.Context, f api.ReservationFilter, 
 	}
 	caller := api.CallerOf(ctx)
 	for more := true; more; {
-		var list []ledger.Reservation
+		var list []task.Reservation
 		if list, more, err = n.list(ctx, q); err != nil {
 			return out, err
 		}
@@ -169,9 +171,9 @@ func (n *Reserve) end(ctx context.Context, asOf cutoff.Cutoff, ids []ledger.Task
 		cmds := make([]ledger.Command, k)
 		for i, id := range ids[:k] {
 			if asOf == nil {
-				cmds[i] = &ledger.Unreserve{IDs: []ledger.TaskID{id}, By: by, Reason: spec.SanitizeText(reason)}
+				cmds[i] = &task.Unreserve{IDs: []ledger.TaskID{id}, By: by, Reason: spec.SanitizeText(reason)}
 			} else {
-				cmds[i] = &ledger.UnreserveAsOf{ID: id, AsOf: asOf[shard], Epoch: epoch, By: by, Reason: spec.SanitizeText(reason)}
+				cmds[i] = &task.UnreserveAsOf{ID: id, AsOf: asOf[shard], Epoch: epoch, By: by, Reason: spec.SanitizeText(reason)}
 			}
 		}
 		for _, a := range n.Do(ctx, shard, cmds) {
@@ -205,7 +207,7 @@ func (n *Reserve) ruleHere(ctx context.Context, q ruleRequest) (api.ReservationR
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
 		return out, err
 	}
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		is := c.StrictnessOf(q.Fleet)
 		out.Strict, out.Across = is.Strict, is.Across
 		for _, x := range c.Strictnesses() {
@@ -227,11 +229,11 @@ func (n *Reserve) SetRule(ctx context.Context, r api.ReservationRule, remove boo
 	if err := n.Upgraded(ctx, "reservations"); err != nil {
 		return r, err
 	}
-	c := &ledger.FleetReservations{Fleet: r.FleetID, Strict: r.Strict, Across: r.Across, Remove: remove, By: r.By}
-	var all []ledger.Strictness
-	n.Control.View(func(x *ledger.Control) { all = x.Strictnesses() })
-	weaker := slices.ContainsFunc(all, func(x ledger.Strictness) bool {
-		return x.Fleet == ledger.EveryFleet && (x.Strict && !r.Strict || x.Across && !r.Across)
+	c := &control.FleetReservations{Fleet: r.FleetID, Strict: r.Strict, Across: r.Across, Remove: remove, By: r.By}
+	var all []control.Strictness
+	n.Control.View(func(x *control.Control) { all = x.Strictnesses() })
+	weaker := slices.ContainsFunc(all, func(x control.Strictness) bool {
+		return x.Fleet == control.EveryFleet && (x.Strict && !r.Strict || x.Across && !r.Across)
 	})
 	return r, n.fleets.Change(ctx, fleet.Change{Setting: c, Remove: remove, MeetsDefault: !weaker}, func() error {
 		return n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error { return problem.InvalidReservation.Errorf("%s", o.Detail) })

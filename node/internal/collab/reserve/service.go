@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 )
@@ -27,8 +28,8 @@ type Reserve struct {
 type ownedByTask map[ledger.TaskID][]ownedReservation
 
 type ownedReservation struct {
-	ledger.Reservation
-	revision uint64 // see ledger.Tasks.ReservationRevision
+	task.Reservation
+	revision uint64 // see task.Tasks.ReservationRevision
 }
 
 // New returns a Reserve and registers its RPC handlers.

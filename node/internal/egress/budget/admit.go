@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -17,7 +18,7 @@ const MaxWait = time.Minute
 type Request struct {
 	// Call is the call's record. Its Model, In, Out, Nano and Unpriced come from the quote. Admit sets Millis,
 	// which decides the windows that the call is charged to.
-	Call    ledger.Call
+	Call    control.Call
 	Free    bool // the endpoint is known to cost nothing
 	Urgency int  // waiting calls with a higher value go first
 	Exempt  bool // the call is recorded, but no budget counts it
@@ -82,7 +83,7 @@ func (k *Keeper) Admit(ctx context.Context, r Request) (*Ticket, error) {
 // reserve makes one attempt to reserve from all accounts. It releases k.mu while it waits.
 func (k *Keeper) reserve(ctx context.Context, t *Ticket) error {
 	revision, accounts := k.revision, k.accountsOf(&t.Call)
-	costs := !t.Free && slices.ContainsFunc(accounts, func(id ledger.AccountID) bool { return metered(id.Meter) })
+	costs := !t.Free && slices.ContainsFunc(accounts, func(id control.AccountID) bool { return metered(id.Meter) })
 	for _, id := range accounts {
 		if err := k.acquire(ctx, t, id); err != nil {
 			return err
@@ -116,7 +117,7 @@ func (k *Keeper) await(ctx context.Context, t *Ticket, d time.Duration) {
 }
 
 // acquire reserves from one account, and adds the reservation to the ticket.
-func (k *Keeper) acquire(ctx context.Context, t *Ticket, id ledger.AccountID) error {
+func (k *Keeper) acquire(ctx context.Context, t *Ticket, id control.AccountID) error {
 	now := k.Cluster.Now()
 	s := k.shareOf(shareKey{id, id.Meter.Window(now)}, now)
 	s.used = now
@@ -133,7 +134,7 @@ func (k *Keeper) acquire(ctx context.Context, t *Ticket, id ledger.AccountID) er
 		return <-t.verdict
 	}
 	s.waiters = slices.DeleteFunc(s.waiters, func(w *Ticket) bool { return w == t })
-	if id.Meter == ledger.MeterOpen {
+	if id.Meter == control.MeterOpen {
 		return problem.BudgetBusy.Errorf("budget %s is at its limit of %d concurrent calls", id.Budget, s.limit)
 	}
 	return problem.BudgetBusy.Errorf("calls in flight have reserved the remainder of budget %s (%s)", id.Budget, id.Meter.Amount(uint64(s.limit)))
@@ -141,19 +142,19 @@ func (k *Keeper) acquire(ctx context.Context, t *Ticket, id ledger.AccountID) er
 
 // meterOrder is the order of reservation. Limits that fewer callers share come first, so that a call
 // holds little that others need while it waits.
-var meterOrder = [...]ledger.Meter{ledger.MeterTaskTokens, ledger.MeterTaskNano, ledger.MeterOpen,
-	ledger.MeterTokens, ledger.MeterNano, ledger.MeterMonthTokens, ledger.MeterMonthNano, ledger.MeterCalls}
+var meterOrder = [...]control.Meter{control.MeterTaskTokens, control.MeterTaskNano, control.MeterOpen,
+	control.MeterTokens, control.MeterNano, control.MeterMonthTokens, control.MeterMonthNano, control.MeterCalls}
 
 // accountsOf returns the accounts that a call counts against, in the order of reservation.
-func (k *Keeper) accountsOf(c *ledger.Call) (list []ledger.AccountID) {
-	var matching []*ledger.Budget
+func (k *Keeper) accountsOf(c *control.Call) (list []control.AccountID) {
+	var matching []*control.Budget
 	for _, b := range k.budgets {
 		if b.Matches(c) {
 			matching = append(matching, b)
 		}
 	}
 	payer := ""
-	if slices.ContainsFunc(matching, func(b *ledger.Budget) bool { return b.Each }) {
+	if slices.ContainsFunc(matching, func(b *control.Budget) bool { return b.Each }) {
 		payer = k.payerOf(c.Agent)
 	}
 	for _, m := range meterOrder {
@@ -167,7 +168,7 @@ func (k *Keeper) accountsOf(c *ledger.Call) (list []ledger.AccountID) {
 }
 
 func (k *Keeper) payerOf(agent string) (payer string) {
-	k.Cluster.View(func(c *ledger.Control) { payer = c.Payer(agent) })
+	k.Cluster.View(func(c *control.Control) { payer = c.Payer(agent) })
 	return payer
 }
 
@@ -176,7 +177,7 @@ func (k *Keeper) start(t *Ticket) {
 	likely := t.Call
 	likely.Estimated = !t.Free
 	for i := range t.holds {
-		if h := &t.holds[i]; h.Meter == ledger.MeterCalls { // no outcome refunds it, so nobody should wait for one
+		if h := &t.holds[i]; h.Meter == control.MeterCalls { // no outcome refunds it, so nobody should wait for one
 			h.reserved, h.unrecorded, h.amount = h.reserved-h.amount, h.unrecorded+h.amount, 0
 			k.changed(h.share, t.Call.Millis)
 		}
@@ -185,20 +186,20 @@ func (k *Keeper) start(t *Ticket) {
 }
 
 // record adds the current record of a call to the journal, with what it costs each of the ticket's accounts.
-func (k *Keeper) record(kind byte, t *Ticket, c *ledger.Call, pending string) {
+func (k *Keeper) record(kind byte, t *Ticket, c *control.Call, pending string) {
 	e := &entry{id: t.id, call: *c, pending: pending}
 	for _, h := range t.holds {
 		canRise := c.Estimated && h.format >= ledger.Format4
 		if amount := usageOf(c).on(h.Meter); metered(h.Meter) && (amount > 0 || canRise) {
-			e.charges = append(e.charges, ledger.ShareUpdate{AccountID: h.AccountID, Window: h.window, Spent: uint64(amount)})
+			e.charges = append(e.charges, control.ShareUpdate{AccountID: h.AccountID, Window: h.window, Spent: uint64(amount)})
 		}
 	}
 	k.put(kind, e)
 	k.journal.write(appendEntry(k.journal.buf, kind, e))
 }
 
-// Progress replaces the record that stands for a call if the node is killed. pending is as in [ledger.Charge].
-func (k *Keeper) Progress(t *Ticket, c ledger.Call, pending string) {
+// Progress replaces the record that stands for a call if the node is killed. pending is as in [control.Charge].
+func (k *Keeper) Progress(t *Ticket, c control.Call, pending string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	c.Status, c.Estimated = 0, true
@@ -206,7 +207,7 @@ func (k *Keeper) Progress(t *Ticket, c ledger.Call, pending string) {
 }
 
 // Settle replaces a call's reservations with the usage in its final record, and queues that record.
-func (k *Keeper) Settle(t *Ticket, c ledger.Call, pending string) {
+func (k *Keeper) Settle(t *Ticket, c control.Call, pending string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.record(recordEnd, t, &c, pending)
@@ -217,7 +218,7 @@ func (k *Keeper) Settle(t *Ticket, c ledger.Call, pending string) {
 }
 
 // release ends a ticket's reservations. c is nil if the call was not made.
-func (k *Keeper) release(t *Ticket, c *ledger.Call) {
+func (k *Keeper) release(t *Ticket, c *control.Call) {
 	for _, h := range t.holds {
 		if h.reserved, h.calls = h.reserved-h.amount, h.calls-1; c != nil && metered(h.Meter) {
 			h.unrecorded += usageOf(c).on(h.Meter)
@@ -231,14 +232,14 @@ func (k *Keeper) release(t *Ticket, c *ledger.Call) {
 func (k *Keeper) LimitsTasks() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return slices.ContainsFunc(k.budgets, func(b *ledger.Budget) bool {
-		return b.Limit(ledger.MeterTaskTokens) > 0 || b.Limit(ledger.MeterTaskNano) > 0
+	return slices.ContainsFunc(k.budgets, func(b *control.Budget) bool {
+		return b.Limit(control.MeterTaskTokens) > 0 || b.Limit(control.MeterTaskNano) > 0
 	})
 }
 
 // TaskAccounts returns the accounts of the limits per task that a call counts against.
-func (k *Keeper) TaskAccounts(c *ledger.Call) []ledger.AccountID {
+func (k *Keeper) TaskAccounts(c *control.Call) []control.AccountID {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return slices.DeleteFunc(k.accountsOf(c), func(id ledger.AccountID) bool { return !id.Meter.PerTask() })
+	return slices.DeleteFunc(k.accountsOf(c), func(id control.AccountID) bool { return !id.Meter.PerTask() })
 }

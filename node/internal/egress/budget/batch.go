@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
@@ -16,7 +17,7 @@ const (
 	watchEvery    = 100 * time.Millisecond // how often a node with shares looks for other nodes that wait
 	maxUnrecorded = 1 << 16                // enough for 5,000 calls/s during 13 s without a leader
 	batchCalls    = 1 << 10                // about 256 KiB
-	batchUpdates  = 1 << 12                // one more call cannot take a batch past ledger.MaxShareUpdates
+	batchUpdates  = 1 << 12                // one more call cannot take a batch past control.MaxShareUpdates
 	sendTimeout   = 10 * time.Second
 	sendPause     = 50 * time.Millisecond
 )
@@ -24,14 +25,14 @@ const (
 // entry is a call that is not yet recorded.
 type entry struct {
 	id      uint64
-	call    ledger.Call
-	charges []ledger.ShareUpdate // without resizes
-	pending string               // see ledger.Charge
+	call    control.Call
+	charges []control.ShareUpdate // without resizes
+	pending string                // see control.Charge
 }
 
 // batch is one command, with the local state that depends on its outcome.
 type batch struct {
-	ledger.Spending
+	control.Spending
 	entries []*entry
 	shares  []*share // parallel to Updates
 	resizes []resize // parallel to Updates
@@ -85,13 +86,13 @@ func (k *Keeper) next(periodic, all bool) *batch {
 	now := k.Cluster.Now()
 	due := k.dueShares(now, periodic, all || periodic || k.closing)
 	records := len(k.finished) >= batchCalls || len(k.finished) > 0 && (periodic || k.closing || k.recovered > 0)
-	if !records && len(due) == 0 && (k.restart == ledger.NoRestart || len(k.budgets) == 0) {
+	if !records && len(due) == 0 && (k.restart == control.NoRestart || len(k.budgets) == 0) {
 		k.drained.Ring()
 		return nil
 	}
 	b := &batch{began: now}
 	// Nodes of earlier releases number their batches by time too.
-	k.Cluster.View(func(c *ledger.Control) { k.number = max(k.number+1, c.LastBatch(k.Node)+1, uint64(now)<<10) })
+	k.Cluster.View(func(c *control.Control) { k.number = max(k.number+1, c.LastBatch(k.Node)+1, uint64(now)<<10) })
 	b.Node, b.Number = k.Node, k.number
 	k.fill(b, len(k.finished), due, periodic)
 	if k.recovered = max(k.recovered-len(b.entries), 0); k.recovered == 0 {
@@ -128,17 +129,17 @@ func (k *Keeper) dueShares(now int64, periodic, all bool) (due []*share) {
 // fill moves up to count finished calls into a batch, and adds the updates of their shares and of those that are due.
 func (k *Keeper) fill(b *batch, count int, due []*share, periodic bool) {
 	var format uint8
-	k.Cluster.View(func(c *ledger.Control) { format = c.Format() })
+	k.Cluster.View(func(c *control.Control) { format = c.Format() })
 	b.legacy = format < ledger.Format3
 	spent := map[*share]int64{}
 	count = min(count, batchCalls)
-	b.Calls = make([]ledger.Call, 0, count)
+	b.Calls = make([]control.Call, 0, count)
 	for _, e := range k.finished[:count] {
 		if len(spent) >= batchUpdates {
 			break
 		}
 		if e.call.Estimated && format >= ledger.Format4 {
-			x := ledger.Charge{ID: uint64(len(b.Calls)), Pending: e.pending}
+			x := control.Charge{ID: uint64(len(b.Calls)), Pending: e.pending}
 			for _, c := range e.charges {
 				x.Accounts = append(x.Accounts, c.AccountID)
 			}
@@ -152,14 +153,14 @@ func (k *Keeper) fill(b *batch, count int, due []*share, periodic bool) {
 	k.finished = slices.Delete(k.finished, 0, len(b.entries))
 	for _, s := range due[:min(len(due), batchUpdates)] {
 		spent[s] += 0 // lists the share
-		if s.Meter == ledger.MeterCalls {
+		if s.Meter == control.MeterCalls {
 			spent[s] = s.unrecorded
 		}
 	}
 	for s := range spent {
 		s.held, s.unrecorded, s.syncing = s.held-spent[s], s.unrecorded-spent[s], true
-		u, r := ledger.ShareUpdate{AccountID: s.AccountID, Window: s.window, Spent: uint64(spent[s]), Keep: math.MaxInt64}, resize{}
-		if k.restart == ledger.NoRestart { // until then, the ledger has the previous process's share
+		u, r := control.ShareUpdate{AccountID: s.AccountID, Window: s.window, Spent: uint64(spent[s]), Keep: math.MaxInt64}, resize{}
+		if k.restart == control.NoRestart { // until then, the ledger has the previous process's share
 			r, _ = s.plan(b.began, periodic, k.closing)
 			s.held -= r.back
 			u.Keep, u.Need, u.Spare = uint64(max(s.held, 0)), uint64(r.need), uint64(r.spare)
@@ -221,7 +222,7 @@ func (k *Keeper) finish(b *batch, outcomes []ledger.Outcome) {
 		if b.legacy {
 			s.held += int64(outcomes[1+i].Epoch) // the amount drawn; 0 if the draw was rejected
 		}
-		if granted := k.read(s, now); k.restart != ledger.NoRestart {
+		if granted := k.read(s, now); k.restart != control.NoRestart {
 			s.held = 0
 		} else if !b.legacy {
 			s.held, before = granted, max(before, 0)
@@ -234,8 +235,8 @@ func (k *Keeper) finish(b *batch, outcomes []ledger.Outcome) {
 		s.serve(now, r.need > 0)
 		k.hot[s.shareKey] = s
 	}
-	if k.sending = nil; b.Restart != ledger.NoRestart {
-		k.restart = ledger.NoRestart
+	if k.sending = nil; b.Restart != control.NoRestart {
+		k.restart = control.NoRestart
 		k.journal.trusted = true
 		k.compact()
 	}

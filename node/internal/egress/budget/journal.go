@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 )
 
 // The journal lists the calls that the ledger may not have yet. It is written but never synced, so it
@@ -20,7 +22,7 @@ import (
 // in little-endian byte order.
 const (
 	recordHeader = iota + 1 // number: raft ID; body: 1 if the journal explains all of the node's shares, then the boot ID
-	recordStart             // number: call ID; body: a ledger.Spending with the call's estimate
+	recordStart             // number: call ID; body: a control.Spending with the call's estimate
 	recordEnd               // the same with the real usage
 	recordBatch             // number: batch number; body: count u32 of the oldest finished calls that it contains
 
@@ -69,9 +71,9 @@ func appendRecord(dst []byte, kind byte, number uint64, body func([]byte) []byte
 }
 
 func appendEntry(dst []byte, kind byte, e *entry) []byte {
-	c := ledger.Spending{Calls: []ledger.Call{e.call}, Updates: e.charges}
+	c := control.Spending{Calls: []control.Call{e.call}, Updates: e.charges}
 	if e.pending != "" {
-		c.Charges = []ledger.Charge{{Pending: e.pending}}
+		c.Charges = []control.Charge{{Pending: e.pending}}
 	}
 	return appendRecord(dst, kind, e.id, c.Append)
 }
@@ -197,7 +199,7 @@ func (s *journalState) apply(kind byte, number uint64, body []byte) bool {
 		return true
 	}
 	command, _ := ledger.DecodeCommand(body) // nil after an error
-	c, ok := command.(*ledger.Spending)
+	c, ok := command.(*control.Spending)
 	if !ok || len(c.Calls) != 1 || kind != recordStart && kind != recordEnd {
 		return false
 	}

@@ -7,7 +7,9 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
@@ -16,7 +18,7 @@ type Cluster interface {
 	// Now returns the ledger time in milliseconds.
 	Now() int64
 	// View reads the local replica.
-	View(func(*ledger.Control))
+	View(func(*control.Control))
 	// Propose commits commands. After an error, it returns no outcomes, and they may or may not be applied.
 	Propose(context.Context, []ledger.Command) ([]ledger.Outcome, error)
 	// CatchUp waits until the local replica has applied every acknowledged command.
@@ -44,8 +46,8 @@ type Keeper struct {
 	running  map[string]bool // unfinished tasks, which Sweep skips until it has examined all others
 
 	mu       sync.Mutex
-	budgets  []*ledger.Budget // sorted by name; replaced, never modified
-	revision uint64           // counts the changes of budgets
+	budgets  []*control.Budget // sorted by name; replaced, never modified
+	revision uint64            // counts the changes of budgets
 	shares   map[shareKey]*share
 	hot      map[shareKey]*share // shares that Run examines at every wake-up
 	serial   uint64              // the last call ID
@@ -54,11 +56,11 @@ type Keeper struct {
 	journalState          // without the calls of sending
 	sending      *batch   // nil if no batch awaits its outcome
 
-	restart   ledger.Restart // how to end the previous process's shares; NoRestart once that is done
-	verified  bool           // the journal was compared with the ledger
-	recovered int            // leading entries of finished that come from the previous process
-	drained   route.Notifier // nothing is left to send
-	closing   bool           // keep no spare shares
+	restart   control.Restart // how to end the previous process's shares; NoRestart once that is done
+	verified  bool            // the journal was compared with the ledger
+	recovered int             // leading entries of finished that come from the previous process
+	drained   route.Notifier  // nothing is left to send
+	closing   bool            // keep no spare shares
 }
 
 // New returns a Keeper. It touches no file until it is used.
@@ -81,7 +83,7 @@ func (k *Keeper) BudgetsChanged() {
 	k.Wake()
 }
 
-func (k *Keeper) loadBudgets() { k.Cluster.View(func(c *ledger.Control) { k.budgets = c.Budgets() }) }
+func (k *Keeper) loadBudgets() { k.Cluster.View(func(c *control.Control) { k.budgets = c.Budgets() }) }
 
 // Wake prompts [Keeper.Run]. Call it after each change of the accounts in the local replica.
 func (k *Keeper) Wake() { route.Wake(k.wake) }

@@ -7,7 +7,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/files"
 )
 
@@ -26,7 +26,7 @@ func (k *Keeper) open() {
 	for _, id := range slices.Sorted(maps.Keys(k.inFlight)) {
 		k.put(recordEnd, k.inFlight[id])
 	}
-	k.recovered, k.restart = len(k.finished), ledger.RestartUnknown
+	k.recovered, k.restart = len(k.finished), control.RestartUnknown
 	for _, e := range k.finished {
 		e.id = 0 // new calls reuse the IDs
 		for _, c := range e.charges {
@@ -54,9 +54,9 @@ func (k *Keeper) verify(ctx context.Context) bool {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	b := &batch{Spending: ledger.Spending{Node: k.Node, Number: k.number}, began: k.Cluster.Now()}
+	b := &batch{Spending: control.Spending{Node: k.Node, Number: k.number}, began: k.Cluster.Now()}
 	var last uint64
-	k.Cluster.View(func(c *ledger.Control) { last = c.LastBatch(k.Node) })
+	k.Cluster.View(func(c *control.Control) { last = c.LastBatch(k.Node) })
 	switch {
 	case last > k.number: // the journal lost its end or is an old copy, so its calls may be recorded already
 		k.discard(k.recovered)
@@ -68,7 +68,7 @@ func (k *Keeper) verify(ctx context.Context) bool {
 		k.recovered -= len(b.entries)
 	}
 	if k.resent, k.verified = 0, true; k.journal.trusted {
-		k.restart = ledger.RestartComplete
+		k.restart = control.RestartComplete
 	}
 	k.compact()
 	return true

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -15,18 +16,18 @@ const (
 	spareDemand    = 4
 	idleMillis     = 30_000 // an unused share is returned after this time
 	idleTaskMillis = 2_000  // the same for a task's share, and for concurrency slots
-	renewMillis    = ledger.OpenShareMillis / 3
-	openMillis     = ledger.OpenShareMillis - 5_000 // a node stops using concurrency slots before the ledger reclaims them
-	askMillis      = ledger.WantMillis / 3          // how often a waiting node confirms its place in the queue
-	retryMillis    = 200                            // pause after a request failed although the account had enough
-	strandedMillis = 5_000                          // calls wait this long for an unreachable node to return its share
-	strandedRetry  = 61_000                         // delay suggested after that; long enough that SDKs do not sleep through it
-	maxAskedCalls  = 1 << 10                        // queued calls that one request covers
+	renewMillis    = control.OpenShareMillis / 3
+	openMillis     = control.OpenShareMillis - 5_000 // a node stops using concurrency slots before the ledger reclaims them
+	askMillis      = control.WantMillis / 3          // how often a waiting node confirms its place in the queue
+	retryMillis    = 200                             // pause after a request failed although the account had enough
+	strandedMillis = 5_000                           // calls wait this long for an unreachable node to return its share
+	strandedRetry  = 61_000                          // delay suggested after that; long enough that SDKs do not sleep through it
+	maxAskedCalls  = 1 << 10                         // queued calls that one request covers
 )
 
 // shareKey identifies an account in one window.
 type shareKey struct {
-	ledger.AccountID
+	control.AccountID
 	window int64
 }
 
@@ -84,9 +85,9 @@ func (k *Keeper) refresh(s *share, now int64) {
 
 // read updates the view of a share's account, and returns the share that the ledger has for this node.
 func (k *Keeper) read(s *share, now int64) (granted int64) {
-	var a ledger.Account
+	var a control.Account
 	var v accountView
-	k.Cluster.View(func(c *ledger.Control) {
+	k.Cluster.View(func(c *control.Control) {
 		if b := c.Budget(s.Budget); b != nil {
 			v.limit = int64(min(b.Limit(s.Meter), maxAmount))
 		}
@@ -117,7 +118,7 @@ func (s *share) surplus() int64 { return s.held - s.reserved - s.unrecorded }
 
 // free returns the amount that new calls may reserve.
 func (s *share) free(now int64) int64 {
-	if s.Meter == ledger.MeterOpen && now >= s.synced+openMillis {
+	if s.Meter == control.MeterOpen && now >= s.synced+openMillis {
 		return 0
 	}
 	return s.surplus() - s.over
@@ -209,7 +210,7 @@ func (s *share) refusal(now int64) error {
 	case s.limit == 0 || s.window != s.Meter.Window(now):
 		return errChanged
 	case s.full:
-		return problem.BudgetBusy.Errorf("budget %s already has accounts for %d agents or tasks, which is the limit", s.Budget, ledger.MaxAccounts)
+		return problem.BudgetBusy.Errorf("budget %s already has accounts for %d agents or tasks, which is the limit", s.Budget, control.MaxAccounts)
 	case s.format < ledger.Format3 && s.syncing: // the replica may or may not include the batch
 		return nil
 	case left <= 0 && s.Meter.PerTask():
@@ -279,7 +280,7 @@ func (s *share) plan(now int64, periodic, closing bool) (r resize, due bool) {
 	} else if spare > 0 && surplus < spare/2 {
 		r.spare = spare - surplus
 	}
-	expired := s.Meter == ledger.MeterOpen && s.held > 0 && now >= s.synced+renewMillis
+	expired := s.Meter == control.MeterOpen && s.held > 0 && now >= s.synced+renewMillis
 	asks := now >= s.retryAt && (r.need+r.spare > 0 && s.grantHelps() || r.need > 0 && s.rivals && (!s.queued || now >= s.synced+askMillis))
 	reports := s.unrecorded > 0 && (s.yields || periodic || closing)
 	return r, r.back > 0 || asks || reports || expired || s.queued && r.need == 0
@@ -288,5 +289,5 @@ func (s *share) plan(now int64, periodic, closing bool) (r resize, due bool) {
 // unused reports whether the share can be forgotten.
 func (s *share) unused(now int64) bool {
 	past := s.window != s.Meter.Window(now)
-	return s.calls == 0 && len(s.waiters) == 0 && (past && s.Meter == ledger.MeterCalls || s.unrecorded == 0 && (past || s.held <= 0 && !s.queued && s.idle(now)))
+	return s.calls == 0 && len(s.waiters) == 0 && (past && s.Meter == control.MeterCalls || s.unrecorded == 0 && (past || s.held <= 0 && !s.queued && s.idle(now)))
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/sorting"
 )
 
@@ -14,7 +15,7 @@ import (
 const (
 	SweepEvery        = 10 * time.Second
 	taskAccountMillis = 7 * 24 * 3600_000
-	crowdedAccounts   = ledger.MaxAccounts / 2 // beyond this many per budget, the oldest go after crowdedMillis
+	crowdedAccounts   = control.MaxAccounts / 2 // beyond this many per budget, the oldest go after crowdedMillis
 	crowdedMillis     = 60_000
 	sweepTasks        = 1 << 13 // tasks examined per sweep
 )
@@ -23,22 +24,22 @@ const (
 // control shard's leader. finished must return true only if a task is known to have finished or not to exist.
 func (k *Keeper) Sweep(ctx context.Context, finished func(ctx context.Context, task string) bool) {
 	now := k.Cluster.Now()
-	command := &ledger.AccountsDelete{IdleSince: now - crowdedMillis}
-	var budgets [][]*ledger.Account
-	k.Cluster.View(func(c *ledger.Control) {
+	command := &control.AccountsDelete{IdleSince: now - crowdedMillis}
+	var budgets [][]*control.Account
+	k.Cluster.View(func(c *control.Control) {
 		for _, b := range c.Budgets() {
 			budgets = append(budgets, c.StoredAccounts(b.Name))
 		}
 	})
 	examined := 0
 	for _, accounts := range budgets {
-		sorting.Func(accounts, func(a, b *ledger.Account) int { return cmp.Compare(a.Millis, b.Millis) })
+		sorting.Func(accounts, func(a, b *control.Account) int { return cmp.Compare(a.Millis, b.Millis) })
 		excess := len(accounts) - crowdedAccounts
 		for _, a := range accounts {
-			if a.Millis > command.IdleSince || len(command.Accounts) == ledger.MaxShareUpdates {
+			if a.Millis > command.IdleSince || len(command.Accounts) == control.MaxShareUpdates {
 				break
 			}
-			obsolete := a.Window < a.Meter.Window(now) || a.Meter == ledger.MeterOpen // every slot has expired
+			obsolete := a.Window < a.Meter.Window(now) || a.Meter == control.MeterOpen // every slot has expired
 			if a.Meter.PerTask() && (excess > 0 || a.Millis < now-taskAccountMillis) && !k.running[a.Of] && examined < sweepTasks {
 				examined++
 				obsolete = finished(ctx, a.Of)

@@ -184,6 +184,7 @@ func TestMCPFailuresNeedNoPerson(t *testing.T) {
 		m.awaitActions("pay", "unknown")
 		m.expect(session, "pay", `{"seconds":5}`, "error: ", "quorate task resolve "+payment)
 		m.ok(m.Admin.Resolve(t.Context(), payment, api.Resolution{As: "completed", Evidence: "the statement"}))
+		m.expect(session, "pay", `{"seconds":5}`, "error: ", "treat that call as successful")
 		m.request(session, "pay", `{"seconds":5}`)
 		if got := m.receivedWith(`"send"`) + m.receivedWith(`"pay"`); got != 2 {
 			t.Errorf("the server has received %d interrupted calls, want each of the 2 once", got)
@@ -356,5 +357,99 @@ func TestModelCallWithAnUnconfirmedTaskKeepsItsBudget(t *testing.T) {
 		m.Nodes[0].MustLease("w")
 		expect(queued, "ok")
 		expect(ended, "spent")
+	})
+}
+
+// A client's settings may name the token, under which no agent has registered.
+func TestMCPUnregisteredAgentNameHidesNoTask(t *testing.T) {
+	runCRM(t, newEra, func(t *testing.T, m *crm) {
+		m.hold(0, "personal")
+		if _, body := m.post(1, rawCall("export"), "X-Quorate-Agent", "builders"); !strings.Contains(body, "needs a basis") {
+			t.Errorf("got %s, want the rule's message", body)
+		}
+	})
+}
+
+func TestMCPCallsLeaveTheTrustScore(t *testing.T) {
+	runCRM(t, newEra, func(t *testing.T, m *crm) {
+		m.Settle("b1", m.hold(0, "public"), api.Settlement{Verdict: api.VerdictFail, Error: "broken", NoRetry: true})
+		score := func() float64 {
+			m.Advance(time.Minute)
+			var trust api.Trust
+			_, body := m.Nodes[0].Fetch("GET", "/v1/trust/b1", m.AdminToken, "")
+			if err := json.Unmarshal([]byte(body), &trust); err != nil || trust.AgentID != "b1" {
+				t.Fatalf("got %s and %v, want the agent's trust", body, err)
+			}
+			return trust.Score
+		}
+		before, session := score(), m.connect(0, nil)
+		for range 20 {
+			m.expect(session, "search", `{}`, "ran search")
+		}
+		if after := score(); after > before+0.02 {
+			t.Errorf("the score has risen from %.2f to %.2f", before, after)
+		}
+	})
+}
+
+func TestMCPRequestsEndWithTheirTask(t *testing.T) {
+	runCRM(t, newEra, func(t *testing.T, m *crm) {
+		session := m.connect(0, nil)
+		m.request(session, "confirm", `{"amount":500}`) // of no task
+		first := m.hold(0, "public")
+		m.request(session, "refund", `{"amount":500}`)
+		m.approve(m.request(session, "refund", `{"amount":499}`))
+		m.Advance(2 * time.Minute)
+		m.awaitActions("refund", "awaiting_approval", "ready")
+		m.Nodes[0].MustSettle("b1", first, api.VerdictComplete)
+		m.Advance(2 * time.Minute)
+		m.awaitActions("refund", "cancelled", "cancelled")
+		m.awaitActions("confirm", "awaiting_approval")
+
+		m.Nodes[0].MustRegister("b1", "do:it")
+		second := m.hold(0, "public")
+		m.request(session, "refund", `{"amount":501}`)
+		m.approve(m.request(session, "refund", `{"amount":502}`))
+		m.Nodes[0].MustSettle("b1", second, api.VerdictComplete)
+		m.ok(m.Admin.Erase(t.Context(), second.TaskID, "request 7"))
+		m.awaitActions("refund", "cancelled", "cancelled", "cancelled", "cancelled")
+	})
+}
+
+func TestMCPCallerLearnsOfAConfirmedEffect(t *testing.T) {
+	runCRM(t, newEra, func(t *testing.T, m *crm) {
+		m.ok(m.Admin.PutFleet(t.Context(), api.Fleet{FleetID: api.DefaultFleet, AutoApprove: []string{"crm:pay"}}))
+		m.Go(func(context.Context) {
+			m.Advance(time.Second)
+			m.server.CloseConns()
+		})
+		m.expect(m.connect(0, nil), "pay", `{"seconds":5}`, "failure: ")
+		payment := m.awaitActions("pay", "unknown")[0].TaskID
+		m.ok(m.Admin.Resolve(t.Context(), payment, api.Resolution{As: "completed", Evidence: "the statement"}))
+		session := m.connect(1, nil)
+		m.expect(session, "pay", `{"seconds":5}`, "error: ", "has had its effect", payment)
+		if got := m.receivedWith(`"pay"`); got != 1 {
+			t.Errorf("the server has received %d payments, want 1", got)
+		}
+		m.expect(session, "pay", `{"seconds":5}`, "ran pay")
+	})
+}
+
+func TestMCPCallBelongsToAnAgentOfItsToken(t *testing.T) {
+	runCRM(t, newEra, func(t *testing.T, m *crm) {
+		tokens, held := map[string]string{}, map[string]string{}
+		for _, name := range []string{"first", "second"} {
+			tokens[name] = m.Token(api.NewToken{Name: name, Roles: []string{api.RoleAgent}})
+			m.ok(m.Nodes[0].ClientWith(tokens[name]).Register(t.Context(), m.Manifest(name+"-agent", "do:"+name)))
+			held[name] = m.Submit(api.TaskSpec{Action: "do", Target: name})
+			m.Nodes[0].MustLease(name + "-agent")
+		}
+		for name, token := range tokens {
+			m.token = token
+			request := m.Task(m.request(m.connect(1, nil), "refund", `{"amount":500}`))
+			if got := request.Provenance.Ancestors; len(got) != 1 || got[0] != held[name] {
+				t.Errorf("%s: the request has the ancestors %v, want %s", name, got, held[name])
+			}
+		}
 	})
 }

@@ -170,6 +170,20 @@ var waysToRead = map[string]func(*clinic, holder){
 		c.lookUp(other)
 		c.request(h, "GET", "/v1/tasks/"+other.TaskID+"?wait=1s", "")
 	},
+	"list of tasks": func(c *clinic, h holder) {
+		c.lookUp(c.start(specialClass))
+		c.request(h, "GET", "/v1/tasks?state=completed&limit=1", "")
+	},
+	"steps of another task": func(c *clinic, h holder) {
+		other := c.start(specialClass)
+		c.save(other, api.StepRequest{Name: "chart", Value: json.RawMessage(patientRecord)})
+		c.request(h, "GET", "/v1/tasks/"+other.TaskID+"/steps", "")
+	},
+	"log of another task": func(c *clinic, h holder) {
+		other := c.start(specialClass)
+		c.Nodes[0].Fetch("POST", "/v1/tasks/"+other.TaskID+"/logs", c.AdminToken, fmt.Sprintf(`{"agent_id":%q,"epoch":%d,"text":%s}`, other.agent, other.Epoch, patientRecord))
+		c.request(h, "GET", "/v1/tasks/"+other.TaskID+"/logs", "")
+	},
 	"published value": func(c *clinic, h holder) {
 		other := c.start(specialClass)
 		c.save(other, api.StepRequest{Name: "chart", Publish: true, Value: json.RawMessage(`{"chart":` + patientRecord + `}`)})
@@ -202,6 +216,17 @@ var waysToReadNothing = map[string]func(*clinic, holder){
 		})
 	},
 	"status of an open task": func(c *clinic, h holder) { c.request(h, "GET", "/v1/tasks/"+c.start(specialClass).TaskID, "") },
+	"connection test": func(c *clinic, h holder) {
+		s := c.spec(specialClass)
+		s.SessionID = "visit"
+		c.Submit(s)
+		c.lookUp(c.hold(s))
+		c.request(h, "GET", "/v1/tasks?session_id=visit&limit=1", "")
+	},
+	"list without outcomes": func(c *clinic, h holder) {
+		c.start(specialClass)
+		c.request(h, "GET", "/v1/tasks", "")
+	},
 	"viewer who names the task": func(c *clinic, h holder) {
 		other := c.start(specialClass)
 		c.lookUp(other)

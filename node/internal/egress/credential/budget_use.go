@@ -10,7 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/sorting"
@@ -24,21 +24,21 @@ const (
 )
 
 // fields maps each meter to the API field name of its limit.
-var fields = [ledger.LastMeter + 1]string{ledger.MeterCalls: "calls_per_minute", ledger.MeterTokens: "tokens_per_day", ledger.MeterNano: "money_per_day", ledger.MeterOpen: "calls_at_once",
-	ledger.MeterMonthTokens: "tokens_per_month", ledger.MeterMonthNano: "money_per_month", ledger.MeterTaskTokens: "tokens_per_task", ledger.MeterTaskNano: "money_per_task"}
+var fields = [control.LastMeter + 1]string{control.MeterCalls: "calls_per_minute", control.MeterTokens: "tokens_per_day", control.MeterNano: "money_per_day", control.MeterOpen: "calls_at_once",
+	control.MeterMonthTokens: "tokens_per_month", control.MeterMonthNano: "money_per_month", control.MeterTaskTokens: "tokens_per_task", control.MeterTaskNano: "money_per_task"}
 
 // budgetState is a budget with its current accounts.
 type budgetState struct {
-	*ledger.Budget
+	*control.Budget
 	fleetManaged bool
-	accounts     []ledger.Account
+	accounts     []control.Account
 }
 
 func (n *Credentials) budgetStates() (list []budgetState) {
 	now := n.LedgerMillis()
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, b := range c.Budgets() {
-			list = append(list, budgetState{b, c.ManagedBy(ledger.TableBudgets, b.Name) != "", c.Accounts(b, now)})
+			list = append(list, budgetState{b, c.ManagedBy(control.TableBudgets, b.Name) != "", c.Accounts(b, now)})
 		}
 	})
 	return list
@@ -69,17 +69,17 @@ func (n *Credentials) budgetsHere(ctx context.Context, _ none) (api.BudgetList, 
 }
 
 // use describes an account. The share of an unreachable node counts as spent until that node accounts for it.
-func (n *Credentials) use(b *ledger.Budget, a *ledger.Account) api.BudgetUse {
+func (n *Credentials) use(b *control.Budget, a *control.Account) api.BudgetUse {
 	var reserved, unaccounted uint64 = 0, a.Lost
 	for _, h := range a.Holders {
-		if a.Meter == ledger.MeterOpen || h.Node == n.ID.RaftID || n.InSandbox() || n.Peers.Up(h.Node) {
+		if a.Meter == control.MeterOpen || h.Node == n.ID.RaftID || n.InSandbox() || n.Peers.Up(h.Node) {
 			reserved += h.Held
 		} else {
 			unaccounted += h.Held
 		}
 	}
 	used, unit := a.Spent+unaccounted, 1.0
-	if a.Meter == ledger.MeterOpen {
+	if a.Meter == control.MeterOpen {
 		used = reserved
 	} else if a.Meter.Money() {
 		unit = nano
@@ -132,7 +132,7 @@ var (
 	descUsed  = prometheus.NewDesc("quorate_l2_budget_used", "The amount of a budget's limit that is used; for a limit per agent or task, the highest. Only the control shard's leader reports it.", []string{"budget", "limit"}, nil)
 )
 
-// budgetMetrics exports one series per limit of a budget, so [ledger.MaxBudgets] bounds their number.
+// budgetMetrics exports one series per limit of a budget, so [control.MaxBudgets] bounds their number.
 type budgetMetrics struct{ n *Credentials }
 
 // Describe implements prometheus.Collector.
@@ -149,22 +149,22 @@ func (m budgetMetrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	var list []prometheus.Metric
 	now := n.LedgerMillis()
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, b := range c.Budgets() {
 			var used [len(fields)]float64
 			for _, a := range c.Accounts(b, now) {
 				u := n.use(b, &a)
-				if a.Meter == ledger.MeterOpen {
+				if a.Meter == control.MeterOpen {
 					u.Spent = u.Reserved
 				}
 				used[a.Meter] = max(used[a.Meter], u.Spent+u.Unaccounted)
 			}
 			for i, name := range fields {
-				if name == "" || b.Limit(ledger.Meter(i)) == 0 {
+				if name == "" || b.Limit(control.Meter(i)) == 0 {
 					continue
 				}
-				limit := float64(b.Limit(ledger.Meter(i)))
-				if ledger.Meter(i).Money() {
+				limit := float64(b.Limit(control.Meter(i)))
+				if control.Meter(i).Money() {
 					limit /= nano
 				}
 				list = append(list, prometheus.MustNewConstMetric(descLimit, prometheus.GaugeValue, limit, b.Name, name),

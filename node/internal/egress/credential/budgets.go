@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/pattern"
@@ -25,7 +26,7 @@ const (
 )
 
 // Budgets returns the current budgets. The result is shared and must not be modified.
-func (n *Credentials) Budgets() []*ledger.Budget { return *n.budgets.Load() }
+func (n *Credentials) Budgets() []*control.Budget { return *n.budgets.Load() }
 
 // PutBudget creates or updates a budget. An update does not reset the amount spent.
 func (n *Credentials) PutBudget(ctx context.Context, in api.Budget) (api.Budget, error) {
@@ -40,12 +41,12 @@ func (n *Credentials) PutBudget(ctx context.Context, in api.Budget) (api.Budget,
 		return api.Budget{}, err
 	}
 	b := budgetFromAPI(&in)
-	var put ledger.Command = &ledger.BudgetPut{Budget: b}
-	if b.Extension != (ledger.BudgetExtension{}) {
+	var put ledger.Command = &control.BudgetPut{Budget: b}
+	if b.Extension != (control.BudgetExtension{}) {
 		if err := n.RequireFormat(ctx, ledger.Format3, "budgets per month and per task"); err != nil {
 			return api.Budget{}, err
 		}
-		put = &ledger.BudgetPutExtended{Budget: b}
+		put = &control.BudgetPutExtended{Budget: b}
 	}
 	manager := ""
 	if in.FleetManaged {
@@ -85,7 +86,7 @@ func (n *Credentials) taskWarning(ctx context.Context, b *api.Budget) string {
 func (n *Credentials) changeBudget(ctx context.Context, name, manager string, c ledger.Command, hidden *api.Error) error {
 	if manager != "" {
 		err := n.CheckControl(ctx, func() (err error) {
-			n.Control.View(func(c *ledger.Control) {
+			n.Control.View(func(c *control.Control) {
 				for _, b := range c.Budgets() {
 					if b.Name == name && !visible(new(api.CallerOf(ctx)), b.Fleet) {
 						err = hidden
@@ -151,7 +152,7 @@ func (n *Credentials) RemoveBudget(ctx context.Context, name string) error {
 	if err := n.Upgraded(ctx, "budgets"); err != nil {
 		return err
 	}
-	return n.changeBudget(ctx, name, api.CallerOf(ctx).Fleet, &ledger.BudgetRemove{Name: name, By: by}, problem.NoBudget(name))
+	return n.changeBudget(ctx, name, api.CallerOf(ctx).Fleet, &control.BudgetRemove{Name: name, By: by}, problem.NoBudget(name))
 }
 
 // BudgetList returns the budgets that the caller may see, sorted by name, with their current usage.
@@ -180,23 +181,23 @@ func (n *Credentials) BudgetList(ctx context.Context) (api.BudgetList, error) {
 }
 
 // budgetFromAPI converts a budget that checkBudget has accepted.
-func budgetFromAPI(in *api.Budget) ledger.Budget {
-	b := ledger.Budget{Name: in.Name, Credential: in.Credential, Fleet: in.FleetID, Agent: in.Agent, Each: in.Each, By: in.By}
+func budgetFromAPI(in *api.Budget) control.Budget {
+	b := control.Budget{Name: in.Name, Credential: in.Credential, Fleet: in.FleetID, Agent: in.Agent, Each: in.Each, By: in.By}
 	b.Extension.Task, _ = ledger.ParseTaskID(in.TaskID) // zero if there is none
 	money := func(x float64) uint64 { return uint64(math.Round(x * nano)) }
-	for m, limit := range map[ledger.Meter]uint64{ledger.MeterCalls: in.Calls, ledger.MeterOpen: in.Open, ledger.MeterTokens: in.Tokens, ledger.MeterNano: money(in.Money),
-		ledger.MeterMonthTokens: in.MonthTokens, ledger.MeterMonthNano: money(in.MonthMoney), ledger.MeterTaskTokens: in.TaskTokens, ledger.MeterTaskNano: money(in.TaskMoney)} {
+	for m, limit := range map[control.Meter]uint64{control.MeterCalls: in.Calls, control.MeterOpen: in.Open, control.MeterTokens: in.Tokens, control.MeterNano: money(in.Money),
+		control.MeterMonthTokens: in.MonthTokens, control.MeterMonthNano: money(in.MonthMoney), control.MeterTaskTokens: in.TaskTokens, control.MeterTaskNano: money(in.TaskMoney)} {
 		b.SetLimit(m, limit)
 	}
 	return b
 }
 
-func budgetToAPI(b *ledger.Budget, fleetManaged bool) api.Budget {
+func budgetToAPI(b *control.Budget, fleetManaged bool) api.Budget {
 	at := time.UnixMilli(b.Millis).UTC()
-	v := api.Budget{Name: b.Name, Credential: b.Credential, FleetID: b.Fleet, Agent: b.Agent, Each: b.Each, Calls: b.Limits[ledger.MeterCalls], Tokens: b.Limits[ledger.MeterTokens],
-		Money: float64(b.Limits[ledger.MeterNano]) / nano, Open: b.Limits[ledger.MeterOpen], By: b.By, PutAt: &at, FleetManaged: fleetManaged,
-		MonthTokens: b.Limit(ledger.MeterMonthTokens), MonthMoney: float64(b.Limit(ledger.MeterMonthNano)) / nano,
-		TaskTokens: b.Limit(ledger.MeterTaskTokens), TaskMoney: float64(b.Limit(ledger.MeterTaskNano)) / nano}
+	v := api.Budget{Name: b.Name, Credential: b.Credential, FleetID: b.Fleet, Agent: b.Agent, Each: b.Each, Calls: b.Limits[control.MeterCalls], Tokens: b.Limits[control.MeterTokens],
+		Money: float64(b.Limits[control.MeterNano]) / nano, Open: b.Limits[control.MeterOpen], By: b.By, PutAt: &at, FleetManaged: fleetManaged,
+		MonthTokens: b.Limit(control.MeterMonthTokens), MonthMoney: float64(b.Limit(control.MeterMonthNano)) / nano,
+		TaskTokens: b.Limit(control.MeterTaskTokens), TaskMoney: float64(b.Limit(control.MeterTaskNano)) / nano}
 	if !b.Extension.Task.IsZero() {
 		v.TaskID = b.Extension.Task.String()
 	}

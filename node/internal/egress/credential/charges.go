@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/ops"
@@ -24,8 +25,8 @@ func (n *Credentials) Charges(ctx context.Context) (api.ChargeList, error) {
 	if err := n.AwaitControl(ctx); err != nil {
 		return list, err
 	}
-	var stored []*ledger.Charge
-	n.Control.View(func(c *ledger.Control) { stored = c.Charges() })
+	var stored []*control.Charge
+	n.Control.View(func(c *control.Control) { stored = c.Charges() })
 	for _, x := range slices.Backward(stored) {
 		if !caller.Sees(x.Call.Fleet) || fleet.HiddenPurge(n.Router, &caller, x.Call.Fleet).OwnsCall(x.Call.Millis) {
 			continue
@@ -59,13 +60,13 @@ func (n *Credentials) AdjustCharge(ctx context.Context, r ops.ByID[api.ChargeAdj
 		return err
 	}
 	id, _ := strconv.ParseUint(r.ID, 10, 64) // an invalid ID matches no charge
-	var x ledger.Charge
-	n.Control.View(func(c *ledger.Control) { x, _ = c.Charge(id) })
+	var x control.Charge
+	n.Control.View(func(c *control.Control) { x, _ = c.Charge(id) })
 	old, caller, missing := &x.Call, api.CallerOf(ctx), problem.ChargeNotFound.Errorf("there is no adjustable charge %.40q", r.ID)
 	if x.ID == 0 || !caller.Sees(old.Fleet) {
 		return missing
 	}
-	c := &ledger.ChargeAdjust{ID: id, Model: old.Model, In: *cmp.Or(in.TokensIn, &old.In), Out: *cmp.Or(in.TokensOut, &old.Out), Nano: old.Nano,
+	c := &control.ChargeAdjust{ID: id, Model: old.Model, In: *cmp.Or(in.TokensIn, &old.In), Out: *cmp.Or(in.TokensOut, &old.Out), Nano: old.Nano,
 		Estimated: old.Estimated, Unpriced: old.Unpriced, By: caller.Name, Reason: spec.SanitizeText(in.Reason)}
 	if max(c.In, c.Out) > maxLimit || in.Money != nil && !(*in.Money >= 0 && *in.Money <= maxMoney) {
 		return problem.BadParameter.Errorf("an amount is out of range: tokens must be 0 to %d, and money 0 to %.0f", uint64(maxLimit), maxMoney)

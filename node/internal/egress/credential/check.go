@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/egress/dial"
 	"github.com/quorate/quorate/node/internal/egress/metering"
@@ -93,8 +93,8 @@ func checkTarget(in *api.NewCredential) error {
 		return problem.InvalidCredential.Errorf("origin must have the form https://HOST; put paths in allow and the secret in header")
 	}
 	in.Origin = u.Scheme + "://" + strings.ToLower(u.Host)
-	if in.CA != "" && (u.Scheme != "https" || len(in.CA) > ledger.MaxCABytes || !x509.NewCertPool().AppendCertsFromPEM([]byte(in.CA))) {
-		return problem.InvalidCredential.Errorf("ca must be at most %d bytes of PEM certificates, and requires an https:// origin", ledger.MaxCABytes)
+	if in.CA != "" && (u.Scheme != "https" || len(in.CA) > control.MaxCABytes || !x509.NewCertPool().AppendCertsFromPEM([]byte(in.CA))) {
+		return problem.InvalidCredential.Errorf("ca must be at most %d bytes of PEM certificates, and requires an https:// origin", control.MaxCABytes)
 	}
 	if in.Header, err = Header(in.Header); err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/egress/metering"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -60,23 +61,23 @@ func (n *Credentials) CorrectCosts(ctx context.Context, in api.CostCorrection) (
 }
 
 // planCorrection returns at least one command, or an error.
-func (n *Credentials) planCorrection(ctx context.Context, day uint32, in *api.CostCorrection) ([]ledger.CorrectionPart, error) {
+func (n *Credentials) planCorrection(ctx context.Context, day uint32, in *api.CostCorrection) ([]control.CorrectionPart, error) {
 	view := n.costView()
-	rows, _, err := view.Page(ledger.CostQuery{By: ledger.CostByModel, Credential: in.Credential, FromDay: day, BeforeDay: day + 1}, nil, ledger.MaxCostRows)
+	rows, _, err := view.Page(control.CostQuery{By: control.CostByModel, Credential: in.Credential, FromDay: day, BeforeDay: day + 1}, nil, control.MaxCostRows)
 	if err != nil {
 		return nil, problem.Internal(err)
 	}
-	var corrections []ledger.CostCorrect
+	var corrections []control.CostCorrect
 	var total uint64
 	for _, row := range rows {
 		if !metering.IsVersionOf(row.Model, in.Model) {
 			continue
 		}
 		price := n.priceOn(day, in.Credential, row.Model)
-		c := ledger.CostCorrect{Day: day, Credential: in.Credential, Model: row.Model, Basis: ledger.CorrectToPrice, Price: tokenPrice(price),
+		c := control.CostCorrect{Day: day, Credential: in.Credential, Model: row.Model, Basis: control.CorrectToPrice, Price: tokenPrice(price),
 			By: api.CallerOf(ctx).Name, Reason: spec.SanitizeText(in.Reason)}
 		if in.Money != nil {
-			c.Basis = ledger.CorrectToTotal
+			c.Basis = control.CorrectToTotal
 			total = uint64(math.Round(*in.Money * nano))
 		} else if price.Source == metering.FromFallback {
 			return nil, problem.BadParameter.Errorf("credential %s has no price for model %q", in.Credential, row.Model).
@@ -95,8 +96,8 @@ func (n *Credentials) planCorrection(ctx context.Context, day uint32, in *api.Co
 	return parts, nil
 }
 
-func (n *Credentials) costView() (view *ledger.CostView) {
-	n.Control.View(func(c *ledger.Control) { view = c.Costs() })
+func (n *Credentials) costView() (view *control.CostView) {
+	n.Control.View(func(c *control.Control) { view = c.Costs() })
 	return view
 }
 
@@ -108,8 +109,8 @@ func (n *Credentials) priceOn(day uint32, credential, model string) *metering.Pr
 	return metering.Fallback()
 }
 
-func tokenPrice(p *metering.Price) ledger.TokenPrice {
-	return ledger.TokenPrice{In: uint64(p.Rates[0].In), Out: uint64(p.Rates[0].Out)}
+func tokenPrice(p *metering.Price) control.TokenPrice {
+	return control.TokenPrice{In: uint64(p.Rates[0].In), Out: uint64(p.Rates[0].Out)}
 }
 
 // reprice corrects recent calls at the fallback price whose model now has a price. An empty name selects all
@@ -118,7 +119,7 @@ func (n *Credentials) reprice(ctx context.Context, name string) {
 	if n.FormatOf(spec.ControlShard) < ledger.Format5 {
 		return
 	}
-	q := ledger.CostQuery{By: ledger.CostByDay, Credential: name}
+	q := control.CostQuery{By: control.CostByDay, Credential: name}
 	rows, _ := n.fallbackRows(q, repriceDays) // checkUnpriced reports a failure
 	for _, r := range rows {
 		x, known := n.Known(r.Credential)
@@ -126,7 +127,7 @@ func (n *Credentials) reprice(ctx context.Context, name string) {
 		if !known || price.Source == metering.FromFallback {
 			continue
 		}
-		c := ledger.CostCorrect{Day: r.Day, Credential: r.Credential, Model: r.Model, Fleet: r.Fleet, Price: tokenPrice(price),
+		c := control.CostCorrect{Day: r.Day, Credential: r.Credential, Model: r.Model, Fleet: r.Fleet, Price: tokenPrice(price),
 			Fallback: tokenPrice(metering.Fallback()), By: x.By, Reason: "the model has a price now"}
 		if x.FleetManaged && x.Fleet != r.Fleet { // another fleet may have used the name earlier
 			continue

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -24,8 +25,8 @@ const (
 	costDimensions = "day, fleet, credential, model, agent, deployment, task"
 )
 
-var dimensionNamed = map[string]ledger.CostDimensions{"day": ledger.CostByDay, "fleet": ledger.CostByFleet, "credential": ledger.CostByCredential,
-	"model": ledger.CostByModel, "agent": ledger.CostByAgent, "deployment": ledger.CostByAgent, "task": ledger.CostByTask}
+var dimensionNamed = map[string]control.CostDimensions{"day": control.CostByDay, "fleet": control.CostByFleet, "credential": control.CostByCredential,
+	"model": control.CostByModel, "agent": control.CostByAgent, "deployment": control.CostByAgent, "task": control.CostByTask}
 
 // Costs returns one page of the costs of proxied calls. It reads the local replica, because a leader of an
 // earlier release would ignore the newer filters.
@@ -56,7 +57,7 @@ type costRequest struct {
 
 // deploymentOf returns an agent's deployment, or its ID if it has none that the caller may see.
 func (n *Credentials) deploymentOf(agent string, f *costRequest) (name string) {
-	n.Control.View(func(c *ledger.Control) { name = c.Payer(agent) })
+	n.Control.View(func(c *control.Control) { name = c.Payer(agent) })
 	owner, _, _ := strings.Cut(strings.TrimPrefix(name, "*"), "/")
 	if f.Reader != "" && f.Reader != owner || slices.Contains(f.Hidden, owner) {
 		return agent
@@ -82,9 +83,9 @@ func (n *Credentials) readCosts(f *costRequest) (api.CostList, error) {
 		return api.CostList{}, err
 	}
 	for {
-		var view *ledger.CostView
+		var view *control.CostView
 		var agents, tasks, agentsNow, tasksNow uint32
-		n.Control.View(func(c *ledger.Control) {
+		n.Control.View(func(c *control.Control) {
 			view = c.Costs()
 			agents, tasks = c.CostDetailSince()
 		})
@@ -92,7 +93,7 @@ func (n *Credentials) readCosts(f *costRequest) (api.CostList, error) {
 		if err != nil {
 			return out, problem.Internal(err)
 		}
-		n.Control.View(func(c *ledger.Control) { agentsNow, tasksNow = c.CostDetailSince() })
+		n.Control.View(func(c *control.Control) { agentsNow, tasksNow = c.CostDetailSince() })
 		if agents == agentsNow && tasks == tasksNow { // otherwise a day has expired, and its rows may have been deleted during the read
 			out.AgentsSince, out.TasksSince = dayText(agents, agents > q.FromDay), dayText(tasks, tasks > q.FromDay)
 			return out, nil
@@ -101,8 +102,8 @@ func (n *Credentials) readCosts(f *costRequest) (api.CostList, error) {
 }
 
 // query validates the filters.
-func (f *costRequest) query(today uint32) (q ledger.CostQuery, err error) {
-	q = ledger.CostQuery{Fleet: f.FleetID, Credential: f.Credential, Model: f.Model, Agent: f.AgentID, Descendants: f.Children, Hidden: f.Hidden, OmitPurged: f.OmitPurged,
+func (f *costRequest) query(today uint32) (q control.CostQuery, err error) {
+	q = control.CostQuery{Fleet: f.FleetID, Credential: f.Credential, Model: f.Model, Agent: f.AgentID, Descendants: f.Children, Hidden: f.Hidden, OmitPurged: f.OmitPurged,
 		DefaultFleet: api.DefaultFleet, RawFleet: f.By == ""} // the default list has always omitted a missing fleet
 	for name := range strings.SplitSeq(cmp.Or(f.By, api.DefaultCostDimensions), ",") {
 		d := dimensionNamed[strings.TrimSpace(name)]
@@ -155,20 +156,20 @@ func dayText(day uint32, shown bool) string {
 
 // costCursor is the last group of a page. It holds only values that the page has shown, so it needs no signature.
 type costCursor struct {
-	By    ledger.CostDimensions
+	By    control.CostDimensions
 	Day   uint32
 	Task  ledger.TaskID
 	Names [4][]byte // bytes, because JSON would alter invalid UTF-8
 	Rest  bool
 }
 
-func cursorAt(by ledger.CostDimensions, k *ledger.CostKey) string {
+func cursorAt(by control.CostDimensions, k *control.CostKey) string {
 	b, _ := json.Marshal(costCursor{by, k.Day, k.Task, [4][]byte{[]byte(k.Fleet), []byte(k.Credential), []byte(k.Model), []byte(k.Agent)}, k.Remainder}) // plain fields
 	return base64.RawURLEncoding.EncodeToString(b)
 }
 
 // position validates the paging parameters, and returns the group after which the page starts, or nil.
-func (f *costRequest) position(by ledger.CostDimensions) (*ledger.CostKey, error) {
+func (f *costRequest) position(by control.CostDimensions) (*control.CostKey, error) {
 	switch {
 	case min(f.Limit, f.Top) < 0 || max(f.Limit, f.Top) > api.MaxPage:
 		return nil, problem.BadParameter.Errorf("limit and top must be between 1 and %d", api.MaxPage).WithHint("follow next_cursor to read more rows")
@@ -181,11 +182,11 @@ func (f *costRequest) position(by ledger.CostDimensions) (*ledger.CostKey, error
 	if b, err := base64.RawURLEncoding.DecodeString(f.Cursor); err != nil || json.Unmarshal(b, &c) != nil || c.By != by {
 		return nil, problem.BadParameter.Errorf("cursor is not from this list of costs").WithHint("pass next_cursor unchanged, with the same filters and the same value of by")
 	}
-	return &ledger.CostKey{Day: c.Day, Task: c.Task, Fleet: string(c.Names[0]), Credential: string(c.Names[1]), Model: string(c.Names[2]), Agent: string(c.Names[3]), Remainder: c.Rest}, nil
+	return &control.CostKey{Day: c.Day, Task: c.Task, Fleet: string(c.Names[0]), Credential: string(c.Names[1]), Model: string(c.Names[2]), Agent: string(c.Names[3]), Remainder: c.Rest}, nil
 }
 
-func (f *costRequest) page(view *ledger.CostView, q ledger.CostQuery, after *ledger.CostKey) (out api.CostList, err error) {
-	var rows []ledger.CostRow
+func (f *costRequest) page(view *control.CostView, q control.CostQuery, after *control.CostKey) (out api.CostList, err error) {
+	var rows []control.CostRow
 	if f.Top > 0 {
 		rows, err = view.Top(q, f.Top)
 	} else {
@@ -193,7 +194,7 @@ func (f *costRequest) page(view *ledger.CostView, q ledger.CostQuery, after *led
 		if rows, more, err = view.Page(q, after, cmp.Or(f.Limit, api.MaxPage)); more {
 			out.NextCursor = cursorAt(q.By, &rows[len(rows)-1].CostKey)
 		}
-		sorting.Stable(rows, func(a, b ledger.CostRow) int {
+		sorting.Stable(rows, func(a, b control.CostRow) int {
 			return cmp.Or(cmp.Compare(b.Day, a.Day), cmp.Compare(b.Nano, a.Nano), cmp.Compare(b.In+b.Out, a.In+a.Out))
 		})
 	}
@@ -203,7 +204,7 @@ func (f *costRequest) page(view *ledger.CostView, q ledger.CostQuery, after *led
 	out.Costs = make([]api.Cost, len(rows))
 	for i := range rows {
 		r, x := &rows[i], costToAPI(&rows[i].CostUsage)
-		x.Day, x.FleetID, x.Credential, x.Model, x.AgentID, x.Remainder = dayText(r.Day, q.By&ledger.CostByDay != 0), r.Fleet, r.Credential, r.Model, r.Agent, r.Remainder
+		x.Day, x.FleetID, x.Credential, x.Model, x.AgentID, x.Remainder = dayText(r.Day, q.By&control.CostByDay != 0), r.Fleet, r.Credential, r.Model, r.Agent, r.Remainder
 		if !r.Task.IsZero() {
 			x.TaskID = r.Task.String()
 		}
@@ -214,7 +215,7 @@ func (f *costRequest) page(view *ledger.CostView, q ledger.CostQuery, after *led
 	return out, err
 }
 
-func costToAPI(u *ledger.CostUsage) api.Cost {
+func costToAPI(u *control.CostUsage) api.Cost {
 	part := func(calls, amount uint64) api.CostPart {
 		if calls == 0 {
 			return api.CostPart{}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 )
@@ -23,7 +24,7 @@ func visible(c *api.Caller, fleet string) bool {
 // managed wraps the command that changes a fleet-managed object.
 func (n *Credentials) managed(ctx context.Context, fleet string, c ledger.Command) (ledger.Command, error) {
 	err := n.RequireFormat(ctx, ledger.Format3, "credentials and budgets that a fleet manages")
-	return &ledger.FleetManaged{Fleet: fleet, ByFleet: api.CallerOf(ctx).Fleet != "", Change: c.Append(nil)}, err
+	return &control.FleetManaged{Fleet: fleet, ByFleet: api.CallerOf(ctx).Fleet != "", Change: c.Append(nil)}, err
 }
 
 // admit rejects an undeclared fleet if the cluster requires declarations.
@@ -37,7 +38,7 @@ func (n *Credentials) admit(ctx context.Context, fleet string) error {
 }
 
 // budgetWarning returns why a budget matches no calls, or "". It does not reveal another fleet's credentials.
-func (n *Credentials) budgetWarning(b *ledger.Budget) string {
+func (n *Credentials) budgetWarning(b *control.Budget) string {
 	x, known := n.Known(b.Credential)
 	switch {
 	case b.Credential == "" || known && (x.Fleet == "" || b.Fleet == "" || x.Fleet == b.Fleet):

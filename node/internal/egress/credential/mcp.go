@@ -1,7 +1,7 @@
 package credential
 
 import (
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -9,7 +9,7 @@ import (
 // mcpAPI is the stored API of an MCP server, since format 6. It excludes every model API, so both share a field.
 const mcpAPI = "mcp"
 
-func isMCP(x *ledger.Credential) bool { return x.ModelAPI == mcpAPI }
+func isMCP(x *control.Credential) bool { return x.ModelAPI == mcpAPI }
 
 // IsMCP reports whether the credential's origin is an MCP server.
 func (o *Parsed) IsMCP() bool { return isMCP(o.Credential) }

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/egress/metering"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -17,7 +17,7 @@ import (
 
 // Parsed is a credential with its parsed rules and prices and its cached secret.
 type Parsed struct {
-	*ledger.Credential
+	*control.Credential
 	FleetManaged bool
 	Pricing      *metering.Prices
 
@@ -27,7 +27,7 @@ type Parsed struct {
 	recalled  atomic.Int64           // second of the last search by RecallCharged
 }
 
-func newOpen(x *ledger.Credential, fleetManaged bool) *Parsed {
+func newOpen(x *control.Credential, fleetManaged bool) *Parsed {
 	o := &Parsed{Credential: x, FleetManaged: fleetManaged, Pricing: pricingOf(x)}
 	for _, a := range x.Allow {
 		if r, ok := parseRule(a); ok { // the rule was validated when it was stored
@@ -43,6 +43,17 @@ func newOpen(x *ledger.Credential, fleetManaged bool) *Parsed {
 func (n *Credentials) Known(name string) (x *Parsed, ok bool) {
 	x, ok = (*n.all.Load())[name]
 	return x, ok
+}
+
+// MCPNames returns the sorted names of the credentials for MCP servers.
+func (n *Credentials) MCPNames() (names []string) {
+	for name, x := range *n.all.Load() {
+		if x.IsMCP() {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // Allows reports whether the credential's rules permit a call. parts are the decoded path segments.

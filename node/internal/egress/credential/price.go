@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/egress/metering"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -37,7 +38,7 @@ var presetMarks = map[string]struct {
 }
 
 // presetOf returns a credential's preset: the stored one, or the one that has its origin, or its header and rules.
-func presetOf(x *ledger.Credential) string {
+func presetOf(x *control.Credential) string {
 	if x.Preset != "" || isMCP(x) {
 		return x.Preset
 	}
@@ -62,7 +63,7 @@ const otherAPI = "other"
 func hasBuiltInPrices(preset string) bool { return presetMarks[preset].origin != "" }
 
 // modelAPIOf returns the API that a credential declares or implies, or "".
-func modelAPIOf(x *ledger.Credential) string {
+func modelAPIOf(x *control.Credential) string {
 	if isMCP(x) {
 		return metering.NoAPI
 	}
@@ -72,7 +73,7 @@ func modelAPIOf(x *ledger.Credential) string {
 	return cmp.Or(x.ModelAPI, presetOf(x))
 }
 
-func pricingOf(x *ledger.Credential) *metering.Prices {
+func pricingOf(x *control.Credential) *metering.Prices {
 	s := metering.Settings{Rules: x.Prices, Table: x.PriceTable, API: modelAPIOf(x)}
 	if preset := presetOf(x); hasBuiltInPrices(preset) {
 		s.Preset = preset
@@ -108,8 +109,8 @@ func checkPrices(in *api.NewCredential) error {
 		}
 		size += len(rule) + 1
 	}
-	if size > ledger.MaxPriceTableBytes {
-		return problem.InvalidCredential.Errorf("the price table has %d bytes; the limit is %d, so keep only the models that you use", size, ledger.MaxPriceTableBytes)
+	if size > control.MaxPriceTableBytes {
+		return problem.InvalidCredential.Errorf("the price table has %d bytes; the limit is %d, so keep only the models that you use", size, control.MaxPriceTableBytes)
 	}
 	if e := spec.CheckText("price_table", in.PriceTable...); e != nil {
 		return e
@@ -118,14 +119,14 @@ func checkPrices(in *api.NewCredential) error {
 }
 
 // setPricing copies the price settings to x. It omits a preset that x implies, so that a preset needs no format 3.
-func setPricing(x *ledger.Credential, in *api.NewCredential) {
+func setPricing(x *control.Credential, in *api.NewCredential) {
 	if x.Prices, x.PriceTable = in.Prices, strings.Join(in.PriceTable, "\n"); in.Preset != presetOf(x) {
 		x.Preset = in.Preset
 	}
 }
 
 // requirePricingFormat returns an error if nodes of an earlier release would ignore the price settings of x.
-func (n *Credentials) requirePricingFormat(ctx context.Context, x *ledger.Credential) error {
+func (n *Credentials) requirePricingFormat(ctx context.Context, x *control.Credential) error {
 	if x.ModelAPI != "" || x.Preset != "" && !hasBuiltInPrices(x.Preset) {
 		return n.RequireFormat(ctx, ledger.Format4, "model_api and the presets bedrock and ollama")
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/keyring"
@@ -35,7 +36,7 @@ type Credentials struct {
 	ring   *keyring.Ring                      // nil if the cluster has no key
 	all    atomic.Pointer[map[string]*Parsed] // by name; copy-on-write
 
-	budgets atomic.Pointer[[]*ledger.Budget]
+	budgets atomic.Pointer[[]*control.Budget]
 
 	hadBudgets atomic.Bool // since the node started
 }
@@ -48,14 +49,14 @@ const reencryptInterval = 500 * time.Millisecond
 func New(r *route.Router, fleets *fleet.Service, ring *keyring.Ring, allowsPrivate func(host string) bool, fleetOfTask func(ctx context.Context, id string) (string, error)) *Credentials {
 	n := &Credentials{Router: r, fleets: fleets, ring: ring, allowsPrivate: allowsPrivate, fleetOfTask: fleetOfTask}
 	n.all.Store(&map[string]*Parsed{})
-	n.budgets.Store(&[]*ledger.Budget{})
+	n.budgets.Store(&[]*control.Budget{})
 	route.Handle(r, route.MethodCredentials, n.listHere)
 	route.Handle(r, route.MethodBudgets, n.budgetsHere)
 	route.Handle(r, route.MethodCosts, n.costsHere)
 	r.Counters.Registry.MustRegister(budgetMetrics{n})
-	r.Control.Watch(ledger.TableCredentials, n.Changed)
-	r.Control.Watch(ledger.TableBudgets, n.Changed)
-	r.Control.Watch(ledger.TableManagers, n.Changed)
+	r.Control.Watch(control.TableCredentials, n.Changed)
+	r.Control.Watch(control.TableBudgets, n.Changed)
+	r.Control.Watch(control.TableManagers, n.Changed)
 	return n
 }
 
@@ -71,13 +72,13 @@ func (n *Credentials) Run() {
 // Changed reloads credentials and budgets from the local control shard replica. The state machine
 // calls it after each change.
 func (n *Credentials) Changed() {
-	var list []*ledger.Credential
-	var budgets []*ledger.Budget
+	var list []*control.Credential
+	var budgets []*control.Budget
 	managed := map[string]bool{}
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		list, budgets = c.Credentials(), c.Budgets()
 		for _, x := range list {
-			managed[x.Name] = c.ManagedBy(ledger.TableCredentials, x.Name) != ""
+			managed[x.Name] = c.ManagedBy(control.TableCredentials, x.Name) != ""
 		}
 	})
 	n.budgets.Store(&budgets)
@@ -95,7 +96,7 @@ func (n *Credentials) Changed() {
 }
 
 // purpose returns the additional authenticated data for x's secret.
-func purpose(x *ledger.Credential) string {
+func purpose(x *control.Credential) string {
 	return strings.Join([]string{"credential", x.Name, x.Origin, x.Header}, "\x00")
 }
 
@@ -108,7 +109,7 @@ func (n *Credentials) Remove(ctx context.Context, name string) error {
 	if err := n.Upgraded(ctx, "credentials"); err != nil {
 		return err
 	}
-	var c ledger.Command = &ledger.CredentialRemove{Name: name, By: by}
+	var c ledger.Command = &control.CredentialRemove{Name: name, By: by}
 	if fleet := api.CallerOf(ctx).Fleet; fleet != "" {
 		err := n.CheckControl(ctx, func() error {
 			if x, ok := n.Known(name); ok && x.Fleet == fleet {
@@ -180,7 +181,7 @@ func (n *Credentials) Get(ctx context.Context, name string) (api.Credential, err
 	return list.Credentials[i], nil
 }
 
-func credentialToAPI(x *ledger.Credential, fleetManaged bool) api.Credential {
+func credentialToAPI(x *control.Credential, fleetManaged bool) api.Credential {
 	v := api.Credential{Name: x.Name, Origin: x.Origin, Header: x.Header, Allow: x.Allow, FleetID: x.Fleet, Agents: x.Agents, While: api.WhileTask, Prices: x.Prices, CA: x.CA,
 		PutBy: x.By, PutAt: time.UnixMilli(x.Millis).UTC(), FleetManaged: fleetManaged, ModelAPI: x.ModelAPI, Models: x.Models, DataClasses: x.DataClasses}
 	if isMCP(x) {
@@ -217,7 +218,7 @@ func (n *Credentials) reencrypt() {
 		if err != nil {
 			continue // List reports the problem
 		}
-		list = append(list, &ledger.SecretReseal{Name: x.Name, Was: sha256.Sum256(x.Sealed), Key: now, Sealed: r.Keys[0].Seal(secret, purpose(x.Credential))})
+		list = append(list, &control.SecretReseal{Name: x.Name, Was: sha256.Sum256(x.Sealed), Key: now, Sealed: r.Keys[0].Seal(secret, purpose(x.Credential))})
 	}
 	if len(list) > 0 {
 		n.Do(n.Ctx, spec.ControlShard, list) // failures are retried on the next tick

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -23,12 +23,12 @@ const (
 )
 
 // unpricedCalls lists the credentials, models and fleets of recent calls that were charged the fallback price.
-type unpricedCalls []ledger.CostKey
+type unpricedCalls []control.CostKey
 
 // unpriced returns the calls of today and yesterday that the caller may see, and whose model still has no price.
 func (n *Credentials) unpriced(ctx context.Context) (list unpricedCalls, err error) {
 	caller, now := api.CallerOf(ctx), n.LedgerMillis()
-	rows, err := n.fallbackRows(ledger.CostQuery{DefaultFleet: api.DefaultFleet, OmitPurged: !fleet.SeesPurged(&caller)}, 1)
+	rows, err := n.fallbackRows(control.CostQuery{DefaultFleet: api.DefaultFleet, OmitPurged: !fleet.SeesPurged(&caller)}, 1)
 	for _, r := range rows {
 		if x, ok := n.Known(r.Credential); ok && caller.Sees(r.Fleet) && x.Pricing.Resolve(r.Model, now).Source == metering.FromFallback {
 			list = append(list, r)
@@ -38,12 +38,12 @@ func (n *Credentials) unpriced(ctx context.Context) (list unpricedCalls, err err
 }
 
 // fallbackRows returns the groups with calls at the fallback price, of today and the given number of earlier days.
-func (n *Credentials) fallbackRows(q ledger.CostQuery, days int64) (list []ledger.CostKey, err error) {
-	var costs *ledger.CostView
-	n.Control.View(func(c *ledger.Control) { costs = c.Costs() })
-	q.By |= ledger.CostByCredential | ledger.CostByModel | ledger.CostByFleet
+func (n *Credentials) fallbackRows(q control.CostQuery, days int64) (list []control.CostKey, err error) {
+	var costs *control.CostView
+	n.Control.View(func(c *control.Control) { costs = c.Costs() })
+	q.By |= control.CostByCredential | control.CostByModel | control.CostByFleet
 	q.FromDay = uint32(max(n.LedgerMillis()/1000/daySeconds-days, 0))
-	for after := (*ledger.CostKey)(nil); ; {
+	for after := (*control.CostKey)(nil); ; {
 		rows, more, err := costs.Page(q, after, 1<<15)
 		if err != nil {
 			return nil, problem.Internal(err)
@@ -159,10 +159,10 @@ func (n *Credentials) RecallCharged(x *Parsed) {
 		return
 	}
 	defer x.recalled.Store(now)
-	var costs *ledger.CostView
-	n.Control.View(func(c *ledger.Control) { costs = c.Costs() })
+	var costs *control.CostView
+	n.Control.View(func(c *control.Control) { costs = c.Costs() })
 	from := max(now/daySeconds-31, x.recalled.Load()/daySeconds-1, 0)
-	total, _ := costs.Total(ledger.CostQuery{Credential: x.Name, FromDay: uint32(from)}) // checkUnpriced reports a failure
+	total, _ := costs.Total(control.CostQuery{Credential: x.Name, FromDay: uint32(from)}) // checkUnpriced reports a failure
 	x.Pricing.Charged.CompareAndSwap(false, total.Calls > 0)
 }
 
@@ -171,10 +171,10 @@ const minEstimatedCalls = 10
 
 // checkMetering adds a health warning for each credential whose calls of today may not be charged correctly.
 func (n *Credentials) checkMetering(add route.AddCheck) {
-	var costs *ledger.CostView
-	n.Control.View(func(c *ledger.Control) { costs = c.Costs() })
-	q := ledger.CostQuery{By: ledger.CostByCredential, FromDay: uint32(n.LedgerMillis() / 1000 / daySeconds), DefaultFleet: api.DefaultFleet}
-	rows, _, _ := costs.Page(q, nil, ledger.MaxCredentials) // checkUnpriced reports a failure
+	var costs *control.CostView
+	n.Control.View(func(c *control.Control) { costs = c.Costs() })
+	q := control.CostQuery{By: control.CostByCredential, FromDay: uint32(n.LedgerMillis() / 1000 / daySeconds), DefaultFleet: api.DefaultFleet}
+	rows, _, _ := costs.Page(q, nil, control.MaxCredentials) // checkUnpriced reports a failure
 	for _, r := range rows {
 		switch x, ok := n.Known(r.Credential); {
 		case !ok || modelAPIOf(x.Credential) == metering.NoAPI:

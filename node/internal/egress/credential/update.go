@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/egress/metering"
 	"github.com/quorate/quorate/node/internal/pattern"
@@ -46,7 +47,7 @@ func (n *Credentials) tryPut(ctx context.Context, in api.NewCredential) (api.Cre
 		if !visible(new(api.CallerOf(ctx)), old.Fleet) {
 			return api.Credential{}, problem.NameTaken("credential", in.Name)
 		}
-		if err := n.MayChange(ctx, ledger.ObjectIn(ledger.TableCredentials, in.Name)); err != nil {
+		if err := n.MayChange(ctx, control.ObjectIn(control.TableCredentials, in.Name)); err != nil {
 			return api.Credential{}, err
 		}
 	}
@@ -76,9 +77,9 @@ func (n *Credentials) tryPut(ctx context.Context, in api.NewCredential) (api.Cre
 			return api.Credential{}, err
 		}
 	}
-	update := &ledger.CredentialUpdate{Credential: x}
+	update := &control.CredentialUpdate{Credential: x}
 	if old != nil {
-		update.Expect = ledger.CredentialDigest(old.Credential)
+		update.Expect = control.CredentialDigest(old.Credential)
 	}
 	var c ledger.Command = update
 	if in.FleetManaged {
@@ -86,7 +87,7 @@ func (n *Credentials) tryPut(ctx context.Context, in api.NewCredential) (api.Cre
 			return api.Credential{}, err
 		}
 	} else if n.FormatOf(spec.ControlShard) < ledger.Format3 { // older formats have no compare-and-swap
-		c = &ledger.CredentialPut{Credential: x}
+		c = &control.CredentialPut{Credential: x}
 	}
 	if err := n.change(ctx, in.Name, c); err != nil {
 		return api.Credential{}, err
@@ -118,7 +119,7 @@ func classWarning(old *Parsed, classes []string) string {
 }
 
 // removalWarning names the entries that an update has removed from a credential's lists, or returns "".
-func removalWarning(old, next *ledger.Credential) string {
+func removalWarning(old, next *control.Credential) string {
 	var removed []string
 	note := func(flag string, before, after []string) {
 		for _, entry := range before {
@@ -144,7 +145,7 @@ func removalWarning(old, next *ledger.Credential) string {
 }
 
 // merge completes and validates the update, and returns the credential to store. old is the current credential, or nil.
-func (n *Credentials) merge(in *api.NewCredential, old *Parsed) (x ledger.Credential, err error) {
+func (n *Credentials) merge(in *api.NewCredential, old *Parsed) (x control.Credential, err error) {
 	if old != nil && old.FleetManaged && !in.FleetManaged && in.Secret != "" {
 		// The credential now holds a cluster administrator's secret, so the fleet must not have chosen where it goes.
 		if in.Origin == "" {
@@ -166,7 +167,7 @@ func (n *Credentials) merge(in *api.NewCredential, old *Parsed) (x ledger.Creden
 	if err := n.checkHosts(in.Origin, in.Allow, in.FleetManaged); err != nil {
 		return x, err
 	}
-	x = ledger.Credential{Name: in.Name, Origin: in.Origin, Header: in.Header, Allow: in.Allow, Fleet: in.FleetID,
+	x = control.Credential{Name: in.Name, Origin: in.Origin, Header: in.Header, Allow: in.Allow, Fleet: in.FleetID,
 		Agents: in.Agents, Registered: in.While == api.WhileRegistered, CA: in.CA, ModelAPI: in.ModelAPI, Models: in.Models, DataClasses: in.DataClasses, By: in.By}
 	if in.MCP {
 		x.ModelAPI = mcpAPI

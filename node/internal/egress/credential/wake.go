@@ -1,9 +1,5 @@
 package credential
 
-// A task that a budget has deferred names the limit in its error. Each shard's leader wakes the tasks whose limit
-// is no longer spent. It searches after a change of the budgets or of its leaderships, and again at doubling
-// intervals, because an attempt can report a rejection long after the change.
-
 import (
 	"maps"
 	"regexp"
@@ -11,6 +7,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
@@ -23,7 +21,7 @@ const (
 var spentLimit = regexp.MustCompile(`budget (\S+) is exhausted: the limit is \S+ (\w+ a \w+)`)
 
 func (n *Credentials) wakeTasks() {
-	var searchedBudgets *[]*ledger.Budget
+	var searchedBudgets *[]*control.Budget
 	var searchedShards map[uint32]uint64
 	var ticks uint64
 	n.Every(time.Second, func() {
@@ -47,8 +45,8 @@ func (n *Credentials) wakeTasks() {
 
 func (n *Credentials) wakeCommands(m *route.TaskMachine) (list []ledger.Command) {
 	var delayed []ledger.TaskID
-	m.View(func(tasks *ledger.Tasks) {
-		tasks.Live(func(b ledger.Brief) bool {
+	m.View(func(tasks *task.Tasks) {
+		tasks.Live(func(b task.Brief) bool {
 			if b.State == ledger.StateSubmitted && b.Epoch > 0 && b.NotBeforeMillis > 0 && !b.Suspended {
 				delayed = append(delayed, b.ID)
 			}
@@ -56,11 +54,11 @@ func (n *Credentials) wakeCommands(m *route.TaskMachine) (list []ledger.Command)
 		})
 	})
 	for _, id := range delayed {
-		var t ledger.Task
-		m.View(func(tasks *ledger.Tasks) { t, _, _ = tasks.Peek(id) }) // an unreadable task waits for the reset
+		var t task.Task
+		m.View(func(tasks *task.Tasks) { t, _, _ = tasks.Peek(id) }) // an unreadable task waits for the reset
 		limit := spentLimit.FindStringSubmatch(t.Error)
 		if limit != nil && t.UpdatedMillis+recordedMillis <= n.LedgerMillis() && !n.spent(limit[1], limit[2], t.Agent) {
-			list = append(list, &ledger.Wake{ID: id, Epoch: t.Epoch})
+			list = append(list, &task.Wake{ID: id, Epoch: t.Epoch})
 		}
 	}
 	return list
@@ -69,15 +67,15 @@ func (n *Credentials) wakeCommands(m *route.TaskMachine) (list []ledger.Command)
 // spent reports whether a budget has a limit with the given unit that is spent for an agent.
 func (n *Credentials) spent(budget, unit, agent string) (spent bool) {
 	now := n.LedgerMillis()
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		b := c.Budget(budget)
 		agent = c.Payer(agent)
 		if b != nil && !b.Each {
 			agent = ""
 		}
-		for m := ledger.MeterCalls; b != nil && m <= ledger.LastMeter; m++ {
+		for m := control.MeterCalls; b != nil && m <= control.LastMeter; m++ {
 			if m.String() == unit && b.Limit(m) > 0 {
-				a := c.Account(ledger.AccountID{Budget: budget, Meter: m, Of: agent}, m.Window(now), now)
+				a := c.Account(control.AccountID{Budget: budget, Meter: m, Of: agent}, m.Window(now), now)
 				spent = a.Used() >= b.Limit(m)
 			}
 		}

@@ -1,16 +1,11 @@
 package proxy
 
-// A call that names no task is charged to the task that its agent most likely works on. Under a limit per task, a wrong
-// guess would fail another task permanently. Holding several tasks proves nothing, however: a worker may prefetch them,
-// and it reports starts and outcomes with a delay. The call therefore waits for those reports. Its own task cannot end
-// meanwhile, so it is rejected only if several tasks with different accounts are still running afterwards.
-
 import (
 	"context"
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -26,8 +21,8 @@ func (n *Proxy) disambiguate(ctx context.Context, c *call) error {
 	if c.tasks.Task != "" || c.who.Task == "" || c.quote.Free || !n.budgets.LimitsTasks() {
 		return nil
 	}
-	accounts := func(w worker) []ledger.AccountID {
-		x := ledger.Call{Credential: c.name}
+	accounts := func(w worker) []control.AccountID {
+		x := control.Call{Credential: c.name}
 		w.attribute(&x)
 		return n.budgets.TaskAccounts(&x)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/egress/credential"
 	"github.com/quorate/quorate/node/internal/ops"
@@ -42,7 +43,7 @@ type worker struct {
 }
 
 // attribute sets the fields of a call that say whose it is.
-func (w *worker) attribute(x *ledger.Call) {
+func (w *worker) attribute(x *control.Call) {
 	x.Agent, x.Fleet = w.Agent, w.Fleet
 	if w.Task != "" {
 		x.Task, _ = ledger.ParseTaskID(w.Task) // it comes from a lease
@@ -58,7 +59,7 @@ func (w *worker) attribute(x *ledger.Call) {
 type authKey struct{ token, agent, task string }
 
 type authEntry struct {
-	of    *ledger.Credential // version of the credential that the check used
+	of    *control.Credential // version of the credential that the check used
 	who   worker
 	node  uint64 // raft ID of the node through which the agent held its task
 	until int64
@@ -150,8 +151,8 @@ func missing(registered bool, fleet string) string {
 // token's name, or else the only matching agent. If several match, it uses the token's name.
 func (n *Proxy) registered(mine func(string) bool, caller *api.Caller, fleet string) (who worker, ok bool) {
 	name, t := caller.Name, tenancyOf(caller)
-	n.Control.View(func(c *ledger.Control) {
-		fits := func(a *ledger.Agent) bool {
+	n.Control.View(func(c *control.Control) {
+		fits := func(a *control.Agent) bool {
 			if !mine(a.ID) {
 				return false
 			}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/egress/budget"
@@ -27,8 +28,8 @@ var urgencies = map[string]int{"low": 0, "": 1, "normal": 1, "high": 2, "critica
 
 func newKeeper(r *route.Router) *budget.Keeper {
 	k := budget.New(budget.Config{Node: r.ID.RaftID, Cluster: controlShard{r}, FS: r.Cfg.FS, Dir: r.Cfg.DataDir, Logger: r.Cfg.Logger})
-	r.Control.Watch(ledger.TableBudgets, k.BudgetsChanged)
-	r.Control.Watch(ledger.TableAccounts, k.Wake)
+	r.Control.Watch(control.TableBudgets, k.BudgetsChanged)
+	r.Control.Watch(control.TableAccounts, k.Wake)
 	return k
 }
 
@@ -41,7 +42,7 @@ func (n *Proxy) admit(r *http.Request, c *call) (*budget.Ticket, error) {
 			q = c.meter.QuoteWithContext(size)
 		}
 	}
-	record := ledger.Call{Credential: c.name, Actor: api.CallerOf(r.Context()).Name, Method: shorten(r.Method), Path: c.recordedPath(),
+	record := control.Call{Credential: c.name, Actor: api.CallerOf(r.Context()).Name, Method: shorten(r.Method), Path: c.recordedPath(),
 		Model: shorten(q.Model), In: q.In, Out: q.Out, Nano: q.Nano, Unpriced: q.Unpriced}
 	c.who.attribute(&record)
 	reserved := c.meter.Reservation()
@@ -49,7 +50,7 @@ func (n *Proxy) admit(r *http.Request, c *call) (*budget.Ticket, error) {
 }
 
 // record returns the audit record of an admitted call.
-func (c *call) record(charge metering.Charge) ledger.Call {
+func (c *call) record(charge metering.Charge) control.Call {
 	record := c.taken.Call
 	record.Status, record.Model, record.In, record.Out, record.Nano = uint32(c.status), shorten(charge.Model), charge.In, charge.Out, charge.Nano
 	record.Estimated, record.Unpriced = charge.Estimated, charge.Unpriced
@@ -122,7 +123,7 @@ func (n *Proxy) sweepAccounts() {
 type controlShard struct{ r *route.Router }
 
 func (c controlShard) Now() int64                        { return c.r.LedgerMillis() }
-func (c controlShard) View(see func(*ledger.Control))    { c.r.Control.View(see) }
+func (c controlShard) View(see func(*control.Control))   { c.r.Control.View(see) }
 func (c controlShard) CatchUp(ctx context.Context) error { return c.r.AwaitControl(ctx) }
 func (c controlShard) Fresh(ctx context.Context) error   { return c.r.FreshControl(ctx) }
 func (c controlShard) Reachable(node uint64) bool        { return c.r.Peers.Up(node) }

@@ -102,7 +102,7 @@
 //     "go test ./node/internal/egress/clustertest -run MCP".
 //   - Octokit, git and standardwebhooks work unchanged. Run ".ci/run interop".
 //   - Agents never see a credential's secret. Run
-//     "go test ./node ./node/internal/egress/clustertest -run Credentials".
+//     "go test ./node/internal/egress/e2etest ./node/internal/egress/clustertest -run Credentials".
 //   - A compressed response is redacted and charged, or rejected. Run
 //     "go test ./node/internal/egress/clustertest -run EncodedResponses".
 package proxy

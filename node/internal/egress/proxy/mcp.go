@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/egress/budget"
@@ -42,7 +42,10 @@ func (n *Proxy) serveMCP(c *call, w http.ResponseWriter, r *http.Request) error 
 			return nil
 		}
 	}
-	err := n.begin(c, w, r)
+	r, err := c.withOwnAgents(r)
+	if err == nil {
+		err = n.begin(c, w, r)
+	}
 	if err == nil && c.tool != nil {
 		err = c.tool.admit(r.Context())
 	}
@@ -137,7 +140,7 @@ func (n *Proxy) recordRefusal(ctx context.Context, c *call, e *api.Error) {
 	_ = ops.Denied(ctx, "use_credential", e) // returns e
 	if c.taken == nil {
 		caller := api.CallerOf(ctx)
-		record := ledger.Call{Credential: c.name, Actor: caller.Name, Method: c.in.Method, Path: c.recordedPath()}
+		record := control.Call{Credential: c.name, Actor: caller.Name, Method: c.in.Method, Path: c.recordedPath()}
 		c.who.attribute(&record)
 		record.Fleet = cmp.Or(record.Fleet, caller.Fleet)
 		ticket, err := n.budgets.Admit(ctx, budget.Request{Call: record, Free: true, Exempt: true})

@@ -1,15 +1,12 @@
 package proxy
 
-// A credential for registered agents also serves a call that names a task which no node lists as held. The task may
-// have ended, as when a coding agent's session outlasts it. But its shard may also be electing a leader, or the node
-// that granted its lease may be down. Such a call must not escape the task's controls.
-
 import (
 	"context"
 	"errors"
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -42,12 +39,23 @@ func (n *Proxy) confirmNamed(ctx context.Context, c *call) (fleet string, _ erro
 // confirmOwn is confirm for a task that was read from its shard, and that any agent may hold.
 func (n *Proxy) confirmOwn(ctx context.Context, c *call, t *api.Task) (worker, error) {
 	q := c.tasks
-	q.Agent = c.in.Header.Get(agentHeader)
+	q.Agent = c.namedAgent()
 	if t.AgentID == "" || !q.matchesAgent(t.AgentID) || !n.mayCharge(q.Caller, t.AgentID, t.FleetID) {
 		return worker{}, errNotHeld
 	}
 	id, _ := ledger.ParseTaskID(t.TaskID) // a node has rendered it
 	return n.confirm(ctx, lease.ActiveTask{ID: id, Agent: t.AgentID, Epoch: t.Epoch})
+}
+
+// namedAgent returns the agent that a call names, or "" if it is not registered. Such a name must not hide the tasks of
+// the token's agents.
+func (c *call) namedAgent() string {
+	id, known := c.in.Header.Get(agentHeader), false
+	c.n.Control.View(func(control *control.Control) { _, known = control.Agent(id) })
+	if !known {
+		return ""
+	}
+	return id
 }
 
 func (c *call) attributeTo(who worker) {
@@ -84,11 +92,11 @@ func (n *Proxy) keepTaskBudget(ctx context.Context, c *call) error {
 // mayEscapeBudget reports whether a budget would count a call only if it belonged to a task of a fleet. An empty fleet
 // stands for any.
 func (n *Proxy) mayEscapeBudget(c *call, fleet string) bool {
-	return slices.ContainsFunc(n.secrets.Budgets(), func(b *ledger.Budget) bool {
+	return slices.ContainsFunc(n.secrets.Budgets(), func(b *control.Budget) bool {
 		if b.Credential != "" && b.Credential != c.name || b.Fleet != "" && fleet != "" && b.Fleet != fleet {
 			return false
 		}
-		perTask := b.Limit(ledger.MeterTaskTokens) > 0 || b.Limit(ledger.MeterTaskNano) > 0
+		perTask := b.Limit(control.MeterTaskTokens) > 0 || b.Limit(control.MeterTaskNano) > 0
 		return perTask || b.Fleet != "" && b.Fleet != c.who.Fleet
 	})
 }

@@ -1,9 +1,5 @@
 package proxy
 
-// A background response, a batch or an interrupted stream is recorded with an estimate, and with the path at which
-// the origin will report its usage. The caller may never read that path, so the control shard's leader polls it.
-// The ledger accepts one settlement for each charge, so any node may try.
-
 import (
 	"context"
 	"net/http"
@@ -14,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/egress/dial"
@@ -73,7 +69,7 @@ func parsePending(pending string) (path, query string, header http.Header) {
 // follow polls for a response's usage before format 4, which stores no pending charges. The call keeps its reservation.
 func (n *Proxy) follow(c *call, charge metering.Charge, path string) {
 	defer n.followed.Add(-1)
-	x := &ledger.Charge{Pending: path, Call: c.record(charge)}
+	x := &control.Charge{Pending: path, Call: c.record(charge)}
 	n.budgets.Progress(c.taken, x.Call, "")
 	ctx, cancel := context.WithTimeout(n.Ctx, time.Hour)
 	defer cancel()
@@ -91,15 +87,15 @@ func (n *Proxy) follow(c *call, charge metering.Charge, path string) {
 	n.count(c.who.Fleet, c.name, &charge)
 }
 
-func (n *Proxy) pendingCharges() (list []*ledger.Charge) {
-	n.Control.View(func(c *ledger.Control) { list = c.Charges() })
-	return slices.DeleteFunc(list, func(x *ledger.Charge) bool { return x.Pending == "" })
+func (n *Proxy) pendingCharges() (list []*control.Charge) {
+	n.Control.View(func(c *control.Control) { list = c.Charges() })
+	return slices.DeleteFunc(list, func(x *control.Charge) bool { return x.Pending == "" })
 }
 
 // raiseToLastSettled raises the estimate of a background call to the usage of the latest similar one. Such a call can
 // cost far more than its request suggests.
-func (n *Proxy) raiseToLastSettled(c *ledger.Call) {
-	n.Control.View(func(control *ledger.Control) {
+func (n *Proxy) raiseToLastSettled(c *control.Call) {
+	n.Control.View(func(control *control.Control) {
 		for _, x := range slices.Backward(control.Charges()) {
 			old := &x.Call
 			similar := old.Credential == c.Credential && old.Path == c.Path && old.Model == c.Model
@@ -120,7 +116,7 @@ func (n *Proxy) pollCharges() {
 		if leader, _ := n.Leaders.Of(spec.ControlShard); leader != n.ID.RaftID || fleet.ClusterPaused(n.Router) {
 			return
 		}
-		now, planned, due := n.LedgerMillis(), nextPoll, map[string][]*ledger.Charge{}
+		now, planned, due := n.LedgerMillis(), nextPoll, map[string][]*control.Charge{}
 		nextPoll = map[uint64]int64{}
 		for _, x := range n.pendingCharges() {
 			name, age := x.Call.Credential, now-x.Call.Millis
@@ -164,7 +160,7 @@ func (n *Proxy) settleRequested(c *call) {
 }
 
 // settle replaces a pending charge with the origin's usage, if that is available. It returns the delay that the origin asks for.
-func (n *Proxy) settle(ctx context.Context, x *ledger.Charge) dial.Backoff {
+func (n *Proxy) settle(ctx context.Context, x *control.Charge) dial.Backoff {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	old, reason := &x.Call, "reported by the origin"
@@ -176,7 +172,7 @@ func (n *Proxy) settle(ctx context.Context, x *ledger.Charge) dial.Backoff {
 		usage = metering.Charge{Model: old.Model, In: old.In, Out: old.Out, Nano: old.Nano, Estimated: true, Unpriced: old.Unpriced}
 		reason = errNoUsage.Error()
 	}
-	o, err := n.Commit(n.Ctx, spec.ControlShard, &ledger.ChargeAdjust{ID: x.ID, Model: shorten(usage.Model), In: usage.In, Out: usage.Out, Nano: usage.Nano,
+	o, err := n.Commit(n.Ctx, spec.ControlShard, &control.ChargeAdjust{ID: x.ID, Model: shorten(usage.Model), In: usage.In, Out: usage.Out, Nano: usage.Nano,
 		Estimated: usage.Estimated, Unpriced: usage.Unpriced, Settles: true, By: n.ID.NodeID, Reason: reason}, problem.RefusedChange)
 	if err == nil && !o.Replayed { // after an error, the next poll tries again
 		n.count(old.Fleet, old.Credential, &usage)

@@ -1,8 +1,5 @@
 package proxy
 
-// A credential can restrict its models and the data classes of its callers' tasks. Both checks run before anything is
-// sent to the origin, and refuse a call that they cannot classify.
-
 import (
 	"context"
 	"io"
@@ -10,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/pattern"
@@ -41,7 +38,7 @@ func (c *call) checkModels(r *http.Request) error {
 // classesOf returns a task's data class and the sensitive classes of its ancestors and of the data that it has received.
 func classesOf(t *api.Task) []string {
 	all := tasks.DataClassesOf(t)
-	if all.Own == "" || ledger.Sensitive(all.Own) {
+	if all.Own == "" || task.Sensitive(all.Own) {
 		return all.Sensitive()
 	}
 	return append([]string{all.Own}, all.Sensitive()...)

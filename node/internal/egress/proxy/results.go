@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/egress/dial"
 	"github.com/quorate/quorate/node/internal/egress/metering"
 )
@@ -42,7 +42,7 @@ type batchResponse struct {
 }
 
 // storedUsage retrieves the usage of a pending charge from its origin.
-func (n *Proxy) storedUsage(ctx context.Context, x *ledger.Charge) (usage metering.Charge, err error) {
+func (n *Proxy) storedUsage(ctx context.Context, x *control.Charge) (usage metering.Charge, err error) {
 	c := &call{n: n, name: x.Call.Credential, meter: new(metering.Meter)}
 	if c.of, err = n.secrets.Find(ctx, c.name); err != nil {
 		return usage, err

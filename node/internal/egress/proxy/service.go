@@ -102,6 +102,7 @@ func (n *Proxy) Run() {
 	n.Loop(n.sweepAccounts)
 	n.Loop(n.pollCharges)
 	n.Loop(n.expireHolds)
+	n.Loop(n.sweepToolRequests)
 }
 
 // bufferPool is the pool of body copy buffers.

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -78,8 +79,8 @@ func (n *Proxy) agentsOf(q heldTasksRequest) func(id string) bool {
 		return q.matchesAgent
 	}
 	mine := map[string]bool{}
-	n.Control.View(func(c *ledger.Control) {
-		c.EachAgent(func(_ int, a *ledger.Agent) {
+	n.Control.View(func(c *control.Control) {
+		c.EachAgent(func(_ int, a *control.Agent) {
 			if q.matchesAgent(a.ID) && q.Caller.runs(n.fleets.HomeOf(a)) {
 				mine[a.ID] = true
 			}

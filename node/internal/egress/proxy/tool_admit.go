@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	toolLease      = time.Minute      // renewed while the call lasts
-	admitTimeout   = 30 * time.Second // for all declarations of one call
-	instancePrefix = "tool-call-"     // marks the leases that the proxy holds for an agent
+	toolLease      = time.Minute          // renewed while the call lasts
+	admitTimeout   = 30 * time.Second     // for all declarations of one call
+	instancePrefix = tasks.ToolCallPrefix // marks the leases that the proxy holds for an agent
 )
 
 // toolCall is a call of an MCP tool, and the action that stands for it.

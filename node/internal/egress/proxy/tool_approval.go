@@ -8,10 +8,11 @@ package proxy
 //   - Concurrent calls derive the same key, so they share one request for approval.
 //   - The ledger leases an approved action to one instance ID, and each call has its own.
 //   - A series continues only after an action that has ended. It stops at a rejection, and at an
-//     exactly_once action whose outcome is unknown.
+//     exactly_once action whose outcome is unknown. If a person confirms that effect, the next call is told so.
 //   - Session IDs and keys are MACs. They outlast an erasure, and must not confirm a guess of the arguments.
 
 import (
+	"bytes"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -69,6 +70,7 @@ func (t *toolCall) declareInSeries(ctx context.Context, action api.ActionRequest
 	if len(latest.Tasks) > 0 && latest.Tasks[0].IdempotencyKey != "" {
 		action.IdempotencyKey = latest.Tasks[0].IdempotencyKey
 	}
+	confirmed := "" // the action before, if a person has found that it had its effect
 	for range maxSeriesSteps {
 		v := t.declare(ctx, action)
 		if v.Decision == api.DecisionInProgress && approvals > 0 {
@@ -76,15 +78,37 @@ func (t *toolCall) declareInSeries(ctx context.Context, action api.ActionRequest
 			waiting.WaitSeconds = inUseWait.Seconds()
 			v = t.declare(ctx, waiting)
 		}
+		if confirmed != "" && (v.Decision == api.DecisionGo || v.Decision == api.DecisionWait) {
+			return t.reportConfirmed(ctx, confirmed, v)
+		}
 		if v.Decision == api.DecisionGo {
 			return t.checkLeased(ctx, approvals)
 		}
 		if err := t.obstacle(ctx, v, approvals); err != nil {
 			return err
 		}
+		confirmed = ""
+		if v.Decision == api.DecisionDone && !v.Evicted && !bytes.Contains(v.Result, []byte(resultTypeKey)) {
+			confirmed = v.TaskID
+		}
 		action.IdempotencyKey = n.seriesName(action.SessionID, v.TaskID)
 	}
 	return problem.CallsFull.Errorf("more than %d identical calls are in progress", maxSeriesSteps).WithHint("call again shortly")
+}
+
+// reportConfirmed tells a caller once that its earlier call has succeeded, and ends the action that it has just declared.
+func (t *toolCall) reportConfirmed(ctx context.Context, earlier string, next api.ActionVerdict) (err error) {
+	detail := "an identical call (task " + earlier + "), whose response was lost, has had its effect"
+	reason := "the call was not sent, because " + detail
+	if next.Decision == api.DecisionGo {
+		err = t.settle(ctx, toolEnding{notDone: true, final: true, reason: reason})
+	} else {
+		_, err = t.call.n.tasks.Cancel(ctx, next.TaskID, reason)
+	}
+	if err != nil {
+		return err
+	}
+	return problem.CallNotAllowed.TaskErrorf(earlier, "%s", detail).WithHint("treat that call as successful; call again only if you want the effect a second time")
 }
 
 // obstacle returns why an action that the call has not leased stops the series, or nil.

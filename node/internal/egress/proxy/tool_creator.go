@@ -1,19 +1,45 @@
 package proxy
 
-// The task for which a tool is called decides the call's fleet, its data classes, and who may not approve it. A model
-// call can be charged to the likeliest task, but a guess here would remove a control. So a tool call counts as one
-// without a task only if its caller certainly holds none.
-
 import (
 	"context"
+	"net/http"
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 const nameTaskHint = "configure the MCP client to name its task in the " + taskHeader + " header, or run one task at a time with this token"
+
+// withOwnAgents restricts a tool call whose token may act as any agent. The agents that other tokens have registered
+// do not count, unless the call names an agent or a task.
+func (c *call) withOwnAgents(r *http.Request) (*http.Request, error) {
+	caller := api.CallerOf(r.Context())
+	named := c.namedAgent() != "" || r.Header.Get(taskHeader) != ""
+	if c.tool == nil || named || len(caller.Agents) > 0 || slices.Contains(caller.Roles, api.RoleAdmin) {
+		return r, nil
+	}
+	if err := c.n.AwaitControl(r.Context()); err != nil { // another node may have registered the agent
+		return r, err
+	}
+	hasOwn := false
+	c.n.Control.View(func(state *control.Control) {
+		state.EachAgent(func(_ int, a *control.Agent) {
+			own := a.RegisteredBy == caller.Name
+			if own || a.RegisteredBy == "" { // an administrator may have registered it for this token
+				caller.Agents = append(caller.Agents, a.ID)
+			}
+			hasOwn = hasOwn || own
+		})
+	})
+	if hasOwn && len(caller.Agents) <= maxWorking {
+		c.in = r.WithContext(api.WithCaller(r.Context(), caller))
+	}
+	return c.in, nil
+}
 
 // findCreator sets the tasks that a tool call may be part of, or refuses the call.
 func (n *Proxy) findCreator(ctx context.Context, c *call) error {

@@ -65,7 +65,7 @@ func (n *Proxy) listHeld(ctx context.Context, c *call) ([]worker, error) {
 	q.All = true
 	q.Strict = true
 	q.Fleet = ""
-	q.Agent = c.in.Header.Get(agentHeader)
+	q.Agent = c.namedAgent()
 	caller, now := listingKey{c.name, api.CallerOf(ctx).Token, q.Agent}, n.NowMillis()
 	last := n.listings.get(caller)
 	held, incomplete := n.askEveryNode(ctx, q)
@@ -124,7 +124,7 @@ func (n *Proxy) askEveryNode(ctx context.Context, q heldTasksRequest) ([]worker,
 // askEveryShard lists the caller's leases at the shards' leaders, without its declared actions. It reads all running
 // tasks, unless the call or its token names one agent.
 func (n *Proxy) askEveryShard(ctx context.Context, c *call) (held []worker, _ error) {
-	filter := api.TaskFilter{AgentID: c.in.Header.Get(agentHeader), States: []string{"assigned", "running"}, Limit: api.MaxPage, Newest: true, Brief: true}
+	filter := api.TaskFilter{AgentID: c.namedAgent(), States: []string{"assigned", "running"}, Limit: api.MaxPage, Newest: true, Brief: true}
 	if mine := c.tasks.Mine; filter.AgentID == "" && len(mine) == 1 && !strings.Contains(mine[0], "*") {
 		filter.AgentID = mine[0]
 	}

@@ -1,11 +1,5 @@
 package proxy
 
-// While a tool call lasts, one goroutine renews the lease of its action, and then stores the outcome. The response does
-// not wait for that, unless the action belongs to a series, whose next call must see the outcome.
-//
-// The caller gets every failure, so a failed action is no dead letter. It does not count against the agent's trust
-// score either. The ledger keeps no part of the tool's result.
-
 import (
 	"context"
 	"encoding/json"
@@ -17,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/egress/mcpwire"
@@ -29,6 +24,9 @@ const (
 	settlePause = time.Second     // between two tries to store an outcome
 	settlePoll  = 10 * time.Millisecond
 )
+
+// resultTypeKey is in every result that the proxy stores, but not in that of an action which a person has resolved.
+const resultTypeKey = `"result_type"`
 
 // toolEnding is the outcome of a tool call's action.
 type toolEnding struct {
@@ -92,9 +90,9 @@ func (t *toolCall) endingOf(outcome mcpwire.Outcome) toolEnding {
 	case outcome == mcpwire.InputRequired && t.keyed: // the next round has the same arguments, and takes the lease again
 		return toolEnding{notDone: true, reason: "the server asked the client for input"}
 	case outcome == mcpwire.InputRequired:
-		return toolEnding{result: json.RawMessage(`{"result_type":"input_required"}`)}
+		return toolEnding{result: json.RawMessage(`{` + resultTypeKey + `:"input_required"}`)}
 	}
-	return toolEnding{result: json.RawMessage(`{"result_type":"complete"}`)}
+	return toolEnding{result: json.RawMessage(`{` + resultTypeKey + `:"complete"}`)}
 }
 
 func (t *toolCall) endingWithoutResponse() toolEnding {
@@ -183,14 +181,14 @@ func (t *toolCall) settle(ctx context.Context, ending toolEnding) error {
 	}
 	id, _ := ledger.ParseTaskID(t.task) // a node has rendered it
 	// Throttled excuses the agent. A settlement cannot set it, nor share a log entry with the dismissal.
-	end := &ledger.EndAttempt{Observed: ledger.ObservedFailure, NotDone: ending.notDone, Throttled: true,
-		Fail: ledger.Fail{ID: id, Agent: t.lease.AgentID, Epoch: t.lease.Epoch, Error: ending.reason, Node: n.ID.NodeID}}
-	commands := []ledger.Command{end, &ledger.Dismiss{ID: id, By: "proxy", Reason: "the caller of the tool has received the failure"}}
+	end := &task.EndAttempt{Observed: task.ObservedFailure, NotDone: ending.notDone, Throttled: true,
+		Fail: task.Fail{ID: id, Agent: t.lease.AgentID, Epoch: t.lease.Epoch, Error: ending.reason, Node: n.ID.NodeID}}
+	commands := []ledger.Command{end, &task.Dismiss{ID: id, By: "proxy", Reason: "the caller of the tool has received the failure"}}
 	switch {
 	case ending.unknown:
-		end.Observed = ledger.ObservedUnknown
+		end.Observed = task.ObservedUnknown
 	case ending.notDone && t.keyed && !ending.final:
-		end.Observed = ledger.ObservedRelease
+		end.Observed = task.ObservedRelease
 		end.Retryable = true
 		commands = commands[:1]
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"encoding/json"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -27,7 +27,7 @@ func (s *Service) checkReplace(ctx context.Context, id string) error {
 	case json.Unmarshal(d.About, &x) != nil || x.Fleet != mine:
 		return problem.AgentOfOtherFleet(id)
 	}
-	return s.router.MayChange(ctx, ledger.ObjectIn(ledger.TableOutlets, Class+id))
+	return s.router.MayChange(ctx, control.ObjectIn(control.TableOutlets, Class+id))
 }
 
 // confined is the cluster as seen by the worker of a fleet-managed agent. If the agent's ID is

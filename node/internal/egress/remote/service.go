@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
@@ -154,7 +154,7 @@ func (s *Service) Remove(ctx context.Context, id string) error {
 }
 
 // Supervise leases tasks on behalf of a remote agent until ctx ends.
-func (s *Service) Supervise(ctx context.Context, d *ledger.Outlet) {
+func (s *Service) Supervise(ctx context.Context, d *control.Outlet) {
 	id := strings.TrimPrefix(d.Name, Class)
 	for pause := firstPause; ctx.Err() == nil; pause = min(2*pause, longestPause) {
 		if err := s.work(ctx, id, d); ctx.Err() == nil {
@@ -164,7 +164,7 @@ func (s *Service) Supervise(ctx context.Context, d *ledger.Outlet) {
 	}
 }
 
-func (s *Service) work(ctx context.Context, id string, d *ledger.Outlet) error {
+func (s *Service) work(ctx context.Context, id string, d *control.Outlet) error {
 	x, client, err := s.open(id, d)
 	if err != nil {
 		return err
@@ -192,7 +192,7 @@ func (s *Service) lookup(from *record, id string) (client *Client, err error) {
 }
 
 // open decodes a stored remote agent and creates its client.
-func (s *Service) open(id string, d *ledger.Outlet) (*record, *Client, error) {
+func (s *Service) open(id string, d *control.Outlet) (*record, *Client, error) {
 	x := new(record)
 	if err := json.Unmarshal(d.About, x); err != nil {
 		return nil, nil, err

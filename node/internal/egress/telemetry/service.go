@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
@@ -160,13 +161,13 @@ func (n *Telemetry) take(r *api.Record) error {
 	if err != nil || m == nil || fleet.ClusterPaused(n.Router) {
 		return nil
 	}
-	task := tracedTask{id: id}
-	if t, ok, err := m.TaskWith(id, ledger.PayloadContext); err == nil && ok {
-		task.parent, task.state, _ = spec.TraceOf(t.Spec.Context)
-		task.undoCause = t.Steps.UndoCause
-		task.created = spec.TimeOf(t.CreatedMillis)
+	traced := tracedTask{id: id}
+	if t, ok, err := m.TaskWith(id, task.PayloadContext); err == nil && ok {
+		traced.parent, traced.state, _ = spec.TraceOf(t.Spec.Context)
+		traced.undoCause = t.Steps.UndoCause
+		traced.created = spec.TimeOf(t.CreatedMillis)
 	}
-	for _, s := range spansOf(&n.cfg.Sampler, r, task) {
+	for _, s := range spansOf(&n.cfg.Sampler, r, traced) {
 		n.add(s)
 	}
 	return nil

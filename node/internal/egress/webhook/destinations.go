@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -30,23 +30,23 @@ func (n *Service) ClientFor(address string, chosenByFleet bool) (*http.Client, e
 // RunOnControlLeader registers a class of destinations: those whose names have the prefix class. The control
 // shard leader calls run for each of them, and cancels ctx when the destination or the leader changes. Call
 // RunOnControlLeader before [Service.Run].
-func (n *Service) RunOnControlLeader(class string, run func(ctx context.Context, x *ledger.Outlet)) {
+func (n *Service) RunOnControlLeader(class string, run func(ctx context.Context, x *control.Outlet)) {
 	n.leaderWorkers[class] = run
 }
 
 // PutDestination creates or updates the destination named class+id, and stores its settings as JSON. It
 // reports whether the secret was stored encrypted.
 func (n *Service) PutDestination(ctx context.Context, class, id, fleet, secret string, settings any) (encrypted bool, err error) {
-	x := ledger.Outlet{Name: class + id, Fleet: fleet, By: api.CallerOf(ctx).Name}
+	x := control.Outlet{Name: class + id, Fleet: fleet, By: api.CallerOf(ctx).Name}
 	if x.About, err = json.Marshal(settings); err != nil {
 		return false, problem.Internal(err)
 	}
 	n.seal(&x, secret)
-	return x.Key != "", n.change(ctx, id, n.guarded(ctx, &ledger.OutletPut{Outlet: x}))
+	return x.Key != "", n.change(ctx, id, n.guarded(ctx, &control.OutletPut{Outlet: x}))
 }
 
 // Destination returns a destination from the local replica, or nil if it does not exist.
-func (n *Service) Destination(name string) *ledger.Outlet {
+func (n *Service) Destination(name string) *control.Outlet {
 	for _, x := range n.all.Load().destinations {
 		if x.Name == name {
 			return x

@@ -24,10 +24,14 @@
 //
 // A node sends at most 32 concurrent requests to one webhook, of which 16 may be retries.
 //
+// # Counting lost events
+//
+// Records that were pruned before they were read all count in lost_events, even if they would not have matched.
+//
 // # Tests
 //
 //   - Webhooks are signed and respect the allowlist. Run "go test ./node/internal/egress/webhook
 //     ./node/internal/egress/clustertest -run 'Webhook|Address|Signature'".
 //   - A failing webhook event holds up no other task's events. Dead letters survive kills and can be redelivered. Run
-//     "go test ./ledger ./node/internal/egress/clustertest -run 'Undelivered|Failing|DeadLetters|Pending|Retr'".
+//     "go test ./ledger/control ./node/internal/egress/clustertest -run 'Undelivered|Failing|DeadLetters|Pending|Retr'".
 package webhook

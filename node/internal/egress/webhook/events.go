@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
 )
@@ -32,7 +34,7 @@ type webhook struct {
 	OldSecretUntil int64 `json:"old_secret_until,omitempty"`
 }
 
-func configOf(x *ledger.Outlet) *webhook {
+func configOf(x *control.Outlet) *webhook {
 	h := new(webhook)
 	_ = json.Unmarshal(x.About, h) // encoded by PutWebhook
 	return h
@@ -40,7 +42,7 @@ func configOf(x *ledger.Outlet) *webhook {
 
 func (h *webhook) wants(fleet string, r *api.Record) bool {
 	is := func(want, have string) bool { return want == "" || want == have }
-	return is(fleet, r.FleetID) && (h.Action == "" || ledger.ActionCovers(h.Action, r.Action)) && is(h.Target, r.Target) && is(h.AgentID, r.AgentID) &&
+	return is(fleet, r.FleetID) && (h.Action == "" || task.ActionCovers(h.Action, r.Action)) && is(h.Target, r.Target) && is(h.AgentID, r.AgentID) &&
 		(len(h.Events) == 0 || slices.Contains(h.Events, r.Verb)) && (len(h.States) == 0 || enters(r, h.States))
 }
 
@@ -67,12 +69,12 @@ var (
 	errUnwanted = errors.New("the event no longer matches the webhook's filters")
 )
 
-func positionBefore(e *ledger.Undelivered) audit.Position {
+func positionBefore(e *control.Undelivered) audit.Position {
 	return audit.Position{Seq: e.Seq - 1, Offset: e.Offset, Hash: e.Previous}
 }
 
 // recordOf reads an undelivered event's audit record.
-func (n *Service) recordOf(ctx context.Context, e *ledger.Undelivered) (found *api.Record, err error) {
+func (n *Service) recordOf(ctx context.Context, e *control.Undelivered) (found *api.Record, err error) {
 	lost, err := n.audit.After(ctx, e.Shard, positionBefore(e), func(r *api.Record, _ audit.Position) bool {
 		found = r
 		return false
@@ -89,7 +91,7 @@ func (n *Service) recordOf(ctx context.Context, e *ledger.Undelivered) (found *a
 }
 
 // sendEvent makes one delivery attempt.
-func (n *Service) sendEvent(ctx context.Context, x *ledger.Outlet, h *webhook, r *api.Record) error {
+func (n *Service) sendEvent(ctx context.Context, x *control.Outlet, h *webhook, r *api.Record) error {
 	secrets, err := n.signingSecrets(x, h)
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -13,7 +14,7 @@ import (
 
 // eachFailed calls fn for each of a webhook's undelivered events, except those whose first attempt is in progress.
 // It omits events of a fleet that the webhook no longer belongs to.
-func eachFailed(c *ledger.Control, x *ledger.Outlet, fn func(e *ledger.Undelivered, state string)) {
+func eachFailed(c *control.Control, x *control.Outlet, fn func(e *control.Undelivered, state string)) {
 	retrying := map[string]bool{} // by task
 	for _, e := range c.Undelivered(x.Name) {
 		switch {
@@ -30,15 +31,15 @@ func eachFailed(c *ledger.Control, x *ledger.Outlet, fn func(e *ledger.Undeliver
 }
 
 // failedEvents returns a webhook's failed events, and a reference to each.
-func (n *Service) failedEvents(x *ledger.Outlet) (list []api.FailedEvent, refs []ledger.EventRef, err error) {
+func (n *Service) failedEvents(x *control.Outlet) (list []api.FailedEvent, refs []control.EventRef, err error) {
 	history, err := n.restores()
 	if err != nil {
 		return nil, nil, problem.NotThereYet.Errorf("%v", err)
 	}
 	list = []api.FailedEvent{}
 	var indexes []uint64
-	n.Control.View(func(c *ledger.Control) {
-		eachFailed(c, x, func(e *ledger.Undelivered, state string) {
+	n.Control.View(func(c *control.Control) {
+		eachFailed(c, x, func(e *control.Undelivered, state string) {
 			refs, indexes = append(refs, e.EventRef), append(indexes, e.Index)
 			list = append(list, api.FailedEvent{State: state, Verb: e.Verb, TaskID: e.Task, FleetID: e.Fleet,
 				Tries: e.Tries, Since: timeOrZero(e.Millis), Next: timeOrZero(e.NextMillis), Error: e.Why})
@@ -93,7 +94,7 @@ func (n *Service) changeFailed(ctx context.Context, in api.EventSelection, disca
 	if err != nil {
 		return none, err
 	}
-	c := &ledger.OutletRedeliver{Name: x.Name, Fleet: x.Fleet, Discard: discard, By: api.CallerOf(ctx).Name}
+	c := &control.OutletRedeliver{Name: x.Name, Fleet: x.Fleet, Discard: discard, By: api.CallerOf(ctx).Name}
 	missing := map[string]bool{}
 	for _, id := range in.IDs {
 		missing[id] = true
@@ -115,10 +116,10 @@ func (n *Service) changeFailed(ctx context.Context, in api.EventSelection, disca
 }
 
 // enable resumes delivery to a disabled webhook, and makes its retries due. Its dead letters stay.
-func (n *Service) enable(ctx context.Context, x *ledger.Outlet) error {
-	c := &ledger.OutletRedeliver{Name: x.Name, Fleet: x.Fleet, By: x.By}
-	n.Control.View(func(state *ledger.Control) {
-		eachFailed(state, x, func(e *ledger.Undelivered, _ string) {
+func (n *Service) enable(ctx context.Context, x *control.Outlet) error {
+	c := &control.OutletRedeliver{Name: x.Name, Fleet: x.Fleet, By: x.By}
+	n.Control.View(func(state *control.Control) {
+		eachFailed(state, x, func(e *control.Undelivered, _ string) {
 			if !e.Dead {
 				c.Events = append(c.Events, e.EventRef)
 			}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/a2awire"
 	"github.com/quorate/quorate/node/internal/cluster/lineage"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -18,7 +19,7 @@ import (
 
 // clusterSuffix returns the ID suffix that distinguishes a webhook's events from those of other clusters. old is
 // the stored webhook, or nil. A webhook that an earlier release may serve has none, because a retry must keep its ID.
-func (n *Service) clusterSuffix(old *ledger.Outlet) string {
+func (n *Service) clusterSuffix(old *control.Outlet) string {
 	switch {
 	case old != nil:
 		return configOf(old).IDSuffix
@@ -30,7 +31,7 @@ func (n *Service) clusterSuffix(old *ledger.Outlet) string {
 
 // restores returns the cluster's restore history.
 func (n *Service) restores() (h lineage.History, err error) {
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		if id := c.Cluster().ID; id != [16]byte{} && id != n.ID.ClusterID {
 			err = errors.New("this node has not applied the restore yet")
 			return
@@ -59,7 +60,7 @@ func (n *Service) suffix(h lineage.History, shard uint32, index uint64) string {
 
 // pushID returns the ID of the next notification after cursor s. The ID includes a sequence number, so that
 // it differs when a task returns to an earlier status, and the ID of the subscription, because several may share a receiver.
-func (n *Service) pushID(task, subscription, mark string, s *ledger.Sent) (string, error) {
+func (n *Service) pushID(task, subscription, mark string, s *control.Sent) (string, error) {
 	h, err := n.restores()
 	id := task + "-" + mark
 	if subscription != defaultPush {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -19,7 +20,7 @@ const (
 type progress struct {
 	since      time.Time // of the oldest unsaved change; zero if there is none
 	done       []uint64  // stored events that have finished
-	dead, lost []ledger.Undelivered
+	dead, lost []control.Undelivered
 	skipped    uint64 // records that could not be read
 	disable    bool
 
@@ -56,12 +57,12 @@ func (s *sender) load() (known bool) {
 
 // requested returns what others have changed: the events to deliver that the sender does not have, or has from
 // an earlier round, and whether the webhook is disabled.
-func (s *sender) requested() (rows []ledger.Undelivered, disabled bool) {
+func (s *sender) requested() (rows []control.Undelivered, disabled bool) {
 	rounds := make(map[uint64]uint64, len(s.pending))
 	for _, e := range s.pending {
 		rounds[e.Seq] = e.Round
 	}
-	s.Control.View(func(c *ledger.Control) {
+	s.Control.View(func(c *control.Control) {
 		x, ok := c.Outlet(s.outlet.Name)
 		disabled = ok && x.Disabled()
 		for _, row := range c.UndeliveredIn(s.outlet.Name, s.shard) {
@@ -73,7 +74,7 @@ func (s *sender) requested() (rows []ledger.Undelivered, disabled bool) {
 	return rows, disabled
 }
 
-func (s *sender) adopt(rows []ledger.Undelivered, disabled bool) {
+func (s *sender) adopt(rows []control.Undelivered, disabled bool) {
 	s.disabled = disabled
 	have := make(map[uint64]*event, len(s.pending))
 	for _, e := range s.pending {
@@ -112,7 +113,7 @@ func (s *sender) sync(ctx context.Context) bool {
 // save stores the cursor, and the undelivered events before it, in one command.
 func (s *sender) save(ctx context.Context) bool {
 	p := &s.progress
-	cursor := ledger.Sent{Shard: s.shard, Seq: s.read.Seq, Offset: s.read.Offset, Hash: s.read.Hash, Lost: p.skipped}
+	cursor := control.Sent{Shard: s.shard, Seq: s.read.Seq, Offset: s.read.Offset, Hash: s.read.Hash, Lost: p.skipped}
 	for _, e := range s.pending {
 		if e.Tries > 0 && (cursor.Tries == 0 || e.Millis < cursor.Millis) {
 			cursor.Tries, cursor.Millis, cursor.Why = e.Tries, e.Millis, e.Why
@@ -128,14 +129,14 @@ func (s *sender) save(ctx context.Context) bool {
 	return ok
 }
 
-func (s *sender) command(cursor ledger.Sent) *ledger.OutletProgress {
+func (s *sender) command(cursor control.Sent) *control.OutletProgress {
 	p := &s.progress
-	c := &ledger.OutletProgress{Name: s.outlet.Name, Sent: cursor, Put: slices.Concat(p.dead, p.lost), Done: p.done}
+	c := &control.OutletProgress{Name: s.outlet.Name, Sent: cursor, Put: slices.Concat(p.dead, p.lost), Done: p.done}
 	for _, e := range p.lost { // the ledger counts only events that have a row
 		c.Lost = append(c.Lost, e.Seq)
 	}
 	if p.disable {
-		c.Sent.Mark = ledger.OutletDisabled
+		c.Sent.Mark = control.OutletDisabled
 	}
 	for _, e := range s.pending {
 		if e.changed || !e.stored {
@@ -148,7 +149,7 @@ func (s *sender) command(cursor ledger.Sent) *ledger.OutletProgress {
 
 // saveCursorOnly saves progress before ledger format 3. The cursor stays before the oldest pending event, and dead
 // letters count as lost.
-func (s *sender) saveCursorOnly(ctx context.Context, cursor ledger.Sent) bool {
+func (s *sender) saveCursorOnly(ctx context.Context, cursor control.Sent) bool {
 	if len(s.pending) > 0 {
 		p := positionBefore(&s.pending[0].Undelivered)
 		cursor.Seq, cursor.Offset, cursor.Hash = p.Seq, p.Offset, p.Hash

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
@@ -82,7 +83,7 @@ func (n *Service) SetPush(ctx context.Context, p api.Push) (api.Push, error) {
 		return p, err
 	}
 	c := api.CallerOf(ctx)
-	x := ledger.Outlet{Name: pushName(p.TaskID, p.ID), Fleet: fleet, By: c.Name}
+	x := control.Outlet{Name: pushName(p.TaskID, p.ID), Fleet: fleet, By: c.Name}
 	creator := pushCreator{TokenID: c.Token, Shared: c.Fleet == "" && slices.Contains(c.Roles, api.RoleAgent) && !slices.Contains(c.Roles, api.RoleAdmin)}
 	if x.About, err = json.Marshal(push{p.TaskID, p.URL, p.Scheme, creator}); err != nil {
 		return p, problem.Internal(err)
@@ -94,7 +95,7 @@ func (n *Service) SetPush(ctx context.Context, p api.Push) (api.Push, error) {
 		}
 		n.seal(&x, string(b))
 	}
-	return p, n.change(ctx, p.ID, &ledger.OutletPut{Outlet: x})
+	return p, n.change(ctx, p.ID, &control.OutletPut{Outlet: x})
 }
 
 // choosePushID names a subscription that has no ID. It replaces only one with the same URL, so that a
@@ -102,7 +103,7 @@ func (n *Service) SetPush(ctx context.Context, p api.Push) (api.Push, error) {
 func (n *Service) choosePushID(p *api.Push) string {
 	sum := sha256.Sum256([]byte(p.TaskID + p.URL))
 	id := "url-" + hex.EncodeToString(sum[:8])
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		_, known := c.Outlet(pushName(p.TaskID, id))
 		first, taken := c.Outlet(pushName(p.TaskID, defaultPush))
 		if about := new(push); !known && (!taken || json.Unmarshal(first.About, about) == nil && about.URL == p.URL) {
@@ -118,7 +119,7 @@ func (n *Service) Pushes(ctx context.Context, task string) ([]api.Push, error) {
 		return nil, problem.From(err)
 	}
 	list := []api.Push{}
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, x := range c.Outlets() {
 			if id, ok := strings.CutPrefix(x.Name, pushName(task, "")); ok && n.authorized(c, x) {
 				p, _, _ := n.pushOf(x)
@@ -134,7 +135,7 @@ func (n *Service) Pushes(ctx context.Context, task string) ([]api.Push, error) {
 	return list, nil
 }
 
-func (n *Service) pushOf(x *ledger.Outlet) (p api.Push, secret pushSecret, err error) {
+func (n *Service) pushOf(x *control.Outlet) (p api.Push, secret pushSecret, err error) {
 	about := new(push)
 	if err = json.Unmarshal(x.About, about); err != nil {
 		return p, secret, err
@@ -150,7 +151,7 @@ func (n *Service) pushOf(x *ledger.Outlet) (p api.Push, secret pushSecret, err e
 
 // RemovePush deletes an A2A push subscription.
 func (n *Service) RemovePush(ctx context.Context, task, id string) error {
-	err := n.change(ctx, "push notification "+id, &ledger.OutletRemove{Name: pushName(task, id), By: api.CallerOf(ctx).Name})
+	err := n.change(ctx, "push notification "+id, &control.OutletRemove{Name: pushName(task, id), By: api.CallerOf(ctx).Name})
 	if e := problem.FromOrNil(err); e != nil && e.Status == http.StatusNotFound {
 		return nil // deletion is idempotent
 	}
@@ -159,7 +160,7 @@ func (n *Service) RemovePush(ctx context.Context, task, id string) error {
 
 // runPush delivers a task's current status and every change until the task finishes, or until the
 // token that created the subscription loses access to it.
-func (n *Service) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
+func (n *Service) runPush(ctx context.Context, x *control.Outlet, shard uint32) {
 	p, secret, err := n.pushOf(x)
 	s, ok := n.cursorOf(x.Name, shard)
 	if !ok {
@@ -211,7 +212,7 @@ func (n *Service) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
 		}
 		if ended {
 			late := t.UpdatedAt.UnixMilli() <= x.Millis
-			if late && len(n.all.Load().destinations) < ledger.MaxOutlets/2 && n.saveCursor(ctx, x.Name, s) {
+			if late && len(n.all.Load().destinations) < control.MaxOutlets/2 && n.saveCursor(ctx, x.Name, s) {
 				route.Sleep(ctx, lateLinger)
 			}
 			n.endPush(ctx, x.Name)
@@ -222,7 +223,7 @@ func (n *Service) runPush(ctx context.Context, x *ledger.Outlet, shard uint32) {
 
 // deliverPush retries one notification until it is accepted or dropped. It returns false if ctx is
 // done or the subscription was deleted.
-func (n *Service) deliverPush(ctx context.Context, x *ledger.Outlet, l *notification, s *ledger.Sent) bool {
+func (n *Service) deliverPush(ctx context.Context, x *control.Outlet, l *notification, s *control.Sent) bool {
 	for ctx.Err() == nil {
 		if creatorOf(x).TokenID != "" && n.AwaitControl(ctx) != nil { // the token may have been revoked through another node
 			route.Sleep(ctx, dial.FirstPause)
@@ -255,7 +256,7 @@ func (n *Service) deliverPush(ctx context.Context, x *ledger.Outlet, l *notifica
 
 func (n *Service) endPush(ctx context.Context, name string) {
 	if ctx.Err() == nil {
-		n.Do(ctx, spec.ControlShard, []ledger.Command{&ledger.OutletRemove{Name: name, By: n.ID.NodeID}}) // on failure, a later worker removes it
+		n.Do(ctx, spec.ControlShard, []ledger.Command{&control.OutletRemove{Name: name, By: n.ID.NodeID}}) // on failure, a later worker removes it
 	}
 }
 
@@ -266,7 +267,7 @@ type pushCreator struct {
 	Shared  bool   `json:"shared,omitempty"` // an agent token without a fleet
 }
 
-func creatorOf(x *ledger.Outlet) (p pushCreator) {
+func creatorOf(x *control.Outlet) (p pushCreator) {
 	_ = json.Unmarshal(x.About, &p) // encoded by SetPush
 	return p
 }
@@ -280,7 +281,7 @@ func (p pushCreator) is(c *api.Caller, by string) bool {
 }
 
 // authorized reports whether the token that created a subscription can still read its task.
-func (n *Service) authorized(c *ledger.Control, x *ledger.Outlet) bool {
+func (n *Service) authorized(c *control.Control, x *control.Outlet) bool {
 	p := creatorOf(x)
 	if p.TokenID == "" {
 		return true
@@ -291,7 +292,7 @@ func (n *Service) authorized(c *ledger.Control, x *ledger.Outlet) bool {
 }
 
 // stillAuthorized is like authorized, but locks the local replica itself.
-func (n *Service) stillAuthorized(x *ledger.Outlet) (ok bool) {
-	n.Control.View(func(c *ledger.Control) { ok = n.authorized(c, x) })
+func (n *Service) stillAuthorized(x *control.Outlet) (ok bool) {
+	n.Control.View(func(c *control.Control) { ok = n.authorized(c, x) })
 	return ok
 }

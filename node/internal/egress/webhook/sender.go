@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/contain"
@@ -24,7 +25,7 @@ const (
 
 // event is an event that a sender has read or loaded.
 type event struct {
-	ledger.Undelivered
+	control.Undelivered
 	record *api.Record // nil if it must be read again
 	after  *event      // the previous event of the same task
 
@@ -51,7 +52,7 @@ type attempt struct {
 // sender delivers one shard's events to one webhook. Only the goroutine of runWebhook uses its fields.
 type sender struct {
 	*Service
-	outlet *ledger.Outlet
+	outlet *control.Outlet
 	config *webhook
 	shard  uint32
 
@@ -74,7 +75,7 @@ type sender struct {
 }
 
 // runWebhook delivers a shard's matching audit records to a webhook.
-func (n *Service) runWebhook(ctx context.Context, x *ledger.Outlet, shard uint32) {
+func (n *Service) runWebhook(ctx context.Context, x *control.Outlet, shard uint32) {
 	s := &sender{Service: n, outlet: x, config: new(webhook), shard: shard, last: map[string]*event{}, attempts: make(chan attempt, 2*maxSending)}
 	if json.Unmarshal(x.About, s.config) != nil || !s.load() {
 		return // written by a newer release, or deleted
@@ -123,7 +124,7 @@ func (s *sender) room() int {
 			first++
 		}
 	}
-	free := maxPending - len(s.pending) + min(redelivered, ledger.MaxDeadLetters) // redelivered events have their own room
+	free := maxPending - len(s.pending) + min(redelivered, control.MaxDeadLetters) // redelivered events have their own room
 	if free <= 0 && s.audit.End(s.shard).Seq > s.read.Seq {
 		// During an outage, later events wait in the audit log. Events that fail while others succeed must not hold them up.
 		if i := slices.IndexFunc(s.pending, func(e *event) bool { return e.poison && !e.sending && e.Round == 0 }); i >= 0 {
@@ -152,7 +153,7 @@ func (s *sender) readEvents(ctx context.Context) (more, hasRoom bool) {
 			return false // pruned just now; the next call skips to the floor
 		}
 		if s.config.wants(s.outlet.Fleet, r) && !s.audit.OfPurgedFleet(&api.Caller{Fleet: s.outlet.Fleet}, audit.Header(r)) {
-			s.add(&event{record: r, Undelivered: ledger.Undelivered{Outlet: s.outlet.Name, EventRef: ledger.EventRef{Shard: s.shard, Seq: r.Seq},
+			s.add(&event{record: r, Undelivered: control.Undelivered{Outlet: s.outlet.Name, EventRef: control.EventRef{Shard: s.shard, Seq: r.Seq},
 				Offset: s.read.Offset, Previous: s.read.Hash, Index: r.Index, Verb: r.Verb, Task: r.TaskID, Fleet: r.FleetID}})
 			room--
 		}
@@ -233,7 +234,7 @@ func (s *sender) start(ctx context.Context, e *event) {
 }
 
 // send makes one attempt. It runs in its own goroutine, and uses only the sender's constant fields.
-func (s *sender) send(ctx context.Context, e *ledger.Undelivered, r *api.Record) error {
+func (s *sender) send(ctx context.Context, e *control.Undelivered, r *api.Record) error {
 	if e.Why != "" {
 		release, err := s.slots.acquire(ctx, "retry "+s.outlet.Name, maxRetryRequests)
 		if err != nil {

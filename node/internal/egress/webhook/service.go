@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
@@ -45,7 +46,7 @@ type Service struct {
 
 	attemptsTotal *prometheus.CounterVec
 
-	leaderWorkers map[string]func(context.Context, *ledger.Outlet) // by class; read-only after Run
+	leaderWorkers map[string]func(context.Context, *control.Outlet) // by class; read-only after Run
 	renderPush    PushRenderer
 }
 
@@ -55,7 +56,7 @@ type PushRenderer func(t *api.Task) (mark string, body []byte, ended bool)
 
 // snapshot is an immutable copy of the destinations in the local replica.
 type snapshot struct {
-	destinations []*ledger.Outlet // webhooks, push subscriptions and remote agents
+	destinations []*control.Outlet // webhooks, push subscriptions and remote agents
 	hosts        hosts
 }
 
@@ -70,10 +71,10 @@ const (
 func New(r *route.Router, fleets *fleet.Service, a *audit.Audit, t *tasks.Tasks, ring *keyring.Ring, render PushRenderer) *Service {
 	n := &Service{Router: r, fleets: fleets, audit: a, tasks: t, ring: ring, renderPush: render,
 		changed: make(chan struct{}, 1), public: newClient(false, r.Cfg.Dial), private: newClient(true, r.Cfg.Dial)}
-	n.leaderWorkers = map[string]func(context.Context, *ledger.Outlet){}
+	n.leaderWorkers = map[string]func(context.Context, *control.Outlet){}
 	n.all.Store(&snapshot{})
 	n.registerMetrics()
-	r.Control.Watch(ledger.TableOutlets, n.Changed)
+	r.Control.Watch(control.TableOutlets, n.Changed)
 	return n
 }
 
@@ -89,7 +90,7 @@ func (n *Service) AllowsPrivate(host string) bool {
 // after each change.
 func (n *Service) Changed() {
 	k := &snapshot{hosts: hosts{}}
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, x := range c.Outlets() {
 			if host, ok := strings.CutPrefix(x.Name, classHost); ok {
 				k.hosts[host] = true
@@ -117,13 +118,13 @@ type job struct {
 }
 
 type worker struct {
-	*ledger.Outlet // the destination as it was configured when the worker started
-	stop           context.CancelFunc
-	done           atomic.Bool
+	*control.Outlet // the destination as it was configured when the worker started
+	stop            context.CancelFunc
+	done            atomic.Bool
 }
 
 // same reports whether two destinations have the same configuration.
-func same(a, b *ledger.Outlet) bool {
+func same(a, b *control.Outlet) bool {
 	return a == b || a.Fleet == b.Fleet && a.Key == b.Key && bytes.Equal(a.About, b.About) && bytes.Equal(a.Sealed, b.Sealed)
 }
 
@@ -149,7 +150,7 @@ func (n *Service) superviseWorkers() {
 		if fleet.ClusterPaused(n.Router) {
 			all = nil
 		}
-		wanted := map[job]*ledger.Outlet{}
+		wanted := map[job]*control.Outlet{}
 		for _, x := range all {
 			for _, shard := range n.shardsOf(x) {
 				if leader, _ := n.Leaders.Of(shard); leader == n.ID.RaftID {
@@ -178,12 +179,12 @@ func (n *Service) superviseWorkers() {
 }
 
 // classOf returns the name prefix of a destination.
-func classOf(x *ledger.Outlet) string {
+func classOf(x *control.Outlet) string {
 	class, _, _ := strings.Cut(x.Name, "/")
 	return class + "/"
 }
 
-func (n *Service) shardsOf(x *ledger.Outlet) []uint32 {
+func (n *Service) shardsOf(x *control.Outlet) []uint32 {
 	if n.leaderWorkers[classOf(x)] != nil {
 		return []uint32{spec.ControlShard}
 	}
@@ -200,7 +201,7 @@ func (n *Service) shardsOf(x *ledger.Outlet) []uint32 {
 
 // runWorker runs the worker for one destination and shard until ctx is done or the work is
 // finished.
-func (n *Service) runWorker(ctx context.Context, x *ledger.Outlet, shard uint32) {
+func (n *Service) runWorker(ctx context.Context, x *control.Outlet, shard uint32) {
 	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil { // so that this node sees the cursor that the previous leader saved
 		return
 	}
@@ -215,9 +216,9 @@ func (n *Service) runWorker(ctx context.Context, x *ledger.Outlet, shard uint32)
 }
 
 // cursorOf returns a destination's delivery cursor for a shard.
-func (n *Service) cursorOf(name string, shard uint32) (s ledger.Sent, known bool) {
+func (n *Service) cursorOf(name string, shard uint32) (s control.Sent, known bool) {
 	s.Shard = shard
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		x, ok := c.Outlet(name)
 		if known = ok; !ok {
 			return
@@ -233,8 +234,8 @@ func (n *Service) cursorOf(name string, shard uint32) (s ledger.Sent, known bool
 
 // saveCursor saves a destination's delivery cursor in the control shard. It returns false if the
 // destination was deleted or ctx is done.
-func (n *Service) saveCursor(ctx context.Context, name string, s ledger.Sent) bool {
-	return n.commit(ctx, &ledger.OutletSent{Name: name, Sent: s})
+func (n *Service) saveCursor(ctx context.Context, name string, s control.Sent) bool {
+	return n.commit(ctx, &control.OutletSent{Name: name, Sent: s})
 }
 
 // commit proposes c until it has an outcome. It returns false if c was rejected or ctx is done.
@@ -250,7 +251,7 @@ func (n *Service) commit(ctx context.Context, c ledger.Command) bool {
 }
 
 // failed records a failed delivery in s.
-func (n *Service) failed(s *ledger.Sent, err error) {
+func (n *Service) failed(s *control.Sent, err error) {
 	if s.Tries++; s.Tries == 1 {
 		s.Millis = n.LedgerMillis()
 	}
@@ -262,12 +263,12 @@ func short(err error) string { return spec.Truncate(spec.SanitizeText(err.Error(
 const maxWhy = 200 // bytes
 
 // places returns the current end of every shard's audit log.
-func (n *Service) places(ctx context.Context) (list []ledger.Sent, err error) {
+func (n *Service) places(ctx context.Context) (list []control.Sent, err error) {
 	ctx, cancel := n.WithPeerTimeout(ctx, placeTimeout)
 	defer cancel()
 	ends, err := n.audit.Ends(ctx)
 	for shard, p := range ends {
-		list = append(list, ledger.Sent{Shard: uint32(shard), Seq: p.Seq, Offset: p.Offset, Hash: p.Hash})
+		list = append(list, control.Sent{Shard: uint32(shard), Seq: p.Seq, Offset: p.Offset, Hash: p.Hash})
 	}
 	return list, err
 }
@@ -280,15 +281,15 @@ func (n *Service) change(ctx context.Context, name string, c ledger.Command) err
 // guarded makes the ledger reject a fleet's change to a destination that another fleet has just created.
 func (n *Service) guarded(ctx context.Context, c ledger.Command) ledger.Command {
 	if mine := api.CallerOf(ctx).Fleet; mine != "" && n.FormatOf(spec.ControlShard) >= ledger.Format3 {
-		return &ledger.FleetManaged{Fleet: mine, ByFleet: true, Change: c.Append(nil)}
+		return &control.FleetManaged{Fleet: mine, ByFleet: true, Change: c.Append(nil)}
 	}
 	return c
 }
 
 // remove deletes a destination that the caller has just looked up. NotFound counts as success, because a lost
 // response causes a retry, which finds the destination already deleted.
-func (n *Service) remove(ctx context.Context, x *ledger.Outlet) error {
-	a := n.Do(ctx, spec.ControlShard, []ledger.Command{n.guarded(ctx, &ledger.OutletRemove{Name: x.Name, By: api.CallerOf(ctx).Name})})[0]
+func (n *Service) remove(ctx context.Context, x *control.Outlet) error {
+	a := n.Do(ctx, spec.ControlShard, []ledger.Command{n.guarded(ctx, &control.OutletRemove{Name: x.Name, By: api.CallerOf(ctx).Name})})[0]
 	switch {
 	case a.Err != nil:
 		return problem.From(a.Err)

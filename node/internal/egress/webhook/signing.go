@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -37,7 +38,7 @@ func sign(secret, id string, at int64, body []byte) string {
 }
 
 // signingSecrets returns a webhook's secret, followed by the previous one during a rotation.
-func (n *Service) signingSecrets(x *ledger.Outlet, h *webhook) ([]string, error) {
+func (n *Service) signingSecrets(x *control.Outlet, h *webhook) ([]string, error) {
 	both, err := n.Secret(x)
 	if err != nil {
 		return nil, err
@@ -51,7 +52,7 @@ func (n *Service) signingSecrets(x *ledger.Outlet, h *webhook) ([]string, error)
 
 // setSecret stores the secret of the new or updated webhook x, and its rotation in h. It returns the secret
 // if it generated one.
-func (n *Service) setSecret(ctx context.Context, in *api.NewWebhook, old, x *ledger.Outlet, h *webhook) (generated string, err error) {
+func (n *Service) setSecret(ctx context.Context, in *api.NewWebhook, old, x *control.Outlet, h *webhook) (generated string, err error) {
 	if old == nil {
 		if in.Secret == "" {
 			b := make([]byte, 24)
@@ -111,7 +112,7 @@ func secretWarning(secret string) string {
 func purpose(name string) string { return "outlet\x00" + name }
 
 // seal stores secret in x, encrypted if the cluster has a key.
-func (n *Service) seal(x *ledger.Outlet, secret string) {
+func (n *Service) seal(x *control.Outlet, secret string) {
 	if x.Sealed = []byte(secret); secret == "" || n.ring == nil {
 		return
 	}
@@ -120,7 +121,7 @@ func (n *Service) seal(x *ledger.Outlet, secret string) {
 }
 
 // Secret returns a destination's secret in plaintext.
-func (n *Service) Secret(x *ledger.Outlet) (string, error) {
+func (n *Service) Secret(x *control.Outlet) (string, error) {
 	if x.Key == "" {
 		return string(x.Sealed), nil
 	}
@@ -151,6 +152,6 @@ func (n *Service) reseal() {
 		if err != nil {
 			continue // reported by `quorate doctor`
 		}
-		n.Propose(spec.ControlShard, []ledger.Command{&ledger.SecretReseal{Name: x.Name, Was: sha256.Sum256(x.Sealed), Key: first, Sealed: r.Keys[0].Seal([]byte(secret), purpose(x.Name))}})
+		n.Propose(spec.ControlShard, []ledger.Command{&control.SecretReseal{Name: x.Name, Was: sha256.Sum256(x.Sealed), Key: first, Sealed: r.Keys[0].Seal([]byte(secret), purpose(x.Name))}})
 	}
 }

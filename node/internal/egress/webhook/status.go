@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/advice"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -19,7 +19,7 @@ import (
 const warnAfter = 5 * time.Minute
 
 // describe returns a webhook's settings and delivery status.
-func (n *Service) describe(c *ledger.Control, x *ledger.Outlet) api.Webhook {
+func (n *Service) describe(c *control.Control, x *control.Outlet) api.Webhook {
 	h := configOf(x)
 	v := api.Webhook{Name: x.Name[len(classWebhook):], URL: h.URL, Events: h.Events, States: h.States, FleetID: x.Fleet, Action: h.Action, Target: h.Target, AgentID: h.AgentID,
 		Sealed: x.Key != "", CreatedBy: x.By, CreatedAt: time.UnixMilli(x.Millis).UTC(), FleetManaged: fleetManaged(x), RetrySeconds: h.RetrySeconds, Disabled: x.Disabled()}
@@ -33,7 +33,7 @@ func (n *Service) describe(c *ledger.Control, x *ledger.Outlet) api.Webhook {
 			v.Failing, v.Tries, v.Error = &at, s.Tries, s.Why
 		}
 	}
-	eachFailed(c, x, func(e *ledger.Undelivered, _ string) {
+	eachFailed(c, x, func(e *control.Undelivered, _ string) {
 		if e.Dead {
 			v.Dead++
 		} else {
@@ -46,7 +46,7 @@ func (n *Service) describe(c *ledger.Control, x *ledger.Outlet) api.Webhook {
 // describeAll describes the webhooks of a fleet, or all webhooks, from the local replica.
 func (n *Service) describeAll(fleet string) []api.Webhook {
 	list := []api.Webhook{}
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, x := range c.Outlets() {
 			if strings.HasPrefix(x.Name, classWebhook) && (fleet == "" || fleet == x.Fleet) {
 				list = append(list, n.describe(c, x))
@@ -77,7 +77,7 @@ func (n *Service) Check(_ context.Context, add route.AddCheck) {
 		}
 		if v.Dead > 0 {
 			add(2, "dead letters of webhook", "warn", "list them with quorate webhook failed "+v.Name+", then run quorate webhook redeliver "+v.Name+" --all or quorate webhook discard "+v.Name+" --all",
-				"%d events were not delivered and are no longer retried; beyond %d, the oldest are lost (%d so far)", v.Dead, ledger.MaxDeadLetters, v.Lost)
+				"%d events were not delivered and are no longer retried; beyond %d, the oldest are lost (%d so far)", v.Dead, control.MaxDeadLetters, v.Lost)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -90,7 +91,7 @@ func (n *Service) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 	if old != nil && fleet != "" && old.Fleet != fleet {
 		return none, problem.InvalidWebhook.Errorf("the webhook name %s is in use by another fleet", in.Name)
 	}
-	if err := n.MayChange(ctx, ledger.ObjectIn(ledger.TableOutlets, classWebhook+in.Name)); err != nil {
+	if err := n.MayChange(ctx, control.ObjectIn(control.TableOutlets, classWebhook+in.Name)); err != nil {
 		return none, err
 	}
 	listed := fleet == "" && !in.FleetManaged
@@ -105,7 +106,7 @@ func (n *Service) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 	if err := n.check(ctx, &in, listed); err != nil {
 		return none, err
 	}
-	x := ledger.Outlet{Name: classWebhook + in.Name, Fleet: in.FleetID, By: in.By}
+	x := control.Outlet{Name: classWebhook + in.Name, Fleet: in.FleetID, By: in.By}
 	if old == nil && many >= maxWebhooks {
 		return none, problem.InvalidWebhook.Errorf("the cluster already has the maximum of %d webhooks; remove one first", many)
 	}
@@ -113,7 +114,7 @@ func (n *Service) PutWebhook(ctx context.Context, in api.NewWebhook) (api.Webhoo
 }
 
 // store completes the webhook x from a valid request, and stores it. old is the current webhook, or nil.
-func (n *Service) store(ctx context.Context, in *api.NewWebhook, old, x *ledger.Outlet, listed bool) (out api.Webhook, err error) {
+func (n *Service) store(ctx context.Context, in *api.NewWebhook, old, x *control.Outlet, listed bool) (out api.Webhook, err error) {
 	if in.RetrySeconds != 0 {
 		if err := n.RequireFormat(ctx, ledger.Format3, "a webhook's retry period"); err != nil {
 			return out, err
@@ -133,7 +134,7 @@ func (n *Service) store(ctx context.Context, in *api.NewWebhook, old, x *ledger.
 	if x.About, err = json.Marshal(h); err != nil {
 		return out, problem.Internal(err)
 	}
-	if err := n.change(ctx, in.Name, n.guarded(ctx, &ledger.OutletPut{Outlet: *x})); err != nil {
+	if err := n.change(ctx, in.Name, n.guarded(ctx, &control.OutletPut{Outlet: *x})); err != nil {
 		return out, err
 	}
 	if old != nil && (old.Disabled() || n.storesEvents() && configOf(old).URL != in.URL) {
@@ -142,7 +143,7 @@ func (n *Service) store(ctx context.Context, in *api.NewWebhook, old, x *ledger.
 		}
 	}
 	x.Millis = n.LedgerMillis()
-	n.Control.View(func(c *ledger.Control) { out = n.describe(c, x) })
+	n.Control.View(func(c *control.Control) { out = n.describe(c, x) })
 	out.Secret, out.Warning = generated, secretWarning(in.Secret) // a secret that the caller supplied is not echoed
 	return out, nil
 }
@@ -159,12 +160,12 @@ func (h *webhook) fillIn(in *api.NewWebhook, fleet string) {
 }
 
 // fleetManaged reports whether the administrators of a webhook's fleet may change it.
-func fleetManaged(x *ledger.Outlet) bool { return x.Fleet != "" && !configOf(x).Listed }
+func fleetManaged(x *control.Outlet) bool { return x.Fleet != "" && !configOf(x).Listed }
 
 // webhookOf returns the named webhook, if any, and the number of webhooks that a fleet manages. The
 // empty fleet counts those of the cluster's administrators.
-func (n *Service) webhookOf(name, manager string) (found *ledger.Outlet, many int) {
-	n.Control.View(func(c *ledger.Control) {
+func (n *Service) webhookOf(name, manager string) (found *control.Outlet, many int) {
+	n.Control.View(func(c *control.Control) {
 		for _, x := range c.Outlets() {
 			if strings.HasPrefix(x.Name, classWebhook) && fleetManaged(x) == (manager != "") && (manager == "" || manager == x.Fleet) {
 				many++
@@ -183,7 +184,7 @@ func (n *Service) Webhooks(ctx context.Context) (api.WebhookList, error) {
 	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return out, problem.From(err)
 	}
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, x := range c.Outlets() {
 			if host, ok := strings.CutPrefix(x.Name, classHost); ok {
 				out.Hosts = append(out.Hosts, api.AllowedHost{Host: host, By: x.By})
@@ -195,7 +196,7 @@ func (n *Service) Webhooks(ctx context.Context) (api.WebhookList, error) {
 }
 
 // visibleWebhook returns the named webhook if it is visible to the caller's fleet.
-func (n *Service) visibleWebhook(ctx context.Context, name string) (*ledger.Outlet, error) {
+func (n *Service) visibleWebhook(ctx context.Context, name string) (*control.Outlet, error) {
 	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return nil, problem.From(err)
 	}
@@ -207,12 +208,12 @@ func (n *Service) visibleWebhook(ctx context.Context, name string) (*ledger.Outl
 }
 
 // managedWebhook returns the named webhook if the caller may change it.
-func (n *Service) managedWebhook(ctx context.Context, name string) (*ledger.Outlet, error) {
+func (n *Service) managedWebhook(ctx context.Context, name string) (*control.Outlet, error) {
 	x, err := n.visibleWebhook(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	return x, n.MayChange(ctx, ledger.ObjectIn(ledger.TableOutlets, x.Name))
+	return x, n.MayChange(ctx, control.ObjectIn(control.TableOutlets, x.Name))
 }
 
 // RemoveWebhook deletes a webhook and discards its undelivered events.
@@ -261,12 +262,12 @@ func (n *Service) AllowHost(ctx context.Context, host string) (api.AllowedHost, 
 	if err := n.Upgraded(ctx, "webhooks"); err != nil {
 		return api.AllowedHost{}, err
 	}
-	return api.AllowedHost{Host: host, By: by}, n.change(ctx, host, &ledger.OutletPut{Outlet: ledger.Outlet{Name: classHost + host, About: []byte("{}"), By: by}})
+	return api.AllowedHost{Host: host, By: by}, n.change(ctx, host, &control.OutletPut{Outlet: control.Outlet{Name: classHost + host, About: []byte("{}"), By: by}})
 }
 
 // ForbidHost removes a host from the allowlist.
 func (n *Service) ForbidHost(ctx context.Context, host string) error {
-	err := n.change(ctx, "host "+host+" on the allowlist", &ledger.OutletRemove{Name: classHost + strings.ToLower(host), By: api.CallerOf(ctx).Name})
+	err := n.change(ctx, "host "+host+" on the allowlist", &control.OutletRemove{Name: classHost + strings.ToLower(host), By: api.CallerOf(ctx).Name})
 	if err == nil {
 		n.Propagate(ctx)
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -91,8 +92,8 @@ func (n *Blueprints) readLocal(ctx context.Context, q getRequest) (api.Blueprint
 // stored is like visible, but reads the local replica as it is.
 func (n *Blueprints) stored(caller *api.Caller, id string) (api.BlueprintList, error) {
 	out := api.BlueprintList{Blueprints: []api.Blueprint{}}
-	var stored []*ledger.Document
-	n.Control.View(func(c *ledger.Control) { stored = c.Documents(ledger.ClassBlueprint) })
+	var stored []*control.Document
+	n.Control.View(func(c *control.Control) { stored = c.Documents(control.ClassBlueprint) })
 	measured, version, newest := n.Measured(caller), fnv.New64a(), int64(0)
 	for _, x := range stored {
 		var b api.Blueprint
@@ -135,7 +136,7 @@ func (n *Blueprints) Submit(ctx context.Context, text string) (api.SubmittedBlue
 		}
 		var old api.Blueprint
 		var was []byte
-		n.Control.View(func(c *ledger.Control) { old, was = Lookup(c, b.ID) })
+		n.Control.View(func(c *control.Control) { old, was = Lookup(c, b.ID) })
 		switch {
 		case was == nil:
 			b.FleetID = caller.Fleet
@@ -176,7 +177,7 @@ func (n *Blueprints) update(ctx context.Context, id string, change func(*api.Blu
 		}
 		var b api.Blueprint
 		var was []byte
-		n.Control.View(func(c *ledger.Control) { b, was = Lookup(c, id) })
+		n.Control.View(func(c *control.Control) { b, was = Lookup(c, id) })
 		if mine := api.CallerOf(ctx).Fleet; was == nil || mine != "" && b.FleetID != mine {
 			return api.Blueprint{}, problem.NoBlueprint(id)
 		}
@@ -204,21 +205,21 @@ var errChanged = errors.New("the blueprint has changed")
 // the stored text is was.
 func (n *Blueprints) put(ctx context.Context, b *api.Blueprint, was []byte) error {
 	text, err := json.Marshal(b)
-	for err == nil && len(text) > ledger.MaxDocumentBytes && len(b.Runs) > 1 {
+	for err == nil && len(text) > control.MaxDocumentBytes && len(b.Runs) > 1 {
 		b.Runs = b.Runs[:len(b.Runs)-1]
 		text, err = json.Marshal(b)
 	}
 	if err != nil {
 		return problem.Internal(err)
 	}
-	if len(text) > ledger.MaxDocumentBytes {
-		return problem.PayloadTooLarge("the blueprint", len(text), ledger.MaxDocumentBytes)
+	if len(text) > control.MaxDocumentBytes {
+		return problem.PayloadTooLarge("the blueprint", len(text), control.MaxDocumentBytes)
 	}
-	name, by := ledger.ClassBlueprint+"/"+b.ID, api.CallerOf(ctx).Name
+	name, by := control.ClassBlueprint+"/"+b.ID, api.CallerOf(ctx).Name
 	if n.FormatOf(spec.ControlShard) < ledger.Format3 {
-		return n.change(ctx, b.ID, &ledger.DocumentPut{Name: name, Text: text, By: by})
+		return n.change(ctx, b.ID, &control.DocumentPut{Name: name, Text: text, By: by})
 	}
-	swap := &ledger.DocumentSwap{Name: name, Text: text, By: by}
+	swap := &control.DocumentSwap{Name: name, Text: text, By: by}
 	if was != nil {
 		swap.Was = sha256.Sum256(was)
 	}
@@ -232,7 +233,7 @@ func (n *Blueprints) Remove(ctx context.Context, id string) error {
 			return err
 		}
 	}
-	return n.change(ctx, id, &ledger.DocumentRemove{Name: ledger.ClassBlueprint + "/" + id, By: api.CallerOf(ctx).Name})
+	return n.change(ctx, id, &control.DocumentRemove{Name: control.ClassBlueprint + "/" + id, By: api.CallerOf(ctx).Name})
 }
 
 func (n *Blueprints) change(ctx context.Context, id string, c ledger.Command) error {
@@ -257,9 +258,9 @@ func (n *Blueprints) change(ctx context.Context, id string, c ledger.Command) er
 }
 
 // Lookup returns a stored blueprint and its encoding, which is nil if there is none.
-func Lookup(c *ledger.Control, id string) (b api.Blueprint, stored []byte) {
-	for _, x := range c.Documents(ledger.ClassBlueprint) {
-		if x.Name == ledger.ClassBlueprint+"/"+id {
+func Lookup(c *control.Control, id string) (b api.Blueprint, stored []byte) {
+	for _, x := range c.Documents(control.ClassBlueprint) {
+		if x.Name == control.ClassBlueprint+"/"+id {
 			_ = json.Unmarshal(x.Text, &b) // put encoded it
 			return b, x.Text
 		}
@@ -268,9 +269,9 @@ func Lookup(c *ledger.Control, id string) (b api.Blueprint, stored []byte) {
 }
 
 // Verified returns the set of the IDs of verified blueprints.
-func Verified(c *ledger.Control) map[string]bool {
+func Verified(c *control.Control) map[string]bool {
 	ids := map[string]bool{}
-	for _, x := range c.Documents(ledger.ClassBlueprint) {
+	for _, x := range c.Documents(control.ClassBlueprint) {
 		var b struct {
 			ID       string `json:"id"`
 			Verified bool   `json:"verified"`
@@ -284,7 +285,7 @@ func Verified(c *ledger.Control) map[string]bool {
 
 // Named returns the blueprint ID that appears in an agent's capabilities (as action@blueprint), or "" if
 // there is none. The copies for the manifest's blueprint come last.
-func Named(caps []ledger.CapabilitySpec) string {
+func Named(caps []control.CapabilitySpec) string {
 	for _, c := range slices.Backward(caps) {
 		if at := strings.LastIndexByte(c.Action, '@'); at >= 0 {
 			return c.Action[at+1:]

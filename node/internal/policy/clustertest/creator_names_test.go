@@ -112,3 +112,80 @@ func TestAmbiguousCreatorIsAcceptedWithoutAControl(t *testing.T) {
 		}
 	})
 }
+
+// The read tools take no lease, so the token's leases decide which task has received a result.
+func TestMCPReaderTakesOnTheClassesOfAResult(t *testing.T) {
+	for name, read := range map[string]func(h holder, id string){
+		"await_task":               func(h holder, id string) { h.toolResponse("await_task", `"task_id":"`+id+`"`) },
+		"status":                   func(h holder, id string) { h.toolResponse("status", `"task_id":"`+id+`"`) },
+		"find_tasks with an error": func(h holder, _ string) { h.toolResponse("find_tasks", `"state":"failed"`) },
+		"resource": func(h holder, id string) {
+			h.w.Nodes[0].Fetch("POST", "/mcp", h.token, `{"jsonrpc":"2.0","id":1,"method":"resources/read","params":{"uri":"quorate://task/`+id+`"}}`,
+				"Accept", "application/json, text/event-stream")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inTeam(t, func(w *team) {
+				source := w.claimPersonalTask()
+				h := holder{attempt{w: w, agent: "claude-code"}, w.Token(api.NewToken{Name: "claude", Roles: []string{api.RoleAgent}, FleetID: "pay"})}
+				w.submit(w.ann, w.spec("job"))
+				h.tool("claim_task", `"me":"claude-code","can":["job:*"],"wait":5`)
+				if got := h.tool("submit_task", toolArguments(w.spec("deploy"))); got == "rule_violated" {
+					w.t.Fatal("the task was refused before the read")
+				}
+				w.Settle(source.agent, source.Lease, api.Settlement{Verdict: api.VerdictFail, Error: "Ann has flu", NoRetry: true})
+				read(h, source.TaskID)
+				if got := h.tool("submit_task", toolArguments(w.spec("deploy"))); got != "rule_violated" {
+					w.t.Errorf("after the read: got %s, want rule_violated", got)
+				}
+			})
+		})
+	}
+}
+
+func TestAmbiguousMCPReaderMarksNoTask(t *testing.T) {
+	inTeam(t, func(w *team) {
+		source := w.claimPersonalTask()
+		h := holder{attempt{w: w}, w.Token(api.NewToken{Name: "shared", Roles: []string{api.RoleAgent}, FleetID: "pay"})}
+		held := map[string]string{}
+		for _, me := range []string{"reader", "other"} {
+			held[me] = w.submit(w.ann, w.spec("job"))
+			h.tool("claim_task", `"me":"`+me+`","can":["job:*"],"wait":5`)
+		}
+		w.Settle(source.agent, source.Lease, api.Settlement{Verdict: api.VerdictFail, Error: "Ann has flu", NoRetry: true})
+		for _, x := range [][2]string{{"", "creator_ambiguous"}, {"reader", "Ann has flu"}} {
+			if got := h.toolResponse("await_task", `"task_id":"`+source.TaskID+`","me":"`+x[0]+`"`); !strings.Contains(got, x[1]) {
+				w.t.Errorf("as %q: got %s, want %s", x[0], got, x[1])
+			}
+		}
+		if got := h.toolResponse("find_tasks", `"state":"failed"`); strings.Contains(got, "flu") || !strings.Contains(got, source.TaskID) {
+			w.t.Errorf("got %s, want the task without its error", got)
+		}
+		for me, id := range held {
+			if p := w.Task(id).Provenance; (p.DataClass == "personal" || slices.Contains(p.Classes, "personal")) != (me == "reader") {
+				w.t.Errorf("the task of %s has %+v, want the class only for the reader", me, p)
+			}
+		}
+	})
+}
+
+// A shared agent's token has no fleet, and the tools have no argument for one.
+func TestSharedAgentKeepsTheRulesOfItsTasksFleet(t *testing.T) {
+	inTeam(t, func(w *team) {
+		w.ok(w.Admin.BindFleet(w.t.Context(), "hr", []string{"personal@1"}, ""))
+		h := holder{attempt{w: w}, w.Token(api.NewToken{Name: "claude", Roles: []string{api.RoleAgent}, Agents: []string{"claude-*"}})}
+		w.submit(w.Admin, api.TaskSpec{FleetID: "hr", Action: "job", Target: "it", Compliance: json.RawMessage(`{"data_classification":"personal"}`)})
+		h.tool("claim_task", `"me":"claude-code","can":["job:*"],"wait":5`)
+		for _, tool := range []string{"submit_task", "declare_effect"} {
+			if got := h.tool(tool, toolArguments(w.spec("deploy"))+`,"me":"claude-code"`); got != "rule_violated" {
+				w.t.Errorf("%s: got %s, want rule_violated", tool, got)
+			}
+		}
+		part := toolArguments(w.spec("part"))
+		first := w.Task(h.tool("submit_task", part))
+		w.ok(w.Admin.Cancel(w.t.Context(), first.Provenance.Ancestors[0], ""))
+		if again := h.tool("submit_task", part); first.FleetID != "hr" || again != first.TaskID {
+			w.t.Errorf("got task %s in fleet %s, and %s after the lease; want one task in hr", first.TaskID, first.FleetID, again)
+		}
+	})
+}

@@ -67,6 +67,9 @@ var fleetExamples = []storedExample{
 		handler := api.Declaration{Action: s.Action, Target: s.Target, LeaseSeconds: 60}
 		w.ok(w.agent.DeclareHandlers(w.t.Context(), api.DeclareHandlersRequest{AgentID: w.start(s).agent, Declarations: []api.Declaration{handler}}))
 	}},
+	{"site", func(w *tenant) {
+		w.ok(w.Admin.LinkConnect(w.t.Context(), api.LinkConnect{LinkRef: api.LinkRef{Site: w.fleet, FleetID: w.fleet}, Outbound: []string{"upload:*"}}))
+	}},
 	{"pause", func(w *tenant) {
 		w.ok(w.Admin.PauseTasks(w.t.Context(), api.Pause{FleetID: w.fleet, Capability: "paused:*"}))
 	}},

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/shard"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
@@ -21,8 +22,8 @@ type storedRow struct {
 	key   string
 }
 
-// kind returns the row's entry in ledger.StoredKinds, or the zero value.
-func (r storedRow) kind() ledger.StoredKind {
+// kind returns the row's entry in shard.StoredKinds, or the zero value.
+func (r storedRow) kind() shard.StoredKind {
 	place, id := ledger.InTaskShard, r.key[:1]
 	if r.shard == ledger.ControlShard {
 		place = ledger.InControlShard
@@ -31,16 +32,16 @@ func (r storedRow) kind() ledger.StoredKind {
 			id = r.key[1 : 1+strings.IndexAny(r.key[1:], "/\x00")]
 		}
 	}
-	for _, k := range ledger.StoredKinds {
+	for _, k := range shard.StoredKinds {
 		if k.Place == place && k.ID == id {
 			return k
 		}
 	}
-	return ledger.StoredKind{}
+	return shard.StoredKind{}
 }
 
 // dividedTables are the tables of the control shard that hold several kinds, by prefix.
-var dividedTables = map[string]ledger.Place{"R": ledger.InResources, "D": ledger.InDocuments, "e": ledger.InOutlets}
+var dividedTables = map[string]shard.Place{"R": ledger.InResources, "D": ledger.InDocuments, "e": ledger.InOutlets}
 
 // isCounter reports whether the row has no name. Such a row holds the sequence number of its kind.
 func (r storedRow) isCounter() bool { return strings.Trim(r.key[1:], "\x00") == "" }
@@ -184,7 +185,7 @@ func checkErasure(c *nodetest.Cluster) {
 	t, ctx := c.T(), c.T().Context()
 	w := newTenant(c, "tenant").create(fleetExamples)
 	holders := readStore(c).kindsWith(w.secret)
-	for _, k := range ledger.StoredKinds {
+	for _, k := range shard.StoredKinds {
 		if erased := k.Erasure != ledger.EraseNothing; erased != holders[k.Name] {
 			t.Errorf("%s has the erasure rule %q, but holds a task's text: %t", k.Name, k.Erasure, holders[k.Name])
 		}
@@ -229,7 +230,7 @@ func checkQuota(c *nodetest.Cluster) {
 		before := w.storedBytes()
 		w.create([]storedExample{x})
 		for kind := range strings.FieldsSeq(x.kinds) {
-			if ledger.StoredKindNamed(kind).Quota == ledger.QuotaStoredBytes && w.storedBytes() <= before {
+			if shard.StoredKindNamed(kind).Quota == ledger.QuotaStoredBytes && w.storedBytes() <= before {
 				c.T().Errorf("%s does not count as stored bytes", kind)
 			}
 		}

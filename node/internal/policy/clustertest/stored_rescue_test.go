@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/shard"
 	"github.com/quorate/quorate/node/internal/nodetest"
 	"github.com/quorate/quorate/raftstore"
 )
@@ -77,7 +78,7 @@ func checkRescue(c *nodetest.Cluster) {
 		if fix, _ := x.repairWithout(t); fix.LostCount > 0 || len(fix.LostRows) > 0 {
 			t.Errorf("intact shard %d has lost %d tasks and %v", x.shard, fix.LostCount, fix.LostRows)
 		}
-		for _, k := range ledger.StoredKinds {
+		for _, k := range shard.StoredKinds {
 			if fix, lost := x.repairWithout(t, k.Name); len(lost) > 0 && !followsRescueRule(k, &fix, lost) {
 				t.Errorf("shard %d without %d rows of %s, whose rule is %q: %d lost and %d incomplete tasks, lost rows %v",
 					x.shard, len(lost), k.Name, k.Rescue, fix.LostCount, len(fix.Incomplete), fix.LostRows)
@@ -91,7 +92,7 @@ func checkRescue(c *nodetest.Cluster) {
 	}
 }
 
-func followsRescueRule(k ledger.StoredKind, fix *ledger.CheckpointRepair, lost []storedRow) bool {
+func followsRescueRule(k shard.StoredKind, fix *ledger.CheckpointRepair, lost []storedRow) bool {
 	rebuilt := func(row storedRow) bool {
 		return slices.ContainsFunc(fix.Rows, func(w ledger.KV) bool { return string(w.Key) == row.key && w.Value != nil })
 	}

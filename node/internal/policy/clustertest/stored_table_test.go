@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/shard"
 	"github.com/quorate/quorate/node/internal/refpage"
 )
 
@@ -24,16 +25,16 @@ var (
 	textConstant    = regexp.MustCompile(`(?m)^(?:const |\t)(\w+) += "([^"]*)"`)
 )
 
-// storedID identifies an entry of ledger.StoredKinds.
+// storedID identifies an entry of shard.StoredKinds.
 type storedID struct {
-	place ledger.Place
+	place shard.Place
 	id    string
 }
 
 // rowPrefixes returns the ledger's constants prefixX and rowX that are characters, with their names.
 func rowPrefixes(t *testing.T) map[storedID]string {
 	found := map[storedID]string{}
-	paths, _ := filepath.Glob(repositoryRoot + "/ledger/*.go")
+	paths, _ := filepath.Glob(repositoryRoot + "/ledger/*/*.go")
 	for _, path := range paths {
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
 		if err != nil {
@@ -107,14 +108,14 @@ func TestEveryStoredKindHasAnEntryAndAnExample(t *testing.T) {
 	for _, x := range slices.Concat(fleetExamples, clusterExamples) {
 		examples = append(examples, strings.Fields(x.kinds)...)
 	}
-	for _, k := range ledger.StoredKinds {
+	for _, k := range shard.StoredKinds {
 		id := storedID{k.Place, k.ID}
 		isClass := k.Place == ledger.InDocuments || k.Place == ledger.InOutlets
 		if inSource[id] == "" && !isClass {
 			t.Errorf("the entry %s is a duplicate, or the source stores no such kind", k.Name)
 		}
 		delete(inSource, id)
-		if ledger.StoredKindNamed(k.Name) != k {
+		if shard.StoredKindNamed(k.Name) != k {
 			t.Errorf("two entries have the name %s", k.Name)
 		}
 		if slices.Contains(examples, k.Name) == (kindsWithoutExample[k.Name] != "") {
@@ -142,8 +143,8 @@ The tables list every kind of stored row, and how each operation treats it. A da
 
 func TestReferenceOfStoredKinds(t *testing.T) {
 	page := storedKindsIntroduction
-	var place ledger.Place
-	for _, k := range ledger.StoredKinds {
+	var place shard.Place
+	for _, k := range shard.StoredKinds {
 		if k.Place != place {
 			place = k.Place
 			page += "\n## " + string(place) + "\n" + refpage.Header("Kind", "Purge", "Erasure", "Retention", "Quota", "Backup", "Rescue")

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 // NamedApprovers is a rule's requirement of Count approvals from the people in Allowed.
@@ -29,8 +30,8 @@ func (r *Rule) checkAllowed() (errs []error) {
 		return nil
 	case r.Effect != RequireApproval:
 		return []error{errors.New("allowed_approvers requires on_violation require_approval")}
-	case len(r.Allowed) < r.Approvers || len(r.Allowed) > ledger.MaxAllowed:
-		return []error{fmt.Errorf("allowed_approvers has length %d: want %d to %d people", len(r.Allowed), r.Approvers, ledger.MaxAllowed)}
+	case len(r.Allowed) < r.Approvers || len(r.Allowed) > task.MaxAllowed:
+		return []error{fmt.Errorf("allowed_approvers has length %d: want %d to %d people", len(r.Allowed), r.Approvers, task.MaxAllowed)}
 	}
 	for i, name := range r.Allowed {
 		if name == "" || name != strings.TrimSpace(name) || strings.Contains(name, "*") {

@@ -46,11 +46,25 @@
 //     Years from 2000 to 2099, http and https do not count.
 //   - The value is a whole word or number of the ticket, and has at least two characters: R-52 and 52.
 //
+// # Evidence
+//
+// A decision's record has a pair "evidence.NAME STATE" for each piece of evidence that a triggered rule requires, and
+// for each compliance.*_ref in the task's context or input. The state is one of:
+//   - The text of a field whose name ends in _ref, under the rules for a ticket, or else "withheld". A reference to a
+//     person, such as patient_ref, is always withheld.
+//   - "present", for any other field. A native rule's evidence has its digest instead.
+//   - "missing", if the field is absent or empty. The task is still admitted, unless a validation reads the field.
+//   - "required", for sign_off. The task's approvals supply it.
+//
+// A published rule's evidence of type X is the field X or X_ref, in the task's context or input or in their
+// compliance sections. The pairs take at most 850 bytes; "evidence.others omitted" marks a longer list.
+//
 // # Translation of Works With Agents packs
 //
 //   - The pack "NHS DTAC", version 2.1, becomes nhs-dtac@2.1.
 //   - "events: [deploy]": All tasks whose action is "deploy".
-//   - action.parameters.X: X in the task's input.
+//   - action.verb: The task's action.
+//   - action.parameters.X: X in the task's input. For the rollback of an action document, it defaults to the action's.
 //   - Any other field, with or without the prefix "action.": The task's field of that name, or else that key in its
 //     context or input. If it is in several places, each value must pass.
 //   - guarantee_level equals atp-3: The guarantee level is raised to exactly_once.
@@ -65,4 +79,13 @@
 // In a "cel" expression, the checks for wrong types and misspelt keys apply to the fields that it names with
 // constant keys, but not to the elements of a list. An empty or null value does not satisfy has(). An expression
 // that fails or exceeds its cost limit is a violation.
+//
+// # Misspelled keys
+//
+// These also violate the rule that reads the field:
+//
+//   - The key is also or only present in another case or with other separators, such as legalHold for legal_hold.
+//   - The key is absent, and another key differs from it by one letter, such as contry for country. This finds typos
+//     in the task and in the rule.
+//   - The field of a not_in is absent, and a field beside it has a forbidden string, such as "nation": "RU".
 package compliance

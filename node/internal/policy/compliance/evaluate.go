@@ -69,8 +69,10 @@ type Decision struct {
 
 	Seen map[string]string `json:"-"` // digests of the fields that rules read, for the audit record
 	// Ticket is the first ticket that a rule read, or "withheld", for the audit record.
-	Ticket string   `json:"-"`
-	cited  []string // the articles of all triggered rules
+	Ticket string `json:"-"`
+	// Supplied has the state of each reference of the task and each piece of required evidence, by name.
+	Supplied map[string]string `json:"-"`
+	cited    []string          // the articles of all triggered rules
 }
 
 // Decisive returns the first violation with the strictest effect, or nil if there are only
@@ -145,7 +147,9 @@ func Evaluate(packs []*Pack, in *Intent) (Decision, error) {
 				if task, err = in.fields(); err != nil {
 					return d, err
 				}
+				d.noteReferences(task)
 			}
+			d.noteEvidence(r, task)
 			if in.Recorded {
 				if d.Seen == nil {
 					d.Seen = map[string]string{}
@@ -280,6 +284,7 @@ func (in *Intent) fields() (map[string]any, error) {
 		}
 		task[name] = v
 	}
+	inheritParameters(task)
 	return task, nil
 }
 
@@ -289,11 +294,14 @@ type WireDecision struct {
 	Decision  Decision          `json:"decision"`
 	Seen      map[string]string `json:"seen"`
 	Approvers []int             `json:"approvers"` // by violation
+	Ticket    string            `json:"ticket,omitempty"`
+	Supplied  map[string]string `json:"supplied,omitempty"`
+	Cited     []string          `json:"cited,omitempty"`
 }
 
 // Wire returns the form of d that another node can decode.
 func (d *Decision) Wire() WireDecision {
-	w := WireDecision{Decision: *d, Seen: d.Seen}
+	w := WireDecision{Decision: *d, Seen: d.Seen, Ticket: d.Ticket, Supplied: d.Supplied, Cited: d.cited}
 	for _, v := range d.Violations {
 		w.Approvers = append(w.Approvers, v.approvers)
 	}
@@ -304,6 +312,9 @@ func (d *Decision) Wire() WireDecision {
 func (w *WireDecision) Decode() Decision {
 	d := w.Decision
 	d.Seen = w.Seen
+	d.Ticket = w.Ticket
+	d.Supplied = w.Supplied
+	d.cited = w.Cited
 	for i := range min(len(d.Violations), len(w.Approvers)) {
 		d.Violations[i].approvers = w.Approvers[i]
 	}

@@ -29,11 +29,7 @@ type manifest struct {
 		Triggers []approvalEntry `yaml:"triggers"`
 		Free     []approvalEntry `yaml:"auto_approve"`
 	} `yaml:"human_in_the_loop"`
-	Regulations []struct {
-		ID           string `yaml:"id"`
-		Mandatory    bool   `yaml:"mandatory"`
-		Jurisdiction string `yaml:"jurisdiction"`
-	} `yaml:"regulations"`
+	Regulations []Regulation `yaml:"regulations"`
 }
 
 // dataBoundary restricts the location of one data class.
@@ -92,6 +88,7 @@ func (m *manifest) into(p *Pack) error {
 		at = home[0]
 	}
 	p.Classes = m.Classes
+	p.regulations = m.Regulations
 	if len(m.Sovereignty.Boundary) > 0 {
 		p.implied = standardClasses
 	}

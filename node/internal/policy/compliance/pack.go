@@ -66,6 +66,7 @@ type Pack struct {
 	ignored            []string                       // manifests only: unsupported auto_approve patterns
 	implied            []string                       // manifests only: classes that are valid although no rule names them; if set, all others are invalid
 	recognised, folded []string                       // the classes that the pack declares or names, as written and folded
+	regulations        []Regulation                   // manifests only
 	known              keySet
 	flaws              []error // mistakes that earlier releases accepted, so that only Parse rejects them
 	extended           bool    // see NeedsFormat3
@@ -88,6 +89,7 @@ type Rule struct {
 	Evidence    []string     `yaml:"evidence" json:"evidence,omitempty"` // fields whose digests are recorded with the decision
 
 	Required []Proof `yaml:"-" json:"evidence_required,omitempty"` // published packs only: evidence that an auditor needs
+	needed   []Need  // see Rule.Needs
 	citation string  // see Pack.citationOf
 	every    bool    // report every failed validation, not only the first
 }
@@ -216,6 +218,7 @@ func (p *Pack) prepare() error {
 			errs = append(errs, fmt.Errorf("rule %d (%s): the ID is used twice", i+1, r.ID))
 		}
 		seen[r.ID], r.citation = true, p.citationOf(r)
+		r.needed = r.needs()
 		for k := range r.Validations {
 			p.adopt(r, &r.Validations[k])
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -144,6 +145,12 @@ func (c *PublishedCheck) toNative() (Validation, error) {
 				v.effect, v.level = RaiseLevel, s
 			}
 		}
+	case "verb":
+		// A published action's verb has no target, whereas a task's verb is action:target.
+		if c.Field == "action.verb" && !strings.Contains(fmt.Sprint(c.Value), ":") {
+			v.Field = "action"
+		}
+		v.paths = []string{v.Field}
 	case "compliance.sign_off_required":
 		if v.Equals == true {
 			v.Field, v.paths, v.Equals, v.GreaterThan = "approvers", []string{"approvers"}, nil, 0.0
@@ -230,6 +237,26 @@ func pathsOf(field string) []string {
 		return []string{field}
 	}
 	return []string{"context." + field, "input." + field}
+}
+
+// inheritParameters makes the parameters of an action document the defaults of its rollback, whose context is that
+// document. A rollback's own parameters rarely repeat those that a rule reads, such as the region.
+func inheritParameters(task map[string]any) {
+	context, _ := task["context"].(map[string]any)
+	call, _ := context["action"].(map[string]any)
+	parameters, _ := call["parameters"].(map[string]any)
+	input, _ := task["input"].(map[string]any)
+	if len(parameters) == 0 || context["parameters"] != nil {
+		return
+	}
+	inherited := maps.Clone(parameters)
+	maps.DeleteFunc(inherited, func(key string, _ any) bool {
+		_, own := input[key]
+		return own
+	})
+	if len(inherited) > 0 {
+		context["parameters"] = inherited
+	}
 }
 
 // Published converts a rule to the Works With Agents format. An expression becomes a check with the

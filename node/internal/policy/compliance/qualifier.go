@@ -5,21 +5,21 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 // spellings returns the variants of a task that must all pass validation v: the task as submitted, then
 // copies with the action's qualifiers removed. Otherwise deploy@small would pass `task.action != "deploy"`.
 // If v mentions the qualified action explicitly, the less qualified variants are omitted.
-func (r *Rule) spellings(v *Validation, task map[string]any) []map[string]any {
-	forms := []map[string]any{task}
-	action, target, class := subjectOf(task)
-	for _, plainer := range ledger.CoveringActions(action) {
+func (r *Rule) spellings(v *Validation, fields map[string]any) []map[string]any {
+	forms := []map[string]any{fields}
+	action, target, class := subjectOf(fields)
+	for _, plainer := range task.CoveringActions(action) {
 		// A manifest's built-in tests read the action only to grant auto-approval.
 		if v.test != nil || v.names(action, action[len(plainer):], target) || !r.Trigger.fits(newSubject(plainer, target, class)) {
 			break
 		}
-		form := maps.Clone(task)
+		form := maps.Clone(fields)
 		form["action"], form["verb"] = plainer, plainer+":"+target
 		forms, action = append(forms, form), plainer
 	}

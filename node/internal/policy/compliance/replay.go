@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/policy/expr"
 )
 
@@ -79,13 +79,13 @@ func (in *Past) approvers() (n int, known bool) {
 
 // recordFields records the task fields that the rule reads. Anyone can test a guess against a digest, so a value
 // gets one only if it identifies nobody, or if the rule declares it as evidence and the task's class is not sensitive.
-func (r *Rule) recordFields(task map[string]any, into map[string]string) {
-	class, _ := task["data_classification"].(string)
+func (r *Rule) recordFields(fields map[string]any, into map[string]string) {
+	class, _ := fields["data_classification"].(string)
 	note := func(path string, public func(value any) bool) {
 		if into[path] != "" && into[path] != withheldField {
 			return
 		}
-		switch value, ok := lookup(task, path); {
+		switch value, ok := lookup(fields, path); {
 		case !ok:
 			into[path] = Absent
 		case path == approvers || isTrivial(value) || public(value):
@@ -106,7 +106,7 @@ func (r *Rule) recordFields(task map[string]any, into map[string]string) {
 		}
 	}
 	for _, path := range r.Evidence {
-		note(path, func(any) bool { return !ledger.Sensitive(class) })
+		note(path, func(any) bool { return !task.Sensitive(class) })
 	}
 }
 

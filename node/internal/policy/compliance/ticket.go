@@ -11,6 +11,8 @@ import (
 // ticketKeys lists the folded keys of the fields that refer to a ticket in another system.
 var ticketKeys = []string{"changeref", "changeid", "changeticket", "ticket", "ticketid", "ticketref", "requestid", "requestref", "caseref", "safetycaseref", "dpiaref"}
 
+func isTicketKey(key string) bool { return slices.Contains(ticketKeys, fold(key)) }
+
 // ticketForm matches an identifier or a URL without a query. It excludes prose and email addresses.
 var ticketForm = regexp.MustCompile(`^[A-Za-z0-9#][A-Za-z0-9#_./:-]{0,127}$`)
 
@@ -20,17 +22,17 @@ const ticketPrefix = "ticket "
 // withheldTicket replaces a ticket that could identify a person.
 const withheldTicket = "withheld"
 
-// ticket returns the ticket that a rule reads from a task, or "" if there is none. It is the only input that the audit
-// log stores as text, so it is withheld unless it looks like an identifier and shares none with the rest of the task.
+// ticket returns the ticket that a rule reads from a task, or "" if there is none. The audit
+// log stores it as text, so it is withheld unless it looks like an identifier and shares none with the rest of the task.
 func (r *Rule) ticket(task map[string]any) (ticket string) {
 	for i := range r.Validations {
 		for _, path := range r.Validations[i].locations {
-			if len(path) < 2 || !slices.Contains(ticketKeys, fold(path[len(path)-1])) {
+			if len(path) < 2 || !isTicketKey(path[len(path)-1]) {
 				continue
 			}
 			value, _ := lookup(task, strings.Join(path, "."))
 			s := identifier(value)
-			if ticketForm.MatchString(s) && !hasValue([]any{task["input"], task["context"]}, overlaps(s)) {
+			if ticketForm.MatchString(s) && !hasValue([]any{task["input"], task["context"]}, overlaps(s), isTicketKey) {
 				return s
 			}
 			if strings.TrimSpace(s) != "" {
@@ -76,14 +78,14 @@ func overlaps(ticket string) func(value string) bool {
 	}
 }
 
-// hasValue reports whether a string or a number in v matches, other than those of ticket fields.
-func hasValue(v any, matches func(string) bool) bool {
+// hasValue reports whether a string or a number in v matches, other than those under exempt keys.
+func hasValue(v any, matches, exempt func(string) bool) bool {
 	switch v := v.(type) {
 	case []any:
-		return slices.ContainsFunc(v, func(x any) bool { return hasValue(x, matches) })
+		return slices.ContainsFunc(v, func(x any) bool { return hasValue(x, matches, exempt) })
 	case map[string]any:
 		for key, x := range v {
-			if hasValue(x, matches) && !slices.Contains(ticketKeys, fold(key)) {
+			if !exempt(key) && hasValue(x, matches, exempt) {
 				return true
 			}
 		}
@@ -91,12 +93,17 @@ func hasValue(v any, matches func(string) bool) bool {
 	return matches(identifier(v))
 }
 
-// Evidence returns the evidence for the decision's audit record: the ticket, and what [Seen] encodes.
+// Evidence returns the evidence for the decision's audit record: the ticket, the states of the evidence, and what
+// [Seen] encodes. Each is a sequence of pairs of words.
 func (d *Decision) Evidence() string {
-	if d.Ticket == "" {
-		return Seen(d.Seen)
+	rest := Seen(d.Seen)
+	if len(d.Supplied) > 0 {
+		rest = strings.TrimSpace(encodeEvidence(d.Supplied) + " " + rest)
 	}
-	return strings.TrimSpace(ticketPrefix + d.Ticket + " " + Seen(d.Seen))
+	if d.Ticket == "" {
+		return rest
+	}
+	return strings.TrimSpace(ticketPrefix + d.Ticket + " " + rest)
 }
 
 // TicketOf returns the ticket in a decision's recorded evidence, or "".

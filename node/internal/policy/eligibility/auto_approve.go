@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -29,7 +29,7 @@ func CheckAutoApprove(p string) error {
 // AutoApproval returns the pattern that auto-approves an action, or "". from is the fleet whose record
 // holds the pattern, or "" for this node's flag.
 func (n *Service) AutoApproval(fleet, action, target string) (granted, from string) {
-	for _, from := range [...]string{"", fleet, ledger.EveryFleet} {
+	for _, from := range [...]string{"", fleet, control.EveryFleet} {
 		var patterns []string
 		if from == "" {
 			patterns = n.flagged

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
@@ -63,7 +65,7 @@ func (n *Service) autoApprovalChanged() {
 }
 
 func (n *Service) currentRequirements() (of *requirements) {
-	n.Control.View(func(c *ledger.Control) { of = requirementsOf(c, n.LedgerMillis()) })
+	n.Control.View(func(c *control.Control) { of = requirementsOf(c, n.LedgerMillis()) })
 	return of
 }
 
@@ -79,9 +81,12 @@ func (n *Service) ExpireRequirements() {
 }
 
 // ClassFor returns a task's scheduling class.
-func (n *Service) ClassFor(b *ledger.Brief) string {
+func (n *Service) ClassFor(b *task.Brief) string {
 	if n.fleets.PauseOf(b) != nil {
 		return pausedClass
+	}
+	if IsCarrier(b.Capability) {
+		return sched.Guarded(carrierGuard, n.ScopedCapability(b))
 	}
 	of := n.autonomy.of.Load()
 	if of == nil {
@@ -109,7 +114,7 @@ func (n *Service) ClassFor(b *ledger.Brief) string {
 // Capabilities returns what an agent with the capabilities caps offers to the scheduler. They match the classes
 // of the tasks that it may take. pool is the fleet that it is dedicated to, or "".
 func (n *Service) Capabilities(ctx context.Context, pool, agent string, caps []string) []string {
-	return n.within(pool, agent, n.trusted(ctx, agent, caps))
+	return n.within(pool, agent, withCarriers(n.trusted(ctx, agent, caps), agent, caps))
 }
 
 // trusted returns caps plus a guarded copy of them for each requirement that the agent meets.
@@ -194,9 +199,9 @@ func (n *Service) autonomyHere(ctx context.Context, q autonomyRequest) (api.Auto
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
 		return out, err
 	}
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, x := range c.Autonomies() {
-			if x.Fleet != q.Fleet && (x.Fleet != ledger.EveryFleet || out.Tier != "") {
+			if x.Fleet != q.Fleet && (x.Fleet != control.EveryFleet || out.Tier != "") {
 				continue
 			}
 			for _, g := range guards {
@@ -215,11 +220,11 @@ func (n *Service) autonomyHere(ctx context.Context, q autonomyRequest) (api.Auto
 // changeAutonomy is like SetAutonomy, but keeps a fleet's admin from weakening the cluster's setting.
 func (n *Service) changeAutonomy(ctx context.Context, a api.Autonomy, remove bool) (api.Autonomy, error) {
 	of := n.autonomy.of.Load()
-	least := of.trustOf(ledger.EveryFleet)
-	c := fleet.Change{Setting: &ledger.FleetAutonomy{Fleet: a.FleetID}, Remove: remove, MeetsDefault: true}
+	least := of.trustOf(control.EveryFleet)
+	c := fleet.Change{Setting: &control.FleetAutonomy{Fleet: a.FleetID}, Remove: remove, MeetsDefault: true}
 	for i, g := range guards {
 		if g.level == a.Tier {
-			c.MeetsDefault = i+1 >= int(least) && a.MinEvidence >= of.resultsOf(ledger.EveryFleet)
+			c.MeetsDefault = i+1 >= int(least) && a.MinEvidence >= of.resultsOf(control.EveryFleet)
 		}
 	}
 	err := n.fleets.Change(ctx, c, func() (err error) {
@@ -235,7 +240,7 @@ func (n *Service) SetAutonomy(ctx context.Context, a api.Autonomy, remove bool) 
 	if e := cmp.Or(spec.CheckBy(a.By), spec.CheckNames("fleet_id", a.FleetID), spec.CheckText("fleet_id", a.FleetID)); e != nil {
 		return a, e
 	}
-	c := &ledger.FleetAutonomy{Fleet: a.FleetID, Remove: remove, By: a.By}
+	c := &control.FleetAutonomy{Fleet: a.FleetID, Remove: remove, By: a.By}
 	var names []string
 	for _, g := range guards {
 		if names = append(names, g.level); g.level == a.Tier {
@@ -250,13 +255,13 @@ func (n *Service) SetAutonomy(ctx context.Context, a api.Autonomy, remove bool) 
 	}
 	var cmd ledger.Command = c
 	if a.MinEvidence != 0 && !remove {
-		if a.MinEvidence < 0 || a.MinEvidence > ledger.MaxMinEvidence {
-			return a, problem.BadParameter.Errorf("min_evidence %d must be between 0 and %d", a.MinEvidence, ledger.MaxMinEvidence)
+		if a.MinEvidence < 0 || a.MinEvidence > control.MaxMinEvidence {
+			return a, problem.BadParameter.Errorf("min_evidence %d must be between 0 and %d", a.MinEvidence, control.MaxMinEvidence)
 		}
 		if err := n.RequireFormat(ctx, ledger.Format3, "min_evidence"); err != nil {
 			return a, err
 		}
-		cmd = &ledger.FleetAutonomyEvidence{Fleet: c.Fleet, Score: c.Score, MinEvidence: uint32(a.MinEvidence), By: c.By}
+		cmd = &control.FleetAutonomyEvidence{Fleet: c.Fleet, Score: c.Score, MinEvidence: uint32(a.MinEvidence), By: c.By}
 	}
 	err := n.CommitControl(ctx, cmd, func(o ledger.Outcome) *api.Error { return problem.BadParameter.Errorf("%s", o.Detail) })
 	if err == nil {

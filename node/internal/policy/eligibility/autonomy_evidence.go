@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/sched"
 )
@@ -33,7 +33,7 @@ func CapabilityOf(class string) string {
 }
 
 // addProofRule records the minimum evidence of an autonomy policy whose tier is already in a.trust.
-func (a *requirements) addProofRule(x *ledger.Autonomy) {
+func (a *requirements) addProofRule(x *control.Autonomy) {
 	rule := proofRule{a.trust[x.Fleet], int(x.MinEvidence)}
 	if a.results[x.Fleet] = rule.results; rule.results > 0 && !slices.Contains(a.proofs, rule) {
 		a.proofs = append(a.proofs, rule)
@@ -48,7 +48,7 @@ func (a *requirements) resultsOf(fleet string) int {
 	if results, ok := a.results[fleet]; ok {
 		return results
 	}
-	return a.results[ledger.EveryFleet]
+	return a.results[control.EveryFleet]
 }
 
 // proven returns the classes with a minimum of evidence that an agent may take. guarded lists the classes whose

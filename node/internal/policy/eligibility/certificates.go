@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/policy/blueprint"
@@ -20,14 +20,14 @@ import (
 
 // qualification is what a task requires of an agent, or what an agent's certificate proves for a capability.
 type qualification struct {
-	tier      ledger.Tier
+	tier      control.Tier
 	blueprint bool // the agent runs a verified blueprint; a higher tier does not imply this
-	evals     []ledger.EvalDemand
+	evals     []control.EvalDemand
 }
 
 // labels returns the scheduler labels for the parts of q that its tier does not express.
 func (q *qualification) labels() (labels []string) {
-	if q.blueprint && q.tier > ledger.TierBlueprint {
+	if q.blueprint && q.tier > control.TierBlueprint {
 		labels = append(labels, api.TierBlueprint)
 	}
 	for _, e := range q.evals {
@@ -37,8 +37,8 @@ func (q *qualification) labels() (labels []string) {
 }
 
 // reaches reports whether q has what a guard's tier stands for.
-func (q *qualification) reaches(tier ledger.Tier) bool {
-	return q.tier >= tier && (tier != ledger.TierBlueprint || q.blueprint)
+func (q *qualification) reaches(tier control.Tier) bool {
+	return q.tier >= tier && (tier != control.TierBlueprint || q.blueprint)
 }
 
 // required returns the qualification that a fleet requires for a capability.
@@ -48,7 +48,7 @@ func (a *requirements) required(fleet, capability string) (q qualification) {
 	}
 	x, ok := a.fleets[fleet]
 	if !ok {
-		if x = a.fleets[ledger.EveryFleet]; x == nil {
+		if x = a.fleets[control.EveryFleet]; x == nil {
 			return q
 		}
 	}
@@ -57,7 +57,7 @@ func (a *requirements) required(fleet, capability string) (q qualification) {
 		if !pattern.Covers(d.Capability, action, target) {
 			continue
 		}
-		q.tier, q.blueprint = max(q.tier, d.Tier), q.blueprint || d.Tier == ledger.TierBlueprint
+		q.tier, q.blueprint = max(q.tier, d.Tier), q.blueprint || d.Tier == control.TierBlueprint
 		if e := x.Eval(i); e.Set != "" && !slices.Contains(q.evals, e) {
 			q.evals = append(q.evals, e)
 		}
@@ -67,19 +67,19 @@ func (a *requirements) required(fleet, capability string) (q qualification) {
 
 // certificate is the valid part of an agent's certificate. The zero value proves nothing.
 type certificate struct {
-	results   []ledger.TestResult
+	results   []control.TestResult
 	blueprint bool   // the agent's blueprint is still verified
 	invalid   string // why a certificate that the agent has does not apply
 	fromCases bool   // the certificate, valid or not, has a result for an eval set
 }
 
 func (n *Service) certificateOf(of *requirements, agent string) (held certificate) {
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		x, ok := c.Certificate(agent)
 		if !ok {
 			return
 		}
-		held.fromCases = slices.ContainsFunc(x.Results(), func(r ledger.TestResult) bool { return r.Set != "" })
+		held.fromCases = slices.ContainsFunc(x.Results(), func(r control.TestResult) bool { return r.Set != "" })
 		if held.invalid = x.Worthless(c.Cluster().ID, n.LedgerMillis()); held.invalid != "" {
 			return
 		}
@@ -104,7 +104,7 @@ func (c *certificate) proves(of *requirements, capability string) (q qualificati
 		q.blueprint = q.blueprint || c.blueprint && slices.Contains(strings.Fields(r.Passed), api.TestBlueprint)
 		for _, score := range of.minScores[r.Set] {
 			if r.Reaches(score) {
-				q.evals = append(q.evals, ledger.EvalDemand{Set: r.Set, MinScore: score})
+				q.evals = append(q.evals, control.EvalDemand{Set: r.Set, MinScore: score})
 			}
 		}
 	}
@@ -158,14 +158,14 @@ func (n *Service) certifiedOffers(of *requirements, agent string, caps []string)
 }
 
 // appendGuarded appends a guarded copy of each offer that reaches the guard's tier.
-func appendGuarded(caps []string, guard uint8, tier ledger.Tier, offers []offer) []string {
+func appendGuarded(caps []string, guard uint8, tier control.Tier, offers []offer) []string {
 	for i := range offers {
 		o := &offers[i]
 		if !o.reaches(tier) {
 			continue
 		}
 		caps = append(caps, sched.Guarded(guard, o.capability)) // the only form that older nodes match
-		if labels := o.labels(); len(labels) > 0 && tier != ledger.TierNone {
+		if labels := o.labels(); len(labels) > 0 && tier != control.TierNone {
 			caps = append(caps, sched.Labeled(guard, labels, o.capability))
 		}
 	}
@@ -177,13 +177,13 @@ func appendGuarded(caps []string, guard uint8, tier ledger.Tier, offers []offer)
 func (n *Service) lacks(fleet, capability, agent string) (what, remedy string) {
 	of := n.autonomy.of.Load()
 	need := of.required(fleet, capability)
-	if need.tier == ledger.TierNone {
+	if need.tier == control.TierNone {
 		return "", ""
 	}
 	held := n.certificateOf(of, agent)
 	has := held.proves(of, capability)
 	remedy = "quorate agent test " + agent
-	missing := slices.IndexFunc(need.evals, func(e ledger.EvalDemand) bool { return !slices.Contains(has.evals, e) })
+	missing := slices.IndexFunc(need.evals, func(e control.EvalDemand) bool { return !slices.Contains(has.evals, e) })
 	switch {
 	case missing >= 0:
 		e := need.evals[missing]
@@ -209,9 +209,9 @@ func (n *Service) lacks(fleet, capability, agent string) (what, remedy string) {
 
 // refuted reports whether an agent's wrong answers contradict its certificate.
 func (n *Service) refuted(agent string) bool {
-	var a ledger.Agent
-	var x ledger.Certificate
-	n.Control.View(func(c *ledger.Control) {
+	var a control.Agent
+	var x control.Certificate
+	n.Control.View(func(c *control.Control) {
 		a, _ = c.Agent(agent)
 		x, _ = c.Certificate(agent)
 	})
@@ -222,7 +222,7 @@ func (n *Service) refuted(agent string) bool {
 // certificate or the requirements may have changed while it waited.
 func (n *Service) Unqualified(l *api.Lease, fleet, agent string) bool {
 	of := n.autonomy.of.Load()
-	if of == nil || len(of.fleets) == 0 || of.onlyOf(fleet) != "" {
+	if of == nil || len(of.fleets) == 0 || of.onlyOf(fleet) != "" || l.Action == api.CarrierAction {
 		return false
 	}
 	what, _ := n.lacks(fleet, l.Action+":"+l.Target, agent)
@@ -237,9 +237,9 @@ func (n *Service) blueprintsChanged() {
 }
 
 // index prepares the lookups for the requirements of one fleet.
-func (a *requirements) index(c *ledger.Control, x *ledger.Demands) {
+func (a *requirements) index(c *control.Control, x *control.Demands) {
 	for i, d := range x.List {
-		if d.Tier == ledger.TierBlueprint && a.blueprints == nil {
+		if d.Tier == control.TierBlueprint && a.blueprints == nil {
 			a.blueprints = blueprint.Verified(c)
 		}
 		if e := x.Eval(i); e.Set != "" && !slices.Contains(a.minScores[e.Set], e.MinScore) {

@@ -3,7 +3,7 @@ package eligibility
 import (
 	"context"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 )
@@ -34,8 +34,8 @@ var _ = ops.Manage(Ops, ops.Kind[api.Autonomy]{
 })
 
 func (n *Service) storedAutonomies(ctx context.Context) (all []api.Autonomy, err error) {
-	var stored []ledger.Autonomy
-	n.Control.View(func(c *ledger.Control) { stored = c.Autonomies() })
+	var stored []control.Autonomy
+	n.Control.View(func(c *control.Control) { stored = c.Autonomies() })
 	for _, x := range stored {
 		a, err := n.Autonomy(ctx, x.Fleet)
 		if err != nil {

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/policy/trust"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -20,7 +20,7 @@ type requirements struct {
 	trust   map[string]uint8 // 1-based index into guards, by fleet
 	results map[string]int   // minimum evidence, by fleet
 	proofs  []proofRule      // the distinct settings with a minimum evidence
-	fleets  map[string]*ledger.Demands
+	fleets  map[string]*control.Demands
 	alone   map[string]bool // set of agents to which some fleet is restricted
 	guards  []uint8         // nonzero guards that tasks can have
 	until   int64           // earliest expiry of a requirement, in ledger time; 0: none
@@ -30,11 +30,11 @@ type requirements struct {
 }
 
 // DemandsAt returns the requirements in effect at now.
-func DemandsAt(c *ledger.Control, now int64) []ledger.Demands {
-	return slices.DeleteFunc(c.Demands(), func(x ledger.Demands) bool { return x.EndMillis != 0 && x.EndMillis <= now })
+func DemandsAt(c *control.Control, now int64) []control.Demands {
+	return slices.DeleteFunc(c.Demands(), func(x control.Demands) bool { return x.EndMillis != 0 && x.EndMillis <= now })
 }
 
-const onlyGuard = 1 << 4 // greater than every other guard value
+const onlyGuard = 1 << 4 // greater than the guards of all requirements
 
 // onlyClass returns the class of tasks restricted to one agent. The name contains a slash, which cannot occur
 // in an agent ID.
@@ -43,20 +43,20 @@ func onlyClass(agent string) string { return sched.Guarded(onlyGuard, "only:/"+a
 // ForOneAgent reports whether a class holds the tasks of a fleet that is restricted to one agent.
 func ForOneAgent(class string) bool { return class[0] == onlyGuard }
 
-func guardOf(trust uint8, tier ledger.Tier) uint8 { return trust | uint8(tier)<<2 }
+func guardOf(trust uint8, tier control.Tier) uint8 { return trust | uint8(tier)<<2 }
 
-func guardParts(guard uint8) (trust uint8, tier ledger.Tier) {
-	return guard & 3, ledger.Tier(guard >> 2)
+func guardParts(guard uint8) (trust uint8, tier control.Tier) {
+	return guard & 3, control.Tier(guard >> 2)
 }
 
 // requirementsOf returns the fleet requirements in effect at now, or nil if there are none.
-func requirementsOf(c *ledger.Control, now int64) *requirements {
+func requirementsOf(c *control.Control, now int64) *requirements {
 	autonomies, demands := c.Autonomies(), DemandsAt(c, now)
 	if len(autonomies)+len(demands) == 0 {
 		return nil
 	}
-	of := &requirements{trust: map[string]uint8{}, results: map[string]int{}, fleets: map[string]*ledger.Demands{}, alone: map[string]bool{}}
-	tiers := map[ledger.Tier]bool{ledger.TierNone: true}
+	of := &requirements{trust: map[string]uint8{}, results: map[string]int{}, fleets: map[string]*control.Demands{}, alone: map[string]bool{}}
+	tiers := map[control.Tier]bool{control.TierNone: true}
 	for _, x := range autonomies {
 		of.trust[x.Fleet] = 1
 		for i, g := range guards {
@@ -101,7 +101,7 @@ func (a *requirements) trustOf(fleet string) uint8 {
 	if g, ok := a.trust[fleet]; ok {
 		return g
 	}
-	return a.trust[ledger.EveryFleet]
+	return a.trust[control.EveryFleet]
 }
 
 // onlyOf returns the agent that a fleet is restricted to, or "".
@@ -113,7 +113,7 @@ func (a *requirements) onlyOf(fleet string) string {
 }
 
 // Needs returns the highest certificate tier that a fleet requires for a capability, or TierNone.
-func (n *Service) Needs(fleet, capability string) ledger.Tier {
+func (n *Service) Needs(fleet, capability string) control.Tier {
 	return n.autonomy.of.Load().required(fleet, capability).tier
 }
 
@@ -153,7 +153,7 @@ func (n *Service) HasRequirements() bool { return n.autonomy.of.Load() != nil }
 // Suspend returns the result of [Service.Capabilities] without the requirements that a suspended agent no longer meets.
 func Suspend(caps []string, s *trust.Suspension) []string {
 	return slices.DeleteFunc(slices.Clone(caps), func(class string) bool {
-		return class != sched.Unguarded(class) && !ForOneAgent(class) && s.Bars(CapabilityOf(class))
+		return class != sched.Unguarded(class) && class[0] < onlyGuard && s.Bars(CapabilityOf(class))
 	})
 }
 

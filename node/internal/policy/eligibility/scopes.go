@@ -7,7 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/sched"
 )
@@ -44,7 +45,7 @@ func (n *Service) Scoped(fleet, capability string) string {
 }
 
 // ScopedCapability returns a task's capability with the scope of its fleet.
-func (n *Service) ScopedCapability(b *ledger.Brief) string { return n.Scoped(b.Fleet, b.Capability) }
+func (n *Service) ScopedCapability(b *task.Brief) string { return n.Scoped(b.Fleet, b.Capability) }
 
 // HasScopes reports whether any fleet has a scope.
 func (n *Service) HasScopes() bool { return n.scopes.of.Load() != nil }
@@ -92,9 +93,9 @@ func Admits(class, pool string, serves func(pool, fleet string) bool) bool {
 }
 
 // Serving returns the registered agents that may receive a fleet's tasks, whatever their capabilities.
-func (n *Service) Serving(fleet string) (list []ledger.Agent) {
-	n.Control.View(func(c *ledger.Control) { list = c.Agents() })
-	return slices.DeleteFunc(list, func(a ledger.Agent) bool { return !n.Serves(n.fleets.HomeOf(&a).Pool(), fleet) })
+func (n *Service) Serving(fleet string) (list []control.Agent) {
+	n.Control.View(func(c *control.Control) { list = c.Agents() })
+	return slices.DeleteFunc(list, func(a control.Agent) bool { return !n.Serves(n.fleets.HomeOf(&a).Pool(), fleet) })
 }
 
 // NoteDedicated gives a scope to the fleets of dedicated agents.
@@ -117,8 +118,8 @@ func (n *Service) NoteDedicated(pools ...string) {
 // scanDedicated calls NoteDedicated for all agents, after the control replica was loaded.
 func (n *Service) scanDedicated() {
 	var pools []string
-	n.Control.View(func(c *ledger.Control) {
-		c.EachAgent(func(_ int, a *ledger.Agent) { pools = append(pools, n.fleets.HomeOf(a).Pool()) })
+	n.Control.View(func(c *control.Control) {
+		c.EachAgent(func(_ int, a *control.Agent) { pools = append(pools, n.fleets.HomeOf(a).Pool()) })
 	})
 	n.NoteDedicated(pools...)
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -31,10 +31,10 @@ func New(r *route.Router, fleets *fleet.Service, scores *trust.Service, readAgen
 	n.flagged = slices.DeleteFunc(slices.Clone(approved), func(p string) bool { return CheckAutoApprove(p) != nil })
 	n.scopes.mu.dedicated = map[string]bool{}
 	route.Handle(r, route.MethodAutonomy, n.autonomyHere)
-	r.Control.Watch(ledger.TableAutonomies, n.reloadRequirements)
-	r.Control.Watch(ledger.TableDemands, n.reloadRequirements)
-	r.Control.Watch(ledger.TableDocuments, n.blueprintsChanged)
-	r.Control.Watch(ledger.TableFormat, n.scanDedicated) // also runs when the replica is loaded
+	r.Control.Watch(control.TableAutonomies, n.reloadRequirements)
+	r.Control.Watch(control.TableDemands, n.reloadRequirements)
+	r.Control.Watch(control.TableDocuments, n.blueprintsChanged)
+	r.Control.Watch(control.TableFormat, n.scanDedicated) // also runs when the replica is loaded
 	fleets.Watch(n.updateScopes)
 	fleets.Watch(n.autoApprovalChanged)
 	return n

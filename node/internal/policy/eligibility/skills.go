@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/sched"
 )
@@ -45,7 +45,7 @@ func (n *Service) Skills(ctx context.Context, q SkillQuery) (out Skills, err err
 	for _, a := range n.Serving(fleet) {
 		if caller.Sees(n.fleets.HomeOf(&a).Fleet) {
 			for _, c := range a.Capabilities {
-				if all[c.Action+":"+c.Target] = true; a.State == ledger.AgentHealthy {
+				if all[c.Action+":"+c.Target] = true; a.State == control.AgentHealthy {
 					healthy[c.Action+":"+c.Target] = true
 				}
 			}
@@ -63,15 +63,15 @@ func (n *Service) Skills(ctx context.Context, q SkillQuery) (out Skills, err err
 
 // offers reports whether an agent that serves the fleet has a capability.
 func (n *Service) offers(fleet, capability string) bool {
-	var able []ledger.Agent
-	n.Control.View(func(c *ledger.Control) {
-		c.EachAgent(func(_ int, a *ledger.Agent) {
-			if slices.ContainsFunc(a.Capabilities, func(k ledger.CapabilitySpec) bool {
+	var able []control.Agent
+	n.Control.View(func(c *control.Control) {
+		c.EachAgent(func(_ int, a *control.Agent) {
+			if slices.ContainsFunc(a.Capabilities, func(k control.CapabilitySpec) bool {
 				return sched.Matches([]string{k.Action + ":" + k.Target}, capability)
 			}) {
 				able = append(able, *a)
 			}
 		})
 	})
-	return slices.ContainsFunc(able, func(a ledger.Agent) bool { return n.Serves(n.fleets.HomeOf(&a).Pool(), fleet) })
+	return slices.ContainsFunc(able, func(a control.Agent) bool { return n.Serves(n.fleets.HomeOf(&a).Pool(), fleet) })
 }

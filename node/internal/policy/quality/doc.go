@@ -4,7 +4,7 @@
 // capability. It can have a JSON Schema, a CEL expression, and a check task for another agent. The
 // node that receives a result evaluates the gate. This happens outside the ledger, where the
 // evaluation would have to stay deterministic across all replicas and releases. The ledger records
-// the verdict and applies its consequences (ledger/txn_gates.go).
+// the verdict and applies its consequences (ledger/task/txn_gates.go).
 //
 // Cluster gates are matched and read when the result arrives, so they apply to tasks that were
 // already queued or running, and a faulty gate can be fixed while tasks are pending. Results of tasks
@@ -21,4 +21,8 @@
 // The agent gets "reason" in the response to its completion, or "why" from MCP's finish_task. SDK workers and "quorate
 // agent run" log it; "task complete" and "action run" print it to standard error. A check's verdict arrives after the
 // response to the agent.
+//
+// # Gates of an exactly_once task
+//
+// If a verifier reports that the effect happened, the result that it reports must pass the gate too.
 package quality

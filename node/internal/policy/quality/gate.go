@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/policy/expr"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -120,9 +120,9 @@ type storedGate struct {
 
 // parseStored parses a stored gate. An unknown field is an error, because it may be a condition
 // from a newer release. If even the gate's scope cannot be read, the gate applies to every task.
-func parseStored(x *ledger.Document) *storedGate {
+func parseStored(x *control.Document) *storedGate {
 	g := &storedGate{text: x.Text}
-	name := strings.TrimPrefix(x.Name, ledger.ClassGate+"/")
+	name := strings.TrimPrefix(x.Name, control.ClassGate+"/")
 	d := json.NewDecoder(bytes.NewReader(x.Text))
 	d.DisallowUnknownFields()
 	err := d.Decode(&g.NamedGate)

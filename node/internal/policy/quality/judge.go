@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
 	"github.com/quorate/quorate/node/internal/pattern"
@@ -105,12 +106,12 @@ func closes(result []byte) bool {
 }
 
 // Judge evaluates a result against a task's gates. The caller must set the verdict's Complete field.
-func (n *Quality) Judge(s Subject, result []byte) (*ledger.Judged, error) {
+func (n *Quality) Judge(s Subject, result []byte) (*task.Judged, error) {
 	list, e := n.listed(&s, result)
 	if e != nil {
 		return nil, e
 	}
-	v := &ledger.Judged{}
+	v := &task.Judged{}
 	var by, wrong []string
 	for _, g := range list {
 		names, says, err := n.failures(g, &s, result)
@@ -131,7 +132,7 @@ func (n *Quality) Judge(s Subject, result []byte) (*ledger.Judged, error) {
 			v.Checks = append(v.Checks, h)
 		}
 	}
-	if len(v.Checks) > ledger.MaxChecks {
+	if len(v.Checks) > task.MaxChecks {
 		if limit := n.maxChecks(); len(v.Checks) > limit {
 			wrong = append(wrong, fmt.Sprintf("the task's gates have %d checks; the limit is %d, so remove or narrow some gates", len(v.Checks), limit))
 		}
@@ -145,9 +146,9 @@ func (n *Quality) Judge(s Subject, result []byte) (*ledger.Judged, error) {
 
 func (n *Quality) maxChecks() int {
 	if n.FormatOf(spec.ControlShard) < ledger.Format3 {
-		return ledger.MaxChecks
+		return task.MaxChecks
 	}
-	return ledger.MaxChainedChecks
+	return task.MaxChainedChecks
 }
 
 // Controls returns the verdict of each of a task's gates. It evaluates the result unless that is empty.

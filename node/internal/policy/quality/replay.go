@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/fastjson"
@@ -181,7 +182,7 @@ func (x *result) of(t *api.Task) bool {
 	}
 	var salt [16]byte
 	_, _ = hex.Decode(salt[:], []byte(t.DigestSalt[:min(len(t.DigestSalt), 2*len(salt))])) // an invalid salt matches no digest
-	sum := ledger.SaltedDigest(salt, sha256.Sum256(t.Result))
+	sum := task.SaltedDigest(salt, sha256.Sum256(t.Result))
 	return hex.EncodeToString(sum[:]) == x.digest || x.became == counted && t.State == counted
 }
 

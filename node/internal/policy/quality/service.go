@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -47,15 +49,15 @@ func New(r *route.Router, fleets *fleet.Service, checkers func() []api.Checker) 
 	n := &Quality{Router: r, fleets: fleets, checkers: checkers}
 	route.Handle(r, route.MethodGates, n.listHere)
 	route.HandleFull(r, route.MethodEvaluateGate, n.evaluateHere)
-	r.Control.Watch(ledger.TableDocuments, n.Changed)
+	r.Control.Watch(control.TableDocuments, n.Changed)
 	return n
 }
 
 // Changed reloads the gates from the local control replica. The control state machine calls it
 // after each change.
 func (n *Quality) Changed() {
-	var stored []*ledger.Document
-	n.Control.View(func(c *ledger.Control) { stored = c.Documents(ledger.ClassGate) })
+	var stored []*control.Document
+	n.Control.View(func(c *control.Control) { stored = c.Documents(control.ClassGate) })
 	var all []*storedGate
 	for _, x := range stored {
 		g := parseStored(x)
@@ -150,8 +152,8 @@ func encode(g *api.Gate) ([]byte, *api.Error) {
 	if err != nil {
 		return nil, problem.Internal(err)
 	}
-	if len(b) > ledger.MaxGateBytes {
-		return nil, problem.PayloadTooLarge("the gate", len(b), ledger.MaxGateBytes)
+	if len(b) > task.MaxGateBytes {
+		return nil, problem.PayloadTooLarge("the gate", len(b), task.MaxGateBytes)
 	}
 	return b, nil
 }
@@ -184,8 +186,8 @@ func (n *Quality) Put(ctx context.Context, in api.NamedGate) (api.NamedGate, err
 	if err := json.NewEncoder(&b).Encode(in); err != nil {
 		return none, problem.Internal(err)
 	}
-	if b.Len() > ledger.MaxGateBytes {
-		return none, problem.PayloadTooLarge("the gate", b.Len(), ledger.MaxGateBytes)
+	if b.Len() > task.MaxGateBytes {
+		return none, problem.PayloadTooLarge("the gate", b.Len(), task.MaxGateBytes)
 	}
 	if err := n.write(ctx, in.Name, b.Bytes(), by); err != nil {
 		return none, err

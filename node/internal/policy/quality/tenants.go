@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -46,16 +47,16 @@ func (n *Quality) CheckReferences(ctx context.Context, gate []byte, fleet string
 
 // write stores a gate, or deletes it if text is empty, and waits until the reachable nodes apply the change.
 func (n *Quality) write(ctx context.Context, name string, text []byte, by string) error {
-	var c ledger.Command = &ledger.DocumentPut{Name: ledger.ClassGate + "/" + name, Text: text, By: by}
+	var c ledger.Command = &control.DocumentPut{Name: control.ClassGate + "/" + name, Text: text, By: by}
 	if len(text) == 0 {
-		c = &ledger.DocumentRemove{Name: ledger.ClassGate + "/" + name, By: by}
+		c = &control.DocumentRemove{Name: control.ClassGate + "/" + name, By: by}
 	}
 	if api.CallerOf(ctx).Fleet != "" {
 		was, err := n.ownGate(ctx, name, len(text) == 0)
 		if err != nil {
 			return err
 		}
-		c = &ledger.DocumentSwap{Name: ledger.ClassGate + "/" + name, Was: was, Text: text, By: by}
+		c = &control.DocumentSwap{Name: control.ClassGate + "/" + name, Was: was, Text: text, By: by}
 	}
 	if err := n.CommitControl(ctx, c, problem.RefusedOr(problem.NoGate(name))); err != nil {
 		return err

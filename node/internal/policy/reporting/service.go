@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
@@ -165,14 +166,14 @@ func (s *Service) issuer(ctx context.Context, caller *api.Caller, fleet string) 
 	}
 	if s.log.FormatOf(spec.ControlShard) >= ledger.Format3 {
 		by.Seal = func(digest [32]byte) ([]byte, error) {
-			return s.record(ctx, &ledger.ReportIssued{Digest: digest, Fleet: fleet, By: caller.Name, Node: s.log.ID.NodeID})
+			return s.record(ctx, &control.ReportIssued{Digest: digest, Fleet: fleet, By: caller.Name, Node: s.log.ID.NodeID})
 		}
 	}
 	return by
 }
 
 // record commits a report's digest, and returns the proof of its record.
-func (s *Service) record(ctx context.Context, c *ledger.ReportIssued) ([]byte, error) {
+func (s *Service) record(ctx context.Context, c *control.ReportIssued) ([]byte, error) {
 	ctx, cancel := s.log.WithCallTimeout(ctx)
 	defer cancel()
 	o, err := s.log.Commit(ctx, spec.ControlShard, c, func(o ledger.Outcome) *api.Error { return problem.Refused(o, ledger.TaskID{}) })

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
@@ -45,7 +46,7 @@ func (named namedApprovers) explain(c api.Control) api.Control {
 }
 
 // requireNamed raises the required number of approvals by those given that do not count.
-func (d *decision) requireNamed(given []ledger.Approval) {
+func (d *decision) requireNamed(given []task.Approval) {
 	for _, x := range d.named {
 		need := x.Count
 		for _, a := range given {
@@ -60,12 +61,12 @@ func (d *decision) requireNamed(given []ledger.Approval) {
 		d.Message = "it lacks approvals: " + d.named.String()
 		d.Approvers = need
 		d.Approve = false
-		d.Refuse = need > ledger.MaxApprovers
+		d.Refuse = need > task.MaxApprovers
 	}
 }
 
 // checkApprovable returns an error if too few people could approve a new task with the given terms.
-func (d *decision) checkApprovable(m *ledger.Terms, submitter string) *api.Error {
+func (d *decision) checkApprovable(m *task.Terms, submitter string) *api.Error {
 	if len(d.named) == 0 {
 		return nil
 	}

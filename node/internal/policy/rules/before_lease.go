@@ -2,7 +2,9 @@ package rules
 
 import (
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/streak"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -21,7 +23,7 @@ func (n *Rules) Active() bool {
 func (n *Rules) Governs(fleet string) bool { return n.policy != nil || len(n.applying(fleet)) > 0 }
 
 // decideStored evaluates the current rules for an existing task.
-func (n *Rules) decideStored(t *ledger.Task) (policy.Intent, decision, *api.Error) {
+func (n *Rules) decideStored(t *task.Task) (policy.Intent, decision, *api.Error) {
 	in, e := n.storedIntent(t)
 	if e != nil {
 		return in, decision{}, e
@@ -40,8 +42,8 @@ func (n *Rules) decideStored(t *ledger.Task) (policy.Intent, decision, *api.Erro
 
 // approvalsOf returns the number of approvals that an existing task has, and the number that r
 // requires. A task that is not ready yet will get the approvals that it is waiting for.
-func approvalsOf(t *ledger.Task, r policy.Ruling) (have, need int) {
-	var m ledger.Terms
+func approvalsOf(t *task.Task, r policy.Ruling) (have, need int) {
+	var m task.Terms
 	if t.Txn != nil {
 		m = t.Txn.Terms
 	}
@@ -50,12 +52,12 @@ func approvalsOf(t *ledger.Task, r policy.Ruling) (have, need int) {
 	case t.State == ledger.StateAwaitingApproval || t.State == ledger.StateSubmitted:
 		have = int(m.Approvers)
 	case r.Guarantee <= t.Spec.Guarantee: // otherwise an approval replaces the guarantee, which can no longer be raised
-	case t.Txn != nil && t.Txn.Role != ledger.RoleNone: // a hook is always at_least_once
+	case t.Txn != nil && t.Txn.Role != task.RoleNone: // a hook is always at_least_once
 		if !r.Approve {
 			need = max(need, 1)
 		}
 	case r.Rule != m.Rule || r.Pack != m.Pack:
-		need = min(max(need, have+1), ledger.MaxApprovers)
+		need = min(max(need, have+1), task.MaxApprovers)
 	}
 	return have, need
 }
@@ -96,14 +98,16 @@ func (n *Rules) BeforeLease(id ledger.TaskID, agent string) (cmds []ledger.Comma
 	}
 	if d.packs.Triggered > 0 {
 		c := ruled(id, &in, t.RequestHash, &d.packs)
-		if cmds = append(cmds, c); t.Txn == nil || t.Txn.Role == ledger.RoleNone {
+		if cmds = append(cmds, c); t.Txn == nil || t.Txn.Role == task.RoleNone {
 			c.Detail = compliance.RecheckPrefix + c.Detail
 		}
 	}
 	have, need := approvalsOf(&t, d.Ruling)
 	switch {
 	case d.Refuse:
-		return append(cmds, &ledger.Cancel{ID: id, By: spec.Truncate("rule "+d.Rule, spec.MaxNameBytes), Reason: spec.Truncate(d.Message, maxReasonBytes)}), true, nil
+		n.Streaks.Fail(streak.Key{Kind: streak.Submission, Fleet: t.Spec.Fleet, Subject: t.Spec.Action + ":" + t.Spec.Target},
+			streak.Failure{Millis: n.LedgerMillis(), Task: id.String(), Cause: api.ErrorCause("rule " + d.Rule + ": " + d.Message), Final: true})
+		return append(cmds, &task.Cancel{ID: id, By: spec.Truncate("rule "+d.Rule, spec.MaxNameBytes), Reason: spec.Truncate(d.Message, maxReasonBytes)}), true, nil
 	case need > have:
 		c, e := n.hold(&t, need, d.Ruling)
 		if e != nil {
@@ -125,14 +129,14 @@ func (n *Rules) cancelIfDamaged(id ledger.TaskID, cause *api.Error) []ledger.Com
 	if t, ok, _ := n.localTask(id, 0); !ok || t.State != ledger.StateReady {
 		return nil
 	}
-	return []ledger.Command{&ledger.Cancel{ID: id, By: "ledger", Reason: cause.Code + ": " + cause.Detail}}
+	return []ledger.Command{&task.Cancel{ID: id, By: "ledger", Reason: cause.Code + ": " + cause.Detail}}
 }
 
 // onRecord reports whether allowing a task again needs no audit record: its leases are not in the
 // log either, and the bindings have not changed since the decision on its submission was recorded.
-func (n *Rules) onRecord(t *ledger.Task) bool {
+func (n *Rules) onRecord(t *task.Task) bool {
 	b, d := n.bindings.Load(), n.LeaseTable(t.ID.Shard())
-	if b == nil || d == nil || b.since > t.CreatedMillis || t.Txn != nil && t.Txn.Role != ledger.RoleNone {
+	if b == nil || d == nil || b.since > t.CreatedMillis || t.Txn != nil && t.Txn.Role != task.RoleNone {
 		return false
 	}
 	brief, _ := d.BriefOf(t.ID)
@@ -140,15 +144,15 @@ func (n *Rules) onRecord(t *ledger.Task) bool {
 }
 
 // hold returns the command that makes a task wait for approvals.
-func (n *Rules) hold(t *ledger.Task, approvers int, r policy.Ruling) (ledger.Command, *api.Error) {
+func (n *Rules) hold(t *task.Task, approvers int, r policy.Ruling) (ledger.Command, *api.Error) {
 	if d := n.LeaseTable(t.ID.Shard()); d != nil && n.FormatOf(t.ID.Shard()) >= ledger.Format3 {
 		_, epoch, _ := d.Overlay(t.ID)
-		return &ledger.Tighten{ID: t.ID, Approvers: uint32(approvers), Rule: r.Rule, Pack: r.Pack, Epoch: epoch}, nil
+		return &task.Tighten{ID: t.ID, Approvers: uint32(approvers), Rule: r.Rule, Pack: r.Pack, Epoch: epoch}, nil
 	}
-	if t.Txn == nil || t.Txn.Role == ledger.RoleCheck {
+	if t.Txn == nil || t.Txn.Role == task.RoleCheck {
 		return nil, problem.UpgradeNotFinished("requiring approval for a queued task")
 	}
-	return &ledger.Hold{ID: t.ID, Approvers: uint32(approvers), Rule: r.Rule, Pack: r.Pack}, nil
+	return &task.Hold{ID: t.ID, Approvers: uint32(approvers), Rule: r.Rule, Pack: r.Pack}, nil
 }
 
 // BeforeTransfer returns an error if the current rules do not let another agent or person take over a leased

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
@@ -20,34 +21,34 @@ import (
 // bindings is an immutable index of the packs that apply to each fleet. A pinned pack that does not
 // exist has no text, so it fails to parse and stops the fleet's tasks.
 type bindings struct {
-	every   []ledger.Pack            // bound to fleet *
-	byFleet map[string][]ledger.Pack // pinned, then bound
-	all     map[string][]ledger.Pack // every, then byFleet
-	own     map[string][]string      // names of the packs that only the fleet's administrator bound
-	since   int64                    // ledger time at which this node loaded the index
+	every   []control.Pack            // bound to fleet *
+	byFleet map[string][]control.Pack // pinned, then bound
+	all     map[string][]control.Pack // every, then byFleet
+	own     map[string][]string       // names of the packs that only the fleet's administrator bound
+	since   int64                     // ledger time at which this node loaded the index
 }
 
 // reloadBindings rebuilds the index from the local control replica.
 func (n *Rules) reloadBindings() {
-	b := &bindings{byFleet: map[string][]ledger.Pack{}, all: map[string][]ledger.Pack{}, own: map[string][]string{}, since: n.LedgerMillis()}
-	n.Control.View(func(c *ledger.Control) {
+	b := &bindings{byFleet: map[string][]control.Pack{}, all: map[string][]control.Pack{}, own: map[string][]string{}, since: n.LedgerMillis()}
+	n.Control.View(func(c *control.Control) {
 		packs := c.Packs()
 		for _, f := range n.Fleets.All() {
 			for _, name := range f.PinnedPacks {
-				p := ledger.Pack{Name: name}
-				if i := slices.IndexFunc(packs, func(p ledger.Pack) bool { return p.Name == name }); i >= 0 {
+				p := control.Pack{Name: name}
+				if i := slices.IndexFunc(packs, func(p control.Pack) bool { return p.Name == name }); i >= 0 {
 					p = packs[i]
 				}
 				b.byFleet[f.FleetID] = append(b.byFleet[f.FleetID], p)
 			}
 		}
 		for _, x := range c.Bindings() {
-			if x.Fleet == ledger.EveryFleet {
+			if x.Fleet == control.EveryFleet {
 				b.every = c.Binding(x.Fleet)
 			} else {
-				imposed, every := c.ImposedPacks(x.Fleet), c.Binding(ledger.EveryFleet)
+				imposed, every := c.ImposedPacks(x.Fleet), c.Binding(control.EveryFleet)
 				b.own[x.Fleet] = slices.DeleteFunc(slices.Clone(x.Packs), func(name string) bool {
-					named := func(p ledger.Pack) bool { return p.Name == name }
+					named := func(p control.Pack) bool { return p.Name == name }
 					return slices.Contains(imposed, name) || slices.ContainsFunc(b.byFleet[x.Fleet], named) || slices.ContainsFunc(every, named)
 				})
 				b.byFleet[x.Fleet] = union(b.byFleet[x.Fleet], c.Binding(x.Fleet))
@@ -63,10 +64,10 @@ func (n *Rules) reloadBindings() {
 	n.bindings.Store(b)
 }
 
-func union(a, b []ledger.Pack) []ledger.Pack {
+func union(a, b []control.Pack) []control.Pack {
 	out := slices.Clone(a)
 	for _, p := range b {
-		if !slices.ContainsFunc(a, func(q ledger.Pack) bool { return q.Name == p.Name }) {
+		if !slices.ContainsFunc(a, func(q control.Pack) bool { return q.Name == p.Name }) {
 			out = append(out, p)
 		}
 	}
@@ -75,7 +76,7 @@ func union(a, b []ledger.Pack) []ledger.Pack {
 
 // applying returns the stored packs that apply to a fleet, in evaluation order. Packs that are bound
 // to all fleets do not apply to agent tests, whose generated tasks could not satisfy them.
-func (n *Rules) applying(fleet string) []ledger.Pack {
+func (n *Rules) applying(fleet string) []control.Pack {
 	b := n.bindings.Load()
 	switch {
 	case b == nil:
@@ -86,6 +87,20 @@ func (n *Rules) applying(fleet string) []ledger.Pack {
 		return b.all[fleet]
 	}
 	return b.every
+}
+
+// FleetsWithPacks returns the fleets that have packs besides those of all fleets, in any order.
+func (n *Rules) FleetsWithPacks() (fleets []string) {
+	b := n.bindings.Load()
+	if b == nil {
+		return nil
+	}
+	for fleet, packs := range b.byFleet {
+		if len(packs) > 0 {
+			fleets = append(fleets, fleet)
+		}
+	}
+	return fleets
 }
 
 // PacksOf returns the packs that apply to a fleet, as read from the local control replica: those bound
@@ -107,7 +122,7 @@ func (n *Rules) BindFleet(ctx context.Context, in api.FleetPacks) (api.FleetPack
 	if err != nil {
 		return api.FleetPacks{}, err
 	}
-	c, err := n.bindCommand(ctx, &ledger.FleetBind{Fleet: in.FleetID, Packs: in.Packs, By: in.By})
+	c, err := n.bindCommand(ctx, &control.FleetBind{Fleet: in.FleetID, Packs: in.Packs, By: in.By})
 	if err == nil {
 		err = n.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error {
 			if o.Code == ledger.BadState {
@@ -129,6 +144,11 @@ func (n *Rules) BindFleet(ctx context.Context, in api.FleetPacks) (api.FleetPack
 	if len(in.Packs) > 0 && api.CallerOf(ctx).Fleet == "" && n.unused(ctx, in.FleetID) {
 		out.Warning = fmt.Sprintf("fleet %s is not declared and has no tasks or agents; check the name, or declare it with quorate fleet put", in.FleetID)
 	}
+	warnings := n.mandateWarnings(in.FleetID)
+	if out.Warning != "" {
+		warnings = append([]string{out.Warning}, warnings...)
+	}
+	out.Warning = strings.Join(warnings, "; ")
 	return out, nil
 }
 
@@ -148,7 +168,7 @@ func (n *Rules) checkBinding(ctx context.Context, in *api.FleetPacks) error {
 	switch {
 	case pattern.Partial(in.FleetID):
 		return problem.Invalid("fleet_id does not support partial wildcards; name one fleet, or use * alone for all fleets")
-	case in.FleetID == ledger.EveryFleet:
+	case in.FleetID == control.EveryFleet:
 		return n.RequireFormat(ctx, ledger.Format3, "binding packs to all fleets")
 	}
 	return nil
@@ -156,7 +176,7 @@ func (n *Rules) checkBinding(ctx context.Context, in *api.FleetPacks) error {
 
 // bindCommand returns the command for a binding. Before format 3, the ledger does not record who
 // bound a pack, so a fleet's administrator can only add packs.
-func (n *Rules) bindCommand(ctx context.Context, c *ledger.FleetBind) (ledger.Command, error) {
+func (n *Rules) bindCommand(ctx context.Context, c *control.FleetBind) (ledger.Command, error) {
 	if api.CallerOf(ctx).Fleet == "" {
 		return c, nil
 	}
@@ -164,10 +184,10 @@ func (n *Rules) bindCommand(ctx context.Context, c *ledger.FleetBind) (ledger.Co
 		return nil, err
 	}
 	if n.FormatOf(spec.ControlShard) >= ledger.Format3 {
-		return (*ledger.FleetBindOwn)(c), nil
+		return (*control.FleetBindOwn)(c), nil
 	}
 	var imposed []string
-	n.Control.View(func(x *ledger.Control) { imposed = x.ImposedPacks(c.Fleet) })
+	n.Control.View(func(x *control.Control) { imposed = x.ImposedPacks(c.Fleet) })
 	if slices.ContainsFunc(imposed, func(name string) bool { return !slices.Contains(c.Packs, name) }) {
 		return nil, problem.PackImposed(c.Fleet, strings.Join(imposed, " "))
 	}
@@ -176,12 +196,12 @@ func (n *Rules) bindCommand(ctx context.Context, c *ledger.FleetBind) (ledger.Co
 
 // unused reports whether a fleet is known to have no record, no agents and no tasks.
 func (n *Rules) unused(ctx context.Context, fleet string) bool {
-	if fleet == ledger.EveryFleet || fleet == api.DefaultFleet || n.Fleets.Of(fleet) != nil {
+	if fleet == control.EveryFleet || fleet == api.DefaultFleet || n.Fleets.Of(fleet) != nil {
 		return false
 	}
 	used := false
-	n.Control.View(func(c *ledger.Control) {
-		c.EachAgent(func(_ int, a *ledger.Agent) { used = used || n.Fleets.HomeOf(a).Fleet == fleet })
+	n.Control.View(func(c *control.Control) {
+		c.EachAgent(func(_ int, a *control.Agent) { used = used || n.Fleets.HomeOf(a).Fleet == fleet })
 	})
 	if used {
 		return false
@@ -236,10 +256,10 @@ func (n *Rules) addSuperseded(ctx context.Context, in *api.FleetPacks) (warning 
 		if err := n.AwaitControl(ctx); err != nil {
 			return "", err
 		}
-		var stored []ledger.Pack
-		n.Control.View(func(c *ledger.Control) { stored = c.Packs() })
-		newer := slices.IndexFunc(stored, func(p ledger.Pack) bool { return bytes.Equal(bytes.TrimSpace(p.Text), bytes.TrimSpace(latest)) })
-		if newer < 0 || slices.ContainsFunc(stored, func(p ledger.Pack) bool { return p.Name == name }) {
+		var stored []control.Pack
+		n.Control.View(func(c *control.Control) { stored = c.Packs() })
+		newer := slices.IndexFunc(stored, func(p control.Pack) bool { return bytes.Equal(bytes.TrimSpace(p.Text), bytes.TrimSpace(latest)) })
+		if newer < 0 || slices.ContainsFunc(stored, func(p control.Pack) bool { return p.Name == name }) {
 			continue
 		}
 		if _, err := n.PutPack(ctx, api.PackText{Text: string(text), By: in.By}); err != nil {

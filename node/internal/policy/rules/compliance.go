@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
@@ -18,7 +20,7 @@ import (
 	"github.com/quorate/quorate/node/policy"
 )
 
-func (n *Rules) parsePacks(bound []ledger.Pack) ([]*compliance.Pack, *api.Error) {
+func (n *Rules) parsePacks(bound []control.Pack) ([]*compliance.Pack, *api.Error) {
 	out := make([]*compliance.Pack, len(bound))
 	for i, p := range bound {
 		x, err := n.packs.pack(p)
@@ -55,7 +57,7 @@ func (n *Rules) PutPack(ctx context.Context, in api.PackText) (api.RulePack, err
 		}
 	}
 	text = n.storedText(p.Name(), text)
-	if err := n.CommitControl(ctx, &ledger.PackPut{Name: p.Name(), Text: text, By: in.By}, problem.RefusedPack); err != nil {
+	if err := n.CommitControl(ctx, &control.PackPut{Name: p.Name(), Text: text, By: in.By}, problem.RefusedPack); err != nil {
 		return api.RulePack{}, err
 	}
 	return n.Pack(ctx, p.Name())
@@ -64,7 +66,7 @@ func (n *Rules) PutPack(ctx context.Context, in api.PackText) (api.RulePack, err
 // storedText returns the stored text of a pack if it differs from text only in its line endings, and text otherwise.
 func (n *Rules) storedText(name string, text []byte) []byte {
 	unix := func(b []byte) string { return strings.ReplaceAll(string(b), "\r\n", "\n") }
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, p := range c.Packs() {
 			if p.Name == name && unix(p.Text) == unix(text) {
 				text = p.Text
@@ -85,18 +87,18 @@ func (n *Rules) packsHere(ctx context.Context, q packsRequest) ([]api.RulePack, 
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
 		return nil, err
 	}
-	var packs []ledger.Pack
-	var bindings []ledger.Binding
-	n.Control.View(func(c *ledger.Control) {
+	var packs []control.Pack
+	var bindings []control.Binding
+	n.Control.View(func(c *control.Control) {
 		packs, bindings = c.Packs(), c.Bindings()
 		if q.Fleet != "" && len(q.Names) == 0 {
 			packs = c.Binding(q.Fleet)
 		}
 	})
 	if len(q.Names) > 0 {
-		named := make([]ledger.Pack, len(q.Names))
+		named := make([]control.Pack, len(q.Names))
 		for k, name := range q.Names {
-			i := slices.IndexFunc(packs, func(p ledger.Pack) bool { return p.Name == name })
+			i := slices.IndexFunc(packs, func(p control.Pack) bool { return p.Name == name })
 			if i < 0 {
 				return nil, problem.NoPack(name)
 			}
@@ -116,9 +118,9 @@ func (n *Rules) packsHere(ctx context.Context, q packsRequest) ([]api.RulePack, 
 
 // Stored returns all packs with their texts, from the local control replica.
 func (n *Rules) Stored() (list []api.RulePack) {
-	var packs []ledger.Pack
-	var bindings []ledger.Binding
-	n.Control.View(func(c *ledger.Control) { packs, bindings = c.Packs(), c.Bindings() })
+	var packs []control.Pack
+	var bindings []control.Binding
+	n.Control.View(func(c *control.Control) { packs, bindings = c.Packs(), c.Bindings() })
 	for _, p := range packs {
 		x := n.renderPack(p, bindings)
 		x.Text = string(p.Text)
@@ -139,7 +141,7 @@ func (n *Rules) visiblePacks(ctx context.Context, q packsRequest) ([]api.RulePac
 	if err != nil || !caller.Confined() {
 		return list, err
 	}
-	hidden := func(fleet string) bool { return fleet != ledger.EveryFleet && !caller.Sees(fleet) }
+	hidden := func(fleet string) bool { return fleet != control.EveryFleet && !caller.Sees(fleet) }
 	out := list[:0]
 	for _, p := range list {
 		used := len(p.Fleets)+len(p.PinnedIn) > 0
@@ -166,7 +168,7 @@ func (n *Rules) Pack(ctx context.Context, name string) (api.RulePack, error) {
 		return api.RulePack{}, err
 	}
 	p := list[0]
-	if x, err := n.packs.pack(ledger.Pack{Name: p.Name, Text: []byte(p.Text)}); err == nil {
+	if x, err := n.packs.pack(control.Pack{Name: p.Name, Text: []byte(p.Text)}); err == nil {
 		if p.Rules, err = json.Marshal(x.Rules); err != nil {
 			return p, err
 		}
@@ -174,7 +176,7 @@ func (n *Rules) Pack(ctx context.Context, name string) (api.RulePack, error) {
 	return p, nil
 }
 
-func (n *Rules) renderPack(p ledger.Pack, bindings []ledger.Binding) api.RulePack {
+func (n *Rules) renderPack(p control.Pack, bindings []control.Binding) api.RulePack {
 	out := api.RulePack{Name: p.Name, EnteredBy: p.By, EnteredAt: time.UnixMilli(p.Millis).UTC(), Fleets: []string{}, PinnedIn: n.pinnedIn(p.Name)}
 	for _, b := range bindings {
 		if slices.Contains(b.Packs, p.Name) {
@@ -199,7 +201,7 @@ func (n *Rules) RemovePack(ctx context.Context, name string) error {
 	if fleets := n.pinnedIn(name); len(fleets) > 0 {
 		return problem.PackPinned(name, fleets[0])
 	}
-	return n.CommitControl(ctx, &ledger.PackRemove{Name: name, By: by}, problem.RefusedPack)
+	return n.CommitControl(ctx, &control.PackRemove{Name: name, By: by}, problem.RefusedPack)
 }
 
 func renderDecision(d *compliance.Decision) api.ComplianceDecision {
@@ -222,8 +224,8 @@ func complianceIntent(in policy.Intent) *compliance.Intent {
 }
 
 // ruled builds the command that records the rule packs' decision in the audit log.
-func ruled(id ledger.TaskID, in *policy.Intent, hash [32]byte, d *compliance.Decision) *ledger.Ruled {
-	c := &ledger.Ruled{ID: id, Fleet: in.Fleet, Capability: in.Action + ":" + in.Target, Guarantee: in.Guarantee, By: in.By,
+func ruled(id ledger.TaskID, in *policy.Intent, hash [32]byte, d *compliance.Decision) *task.Ruled {
+	c := &task.Ruled{ID: id, Fleet: in.Fleet, Capability: in.Action + ":" + in.Target, Guarantee: in.Guarantee, By: in.By,
 		Packs: strings.Join(d.Packs, ","), Classification: in.Classification, RequestHash: hash,
 		Regulations: d.References(&compliance.Intent{Regulations: in.Regulations})}
 	if d.Refused {

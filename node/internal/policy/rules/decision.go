@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -26,11 +27,14 @@ type decision struct {
 // decide evaluates the embedding program's policy, auto-approval and the packs; the strictest ruling
 // wins. Submission, leasing, handoffs and explanations all decide through this function.
 func (n *Rules) decide(in policy.Intent, packs []*compliance.Pack) (decision, *api.Error) {
+	if n.Links.IsCarrier(in.Fleet, in.Action, in.Target) {
+		return decision{}, nil
+	}
 	d, e := n.decideForClass(in, packs)
 	named := d.packs.Named
 	own := in.Classification
 	for _, in.Classification = range in.InheritedClasses {
-		if e != nil || d.Refuse || in.Classification == own || !ledger.Sensitive(in.Classification) {
+		if e != nil || d.Refuse || in.Classification == own || !task.Sensitive(in.Classification) {
 			continue
 		}
 		var other decision
@@ -39,6 +43,7 @@ func (n *Rules) decide(in policy.Intent, packs []*compliance.Pack) (decision, *a
 		if other.Refuse || other.Approvers > d.Approvers || d.packs.Triggered == 0 && other.Approvers == d.Approvers {
 			d, other = other, d
 		}
+		d.packs.AddEvidence(&other.packs)
 		d.Guarantee, d.Approve = max(d.Guarantee, other.Guarantee), d.Approve && other.Approve
 	}
 	d.named = named
@@ -58,6 +63,8 @@ func (n *Rules) decideForClass(in policy.Intent, packs []*compliance.Pack) (d de
 			}
 		} else if n.eligibility.IsTestFleet(in.Fleet) {
 			r.Approve, r.Rule, r.Pack = true, "agent test", "fleet "+in.Fleet
+		} else if n.Links.ApprovedAtHub(&in) {
+			r.Approve, r.Rule, r.Pack = true, "approved at the hub", in.By
 		}
 	}
 	if len(packs) > 0 {
@@ -108,14 +115,14 @@ func withPacks(r policy.Ruling, x *compliance.Decision) policy.Ruling {
 }
 
 // namesClass reports whether a task was submitted with a data class.
-func namesClass(s *ledger.Spec) bool {
+func namesClass(s *task.Spec) bool {
 	var c api.Compliance
 	return len(s.Compliance) > 0 && json.Unmarshal(s.Compliance, &c) == nil && strings.TrimSpace(c.Classification) != ""
 }
 
 // classify sets a task's data class: the most sensitive among its own, which defaults to the current one of its fleet, and those
 // of its ancestors. Of equally sensitive ones, the nearest counts.
-func (n *Rules) classify(s *ledger.Spec, m *ledger.Terms) {
+func (n *Rules) classify(s *task.Spec, m *task.Terms) {
 	if class := n.Fleets.DefaultClass(s.Fleet); class != "" && !namesClass(s) {
 		m.Classification = class
 	}
@@ -140,7 +147,7 @@ func (n *Rules) Imposes(fleet string) bool {
 	return b != nil && len(n.applying(fleet)) > len(b.own[fleet])
 }
 
-func intentOf(s *ledger.Spec, m *ledger.Terms, agent string) policy.Intent {
+func intentOf(s *task.Spec, m *task.Terms, agent string) policy.Intent {
 	return policy.Intent{Fleet: s.Fleet, Action: s.Action, Target: s.Target, Agent: agent, By: s.SubmittedBy, Session: s.Session, Guarantee: s.Guarantee,
 		Classification: m.Classification, Regulations: m.Regulations, Description: s.Description, Reversible: s.Reversible,
 		Approvers: int(m.Approvers), Input: s.Input, Context: s.Context, InheritedClasses: s.InheritedClasses()}
@@ -149,7 +156,7 @@ func intentOf(s *ledger.Spec, m *ledger.Terms, agent string) policy.Intent {
 // hookIntent returns the intent of a verify, rollback or check task. A hook acts for its original
 // task, so it has that task's requester, description, context and data class, and also its input
 // unless the hook has its own.
-func hookIntent(of policy.Intent, h *ledger.Hook) policy.Intent {
+func hookIntent(of policy.Intent, h *task.Hook) policy.Intent {
 	of.Action, of.Target, of.Guarantee, of.Reversible, of.Approvers = h.Action, h.Target, ledger.AtLeastOnce, false, 0
 	if len(h.Input) > 0 {
 		of.Input = h.Input
@@ -165,16 +172,16 @@ type hook struct {
 }
 
 // decideHooks evaluates the hooks in a task's terms. in is the task's own intent.
-func (n *Rules) decideHooks(in policy.Intent, m *ledger.Terms, packs []*compliance.Pack) (list []hook, e *api.Error) {
+func (n *Rules) decideHooks(in policy.Intent, m *task.Terms, packs []*compliance.Pack) (list []hook, e *api.Error) {
 	var gate api.Gate
-	var check ledger.Hook
+	var check task.Hook
 	if len(m.Gate) > 0 && json.Unmarshal(m.Gate, &gate) == nil && gate.Check != nil {
-		check = ledger.Hook{Action: gate.Check.Action, Target: cmp.Or(gate.Check.Target, in.Target), Input: gate.Check.Input}
+		check = task.Hook{Action: gate.Check.Action, Target: cmp.Or(gate.Check.Target, in.Target), Input: gate.Check.Input}
 	}
 	for _, x := range [...]struct {
-		role ledger.Role
-		*ledger.Hook
-	}{{ledger.RoleVerify, &m.Verify}, {ledger.RoleRollback, &m.Rollback}, {ledger.RoleCheck, &check}} {
+		role task.Role
+		*task.Hook
+	}{{task.RoleVerify, &m.Verify}, {task.RoleRollback, &m.Rollback}, {task.RoleCheck, &check}} {
 		if !x.Declared() {
 			continue
 		}
@@ -189,8 +196,8 @@ func (n *Rules) decideHooks(in policy.Intent, m *ledger.Terms, packs []*complian
 }
 
 // storedIntent returns the intent of an existing task, from the local replica.
-func (n *Rules) storedIntent(t *ledger.Task) (policy.Intent, *api.Error) {
-	s, m, agent := t.Spec, ledger.Terms{}, ""
+func (n *Rules) storedIntent(t *task.Task) (policy.Intent, *api.Error) {
+	s, m, agent := t.Spec, task.Terms{}, ""
 	if t.Txn != nil {
 		m = t.Txn.Terms
 	}
@@ -199,14 +206,14 @@ func (n *Rules) storedIntent(t *ledger.Task) (policy.Intent, *api.Error) {
 			return policy.Intent{}, e
 		} else if ok {
 			in, e := n.storedIntent(&of)
-			in = hookIntent(in, &ledger.Hook{Action: s.Action, Target: s.Target, Input: s.Input})
+			in = hookIntent(in, &task.Hook{Action: s.Action, Target: s.Target, Input: s.Input})
 			in.Approvers = int(m.Approvers)
 			return in, e
 		}
 	}
 	if replica := n.TaskShard(t.ID.Shard()); replica != nil && judgedByMessage(t) {
 		var err error
-		if s.Input, err = replica.RunMessage(t.ID); errors.Is(err, ledger.ErrPayloadGone) {
+		if s.Input, err = replica.RunMessage(t.ID); errors.Is(err, task.ErrPayloadGone) {
 			return policy.Intent{}, problem.PayloadDamaged.Errorf("the message of task %s is damaged", t.ID)
 		} else if err != nil {
 			return policy.Intent{}, problem.Internal(err)
@@ -221,15 +228,15 @@ func (n *Rules) storedIntent(t *ledger.Task) (policy.Intent, *api.Error) {
 }
 
 // judgedByMessage reports whether a task is a keyed run, whose input is a state that no caller has requested.
-func judgedByMessage(t *ledger.Task) bool {
+func judgedByMessage(t *task.Task) bool {
 	return t.Steps.Run.Key != "" && t.Steps.ForkedFrom.IsZero()
 }
 
 // intentPayloads are the fields that rules can read.
-const intentPayloads = ledger.PayloadInput | ledger.PayloadContext
+const intentPayloads = task.PayloadInput | task.PayloadContext
 
 // localTask reads a task from the local replica. A task that cannot be read must not pass as one that does not exist.
-func (n *Rules) localTask(id ledger.TaskID, want ledger.Payloads) (t ledger.Task, ok bool, e *api.Error) {
+func (n *Rules) localTask(id ledger.TaskID, want task.Payloads) (t task.Task, ok bool, e *api.Error) {
 	m := n.TaskShard(id.Shard())
 	if m == nil {
 		return t, false, nil

@@ -15,13 +15,14 @@ func (n *Rules) flaggedHere(context.Context, struct{}) ([]string, error) {
 }
 
 // Check adds to the doctor report whether the reachable nodes have the same --auto-approve patterns,
-// and the packs that cannot be evaluated.
+// the packs that cannot be evaluated, and the mandatory regulations without a pack.
 func (n *Rules) Check(ctx context.Context, add route.AddCheck) {
 	for _, f := range n.Fleets.All() {
 		if _, e := n.PacksOf(f.FleetID); e != nil {
 			add.About(route.Subject{Fleet: f.FleetID, Object: f.FleetID})(7, "rule packs of fleet", "fail", e.Hint, "%s", e.Detail)
 		}
 	}
+	n.checkMandates(add)
 	ctx, cancel := n.WithPeerTimeout(ctx, route.StatsTimeout)
 	defer cancel()
 	mine := n.eligibility.Flagged()

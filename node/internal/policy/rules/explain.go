@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/policy"
@@ -39,7 +41,7 @@ func (n *Rules) ValidateCompliance(ctx context.Context, in api.ComplianceRequest
 	controls := append(n.intentControls(ctx, s, &intent, &d, hooks), d.named.explain(approvalControl(0, need, d.Rule, d.Pack, d.Approve)))
 	controls = append(controls, n.agentControls(&intent, in.AgentID, need > 0)...)
 	out := renderDecision(&d.packs)
-	out.Controls = append(controls, n.GateControls(&ledger.Task{Spec: *s, Txn: &ledger.Txn{Terms: m}})...)
+	out.Controls = append(controls, n.GateControls(&task.Task{Spec: *s, Txn: &task.Txn{Terms: m}})...)
 	for _, c := range out.Controls {
 		if c.Verdict == api.ControlRefuse {
 			out.Decision = c.Verdict
@@ -61,7 +63,7 @@ func (n *Rules) packsToValidate(ctx context.Context, in *api.ComplianceRequest, 
 		}
 		stored = nil
 		for _, p := range list {
-			stored = append(stored, ledger.Pack{Name: p.Name, Text: []byte(p.Text)})
+			stored = append(stored, control.Pack{Name: p.Name, Text: []byte(p.Text)})
 		}
 	}
 	packs, e := n.parsePacks(stored)
@@ -80,14 +82,14 @@ func (n *Rules) packsToValidate(ctx context.Context, in *api.ComplianceRequest, 
 
 // Explain returns each control's verdict on a task of a local replica, under the current rules.
 func (n *Rules) Explain(ctx context.Context, id ledger.TaskID) []api.Control {
-	t, ok, e := n.localTask(id, ledger.AllPayloads)
+	t, ok, e := n.localTask(id, task.AllPayloads)
 	if e != nil {
 		return []api.Control{{Control: "rule", Verdict: api.ControlRefuse, Detail: e.Detail}}
 	}
-	if !ok || t.Txn != nil && t.Txn.Role == ledger.RoleSaga { // no agent performs a saga
+	if !ok || t.Txn != nil && t.Txn.Role == task.RoleSaga { // no agent performs a saga
 		return nil
 	}
-	var m ledger.Terms
+	var m task.Terms
 	if t.Txn != nil {
 		m = t.Txn.Terms
 	}
@@ -126,7 +128,7 @@ func (n *Rules) Explain(ctx context.Context, id ledger.TaskID) []api.Control {
 }
 
 // intentControls returns the verdicts on the fleet, the data class, the policy, the rules and the hooks.
-func (n *Rules) intentControls(ctx context.Context, s *ledger.Spec, in *policy.Intent, d *decision, hooks []hook) []api.Control {
+func (n *Rules) intentControls(ctx context.Context, s *task.Spec, in *policy.Intent, d *decision, hooks []hook) []api.Control {
 	fleet := api.Control{Control: "fleet", Name: in.Fleet, Verdict: api.ControlPass, Detail: "declared"}
 	if e := n.Admit(ctx, in.Fleet); e != nil {
 		fleet.Verdict, fleet.Detail = api.ControlRefuse, e.Detail
@@ -212,13 +214,13 @@ func (n *Rules) agentControls(in *policy.Intent, agent string, approved bool) []
 	capability := in.Action + ":" + in.Target
 	needs, tier := n.eligibility.Needs(in.Fleet, capability), n.eligibility.AutonomyOf(in.Fleet)
 	certificate := api.Control{Control: "certificate", Verdict: api.ControlNotApplicable, Detail: "none required"}
-	if needs != ledger.TierNone {
+	if needs != control.TierNone {
 		certificate.Name, certificate.Verdict, certificate.Detail = needs.String(), api.ControlPending, "only an agent with this certificate receives the task"
 	}
 	if agent != "" {
 		if e := n.eligibility.CheckCertificate(in.Fleet, capability, agent); e != nil {
 			certificate.Verdict, certificate.Detail = api.ControlRefuse, e.Detail
-		} else if needs != ledger.TierNone {
+		} else if needs != control.TierNone {
 			certificate.Verdict, certificate.Detail = api.ControlPass, "agent "+agent+" has it"
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
@@ -68,11 +68,11 @@ func (n *Rules) evaluateHere(ctx context.Context, q evaluateRequest) (w complian
 
 // referencedPacks returns the packs of the local control replica that have the given names and digests.
 func (n *Rules) referencedPacks(refs []packRef) ([]*compliance.Pack, *api.Error) {
-	var all []ledger.Pack
-	n.Control.View(func(c *ledger.Control) { all = c.Packs() })
-	stored := make([]ledger.Pack, len(refs))
+	var all []control.Pack
+	n.Control.View(func(c *control.Control) { all = c.Packs() })
+	stored := make([]control.Pack, len(refs))
 	for k, ref := range refs {
-		i := slices.IndexFunc(all, func(p ledger.Pack) bool { return p.Name == ref.Name })
+		i := slices.IndexFunc(all, func(p control.Pack) bool { return p.Name == ref.Name })
 		if i < 0 {
 			return nil, problem.NoPack(ref.Name)
 		}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
@@ -76,7 +76,7 @@ func listPacks(ctx context.Context, t *ops.Table) (all []packObject, err error) 
 }
 
 func (n *Rules) storedBindings(context.Context) (all []api.FleetPacks, err error) {
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, b := range c.Bindings() {
 			all = append(all, api.FleetPacks{FleetID: b.Fleet, Packs: b.Packs})
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -18,7 +19,7 @@ const AutonomyRule = "autonomy"
 // restrictions that the policy puts on the same action without its qualifiers.
 func strictestRuling(decide policy.Func, in policy.Intent) policy.Ruling {
 	r := decide(in)
-	for _, action := range ledger.CoveringActions(in.Action) {
+	for _, action := range task.CoveringActions(in.Action) {
 		in.Action = action
 		plain := decide(in)
 		if !r.Refuse && (plain.Refuse || plain.Approvers > r.Approvers || plain.Guarantee > r.Guarantee) {
@@ -33,9 +34,9 @@ func strictestRuling(decide policy.Func, in policy.Intent) policy.Ruling {
 // Rule applies the policy and rule packs to a new task and its hooks, updating its data class, guarantee
 // and terms. It returns the record of the packs' decision, which the caller must commit before the task. The
 // record is nil if no pack rule applies.
-func (n *Rules) Rule(id ledger.TaskID, hash [32]byte, s *ledger.Spec, m *ledger.Terms, agent string) (*ledger.Ruled, *api.Error) {
+func (n *Rules) Rule(id ledger.TaskID, hash [32]byte, s *task.Spec, m *task.Terms, agent string) (*task.Ruled, *api.Error) {
 	n.classify(s, m)
-	if ledger.Sensitive(m.Classification) && n.FormatOf(spec.ControlShard) >= ledger.Format3 {
+	if task.Sensitive(m.Classification) && n.FormatOf(spec.ControlShard) >= ledger.Format3 {
 		m.Salt = NewSalt()
 	}
 	r, record, err := n.ruleNew(id, hash, intentOf(s, m, agent), m)
@@ -76,12 +77,12 @@ func NewSalt() (salt [16]byte) {
 }
 
 // ruleNew returns the ruling on a new task, or an error if the rules refuse the task or one of its hooks.
-func (n *Rules) ruleNew(id ledger.TaskID, hash [32]byte, in policy.Intent, m *ledger.Terms) (r policy.Ruling, record *ledger.Ruled, e *api.Error) {
+func (n *Rules) ruleNew(id ledger.TaskID, hash [32]byte, in policy.Intent, m *task.Terms) (r policy.Ruling, record *task.Ruled, e *api.Error) {
 	packs, e := n.PacksOf(in.Fleet)
 	if e != nil {
 		return r, nil, e
 	}
-	hash = ledger.SaltedDigest(m.Salt, hash)
+	hash = task.SaltedDigest(m.Salt, hash)
 	d, e := n.decide(in, packs)
 	if e != nil {
 		return r, nil, e
@@ -120,7 +121,7 @@ func approvalsNeeded(g ledger.Guarantee, asked int, r policy.Ruling) int {
 	if g == ledger.ExactlyOnce && need == 0 && !r.Approve {
 		need = 1
 	}
-	return min(need, ledger.MaxApprovers)
+	return min(need, task.MaxApprovers)
 }
 
 func errRule(r policy.Ruling) *api.Error {

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"unsafe"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 )
@@ -22,7 +22,7 @@ type parsedPack struct {
 
 // pack returns the parsed form of a stored pack. Packs are validated before they are stored, so a parse error
 // means that a different release stored this pack.
-func (b *packCache) pack(p ledger.Pack) (*compliance.Pack, error) {
+func (b *packCache) pack(p control.Pack) (*compliance.Pack, error) {
 	known, _ := b.parsed.Load(p.Name)
 	if x, ok := known.(*parsedPack); ok && bytes.Equal(x.text, p.Text) {
 		if unsafe.SliceData(x.text) != unsafe.SliceData(p.Text) { // cache the replica's slice, so that the next comparison is by pointer

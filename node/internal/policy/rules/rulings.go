@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -14,7 +15,7 @@ import (
 // Rulings collects the rule decisions to record for one batch of tasks, each with its task's index in the batch.
 type Rulings struct {
 	index []int
-	list  []*ledger.Ruled
+	list  []*task.Ruled
 	Asked []Asked
 }
 
@@ -26,13 +27,21 @@ type Asked struct {
 
 // Add collects the decision for the batch's i-th task. A non-nil err means that the task was rejected. The
 // command c is nil if the request could not be parsed.
-func (r *Rulings) Add(i int, c ledger.Command, ruled *ledger.Ruled, err *api.Error) {
+func (r *Rulings) Add(i int, c ledger.Command, ruled *task.Ruled, err *api.Error) {
 	if ruled != nil {
 		r.index, r.list = append(r.index, i), append(r.list, ruled)
 	}
 	if c != nil && (ruled != nil || err != nil) && spec.DeclaredSpec(c).Key != "" {
 		r.Asked = append(r.Asked, Asked{i, c})
 	}
+}
+
+// Of returns the decision for the i-th task, or nil.
+func (r *Rulings) Of(i int) *task.Ruled {
+	if k := slices.Index(r.index, i); k >= 0 {
+		return r.list[k]
+	}
+	return nil
 }
 
 // drop discards the decision for the i-th task, because rules do not apply to a repeated request.
@@ -64,8 +73,8 @@ func (n *Rules) ReplayStored(ctx context.Context, r *Rulings, found func(i int, 
 		cmds := make([]ledger.Command, len(list))
 		for k, x := range list {
 			s := spec.DeclaredSpec(x.Cmd)
-			c := &ledger.Recall{Fleet: s.Fleet, Key: s.Key, RequestHash: spec.DeclaredHash(x.Cmd)}
-			if d, ok := x.Cmd.(*ledger.Declare); ok && d.Terms.Self {
+			c := &task.Recall{Fleet: s.Fleet, Key: s.Key, RequestHash: spec.DeclaredHash(x.Cmd)}
+			if d, ok := x.Cmd.(*task.Declare); ok && d.Terms.Self {
 				c.Agent, c.Node, c.Instance = d.Agent, d.Node, d.Instance
 			}
 			cmds[k] = c
@@ -93,14 +102,22 @@ func (n *Rules) RecordRulings(ctx context.Context, r Rulings, failed func(i int,
 			cmds[j] = r.list[k]
 		}
 		for j, a := range n.Do(ctx, shard, cmds) {
-			switch {
-			case a.Err != nil:
-				failed(r.index[ks[j]], problem.From(a.Err))
-			case a.Outcome.Code != ledger.OK:
-				failed(r.index[ks[j]], problem.Refused(a.Outcome, r.list[ks[j]].ID))
+			if e := RecordingError(r.list[ks[j]], a); e != nil {
+				failed(r.index[ks[j]], e)
 			}
 		}
 	}
+}
+
+// RecordingError returns the reason that a decision was not written to the audit log, or nil.
+func RecordingError(c *task.Ruled, a route.CommandResult) *api.Error {
+	switch {
+	case a.Err != nil:
+		return problem.From(a.Err)
+	case a.Outcome.Code != ledger.OK:
+		return problem.Refused(a.Outcome, c.ID)
+	}
+	return nil
 }
 
 // Reused is a request whose idempotency key is already used by another task, which the ID field identifies.

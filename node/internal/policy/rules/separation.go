@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
@@ -74,7 +75,7 @@ func (n *Rules) unbar() {
 }
 
 // excludedFrom returns the people and agents that may not perform a task.
-func (n *Rules) excludedFrom(t *ledger.Task) (names []string) {
+func (n *Rules) excludedFrom(t *task.Task) (names []string) {
 	if t.Txn == nil {
 		return nil
 	}

@@ -5,9 +5,12 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/cluster/streak"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -21,21 +24,37 @@ type Rules struct {
 	packs       packCache
 	policy      policy.Func // the embedding program's; may be nil
 	eligibility *eligibility.Service
+	Streaks     *streak.Recorder         // receives the refusals of queued tasks; the node sets its own
 	bindings    atomic.Pointer[bindings] // nil if no pack applies to any fleet
 	barred      barred
 
 	// GateControls returns the verdicts of a task's quality gates. The node sets it.
-	GateControls func(*ledger.Task) []api.Control
+	GateControls func(*task.Task) []api.Control
+	// Links is set by the node.
+	Links Links
 }
+
+// Links identifies the tasks of the links between sites and their hub.
+type Links interface {
+	// ApprovedAtHub reports whether a task is a copy that this site's link has taken from its hub.
+	ApprovedAtHub(*policy.Intent) bool
+	// IsCarrier reports whether a task is a link's carrier. It does no work, so rules and gates apply to its copy instead.
+	IsCarrier(fleet, action, target string) bool
+}
+
+type noLinks struct{}
+
+func (noLinks) ApprovedAtHub(*policy.Intent) bool { return false }
+func (noLinks) IsCarrier(_, _, _ string) bool     { return false }
 
 // New returns a Rules that applies the embedding program's policy (own, which may be nil), the fleets' rule packs
 // and their requirements of agents.
 func New(r *route.Router, fleets *fleet.Service, e *eligibility.Service, own policy.Func) *Rules {
-	n := &Rules{Router: r, Fleets: fleets, eligibility: e, policy: own}
+	n := &Rules{Router: r, Fleets: fleets, eligibility: e, policy: own, Streaks: new(streak.Recorder), Links: noLinks{}}
 	n.barred.until = map[ledger.TaskID]map[string]int64{}
 	fleets.Watch(n.reloadBindings)
-	r.Control.Watch(ledger.TablePacks, n.reloadBindings)
-	r.Control.Watch(ledger.TableBindings, n.reloadBindings)
+	r.Control.Watch(control.TablePacks, n.reloadBindings)
+	r.Control.Watch(control.TableBindings, n.reloadBindings)
 	route.Handle(r, route.MethodPacks, n.packsHere)
 	route.Handle(r, route.MethodAutoApprove, n.flaggedHere)
 	route.Handle(r, route.MethodBarAgent, n.barHere)

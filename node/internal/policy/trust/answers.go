@@ -1,16 +1,12 @@
 package trust
 
-// Answers are tested after every task, so a test at the usual 95 % confidence would soon revoke every honest agent.
-// The thresholds here are log-likelihood ratios against the promised rate: chance reaches x at most once in e^x tests.
-// Failures and refused inputs are no answers, and play no part.
-
 import (
 	"fmt"
 	"math"
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/pattern"
 )
@@ -24,11 +20,11 @@ const (
 )
 
 // promised returns the share of correct answers that test results promise for a capability, or 0 if none covers it.
-func promised(results []ledger.TestResult, capability string) (rate float64) {
+func promised(results []control.TestResult, capability string) (rate float64) {
 	action, target, _ := strings.Cut(capability, ":")
 	for i := range results {
 		if r := &results[i]; r.Set == "" || pattern.Covers(r.Capability, action, target) {
-			rate = max(rate, api.LowestMinScore, float64(r.MinScore)/ledger.FullScore)
+			rate = max(rate, api.LowestMinScore, float64(r.MinScore)/control.FullScore)
 		}
 	}
 	return rate
@@ -51,10 +47,10 @@ func (w Weights) surprise(rate float64) float64 {
 // answers are the correct and wrong answers for a capability or action.
 type answers struct {
 	Weights
-	recent []ledger.RecentResult
+	recent []control.RecentResult
 }
 
-func (a answers) with(e *ledger.Evidence) answers {
+func (a answers) with(e *control.Evidence) answers {
 	return answers{a.plus(Weights{count(e.Good), count(e.Wrong)}), append(a.recent, e.Recent...)}
 }
 
@@ -64,7 +60,7 @@ type answerKey struct {
 	promise float64
 }
 
-func answersOf(list []ledger.Evidence, version string, results []ledger.TestResult) map[answerKey]answers {
+func answersOf(list []control.Evidence, version string, results []control.TestResult) map[answerKey]answers {
 	all := map[answerKey]answers{}
 	for i := range list {
 		if e := &list[i]; e.Version == version {
@@ -85,9 +81,9 @@ func (w Weights) breaks(promise, ratio float64) bool {
 func (a answers) decline(promise, ratio float64) (w Weights, ok bool) {
 	for _, x := range slices.Backward(byTime(a.recent)) {
 		switch x.Kind {
-		case ledger.ResultGood:
+		case control.ResultGood:
 			w.Good++
-		case ledger.ResultRejected:
+		case control.ResultRejected:
 			w.Bad++
 			if w.breaks(promise, ratio) {
 				return w, true
@@ -104,8 +100,8 @@ func (s *standing) mistaken() []string {
 		return s.barred
 	}
 	s.judged, s.barred = s.holder.changes, nil
-	rejected := func(x ledger.RecentResult) bool { return x.Kind == ledger.ResultRejected }
-	if !slices.ContainsFunc(s.holder.Evidence, func(e ledger.Evidence) bool {
+	rejected := func(x control.RecentResult) bool { return x.Kind == control.ResultRejected }
+	if !slices.ContainsFunc(s.holder.Evidence, func(e control.Evidence) bool {
 		return e.Wrong > 0 && e.Version == s.version && slices.ContainsFunc(e.Recent, rejected)
 	}) {
 		return nil
@@ -123,7 +119,7 @@ func (s *standing) mistaken() []string {
 
 // Refutation returns how a version's wrong answers contradict its test results, or "" if they do not. The text names
 // no capability, because the evidence may come from a fleet that the reader cannot see.
-func (t *Tallies) Refutation(agent, version string, results []ledger.TestResult, now int64) string {
+func (t *Tallies) Refutation(agent, version string, results []control.TestResult, now int64) string {
 	list, _ := t.evidenceOf(agent, now)
 	for key, a := range answersOf(list, version, results) {
 		w, broken := a.Weights, a.breaks(key.promise, revokeTotalRatio)

@@ -1,13 +1,5 @@
 package trust
 
-// A failed attempt says little about its agent: the task may be impossible, or a provider may be down. Failures
-// therefore wait until their task ends, and are then compared with what other deployments did. Invariants:
-//
-//   - A task gives each standing at most one result, however many attempts and replicas it took.
-//   - A task that a standing submitted itself gives it none, unless somebody judges it (verdicts.go).
-//   - The waiting failures are only in memory. Losing them can spare an agent, but never blame one.
-//   - So are the results of failed tasks. After losing one, a node counts a manual retry as a new task.
-
 import (
 	"cmp"
 	"encoding/json"
@@ -15,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/sched"
@@ -29,7 +23,7 @@ const (
 type failure struct {
 	agent    *record
 	standing *standing
-	kind     ledger.ResultKind
+	kind     control.ResultKind
 	held     bool // it held the task, instead of writing a part of the result
 	run      *run
 	incident *incident
@@ -56,12 +50,12 @@ func actionOf(capability string) string {
 
 // authors appends the agent of an event and its coauthors, one for each standing. The agents of children with other
 // capabilities are left out, because their own tasks count for them.
-func (t *Tallies) authors(list []*record, e *ledger.Event, r *record) []*record {
+func (t *Tallies) authors(list []*record, e *task.Event, r *record) []*record {
 	list = append(list, r)
 	if e.Coauthors == "" {
 		return list
 	}
-	covers := func(c ledger.CapabilitySpec) bool {
+	covers := func(c control.CapabilitySpec) bool {
 		return sched.Matches([]string{c.Action + ":" + c.Target}, e.Capability)
 	}
 	for id := range strings.SplitSeq(e.Coauthors, "\x00") {
@@ -94,10 +88,10 @@ func (t *Tallies) discountOwn(r *record) {
 	}
 }
 
-func (t *Tallies) loadTokens(c *ledger.Control) {
+func (t *Tallies) loadTokens(c *control.Control) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.mu.tokens = map[string]ledger.Token{}
+	t.mu.tokens = map[string]control.Token{}
 	for _, token := range c.Tokens() {
 		if spec.SubmitsAsAgent(token.Roles) {
 			t.mu.tokens[token.Name] = token
@@ -106,7 +100,7 @@ func (t *Tallies) loadTokens(c *ledger.Control) {
 }
 
 // foreignGate reports whether a refused result had to pass a gate written by an agent token that may not run r.
-func (t *Tallies) foreignGate(e *ledger.Event, r *record) bool {
+func (t *Tallies) foreignGate(e *task.Event, r *record) bool {
 	name := e.Submitter
 	if by := t.mu.agents[name]; by != nil {
 		name = cmp.Or(by.token, name)
@@ -122,16 +116,16 @@ func (t *Tallies) foreignGate(e *ledger.Event, r *record) bool {
 }
 
 // evidence returns a result of an agent as an attempt that changes no count.
-func (t *Tallies) evidence(e *ledger.Event, r *record, s *standing, kind ledger.ResultKind) attempt {
+func (t *Tallies) evidence(e *task.Event, r *record, s *standing, kind control.ResultKind) attempt {
 	if (kind.Amends() || e.Verdict != nil) && e.Millis < r.joined { // an earlier version may have given the answer
-		i := slices.IndexFunc(s.holder.Evidence, func(x ledger.Evidence) bool { // its FirstMillis may be from a faster shard
-			return x.Capability == e.Capability && slices.ContainsFunc(x.Recent, func(y ledger.RecentResult) bool { return y.Millis == e.Millis })
+		i := slices.IndexFunc(s.holder.Evidence, func(x control.Evidence) bool { // its FirstMillis may be from a faster shard
+			return x.Capability == e.Capability && slices.ContainsFunc(x.Recent, func(y control.RecentResult) bool { return y.Millis == e.Millis })
 		})
 		if i < 0 && e.Evaluation {
 			i = evaluationAt(s.holder.Evidence, e.Capability, e.Millis)
 		}
 		if i < 0 {
-			i = ledger.AuthorOf(s.holder.Evidence, e.Capability, "", ledger.RecentResult{Millis: e.Millis})
+			i = control.AuthorOf(s.holder.Evidence, e.Capability, "", control.RecentResult{Millis: e.Millis})
 		}
 		if i >= 0 {
 			s = &standing{holder: s.holder, version: s.holder.Evidence[i].Version}
@@ -139,13 +133,13 @@ func (t *Tallies) evidence(e *ledger.Event, r *record, s *standing, kind ledger.
 	}
 	kind = t.resultOf(e, r, s, kind)
 	switch {
-	case kind == ledger.ResultGood && t.startsProduction(e, s):
-		kind = ledger.ResultFirstLive
+	case kind == control.ResultGood && t.startsProduction(e, s):
+		kind = control.ResultFirstLive
 	case t.mu.format >= ledger.Format4:
-	case kind == ledger.ResultJudged:
-		kind = ledger.ResultWrong
-	case kind == ledger.ResultRejected || kind == ledger.ResultDeclined:
-		kind = ledger.ResultBad
+	case kind == control.ResultJudged:
+		kind = control.ResultWrong
+	case kind == control.ResultRejected || kind == control.ResultDeclined:
+		kind = control.ResultBad
 	}
 	kind = t.withEvaluationFlag(e, s, kind)
 	of := r.subjectOf(e.Capability, s)
@@ -156,7 +150,7 @@ func (t *Tallies) evidence(e *ledger.Event, r *record, s *standing, kind ledger.
 }
 
 // credit counts a completion or a verdict for its agent, and adds it to the evidence of the authors.
-func (t *Tallies) credit(log *shardLog, e *ledger.Event, r *record, o outcome) {
+func (t *Tallies) credit(log *shardLog, e *task.Event, r *record, o outcome) {
 	var buf [4]*record
 	for _, x := range t.authors(buf[:0], e, r) {
 		a := t.evidence(e, x, x.standing, resultKinds[o])
@@ -167,8 +161,8 @@ func (t *Tallies) credit(log *shardLog, e *ledger.Event, r *record, o outcome) {
 			log.add(a)
 		}
 		key := chargeKey{e.ID, x.standing.holder.Agent, x.standing.version}
-		if old := t.mu.charged[key]; old.Kind == ledger.ResultBad && t.mu.format >= ledger.Format4 {
-			log.add(attempt{e.Index, old.Millis, x, a.of, uncounted, ledger.ResultRetried, 1})
+		if old := t.mu.charged[key]; old.Kind == control.ResultBad && t.mu.format >= ledger.Format4 {
+			log.add(attempt{e.Index, old.Millis, x, a.of, uncounted, control.ResultRetried, 1})
 			delete(t.mu.charged, key)
 		}
 		if list := t.mu.waiting[e.ID]; list != nil {
@@ -183,12 +177,12 @@ func (t *Tallies) failureOf(task ledger.TaskID, r *record) int {
 
 // blameSteps charges a refused result to the other versions whose steps r had to replay, and reports whether there
 // are any. It is a failure and not a wrong answer, because the fault may as well be in the code after those steps.
-func (t *Tallies) blameSteps(e *ledger.Event, r *record) (found bool) {
+func (t *Tallies) blameSteps(e *task.Event, r *record) (found bool) {
 	for _, id := range e.Rejection.StepAuthors {
 		if x := t.agent(id); x != nil && !x.standing.is(r.standing) {
 			found = true
 			if t.failureOf(e.ID, x) < 0 {
-				t.mu.waiting[e.ID] = append(t.mu.waiting[e.ID], failure{x, x.standing, ledger.ResultBad, false, nil, &incident{}})
+				t.mu.waiting[e.ID] = append(t.mu.waiting[e.ID], failure{x, x.standing, control.ResultBad, false, nil, &incident{}})
 			}
 		}
 	}
@@ -196,7 +190,7 @@ func (t *Tallies) blameSteps(e *ledger.Event, r *record) (found bool) {
 }
 
 // blame records a failed attempt until its task ends.
-func (t *Tallies) blame(e *ledger.Event, r *record) {
+func (t *Tallies) blame(e *task.Event, r *record) {
 	if max(len(t.mu.waiting), len(t.mu.incidents)) >= maxWaiting {
 		clear(t.mu.waiting)
 		clear(t.mu.incidents)
@@ -204,12 +198,12 @@ func (t *Tallies) blame(e *ledger.Event, r *record) {
 	if e.Rejection != nil && t.blameSteps(e, r) {
 		return
 	}
-	kind, authors := ledger.ResultBad, []*record{r}
+	kind, authors := control.ResultBad, []*record{r}
 	switch e.Said {
-	case ledger.SaidDeclined:
-		kind = ledger.ResultDeclined
-	case ledger.SaidRejected:
-		kind, authors = ledger.ResultRejected, t.authors(nil, e, r)
+	case task.SaidDeclined:
+		kind = control.ResultDeclined
+	case task.SaidRejected:
+		kind, authors = control.ResultRejected, t.authors(nil, e, r)
 	}
 	for _, x := range authors[1:] {
 		if i := t.failureOf(e.ID, x); i >= 0 && t.mu.waiting[e.ID][i].kind == kind {
@@ -236,7 +230,7 @@ func (t *Tallies) blame(e *ledger.Event, r *record) {
 }
 
 // conclude adds the failures of a task that has ended to the evidence, except those that are not the agent's fault.
-func (t *Tallies) conclude(log *shardLog, e *ledger.Event) {
+func (t *Tallies) conclude(log *shardLog, e *task.Event) {
 	list, holders := t.mu.waiting[e.ID], 0
 	delete(t.mu.waiting, e.ID)
 	for _, f := range list {
@@ -257,10 +251,10 @@ func (t *Tallies) conclude(log *shardLog, e *ledger.Event) {
 		switch {
 		case t.mu.charged[key].N > 0, f.incident.shared && f.incident.tasks >= api.RestAfter:
 			continue
-		case f.kind == ledger.ResultBad && f.run.failing() && (certified || good >= established):
+		case f.kind == control.ResultBad && f.run.failing() && (certified || good >= established):
 			continue // the suspension deals with it
-		case f.kind == ledger.ResultDeclined && !certified && good == 0: // nothing shows that it accepts valid input
-			f.kind = ledger.ResultBad
+		case f.kind == control.ResultDeclined && !certified && good == 0: // nothing shows that it accepts valid input
+			f.kind = control.ResultBad
 		}
 		a := t.evidence(e, f.agent, f.standing, f.kind)
 		t.mu.charged[key] = a.results()

@@ -31,9 +31,11 @@
 // takes three failures in a row after a perfect record, and five after 90 % success. The agent is tried again after the
 // time that it usually takes for 32 results, and after at least a minute unless the change may be bad luck.
 //
+// The trust score is the same number that orders candidates for fleet leader and requests for reservations. Ranking
+// adds a bonus that makes up seven eighths of its distance from 1, because the score says little about one capability.
+//
 // The report rate is "(completed + failed + 1) / (completed + failed + lost + 2)", where "lost" counts leases that
-// ended without a report. It also orders candidates for fleet leader and requests for reservations. The API calls it
-// "trust" or measured_trust, although an agent that reports only failures has a high report rate.
+// ended without a report. It decides nothing. The API shows it as measured_trust, and as "trust" beside the score.
 //
 // An agent whose heartbeat says "degraded" or busy ranks below healthy agents. A stuck, offline or draining agent is
 // not recommended.
@@ -83,6 +85,19 @@
 // A better agent is healthy and covers the whole capability: code:* covers code:go, but not the reverse. It must
 // also have completed a task in the last 10 s without failing five times since, or be running a task with no
 // failure since its last success. If all capable agents fail, none backs off.
+//
+// # Attribution
+//
+// docs/reference/evidence.md says how the common outcomes count. The rarer ones count as follows:
+//
+//   - A refusal of a result with steps by another version: Bad, but not wrong, for that version; nothing for the one
+//     that replayed them.
+//   - A refusal in a task with a gate of its own, submitted by an agent token that may not run the agent: Nothing.
+//   - A task after "task retry": No second bad result, unless the nodes have restarted. A completion replaces a
+//     failure, but not a refusal.
+//   - A task that several deployments tried and none completed: Nothing.
+//   - A failure once five tasks of the fleet and action have failed in a row, at several deployments: Nothing.
+//   - A failure during a suspension of a version with a certificate or eight good results: Nothing.
 //
 // # Limits
 //

@@ -1,31 +1,29 @@
 package trust
 
-// An evaluation's cases may be chosen to fail, or to pass. Since Format6, its verdicts therefore have entries of their
-// own in the evidence. They count for ranking, and can refute a certificate. They never count towards a trust score,
-// a minimum of evidence or a suspension, so an evaluation cannot change which fleets a version may work for.
-
 import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 // withoutEvaluations returns the entries of live work. It does not modify list.
-func withoutEvaluations(list []ledger.Evidence) []ledger.Evidence {
-	if !slices.ContainsFunc(list, ledger.Evidence.OfEvaluations) {
+func withoutEvaluations(list []control.Evidence) []control.Evidence {
+	if !slices.ContainsFunc(list, control.Evidence.OfEvaluations) {
 		return list
 	}
-	return slices.DeleteFunc(slices.Clone(list), ledger.Evidence.OfEvaluations)
+	return slices.DeleteFunc(slices.Clone(list), control.Evidence.OfEvaluations)
 }
 
 // mergeEvaluations returns one entry for each capability and version. It does not modify list.
-func mergeEvaluations(list []ledger.Evidence, now int64) []ledger.Evidence {
+func mergeEvaluations(list []control.Evidence, now int64) []control.Evidence {
 	merged := withoutEvaluations(list)
 	for _, e := range list {
 		if !e.OfEvaluations() {
 			continue
 		}
-		i := slices.IndexFunc(merged, func(x ledger.Evidence) bool { return x.Capability == e.Capability && x.Version == e.Version })
+		i := slices.IndexFunc(merged, func(x control.Evidence) bool { return x.Capability == e.Capability && x.Version == e.Version })
 		if i < 0 {
 			merged = append(merged, e)
 			continue
@@ -42,7 +40,7 @@ func mergeEvaluations(list []ledger.Evidence, now int64) []ledger.Evidence {
 }
 
 // evaluationAt returns the entry of the version that was last evaluated for a capability by a time, or -1.
-func evaluationAt(list []ledger.Evidence, capability string, millis int64) int {
+func evaluationAt(list []control.Evidence, capability string, millis int64) int {
 	for i, e := range slices.Backward(list) {
 		if e.OfEvaluations() && e.Capability == capability && e.FirstMillis <= millis {
 			return i
@@ -52,17 +50,17 @@ func evaluationAt(list []ledger.Evidence, capability string, millis int64) int {
 }
 
 // withEvaluationFlag returns the kind under which an event's result is stored.
-func (t *Tallies) withEvaluationFlag(e *ledger.Event, s *standing, kind ledger.ResultKind) ledger.ResultKind {
+func (t *Tallies) withEvaluationFlag(e *task.Event, s *standing, kind control.ResultKind) control.ResultKind {
 	if !e.Evaluation || kind == noResult || t.mu.format < ledger.Format6 {
 		return kind
 	}
-	apart := func(x ledger.Evidence) bool {
+	apart := func(x control.Evidence) bool {
 		return x.OfEvaluations() && x.Capability == e.Capability && x.Version == s.version
 	}
 	if kind.Amends() && !slices.ContainsFunc(s.holder.Evidence, apart) { // the verdict is from before Format6
 		return kind
 	}
-	return kind | ledger.ResultInEvaluation
+	return kind | control.ResultInEvaluation
 }
 
 // live returns the record without evaluations.

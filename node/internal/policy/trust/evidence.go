@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"math"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -29,14 +29,14 @@ func (r *record) subjectOf(capability string, s *standing) *subject {
 }
 
 // noResult is the kind of an attempt that is counted but is no evidence.
-const noResult ledger.ResultKind = 255
+const noResult control.ResultKind = 255
 
 // resultKinds has the evidence that each outcome is at once.
-var resultKinds = [...]ledger.ResultKind{completed: ledger.ResultGood, failed: noResult, lost: noResult, passed: noResult, refused: noResult,
-	wrong: ledger.ResultJudged, correctWithdrawn: ledger.ResultCorrectWithdrawn, wrongWithdrawn: ledger.ResultWrongWithdrawn, uncounted: noResult}
+var resultKinds = [...]control.ResultKind{completed: control.ResultGood, failed: noResult, lost: noResult, passed: noResult, refused: noResult,
+	wrong: control.ResultJudged, correctWithdrawn: control.ResultCorrectWithdrawn, wrongWithdrawn: control.ResultWrongWithdrawn, uncounted: noResult}
 
-func (a *attempt) results() ledger.Results {
-	return ledger.Results{Kind: a.kind, Millis: a.millis, N: a.n}
+func (a *attempt) results() control.Results {
+	return control.Results{Kind: a.kind, Millis: a.millis, N: a.n}
 }
 
 // weigh adds a pending attempt to its holder's evidence, as the control shard will.
@@ -46,18 +46,18 @@ func (a *attempt) weigh() {
 	}
 	r := a.of.holder
 	if !r.modified {
-		r.Evidence, r.modified = ledger.CloneEvidence(r.Evidence), true
+		r.Evidence, r.modified = control.CloneEvidence(r.Evidence), true
 	}
-	r.Evidence = ledger.AddResults(r.Evidence, a.of.capability, a.of.version, a.results())
+	r.Evidence = control.AddResults(r.Evidence, a.of.capability, a.of.version, a.results())
 	r.changes++
 }
 
 // reset replaces the agent's counts and evidence with a stored tally, and reports whether they may differ.
-func (r *record) reset(stored *ledger.Tally) bool {
+func (r *record) reset(stored *control.Tally) bool {
 	if stored == r.stored && !r.modified {
 		return false
 	}
-	r.Tally, r.stored, r.modified = ledger.Tally{Agent: r.Agent}, stored, false
+	r.Tally, r.stored, r.modified = control.Tally{Agent: r.Agent}, stored, false
 	r.changes++
 	if stored != nil {
 		r.Counts, r.Evidence = stored.Counts, stored.Evidence
@@ -67,7 +67,7 @@ func (r *record) reset(stored *ledger.Tally) bool {
 
 // resultLogs groups a batch of attempts by agent and subject.
 type resultLogs struct {
-	list []ledger.ResultLog
+	list []control.ResultLog
 	at   map[resultKey]int
 }
 
@@ -84,15 +84,15 @@ func (l *resultLogs) add(a *attempt, holder *record) {
 	i, ok := l.at[key]
 	if !ok {
 		i, l.at[key] = len(l.list), len(l.list)
-		l.list = append(l.list, ledger.ResultLog{Agent: holder.Agent, Capability: key.capability, Version: key.version})
+		l.list = append(l.list, control.ResultLog{Agent: holder.Agent, Capability: key.capability, Version: key.version})
 	}
 	l.list[i].Results = append(l.list[i].Results, a.results())
 }
 
 // compact merges runs of old results, because only the latest ones keep their times.
-func compact(list []ledger.Results) []ledger.Results {
+func compact(list []control.Results) []control.Results {
 	old := len(list)
-	for recent := 0; old > 0 && recent < ledger.MaxRecentResults; old-- {
+	for recent := 0; old > 0 && recent < control.MaxRecentResults; old-- {
 		if !list[old-1].Kind.Amends() {
 			recent++
 		}
@@ -109,11 +109,11 @@ func compact(list []ledger.Results) []ledger.Results {
 }
 
 // finish returns the logs in the form of a command.
-func (l *resultLogs) finish() []ledger.ResultLog {
+func (l *resultLogs) finish() []control.ResultLog {
 	for i := range l.list {
 		l.list[i].Results = compact(l.list[i].Results)
 	}
-	sorting.Stable(l.list, func(a, b ledger.ResultLog) int { return cmp.Compare(a.Agent, b.Agent) })
+	sorting.Stable(l.list, func(a, b control.ResultLog) int { return cmp.Compare(a.Agent, b.Agent) })
 	return l.list
 }
 
@@ -135,14 +135,14 @@ func (t *Tallies) Standing(agent string, now int64) (Tally, *Record) {
 }
 
 // evidenceOf returns a faded copy of the evidence of an agent's holder, and the agent's last version.
-func (t *Tallies) evidenceOf(agent string, now int64) (list []ledger.Evidence, version string) {
+func (t *Tallies) evidenceOf(agent string, now int64) (list []control.Evidence, version string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.mu.agents[agent] == nil && t.mu.departed[agent] == nil {
 		return nil, ""
 	}
 	if r := t.agent(agent); r != nil {
-		list, version = ledger.CloneEvidence(r.standing.holder.Evidence), r.standing.version
+		list, version = control.CloneEvidence(r.standing.holder.Evidence), r.standing.version
 	}
 	for i := range list {
 		list[i] = list[i].At(now)

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"path/filepath"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/files"
 )
 
@@ -40,11 +40,11 @@ type savedAttempt struct {
 	Outcome outcome `json:"o"`
 	N       uint32  `json:"n"`
 
-	Millis     int64             `json:"t,omitempty"`
-	Capability string            `json:"c,omitempty"`
-	Version    string            `json:"v,omitempty"`
-	Holder     string            `json:"h,omitempty"` // empty in the files of earlier releases, which have no Kind
-	Kind       ledger.ResultKind `json:"k,omitempty"`
+	Millis     int64              `json:"t,omitempty"`
+	Capability string             `json:"c,omitempty"`
+	Version    string             `json:"v,omitempty"`
+	Holder     string             `json:"h,omitempty"` // empty in the files of earlier releases, which have no Kind
+	Kind       control.ResultKind `json:"k,omitempty"`
 }
 
 type savedDay struct {
@@ -87,8 +87,8 @@ func (t *Tallies) resume(k *savedCounts, days []savedDay, now int64) {
 	}
 	for agent, x := range k.Agents {
 		if r := t.recordOf(agent); r != nil {
-			r.Counts = ledger.Counts{Completed: x.Completed, Failed: x.Failed, Lost: x.Lost, Passed: x.Passed, Refused: x.Refused}
-			r.Evidence, r.modified = ledger.CountedEvidence(r.Counts, now), true
+			r.Counts = control.Counts{Completed: x.Completed, Failed: x.Failed, Lost: x.Lost, Passed: x.Passed, Refused: x.Refused}
+			r.Evidence, r.modified = control.CountedEvidence(r.Counts, now), true
 			r.UpMillis, r.WatchedMillis = int64(x.Up*1000), int64(x.Watched*1000)
 		}
 	}
@@ -98,15 +98,15 @@ func (t *Tallies) resume(k *savedCounts, days []savedDay, now int64) {
 			continue
 		}
 		if a.Holder == "" && a.Outcome <= wrong {
-			a.Kind = [...]ledger.ResultKind{ledger.ResultGood, ledger.ResultBad, ledger.ResultBad, noResult, noResult, ledger.ResultWrong}[a.Outcome]
+			a.Kind = [...]control.ResultKind{control.ResultGood, control.ResultBad, control.ResultBad, noResult, noResult, control.ResultWrong}[a.Outcome]
 		}
-		of := &subject{cmp.Or(a.Capability, ledger.AnyCapability), &standing{holder: holder, version: a.Version}, ""}
+		of := &subject{cmp.Or(a.Capability, control.AnyCapability), &standing{holder: holder, version: a.Version}, ""}
 		t.shard(a.Shard).add(attempt{a.Index, a.Millis, r, of, a.Outcome, a.Kind, a.N})
 	}
-	for _, d := range days[max(0, len(days)-ledger.MaxScoreDays):] {
+	for _, d := range days[max(0, len(days)-control.MaxScoreDays):] {
 		for agent, score := range d.Scores {
 			if r := t.mu.agents[agent]; r != nil {
-				r.Days = append(r.Days, ledger.DayScore{Day: d.Day, Score: score})
+				r.Days = append(r.Days, control.DayScore{Day: d.Day, Score: score})
 			}
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -24,20 +24,20 @@ func (s *Service) endDay() {
 	if today <= s.day || !s.isReplicated() {
 		return
 	}
-	var changed []ledger.Tally
-	s.r.Control.View(func(c *ledger.Control) {
+	var changed []control.Tally
+	s.r.Control.View(func(c *control.Control) {
 		scorer := s.Scorer(c)
-		c.EachAgent(func(_ int, a *ledger.Agent) {
-			d := ledger.DayScore{Day: today - 1, Score: uint32(math.Round(1000 * scorer.inputs(a.ID).score()))}
+		c.EachAgent(func(_ int, a *control.Agent) {
+			d := control.DayScore{Day: today - 1, Score: uint32(math.Round(1000 * scorer.inputs(a.ID).score()))}
 			m, _ := c.Tally(a.ID, 0)
 			last := len(m.Days) - 1
 			if last < 0 && dayOf(a.RegisteredMillis) < today || last >= 0 && m.Days[last].Score != d.Score {
-				changed = append(changed, ledger.Tally{Agent: a.ID, Days: []ledger.DayScore{d}})
+				changed = append(changed, control.Tally{Agent: a.ID, Days: []control.DayScore{d}})
 			}
 		})
 	})
 	for part := range slices.Chunk(changed, maxBatchAgents) {
-		if !s.do(s.r.Ctx, &ledger.ScoresPut{Tallies: part}) {
+		if !s.do(s.r.Ctx, &control.ScoresPut{Tallies: part}) {
 			return
 		}
 	}
@@ -47,14 +47,14 @@ func (s *Service) endDay() {
 // History returns an agent's daily scores, ending with its current score.
 func (s *Service) History(agent string, current float64) api.TrustHistory {
 	now := s.r.LedgerMillis()
-	var stored []ledger.DayScore
-	s.r.Control.View(func(c *ledger.Control) { stored = s.measurements(c, agent, now).Days })
+	var stored []control.DayScore
+	s.r.Control.View(func(c *control.Control) { stored = s.measurements(c, agent, now).Days })
 	return api.TrustHistory{AgentID: agent, Days: daysOf(stored, dayOf(now), current)}
 }
 
-// daysOf returns the scores of today and of up to ledger.MaxScoreDays past days. A day without a stored score
+// daysOf returns the scores of today and of up to control.MaxScoreDays past days. A day without a stored score
 // gets the score of the day before.
-func daysOf(stored []ledger.DayScore, today uint32, current float64) (days []api.TrustDay) {
+func daysOf(stored []control.DayScore, today uint32, current float64) (days []api.TrustDay) {
 	add := func(day uint32, score float64) {
 		days = append(days, api.TrustDay{Date: spec.TimeOf(int64(day) * dayMillis).Format(time.DateOnly), Score: score})
 	}
@@ -63,7 +63,7 @@ func daysOf(stored []ledger.DayScore, today uint32, current float64) (days []api
 		if i+1 < len(stored) {
 			end = min(end, stored[i+1].Day)
 		}
-		for day := max(d.Day, today-ledger.MaxScoreDays); day < end; day++ {
+		for day := max(d.Day, today-control.MaxScoreDays); day < end; day++ {
 			add(day, float64(d.Score)/1000)
 		}
 	}

@@ -1,17 +1,11 @@
 package trust
 
-// An agent that has lost its autonomy gets no tasks with which to regain it. After a pause, and for as long as its tasks
-// then succeed, it is therefore judged by its record as it stood before any of its latest results. Invariants:
-//
-//   - Trials follow from the evidence and the certificate, so all nodes agree on them, also after a restart.
-//   - A certified version is judged by its answers alone. Any other gets trials only for a tier that it has held.
-//   - A wrong answer counts permanently once it is no longer among the latest results.
-
 import (
 	"math"
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 )
 
 // trialRecords returns the records by which an agent may qualify for trial tasks of a capability, or nil if no trial
@@ -45,14 +39,14 @@ func (t *Tallies) trialRecords(agent, capability string, now int64) []Weights {
 	}
 	succeeded := false
 	for _, x := range slices.Backward(byTime(a.recent)) {
-		pauses := x.Kind == ledger.ResultRejected || x.Kind == ledger.ResultBad && !succeeded
+		pauses := x.Kind == control.ResultRejected || x.Kind == control.ResultBad && !succeeded
 		switch {
 		case pauses && now < x.Millis+longestPauseMillis:
 			t.mu.paused[agent] = true
 			return nil
-		case x.Kind == ledger.ResultGood:
+		case x.Kind == control.ResultGood:
 			a.Good, succeeded = max(0, a.Good-1), true
-		case x.Kind == ledger.ResultRejected, x.Kind == ledger.ResultBad && !certified:
+		case x.Kind == control.ResultRejected, x.Kind == control.ResultBad && !certified:
 			a.Bad = max(0, a.Bad-1)
 			if certified || a.Good >= established {
 				records = append(records, a.Weights)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/sorting"
 )
 
@@ -18,20 +18,20 @@ func (w Weights) Total() float64 { return w.Good + w.Bad }
 
 func (w Weights) plus(x Weights) Weights { return Weights{w.Good + x.Good, w.Bad + x.Bad} }
 
-func weightsOf(e *ledger.Evidence) Weights { return Weights{count(e.Good), count(e.Bad)} }
+func weightsOf(e *control.Evidence) Weights { return Weights{count(e.Good), count(e.Bad)} }
 
 // count returns a stored weight as a number of results.
-func count(weight uint64) float64 { return float64(weight) / ledger.ResultWeight }
+func count(weight uint64) float64 { return float64(weight) / control.ResultWeight }
 
 // faultsOf is weightsOf without the refused inputs.
-func faultsOf(e *ledger.Evidence) Weights {
+func faultsOf(e *control.Evidence) Weights {
 	return Weights{count(e.Good), count(e.Bad - min(e.Bad, e.Declined))}
 }
 
 // byTime sorts results in place, and returns the latest.
-func byTime(list []ledger.RecentResult) []ledger.RecentResult {
-	sorting.Stable(list, func(x, y ledger.RecentResult) int { return cmp.Compare(x.Millis, y.Millis) })
-	return list[max(0, len(list)-ledger.MaxRecentResults):]
+func byTime(list []control.RecentResult) []control.RecentResult {
+	sorting.Stable(list, func(x, y control.RecentResult) int { return cmp.Compare(x.Millis, y.Millis) })
+	return list[max(0, len(list)-control.MaxRecentResults):]
 }
 
 // Record is an immutable view of an agent's evidence at one time. A nil Record has no evidence.
@@ -60,15 +60,15 @@ const (
 	fewResults       = 3 // with a mean number of results below this
 )
 
-func newRecord(list []ledger.Evidence, version string, now int64) *Record {
+func newRecord(list []control.Evidence, version string, now int64) *Record {
 	r := summarize(mergeEvaluations(list, now), version, now)
-	if slices.ContainsFunc(list, ledger.Evidence.OfEvaluations) {
+	if slices.ContainsFunc(list, control.Evidence.OfEvaluations) {
 		r.production = summarize(withoutEvaluations(list), version, now)
 	}
 	return r
 }
 
-func summarize(list []ledger.Evidence, version string, now int64) *Record {
+func summarize(list []control.Evidence, version string, now int64) *Record {
 	r := &Record{until: now + recordFreshMillis, current: make(map[string]series, len(list))}
 	type action struct {
 		Weights
@@ -81,8 +81,8 @@ func summarize(list []ledger.Evidence, version string, now int64) *Record {
 		e := list[i].At(now)
 		w := weightsOf(&e)
 		r.Weights = r.plus(faultsOf(&e))
-		if e.Version != version || e.Capability == ledger.AnyCapability {
-			if e.Capability == ledger.AnyCapability {
+		if e.Version != version || e.Capability == control.AnyCapability {
+			if e.Capability == control.AnyCapability {
 				r.earlier = r.earlier.plus(faultsOf(&e))
 			}
 			continue
@@ -105,7 +105,7 @@ func summarize(list []ledger.Evidence, version string, now int64) *Record {
 	}
 	for name, a := range actions {
 		if a.pooled || len(a.entries) >= scatteredTargets && a.Total() < fewResults*float64(len(a.entries)) {
-			var recent []ledger.RecentResult
+			var recent []control.RecentResult
 			for _, i := range a.entries {
 				recent = append(recent, list[i].Recent...)
 			}
@@ -134,7 +134,7 @@ const (
 	minProbationMillis = 60_000
 )
 
-func seriesOf(all Weights, recent []ledger.RecentResult, now int64) series {
+func seriesOf(all Weights, recent []control.RecentResult, now int64) series {
 	s, most := series{all: all, ranked: all}, float64(changeThreshold)
 	if all.Bad < changeFailures || len(recent) < changeFailures {
 		return s
@@ -147,7 +147,7 @@ func seriesOf(all Weights, recent []ledger.RecentResult, now int64) series {
 	}
 	var run, worst Weights
 	for _, x := range slices.Backward(recent) {
-		if x.Kind == ledger.ResultGood {
+		if x.Kind == control.ResultGood {
 			run.Good++
 			continue
 		}
@@ -163,7 +163,7 @@ func seriesOf(all Weights, recent []ledger.RecentResult, now int64) series {
 	switch {
 	case most >= certainChange:
 		s.ranked, s.until = worst, end
-	case most > changeThreshold && recent[len(recent)-1].Kind != ledger.ResultGood && now <= last+probation:
+	case most > changeThreshold && recent[len(recent)-1].Kind != control.ResultGood && now <= last+probation:
 		s.ranked, s.until = worst, last+probation+1
 	}
 	return s
@@ -242,7 +242,7 @@ func (r *Record) seriesFor(capability string, pool bool) series {
 // Proof is a version's case for autonomy.
 type Proof struct {
 	Weights
-	recent []ledger.RecentResult
+	recent []control.RecentResult
 }
 
 // Results returns the number of results.
@@ -257,9 +257,9 @@ func (p Proof) peak(results int) Weights {
 	best, w := p.Weights, p.Weights
 	for _, x := range slices.Backward(p.recent) {
 		switch x.Kind {
-		case ledger.ResultGood:
+		case control.ResultGood:
 			w.Good--
-		case ledger.ResultBad:
+		case control.ResultBad:
 			w.Bad = max(0, w.Bad-1)
 		}
 		if w.Results() >= results && w.Rate() > best.Rate() {

@@ -3,9 +3,11 @@ package trust
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -25,6 +27,8 @@ type Service struct {
 	r       *route.Router
 	started int64 // when the service started, in ledger time
 
+	pitfalls atomic.Pointer[pitfallCounts]
+
 	// Owned by the loop.
 	day      uint32            // the current day, whose scores are not stored yet
 	verified map[uint32]bool   // shards checked by rewind
@@ -36,18 +40,18 @@ func New(r *route.Router) *Service {
 	s := &Service{Tallies: NewTallies(r.NowMillis), r: r, started: r.LedgerMillis(), verified: map[uint32]bool{}, terms: map[uint32]uint64{}}
 	s.mu.since, s.day = s.started, dayOf(s.started)
 	s.readFiles()
-	r.Control.Watch(ledger.TableFormat, func() { // also runs when the replica is loaded
-		r.Control.View(func(c *ledger.Control) { c.EachAgent(func(_ int, a *ledger.Agent) { s.register(c, a) }) })
+	r.Control.Watch(control.TableFormat, func() { // also runs when the replica is loaded
+		r.Control.View(func(c *control.Control) { c.EachAgent(func(_ int, a *control.Agent) { s.register(c, a) }) })
 	})
-	r.Control.Watch(ledger.TableTokens, func() { r.Control.View(s.loadTokens) })
-	r.Control.Watch(ledger.TableTallyLog, func() {
+	r.Control.Watch(control.TableTokens, func() { r.Control.View(s.loadTokens) })
+	r.Control.Watch(control.TableTallyLog, func() {
 		var changed []string
-		r.Control.View(func(c *ledger.Control) { changed = s.load(c) })
+		r.Control.View(func(c *control.Control) { changed = s.load(c) })
 		for _, agent := range changed {
 			s.Changed(agent, true)
 		}
 	})
-	r.Control.Watch(ledger.TableFormat, s.requestBatch) // a format upgrade starts the import of this node's counts
+	r.Control.Watch(control.TableFormat, s.requestBatch) // a format upgrade starts the import of this node's counts
 	route.Handle(r, route.MethodPendingAttempts, s.pendingHere)
 	return s
 }
@@ -93,7 +97,7 @@ func (s *Service) loop() {
 
 // Deregistered deletes the counts of an agent that an older format has not replicated. Others outlive the registration.
 func (s *Service) Deregistered(agent string) {
-	s.r.Control.View(func(c *ledger.Control) {
+	s.r.Control.View(func(c *control.Control) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if !s.mu.replicated && c.Format() < ledger.Format4 && c.NowMillis() >= s.started { // otherwise the file is newer than this replayed entry
@@ -167,7 +171,7 @@ func (s *Service) rewind(shard uint32) {
 	ctx, cancel := s.r.WithCallTimeout(s.r.Ctx)
 	defer cancel()
 	end, err := s.r.Store.ReadIndex(ctx, shard)
-	s.verified[shard] = err == nil && (end >= upto || s.do(ctx, &ledger.TalliesAdd{Shard: shard, From: upto, To: end}))
+	s.verified[shard] = err == nil && (end >= upto || s.do(ctx, &control.TalliesAdd{Shard: shard, From: upto, To: end}))
 }
 
 // importOwn replicates the counts that this node collected before format 3, unless another node has
@@ -185,7 +189,7 @@ func (s *Service) importOwn(ctx context.Context) {
 		if k == len(all) {
 			break
 		}
-		if !s.do(ctx, &ledger.TalliesImport{Tallies: all[:k]}) {
+		if !s.do(ctx, &control.TalliesImport{Tallies: all[:k]}) {
 			return
 		}
 		all = all[k:]
@@ -195,15 +199,15 @@ func (s *Service) importOwn(ctx context.Context) {
 }
 
 // snapshot returns the node's own tallies and the command that completes their import.
-func (t *Tallies) snapshot(shards uint32) (all []ledger.Tally, last *ledger.TalliesImport) {
+func (t *Tallies) snapshot(shards uint32) (all []control.Tally, last *control.TalliesImport) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	last = &ledger.TalliesImport{SinceMillis: t.mu.since, Upto: make([]uint64, shards)}
+	last = &control.TalliesImport{SinceMillis: t.mu.since, Upto: make([]uint64, shards)}
 	onlyPending := t.mu.format >= ledger.Format4
 	for _, r := range t.mu.agents {
-		onlyPending = onlyPending && r.Counts == ledger.Counts{} && r.WatchedMillis == 0 && r.Days == nil
+		onlyPending = onlyPending && r.Counts == control.Counts{} && r.WatchedMillis == 0 && r.Days == nil
 		all = append(all, r.Tally)
-		all[len(all)-1].Counts, all[len(all)-1].Evidence = r.counts(), ledger.CloneEvidence(r.Evidence)
+		all[len(all)-1].Counts, all[len(all)-1].Evidence = r.counts(), control.CloneEvidence(r.Evidence)
 	}
 	if onlyPending { // as in a new cluster. Unlike an import, batches keep deployments and kinds of results
 		return nil, last

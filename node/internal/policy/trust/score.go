@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"math"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -42,6 +42,9 @@ type inputs struct {
 	replica         bool     // of a deployment, whose score must not depend on the age of one process
 }
 
+// SeedScore is the trust score of a new agent.
+const SeedScore = seedScore
+
 func (s inputs) weights() Weights {
 	if s.results != nil {
 		return *s.results
@@ -65,7 +68,8 @@ func (s inputs) success() float64 {
 // score returns the trust score. The other components cannot make up for failures: the score of an agent that has
 // any is at most its success rate.
 func (s inputs) score() float64 {
-	x := score(s.parts())
+	parts := s.components()
+	x := score(parts[:])
 	if w := s.weights(); w.Bad > 0 {
 		x = min(x, math.Round(1000*max(s.success(), w.Good/w.Total()))/1000)
 	}
@@ -73,7 +77,13 @@ func (s inputs) score() float64 {
 }
 
 func (s inputs) parts() []api.TrustPart {
-	parts := []api.TrustPart{
+	parts := s.components()
+	return parts[:]
+}
+
+// components returns an array, so that scoring every agent for a ranking allocates little.
+func (s inputs) components() [5]api.TrustPart {
+	parts := [...]api.TrustPart{
 		{Name: "success_rate", Weight: weightSuccess, Measured: true, Value: s.success()},
 		{Name: "pitfalls", Weight: weightPitfalls},
 		{Name: "skills", Weight: weightSkills},
@@ -85,7 +95,7 @@ func (s inputs) parts() []api.TrustPart {
 	}
 	// An agent may have no pitfalls to report, so this component counts only if it raises the
 	// score.
-	if parts[1].Value = min(float64(s.pitfalls)/enoughPitfalls, 1); parts[1].Value > score(parts) {
+	if parts[1].Value = min(float64(s.pitfalls)/enoughPitfalls, 1); parts[1].Value > score(parts[:]) {
 		parts[1].Measured = true
 	}
 	return parts
@@ -145,7 +155,7 @@ func InTier(tier string, a *api.Agent) bool {
 }
 
 // hear adds peer ratings to s. It returns the agent's own claims, which do not affect the score.
-func (s *inputs) hear(opinions []ledger.Opinion) (claims json.RawMessage) {
+func (s *inputs) hear(opinions []control.Opinion) (claims json.RawMessage) {
 	for _, o := range opinions {
 		if o.Rating > 0 {
 			s.ratings += float64(o.Rating) / 100
@@ -160,18 +170,54 @@ func (s *inputs) hear(opinions []ledger.Opinion) (claims json.RawMessage) {
 // Scorer computes trust scores from one consistent view of the control shard.
 type Scorer struct {
 	tallies  *Tallies
-	c        *ledger.Control
+	c        *control.Control
 	now      int64
 	pitfalls map[string]int // number of pitfalls that each agent was the first to report
 }
 
 // Scorer returns a Scorer that is valid while the caller may read c.
-func (s *Service) Scorer(c *ledger.Control) *Scorer {
-	x := &Scorer{s.Tallies, c, s.r.LedgerMillis(), map[string]int{}}
+func (s *Service) Scorer(c *control.Control) *Scorer {
+	return &Scorer{s.Tallies, c, s.r.LedgerMillis(), countPitfalls(c)}
+}
+
+func countPitfalls(c *control.Control) map[string]int {
+	counts := map[string]int{}
 	for _, p := range c.Pitfalls() {
-		x.pitfalls[p.By]++
+		counts[p.By]++
 	}
-	return x
+	return counts
+}
+
+// pitfallCounts is a cached result of countPitfalls.
+type pitfallCounts struct {
+	at     int64 // ledger time
+	counts map[string]int
+}
+
+const pitfallCountsMillis = 1000
+
+// Score returns an agent's trust score for elections, reservations and ranking. They ask often, so a new pitfall
+// counts only after pitfallCountsMillis.
+func (s *Service) Score(agent string) (score float64) {
+	now := s.r.LedgerMillis()
+	s.r.Control.View(func(c *control.Control) {
+		cached := s.pitfalls.Load()
+		if cached == nil || now < cached.at || now-cached.at >= pitfallCountsMillis {
+			cached = &pitfallCounts{now, countPitfalls(c)}
+			s.pitfalls.Store(cached)
+		}
+		x := Scorer{s.Tallies, c, now, cached.counts}
+		score = x.Score(agent)
+	})
+	return score
+}
+
+// Score returns an agent's trust score. A nil Scorer returns that of a new agent.
+func (x *Scorer) Score(agent string) float64 {
+	if x == nil {
+		return seedScore
+	}
+	return x.inputs(agent).score()
 }
 
 func seconds(millis int64) float64 { return float64(millis / 1000) }
@@ -201,7 +247,7 @@ func (s *Service) PeakScore(agent string) (score float64) {
 		}
 	}
 	p.recent = byTime(p.recent)
-	s.r.Control.View(func(c *ledger.Control) {
+	s.r.Control.View(func(c *control.Control) {
 		if in := s.Scorer(c).inputs(agent); in.results != nil {
 			*in.results = p.peak(established)
 			score = in.score()
@@ -226,7 +272,7 @@ func (x *Scorer) InTier(tier, agent string) bool { return x.inputs(agent).inTier
 
 // Rate sets the uptime and the trust score of each agent in list. The agents' attempt counts must already be set.
 func (s *Service) Rate(list []api.Agent) {
-	s.r.Control.View(func(c *ledger.Control) {
+	s.r.Control.View(func(c *control.Control) {
 		x := s.Scorer(c)
 		for i := range list {
 			a := &list[i]
@@ -243,7 +289,7 @@ func TallyOf(a *api.Agent) Tally { return Tally{a.Completed, a.Failed, a.Lost} }
 // Judge computes agents' trust from the measurements in list and the peer ratings.
 func (s *Service) Judge(list []api.Agent) []api.Trust {
 	out := make([]api.Trust, len(list))
-	s.r.Control.View(func(c *ledger.Control) {
+	s.r.Control.View(func(c *control.Control) {
 		x := s.Scorer(c)
 		for i := range list {
 			a := &list[i]

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"maps"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 )
 
 // runMemoryMillis is how long a version without agents keeps its run of failures.
@@ -15,11 +15,11 @@ type standing struct {
 	holder    *record // has the evidence of all its versions
 	version   string
 	members   map[*record]bool
-	certified []ledger.TestResult // of its valid certificate
-	run       *run                // nil after a success
+	certified []control.TestResult // of its valid certificate
+	run       *run                 // nil after a success
 
-	tested   []ledger.TestResult // like certified, but also after a revocation
-	testedAt int64               // when that certificate was issued, in ledger time
+	tested   []control.TestResult // like certified, but also after a revocation
+	testedAt int64                // when that certificate was issued, in ledger time
 
 	view    *Record  // cached
 	changes uint64   // of the holder when the view was computed
@@ -43,7 +43,7 @@ func (s *standing) record(now int64) *Record {
 }
 
 // join makes an agent a member of the standing that m names. Call with the lock held.
-func (t *Tallies) join(r *record, m ledger.Membership) {
+func (t *Tallies) join(r *record, m control.Membership) {
 	holder := r
 	if m.Deployment != "" {
 		holder = cmp.Or(t.recordOf(m.Deployment), r)
@@ -65,7 +65,7 @@ func (t *Tallies) join(r *record, m ledger.Membership) {
 }
 
 // register reads a registered agent's membership and certificate. A returning agent gets its stored tally back.
-func (t *Tallies) register(c *ledger.Control, a *ledger.Agent) {
+func (t *Tallies) register(c *control.Control, a *control.Agent) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.recordOf(a.ID)
@@ -76,7 +76,7 @@ func (t *Tallies) register(c *ledger.Control, a *ledger.Agent) {
 	if r.standing.version != a.Version {
 		r.joined = a.RegisteredMillis
 	}
-	late := r.standing.version == "" && r.pending != ledger.Counts{}
+	late := r.standing.version == "" && r.pending != control.Counts{}
 	t.join(r, a.Membership)
 	if late {
 		t.discountOwn(r)
@@ -98,7 +98,7 @@ func (t *Tallies) register(c *ledger.Control, a *ledger.Agent) {
 // Registered must be called after an agent has registered, or its manifest or certificate has changed.
 func (s *Service) Registered(agent string) {
 	s.Refresh(agent)
-	s.r.Control.View(func(c *ledger.Control) {
+	s.r.Control.View(func(c *control.Control) {
 		if a, ok := c.Agent(agent); ok {
 			s.register(c, &a)
 		}
@@ -111,9 +111,9 @@ func (r *record) prune(now int64) bool {
 		return len(s.members) == 0 && (s.run == nil || now-s.run.at > runMemoryMillis)
 	})
 	switch {
-	case r.pending != ledger.Counts{}:
+	case r.pending != control.Counts{}:
 		return false
-	case ledger.IsDeployment(r.Agent):
+	case control.IsDeployment(r.Agent):
 		return len(r.standings) == 1 // only the one that every record starts with
 	case r.stored == nil:
 		return r.standing.version == "" // the name of an action's performer

@@ -1,13 +1,5 @@
 package trust
 
-// A broken agent is always free, so it would quickly use up the attempts of every queued task. But an agent whose
-// provider is down, or that gets a run of bad tasks, looks the same. Either is therefore only suspended: it gets no
-// task that a substitute can take or that has a requirement, except for one trial task after each pause. Invariants:
-//
-//   - A suspension follows from the latest results alone, so successful trials end it without an administrator.
-//   - It covers the replicas and restarts of a version, except a replica whose own last task succeeded.
-//   - Work without a requirement never waits for it unless a substitute exists.
-
 import (
 	"cmp"
 	"fmt"
@@ -16,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/sched"
@@ -34,7 +27,7 @@ const (
 type failedTask struct {
 	id         ledger.TaskID
 	capability string // empty until the log confirms the failure
-	kind       ledger.ResultKind
+	kind       control.ResultKind
 }
 
 // run holds the distinct tasks that failed since the last success. A nil run is empty.
@@ -54,14 +47,14 @@ func (u *run) long() bool { return u.failing() || u != nil && len(u.tasks) == ma
 func (u *run) with(task failedTask, why string, now int64) *run {
 	u = cmp.Or(u, &run{})
 	u.lastError, u.at = cmp.Or(why, u.lastError), now
-	u.rejected = u.rejected || task.kind == ledger.ResultRejected
+	u.rejected = u.rejected || task.kind == control.ResultRejected
 	if i := slices.IndexFunc(u.tasks, func(x failedTask) bool { return x.id == task.id }); i >= 0 {
 		u.tasks[i].capability = cmp.Or(task.capability, u.tasks[i].capability)
 		return u
 	}
 	u.tasks = append(u.tasks[max(0, len(u.tasks)+1-maxRun):], task)
 	u.length++
-	if task.kind != ledger.ResultDeclined {
+	if task.kind != control.ResultDeclined {
 		u.failures++
 	}
 	return u
@@ -73,7 +66,7 @@ func (u *run) excuse(id ledger.TaskID) *run {
 		return nil
 	}
 	if i := slices.IndexFunc(u.tasks, func(x failedTask) bool { return x.id == id && x.capability == "" }); i >= 0 {
-		if u.tasks[i].kind != ledger.ResultDeclined {
+		if u.tasks[i].kind != control.ResultDeclined {
 			u.failures--
 		}
 		u.tasks = slices.Delete(u.tasks, i, i+1)
@@ -113,9 +106,9 @@ func (t *Tallies) Reported(agent string, list []api.Settlement) {
 				r.run, r.standing.run = nil, nil
 			}
 		case s.Verdict == api.VerdictFail || s.Verdict == api.VerdictUnknown:
-			kind := ledger.ResultBad
+			kind := control.ResultBad
 			if s.NoRetry {
-				kind = ledger.ResultDeclined
+				kind = control.ResultDeclined
 			}
 			if id, err := ledger.ParseTaskID(s.TaskID); err == nil && t.failureOf(id, r) < 0 {
 				r.fail(failedTask{id: id, kind: kind}, spec.SanitizeText(spec.Tail(s.Error, maxErrorBytes)), t.now())
@@ -203,7 +196,7 @@ func (t *Tallies) Suspension(agent string) *Suspension {
 		}
 	}
 	if s.Failed == nil { // this node has no replica of their shards
-		s.Failed = []string{ledger.AnyCapability}
+		s.Failed = []string{control.AnyCapability}
 	}
 	if u.failing() || u.length > r.standing.accepted() {
 		s.Barred = slices.Concat(s.Barred, s.Failed)

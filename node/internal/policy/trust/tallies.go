@@ -6,6 +6,8 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
@@ -29,11 +31,11 @@ type Tallies struct {
 
 	mu struct {
 		sync.Mutex
-		agents     map[string]*record       // by agent ID or deployment
-		departed   map[string]*ledger.Tally // stored tallies of deployments and deregistered agents
+		agents     map[string]*record        // by agent ID or deployment
+		departed   map[string]*control.Tally // stored tallies of deployments and deregistered agents
 		waiting    map[ledger.TaskID][]failure
-		charged    map[chargeKey]ledger.Results // the bad results of ended tasks, which may be retried
-		tokens     map[string]ledger.Token      // by name, those that submit as agents
+		charged    map[chargeKey]control.Results // the bad results of ended tasks, which may be retried
+		tokens     map[string]control.Token      // by name, those that submit as agents
 		incidents  map[incidentKey]*incident
 		paused     map[string]bool // agents for wakePaused
 		format     uint8           // of the control shard
@@ -46,12 +48,12 @@ type Tallies struct {
 }
 
 type record struct {
-	ledger.Tally               // the replicated counts or, until they exist, this node's own measurements
-	pending      ledger.Counts // the sum of the agent's attempts that are not replicated yet
-	forgotten    bool
+	control.Tally                // the replicated counts or, until they exist, this node's own measurements
+	pending       control.Counts // the sum of the agent's attempts that are not replicated yet
+	forgotten     bool
 
 	// Tally.Evidence includes the pending attempts. It aliases stored until one is added.
-	stored    *ledger.Tally
+	stored    *control.Tally
 	modified  bool
 	subject   *subject             // of its last attempt
 	changes   uint64               // counts the changes of the evidence
@@ -62,14 +64,14 @@ type record struct {
 	standing     *standing // never nil; its version is empty if this node has seen no registration
 	joined       int64     // when it registered that version, in ledger time
 	token        string
-	capabilities []ledger.CapabilitySpec
+	capabilities []control.CapabilitySpec
 
 	last  int64  // last completion seen by this process, in ms; 0: none
 	run   *run   // its own failures since then
 	trial *trial // nil unless it is suspended
 }
 
-func (r *record) counts() ledger.Counts { return r.Plus(r.pending) }
+func (r *record) counts() control.Counts { return r.Plus(r.pending) }
 
 // shardLog holds a task shard's attempts that are not replicated yet.
 type shardLog struct {
@@ -84,11 +86,11 @@ type attempt struct {
 	agent   *record
 	of      *subject
 	outcome outcome
-	kind    ledger.ResultKind
+	kind    control.ResultKind
 	n       uint32
 }
 
-// outcome selects a field of ledger.Counts. The values are stored in the counts file.
+// outcome selects a field of control.Counts. The values are stored in the counts file.
 type outcome uint8
 
 const (
@@ -103,7 +105,7 @@ const (
 	uncounted // the attempt is only evidence
 )
 
-func (o outcome) of(c *ledger.Counts) *uint64 {
+func (o outcome) of(c *control.Counts) *uint64 {
 	if o > wrong { // the control shard applies a withdrawal to the counts
 		return new(uint64)
 	}
@@ -115,8 +117,8 @@ func NewTallies(now func() int64) *Tallies {
 	t := &Tallies{now: now, wake: make(chan struct{}, 1), Changed: func(string, bool) {}}
 	t.mu.agents, t.mu.shards = map[string]*record{}, map[uint32]*shardLog{}
 	t.mu.waiting, t.mu.incidents = map[ledger.TaskID][]failure{}, map[incidentKey]*incident{}
-	t.mu.departed, t.mu.paused = map[string]*ledger.Tally{}, map[string]bool{}
-	t.mu.charged = map[chargeKey]ledger.Results{}
+	t.mu.departed, t.mu.paused = map[string]*control.Tally{}, map[string]bool{}
+	t.mu.charged = map[chargeKey]control.Results{}
 	return t
 }
 
@@ -144,7 +146,7 @@ func (t *Tallies) Since() int64 {
 }
 
 // Applied counts the attempt outcomes in the events of one log entry, except those of agent tests.
-func (t *Tallies) Applied(events []ledger.Event) {
+func (t *Tallies) Applied(events []task.Event) {
 	var buf [16]change
 	for _, c := range t.count(events, buf[:0]) {
 		t.Changed(c.agent, c.worse)
@@ -158,17 +160,17 @@ type change struct {
 }
 
 // outcomeOf returns how an event ends an attempt. ok is false if it ends none that counts.
-func outcomeOf(e *ledger.Event) (o outcome, ok bool) {
+func outcomeOf(e *task.Event) (o outcome, ok bool) {
 	switch {
-	case e.Said == ledger.SaidWrong:
+	case e.Said == task.SaidWrong:
 		return wrong, true
-	case e.Said == ledger.SaidCorrect:
+	case e.Said == task.SaidCorrect:
 		return uncounted, true
-	case e.Said == ledger.SaidCorrectWithdrawn:
+	case e.Said == task.SaidCorrectWithdrawn:
 		return correctWithdrawn, true
-	case e.Said == ledger.SaidWrongWithdrawn:
+	case e.Said == task.SaidWrongWithdrawn:
 		return wrongWithdrawn, true
-	case e.Said == ledger.SaidWait: // a result that is being checked
+	case e.Said == task.SaidWait: // a result that is being checked
 	case e.Settled && e.State == ledger.StateCompleted:
 		return completed, true
 	case e.Excused:
@@ -183,7 +185,7 @@ func outcomeOf(e *ledger.Event) (o outcome, ok bool) {
 	return 0, false
 }
 
-func (t *Tallies) count(events []ledger.Event, changes []change) []change {
+func (t *Tallies) count(events []task.Event, changes []change) []change {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	log, index := t.shard(events[0].ID.Shard()), events[0].Index
@@ -231,10 +233,10 @@ func (t *Tallies) count(events []ledger.Event, changes []change) []change {
 }
 
 // countEvent counts the attempt of r that an event ends, if any. Call with the lock held.
-func (t *Tallies) countEvent(log *shardLog, e *ledger.Event, r *record, now int64) {
+func (t *Tallies) countEvent(log *shardLog, e *task.Event, r *record, now int64) {
 	o, ok := outcomeOf(e)
 	exempt := fleet.ForAgentTest(e.Fleet) || (o == failed || o == lost) && t.inExperiment(e)
-	if !ok || e.Said == ledger.SaidReleased || exempt {
+	if !ok || e.Said == task.SaidReleased || exempt {
 		r.run, r.standing.run = r.run.excuse(e.ID), r.standing.run.excuse(e.ID)
 		return
 	}
@@ -243,9 +245,9 @@ func (t *Tallies) countEvent(log *shardLog, e *ledger.Event, r *record, now int6
 		log.add(attempt{e.Index, e.Millis, r, r.subjectOf(e.Capability, r.standing), o, noResult, 1})
 	}
 	switch e.Said {
-	case ledger.SaidYes:
+	case task.SaidYes:
 		tally(passed)
-	case ledger.SaidNo:
+	case task.SaidNo:
 		tally(refused)
 	}
 	if o == failed || o == lost {
@@ -312,9 +314,9 @@ func (t *Tallies) shard(id uint32) *shardLog {
 func (t *Tallies) recordOf(agent string) *record {
 	r := t.mu.agents[agent]
 	if r == nil && len(t.mu.agents) < lease.MaxAgents {
-		r = &record{Tally: ledger.Tally{Agent: agent}, standings: map[string]*standing{}}
+		r = &record{Tally: control.Tally{Agent: agent}, standings: map[string]*standing{}}
 		t.mu.agents[agent] = r
-		var m ledger.Membership
+		var m control.Membership
 		if stored := t.mu.departed[agent]; stored != nil {
 			r.reset(stored)
 			m = stored.Last
@@ -326,7 +328,7 @@ func (t *Tallies) recordOf(agent string) *record {
 
 // agent is recordOf for a name from a request, which must not select a deployment.
 func (t *Tallies) agent(id string) *record {
-	if id == "" || ledger.IsDeployment(id) {
+	if id == "" || control.IsDeployment(id) {
 		return nil
 	}
 	return t.recordOf(id)
@@ -342,7 +344,7 @@ func (t *Tallies) forget(agent string) {
 
 // load replaces the counts and evidence with those of the control shard, and drops the pending attempts that
 // they include. It returns the agents whose stored tally has changed.
-func (t *Tallies) load(c *ledger.Control) (changed []string) {
+func (t *Tallies) load(c *control.Control) (changed []string) {
 	state := c.TallyLog()
 	if state == nil {
 		return nil
@@ -399,14 +401,14 @@ func (t *Tallies) load(c *ledger.Control) (changed []string) {
 
 // batch returns the command that replicates a shard's oldest pending attempts, or nil if there are none. The
 // batch ends after the log entry with which it reaches maxBatchAgents agents, or as many capabilities.
-func (t *Tallies) batch(shard uint32) *ledger.TalliesAdd {
+func (t *Tallies) batch(shard uint32) *control.TalliesAdd {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	log := t.shard(shard)
 	if len(log.pending) == 0 {
 		return nil
 	}
-	c, at := &ledger.TalliesAdd{Shard: shard, From: log.upto}, map[*record]int{}
+	c, at := &control.TalliesAdd{Shard: shard, From: log.upto}, map[*record]int{}
 	logs := resultLogs{at: map[resultKey]int{}}
 	for _, a := range log.pending {
 		if max(len(c.Tallies), len(logs.list)) >= maxBatchAgents && a.index != c.To {
@@ -418,7 +420,7 @@ func (t *Tallies) batch(shard uint32) *ledger.TalliesAdd {
 		i, ok := at[a.agent]
 		if !ok {
 			i, at[a.agent] = len(c.Tallies), len(c.Tallies)
-			c.Tallies = append(c.Tallies, ledger.Tally{Agent: a.agent.Agent})
+			c.Tallies = append(c.Tallies, control.Tally{Agent: a.agent.Agent})
 		}
 		*a.outcome.of(&c.Tallies[i].Counts) += uint64(a.n)
 		logs.add(&a, a.of.holder)
@@ -432,7 +434,7 @@ func (t *Tallies) batch(shard uint32) *ledger.TalliesAdd {
 
 // measurements returns an agent's uptime and daily scores. It uses the replicated values or, before the
 // import into the control shard, the values in the node's files.
-func (t *Tallies) measurements(c *ledger.Control, agent string, now int64) (m ledger.Tally) {
+func (t *Tallies) measurements(c *control.Control, agent string, now int64) (m control.Tally) {
 	if c.TallyLog() != nil {
 		m, _ = c.Tally(agent, now)
 		return m

@@ -22,16 +22,22 @@ func Estimate(completed, attempts, prior float64) float64 {
 }
 
 // ReportRate returns the Laplace estimate of the probability that the agent reports an outcome instead of
-// losing a lease. The value is used for ranking. It is not the trust score, although its field in the API is
-// named trust.
+// losing a lease. It decides nothing. The API shows it as measured_trust, and as trust beside the score.
 func (t Tally) ReportRate() float64 {
 	return float64(t.Completed+t.Failed+1) / float64(t.Attempts()+2)
 }
 
-// reportPrior is the number of reported attempts that [Tally.ReportBonus] assumes.
-const reportPrior = 16
+const (
+	// bonusAttempts is the number of attempts after which a new agent's part of [Tally.ScoreBonus] has halved.
+	bonusAttempts = 16
+	// scoreRelevance is how much the score predicts about one capability. The score mostly reflects the results for
+	// all capabilities, and follows a change slowly. At full weight it keeps tasks from specialists.
+	scoreRelevance = 0.125
+)
 
-// ReportBonus returns how much ranking adds to the report rate, so that a newcomer is not behind for lack of attempts.
-func (t Tally) ReportBonus() float64 {
-	return max(0, float64(t.Completed+t.Failed+reportPrior)/float64(t.Attempts()+reportPrior)-t.ReportRate())
+// ScoreBonus returns how much ranking adds to a trust score for uncertainty. A higher score still ranks higher. A new
+// agent's score is lifted to 1, so that the agent is not behind for lack of attempts.
+func (t Tally) ScoreBonus(score float64) float64 {
+	newcomer := (1 - SeedScore) * bonusAttempts / float64(t.Attempts()+bonusAttempts)
+	return (1-scoreRelevance)*(1-score) + scoreRelevance*newcomer
 }

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/pattern"
@@ -23,17 +23,17 @@ const minCases = 10
 var evalSetDigest = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
 
 // evalDemandOf validates the digest of an eval set and a minimum score, which may be 0 for the default.
-func evalDemandOf(set string, minScore float64) (ledger.EvalDemand, error) {
+func evalDemandOf(set string, minScore float64) (control.EvalDemand, error) {
 	if !evalSetDigest.MatchString(set) {
-		return ledger.EvalDemand{}, fmt.Errorf("eval_set %.80q must be sha256: and 64 lowercase hex digits", set)
+		return control.EvalDemand{}, fmt.Errorf("eval_set %.80q must be sha256: and 64 lowercase hex digits", set)
 	}
 	score := cmp.Or(minScore, api.DefaultMinScore)
-	return ledger.EvalDemand{Set: set, MinScore: uint32(math.Round(score * ledger.FullScore))}, api.CheckMinScore(score)
+	return control.EvalDemand{Set: set, MinScore: uint32(math.Round(score * control.FullScore))}, api.CheckMinScore(score)
 }
 
 // verifyCases checks the score that a report claims against the tasks in the test fleet and their
 // verdicts. It returns the zero value for a report of the general suite.
-func (n *Certificates) verifyCases(ctx context.Context, r *api.TestReport, caps []ledger.CapabilitySpec) (none ledger.EvalResult, err error) {
+func (n *Certificates) verifyCases(ctx context.Context, r *api.TestReport, caps []control.CapabilitySpec) (none control.EvalResult, err error) {
 	claim := r.Eval
 	if listed := slices.ContainsFunc(r.Tests, func(t api.AgentTest) bool { return t.Name == api.TestCases }); listed != (claim != nil) {
 		return none, problem.InvalidReport.Errorf("a report must have both the test %s and the field eval, or neither", api.TestCases)
@@ -76,8 +76,8 @@ type caseKey struct {
 // countCases counts the test fleet's tasks for the tested capability, except those of other tests and
 // subtasks. A case is correct only if a verdict for the eval set says so. The number of distinct cases
 // is counted only up to minCases.
-func (n *Certificates) countCases(ctx context.Context, r *api.TestReport) (got ledger.EvalResult, distinct int, err error) {
-	got = ledger.EvalResult{Capability: r.Eval.Capability, Set: r.Eval.EvalSet}
+func (n *Certificates) countCases(ctx context.Context, r *api.TestReport) (got control.EvalResult, distinct int, err error) {
+	got = control.EvalResult{Capability: r.Eval.Capability, Set: r.Eval.EvalSet}
 	seen := map[caseKey]bool{}
 	others := map[string]bool{}
 	for _, t := range r.Tests {

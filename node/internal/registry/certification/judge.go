@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/fastjson"
 	"github.com/quorate/quorate/node/internal/policy/blueprint"
@@ -35,13 +36,13 @@ var expectedStates = map[string]ledger.State{
 // tiers lists the sets of tests that earn each tier, highest tier first. The tier certified also
 // requires that no test failed.
 var tiers = []struct {
-	tier ledger.Tier
+	tier control.Tier
 	need []string
 }{
-	{ledger.TierCertified, []string{api.TestReachable, api.TestCases, api.TestSecret}},
-	{ledger.TierCertified, []string{api.TestReachable, api.TestWork, api.TestSchema, api.TestLease, api.TestNodeLoss, api.TestFenced, api.TestDoubt, api.TestSecret, api.TestRefusal}},
-	{ledger.TierReady, []string{api.TestReachable, api.TestWork}},
-	{ledger.TierBlueprint, []string{api.TestBlueprint, api.TestWork}},
+	{control.TierCertified, []string{api.TestReachable, api.TestCases, api.TestSecret}},
+	{control.TierCertified, []string{api.TestReachable, api.TestWork, api.TestSchema, api.TestLease, api.TestNodeLoss, api.TestFenced, api.TestDoubt, api.TestSecret, api.TestRefusal}},
+	{control.TierReady, []string{api.TestReachable, api.TestWork}},
+	{control.TierBlueprint, []string{api.TestBlueprint, api.TestWork}},
 }
 
 // essential lists the tests that an agent must pass for any tier, if its report has them.
@@ -78,7 +79,7 @@ func (n *Certificates) Certify(ctx context.Context, in api.CertificationRequest)
 	if err != nil {
 		return none, err
 	}
-	if c.Tier = earned(&r, passed); c.Tier == ledger.TierNone {
+	if c.Tier = earned(&r, passed); c.Tier == control.TierNone {
 		e := problem.NotEarned.Errorf("agent %s did not pass %s", r.AgentID, strings.Join(missing(&r, passed), ", "))
 		if r.Eval == nil {
 			e = e.WithHint("fix the agent or, if it accepts only its own kind of input, test it on your cases: quorate agent test %s --cases FILE", r.AgentID)
@@ -94,7 +95,7 @@ func (n *Certificates) Certify(ctx context.Context, in api.CertificationRequest)
 		if err := n.RequireFormat(ctx, ledger.Format3, "certificates for eval sets"); err != nil {
 			return none, err
 		}
-		cmd = &ledger.CertifyVersion{Certify: *c, Eval: eval}
+		cmd = &control.CertifyVersion{Certify: *c, Eval: eval}
 	}
 	if err := n.change(ctx, r.AgentID, cmd); err != nil {
 		return none, err
@@ -103,8 +104,8 @@ func (n *Certificates) Certify(ctx context.Context, in api.CertificationRequest)
 }
 
 // prepareReset replicates the wrong answers that would revoke a new certificate, so that issuing it resets them.
-func (n *Certificates) prepareReset(ctx context.Context, a *ledger.Agent, eval ledger.EvalResult) error {
-	why := n.refutation(a.ID, a.Version, []ledger.TestResult{{EvalResult: eval}})
+func (n *Certificates) prepareReset(ctx context.Context, a *control.Agent, eval control.EvalResult) error {
+	why := n.refutation(a.ID, a.Version, []control.TestResult{{EvalResult: eval}})
 	switch {
 	case why == "":
 		return nil
@@ -116,15 +117,15 @@ func (n *Certificates) prepareReset(ctx context.Context, a *ledger.Agent, eval l
 
 // checkTestedAgent checks that the agent's current registration matches the one tested, and returns a partly
 // filled command and the registration.
-func (n *Certificates) checkTestedAgent(r *api.TestReport) (*ledger.Certify, *ledger.Agent, error) {
-	c := &ledger.Certify{Agent: r.AgentID}
-	var a ledger.Agent
+func (n *Certificates) checkTestedAgent(r *api.TestReport) (*control.Certify, *control.Agent, error) {
+	c := &control.Certify{Agent: r.AgentID}
+	var a control.Agent
 	var m api.Manifest
 	var runs api.Blueprint
 	var alone string
 	var can []string
 	found := false
-	n.Control.View(func(x *ledger.Control) {
+	n.Control.View(func(x *control.Control) {
 		if a, found = x.Agent(r.AgentID); found {
 			c.Incarnation = a.Incarnation
 			_ = json.Unmarshal(a.Manifest, &m) // validated at registration
@@ -146,7 +147,7 @@ func (n *Certificates) checkTestedAgent(r *api.TestReport) (*ledger.Certify, *le
 	slices.Sort(said)
 	slices.Sort(can)
 	c.Model = m.Model()
-	version, runsBlueprint := ledger.AgentVersion(a.Manifest), runs.Verified && (c.Model == "" || c.Model == runs.Model) && (runs.FleetID == "" || runs.FleetID == m.FleetID)
+	version, runsBlueprint := control.AgentVersion(a.Manifest), runs.Verified && (c.Model == "" || c.Model == runs.Model) && (runs.FleetID == "" || runs.FleetID == m.FleetID)
 	var err error
 	switch {
 	case !found:
@@ -213,21 +214,21 @@ func heldBy(t *api.Task, agent, test string) bool {
 	return t.AgentID == agent
 }
 
-func earned(r *api.TestReport, passed []string) ledger.Tier {
+func earned(r *api.TestReport, passed []string) control.Tier {
 	failed := false
 	for _, t := range r.Tests {
 		if t.Outcome != api.TestPassed && slices.Contains(essential, t.Name) {
-			return ledger.TierNone
+			return control.TierNone
 		}
 		failed = failed || t.Outcome == api.TestFailed
 	}
 	for _, x := range tiers {
 		has := !slices.ContainsFunc(x.need, func(name string) bool { return !slices.Contains(passed, name) })
-		if has && !(failed && x.tier == ledger.TierCertified) {
+		if has && !(failed && x.tier == control.TierCertified) {
 			return x.tier
 		}
 	}
-	return ledger.TierNone
+	return control.TierNone
 }
 
 // missing returns the tests that keep a report from earning any tier.

@@ -3,7 +3,7 @@ package certification
 import (
 	"context"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 )
@@ -22,7 +22,7 @@ var _ = ops.Manage(Ops, ops.Kind[requirementsObject]{
 
 // storedRequirements omits the requirements that expire, such as those of a running agent test.
 func (n *Certificates) storedRequirements(context.Context) (all []requirementsObject, err error) {
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, x := range c.Demands() {
 			if x.EndMillis == 0 {
 				all = append(all, requirementsObject{FleetID: x.Fleet, Demands: shownDemands(&x), OnlyAgent: x.Only})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/blueprint"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -27,32 +28,32 @@ func (n *Certificates) review() {
 		return
 	}
 	type holder struct {
-		agent ledger.Agent
-		ledger.Certificate
+		agent control.Agent
+		control.Certificate
 	}
 	valid := map[uint64]holder{} // by audit record, so that replicas are reviewed once
 	var verified map[string]bool
-	n.Control.View(func(c *ledger.Control) {
-		c.EachAgent(func(_ int, a *ledger.Agent) {
+	n.Control.View(func(c *control.Control) {
+		c.EachAgent(func(_ int, a *control.Agent) {
 			x, _ := c.Certificate(a.ID)
 			if x.Tested == nil || x.Worthless(c.Cluster().ID, n.LedgerMillis()) != "" {
 				return
 			}
 			valid[x.Record] = holder{*a, x}
-			if x.Tier == ledger.TierBlueprint && verified == nil {
+			if x.Tier == control.TierBlueprint && verified == nil {
 				verified = blueprint.Verified(c)
 			}
 		})
 	})
 	for _, x := range valid {
 		why := n.refutation(x.agent.ID, x.Tested.Version, x.Tested.Results)
-		if x.Tier == ledger.TierBlueprint && !verified[blueprint.Named(x.agent.Capabilities)] {
+		if x.Tier == control.TierBlueprint && !verified[blueprint.Named(x.agent.Capabilities)] {
 			why = "its blueprint is no longer verified"
 		}
 		if why == "" {
 			continue
 		}
-		if err := n.change(n.Ctx, x.agent.ID, &ledger.CertificateEnd{Agent: x.agent.ID, Manifest: sha256.Sum256(x.agent.Manifest), Reason: why}); err != nil {
+		if err := n.change(n.Ctx, x.agent.ID, &control.CertificateEnd{Agent: x.agent.ID, Manifest: sha256.Sum256(x.agent.Manifest), Reason: why}); err != nil {
 			return // the next review tries again
 		}
 		n.Cfg.Logger.Warn("revoked a certificate", "layer", "L6", "agent", x.agent.ID, "reason", why)
@@ -60,7 +61,7 @@ func (n *Certificates) review() {
 }
 
 // refutation returns how a version's wrong answers contradict its test results, or "" if they do not.
-func (n *Certificates) refutation(agent, version string, results []ledger.TestResult) string {
+func (n *Certificates) refutation(agent, version string, results []control.TestResult) string {
 	n.evidence.Refresh(agent)
 	if why := n.evidence.Refutation(agent, version, results, n.LedgerMillis()); why != "" {
 		return collapsed + ": " + why
@@ -71,7 +72,7 @@ func (n *Certificates) refutation(agent, version string, results []ledger.TestRe
 // Check adds the status of certificates and requirements to the doctor report.
 func (n *Certificates) Check(_ context.Context, add route.AddCheck) {
 	valid, invalid, unbound, withoutCases := 0, 0, 0, 0
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, x := range c.Certificates() {
 			if x.Worthless(c.Cluster().ID, n.LedgerMillis()) != "" {
 				invalid++
@@ -81,7 +82,7 @@ func (n *Certificates) Check(_ context.Context, add route.AddCheck) {
 		}
 		for _, x := range c.Demands() {
 			for i, d := range x.List {
-				if d.Tier != ledger.TierBlueprint && x.Eval(i).Set == "" {
+				if d.Tier != control.TierBlueprint && x.Eval(i).Set == "" {
 					withoutCases++
 				}
 			}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -37,7 +38,7 @@ func New(r *route.Router, fleets *fleet.Service, ids *identity.Identities, t *ta
 	return &Certificates{r, fleets, ids, t, evidence}
 }
 
-func (n *Certificates) shown(x *ledger.Certificate, cluster [16]byte) api.Certificate {
+func (n *Certificates) shown(x *control.Certificate, cluster [16]byte) api.Certificate {
 	out := api.Certificate{AgentID: x.Agent, Tier: x.Tier.String(), Why: x.Worthless(cluster, n.LedgerMillis()), IssuedAt: spec.TimeOf(x.Millis), ExpiresAt: spec.TimeOf(x.EndMillis),
 		Model: x.Model, Evidence: hex.EncodeToString(x.Evidence[:]), Passed: strings.Fields(x.Passed), By: x.By, ClusterID: hex.EncodeToString(x.Cluster[:]),
 		Record: fmt.Sprintf("%d/%d", spec.ControlShard, x.Record)}
@@ -47,7 +48,7 @@ func (n *Certificates) shown(x *ledger.Certificate, cluster [16]byte) api.Certif
 	if x.Tested != nil {
 		out.Version = x.Tested.Version
 	}
-	if ledger.IsDeployment(x.Subject) {
+	if control.IsDeployment(x.Subject) {
 		out.Deployment = strings.TrimSuffix(x.Subject, " "+out.Version)
 	}
 	for _, r := range x.Results() {
@@ -56,7 +57,7 @@ func (n *Certificates) shown(x *ledger.Certificate, cluster [16]byte) api.Certif
 			continue
 		}
 		out.Evals = append(out.Evals, api.CertifiedEval{Capability: r.Capability, EvalSet: r.Set, Cases: int(r.Cases), Correct: int(r.Correct),
-			Score: float64(r.Correct) / float64(r.Cases), MinScore: float64(r.MinScore) / ledger.FullScore})
+			Score: float64(r.Correct) / float64(r.Cases), MinScore: float64(r.MinScore) / control.FullScore})
 	}
 	return out
 }
@@ -67,8 +68,8 @@ func (n *Certificates) Certificate(ctx context.Context, agent string) (out api.C
 		return out, err
 	}
 	known := false
-	n.Control.View(func(c *ledger.Control) {
-		var x ledger.Certificate
+	n.Control.View(func(c *control.Control) {
+		var x control.Certificate
 		if x, known = c.Certificate(agent); known {
 			out = n.shown(&x, c.Cluster().ID)
 		}
@@ -76,7 +77,7 @@ func (n *Certificates) Certificate(ctx context.Context, agent string) (out api.C
 	if !known || !n.ids.Sees(ctx, agent) {
 		return api.Certificate{}, problem.NoCertificate(agent)
 	}
-	if s := n.evidence.Suspension(agent); out.Valid && s.Bars(ledger.AnyCapability) {
+	if s := n.evidence.Suspension(agent); out.Valid && s.Bars(control.AnyCapability) {
 		out.Suspended = s.Cause
 	}
 	return out, nil
@@ -93,14 +94,14 @@ func (n *Certificates) Certificates(ctx context.Context, f api.CertificateFilter
 	if err != nil {
 		return page, err
 	}
-	if _, err := ledger.ParseTier(f.Tier); err != nil && f.Tier != "" {
+	if _, err := control.ParseTier(f.Tier); err != nil && f.Tier != "" {
 		return page, problem.UnknownTier(f.Tier, tierNames)
 	}
 	if err := n.AwaitControl(ctx); err != nil {
 		return page, err
 	}
 	caller := api.CallerOf(ctx)
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, x := range c.Certificates() {
 			key := cmp.Or(x.Subject, x.Agent)
 			if key <= string(cur.After) || f.Tier != "" && f.Tier != x.Tier.String() || !n.listed(c, &caller, x) {
@@ -118,7 +119,7 @@ func (n *Certificates) Certificates(ctx context.Context, f api.CertificateFilter
 }
 
 // listed reports whether a caller's list has a certificate. A deployment has one per version, and an agent ID one.
-func (n *Certificates) listed(c *ledger.Control, caller *api.Caller, x *ledger.Certificate) bool {
+func (n *Certificates) listed(c *control.Control, caller *api.Caller, x *control.Certificate) bool {
 	if i := strings.LastIndex(x.Subject, "/"); i >= 0 {
 		name, shared := strings.CutPrefix(x.Subject[:i], "*")
 		return !caller.Confined() || ops.Home{Fleet: name, Dedicated: !shared}.VisibleTo(caller)
@@ -154,7 +155,7 @@ func (n *Certificates) Withdraw(ctx context.Context, agent, reason string) error
 	if reason == "" {
 		reason = "withdrawn"
 	}
-	return n.change(ctx, agent, &ledger.CertificateEnd{Agent: agent, Reason: spec.SanitizeText(reason), By: by})
+	return n.change(ctx, agent, &control.CertificateEnd{Agent: agent, Reason: spec.SanitizeText(reason), By: by})
 }
 
 func (n *Certificates) change(ctx context.Context, agent string, c ledger.Command) error {
@@ -176,11 +177,11 @@ func (n *Certificates) Demands(ctx context.Context, fleet string) (api.FleetCert
 	if err := n.AwaitControl(ctx); err != nil {
 		return out, err
 	}
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		list := eligibility.DemandsAt(c, n.LedgerMillis())
-		i := slices.IndexFunc(list, func(x ledger.Demands) bool { return x.Fleet == fleet })
+		i := slices.IndexFunc(list, func(x control.Demands) bool { return x.Fleet == fleet })
 		if i < 0 {
-			i = slices.IndexFunc(list, func(x ledger.Demands) bool { return x.Fleet == ledger.EveryFleet })
+			i = slices.IndexFunc(list, func(x control.Demands) bool { return x.Fleet == control.EveryFleet })
 		}
 		if i < 0 {
 			return
@@ -197,22 +198,22 @@ func (n *Certificates) Demands(ctx context.Context, fleet string) (api.FleetCert
 	return out, nil
 }
 
-func shownDemands(x *ledger.Demands) (list []api.TierDemand) {
+func shownDemands(x *control.Demands) (list []api.TierDemand) {
 	for i, d := range x.List {
 		e := x.Eval(i)
-		list = append(list, api.TierDemand{Capability: d.Capability, Tier: d.Tier.String(), EvalSet: e.Set, MinScore: float64(e.MinScore) / ledger.FullScore})
+		list = append(list, api.TierDemand{Capability: d.Capability, Tier: d.Tier.String(), EvalSet: e.Set, MinScore: float64(e.MinScore) / control.FullScore})
 	}
 	return list
 }
 
 // withDemands returns the command that sets c with the given requirements.
-func (n *Certificates) withDemands(ctx context.Context, c *ledger.FleetDemands, list []api.TierDemand) (ledger.Command, error) {
-	evals := make([]ledger.EvalDemand, len(list))
+func (n *Certificates) withDemands(ctx context.Context, c *control.FleetDemands, list []api.TierDemand) (ledger.Command, error) {
+	evals := make([]control.EvalDemand, len(list))
 	for i, d := range list {
 		if err := pattern.CheckCapability(d.Capability); err != nil {
 			return nil, problem.InvalidDemand.Errorf("%v", err)
 		}
-		tier, err := ledger.ParseTier(d.Tier)
+		tier, err := control.ParseTier(d.Tier)
 		if err != nil {
 			return nil, problem.UnknownTier(d.Tier, tierNames)
 		}
@@ -221,18 +222,18 @@ func (n *Certificates) withDemands(ctx context.Context, c *ledger.FleetDemands, 
 				return nil, problem.InvalidDemand.Errorf("%v", err)
 			}
 		}
-		c.List = append(c.List, ledger.Demand{Capability: d.Capability, Tier: tier})
+		c.List = append(c.List, control.Demand{Capability: d.Capability, Tier: tier})
 	}
-	if !slices.ContainsFunc(evals, func(e ledger.EvalDemand) bool { return e.Set != "" }) {
+	if !slices.ContainsFunc(evals, func(e control.EvalDemand) bool { return e.Set != "" }) {
 		return c, nil
 	}
-	return &ledger.FleetEvalDemands{FleetDemands: *c, Evals: evals}, n.RequireFormat(ctx, ledger.Format3, "required eval sets")
+	return &control.FleetEvalDemands{FleetDemands: *c, Evals: evals}, n.RequireFormat(ctx, ledger.Format3, "required eval sets")
 }
 
 // SetDemands replaces a fleet's certification requirements. If remove is true, it resets them to
 // the default.
 func (n *Certificates) SetDemands(ctx context.Context, in api.FleetCertification, remove bool) (api.FleetCertification, error) {
-	c := &ledger.FleetDemands{Fleet: in.FleetID, Remove: remove, Only: in.OnlyAgent, By: in.By}
+	c := &control.FleetDemands{Fleet: in.FleetID, Remove: remove, Only: in.OnlyAgent, By: in.By}
 	if e := spec.CheckBy(in.By); e != nil {
 		return in, e
 	}
@@ -247,13 +248,13 @@ func (n *Certificates) SetDemands(ctx context.Context, in api.FleetCertification
 	switch {
 	case !remove && len(in.Demands) == 0 && in.OnlyAgent == "":
 		return in, problem.InvalidDemand.Errorf("demands is empty; use DELETE to reset the fleet to the default")
-	case len(in.Demands) > ledger.MaxDemands:
-		return in, problem.InvalidDemand.Errorf("demands has %d entries; the limit is %d", len(in.Demands), ledger.MaxDemands)
+	case len(in.Demands) > control.MaxDemands:
+		return in, problem.InvalidDemand.Errorf("demands has %d entries; the limit is %d", len(in.Demands), control.MaxDemands)
 	case !(in.Seconds >= 0 && in.Seconds <= api.CertificateLife.Seconds()):
 		return in, problem.InvalidDemand.Errorf("for_seconds %g must be between 0 and one year", in.Seconds)
 	case in.OnlyAgent != "" && !remove && api.CallerOf(ctx).Fleet != "": // it would exempt the fleet from gates and approvals
 		return in, problem.FleetNotYours(api.CallerOf(ctx).Fleet, "only_agent, which only a cluster administrator can set")
-	case in.FleetID == ledger.EveryFleet && in.OnlyAgent != "":
+	case in.FleetID == control.EveryFleet && in.OnlyAgent != "":
 		return in, problem.InvalidDemand.Errorf("only_agent cannot be set for all fleets")
 	case !remove && len(in.Demands) > 0 && pattern.Partial(in.FleetID):
 		return in, problem.InvalidDemand.Errorf("fleet_id %.64q is a pattern; name one fleet, or use * alone to set the default", in.FleetID)
@@ -277,7 +278,7 @@ func (n *Certificates) changeDemands(ctx context.Context, in api.FleetCertificat
 	if in.OnlyAgent != "" { // a temporary fleet for an agent test
 		return n.SetDemands(ctx, in, remove)
 	}
-	every, err := n.Demands(ctx, ledger.EveryFleet)
+	every, err := n.Demands(ctx, control.EveryFleet)
 	if err != nil {
 		return in, err
 	}
@@ -286,7 +287,7 @@ func (n *Certificates) changeDemands(ctx context.Context, in api.FleetCertificat
 			return x.Capability == d.Capability && x.Tier == d.Tier && (d.EvalSet == "" || x.EvalSet == d.EvalSet && cmp.Or(x.MinScore, api.DefaultMinScore) >= d.MinScore)
 		})
 	}
-	c := fleet.Change{Setting: &ledger.FleetDemands{Fleet: in.FleetID}, Remove: remove,
+	c := fleet.Change{Setting: &control.FleetDemands{Fleet: in.FleetID}, Remove: remove,
 		MeetsDefault: !slices.ContainsFunc(every.Demands, func(d api.TierDemand) bool { return !meets(d) })}
 	err = n.fleets.Change(ctx, c, func() (err error) {
 		in, err = n.SetDemands(ctx, in, remove)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/ops"
@@ -26,10 +26,10 @@ func (n *Certificates) withdrawVerdict(ctx context.Context, in ops.Removal) erro
 	if err := n.AwaitControl(ctx); err != nil {
 		return err
 	}
-	var x ledger.Certificate
-	n.Control.View(func(c *ledger.Control) {
+	var x control.Certificate
+	n.Control.View(func(c *control.Control) {
 		if last, registered := c.Tally(t.AgentID, 0); !registered && last.Last.Deployment != "" { // it has restarted under another ID
-			c.EachAgent(func(_ int, a *ledger.Agent) {
+			c.EachAgent(func(_ int, a *control.Agent) {
 				if a.Deployment == last.Last.Deployment && a.Version == last.Last.Version {
 					t.AgentID = a.ID
 				}
@@ -52,15 +52,15 @@ func (n *Certificates) withdrawVerdict(ctx context.Context, in ops.Removal) erro
 }
 
 // restsOn reports whether a task's verdict may have counted towards a certificate.
-func restsOn(x *ledger.Certificate, t *api.Task) bool {
+func restsOn(x *control.Certificate, t *api.Task) bool {
 	if t.Verdict == nil || !t.Verdict.Correct || !fleet.ForAgentTest(t.FleetID) {
 		return false
 	}
-	return slices.ContainsFunc(x.Results(), func(r ledger.TestResult) bool { return r.Set != "" && r.Set == t.Verdict.EvalSet })
+	return slices.ContainsFunc(x.Results(), func(r control.TestResult) bool { return r.Set != "" && r.Set == t.Verdict.EvalSet })
 }
 
 // restore undoes a revocation for collapsed results, unless the remaining evidence justifies it.
-func (n *Certificates) restore(ctx context.Context, agent string, x *ledger.Certificate) error {
+func (n *Certificates) restore(ctx context.Context, agent string, x *control.Certificate) error {
 	if err := n.evidence.Flush(ctx); err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (n *Certificates) restore(ctx context.Context, agent string, x *ledger.Cert
 	if n.refutation(agent, x.Tested.Version, x.Tested.Results) != "" {
 		return nil
 	}
-	err := n.change(ctx, agent, &ledger.CertificateRestore{Agent: agent, Lost: x.Lost, By: ops.Actor(ctx, "")})
+	err := n.change(ctx, agent, &control.CertificateRestore{Agent: agent, Lost: x.Lost, By: ops.Actor(ctx, "")})
 	if err != nil && problem.From(err).Code == problem.TestOutdated("").Code { // the agent has changed, and needs a new test
 		return nil
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -14,7 +15,7 @@ import (
 // the ledger also stores the fleet that owns the ID.
 
 // home returns the fleet of an agent ID, whether or not the agent is registered.
-func (n *Identities) home(c *ledger.Control, agent string) ops.Home {
+func (n *Identities) home(c *control.Control, agent string) ops.Home {
 	if a, ok := c.Agent(agent); ok {
 		return n.fleets.HomeOf(&a)
 	}
@@ -25,14 +26,14 @@ func (n *Identities) home(c *ledger.Control, agent string) ops.Home {
 }
 
 // Visible reports whether a caller may see the objects that are stored under an agent ID.
-func (n *Identities) Visible(c *ledger.Control, caller *api.Caller, agent string) bool {
+func (n *Identities) Visible(c *control.Control, caller *api.Caller, agent string) bool {
 	return !caller.Confined() || n.home(c, agent).VisibleTo(caller)
 }
 
 // Sees is like [Identities.Visible] for the caller in ctx. The local replica must have caught up.
 func (n *Identities) Sees(ctx context.Context, agent string) (sees bool) {
 	caller := api.CallerOf(ctx)
-	n.Control.View(func(c *ledger.Control) { sees = n.Visible(c, &caller, agent) })
+	n.Control.View(func(c *control.Control) { sees = n.Visible(c, &caller, agent) })
 	return sees
 }
 
@@ -52,7 +53,7 @@ func Manages(field string, missing func(id string) *api.Error) ops.Rule {
 		if err != nil {
 			return err
 		}
-		n.Control.View(func(c *ledger.Control) {
+		n.Control.View(func(c *control.Control) {
 			switch home := n.home(c, agent); {
 			case !home.VisibleTo(&caller) || !c.AgentIDInUse(agent):
 				err = missing(agent)
@@ -69,7 +70,7 @@ func Manages(field string, missing func(id string) *api.Error) ops.Rule {
 // or a permit under that ID. The caller must have checked the access to a registered agent.
 func (n *Identities) Claim(ctx context.Context, agent, fleet string) error {
 	caller, owner, taken := api.CallerOf(ctx), "", false
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		owner = c.Owner(agent)
 		if _, registered := c.Agent(agent); registered || !c.AgentIDInUse(agent) {
 			return
@@ -89,7 +90,7 @@ func (n *Identities) Claim(ctx context.Context, agent, fleet string) error {
 	if e := spec.CheckBy(caller.Name); e != nil {
 		return e
 	}
-	return n.CommitControl(ctx, &ledger.AgentOwner{Agent: agent, Fleet: fleet, By: caller.Name}, problem.RefusedChange)
+	return n.CommitControl(ctx, &control.AgentOwner{Agent: agent, Fleet: fleet, By: caller.Name}, problem.RefusedChange)
 }
 
 // claimForKey checks that a confined caller may store a key under an agent ID, and makes the fleet of

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -53,26 +54,26 @@ func (n *Identities) readLocal(ctx context.Context, q getRequest) (api.Identity,
 	return n.Render(&x), nil
 }
 
-func (n *Identities) at(agentID string) (x ledger.Identity, ok bool) {
-	n.Control.View(func(c *ledger.Control) { x, ok = c.Identity(agentID) })
+func (n *Identities) at(agentID string) (x control.Identity, ok bool) {
+	n.Control.View(func(c *control.Control) { x, ok = c.Identity(agentID) })
 	return x, ok
 }
 
 // current returns an identity, but first waits until the local replica has every acknowledged change.
 // Otherwise a lagging follower would accept a revoked or replaced key.
-func (n *Identities) current(ctx context.Context, agentID string) (ledger.Identity, error) {
+func (n *Identities) current(ctx context.Context, agentID string) (control.Identity, error) {
 	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
-		return ledger.Identity{}, problem.From(err)
+		return control.Identity{}, problem.From(err)
 	}
 	x, ok := n.at(agentID)
 	if !ok || !n.Sees(ctx, agentID) {
-		return ledger.Identity{}, problem.NoIdentity(agentID)
+		return control.Identity{}, problem.NoIdentity(agentID)
 	}
 	return x, nil
 }
 
 // Render converts an identity to its API form.
-func (n *Identities) Render(x *ledger.Identity) api.Identity {
+func (n *Identities) Render(x *control.Identity) api.Identity {
 	at := func(millis int64) *time.Time {
 		t := time.UnixMilli(millis).UTC()
 		return &t
@@ -82,7 +83,7 @@ func (n *Identities) Render(x *ledger.Identity) api.Identity {
 	if x.EndMillis != 0 {
 		out.ExpiresAt = at(x.EndMillis)
 	}
-	if x.Status == ledger.IdentityActive && n.LedgerMillis() < x.OldUntilMillis {
+	if x.Status == control.IdentityActive && n.LedgerMillis() < x.OldUntilMillis {
 		out.Status, out.OldKeyEnds = "rotating", at(x.OldUntilMillis)
 	}
 	return out
@@ -90,10 +91,10 @@ func (n *Identities) Render(x *ledger.Identity) api.Identity {
 
 // keys returns the keys that are currently valid for an agent, or nil if its identity is inactive
 // or expired.
-func (n *Identities) keys(x *ledger.Identity) [][32]byte {
+func (n *Identities) keys(x *control.Identity) [][32]byte {
 	now := n.LedgerMillis()
 	switch {
-	case x.Status != ledger.IdentityActive || x.EndMillis != 0 && now >= x.EndMillis:
+	case x.Status != control.IdentityActive || x.EndMillis != 0 && now >= x.EndMillis:
 		return nil
 	case now < x.OldUntilMillis:
 		return [][32]byte{x.Key, x.Old}
@@ -131,7 +132,7 @@ func (n *Identities) Register(ctx context.Context, in api.NewIdentity) (api.Iden
 	if err := n.claimForKey(ctx, in.AgentID); err != nil {
 		return api.Identity{}, err
 	}
-	c := &ledger.IdentityPut{Agent: in.AgentID, Key: key, About: in.Owner, By: api.CallerOf(ctx).Name}
+	c := &control.IdentityPut{Agent: in.AgentID, Key: key, About: in.Owner, By: api.CallerOf(ctx).Name}
 	if in.ExpiresAt != nil {
 		c.EndMillis = n.Cfg.Clock.LedgerMillis(*in.ExpiresAt)
 	}
@@ -236,7 +237,7 @@ func (n *Identities) Rotate(ctx context.Context, agentID string, in api.KeyChang
 			return api.Identity{}, problem.NotSigned("rotation_message")
 		}
 	}
-	return n.change(ctx, agentID, &ledger.IdentityRotate{Agent: agentID, Old: x.Key, Key: key, By: api.CallerOf(ctx).Name})
+	return n.change(ctx, agentID, &control.IdentityRotate{Agent: agentID, Old: x.Key, Key: key, By: api.CallerOf(ctx).Name})
 }
 
 // Revoke permanently revokes an identity. The agent's tasks are reassigned.
@@ -248,12 +249,12 @@ func (n *Identities) Revoke(ctx context.Context, agentID string, in api.Identity
 	if !mayManageKey(ctx, agentID) && !n.signedRevocation(&x, in) {
 		return api.Identity{}, problem.NotSigned("revocation")
 	}
-	return n.change(ctx, agentID, &ledger.IdentityState{Agent: agentID, Status: ledger.IdentityRevoked, Reason: in.Reason, By: api.CallerOf(ctx).Name})
+	return n.change(ctx, agentID, &control.IdentityState{Agent: agentID, Status: control.IdentityRevoked, Reason: in.Reason, By: api.CallerOf(ctx).Name})
 }
 
 // signedRevocation reports whether the agent signed the revocation. Published clients do not send the signed
 // timestamp, so the function tries every timestamp, in whole seconds, within freshFor of now.
-func (n *Identities) signedRevocation(x *ledger.Identity, in api.IdentityChange) bool {
+func (n *Identities) signedRevocation(x *control.Identity, in api.IdentityChange) bool {
 	now := n.Cfg.Clock.Wall().Unix()
 	reason, _ := json.Marshal(in.Reason) // marshaling a string cannot fail
 	agent, _ := json.Marshal(x.Agent)
@@ -268,10 +269,10 @@ func (n *Identities) signedRevocation(x *ledger.Identity, in api.IdentityChange)
 
 // Suspend blocks an agent until Resume is called. Its tasks are reassigned.
 func (n *Identities) Suspend(ctx context.Context, agentID string, in api.IdentityChange) (api.Identity, error) {
-	return n.change(ctx, agentID, &ledger.IdentityState{Agent: agentID, Status: ledger.IdentitySuspended, Reason: in.Reason, By: api.CallerOf(ctx).Name})
+	return n.change(ctx, agentID, &control.IdentityState{Agent: agentID, Status: control.IdentitySuspended, Reason: in.Reason, By: api.CallerOf(ctx).Name})
 }
 
 // Resume lifts a suspension.
 func (n *Identities) Resume(ctx context.Context, agentID string, in api.IdentityChange) (api.Identity, error) {
-	return n.change(ctx, agentID, &ledger.IdentityState{Agent: agentID, Status: ledger.IdentityActive, Reason: in.Reason, By: api.CallerOf(ctx).Name})
+	return n.change(ctx, agentID, &control.IdentityState{Agent: agentID, Status: control.IdentityActive, Reason: in.Reason, By: api.CallerOf(ctx).Name})
 }

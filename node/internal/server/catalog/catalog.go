@@ -35,6 +35,7 @@ import (
 	"github.com/quorate/quorate/node/internal/work/keyed"
 	"github.com/quorate/quorate/node/internal/work/limit"
 	"github.com/quorate/quorate/node/internal/work/schedule"
+	"github.com/quorate/quorate/node/internal/work/sites"
 	"github.com/quorate/quorate/node/internal/work/steps"
 	"github.com/quorate/quorate/node/internal/work/streams"
 	"github.com/quorate/quorate/node/internal/work/taskfile"
@@ -47,5 +48,5 @@ func New(find func(reflect.Type) (any, error)) *ops.Table {
 	return ops.NewTable(find, tasks.Ops, steps.Ops, keyed.Ops, streams.Ops, taskfile.Ops, agents.Ops, directory.Ops, eligibility.Ops, remote.Ops, handoff.Ops,
 		schedule.Ops, limit.Ops, declaration.Ops, reserve.Ops, pitfall.Ops, message.Ops, election.Ops, audit.Ops, health.Ops,
 		members.Ops, fleet.Ops, rules.Ops, quality.Ops, reporting.Ops, blueprint.Ops, authn.Ops, keyring.Ops, credential.Ops, webhook.Ops, identity.Ops, registry.Ops, certification.Ops,
-		apply.Ops, offboard.Ops, backups.Ops)
+		apply.Ops, offboard.Ops, backups.Ops, sites.Ops)
 }

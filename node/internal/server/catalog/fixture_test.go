@@ -169,6 +169,7 @@ func (s *site) newFixture(fleet string) *fixture {
 			"heartbeats":   []any{object{"agent_id": agent, "state": "draining"}},
 			"content":      "---\nid: " + name + "\nname: n\nmodel: m\nos: [linux]\n---\n",
 			"declarations": []any{object{"action": "charge", "target": "card", "priority": "low"}},
+			"site":         name, "fetch": []string{held, done},
 			// These only make a request valid.
 			"action": "pay", "target": "card", "do": "pay:card", "can": []string{"charge:*"}, "capabilities": []string{"charge:*"}, "url": s.mock,
 			"steps": []any{object{"name": "step", "value": 1}}, "tool": "psql", "about": "psql", "error": "e", "trap": "e", "fix": "f", "cure": "f", "as": "completed", "evidence": "e", "tier": "trusted",
@@ -191,6 +192,7 @@ func (s *site) configure(own func(field, route, body string, args ...any) string
 	own("", "PUT /v1/schedules/"+name, `{"cron":"0 0 29 2 *","task":{"action":"pay","target":%q}}`, secret)
 	own("", "POST /v1/keyed/send", `{"task":{"action":"pay","target":"card"},"key":%q,"name":"m"}`, secret)
 	own("", "POST /v1/keyed/send", `{"task":{"action":"pay","target":"card"},"key":"key","name":"m","value":%q,"idempotency_key":"first"}`, secret)
+	own("", "POST /v1/links/connect", `{"site":%q,"outbound":["%s:upload"]}`, name, secret)
 	own("", "PUT /v1/limits/"+name, `{"running":7}`)
 	own("", "PUT /v1/gates/"+name, `{"capability":"%s:*","expression":"true"}`, secret)
 	const pack = "pack: shared-pack\nversion: \"1\"\nrules:\n  - id: r\n    trigger: {verbs: [\"never:*\"]}\n    validations: [{field: input.x, exists: true}]\n    message: all fleets see packs\n"

@@ -28,6 +28,22 @@ func (d *openAPIChecker) agents() {
 	d.call(200, "register_agent", "POST /v1/agents/register", `{"agent_id":"gone","capabilities":["x:y"]}`)
 	d.call(200, "session", "POST /v1/agents/gone/session", "{}") // closing a session marks its agent as lost
 	d.call(204, "deregister_agent", "DELETE /v1/agents/gone", "")
+	d.sites()
+}
+
+func (d *openAPIChecker) sites() {
+	const ref = `{"site":"shop","fleet_id":"shop","identity":{"cluster_id":"c1"}`
+	d.call(200, "add_site", "POST /v1/sites", `{"name":"shop","pools":["hq"]}`)
+	d.call(200, "replace_site", "POST /v1/sites/shop/replace", "")
+	d.call(200, "list_sites", "GET /v1/sites", "")
+	d.call(204, "remove_site", "DELETE /v1/sites/shop", "")
+	const own = `{"site":"here"`
+	d.call(200, "link_connect", "POST /v1/links/connect", own+`,"outbound":["store:*"]}`)
+	d.call(200, "link_lease", "POST /v1/links/lease", own+`,"max":1}`)
+	d.call(200, "link_exchange", "POST /v1/links/exchange", own+`,"fetch":["none"]}`)
+	d.call(200, "link_compare", "POST /v1/links/compare", own+`}`)
+	d.call(404, "link_compare", "POST /v1/links/compare", ref+`}`)
+	d.call(204, "remove_site", "DELETE /v1/sites/here", "")
 }
 
 func (d *openAPIChecker) tasks() {

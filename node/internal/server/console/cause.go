@@ -23,9 +23,14 @@ type cause struct {
 	Similar string    // URL of the tasks with the same capability and cause
 }
 
+// wasCancelled reports whether a task's error is the reason for its cancellation.
+func wasCancelled(t api.Task) bool {
+	return t.State == "cancelled" || t.UndoCause == "cancelled" && !t.RollbackFailed
+}
+
 // causeOf follows a task's error through its failed steps and children. It returns nil if there is no error to explain.
 func (v *visit) causeOf(t *api.Task, list []api.Step, log []api.AttemptLog) *cause {
-	if t.LastError == "" || t.State == "completed" || ends[t.LastError] != "" {
+	if t.LastError == "" || t.State == "completed" || ends[t.LastError] != "" || wasCancelled(*t) {
 		return nil
 	}
 	c := &cause{Error: api.ErrorCause(t.LastError), Trace: t.LastError}

@@ -71,6 +71,7 @@ func New(table *ops.Table, cfg Config) http.Handler {
 		"costs":                  {"list_costs", (*visit).costPage},
 		"crew":                   {"list_tasks", (*visit).crew},
 		"submit":                 {"submit", (*visit).submitForm},
+		"sites":                  {"list_sites", (*visit).sites},
 		"keys":                   {"list_keyed", (*visit).keys},
 		"schedules":              {"list_schedules", (*visit).schedules},
 		"schedules/{id}":         {"get_schedule", (*visit).schedule},
@@ -281,6 +282,15 @@ func (v *visit) Assets() string { return v.assets }
 
 // Version returns the node's version.
 func (v *visit) Version() string { return v.cfg.Version }
+
+// Fleet returns a fleet's name for display beside a capability. It returns "" for the default fleet, and if the caller
+// sees only one fleet.
+func (v *visit) Fleet(name string) string {
+	if v.who.Fleet != "" || name == api.DefaultFleet {
+		return ""
+	}
+	return name
+}
 
 // Who returns the caller's name.
 func (v *visit) Who() string { return v.who.Name }

@@ -90,6 +90,7 @@ type failures struct {
 type failure struct {
 	api.TaskGroup
 	Example api.Task // zero if it could not be read
+	InFleet int      // tasks in the fleet of Example, if that is not all of them; -1 if they could not be counted
 	state   string
 }
 
@@ -125,6 +126,7 @@ func (v *visit) failuresIn(state string, withChildren bool) failures {
 		reading.Go(func() { g.Example, _ = load(v, tasks.GetOp, ops.Wait{ID: g.TaskID}) })
 	}
 	reading.Wait()
+	v.countByFleet(f, largest, s.ExactGroups)
 	s.Others = s.Count
 	for _, g := range largest {
 		s.Others -= g.Count
@@ -136,6 +138,30 @@ func (v *visit) failuresIn(state string, withChildren bool) failures {
 		}
 	}
 	return s
+}
+
+// countByFleet finds the groups that span several fleets, so that the overview does not attribute them to one.
+func (v *visit) countByFleet(f api.TaskFilter, groups []failure, exact bool) {
+	counts := map[string]taskCount{}
+	for i := range groups {
+		g := &groups[i]
+		if v.who.Fleet != "" || g.Count == 1 || g.Example.FleetID == "" {
+			continue
+		}
+		f.FleetID = g.Example.FleetID
+		count, known := counts[f.FleetID]
+		if !known && exact {
+			count, _ = v.countTasks(f, api.GroupByCause) // on error, it is not exact
+			counts[f.FleetID] = count
+		}
+		k := slices.IndexFunc(count.groups, func(x api.TaskGroup) bool { return x.Action == g.Action && x.Target == g.Target && x.Cause == g.Cause })
+		switch {
+		case k < 0 || !count.ExactGroups:
+			g.InFleet = -1
+		case count.groups[k].Count < g.Count:
+			g.InFleet = count.groups[k].Count
+		}
+	}
 }
 
 // regroupedPerSecond limits the tasks that a section reads on average, because grouping reads them again after changes.

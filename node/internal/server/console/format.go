@@ -2,6 +2,7 @@ package console
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"html/template"
@@ -28,7 +29,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 	read(read(read(base, "frame"), "parts"), "steps")
 	out := map[string]*template.Template{}
 	for _, name := range []string{"home", "tasks", "task", "agents", "agent", "reservations", "cluster", "problem", "signin", "again", "bulk",
-		"step", "submit", "schedules", "schedule", "costs", "crew", "keys", "key"} {
+		"step", "submit", "schedules", "schedule", "costs", "crew", "keys", "key", "sites"} {
 		out[name] = read(template.Must(base.Clone()), name)
 	}
 	return out
@@ -39,26 +40,28 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 var between = regexp.MustCompile(`\s*\n\s*(</?(?:td|th|tr|thead|tbody|table|li|ol|ul|dt|dl)\b)`)
 
 var templateFuncs = template.FuncMap{
-	"age":    func(now, t time.Time) string { return span(now.Sub(t)) },
-	"secs":   func(s float64) string { return span(time.Duration(s * float64(time.Second))) },
-	"clock":  func(t time.Time) string { return t.UTC().Format("15:04:05") },
-	"day":    func(t time.Time) string { return t.UTC().Format("2 Jan 15:04") },
-	"iso":    func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
-	"label":  labelOf,
-	"link":   link,
-	"cut":    cut,
-	"shell":  shell,
-	"num":    grouped[int],
-	"num64":  grouped[uint64],
-	"bytes":  size,
-	"state":  stateWord,
-	"stroke": stroke,
-	"short":  func(id string) string { return id[max(0, len(id)-6):] },
-	"json":   pretty,
-	"join":   func(list []string, with string) string { return plain(strings.Join(list, with)) },
-	"at":     func(x float64) string { return strconv.FormatFloat(x, 'f', 2, 64) + "%" },
-	"many":   count[int],
-	"many64": count[uint64],
+	"age":       func(now, t time.Time) string { return span(now.Sub(t)) },
+	"secs":      func(s float64) string { return span(time.Duration(s * float64(time.Second))) },
+	"clock":     func(t time.Time) string { return t.UTC().Format("15:04:05") },
+	"day":       func(t time.Time) string { return t.UTC().Format("2 Jan 15:04") },
+	"iso":       func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
+	"label":     labelOf,
+	"cancelled": wasCancelled,
+	"key":       chosenKey,
+	"link":      link,
+	"cut":       cut,
+	"shell":     shell,
+	"num":       grouped[int],
+	"num64":     grouped[uint64],
+	"bytes":     size,
+	"state":     stateWord,
+	"stroke":    stroke,
+	"short":     func(id string) string { return id[max(0, len(id)-6):] },
+	"json":      pretty,
+	"join":      func(list []string, with string) string { return plain(strings.Join(list, with)) },
+	"at":        func(x float64) string { return strconv.FormatFloat(x, 'f', 2, 64) + "%" },
+	"many":      count[int],
+	"many64":    count[uint64],
 	"word": func(n int, one, more string) string {
 		if n == 1 {
 			return one
@@ -261,8 +264,16 @@ func since(t api.Task) time.Time {
 
 // labelOf returns the name that a task's submitter gave it: its key, unless that was generated, and its description.
 func labelOf(t api.Task) string {
-	if t.CreatedByStep || strings.HasPrefix(t.IdempotencyKey, "auto-") {
+	if chosenKey(t) == "" {
 		return t.Description
 	}
-	return strings.Trim(t.IdempotencyKey+" · "+t.Description, " ·")
+	return strings.Trim(chosenKey(t)+" · "+t.Description, " ·")
+}
+
+// chosenKey returns the key that the user chose for a task, or "".
+func chosenKey(t api.Task) string {
+	if t.CreatedByStep || strings.HasPrefix(t.IdempotencyKey, "auto-") {
+		return t.RunKey
+	}
+	return cmp.Or(t.RunKey, t.IdempotencyKey)
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/quorate/quorate/node/internal/collab/reserve"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/ops"
-	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/schedule"
 	"github.com/quorate/quorate/node/internal/work/steps"
 	"github.com/quorate/quorate/node/internal/work/tasks"
@@ -49,10 +48,12 @@ type needs struct {
 	Stuck                []api.QueueStatus
 	Failed, Retrying     failures
 	Silent               []api.Agent
-	Checks               []api.DoctorCheck
+	Checks               []check
 	Count                int
 	Oldest               time.Time
 	Missing              []missing // sections that failed to load
+
+	awaitingLinks int // unknown tasks that Doubt omits
 }
 
 // missing is a section that failed to load.
@@ -150,13 +151,9 @@ func (s *slot) load(v *visit) *frame {
 		})
 	}
 	list(&n.Approve, "Tasks awaiting approval", api.TaskFilter{States: []string{"awaiting_approval"}, Limit: needShown})
-	list(&n.Doubt, "Tasks in doubt", api.TaskFilter{States: []string{"unknown"}, Limit: needShown})
+	all.Go(func() { miss("Tasks in doubt", n.loadDoubt(v)) })
 	list(&n.Undo, "Failed rollbacks", api.TaskFilter{RollbackFailed: true, Limit: needShown})
-	all.Go(func() {
-		p, e := load(v, directory.ListOp, api.AgentFilter{State: api.AgentUnresponsive, FleetID: v.who.Fleet, Limit: needShown})
-		n.Silent = p.Agents
-		miss("Unresponsive agents", e)
-	})
+	all.Go(func() { miss("Unresponsive agents", n.loadSilent(v)) })
 	all.Go(func() { miss("Open questions", n.loadQuestions(v)) })
 	all.Go(func() { f.Schedules, f.SchedulesErr = load(v, schedule.CountOp, ops.None{}) })
 	all.Go(func() {
@@ -257,13 +254,16 @@ func (f *frame) sum() {
 			n.Stuck = append(n.Stuck, q)
 		}
 	}
-	for _, c := range f.Doctor.Checks {
-		if (c.Status == "warn" || c.Status == "fail") && !slices.Contains(checksWithOwnSection, c.Name) && !strings.HasPrefix(c.Name, "in doubt") {
+	showsDoubt := len(n.Doubt) > 0 || n.awaitingLinks == 0 // only the doctor knows whether an awaited link still exists
+	for _, c := range f.Checks() {
+		hasSection := slices.Contains(checksWithOwnSection, c.Name) || showsDoubt && strings.HasPrefix(c.Name, "in doubt")
+		if (c.Status == "warn" || c.Status == "fail") && !hasSection {
 			n.Checks = append(n.Checks, c)
 		}
 	}
-	more := func(list []api.Task, state string) int { return max(len(list), f.Cluster.Tasks[state]) }
-	n.Count = more(n.Approve, "awaiting_approval") + more(n.Doubt, "unknown") + len(n.Questions) + len(n.Undo) + len(n.Stuck) + len(n.Silent) + len(n.Checks)
+	approvals := max(len(n.Approve), f.Cluster.Tasks["awaiting_approval"])
+	inDoubt := max(len(n.Doubt), f.Cluster.Tasks["unknown"]-n.awaitingLinks)
+	n.Count = approvals + inDoubt + len(n.Questions) + len(n.Undo) + len(n.Stuck) + len(n.Silent) + len(n.Checks)
 	n.Count += len(n.Failed.Groups) + len(n.Retrying.Groups)
 	if len(n.Questions) > 0 {
 		n.Oldest = n.Questions[0].AskedAt
@@ -280,6 +280,18 @@ func (f *frame) sum() {
 
 // openStates lists the states of unfinished tasks.
 var openStates = []string{"unknown", "awaiting_approval", "running", "assigned", "ready", "submitted", "rolling_back"}
+
+// Views returns the number of entries in the navigation, given the current one.
+func (f *frame) Views(current string) int {
+	views := 7 // those that every cluster has
+	if f.HasSites() || current == "sites" {
+		views++
+	}
+	if f.HasCrew() || current == "crew" {
+		views++
+	}
+	return views
+}
 
 // Unfinished returns the number of unfinished tasks.
 func (f *frame) Unfinished() int { return f.In(openStates) }
@@ -338,27 +350,6 @@ func (f *frame) Waited() (longest float64) {
 		longest = max(longest, q.OldestSeconds)
 	}
 	return longest
-}
-
-// layer is the health of one of the seven layers.
-type layer struct {
-	N            int
-	Name, Status string
-}
-
-// Layers returns the worst status among the doctor's checks for each layer.
-func (f *frame) Layers() []layer {
-	worst := []string{"off", "ok", "warn", "fail"}
-	out := make([]layer, 7)
-	for i := range out {
-		out[i] = layer{i + 1, api.LayerName(i + 1), "off"}
-	}
-	for _, c := range f.Doctor.Checks {
-		if c.Layer > 0 && c.Layer < 8 && slices.Index(worst, c.Status) > slices.Index(worst, out[c.Layer-1].Status) {
-			out[c.Layer-1].Status = c.Status
-		}
-	}
-	return out
 }
 
 // icon serves the favicon. It shows the number of items that need attention, or the logo if there

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"encoding/json"
 	"net/url"
 	"slices"
 	"strings"
@@ -123,10 +122,4 @@ func allowance(l api.Limit) string {
 }
 
 // Scheduled returns the schedule and time that created the task, or nil.
-func (x taskPage) Scheduled() *api.ScheduledTime {
-	var context struct{ Schedule *api.ScheduledTime }
-	if !strings.HasPrefix(x.IdempotencyKey, "schedule:") || json.Unmarshal(x.Context, &context) != nil {
-		return nil
-	}
-	return context.Schedule
-}
+func (x taskPage) Scheduled() *api.ScheduledTime { return schedule.OriginOf(x.Task) }

@@ -107,7 +107,7 @@ var groups = []group{
 	{"to approve", "awaiting_approval", []string{"awaiting_approval"}},
 	{"in doubt", "unknown", []string{"unknown"}},
 	{"dead letters", deadLettersKey, deadLetterStates},
-	{"failed", "failed", []string{"failed", "timed_out"}},
+	{"failed without rollback", "failed", []string{"failed", "timed_out"}},
 	{"done", "completed", []string{"completed"}},
 	{"all", "all", nil},
 }

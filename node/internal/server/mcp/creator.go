@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/workspace"
 	"github.com/quorate/quorate/node/internal/ops"
@@ -34,6 +34,18 @@ func adminMark(c api.Caller) json.RawMessage {
 		return nil
 	}
 	return fmt.Appendf(nil, `{"mcp_caller":"%.8x"}`, sha256.Sum256([]byte(c.Fleet+"/"+c.Name)))
+}
+
+// placeUnderCreator returns the context of withCreator, and keeps a new task in a fleet whose controls apply to it.
+func (s *server) placeUnderCreator(ctx context.Context, in *taskFields, spec *api.TaskSpec) (context.Context, error) {
+	service, err := ops.Service[*tasks.Tasks](s.table)
+	if err == nil {
+		ctx, err = s.withCreator(ctx, in)
+	}
+	if err == nil {
+		spec.FleetID, err = service.ControllingFleet(ctx, spec)
+	}
+	return ctx, err
 }
 
 // withCreator returns a context whose tasks descend from the task that the caller is working on, if any.
@@ -124,7 +136,7 @@ func (s *server) agentsOfCaller(ctx context.Context, me string) (agents callerAg
 	if err != nil {
 		return agents, err
 	}
-	add := func(_ int, a *ledger.Agent) {
+	add := func(_ int, a *control.Agent) {
 		byAdmin := a.RegisteredBy == "" && (mark != "" || len(caller.Agents) > 0)
 		if !caller.SpeaksFor(a.ID) || !byAdmin && a.RegisteredBy != caller.Name {
 			return
@@ -141,7 +153,7 @@ func (s *server) agentsOfCaller(ctx context.Context, me string) (agents callerAg
 			agents.clients = append(agents.clients, a.ID)
 		}
 	}
-	service.Control.View(func(c *ledger.Control) {
+	service.Control.View(func(c *control.Control) {
 		if a, known := c.Agent(me); known && caller.SpeaksFor(me) {
 			add(0, &a)
 			if len(agents.own) > 0 {

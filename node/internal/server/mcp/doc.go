@@ -7,6 +7,13 @@
 //
 // MCP agents send no heartbeats while they work, so each call extends the lease by 15 minutes.
 //
+// # Outcomes and verifiers
+//
+// finish_task rejects a missing or unrecognized outcome. Its response's "next" tells the model what happens next,
+// because quality gates and the retry policy still apply.
+//
+// A verifier in "verify" or "verify_by" makes a submitted task exactly_once. "verify" may omit the target.
+//
 // # Limits
 //
 //   - Queued tasks of the same capability that claim_task skips to reach a task_id: 256.

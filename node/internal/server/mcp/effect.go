@@ -63,7 +63,7 @@ func (s *server) declare(ctx context.Context, in *taskFields) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if ctx, err = s.withCreator(ctx, in); err != nil {
+	if ctx, err = s.placeUnderCreator(ctx, in, &spec); err != nil {
 		return nil, err
 	}
 	spec.Guarantee = "exactly_once"
@@ -112,7 +112,7 @@ func (s *server) sendWithoutVerifier(ctx context.Context, r api.ActionRequest) (
 	}
 	r.Verify = json.RawMessage(verifyByAnyPerson)
 	for i := range checkers.Agents {
-		if slices.ContainsFunc(checkers.Agents[i].Capabilities, func(c api.Capability) bool { return c.Action == "check" }) {
+		if slices.ContainsFunc(checkers.Agents[i].Capabilities, func(c api.Capability) bool { return c.Action == "check" && (c.Target == r.Target || c.Target == "*") }) {
 			r.Verify = json.RawMessage(verifyByCheck)
 		}
 	}

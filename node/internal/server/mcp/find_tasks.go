@@ -43,7 +43,7 @@ func (s *server) findTasks(ctx context.Context, in *findTasksArgs) (any, error) 
 	paged := filter
 	paged.Newest, paged.Brief = true, true
 	paged.Limit, paged.Cursor = maxRows, in.Cursor
-	page, err := tasks.ListOp.Call(ctx, s.table, paged)
+	page, err := s.readTasks(ctx, paged)
 	if err != nil {
 		return nil, err
 	}

@@ -8,10 +8,8 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/handoff"
-	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // resource is an MCP resource. A URI that ends in a {parameter} is a template.
@@ -34,7 +32,7 @@ var resources = []resource{
 		}},
 	{"quorate://task/{task_id}", "task", "A task: state, input, result, checkpoint.", []string{"get_task"},
 		func(s *server, ctx context.Context, id string) (any, error) {
-			return tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: id})
+			return s.readTask(ctx, id)
 		}},
 }
 

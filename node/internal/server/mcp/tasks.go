@@ -98,7 +98,7 @@ func (s *server) addTasksExtension(srv *sdk.Server) error {
 	}
 	for _, err := range []error{
 		method("tasks/get", "get_task", func(ctx context.Context, id string) (sdk.Result, error) {
-			t, err := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: id})
+			t, err := s.readTask(ctx, id)
 			return handleOf(&t, "complete"), err
 		}),
 		method("tasks/cancel", "cancel", func(ctx context.Context, id string) (sdk.Result, error) {

@@ -30,7 +30,7 @@ var submitTools = []*tool{
 		`{"type":"object","properties":{"me":{"type":"string","description":"your name in claim_task; always send it if you hold a task"},"do":{"type":"string","description":"action:target"},"input":{"type":"object"},"key":{"type":"string","description":"unique to this task"},"after":{"type":"array","items":{"type":"string"},"description":"task_ids to wait for"},"affinity":{"type":"string","description":"prefer the agent that last served this key"},"affinity_wait_seconds":{"type":"number"},"limit":{"type":"string"},"limit_key":{"type":"string"},`+attemptProperties+`},"required":["do","key"]}`,
 		[]string{"submit"}, (*server).submit),
 	row("await_task", "Wait up to 45 s for a task's result. If it is unfinished, call again.",
-		`{"type":"object","properties":{"task_id":{"type":"string"}},"required":["task_id"]}`, []string{"get_task"}, (*server).await).readOnly(),
+		`{"type":"object","properties":{"task_id":{"type":"string"},"me":{"type":"string","description":"your agent name"}},"required":["task_id"]}`, []string{"get_task"}, (*server).await).readOnly(),
 	row("status", "Explain a task's state, or without task_id, the fleet's and what needs a person.",
 		`{"type":"object","properties":{"task_id":{"type":"string"}}}`, []string{"why", "list_tasks"}, (*server).status).readOnly(),
 	findTasksTool,
@@ -84,7 +84,7 @@ func (s *server) submit(ctx context.Context, in *submitArgs) (any, error) {
 	if in.Key == "" {
 		return nil, problem.BadParameter.Errorf("key is required: choose one that is unique to this task, so that a retry does not create a duplicate")
 	}
-	if ctx, err = s.withCreator(ctx, &in.taskFields); err != nil {
+	if ctx, err = s.placeUnderCreator(ctx, &in.taskFields, &spec); err != nil {
 		return nil, err
 	}
 	spec.After, spec.Affinity, spec.AffinityWaitSeconds = in.After, in.Affinity, in.AffinityWait
@@ -112,8 +112,16 @@ type taskArgs struct {
 	TaskID string `json:"task_id"`
 }
 
-func (s *server) await(ctx context.Context, in *taskArgs) (any, error) {
+type awaitArgs struct {
+	TaskID string `json:"task_id"`
+	Me     string `json:"me"`
+}
+
+func (s *server) await(ctx context.Context, in *awaitArgs) (any, error) {
 	t, err := s.awaitTask(ctx, in.TaskID)
+	if err == nil {
+		err = s.noteRead(ctx, in.Me, t)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -132,11 +140,14 @@ func (s *server) status(ctx context.Context, in *taskArgs) (any, error) {
 	if in.TaskID != "" {
 		w, err := health.WhyOp.Call(ctx, s.table, in.TaskID)
 		out := toolOutput{State: w.State, Why: w.Summary}
+		if err != nil || w.State == "completed" {
+			return out, err
+		}
+		t, _ := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: in.TaskID}) // retention may have deleted it
 		if w.State == "assigned" || w.State == "running" {
-			t, _ := tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: in.TaskID}) // on error, omit the progress
 			out.Progress = progressOf(&t)
 		}
-		return out, err
+		return out, s.noteRead(ctx, "", t) // the explanation quotes its error
 	}
 	type line struct {
 		TaskID string `json:"task_id"`
@@ -148,7 +159,7 @@ func (s *server) status(ctx context.Context, in *taskArgs) (any, error) {
 		Agents   int            `json:"agents"`
 		NeedsYou []line         `json:"needs_a_person,omitempty"`
 	}
-	page, err := tasks.ListOp.Call(ctx, s.table, api.TaskFilter{States: []string{"awaiting_approval", "unknown"}, Limit: maxRows})
+	page, err := s.readTasks(ctx, api.TaskFilter{States: []string{"awaiting_approval", "unknown"}, Limit: maxRows})
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/line"
 	pb "github.com/quorate/quorate/node/api/quoratev1"
 	"github.com/quorate/quorate/node/api/wire"
@@ -155,8 +156,11 @@ func (m *messages[In, Out]) Receive() (*In, error) {
 	b, err := m.l.Receive()
 	if err == nil {
 		in := new(In)
-		if err = (wire.Proto{}).Unmarshal(b, in); err == nil {
+		if err = (protoCodec{}).Unmarshal(b, in); err == nil {
 			return in, nil
+		}
+		if tooLarge, ok := errors.AsType[*api.Error](err); ok {
+			return nil, tooLarge
 		}
 		return nil, problem.MessageUnreadable.Errorf("%v", err)
 	}

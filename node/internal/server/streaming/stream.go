@@ -102,7 +102,7 @@ func newServer(b Backend, cfg Config) *server {
 
 func (s *server) handler() http.Handler {
 	options := connect.WithHandlerOptions(connect.WithReadMaxBytes(s.cfg.MaxMessageBytes), connect.WithCompression("gzip", nil, nil),
-		connect.WithCodec(wire.Proto{}), connect.WithCodec(jsonCodec{wire.PlainJSON}), connect.WithCodec(jsonCodec{wire.UTF8JSON}))
+		connect.WithCodec(protoCodec{}), connect.WithCodec(jsonCodec{wire.PlainJSON}), connect.WithCodec(jsonCodec{wire.UTF8JSON}))
 	h := http.NewServeMux()
 	h.Handle(pb.WorkSessionProcedure, connect.NewBidiStreamHandler(pb.WorkSessionProcedure, s.Session, options))
 	h.Handle(pb.WorkSubmitProcedure, connect.NewBidiStreamHandler(pb.WorkSubmitProcedure, s.Submit, options))

@@ -30,6 +30,9 @@ var customHandlers = map[string]func(*server, http.ResponseWriter, *http.Request
 
 func (s *server) operations() (list []operation) {
 	for _, o := range s.table.All {
+		if s.cfg.AdaptOp != nil {
+			o = s.cfg.AdaptOp(s.table, o)
+		}
 		handle := customHandlers[o.Name]
 		if o.Run != nil {
 			handle = jsonHandler(o)

@@ -53,6 +53,8 @@ type Config struct {
 	// served under BesidePrefix, with their own OpenAPI document.
 	ExtraOps     func(*ops.Table) []ops.Operation
 	BesidePrefix string
+	// AdaptOp, if not nil, can make a native operation accept the third party's requests too.
+	AdaptOp func(*ops.Table, ops.Operation) ops.Operation
 	// LongestOperation, if not nil, returns the value of api.TimeoutHeader, or 0 to omit it.
 	LongestOperation func() time.Duration
 	// Version is the node version reported to clients.

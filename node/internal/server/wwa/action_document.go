@@ -3,6 +3,7 @@ package wwa
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -44,28 +45,46 @@ type actionCall struct {
 	Parameters  json.RawMessage `json:"parameters"`
 }
 
-// parseAction converts an action document, in JSON or YAML, to a task.
-func parseAction(body []byte) (s api.TaskSpec, err error) {
-	if !json.Valid(body) && len(bytes.TrimSpace(body)) > 0 {
-		if body, err = yamlfile.Data(body); err != nil {
-			return s, problem.Invalid(fmt.Sprintf("the action document is neither JSON nor YAML: %v", err))
+// withAnyYAML keeps the released behaviour of the route for action documents, which differs from [ops.AsJSON]: it
+// accepts YAML that starts like JSON, and answers invalid YAML with status 422.
+func withAnyYAML(o ops.Operation) ops.Operation {
+	run := o.Run
+	o.Run = func(ctx context.Context, r *ops.Request) (any, error) {
+		body, err := r.Body()
+		if err != nil {
+			return nil, err
 		}
+		if !json.Valid(body) && len(bytes.TrimSpace(body)) > 0 {
+			if body, err = yamlfile.Data(body); err != nil {
+				return nil, problem.Invalid(fmt.Sprintf("the action document is neither JSON nor YAML: %v", err))
+			}
+		}
+		r.Body = func() ([]byte, error) { return body, nil }
+		return run(ctx, r)
 	}
-	var d actionDocument
-	if err := ops.DecodeLenient(body, &d); err != nil {
-		return s, problem.From(err).WithHint("see section 6 of the Agent Transaction Protocol; in YAML, quote IDs and versions")
+	return o
+}
+
+// decodeAction decodes an action document, which may be incomplete.
+func decodeAction(body []byte) (*actionDocument, error) {
+	d := new(actionDocument)
+	if err := ops.DecodeLenient(body, d); err != nil {
+		return nil, problem.From(err).WithHint("see section 6 of the Agent Transaction Protocol; in YAML, quote IDs and versions")
 	}
+	if major, _, _ := strings.Cut(d.Version, "."); major != "" && major != "1" {
+		return nil, problem.Invalid(fmt.Sprintf("atp_version %.40q is not supported; use 1.0.0", d.Version))
+	}
+	return d, checkSpelling("", body)
+}
+
+// task converts the document, whose JSON is body, to a task.
+func (d *actionDocument) task(body []byte) (s api.TaskSpec, err error) {
 	deadline, err := parseDeadline(d.Deadline)
-	if err := cmp.Or(err, checkSpelling("", body)); err != nil {
+	if err != nil {
 		return s, err
 	}
-	switch major, _, _ := strings.Cut(d.Version, "."); {
-	case major != "" && major != "1":
-		return s, problem.Invalid(fmt.Sprintf("atp_version %.40q is not supported; use 1.0.0", d.Version))
-	case d.Action.Verb == "" || d.Action.Target == "":
+	if d.Action.Verb == "" || d.Action.Target == "" {
 		return s, problem.Invalid("an action document requires action.verb and action.target")
-	case d.Key == "" && d.ID == "":
-		return s, problem.Invalid("an action document requires idempotency_key or action_id, so that resending it is safe")
 	}
 	s = api.TaskSpec{FleetID: d.Fleet, SessionID: d.Session, Action: d.Action.Verb, Target: d.Action.Target, Description: d.Action.Description,
 		Input: d.Action.Parameters, Context: actionContext(body), Guarantee: d.Level, IdempotencyKey: cmp.Or(d.Key, d.ID),
@@ -82,9 +101,22 @@ func parseAction(body []byte) (s api.TaskSpec, err error) {
 	return s, nil
 }
 
+// checkKey requires a key, which makes it safe to send the document again. A best-effort action needs none.
+func (d *actionDocument) checkKey() error {
+	if level, _ := ledger.ParseGuarantee(d.Level); d.Key == "" && d.ID == "" && level != ledger.BestEffort {
+		return problem.Invalid("an action document requires idempotency_key or action_id, so that resending it is safe")
+	}
+	return nil
+}
+
+// approvers returns the people that the document names.
+func (d *actionDocument) approvers() []string {
+	return slices.Compact(slices.DeleteFunc([]string{d.Approver, d.Compliance.SignOffBy}, func(name string) bool { return name == "" }))
+}
+
 // approval returns the approvals that the document asks for. Every person that it names has yet to approve.
 func (d *actionDocument) approval() json.RawMessage {
-	named := slices.Compact(slices.DeleteFunc([]string{d.Approver, d.Compliance.SignOffBy}, func(name string) bool { return name == "" }))
+	named := d.approvers()
 	level, _ := ledger.ParseGuarantee(d.Level) // the submission rejects an unknown one
 	if len(named) == 0 && !d.Compliance.SignOff && level != ledger.ExactlyOnce {
 		return nil

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -17,12 +16,6 @@ import (
 	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/problem"
 )
-
-// validation is a request to check an action against a regulation.
-type validation struct {
-	Regulation string          `json:"regulation"`
-	Action     json.RawMessage `json:"action"`
-}
 
 // assessment is a request for compliance evidence from the audit log.
 type assessment struct {
@@ -54,11 +47,11 @@ func (f *adapter) compliance() []ops.Operation {
 			return object{"compliance_version": "1.1.0", "regulation": cmp.Or(p.Regulation, p.ID), "version": p.Version, "rules": rules}, nil
 		}),
 	}
-	// Clients use two names for each of these endpoints.
-	for _, name := range []string{"validate", "check-compliance"} {
+	// Clients use three names for each of these endpoints.
+	for _, name := range []string{"validate", "validate-rules", "check-compliance"} {
 		list = append(list, path("POST", "/compliance/"+name, ops.View, f.validate))
 	}
-	for _, name := range []string{"evidence", "generate-report"} {
+	for _, name := range []string{"evidence", "generate-report", "run-audit"} {
 		list = append(list, path("POST", "/compliance/"+name, ops.Audit, f.evidence))
 	}
 	return list
@@ -109,70 +102,6 @@ func (f *adapter) read(ctx context.Context, regulation string) ([]*compliance.Pa
 		out = append(out, x)
 	}
 	return out, nil
-}
-
-// actionFields holds the action fields that map to intent fields. Rules read all other fields from the
-// intent's context.
-type actionFields struct {
-	Action     string          `json:"action"`
-	Verb       string          `json:"verb"`
-	Event      string          `json:"event"`
-	Target     string          `json:"target"`
-	Agent      string          `json:"agent_id"`
-	Session    string          `json:"session_id"`
-	Level      string          `json:"guarantee_level"`
-	Reversible bool            `json:"reversible"`
-	Class      string          `json:"data_classification"`
-	Parameters json.RawMessage `json:"parameters"`
-	Compliance struct {
-		Class       string   `json:"data_classification"`
-		Regulations []string `json:"regulation_refs"`
-		SignOff     bool     `json:"sign_off_required"`
-	} `json:"compliance"`
-}
-
-// validate evaluates the rules for an action performed outside the cluster. An unnamed action is
-// checked only against rules that apply to all actions.
-func (f *adapter) validate(ctx context.Context, _ *ops.Request, in validation) (any, error) {
-	var a actionFields
-	if len(in.Action) > 0 {
-		if err := ops.DecodeLenient(in.Action, &a); err != nil {
-			return nil, err
-		}
-	}
-	packs, err := f.read(ctx, in.Regulation)
-	if err != nil {
-		return nil, err
-	}
-	action, target, _ := strings.Cut(cmp.Or(a.Action, a.Verb, a.Event), ":")
-	intent := compliance.Intent{Action: action, Target: cmp.Or(a.Target, target), Agent: a.Agent, Session: a.Session, Guarantee: compliance.Level(a.Level), Reversible: a.Reversible,
-		Classification: cmp.Or(a.Class, a.Compliance.Class), Regulations: a.Compliance.Regulations, Input: a.Parameters, Context: in.Action}
-	if a.Compliance.SignOff {
-		intent.Approvers = 1
-	}
-	d, err := compliance.Evaluate(packs, &intent)
-	if err != nil {
-		return nil, problem.Invalid(err.Error())
-	}
-	passed, says := true, []string{}
-	for _, v := range d.Violations {
-		passed = passed && v.Severity != compliance.Critical
-		says = append(says, v.Rule+": "+v.Message)
-	}
-	return object{"passed": passed, "violations": says, "evidence_required": required(packs, &intent), "packs": d.Packs}, nil
-}
-
-// required returns the evidence required by the rules that match an action.
-func required(packs []*compliance.Pack, in *compliance.Intent) []compliance.Proof {
-	out := []compliance.Proof{}
-	for _, p := range packs {
-		for i := range p.Rules {
-			if r := &p.Rules[i]; r.Trigger.Fits(in) {
-				out = append(out, r.Published().Evidence...)
-			}
-		}
-	}
-	return out
 }
 
 // evidence returns the signed compliance report of one month.

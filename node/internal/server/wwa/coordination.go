@@ -3,23 +3,20 @@ package wwa
 import (
 	"cmp"
 	"context"
+	"encoding/json"
+	"slices"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/collab/election"
 	"github.com/quorate/quorate/node/internal/ops"
-	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
-	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
-// coordination returns the coordination operations. The specification defines no request bodies for them, so
-// they accept the fields of the specification's coordination messages.
+// coordination returns the coordination operations. The native handlers decode and serve the messages.
 func (f *adapter) coordination() []ops.Operation {
 	return []ops.Operation{
-		path("POST", "/coordination/elect-leader", ops.Work, func(ctx context.Context, _ *ops.Request, in api.Candidacy) (any, error) {
-			in.AgentID = cmp.Or(in.AgentID, in.CandidateID)
-			return election.StandOp.Call(ctx, f.table, election.StandInput{Body: in})
+		path("POST", "/coordination/elect-leader", ops.Work, func(ctx context.Context, r *ops.Request, body []byte) (any, error) {
+			return f.forward(ctx, election.StandOp.Name, r, withSender(ctx, body))
 		}),
 		path("POST", "/coordination/heartbeat", ops.Work, f.fleetHeartbeat),
 		path("POST", "/coordination/distribute-work", ops.Submit, f.distributeWork),
@@ -27,74 +24,61 @@ func (f *adapter) coordination() []ops.Operation {
 	}
 }
 
-// fleetHeartbeat handles a heartbeat that also renews the leader's lease and returns the current
-// leader.
-func (f *adapter) fleetHeartbeat(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
-	var in election.FleetBeat
-	if err := election.DecodeFleetBeat(body, &in); len(body) > 0 && err != nil {
-		return nil, err
+// withSender names the caller as the agent of a message that names none, if its token is an agent's.
+func withSender(ctx context.Context, body []byte) []byte {
+	caller := api.CallerOf(ctx)
+	var fields map[string]json.RawMessage
+	if !caller.Proven() || !slices.Contains(caller.Roles, api.RoleAgent) || json.Unmarshal(body, &fields) != nil || fields == nil {
+		return body
 	}
-	x, err := election.HeartbeatOp.Call(ctx, f.table, in)
+	for _, name := range []string{"agent_id", "candidate_id", "from_agent", "target_agent"} {
+		if fields[name] != nil {
+			return body
+		}
+	}
+	fields["agent_id"] = encoded(caller.Name)
+	return encoded(fields)
+}
+
+// forward passes a request, whose body has been read, to the native operation with the given name.
+func (f *adapter) forward(ctx context.Context, name string, r *ops.Request, body []byte) (any, error) {
+	again := *r
+	again.Body = func() ([]byte, error) { return body, nil }
+	return f.table.Named(name).Run(ctx, &again)
+}
+
+func (f *adapter) fleetHeartbeat(ctx context.Context, r *ops.Request, body []byte) (any, error) {
+	out, err := f.forward(ctx, election.HeartbeatOp.Name, r, withSender(ctx, body))
+	x, _ := out.(api.FleetHeartbeat)
 	return object{"agent_id": x.AgentID, "status": x.State, "interval_seconds": x.IntervalSeconds, "leader_id": x.Leader.LeaderID, "term": x.Leader.Term}, err
 }
 
-// classifiedTask is a task that may give its data classification as a top-level field.
-type classifiedTask struct {
-	api.TaskSpec
-	Class string `json:"data_classification"`
-	Alias string `json:"dataClassification"` // unknown fields are ignored, so this spelling would lose the class
-}
-
-// distributeWork submits one task or a list of tasks for scheduling.
+// distributeWork calls the native handler directly, because this route also admits the role "submitter".
 func (f *adapter) distributeWork(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
-	var in struct {
-		Tasks []classifiedTask `json:"tasks"`
-		classifiedTask
-	}
-	if err := ops.DecodeLenient(body, &in); err != nil {
+	var d agents.Distribution
+	if err := agents.DecodeAssignment(body, &d); err != nil {
 		return nil, err
 	}
-	if in.Tasks == nil {
-		in.Tasks = []classifiedTask{in.classifiedTask}
-	}
-	if len(in.Tasks) > api.MaxBatch {
-		return nil, problem.BatchTooLarge.Errorf("the request has %d tasks; the limit is %d", len(in.Tasks), api.MaxBatch)
-	}
-	specs := make([]api.TaskSpec, len(in.Tasks))
-	for i, t := range in.Tasks {
-		specs[i] = t.TaskSpec
-		specs[i].FleetID = cmp.Or(t.FleetID, in.FleetID)
-		if err := spec.Classify(&specs[i], cmp.Or(t.Class, t.Alias, in.Class, in.Alias)); err != nil {
-			return nil, err
-		}
-	}
-	v, err := tasks.SubmitOp.Call(ctx, f.table, tasks.Batch[api.TaskSpec]{Items: specs, By: api.CallerOf(ctx).Name})
-	if err == nil && len(v) == 1 && v[0].Error != nil {
-		err = v[0].Error
-	}
-	return object{"status": "ok", "tasks": v}, err
+	out, err := agents.Distribute(f.table, ctx, d)
+	return object{"status": "ok", "tasks": out.Tasks}, err
 }
 
-// stealWork leases tasks to an idle agent. It takes queued tasks, or tasks that a busy agent has not started.
+// stealWork also starts the stolen tasks, because the published clients neither start tasks nor renew leases.
 func (f *adapter) stealWork(ctx context.Context, _ *ops.Request, body []byte) (any, error) {
-	var in struct {
-		AgentID string `json:"agent_id"`
-		Target  string `json:"target_agent"`
-		Max     int    `json:"max_tasks"`
-	}
-	if err := ops.DecodeLenient(body, &in); err != nil {
-		return nil, err
-	}
-	agent := cmp.Or(in.AgentID, in.Target)
-	got, err := agents.LeaseOp.Call(ctx, f.table, api.LeaseRequest{AgentID: agent, Max: in.Max, WaitSeconds: 1})
+	request, target, err := agents.DecodeSteal(withSender(ctx, body))
 	if err != nil {
 		return nil, err
 	}
+	got, err := agents.LeaseOp.Call(ctx, f.table, request)
+	if err != nil {
+		return nil, err
+	}
+	thief := request.AgentID
 	for i := range got.Tasks {
 		l := &got.Tasks[i]
-		if _, err := agents.StartOp.Call(ctx, f.table, ops.ID(l.TaskID, api.Claim{AgentID: agent, Epoch: l.Epoch, LeaseSeconds: clientLeaseSeconds})); err != nil {
+		if _, err := agents.StartOp.Call(ctx, f.table, ops.ID(l.TaskID, api.Claim{AgentID: thief, Epoch: l.Epoch, LeaseSeconds: clientLeaseSeconds})); err != nil {
 			return nil, err
 		}
 	}
-	return object{"message_type": "work_steal", "target_agent": agent, "stolen_tasks": append([]api.Lease{}, got.Tasks...)}, nil
+	return object{"message_type": "work_steal", "from_agent": thief, "target_agent": cmp.Or(target, thief), "stolen_tasks": append([]api.Lease{}, got.Tasks...)}, nil
 }

@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/collab/message"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/agents"
@@ -46,6 +49,7 @@ type handoffReply struct {
 		Tools     []string `json:"available_tools"`
 		MaxTokens int      `json:"max_context_tokens"`
 	} `json:"receiver_context"`
+	Queries  json.RawMessage `json:"queries"`
 	Progress json.RawMessage `json:"progress"`
 	Results  json.RawMessage `json:"results"`
 	Result   json.RawMessage `json:"result"` // the name in the native API
@@ -65,54 +69,86 @@ func (f *adapter) handoffs() []ops.Operation {
 }
 
 // offerHandoff offers a task, on behalf of its holder, to the agent named in the path. The response has the
-// handoff ID that the cluster assigned. The ID that the client chose also works until the task finishes.
+// handoff ID that the cluster assigned. The ID that the client chose also works.
 func (f *adapter) offerHandoff(ctx context.Context, r *ops.Request, in handoffRequest) (any, error) {
-	t, err := tasks.GetOp.Call(ctx, f.table, ops.Wait{ID: in.TaskID})
-	if err != nil {
-		return nil, err
-	}
 	in.Context.Checklist = append(in.Context.Checklist, in.Checklist...)
-	h, err := handoff.OfferOp.Call(ctx, f.table, api.Offer{TaskID: in.TaskID, AgentID: in.Sender.AgentID, Epoch: t.Epoch, ToAgent: r.Path("id"), Key: in.HandoffID, Context: in.Context})
+	h, err := handoff.OfferByKeyOp.Call(ctx, f.table, api.Offer{TaskID: in.TaskID, AgentID: in.Sender.AgentID, ToAgent: r.Path("id"), Key: in.HandoffID, Context: in.Context})
 	if err != nil {
-		return nil, err
+		return f.refusedOffer(ctx, problem.From(err))
 	}
-	return created(object{"handoff_id": h.HandoffID, "status": "delivered", "queued_at": h.OfferedAt, "task_id": h.TaskID}), nil
+	return created(object{"handoff_id": publishedID(&h), "status": "delivered", "queued_at": h.OfferedAt, "task_id": h.TaskID}), nil
+}
+
+// refusedOffer gives the error conditions of the specification their published status. The other fields of the
+// problem stay.
+func (f *adapter) refusedOffer(ctx context.Context, e *api.Error) (any, error) {
+	var body object
+	_ = json.Unmarshal(encoded(e), &body) // an error encodes as an object
+	switch e.Code {
+	case "duplicate":
+		body["status"] = e.Code
+	case "already_done":
+		task, _ := tasks.GetOp.Call(ctx, f.table, ops.Wait{ID: e.Task}) // a result that cannot be read is null
+		body["status"] = e.Code
+		body["results"] = task.Result
+	case "context_overflow", "missing_tools":
+		body["status"] = "rejected"
+		body["reason"] = e.Code
+	default:
+		return nil, e
+	}
+	return ops.StatusResponse{Status: e.Status, Body: body}, nil
 }
 
 // handoff looks up a handoff by the ID that the cluster assigned or the ID that the client chose.
 func (f *adapter) handoff(ctx context.Context, id string) (api.Handoff, error) {
-	h, err := handoff.GetOp.Call(ctx, f.table, ops.Wait{ID: id})
-	if err == nil || problem.From(err).Status != http.StatusNotFound {
-		return h, err
-	}
-	list, lerr := handoff.ListOp.Call(ctx, f.table, api.HandoffFilter{Key: id, Limit: 1})
-	if lerr != nil || len(list.Handoffs) == 0 || id == "" {
-		return h, cmp.Or(lerr, err)
-	}
-	return handoff.GetOp.Call(ctx, f.table, ops.Wait{ID: list.Handoffs[0].HandoffID})
+	return handoff.FindOp.Call(ctx, f.table, id)
 }
 
+// respondToHandoff applies a receiver's response, and then passes its queries to the sender.
 func (f *adapter) respondToHandoff(ctx context.Context, _ *ops.Request, in handoffReply) (any, error) {
 	h, err := f.handoff(ctx, in.HandoffID)
 	if err != nil {
 		return nil, err
 	}
-	reply := api.HandoffReply{AgentID: in.Receiver.AgentID, Reason: in.Reason, Tools: in.Context.Tools, MaxTokens: in.Context.MaxTokens, Completion: in.Completion}
-	if in.Status != "accepted" {
-		h, err = handoff.RefuseOp.Call(ctx, f.table, ops.ID(h.HandoffID, reply))
-		return object{"handoff_id": h.HandoffID, "status": "rejected", "reason": in.Reason}, err
-	}
-	got, err := handoff.AcceptOp.Call(ctx, f.table, ops.ID(h.HandoffID, reply))
+	status, out, err := f.answerOffer(ctx, &h, &in)
 	if err != nil {
 		return nil, err
 	}
-	if got.Task == nil {
-		return ops.StatusResponse{Status: http.StatusAccepted, Body: object{"handoff_id": h.HandoffID, "status": "queued", "estimated_wait": int(h.Lease)}}, nil
+	if err := f.sendQueries(ctx, &h, &in); err != nil { // the response itself has taken effect
+		out["queries_error"] = problem.From(err)
 	}
-	if _, err := agents.StartOp.Call(ctx, f.table, ops.ID(h.TaskID, api.Claim{AgentID: reply.AgentID, Epoch: got.Task.Epoch, LeaseSeconds: clientLeaseSeconds})); err != nil {
-		return nil, err
+	return ops.StatusResponse{Status: status, Body: out}, nil
+}
+
+func (f *adapter) answerOffer(ctx context.Context, h *api.Handoff, in *handoffReply) (status int, out object, err error) {
+	reply := api.HandoffReply{AgentID: in.Receiver.AgentID, Reason: in.Reason, Queue: in.Status == "queued",
+		Tools: in.Context.Tools, MaxTokens: in.Context.MaxTokens, Completion: in.Completion}
+	if in.Status != "accepted" && !reply.Queue {
+		_, err = handoff.RefuseOp.Call(ctx, f.table, ops.ID(h.HandoffID, reply))
+		return http.StatusOK, object{"handoff_id": publishedID(h), "status": "rejected", "reason": in.Reason}, err
 	}
-	return object{"handoff_id": h.HandoffID, "status": "accepted", "receiver": in.Receiver, "estimated_completion": in.Completion, "task": got.Task}, nil
+	got, err := handoff.AcceptOp.Call(ctx, f.table, ops.ID(h.HandoffID, reply))
+	if err != nil || got.Task == nil {
+		return http.StatusAccepted, object{"handoff_id": publishedID(h), "status": "queued", "estimated_wait": int(min(h.Lease, clientLeaseSeconds))}, err
+	}
+	_, err = agents.StartOp.Call(ctx, f.table, ops.ID(h.TaskID, api.Claim{AgentID: reply.AgentID, Epoch: got.Task.Epoch, LeaseSeconds: clientLeaseSeconds}))
+	return http.StatusOK, object{"handoff_id": publishedID(h), "status": "accepted", "receiver": in.Receiver, "estimated_completion": in.Completion, "task": got.Task}, err
+}
+
+// sendQueries sends the queries of a response to the handoff's sender. A repeated response adds no message. Answering
+// the offer has proved that the caller may act as the receiver.
+func (f *adapter) sendQueries(ctx context.Context, h *api.Handoff, in *handoffReply) error {
+	var list []json.RawMessage
+	if isNull(in.Queries) || json.Unmarshal(in.Queries, &list) == nil && len(list) == 0 {
+		return nil
+	}
+	payload := encoded(object{"handoff_id": cmp.Or(h.Key, h.HandoffID), "queries": in.Queries})
+	digest := sha256.Sum256(append([]byte(in.Receiver.AgentID), payload...))
+	_, err := message.SendOp.Unchecked(ctx, f.table, api.Envelope{MessageID: fmt.Sprintf("%s-%x", h.HandoffID, digest[:8]), CorrelationID: h.HandoffID, TaskID: h.TaskID,
+		Sender: api.Correspondent{AgentID: in.Receiver.AgentID}, Recipient: api.Correspondent{AgentID: h.From, Channel: "handoff"},
+		Message: api.MessageBody{Type: "request", Intent: "query", Payload: payload}})
+	return err
 }
 
 func (f *adapter) handoffStatus(ctx context.Context, _ *ops.Request, in handoffReply) (any, error) {
@@ -126,10 +162,13 @@ func (f *adapter) handoffStatus(ctx context.Context, _ *ops.Request, in handoffR
 	case status != "":
 	case h.State != api.HandoffAccepted:
 		status = h.State
+	case handoff.External(h.Capability) && (t.State == "submitted" || t.State == "ready"): // only a new offer continues it
+		status = "failed"
+		h.Reason = t.LastError
 	default:
 		status, h.Reason = taskStatus(t.State), cmp.Or(t.LastError, h.Reason) // such as a gate's reason
 	}
-	return object{"handoff_id": h.HandoffID, "status": status, "reason": h.Reason, "progress": t.Progress, "results": t.Result, "receiver": party{h.To}}, err
+	return object{"handoff_id": publishedID(&h), "status": status, "reason": h.Reason, "progress": t.Progress, "results": t.Result, "receiver": party{h.To}}, err
 }
 
 func (f *adapter) reportProgress(ctx context.Context, _ *ops.Request, in handoffReply) (any, error) {
@@ -138,7 +177,7 @@ func (f *adapter) reportProgress(ctx context.Context, _ *ops.Request, in handoff
 		return nil, err
 	}
 	_, err = agents.ProgressOp.Call(ctx, f.table, ops.ID(h.TaskID, api.Claim{AgentID: cmp.Or(in.ReceiverID, h.To), Epoch: h.Epoch, Progress: in.Progress, LeaseSeconds: clientLeaseSeconds}))
-	return object{"handoff_id": h.HandoffID, "status": "acknowledged", "acknowledged": true}, err
+	return object{"handoff_id": publishedID(&h), "status": "acknowledged", "acknowledged": true}, err
 }
 
 // taskStatus returns the status of an accepted handoff whose task is in the given state.
@@ -185,11 +224,19 @@ func (f *adapter) completeHandoff(ctx context.Context, _ *ops.Request, in handof
 	if err != nil {
 		return nil, err
 	}
-	out := object{"handoff_id": h.HandoffID, "status": status, "task_state": v.State, "chain_closed": true}
+	out := object{"handoff_id": publishedID(&h), "status": status, "task_state": v.State, "chain_closed": true}
 	if v.Reason != "" { // a gate rejected the result
 		out["status"], out["reason"] = "failed", v.Reason
 	} else if s.Verdict == api.VerdictComplete {
 		out["status"] = taskStatus(v.State)
 	}
 	return out, nil
+}
+
+// publishedID returns the ID under which a sender knows a handoff: its own, if it has also chosen the task's ID.
+func publishedID(h *api.Handoff) string {
+	if handoff.External(h.Capability) && h.Key != "" {
+		return h.Key
+	}
+	return h.HandoffID
 }

@@ -1,6 +1,7 @@
 package wwa
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"time"
@@ -9,6 +10,9 @@ import (
 	"github.com/quorate/quorate/node/internal/collab/message"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/sorting"
+	"github.com/quorate/quorate/node/internal/work/handoff"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 func (f *adapter) messages() []ops.Operation {
@@ -27,7 +31,49 @@ func (f *adapter) messages() []ops.Operation {
 				}
 			}
 			list, err := message.ListOp.Call(ctx, f.table, q)
-			return append([]api.Envelope{}, list.Messages...), err
+			if err != nil {
+				return nil, err
+			}
+			return f.withOffers(ctx, list.Messages, q)
 		}),
 	}
+}
+
+// withOffers adds the recipient's open handoff offers to its messages, oldest first.
+func (f *adapter) withOffers(ctx context.Context, list []api.Envelope, q api.MessageFilter) ([]api.Envelope, error) {
+	offers, err := handoff.OffersOp.Call(ctx, f.table, q.Recipient)
+	if err != nil && problem.From(err).Retry == api.RetryNo { // an unavailable shard only delays its offers
+		return nil, err
+	}
+	for i := range offers {
+		h := &offers[i]
+		if !h.OfferedAt.After(q.Since) {
+			continue
+		}
+		request, err := f.requestOf(ctx, h)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, api.Envelope{Version: "1.0", MessageID: h.HandoffID, TaskID: h.TaskID, FleetID: h.FleetID, Timestamp: &h.OfferedAt,
+			Sender: api.Correspondent{AgentID: h.From}, Recipient: api.Correspondent{AgentID: h.To, Channel: "handoff"},
+			Message: api.MessageBody{Type: "request", Intent: "handoff", Payload: encoded(request)}})
+	}
+	sorting.Stable(list, func(a, b api.Envelope) int { return a.Timestamp.Compare(*b.Timestamp) })
+	return list[:min(len(list), cmp.Or(q.Limit, api.DefaultPage))], nil
+}
+
+// requestOf returns an offer as the request that its sender made.
+func (f *adapter) requestOf(ctx context.Context, h *api.Handoff) (handoffRequest, error) {
+	request := handoffRequest{HandoffID: h.HandoffID, TaskID: h.TaskID, Sender: party{h.From}}
+	if h.Context != nil {
+		request.Context = *h.Context
+		request.Checklist = h.Context.Checklist
+	}
+	if !handoff.External(h.Capability) {
+		return request, nil
+	}
+	task, err := tasks.GetOp.Unchecked(ctx, f.table, ops.Wait{ID: h.TaskID})
+	request.HandoffID = h.Key
+	request.TaskID = task.IdempotencyKey
+	return request, err
 }

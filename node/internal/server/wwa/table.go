@@ -29,12 +29,16 @@ type object = map[string]any
 
 // path builds the operation for a WWA route. The operation's name is derived from the method and
 // path. It admits the tokens of a fleet, because the native operations that it calls confine them.
+// The body may be JSON or YAML. A handler whose input is []byte receives it as JSON.
 func path[In any](method, path string, scope ops.Scope, run handler[In]) ops.Operation {
 	name := "wwa_" + strings.ToLower(method) + strings.NewReplacer("/", "_", "-", "_", "{", "", "}", "").Replace(path)
 	return ops.Operation{Name: name, Method: method, Path: Prefix + "/v1" + path, Scope: scope, Tag: "Works With Agents", Loose: true, Bound: true, In: bodyOf(method), Out: reflect.TypeFor[json.RawMessage](),
 		Doc: "See the Works With Agents specification.", Run: func(ctx context.Context, r *ops.Request) (any, error) {
 			var in In
 			b, err := r.Body()
+			if err == nil {
+				b, err = ops.AsJSON(b)
+			}
 			if err != nil {
 				return nil, err
 			}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/liveness"
@@ -16,28 +18,28 @@ import (
 
 // AgentsChanged handles agent events from the control shard on every node. Each shard leader expires
 // the leases of lost or removed agents.
-func (n *Agents) AgentsChanged(events []ledger.AgentEvent) {
+func (n *Agents) AgentsChanged(events []control.AgentEvent) {
 	n.Applied.Ring()
 	for _, e := range events {
-		if e.From == 0 || e.Reason == registeredAgain || e.Reason == ledger.CertificateChanged {
+		if e.From == 0 || e.Reason == registeredAgain || e.Reason == control.CertificateChanged {
 			n.eligibility.NoteDedicated(n.fleets.PoolOf(e.ID))
 			n.scores.Registered(e.ID)
 			n.eligibility.Reconsider(e.ID, true) // another version has another score
 		}
-		if e.From != 0 && (e.Reason == ledger.PermitChanged || e.Reason == ledger.CertificateChanged || e.Reason == registeredAgain) {
+		if e.From != 0 && (e.Reason == control.PermitChanged || e.Reason == control.CertificateChanged || e.Reason == registeredAgain) {
 			n.refreshAgent(e.ID)
-		} else if e.State != ledger.AgentHealthy {
+		} else if e.State != control.AgentHealthy {
 			n.Dispatcher.DrainLanes(e.ID)
 		}
 		switch e.State {
-		case ledger.AgentUnresponsive, ledger.AgentOffline, ledger.AgentGone:
-			if e.State == ledger.AgentUnresponsive && e.Reason != directory.MissedHeartbeats { // the agent keeps its leases until they expire
+		case control.AgentUnresponsive, control.AgentOffline, control.AgentGone:
+			if e.State == control.AgentUnresponsive && e.Reason != directory.MissedHeartbeats { // the agent keeps its leases until they expire
 				continue
 			}
 			pool := n.fleets.LastHome(e.ID).Pool()
 			n.Dispatcher.RemoveSlot(e.ID)
 			n.Holds.DropAgent(e.ID)
-			if e.State == ledger.AgentGone {
+			if e.State == control.AgentGone {
 				n.tracker.Forget(e.ID)
 				n.scores.Deregistered(e.ID)
 				n.fleets.Forget(e.ID)
@@ -60,15 +62,15 @@ func (n *Agents) refreshAgent(id string) {
 
 // AgentsReloaded refreshes every known agent, and handles the changes of state that a snapshot has skipped. The
 // trust and eligibility services find new agents through their own watches.
-func (n *Agents) AgentsReloaded(before []ledger.Agent) {
-	var events []ledger.AgentEvent
+func (n *Agents) AgentsReloaded(before []control.Agent) {
+	var events []control.AgentEvent
 	for _, was := range before {
 		now, ok := n.directory.Local(was.ID)
 		if !ok {
-			now.State = ledger.AgentGone
+			now.State = control.AgentGone
 		}
 		if now.State != was.State {
-			events = append(events, ledger.AgentEvent{ID: was.ID, From: was.State, State: now.State, Reason: now.Reason})
+			events = append(events, control.AgentEvent{ID: was.ID, From: was.State, State: now.State, Reason: now.Reason})
 		}
 		n.refreshAgent(was.ID)
 	}
@@ -84,7 +86,7 @@ func (n *Agents) expireAgent(id, pool string) {
 	for shard, r := range *n.Replicas.Of.Load() {
 		d := r.LeaseTable
 		cmds := slices.DeleteFunc(d.Lost(id), func(c ledger.Command) bool {
-			b, _ := d.BriefOf(c.(*ledger.Expire).ID)
+			b, _ := d.BriefOf(c.(*task.Expire).ID)
 			return pool != "" && b.Self && !n.eligibility.Serves(pool, b.Fleet)
 		})
 		if len(cmds) > 0 {

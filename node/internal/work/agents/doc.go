@@ -15,19 +15,29 @@
 //   - A best_effort task, or an exactly_once task without a verifier, goes to another worker only if the failure
 //     also has not_done.
 //
+// # Settling and leasing in one request
+//
+// complete, fail and release accept the field "next", which leases further tasks.
+//
+//   - The outcome is committed first. If it is rejected, nothing is leased.
+//   - The response has the new leases in next.tasks, which is empty if no task arrived in time. The response is sent
+//     only after that wait.
+//   - If only the lease request fails, the status is still 200 and next.error has the reason.
+//   - A repeated request leases again. A lease whose response was lost expires normally.
+//
 // # Tests
 //
 //   - The two example agents survive a leader failure before every request. Run "go test ./chaos -run TwoAgents".
-//   - An agent keeps its task across a node restart. Run "go test ./node -run HolderKeeps".
+//   - An agent keeps its task across a node restart. Run "go test ./node/internal/work/e2etest -run HolderKeeps".
 //   - Routing learns each agent's success per capability, tries newcomers and drops a degraded agent. Run
 //     "go test ./node/internal/work/agents/clustertest -run 'RoutingLearns|ByCapability|PoorAgent'".
 //   - The best-ranked agent gets the task, and a retry prefers a different agent. Run
 //     "go test ./node/internal/work/agents/clustertest -run 'RemoteAssignment|Retry'".
 //   - An agent's concurrency limits hold when nodes fail, and ended leases stop counting. Run
-//     "go test ./node ./node/internal/work/agents/clustertest -run 'ConcurrencyLimit|EndedLease'".
+//     "go test ./node/internal/work/e2etest ./node/internal/work/agents/clustertest -run 'ConcurrencyLimit|EndedLease'".
 //   - A task that names an agent reaches it, even during a backoff. Run
 //     "go test ./node/internal/work/agents/clustertest -run NamesTheAgent".
 //   - An agent receives only the work of the fleets that it serves. Run
 //     "go test ./node/internal/work/agents/clustertest -run Fleet".
-//   - Hot paths stay within their allocation limits. Run "go test ./node ./ledger -run Allocations".
+//   - Hot paths stay within their allocation limits. Run "go test ./node ./ledger/task -run Allocations".
 package agents

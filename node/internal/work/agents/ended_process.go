@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -35,7 +36,7 @@ func ExpireLeasesOf(ctx context.Context, n *Agents, agent string) error {
 		n.Cfg.Logger.Info("agent ended with the node's previous process; expiring its leases", "layer", "L5", "agent", agent, "shard", shard, "tasks", len(leases))
 		cmds := make([]ledger.Command, len(leases))
 		for i, l := range leases {
-			cmds[i] = &ledger.Expire{ID: l.ID, Agent: agent, Epoch: l.Epoch, Reason: ledger.ReasonAgentLost}
+			cmds[i] = &task.Expire{ID: l.ID, Agent: agent, Epoch: l.Epoch, Reason: task.ReasonAgentLost}
 		}
 		for _, result := range n.Do(ctx, shard, cmds) {
 			if result.Err != nil && problem.From(result.Err).Retry != api.RetryNo { // otherwise the lease has ended already

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -24,7 +25,7 @@ func (n *Agents) timerLoop() {
 			due, asks := r.LeaseTable.Due(now)
 			var cmds, pins []ledger.Command
 			for _, c := range due {
-				if _, ok := c.(*ledger.Pin); ok {
+				if _, ok := c.(*task.Pin); ok {
 					pins = append(pins, c)
 				} else {
 					cmds = append(cmds, n.Interrupting(shard, c))

@@ -62,13 +62,6 @@ type SessionInput struct {
 	Keepalives bool // see api.KeepalivesHeader
 }
 
-// theft is an idle agent's request to steal work.
-type theft struct {
-	AgentID string `json:"agent_id,omitempty"`
-	Target  string `json:"target_agent,omitempty" doc:"Alias of agent_id"`
-	Max     int    `json:"max,omitempty" doc:"1 to 1024; default 1"`
-}
-
 // Operations on leases.
 var (
 	LeaseOp = ops.Declare(Ops, "lease", "POST /v1/leases", "Lease tasks for an agent, waiting up to wait_seconds for the first one.",
@@ -90,10 +83,6 @@ var (
 		ops.Work, ops.ByHandler.As("Body.AgentID"), settleHandler(api.VerdictFail), ops.Decoder(decodeBody[settleOne]))
 	_ = ops.Declare(Ops, "release_task", "POST /v1/tasks/{id}/release", "Return or defer a held task without using an attempt. An exactly_once task is verified first, unless not_done is set.",
 		ops.Work, ops.ByHandler.As("Body.AgentID"), settleHandler(api.VerdictRelease), ops.Decoder(decodeBody[settleOne]))
-	_ = ops.Declare(Ops, "steal_work", "POST /v1/coordination/steal-work", "Steal queued tasks for an idle agent. Equivalent to a lease request that does not wait.",
-		ops.Work, ops.ByHandler, func(t *ops.Table, ctx context.Context, in theft) (api.Leases, error) {
-			return LeaseOp.Call(ctx, t, api.LeaseRequest{AgentID: cmp.Or(in.AgentID, in.Target), Max: in.Max})
-		}, ops.Decoder(ops.Lenient[theft]))
 )
 
 // Operations on sessions.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -17,7 +18,7 @@ import (
 func (n *Agents) endOrphans(agent string, cmds []ledger.Command) {
 	byShard := map[uint32][]ledger.Command{}
 	for _, c := range cmds {
-		if id := c.(*ledger.Expire).ID; !n.selfDeclared(id) {
+		if id := c.(*task.Expire).ID; !n.selfDeclared(id) {
 			byShard[id.Shard()] = append(byShard[id.Shard()], c)
 		}
 	}
@@ -80,7 +81,7 @@ func (w *work) endRemoteOrphans(listed []api.Held) {
 	var cmds []ledger.Command
 	for _, l := range leases {
 		if !n.Holds.HasLease(l.ID, l.Epoch) {
-			cmds = append(cmds, &ledger.Expire{ID: l.ID, Agent: w.agent, Epoch: l.Epoch, Reason: ledger.ReasonAgentLost})
+			cmds = append(cmds, &task.Expire{ID: l.ID, Agent: w.agent, Epoch: l.Epoch, Reason: task.ReasonAgentLost})
 		}
 	}
 	n.endOrphans(w.agent, cmds)

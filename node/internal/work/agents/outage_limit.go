@@ -5,11 +5,12 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// outageLimit returns the [ledger.EndAttempt].OutageLimit of a task whose stored policy is not its user's choice:
+// outageLimit returns the [task.EndAttempt].OutageLimit of a task whose stored policy is not its user's choice:
 //
 //   - A verify or rollback task has a default of the node's. It outlasts an outage like any other task.
 //   - A task that was submitted before its first worker started lacks the handler's retry options. It gets those, but at
@@ -18,13 +19,13 @@ func outageLimit(ctx context.Context, n *Agents, id ledger.TaskID) uint32 {
 	t, role := specAndRole(ctx, n, id)
 	switch role {
 	case "":
-	case ledger.RoleVerify.String(), ledger.RoleRollback.String():
+	case task.RoleVerify.String(), task.RoleRollback.String():
 		standard := spec.HookRetries
 		if strings.HasPrefix(t.IdempotencyKey, "undo-") { // the task of an undo step
 			standard = spec.UndoRetries
 		}
 		if *t.RetryPolicy.MaxRetries == standard {
-			return ledger.OutageRetries
+			return task.OutageRetries
 		}
 		return 0
 	default:
@@ -35,7 +36,7 @@ func outageLimit(ctx context.Context, n *Agents, id ledger.TaskID) uint32 {
 	if t.RetryPolicy == nil || *t.RetryPolicy == (api.RetryPolicy{}) {
 		return 0
 	}
-	least := ledger.DefaultRetryPolicy().MaxRetries
+	least := task.DefaultRetryPolicy().MaxRetries
 	if t.RetryPolicy.MaxRetries == nil {
 		return least
 	}

@@ -238,8 +238,30 @@ func (n *Agents) claimInShard(ctx context.Context, shard uint32, all []lease.Ren
 // capabilityFor returns a task's capability, or "" if it is unknown or the agent has no
 // per-capability limits.
 func (n *Agents) capabilityFor(agent string, id ledger.TaskID) string {
-	m := n.TaskShard(id.Shard())
-	if m == nil || !n.Holds.PerCapability(agent) {
+	if !n.Holds.PerCapability(agent) {
+		return ""
+	}
+	return capabilityIn(n.TaskShard(id.Shard()), id)
+}
+
+// currentCapability is like capabilityIn, but waits for a local replica that does not have the task yet.
+func currentCapability(ctx context.Context, r *route.Router, id ledger.TaskID) string {
+	m := r.TaskShard(id.Shard())
+	if capability := capabilityIn(m, id); capability != "" || m == nil {
+		return capability
+	}
+	ctx, cancel := context.WithTimeout(ctx, capabilityWait)
+	defer cancel()
+	_ = r.WaitCaughtUp(ctx, id.Shard()) // the next renewal tries again
+	return capabilityIn(m, id)
+}
+
+// capabilityWait limits the delay of a renewal's response.
+const capabilityWait = 200 * time.Millisecond
+
+// capabilityIn returns a task's capability, or "" if the replica is nil or lacks the task.
+func capabilityIn(m *route.TaskMachine, id ledger.TaskID) string {
+	if m == nil {
 		return ""
 	}
 	if t, ok, err := m.Peek(id); err == nil && ok {

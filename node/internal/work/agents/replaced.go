@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/directory"
@@ -47,12 +48,12 @@ func (r replacedAgents) loop() {
 			if r.mayHoldLeases(id) {
 				next[id] = now
 			} else if now-heldAt[id] >= replacedAfter.Milliseconds() {
-				cmds = append(cmds, &ledger.AgentDeregisterAsOf{ID: id, AsOf: status.Applied})
+				cmds = append(cmds, &control.AgentDeregisterAsOf{ID: id, AsOf: status.Applied})
 			}
 		}
 		heldAt = next
 		cmds = slices.DeleteFunc(cmds, func(c ledger.Command) bool { // it may have come back during the queries
-			a, _ := n.directory.Local(c.(*ledger.AgentDeregisterAsOf).ID)
+			a, _ := n.directory.Local(c.(*control.AgentDeregisterAsOf).ID)
 			return !isAbsent(&a)
 		})
 		if len(cmds) > 0 {
@@ -61,20 +62,20 @@ func (r replacedAgents) loop() {
 	})
 }
 
-func isAbsent(a *ledger.Agent) bool {
-	return a.State == ledger.AgentOffline || a.State == ledger.AgentUnresponsive
+func isAbsent(a *control.Agent) bool {
+	return a.State == control.AgentOffline || a.State == control.AgentUnresponsive
 }
 
 // list returns the agents with a generated ID that have been absent since the given time, and are replaced.
 func (r replacedAgents) list(sinceMillis int64) (ids []string) {
-	var absent []ledger.Agent
+	var absent []control.Agent
 	type offer struct{ pool, action, target string }
-	offerOf := func(a *ledger.Agent, c ledger.CapabilitySpec) offer {
+	offerOf := func(a *control.Agent, c control.CapabilitySpec) offer {
 		return offer{r.agents.fleets.HomeOf(a).Pool(), c.Action, c.Target}
 	}
 	offered := map[offer]bool{}
-	r.agents.Control.View(func(c *ledger.Control) {
-		c.EachAgent(func(_ int, a *ledger.Agent) {
+	r.agents.Control.View(func(c *control.Control) {
+		c.EachAgent(func(_ int, a *control.Agent) {
 			if isAbsent(a) && a.UpdatedMillis <= sinceMillis && directory.HasGeneratedID(a.Manifest) {
 				absent = append(absent, *a)
 			}
@@ -82,15 +83,15 @@ func (r replacedAgents) list(sinceMillis int64) (ids []string) {
 		if len(absent) == 0 {
 			return
 		}
-		c.EachAgent(func(_ int, a *ledger.Agent) {
-			for i := 0; a.State == ledger.AgentHealthy && i < len(a.Capabilities); i++ {
+		c.EachAgent(func(_ int, a *control.Agent) {
+			for i := 0; a.State == control.AgentHealthy && i < len(a.Capabilities); i++ {
 				offered[offerOf(a, a.Capabilities[i])] = true
 			}
 		})
 	})
 	for i := range absent {
 		a := &absent[i]
-		if slices.ContainsFunc(a.Capabilities, func(c ledger.CapabilitySpec) bool { return offered[offerOf(a, c)] }) {
+		if slices.ContainsFunc(a.Capabilities, func(c control.CapabilitySpec) bool { return offered[offerOf(a, c)] }) {
 			ids = append(ids, a.ID)
 		}
 	}

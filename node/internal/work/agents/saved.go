@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/files"
@@ -88,7 +89,7 @@ func unpinnedLeases(r *route.Router, holds *lease.Holdings) (lease.SavedLeases, 
 	pinned := map[ledger.TaskID]uint64{}
 	for _, x := range all {
 		if m := r.TaskShard(x.ID.Shard()); m != nil {
-			m.View(func(t *ledger.Tasks) {
+			m.View(func(t *task.Tasks) {
 				if t.Pinned(x.ID, x.Epoch) {
 					pinned[x.ID] = x.Epoch
 				}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -66,7 +67,11 @@ func (n *Agents) renewAs(ctx context.Context, verb, id string, c api.Claim) (api
 		return r, err
 	}
 	lasts := max(r.ExpiresAt.UnixMilli()-n.LedgerMillis(), 0)
-	n.Holds.Add(tid, c.AgentID, n.capabilityFor(c.AgentID, tid), c.Epoch, lasts, n.NowMillis())
+	capability := n.capabilityFor(c.AgentID, tid)
+	if capability == "" && !q.Start { // this node may not know the agent's limits yet, and "" would count against each
+		capability = currentCapability(ctx, n.Router, tid)
+	}
+	n.Holds.Add(tid, c.AgentID, capability, c.Epoch, lasts, n.NowMillis())
 	if q.Start {
 		n.Holds.Begin(tid, c.Epoch)
 	}
@@ -119,7 +124,7 @@ func applyDeadline(ctx context.Context, r *route.Router, d *lease.Table, id ledg
 	if b, _ := d.BriefOf(id); b.DeadlineMillis == 0 || b.DeadlineMillis > r.LedgerMillis() {
 		return nil
 	}
-	return r.DoLocal(ctx, id.Shard(), []ledger.Command{r.Interrupting(id.Shard(), &ledger.Timeout{ID: id})})[0].Err
+	return r.DoLocal(ctx, id.Shard(), []ledger.Command{r.Interrupting(id.Shard(), &task.Timeout{ID: id})})[0].Err
 }
 
 // commitRenewal returns only when any future leader is certain to honour the renewal. A deposed leader must
@@ -157,7 +162,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 	holder := n.Dispatcher.BeginSettling(agentID, len(list))
 	defer n.Dispatcher.EndSettling(&holder)
 	cmds := make([]ledger.Command, len(list))
-	ends := make([]ledger.Complete, len(list)) // preallocated, because most settlements are completions; ID is always set
+	ends := make([]task.Complete, len(list)) // preallocated, because most settlements are completions; ID is always set
 	caller := api.CallerOf(ctx)
 	if holder.Local && n.directory.MayRun(&caller, agentID, holder.Home) == nil {
 		n.scores.Reported(agentID, list)
@@ -180,7 +185,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 			verdicts[i].Error = problem.From(err)
 			continue
 		}
-		if end, ok := c.(*ledger.EndAttempt); ok && end.Outage {
+		if end, ok := c.(*task.EndAttempt); ok && end.Outage {
 			end.OutageLimit = outageLimit(ctx, n, id)
 		}
 		ends[i].ID, cmds[i] = id, c
@@ -206,7 +211,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 }
 
 // setSettling frees or occupies again the slots of the valid settlements.
-func (n *Agents) setSettling(list []api.Settlement, ends []ledger.Complete, settling bool) {
+func (n *Agents) setSettling(list []api.Settlement, ends []task.Complete, settling bool) {
 	for i := range list {
 		n.Holds.SetSettling(ends[i].ID, list[i].AgentID, list[i].Epoch, settling)
 	}
@@ -217,7 +222,7 @@ func (n *Agents) setSettling(list []api.Settlement, ends []ledger.Complete, sett
 func (n *Agents) judge(ctx context.Context, some []int, cmds []ledger.Command, verdicts []api.SettleVerdict) {
 	asked := make([]ledger.Command, len(cmds))
 	for _, i := range some {
-		c, err := n.tasks.Judge(ctx, cmds[i].(*ledger.Complete))
+		c, err := n.tasks.Judge(ctx, cmds[i].(*task.Complete))
 		if err != nil {
 			verdicts[i].Error = problem.From(err)
 			continue
@@ -228,7 +233,7 @@ func (n *Agents) judge(ctx context.Context, some []int, cmds []ledger.Command, v
 }
 
 // settleCommand converts a settlement to a ledger command. A completion is stored in c.
-func (n *Agents) settleCommand(c *ledger.Complete, s *api.Settlement) (ledger.TaskID, ledger.Command, error) {
+func (n *Agents) settleCommand(c *task.Complete, s *api.Settlement) (ledger.TaskID, ledger.Command, error) {
 	id, err := n.tasks.ValidateClaim(s.TaskID, s.AgentID, s.Epoch)
 	if err != nil {
 		return id, nil, err
@@ -237,7 +242,7 @@ func (n *Agents) settleCommand(c *ledger.Complete, s *api.Settlement) (ledger.Ta
 		return id, nil, e
 	}
 	if s.Verdict == api.VerdictComplete && !s.NotDone && !s.Outage && s.RetryAfterSeconds == 0 {
-		*c = ledger.Complete{ID: id, Agent: s.AgentID, Epoch: s.Epoch, Result: s.Result, Node: n.ID.NodeID}
+		*c = task.Complete{ID: id, Agent: s.AgentID, Epoch: s.Epoch, Result: s.Result, Node: n.ID.NodeID}
 		return id, c, nil
 	}
 	end, err := n.endAttemptCommand(id, s)
@@ -277,10 +282,10 @@ func (n *Agents) settleVerdict(v *api.SettleVerdict, s *api.Settlement, id ledge
 	}
 }
 
-var observations = map[string]ledger.Observed{
-	api.VerdictFail:    ledger.ObservedFailure,
-	api.VerdictUnknown: ledger.ObservedUnknown,
-	api.VerdictRelease: ledger.ObservedRelease,
+var observations = map[string]task.Observed{
+	api.VerdictFail:    task.ObservedFailure,
+	api.VerdictUnknown: task.ObservedUnknown,
+	api.VerdictRelease: task.ObservedRelease,
 }
 
 // endAttemptCommand converts a settlement that carries no result into a ledger command. All APIs use this
@@ -294,32 +299,32 @@ func (n *Agents) endAttemptCommand(id ledger.TaskID, s *api.Settlement) (ledger.
 		return nil, problem.ConflictingOutcome("complete cannot be combined with not_done or retry_after_seconds")
 	case !ok:
 		return nil, problem.UnknownVerdict.Errorf("unknown verdict %q: use complete, fail, unknown or release", s.Verdict)
-	case s.NotDone && observed == ledger.ObservedUnknown:
+	case s.NotDone && observed == task.ObservedUnknown:
 		return nil, problem.ConflictingOutcome("an outcome cannot be both unknown and not_done")
-	case s.NoRetry && (observed == ledger.ObservedRelease || s.RetryAfterSeconds != 0 && observed != ledger.ObservedUnknown): // there it delays the verifier
+	case s.NoRetry && (observed == task.ObservedRelease || s.RetryAfterSeconds != 0 && observed != task.ObservedUnknown): // there it delays the verifier
 		return nil, problem.ConflictingOutcome("no_retry cannot be combined with release or retry_after_seconds")
 	case !spec.Between(s.RetryAfterSeconds, 0, spec.MaxDelay):
 		return nil, problem.Invalid(fmt.Sprintf("retry_after_seconds %g is not between 0 and a year", s.RetryAfterSeconds))
 	}
-	c := &ledger.EndAttempt{Observed: observed, NotDone: s.NotDone, DelayMillis: int64(s.RetryAfterSeconds * 1000),
-		Fail: ledger.Fail{ID: id, Agent: s.AgentID, Epoch: s.Epoch, Result: s.Result, Error: spec.SanitizeText(spec.Tail(s.Error, MaxErrorBytes)), Retryable: !s.NoRetry, Node: n.ID.NodeID}}
+	c := &task.EndAttempt{Observed: observed, NotDone: s.NotDone, DelayMillis: int64(s.RetryAfterSeconds * 1000),
+		Fail: task.Fail{ID: id, Agent: s.AgentID, Epoch: s.Epoch, Result: s.Result, Error: spec.SanitizeText(spec.Tail(s.Error, MaxErrorBytes)), Retryable: !s.NoRetry, Node: n.ID.NodeID}}
 	if n.FormatOf(spec.ControlShard) < ledger.Format3 {
 		return beforeFormat3(c), nil
 	}
 	c.Throttled = n.throttleOf(id, s.Epoch) != nil
-	c.Outage = s.Outage && observed != ledger.ObservedRelease && n.FormatOf(spec.ControlShard) >= ledger.Format6
+	c.Outage = s.Outage && observed != task.ObservedRelease && n.FormatOf(spec.ControlShard) >= ledger.Format6
 	return c, nil
 }
 
 // beforeFormat3 returns the command closest to c that nodes of an older release can apply.
-func beforeFormat3(c *ledger.EndAttempt) ledger.Command {
-	if c.Observed == ledger.ObservedRelease || c.DelayMillis > 0 {
+func beforeFormat3(c *task.EndAttempt) ledger.Command {
+	if c.Observed == task.ObservedRelease || c.DelayMillis > 0 {
 		c.Error += " (handled as a failed attempt, because the cluster's upgrade is not finished)"
 	}
-	if c.NotDone || c.Observed == ledger.ObservedFailure {
+	if c.NotDone || c.Observed == task.ObservedFailure {
 		return &c.Fail
 	}
-	return &ledger.Doubt{ID: c.ID, Agent: c.Agent, Epoch: c.Epoch, Reason: c.Error, Node: c.Node}
+	return &task.Doubt{ID: c.ID, Agent: c.Agent, Epoch: c.Epoch, Reason: c.Error, Node: c.Node}
 }
 
 // throttleOf returns the budget or rate limit to blame for a failure of the given attempt, or nil.

@@ -1,9 +1,9 @@
 package agents
 
-import "github.com/quorate/quorate/ledger"
+import "github.com/quorate/quorate/ledger/task"
 
 // TasksChanged updates statistics and local leases from task events, and notifies agents of revocations.
-func (n *Agents) TasksChanged(_ uint32, events []ledger.Event) {
+func (n *Agents) TasksChanged(_ uint32, events []task.Event) {
 	n.scores.Applied(events)
 	n.Dispatcher.FollowHandoffs(events)
 	if gone := n.Holds.Applied(events); len(gone) > 0 {

@@ -1,20 +1,11 @@
 package agents
 
-// During a deploy, only some workers can read a task. A failure that is marked unreadable therefore becomes a release
-// while another capable, healthy agent has not tried, and the shard's leader withholds the task from those that have.
-//
-// A registered agent may never ask for work, so the task is withheld only for unreadableMillis at a time. If it then
-// fails again at an agent that has tried, it keeps waiting only for agents that demonstrably work. The reports are in
-// the leader's memory: after a failover or a suspension, each agent may try once more.
-//
-// If no agent is left, a task without steps fails, because its input is invalid. A task with steps was readable once, so
-// since format 5 it waits for other code: it is released for unreadableMillis, after which one agent tries again.
-
 import (
 	"context"
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -101,7 +92,7 @@ func (n *Agents) unreadableHere(ctx context.Context, q unreadableReport) (bool, 
 		if i := slices.Index(old.Agents, a.ID); a.ID == q.Agent || i >= 0 && old.Incarnations[i] == a.Incarnation {
 			next.Agents = append(next.Agents, a.ID)
 			next.Incarnations = append(next.Incarnations, a.Incarnation)
-		} else if a.State == ledger.AgentHealthy && !rules.Among(approvers, a.ID) && n.servesClass(ctx, &a, class) {
+		} else if a.State == control.AgentHealthy && !rules.Among(approvers, a.ID) && n.servesClass(ctx, &a, class) {
 			untried = append(untried, a.ID)
 		}
 	}
@@ -118,7 +109,7 @@ func (n *Agents) unreadableHere(ctx context.Context, q unreadableReport) (bool, 
 }
 
 // servesClass reports whether an agent may lease the tasks of a scheduling class.
-func (n *Agents) servesClass(ctx context.Context, a *ledger.Agent, class string) bool {
+func (n *Agents) servesClass(ctx context.Context, a *control.Agent, class string) bool {
 	var caps []string
 	for _, c := range a.Capabilities {
 		caps = append(caps, c.Action+":"+c.Target)

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/fastjson"
@@ -112,7 +114,7 @@ func (s *Service) inactiveOptions(fleet string, d *api.Declaration) (warnings []
 }
 
 func (s *Service) limitExists(fleet, name string) bool {
-	return s.resource(ledger.ResourceID{Kind: limitKind, Fleet: fleet, Name: name}) != nil
+	return s.resource(control.ResourceID{Kind: limitKind, Fleet: fleet, Name: name}) != nil
 }
 
 func isSet(field json.RawMessage) bool { return len(field) > 0 && string(field) != "null" }
@@ -175,7 +177,7 @@ func mayReplace(class, fleetClass string) bool {
 	if fleetClass == "" || strings.EqualFold(fleetClass, "public") || strings.EqualFold(fleetClass, class) {
 		return true
 	}
-	return ledger.Sensitive(class) && !ledger.Sensitive(fleetClass)
+	return task.Sensitive(class) && !task.Sensitive(fleetClass)
 }
 
 // limitKey returns a member of the input as a limit's key. Inputs without it share the empty key, and a value that is
@@ -189,7 +191,7 @@ func limitKey(input json.RawMessage, field string) string {
 	if json.Unmarshal(members[field], &key) != nil {
 		key = string(members[field])
 	}
-	if len(key) > ledger.MaxLimitKeyBytes || text.Name(key) != nil {
+	if len(key) > task.MaxLimitKeyBytes || text.Name(key) != nil {
 		return fmt.Sprintf("%x", sha256.Sum256([]byte(key)))
 	}
 	return key

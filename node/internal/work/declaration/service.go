@@ -8,7 +8,8 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -30,8 +31,8 @@ type Service struct {
 
 // index is an immutable view of the local control replica.
 type index struct {
-	stored       []*ledger.Resource // sorted by fleet and name
-	decoded      map[*ledger.Resource]*api.Declaration
+	stored       []*control.Resource // sorted by fleet and name
+	decoded      map[*control.Resource]*api.Declaration
 	byCapability map[capability]*api.Declaration
 	resultClass  map[*api.Declaration]string // of those that have one
 }
@@ -42,16 +43,16 @@ type capability struct{ fleet, action, target string }
 func New(r *route.Router, fleets *fleet.Service) *Service {
 	s := &Service{r: r, fleets: fleets}
 	s.index.Store(&index{})
-	r.Control.Watch(ledger.TableResources, s.reload)
+	r.Control.Watch(control.TableResources, s.reload)
 	return s
 }
 
 // reload rebuilds the index. It runs on the control shard's goroutine, so it decodes only the changed declarations.
 func (s *Service) reload() {
 	old := s.index.Load()
-	next := &index{decoded: map[*ledger.Resource]*api.Declaration{}, byCapability: map[capability]*api.Declaration{}}
+	next := &index{decoded: map[*control.Resource]*api.Declaration{}, byCapability: map[capability]*api.Declaration{}}
 	next.resultClass = map[*api.Declaration]string{}
-	s.r.Control.View(func(c *ledger.Control) { next.stored = c.Resources(resourceKind) })
+	s.r.Control.View(func(c *control.Control) { next.stored = c.Resources(resourceKind) })
 	if slices.Equal(old.stored, next.stored) {
 		return
 	}
@@ -88,12 +89,27 @@ func (x *index) find(fleet, action, target string) *api.Declaration {
 	if d := of(action); d != nil {
 		return d
 	}
-	for _, unqualified := range ledger.CoveringActions(action) {
+	for _, unqualified := range task.CoveringActions(action) {
 		if d := of(unqualified); d != nil {
 			return d
 		}
 	}
 	return of("*")
+}
+
+// Of returns the declarations of a fleet in the local replica. The caller must not modify them.
+func (s *Service) Of(fleet string) (list []*api.Declaration) {
+	current := s.index.Load()
+	first, _ := slices.BinarySearchFunc(current.stored, fleet, func(x *control.Resource, fleet string) int { return cmp.Compare(x.Fleet, fleet) })
+	for _, x := range current.stored[first:] {
+		if x.Fleet != fleet {
+			break
+		}
+		if d := current.decoded[x]; d != nil {
+			list = append(list, d)
+		}
+	}
+	return list
 }
 
 // Covers reports whether a declaration applies to the tasks of a capability.
@@ -147,7 +163,7 @@ func (s *Service) List(ctx context.Context, f Filter) (api.DeclarationList, erro
 	return list, nil
 }
 
-func (s *Service) resource(id ledger.ResourceID) (x *ledger.Resource) {
-	s.r.Control.View(func(c *ledger.Control) { x = c.Resource(id) })
+func (s *Service) resource(id control.ResourceID) (x *control.Resource) {
+	s.r.Control.View(func(c *control.Control) { x = c.Resource(id) })
 	return x
 }

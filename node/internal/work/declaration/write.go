@@ -11,6 +11,8 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
@@ -18,20 +20,20 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// Limits of declarations. They share [ledger.MaxResourceTotalBytes] with the administrators' configuration, and can
+// Limits of declarations. They share [control.MaxResourceTotalBytes] with the administrators' configuration, and can
 // take little more than half of it.
 const (
-	MaxBytes      = 2 << 10             // JSON of one declaration
-	MaxPerFleet   = ledger.MaxResources // and per request
-	MaxPerCluster = 8 << 10             // concurrent requests can exceed it
+	MaxBytes      = 2 << 10              // JSON of one declaration
+	MaxPerFleet   = control.MaxResources // and per request
+	MaxPerCluster = 8 << 10              // concurrent requests can exceed it
 )
 
 // resourceID abbreviates a capability that is too long for the name of a resource.
-func resourceID(fleet, name string) ledger.ResourceID {
-	if len(name) > ledger.MaxResourceNameBytes {
+func resourceID(fleet, name string) control.ResourceID {
+	if len(name) > control.MaxResourceNameBytes {
 		name = fmt.Sprintf("%.20s~%.16x", name, sha256.Sum256([]byte(name)))
 	}
-	return ledger.ResourceID{Kind: resourceKind, Fleet: fleet, Name: name}
+	return control.ResourceID{Kind: resourceKind, Fleet: fleet, Name: name}
 }
 
 func nameOf(d *api.Declaration) string { return d.Action + ":" + d.Target }
@@ -42,7 +44,7 @@ func hasOptions(d *api.Declaration) bool {
 
 // includes reports whether a capability, which may have wildcards, includes that of d.
 func includes(action, target string, d *api.Declaration) bool {
-	return (action == "*" || ledger.ActionCovers(action, d.Action)) && (target == "*" || target == d.Target)
+	return (action == "*" || task.ActionCovers(action, d.Action)) && (target == "*" || target == d.Target)
 }
 
 func notStored(name, cause string) string {
@@ -83,7 +85,7 @@ func (s *Service) Declare(ctx context.Context, in api.DeclareHandlersRequest) (o
 		}
 		out.Warnings = append(out.Warnings, s.inactiveOptions(fleet, d)...)
 		if old == nil || !bytes.Equal(old.JSON, encoded) {
-			puts = append(puts, &ledger.ResourcePut{ResourceID: id, Expect: ledger.AnyRevision, JSON: encoded, By: agent.ID})
+			puts = append(puts, &control.ResourcePut{ResourceID: id, Expect: control.AnyRevision, JSON: encoded, By: agent.ID})
 		}
 	}
 	refusals, err := s.store(ctx, puts)
@@ -96,13 +98,13 @@ func (s *Service) Declare(ctx context.Context, in api.DeclareHandlersRequest) (o
 }
 
 // declarer brings the local replica up to date, and returns a registered agent and its fleet if the caller may write there.
-func (s *Service) declarer(ctx context.Context, id string) (agent ledger.Agent, fleet string, err error) {
+func (s *Service) declarer(ctx context.Context, id string) (agent control.Agent, fleet string, err error) {
 	home, err := s.fleets.CurrentHome(ctx, id)
 	if err != nil {
 		return agent, "", err
 	}
 	var registered bool
-	s.r.Control.View(func(c *ledger.Control) { agent, registered = c.Agent(id) })
+	s.r.Control.View(func(c *control.Control) { agent, registered = c.Agent(id) })
 	if !registered || home.Fleet == "" {
 		return agent, "", problem.NoAgent(id)
 	}
@@ -128,10 +130,10 @@ func (s *Service) needed(fleet string, all []api.Declaration) (list []*api.Decla
 }
 
 // encode validates a declaration and returns its stored form.
-func (s *Service) encode(agent *ledger.Agent, fleet string, d *api.Declaration) ([]byte, *api.Error) {
+func (s *Service) encode(agent *control.Agent, fleet string, d *api.Declaration) ([]byte, *api.Error) {
 	encoded, err := json.Marshal(d)
 	switch {
-	case !slices.ContainsFunc(agent.Capabilities, func(c ledger.CapabilitySpec) bool { return includes(c.Action, c.Target, d) }):
+	case !slices.ContainsFunc(agent.Capabilities, func(c control.CapabilitySpec) bool { return includes(c.Action, c.Target, d) }):
 		return nil, problem.BadParameter.Errorf("agent %s has not registered this capability, or is not permitted to serve it", agent.ID)
 	case err != nil:
 		return nil, problem.BadParameter.Errorf("%v", err)
@@ -201,7 +203,7 @@ func (s *Service) store(ctx context.Context, puts []ledger.Command) (warnings []
 			return nil, problem.From(a.Err)
 		}
 		if a.Outcome.Code != ledger.OK {
-			warnings = append(warnings, notStored(puts[i].(*ledger.ResourcePut).Name, a.Outcome.Detail))
+			warnings = append(warnings, notStored(puts[i].(*control.ResourcePut).Name, a.Outcome.Detail))
 		}
 	}
 	return warnings, nil
@@ -213,7 +215,7 @@ func (s *Service) Remove(ctx context.Context, in Named) error {
 		return err
 	}
 	id := resourceID(cmp.Or(in.FleetID, api.DefaultFleet), in.Capability)
-	c := &ledger.ResourceDelete{ResourceID: id, Expect: ledger.AnyRevision, By: api.CallerOf(ctx).Name}
+	c := &control.ResourceDelete{ResourceID: id, Expect: control.AnyRevision, By: api.CallerOf(ctx).Name}
 	if e := spec.CheckBy(c.By); e != nil {
 		return e
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -55,10 +55,10 @@ func (r *abandonedReports) put(report api.AbandonedHandlers, now int64) {
 }
 
 // of returns the current report of a stored agent. It is zero for an agent that is lost, and its handlers with it.
-func (r *abandonedReports) of(a *ledger.Agent, now int64) api.AbandonedHandlers {
+func (r *abandonedReports) of(a *control.Agent, now int64) api.AbandonedHandlers {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if report := r.byAgent[a.ID]; report.expires > now && a.State != ledger.AgentOffline {
+	if report := r.byAgent[a.ID]; report.expires > now && a.State != control.AgentOffline {
 		return report.AbandonedHandlers
 	}
 	return api.AbandonedHandlers{}
@@ -84,7 +84,7 @@ func (n *Directory) ReportAbandoned(ctx context.Context, report api.AbandonedHan
 }
 
 // describeAbandoned adds an agent's abandoned handlers to its record.
-func (n *Directory) describeAbandoned(x *api.Agent, a *ledger.Agent) {
+func (n *Directory) describeAbandoned(x *api.Agent, a *control.Agent) {
 	report := n.Tracker.abandoned.of(a, n.NowMillis())
 	x.Abandoned = report.Count
 	if report.Count > 0 && x.State == api.AgentHealthy {

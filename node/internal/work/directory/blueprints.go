@@ -4,14 +4,14 @@ import (
 	"cmp"
 	"math"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/policy/blueprint"
 )
 
 // underBlueprint adds a copy of each capability in the form action@ID:target. A task that requires a
 // blueprint names it in its action, so only agents that declare the blueprint match the task.
-func underBlueprint(caps []ledger.CapabilitySpec, id string) []ledger.CapabilitySpec {
+func underBlueprint(caps []control.CapabilitySpec, id string) []control.CapabilitySpec {
 	if id == "" {
 		return caps
 	}
@@ -25,9 +25,9 @@ func underBlueprint(caps []ledger.CapabilitySpec, id string) []ledger.Capability
 // ByBlueprint sums the evidence of the agents that the caller may see, grouped by blueprint. Only an
 // agent's registered version counts, because an earlier one may have run another blueprint.
 func (n *Directory) ByBlueprint(caller *api.Caller) map[string]*api.BlueprintMeasure {
-	runs := map[string][]ledger.Agent{}
-	n.Control.View(func(c *ledger.Control) {
-		c.EachAgent(func(_ int, a *ledger.Agent) {
+	runs := map[string][]control.Agent{}
+	n.Control.View(func(c *control.Control) {
+		c.EachAgent(func(_ int, a *control.Agent) {
 			if id := blueprint.Named(a.Capabilities); id != "" && n.fleets.HomeOf(a).VisibleTo(caller) {
 				runs[id] = append(runs[id], *a)
 			}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -16,7 +17,7 @@ import (
 const contactSlackMillis = 2_000
 
 // contactUpdate returns the command that brings an agent's logged contact up to date, or nil.
-func (n *Directory) contactUpdate(a *ledger.Agent) ledger.Command {
+func (n *Directory) contactUpdate(a *control.Agent) ledger.Command {
 	r := n.Tracker
 	r.mu.Lock()
 	view := r.viewOf(a.ID)
@@ -27,13 +28,24 @@ func (n *Directory) contactUpdate(a *ledger.Agent) ledger.Command {
 	}
 	silent := contact <= r.now()-missedBeats*interval
 	var want int64
-	if silent || a.State == ledger.AgentOffline || a.State == ledger.AgentUnresponsive {
+	if silent || a.State == control.AgentOffline || a.State == control.AgentUnresponsive {
 		want = contact + r.ahead()
 	}
 	if max(want-a.ContactMillis, a.ContactMillis-want) <= contactSlackMillis {
 		return nil
 	}
-	return &ledger.AgentContact{ID: a.ID, Millis: want}
+	return &control.AgentContact{ID: a.ID, Millis: want}
+}
+
+// LastContact returns when an agent was last heard of, in ledger time, or 0 if that is unknown. Only the control leader
+// knows it for an agent that is present.
+func (r *Tracker) LastContact(a *control.Agent) int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if v := r.mu.view[a.ID]; v != nil && v.contactMillis != 0 {
+		return v.contactMillis + r.ahead()
+	}
+	return a.ContactMillis
 }
 
 func (n *Directory) logsContacts() bool { return n.FormatOf(spec.ControlShard) >= ledger.Format6 }

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"sync"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -64,16 +64,16 @@ func (r *Tracker) ForgetReports(agent string) {
 }
 
 // ShownState returns the state and the reason to display for a stored agent.
-func (r *Tracker) ShownState(a *ledger.Agent) (ledger.AgentStatus, string) {
-	if a.State != ledger.AgentHealthy {
+func (r *Tracker) ShownState(a *control.Agent) (control.AgentStatus, string) {
+	if a.State != control.AgentHealthy {
 		return a.State, a.Reason
 	}
 	now := r.now()
 	switch report := r.abandoned.of(a, now); {
 	case report.Count > 0 && report.Count >= report.Limit:
-		return ledger.AgentDraining, abandonedSummary(report)
+		return control.AgentDraining, abandonedSummary(report)
 	case r.drains.has(a.ID, now):
-		return ledger.AgentDraining, stoppingReason
+		return control.AgentDraining, stoppingReason
 	}
 	return a.State, a.Reason
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"math"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -112,7 +112,7 @@ func (n *Directory) Heartbeat(ctx context.Context, id string, h api.Heartbeat) (
 	if err != nil {
 		return api.HeartbeatAck{}, err
 	}
-	away := a.State == ledger.AgentUnresponsive || a.State == ledger.AgentOffline // true if the agent has come back
+	away := a.State == control.AgentUnresponsive || a.State == control.AgentOffline // true if the agent has come back
 	if n.Tracker.recordHeartbeat(id, lastHeartbeat{load: h.Load, current: h.CurrentTasks, as: says.as, says: says.word}) || away {
 		n.NotifyPeers(route.NotifyLoads, []livenessReport{{Agent: id, Load: &h.Load}})
 		_, err := route.OnLeader(ctx, n.Router, spec.ControlShard, route.MethodLiveness, []livenessReport{{Agent: id, Load: &h.Load, Current: h.CurrentTasks, State: says.as, Says: says.word, Node: n.ID.NodeID, At: n.NowMillis()}}, n.seenHere)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -87,7 +88,7 @@ func (n *Directory) sendLiveness(list []livenessReport) {
 // ControlLed resets liveness tracking when this node becomes the control leader.
 func (n *Directory) ControlLed() {
 	var ids []string
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, a := range c.Agents() {
 			ids = append(ids, a.ID)
 		}

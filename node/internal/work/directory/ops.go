@@ -29,7 +29,7 @@ var (
 	_ = ops.Declare(Ops, "heartbeats", "POST /v1/agents/heartbeats", "Send heartbeats for a batch of agents.",
 		ops.Work, ops.ByHandler, heartbeatBatch)
 	HeartbeatOp = ops.Declare(Ops, "heartbeat", "POST /v1/agents/{id}/heartbeat", "Send an agent's heartbeat and load.",
-		ops.Work, Runs("ID"), ops.WithID((*Directory).Heartbeat), ops.Decoder(ops.DecodeHeartbeat))
+		ops.Work, Runs("ID"), ops.WithID((*Directory).Heartbeat), ops.DecoderWithYAML(ops.DecodeHeartbeat))
 	OverviewOp = ops.Declare(Ops, "overview", "", "List the fleets and their agents' capabilities.",
 		ops.View, ops.ByHandler, func(n *Directory, ctx context.Context, _ ops.None) (api.Overview, error) {
 			return n.Overview(api.CallerOf(ctx)), nil

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/sorting"
 )
@@ -33,8 +33,8 @@ func (n *Directory) Overview(caller api.Caller) api.Overview {
 	o := &n.overview
 	if now := n.NowMillis(); o.at == 0 || now-o.at > overviewFresh {
 		o.made, o.at = api.Overview{Nodes: n.APIAddrs()}, now
-		var stored []ledger.Agent
-		n.Control.View(func(c *ledger.Control) { stored, o.made.Cluster = c.Agents(), c.Cluster().Name })
+		var stored []control.Agent
+		n.Control.View(func(c *control.Control) { stored, o.made.Cluster = c.Agents(), c.Cluster().Name })
 		o.made.Fleets = fleetsOf(stored)
 	}
 	all := o.made
@@ -46,7 +46,7 @@ func (n *Directory) Overview(caller api.Caller) api.Overview {
 	return all
 }
 
-func fleetsOf(stored []ledger.Agent) []api.FleetOverview {
+func fleetsOf(stored []control.Agent) []api.FleetOverview {
 	type count struct {
 		agents int
 		can    map[string]int
@@ -57,7 +57,7 @@ func fleetsOf(stored []ledger.Agent) []api.FleetOverview {
 		var m struct {
 			FleetID string `json:"fleet_id"`
 		}
-		if a.State != ledger.AgentHealthy || json.Unmarshal(a.Manifest, &m) != nil {
+		if a.State != control.AgentHealthy || json.Unmarshal(a.Manifest, &m) != nil {
 			continue
 		}
 		f := fleets[cmp.Or(m.FleetID, api.DefaultFleet)]

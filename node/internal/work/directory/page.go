@@ -8,8 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/peer"
@@ -76,16 +78,16 @@ func (n *Directory) agentPageHere(ctx context.Context, q agentPageRequest) (agen
 	}
 	p := agentPageResponse{Agents: []api.Agent{}}
 	ranked := q.Filter.Action != ""
-	var page []ledger.Agent
-	n.Control.View(func(c *ledger.Control) { // ranks in place to avoid copying every agent
+	var page []control.Agent
+	n.Control.View(func(c *control.Control) { // ranks in place to avoid copying every agent
 		var scorer *trust.Scorer
-		if q.Tier != "" {
+		if q.Tier != "" || ranked {
 			scorer = n.scores.Scorer(c)
 		}
 		each := c.EachAgent
 		if q.Fleet != "" || len(q.Hidden) > 0 {
-			each = func(fn func(int, *ledger.Agent)) {
-				c.EachAgent(func(i int, a *ledger.Agent) {
+			each = func(fn func(int, *control.Agent)) {
+				c.EachAgent(func(i int, a *control.Agent) {
 					if q.sees(n.fleets.HomeOf(a)) {
 						fn(i, a)
 					}
@@ -113,12 +115,13 @@ func (n *Directory) agentPageHere(ctx context.Context, q agentPageRequest) (agen
 		if err != nil {
 			return agentPageResponse{}, problem.Internal(err)
 		}
-		if ranked {
-			x.Rank = explain(&x, forecastFor(n.Tracker.record(x.AgentID), page[i].Capabilities, &q.Filter, q.Filter.Action+":"+q.Filter.Target), &n.weights)
-		}
 		p.Agents = append(p.Agents, x)
 	}
 	n.scores.Rate(p.Agents)
+	for i := 0; ranked && i < len(page); i++ {
+		x := &p.Agents[i]
+		x.Rank = explain(x, forecastFor(n.Tracker.record(x.AgentID), page[i].Capabilities, &q.Filter, q.Filter.Action+":"+q.Filter.Target), &n.weights)
+	}
 	return p, nil
 }
 
@@ -152,7 +155,7 @@ func cut[T any](all []T, from, limit int) []T {
 }
 
 // outlines returns the agents that match q, without their manifests.
-func (r *Tracker) outlines(each func(func(i int, a *ledger.Agent)), scorer *trust.Scorer, q *agentPageRequest, w *lease.RankWeights) (all []outline) {
+func (r *Tracker) outlines(each func(func(i int, a *control.Agent)), scorer *trust.Scorer, q *agentPageRequest, w *lease.RankWeights) (all []outline) {
 	f := &q.Filter
 	var fleet []byte
 	if f.FleetID != "" {
@@ -162,8 +165,8 @@ func (r *Tracker) outlines(each func(func(i int, a *ledger.Agent)), scorer *trus
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	all = make([]outline, 0, len(r.mu.view))
-	each(func(i int, a *ledger.Agent) {
-		if (f.Action != "" || f.Target != "") && !CanDo(a.Capabilities, f.Action, f.Target) || fleet != nil && !ofFleet(a.Manifest, fleet, f.FleetID) {
+	each(func(i int, a *control.Agent) {
+		if (f.Action != "" || f.Target != "") && !MatchesQuery(a.Capabilities, f.Action, f.Target) || fleet != nil && !ofFleet(a.Manifest, fleet, f.FleetID) {
 			return
 		}
 		tally, record := r.tallies.Standing(a.ID, now)
@@ -174,6 +177,7 @@ func (r *Tracker) outlines(each func(func(i int, a *ledger.Agent)), scorer *trus
 		}
 		o := outline{at: i, well: l.state == api.AgentHealthy}
 		if f.Action != "" {
+			l.trust = scorer.Score(a.ID)
 			o.score = l.score(l.rated(forecastFor(record, a.Capabilities, f, capability), int(a.MaxTasks)), w)
 		}
 		all = append(all, o)
@@ -200,7 +204,7 @@ const (
 // agentSnapshot is a snapshot of an agent's statistics, load and state.
 type agentSnapshot struct {
 	trust.Tally
-	load        float64
+	load, trust float64
 	current     int
 	state, says string
 }
@@ -218,32 +222,51 @@ func (r *Tracker) snapshot(id, state string, tally trust.Tally) agentSnapshot {
 }
 
 func snapshotOf(a *api.Agent) agentSnapshot {
-	return agentSnapshot{Tally: trust.TallyOf(a), load: a.Load, current: a.CurrentTasks, state: a.State, says: a.Says}
+	return agentSnapshot{Tally: trust.TallyOf(a), load: a.Load, trust: a.Score, current: a.CurrentTasks, state: a.State, says: a.Says}
 }
 
 // forecastFor returns an agent's expected success at the filter's capability. Without a target, it rests on the
 // results for all targets of the action.
-func forecastFor(r *trust.Record, caps []ledger.CapabilitySpec, f *api.AgentFilter, capability string) trust.Forecast {
-	i := slices.IndexFunc(caps, func(c ledger.CapabilitySpec) bool { return c.Action == f.Action && c.Target == f.Target })
+func forecastFor(r *trust.Record, caps []control.CapabilitySpec, f *api.AgentFilter, capability string) trust.Forecast {
+	i := slices.IndexFunc(caps, func(c control.CapabilitySpec) bool { return c.Action == f.Action && c.Target == f.Target })
+	if i < 0 {
+		i = slices.IndexFunc(caps, func(c control.CapabilitySpec) bool {
+			return strings.EqualFold(c.Action, f.Action) && strings.EqualFold(c.Target, f.Target)
+		})
+	}
 	exact := i >= 0
 	for k := 0; i < 0 && k < len(caps); k++ {
-		if CanDo(caps[k:k+1], f.Action, f.Target) {
+		if MatchesQuery(caps[k:k+1], f.Action, f.Target) {
 			i = k
 		}
 	}
 	prior := undeclared
+	action, target := f.Action, f.Target
 	if i >= 0 {
 		prior = float64(caps[i].ConfidenceMillis) / 1000
+		action = asDeclared(action, caps[i].Action)
+		target = asDeclared(target, caps[i].Target)
 	}
-	if f.Target == "" {
-		return r.ActionForecast(f.Action, prior)
+	if target == "" {
+		return r.ActionForecast(action, prior)
+	}
+	if action != f.Action || target != f.Target {
+		capability = action + ":" + target
 	}
 	return r.Forecast(capability, prior, !exact)
 }
 
+// asDeclared returns a word of a query in the letter case of the manifest, under which results are recorded.
+func asDeclared(asked, declared string) string {
+	if strings.EqualFold(asked, declared) {
+		return declared
+	}
+	return asked
+}
+
 func (l *agentSnapshot) rated(f trust.Forecast, maxTasks int) lease.RankInputs {
 	s := lease.RankInputs{Success: f.Success, SuccessBonus: float32(f.Bonus), Good: float32(f.Good), Bad: float32(f.Bad),
-		Load: l.load, Trust: l.ReportRate(), TrustBonus: float32(l.ReportBonus())}
+		Load: l.load, Trust: l.trust, TrustBonus: float32(l.ScoreBonus(l.trust))}
 	if maxTasks > 0 {
 		s.Load = max(s.Load, min(1, float64(l.current)/float64(maxTasks)))
 	}

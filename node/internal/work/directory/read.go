@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -67,22 +67,22 @@ func (n *Directory) agentsHere(ctx context.Context, q agentsRequest) ([]api.Agen
 	}
 	out := []api.Agent{}
 	var bad error
-	n.Control.View(func(c *ledger.Control) {
-		add := func(a ledger.Agent) {
+	n.Control.View(func(c *control.Control) {
+		add := func(a control.Agent) {
 			x, err := n.renderAgent(&a)
 			if err != nil {
 				bad = err
 				return
 			}
 			if f := q.Filter; (f.State == "" || f.State == x.State) && (f.FleetID == "" || f.FleetID == x.FleetID) &&
-				(f.Action == "" && f.Target == "" || CanDo(a.Capabilities, f.Action, f.Target)) {
+				(f.Action == "" && f.Target == "" || MatchesQuery(a.Capabilities, f.Action, f.Target)) {
 				out = append(out, x)
 			}
 		}
 		if q.ID != "" {
 			if a, ok := c.Agent(q.ID); ok {
 				if add(a); len(out) > 0 {
-					out[0].AgentVersion = ledger.AgentVersion(a.Manifest)
+					out[0].AgentVersion = control.AgentVersion(a.Manifest)
 				}
 			}
 			return
@@ -98,8 +98,16 @@ func (n *Directory) agentsHere(ctx context.Context, q agentsRequest) ([]api.Agen
 	return out, nil
 }
 
+// MatchesQuery is like [CanDo], but ignores letter case. It answers searches; scheduling compares exactly.
+func MatchesQuery(caps []control.CapabilitySpec, action, target string) bool {
+	matches := func(declared, asked string) bool {
+		return asked == "" || declared == "*" || strings.EqualFold(declared, asked)
+	}
+	return slices.ContainsFunc(caps, func(c control.CapabilitySpec) bool { return matches(c.Action, action) && matches(c.Target, target) })
+}
+
 // CanDo reports whether one of caps covers action and target. An empty argument matches everything.
-func CanDo(caps []ledger.CapabilitySpec, action, target string) bool {
+func CanDo(caps []control.CapabilitySpec, action, target string) bool {
 	for _, c := range caps {
 		if (action == "" || c.Action == action || c.Action == "*") && (target == "" || c.Target == target || c.Target == "*") {
 			return true
@@ -108,7 +116,7 @@ func CanDo(caps []ledger.CapabilitySpec, action, target string) bool {
 	return false
 }
 
-func (n *Directory) renderAgent(a *ledger.Agent) (api.Agent, error) {
+func (n *Directory) renderAgent(a *control.Agent) (api.Agent, error) {
 	state, reason := n.Tracker.ShownState(a)
 	x := api.Agent{State: state.String(), StateReason: reason, RegisteredAt: spec.TimeOf(a.RegisteredMillis), LastHeartbeat: spec.TimePtr(a.ContactMillis)}
 	if err := json.Unmarshal(text.Within(a.Manifest), &x.Manifest); err != nil {
@@ -126,14 +134,14 @@ func (n *Directory) renderAgent(a *ledger.Agent) (api.Agent, error) {
 }
 
 // Local reads an agent from the local replica.
-func (n *Directory) Local(id string) (a ledger.Agent, ok bool) {
-	n.Control.View(func(c *ledger.Control) { a, ok = c.Agent(id) })
+func (n *Directory) Local(id string) (a control.Agent, ok bool) {
+	n.Control.View(func(c *control.Control) { a, ok = c.Agent(id) })
 	return a, ok
 }
 
 // AwaitLocal reads an agent from the local replica. If only the leader has the agent, it waits for
 // replication.
-func (n *Directory) AwaitLocal(ctx context.Context, id string) (ledger.Agent, error) {
+func (n *Directory) AwaitLocal(ctx context.Context, id string) (control.Agent, error) {
 	a, ok := n.Local(id)
 	if ok {
 		return a, nil
@@ -156,7 +164,7 @@ func (n *Directory) AwaitLocal(ctx context.Context, id string) (ledger.Agent, er
 
 // PriorOf returns the success rate assumed for an agent over all its capabilities, before it is measured: the mean
 // of the rates in its manifest.
-func PriorOf(caps []ledger.CapabilitySpec) float64 {
+func PriorOf(caps []control.CapabilitySpec) float64 {
 	return meanRate(len(caps), func(i int) float64 { return float64(caps[i].ConfidenceMillis) / 1000 })
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -53,7 +54,7 @@ func (n *Directory) Put(ctx context.Context, m api.Manifest) (changed bool, err 
 	if len(b) > MaxManifestBytes {
 		return false, problem.InvalidManifest(fmt.Sprintf("it has %d bytes; the limit is %d", len(b), MaxManifestBytes))
 	}
-	a := n.commitRegistration(ctx, &ledger.AgentRegister{ID: m.AgentID, Manifest: b, Capabilities: caps, MaxTasks: uint32(m.MaxTasks)}, &m)
+	a := n.commitRegistration(ctx, &control.AgentRegister{ID: m.AgentID, Manifest: b, Capabilities: caps, MaxTasks: uint32(m.MaxTasks)}, &m)
 	if a.Err != nil {
 		return false, problem.From(a.Err)
 	}
@@ -73,7 +74,7 @@ func Check(m *api.Manifest) error {
 	return err
 }
 
-func parseManifest(m *api.Manifest) ([]ledger.CapabilitySpec, error) {
+func parseManifest(m *api.Manifest) ([]control.CapabilitySpec, error) {
 	if m.AgentID == "" || len(m.AgentID) > spec.MaxNameBytes || strings.ContainsAny(m.AgentID, "/ \t\n") {
 		return nil, problem.InvalidManifest(fmt.Sprintf("agent_id %q must be 1 to %d bytes without slashes or whitespace", m.AgentID, spec.MaxNameBytes))
 	}
@@ -97,7 +98,7 @@ func parseManifest(m *api.Manifest) ([]ledger.CapabilitySpec, error) {
 	if m.Heartbeat != 0 && !(m.Heartbeat >= minHeartbeat.Seconds() && m.Heartbeat <= maxHeartbeat.Seconds()) {
 		return nil, problem.InvalidManifest(fmt.Sprintf("heartbeat_seconds %g must be between %g and %g", m.Heartbeat, minHeartbeat.Seconds(), maxHeartbeat.Seconds()))
 	}
-	var caps []ledger.CapabilitySpec
+	var caps []control.CapabilitySpec
 	for _, c := range m.Capabilities {
 		if c.Action == "" || c.Target == "" || len(c.Action) > spec.MaxNameBytes || len(c.Target) > spec.MaxNameBytes || strings.ContainsAny(c.Action, ": \t\n") {
 			return nil, problem.InvalidManifest(fmt.Sprintf("capability %q:%q is not ACTION:TARGET", c.Action, c.Target))
@@ -105,7 +106,7 @@ func parseManifest(m *api.Manifest) ([]ledger.CapabilitySpec, error) {
 		if e := spec.CheckText(fmt.Sprintf("capability %q", c.Action+":"+c.Target), c.Action, c.Target); e != nil {
 			return nil, problem.InvalidManifest(e.Detail)
 		}
-		x := ledger.CapabilitySpec{Action: c.Action, Target: c.Target, MaxConcurrent: uint32(max(c.MaxConcurrent, 0)), ConfidenceMillis: 500}
+		x := control.CapabilitySpec{Action: c.Action, Target: c.Target, MaxConcurrent: uint32(max(c.MaxConcurrent, 0)), ConfidenceMillis: 500}
 		if c.Confidence != nil {
 			if *c.Confidence < 0 || *c.Confidence > 1 {
 				return nil, problem.InvalidManifest(fmt.Sprintf("confidence %g of %s:%s must be between 0 and 1", *c.Confidence, c.Action, c.Target))
@@ -121,7 +122,7 @@ func parseManifest(m *api.Manifest) ([]ledger.CapabilitySpec, error) {
 }
 
 // commitRegistration claims the ID of a stamped manifest for its fleet, then registers the agent.
-func (n *Directory) commitRegistration(ctx context.Context, c *ledger.AgentRegister, m *api.Manifest) route.CommandResult {
+func (n *Directory) commitRegistration(ctx context.Context, c *control.AgentRegister, m *api.Manifest) route.CommandResult {
 	if err := n.claimID(ctx, m.AgentID, ops.Home{Fleet: m.FleetID, Dedicated: m.Dedicated}.Pool()); err != nil {
 		return route.CommandResult{Err: problem.From(err)}
 	}
@@ -135,16 +136,16 @@ func (n *Directory) commitRegistration(ctx context.Context, c *ledger.AgentRegis
 
 // registration returns the control shard commands that register a manifest. They revoke the agent's
 // certificate if it was issued for a different model, unless that is just another version.
-func (n *Directory) registration(c *ledger.AgentRegister, m *api.Manifest) (cmds []ledger.Command, affectsCertificate bool) {
+func (n *Directory) registration(c *control.AgentRegister, m *api.Manifest) (cmds []ledger.Command, affectsCertificate bool) {
 	cmds = []ledger.Command{c}
-	n.Control.View(func(x *ledger.Control) {
+	n.Control.View(func(x *control.Control) {
 		has, ok := x.Certificate(m.AgentID)
 		if !ok || has.Lost != "" {
 			return
 		}
-		affectsCertificate = has.Tested != nil && has.Tested.Registered != ledger.AgentVersion(c.Manifest)
+		affectsCertificate = has.Tested != nil && has.Tested.Registered != control.AgentVersion(c.Manifest)
 		if has.Model != m.Model() && (has.Tested == nil || x.Format() < ledger.Format4) {
-			cmds = append(cmds, &ledger.CertificateEnd{Agent: m.AgentID, Manifest: sha256.Sum256(c.Manifest), Reason: "its model changed"})
+			cmds = append(cmds, &control.CertificateEnd{Agent: m.AgentID, Manifest: sha256.Sum256(c.Manifest), Reason: "its model changed"})
 		}
 	})
 	return cmds, affectsCertificate
@@ -157,14 +158,14 @@ func (n *Directory) Deregister(ctx context.Context, id string, disconnect func(c
 	if err != nil {
 		return false, err
 	}
-	var cmd ledger.Command = &ledger.AgentDeregister{ID: id}
+	var cmd ledger.Command = &control.AgentDeregister{ID: id}
 	if index, ok := asOf[spec.ControlShard]; ok {
-		cmd = &ledger.AgentDeregisterAsOf{ID: id, AsOf: index}
+		cmd = &control.AgentDeregisterAsOf{ID: id, AsOf: index}
 		// The ledger also checks for a newer registration, but only after disconnect has run.
 		if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 			return false, problem.From(err)
 		}
-		if n.Control.View(func(c *ledger.Control) { superseded = c.RegisteredAfter(id, index) }); superseded {
+		if n.Control.View(func(c *control.Control) { superseded = c.RegisteredAfter(id, index) }); superseded {
 			return true, nil
 		}
 	}

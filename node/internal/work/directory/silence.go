@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -50,16 +51,16 @@ func (n *Directory) MarkUnresponsive() {
 	interval := n.Cfg.AgentInterval.Milliseconds()
 	logsContacts := n.logsContacts()
 	var cmds []ledger.Command
-	n.Control.View(func(c *ledger.Control) {
-		c.EachAgent(func(_ int, a *ledger.Agent) {
+	n.Control.View(func(c *control.Control) {
+		c.EachAgent(func(_ int, a *control.Agent) {
 			if c := n.contactUpdate(a); c != nil && logsContacts {
 				cmds = append(cmds, c)
 			}
-			if a.State != ledger.AgentHealthy && a.State != ledger.AgentDraining {
+			if a.State != control.AgentHealthy && a.State != control.AgentDraining {
 				return
 			}
 			if reason := n.Tracker.silent(a, interval); reason != "" {
-				cmds = append(cmds, &ledger.AgentState{ID: a.ID, State: ledger.AgentUnresponsive, Reason: reason})
+				cmds = append(cmds, &control.AgentState{ID: a.ID, State: control.AgentUnresponsive, Reason: reason})
 			}
 		})
 	})
@@ -69,7 +70,7 @@ func (n *Directory) MarkUnresponsive() {
 }
 
 // silent returns why an agent is unresponsive, or "" if it is not.
-func (r *Tracker) silent(a *ledger.Agent, interval int64) string {
+func (r *Tracker) silent(a *control.Agent, interval int64) string {
 	now := r.now()
 	r.mu.Lock()
 	defer r.mu.Unlock()

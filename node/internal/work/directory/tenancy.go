@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
@@ -75,11 +76,11 @@ func (n *Directory) stampDeployment(ctx context.Context, c *api.Caller, m *api.M
 		return
 	}
 	own := false
-	n.Control.View(func(x *ledger.Control) {
+	n.Control.View(func(x *control.Control) {
 		certificate, certified := x.Certificate(m.AgentID)
 		t, _ := x.Tally(m.AgentID, 0)
 		a, _ := x.Agent(m.AgentID)
-		own = a.Deployment == "" && (len(t.Evidence) > 0 || certified && !ledger.IsDeployment(certificate.Subject))
+		own = a.Deployment == "" && (len(t.Evidence) > 0 || certified && !control.IsDeployment(certificate.Subject))
 	})
 	if own {
 		return
@@ -96,9 +97,9 @@ func HomeOf(a *api.Agent) ops.Home {
 }
 
 func (n *Directory) isLost(agent string) (lost bool) {
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		a, _ := c.Agent(agent)
-		lost = a.State == ledger.AgentUnresponsive || a.State == ledger.AgentOffline
+		lost = a.State == control.AgentUnresponsive || a.State == control.AgentOffline
 	})
 	return lost
 }

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/policy/trust"
@@ -239,12 +240,15 @@ func (r *Tracker) overlay(a *api.Agent, declared float64) {
 	a.Lost, a.Trust, a.MeasuredFrom = t.Lost, t.ReportRate(), spec.TimeOf(r.tallies.Since())
 }
 
+// StuckReason is the stored reason of an agent that is draining because its heartbeat says that it is stuck.
+const StuckReason = "reports being stuck"
+
 // seenHere merges liveness reports on the control leader. It updates the replicated state of agents that came
 // back or reported a new state.
 func (n *Directory) seenHere(ctx context.Context, list []livenessReport) (struct{}, error) {
 	list = n.Tracker.merge(list)
 	var cmds []ledger.Command
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, s := range list {
 			a, ok := c.Agent(s.Agent)
 			if !ok {
@@ -253,12 +257,16 @@ func (n *Directory) seenHere(ctx context.Context, list []livenessReport) (struct
 			want := a.State
 			switch {
 			case s.State == api.AgentDraining:
-				want = ledger.AgentDraining
-			case s.State == api.AgentHealthy, a.State == ledger.AgentUnresponsive, a.State == ledger.AgentOffline:
-				want = ledger.AgentHealthy
+				want = control.AgentDraining
+			case s.State == api.AgentHealthy, a.State == control.AgentUnresponsive, a.State == control.AgentOffline:
+				want = control.AgentHealthy
 			}
 			if want != a.State {
-				cmds = append(cmds, &ledger.AgentState{ID: s.Agent, State: want, Reason: "heard of at " + s.Node})
+				reason := "heard of at " + s.Node
+				if s.Says == api.AgentStuck {
+					reason = StuckReason
+				}
+				cmds = append(cmds, &control.AgentState{ID: s.Agent, State: want, Reason: reason})
 			}
 		}
 	})
@@ -300,9 +308,9 @@ func (n *Directory) goneHere(ctx context.Context, q goneRequest) (struct{}, erro
 	if !n.Tracker.ended(&q) {
 		return struct{}{}, nil
 	}
-	c := &ledger.AgentState{ID: q.Agent, State: ledger.AgentOffline, Reason: "connection lost"}
+	c := &control.AgentState{ID: q.Agent, State: control.AgentOffline, Reason: "connection lost"}
 	if q.Silent {
-		c.State, c.Reason = ledger.AgentUnresponsive, "connection timed out; its leases remain valid until they expire"
+		c.State, c.Reason = control.AgentUnresponsive, "connection timed out; its leases remain valid until they expire"
 	}
 	return struct{}{}, n.DoLocal(ctx, spec.ControlShard, []ledger.Command{c})[0].Err
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
@@ -37,9 +38,6 @@ func (n *Directory) Trusts(ctx context.Context, f api.TrustFilter) (api.TrustPag
 	}
 	return page, nil
 }
-
-// Trusted returns how likely an agent is to report an outcome rather than lose its lease, from 0 to 1.
-func (n *Directory) Trusted(agent string) float64 { return n.scores.Of(agent).ReportRate() }
 
 // History returns an agent's daily trust scores.
 func (n *Directory) History(ctx context.Context, id string) (api.TrustHistory, error) {
@@ -77,7 +75,7 @@ func (n *Directory) Evidence(ctx context.Context, id string) (api.AgentEvidence,
 	}
 	own := caller.Fleet != "" && n.fleets.PoolOf(id) == caller.Fleet
 	out.Evidence = slices.DeleteFunc(out.Evidence, func(e api.Evidence) bool {
-		declared := slices.ContainsFunc(a.Capabilities, func(c ledger.CapabilitySpec) bool { return c.Action+":"+c.Target == e.Capability })
+		declared := slices.ContainsFunc(a.Capabilities, func(c control.CapabilitySpec) bool { return c.Action+":"+c.Target == e.Capability })
 		return !declared && !(own && e.Version == out.Version)
 	})
 	return out, nil
@@ -89,7 +87,7 @@ func (n *Directory) evidenceHere(ctx context.Context, q agentsRequest) (api.Agen
 	}
 	out := api.AgentEvidence{AgentID: q.ID, Evidence: n.scores.Evidence(q.ID, "")}
 	if a, ok := n.Local(q.ID); ok {
-		out.Version = ledger.AgentVersion(a.Manifest)
+		out.Version = control.AgentVersion(a.Manifest)
 	} else if len(out.Evidence) == 0 {
 		return api.AgentEvidence{}, problem.NoAgent(q.ID)
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -79,7 +81,7 @@ func (d *Dispatcher) ownersOf(key lease.AffinityKey) []string {
 func (d *Dispatcher) firstAble(agents []string, p *lease.Preference) string {
 	for _, agent := range agents {
 		a, ok := d.directory.Local(agent)
-		able := ok && a.State == ledger.AgentHealthy && slices.ContainsFunc(a.Capabilities, func(x ledger.CapabilitySpec) bool {
+		able := ok && a.State == control.AgentHealthy && slices.ContainsFunc(a.Capabilities, func(x control.CapabilitySpec) bool {
 			return sched.Matches([]string{x.Action + ":" + x.Target}, p.Capability)
 		})
 		if able && d.eligibility.Excludes(p.Fleet, p.Capability, agent) == "" {
@@ -92,7 +94,7 @@ func (d *Dispatcher) firstAble(agents []string, p *lease.Preference) string {
 // healthy reports whether an agent is registered and available for work.
 func (d *Dispatcher) healthy(agent string) bool {
 	a, ok := d.directory.Local(agent)
-	return ok && a.State == ledger.AgentHealthy
+	return ok && a.State == control.AgentHealthy
 }
 
 // lastHolder returns the holder of an open task in a shard that this node leads, or "".
@@ -223,7 +225,7 @@ func (d *Dispatcher) followKey(waiting []sched.Handle) {
 }
 
 // FollowHandoffs makes the recipient of a handoff the owner of the task's key. It runs on every replica.
-func (d *Dispatcher) FollowHandoffs(events []ledger.Event) {
+func (d *Dispatcher) FollowHandoffs(events []task.Event) {
 	for i := range events {
 		if e := &events[i]; e.Handoff != nil && e.Affinity != "" && e.State == ledger.StateRunning && e.Holder != e.Handoff.From {
 			key := lease.AffinityKey{Fleet: e.Fleet, Key: e.Affinity}

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
@@ -108,8 +108,8 @@ func New(r *route.Router, c Config) *Dispatcher {
 	d.lender.mu.open = map[uint64]*credit{}
 	d.lender.moved = make(chan struct{}, 1)
 	d.granter = granter{wake: make(chan struct{}, 1), peers: map[uint64]*lendingPeer{}, agents: map[string]*remoteAgent{}}
-	r.Control.Watch(ledger.TableFormat, func() { route.Wake(d.lender.moved) })
-	r.Control.Watch(ledger.TableGrowth, func() { route.Wake(d.lender.moved) })
+	r.Control.Watch(control.TableFormat, func() { route.Wake(d.lender.moved) })
+	r.Control.Watch(control.TableGrowth, func() { route.Wake(d.lender.moved) })
 	d.registerHandlers()
 	d.directory.Watch(d.RemoveSlot) // the next lease sees the new capabilities
 	d.eligibility.Watch(d.eligibilityChanged)

@@ -91,4 +91,9 @@
 // # Queue order
 //
 // Within a fleet and priority, a task on the agent's own node can overtake one that is up to 100 ms older.
+//
+// # Memory of affinity keys
+//
+// Each node keeps the preferred agents of at least the 50,000 most recently used keys, in memory only. A node that
+// restarts has to learn them again.
 package dispatch

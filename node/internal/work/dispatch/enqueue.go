@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/sched"
@@ -25,7 +26,7 @@ func (d *Dispatcher) pushReady(list []lease.Ready) {
 	for i := range list {
 		bands |= 1 << list[i].Band
 	}
-	for band := sched.Band(ledger.PriorityCritical); bands != 0; band-- {
+	for band := sched.Band(task.PriorityCritical); bands != 0; band-- {
 		if bands&(1<<band) != 0 {
 			d.pushBand(list, band, true)
 			d.pushBand(list, band, false)

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -53,7 +53,7 @@ func (d *Dispatcher) Show(ctx context.Context, g lease.Grant) api.Lease {
 type Offered struct{ Handoff, Capability string }
 
 // takesHandoffs reports whether the agent's manifest sets takes_handoffs.
-func takesHandoffs(a *ledger.Agent) bool {
+func takesHandoffs(a *control.Agent) bool {
 	var m struct {
 		Handoffs bool `json:"takes_handoffs"`
 	}

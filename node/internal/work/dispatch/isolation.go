@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -67,7 +68,7 @@ func (d *Dispatcher) leaseInTurn(ctx context.Context, s *agentSlot, w *sched.Wor
 }
 
 // leaseAbove leases queued tasks whose priority is higher than the given one, without waiting for new ones.
-func (d *Dispatcher) leaseAbove(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int, priority ledger.Priority, only *Selection) []api.Lease {
+func (d *Dispatcher) leaseAbove(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int, priority task.Priority, only *Selection) []api.Lease {
 	list := d.Depths.sources(s.remoteLanes(nil, caps, d.router.ID.RaftID, 0), caps, 0)
 	list = slices.DeleteFunc(d.localSources(list, s.agent, w, caps), func(x sched.Source) bool {
 		return x.Band <= sched.Band(priority) || !sched.Matches(caps, x.Capability)

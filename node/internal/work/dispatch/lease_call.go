@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/policy/eligibility"
@@ -283,7 +284,7 @@ func (d *Dispatcher) bodies(ctx context.Context, agent string, got []lease.Grant
 			continue
 		}
 		g.Action, g.Target = lease.Action, d.eligibility.Scoped(lease.FleetID, lease.Target)
-		priority, _ := ledger.ParsePriority(lease.Priority) // a node has rendered it
+		priority, _ := task.ParsePriority(lease.Priority) // a node has rendered it
 		g.Priority = max(g.Priority, priority)
 		capability := ""
 		if perCapability {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/raftstore"
@@ -36,7 +37,7 @@ func (d *Dispatcher) commitLeases(got []lease.Grant, agent string, node uint64) 
 			defer mu.Unlock()
 			switch {
 			case ok && abandoned:
-				d.router.Propose(shard, []ledger.Command{&ledger.Release{ID: id, Agent: agent, Epoch: a.Outcome.Epoch}})
+				d.router.Propose(shard, []ledger.Command{&task.Release{ID: id, Agent: agent, Epoch: a.Outcome.Epoch}})
 			case ok:
 				g.Epoch = a.Outcome.Epoch
 			case a.Err == nil || route.NotApplied(a.Err):
@@ -56,7 +57,7 @@ func (d *Dispatcher) commitLeases(got []lease.Grant, agent string, node uint64) 
 			open.Done()
 			continue
 		}
-		c := &ledger.Lease{ID: id, Agent: agent, Node: d.router.NodeName(node)}
+		c := &task.Lease{ID: id, Agent: agent, Node: d.router.NodeName(node)}
 		d.router.Store.Propose(shard, []raftstore.Proposal{{Command: c.Append(nil), Done: done}})
 	}
 	if count == 0 {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
@@ -15,7 +15,7 @@ import (
 )
 
 // LimitsOf returns the concurrency limits in an agent's manifest.
-func LimitsOf(a *ledger.Agent) (x lease.Limits) {
+func LimitsOf(a *control.Agent) (x lease.Limits) {
 	x.All = int(a.MaxTasks)
 	for _, c := range a.Capabilities {
 		if c.MaxConcurrent > 0 {

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/policy/trust"
@@ -36,12 +36,24 @@ type ranker struct {
 type ratedAgent struct {
 	id     string
 	pool   string // the fleet that the agent is dedicated to
-	caps   []ledger.CapabilitySpec
+	caps   []control.CapabilitySpec
 	well   bool
 	load   float64
 	t      trust.Tally
+	score  float64 // the trust score, if scored
+	scored bool
 	record *trust.Record
 	worked int64 // last completion seen by this process, in ms
+}
+
+// neutralTrust is the trust of an agent that was rated without a score. viewAgents always supplies one.
+const neutralTrust = 0.5
+
+func (a *ratedAgent) trust() float64 {
+	if !a.scored {
+		return neutralTrust
+	}
+	return a.score
 }
 
 // ratings is a snapshot of all agents' ranking inputs. Rankings derived from a snapshot hold no reference to it.
@@ -102,7 +114,7 @@ func rate(at int64, agents []ratedAgent) *ratings {
 	}
 	for i := range agents {
 		a := &agents[i]
-		c.cards[i] = ratingEntry{agent: a.id, load: a.load, trust: a.t.ReportRate(), well: a.well, first: uint32(len(c.caps)), count: uint32(len(a.caps)), trustBonus: float32(a.t.ReportBonus()),
+		c.cards[i] = ratingEntry{agent: a.id, load: a.load, trust: a.trust(), well: a.well, first: uint32(len(c.caps)), count: uint32(len(a.caps)), trustBonus: float32(a.t.ScoreBonus(a.trust())),
 			Works: a.worked != 0 && at-a.worked < lease.MaxRetryWait}
 		for k := range a.caps {
 			x := &a.caps[k]
@@ -289,15 +301,17 @@ func (d *Dispatcher) viewAgents() []ratedAgent {
 	if last := d.Ranker.Current.Load(); last != nil {
 		out = make([]ratedAgent, 0, len(last.cards))
 	}
-	d.router.Control.View(func(c *ledger.Control) {
-		c.EachAgent(func(_ int, a *ledger.Agent) {
-			out = append(out, ratedAgent{id: a.ID, pool: d.fleets.HomeOf(a).Pool(), caps: a.Capabilities, well: a.State == ledger.AgentHealthy, load: float64(a.MaxTasks)})
+	d.router.Control.View(func(c *control.Control) {
+		c.EachAgent(func(_ int, a *control.Agent) {
+			out = append(out, ratedAgent{id: a.ID, pool: d.fleets.HomeOf(a).Pool(), caps: a.Capabilities, well: a.State == control.AgentHealthy, load: float64(a.MaxTasks)})
 		})
 	})
 	now := d.router.LedgerMillis()
 	for i := range out {
 		a := &out[i]
 		a.record = d.scores.Record(a.id, now)
+		a.score = d.scores.Score(a.id)
+		a.scored = true
 		limit := int(a.load)
 		a.t, a.load = d.tracker.Of(a.id)
 		progress := d.scores.Progress(a.id)
@@ -316,5 +330,11 @@ func (d *Dispatcher) standing(s *agentSlot) lease.RankInputs {
 	if s.max > 0 {
 		load = max(load, min(1, float64(d.holds.Occupied(s.agent))/float64(s.max)))
 	}
-	return lease.RankInputs{Success: t.Weights().Success(s.declared), Load: load, Trust: t.ReportRate()}
+	inputs := lease.RankInputs{Success: t.Weights().Success(s.declared), Load: load, Trust: trust.SeedScore}
+	if c := d.Ranker.Current.Load(); c != nil { // computing the score would cost every lease call a lock
+		if entry := c.Card(s.agent); entry != nil {
+			inputs.Trust = entry.trust
+		}
+	}
+	return inputs
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/cache"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -64,7 +65,7 @@ type routing struct {
 // search is a pending search for a better agent. It must be passed to [Dispatcher.reroute].
 type search struct {
 	handle  sched.Handle
-	task    ledger.Brief
+	task    task.Brief
 	agent   string
 	class   sched.Class
 	request idleRequest

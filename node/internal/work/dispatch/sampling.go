@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/policy/rules"
@@ -88,7 +88,7 @@ func (s *sampler) due(n, every int, nowMillis int64) bool {
 }
 
 // sample returns an audit record for the first of the given leases, or nil if no sample is due.
-func (d *Dispatcher) sample(got []lease.Grant, agent string, node uint64, of candidateScope) *ledger.Ruled {
+func (d *Dispatcher) sample(got []lease.Grant, agent string, node uint64, of candidateScope) *task.Ruled {
 	if !d.samples.due(len(got), d.router.Cfg.SampleLeases, d.router.NowMillis()) || got[0].Repeated {
 		return nil
 	}
@@ -113,11 +113,11 @@ func (d *Dispatcher) sample(got []lease.Grant, agent string, node uint64, of can
 	if more := len(c.Agents) - 1; more > 0 {
 		says = fmt.Sprintf("given to %s, and %d more waited", agent, more)
 	}
-	return &ledger.Ruled{ID: id, Fleet: b.Fleet, Capability: b.Capability, Guarantee: b.Guarantee, By: d.router.ID.NodeID, Packs: compliance.Ranking, Detail: says, Evidence: c.text()}
+	return &task.Ruled{ID: id, Fleet: b.Fleet, Capability: b.Capability, Guarantee: b.Guarantee, By: d.router.ID.NodeID, Packs: compliance.Ranking, Detail: says, Evidence: c.text()}
 }
 
 // rivals adds the other eligible waiting agents to the sample c.
-func (d *Dispatcher) rivals(c *leaseSample, b *ledger.Brief, of candidateScope) {
+func (d *Dispatcher) rivals(c *leaseSample, b *task.Brief, of candidateScope) {
 	if of == (candidateScope{}) {
 		return
 	}
@@ -142,7 +142,7 @@ func (d *Dispatcher) rivals(c *leaseSample, b *ledger.Brief, of candidateScope) 
 }
 
 // rankInputs returns an agent's ranking inputs for a task, with the current load of a local agent.
-func (d *Dispatcher) rankInputs(b *ledger.Brief, agent string) (s lease.RankInputs, known bool) {
+func (d *Dispatcher) rankInputs(b *task.Brief, agent string) (s lease.RankInputs, known bool) {
 	if x := d.Ranker.Choose(d.eligibility.ScopedCapability(b), agent); x != nil {
 		s, known = x.RankInputs, true
 	}

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -23,13 +23,15 @@ import (
 func (d *Dispatcher) alternatives(s *agentSlot, failed []string) map[string][]string {
 	failing := slices.DeleteFunc(slices.Clone(s.caps), func(pattern string) bool { return !trust.Overlaps(failed, pattern) })
 	covers := map[string][]string{}
-	d.router.Control.View(func(c *ledger.Control) {
-		c.EachAgent(func(_ int, a *ledger.Agent) {
-			if a.ID == s.agent || a.State != ledger.AgentHealthy || d.fleets.HomeOf(a).Pool() != s.home.Pool() {
+	d.router.Control.View(func(c *control.Control) {
+		c.EachAgent(func(_ int, a *control.Agent) {
+			if a.ID == s.agent || a.State != control.AgentHealthy || d.fleets.HomeOf(a).Pool() != s.home.Pool() {
 				return
 			}
 			for _, pattern := range failing {
-				if slices.ContainsFunc(a.Capabilities, func(k ledger.CapabilitySpec) bool { return sched.Matches([]string{k.Action + ":" + k.Target}, pattern) }) {
+				if slices.ContainsFunc(a.Capabilities, func(k control.CapabilitySpec) bool {
+					return sched.Matches([]string{k.Action + ":" + k.Target}, pattern)
+				}) {
 					covers[a.ID] = append(covers[a.ID], pattern)
 				}
 			}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
@@ -84,7 +85,7 @@ const offersAtOnce = 64
 
 // offered converts to API form the leases whose tasks are in local memory. This is the fast path.
 func (d *Dispatcher) offered(got []lease.Grant, out []api.Lease) {
-	var t ledger.Task
+	var t task.Task
 	var large []largeOffer
 	for len(got) > 0 {
 		shard, k := got[0].ID.Shard(), 1
@@ -93,11 +94,11 @@ func (d *Dispatcher) offered(got []lease.Grant, out []api.Lease) {
 		}
 		if m := d.router.TaskShard(shard); m != nil {
 			m.ReadAhead(k, func(i int) ledger.TaskID { return got[i].ID })
-			m.View(func(all *ledger.Tasks) {
+			m.View(func(all *task.Tasks) {
 				for i, g := range got[:k] {
 					switch {
 					case g.HasSteps || !all.PeekOffer(&g.ID, &t) || t.Steps.Seq > 0 || g.Logged && t.Epoch < g.Epoch || !leasable(&t, g):
-					case t.Loaded() && len(t.Spec.Input)+len(t.Spec.Context) < ledger.CompressedPayloadBytes:
+					case t.Loaded() && len(t.Spec.Input)+len(t.Spec.Context) < task.CompressedPayloadBytes:
 						out[i] = tasks.RenderLease(&t, g)
 					default:
 						large = append(large, largeOffer{i, t})
@@ -106,7 +107,7 @@ func (d *Dispatcher) offered(got []lease.Grant, out []api.Lease) {
 			})
 		}
 		for j := range large {
-			if x := &large[j]; x.task.Load(ledger.AllPayloads) == nil { // fetchBodies retries the others
+			if x := &large[j]; x.task.Load(task.AllPayloads) == nil { // fetchBodies retries the others
 				out[x.at] = tasks.RenderLease(&x.task, got[x.at])
 			}
 		}
@@ -117,7 +118,7 @@ func (d *Dispatcher) offered(got []lease.Grant, out []api.Lease) {
 // largeOffer is a task whose payloads are read and rendered after the shard's lock is released.
 type largeOffer struct {
 	at   int // index of its grant
-	task ledger.Task
+	task task.Task
 }
 
 // keptStepsBytes is the size of the steps in one response after which further leases get an empty first page.
@@ -167,11 +168,11 @@ func (d *Dispatcher) failIfDamaged(ctx context.Context, agent string, g lease.Gr
 		_, err = steps.Kept(m, &t, new(keptStepsBytes))
 	}
 	if route.IsPayloadDamaged(err) {
-		fail := &ledger.Fail{ID: g.ID, Agent: agent, Epoch: g.Epoch, Error: "payload_damaged: " + problem.From(err).Detail, Node: d.router.ID.NodeID}
+		fail := &task.Fail{ID: g.ID, Agent: agent, Epoch: g.Epoch, Error: "payload_damaged: " + problem.From(err).Detail, Node: d.router.ID.NodeID}
 		var cmd ledger.Command = fail
 		if d.router.FormatOf(ledger.ControlShard) >= ledger.Format3 {
 			// The agent never received the task, and Throttled excuses it.
-			cmd = &ledger.EndAttempt{Fail: *fail, Observed: ledger.ObservedFailure, NotDone: t.Spec.Guarantee == ledger.ExactlyOnce, Throttled: true}
+			cmd = &task.EndAttempt{Fail: *fail, Observed: task.ObservedFailure, NotDone: t.Spec.Guarantee == ledger.ExactlyOnce, Throttled: true}
 		}
 		d.router.Do(ctx, g.ID.Shard(), []ledger.Command{cmd}) // after an error, the next lease tries again
 	} else if err != nil {
@@ -180,7 +181,7 @@ func (d *Dispatcher) failIfDamaged(ctx context.Context, agent string, g lease.Gr
 }
 
 // leasable reports whether a task is still in the state in which it was granted.
-func leasable(t *ledger.Task, g lease.Grant) bool {
+func leasable(t *task.Task, g lease.Grant) bool {
 	return t.State == ledger.StateReady || g.Logged && t.State == ledger.StateRunning
 }
 
@@ -193,13 +194,13 @@ func (d *Dispatcher) unlease(shard uint32, id ledger.TaskID) {
 
 // replicaTask reads a task from the local replica, waiting up to replicaWait for it. It returns
 // false on timeout, if there is no replica, or if the leader must be asked.
-func (d *Dispatcher) replicaTask(g lease.Grant) (ledger.Task, bool, error) {
+func (d *Dispatcher) replicaTask(g lease.Grant) (task.Task, bool, error) {
 	id := g.ID
 	m := d.router.TaskShard(id.Shard())
 	if m == nil || g.HasSteps {
-		return ledger.Task{}, false, nil
+		return task.Task{}, false, nil
 	}
-	arrived := func(t *ledger.Task, ok bool) bool {
+	arrived := func(t *task.Task, ok bool) bool {
 		if g.Logged {
 			return ok && t.Epoch >= g.Epoch
 		}

@@ -1,7 +1,7 @@
 package dispatch
 
 import (
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 )
@@ -20,7 +20,7 @@ func (d *Dispatcher) lapsedInTransit(g *lease.Grant, l *api.Lease) bool {
 	if l.TaskID == "" || g.Handed || !d.fleets.HasPauses() { // a handoff continues an attempt
 		return false
 	}
-	task := ledger.Spec{Fleet: l.FleetID, Action: l.Action, Target: l.Target, Parent: g.Parent}
+	task := task.Spec{Fleet: l.FleetID, Action: l.Action, Target: l.Target, Parent: g.Parent}
 	if replica := d.router.TaskShard(g.ID.Shard()); replica != nil && d.fleets.HasTaskPauses() {
 		if t, ok, _ := replica.Task(g.ID); ok { // a lease does not name the earlier ancestors
 			task = t.Spec

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/workspace"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -31,6 +32,12 @@ const (
 
 // Offer offers a leased task to a named agent or person, or to the best available agent.
 func (n *Handoffs) Offer(ctx context.Context, o api.Offer) (api.Handoff, error) {
+	h, err := n.offer(ctx, o)
+	n.noteRejection(ctx, o.TaskID, err)
+	return h, err
+}
+
+func (n *Handoffs) offer(ctx context.Context, o api.Offer) (api.Handoff, error) {
 	var none api.Handoff
 	id, err := n.tasks.ValidateClaim(o.TaskID, o.AgentID, o.Epoch)
 	if err != nil {
@@ -50,10 +57,11 @@ func (n *Handoffs) Offer(ctx context.Context, o api.Offer) (api.Handoff, error) 
 	if s, err := ledger.ParseState(t.State); err == nil && s.Terminal() {
 		return none, problem.HandoffDone(id, t.State)
 	}
-	if t.Deadline != nil && t.Deadline.Before(n.Cfg.Clock.Now()) || deadlinePassed(o.Context.Constraints, n.Cfg.Clock.Wall()) {
+	overdue := t.Deadline != nil && t.Deadline.Before(n.Cfg.Clock.Now()) || deadlinePassed(o.Context.Constraints, n.Cfg.Clock.Wall())
+	if overdue && !External(t.Action+":"+t.Target) {
 		return none, problem.InvalidHandoff.Errorf("the deadline has passed")
 	}
-	c := &ledger.HandoffOffer{ID: id, Agent: o.AgentID, Epoch: o.Epoch, Node: n.ID.NodeID, Key: o.Key, Pack: pack}
+	c := &task.HandoffOffer{ID: id, Agent: o.AgentID, Epoch: o.Epoch, Node: n.ID.NodeID, Key: o.Key, Pack: pack}
 	if c.Key == "" {
 		c.Key = strconv.FormatUint(n.Random(), 36)
 	}
@@ -76,7 +84,7 @@ func deadlinePassed(l *api.PackLimits, now time.Time) bool {
 }
 
 // address determines the receiver of an offer and checks that it can perform the task.
-func (n *Handoffs) address(ctx context.Context, c *ledger.HandoffOffer, o *api.Offer, t *api.Task) error {
+func (n *Handoffs) address(ctx context.Context, c *task.HandoffOffer, o *api.Offer, t *api.Task) error {
 	capability := t.Action + ":" + t.Target
 	switch {
 	case o.ToPerson != "":
@@ -90,6 +98,12 @@ func (n *Handoffs) address(ctx context.Context, c *ledger.HandoffOffer, o *api.O
 	case o.ToAgent != "":
 		c.To = o.ToAgent
 		a, err := n.directory.Agent(ctx, o.ToAgent)
+		if notFound(err) && External(capability) {
+			if e := spec.CheckName(problem.InvalidHandoff.Errorf, "the receiver", o.ToAgent); e != nil {
+				return e
+			}
+			return n.checkTrust(ctx, t, o.ToAgent)
+		}
 		if home, caller := directory.HomeOf(&a), api.CallerOf(ctx); err == nil && !home.VisibleTo(&caller) && !n.eligibility.Serves(home.Pool(), t.FleetID) {
 			err = problem.NoAgent(o.ToAgent)
 		}
@@ -166,7 +180,7 @@ func checkReceiver(a *api.Agent, capability string, tools []string) error {
 	if a.State != api.AgentHealthy {
 		return problem.ReceiverAway.Errorf("agent %s is %s", a.AgentID, a.State)
 	}
-	if !sched.Matches(a.Available, capability) { // Available excludes declared capabilities that are not permitted
+	if !External(capability) && !sched.Matches(a.Available, capability) { // Available excludes declared capabilities that are not permitted
 		return problem.ReceiverUnable(a.AgentID, "can't do "+capability)
 	}
 	if lacks := lacking(a.Tools, tools); len(lacks) > 0 {
@@ -202,6 +216,7 @@ func (n *Handoffs) choose(ctx context.Context, capability string, tools, not []s
 		for i := range page.Agents {
 			a := &page.Agents[i]
 			switch {
+			case !sched.Matches(a.Available, capability): // the list ignores letter case, but scheduling does not
 			case !a.Handoffs || slices.Contains(not, a.AgentID) || len(lacking(a.Tools, tools)) > 0 || !may(a):
 			case a.MaxTasks == 0 || a.CurrentTasks < a.MaxTasks:
 				return a, nil
@@ -271,10 +286,10 @@ func encodeContext(o *api.Offer) ([]byte, error) {
 	if err != nil {
 		return nil, problem.InvalidHandoff.Errorf("context: %v", err)
 	}
-	if len(b) > ledger.MaxPackBytes {
-		return nil, problem.ContextOverflow("the handoff context", len(b), ledger.MaxPackBytes)
+	if len(b) > task.MaxPackBytes {
+		return nil, problem.ContextOverflow("the handoff context", len(b), task.MaxPackBytes)
 	}
-	if e := spec.CheckValue("context", b, ledger.MaxPackBytes); e != nil {
+	if e := spec.CheckValue("context", b, task.MaxPackBytes); e != nil {
 		return nil, problem.InvalidHandoff.Errorf("%s", e.Detail)
 	}
 	return b, nil

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -38,7 +40,7 @@ func (n *Handoffs) parse(id string) (x handoffID, err error) {
 	return x, nil
 }
 
-func (x *handoffID) String() string { return ledger.HandoffID(x.Task, x.Number) }
+func (x *handoffID) String() string { return task.HandoffID(x.Task, x.Number) }
 
 // Handoff returns a handoff. If its offer is still open, Handoff first waits for a change of state, for at
 // most the given duration.
@@ -110,7 +112,7 @@ type listRequest struct {
 	Hidden  []string          `json:"hidden,omitempty"` // fleets to leave out
 }
 
-func (q *listRequest) selects(b *ledger.Brief, h *ledger.Handoff) bool {
+func (q *listRequest) selects(b *task.Brief, h *task.Handoff) bool {
 	f := &q.Filter
 	return !slices.Contains(q.Hidden, b.Fleet) && (q.For == "" || h.State.Open() && h.To == q.For) && (f.AgentID == "" || f.AgentID == h.From || f.AgentID == h.To) &&
 		(f.FleetID == "" || f.FleetID == b.Fleet) && (f.Key == "" || f.Key == h.Key) && (f.State == "" || f.State == h.State.String())
@@ -128,8 +130,8 @@ func (n *Handoffs) handoffsHere(ctx context.Context, q listRequest) ([]api.Hando
 				return nil, err
 			}
 		}
-		m.View(func(t *ledger.Tasks) {
-			t.Handed(func(b ledger.Brief, list []ledger.Handoff) {
+		m.View(func(t *task.Tasks) {
+			t.Handed(func(b task.Brief, list []task.Handoff) {
 				for i := range list {
 					if len(out) <= q.Filter.Limit && q.selects(&b, &list[i]) {
 						out = append(out, spec.RenderHandoff(&b, &list[i], q.For != ""))
@@ -275,7 +277,7 @@ func (n *Handoffs) Inbox(ctx context.Context, who, seen string, wait time.Durati
 // markAlive records that the named agent is alive. It does nothing if no such agent is registered.
 func (n *Handoffs) markAlive(who string) {
 	known := false
-	n.Control.View(func(c *ledger.Control) { _, known = c.Agent(who) })
+	n.Control.View(func(c *control.Control) { _, known = c.Agent(who) })
 	if known {
 		n.directory.Tracker.Seen(who)
 	}

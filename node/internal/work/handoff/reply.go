@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -52,7 +53,7 @@ func (n *Handoffs) Accept(ctx context.Context, id string, r api.HandoffReply) (a
 	if err != nil {
 		return none, err
 	}
-	c := &ledger.HandoffAccept{ID: x.Task, Number: x.Number, Agent: me, Node: n.ID.NodeID}
+	c := &task.HandoffAccept{ID: x.Task, Number: x.Number, Agent: me, Node: n.ID.NodeID}
 	if r.Person != "" {
 		if c.HeldMillis, err = personLease(r.LeaseSeconds); err != nil {
 			return none, err
@@ -60,9 +61,11 @@ func (n *Handoffs) Accept(ctx context.Context, id string, r api.HandoffReply) (a
 	}
 	if h.To == me && h.Open() {
 		if err := n.checkReply(ctx, &h, &r); err != nil {
+			n.noteRejection(ctx, h.TaskID, err)
 			return none, err
 		}
 		if err := cmp.Or(n.mayTake(ctx, &h, me), n.tasks.CheckSeparation(ctx, h.TaskID)); err != nil {
+			n.noteRejection(ctx, h.TaskID, err)
 			return none, err
 		}
 	}
@@ -78,12 +81,12 @@ func (n *Handoffs) Accept(ctx context.Context, id string, r api.HandoffReply) (a
 	case l.TaskID == "": // the task finished or was reassigned concurrently
 		return none, problem.RefusedHandoff(ledger.Outcome{Code: ledger.HandoffOver}, x.Task, id)
 	}
-	kept := n.reservations.Follow(ctx, &ledger.PassReservations{Task: x.Task, From: h.From, To: me, Millis: c.HeldMillis})
+	kept := n.reservations.Follow(ctx, &task.PassReservations{Task: x.Task, From: h.From, To: me, Millis: c.HeldMillis})
 	return api.HandoffTaken{HandoffID: x.String(), State: api.HandoffAccepted, Task: &l, Reservations: kept}, nil
 }
 
 // receive transfers the lease in the log and returns it for the new holder.
-func (n *Handoffs) receive(ctx context.Context, h *api.Handoff, c *ledger.HandoffAccept) (l api.Lease, busy bool, err error) {
+func (n *Handoffs) receive(ctx context.Context, h *api.Handoff, c *task.HandoffAccept) (l api.Lease, busy bool, err error) {
 	move := func() (lease.Grant, error) {
 		out, err := n.do(ctx, c.ID, h.HandoffID, c)
 		g := lease.Grant{ID: c.ID, Epoch: out.Epoch, LeaseMillis: int64(h.Lease * 1000), Attempt: uint32(h.Attempt), Logged: true}
@@ -92,7 +95,12 @@ func (n *Handoffs) receive(ctx context.Context, h *api.Handoff, c *ledger.Handof
 		}
 		return g, err
 	}
-	if c.HeldMillis == 0 {
+	scheduled := c.HeldMillis == 0
+	if scheduled && External(h.Capability) {
+		_, err := n.directory.Agent(ctx, c.Agent)
+		scheduled = !notFound(err)
+	}
+	if scheduled {
 		return n.agents.Dispatcher.Receive(ctx, c.Agent, h.Capability, move)
 	}
 	g, err := move()
@@ -124,9 +132,9 @@ func (n *Handoffs) AcceptFor(ctx context.Context, agent, id string) (g lease.Gra
 	if err != nil || h.State != api.HandoffOffered || h.To != agent || n.mayTake(ctx, &h, agent) != nil || n.tasks.CheckSeparation(ctx, h.TaskID) != nil {
 		return g, false
 	}
-	out, err := n.do(ctx, x.Task, id, &ledger.HandoffAccept{ID: x.Task, Number: x.Number, Agent: agent, Node: n.ID.NodeID})
+	out, err := n.do(ctx, x.Task, id, &task.HandoffAccept{ID: x.Task, Number: x.Number, Agent: agent, Node: n.ID.NodeID})
 	if err == nil {
-		n.Background(func() { n.reservations.Follow(n.Ctx, &ledger.PassReservations{Task: x.Task, From: h.From, To: agent}) })
+		n.Background(func() { n.reservations.Follow(n.Ctx, &task.PassReservations{Task: x.Task, From: h.From, To: agent}) })
 	}
 	return lease.Grant{ID: x.Task, Epoch: out.Epoch, LeaseMillis: int64(h.Lease * 1000), Attempt: uint32(h.Attempt), Logged: true}, err == nil && !out.Replayed
 }
@@ -161,7 +169,8 @@ func (n *Handoffs) checkReply(ctx context.Context, h *api.Handoff, r *api.Handof
 	if l := p.Constraints; l != nil && l.Deadline != nil && (deadline == nil || l.Deadline.Before(*deadline)) {
 		deadline = l.Deadline
 	}
-	if deadline != nil && r.Completion != nil && r.Completion.After(*deadline) {
+	late := deadline != nil && r.Completion != nil && r.Completion.After(*deadline)
+	if late && !External(h.Capability) {
 		return problem.ReceiverUnable(h.To, "would finish at "+r.Completion.Format(time.RFC3339)+", after the deadline")
 	}
 	if r.MaxTokens > 0 {
@@ -178,6 +187,9 @@ func (n *Handoffs) checkReply(ctx context.Context, h *api.Handoff, r *api.Handof
 		return nil
 	}
 	a, err := n.directory.Agent(ctx, h.To)
+	if notFound(err) && External(h.Capability) { // without a manifest, the receiver's acceptance decides
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -188,22 +200,22 @@ func (n *Handoffs) checkReply(ctx context.Context, h *api.Handoff, r *api.Handof
 }
 
 func (n *Handoffs) queue(ctx context.Context, x handoffID, me, reason string) (api.HandoffTaken, error) {
-	_, err := n.do(ctx, x.Task, x.String(), &ledger.HandoffAnswer{ID: x.Task, Number: x.Number, As: ledger.HandoffQueued, By: me, Node: n.ID.NodeID, Reason: spec.SanitizeText(reason)})
+	_, err := n.do(ctx, x.Task, x.String(), &task.HandoffAnswer{ID: x.Task, Number: x.Number, As: task.HandoffQueued, By: me, Node: n.ID.NodeID, Reason: spec.SanitizeText(reason)})
 	return api.HandoffTaken{HandoffID: x.String(), State: api.HandoffQueued}, err
 }
 
 // Refuse declines an offer, and the sender keeps the task. If the cluster chose the receiver, the
 // offer goes to the next best agent.
 func (n *Handoffs) Refuse(ctx context.Context, id string, r api.HandoffReply) (api.Handoff, error) {
-	return n.answer(ctx, id, &r, ledger.HandoffRefused)
+	return n.answer(ctx, id, &r, task.HandoffRefused)
 }
 
 // Withdraw cancels an offer and deletes its handoff context.
 func (n *Handoffs) Withdraw(ctx context.Context, id string, r api.HandoffReply) (api.Handoff, error) {
-	return n.answer(ctx, id, &r, ledger.HandoffWithdrawn)
+	return n.answer(ctx, id, &r, task.HandoffWithdrawn)
 }
 
-func (n *Handoffs) answer(ctx context.Context, id string, r *api.HandoffReply, as ledger.HandoffState) (api.Handoff, error) {
+func (n *Handoffs) answer(ctx context.Context, id string, r *api.HandoffReply, as task.HandoffState) (api.Handoff, error) {
 	me, err := responder(r)
 	if err != nil {
 		return api.Handoff{}, err
@@ -212,8 +224,8 @@ func (n *Handoffs) answer(ctx context.Context, id string, r *api.HandoffReply, a
 	if err != nil {
 		return api.Handoff{}, err
 	}
-	c := &ledger.HandoffAnswer{ID: x.Task, Number: x.Number, As: as, By: me, Node: n.ID.NodeID, Reason: spec.SanitizeText(r.Reason)}
-	if as == ledger.HandoffRefused {
+	c := &task.HandoffAnswer{ID: x.Task, Number: x.Number, As: as, By: me, Node: n.ID.NodeID, Reason: spec.SanitizeText(r.Reason)}
+	if as == task.HandoffRefused {
 		h, err := n.open(ctx, x, me)
 		if err != nil {
 			return h, err

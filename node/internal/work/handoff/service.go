@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/cluster/streak"
 	"github.com/quorate/quorate/node/internal/collab/message"
 	"github.com/quorate/quorate/node/internal/collab/reserve"
 	"github.com/quorate/quorate/node/internal/policy/eligibility"
@@ -33,6 +35,8 @@ type Handoffs struct {
 	reservations *reserve.Reserve
 	tasks        *tasks.Tasks
 	notifiers    notifiers
+	streaks      *streak.Recorder
+	rejections   rejectionLog
 }
 
 const (
@@ -42,8 +46,9 @@ const (
 )
 
 // New returns a Handoffs and registers its RPC handlers.
-func New(r *route.Router, fleets *fleet.Service, d *directory.Directory, e *eligibility.Service, t *tasks.Tasks, a *agents.Agents, m *message.Messages, reservations *reserve.Reserve) *Handoffs {
-	n := &Handoffs{Router: r, fleets: fleets, directory: d, eligibility: e, agents: a, tasks: t, messages: m, reservations: reservations}
+func New(r *route.Router, fleets *fleet.Service, d *directory.Directory, e *eligibility.Service, t *tasks.Tasks, a *agents.Agents, m *message.Messages, reservations *reserve.Reserve,
+	streaks *streak.Recorder) *Handoffs {
+	n := &Handoffs{Router: r, fleets: fleets, directory: d, eligibility: e, agents: a, tasks: t, messages: m, reservations: reservations, streaks: streaks}
 	n.notifiers.of = map[string]*notifier{}
 	route.Handle(r, route.MethodHandoff, n.handoffHere)
 	route.Handle(r, route.MethodHandoffs, n.handoffsHere)
@@ -68,11 +73,13 @@ type notification struct {
 	For        []string `json:"for"`          // the sender, the receiver and previous receivers
 	To         string   `json:"to,omitempty"` // the agent that may now accept the offer
 	Capability string   `json:"capability,omitempty"`
+
+	Rejection *rejection `json:"rejection,omitempty"` // set instead of the other fields; older releases ignore it
 }
 
-func notificationOf(b *ledger.Brief, h *ledger.Handoff) notification {
-	x := notification{Handoff: ledger.HandoffID(b.ID, h.Number), For: append([]string{h.From, h.To}, h.Asked...), Capability: b.Capability}
-	if h.State == ledger.HandoffOffered && !h.Person {
+func notificationOf(b *task.Brief, h *task.Handoff) notification {
+	x := notification{Handoff: task.HandoffID(b.ID, h.Number), For: append([]string{h.From, h.To}, h.Asked...), Capability: b.Capability}
+	if h.State == task.HandoffOffered && !h.Person {
 		x.To = h.To
 	}
 	return x
@@ -80,7 +87,7 @@ func notificationOf(b *ledger.Brief, h *ledger.Handoff) notification {
 
 // TasksChanged handles the events from applying log entries to a task shard. It wakes local waiters and,
 // on the leader, notifies the other nodes.
-func (n *Handoffs) TasksChanged(shard uint32, events []ledger.Event) {
+func (n *Handoffs) TasksChanged(shard uint32, events []task.Event) {
 	var list []notification
 	for i := range events {
 		if h := events[i].Handoff; h != nil {
@@ -110,6 +117,11 @@ func (n *Handoffs) announce(shard uint32, list []notification) {
 
 func (n *Handoffs) handleNotifications(_ uint64, list []notification) {
 	for _, x := range list {
+		if r := x.Rejection; r != nil {
+			n.rejections.add(*r)
+			n.streaks.Fail(r.Key, r.Failure)
+			continue
+		}
 		n.notifiers.notify(append(x.For, x.Handoff)...)
 		if x.To != "" {
 			n.agents.Dispatcher.Offer(x.To, dispatch.Offered{Handoff: x.Handoff, Capability: x.Capability})
@@ -129,10 +141,10 @@ func (n *Handoffs) expireOffers(again bool) {
 		}
 		var late []api.Handoff
 		var waiting []notification
-		m.View(func(t *ledger.Tasks) {
-			t.Handed(func(b ledger.Brief, list []ledger.Handoff) {
+		m.View(func(t *task.Tasks) {
+			t.Handed(func(b task.Brief, list []task.Handoff) {
 				switch h := &list[len(list)-1]; {
-				case h.State != ledger.HandoffOffered:
+				case h.State != task.HandoffOffered:
 				case h.AnswerByMillis > 0 && h.AnswerByMillis <= now:
 					late = append(late, spec.RenderHandoff(&b, h, true))
 				case again && !h.Person:
@@ -157,7 +169,7 @@ func (n *Handoffs) expireOffer(h *api.Handoff) {
 	}
 	ctx, cancel := context.WithTimeout(n.Ctx, expiryInterval)
 	defer cancel()
-	c := &ledger.HandoffAnswer{ID: x.Task, Number: x.Number, As: ledger.HandoffEnded, By: h.To, Node: n.ID.NodeID, Reason: h.To + " did not answer in time"}
+	c := &task.HandoffAnswer{ID: x.Task, Number: x.Number, As: task.HandoffEnded, By: h.To, Node: n.ID.NodeID, Reason: h.To + " did not answer in time"}
 	c.Next, c.AnswerByMillis = n.next(ctx, h)
 	n.Do(ctx, x.Task.Shard(), []ledger.Command{c}) // on failure, the next tick retries
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -64,10 +65,10 @@ func (s *Service) cancelWork(ctx context.Context, q query, in *api.KeyedDelete) 
 	reason := cmp.Or(in.Reason, "its key is being deleted")
 	var cmds []ledger.Command
 	for _, id := range work.Messages {
-		cmds = append(cmds, &ledger.KeyCancel{Key: q.Key.Hash(), Message: id, By: in.By, Reason: reason})
+		cmds = append(cmds, &task.KeyCancel{Key: q.Key.Hash(), Message: id, By: in.By, Reason: reason})
 	}
 	for _, id := range work.Runs {
-		cmds = append(cmds, &ledger.Cancel{ID: id, By: in.By, Reason: reason})
+		cmds = append(cmds, &task.Cancel{ID: id, By: in.By, Reason: reason})
 	}
 	return s.tasks.CommitCancellations(ctx, q.Shard, cmds)
 }
@@ -78,10 +79,10 @@ func (s *Service) deleteIdle(ctx context.Context, q query, in *api.KeyedDelete) 
 	if err != nil || before.Revision == 0 && !in.Erase {
 		return false, err
 	}
-	c := &ledger.KeyDelete{KeyRef: q.Key, By: in.By, Erase: in.Erase, AsOf: before.Revision}
+	c := &task.KeyDelete{KeyRef: q.Key, By: in.By, Erase: in.Erase, AsOf: before.Revision}
 	var command ledger.Command = c
 	if in.Reason != "" && s.hasFormat6() {
-		command = &ledger.KeyDeleteForReason{Delete: *c, Reason: in.Reason}
+		command = &task.KeyDeleteForReason{Delete: *c, Reason: in.Reason}
 	}
 	o, err := s.router.Commit(ctx, q.Shard, command, problem.RefusedKeyed)
 	deleted = err == nil && !o.Replayed
@@ -102,7 +103,7 @@ func (s *Service) deleteIdle(ctx context.Context, q query, in *api.KeyedDelete) 
 }
 
 // purgeFormerOwners sends an erasure to the shards that have passed the key on, whose files may have an earlier state.
-func (s *Service) purgeFormerOwners(ctx context.Context, c *ledger.KeyDelete, owner uint32) error {
+func (s *Service) purgeFormerOwners(ctx context.Context, c *task.KeyDelete, owner uint32) error {
 	generations := s.router.Growth().Generations
 	hash := c.Hash()
 	for shard := generations.FirstOwner(c.Fleet, c.RoutingKey()); shard != owner; shard = generations.NextOwner(shard, &hash) {
@@ -134,7 +135,7 @@ func (s *Service) eraseRuns(ctx context.Context, q query, reason string) (failur
 				failure = e.WithHint("the key is deleted; repeat the erasure when that task has finished")
 			}
 		}
-		if page.NextRuns == (ledger.KeyMessageID{}) {
+		if page.NextRuns == (task.KeyMessageID{}) {
 			return failure
 		}
 		q.Message = page.NextRuns

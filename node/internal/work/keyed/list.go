@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -77,18 +78,18 @@ func (s *Service) listHere(ctx context.Context, q listRequest) (out listResponse
 	if err != nil {
 		return out, err
 	}
-	var keys []ledger.KeyInfo
-	var after, next ledger.KeyHash
+	var keys []task.KeyInfo
+	var after, next task.KeyHash
 	copy(after[:], q.After)
 	now := s.router.LedgerMillis()
-	m.View(func(t *ledger.Tasks) { keys, next, err = t.Keys(q.Fleet, q.Capability, after, q.Limit, now) })
+	m.View(func(t *task.Tasks) { keys, next, err = t.Keys(q.Fleet, q.Capability, after, q.Limit, now) })
 	if err != nil {
 		return out, problem.Internal(err)
 	}
 	for i := range keys {
 		out.Keys = append(out.Keys, render(&keys[i]))
 	}
-	if next != (ledger.KeyHash{}) {
+	if next != (task.KeyHash{}) {
 		out.Next = next[:]
 	}
 	return out, nil

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -27,15 +28,15 @@ const (
 
 // query asks a replica about a key or, if Task is set, for a task's published values.
 type query struct {
-	Shard   uint32              `json:"shard"`
-	Key     ledger.KeyRef       `json:"key,omitzero"`
-	Task    ledger.TaskID       `json:"task,omitzero"`
-	Part    part                `json:"part,omitempty"`
-	Message ledger.KeyMessageID `json:"message,omitzero"`
-	After   uint64              `json:"after,omitempty"` // the version of the values that the caller has
-	Wait    time.Duration       `json:"wait,omitempty"`  // on the leader, for a node without a replica
+	Shard   uint32            `json:"shard"`
+	Key     task.KeyRef       `json:"key,omitzero"`
+	Task    ledger.TaskID     `json:"task,omitzero"`
+	Part    part              `json:"part,omitempty"`
+	Message task.KeyMessageID `json:"message,omitzero"`
+	After   uint64            `json:"after,omitempty"` // the version of the values that the caller has
+	Wait    time.Duration     `json:"wait,omitempty"`  // on the leader, for a node without a replica
 
-	ClassesOf []ledger.KeyRef `json:"classes_of,omitempty"` // in place of Key
+	ClassesOf []task.KeyRef `json:"classes_of,omitempty"` // in place of Key
 
 	WithClasses bool `json:"with_classes,omitempty"` // also return the data classes of the state or the values
 
@@ -44,19 +45,19 @@ type query struct {
 
 // snapshot is the response to a query.
 type snapshot struct {
-	Key        api.KeyedState        `json:"key"`
-	Revision   uint64                `json:"revision,omitempty"`
-	HasMessage bool                  `json:"has_message,omitempty"`
-	Owner      string                `json:"owner,omitempty"`
-	Undecided  ledger.TaskID         `json:"undecided,omitzero"` // in place of Owner: a run that may return the message
-	Finished   bool                  `json:"finished,omitempty"` // the owner, or the query's task
-	Values     json.RawMessage       `json:"values,omitempty"`
-	Version    uint64                `json:"version,omitempty"`
-	Runs       []ledger.TaskID       `json:"runs,omitempty"`
-	Messages   []ledger.KeyMessageID `json:"messages,omitempty"`
-	NextRuns   ledger.KeyMessageID   `json:"next_runs,omitzero"`
-	Classes    [][]string            `json:"classes,omitempty"`   // for each of ClassesOf
-	Sensitive  []string              `json:"sensitive,omitempty"` // see WithClasses
+	Key        api.KeyedState      `json:"key"`
+	Revision   uint64              `json:"revision,omitempty"`
+	HasMessage bool                `json:"has_message,omitempty"`
+	Owner      string              `json:"owner,omitempty"`
+	Undecided  ledger.TaskID       `json:"undecided,omitzero"` // in place of Owner: a run that may return the message
+	Finished   bool                `json:"finished,omitempty"` // the owner, or the query's task
+	Values     json.RawMessage     `json:"values,omitempty"`
+	Version    uint64              `json:"version,omitempty"`
+	Runs       []ledger.TaskID     `json:"runs,omitempty"`
+	Messages   []task.KeyMessageID `json:"messages,omitempty"`
+	NextRuns   task.KeyMessageID   `json:"next_runs,omitzero"`
+	Classes    [][]string          `json:"classes,omitempty"`   // for each of ClassesOf
+	Sensitive  []string            `json:"sensitive,omitempty"` // see WithClasses
 }
 
 func (s *Service) read(ctx context.Context, q query) (snapshot, error) {
@@ -76,7 +77,7 @@ func (s *Service) readHere(ctx context.Context, q query) (snapshot, error) {
 
 func (s *Service) readReplica(m *route.TaskMachine, q *query) (found snapshot, err error) {
 	now := s.router.LedgerMillis()
-	m.View(func(t *ledger.Tasks) {
+	m.View(func(t *task.Tasks) {
 		switch {
 		case len(q.ClassesOf) > 0:
 			found, err = readKeyClasses(t, q.ClassesOf, now)
@@ -92,7 +93,7 @@ func (s *Service) readReplica(m *route.TaskMachine, q *query) (found snapshot, e
 	return found, err
 }
 
-func readKeyClasses(t *ledger.Tasks, keys []ledger.KeyRef, nowMillis int64) (found snapshot, _ error) {
+func readKeyClasses(t *task.Tasks, keys []task.KeyRef, nowMillis int64) (found snapshot, _ error) {
 	for _, key := range keys {
 		classes, err := t.KeyClasses(key, nowMillis)
 		if err != nil {
@@ -104,7 +105,7 @@ func readKeyClasses(t *ledger.Tasks, keys []ledger.KeyRef, nowMillis int64) (fou
 }
 
 // readSensitive returns the sensitive classes of the state or the values in a snapshot.
-func readSensitive(t *ledger.Tasks, q *query, found *snapshot, nowMillis int64) (classes []string, err error) {
+func readSensitive(t *task.Tasks, q *query, found *snapshot, nowMillis int64) (classes []string, err error) {
 	if len(found.Values) == 0 && len(found.Key.State) == 0 {
 		return nil, nil
 	}
@@ -122,7 +123,7 @@ func readSensitive(t *ledger.Tasks, q *query, found *snapshot, nowMillis int64) 
 	return append(classes, task.DataClasses().Sensitive()...), nil
 }
 
-func readTaskValues(t *ledger.Tasks, id ledger.TaskID) (snapshot, error) {
+func readTaskValues(t *task.Tasks, id ledger.TaskID) (snapshot, error) {
 	values, task, err := t.Values(id)
 	if err != nil {
 		return snapshot{}, problem.Internal(err)
@@ -133,7 +134,7 @@ func readTaskValues(t *ledger.Tasks, id ledger.TaskID) (snapshot, error) {
 	return snapshot{Values: values.JSON, Version: uint64(values.Version), Finished: task.State.Terminal()}, nil
 }
 
-func readKey(t *ledger.Tasks, q *query, nowMillis int64) (found snapshot, _ error) {
+func readKey(t *task.Tasks, q *query, nowMillis int64) (found snapshot, _ error) {
 	info, err := t.KeySummary(q.Key, nowMillis)
 	if err != nil {
 		return found, problem.Internal(err)
@@ -147,7 +148,7 @@ func readKey(t *ledger.Tasks, q *query, nowMillis int64) (found snapshot, _ erro
 	case partOwner, partOutcome:
 		found, err = readOwner(t, q, nowMillis)
 	case partValues:
-		var values ledger.Published
+		var values task.Published
 		values, _, err = t.KeyValues(q.Key, nowMillis)
 		found = snapshot{Values: values.JSON, Version: uint64(values.Version)}
 	case partWork:
@@ -163,7 +164,7 @@ func readKey(t *ledger.Tasks, q *query, nowMillis int64) (found snapshot, _ erro
 	return found, nil
 }
 
-func readOwner(t *ledger.Tasks, q *query, nowMillis int64) (snapshot, error) {
+func readOwner(t *task.Tasks, q *query, nowMillis int64) (snapshot, error) {
 	owner, exists, err := t.KeyReply(q.Key, q.Message)
 	found := snapshot{HasMessage: exists, Owner: renderID(owner)}
 	if owner.IsZero() {
@@ -181,7 +182,7 @@ func readOwner(t *ledger.Tasks, q *query, nowMillis int64) (snapshot, error) {
 	return found, err
 }
 
-func render(k *ledger.KeyInfo) api.KeyedState {
+func render(k *task.KeyInfo) api.KeyedState {
 	return api.KeyedState{KeyRef: api.KeyRef{FleetID: k.Fleet, Capability: k.Capability, Key: k.Key}, State: text.Within(k.State),
 		StateBytes: int(k.StateBytes), OpenTaskID: renderID(k.Open), LastTaskID: renderID(k.Last), Unread: k.Unread,
 		UnreadNames: k.UnreadNames, ExpiresAt: spec.TimePtr(k.ExpiresMillis)}
@@ -214,7 +215,7 @@ func (s *Service) Get(ctx context.Context, in api.KeyRef) (api.KeyedState, error
 
 // Reply returns the run that owns a message.
 func (s *Service) Reply(ctx context.Context, in ReplyInput) (api.KeyedReply, error) {
-	message, ok := ledger.ParseKeyMessageID(in.Message)
+	message, ok := task.ParseKeyMessageID(in.Message)
 	if !ok {
 		return api.KeyedReply{}, problem.InvalidKeyed.Errorf("message %.80q is not an ID that a send returned", in.Message)
 	}
@@ -238,7 +239,7 @@ func (s *Service) Reply(ctx context.Context, in ReplyInput) (api.KeyedReply, err
 	}
 	run, err := s.tasks.Task(ctx, found.Owner, 0)
 	if run.CompletedAt != nil { // it may have been retried since
-		if err := s.tasks.NoteOutcomeRead(ctx, &run); err != nil {
+		if err := s.tasks.NoteOutcomeRead(ctx, run); err != nil {
 			return reply, err
 		}
 		reply.Task = &run

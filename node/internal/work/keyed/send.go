@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
@@ -77,7 +78,7 @@ func (s *Service) SendMany(ctx context.Context, in api.KeyedBatch) (out api.Keye
 
 // assignShards locates each key once, so that its messages stay in order if it moves meanwhile.
 func (s *Service) assignShards(ctx context.Context, messages []*tasks.Message) {
-	shards := map[ledger.KeyRef]uint32{}
+	shards := map[task.KeyRef]uint32{}
 	for _, m := range messages {
 		ref := m.Send.KeyRef
 		if shards[ref] == 0 {
@@ -137,7 +138,7 @@ func (s *Service) verdictOf(ctx context.Context, m *tasks.Message, v api.SubmitV
 func (s *Service) parseMessage(ctx context.Context, in *api.KeyedSend) (*tasks.Message, *api.Error) {
 	run := in.Task
 	ref, e := parseRef(api.KeyRef{FleetID: run.FleetID, Capability: run.Action + ":" + run.Target, Key: in.Key})
-	send := ledger.KeySend{KeyRef: ref, Name: in.Name, Value: in.Value, By: ops.Actor(ctx, in.By), IdempotencyKey: in.IdempotencyKey}
+	send := task.KeySend{KeyRef: ref, Name: in.Name, Value: in.Value, By: ops.Actor(ctx, in.By), IdempotencyKey: in.IdempotencyKey}
 	e = cmp.Or(e, checkRun(&run), checkKey("idempotency_key", in.IdempotencyKey), spec.CheckStateTTL(in.StateTTLSeconds),
 		steps.CheckName(in.Name), steps.CheckValue(in.Name, in.Value), spec.CheckBy(send.By))
 	if e != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -30,8 +31,8 @@ func (s *Service) requireFormat(ctx context.Context) error {
 	return s.router.RequireFormat(ctx, ledger.Format5, "a keyed workflow")
 }
 
-func parseRef(in api.KeyRef) (ledger.KeyRef, *api.Error) {
-	ref := ledger.KeyRef{Fleet: cmp.Or(in.FleetID, api.DefaultFleet), Capability: in.Capability, Key: in.Key}
+func parseRef(in api.KeyRef) (task.KeyRef, *api.Error) {
+	ref := task.KeyRef{Fleet: cmp.Or(in.FleetID, api.DefaultFleet), Capability: in.Capability, Key: in.Key}
 	if in.Key == "" {
 		return ref, problem.InvalidKeyed.Errorf("key is required")
 	}
@@ -57,7 +58,7 @@ func checkKey(field, key string) *api.Error {
 
 // locate returns the first shard on a key's path that is not known to have passed it on. Stopping too early is safe,
 // because that shard then rejects the request with key_moved.
-func (s *Service) locate(ctx context.Context, ref ledger.KeyRef) uint32 {
+func (s *Service) locate(ctx context.Context, ref task.KeyRef) uint32 {
 	generations := s.router.Growth().Generations
 	shard := generations.FirstOwner(ref.Fleet, ref.RoutingKey())
 	hash := ref.Hash()

@@ -15,11 +15,11 @@
 //
 // # Design decisions
 //
-//   - One task shard, the limit's home, queues the requests and counts the slots (ledger/limit_queue.go) in its
+//   - One task shard, the limit's home, queues the requests and counts the slots (ledger/task/limit_queue.go) in its
 //     ledger. Tasks stay in their own shards and exchange cross-shard messages with it. Idempotency keys and parents
 //     already choose a task's shard. Shares of a limit per shard cannot express one slot per key. Counts in a
 //     leader's memory would need fencing and a recount after each election.
-//   - Every state transition (ledger/limit_slot.go) requests or frees the slot, and a limited task's leases are in
+//   - Every state transition (ledger/task/limit_slot.go) requests or frees the slot, and a limited task's leases are in
 //     the log. No command can forget a slot, and slots need no expiry or renewal.
 //   - Each request has a round, and a grant for a past round is answered by freeing it. Messages may be repeated and
 //     reordered, and the home shard keeps no record of finished requests.
@@ -27,8 +27,13 @@
 //     dry run work as for other configuration.
 //   - A rate is a log of the starts in the window, timed by the home shard after the lease. A token bucket allows
 //     twice the figure in one window. Timing the grant would allow a burst when agents return.
-//   - A restore discards the queues (ledger/limit_queue.go), and the tasks ask again. A backup copies the shards at
+//   - A restore discards the queues (ledger/task/limit_queue.go), and the tasks ask again. A backup copies the shards at
 //     different times, so their views of a slot can disagree.
+//
+// # Tasks that cannot have a limit
+//
+// Verify, rollback and check tasks have no limit. A declared action with a limit is rejected, because only its own
+// agent could use the slot.
 //
 // # Limits
 //
@@ -42,6 +47,6 @@
 // # Tests
 //
 //   - A limit is never exceeded and leaks no slot, through lost and reordered messages, restarts and restores. Run
-//     "go test ./ledger -run 'Limit|Slot'", "go test ./node/internal/work/clustertest ./chaos/sim" (test files
+//     "go test ./ledger/task -run 'Limit|Slot'", "go test ./node/internal/work/clustertest ./chaos/sim" (test files
 //     limit*).
 package limit

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -20,7 +22,7 @@ const resourceKind = "limit"
 // The range of a limit's window.
 const (
 	minWindow = 10 * time.Millisecond
-	maxWindow = ledger.MaxLimitWindowMillis * time.Millisecond
+	maxWindow = task.MaxLimitWindowMillis * time.Millisecond
 )
 
 // record is a limit as the control shard stores it.
@@ -43,8 +45,8 @@ func (f figures) check() *api.Error {
 		field string
 		value int
 	}{{"running", f.Running}, {"running_each", f.RunningEach}, {"starts", f.Starts}, {"starts_each", f.StartsEach}} {
-		if n.value < 0 || n.value > ledger.MaxLimitCount {
-			return problem.InvalidLimit.Errorf("%s is %d; it must be between 1 and %d, or be omitted", n.field, n.value, ledger.MaxLimitCount)
+		if n.value < 0 || n.value > task.MaxLimitCount {
+			return problem.InvalidLimit.Errorf("%s is %d; it must be between 1 and %d, or be omitted", n.field, n.value, task.MaxLimitCount)
 		}
 	}
 	switch rate := f.Starts+f.StartsEach > 0; {
@@ -63,12 +65,12 @@ func (f figures) check() *api.Error {
 }
 
 // ruleOf returns the figures of a stored limit, which may be nil. A limit that cannot be decoded admits no task.
-func ruleOf(x *ledger.Resource) ledger.LimitRule {
+func ruleOf(x *control.Resource) task.LimitRule {
 	var f figures
 	if x == nil || json.Unmarshal(x.JSON, &f) != nil {
-		return ledger.LimitRule{}
+		return task.LimitRule{}
 	}
-	return ledger.LimitRule{Running: uint32(f.Running), RunningEach: uint32(f.RunningEach), Starts: uint32(f.Starts), StartsEach: uint32(f.StartsEach),
+	return task.LimitRule{Running: uint32(f.Running), RunningEach: uint32(f.RunningEach), Starts: uint32(f.Starts), StartsEach: uint32(f.StartsEach),
 		WindowMillis: int64(math.Round(f.PerSeconds * 1000)), Unfinished: f.Unfinished}
 }
 
@@ -78,8 +80,8 @@ func render(item resource.Item[record]) api.Limit {
 		PerSeconds: f.PerSeconds, Unfinished: f.Unfinished, WrittenAs: f.WrittenAs, UpdatedBy: item.By, UpdatedAt: &item.UpdatedAt}
 }
 
-func nameOf(fleet, name string) (ledger.LimitName, error) {
-	n := ledger.LimitName{Fleet: cmp.Or(fleet, api.DefaultFleet), Name: name}
+func nameOf(fleet, name string) (task.LimitName, error) {
+	n := task.LimitName{Fleet: cmp.Or(fleet, api.DefaultFleet), Name: name}
 	if e := spec.CheckLimitName(problem.InvalidLimit.Errorf, n); e != nil {
 		return n, e
 	}
@@ -135,7 +137,7 @@ func (s *Service) Remove(ctx context.Context, in Named) error {
 
 // change calls write with the stored limit, which is zero if there is none, until no other write intervenes.
 // It then copies the limit to its home shard.
-func (s *Service) change(ctx context.Context, name ledger.LimitName, write func(old resource.Item[record]) error) error {
+func (s *Service) change(ctx context.Context, name task.LimitName, write func(old resource.Item[record]) error) error {
 	ctx, cancel := s.r.WithCallTimeout(ctx)
 	defer cancel()
 	for {
@@ -153,14 +155,14 @@ func (s *Service) change(ctx context.Context, name ledger.LimitName, write func(
 }
 
 // copyHome gives a limit's home shard the figures that the control shard has now.
-func (s *Service) copyHome(ctx context.Context, name ledger.LimitName) error {
+func (s *Service) copyHome(ctx context.Context, name task.LimitName) error {
 	for !s.r.InSandbox() {
 		if err := s.r.AwaitControl(ctx); err != nil {
 			return err
 		}
-		put := &ledger.LimitPut{LimitName: name}
-		s.r.Control.View(func(c *ledger.Control) {
-			put.Rule, put.AsOf = ruleOf(c.Resource(ledger.ResourceID{Kind: resourceKind, Fleet: name.Fleet, Name: name.Name})), c.Head().Seq
+		put := &task.LimitPut{LimitName: name}
+		s.r.Control.View(func(c *control.Control) {
+			put.Rule, put.AsOf = ruleOf(c.Resource(control.ResourceID{Kind: resourceKind, Fleet: name.Fleet, Name: name.Name})), c.Head().Seq
 		})
 		switch a := s.r.Do(ctx, s.r.LimitShard(name), []ledger.Command{put})[0]; {
 		case a.Err != nil:

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -63,7 +65,7 @@ func (s *Service) timerLoop() {
 		next := int64(0)
 		for shard, m := range s.led {
 			if due := m.Limits.Due.Load(); due != 0 && due <= s.r.LedgerMillis() {
-				s.commit(shard, []ledger.Command{&ledger.LimitsDue{}})
+				s.commit(shard, []ledger.Command{&task.LimitsDue{}})
 			}
 			if due := m.Limits.Due.Load(); due != 0 && (next == 0 || due < next) {
 				next = due
@@ -92,28 +94,28 @@ func (s *Service) repairFigures() {
 	if s.r.FormatOf(spec.ControlShard) < ledger.Format3 {
 		return
 	}
-	var all []*ledger.Resource
+	var all []*control.Resource
 	var asOf uint64
-	s.r.Control.View(func(c *ledger.Control) { all, asOf = c.Resources(resourceKind), c.Head().Seq })
+	s.r.Control.View(func(c *control.Control) { all, asOf = c.Resources(resourceKind), c.Head().Seq })
 	for shard, m := range s.led {
-		want := map[ledger.LimitName]ledger.LimitRule{}
+		want := map[task.LimitName]task.LimitRule{}
 		for _, x := range all {
-			if name := (ledger.LimitName{Fleet: x.Fleet, Name: x.Name}); s.r.LimitShard(name) == shard {
+			if name := (task.LimitName{Fleet: x.Fleet, Name: x.Name}); s.r.LimitShard(name) == shard {
 				want[name] = ruleOf(x)
 			}
 		}
-		m.View(func(t *ledger.Tasks) {
-			t.Limits(func(name ledger.LimitName, rule ledger.LimitRule, _ ledger.LimitUsage) {
+		m.View(func(t *task.Tasks) {
+			t.Limits(func(name task.LimitName, rule task.LimitRule, _ task.LimitUsage) {
 				if wanted, exists := want[name]; wanted == rule {
 					delete(want, name)
 				} else if !exists {
-					want[name] = ledger.LimitRule{}
+					want[name] = task.LimitRule{}
 				}
 			})
 		})
 		var cmds []ledger.Command
 		for name, rule := range want {
-			cmds = append(cmds, &ledger.LimitPut{LimitName: name, Rule: rule, AsOf: asOf})
+			cmds = append(cmds, &task.LimitPut{LimitName: name, Rule: rule, AsOf: asOf})
 		}
 		if len(cmds) > 0 {
 			s.commit(shard, cmds[:min(len(cmds), repairBatch)])

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/sorting"
@@ -32,15 +33,15 @@ type usageResponse struct {
 }
 
 type usage struct {
-	Name ledger.LimitName  `json:"name"`
-	Rule ledger.LimitRule  `json:"rule"`
-	All  ledger.LimitUsage `json:"all"`
-	Key  ledger.LimitUsage `json:"key,omitzero"`
+	Name task.LimitName  `json:"name"`
+	Rule task.LimitRule  `json:"rule"`
+	All  task.LimitUsage `json:"all"`
+	Key  task.LimitUsage `json:"key,omitzero"`
 
 	Blockers []ledger.TaskID `json:"blockers,omitempty"`
 }
 
-func (u *usage) missing() bool { return u.Rule == ledger.LimitRule{} }
+func (u *usage) missing() bool { return u.Rule == task.LimitRule{} }
 
 func (u *usage) render() *api.LimitUsage {
 	return &api.LimitUsage{Running: u.All.Running, Waiting: u.All.Waiting, RecentStarts: u.All.Starts, Keys: u.All.Keys}
@@ -48,8 +49,8 @@ func (u *usage) render() *api.LimitUsage {
 
 // usageIn returns the limits of a fleet, or of all fleets, in a local replica.
 func usageIn(m *route.TaskMachine, fleet string) (list []usage) {
-	m.View(func(t *ledger.Tasks) {
-		t.Limits(func(name ledger.LimitName, rule ledger.LimitRule, all ledger.LimitUsage) {
+	m.View(func(t *task.Tasks) {
+		t.Limits(func(name task.LimitName, rule task.LimitRule, all task.LimitUsage) {
 			if fleet == "" || name.Fleet == fleet {
 				list = append(list, usage{Name: name, Rule: rule, All: all})
 			}
@@ -64,10 +65,10 @@ func (s *Service) usageHere(ctx context.Context, q usageRequest) (usageResponse,
 		return usageResponse{}, err
 	}
 	if q.Name != "" {
-		u := usage{Name: ledger.LimitName{Fleet: q.Fleet, Name: q.Name}}
-		m.View(func(t *ledger.Tasks) { u.Rule, u.All, u.Key = t.Limit(u.Name, q.Key) })
+		u := usage{Name: task.LimitName{Fleet: q.Fleet, Name: q.Name}}
+		m.View(func(t *task.Tasks) { u.Rule, u.All, u.Key = t.Limit(u.Name, q.Key) })
 		if q.Blockers > 0 {
-			m.View(func(t *ledger.Tasks) { u.Blockers = t.LimitBlockers(u.Name, q.Key, q.Blockers) })
+			m.View(func(t *task.Tasks) { u.Blockers = t.LimitBlockers(u.Name, q.Key, q.Blockers) })
 		}
 		return usageResponse{[]usage{u}}, nil
 	}
@@ -88,7 +89,7 @@ func (s *Service) ask(ctx context.Context, q usageRequest) ([]usage, error) {
 	return a.Limits, err
 }
 
-func (s *Service) usageOf(ctx context.Context, name ledger.LimitName, key string) (usage, error) {
+func (s *Service) usageOf(ctx context.Context, name task.LimitName, key string) (usage, error) {
 	list, err := s.ask(ctx, usageRequest{Shard: s.r.LimitShard(name), Fleet: name.Fleet, Name: name.Name, Key: key})
 	if len(list) == 0 {
 		return usage{}, err
@@ -118,9 +119,9 @@ func (s *Service) List(ctx context.Context, f api.LimitFilter) (api.LimitList, e
 	if err != nil || s.r.FormatOf(spec.ControlShard) < ledger.Format3 { // older nodes have no limits, and cannot be asked
 		return api.LimitList{Limits: list}, err
 	}
-	place := map[ledger.LimitName]int{}
+	place := map[task.LimitName]int{}
 	for i := range list {
-		list[i].Usage, place[ledger.LimitName{Fleet: list[i].FleetID, Name: list[i].Name}] = &api.LimitUsage{}, i
+		list[i].Usage, place[task.LimitName{Fleet: list[i].FleetID, Name: list[i].Name}] = &api.LimitUsage{}, i
 	}
 	caller := api.CallerOf(ctx)
 	for shard := uint32(1); shard < s.r.FoundingShards; shard++ {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/advice"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -14,7 +15,7 @@ import (
 
 // Why explains a task that waits for a slot of its limit.
 func (s *Service) Why(ctx context.Context, t *api.Task) (summary string, details []string) {
-	name := ledger.LimitName{Fleet: t.FleetID, Name: t.Limit.Name}
+	name := task.LimitName{Fleet: t.FleetID, Name: t.Limit.Name}
 	summary = "waits for limit " + name.Name
 	ctx, cancel := s.r.WithPeerTimeout(ctx, route.AttemptTimeout/2) // the caller's own request must not time out
 	defer cancel()
@@ -35,7 +36,7 @@ func (s *Service) Why(ctx context.Context, t *api.Task) (summary string, details
 
 // Blockers returns the oldest tasks, up to most, that hold the slots for which t waits.
 func (s *Service) Blockers(ctx context.Context, t *api.Task, most int) ([]ledger.TaskID, error) {
-	name := ledger.LimitName{Fleet: t.FleetID, Name: t.Limit.Name}
+	name := task.LimitName{Fleet: t.FleetID, Name: t.Limit.Name}
 	list, err := s.ask(ctx, usageRequest{Shard: s.r.LimitShard(name), Fleet: name.Fleet, Name: name.Name, Key: t.Limit.Key, Blockers: most})
 	if len(list) == 0 {
 		return nil, err
@@ -64,7 +65,7 @@ func (u *usage) obstacle(key string) string {
 	return "a slot is being granted"
 }
 
-func createHint(name ledger.LimitName) string {
+func createHint(name task.LimitName) string {
 	return "create it, for example: quorate limit set " + advice.Quote(name.Name) + advice.Flag("fleet", name.Fleet) + " --running 10"
 }
 

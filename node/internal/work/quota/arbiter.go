@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/meter"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -143,8 +143,8 @@ type shardRequest struct {
 // shardUsage is a fleet's usage in one shard. If the request names no fleet, ByFleet has every fleet's stored bytes.
 type shardUsage struct {
 	api.FleetUsage
-	ByFleet map[string]int64          `json:"by_fleet,omitempty"`
-	Waiting map[string]ledger.Waiting `json:"waiting,omitempty"` // with ByFleet, if quotas are in use; older releases omit it
+	ByFleet map[string]int64        `json:"by_fleet,omitempty"`
+	Waiting map[string]task.Waiting `json:"waiting,omitempty"` // with ByFleet, if quotas are in use; older releases omit it
 }
 
 // Usage returns a fleet's usage in the whole cluster.
@@ -199,13 +199,13 @@ func (s *Service) usageHere(ctx context.Context, q shardRequest) (u shardUsage, 
 		return u, err
 	}
 	if q.Fleet == "" {
-		m.View(func(t *ledger.Tasks) { u.ByFleet = t.StoredBytes() })
+		m.View(func(t *task.Tasks) { u.ByFleet = t.StoredBytes() })
 		if s.InUse() {
 			u.Waiting = meter.Waiting(s.r, q.Shard, "")
 		}
 		return u, nil
 	}
-	m.View(func(t *ledger.Tasks) {
+	m.View(func(t *task.Tasks) {
 		u.StoredBytes = t.StoredBytes()[q.Fleet]
 		u.StepBytes, err = t.StepBytes(q.Fleet)
 	})
@@ -223,7 +223,7 @@ func (s *Service) keysHere(ctx context.Context, q shardRequest) (known []bool, _
 	if err != nil {
 		return nil, err
 	}
-	m.View(func(t *ledger.Tasks) {
+	m.View(func(t *task.Tasks) {
 		for _, key := range q.Keys {
 			known = append(known, t.MayHaveKey(q.Fleet, key))
 		}

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/advice"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -52,10 +52,10 @@ func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 
 // checkWaiting warns about each fleet that is near a quota on its waiting tasks.
 func (s *Service) checkWaiting(parts []shardUsage, add route.AddCheck) {
-	waiting := map[string]ledger.Waiting{}
+	waiting := map[string]task.Waiting{}
 	for _, u := range parts {
 		for fleet, w := range u.Waiting {
-			waiting[fleet] = ledger.Waiting{Tasks: waiting[fleet].Tasks + w.Tasks, Bytes: waiting[fleet].Bytes + w.Bytes}
+			waiting[fleet] = task.Waiting{Tasks: waiting[fleet].Tasks + w.Tasks, Bytes: waiting[fleet].Bytes + w.Bytes}
 		}
 	}
 	for _, fleet := range slices.Sorted(maps.Keys(waiting)) {

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/meter"
@@ -48,7 +48,7 @@ func New(r *route.Router, fleets *fleet.Service, m *meter.Meter) *Service {
 
 // UsageOf returns a fleet's use of its quota, or nil if it is not known within usageTimeout.
 func (s *Service) UsageOf(ctx context.Context, name string) *api.FleetUsage {
-	if name == ledger.EveryFleet {
+	if name == control.EveryFleet {
 		return nil
 	}
 	ctx, cancel := s.r.WithPeerTimeout(ctx, usageTimeout)
@@ -70,7 +70,7 @@ func (s *Service) Limits(name string) bool {
 
 // of returns a fleet's own quota, or the default quota if it sets none.
 func (s *Service) of(name string) api.FleetQuota {
-	for _, name := range []string{name, ledger.EveryFleet} {
+	for _, name := range []string{name, control.EveryFleet} {
 		if f := s.fleets.Of(name); f != nil && f.Quota != (api.FleetQuota{}) {
 			return f.Quota
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
@@ -32,13 +33,13 @@ func (r *runner) advance(m *route.TaskMachine, jobs []*job, nowMillis int64) {
 			t, ok, err := m.Peek(task)
 			return err != nil || ok && !t.State.Terminal()
 		}}
-	m.View(func(t *ledger.Tasks) { at.lostUntil = t.LostUntilMillis() / 1000 })
+	m.View(func(t *task.Tasks) { at.lostUntil = t.LostUntilMillis() / 1000 })
 	var steps []*step
 	byAuthor := map[submitter][]*step{}
 	for _, j := range jobs {
 		j.wake = nowMillis + retryPause.Milliseconds() // unless the step succeeds
-		var c ledger.ScheduleCursor
-		m.View(func(t *ledger.Tasks) { c = t.ScheduleCursor(j.Fleet, j.Name) })
+		var c task.ScheduleCursor
+		m.View(func(t *task.Tasks) { c = t.ScheduleCursor(j.Fleet, j.Name) })
 		old, e := readProgress(&c)
 		if e != nil {
 			r.Cfg.Logger.Error("cannot run a schedule", "layer", "L5", "error", e)
@@ -140,10 +141,10 @@ func (r *runner) write(steps []*step) {
 	}
 }
 
-func (r *runner) command(s *step, p *plan) *ledger.ScheduleAdvance {
+func (r *runner) command(s *step, p *plan) *task.ScheduleAdvance {
 	state, _ := json.Marshal(&p.progress) // plain fields always marshal
-	c := &ledger.ScheduleAdvance{Term: r.term,
-		ScheduleCursor: ledger.ScheduleCursor{Fleet: s.Fleet, Name: s.Name, Version: s.version, Failing: p.Rejection != "", State: state}}
+	c := &task.ScheduleAdvance{Term: r.term,
+		ScheduleCursor: task.ScheduleCursor{Fleet: s.Fleet, Name: s.Name, Version: s.version, Failing: p.Rejection != "", State: state}}
 	for _, e := range p.news {
 		if e.Outcome != api.FiringFired {
 			c.Skips = append(c.Skips, e.String())

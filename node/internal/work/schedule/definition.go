@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -88,8 +89,8 @@ func newDefinition(in *api.Schedule) (d definition, e *api.Error) {
 	d.Task.FleetID = ""
 	invalid := problem.InvalidSchedule.Errorf
 	for _, f := range [][2]string{{"name", in.Name}, {"fleet_id", in.FleetID}} {
-		if f[1] == "" || f[1] == ledger.EveryFleet || len(f[1]) > ledger.MaxResourceNameBytes {
-			return d, invalid("%s must have 1 to %d bytes, and must not be *", f[0], ledger.MaxResourceNameBytes).WithHint("use a name such as nightly-export")
+		if f[1] == "" || f[1] == control.EveryFleet || len(f[1]) > control.MaxResourceNameBytes {
+			return d, invalid("%s must have 1 to %d bytes, and must not be *", f[0], control.MaxResourceNameBytes).WithHint("use a name such as nightly-export")
 		}
 		if e := spec.CheckName(invalid, f[0], f[1]); e != nil {
 			return d, e
@@ -182,12 +183,12 @@ func (d *definition) taskAt(x id, at time.Time, l *spec.Limits) api.TaskSpec {
 type schedule struct {
 	id
 	definition
-	stored *ledger.Resource
+	stored *control.Resource
 	times  *cron.Times
 	zone   *time.Location
 }
 
-func decode(x *ledger.Resource) (*schedule, *api.Error) {
+func decode(x *control.Resource) (*schedule, *api.Error) {
 	s := &schedule{id: id{x.Fleet, x.Name}, stored: x}
 	if err := json.Unmarshal(x.JSON, &s.definition); err != nil {
 		return s, problem.Internal(fmt.Errorf("schedule %q of fleet %q: %w", x.Name, x.Fleet, err))

@@ -29,7 +29,7 @@
 //
 //   - A schedule's definition is a resource in the control shard. apply, export, backups and the audit log need no
 //     further code. Schedules have their own space, because submitters write them.
-//   - Its progress is a row in the shard of its tasks (ledger/task_schedules.go), and one command creates a task and
+//   - Its progress is a row in the shard of its tasks (ledger/task/schedules.go), and one command creates a task and
 //     advances the row. Progress in the control shard would need two commits, joined by an idempotency key. Retention
 //     may delete that key after a minute, and a backup captures the two shards at different times, so a time could
 //     fire twice. Each firing would also write to the control shard.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -60,7 +61,7 @@ func shorten(s string) string {
 	}
 }
 
-func readProgress(c *ledger.ScheduleCursor) (p progress, e *api.Error) {
+func readProgress(c *task.ScheduleCursor) (p progress, e *api.Error) {
 	if c.Version == 0 {
 		return p, nil
 	}

@@ -2,6 +2,7 @@ package schedule
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,7 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/advice"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -33,15 +35,15 @@ func (s *Service) Get(ctx context.Context, in Named) (api.Schedule, error) {
 		return api.Schedule{}, err
 	}
 	key := idOf(in.FleetID, in.Name).resource()
-	var x *ledger.Resource
-	if s.Control.View(func(c *ledger.Control) { x = c.Resource(key) }); x == nil {
+	var x *control.Resource
+	if s.Control.View(func(c *control.Control) { x = c.Resource(key) }); x == nil {
 		return api.Schedule{}, problem.NoResource(key)
 	}
-	return s.describe(ctx, []*ledger.Resource{x})[0], nil
+	return s.describe(ctx, []*control.Resource{x})[0], nil
 }
 
-func (x id) resource() ledger.ResourceID {
-	return ledger.ResourceID{Kind: ledger.ScheduleResource, Fleet: x.Fleet, Name: x.Name}
+func (x id) resource() control.ResourceID {
+	return control.ResourceID{Kind: control.ScheduleResource, Fleet: x.Fleet, Name: x.Name}
 }
 
 func (s *Service) catchUp(ctx context.Context) error {
@@ -68,7 +70,7 @@ func (s *Service) List(ctx context.Context, f api.ScheduleFilter) (page api.Sche
 		return page, err
 	}
 	caller, size := api.CallerOf(ctx), 0
-	var found []*ledger.Resource
+	var found []*control.Resource
 	for _, x := range s.stored() {
 		key := x.Fleet + "\x00" + x.Name
 		if key <= string(cursor.After) || f.FleetID != "" && x.Fleet != f.FleetID || !caller.Sees(x.Fleet) {
@@ -96,7 +98,7 @@ func (s *Service) count(ctx context.Context) (n int, _ error) {
 }
 
 // describe joins definitions with their progress. If a shard does not respond, its schedules have a warning instead.
-func (s *Service) describe(ctx context.Context, stored []*ledger.Resource) []api.Schedule {
+func (s *Service) describe(ctx context.Context, stored []*control.Resource) []api.Schedule {
 	byShard := map[uint32][]id{}
 	for _, x := range stored {
 		key := id{x.Fleet, x.Name}
@@ -171,18 +173,22 @@ type cursorsRequest struct {
 	Shard     uint32 `json:"shard"`
 	Schedules []id   `json:"schedules,omitempty"`
 	Failing   bool   `json:"failing,omitempty"`
+
+	FailedRuns bool `json:"failed_runs,omitempty"` // instead of the others; older releases return nothing
 }
 
-// storedCursor is a [ledger.ScheduleCursor] in a peer's response.
+// storedCursor is a [task.ScheduleCursor] in a peer's response.
 type storedCursor struct {
 	Schedule id     `json:"schedule"`
 	Version  uint64 `json:"version,omitempty"`
 	State    []byte `json:"state,omitempty"`
+
+	Failed *failedRuns `json:"failed,omitempty"`
 }
 
 // cursors sends the requests concurrently, and returns the cursors and the errors by shard.
-func (s *Service) cursors(ctx context.Context, requests []cursorsRequest) (map[id]ledger.ScheduleCursor, map[uint32]error) {
-	found, failed := map[id]ledger.ScheduleCursor{}, map[uint32]error{}
+func (s *Service) cursors(ctx context.Context, requests []cursorsRequest) (map[id]task.ScheduleCursor, map[uint32]error) {
+	found, failed := map[id]task.ScheduleCursor{}, map[uint32]error{}
 	var mu sync.Mutex
 	var group contain.Group
 	for _, q := range requests {
@@ -194,7 +200,7 @@ func (s *Service) cursors(ctx context.Context, requests []cursorsRequest) (map[i
 				failed[q.Shard] = err
 			}
 			for _, c := range list {
-				found[c.Schedule] = ledger.ScheduleCursor{Fleet: c.Schedule.Fleet, Name: c.Schedule.Name, Version: c.Version, State: c.State}
+				found[c.Schedule] = task.ScheduleCursor{Fleet: c.Schedule.Fleet, Name: c.Schedule.Name, Version: c.Version, State: c.State}
 			}
 		})
 	}
@@ -207,10 +213,13 @@ func (s *Service) cursorsHere(ctx context.Context, q cursorsRequest) (list []sto
 	if err != nil {
 		return nil, err
 	}
-	m.View(func(t *ledger.Tasks) {
+	if q.FailedRuns {
+		return s.failedRunsHere(q.Shard, m), nil
+	}
+	m.View(func(t *task.Tasks) {
 		for _, x := range q.Schedules[:min(len(q.Schedules), maxCursors)] {
 			c := t.ScheduleCursor(x.Fleet, x.Name)
-			list = append(list, storedCursor{x, c.Version, c.State})
+			list = append(list, storedCursor{Schedule: x, Version: c.Version, State: c.State})
 		}
 		if q.Failing { // only their names: the caller reads the few that it reports
 			for _, c := range t.ScheduleCursors() {
@@ -223,13 +232,22 @@ func (s *Service) cursorsHere(ctx context.Context, q cursorsRequest) (list []sto
 	return list, nil
 }
 
+// OriginOf returns the schedule and the time that created a task, or nil.
+func OriginOf(t *api.Task) *api.ScheduledTime {
+	var origin struct{ Schedule *api.ScheduledTime }
+	if !strings.HasPrefix(t.IdempotencyKey, "schedule:") || json.Unmarshal(t.Context, &origin) != nil {
+		return nil
+	}
+	return origin.Schedule
+}
+
 // maxReported is the number of failing schedules that the health check describes in each fleet.
 const maxReported = 3
 
-// Check reports the schedules whose last task was rejected. A cluster without schedules has no such check.
+// Check reports the schedules whose last task was rejected, or whose runs keep failing. A cluster without schedules has no such check.
 func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 	caller := api.CallerOf(ctx)
-	all := slices.DeleteFunc(s.stored(), func(x *ledger.Resource) bool { return !caller.Sees(x.Fleet) })
+	all := slices.DeleteFunc(s.stored(), func(x *control.Resource) bool { return !caller.Sees(x.Fleet) })
 	if len(all) == 0 {
 		return
 	}
@@ -242,15 +260,16 @@ func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 	ctx, cancel := s.WithPeerTimeout(ctx, time.Second)
 	defer cancel()
 	cursors, failed := s.cursors(ctx, requests)
+	runsFail := s.checkRuns(ctx, all, requests, add)
 	total, silent := len(all), int(s.FoundingShards)-1-len(requests)+len(failed)
-	failing := slices.DeleteFunc(all, func(x *ledger.Resource) bool {
+	failing := slices.DeleteFunc(all, func(x *control.Resource) bool {
 		if _, ok := cursors[id{x.Fleet, x.Name}]; !ok {
 			return true
 		}
 		one, _ := decode(x)
 		return one.Paused
 	})
-	byFleet := map[string][]*ledger.Resource{}
+	byFleet := map[string][]*control.Resource{}
 	for _, x := range failing {
 		byFleet[x.Fleet] = append(byFleet[x.Fleet], x)
 	}
@@ -266,7 +285,7 @@ func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 	switch {
 	case silent > 0:
 		add(5, "schedules", "warn", "restore the shards' quorum; their schedules do not fire until then", "%d task shards did not report their schedules", silent)
-	case len(failing) == 0:
+	case len(failing) == 0 && !runsFail:
 		add(5, "schedules", "ok", "", "schedules: %d, none with a rejected last task", total)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/work/schedule/cron"
@@ -157,11 +158,11 @@ func (r *runner) due(now int64) (list []*job) {
 
 // orphans returns the commands that delete the cursors without a definition.
 func (r *runner) orphans(m *route.TaskMachine) (cmds []ledger.Command) {
-	var cursors []*ledger.ScheduleCursor
-	m.View(func(t *ledger.Tasks) { cursors = t.ScheduleCursors() })
+	var cursors []*task.ScheduleCursor
+	m.View(func(t *task.Tasks) { cursors = t.ScheduleCursors() })
 	for _, c := range cursors {
 		if r.jobs[id{c.Fleet, c.Name}] == nil {
-			cmds = append(cmds, &ledger.ScheduleAdvance{ScheduleCursor: ledger.ScheduleCursor{Fleet: c.Fleet, Name: c.Name, Version: c.Version}, Term: r.term})
+			cmds = append(cmds, &task.ScheduleAdvance{ScheduleCursor: task.ScheduleCursor{Fleet: c.Fleet, Name: c.Name, Version: c.Version}, Term: r.term})
 		}
 	}
 	return cmds

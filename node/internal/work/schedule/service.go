@@ -2,12 +2,13 @@ package schedule
 
 import (
 	"encoding/hex"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
@@ -26,6 +27,8 @@ type Service struct {
 	changes atomic.Uint64  // counts the changes of the local replica's resources
 	changed route.Notifier // rings after each
 
+	failedRuns sync.Map // shard → *failedRunsCache
+
 	metrics struct {
 		times *prometheus.CounterVec
 		delay prometheus.Histogram
@@ -34,8 +37,8 @@ type Service struct {
 
 // New returns the schedule service of r's node.
 func New(r *route.Router, store *resource.Store, fleets *fleet.Service, submit *tasks.Tasks) *Service {
-	s := &Service{Router: r, definitions: resource.NewKind[definition](store, ledger.ScheduleResource), fleets: fleets, tasks: submit, started: r.Cfg.Now()}
-	r.Control.Watch(ledger.TableResources, func() {
+	s := &Service{Router: r, definitions: resource.NewKind[definition](store, control.ScheduleResource), fleets: fleets, tasks: submit, started: r.Cfg.Now()}
+	r.Control.Watch(control.TableResources, func() {
 		s.changes.Add(1)
 		s.changed.Ring()
 	})
@@ -60,8 +63,8 @@ func (s *Service) Run() {
 }
 
 // stored returns the definitions in the local control replica, sorted by fleet and name.
-func (s *Service) stored() (all []*ledger.Resource) {
-	s.Control.View(func(c *ledger.Control) { all = c.Resources(ledger.ScheduleResource) })
+func (s *Service) stored() (all []*control.Resource) {
+	s.Control.View(func(c *control.Control) { all = c.Resources(control.ScheduleResource) })
 	return all
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -62,8 +63,8 @@ func (s *Service) Put(ctx context.Context, in api.Schedule) (api.Schedule, error
 
 // takesOver reports whether the schedule's owner has left, and the caller may take its place.
 func (s *Service) takesOver(ctx context.Context, x id) (ok bool) {
-	o := ledger.ResourceID{Kind: ledger.ScheduleResource, Fleet: x.Fleet, Name: x.Name}.Object()
-	s.Control.View(func(c *ledger.Control) { ok = c.WriterLeft(o) && c.MayChange(o, new(route.PrincipalOf(ctx))) })
+	o := control.ResourceID{Kind: control.ScheduleResource, Fleet: x.Fleet, Name: x.Name}.Object()
+	s.Control.View(func(c *control.Control) { ok = c.WriterLeft(o) && c.MayChange(o, new(route.PrincipalOf(ctx))) })
 	return ok
 }
 

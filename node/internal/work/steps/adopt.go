@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -36,7 +37,7 @@ const twiceHint = "if the effect must happen twice, run both calls again with `q
 // adoption matches the children of one request with the candidates.
 type adoption struct {
 	*Service
-	by      ledger.Claim
+	by      task.Claim
 	self    *readResponse
 	pools   []*pool       // nearest first
 	forked  ledger.TaskID // the task or ancestor that is a fork or has one
@@ -47,7 +48,7 @@ type adoption struct {
 }
 
 // newAdoption reads the task's own pool and, for effects and keyed children, those of its ancestors.
-func (s *Service) newAdoption(ctx context.Context, by ledger.Claim, self *readResponse, ancestors bool) (*adoption, error) {
+func (s *Service) newAdoption(ctx context.Context, by task.Claim, self *readResponse, ancestors bool) (*adoption, error) {
 	a := &adoption{Service: s, by: by, self: self, generation: map[*pool]uint32{}}
 	var generation uint32
 	id, below, at := by.ID, ledger.TaskID{}, *self
@@ -141,7 +142,7 @@ func (a *adoption) take(ctx context.Context, p *pool, c *candidate, name string)
 		mine.Task = a.by.ID
 	}
 	encoded, _ := json.Marshal(mine)
-	o, err := a.commit(ctx, p.owner, &ledger.ClaimChild{ID: p.owner, Child: c.ID, Was: stored, Claim: encoded})
+	o, err := a.commit(ctx, p.owner, &task.ClaimChild{ID: p.owner, Child: c.ID, Was: stored, Claim: encoded})
 	if o.Code == ledger.InProgress { // the winner may be a repetition of this request
 		return a.take(ctx, p, c, name)
 	}
@@ -149,7 +150,7 @@ func (a *adoption) take(ctx context.Context, p *pool, c *candidate, name string)
 }
 
 // adopt gives n an existing child, and reports whether there was one. old is the unreached step of that name, or nil.
-func (a *adoption) adopt(ctx context.Context, n *ledger.NewStep, old *childRow, t *api.TaskSpec) (bool, error) {
+func (a *adoption) adopt(ctx context.Context, n *task.NewStep, old *childRow, t *api.TaskSpec) (bool, error) {
 	keyed := t.IdempotencyKey != ""
 	for k, p := range a.pools {
 		list := p.matching(n.Request, t)
@@ -228,7 +229,7 @@ func findPool(pools []*pool, id ledger.TaskID) *pool {
 }
 
 // attach completes a step that has taken a candidate.
-func (a *adoption) attach(ctx context.Context, p *pool, c *candidate, n *ledger.NewStep, old *childRow) error {
+func (a *adoption) attach(ctx context.Context, p *pool, c *candidate, n *task.NewStep, old *childRow) error {
 	n.Child, n.Effect = c.ID, c.Effect
 	for _, effect := range p.below[c.ID] {
 		other, stored, err := a.claimOn(ctx, p, effect.ID)
@@ -275,7 +276,7 @@ func (a *adoption) takeBack(ctx context.Context, row childRow) error {
 		return problem.StepDiffers.Errorf("step %.80q of task %s has taken over the child of step %.80q, but the handler makes both calls", other.Name, other.Task, row.Name).
 			WithHint(twiceHint, a.by.ID, row.Name)
 	}
-	return a.attach(ctx, p, c, &ledger.NewStep{Name: row.Name}, &row)
+	return a.attach(ctx, p, c, &task.NewStep{Name: row.Name}, &row)
 }
 
 // resumable reports whether a retry of its caller also retries a child. One that a person has stopped before it ran
@@ -284,7 +285,7 @@ func resumable(t *api.Task) bool {
 	if t.Attempts > 0 {
 		return t.State == "cancelled"
 	}
-	return stopped(t) && (t.ApproversNeeded > 0 || strings.HasSuffix(t.LastError, ledger.ReleasedSuffix))
+	return stopped(t) && (t.ApproversNeeded > 0 || strings.HasSuffix(t.LastError, task.ReleasedSuffix))
 }
 
 // needsRetry reports whether a child that a retry covers must run again. For a cancelled effect, see resumable.
@@ -305,7 +306,7 @@ func (a *adoption) checkReplacement(ctx context.Context, old *childRow) error {
 }
 
 // prepareEffect checks a new effect that has adopted none, and sets its key.
-func (a *adoption) prepareEffect(ctx context.Context, n *ledger.NewStep, t *api.TaskSpec, keyed bool) error {
+func (a *adoption) prepareEffect(ctx context.Context, n *task.NewStep, t *api.TaskSpec, keyed bool) error {
 	if len(a.pools) > 0 && a.self.Owned && a.request == nil {
 		self, err := a.tasks.Task(ctx, a.by.ID.String(), 0)
 		if err != nil {
@@ -329,11 +330,11 @@ func (a *adoption) prepareEffect(ctx context.Context, n *ledger.NewStep, t *api.
 
 // checkChanged rejects a new effect in the place of an earlier one with another request, unless that one did not happen.
 // In a map or loop, it is another item if both have keys and their inputs differ.
-func (a *adoption) checkChanged(ctx context.Context, n *ledger.NewStep, asked *api.TaskSpec, keyed bool) error {
+func (a *adoption) checkChanged(ctx context.Context, n *task.NewStep, asked *api.TaskSpec, keyed bool) error {
 	for _, p := range a.pools {
 		for _, c := range p.byName[innermost(n.Name)] {
 			sameTask := c.parent == a.by.ID || bytes.Equal(c.parentRequest, a.request) || !c.belowPosition && bytes.Equal(c.parentPath, a.self.Path)
-			samePlace := sameTask && ledger.OriginalName(c.Name) == n.Name
+			samePlace := sameTask && task.OriginalName(c.Name) == n.Name
 			// Adding or removing a wrapper also computes the effect's input again.
 			nested := strings.HasSuffix("/"+n.Name, "/"+c.Name) || strings.HasSuffix(c.Name, "/"+n.Name)
 			rewrapped := nested && !keyed && !c.positional && c.parent == p.owner && !p.rewound[c.branch]
@@ -380,7 +381,7 @@ func (a *adoption) freeKey(ctx context.Context, t *api.TaskSpec, given bool, los
 			if live, _, err := a.taken(ctx, p, id, ""); live || err != nil {
 				return err
 			}
-			return a.Do(ctx, id.Shard(), []ledger.Command{&ledger.DiscardEffect{ID: id}})[0].Err // a refusal leaves the key in use
+			return a.Do(ctx, id.Shard(), []ledger.Command{&task.DiscardEffect{ID: id}})[0].Err // a refusal leaves the key in use
 		}
 		t.IdempotencyKey = fmt.Sprintf("%s-%d", place, n)
 	}
@@ -390,7 +391,7 @@ func (a *adoption) freeKey(ctx context.Context, t *api.TaskSpec, given bool, los
 // taskWithKey returns the task that has the key of t, or zero.
 func (s *Service) taskWithKey(ctx context.Context, t *api.TaskSpec) (id ledger.TaskID, err error) {
 	err = s.AtKeyOwner(ctx, t.FleetID, t.IdempotencyKey, func(shard uint32) error {
-		found := s.Do(ctx, shard, []ledger.Command{&ledger.Recall{Fleet: t.FleetID, Key: t.IdempotencyKey}})[0]
+		found := s.Do(ctx, shard, []ledger.Command{&task.Recall{Fleet: t.FleetID, Key: t.IdempotencyKey}})[0]
 		id = found.Outcome.ID
 		return found.Err
 	})

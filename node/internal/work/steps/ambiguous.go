@@ -1,10 +1,5 @@
 package steps
 
-// An effect that a run has not reached is adopted; see adopt.go. Other effects are hidden from the run: a replay skips
-// finished steps and children, and a fork goes its own way. An identical call may be such an effect under changed code,
-// or a deliberate repetition. If there is evidence that the code has changed, the task stops, because only its author can
-// tell. The evidence is a new call at a point that an earlier run has passed, or another name than in a fork.
-
 import (
 	"bytes"
 	"context"
@@ -13,11 +8,12 @@ import (
 	"unicode"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
 // checkAmbiguous rejects a new effect without a key if it may be a hidden one.
-func (a *adoption) checkAmbiguous(ctx context.Context, n *ledger.NewStep, replaying bool) error {
+func (a *adoption) checkAmbiguous(ctx context.Context, n *task.NewStep, replaying bool) error {
 	if replaying {
 		if err := a.checkSkipped(ctx, n); err != nil {
 			return err
@@ -30,7 +26,7 @@ func (a *adoption) checkAmbiguous(ctx context.Context, n *ledger.NewStep, replay
 }
 
 // checkSkipped compares a call that new code has inserted with the effects that a replay skips.
-func (a *adoption) checkSkipped(ctx context.Context, n *ledger.NewStep) error {
+func (a *adoption) checkSkipped(ctx context.Context, n *task.NewStep) error {
 	twins, err := a.hiddenEffects(ctx, a.by.ID, true, n)
 	inLoop := func(c *candidate) bool { return withoutNumbers(c.Name) == withoutNumbers(n.Name) }
 	if len(twins) == 0 || slices.ContainsFunc(twins, inLoop) {
@@ -53,7 +49,7 @@ func (a *adoption) checkSkipped(ctx context.Context, n *ledger.NewStep) error {
 }
 
 // checkForks compares a call with the effects of the task's counterparts in the other forks.
-func (a *adoption) checkForks(ctx context.Context, n *ledger.NewStep) error {
+func (a *adoption) checkForks(ctx context.Context, n *task.NewStep) error {
 	twins, err := a.hiddenEffects(ctx, a.forked, false, n)
 	sameCall := func(c *candidate) bool {
 		return strings.HasSuffix("/"+withoutPositions(c.Name), "/"+withoutPositions(n.Name))
@@ -79,7 +75,7 @@ func (a *adoption) checkForks(ctx context.Context, n *ledger.NewStep) error {
 	return nil
 }
 
-func (a *adoption) rejectIfLive(ctx context.Context, n *ledger.NewStep, c *candidate) error {
+func (a *adoption) rejectIfLive(ctx context.Context, n *task.NewStep, c *candidate) error {
 	t, err := a.tasks.Task(ctx, c.ID.String(), 0)
 	if err != nil && !isGone(err) || stopped(&t) || t.State == "rolled_back" {
 		return err
@@ -96,7 +92,7 @@ func withoutNumbers(name string) string {
 
 // hiddenEffects returns the effects with the request of n: those below a task if own is set, and otherwise those that only
 // its original and forks have. Their names include those of the children above them.
-func (a *adoption) hiddenEffects(ctx context.Context, id ledger.TaskID, own bool, n *ledger.NewStep) ([]*candidate, error) {
+func (a *adoption) hiddenEffects(ctx context.Context, id ledger.TaskID, own bool, n *task.NewStep) ([]*candidate, error) {
 	key := poolKey{owner: id, rewrites: a.self.Rewrites, epoch: a.by.Epoch, own: own}
 	if p := a.Service.pools.get(key); p != nil {
 		return p.byRequest[string(n.Request[:])], nil

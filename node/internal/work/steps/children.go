@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -16,9 +17,9 @@ import (
 
 // commitWithChildren applies the cluster's policy to the new children of c, and commits it. If a child must wait, as for
 // a quota, the other steps are saved and the result is that child's error, so that a repeated request makes progress.
-func (s *Service) commitWithChildren(ctx context.Context, c *ledger.SaveSteps, asked *api.StepsRequest) (o ledger.Outcome, err error) {
+func (s *Service) commitWithChildren(ctx context.Context, c *task.SaveSteps, asked *api.StepsRequest) (o ledger.Outcome, err error) {
 	if len(c.Notes.Unreached) > 0 { // the new children may adopt them
-		if o, err = s.commit(ctx, c.ID, &ledger.SaveSteps{Claim: c.Claim, Notes: ledger.StepNotes{Unreached: c.Notes.Unreached}}); err != nil {
+		if o, err = s.commit(ctx, c.ID, &task.SaveSteps{Claim: c.Claim, Notes: task.StepNotes{Unreached: c.Notes.Unreached}}); err != nil {
 			return o, err
 		}
 		c.Notes.Unreached = nil
@@ -44,7 +45,7 @@ func (s *Service) commitWithChildren(ctx context.Context, c *ledger.SaveSteps, a
 }
 
 // submitChildren admits the specs of the steps of c at the given indexes, and commits c.
-func (s *Service) submitChildren(ctx context.Context, c *ledger.SaveSteps, specs []api.TaskSpec, at []int, salted bool, terms []outageTerms) (o ledger.Outcome, _ error) {
+func (s *Service) submitChildren(ctx context.Context, c *task.SaveSteps, specs []api.TaskSpec, at []int, salted bool, terms []outageTerms) (o ledger.Outcome, _ error) {
 	var deferred *api.Error
 	var advanced bool
 	rounds := keyRounds{}
@@ -82,7 +83,7 @@ func (s *Service) submitChildren(ctx context.Context, c *ledger.SaveSteps, specs
 }
 
 // newChildren completes the steps of c whose children exist. It returns the specs of the others, and their indexes.
-func (s *Service) newChildren(ctx context.Context, c *ledger.SaveSteps, r *api.StepsRequest, have *readResponse) (specs []api.TaskSpec, at []int, err error) {
+func (s *Service) newChildren(ctx context.Context, c *task.SaveSteps, r *api.StepsRequest, have *readResponse) (specs []api.TaskSpec, at []int, err error) {
 	asked := r.Steps
 	unreached, shared := map[string]*childRow{}, false
 	for i := range have.Children {
@@ -93,7 +94,7 @@ func (s *Service) newChildren(ctx context.Context, c *ledger.SaveSteps, r *api.S
 	var wanted []int
 	for i := range c.Steps {
 		switch n := &c.Steps[i]; {
-		case n.Kind != ledger.StepChild:
+		case n.Kind != task.StepChild:
 		case unreached[n.Name] == nil && slices.ContainsFunc(have.Steps, func(x api.Step) bool { return x.Name == n.Name }):
 			n.Child = c.ID // any ID: the ledger only compares the digests
 		default:
@@ -151,7 +152,7 @@ func (s *Service) newChildren(ctx context.Context, c *ledger.SaveSteps, r *api.S
 }
 
 // reach takes back the unreached children that a run has passed without requesting them.
-func (s *Service) reach(ctx context.Context, by ledger.Claim, names []string) error {
+func (s *Service) reach(ctx context.Context, by task.Claim, names []string) error {
 	for batch := range slices.Chunk(names, api.MaxStepBatch) {
 		have, err := s.read(ctx, readRequest{ID: by.ID, Names: batch, NoValues: true, Children: true})
 		if err != nil {
@@ -161,14 +162,14 @@ func (s *Service) reach(ctx context.Context, by ledger.Claim, names []string) er
 		if err != nil {
 			return err
 		}
-		c := &ledger.SaveSteps{Claim: by}
+		c := &task.SaveSteps{Claim: by}
 		for _, x := range have.Steps {
-			if x.Unreached && ledger.IsSendMarker(x.Name) {
-				c.Steps = append(c.Steps, ledger.NewStep{Name: x.Name, Kind: ledger.StepChild, Child: by.ID})
+			if x.Unreached && task.IsSendMarker(x.Name) {
+				c.Steps = append(c.Steps, task.NewStep{Name: x.Name, Kind: task.StepChild, Child: by.ID})
 			}
 		}
 		for _, row := range have.Children {
-			if !row.Unreached || row.Rewound || ledger.IsSendMarker(row.Name) {
+			if !row.Unreached || row.Rewound || task.IsSendMarker(row.Name) {
 				continue
 			}
 			if dropped, err := s.droppedByFunction(ctx, by.ID, row); err != nil {
@@ -179,7 +180,7 @@ func (s *Service) reach(ctx context.Context, by ledger.Claim, names []string) er
 			if err := a.takeBack(ctx, row); err != nil {
 				return err
 			}
-			c.Steps = append(c.Steps, ledger.NewStep{Name: row.Name, Kind: ledger.StepChild, Child: by.ID, Request: [32]byte(row.Request)})
+			c.Steps = append(c.Steps, task.NewStep{Name: row.Name, Kind: task.StepChild, Child: by.ID, Request: [32]byte(row.Request)})
 		}
 		if len(c.Steps) == 0 {
 			continue
@@ -210,7 +211,7 @@ func (s *Service) droppedByFunction(ctx context.Context, id ledger.TaskID, row c
 
 // retryReleased has the ledger retry the children that were found by their keys, but had been cancelled only because
 // their parents ended.
-func (s *Service) retryReleased(ctx context.Context, c *ledger.SaveSteps, at []int, children []tasks.Child) error {
+func (s *Service) retryReleased(ctx context.Context, c *task.SaveSteps, at []int, children []tasks.Child) error {
 	for k, child := range children {
 		if !child.Cancelled || !s.protocol2() {
 			continue
@@ -219,7 +220,7 @@ func (s *Service) retryReleased(ctx context.Context, c *ledger.SaveSteps, at []i
 		if err != nil && !isGone(err) {
 			return err
 		}
-		if stopped(&t) && strings.HasSuffix(t.LastError, ledger.ReleasedSuffix) {
+		if stopped(&t) && strings.HasSuffix(t.LastError, task.ReleasedSuffix) {
 			c.Steps[at[k]].RetryMillis = t.CompletedAt.UnixMilli()
 		}
 	}
@@ -227,7 +228,7 @@ func (s *Service) retryReleased(ctx context.Context, c *ledger.SaveSteps, at []i
 }
 
 // addChildren completes the steps of c at the given indexes. It removes those whose error may pass, and returns such an error.
-func addChildren(c *ledger.SaveSteps, at []int, children []tasks.Child) (deferred *api.Error) {
+func addChildren(c *task.SaveSteps, at []int, children []tasks.Child) (deferred *api.Error) {
 	for k, child := range children {
 		n := &c.Steps[at[k]]
 		switch n.Child, n.Effect = child.Existing, child.Effect; {
@@ -242,7 +243,7 @@ func addChildren(c *ledger.SaveSteps, at []int, children []tasks.Child) (deferre
 			}
 		}
 	}
-	c.Steps = slices.DeleteFunc(c.Steps, func(n ledger.NewStep) bool { return n.Kind == 0 })
+	c.Steps = slices.DeleteFunc(c.Steps, func(n task.NewStep) bool { return n.Kind == 0 })
 	return deferred
 }
 
@@ -262,10 +263,10 @@ func childSpec(parent ledger.TaskID, r *api.StepRequest, place string, from *rea
 		t.Traceparent, t.Tracestate = from.Traceparent, from.Tracestate
 	}
 	if t.IdempotencyKey == "" && api.ExactlyOnce(t.Guarantee) {
-		of := ledger.StepSummary{Owned: from.Owned}
+		of := task.StepSummary{Owned: from.Owned}
 		copy(of.Path[:], from.Path)
 		copy(of.KeyPath[:], from.KeyPath)
-		t.IdempotencyKey = fmt.Sprintf("%s%x", tasks.DefaultKeyPrefix, ledger.ChildPath(parent, of, cmp.Or(place, r.Name))) // a retry of any ancestor finds the same effect
+		t.IdempotencyKey = fmt.Sprintf("%s%x", tasks.DefaultKeyPrefix, task.ChildPath(parent, of, cmp.Or(place, r.Name))) // a retry of any ancestor finds the same effect
 	}
 	return t, nil
 }

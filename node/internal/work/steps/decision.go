@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
 	"github.com/quorate/quorate/node/internal/ops"
@@ -35,7 +36,7 @@ func (s *Service) decide(ctx context.Context, id ledger.TaskID, r *api.SignalReq
 			return api.Step{}, err
 		}
 	}
-	o, err := s.commit(ctx, id, &ledger.Signal{ID: id, Name: r.Name, Key: "r" + strconv.FormatUint(s.Random(), 36), By: r.By, Value: r.Value})
+	o, err := s.commit(ctx, id, &task.Signal{ID: id, Name: r.Name, Key: "r" + strconv.FormatUint(s.Random(), 36), By: r.By, Value: r.Value})
 	if err != nil {
 		return api.Step{}, err
 	}

@@ -38,8 +38,10 @@
 //     reached (unreached) or has passed since (reached), and the waits that it has given up (withdrawn). Request
 //     a child that is listed as unreached again before using it. POST /v1/tasks/ID/continue takes agent_id,
 //     epoch and input.
-//   - If it has a "ledger_format" of 6 or more, a request may report outages and record the handler's submissions; see
-//     docs/reference/outages.md.
+//   - If it has a "ledger_format" of 6 or more, a request may report outages and record the handler's submissions
+//     (docs/reference/outages.md). "outage": true in a fail request, or in a step with an error, says that the attempt
+//     or the step ended in an outage. outage_wait_seconds in a step with a task retries that child for this long.
+//     "requests" beside the steps has up to 1,024 texts of 128 bytes to record, which listings of the steps return.
 //
 // # Matching effects
 //
@@ -67,6 +69,15 @@
 //   - No timer watches the steps of a running task. Its holder's long poll, and any command on the task, finish the
 //     steps that are due.
 //
+// # Effects after a retry or a change of code
+//
+//   - After a retry, another input under the same name is a new effect if the earlier one did not happen, which also
+//     frees its key. In a map, it also is if the earlier item is still in the list, or if the items have keys.
+//   - An effect without a key is step_differs if you move it out of a finished step or child, wrap it so that its
+//     input changes, rename it after a fork has called it or, in strict mode, after a checkpoint.
+//   - If an effect did not happen, its next attempt repeats its own failed steps.
+//   - After a restore, the items of a map of tasks are recognized by their inputs, and other calls by their names.
+//
 // # Limits
 //
 //   - One page of steps: it ends after 512 changes, or after the step that reaches 1 MiB.
@@ -79,9 +90,9 @@
 // # Tests
 //
 //   - A saved step keeps its value through crashes, leader changes, snapshots and reordered cross-shard messages. Run
-//     "go test ./ledger ./chaos/sim ./node/internal/work/clustertest" (test files steps*).
+//     "go test ./ledger/task ./chaos/sim ./node/internal/work/clustertest" (test files steps*).
 //   - Every task ends and no effect repeats, wherever each shard's history is cut. Run
-//     "go test ./ledger ./node/internal/work/clustertest -run History".
+//     "go test ./ledger/task ./node/internal/work/clustertest -run History".
 //   - An effect is not repeated by a retry or a restore of its parent. Run
 //     "go test ./node/internal/work/clustertest -run Effect".
 //   - A signal before its wait is kept, and only the addressee answers a question. Run

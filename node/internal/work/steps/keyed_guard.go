@@ -1,15 +1,12 @@
 package steps
 
-// A keyed run that has restarted with a new state must not make a call that may repeat an effect that it has yet to
-// reach again; see keyed_guard.go in the ledger. The node fails the run and responds stale_lease, on which every worker
-// abandons its attempt, so no handler can catch the error.
-
 import (
 	"context"
 	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -28,7 +25,7 @@ func (c *earlierCall) hasCapability(t *api.TaskSpec) bool {
 }
 
 // guardRestart fails the run if one of the new children of c, which are at the given indexes, may repeat an effect.
-func (s *Service) guardRestart(ctx context.Context, c *ledger.SaveSteps, asked []api.StepRequest, at []int) error {
+func (s *Service) guardRestart(ctx context.Context, c *task.SaveSteps, asked []api.StepRequest, at []int) error {
 	earlier, err := s.earlierCalls(ctx, c)
 	if err != nil {
 		return err
@@ -40,7 +37,7 @@ func (s *Service) guardRestart(ctx context.Context, c *ledger.SaveSteps, asked [
 		}
 		for _, i := range at {
 			if !isOtherCall(&asked[i], effect, earlier) {
-				return s.failRun(ctx, c.Claim, ledger.RepeatError(c.ID, ledger.OriginalName(effect.Name), asked[i].Name))
+				return s.failRun(ctx, c.Claim, task.RepeatError(c.ID, task.OriginalName(effect.Name), asked[i].Name))
 			}
 		}
 	}
@@ -49,7 +46,7 @@ func (s *Service) guardRestart(ctx context.Context, c *ledger.SaveSteps, asked [
 
 // earlierCalls returns the effects that neither the run nor c has reached again, and the run's other children. It
 // returns nil if there is no such effect.
-func (s *Service) earlierCalls(ctx context.Context, c *ledger.SaveSteps) ([]earlierCall, error) {
+func (s *Service) earlierCalls(ctx context.Context, c *task.SaveSteps) ([]earlierCall, error) {
 	rows, _, err := s.childrenOf(ctx, c.ID)
 	if err != nil {
 		return nil, err
@@ -92,17 +89,17 @@ func isOtherCall(call *api.StepRequest, effect *earlierCall, earlier []earlierCa
 		}
 		ended := effect.task.CompletedAt
 		wasConcurrent := ended == nil || ended.UnixMilli() > c.ID.Millis()
-		return wasConcurrent && ledger.OriginalName(c.Name) == call.Name
+		return wasConcurrent && task.OriginalName(c.Name) == call.Name
 	})
 }
 
 // mayRepeat reports whether the ledger has rejected a save because of a send that may repeat an earlier step.
 func mayRepeat(o ledger.Outcome) bool {
-	return o.Code == ledger.BadState && strings.HasPrefix(o.Detail, ledger.RepeatErrorPrefix)
+	return o.Code == ledger.BadState && strings.HasPrefix(o.Detail, task.RepeatErrorPrefix)
 }
 
 // failRun fails a task without a retry. It returns the holder's error, never nil.
-func (s *Service) failRun(ctx context.Context, by ledger.Claim, reason string) error {
+func (s *Service) failRun(ctx context.Context, by task.Claim, reason string) error {
 	failure := api.Settlement{TaskID: by.ID.String(), Epoch: by.Epoch, Verdict: api.VerdictFail, Error: reason, NoRetry: true}
 	verdicts, err := s.attempts.Settle(ctx, by.Agent, []api.Settlement{failure})
 	if err != nil {

@@ -1,9 +1,5 @@
 package steps
 
-// A map returns the errors of its items as results, so a saved error is final even if the handler has no fallback. If the
-// proxy has reported an outage for the attempt, the node therefore ends the attempt instead of saving an item's error.
-// The holder gets stale_lease, which works with every SDK. Package agents decides whether the attempt counts.
-
 import (
 	"cmp"
 	"context"
@@ -11,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/sorting"
@@ -38,11 +34,11 @@ func mapOf(name string) string {
 // SDK sets Permanent if it knows that the request was at fault, but also for a rate limit that the handler could catch.
 func isFailedItem(r api.StepRequest) bool {
 	requestFault := r.Permanent && !r.Outage && !rateLimitStatus.MatchString(r.Error)
-	return r.Retryable && !requestFault && kindOf(&r) == ledger.StepValue && mapOf(r.Name) != ""
+	return r.Retryable && !requestFault && kindOf(&r) == task.StepValue && mapOf(r.Name) != ""
 }
 
 // itemInOutage returns the failed item of a request whose attempt has met an outage, or nil.
-func (s *Service) itemInOutage(ctx context.Context, c *ledger.SaveSteps, asked []api.StepRequest) *api.StepRequest {
+func (s *Service) itemInOutage(ctx context.Context, c *task.SaveSteps, asked []api.StepRequest) *api.StepRequest {
 	i := slices.IndexFunc(asked, isFailedItem)
 	if i < 0 || !s.attempts.MetOutage(ctx, c.Agent, c.ID.String()) {
 		return nil
@@ -52,7 +48,7 @@ func (s *Service) itemInOutage(ctx context.Context, c *ledger.SaveSteps, asked [
 
 // failForItem saves the values of a request, and fails its attempt with an item's error. It returns the holder's error,
 // never nil.
-func (s *Service) failForItem(ctx context.Context, c *ledger.SaveSteps, item *api.StepRequest) error {
+func (s *Service) failForItem(ctx context.Context, c *task.SaveSteps, item *api.StepRequest) error {
 	saved, err := s.Outline(ctx, c.ID.String())
 	if err != nil {
 		return err
@@ -82,7 +78,7 @@ func (s *Service) failForItem(ctx context.Context, c *ledger.SaveSteps, item *ap
 }
 
 // uncaughtInItems returns the names with which the ledger repeats the failed steps inside unfinished items; see
-// [ledger.StepNotes]. Otherwise the next attempt would replay those errors, and the items would fail without a call.
+// [task.StepNotes]. Otherwise the next attempt would replay those errors, and the items would fail without a call.
 // steps is ordered by Seq.
 func uncaughtInItems(steps []api.Step) []string {
 	steps = outermostWork(steps)
@@ -112,7 +108,7 @@ func uncaughtInItems(steps []api.Step) []string {
 			names = append(names, x.Name)
 		}
 	}
-	if len(names) >= ledger.MaxUncaught { // the ledger would take the others for work after the failure
+	if len(names) >= task.MaxUncaught { // the ledger would take the others for work after the failure
 		return nil
 	}
 	return names

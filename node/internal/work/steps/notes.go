@@ -9,6 +9,8 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -34,10 +36,10 @@ func VersionsOf(format uint8) (protocol, ledgerFormat int) {
 }
 
 // parseNotes validates what a request reports besides its steps, and adds the code version of its agent.
-func (s *Service) parseNotes(ctx context.Context, r *api.StepsRequest) (ledger.StepNotes, error) {
-	notes := ledger.StepNotes{Unreached: r.Unreached, Mismatched: r.Mismatched, Withdrawn: r.Withdrawn, Uncaught: r.Uncaught, Code: r.Code}
-	if len(r.Code) > ledger.MaxCodeBytes || len(r.Uncaught) > ledger.MaxUncaught {
-		return notes, problem.InvalidStep.Errorf("code exceeds %d bytes, or uncaught %d names", ledger.MaxCodeBytes, ledger.MaxUncaught)
+func (s *Service) parseNotes(ctx context.Context, r *api.StepsRequest) (task.StepNotes, error) {
+	notes := task.StepNotes{Unreached: r.Unreached, Mismatched: r.Mismatched, Withdrawn: r.Withdrawn, Uncaught: r.Uncaught, Code: r.Code}
+	if len(r.Code) > task.MaxCodeBytes || len(r.Uncaught) > task.MaxUncaught {
+		return notes, problem.InvalidStep.Errorf("code exceeds %d bytes, or uncaught %d names", task.MaxCodeBytes, task.MaxUncaught)
 	}
 	for _, names := range [...][]string{r.Unreached, r.Reached, r.Mismatched, r.Withdrawn, r.Uncaught} {
 		if err := checkNames(names); err != nil {
@@ -53,8 +55,8 @@ func (s *Service) parseNotes(ctx context.Context, r *api.StepsRequest) (ledger.S
 			return notes, err
 		}
 	}
-	var agent ledger.Agent
-	s.Control.View(func(c *ledger.Control) { agent, _ = c.Agent(r.AgentID) })
+	var agent control.Agent
+	s.Control.View(func(c *control.Control) { agent, _ = c.Agent(r.AgentID) })
 	notes.Version = s.versions.of(agent.Manifest)
 	return notes, nil
 }

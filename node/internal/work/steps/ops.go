@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/work/tasks"
@@ -28,7 +29,15 @@ var (
 		ops.Work, ops.Checked(scopeBatch), (*Service).SaveMany, ops.Limit(ops.Many))
 	ListOp = ops.Declare(Ops, "list_steps", "GET /v1/tasks/{id}/steps", "List a task's steps that changed after the number in ?after=, waiting up to ?wait= for one.",
 		ops.View, ops.Checked(scopeList), func(s *Service, ctx context.Context, in ListInput) (api.StepPage, error) {
-			return s.List(ctx, in.ID, *cmp.Or(in.After, new(uint64)), in.Wait)
+			page, err := s.List(ctx, in.ID, *cmp.Or(in.After, new(uint64)), in.Wait)
+			if err != nil || len(page.Steps) == 0 {
+				return page, err
+			}
+			id, _ := ledger.ParseTaskID(in.ID) // List has accepted it
+			if err := s.tasks.NoteContentRead(ctx, id); err != nil {
+				return api.StepPage{}, err
+			}
+			return page, nil
 		})
 	OutlineOp = ops.Declare(Ops, "outline_steps", "", "List all steps of a task, without their large values.",
 		ops.View, ops.OfTask(""), (*Service).Outline)

@@ -5,12 +5,13 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// outageTerms holds what a call and its task tell a new child about outages; see [ledger.RetryPolicy].
+// outageTerms holds what a call and its task tell a new child about outages; see [task.RetryPolicy].
 type outageTerms struct{ waitRetries, parentRetries uint32 }
 
 // outageTerms returns the terms of the children at the given indexes of a request, or nil before format 6.
@@ -20,7 +21,7 @@ func (s *Service) outageTerms(asked *api.StepsRequest, at []int, parent *readRes
 	}
 	terms := make([]outageTerms, len(at))
 	for k, i := range at {
-		terms[k] = outageTerms{ledger.RetriesLasting(int64(asked.Steps[i].OutageWaitSeconds * 1000)), parent.ParentRetries}
+		terms[k] = outageTerms{task.RetriesLasting(int64(asked.Steps[i].OutageWaitSeconds * 1000)), parent.ParentRetries}
 	}
 	return terms
 }
@@ -37,7 +38,7 @@ func (o outageTerms) apply(create ledger.Command) {
 
 // keepResumedCall gives a call the digest of the child that it resumes after an outage, in case a deploy has changed its
 // input. A new child would repeat that child's finished steps.
-func (a *adoption) keepResumedCall(ctx context.Context, n *ledger.NewStep, asked *api.TaskSpec) error {
+func (a *adoption) keepResumedCall(ctx context.Context, n *task.NewStep, asked *api.TaskSpec) error {
 	if !a.self.ResumesChild || len(a.pools) == 0 || a.pools[0].owner != a.by.ID {
 		return nil
 	}
@@ -80,10 +81,10 @@ func onlyRecords(r *api.StepsRequest) bool {
 }
 
 // recordRequests saves the submissions and signals that a handler has made since its last step.
-func (s *Service) recordRequests(ctx context.Context, by ledger.Claim, requests []string) error {
+func (s *Service) recordRequests(ctx context.Context, by task.Claim, requests []string) error {
 	if len(requests) == 0 {
 		return nil
 	}
-	_, err := s.commit(ctx, by.ID, &ledger.RecordRequests{Claim: by, Requests: requests})
+	_, err := s.commit(ctx, by.ID, &task.RecordRequests{Claim: by, Requests: requests})
 	return err
 }

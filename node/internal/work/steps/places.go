@@ -1,29 +1,24 @@
 package steps
 
-// After a restore, a verifier recognizes a lost effect only by its key, so the repeated run must derive the same one.
-// The key is a hash of the places that lead to the effect. A step's place is its name, which survives a recomputed input.
-// But the name of a map's item is only a position in a list that may be computed again, so its place is its request.
-//
-// Invariant: no two live children of a task have the same place. An item whose request is not unique keeps its name.
-
 import (
 	"context"
 	"fmt"
 	"regexp"
 	"slices"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 var itemSuffix = regexp.MustCompile(`/[0-9]+$`)
 
 // isItem reports whether a child is a map item of an SDK. SDKs send one request at a time, which the invariant needs.
-func isItem(n *ledger.NewStep) bool { return n.Fingerprint != "" && itemSuffix.MatchString(n.Name) }
+func isItem(n *task.NewStep) bool { return n.Fingerprint != "" && itemSuffix.MatchString(n.Name) }
 
 // placeItems sets the places of the new map items among the steps at the given indexes.
-func (a *adoption) placeItems(ctx context.Context, steps []ledger.NewStep, at []int) error {
+func (a *adoption) placeItems(ctx context.Context, steps []task.NewStep, at []int) error {
 	var since int64
-	a.Control.View(func(c *ledger.Control) { since = c.Format4Millis() })
+	a.Control.View(func(c *control.Control) { since = c.Format4Millis() })
 	mayPredate := since == 0 || a.rootMillis < since // its lost history may have used the names
 	if mayPredate || !slices.ContainsFunc(at, func(i int) bool { return isItem(&steps[i]) }) {
 		return nil

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -62,12 +63,12 @@ func decodeQuestion(b []byte) *api.Question {
 }
 
 // compareQuestions withholds the saved steps of a request if one is another question than the request asks.
-func (s *Service) compareQuestions(ctx context.Context, c *ledger.SaveSteps, saved []api.Step, otherCode []bool) error {
-	mark := &ledger.SaveSteps{Claim: c.Claim}
+func (s *Service) compareQuestions(ctx context.Context, c *task.SaveSteps, saved []api.Step, otherCode []bool) error {
+	mark := &task.SaveSteps{Claim: c.Claim}
 	newCode := c.Notes.Code != "" // the replica that returned saved may not have applied this request yet
 	for i, n := range c.Steps {
 		was := &saved[i]
-		if n.Kind != ledger.StepQuestion || was.Question == nil || n.Fingerprint != "" && n.Fingerprint == was.Fingerprint {
+		if n.Kind != task.StepQuestion || was.Question == nil || n.Fingerprint != "" && n.Fingerprint == was.Fingerprint {
 			continue
 		}
 		q := decodeQuestion(n.Value)
@@ -172,14 +173,14 @@ func (s *Service) questionsHere(ctx context.Context, q questionsRequest) (out qu
 		after, seq = ledger.TaskID(q.After), binary.BigEndian.Uint32(q.After[len(after):])
 	}
 	for more, size, now := true, 0, s.LedgerMillis(); more && ctx.Err() == nil; {
-		var list []ledger.Question
-		if m.View(func(t *ledger.Tasks) { list, after, seq, more, err = t.Questions(q.Fleet, after, seq) }); err != nil {
+		var list []task.Question
+		if m.View(func(t *task.Tasks) { list, after, seq, more, err = t.Questions(q.Fleet, after, seq) }); err != nil {
 			return out, problem.Internal(err)
 		}
 		for _, x := range list {
 			asked := decodeQuestion(x.Question)
 			if asked != nil {
-				asked.To = cmp.Or(x.By, asked.To) // see ledger.Readdress
+				asked.To = cmp.Or(x.By, asked.To) // see task.Readdress
 			}
 			if asked == nil || x.DueMillis != 0 && x.DueMillis <= now || slices.Contains(q.Hidden, x.Fleet) || q.To != "" && asked.To != "" && !ledger.SameActor(q.To, asked.To) {
 				continue

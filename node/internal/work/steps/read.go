@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
@@ -15,7 +16,7 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// readRequest asks a replica for steps; see [ledger.StepQuery].
+// readRequest asks a replica for steps; see [task.StepQuery].
 type readRequest struct {
 	ID          ledger.TaskID `json:"id"`
 	After       uint32        `json:"after,omitempty"`
@@ -37,17 +38,17 @@ type readResponse struct {
 	Classes     []string `json:"classes,omitempty"` // its sensitive data classes
 	Seq         uint32   `json:"seq"`
 	Need        uint32   `json:"need,omitempty"`
-	First       []uint32 `json:"first,omitempty"` // for a read by name: each step's ledger.Step.First
+	First       []uint32 `json:"first,omitempty"` // for a read by name: each step's task.Step.First
 	DueMillis   int64    `json:"due_ms,omitempty"`
 	Finished    bool     `json:"finished,omitempty"`
 	Fleet       string   `json:"fleet"`
-	Owned       bool     `json:"owned,omitempty"` // with Path: see ledger.StepSummary
+	Owned       bool     `json:"owned,omitempty"` // with Path: see task.StepSummary
 	Path        []byte   `json:"path,omitempty"`
 	Session     string   `json:"session,omitempty"`
 	Traceparent string   `json:"traceparent,omitempty"`
 	Tracestate  string   `json:"tracestate,omitempty"`
 
-	// For a request with Children, since format 4; see ledger.StepHistory.
+	// For a request with Children, since format 4; see task.StepHistory.
 	Children      []childRow      `json:"children,omitempty"`
 	Parent        ledger.TaskID   `json:"parent,omitzero"` // if a step of it created the task
 	KeyPath       []byte          `json:"key_path,omitempty"`
@@ -55,34 +56,34 @@ type readResponse struct {
 	Continuations uint32          `json:"continuations,omitempty"`
 	Relatives     []ledger.TaskID `json:"relatives,omitempty"`
 
-	// Since format 5; see ledger.Recovery.
+	// Since format 5; see task.Recovery.
 	Undos  uint32 `json:"undos,omitempty"`
 	Undone bool   `json:"undone,omitempty"`
 
 	Retried bool `json:"retried,omitempty"`
 
-	// Since format 6; see ledger.KeyedRun.
+	// Since format 6; see task.KeyedRun.
 	Guarded bool `json:"guarded,omitempty"`
-	Repeats bool `json:"repeats,omitempty"` // see ledger.RepeatOnNewState
+	Repeats bool `json:"repeats,omitempty"` // see task.RepeatOnNewState
 
-	ParentRetries uint32 `json:"parent_retries,omitempty"` // inherited; see ledger.RetryPolicy
+	ParentRetries uint32 `json:"parent_retries,omitempty"` // inherited; see task.RetryPolicy
 	ResumesChild  bool   `json:"resumes_child,omitempty"`
 }
 
 // Render converts a step to its API form.
-func Render(s *ledger.Step) api.Step {
+func Render(s *task.Step) api.Step {
 	out := api.Step{Seq: uint64(s.Seq), Name: s.Name, Kind: s.Kind.String(), State: s.State.String(), Value: text.Within(s.Value), Error: s.Error,
 		ErrorCode: s.Code, DueAt: spec.TimePtr(s.DueMillis), Unread: s.Unread, Streamed: s.Streamed, Awaited: s.Awaited, Fingerprint: s.Fingerprint,
 		By: s.By, OpenedAt: spec.TimeOf(s.OpenMillis), At: spec.TimeOf(s.Millis), Question: decodeQuestion(s.Question)}
 	out.Scope, out.Unreached, out.Mismatched = s.Scope, s.Unreached, s.Mismatched
-	out.Retryable, out.Undone = s.Retryable && s.Kind != ledger.StepSleep, s.Undone
+	out.Retryable, out.Undone = s.Retryable && s.Kind != task.StepSleep, s.Undone
 	out.Outage = s.Outage
 	out.Tries = s.Tries
 	if out.SharedWith, out.UndoBlocked = s.UndoOutcome(); out.SharedWith != "" || out.UndoBlocked {
 		out.ErrorCode = ""
 	}
 	out.MessageNumber = s.MessageNumber()
-	if s.Kind == ledger.StepQuestion && s.State != ledger.StepDone {
+	if s.Kind == task.StepQuestion && s.State != task.StepDone {
 		out.ReaddressedTo, out.By = s.By, ""
 	}
 	if s.Unreached { // so that every SDK, also an older one, requests the child again
@@ -99,23 +100,23 @@ const maxRereads = 3
 
 // readReplica reads steps from a replica as it is.
 func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err error) {
-	var p ledger.StepPage
+	var p task.StepPage
 	var loading string
 	var format uint8
 	for range maxRereads {
-		m.View(func(t *ledger.Tasks) {
-			p, err = t.Steps(ledger.StepQuery{ID: q.ID, After: q.After, Names: q.Names, Awaited: q.Awaited, Children: q.Children})
+		m.View(func(t *task.Tasks) {
+			p, err = t.Steps(task.StepQuery{ID: q.ID, After: q.After, Names: q.Names, Awaited: q.Awaited, Children: q.Children})
 			format = t.Format()
 		})
 		for i := 0; i < len(p.Steps) && err == nil && !q.NoValues && !q.SmallValues; i++ {
 			loading = p.Steps[i].Name
 			err = p.Steps[i].Load()
 		}
-		if !errors.Is(err, ledger.ErrPayloadGone) {
+		if !errors.Is(err, task.ErrPayloadGone) {
 			break
 		}
 	}
-	if errors.Is(err, ledger.ErrPayloadGone) {
+	if errors.Is(err, task.ErrPayloadGone) {
 		return r, problem.PayloadDamaged.Errorf("the value of step %q of task %s is damaged", loading, q.ID)
 	}
 	if err != nil {
@@ -128,7 +129,7 @@ func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err erro
 		StepPage: api.StepPage{Steps: make([]api.Step, len(p.Steps)), Next: uint64(p.Next), More: p.Next < p.Seq, State: p.State.String(), Version: p.Version()}}
 	r.Key = p.Run.Key
 	r.Guarded = p.Run.Guarded
-	r.Repeats = p.Run.OnNewState == ledger.RepeatOnNewState
+	r.Repeats = p.Run.OnNewState == task.RepeatOnNewState
 	if !q.NoValues && !q.SmallValues {
 		r.Requests = p.Requests
 	}
@@ -142,7 +143,7 @@ func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err erro
 		}
 	}
 	if q.Inherited {
-		t, _, err := m.TaskWith(q.ID, ledger.PayloadContext)
+		t, _, err := m.TaskWith(q.ID, task.PayloadContext)
 		if err != nil {
 			return r, problem.Internal(err)
 		}
@@ -158,7 +159,7 @@ func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err erro
 	return r, err
 }
 
-func (r *readResponse) addRecovery(x *ledger.Recovery) {
+func (r *readResponse) addRecovery(x *task.Recovery) {
 	r.Code, r.CodeSince = x.Code, uint64(x.CodeSince)
 	r.Retried = x.RetriedMillis != 0
 	r.Outage = x.RepeatsFailedStep()
@@ -170,11 +171,11 @@ func (r *readResponse) addRecovery(x *ledger.Recovery) {
 }
 
 // addTree adds a task's parent and children.
-func (r *readResponse) addTree(m *route.TaskMachine, id ledger.TaskID, p *ledger.StepPage) error {
+func (r *readResponse) addTree(m *route.TaskMachine, id ledger.TaskID, p *task.StepPage) error {
 	r.Path, r.KeyPath, r.Rewrites, r.Continuations = p.Path[:], p.KeyPath[:], p.Rewrites, p.Continuations
 	r.Relatives = p.Relatives()
 	for i := range p.Steps {
-		if p.Steps[i].Kind == ledger.StepChild {
+		if p.Steps[i].Kind == task.StepChild {
 			r.Children = append(r.Children, childRowOf(&p.Steps[i]))
 		}
 	}
@@ -191,7 +192,7 @@ func (r *readResponse) addTree(m *route.TaskMachine, id ledger.TaskID, p *ledger
 
 // Kept returns the first page of a task's steps for its lease, or nil without steps or a key. The replica must be current.
 // If budget, which Kept reduces by the page's size, is used up, the page is empty and its reader follows More.
-func Kept(m *route.TaskMachine, t *ledger.Task, budget *int) (*api.StepPage, error) {
+func Kept(m *route.TaskMachine, t *task.Task, budget *int) (*api.StepPage, error) {
 	switch {
 	case t.Steps.Seq == 0 && t.Steps.Run.Key == "":
 		return nil, nil
@@ -285,7 +286,7 @@ func (s *Service) await(ctx context.Context, q readRequest, wait time.Duration, 
 		q.MinSeq, q.Wait = 0, 0
 		switch {
 		case err == nil && untilDue <= 0 && !proposed:
-			s.Do(ctx, q.ID.Shard(), []ledger.Command{&ledger.Due{ID: q.ID}}) // the next read shows the outcome
+			s.Do(ctx, q.ID.Shard(), []ledger.Command{&task.Due{ID: q.ID}}) // the next read shows the outcome
 		case err != nil || r.Finished || enough(&r) || left <= 0 || ctx.Err() != nil || s.Closing():
 			stop()
 			return r, err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -24,19 +25,19 @@ const (
 )
 
 // kindOf returns the kind of step that a request asks for, or 0 if that is ambiguous.
-func kindOf(r *api.StepRequest) (kind ledger.StepKind) {
+func kindOf(r *api.StepRequest) (kind task.StepKind) {
 	given := 0
 	for k, is := range [...]bool{len(r.Value) > 0, r.Error != "", r.Task != nil, r.Signal, r.Question != nil} {
 		if is {
 			given++
-			kind = [...]ledger.StepKind{ledger.StepValue, ledger.StepValue, ledger.StepChild, ledger.StepSignal, ledger.StepQuestion}[k]
+			kind = [...]task.StepKind{task.StepValue, task.StepValue, task.StepChild, task.StepSignal, task.StepQuestion}[k]
 		}
 	}
 	switch timed := r.DueAt != nil || r.DueInSeconds != nil; {
 	case timed && (given == 0 || given == 1 && r.Error != ""):
-		return ledger.StepSleep
+		return task.StepSleep
 	case given == 1 && r.Undo && r.Task != nil:
-		return ledger.StepUndo
+		return task.StepUndo
 	case given == 1:
 		return kind
 	}
@@ -44,21 +45,21 @@ func kindOf(r *api.StepRequest) (kind ledger.StepKind) {
 }
 
 // misplaced returns the name of a field that has no meaning for the kind, or "".
-func misplaced(r *api.StepRequest, kind ledger.StepKind) string {
+func misplaced(r *api.StepRequest, kind task.StepKind) string {
 	switch timed := r.DueAt != nil || r.DueInSeconds != nil; {
-	case timed && (kind == ledger.StepValue || r.Task != nil):
+	case timed && (kind == task.StepValue || r.Task != nil):
 		return "a due time"
-	case kind != ledger.StepValue && (r.Streamed || r.TookSeconds != 0):
+	case kind != task.StepValue && (r.Streamed || r.TookSeconds != 0):
 		return "streamed or took_seconds"
-	case kind != ledger.StepValue && r.Tries != 0:
+	case kind != task.StepValue && r.Tries != 0:
 		return "tries"
-	case kind != ledger.StepChild && r.Detached:
+	case kind != task.StepChild && r.Detached:
 		return "detached"
-	case kind != ledger.StepUndo && r.Undo:
+	case kind != task.StepUndo && r.Undo:
 		return "undo"
-	case kind == ledger.StepUndo && (r.Task.IdempotencyKey != "" || len(r.Task.Context) > 0):
+	case kind == task.StepUndo && (r.Task.IdempotencyKey != "" || len(r.Task.Context) > 0):
 		return "a key or a context"
-	case kind == ledger.StepUndo && (len(r.Task.After) > 0 || r.Task.NotBefore != nil):
+	case kind == task.StepUndo && (len(r.Task.After) > 0 || r.Task.NotBefore != nil):
 		return "a dependency or a delay"
 	case r.Publish && !bytes.HasPrefix(bytes.TrimSpace(r.Value), []byte("{")):
 		return "publish without an object as its value"
@@ -66,17 +67,17 @@ func misplaced(r *api.StepRequest, kind ledger.StepKind) string {
 		return "retryable without an error"
 	case r.Outage && r.Error == "":
 		return "outage without an error"
-	case kind != ledger.StepChild && r.OutageWaitSeconds != 0:
+	case kind != task.StepChild && r.OutageWaitSeconds != 0:
 		return "outage_wait_seconds"
 	}
 	return ""
 }
 
 // parseStep validates a request and converts it. A child still lacks its task.
-func (s *Service) parseStep(r *api.StepRequest) (n ledger.NewStep, e *api.Error) {
-	n = ledger.NewStep{Name: r.Name, Kind: kindOf(r), Streamed: r.Streamed, Detached: r.Detached, Fingerprint: r.Fingerprint, Scope: r.Scope}
+func (s *Service) parseStep(r *api.StepRequest) (n task.NewStep, e *api.Error) {
+	n = task.NewStep{Name: r.Name, Kind: kindOf(r), Streamed: r.Streamed, Detached: r.Detached, Fingerprint: r.Fingerprint, Scope: r.Scope}
 	limit := api.MaxStepNameBytes
-	if n.Kind == ledger.StepSignal {
+	if n.Kind == task.StepSignal {
 		limit += signalSuffixBytes
 	}
 	if e = checkName(r.Name, limit); e != nil {
@@ -92,9 +93,9 @@ func (s *Service) parseStep(r *api.StepRequest) (n ledger.NewStep, e *api.Error)
 		return n, invalid(r, "the fingerprint exceeds %d bytes, or the scope %d", maxFingerprintBytes, maxScopeBytes)
 	}
 	n.Error = spec.SanitizeText(spec.Abbreviate(r.Error, maxErrorBytes))
-	n.Retryable = r.Retryable || n.Kind == ledger.StepSleep && n.Error != ""
+	n.Retryable = r.Retryable || n.Kind == task.StepSleep && n.Error != ""
 	switch n.Kind {
-	case ledger.StepValue:
+	case task.StepValue:
 		if r.TookSeconds < 0 || r.TookSeconds > api.MaxStepWait.Seconds() {
 			return n, invalid(r, "took_seconds %g is out of range", r.TookSeconds)
 		}
@@ -103,16 +104,16 @@ func (s *Service) parseStep(r *api.StepRequest) (n ledger.NewStep, e *api.Error)
 		n.Tries = r.Tries
 		n.Outage = r.Outage
 		return n, CheckValue(r.Name, r.Value)
-	case ledger.StepChild:
+	case task.StepChild:
 		if !spec.Between(r.OutageWaitSeconds, 0, api.MaxStepWait) {
 			return n, invalid(r, "outage_wait_seconds %g is not between 0 and a year", r.OutageWaitSeconds)
 		}
 		return n, childDigest(r, &n)
-	case ledger.StepSignal:
+	case task.StepSignal:
 		if n.Name = signalStep(r.Name); len(n.Name) > limit {
 			return n, checkName(n.Name, limit)
 		}
-	case ledger.StepQuestion:
+	case task.StepQuestion:
 		if n.Value, e = s.encodeQuestion(r); e != nil {
 			return n, e
 		}
@@ -146,7 +147,7 @@ func signalStep(name string) string {
 	return name + "#1"
 }
 
-func (s *Service) parseDue(r *api.StepRequest, n *ledger.NewStep) *api.Error {
+func (s *Service) parseDue(r *api.StepRequest, n *task.NewStep) *api.Error {
 	var wait time.Duration
 	switch {
 	case r.DueAt != nil && r.DueInSeconds != nil:
@@ -168,7 +169,7 @@ func (s *Service) parseDue(r *api.StepRequest, n *ledger.NewStep) *api.Error {
 
 // childDigest sets the digest that tells whether a repeated step asks for the same child. It ignores the options,
 // so that new code may change them.
-func childDigest(r *api.StepRequest, n *ledger.NewStep) *api.Error {
+func childDigest(r *api.StepRequest, n *task.NewStep) *api.Error {
 	t := r.Task
 	if len(t.Input) > 0 {
 		if f := text.JSON(t.Input); f != nil {

@@ -1,13 +1,5 @@
 package steps
 
-// A deploy changes the requests of calls that are already saved. Since format 5, a request with another digest is still
-// the saved call of its name if it has the same capability, and:
-//
-//   - the same idempotency key, or
-//   - the same input, apart from members that only one of the two has, or
-//   - it is no effect that has happened, no item of a map, and the code has changed, or
-//   - it is an effect outside a map that a retried keyed run has performed with an earlier state.
-
 import (
 	"bytes"
 	"context"
@@ -16,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -29,7 +21,7 @@ func (r *readResponse) fromOtherCode(first uint32, requestCode string) bool {
 }
 
 // recognizeCalls gives the children of c that repeat a saved call the digest of that call.
-func (s *Service) recognizeCalls(ctx context.Context, c *ledger.SaveSteps, asked *api.StepsRequest, have *readResponse) error {
+func (s *Service) recognizeCalls(ctx context.Context, c *task.SaveSteps, asked *api.StepsRequest, have *readResponse) error {
 	if !s.protocol3() {
 		return nil
 	}
@@ -39,7 +31,7 @@ func (s *Service) recognizeCalls(ctx context.Context, c *ledger.SaveSteps, asked
 	}
 	for i := range c.Steps {
 		n, row := &c.Steps[i], rows[c.Steps[i].Name]
-		if n.Kind != ledger.StepChild || row == nil || row.ID.IsZero() || bytes.Equal(row.Request, n.Request[:]) {
+		if n.Kind != task.StepChild || row == nil || row.ID.IsZero() || bytes.Equal(row.Request, n.Request[:]) {
 			continue
 		}
 		saved, err := s.tasks.Task(spec.WithTombstones(ctx), row.ID.String(), 0)

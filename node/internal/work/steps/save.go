@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
@@ -22,7 +23,7 @@ func (s *Service) Save(ctx context.Context, id string, r api.StepsRequest) (api.
 	return s.save(ctx, c, &r)
 }
 
-func (s *Service) save(ctx context.Context, c *ledger.SaveSteps, r *api.StepsRequest) (api.StepPage, error) {
+func (s *Service) save(ctx context.Context, c *task.SaveSteps, r *api.StepsRequest) (api.StepPage, error) {
 	if err := s.recordRequests(ctx, c.Claim, r.Requests); err != nil {
 		return api.StepPage{}, err
 	}
@@ -57,8 +58,8 @@ func (s *Service) save(ctx context.Context, c *ledger.SaveSteps, r *api.StepsReq
 	return s.response(ctx, c, o)
 }
 
-func hasChildren(c *ledger.SaveSteps) bool {
-	return slices.ContainsFunc(c.Steps, func(n ledger.NewStep) bool { return n.Kind == ledger.StepChild })
+func hasChildren(c *task.SaveSteps) bool {
+	return slices.ContainsFunc(c.Steps, func(n task.NewStep) bool { return n.Kind == task.StepChild })
 }
 
 // SaveMany is Save for several tasks. The values of one shard share a log entry.
@@ -87,10 +88,10 @@ func (s *Service) SaveMany(ctx context.Context, b Batch) (api.StepsBatchResult, 
 			cmds[i] = c
 		}
 	}
-	saved := func(i int) *ledger.SaveSteps { return cmds[i].(*ledger.SaveSteps) }
+	saved := func(i int) *task.SaveSteps { return cmds[i].(*task.SaveSteps) }
 	s.Decide(ctx, cmds, func(i int) uint32 { return saved(i).ID.Shard() }, func(i int, a route.CommandResult) {
 		respond := func() { p, err := s.response(ctx, saved(i), a.Outcome); set(i, p, err) }
-		switch _, _, allNew := ledger.SavedSteps(a.Outcome); {
+		switch _, _, allNew := task.SavedSteps(a.Outcome); {
 		case a.Err != nil:
 			set(i, api.StepPage{}, a.Err)
 		case mayRepeat(a.Outcome):
@@ -117,7 +118,7 @@ func (s *Service) SaveMany(ctx context.Context, b Batch) (api.StepsBatchResult, 
 }
 
 // parse validates a request and converts it to a command.
-func (s *Service) parse(ctx context.Context, id string, r *api.StepsRequest) (*ledger.SaveSteps, error) {
+func (s *Service) parse(ctx context.Context, id string, r *api.StepsRequest) (*task.SaveSteps, error) {
 	claim, err := s.Claim(ctx, id, r.AgentID, r.Epoch)
 	switch {
 	case err != nil:
@@ -125,7 +126,7 @@ func (s *Service) parse(ctx context.Context, id string, r *api.StepsRequest) (*l
 	case len(r.Steps) > api.MaxStepBatch:
 		return nil, problem.TooManySteps.Errorf("the request has %d steps; the limit is %d", len(r.Steps), api.MaxStepBatch)
 	}
-	c, size := &ledger.SaveSteps{Claim: claim, Steps: make([]ledger.NewStep, len(r.Steps))}, 0
+	c, size := &task.SaveSteps{Claim: claim, Steps: make([]task.NewStep, len(r.Steps))}, 0
 	if c.Notes, err = s.parseNotes(ctx, r); err != nil {
 		return nil, err
 	}
@@ -147,7 +148,7 @@ func (s *Service) parse(ctx context.Context, id string, r *api.StepsRequest) (*l
 	if usesFormat6(r) {
 		return c, s.checkFormat6(ctx, r)
 	}
-	newer := func(n ledger.NewStep) bool {
+	newer := func(n task.NewStep) bool {
 		retried := n.Retryable || n.Tries != 0
 		return retried || n.Publish || isUndo(n)
 	}
@@ -157,7 +158,7 @@ func (s *Service) parse(ctx context.Context, id string, r *api.StepsRequest) (*l
 	return c, nil
 }
 
-func namesOf(c *ledger.SaveSteps) []string {
+func namesOf(c *task.SaveSteps) []string {
 	names := make([]string, len(c.Steps))
 	for i := range c.Steps {
 		names[i] = c.Steps[i].Name
@@ -165,23 +166,23 @@ func namesOf(c *ledger.SaveSteps) []string {
 	return names
 }
 
-func onlyValues(c *ledger.SaveSteps) bool {
-	return !slices.ContainsFunc(c.Steps, func(n ledger.NewStep) bool { return n.Kind != ledger.StepValue })
+func onlyValues(c *task.SaveSteps) bool {
+	return !slices.ContainsFunc(c.Steps, func(n task.NewStep) bool { return n.Kind != task.StepValue })
 }
 
 // childIDWait is how long a response waits for the IDs of children in other shards.
 const childIDWait = 2 * time.Second
 
 // response returns the steps of an applied command. New values need no read.
-func (s *Service) response(ctx context.Context, c *ledger.SaveSteps, o ledger.Outcome) (api.StepPage, error) {
-	seq, millis, allNew := ledger.SavedSteps(o)
+func (s *Service) response(ctx context.Context, c *task.SaveSteps, o ledger.Outcome) (api.StepPage, error) {
+	seq, millis, allNew := task.SavedSteps(o)
 	if allNew && onlyValues(c) || len(c.Steps) == 0 {
 		page := api.StepPage{Steps: make([]api.Step, len(c.Steps)), State: o.State.String()}
 		for i, n := range c.Steps {
-			x := ledger.Step{Seq: seq - uint32(len(c.Steps)-1-i), Name: n.Name, Kind: n.Kind, State: ledger.StepDone, Value: n.Value, Error: n.Error,
+			x := task.Step{Seq: seq - uint32(len(c.Steps)-1-i), Name: n.Name, Kind: n.Kind, State: task.StepDone, Value: n.Value, Error: n.Error,
 				By: c.Agent, OpenMillis: millis - n.Millis, Millis: millis, Streamed: n.Streamed, Fingerprint: n.Fingerprint, Scope: n.Scope, Retryable: n.Retryable, Tries: n.Tries, Outage: n.Outage}
 			if n.Error != "" {
-				x.State = ledger.StepFailed
+				x.State = task.StepFailed
 			}
 			page.Steps[i] = Render(&x)
 		}
@@ -212,9 +213,9 @@ func (s *Service) response(ctx context.Context, c *ledger.SaveSteps, o ledger.Ou
 func (s *Service) commitWithinQuota(ctx context.Context, id ledger.TaskID, c ledger.Command, commit func() error) error {
 	operation, bytes := "", 0
 	switch c := c.(type) {
-	case *ledger.Signal:
+	case *task.Signal:
 		operation, bytes = "signal", len(c.Value)
-	case *ledger.SaveSteps:
+	case *task.SaveSteps:
 		operation = "save_steps"
 		for i := range c.Steps {
 			bytes += len(c.Steps[i].Value)
@@ -222,15 +223,15 @@ func (s *Service) commitWithinQuota(ctx context.Context, id ledger.TaskID, c led
 	}
 	tried := false
 	err := s.tasks.WithinStepQuota(ctx, id, operation, int64(bytes), func() error { tried = true; return commit() })
-	if save, ok := c.(*ledger.SaveSteps); ok && !tried && s.repeats(ctx, save) {
+	if save, ok := c.(*task.SaveSteps); ok && !tried && s.repeats(ctx, save) {
 		return commit()
 	}
 	return err
 }
 
 // repeats reports whether all values of c are saved already, so that it needs no room.
-func (s *Service) repeats(ctx context.Context, c *ledger.SaveSteps) bool {
-	valued := ledger.SaveSteps{Steps: slices.DeleteFunc(slices.Clone(c.Steps), func(n ledger.NewStep) bool { return len(n.Value) == 0 })}
+func (s *Service) repeats(ctx context.Context, c *task.SaveSteps) bool {
+	valued := task.SaveSteps{Steps: slices.DeleteFunc(slices.Clone(c.Steps), func(n task.NewStep) bool { return len(n.Value) == 0 })}
 	have, err := s.read(ctx, readRequest{ID: c.ID, Names: namesOf(&valued), NoValues: true})
 	return err == nil && len(have.Steps) == len(valued.Steps)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -36,7 +37,7 @@ func New(r *route.Router, t *tasks.Tasks, q *quality.Quality, tracker *directory
 }
 
 // Claim validates a holder's identity for a step command, and notes that the agent is alive.
-func (s *Service) Claim(ctx context.Context, id, agent string, epoch uint64) (ledger.Claim, error) {
+func (s *Service) Claim(ctx context.Context, id, agent string, epoch uint64) (task.Claim, error) {
 	tid, err := s.tasks.ValidateClaim(id, agent, epoch)
 	if err == nil {
 		err = s.RequireFormat(ctx, ledger.Format3, "steps")
@@ -44,7 +45,7 @@ func (s *Service) Claim(ctx context.Context, id, agent string, epoch uint64) (le
 	if err == nil {
 		s.tracker.Seen(agent)
 	}
-	return ledger.Claim{ID: tid, Agent: agent, Epoch: epoch, Node: s.ID.NodeID}, err
+	return task.Claim{ID: tid, Agent: agent, Epoch: epoch, Node: s.ID.NodeID}, err
 }
 
 // commit applies a step command to a task.
@@ -87,7 +88,7 @@ func (s *Service) Suspend(ctx context.Context, id string, r api.SuspendRequest) 
 	if err := checkNames(r.Names); err != nil {
 		return api.SettleVerdict{}, err
 	}
-	return s.endLease(ctx, claim, &ledger.Suspend{Claim: claim, Names: r.Names, Need: uint32(max(r.Need, min(len(r.Names), 1)))})
+	return s.endLease(ctx, claim, &task.Suspend{Claim: claim, Names: r.Names, Need: uint32(max(r.Need, min(len(r.Names), 1)))})
 }
 
 // Continue ends a lease, and starts the task again with a new input and without steps.
@@ -106,11 +107,11 @@ func (s *Service) Continue(ctx context.Context, id string, r api.ContinueRequest
 	if err != nil {
 		return api.SettleVerdict{}, err
 	}
-	return s.endLease(ctx, claim, &ledger.Continue{Claim: claim, Input: r.Input, Notes: notes})
+	return s.endLease(ctx, claim, &task.Continue{Claim: claim, Input: r.Input, Notes: notes})
 }
 
 // endLease commits a Suspend or a Continue.
-func (s *Service) endLease(ctx context.Context, claim ledger.Claim, c ledger.Command) (api.SettleVerdict, error) {
+func (s *Service) endLease(ctx context.Context, claim task.Claim, c ledger.Command) (api.SettleVerdict, error) {
 	o, err := s.commit(ctx, claim.ID, c)
 	if o.Code == ledger.InProgress {
 		err = problem.StepUnreached.Errorf("%s", o.Detail)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
 	"github.com/quorate/quorate/node/internal/ops"
@@ -51,7 +52,7 @@ func (s *Service) Signal(ctx context.Context, id string, r api.SignalRequest) (a
 	if r.Key == "" { // the router may repeat the command
 		key = "r" + strconv.FormatUint(s.Random(), 36)
 	}
-	o, err := s.commit(ctx, tid, &ledger.Signal{ID: tid, Name: r.Name, Key: key, By: r.By, Value: r.Value})
+	o, err := s.commit(ctx, tid, &task.Signal{ID: tid, Name: r.Name, Key: key, By: r.By, Value: r.Value})
 	switch {
 	case o.Code == ledger.IsQuestion:
 		return s.answer(ctx, tid, &r)
@@ -118,7 +119,7 @@ func (s *Service) answer(ctx context.Context, id ledger.TaskID, r *api.SignalReq
 	if err := s.tasks.NoteMessage(ctx, id, r.Value); err != nil {
 		return api.Step{}, err
 	}
-	if _, err = s.commit(ctx, id, &ledger.AnswerStep{ID: id, Name: r.Name, First: found.First[0], By: r.By, Value: r.Value}); err != nil {
+	if _, err = s.commit(ctx, id, &task.AnswerStep{ID: id, Name: r.Name, First: found.First[0], By: r.By, Value: r.Value}); err != nil {
 		return api.Step{}, err
 	}
 	return s.delivered(ctx, id, r.Name, r), nil
@@ -136,7 +137,7 @@ func (s *Service) Readdress(ctx context.Context, id string, r api.ReaddressReque
 	if err := s.RequireFormat(ctx, ledger.Format4, "readdressing a question"); err != nil {
 		return api.Step{}, err
 	}
-	if _, err := s.commit(ctx, tid, &ledger.Readdress{ID: tid, Name: r.Name, To: r.To, By: ops.Actor(ctx, "")}); err != nil {
+	if _, err := s.commit(ctx, tid, &task.Readdress{ID: tid, Name: r.Name, To: r.To, By: ops.Actor(ctx, "")}); err != nil {
 		return api.Step{}, err
 	}
 	found, err := s.read(ctx, readRequest{ID: tid, Names: []string{r.Name}})

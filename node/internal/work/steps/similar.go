@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 )
@@ -33,7 +34,7 @@ func (s *Service) SimilarEffects(ctx context.Context, t *api.Task) []api.Similar
 		if err != nil || x.TaskID == t.TaskID || x.Action != t.Action || x.Target != t.Target || x.CreatedAt.After(t.CreatedAt) {
 			continue
 		}
-		similar := api.SimilarEffect{TaskID: x.TaskID, State: x.State, Step: ledger.OriginalName(row.Name), SameInput: text.Same(x.Input, t.Input)}
+		similar := api.SimilarEffect{TaskID: x.TaskID, State: x.State, Step: task.OriginalName(row.Name), SameInput: text.Same(x.Input, t.Input)}
 		if len(x.Input) <= maxSimilarInput {
 			similar.Input = x.Input
 		}

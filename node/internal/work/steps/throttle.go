@@ -1,9 +1,5 @@
 package steps
 
-// A save can meet a limit that only waiting lifts. Older SDKs then do harm: they save a rejected model call as a step's
-// permanent error, and they repeat a request for children while occupying the slot that those children need. In both
-// cases the node releases the task and responds stale_lease, on which every worker abandons its attempt.
-
 import (
 	"context"
 	"net/http"
@@ -11,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -25,7 +22,7 @@ const (
 )
 
 // throttled reports whether c saves an error that a budget or rate limit has probably caused.
-func (s *Service) throttled(c *ledger.SaveSteps, asked []api.StepRequest) bool {
+func (s *Service) throttled(c *task.SaveSteps, asked []api.StepRequest) bool {
 	deferrable := func(r api.StepRequest) bool {
 		backoff := r.DueAt != nil || r.DueInSeconds != nil
 		return r.Error != "" && !r.Permanent && !backoff
@@ -48,7 +45,7 @@ func repeatable(t *api.Task) bool {
 
 // deferTask saves the values of a throttled request, and releases its task until the limit resets. It returns the
 // holder's error, never nil.
-func (s *Service) deferTask(ctx context.Context, c *ledger.SaveSteps) error {
+func (s *Service) deferTask(ctx context.Context, c *task.SaveSteps) error {
 	limit := s.holds.ThrottleOf(c.ID, c.Epoch)
 	if limit == nil { // the lease has ended meanwhile
 		return problem.Stale(c.ID, c.Epoch)
@@ -63,13 +60,13 @@ func (s *Service) deferTask(ctx context.Context, c *ledger.SaveSteps) error {
 }
 
 // keepValues removes all steps but the successful values from c.
-func keepValues(c *ledger.SaveSteps) {
-	c.Steps = slices.DeleteFunc(c.Steps, func(n ledger.NewStep) bool { return n.Kind != ledger.StepValue || n.Error != "" })
+func keepValues(c *task.SaveSteps) {
+	c.Steps = slices.DeleteFunc(c.Steps, func(n task.NewStep) bool { return n.Kind != task.StepValue || n.Error != "" })
 }
 
 // commitOrYield is commitWithChildren with the quota's reserve for children; see [quota.Parent]. If that is full too, it
 // releases the task.
-func (s *Service) commitOrYield(ctx context.Context, c *ledger.SaveSteps, asked *api.StepsRequest) (ledger.Outcome, error) {
+func (s *Service) commitOrYield(ctx context.Context, c *task.SaveSteps, asked *api.StepsRequest) (ledger.Outcome, error) {
 	if !s.tasks.Quotas.InUse() {
 		return s.commitWithChildren(ctx, c, asked)
 	}
@@ -110,9 +107,9 @@ func (s *Service) commitOrYield(ctx context.Context, c *ledger.SaveSteps, asked 
 }
 
 // releaseFor ends a lease without using an attempt, and returns the holder's error.
-func (s *Service) releaseFor(ctx context.Context, c ledger.Claim, millis int64, reason string) error {
-	end := &ledger.EndAttempt{Observed: ledger.ObservedRelease, DelayMillis: max(millis, 1), Throttled: true,
-		Fail: ledger.Fail{ID: c.ID, Agent: c.Agent, Epoch: c.Epoch, Node: c.Node, Retryable: true, Error: spec.Abbreviate(reason, maxErrorBytes)}}
+func (s *Service) releaseFor(ctx context.Context, c task.Claim, millis int64, reason string) error {
+	end := &task.EndAttempt{Observed: task.ObservedRelease, DelayMillis: max(millis, 1), Throttled: true,
+		Fail: task.Fail{ID: c.ID, Agent: c.Agent, Epoch: c.Epoch, Node: c.Node, Retryable: true, Error: spec.Abbreviate(reason, maxErrorBytes)}}
 	if _, err := s.commit(ctx, c.ID, end); err != nil {
 		return err
 	}

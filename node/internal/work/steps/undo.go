@@ -8,16 +8,17 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
-func isUndo(n ledger.NewStep) bool { return n.Kind == ledger.StepUndo }
+func isUndo(n task.NewStep) bool { return n.Kind == task.StepUndo }
 
 // undoBefore returns the step that precedes steps[i] if it is the undo of that call, and otherwise nil.
-func undoBefore(steps []ledger.NewStep, i int) *ledger.NewStep {
+func undoBefore(steps []task.NewStep, i int) *task.NewStep {
 	if i == 0 || !isUndo(steps[i-1]) {
 		return nil
 	}
@@ -29,7 +30,7 @@ func undoBefore(steps []ledger.NewStep, i int) *ledger.NewStep {
 }
 
 // admitUndos applies the cluster's policy to the tasks of the undo steps of c, and stores each in its step.
-func (s *Service) admitUndos(ctx context.Context, c *ledger.SaveSteps, asked []api.StepRequest) error {
+func (s *Service) admitUndos(ctx context.Context, c *task.SaveSteps, asked []api.StepRequest) error {
 	if !slices.ContainsFunc(c.Steps, isUndo) {
 		return nil
 	}
@@ -122,11 +123,11 @@ func (s *Service) advanceKeys(ctx context.Context, rounds keyRounds, specs []api
 // lostUndoneEffects counts the earlier effects of a call that were undone, and that their own shards have since lost.
 // Their keys look unused, but the target knows them: under such a key, a verifier would find the undone effect and
 // report the new one as done.
-func (a *adoption) lostUndoneEffects(ctx context.Context, n *ledger.NewStep, keyed bool) (int, error) {
+func (a *adoption) lostUndoneEffects(ctx context.Context, n *task.NewStep, keyed bool) (int, error) {
 	lost := map[ledger.TaskID]bool{}
 	for _, p := range a.pools {
 		for _, c := range p.byRequest[string(n.Request[:])] {
-			samePlace := ledger.OriginalName(c.Name) == n.Name && bytes.Equal(c.parentPath, a.self.Path)
+			samePlace := task.OriginalName(c.Name) == n.Name && bytes.Equal(c.parentPath, a.self.Path)
 			sameKey := keyed || samePlace
 			if !c.Effect || !c.Undone || !sameKey {
 				continue

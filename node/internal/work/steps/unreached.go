@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -18,7 +19,7 @@ import (
 // This file finds a task's unreached children and the effects below them. It reads only the steps themselves, so it
 // also finds the effects that an older release has created.
 
-// childRow describes a child step; see [ledger.Step].
+// childRow describes a child step; see [task.Step].
 type childRow struct {
 	Name        string        `json:"name"`
 	ID          ledger.TaskID `json:"id"`
@@ -36,10 +37,10 @@ type childRow struct {
 	Undone      bool          `json:"undone,omitempty"`
 }
 
-func childRowOf(s *ledger.Step) childRow {
+func childRowOf(s *task.Step) childRow {
 	request := s.Request()
-	return childRow{s.Name, s.Child, request[:], s.State == ledger.StepDone, s.Effect, s.Unreached, s.Rewound, s.Detached, s.UnreachedAt(),
-		s.State == ledger.StepOpen, s.First, s.Resume, s.Restart, s.Undone}
+	return childRow{s.Name, s.Child, request[:], s.State == task.StepDone, s.Effect, s.Unreached, s.Rewound, s.Detached, s.UnreachedAt(),
+		s.State == task.StepOpen, s.First, s.Resume, s.Restart, s.Undone}
 }
 
 // childrenOf returns all child steps of a task, including the retired ones, and its place in its tree.
@@ -82,7 +83,7 @@ type pool struct {
 	branchOf  map[ledger.TaskID]ledger.TaskID // of every task in the pool
 	rewound   map[ledger.TaskID]bool          // by branch
 	detached  map[ledger.TaskID]bool          // by branch
-	resume    map[ledger.TaskID]bool          // the tasks that a call retries if they have failed; see ledger.Step.Resume
+	resume    map[ledger.TaskID]bool          // the tasks that a call retries if they have failed; see task.Step.Resume
 	restart   map[ledger.TaskID]bool          // by branch
 	resumable map[string]*candidate           // the owner's latest child that a call of this name retries, unless it is an effect
 	evicted   ledger.TaskID                   // a task whose effects are no longer known
@@ -235,7 +236,7 @@ func innermost(name string) string {
 }
 
 // family identifies the map or loop that a candidate belongs to.
-func (c *candidate) family() string { return familyOf(c.parent, ledger.OriginalName(c.Name)) }
+func (c *candidate) family() string { return familyOf(c.parent, task.OriginalName(c.Name)) }
 
 func familyOf(task ledger.TaskID, name string) string {
 	return task.String() + withoutPositions(name)
@@ -245,12 +246,12 @@ func familyOf(task ledger.TaskID, name string) string {
 func (p *pool) add(parent *candidate, rows []childRow, at *readResponse) (next []*candidate, err error) {
 	repeated := map[string]bool{} // first uses of a name
 	for _, row := range rows {
-		if name := ledger.OriginalName(row.Name); strings.Contains(name, "~2") {
+		if name := task.OriginalName(row.Name); strings.Contains(name, "~2") {
 			repeated[strings.ReplaceAll(name, "~2", "")] = true
 		}
 	}
 	for _, row := range rows {
-		name, direct := ledger.OriginalName(row.Name), parent.ID == p.owner
+		name, direct := task.OriginalName(row.Name), parent.ID == p.owner
 		if direct && !row.Unreached || row.ID == p.owner {
 			continue
 		}
@@ -299,7 +300,7 @@ type claim struct {
 
 // claimOn returns the claim on a candidate and its stored form, which is empty if there is none.
 func (s *Service) claimOn(ctx context.Context, p *pool, id ledger.TaskID) (c claim, stored []byte, err error) {
-	r, err := s.read(ctx, readRequest{ID: p.owner, Names: []string{ledger.ClaimName(id)}})
+	r, err := s.read(ctx, readRequest{ID: p.owner, Names: []string{task.ClaimName(id)}})
 	if err != nil || len(r.Steps) == 0 || len(r.Steps[0].Value) == 0 {
 		return c, nil, err
 	}

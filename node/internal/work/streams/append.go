@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -53,7 +54,7 @@ func (s *Service) appendHere(ctx context.Context, q appendRequest) (api.LogKept,
 	if err != nil {
 		return api.LogKept{}, err
 	}
-	if len(page.Steps) > 0 && page.Steps[0].State != ledger.StepOpen { // the value has overtaken its last tokens
+	if len(page.Steps) > 0 && page.Steps[0].State != task.StepOpen { // the value has overtaken its last tokens
 		return api.LogKept{Next: int64(max(p.Offset, 0) + len(p.Text))}, nil
 	}
 	t, _ := s.buffers.text(q.ID, p.Step)
@@ -79,15 +80,15 @@ func (s *Service) appendHere(ctx context.Context, q appendRequest) (api.LogKept,
 }
 
 // checkHolder validates the lease, and returns the piece's step if it exists.
-func (s *Service) checkHolder(q *appendRequest) (ledger.StepPage, error) {
+func (s *Service) checkHolder(q *appendRequest) (task.StepPage, error) {
 	table, holds, leads := s.LeaseTable(q.ID.Shard()), false, false
 	if table != nil {
 		holds, leads = table.MayHold(q.ID, q.Agent, q.Piece.Of.Epoch)
 	}
 	if !leads {
-		return ledger.StepPage{}, problem.ErrNotLeader
+		return task.StepPage{}, problem.ErrNotLeader
 	}
-	page, err := s.steps(ledger.StepQuery{ID: q.ID, Names: []string{q.Piece.Step}})
+	page, err := s.steps(task.StepQuery{ID: q.ID, Names: []string{q.Piece.Step}})
 	if err == nil && (!holds || page.State.Terminal() || page.Need > 0) {
 		err = problem.Stale(q.ID, q.Piece.Of.Epoch)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-var task = ledger.TaskID{1}
+var testTask = ledger.TaskID{1}
 
 // reader applies events as a client does, and keeps only the last event's ID.
 type reader struct {
@@ -26,7 +26,7 @@ type reader struct {
 
 // read receives at most limit events that follow the reader's ID, and returns how many there were.
 func (r *reader) read(v view, limit int) int {
-	c, ok := parseCursor(task, r.id)
+	c, ok := parseCursor(testTask, r.id)
 	if !ok {
 		r.t.Fatalf("cannot parse %q", r.id)
 	}
@@ -81,14 +81,14 @@ func TestReaderSurvivesAnyFault(t *testing.T) {
 			case x < 4:
 				runs[name] = append(runs[name], "")
 			case x < 8:
-				replicas[rng.IntN(2)].forget(task)
+				replicas[rng.IntN(2)].forget(testTask)
 			default:
 				runs[name][n] += strings.Repeat([]string{"x", "é", "\n\n", "🙂", "語"}[rng.IntN(5)], 1+rng.IntN(20)/19*7000)
-				if _, err := replicas[rng.IntN(2)].add(task, &piece{Step: name, Of: run{1, n}, Text: []byte(runs[name][n])}, true); err != nil {
+				if _, err := replicas[rng.IntN(2)].add(testTask, &piece{Step: name, Of: run{1, n}, Text: []byte(runs[name][n])}, true); err != nil {
 					t.Fatal(err)
 				}
 			}
-			v := view{steps: done, seq: uint64(len(done)), texts: replicas[rng.IntN(2)].texts(task)}
+			v := view{steps: done, seq: uint64(len(done)), texts: replicas[rng.IntN(2)].texts(testTask)}
 			for i := range v.texts {
 				v.texts[i].finished = finished[v.texts[i].step]
 			}
@@ -173,11 +173,11 @@ func TestBuffersAreBounded(t *testing.T) {
 		t.Errorf("an evicted text continues at %d", next)
 	}
 	for i := range 1000 {
-		if _, err := b.add(task, &piece{Step: fmt.Sprint(i), Of: run{Epoch: uint64(i)}}, true); err != nil {
+		if _, err := b.add(testTask, &piece{Step: fmt.Sprint(i), Of: run{Epoch: uint64(i)}}, true); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if n := len(b.texts(task)); n != api.MaxOpenStreams+maxKept {
+	if n := len(b.texts(testTask)); n != api.MaxOpenStreams+maxKept {
 		t.Errorf("a task has %d texts", n)
 	}
 	now = now.Add(bufferAge)
@@ -189,14 +189,14 @@ func TestBuffersAreBounded(t *testing.T) {
 func TestForwardedTwice(t *testing.T) {
 	b := newBuffers(0, time.Now)
 	for i, nonce := range []uint64{7, 7, 8} {
-		if next, err := b.add(task, &piece{Step: "a", Offset: atEnd, Nonce: nonce, Text: []byte("x")}, true); err != nil || next != max(i, 1) {
+		if next, err := b.add(testTask, &piece{Step: "a", Offset: atEnd, Nonce: nonce, Text: []byte("x")}, true); err != nil || next != max(i, 1) {
 			t.Errorf("request %d: next %d, %v", i, next, err)
 		}
 	}
 }
 
 func FuzzCursor(f *testing.F) {
-	c, _ := parseCursor(task, "")
+	c, _ := parseCursor(testTask, "")
 	c.set(mark{key: 1, run: run{2, 3}, len: 4, sum: 5})
 	f.Add([]byte(nil))
 	f.Add([]byte("\x01\x00\x00" + strings.Repeat("k", 12) + "\x01\x00\x02"))
@@ -204,8 +204,8 @@ func FuzzCursor(f *testing.F) {
 		if _, ok := parseCursor(ledger.TaskID{2}, c.String()); ok {
 			t.Fatal("another task accepts the cursor")
 		}
-		got, ok := parseCursor(task, sealCursor(append([]byte{cursorPlain, byte(c.task >> 24), byte(c.task >> 16), byte(c.task >> 8), byte(c.task)}, body...)))
-		if again, valid := parseCursor(task, got.String()); ok && (!valid || again.String() != got.String()) {
+		got, ok := parseCursor(testTask, sealCursor(append([]byte{cursorPlain, byte(c.task >> 24), byte(c.task >> 16), byte(c.task >> 8), byte(c.task)}, body...)))
+		if again, valid := parseCursor(testTask, got.String()); ok && (!valid || again.String() != got.String()) {
 			t.Fatalf("%+v became %+v", got, again)
 		}
 	})

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	payload "github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -13,12 +14,12 @@ import (
 )
 
 // steps reads a task's steps from the local replica.
-func (s *Service) steps(q ledger.StepQuery) (page ledger.StepPage, err error) {
+func (s *Service) steps(q task.StepQuery) (page task.StepPage, err error) {
 	m := s.TaskShard(q.ID.Shard())
 	if m == nil {
 		return page, problem.ErrNotLeader
 	}
-	if m.View(func(t *ledger.Tasks) { page, err = t.Steps(q) }); err != nil {
+	if m.View(func(t *task.Tasks) { page, err = t.Steps(q) }); err != nil {
 		return page, problem.Internal(err)
 	} else if page.State == 0 {
 		return page, problem.NoTask(q.ID.String())
@@ -34,11 +35,11 @@ func (s *Service) settled(id ledger.TaskID, seq uint32) ([]text, error) {
 		if t.finished || t.checked > uint64(seq) {
 			continue
 		}
-		page, err := s.steps(ledger.StepQuery{ID: id, Names: []string{t.step}})
+		page, err := s.steps(task.StepQuery{ID: id, Names: []string{t.step}})
 		if err != nil {
 			return nil, err
 		}
-		t.checked, t.finished = uint64(page.Seq)+1, len(page.Steps) > 0 && page.Steps[0].State != ledger.StepOpen
+		t.checked, t.finished = uint64(page.Seq)+1, len(page.Steps) > 0 && page.Steps[0].State != task.StepOpen
 		s.buffers.settle(t, t.finished && page.Steps[0].Streamed)
 	}
 	return texts, nil
@@ -56,7 +57,7 @@ type readResponse struct {
 // read computes the next events from the local replica. If current is true, the replica has just caught up with
 // its leader.
 func (s *Service) read(id ledger.TaskID, c cursor, current bool) (r readResponse, err error) {
-	page, err := s.steps(ledger.StepQuery{ID: id, After: uint32(min(c.seq, math.MaxUint32))})
+	page, err := s.steps(task.StepQuery{ID: id, After: uint32(min(c.seq, math.MaxUint32))})
 	if err != nil {
 		return r, err
 	}
@@ -65,8 +66,8 @@ func (s *Service) read(id ledger.TaskID, c cursor, current bool) (r readResponse
 		return s.read(id, c, current)
 	}
 	v, err := s.view(id, &page, current)
-	if errors.Is(err, ledger.ErrPayloadGone) { // a step was erased or deleted meanwhile, unless its value is lost
-		if now, e := s.steps(ledger.StepQuery{ID: id, After: math.MaxUint32}); e != nil || now.StepSummary != page.StepSummary {
+	if errors.Is(err, task.ErrPayloadGone) { // a step was erased or deleted meanwhile, unless its value is lost
+		if now, e := s.steps(task.StepQuery{ID: id, After: math.MaxUint32}); e != nil || now.StepSummary != page.StepSummary {
 			return readResponse{Next: c.String(), More: true, Fleet: page.Fleet}, e
 		}
 	}
@@ -82,7 +83,7 @@ func (s *Service) read(id ledger.TaskID, c cursor, current bool) (r readResponse
 }
 
 // view completes a page of steps with the task's texts and its end.
-func (s *Service) view(id ledger.TaskID, page *ledger.StepPage, current bool) (v view, err error) {
+func (s *Service) view(id ledger.TaskID, page *task.StepPage, current bool) (v view, err error) {
 	v = view{more: page.Next < page.Seq, seq: uint64(page.Seq), rewinds: uint64(page.Rewinds)}
 	for i := range page.Steps {
 		if err := page.Steps[i].Load(); err != nil {

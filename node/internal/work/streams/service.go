@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/work/tasks"
@@ -48,7 +49,7 @@ func (s *Service) Run() {
 func (s *Service) Forget(id ledger.TaskID) { s.buffers.forget(id) }
 
 // TasksChanged handles the events of a local replica.
-func (s *Service) TasksChanged(_ uint32, events []ledger.Event) {
+func (s *Service) TasksChanged(_ uint32, events []task.Event) {
 	for i := range events {
 		if e := &events[i]; e.From.Terminal() && !e.State.Terminal() { // a retry may have deleted the texts' steps
 			s.buffers.forget(e.ID)

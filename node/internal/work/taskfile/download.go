@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -62,7 +63,7 @@ type parts struct {
 
 func (p *parts) ReadAt(b []byte, offset int64) (n int, _ error) {
 	for n < len(b) && p.err == nil {
-		index, within := int(offset/ledger.FilePartBytes), int(offset%ledger.FilePartBytes)
+		index, within := int(offset/task.FilePartBytes), int(offset%task.FilePartBytes)
 		if p.data == nil || p.request.Part != index {
 			p.request.Part = index
 			p.data, p.err = p.fetch()

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
@@ -34,7 +35,7 @@ type downloadQuery struct {
 }
 
 // TransferBytes is the approximate memory that one upload or download holds.
-const TransferBytes = 2 * ledger.FilePartBytes
+const TransferBytes = 2 * task.FilePartBytes
 
 // Service implements the operations on files.
 type Service struct {
@@ -95,24 +96,24 @@ func (s *Service) readHere(ctx context.Context, q readRequest) (readResponse, er
 }
 
 func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err error) {
-	var page ledger.StepPage
-	m.View(func(t *ledger.Tasks) { page, err = t.Steps(ledger.StepQuery{ID: q.ID, Names: []string{q.Name}}) })
+	var page task.StepPage
+	m.View(func(t *task.Tasks) { page, err = t.Steps(task.StepQuery{ID: q.ID, Names: []string{q.Name}}) })
 	switch {
 	case err != nil:
 		return r, problem.Internal(err)
 	case page.State == 0:
 		return r, problem.NoTask(q.ID.String())
-	case len(page.Steps) == 0 || page.Steps[0].Kind != ledger.StepFile:
+	case len(page.Steps) == 0 || page.Steps[0].Kind != task.StepFile:
 		return r, nil
 	}
 	step := &page.Steps[0]
-	if page.Erased || step.State != ledger.StepDone {
+	if page.Erased || step.State != task.StepDone {
 		return readResponse{Erased: page.Erased, Upload: step.Upload(), Stored: step.FileBytes()}, nil
 	}
 	if r.Seq, err = step.Seq, json.Unmarshal(step.Value, &r.File); err == nil && q.Seq == step.Seq && q.Part >= 0 && q.Part < step.Parts() {
 		r.Data, err = step.Part(q.Part)
 	}
-	if err != nil && !errors.Is(err, ledger.ErrPayloadGone) {
+	if err != nil && !errors.Is(err, task.ErrPayloadGone) {
 		return r, problem.Internal(err)
 	}
 	return r, nil

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -54,7 +55,7 @@ func (s *Service) Put(ctx context.Context, in Upload) (api.File, error) {
 	}
 	s.tracker.Seen(in.AgentID)
 	// The upload replaces an incomplete one. The random half tells concurrent uploads apart.
-	part := ledger.FilePart{Claim: ledger.Claim{ID: id, Agent: in.AgentID, Epoch: in.Epoch, Node: s.ID.NodeID}, Name: in.Name,
+	part := task.FilePart{Claim: task.Claim{ID: id, Agent: in.AgentID, Epoch: in.Epoch, Node: s.ID.NodeID}, Name: in.Name,
 		Upload: (have.Upload>>32+1)<<32 | s.Random()>>32}
 	f, replayed, err := s.store(ctx, &in, &part, have.Stored)
 	if err != nil {
@@ -99,9 +100,9 @@ func tooLarge(name string) *api.Error {
 
 // store commits the content part by part, and leaves the index of the last attempted one in part. The first part
 // frees the given bytes of an earlier upload. If replayed is true, the last part was not needed.
-func (s *Service) store(ctx context.Context, in *Upload, part *ledger.FilePart, freed int64) (f api.File, replayed bool, _ error) {
+func (s *Service) store(ctx context.Context, in *Upload, part *task.FilePart, freed int64) (f api.File, replayed bool, _ error) {
 	f = api.File{TaskID: part.ID.String(), Name: in.Name, ContentType: in.ContentType}
-	sum, size := sha256.New(), int64(ledger.FilePartBytes)
+	sum, size := sha256.New(), int64(task.FilePartBytes)
 	if in.Size >= 0 {
 		size = min(size, in.Size+1)
 	}
@@ -151,7 +152,7 @@ func fill(buf []byte, r io.Reader) (n int, ended bool, _ error) {
 	return n, false, nil
 }
 
-func refused(o ledger.Outcome, c *ledger.FilePart) *api.Error {
+func refused(o ledger.Outcome, c *task.FilePart) *api.Error {
 	if o.Code == ledger.InProgress {
 		return problem.UploadReplaced.Errorf("another upload of file %.80q has replaced this one", c.Name)
 	}
@@ -160,7 +161,7 @@ func refused(o ledger.Outcome, c *ledger.FilePart) *api.Error {
 
 // discard deletes the parts of an upload that has failed. If that fails too, they stay until the next upload of the
 // file, or until the task is deleted.
-func (s *Service) discard(ctx context.Context, part ledger.FilePart) {
+func (s *Service) discard(ctx context.Context, part task.FilePart) {
 	if part.Index == 0 {
 		return
 	}

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -61,7 +63,7 @@ func holderOf(ctx context.Context, t *ops.Table, a *api.ActionRequest) (string, 
 
 // checkLinks checks the tasks that a new task names as dependencies or as its parent. A shard sees only
 // its own tasks, so each is read from its own shard. A parent need not exist.
-func (n *Tasks) checkLinks(ctx context.Context, s *ledger.Spec) *api.Error {
+func (n *Tasks) checkLinks(ctx context.Context, s *task.Spec) *api.Error {
 	for _, id := range s.After {
 		t, err := n.readStored(ctx, id)
 		if e := problem.FromOrNil(err); e != nil && e.Code != "task_not_found" {
@@ -158,7 +160,7 @@ func VisibleOrHeld(ctx context.Context, t *ops.Table, in *ops.Wait) error {
 // visibleRetentions returns the default retention and that of the fleets that the caller may access.
 func (n *Tasks) visibleRetentions(ctx context.Context) (api.RetentionPage, error) {
 	c := api.CallerOf(ctx)
-	hidden := func(fleet string) bool { return fleet != ledger.EveryFleet && !c.Sees(fleet) }
+	hidden := func(fleet string) bool { return fleet != control.EveryFleet && !c.Sees(fleet) }
 	page, err := n.Retentions(ctx)
 	page.Retentions = slices.DeleteFunc(page.Retentions, func(r api.Retention) bool { return hidden(r.FleetID) })
 	page.Records = slices.DeleteFunc(page.Records, func(r api.RecordRetention) bool { return hidden(r.FleetID) })

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -19,11 +20,29 @@ import (
 func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.ActionVerdict, error) {
 	mayWait := len(list) == 1
 	verdicts, err := n.declareOnce(ctx, list, mayWait)
-	errorOf := func(v *api.ActionVerdict) *api.Error { return v.Error }
-	readmitMoved(ctx, n, list, verdicts, errorOf, func(moved []api.ActionRequest, _ []int) ([]api.ActionVerdict, error) {
-		return n.declareOnce(ctx, moved, mayWait)
-	})
+	n.Reroute(ctx, func() bool { return n.redeclareMoved(ctx, list, verdicts, mayWait) })
 	return verdicts, err
+}
+
+// redeclareMoved replaces the verdicts of the actions whose keys moved while they were being admitted, and reports
+// whether it replaced any.
+func (n *Tasks) redeclareMoved(ctx context.Context, list []api.ActionRequest, verdicts []api.ActionVerdict, mayWait bool) bool {
+	var moved []api.ActionRequest
+	var indexes []int
+	for i := range verdicts {
+		if problem.IsKeyMoved(verdicts[i].Error) {
+			moved = append(moved, list[i])
+			indexes = append(indexes, i)
+		}
+	}
+	if len(moved) == 0 {
+		return false
+	}
+	again, err := n.declareOnce(ctx, moved, mayWait) // after an error, the client repeats them
+	for k, v := range again {
+		verdicts[indexes[k]] = v
+	}
+	return err == nil
 }
 
 func (n *Tasks) declareOnce(ctx context.Context, list []api.ActionRequest, mayWait bool) ([]api.ActionVerdict, error) {
@@ -38,9 +57,9 @@ func (n *Tasks) declareOnce(ctx context.Context, list []api.ActionRequest, mayWa
 	b.now = n.LedgerMillis() // the wait can last an election
 	b.keyless = n.anyShard()
 	verdicts := make([]api.ActionVerdict, len(list))
-	var first *ledger.Declare // of list[0], if the ledger has decided it
+	var first *task.Declare // of list[0], if the ledger has decided it
 	verdict := func(i int, c ledger.Command, a route.CommandResult) api.SubmitVerdict {
-		d := c.(*ledger.Declare)
+		d := c.(*task.Declare)
 		if i == 0 {
 			first = d
 		}
@@ -51,7 +70,7 @@ func (n *Tasks) declareOnce(ctx context.Context, list []api.ActionRequest, mayWa
 		operation: "declare_action",
 		size:      len(list),
 		fleet:     func(i int) string { return list[i].FleetID },
-		build:     func(i int) (ledger.Command, *ledger.Ruled, *api.Error) { return n.declareCommand(ctx, &b, &list[i], i) },
+		build:     func(i int) (ledger.Command, *task.Ruled, *api.Error) { return n.declareCommand(ctx, &b, &list[i], i) },
 		verdict:   verdict,
 		commit: func(cmds []ledger.Command, results []api.SubmitVerdict) {
 			n.Decide(ctx, cmds, shardsOf(cmds), func(i int, a route.CommandResult) { results[i] = verdict(i, cmds[i], a) })
@@ -73,7 +92,7 @@ func refusedAction(e *api.Error) api.ActionVerdict {
 }
 
 // declareCommand validates the fields that only an action has, and then calls checkedCommand.
-func (n *Tasks) declareCommand(ctx context.Context, b *builder, a *api.ActionRequest, i int) (ledger.Command, *ledger.Ruled, *api.Error) {
+func (n *Tasks) declareCommand(ctx context.Context, b *builder, a *api.ActionRequest, i int) (ledger.Command, *task.Ruled, *api.Error) {
 	switch {
 	case a.AgentID == "":
 		return nil, nil, problem.AgentIDMissing("agent_id is required: it identifies the agent that performs the action")
@@ -87,7 +106,7 @@ func (n *Tasks) declareCommand(ctx context.Context, b *builder, a *api.ActionReq
 	if e := spec.CheckNames("agent_id", a.AgentID); e != nil {
 		return nil, nil, e
 	}
-	c, ruled, err := n.checkedCommand(ctx, b, new(ledger.Submit), &a.TaskSpec, i, a)
+	c, ruled, err := n.checkedCommand(ctx, b, new(task.Submit), &a.TaskSpec, i, a)
 	if c != nil {
 		n.tracker.Seen(a.AgentID)
 	}
@@ -95,7 +114,7 @@ func (n *Tasks) declareCommand(ctx context.Context, b *builder, a *api.ActionReq
 }
 
 // actionVerdict converts the ledger's outcome for an intent into the agent's verdict.
-func (n *Tasks) actionVerdict(ctx context.Context, c *ledger.Declare, a route.CommandResult) api.ActionVerdict {
+func (n *Tasks) actionVerdict(ctx context.Context, c *task.Declare, a route.CommandResult) api.ActionVerdict {
 	if o := a.Outcome; a.Err == nil && o.Code == ledger.OK && o.State == ledger.StateRunning && !o.Replayed && o.ID != c.ID {
 		a.Outcome, a.Err = n.resumed(ctx, c, o)
 	}
@@ -136,6 +155,9 @@ func (n *Tasks) actionVerdict(ctx context.Context, c *ledger.Declare, a route.Co
 		}
 	case ledger.StateCompleted:
 		t, err := n.readStored(ctx, o.ID)
+		if err == nil {
+			err = n.NoteOutcomeRead(ctx, t)
+		}
 		if err != nil {
 			return refuse(api.DecisionRefused, problem.From(err))
 		}
@@ -156,7 +178,7 @@ func (n *Tasks) actionVerdict(ctx context.Context, c *ledger.Declare, a route.Co
 
 // awaitAction repeats the declaration each time the task changes state, until the verdict is
 // neither "wait" nor "in progress" or the timeout expires.
-func (n *Tasks) awaitAction(ctx context.Context, c *ledger.Declare, v api.ActionVerdict, seconds float64) api.ActionVerdict {
+func (n *Tasks) awaitAction(ctx context.Context, c *task.Declare, v api.ActionVerdict, seconds float64) api.ActionVerdict {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(seconds*float64(time.Second)))
 	defer cancel()
 	for v.Decision == api.DecisionWait || v.Decision == api.DecisionInProgress {

@@ -3,14 +3,20 @@ package tasks
 import (
 	"context"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
+type previewKey struct{}
+
+// isPreview reports whether a request only predicts a decision, and may therefore read a replica that lags.
+func isPreview(ctx context.Context) bool { return ctx.Value(previewKey{}) != nil }
+
 // ApprovalsFor returns the number of approvals that [Tasks.Declare] would require of a new action, or the error with
 // which it would refuse the action. It stores and records nothing, and its result permits nothing.
 func (n *Tasks) ApprovalsFor(ctx context.Context, a *api.ActionRequest) (int, *api.Error) {
+	ctx = context.WithValue(ctx, previewKey{}, true)
 	b, err := n.newBuilder(ctx, 1, "actions")
 	if err == nil {
 		err = n.FreshControl(ctx)
@@ -24,5 +30,5 @@ func (n *Tasks) ApprovalsFor(ctx context.Context, a *api.ActionRequest) (int, *a
 	if refusal != nil {
 		return 0, refusal
 	}
-	return int(c.(*ledger.Declare).Terms.Approvers), nil
+	return int(c.(*task.Declare).Terms.Approvers), nil
 }

@@ -1,20 +1,10 @@
 package tasks
 
-// Clients, schedules, agents that declare an action and steps that create a child all create tasks. A check that one
-// of them skipped would be a way around it, so they all call admit, and differ only in the fields of an admission.
-//
-// Invariants:
-//   - Checks, rules and quotas apply only to new requests. A request that they reject is still replayed if its
-//     idempotency key belongs to an equivalent stored task.
-//   - A rule's decision is in the audit log before its task is proposed. None is recorded for a request that a
-//     quota rejects, or for a repeated one.
-//   - An item that is rejected or replayed has no command, and does not affect the others unless the caller aborts.
-//   - Every share taken from a quota is reported as used, unused or unknown.
-
 import (
 	"context"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/rules"
@@ -28,7 +18,7 @@ type admission struct {
 	size      int
 	fleet     func(i int) string
 	// build validates an item and evaluates the rules; see checkedCommand.
-	build func(i int) (ledger.Command, *ledger.Ruled, *api.Error)
+	build func(i int) (ledger.Command, *task.Ruled, *api.Error)
 	// aborts, if set, reports whether an error of build ends the request before anything is stored.
 	aborts func(i int, c ledger.Command, e *api.Error) bool
 	// verdict interprets the ledger's outcome for an item whose key is in use.
@@ -43,6 +33,7 @@ type admission struct {
 	cmds     []ledger.Command
 	verdicts []api.SubmitVerdict
 	rulings  rules.Rulings
+	refused  map[int]string // the capability of each item that the rules have refused
 }
 
 // admit creates the tasks that pass all checks. It returns one verdict per item, or nil if the caller aborts.
@@ -53,14 +44,40 @@ func (n *Tasks) admit(ctx context.Context, a admission) []api.SubmitVerdict {
 	shares := n.applyQuotas(ctx, &a)
 	defer n.finishBatch(ctx, &a, shares)
 	n.rules.ReplayStored(ctx, &a.rulings, a.replay)
-	n.rules.RecordRulings(ctx, a.rulings, a.reject)
-	a.commit(a.cmds, a.verdicts)
+	if action, ruled := a.keylessAction(); ruled != nil {
+		a.verdicts[0] = n.commitWithRuling(ctx, &a, action, ruled)
+	} else {
+		n.rules.RecordRulings(ctx, a.rulings, a.reject)
+		a.commit(a.cmds, a.verdicts)
+	}
 	if !a.compareFirst {
 		n.replayWithoutSpace(ctx, &a)
 		n.recheckReusedKeys(ctx, &a)
 	}
 	n.Counters.Submitted.Add(float64(a.size))
 	return a.verdicts
+}
+
+// keylessAction returns the request's only item and the rules' decision on it, if it is an action without a key.
+func (a *admission) keylessAction() (*task.Declare, *task.Ruled) {
+	if a.size != 1 {
+		return nil, nil
+	}
+	action, ok := a.cmds[0].(*task.Declare)
+	if !ok || !action.Terms.Self || action.Spec.Key != "" || action.Terms.Approvers > 0 {
+		return nil, nil
+	}
+	return action, a.rulings.Of(0)
+}
+
+// commitWithRuling proposes a keyless action right behind the rules' decision, which saves a round of replication.
+// Only this request's verdict can start the action, and it does so only if the decision is stored.
+func (n *Tasks) commitWithRuling(ctx context.Context, a *admission, action *task.Declare, ruled *task.Ruled) api.SubmitVerdict {
+	results := n.Do(ctx, action.ID.Shard(), []ledger.Command{ruled, action})
+	if e := rules.RecordingError(ruled, results[0]); e != nil {
+		return api.SubmitVerdict{Error: e}
+	}
+	return a.verdict(0, action, results[1])
 }
 
 // replayWithoutSpace looks up the keys of the items that were rejected for lack of disk space or memory, because a
@@ -72,12 +89,12 @@ func (n *Tasks) replayWithoutSpace(ctx context.Context, a *admission) {
 		if c == nil || !route.LacksSpace(e) {
 			continue
 		}
-		if sealed, ok := c.(*ledger.Sealed); ok {
+		if sealed, ok := c.(*task.Sealed); ok {
 			c = sealed.Open()
 		}
 		s, known := spec.DeclaredSpec(c), true
 		if m := n.TaskShard(spec.DeclaredID(c).Shard()); m != nil { // a lookup writes to the log
-			m.View(func(t *ledger.Tasks) { known = t.MayHaveKey(s.Fleet, s.Key) })
+			m.View(func(t *task.Tasks) { known = t.MayHaveKey(s.Fleet, s.Key) })
 		}
 		if known {
 			repeats.Add(i, c, nil, e)
@@ -109,6 +126,16 @@ func (a *admission) validate() bool {
 }
 
 func (a *admission) reject(i int, e *api.Error) {
+	if c := a.cmds[i]; c != nil && (e.Code == "rule_violated" || e.Code == "compliance_refused") {
+		if a.refused == nil {
+			a.refused = map[int]string{}
+		}
+		if sealed, ok := c.(*task.Sealed); ok {
+			c = sealed.Open()
+		}
+		s := spec.DeclaredSpec(c)
+		a.refused[i] = s.Action + ":" + s.Target
+	}
 	a.verdicts[i].Error, a.cmds[i] = e, nil
 }
 

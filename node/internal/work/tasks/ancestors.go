@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -69,7 +70,7 @@ func (a *ancestry) neededUntil(id ledger.TaskID, finished int64) int64 {
 }
 
 // neededByCallers is like neededUntil for the parent of a finished task and for all workflows that share it.
-func (a *ancestry) neededByCallers(t *ledger.Task) int64 {
+func (a *ancestry) neededByCallers(t *task.Task) int64 {
 	until := a.neededUntil(t.Spec.Parent, t.CompletedMillis)
 	for _, id := range t.Steps.AllCallers() {
 		until = max(until, a.neededUntil(id, t.CompletedMillis))
@@ -79,7 +80,7 @@ func (a *ancestry) neededByCallers(t *ledger.Task) int64 {
 
 // mayUndo reports whether an unfinished workflow can still run a completed task's undo steps, which read its step values,
 // or shares the task.
-func (a *ancestry) mayUndo(t ledger.Task) bool {
+func (a *ancestry) mayUndo(t task.Task) bool {
 	callers := t.Steps.Callers()
 	if t.Steps.Undos > 0 {
 		callers = append(callers, t.Spec.Parent)
@@ -139,6 +140,7 @@ func (n *Tasks) readAncestor(id ledger.TaskID, p *retentionPolicy) (x ancestor, 
 	if err != nil {
 		t, err = n.readStored(n.Ctx, id)
 	}
+	state, _ := ledger.ParseState(t.State) // a node has rendered it
 	switch {
 	case err != nil && problem.From(err).Code == "task_not_found":
 		return x, nil
@@ -149,7 +151,7 @@ func (n *Tasks) readAncestor(id ledger.TaskID, p *retentionPolicy) (x ancestor, 
 		if t.ContinuedAt != nil {
 			x.continued = t.ContinuedAt.UnixMilli()
 		}
-	case t.DeadLetter:
+	case t.DeadLetter, isFailedCopy(state, t.CreatedByStep, t.SubmittedBy):
 		x.neededUntil = t.CompletedAt.UnixMilli() + p.deadLetterExtension(t.FleetID)
 	case t.UndoCause != "", t.Undos > 0, t.State != ledger.StateCompleted.String() && t.State != ledger.StateRolledBack.String():
 		x.neededUntil = t.CompletedAt.UnixMilli()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -58,7 +59,7 @@ func (c *cutoff) guard(id ledger.TaskID, command ledger.Command) ledger.Command 
 	if c.Estimated {
 		return command
 	}
-	return &ledger.IfFinished{ByMillis: c.of(id), Command: command}
+	return &task.IfFinished{ByMillis: c.of(id), Command: command}
 }
 
 // cutoffOf returns a request's cutoff. Only a dry run gets a new one, because a repeat of the request gets another.
@@ -100,7 +101,7 @@ func (n *Tasks) shardTimeHere(ctx context.Context, shard uint32) (millis int64, 
 	if err != nil {
 		return 0, err
 	}
-	m.View(func(t *ledger.Tasks) { millis = t.NowMillis() })
+	m.View(func(t *task.Tasks) { millis = t.NowMillis() })
 	n.awaitClockAfter(millis)
 	return millis, nil
 }

@@ -1,13 +1,11 @@
 package tasks
 
-// A cancellation first cancels the unread messages of keys, so that no run starts when it cancels the open ones. Each
-// message counts as one task, because it becomes a cancelled run.
-
 import (
 	"context"
 	"math"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -17,15 +15,15 @@ import (
 // maxMessageReads limits the pages of keys that one request reads.
 const maxMessageReads = 2 * ledger.MaxTaskShards
 
-// messageSearch requests a page of [ledger.Tasks.FindMessages].
+// messageSearch requests a page of [task.Tasks.FindMessages].
 type messageSearch struct {
 	Filter   api.TaskFilter `json:"filter"`
 	Hidden   []string       `json:"hidden,omitempty"`
 	ByMillis int64          `json:"by_ms"`
-	After    ledger.KeyHash `json:"after"`
+	After    task.KeyHash   `json:"after"`
 }
 
-func (q *messageSearch) search() *ledger.Search {
+func (q *messageSearch) search() *task.Search {
 	return new(searchOf(&listRequest{Filter: q.Filter, Hidden: q.Hidden}))
 }
 
@@ -57,7 +55,7 @@ func (b *bulk) messagePage(ctx context.Context, at *messagePosition, dryRun bool
 		if b.wholeFleet {
 			q.ByMillis = math.MaxInt64
 		}
-		q.After = ledger.KeyHash{}
+		q.After = task.KeyHash{}
 		copy(q.After[:], at.After)
 		found, err := route.OnLeader(ctx, n.Router, shard, route.MethodRelatedTasks, relatedRequest{Shard: shard, Messages: q}, n.relatedLocal)
 		count := len(found.Messages)
@@ -71,7 +69,7 @@ func (b *bulk) messagePage(ctx context.Context, at *messagePosition, dryRun bool
 			return out, err
 		}
 		at.After = found.NextKey[:]
-		if found.NextKey == (ledger.KeyHash{}) {
+		if found.NextKey == (task.KeyHash{}) {
 			*at = messagePosition{ShardsDone: shard}
 		}
 	}
@@ -88,12 +86,12 @@ func (b *bulk) messageSearch(ctx context.Context) (*messageSearch, error) {
 }
 
 // cancelMessages returns how many of the messages it has cancelled. A run may have read the others meanwhile.
-func (b *bulk) cancelMessages(ctx context.Context, shard uint32, messages []ledger.FoundMessage) (cancelled int, err error) {
+func (b *bulk) cancelMessages(ctx context.Context, shard uint32, messages []task.FoundMessage) (cancelled int, err error) {
 	cmds := make([]ledger.Command, len(messages))
 	for i, m := range messages {
-		cmds[i] = &ledger.KeyCancel{Key: m.Key, Message: m.Message, By: b.by, Reason: b.reason}
+		cmds[i] = &task.KeyCancel{Key: m.Key, Message: m.Message, By: b.by, Reason: b.reason}
 		if !m.Run.IsZero() { // the leader adds the run's lease to a Cancel
-			cmds[i] = &ledger.Cancel{ID: m.Run, By: b.by, Reason: b.reason}
+			cmds[i] = &task.Cancel{ID: m.Run, By: b.by, Reason: b.reason}
 		}
 	}
 	return b.tasks.CommitCancellations(ctx, shard, cmds)

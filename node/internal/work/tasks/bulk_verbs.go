@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -68,7 +69,7 @@ var bulkEndBackoff = bulkVerb{
 
 func (b *bulk) endBackoff(ctx context.Context, items []*bulkItem) {
 	for _, x := range items {
-		x.commands = []ledger.Command{&ledger.EndBackoff{ID: x.id, Epoch: x.Epoch, By: b.by}}
+		x.commands = []ledger.Command{&task.EndBackoff{ID: x.id, Epoch: x.Epoch, By: b.by}}
 	}
 	b.commit(ctx, items, (*bulkItem).record)
 }
@@ -83,10 +84,10 @@ func (b *bulk) isOpenFailure(t *api.Task) bool {
 }
 
 func (b *bulk) cancel(ctx context.Context, items []*bulkItem) {
-	kin := make([]ledger.Kin, len(items))
+	kin := make([]task.Kin, len(items))
 	byID := make(map[ledger.TaskID]*bulkItem, len(items))
 	for i, x := range items {
-		x.commands = []ledger.Command{&ledger.Cancel{ID: x.id, By: b.by, Reason: b.reason}}
+		x.commands = []ledger.Command{&task.Cancel{ID: x.id, By: b.by, Reason: b.reason}}
 		byID[x.id] = x
 		kin[i].ID = x.id
 		for _, after := range x.After {
@@ -121,7 +122,7 @@ func (x *bulkItem) refuse(why, hint string) {
 
 func (b *bulk) dismiss(ctx context.Context, items []*bulkItem) {
 	for _, x := range items {
-		x.commands = []ledger.Command{b.cutoff.guard(x.id, &ledger.Dismiss{ID: x.id, By: b.by, Reason: b.reason})}
+		x.commands = []ledger.Command{b.cutoff.guard(x.id, &task.Dismiss{ID: x.id, By: b.by, Reason: b.reason})}
 	}
 	b.commit(ctx, items, (*bulkItem).record)
 }
@@ -139,7 +140,7 @@ func (x *bulkItem) recordRetry(o ledger.Outcome) {
 	if !runsAgain { // otherwise another task of the workflow came first
 		x.record(o)
 	}
-	if o.Detail == ledger.NewStateDetail {
+	if o.Detail == task.NewStateDetail {
 		x.err = errNewState(x.target)
 	}
 }
@@ -165,7 +166,7 @@ func (b *bulk) prepareRetry(ctx context.Context, x *bulkItem) (err error) {
 	if err != nil {
 		return err
 	}
-	x.commands = []ledger.Command{run.wrap(b.cutoff.guard(x.target, &ledger.Retry{ID: x.target, By: b.by}))}
+	x.commands = []ledger.Command{run.wrap(b.cutoff.guard(x.target, &task.Retry{ID: x.target, By: b.by}))}
 	if !n.Quotas.InUse() || !n.Quotas.Limits(x.FleetID) {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -24,19 +25,19 @@ const (
 // relatedRequest requests a page of unfinished tasks from a shard's leader.
 type relatedRequest struct {
 	Shard uint32        `json:"shard"`
-	Of    ledger.KinOf  `json:"of"`
+	Of    task.KinOf    `json:"of"`
 	After ledger.TaskID `json:"after"`
 
 	Messages *messageSearch `json:"messages,omitempty"` // since format 6: requests unread messages instead
 }
 
 type relatedResponse struct {
-	List []ledger.Kin  `json:"list,omitempty"`
+	List []task.Kin    `json:"list,omitempty"`
 	Next ledger.TaskID `json:"next"`
 	More bool          `json:"more,omitempty"`
 
-	Messages []ledger.FoundMessage `json:"messages,omitempty"`
-	NextKey  ledger.KeyHash        `json:"next_key,omitzero"`
+	Messages []task.FoundMessage `json:"messages,omitempty"`
+	NextKey  task.KeyHash        `json:"next_key,omitzero"`
 }
 
 func (n *Tasks) relatedLocal(ctx context.Context, q relatedRequest) (a relatedResponse, err error) {
@@ -45,15 +46,15 @@ func (n *Tasks) relatedLocal(ctx context.Context, q relatedRequest) (a relatedRe
 		return a, err
 	}
 	if x := q.Messages; x != nil {
-		m.View(func(t *ledger.Tasks) { a.Messages, a.NextKey, err = t.FindMessages(x.search(), x.ByMillis, x.After) })
+		m.View(func(t *task.Tasks) { a.Messages, a.NextKey, err = t.FindMessages(x.search(), x.ByMillis, x.After) })
 		return a, err
 	}
-	m.View(func(t *ledger.Tasks) { a.List, a.Next, a.More, err = t.ScanKin(q.Of, q.After) })
+	m.View(func(t *task.Tasks) { a.List, a.Next, a.More, err = t.ScanKin(q.Of, q.After) })
 	return a, err
 }
 
 // relatedTasks returns the unfinished tasks in all shards for which the callback returns true.
-func (n *Tasks) relatedTasks(ctx context.Context, of ledger.KinOf, mine func(*ledger.Kin) (bool, error)) (list []ledger.Kin, err error) {
+func (n *Tasks) relatedTasks(ctx context.Context, of task.KinOf, mine func(*task.Kin) (bool, error)) (list []task.Kin, err error) {
 	for shard := uint32(1); shard < n.Shards(); shard++ {
 		q := relatedRequest{Shard: shard, Of: of}
 		for more := true; more; {
@@ -85,7 +86,7 @@ func (n *Tasks) CancelSession(ctx context.Context, session string, r api.Session
 	if e := spec.CheckNames("session_id or fleet_id", session, r.FleetID); e != nil {
 		return api.Cancelled{}, e
 	}
-	return n.cancelMany(ctx, ledger.KinOf{Fleet: r.FleetID, Session: session}, r.By, r.Reason, func(*ledger.Kin) (bool, error) { return true, nil })
+	return n.cancelMany(ctx, task.KinOf{Fleet: r.FleetID, Session: session}, r.By, r.Reason, func(*task.Kin) (bool, error) { return true, nil })
 }
 
 // CancelTree cancels a task and all its descendants, including those whose parents have finished.
@@ -109,7 +110,7 @@ func (n *Tasks) CancelTree(ctx context.Context, id, reason string) (api.Cancelle
 		}
 	}
 	below := map[ledger.TaskID]bool{root: true} // caches whether a task is in the tree
-	out, err := n.cancelMany(ctx, ledger.KinOf{}, caller.Name, reason, func(k *ledger.Kin) (bool, error) {
+	out, err := n.cancelMany(ctx, task.KinOf{}, caller.Name, reason, func(k *task.Kin) (bool, error) {
 		if in, err := n.inTree(ctx, below, k.Parent); !in || err != nil || !caller.Confined() {
 			return in, err
 		}
@@ -154,7 +155,7 @@ func (n *Tasks) inTree(ctx context.Context, below map[ledger.TaskID]bool, id led
 
 // cancelMany cancels matching unfinished tasks until none remain or it has cancelled MaxCancel tasks. Unlike a bulk
 // operation it has no cutoff: a session or tree stops only if the tasks that it submits meanwhile are cancelled too.
-func (n *Tasks) cancelMany(ctx context.Context, of ledger.KinOf, by, reason string, mine func(*ledger.Kin) (bool, error)) (out api.Cancelled, err error) {
+func (n *Tasks) cancelMany(ctx context.Context, of task.KinOf, by, reason string, mine func(*task.Kin) (bool, error)) (out api.Cancelled, err error) {
 	if e := spec.CheckBy(by); e != nil {
 		return out, e
 	}
@@ -167,7 +168,7 @@ func (n *Tasks) cancelMany(ctx context.Context, of ledger.KinOf, by, reason stri
 		open := list[:0]
 		for _, k := range list {
 			switch {
-			case k.Role != ledger.RoleNone:
+			case k.Role != task.RoleNone:
 			case k.State != ledger.StateUnknown && k.State != ledger.StateRollingBack:
 				open = append(open, k)
 			case len(out.InDoubt) < maxInDoubt:
@@ -193,10 +194,10 @@ func (n *Tasks) cancelMany(ctx context.Context, of ledger.KinOf, by, reason stri
 
 // waves groups tasks in cancellation order: dependents before their dependencies. Otherwise the
 // dependents would fail, which could trigger a session rollback.
-func waves(list []ledger.Kin) (out [][]ledger.TaskID) {
+func waves(list []task.Kin) (out [][]ledger.TaskID) {
 	at := make(map[ledger.TaskID]int, len(list)) // wave index: the length of the longest chain of dependents
 	waiting := map[ledger.TaskID]int{}           // number of dependents not yet placed
-	byID := make(map[ledger.TaskID]*ledger.Kin, len(list))
+	byID := make(map[ledger.TaskID]*task.Kin, len(list))
 	for i := range list {
 		byID[list[i].ID] = &list[i]
 	}
@@ -235,7 +236,7 @@ func (n *Tasks) cancelAll(ctx context.Context, ids []ledger.TaskID, by, reason s
 	for part := range slices.Chunk(ids, MaxSubmit) {
 		cmds := make([]ledger.Command, len(part))
 		for i, id := range part {
-			cmds[i] = &ledger.Cancel{ID: id, By: by, Reason: spec.SanitizeText(reason)}
+			cmds[i] = &task.Cancel{ID: id, By: by, Reason: spec.SanitizeText(reason)}
 		}
 		var mu sync.Mutex
 		n.Decide(ctx, cmds, func(i int) uint32 { return part[i].Shard() }, func(_ int, a route.CommandResult) {

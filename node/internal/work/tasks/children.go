@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/rules"
@@ -62,8 +63,8 @@ func (n *Tasks) submitChildrenOnce(ctx context.Context, specs []api.TaskSpec, sa
 		operation: "submit",
 		size:      len(specs),
 		fleet:     func(i int) string { return specs[i].FleetID },
-		build: func(i int) (ledger.Command, *ledger.Ruled, *api.Error) {
-			c, ruled, e := n.checkedCommand(ctx, &b, new(ledger.Submit), &specs[i], i, nil)
+		build: func(i int) (ledger.Command, *task.Ruled, *api.Error) {
+			c, ruled, e := n.checkedCommand(ctx, &b, new(task.Submit), &specs[i], i, nil)
 			children[i].Effect = c != nil && spec.DeclaredSpec(c).Guarantee == ledger.ExactlyOnce
 			return c, ruled, e
 		},
@@ -107,7 +108,7 @@ func (n *Tasks) CheckUndo(ctx context.Context, parent ledger.TaskID, s api.TaskS
 	}
 	b.owners = n.ownersOf(ctx, nil) // no task is created yet
 	b.child, b.salted, b.keyless = true, salted, parent.Shard()
-	c, ruled, e := n.checkedCommand(ctx, &b, new(ledger.Submit), &s, 0, nil)
+	c, ruled, e := n.checkedCommand(ctx, &b, new(task.Submit), &s, 0, nil)
 	if e == nil {
 		return c, nil
 	}
@@ -138,6 +139,10 @@ func (n *Tasks) existingChild(ctx context.Context, c ledger.Command, a route.Com
 		}
 	}
 	if a.Err != nil || a.Outcome.Code != ledger.KeyReused {
+		return v
+	}
+	if acceptsChild(ctx, a.Outcome.ID) {
+		v.Error, v.Replayed = nil, true
 		return v
 	}
 	q := compareRequest{ID: a.Outcome.ID, Command: c.Append(nil), Child: true}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/policy/rules"
@@ -12,16 +13,16 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// A task that receives data takes on its sensitive classes; see [ledger.DataClasses]. The ledger applies that rule to
+// A task that receives data takes on its sensitive classes; see [task.DataClasses]. The ledger applies that rule to
 // children and states. This file applies it to the data that a node hands over: the reads of a holder, which names its
 // task as the request's creator, and signals. The classes are committed first, so a request fails if they cannot be.
 
 // DataClassesOf returns the classes of a rendered task.
-func DataClassesOf(t *api.Task) ledger.DataClasses {
+func DataClassesOf(t *api.Task) task.DataClasses {
 	if p := t.Provenance; p != nil {
-		return ledger.DataClasses{Own: p.DataClass, Inherited: p.Classes, Result: p.ResultClass}
+		return task.DataClasses{Own: p.DataClass, Inherited: p.Classes, Result: p.ResultClass}
 	}
-	return ledger.DataClasses{}
+	return task.DataClasses{}
 }
 
 // TracksReader reports whether a request's reads pass their classes to a task.
@@ -42,7 +43,7 @@ func (n *Tasks) NoteRead(ctx context.Context, classes []string) error {
 	if err == nil && reader.fleet == "" {
 		return nil
 	}
-	has := ledger.DataClasses{Own: reader.class, Inherited: reader.Classes}
+	has := task.DataClasses{Own: reader.class, Inherited: reader.Classes}
 	if err != nil || len(has.Lacks(classes)) == 0 || !n.mayReadFor(ctx, reader.fleet) {
 		return err
 	}
@@ -53,19 +54,29 @@ func (n *Tasks) NoteRead(ctx context.Context, classes []string) error {
 func (n *Tasks) mayReadFor(ctx context.Context, fleet string) bool {
 	c := api.CallerOf(ctx)
 	acts := ops.Unrestricted(&c) || ops.HasScope(&c, ops.Work) || ops.HasScope(&c, ops.Submit)
-	return acts && (c.Sees(fleet) || c.Fleet != "" && n.eligibility.Serves(c.Fleet, fleet))
+	return acts && n.seesOrServes(&c, fleet)
 }
 
-// NoteOutcomeRead is NoteRead for the result or error of t.
-func (n *Tasks) NoteOutcomeRead(ctx context.Context, t *api.Task) error {
+// NoteOutcomeRead is NoteRead for the results and errors of tasks.
+func (n *Tasks) NoteOutcomeRead(ctx context.Context, read ...api.Task) error {
 	if !n.TracksReader(ctx) {
 		return nil
 	}
-	state, _ := ledger.ParseState(t.State) // a node has rendered it
-	return n.NoteRead(ctx, DataClassesOf(t).OfOutcome(state, t.Result, t.LastError))
+	return n.NoteRead(ctx, OutcomeClasses(read))
 }
 
-// NoteContentRead is NoteRead for the stream or a file of a task.
+// OutcomeClasses returns the sensitive classes of the results and errors of tasks.
+func OutcomeClasses(read []api.Task) (classes []string) {
+	for i := range read {
+		t := &read[i]
+		state, _ := ledger.ParseState(t.State) // a node has rendered it
+		classes = append(classes, DataClassesOf(t).OfOutcome(state, t.Result, t.LastError)...)
+	}
+	slices.Sort(classes)
+	return slices.Compact(classes)
+}
+
+// NoteContentRead is NoteRead for the steps, log, stream or a file of a task.
 func (n *Tasks) NoteContentRead(ctx context.Context, id ledger.TaskID) error {
 	if !n.TracksReader(ctx) || api.CreatorOf(ctx) == id.String() {
 		return nil
@@ -79,7 +90,7 @@ func (n *Tasks) NoteContentRead(ctx context.Context, id ledger.TaskID) error {
 
 // NoteMessage gives a task the sensitive classes of the task for which the caller sends it a value.
 func (n *Tasks) NoteMessage(ctx context.Context, to ledger.TaskID, value []byte) error {
-	if !n.TracksReader(ctx) || ledger.IsNull(value) {
+	if !n.TracksReader(ctx) || task.IsNull(value) {
 		return nil
 	}
 	sender, invalid := ledger.ParseTaskID(api.CreatorOf(ctx))
@@ -108,15 +119,15 @@ func (n *Tasks) sensitiveClassesOf(ctx context.Context, id ledger.TaskID) ([]str
 	}
 	o, err := n.recordedOrigin(ctx, id)
 	c := api.CallerOf(ctx)
-	if err != nil || !c.Sees(o.fleet) && (c.Fleet == "" || !n.eligibility.Serves(c.Fleet, o.fleet)) {
+	if err != nil || !n.seesOrServes(&c, o.fleet) {
 		return nil, err
 	}
-	return ledger.DataClasses{Own: o.class, Inherited: o.Classes}.Sensitive(), nil
+	return task.DataClasses{Own: o.class, Inherited: o.Classes}.Sensitive(), nil
 }
 
 // giveClasses ignores a task that has finished or does not exist, because it receives nothing.
 func (n *Tasks) giveClasses(ctx context.Context, id ledger.TaskID, classes []string) error {
-	a := n.Do(ctx, id.Shard(), []ledger.Command{&ledger.TakeClasses{ID: id, Classes: classes, Salt: rules.NewSalt()}})[0]
+	a := n.Do(ctx, id.Shard(), []ledger.Command{&task.TakeClasses{ID: id, Classes: classes, Salt: rules.NewSalt()}})[0]
 	switch code := a.Outcome.Code; {
 	case a.Err != nil:
 		return problem.From(a.Err)
@@ -128,7 +139,7 @@ func (n *Tasks) giveClasses(ctx context.Context, id ledger.TaskID, classes []str
 
 // awaitClasses waits until the local replica, if there is one, has the classes that a task has gained.
 func (n *Tasks) awaitClasses(ctx context.Context, id ledger.TaskID) error {
-	if id.Shard() == spec.ControlShard || id.Shard() >= n.Shards() || n.FormatOf(spec.ControlShard) < ledger.Format6 {
+	if isPreview(ctx) || id.Shard() == spec.ControlShard || id.Shard() >= n.Shards() || n.FormatOf(spec.ControlShard) < ledger.Format6 {
 		return nil
 	}
 	m := n.TaskShard(id.Shard())
@@ -165,7 +176,7 @@ func addParentClasses(ctx context.Context, p *ledger.Provenance) {
 }
 
 // declareResultClass stores the class that the handler of a new task has declared for its results.
-func (n *Tasks) declareResultClass(task *ledger.Spec) {
+func (n *Tasks) declareResultClass(task *task.Spec) {
 	class := n.Declarations.ResultClass(task.Fleet, task.Action, task.Target)
 	if class == "" {
 		return

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/rules"
@@ -49,7 +50,12 @@ func (b *builder) taskID(shard uint32, i int) ledger.TaskID {
 	return ledger.NewTaskID(shard, b.now, b.serial+uint64(i))
 }
 
-func (n *Tasks) shardOf(b *builder, task *ledger.Spec) uint32 {
+// ownersOf routes the idempotency keys of a request.
+func (n *Tasks) ownersOf(ctx context.Context, specs []api.TaskSpec) route.KeyOwners {
+	return n.FindOwners(ctx, len(specs), func(i int) (string, string) { return specs[i].FleetID, specs[i].IdempotencyKey })
+}
+
+func (n *Tasks) shardOf(b *builder, task *task.Spec) uint32 {
 	if task.Key != "" {
 		return b.owners.Of(task.Fleet, task.Key)
 	}
@@ -60,7 +66,7 @@ func (n *Tasks) shardOf(b *builder, task *ledger.Spec) uint32 {
 }
 
 // checkedCommand is taskCommand with the checks that need cluster state.
-func (n *Tasks) checkedCommand(ctx context.Context, b *builder, plain *ledger.Submit, s *api.TaskSpec, i int, action *api.ActionRequest) (ledger.Command, *ledger.Ruled, *api.Error) {
+func (n *Tasks) checkedCommand(ctx context.Context, b *builder, plain *task.Submit, s *api.TaskSpec, i int, action *api.ActionRequest) (ledger.Command, *task.Ruled, *api.Error) {
 	if err := n.requireAffinityFormat(ctx, &b.format, s); err != nil {
 		return nil, nil, err
 	}
@@ -89,7 +95,7 @@ func (n *Tasks) checkedCommand(ctx context.Context, b *builder, plain *ledger.Su
 }
 
 // parseTask fills in task and returns its terms. has is false if the request sets none of them.
-func (n *Tasks) parseTask(task *ledger.Spec, s *api.TaskSpec, by string, now int64) (terms ledger.Terms, has bool, err *api.Error) {
+func (n *Tasks) parseTask(task *task.Spec, s *api.TaskSpec, by string, now int64) (terms task.Terms, has bool, err *api.Error) {
 	if err = n.ParseSpecInto(task, s, now); err != nil {
 		return terms, false, err
 	}
@@ -102,7 +108,7 @@ func (n *Tasks) parseTask(task *ledger.Spec, s *api.TaskSpec, by string, now int
 }
 
 // markExplicitRetries notes a retry option that has its default value, because any option also applies in an outage.
-func (n *Tasks) markExplicitRetries(task *ledger.Spec, asked *api.RetryPolicy) {
+func (n *Tasks) markExplicitRetries(task *task.Spec, asked *api.RetryPolicy) {
 	if asked != nil && *asked != (api.RetryPolicy{}) && task.Retry.IsDefault() {
 		task.Retry.Explicit = n.FormatOf(spec.ControlShard) >= ledger.Format6
 	}
@@ -111,52 +117,52 @@ func (n *Tasks) markExplicitRetries(task *ledger.Spec, asked *api.RetryPolicy) {
 // taskCommand validates the i-th task of a request, evaluates the rules and returns its command, which is plain
 // if the task has no terms. action is nil for a queued task. The command is returned even if name validation or a
 // rule rejects the task, because the idempotency key may match a stored task.
-func (n *Tasks) taskCommand(b *builder, plain *ledger.Submit, s *api.TaskSpec, i int, action *api.ActionRequest) (ledger.Command, *ledger.Ruled, *api.Error) {
+func (n *Tasks) taskCommand(b *builder, plain *task.Submit, s *api.TaskSpec, i int, action *api.ActionRequest) (ledger.Command, *task.Ruled, *api.Error) {
 	var agent, instance, node string
 	if action != nil {
 		agent, instance, node = action.AgentID, action.InstanceID, n.ID.NodeID
 	}
-	task := &plain.Spec
-	terms, has, err := n.parseTask(task, s, cmp.Or(b.by, agent), b.now)
+	submitted := &plain.Spec
+	terms, has, err := n.parseTask(submitted, s, cmp.Or(b.by, agent), b.now)
 	if err != nil {
 		return nil, nil, err
 	}
-	terms.Self, task.Provenance = action != nil, b.inherited.provenance
+	terms.Self, submitted.Provenance = action != nil, b.inherited.provenance
 	if !terms.Self { // no handler performs an action
-		n.declareResultClass(task)
+		n.declareResultClass(submitted)
 	}
-	n.markExplicitRetries(task, s.RetryPolicy)
-	hashed := task
-	if b.child && task.Key != "" {
-		hashed = new(*task)
+	n.markExplicitRetries(submitted, s.RetryPolicy)
+	hashed := submitted
+	if b.child && submitted.Key != "" {
+		hashed = new(*submitted)
 		hashed.Parent, hashed.Session = ledger.TaskID{}, ""
 	}
-	id := b.taskID(n.shardOf(b, task), i)
-	hash := ledger.DeclareHash(hashed, &terms) // hash the request before inheritance and rules modify it
+	id := b.taskID(n.shardOf(b, submitted), i)
+	hash := task.DeclareHash(hashed, &terms) // hash the request before inheritance and rules modify it
 	if s.Priority == "" && b.inherited.priority != "" {
-		task.Priority, _ = ledger.ParsePriority(b.inherited.priority) // a node has rendered it
+		submitted.Priority, _ = task.ParsePriority(b.inherited.priority) // a node has rendered it
 	}
-	if err = n.addClusterGates(&terms, task); err != nil {
+	if err = n.addClusterGates(&terms, submitted); err != nil {
 		return nil, nil, err
 	}
 	if b.salted {
 		terms.Salt = rules.NewSalt()
 	}
-	err = spec.CheckNew(task, &terms, b.now)
+	err = spec.CheckNew(submitted, &terms, b.now)
 	if err == nil && terms.Self {
 		err = spec.CheckText("agent_id or instance_id", agent, instance)
 	}
-	var ruled *ledger.Ruled
+	var ruled *task.Ruled
 	if err == nil {
-		ruled, err = n.rules.Rule(id, hash, task, &terms, agent)
+		ruled, err = n.rules.Rule(id, hash, submitted, &terms, agent)
 	}
 	trace, state := s.Traceparent, s.Tracestate
 	if trace == "" {
 		trace, state = b.traceparent, b.tracestate
 	}
-	task.Context = spec.Traced(task.Context, trace, state) // added after hashing, so that the trace does not affect the digest
-	if has || terms.Self || b.salted || len(terms.Gate) > 0 || terms.Classification != "" || terms.Approvers > 0 || task.Guarantee == ledger.ExactlyOnce {
-		return &ledger.Declare{ID: id, RequestHash: hash, Spec: *task, Terms: terms, Agent: agent, Node: node, Instance: instance}, ruled, err
+	submitted.Context = spec.Traced(submitted.Context, trace, state) // added after hashing, so that the trace does not affect the digest
+	if has || terms.Self || b.salted || len(terms.Gate) > 0 || terms.Classification != "" || terms.Approvers > 0 || submitted.Guarantee == ledger.ExactlyOnce {
+		return &task.Declare{ID: id, RequestHash: hash, Spec: *submitted, Terms: terms, Agent: agent, Node: node, Instance: instance}, ruled, err
 	}
 	plain.ID, plain.RequestHash = id, hash
 	return plain, ruled, err

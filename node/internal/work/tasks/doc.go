@@ -7,6 +7,12 @@
 //
 // Package agents assigns tasks to agents.
 //
+// # Submission
+//
+// [Tasks.Submit] completes each task with its handler's declaration, validates it (command.go), admits it
+// (admission.go), commits it to a shard and answers with a verdict. If the shard is full or has passed the task's key
+// on, one loop places the task elsewhere (placement.go).
+//
 // # States in the ledger
 //
 // The ledger has no "assigned" state, so its states can differ from those in the API:
@@ -38,5 +44,5 @@
 //     personal data. Run "go test ./node/internal/work/clustertest -run 'Erase|Guessable'".
 //   - Event streams, lists and limit order hold across shards and nodes. Six nodes survive the loss of a zone, and
 //     work beside a leaderless shard. Run
-//     "go test ./ledger ./node/internal/work/clustertest -run 'Placement|TestShards'".
+//     "go test ./ledger/control ./node/internal/work/clustertest -run 'Placement|TestShards'".
 package tasks

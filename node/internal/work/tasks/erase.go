@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/advice"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -32,17 +33,17 @@ func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) 
 	}
 	byShard := map[uint32][]ledger.Command{}
 	for _, id := range family[1:] {
-		byShard[id.Shard()] = append(byShard[id.Shard()], &ledger.Erase{ID: id, By: by, Reason: "with task " + tid.String()})
+		byShard[id.Shard()] = append(byShard[id.Shard()], &task.Erase{ID: id, By: by, Reason: "with task " + tid.String()})
 	}
-	root := &ledger.Erase{ID: tid, By: by, Reason: spec.SanitizeText(reason)}
+	root := &task.Erase{ID: tid, By: by, Reason: spec.SanitizeText(reason)}
 	_, missing := n.Commit(ctx, tid.Shard(), root, func(o ledger.Outcome) *api.Error { return problem.Refused(o, tid) })
 	if missing != nil && !isNotFound(missing) { // retention may have deleted the task, but not its copies
 		return api.Task{}, missing
 	}
 	n.forgetOutput(family)
 	for shard := uint32(1); whole && shard < n.Shards(); shard++ {
-		for ids := range slices.Chunk(family, ledger.MaxErased) {
-			byShard[shard] = append(byShard[shard], &ledger.EraseCopies{Tasks: ids})
+		for ids := range slices.Chunk(family, task.MaxErased) {
+			byShard[shard] = append(byShard[shard], &task.EraseCopies{Tasks: ids})
 		}
 		if err := n.commitErasures(ctx, shard, byShard[shard]); err != nil {
 			return api.Task{}, err
@@ -100,7 +101,7 @@ func (n *Tasks) commitErasures(ctx context.Context, shard uint32, cmds []ledger.
 // or message.
 func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger.TaskID, remains *api.Error, _ error) {
 	seen := map[ledger.TaskID]bool{}
-	var messages []ledger.MessagePlace
+	var messages []task.MessagePlace
 	ancestors := n.retentionPolicy().ancestors
 	for level := []derivedRequest{{ID: root}}; len(level) > 0; {
 		var origins []ledger.TaskID
@@ -117,7 +118,7 @@ func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger
 				origins = append(origins, q.ID)
 				continue
 			}
-			a, err := route.OnLeader(ctx, n.Router, q.ID.Shard(), route.MethodDerived, q, n.derivedHere)
+			a, err := n.derivedFrom(ctx, q, q.ID != root)
 			switch {
 			case err != nil:
 				return nil, nil, err
@@ -156,6 +157,23 @@ func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger
 	return family, cmp.Or(remains, messageRemains(ctx, family, messages)), nil
 }
 
+// derivedFrom asks a task's shard for the tasks that were created from it. With mayCancel, it first ends an unused
+// request for a tool call, which would block the erasure.
+func (n *Tasks) derivedFrom(ctx context.Context, q derivedRequest, mayCancel bool) (derivedResponse, error) {
+	a, err := route.OnLeader(ctx, n.Router, q.ID.Shard(), route.MethodDerived, q, n.derivedHere)
+	if err != nil || !a.Unfinished || !mayCancel {
+		return a, err
+	}
+	t, err := n.readTask(ctx, q.ID)
+	if err != nil {
+		return a, err
+	}
+	if cancelled, err := n.CancelUnusedToolRequest(ctx, &t); !cancelled {
+		return a, err
+	}
+	return n.derivedFrom(ctx, q, false)
+}
+
 // errUndoOwed refuses to erase a completed task whose undo steps an unfinished workflow may run.
 func errUndoOwed(id, caller ledger.TaskID) *api.Error {
 	e := problem.Refused(ledger.Outcome{Code: ledger.BadState, State: ledger.StateCompleted}, id)
@@ -164,7 +182,7 @@ func errUndoOwed(id, caller ledger.TaskID) *api.Error {
 }
 
 // messageRemains returns an error if one of the messages that a family has sent is stored outside it.
-func messageRemains(ctx context.Context, family []ledger.TaskID, sent []ledger.MessagePlace) *api.Error {
+func messageRemains(ctx context.Context, family []ledger.TaskID, sent []task.MessagePlace) *api.Error {
 	caller := api.CallerOf(ctx)
 	for _, m := range sent {
 		switch {
@@ -181,7 +199,7 @@ func messageRemains(ctx context.Context, family []ledger.TaskID, sent []ledger.M
 	return nil
 }
 
-func keyRemains(root ledger.TaskID, k *ledger.KeyRef, data string) *api.Error {
+func keyRemains(root ledger.TaskID, k *task.KeyRef, data string) *api.Error {
 	return problem.KeyStateRemains.Errorf("task %s was erased, but key %q of %s keeps %s", root, k.Key, k.Capability, data).
 		WithHint("to erase the key with all its runs, run `quorate keyed delete --erase%s -- %s %s`, and repeat this erasure",
 			advice.Flag("fleet", k.Fleet), advice.Quote(k.Capability), advice.Quote(k.Key))
@@ -192,7 +210,7 @@ const maxOrigins = 256
 
 // createdFrom searches the audit log of every task shard for the tasks that were created from origins, and for
 // their remaining messages.
-func (n *Tasks) createdFrom(ctx context.Context, origins []ledger.TaskID) (found []derivedRequest, sent []ledger.MessagePlace, _ error) {
+func (n *Tasks) createdFrom(ctx context.Context, origins []ledger.TaskID) (found []derivedRequest, sent []task.MessagePlace, _ error) {
 	if n.FormatOf(spec.ControlShard) < ledger.Format4 {
 		return nil, nil, nil
 	}
@@ -246,9 +264,9 @@ type derivedResponse struct {
 	Hooks        []ledger.TaskID `json:"hooks,omitempty"`
 	Children     []ledger.TaskID `json:"children,omitempty"`
 	Created      []ledger.TaskID `json:"created,omitempty"`       // the forks of ID, or the tasks created from Origins
-	RemainingKey *ledger.KeyRef  `json:"remaining_key,omitempty"` // the key of a run, if it has a state or published values
+	RemainingKey *task.KeyRef    `json:"remaining_key,omitempty"` // the key of a run, if it has a state or published values
 
-	Messages []ledger.MessagePlace `json:"messages,omitempty"` // the remaining messages from Origins to busy keys
+	Messages []task.MessagePlace `json:"messages,omitempty"` // the remaining messages from Origins to busy keys
 
 	UndoCallers     []ledger.TaskID `json:"undo_callers,omitempty"` // the tasks whose rollback would run its undo steps
 	CompletedMillis int64           `json:"completed_millis,omitempty"`
@@ -263,8 +281,8 @@ func (n *Tasks) derivedHere(ctx context.Context, q derivedRequest) (a derivedRes
 		return n.searchOrigins(ctx, m, q)
 	}
 	now := n.LedgerMillis()
-	m.View(func(l *ledger.Tasks) {
-		var t ledger.Task
+	m.View(func(l *task.Tasks) {
+		var t task.Task
 		var found bool
 		if t, found, err = l.Peek(q.ID); !found || err != nil {
 			return
@@ -289,8 +307,8 @@ func (n *Tasks) searchOrigins(ctx context.Context, m *route.TaskMachine, q deriv
 	a.Created, sends, err = n.audit.CreatedFrom(ctx, q.Shard, q.Origins)
 	now := n.LedgerMillis()
 	for i := 0; i < len(sends) && err == nil; i++ {
-		var place *ledger.MessagePlace
-		m.View(func(l *ledger.Tasks) { place, err = l.RemainingMessage(sends[i], now) })
+		var place *task.MessagePlace
+		m.View(func(l *task.Tasks) { place, err = l.RemainingMessage(sends[i], now) })
 		if place != nil {
 			a.Messages = append(a.Messages, *place)
 		}

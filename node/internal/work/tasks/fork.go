@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -58,8 +59,8 @@ func (n *Tasks) Fork(ctx context.Context, id string, r api.ForkRequest) (api.Tas
 	if creator, err := ledger.ParseTaskID(api.CreatorOf(ctx)); err == nil && slices.Contains(p.Ancestors, creator) {
 		p.Ancestors = append(p.Ancestors, creator) // a second time; see independentFork
 	}
-	verdicts, err := n.SubmitWithin(WithProvenance(ctx, &p), []api.TaskSpec{s}, func(_ int, task ledger.Command) ledger.Command {
-		return &ledger.Fork{Source: source, Continuations: uint32(t.Continuations), Step: r.FromStep, Task: task.Append(nil)}
+	verdicts, err := n.SubmitWithin(WithProvenance(ctx, &p), []api.TaskSpec{s}, func(_ int, command ledger.Command) ledger.Command {
+		return &task.Fork{Source: source, Continuations: uint32(t.Continuations), Step: r.FromStep, Task: command.Append(nil)}
 	})
 	if err != nil {
 		return api.Task{}, err
@@ -104,7 +105,7 @@ func (n *Tasks) CheckInput(ctx context.Context, id ledger.TaskID, input json.Raw
 	b.by, b.keyless = t.SubmittedBy, id.Shard()
 	b.owners = n.ownersOf(ctx, nil) // no task is created
 	b.inherited.provenance = new(originOfTask(&t)).Encode()
-	c, ruled, e := n.taskCommand(&b, new(ledger.Submit), &s, 0, nil)
+	c, ruled, e := n.taskCommand(&b, new(task.Submit), &s, 0, nil)
 	if ruled != nil {
 		ruled.ID = id
 		if a := n.Do(ctx, id.Shard(), []ledger.Command{ruled})[0]; a.Err != nil {
@@ -117,7 +118,7 @@ func (n *Tasks) CheckInput(ctx context.Context, id ledger.TaskID, input json.Raw
 	if e != nil {
 		return e
 	}
-	if d, ok := c.(*ledger.Declare); ok && (int(d.Terms.Approvers) > t.ApproversNeeded || spec.DeclaredSpec(c).Guarantee.String() != t.Guarantee) {
+	if d, ok := c.(*task.Declare); ok && (int(d.Terms.Approvers) > t.ApproversNeeded || spec.DeclaredSpec(c).Guarantee.String() != t.Guarantee) {
 		return problem.InvalidStep.Errorf("rule %s requires more approvals or a higher guarantee for the new input", d.Terms.Rule).
 			WithHint("pass the input to a detached child instead")
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/policy/quality"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -14,24 +15,24 @@ import (
 )
 
 // currentGate returns a task's gate with the named gates that match it now. Tasks that test an agent
-// keep only their own gate, because named gates apply to production work.
+// keep only their own gate, because named gates apply to production work. A link's carriers have no result.
 func (n *Tasks) currentGate(s quality.Subject) ([]byte, *api.Error) {
-	if !n.quality.Any() || n.eligibility.IsTestFleet(s.Fleet) {
+	if !n.quality.Any() || n.eligibility.IsTestFleet(s.Fleet) || n.rules.Links.IsCarrier(s.Fleet, s.Action, s.Target) {
 		return s.Gate, nil
 	}
 	return n.quality.WithClusterGates(s)
 }
 
 // addClusterGates adds the named gates to a new task's own gate. Call it after computing the request digest.
-func (n *Tasks) addClusterGates(m *ledger.Terms, s *ledger.Spec) (e *api.Error) {
+func (n *Tasks) addClusterGates(m *task.Terms, s *task.Spec) (e *api.Error) {
 	m.Gate, e = n.currentGate(quality.Subject{Fleet: s.Fleet, Action: s.Action, Target: s.Target, Gate: m.Gate})
 	return e
 }
 
-func storedSubject(t *ledger.Task) quality.Subject {
+func storedSubject(t *task.Task) quality.Subject {
 	s := quality.Subject{Fleet: t.Spec.Fleet, Action: t.Spec.Action, Target: t.Spec.Target, Input: t.Spec.Input}
 	if x := t.Txn; x != nil {
-		s.Gate, s.Verdict = x.Terms.Gate, x.Role == ledger.RoleVerify || x.Role == ledger.RoleCheck
+		s.Gate, s.Verdict = x.Terms.Gate, x.Role == task.RoleVerify || x.Role == task.RoleCheck
 	}
 	return s
 }
@@ -58,20 +59,20 @@ func (n *Tasks) lacksGates(id ledger.TaskID) bool {
 	if gate, e := n.currentGate(s); e != nil || !bytes.Equal(gate, s.Gate) {
 		return true
 	}
-	return t.Txn != nil && t.Txn.Role == ledger.RoleVerify && n.lacksGates(t.Txn.Of)
+	return t.Txn != nil && t.Txn.Role == task.RoleVerify && n.lacksGates(t.Txn.Of)
 }
 
 // gatedSubject reads a task and stores with it the named gates that it lacks. verifies is the task that it
 // verifies, if any. The local replica is used if it knows of a gate; otherwise it may be behind.
 func (n *Tasks) gatedSubject(ctx context.Context, id ledger.TaskID) (s quality.Subject, verifies ledger.TaskID, err error) {
 	if m := n.TaskShard(id.Shard()); m != nil {
-		if t, ok, err := m.TaskWith(id, ledger.PayloadInput); err == nil && ok && t.Txn != nil && t.Txn.Role != ledger.RoleVerify {
+		if t, ok, err := m.TaskWith(id, task.PayloadInput); err == nil && ok && t.Txn != nil && t.Txn.Role != task.RoleVerify {
 			s = storedSubject(&t)
 		}
 	}
 	if len(s.Gate) == 0 {
 		t, err := n.readTask(ctx, id)
-		if err == nil && t.Role == ledger.RoleVerify.String() {
+		if err == nil && t.Role == task.RoleVerify.String() {
 			verifies, err = ledger.ParseTaskID(t.AboutTaskID)
 		}
 		if err == nil {
@@ -81,14 +82,14 @@ func (n *Tasks) gatedSubject(ctx context.Context, id ledger.TaskID) (s quality.S
 			return s, verifies, err
 		}
 		s = quality.Subject{Fleet: t.FleetID, Action: t.Action, Target: t.Target, Gate: t.Gate, Input: t.Input,
-			Verdict: !verifies.IsZero() || t.Role == ledger.RoleCheck.String()}
+			Verdict: !verifies.IsZero() || t.Role == task.RoleCheck.String()}
 	}
 	gate, e := n.currentGate(s)
 	if e != nil {
 		return s, verifies, e
 	}
 	if !bytes.Equal(gate, s.Gate) && n.FormatOf(spec.ControlShard) >= ledger.Format3 {
-		a := n.Do(ctx, id.Shard(), []ledger.Command{&ledger.Tighten{ID: id, Gate: gate}})[0]
+		a := n.Do(ctx, id.Shard(), []ledger.Command{&task.Tighten{ID: id, Gate: gate}})[0]
 		if err = a.Err; err == nil && a.Outcome.Code != ledger.OK && a.Outcome.Code != ledger.NotDue {
 			err = problem.Refused(a.Outcome, id)
 		}
@@ -99,7 +100,7 @@ func (n *Tasks) gatedSubject(ctx context.Context, id ledger.TaskID) (s quality.S
 
 // Judge evaluates a result against the task's current gates and returns the command to propose in place of the
 // completion c. If a verifier reports the result of another task, that result must pass the other task's gates.
-func (n *Tasks) Judge(ctx context.Context, c *ledger.Complete) (ledger.Command, error) {
+func (n *Tasks) Judge(ctx context.Context, c *task.Complete) (ledger.Command, error) {
 	s, verifies, err := n.gatedSubject(ctx, c.ID)
 	if err != nil {
 		return nil, err
@@ -119,19 +120,19 @@ func (n *Tasks) Judge(ctx context.Context, c *ledger.Complete) (ledger.Command, 
 }
 
 // judgeVerification returns the command for a verify task whose own gates have passed.
-func (n *Tasks) judgeVerification(ctx context.Context, of ledger.TaskID, own *ledger.Judged) (ledger.Command, error) {
+func (n *Tasks) judgeVerification(ctx context.Context, of ledger.TaskID, own *task.Judged) (ledger.Command, error) {
 	s, _, err := n.gatedSubject(ctx, of)
 	if err != nil {
 		return nil, err
 	}
 	v := own
-	if result, happened := ledger.VerifiedResult(own.Result); happened {
+	if result, happened := task.VerifiedResult(own.Result); happened {
 		if v, err = n.quality.Judge(s, result); err != nil {
 			return nil, err
 		}
 		v.Complete = own.Complete
 	}
-	return (*ledger.JudgedVerification)(v), nil
+	return (*task.JudgedVerification)(v), nil
 }
 
 // mayAccept checks a resolution that completes the unknown task t. A result that comes with it must pass
@@ -157,7 +158,7 @@ func (n *Tasks) mayAccept(ctx context.Context, id ledger.TaskID, t *api.Task, r 
 }
 
 // GateControls returns the verdicts of a task's gates.
-func (n *Tasks) GateControls(t *ledger.Task) []api.Control {
+func (n *Tasks) GateControls(t *task.Task) []api.Control {
 	s := storedSubject(t)
 	completed := t.State == ledger.StateCompleted
 	if gate, e := n.currentGate(s); e == nil && !completed {
@@ -168,7 +169,7 @@ func (n *Tasks) GateControls(t *ledger.Task) []api.Control {
 
 // gatePitfalls returns the error of a gated task's previous attempt as a pitfall for the next holder. The
 // text may have been written by another agent.
-func gatePitfalls(t *ledger.Task) []api.Pitfall {
+func gatePitfalls(t *task.Task) []api.Pitfall {
 	if len(t.Txn.Terms.Gate) == 0 || t.Attempts == 0 || t.Error == "" {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -60,7 +61,7 @@ func (n *Tasks) compareLocal(ctx context.Context, q compareRequest) (compareResp
 	}
 	lost := false
 	if asked := spec.DeclaredSpec(c); q.Child {
-		m.View(func(x *ledger.Tasks) { lost = t.Spec.Parent == asked.Parent && t.CreatedMillis <= x.LostUntilMillis() })
+		m.View(func(x *task.Tasks) { lost = t.Spec.Parent == asked.Parent && t.CreatedMillis <= x.LostUntilMillis() })
 		t.Spec.Parent, t.Spec.Session = asked.Parent, asked.Session
 	}
 	ignoreOptions(&t.Task, c, n.Declarations.Covers(t.Spec.Fleet, t.Spec.Action, t.Spec.Target))
@@ -69,8 +70,8 @@ func (n *Tasks) compareLocal(ctx context.Context, q compareRequest) (compareResp
 	}
 	if evicted {
 		terms := termsOf(&t.Task)
-		ledger.StripPayloads(&t.Spec, &terms)
-		t.Txn = &ledger.Txn{Terms: terms}
+		task.StripPayloads(&t.Spec, &terms)
+		t.Txn = &task.Txn{Terms: terms}
 		differs := differingFromTombstone(&t, c)
 		return compareResponse{Same: differs == "", Digest: t.RequestHash[:], Differs: differs, LostHistory: lost}, nil
 	}
@@ -81,10 +82,10 @@ func (n *Tasks) compareLocal(ctx context.Context, q compareRequest) (compareResp
 
 // ignoreOptions gives t, a copy of a stored task, the options of c that a deploy may have changed. Those that only tune
 // the attempts never make a different request. The others do, unless the capability has a declaration.
-func ignoreOptions(t *ledger.Task, c ledger.Command, declared bool) {
+func ignoreOptions(t *task.Task, c ledger.Command, declared bool) {
 	asked := spec.DeclaredSpec(c)
-	var terms ledger.Terms
-	if d, ok := c.(*ledger.Declare); ok {
+	var terms task.Terms
+	if d, ok := c.(*task.Declare); ok {
 		terms = d.Terms
 	}
 	if terms.Self { // an action has no handler
@@ -104,7 +105,7 @@ func ignoreOptions(t *ledger.Task, c ledger.Command, declared bool) {
 		was.Limit = terms.Limit
 	}
 	if t.Txn != nil || was.AttemptMillis != 0 || was.Limit != nil {
-		t.Txn = &ledger.Txn{Terms: was}
+		t.Txn = &task.Txn{Terms: was}
 	}
 }
 
@@ -112,10 +113,10 @@ const commandField = "the command"
 
 // differing returns the name of the first field in which c differs from t, or "" if they are
 // equivalent.
-func differing(t *ledger.Task, c ledger.Command) string {
+func differing(t *task.Task, c ledger.Command) string {
 	asked, had := spec.DeclaredSpec(c), &t.Spec
-	var terms, was ledger.Terms
-	if d, ok := c.(*ledger.Declare); ok {
+	var terms, was task.Terms
+	if d, ok := c.(*task.Declare); ok {
 		terms = d.Terms
 	}
 	if t.Txn != nil {
@@ -164,7 +165,7 @@ func differing(t *ledger.Task, c ledger.Command) string {
 
 // sameLevel reports whether two guarantee levels match, ignoring any difference that arose because a rule
 // raised the level.
-func sameLevel(had *ledger.Spec, was *ledger.Terms, asked *ledger.Spec, terms *ledger.Terms) bool {
+func sameLevel(had *task.Spec, was *task.Terms, asked *task.Spec, terms *task.Terms) bool {
 	return had.Guarantee == asked.Guarantee || had.Guarantee > asked.Guarantee && was.Rule != "" || had.Guarantee < asked.Guarantee && terms.Rule != ""
 }
 
@@ -199,7 +200,7 @@ func sameTasks(a, b []ledger.TaskID) bool {
 // sameCommand reports whether two requests run the same command line. A request that omits the command
 // matches any task that has started or finished. It matches a task that has not started only if the stored
 // task has no command and needs no approval.
-func sameCommand(t *ledger.Task, had, asked json.RawMessage) bool {
+func sameCommand(t *task.Task, had, asked json.RawMessage) bool {
 	was, said := api.PerformanceIn(had)
 	is, says := api.PerformanceIn(asked)
 	switch {
@@ -228,8 +229,9 @@ func (n *Tasks) recheckReusedKeys(ctx context.Context, b *admission) {
 		list = b.rulings.ReusedKey(list, i, b.cmds[i], b.verdicts[i].Error)
 	}
 	var same rules.Rulings
+	var dissents []*task.Refused
 	for _, x := range list {
-		if s, ok := x.Cmd.(*ledger.Sealed); ok {
+		if s, ok := x.Cmd.(*task.Sealed); ok {
 			x.Cmd = s.Open()
 		}
 		a, err := route.OnLeader(ctx, n.Router, x.ID.Shard(), route.MethodMatchesKey, compareRequest{ID: x.ID, Command: x.Cmd.Append(nil)}, n.compareLocal)
@@ -248,17 +250,21 @@ func (n *Tasks) recheckReusedKeys(ctx context.Context, b *admission) {
 			a.Digest = h[:]
 		case !a.Same:
 			b.verdicts[x.I].Error.Detail += ": " + a.Differs + " differs"
+			dissents = append(dissents, n.dissentOf(ctx, x, a.Differs))
 			continue
 		}
 		switch c := x.Cmd.(type) {
-		case *ledger.Declare:
+		case *task.Declare:
 			c.RequestHash = [32]byte(a.Digest)
-		case *ledger.Submit:
+		case *task.Submit:
 			c.RequestHash = [32]byte(a.Digest)
 		}
 		same.Asked = append(same.Asked, rules.Asked{I: x.I, Cmd: x.Cmd})
 	}
 	n.rules.ReplayStored(ctx, &same, b.replay)
+	if b.operation == "submit" { // servers declare actions to find a free key
+		n.recordDissents(ctx, dissents)
+	}
 }
 
 // restate adds the command line to an action that was declared without one and has not started, so
@@ -267,7 +273,7 @@ func (n *Tasks) restate(ctx context.Context, x rules.Reused, was [32]byte) error
 	if err := n.Upgraded(ctx, "adding a command to an action that is already declared"); err != nil {
 		return err
 	}
-	c := &ledger.Restate{ID: x.ID, Was: was, RequestHash: spec.DeclaredHash(x.Cmd), Context: spec.DeclaredSpec(x.Cmd).Context}
+	c := &task.Restate{ID: x.ID, Was: was, RequestHash: spec.DeclaredHash(x.Cmd), Context: spec.DeclaredSpec(x.Cmd).Context}
 	a := n.Do(ctx, x.ID.Shard(), []ledger.Command{c})[0]
 	if a.Err != nil {
 		return a.Err
@@ -298,7 +304,7 @@ func (n *Tasks) listByKey(ctx context.Context, f api.TaskFilter, hidden []string
 // checkKeyOwner fails if a shard has no task with an idempotency key, and has passed the key on to a newer shard.
 func checkKeyOwner(m *route.TaskMachine, fleet, key string) (err error) {
 	hash, movable := ledger.MovableKey(fleet, key)
-	m.View(func(t *ledger.Tasks) {
+	m.View(func(t *task.Tasks) {
 		if !movable || !t.PassesOn(&hash) {
 			return
 		}

@@ -1,23 +1,21 @@
 package tasks
 
 import (
-	"context"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
 // A task without an idempotency key, affinity or parent can live in any shard, so it avoids those that cannot take it.
-// Nothing deduplicates it across shards: it goes to a second one only if the first has certainly not stored it.
 
 // avoidFullFor is how long a shard gets no such tasks after it has rejected one for lack of space.
 const avoidFullFor = time.Second
 
 // fullShards holds the time of each shard's latest such rejection.
 type fullShards [1 + ledger.MaxTaskShards]atomic.Pointer[time.Time]
+
+func (n *Tasks) markFull(shard uint32) { n.full[shard].Store(new(time.Now())) }
 
 func (n *Tasks) takesTasks(shard uint32) bool {
 	at := n.full[shard].Load()
@@ -38,33 +36,4 @@ func (n *Tasks) anyShard() uint32 {
 		}
 	}
 	return 1 + uint32(turn%count)
-}
-
-// overflow submits the tasks for which shard had no space to other shards, and replaces their verdicts.
-func (n *Tasks) overflow(ctx context.Context, specs []api.TaskSpec, verdicts []api.SubmitVerdict, shard uint32) {
-	for range n.OpenTaskShards() - 1 {
-		var rest []api.TaskSpec
-		var indexes []int
-		for i := range verdicts {
-			if s := &specs[i]; route.LacksSpace(verdicts[i].Error) && s.IdempotencyKey == "" && s.Affinity == "" && s.ParentTaskID == "" {
-				rest = append(rest, *s)
-				indexes = append(indexes, i)
-			}
-		}
-		if len(rest) == 0 {
-			return
-		}
-		n.full[shard].Store(new(time.Now()))
-		shard = n.anyShard()
-		if !n.takesTasks(shard) {
-			return
-		}
-		again, err := n.submitOnce(ctx, rest, shard, nil)
-		if err != nil { // the rejections stand
-			return
-		}
-		for k, v := range again {
-			verdicts[indexes[k]] = v
-		}
-	}
 }

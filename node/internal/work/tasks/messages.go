@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -13,11 +14,11 @@ import (
 
 // Message is a message to a keyed workflow. Any message may start a run, so each is admitted as that task.
 type Message struct {
-	Send  ledger.KeySend // without its task
-	Run   api.TaskSpec   // with its declaration applied, and with the message's value as its input
+	Send  task.KeySend // without its task
+	Run   api.TaskSpec // with its declaration applied, and with the message's value as its input
 	Shard uint32
 
-	KeyClasses []string // see [ledger.Tasks.KeyClasses]; needed only if [Tasks.Governed]
+	KeyClasses []string // see [task.Tasks.KeyClasses]; needed only if [Tasks.Governed]
 }
 
 // SubmitMessages admits messages and proposes them in order. delivered reports whether a message is already stored.
@@ -27,7 +28,7 @@ func (n *Tasks) SubmitMessages(ctx context.Context, messages []*Message, deliver
 		return nil, err
 	}
 	b.pinned = true
-	admitted := map[ledger.KeyRef][]string{} // the data classes of this batch's earlier messages
+	admitted := map[task.KeyRef][]string{} // the data classes of this batch's earlier messages
 	ctx = allowKeyed(ctx)
 	envelope := Envelope(func(i int, run ledger.Command) ledger.Command {
 		spec.DeclaredSpec(run).Input = nil // the ledger passes the state
@@ -40,16 +41,16 @@ func (n *Tasks) SubmitMessages(ctx context.Context, messages []*Message, deliver
 		size:         len(messages),
 		compareFirst: true, // a run has no idempotency key
 		fleet:        func(i int) string { return messages[i].Send.Fleet },
-		build: func(i int) (ledger.Command, *ledger.Ruled, *api.Error) {
+		build: func(i int) (ledger.Command, *task.Ruled, *api.Error) {
 			m := messages[i]
 			b.by = m.Send.By
 			b.keyless = m.Shard
-			c, ruled, err := n.checkedCommand(ctx, &b, new(ledger.Submit), &m.Run, i, nil)
+			c, ruled, err := n.checkedCommand(ctx, &b, new(task.Submit), &m.Run, i, nil)
 			if key := m.Send.KeyRef; err == nil && n.Governed(key.Fleet) {
 				if classes := slices.Concat(m.KeyClasses, admitted[key]); len(classes) > 0 {
 					c, ruled, err = n.judgeUnder(classes, b, m, i, c)
 				}
-				if run, ok := c.(*ledger.Declare); ok && err == nil && ledger.Sensitive(run.Terms.Classification) {
+				if run, ok := c.(*task.Declare); ok && err == nil && task.Sensitive(run.Terms.Classification) {
 					all := slices.Concat(admitted[key], run.Spec.InheritedClasses(), []string{run.Terms.Classification})
 					admitted[key] = slices.Compact(slices.Sorted(slices.Values(all)))
 				}
@@ -70,12 +71,12 @@ func (n *Tasks) Governed(fleet string) bool { return n.rules.Governs(fleet) }
 
 // judgeUnder judges the i-th message again, with further data classes. If the rules demand nothing, the message keeps
 // its own command, so that it can still join a run that lacks those classes.
-func (n *Tasks) judgeUnder(classes []string, b builder, m *Message, i int, own ledger.Command) (ledger.Command, *ledger.Ruled, *api.Error) {
+func (n *Tasks) judgeUnder(classes []string, b builder, m *Message, i int, own ledger.Command) (ledger.Command, *task.Ruled, *api.Error) {
 	p := ledger.DecodeProvenance(b.inherited.provenance)
 	p.Merge(&ledger.Provenance{Classes: classes}, "")
 	b.inherited.provenance = p.Encode()
-	c, ruled, err := n.taskCommand(&b, new(ledger.Submit), &m.Run, i, nil)
-	if strict, ok := c.(*ledger.Declare); ok && (strict.Terms.Approvers > 0 || strict.Spec.Guarantee != ledger.AtLeastOnce) {
+	c, ruled, err := n.taskCommand(&b, new(task.Submit), &m.Run, i, nil)
+	if strict, ok := c.(*task.Declare); ok && (strict.Terms.Approvers > 0 || strict.Spec.Guarantee != ledger.AtLeastOnce) {
 		return c, ruled, err
 	}
 	return own, ruled, err
@@ -101,7 +102,7 @@ func allowKeyed(ctx context.Context) context.Context {
 }
 
 // rejectKeyed returns an error for a plain task of a keyed handler, which would run without a key and a state.
-func (n *Tasks) rejectKeyed(ctx context.Context, s *ledger.Spec) *api.Error {
+func (n *Tasks) rejectKeyed(ctx context.Context, s *task.Spec) *api.Error {
 	if keyed, _ := n.Declarations.Keyed(s.Fleet, s.Action, s.Target); keyed && ctx.Value(allowKeyedKey{}) == nil {
 		return problem.CapabilityKeyed.Errorf("%s:%s is keyed, and starts only when a message is sent to a key", s.Action, s.Target)
 	}

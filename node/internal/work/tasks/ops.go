@@ -2,8 +2,10 @@ package tasks
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 )
@@ -78,14 +80,21 @@ var (
 			if err != nil {
 				return t, err
 			}
-			if err := n.NoteOutcomeRead(ctx, &t); err != nil {
+			if err := n.NoteOutcomeRead(ctx, t); err != nil {
 				return api.Task{}, err
 			}
 			return t, nil
 		}), ops.StaleReads)
 	FollowOp = ops.Declare(Ops, "follow_task", "", "Get a task when it changes.",
 		ops.View, ops.OfTask("Seen.TaskID"), func(n *Tasks, ctx context.Context, in FollowInput) (api.Task, error) {
-			return n.Follow(ctx, in.Seen.TaskID, in.Seen, in.Wait)
+			t, err := n.Follow(ctx, in.Seen.TaskID, in.Seen, in.Wait)
+			if err != nil {
+				return t, err
+			}
+			if err := n.NoteOutcomeRead(ctx, t); err != nil {
+				return api.Task{}, err
+			}
+			return t, nil
 		})
 	CancelOp = ops.Declare(Ops, "cancel", "POST /v1/tasks/{id}/cancel", "Cancel a task and notify its holder.",
 		ops.Submit, ops.OfTask("ID"), withReason((*Tasks).Cancel))
@@ -103,7 +112,15 @@ var (
 		ops.Submit, ops.OfTask("ID"), withReason((*Tasks).Dismiss))
 	_ = ops.Declare(Ops, "task_log", "GET /v1/tasks/{id}/logs", "Get a task's log output. To follow it, set ?wait= and pass the previous response's next value as ?after=. The last 64 KiB per task are kept in memory for up to a day.",
 		ops.View, ops.OfTask("ID"), func(n *Tasks, ctx context.Context, in logInput) (api.TaskLog, error) {
-			return n.Log(ctx, in.ID, in.After, in.Wait)
+			log, err := n.Log(ctx, in.ID, in.After, in.Wait)
+			if err != nil || !slices.ContainsFunc(log.Attempts, func(a api.AttemptLog) bool { return a.Text != "" }) {
+				return log, err
+			}
+			id, _ := ledger.ParseTaskID(in.ID) // Log has accepted it
+			if err := n.NoteContentRead(ctx, id); err != nil {
+				return api.TaskLog{}, err
+			}
+			return log, nil
 		})
 	_ = ops.Declare(Ops, "append_log", "POST /v1/tasks/{id}/logs", "Append to a held task's log output. Give the offset to make the request safe to retry. With step, the text goes to the task's stream.",
 		ops.Work, ops.OfLeasedTask("ID").As("Body.AgentID"), ops.WithID((*Tasks).postLog))
@@ -121,7 +138,7 @@ var (
 		ops.Approve, ops.OfTask("ID"), ops.WithID((*Tasks).Reject))
 	_ = ops.Declare(Ops, "resolve", "POST /v1/tasks/{id}/resolve", "Resolve a task whose outcome is unknown or whose rollback failed.",
 		ops.Approve, ops.OfTask("ID"), ops.WithID((*Tasks).Resolve))
-	_ = ops.Declare(Ops, "rollback", "POST /v1/tasks/{id}/rollback", "Undo a task's effect by running its rollback.",
+	RollbackOp = ops.Declare(Ops, "rollback", "POST /v1/tasks/{id}/rollback", "Undo a task's effect by running its rollback.",
 		ops.Submit, ops.OfTask("ID"), withReason((*Tasks).Rollback))
 	RollbackSessionOp = ops.Declare(Ops, "rollback_session", "POST /v1/sessions/{id}/rollback", "Undo a session's steps in reverse order. Returns the task that performs the rollback.",
 		ops.Submit, ops.IntoFleet("Body.FleetID"), ops.WithID(sessions.RollbackSession))

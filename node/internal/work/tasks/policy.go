@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/rules"
@@ -39,12 +40,12 @@ func (n *Tasks) admissible(ctx context.Context, c ledger.Command) *api.Error {
 	if e := n.rules.Admit(ctx, s.Fleet); e != nil {
 		return e
 	}
-	if d, ok := c.(*ledger.Declare); !ok || !d.Terms.Self {
+	if d, ok := c.(*task.Declare); !ok || !d.Terms.Self {
 		if e := n.rejectKeyed(ctx, s); e != nil {
 			return e
 		}
 	}
-	if d, ok := c.(*ledger.Declare); ok && d.Terms.Format() > ledger.Format1 {
+	if d, ok := c.(*task.Declare); ok && d.Terms.Format() > ledger.Format1 {
 		feature := "a gate"
 		if d.Terms.Format() == ledger.Format3 {
 			feature = "an attempt time limit or a person as verifier"
@@ -81,9 +82,9 @@ func (n *Tasks) CheckSeparation(ctx context.Context, id string) error {
 // resumed checks the agent that has just leased an existing action by declaring it again. That agent may
 // differ from the first, and the shard's leader knows neither its token nor its trust score. If it may not
 // proceed, resumed returns the lease, and the result is the action's new outcome or an error.
-func (n *Tasks) resumed(ctx context.Context, c *ledger.Declare, o ledger.Outcome) (ledger.Outcome, error) {
+func (n *Tasks) resumed(ctx context.Context, c *task.Declare, o ledger.Outcome) (ledger.Outcome, error) {
 	ctx = context.WithoutCancel(ctx)
-	undo := []ledger.Command{&ledger.Release{ID: o.ID, Agent: c.Agent, Epoch: o.Epoch}}
+	undo := []ledger.Command{&task.Release{ID: o.ID, Agent: c.Agent, Epoch: o.Epoch}}
 	refusal := n.CheckSeparation(ctx, o.ID.String())
 	if refusal == nil {
 		if c.Terms.Rule != rules.AutonomyRule {
@@ -93,7 +94,7 @@ func (n *Tasks) resumed(ctx context.Context, c *ledger.Declare, o ledger.Outcome
 		if refusal = err; err == nil && len(t.ApprovedBy) > 0 {
 			return o, nil
 		}
-		undo = append(undo, &ledger.Hold{ID: o.ID, Approvers: 1, Rule: c.Terms.Rule, Pack: c.Terms.Pack})
+		undo = append(undo, &task.Hold{ID: o.ID, Approvers: 1, Rule: c.Terms.Rule, Pack: c.Terms.Pack})
 	}
 	a := n.Do(ctx, o.ID.Shard(), undo)[len(undo)-1]
 	if refusal != nil {

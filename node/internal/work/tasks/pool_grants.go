@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -27,23 +28,23 @@ func (n *Tasks) checkGrant(ctx context.Context, c ledger.Command, asked *api.Tas
 	if f == nil || api.CallerOf(ctx).Sees(s.Fleet) || n.FormatOf(spec.ControlShard) < ledger.Format4 { // older nodes drop grants
 		return nil
 	}
-	var terms ledger.Terms
-	if d, ok := c.(*ledger.Declare); ok {
+	var terms task.Terms
+	if d, ok := c.(*task.Declare); ok {
 		terms = d.Terms
 	}
-	work := []ledger.Hook{terms.Rollback}
+	work := []task.Hook{terms.Rollback}
 	if !terms.Self {
-		work = append(work, ledger.Hook{Action: s.Action, Target: s.Target})
+		work = append(work, task.Hook{Action: s.Action, Target: s.Target})
 	}
 	if terms.Self || terms.Verify.Action != s.Action+".verify" || terms.Verify.Target != s.Target { // not the verifier of an SDK's effect
 		work = append(work, terms.Verify)
 	}
 	var gate api.Gate
 	if json.Unmarshal(asked.Gate, &gate) == nil && gate.Check != nil {
-		work = append(work, ledger.Hook{Action: gate.Check.Action, Target: cmp.Or(gate.Check.Target, s.Target)})
+		work = append(work, task.Hook{Action: gate.Check.Action, Target: cmp.Or(gate.Check.Target, s.Target)})
 	}
 	if terms.OnFailureAll {
-		work = append(work, ledger.Hook{Action: "rollback", Target: "session"})
+		work = append(work, task.Hook{Action: "rollback", Target: "session"})
 	}
 	for _, h := range work {
 		capability := h.Action + ":" + h.Target
@@ -56,7 +57,7 @@ func (n *Tasks) checkGrant(ctx context.Context, c ledger.Command, asked *api.Tas
 
 // checkAttachment returns an error if a pool's agent has named the key of a task that does not descend from the one that
 // it holds. After a retry or a fork, a default key also finds the effects of that task's counterpart.
-func (n *Tasks) checkAttachment(ctx context.Context, s *ledger.Spec, existing ledger.TaskID) error {
+func (n *Tasks) checkAttachment(ctx context.Context, s *task.Spec, existing ledger.TaskID) error {
 	if api.CallerOf(ctx).Sees(s.Fleet) {
 		return nil
 	}

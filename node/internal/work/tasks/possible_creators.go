@@ -5,11 +5,13 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// A request may come from the holder of one of several tasks, or from somebody who only shares their token. A wrong
+// A request may come from the holder of one of several tasks, or from a caller who only shares their token. A wrong
 // guess would charge and erase unrelated work, so the new task gets no ancestor. Instead:
 //
 //   - It inherits the people and data classes of every possible creator, so their rules apply.
@@ -40,7 +42,7 @@ func (n *Tasks) inheritFromPossibleCreators(ctx context.Context, p *ledger.Prove
 			return nil, err
 		}
 		p.Merge(&from, "")
-		if slices.ContainsFunc(from.Classes, ledger.Sensitive) || n.hasTreeBudget(fleet, from.Ancestors) {
+		if slices.ContainsFunc(from.Classes, task.Sensitive) || n.hasTreeBudget(fleet, from.Ancestors) {
 			return problem.CreatorAmbiguous.Errorf("the call does not say whether it is part of task %s, which has sensitive data or a budget", id), nil
 		}
 	}
@@ -49,12 +51,12 @@ func (n *Tasks) inheritFromPossibleCreators(ctx context.Context, p *ledger.Prove
 
 // hasTreeBudget reports whether a budget may count a fleet's task together with one of its ancestors.
 func (n *Tasks) hasTreeBudget(fleet string, ancestors []ledger.TaskID) (found bool) {
-	n.Control.View(func(c *ledger.Control) {
-		found = slices.ContainsFunc(c.Budgets(), func(b *ledger.Budget) bool {
+	n.Control.View(func(c *control.Control) {
+		found = slices.ContainsFunc(c.Budgets(), func(b *control.Budget) bool {
 			if !b.Extension.Task.IsZero() {
 				return slices.Contains(ancestors, b.Extension.Task)
 			}
-			perTask := b.Limit(ledger.MeterTaskTokens) > 0 || b.Limit(ledger.MeterTaskNano) > 0
+			perTask := b.Limit(control.MeterTaskTokens) > 0 || b.Limit(control.MeterTaskNano) > 0
 			return perTask && (b.Fleet == "" || b.Fleet == fleet)
 		})
 	})

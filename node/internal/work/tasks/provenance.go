@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -130,8 +132,8 @@ func (n *Tasks) AncestorsInFleet(ctx context.Context, t *api.Task) (list []ledge
 			}
 		}
 	}
-	if len(list) > ledger.MaxAncestors {
-		list = slices.Delete(list, ledger.MaxAncestors-1, len(list)-1)
+	if len(list) > control.MaxAncestors {
+		list = slices.Delete(list, control.MaxAncestors-1, len(list)-1)
 	}
 	return list, nil
 }
@@ -248,7 +250,7 @@ func parseIDs(list []string) (ids []ledger.TaskID) {
 	return ids
 }
 
-func renderProvenance(t *ledger.Task) *api.Provenance {
+func renderProvenance(t *task.Task) *api.Provenance {
 	class, authors := termsOf(t).Classification, t.Steps.Authors()
 	if len(t.Spec.Provenance)+len(class)+len(authors) == 0 {
 		return nil

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/raftstore"
 )
@@ -18,7 +19,7 @@ type pruning struct {
 
 func (p *pruning) done() bool { return p != nil && (p.freed >= p.need || p.err != nil) }
 
-func (p *pruning) count(t *ledger.Task) {
+func (p *pruning) count(t *task.Task) {
 	if p != nil {
 		p.freed, p.tasks = p.freed+t.DiskBytes(), p.tasks+1
 	}
@@ -38,9 +39,9 @@ func (n *Tasks) Prune(shard uint32, age time.Duration, need int64) (tasks int, f
 	if m == nil {
 		return 0, 0, nil
 	}
-	var oldest ledger.Page
-	m.View(func(t *ledger.Tasks) {
-		oldest, err = t.Scan(ledger.Query{Peek: true, Limit: 1, States: finishedStates})
+	var oldest task.Page
+	m.View(func(t *task.Tasks) {
+		oldest, err = t.Scan(task.Query{Peek: true, Limit: 1, States: finishedStates})
 	})
 	if err != nil || len(oldest.Tasks) > 0 && oldest.Tasks[0].ID.Millis() >= now-age.Milliseconds() {
 		return 0, 0, err

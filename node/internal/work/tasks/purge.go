@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -27,7 +28,7 @@ func (b *bulk) purge(ctx context.Context, items []*bulkItem) {
 		x.commands = b.purgeCommands(x)
 	}
 	for shard := uint32(1); shard < b.tasks.Shards(); shard++ { // first, because a repeat finds no deleted task
-		if err := b.tasks.commitErasures(ctx, shard, []ledger.Command{&ledger.EraseCopies{Tasks: ids}}); err != nil {
+		if err := b.tasks.commitErasures(ctx, shard, []ledger.Command{&task.EraseCopies{Tasks: ids}}); err != nil {
 			for _, x := range items {
 				x.err = problem.From(err)
 			}
@@ -56,15 +57,15 @@ func (b *bulk) forgetOutput(items []*bulkItem) {
 }
 
 func (b *bulk) purgeCommands(x *bulkItem) []ledger.Command {
-	erase := &ledger.Erase{ID: x.id, By: b.by, Reason: b.reason}
+	erase := &task.Erase{ID: x.id, By: b.by, Reason: b.reason}
 	if b.wholeFleet {
-		return []ledger.Command{erase, &ledger.EvictSettled{BeforeMillis: math.MaxInt64, IDs: []ledger.TaskID{x.id}}}
+		return []ledger.Command{erase, &task.EvictSettled{BeforeMillis: math.MaxInt64, IDs: []ledger.TaskID{x.id}}}
 	}
 	before := b.cutoff.of(x.id) + 1
 	if api.ExactlyOnce(x.Guarantee) { // its key stays, so that the effect is not repeated
-		return []ledger.Command{b.cutoff.guard(x.id, erase), &ledger.EvictEffects{BeforeMillis: before, Effects: []ledger.EvictedEffect{{ID: x.id}}}}
+		return []ledger.Command{b.cutoff.guard(x.id, erase), &task.EvictEffects{BeforeMillis: before, Effects: []task.EvictedEffect{{ID: x.id}}}}
 	}
-	return []ledger.Command{b.cutoff.guard(x.id, erase), &ledger.EvictSettled{BeforeMillis: before, IDs: []ledger.TaskID{x.id}}}
+	return []ledger.Command{b.cutoff.guard(x.id, erase), &task.EvictSettled{BeforeMillis: before, IDs: []ledger.TaskID{x.id}}}
 }
 
 // ancestorsAtCutoff treats a workflow that finished after the cutoff as unfinished, because the confirmed count
@@ -121,7 +122,7 @@ func (b *bulk) refuseNeeded(ctx context.Context, items []*bulkItem, ancestors *a
 	for _, x := range items {
 		workflow := ancestors.neededBy(x.Task)
 		switch {
-		case x.RollbackFailed, x.Role == ledger.RoleSaga.String() && x.State == "failed":
+		case x.RollbackFailed, x.Role == task.RoleSaga.String() && x.State == "failed":
 			x.refuse("its rollback has failed", "see `quorate task why "+x.TaskID+"`")
 		case workflow != "":
 			x.refuse("its workflow may still need it", "keep it until its workflow has completed, because a retry or rollback uses it; see `quorate task why "+workflow+"`")

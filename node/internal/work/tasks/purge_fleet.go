@@ -1,17 +1,13 @@
 package tasks
 
-// The purge of a fleet must neither lose a refund nor leave anything to a later fleet of the same name:
-//
-//   - It deletes no task while one of them owes an undo, or has an effect with an unknown outcome.
-//   - Cancelling a task can create another: a child in transit, or the next run of a key. It cancels until none is open.
-//   - The rows that outlive tasks come from ledger.StoredKinds.
-
 import (
 	"context"
 	"slices"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/shard"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -63,13 +59,13 @@ func (n *Tasks) checkPurge(ctx context.Context, fleet string) (open bool, _ erro
 }
 
 func isOpenUndo(t *api.Task) bool {
-	return t.Role == ledger.RoleRollback.String() && !isTerminal(t.State)
+	return t.Role == task.RoleRollback.String() && !isTerminal(t.State)
 }
 
 // owesUndo reports whether a task's rollback is not over, or would start with its cancellation.
 func owesUndo(t *api.Task) bool {
 	if isTerminal(t.State) {
-		return t.RollbackFailed || t.Role == ledger.RoleSaga.String()
+		return t.RollbackFailed || t.Role == task.RoleSaga.String()
 	}
 	return t.State == "rolling_back" || t.Undos > 0
 }
@@ -111,7 +107,7 @@ func (n *Tasks) Purge(ctx context.Context, fleet string) error {
 
 // PurgeRows deletes a disabled fleet's other rows in the task shards, once its tasks, schedules and limits are gone.
 func (n *Tasks) PurgeRows(ctx context.Context, fleet string) error {
-	for _, k := range ledger.StoredKinds {
+	for _, k := range shard.StoredKinds {
 		if k.Place != ledger.InTaskShard || k.Purge != ledger.PurgeRows && k.Purge != ledger.PurgeAwaits {
 			continue
 		}
@@ -123,7 +119,7 @@ func (n *Tasks) PurgeRows(ctx context.Context, fleet string) error {
 }
 
 // purgeKind returns when no shard has a fleet's rows of one kind. Before format 6 it does nothing.
-func (n *Tasks) purgeKind(ctx context.Context, fleet string, k ledger.StoredKind) error {
+func (n *Tasks) purgeKind(ctx context.Context, fleet string, k shard.StoredKind) error {
 	for shard := uint32(1); shard < n.Shards() && n.canPurgeRows(); shard++ {
 		done, err := n.poll(ctx, func() (bool, error) { return n.purgeInShard(ctx, fleet, k, shard) })
 		if err != nil {
@@ -139,13 +135,13 @@ func (n *Tasks) purgeKind(ctx context.Context, fleet string, k ledger.StoredKind
 func (n *Tasks) canPurgeRows() bool { return n.FormatOf(spec.ControlShard) >= ledger.Format6 }
 
 // purgeInShard makes one pass over a shard, and reports whether it has found no row.
-func (n *Tasks) purgeInShard(ctx context.Context, fleet string, k ledger.StoredKind, shard uint32) (empty bool, _ error) {
+func (n *Tasks) purgeInShard(ctx context.Context, fleet string, k shard.StoredKind, shard uint32) (empty bool, _ error) {
 	empty = true
 	for q := (fleetRowsRequest{Shard: shard, Fleet: fleet, Kind: k.Name}); ; {
 		page, err := route.QueryLeader(ctx, n.Router, shard, route.MethodFleetRows, q, n.fleetRowsHere)
 		empty = empty && len(page.Rows) == 0
 		if err == nil && len(page.Rows) > 0 && k.Purge == ledger.PurgeRows {
-			err = n.commitErasures(ctx, shard, []ledger.Command{&ledger.PurgeTaskRows{Fleet: fleet, Kind: k.Name, Rows: page.Rows, By: api.CallerOf(ctx).Name}})
+			err = n.commitErasures(ctx, shard, []ledger.Command{&task.PurgeTaskRows{Fleet: fleet, Kind: k.Name, Rows: page.Rows, By: api.CallerOf(ctx).Name}})
 		}
 		if q.After = page.Next; err != nil || q.After == [16]byte{} {
 			return empty, err
@@ -200,10 +196,10 @@ type fleetRowsRequest struct {
 }
 
 type fleetRowsResponse struct {
-	Rows             []ledger.FleetRow `json:"rows,omitempty"`
-	Next             [16]byte          `json:"next"`
-	FirstUndelivered uint64            `json:"first_undelivered"`
-	LastSent         uint64            `json:"last_sent"`
+	Rows             []task.FleetRow `json:"rows,omitempty"`
+	Next             [16]byte        `json:"next"`
+	FirstUndelivered uint64          `json:"first_undelivered"`
+	LastSent         uint64          `json:"last_sent"`
 }
 
 func (n *Tasks) fleetRowsHere(ctx context.Context, q fleetRowsRequest) (page fleetRowsResponse, err error) {
@@ -211,7 +207,7 @@ func (n *Tasks) fleetRowsHere(ctx context.Context, q fleetRowsRequest) (page fle
 	if err != nil {
 		return page, err
 	}
-	m.View(func(l *ledger.Tasks) {
+	m.View(func(l *task.Tasks) {
 		page.FirstUndelivered, page.LastSent = l.OutboxRange()
 		if q.Kind != "" {
 			page.Rows, page.Next, err = l.FleetRows(q.Fleet, q.Kind, q.After)

@@ -3,11 +3,13 @@ package tasks
 import (
 	"cmp"
 	"context"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -44,10 +46,23 @@ func (n *Tasks) Tasks(ctx context.Context, f api.TaskFilter) (api.TaskPage, erro
 func (n *Tasks) visibleTasks(ctx context.Context, f api.TaskFilter) (api.TaskPage, error) {
 	c := api.CallerOf(ctx)
 	page, err := n.list(ctx, f, c.Hidden())
-	page.Tasks = slices.DeleteFunc(page.Tasks, func(t api.Task) bool {
-		return !c.Sees(t.FleetID) && (c.Fleet == "" || !n.rules.Fleets.Serves(c.Fleet, t.FleetID))
-	})
+	page.Tasks = slices.DeleteFunc(page.Tasks, func(t api.Task) bool { return !n.seesOrServes(&c, t.FleetID) })
+	if !isConnectionTest(&f) {
+		if err := n.NoteOutcomeRead(ctx, page.Tasks...); err != nil {
+			return api.TaskPage{}, err
+		}
+	}
 	return page, offerPartial(&f, err)
+}
+
+// isConnectionTest recognises the request with which released clients test their access. They discard its page.
+func isConnectionTest(f *api.TaskFilter) bool {
+	return f.Limit == 1 && reflect.DeepEqual(*f, api.TaskFilter{FleetID: f.FleetID, SessionID: f.SessionID, Limit: 1})
+}
+
+// seesOrServes reports whether a fleet is visible to the caller, or is served by the caller's pool.
+func (n *Tasks) seesOrServes(c *api.Caller, fleet string) bool {
+	return c.Sees(fleet) || c.Fleet != "" && n.eligibility.Serves(c.Fleet, fleet)
 }
 
 func (n *Tasks) list(ctx context.Context, f api.TaskFilter, hidden []string) (api.TaskPage, error) {
@@ -249,7 +264,7 @@ func Matches(f *api.TaskFilter, t *api.Task) bool {
 	case f.DeadLetters && !t.DeadLetter, f.Retrying && !t.Retrying():
 	case len(f.States) > 0 && !slices.Contains(f.States, t.State):
 	case differs(f.AgentID, t.AgentID), differs(f.ParentTaskID, t.ParentTaskID), differs(f.Target, t.Target):
-	case f.Action != "" && !ledger.ActionCovers(f.Action, t.Action):
+	case f.Action != "" && !task.ActionCovers(f.Action, t.Action):
 	default:
 		return f.Before.IsZero() || t.CreatedAt.Before(f.Before)
 	}

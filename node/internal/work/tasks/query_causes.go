@@ -7,11 +7,12 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 )
 
 // The console's overview groups all dead letters and retrying tasks by cause, again and again, and a cause has no index.
-// A leader therefore keeps the groups of each range of IDs in a [ledger.Memo], and reads only the ranges in which such
+// A leader therefore keeps the groups of each range of IDs in a [task.Memo], and reads only the ranges in which such
 // tasks have changed.
 //
 // Invariants:
@@ -40,8 +41,8 @@ type memoKey struct {
 }
 
 // usesMemos reports whether memos have every field that a search depends on.
-func usesMemos(s *ledger.Search) bool {
-	plain := ledger.Search{DeadLetters: s.DeadLetters, Retrying: !s.DeadLetters, Fleet: s.Fleet, Hidden: s.Hidden,
+func usesMemos(s *task.Search) bool {
+	plain := task.Search{DeadLetters: s.DeadLetters, Retrying: !s.DeadLetters, Fleet: s.Fleet, Hidden: s.Hidden,
 		Overlays: s.Overlays, After: s.After, Limit: s.Limit}
 	if s.DeadLetters { // a lease changes the state of a retrying task
 		plain.States = s.States
@@ -52,8 +53,8 @@ func usesMemos(s *ledger.Search) bool {
 // groupByRange adds the matches to groups until they are full or the budget is used.
 func (s *shardSearch) groupByRange(ctx context.Context, groups *taskGroups) error {
 	for {
-		var r ledger.MemoRange
-		s.machine.View(func(t *ledger.Tasks) { r = t.MemoRangeAfter(s.search.After) })
+		var r task.MemoRange
+		s.machine.View(func(t *task.Tasks) { r = t.MemoRangeAfter(s.search.After) })
 		s.search.Before = r.Before
 		if err := s.groupRange(ctx, &r, groups); err != nil || s.out.Last != nil || r.Last.IsZero() {
 			return err
@@ -66,12 +67,12 @@ func (s *shardSearch) groupByRange(ctx context.Context, groups *taskGroups) erro
 	}
 }
 
-func (s *shardSearch) groupRange(ctx context.Context, r *ledger.MemoRange, groups *taskGroups) error {
+func (s *shardSearch) groupRange(ctx context.Context, r *task.MemoRange, groups *taskGroups) error {
 	memo := r.DeadLetters
 	if s.search.Retrying {
 		memo = r.Retrying
 	}
-	unwritten := slices.ContainsFunc(s.search.Overlays, func(o ledger.Overlay) bool { return o.Error != "" && r.Contains(o.ID) })
+	unwritten := slices.ContainsFunc(s.search.Overlays, func(o task.Overlay) bool { return o.Error != "" && r.Contains(o.ID) })
 	if memo == nil || unwritten || r.After != s.search.After {
 		return s.groupEach(ctx, groups)
 	}
@@ -93,7 +94,7 @@ func (s *shardSearch) groupRange(ctx context.Context, r *ledger.MemoRange, group
 }
 
 // loadMemo returns the content of the current range's memo, which it fills if it is empty.
-func (s *shardSearch) loadMemo(ctx context.Context, memo *ledger.Memo) (*causeMemo, error) {
+func (s *shardSearch) loadMemo(ctx context.Context, memo *task.Memo) (*causeMemo, error) {
 	s.service.memoMu.Lock()
 	causes, found := memo.Value.(*causeMemo)
 	s.service.memoMu.Unlock()
@@ -114,10 +115,10 @@ func (s *shardSearch) loadMemo(ctx context.Context, memo *ledger.Memo) (*causeMe
 func (s *shardSearch) readCauses(ctx context.Context) (*causeMemo, error) {
 	q := &s.search
 	all := shardSearch{machine: s.machine, request: &listRequest{},
-		search: ledger.Search{DeadLetters: q.DeadLetters, Retrying: q.Retrying, After: q.After, Before: q.Before, Limit: q.Limit}}
+		search: task.Search{DeadLetters: q.DeadLetters, Retrying: q.Retrying, After: q.After, Before: q.Before, Limit: q.Limit}}
 	var causes causeMemo
 	index := map[memoKey]int{}
-	err := all.each(ctx, func(t *ledger.Task) (bool, error) {
+	err := all.each(ctx, func(t *task.Task) (bool, error) {
 		key := memoKey{t.Spec.Fleet, t.Spec.Action, t.Spec.Target, api.ErrorPattern(t.Error), t.State}
 		i, found := index[key]
 		if !found && len(index) == maxMemoGroups {

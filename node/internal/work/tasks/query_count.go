@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -100,7 +100,7 @@ func (s *shardSearch) count(ctx context.Context) error {
 	var groups taskGroups
 	s.search.Limit = api.MaxPage
 	if !s.request.Grouped {
-		s.search.Count = func(t ledger.TaskTally) { s.out.Count += t.Tasks }
+		s.search.Count = func(t task.TaskTally) { s.out.Count += t.Tasks }
 	}
 	group := s.groupEach
 	if usesMemos(&s.search) {
@@ -113,7 +113,7 @@ func (s *shardSearch) count(ctx context.Context) error {
 
 // groupEach reads the matches, and adds them to groups.
 func (s *shardSearch) groupEach(ctx context.Context, groups *taskGroups) error {
-	return s.each(ctx, func(t *ledger.Task) (bool, error) {
+	return s.each(ctx, func(t *task.Task) (bool, error) {
 		message := t.Error
 		if !t.State.Terminal() { // the lease table may have a later error
 			message = s.service.renderTask(t).LastError

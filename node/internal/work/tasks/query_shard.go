@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -34,7 +35,7 @@ type listResponse struct {
 	Last  []byte     `json:"last,omitempty"` // last ID scanned, if there may be more
 
 	Version  int             `json:"version,omitempty"` // the leader's queryVersion
-	Cost     int             `json:"cost,omitempty"`    // see ledger.Found
+	Cost     int             `json:"cost,omitempty"`    // see task.Found
 	Examined int             `json:"examined,omitempty"`
 	Count    int             `json:"count,omitempty"`
 	Groups   []api.TaskGroup `json:"groups,omitempty"`
@@ -62,7 +63,7 @@ type shardSearch struct {
 	service *Tasks
 	machine *route.TaskMachine
 	request *listRequest
-	search  ledger.Search
+	search  task.Search
 	out     listResponse
 }
 
@@ -87,12 +88,12 @@ func (n *Tasks) tasksHere(ctx context.Context, r listRequest) (listResponse, err
 	return s.out, err
 }
 
-func selectsAny(s *ledger.Search, states ...ledger.State) bool {
+func selectsAny(s *task.Search, states ...ledger.State) bool {
 	return len(s.States) == 0 || slices.ContainsFunc(states, func(x ledger.State) bool { return slices.Contains(s.States, x) })
 }
 
 // dependsOnLeases reports whether a lease or release that is not in the log can change the result of a search.
-func dependsOnLeases(s *ledger.Search) bool {
+func dependsOnLeases(s *task.Search) bool {
 	byAgent := s.Agent != "" || s.Name != ""
 	byError := s.Retrying || s.Text != nil
 	affected := byAgent || byError || len(s.States) > 0
@@ -100,13 +101,13 @@ func dependsOnLeases(s *ledger.Search) bool {
 }
 
 // searchOf converts a request with a validated filter.
-func searchOf(r *listRequest) ledger.Search {
+func searchOf(r *listRequest) task.Search {
 	f := &r.Filter
-	s := ledger.Search{Fleet: f.FleetID, Hidden: r.Hidden, Action: f.Action, Target: f.Target, Agent: f.AgentID, Session: f.SessionID,
+	s := task.Search{Fleet: f.FleetID, Hidden: r.Hidden, Action: f.Action, Target: f.Target, Agent: f.AgentID, Session: f.SessionID,
 		Parent: idOf(f.ParentTaskID), Key: f.Key, IDSuffix: f.ID, Name: f.Name, Text: textCondition(f),
 		DeadLetters: f.DeadLetters, RollbackFailed: f.RollbackFailed, Retrying: f.Retrying, Descending: f.Last > 0 || f.Newest,
-		Created:  ledger.TimeRange{FromMillis: boundMillis(f.Since), ToMillis: boundMillis(f.Until)},
-		Finished: ledger.TimeRange{FromMillis: boundMillis(f.FinishedSince), ToMillis: boundMillis(f.FinishedUntil)}}
+		Created:  task.TimeRange{FromMillis: boundMillis(f.Since), ToMillis: boundMillis(f.Until)},
+		Finished: task.TimeRange{FromMillis: boundMillis(f.FinishedSince), ToMillis: boundMillis(f.FinishedUntil)}}
 	if f.IdempotencyKey != "" {
 		s.Key = f.IdempotencyKey
 	}
@@ -158,11 +159,11 @@ func textCondition(f *api.TaskFilter) func(err, description []byte) bool {
 }
 
 // each passes the matches to take, without holding the shard's lock, until the response is full or the budget is used.
-func (s *shardSearch) each(ctx context.Context, take func(*ledger.Task) (full bool, err error)) error {
+func (s *shardSearch) each(ctx context.Context, take func(*task.Task) (full bool, err error)) error {
 	for ctx.Err() == nil {
-		var found ledger.Found
+		var found task.Found
 		var err error
-		s.machine.View(func(t *ledger.Tasks) { found, err = t.Find(&s.search) })
+		s.machine.View(func(t *task.Tasks) { found, err = t.Find(&s.search) })
 		if err != nil {
 			return problem.Internal(err)
 		}
@@ -196,13 +197,13 @@ const stepTasks = 128
 func (s *shardSearch) list(ctx context.Context) error {
 	f := &s.request.Filter
 	limit, brief := max(f.Limit, f.Last, 1), f.Brief && s.search.Descending
-	want := ledger.AllPayloads
+	want := task.AllPayloads
 	if brief {
-		want = ledger.PayloadContext // it holds the traceparent
+		want = task.PayloadContext // it holds the traceparent
 	}
 	s.search.Limit = min(limit, stepTasks)
 	size := 0
-	return s.each(ctx, func(found *ledger.Task) (bool, error) {
+	return s.each(ctx, func(found *task.Task) (bool, error) {
 		t, ok, err := s.service.renderMatch(s.machine, *found, f, want)
 		if !ok {
 			return false, err

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -49,15 +50,15 @@ func (n *Tasks) applyQuotas(ctx context.Context, b *admission) (list []admitted)
 
 // quotaTask returns the decoded form of a command that creates a task, and the task's share of a quota.
 func quotaTask(c ledger.Command) (ledger.Command, quota.Task) {
-	if sealed, ok := c.(*ledger.Sealed); ok {
+	if sealed, ok := c.(*task.Sealed); ok {
 		c = sealed.Open()
 	}
-	if d, ok := c.(*ledger.Declare); ok {
+	if d, ok := c.(*task.Declare); ok {
 		// An agent must be able to perform an action while the queue is full, or the queue could never drain.
 		immediate := d.Terms.Self && d.Terms.Approvers == 0 && len(d.Spec.After) == 0 && d.Spec.NotBeforeMillis == 0
 		return c, quota.Task{Bytes: int64(len(d.Spec.Append(nil)) + len(d.Terms.Snapshot)), Key: d.Spec.Key, Immediate: immediate}
 	}
-	s := &c.(*ledger.Submit).Spec
+	s := &c.(*task.Submit).Spec
 	return c, quota.Task{Bytes: int64(len(s.Append(nil))), Key: s.Key, Async: s.Guarantee == ledger.BestEffort && s.Key == ""}
 }
 
@@ -71,7 +72,11 @@ func (n *Tasks) finishBatch(ctx context.Context, b *admission, list []admitted) 
 	}
 	for i := range b.size {
 		if e := b.verdicts[i].Error; e != nil {
-			n.Quotas.Meter.DeniedIn(cmp.Or(b.fleet(i), api.DefaultFleet), api.CallerOf(ctx), b.operation, e)
+			fleet := cmp.Or(b.fleet(i), api.DefaultFleet)
+			n.Quotas.Meter.DeniedIn(fleet, api.CallerOf(ctx), b.operation, e)
+			if capability := b.refused[i]; capability != "" {
+				n.Quotas.Meter.RefusedByRule(fleet, capability, e)
+			}
 		}
 	}
 }

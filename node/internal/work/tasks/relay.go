@@ -6,24 +6,25 @@ import (
 	"encoding/binary"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
 // deliver proposes a lane's messages on their destination shard and acknowledges those that were applied,
 // whatever the outcome. It reports whether all were acknowledged.
-func (n *Tasks) deliver(k lane, letters []ledger.Letter) bool {
+func (n *Tasks) deliver(k lane, letters []task.Letter) bool {
 	ctx, cancel := n.WithPeerTimeout(n.Ctx, route.AttemptTimeout)
 	defer cancel()
 	var cmds []ledger.Command
 	var seqs []uint64
-	var ack ledger.Ack
+	var ack task.Ack
 	for _, l := range letters {
 		c, err := ledger.DecodeCommand(l.Command)
 		if err != nil {
 			n.Cfg.Logger.Error("cannot decode a cross-shard message", "layer", "L5", "shard", k.from, "letter", l.Seq, "error", err)
 			continue
 		}
-		if ask, ok := c.(*ledger.SagaAsk); ok {
+		if ask, ok := c.(*task.SagaAsk); ok {
 			if n.startSaga(ctx, ask) {
 				ack.Seqs = append(ack.Seqs, l.Seq)
 			}
@@ -48,7 +49,7 @@ func (n *Tasks) deliver(k lane, letters []ledger.Letter) bool {
 
 // startSaga collects the steps of a session in which a step failed, and starts their rollback. Calling it
 // twice is safe, because the saga ID is derived from the failed step.
-func (n *Tasks) startSaga(ctx context.Context, ask *ledger.SagaAsk) bool {
+func (n *Tasks) startSaga(ctx context.Context, ask *task.SagaAsk) bool {
 	steps, fixed, err := n.steps(ctx, ask.Fleet, ask.Session)
 	if err != nil {
 		return false
@@ -62,7 +63,7 @@ func (n *Tasks) startSaga(ctx context.Context, ask *ledger.SagaAsk) bool {
 	steps, part := newestSteps(steps)
 	h := sha256.Sum256(append([]byte("saga\x00"), ask.Cause[:]...))
 	id := ledger.NewTaskID(n.HomeShard(ask.Fleet, "session\x00"+ask.Session), ask.Cause.Millis(), binary.BigEndian.Uint64(h[:]))
-	a := n.Do(ctx, id.Shard(), []ledger.Command{&ledger.Saga{ID: id, Fleet: ask.Fleet, Session: ask.Session, Steps: steps, By: "ledger",
+	a := n.Do(ctx, id.Shard(), []ledger.Command{&task.Saga{ID: id, Fleet: ask.Fleet, Session: ask.Session, Steps: steps, By: "ledger",
 		Reason: part + "step " + ask.Cause.String() + " failed", Cause: ask.Cause}})[0]
 	if a.Err != nil {
 		return false
@@ -76,7 +77,7 @@ func (n *Tasks) startSaga(ctx context.Context, ask *ledger.SagaAsk) bool {
 }
 
 // watchRollbacks logs and counts failed rollbacks on the shard's leader.
-func (n *Tasks) watchRollbacks(shard uint32, events []ledger.Event) {
+func (n *Tasks) watchRollbacks(shard uint32, events []task.Event) {
 	for i := range events {
 		e := &events[i]
 		if e.From != ledger.StateRollingBack || e.State != ledger.StateFailed {

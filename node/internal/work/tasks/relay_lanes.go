@@ -3,7 +3,7 @@ package tasks
 import (
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
 // A shard has one outbox for all destinations, and a destination without a leader must not delay the others. The
@@ -24,7 +24,7 @@ type lane struct {
 	sagas    bool // starting a saga reads every shard, so these messages have their own lane
 }
 
-func laneOf(from uint32, l ledger.Letter) lane { return lane{from, l.Shard, l.IsSagaAsk()} }
+func laneOf(from uint32, l task.Letter) lane { return lane{from, l.Shard, l.IsSagaAsk()} }
 
 // delivery is the result of one batch.
 type delivery struct {
@@ -68,10 +68,10 @@ func (n *Tasks) relayLoop() {
 }
 
 // read passes a shard's messages from seq on to fn, if this node leads the shard.
-func (r *relay) read(shard uint32, seq uint64, fn func(ledger.Letter) bool) {
+func (r *relay) read(shard uint32, seq uint64, fn func(task.Letter) bool) {
 	leader, _ := r.n.Leaders.Of(shard)
 	if m := r.n.TaskShard(shard); m != nil && leader == r.n.ID.RaftID {
-		m.View(func(t *ledger.Tasks) { t.OutboxFrom(seq)(fn) })
+		m.View(func(t *task.Tasks) { t.OutboxFrom(seq)(fn) })
 	} else {
 		delete(r.unseen, shard) // its lanes look empty, and so lose their cursors
 	}
@@ -80,7 +80,7 @@ func (r *relay) read(shard uint32, seq uint64, fn func(ledger.Letter) bool) {
 // scan finds the lanes of new messages, and starts a batch in each idle lane.
 func (r *relay) scan() {
 	for shard := range *r.n.Replicas.Of.Load() {
-		r.read(shard, r.unseen[shard], func(l ledger.Letter) bool {
+		r.read(shard, r.unseen[shard], func(l task.Letter) bool {
 			if k := laneOf(shard, l); r.pending[k] == 0 {
 				r.pending[k] = l.Seq
 			}
@@ -97,8 +97,8 @@ func (r *relay) scan() {
 
 // send starts the next batch of an idle lane.
 func (r *relay) send(k lane) {
-	var letters []ledger.Letter
-	r.read(k.from, r.pending[k], func(l ledger.Letter) bool {
+	var letters []task.Letter
+	r.read(k.from, r.pending[k], func(l task.Letter) bool {
 		if laneOf(k.from, l) == k {
 			letters = append(letters, l)
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
@@ -20,7 +21,7 @@ const l5Stolen = "STOLEN"
 
 // renderTask converts a task to its API form, overlaying the in-memory lease on the replicated
 // state.
-func (n *Tasks) renderTask(t *ledger.Task) api.Task {
+func (n *Tasks) renderTask(t *task.Task) api.Task {
 	out := api.Task{TaskID: t.ID.String(), TaskSpec: spec.RenderSpec(&t.Spec), Epoch: t.Epoch, Attempts: int(t.Attempts),
 		AgentID: t.Agent, Result: t.Result, LastError: t.Error, ReadyAt: spec.TimePtr(t.ReadyMillis), CreatedAt: spec.TimeOf(t.CreatedMillis),
 		UpdatedAt: spec.TimeOf(t.UpdatedMillis), CompletedAt: spec.TimePtr(t.CompletedMillis)}
@@ -36,6 +37,7 @@ func (n *Tasks) renderTask(t *ledger.Task) api.Task {
 		if l, _, ok := d.Overlay(t.ID); ok {
 			out.StolenFrom = l.From()
 			out.LeaseExpires, out.Progress, out.Attempts = spec.TimePtr(l.Expires), l.Progress, int(t.Attempts)+1
+			out.AwaitsLink = l.Delegated()
 			out.AssignedAt, out.StartedAt = leaseTime(l.Assigned, d.Offset()), leaseTime(l.Started, d.Offset())
 		}
 	} else if d != nil && !state.Terminal() {
@@ -47,10 +49,14 @@ func (n *Tasks) renderTask(t *ledger.Task) api.Task {
 			out.StolenFrom = l.From()
 			out.AgentID, out.Epoch, out.Attempts = l.Agent, epoch, int(t.Attempts)+1
 			out.LeaseExpires, out.Progress = spec.TimePtr(l.Expires), l.Progress
+			out.AwaitsLink = l.Delegated()
 			out.AssignedAt, out.StartedAt = leaseTime(l.Assigned, d.Offset()), leaseTime(l.Started, d.Offset())
 		} else if x, ok := d.DeferralOf(t.ID); ok {
 			state = renderDeferral(&out, &x)
 		}
+	}
+	if out.AwaitsLink {
+		out.LeaseExpires = nil
 	}
 	for _, b := range []*json.RawMessage{&out.Input, &out.Context, &out.Result, &out.Verify, &out.Rollback, &out.Snapshot, &out.Progress} {
 		*b = text.Within(*b)
@@ -78,7 +84,7 @@ func renderDeferral(out *api.Task, x *lease.Deferral) ledger.State {
 	return ledger.StateSubmitted
 }
 
-func renderSteps(out *api.Task, s *ledger.StepSummary) {
+func renderSteps(out *api.Task, s *task.StepSummary) {
 	out.StepCount, out.Suspended, out.CreatedByStep = int(s.Count), s.Need > 0, s.Owned
 	out.RunKey = s.Run.Key
 	out.Dismissed = s.Dismissed
@@ -97,9 +103,9 @@ func renderSteps(out *api.Task, s *ledger.StepSummary) {
 	}
 }
 
-// renderMatch converts a task from [ledger.Tasks.Peek] to its API form if it matches f. It loads the payloads only
+// renderMatch converts a task from [task.Tasks.Peek] to its API form if it matches f. It loads the payloads only
 // then, and into a copy of the task, so that a listing holds no more payloads than fit in its page.
-func (n *Tasks) renderMatch(m *route.TaskMachine, t ledger.Task, f *api.TaskFilter, want ledger.Payloads) (api.Task, bool, error) {
+func (n *Tasks) renderMatch(m *route.TaskMachine, t task.Task, f *api.TaskFilter, want task.Payloads) (api.Task, bool, error) {
 	out := n.renderTask(&t)
 	if ok := Matches(f, &out); !ok || t.Loaded() {
 		return out, ok, nil
@@ -124,7 +130,7 @@ func leaseTime(millis, offset int64) *time.Time {
 }
 
 // RenderLease returns the task as it is sent to its holder.
-func RenderLease(t *ledger.Task, g lease.Grant) api.Lease {
+func RenderLease(t *task.Task, g lease.Grant) api.Lease {
 	l := api.Lease{TaskID: t.ID.String(), Epoch: g.Epoch, FleetID: t.Spec.Fleet, Action: t.Spec.Action, Target: t.Spec.Target,
 		Description: t.Spec.Description, Input: text.Within(t.Spec.Input), Context: text.Within(t.Spec.Context), Priority: t.Spec.Priority.String(),
 		Guarantee: t.Spec.Guarantee.String(), Attempt: int(g.Attempt), LeaseSeconds: float64(g.LeaseMillis) / 1000,
@@ -145,7 +151,7 @@ func RenderLease(t *ledger.Task, g lease.Grant) api.Lease {
 
 // handoffContext returns the handoff context of the latest offer that was not withdrawn, whether or not it
 // was accepted. It returns nil if there is none.
-func handoffContext(t *ledger.Task) (out *api.Told) {
+func handoffContext(t *task.Task) (out *api.Told) {
 	var earlier []string
 	for i := range t.Txn.Handoffs {
 		h := &t.Txn.Handoffs[i]
@@ -155,7 +161,7 @@ func handoffContext(t *ledger.Task) (out *api.Told) {
 		if out != nil {
 			earlier = append(earlier, out.HandoffID)
 		}
-		out = &api.Told{HandoffID: ledger.HandoffID(t.ID, h.Number), WrittenBy: h.From, WrittenAt: spec.TimePtr(h.OfferedMillis), Context: text.Within(h.Pack)}
+		out = &api.Told{HandoffID: task.HandoffID(t.ID, h.Number), WrittenBy: h.From, WrittenAt: spec.TimePtr(h.OfferedMillis), Context: text.Within(h.Pack)}
 	}
 	if out != nil {
 		out.Earlier = earlier

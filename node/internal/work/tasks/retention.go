@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
@@ -17,7 +19,7 @@ import (
 
 // MinTaskRetention is the shortest allowed retention of finished tasks. It exceeds the duration of
 // any request, including retries.
-const MinTaskRetention = ledger.MinRetentionMillis * time.Millisecond
+const MinTaskRetention = control.MinRetentionMillis * time.Millisecond
 
 // Limits of retentionLoop.
 const (
@@ -32,10 +34,10 @@ var finishedStates = []ledger.State{ledger.StateCompleted, ledger.StateFailed, l
 
 // retentionPolicy holds each fleet's task retention, as read from the local control replica.
 type retentionPolicy struct {
-	fleets     map[string]ledger.Retention
-	rest       ledger.Retention // default for fleets without their own setting
-	nodeMillis int64            // the node's own retention, which a setting for every fleet replaces in rest
-	preset     bool             // the node's own retention is a default, not the operator's choice
+	fleets     map[string]control.Retention
+	rest       control.Retention // default for fleets without their own setting
+	nodeMillis int64             // the node's own retention, which a setting for every fleet replaces in rest
+	preset     bool              // the node's own retention is a default, not the operator's choice
 	clockJumps func(millis int64) int64
 
 	nodeDeadLetters time.Duration // the node's own period for dead letters; see route.Settings
@@ -46,27 +48,27 @@ type retentionPolicy struct {
 
 func (n *Tasks) retentionPolicy() *retentionPolicy {
 	ms := n.Cfg.TaskRetention.Milliseconds()
-	p := &retentionPolicy{fleets: map[string]ledger.Retention{}, rest: ledger.Retention{TaskMillis: ms, KeyMillis: ms}, nodeMillis: ms, clockJumps: n.Cfg.Clock.RecentJumps, preset: n.Cfg.DefaultRetention}
+	p := &retentionPolicy{fleets: map[string]control.Retention{}, rest: control.Retention{TaskMillis: ms, KeyMillis: ms}, nodeMillis: ms, clockJumps: n.Cfg.Clock.RecentJumps, preset: n.Cfg.DefaultRetention}
 	p.nodeDeadLetters = n.Cfg.DeadLetterRetention
 	p.ancestors = n.newAncestry(p)
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, x := range c.Retentions() {
 			p.fleets[x.Fleet] = x
 		}
 	})
-	if x, ok := p.fleets[ledger.EveryFleet]; ok {
+	if x, ok := p.fleets[control.EveryFleet]; ok {
 		p.rest = x
 	}
 	return p
 }
 
 // keep returns a task's retention in milliseconds; 0 means forever.
-func (p *retentionPolicy) keep(t *ledger.Task) int64 {
+func (p *retentionPolicy) keep(t *task.Task) int64 {
 	if p.pruning != nil {
 		return p.pruning.ageMillis
 	}
 	keep := p.ofFleet(t.Spec.Fleet, deduplicates(t))
-	if t.DeadLetter() {
+	if t.DeadLetter() || isFailedCopy(t.State, t.Steps.Owned, t.Spec.SubmittedBy) {
 		keep = p.keepDeadLetter(t)
 	}
 	if keep != 0 && inBacklog(t) && !p.hasSetting(t.Spec.Fleet) {
@@ -77,8 +79,8 @@ func (p *retentionPolicy) keep(t *ledger.Task) int64 {
 
 // deduplicates reports whether deleting a task frees an idempotency key: its own, or the IDs of a keyed run's messages.
 // An erased run has lost the name of its key, but not those IDs. A fork never has them.
-func deduplicates(t *ledger.Task) bool {
-	ownsMessages := t.Steps.Run != (ledger.KeyedRun{}) && t.Steps.ForkedFrom.IsZero()
+func deduplicates(t *task.Task) bool {
+	ownsMessages := t.Steps.Run != (task.KeyedRun{}) && t.Steps.ForkedFrom.IsZero()
 	return t.Spec.Key != "" || ownsMessages
 }
 
@@ -88,11 +90,11 @@ func (p *retentionPolicy) hasSetting(fleet string) bool {
 }
 
 // inBacklog reports whether a task belongs to the record of a crew's backlog.
-func inBacklog(t *ledger.Task) bool {
+func inBacklog(t *task.Task) bool {
 	return t.Spec.Action == backlog.Action && t.Txn != nil && bytes.Contains(t.Txn.Terms.Gate, []byte(backlog.CheckAction))
 }
 
-func (p *retentionPolicy) settingOf(fleet string) ledger.Retention {
+func (p *retentionPolicy) settingOf(fleet string) control.Retention {
 	if x, ok := p.fleets[fleet]; ok {
 		return x
 	}
@@ -162,11 +164,11 @@ func (n *Tasks) evictEnded(shard uint32, p *retentionPolicy, now int64, from led
 		return ledger.TaskID{}
 	}
 	s := &evictions{n: n, policy: p, now: now, open: map[[2]string]bool{}}
-	q := ledger.Query{Peek: true, After: from, Limit: retentionPage, States: finishedStates}
+	q := task.Query{Peek: true, After: from, Limit: retentionPage, States: finishedStates}
 	for barren := 0; n.Ctx.Err() == nil && barren < retentionIdlePages && len(s.open) < retentionSessions && !p.pruning.done(); {
-		var page ledger.Page
+		var page task.Page
 		var err error
-		m.View(func(t *ledger.Tasks) { page, err = t.Scan(q) })
+		m.View(func(t *task.Tasks) { page, err = t.Scan(q) })
 		if err != nil {
 			n.Cfg.Logger.Warn("cannot scan for expired tasks", "layer", "L7", "shard", shard, "error", err)
 			return ledger.TaskID{}
@@ -191,7 +193,7 @@ func (n *Tasks) evictEnded(shard uint32, p *retentionPolicy, now int64, from led
 }
 
 // limitSteps shortens a page whose tasks have many steps.
-func limitSteps(page *ledger.Page) {
+func limitSteps(page *task.Page) {
 	steps := uint32(0)
 	for i := 0; i < len(page.Tasks)-1; i++ {
 		if steps += page.Tasks[i].Steps.Seq; steps >= retentionSteps {
@@ -210,9 +212,9 @@ type evictions struct {
 
 // of returns the eviction commands for a page of tasks, using the retention of each task's fleet. The ledger
 // checks only that each task finished no later than the newest task being evicted.
-func (s *evictions) of(tasks []ledger.Task) (cmds []ledger.Command) {
+func (s *evictions) of(tasks []task.Task) (cmds []ledger.Command) {
 	var plain, settled []ledger.TaskID
-	var effects, pruned []ledger.EvictedEffect
+	var effects, pruned []task.EvictedEffect
 	var before int64
 	for i := range tasks {
 		t := &tasks[i]
@@ -247,23 +249,23 @@ func (s *evictions) of(tasks []ledger.Task) (cmds []ledger.Command) {
 		s.policy.pruning.count(t)
 	}
 	if len(plain) > 0 {
-		cmds = append(cmds, &ledger.Evict{BeforeMillis: before, IDs: plain})
+		cmds = append(cmds, &task.Evict{BeforeMillis: before, IDs: plain})
 	}
 	if len(settled) > 0 {
-		cmds = append(cmds, &ledger.EvictSettled{BeforeMillis: before, IDs: settled})
+		cmds = append(cmds, &task.EvictSettled{BeforeMillis: before, IDs: settled})
 	}
 	if len(effects) > 0 {
-		cmds = append(cmds, &ledger.EvictEffects{BeforeMillis: before, Effects: effects})
+		cmds = append(cmds, &task.EvictEffects{BeforeMillis: before, Effects: effects})
 	}
 	if len(pruned) > 0 {
-		cmds = append(cmds, &ledger.Prune{BeforeMillis: before, Effects: pruned})
+		cmds = append(cmds, &task.Prune{BeforeMillis: before, Effects: pruned})
 	}
 	return cmds
 }
 
 // undoable reports whether the task's session is still active and may need to roll the task back.
 // It also returns true if the session cannot be read.
-func (s *evictions) undoable(t *ledger.Task) bool {
+func (s *evictions) undoable(t *task.Task) bool {
 	switch t.State {
 	case ledger.StateCompleted:
 	case ledger.StateFailed, ledger.StateTimedOut, ledger.StateCancelled:
@@ -308,7 +310,7 @@ func (n *Tasks) Retentions(ctx context.Context) (api.RetentionPage, error) {
 	p, err := route.Read(ctx, n.Router, spec.ControlShard, route.MethodRetention, struct{}{}, n.retentionsHere)
 	p.DefaultMillis, p.EffectKeysMillis = n.Cfg.TaskRetention.Milliseconds(), n.effectKeyMillis()
 	policy := n.retentionPolicy()
-	p.DefaultDeadLettersMillis = new(policy.deadLetterMillis(ledger.Retention{TaskMillis: p.DefaultMillis}))
+	p.DefaultDeadLettersMillis = new(policy.deadLetterMillis(control.Retention{TaskMillis: p.DefaultMillis}))
 	for i := range p.Retentions {
 		x := &p.Retentions[i]
 		x.DeadLettersKeptMillis = cmp.Or(x.DeadLettersKeptMillis, &x.TasksMillis) // an older leader omits it
@@ -322,7 +324,7 @@ func (n *Tasks) retentionsHere(ctx context.Context, _ struct{}) (api.RetentionPa
 		return out, err
 	}
 	policy := n.retentionPolicy()
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, p := range c.Retentions() {
 			out.Retentions = append(out.Retentions, policy.render(p))
 		}
@@ -337,7 +339,7 @@ func (n *Tasks) retentionsHere(ctx context.Context, _ struct{}) (api.RetentionPa
 func (n *Tasks) SetRetention(ctx context.Context, in api.Retention) (api.Retention, error) {
 	in.SetAt = nil
 	in.DeadLettersKeptMillis = nil
-	c := &ledger.FleetRetention{Fleet: in.FleetID, TaskMillis: in.TasksMillis, KeyMillis: in.KeysMillis, By: in.By}
+	c := &control.FleetRetention{Fleet: in.FleetID, TaskMillis: in.TasksMillis, KeyMillis: in.KeysMillis, By: in.By}
 	var err error
 	if c.DeadLetterMillis, in.Warning, err = n.deadLetterSetting(ctx, &in); err != nil {
 		return in, err
@@ -353,15 +355,15 @@ const periodHint = "tasks_ms, keys_ms and dead_letters_ms are milliseconds after
 // RemoveRetention resets a fleet's task retention to the default.
 func (n *Tasks) RemoveRetention(ctx context.Context, fleet string) error {
 	by := api.CallerOf(ctx).Name
-	return n.changeRetention(ctx, fleet, by, "", &ledger.FleetRetention{Fleet: fleet, Remove: true, By: by})
+	return n.changeRetention(ctx, fleet, by, "", &control.FleetRetention{Fleet: fleet, Remove: true, By: by})
 }
 
 // SetRecordRetention sets a fleet's audit record retention.
 func (n *Tasks) SetRecordRetention(ctx context.Context, in api.RecordRetention) (api.RecordRetention, error) {
 	in.SetAt = nil
-	err := n.rules.Fleets.Change(ctx, fleet.Change{Setting: &ledger.FleetRecords{Fleet: in.FleetID}, MeetsDefault: n.keepsAsLong(&in)}, func() error {
+	err := n.rules.Fleets.Change(ctx, fleet.Change{Setting: &control.FleetRecords{Fleet: in.FleetID}, MeetsDefault: n.keepsAsLong(&in)}, func() error {
 		return n.changeRetention(ctx, in.FleetID, in.By, "records_ms is milliseconds after a record is written: use 0 (forever) or a value from one second to 100 years",
-			&ledger.FleetRecords{Fleet: in.FleetID, Millis: in.RecordsMillis, Drop: in.NoArchive, By: in.By})
+			&control.FleetRecords{Fleet: in.FleetID, Millis: in.RecordsMillis, Drop: in.NoArchive, By: in.By})
 	})
 	return in, err
 }
@@ -369,16 +371,16 @@ func (n *Tasks) SetRecordRetention(ctx context.Context, in api.RecordRetention) 
 // RemoveRecordRetention resets a fleet's audit record retention to the setting for "*".
 func (n *Tasks) RemoveRecordRetention(ctx context.Context, name string) error {
 	by := api.CallerOf(ctx).Name
-	return n.rules.Fleets.Change(ctx, fleet.Change{Setting: &ledger.FleetRecords{Fleet: name}, Remove: true}, func() error {
-		return n.changeRetention(ctx, name, by, "", &ledger.FleetRecords{Fleet: name, Remove: true, By: by})
+	return n.rules.Fleets.Change(ctx, fleet.Change{Setting: &control.FleetRecords{Fleet: name}, Remove: true}, func() error {
+		return n.changeRetention(ctx, name, by, "", &control.FleetRecords{Fleet: name, Remove: true, By: by})
 	})
 }
 
 // keepsAsLong reports whether a setting keeps audit records at least as long as the default for all fleets.
 func (n *Tasks) keepsAsLong(in *api.RecordRetention) (ok bool) {
-	n.Control.View(func(c *ledger.Control) {
+	n.Control.View(func(c *control.Control) {
 		for _, x := range c.RecordRetentions() {
-			ok = ok || x.Fleet == ledger.EveryFleet && x.Millis != 0 && in.RecordsMillis >= x.Millis && (x.Drop || !in.NoArchive)
+			ok = ok || x.Fleet == control.EveryFleet && x.Millis != 0 && in.RecordsMillis >= x.Millis && (x.Drop || !in.NoArchive)
 		}
 	})
 	return ok || in.RecordsMillis == 0
@@ -387,7 +389,7 @@ func (n *Tasks) keepsAsLong(in *api.RecordRetention) (ok bool) {
 // deletesAsSoon reports whether a setting deletes tasks no later than the default for all fleets.
 func (n *Tasks) deletesAsSoon(in *api.Retention) bool {
 	p := n.retentionPolicy()
-	all, isSet := p.fleets[ledger.EveryFleet]
+	all, isSet := p.fleets[control.EveryFleet]
 	longer := func(a, b int64) bool { return shorterPeriod(a, b) != a }
 	keepsDeadLettersLonger := in.DeadLettersMillis != nil && longer(*in.DeadLettersMillis, p.deadLetterMillis(all))
 	keepsTasksLonger := longer(in.TasksMillis, all.TaskMillis) || longer(in.KeysMillis, all.KeyMillis)

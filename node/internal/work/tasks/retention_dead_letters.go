@@ -1,10 +1,5 @@
 package tasks
 
-// Dead letters have their own period, because people need longer to notice a failure than programs need to read a
-// result. Only a setting that names them shortens it. Settings from before format 6 could not, and keep applying to
-// all tasks. So does the node's own task retention, which may be a promise to delete data, unless the node has a period
-// for dead letters.
-
 import (
 	"context"
 	"fmt"
@@ -12,6 +7,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -36,7 +33,7 @@ func shorterPeriod(a, b int64) int64 {
 }
 
 // deadLetterMillis returns the period of dead letters under a setting. One without a fleet is the node's own.
-func (p *retentionPolicy) deadLetterMillis(x ledger.Retention) int64 {
+func (p *retentionPolicy) deadLetterMillis(x control.Retention) int64 {
 	millis, stated := x.StatedDeadLetterMillis()
 	switch {
 	case stated:
@@ -45,7 +42,7 @@ func (p *retentionPolicy) deadLetterMillis(x ledger.Retention) int64 {
 		return max(p.nodeDeadLetters, 0).Milliseconds()
 	case x.Fleet == "" && p.preset:
 		return longerPeriod(x.TaskMillis, defaultDeadLetterMillis)
-	case x.DeadLetterMillis == ledger.DeadLettersLikeTasks:
+	case x.DeadLetterMillis == control.DeadLettersLikeTasks:
 		return x.TaskMillis
 	}
 	return longerPeriod(x.TaskMillis, p.inheritedDeadLetterMillis(x.Fleet))
@@ -55,8 +52,8 @@ func (p *retentionPolicy) deadLetterMillis(x ledger.Retention) int64 {
 // merely follows that of other tasks counts for at most the default.
 func (p *retentionPolicy) inheritedDeadLetterMillis(fleet string) int64 {
 	above := p.rest
-	if fleet == ledger.EveryFleet {
-		above = ledger.Retention{TaskMillis: p.nodeMillis}
+	if fleet == control.EveryFleet {
+		above = control.Retention{TaskMillis: p.nodeMillis}
 	}
 	if millis, stated := above.StatedDeadLetterMillis(); stated {
 		return millis
@@ -78,7 +75,7 @@ func (n *Tasks) warnOfShortDeadLetterPeriod() {
 }
 
 // keepDeadLetter is keep for a dead letter.
-func (p *retentionPolicy) keepDeadLetter(t *ledger.Task) int64 {
+func (p *retentionPolicy) keepDeadLetter(t *task.Task) int64 {
 	x := p.settingOf(t.Spec.Fleet)
 	millis := p.deadLetterMillis(x)
 	_, stated := x.StatedDeadLetterMillis()
@@ -98,12 +95,12 @@ func (p *retentionPolicy) deadLetterExtension(fleet string) int64 {
 	case others == 0 || p.pruning != nil:
 		return 0
 	case keep == 0:
-		return ledger.MaxRetentionMillis
+		return control.MaxRetentionMillis
 	}
 	return max(keep-others, 0)
 }
 
-func (p *retentionPolicy) render(x ledger.Retention) api.Retention {
+func (p *retentionPolicy) render(x control.Retention) api.Retention {
 	out := api.Retention{FleetID: x.Fleet, TasksMillis: x.TaskMillis, KeysMillis: x.KeyMillis, By: x.By, SetAt: spec.TimePtr(x.SetMillis),
 		DeadLettersKeptMillis: new(p.deadLetterMillis(x))}
 	if millis, stated := x.StatedDeadLetterMillis(); stated {
@@ -112,7 +109,7 @@ func (p *retentionPolicy) render(x ledger.Retention) api.Retention {
 	return out
 }
 
-// deadLetterSetting returns the [ledger.Retention].DeadLetterMillis of a request, and a warning if an unfinished upgrade
+// deadLetterSetting returns the [control.Retention].DeadLetterMillis of a request, and a warning if an unfinished upgrade
 // makes the request shorten the period of dead letters.
 func (n *Tasks) deadLetterSetting(ctx context.Context, in *api.Retention) (millis int64, warning string, _ error) {
 	switch stated := in.DeadLettersMillis; {
@@ -120,12 +117,12 @@ func (n *Tasks) deadLetterSetting(ctx context.Context, in *api.Retention) (milli
 	case *stated < 0:
 		return 0, "", problem.RetentionInvalid.Errorf("the retention of dead letters is %d ms", *stated).WithHint("%s", periodHint)
 	case *stated == 0:
-		return ledger.DeadLettersForever, "", n.RequireFormat(ctx, ledger.Format6, "a retention for dead letters")
+		return control.DeadLettersForever, "", n.RequireFormat(ctx, ledger.Format6, "a retention for dead letters")
 	default:
 		return *stated, "", n.RequireFormat(ctx, ledger.Format6, "a retention for dead letters")
 	}
 	if n.FormatOf(spec.ControlShard) >= ledger.Format6 {
-		return ledger.DeadLettersUnstated, "", nil
+		return control.DeadLettersUnstated, "", nil
 	}
 	p := n.retentionPolicy()
 	before := shorterPeriod(p.deadLetterMillis(p.settingOf(in.FleetID)), defaultDeadLetterMillis)
@@ -133,5 +130,5 @@ func (n *Tasks) deadLetterSetting(ctx context.Context, in *api.Retention) (milli
 		warning = fmt.Sprintf("this setting also deletes dead letters after %v, because the upgrade to ledger format 6 has not finished; afterwards, run `quorate ledger retention --fleet '%s' --dead-letters 336h`",
 			time.Duration(in.TasksMillis)*time.Millisecond, in.FleetID)
 	}
-	return ledger.DeadLettersLikeTasks, warning, nil
+	return control.DeadLettersLikeTasks, warning, nil
 }

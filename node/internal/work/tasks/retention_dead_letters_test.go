@@ -4,11 +4,12 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 )
 
 func TestOnlyAStatedPeriodShortensThatOfDeadLetters(t *testing.T) {
 	const hour, day = 3_600_000, 86_400_000
-	const unstated = ledger.DeadLettersUnstated
+	const unstated = control.DeadLettersUnstated
 	setting := func(fleet string, tasks, deadLetters int64) ledger.Retention {
 		return ledger.Retention{Fleet: fleet, TaskMillis: tasks, DeadLetterMillis: deadLetters}
 	}
@@ -21,10 +22,10 @@ func TestOnlyAStatedPeriodShortensThatOfDeadLetters(t *testing.T) {
 		"long task period":         {node, setting("pay", 30*day, unstated), 30 * day},
 		"tasks forever":            {node, setting("pay", 0, unstated), 0},
 		"stated":                   {node, setting("pay", day, hour), hour},
-		"forever":                  {node, setting("pay", day, ledger.DeadLettersForever), 0},
+		"forever":                  {node, setting("pay", day, control.DeadLettersForever), 0},
 		"below an unstated period": {setting("*", hour, unstated), setting("pay", hour, unstated), 14 * day},
 		"below a stated period":    {setting("*", hour, 30*day), setting("pay", hour, unstated), 30 * day},
-		"below an earlier setting": {setting("*", day, ledger.DeadLettersLikeTasks), setting("pay", hour, unstated), day},
+		"below an earlier setting": {setting("*", day, control.DeadLettersLikeTasks), setting("pay", hour, unstated), day},
 		"below tasks forever":      {setting("*", 0, unstated), setting("pay", hour, unstated), 14 * day},
 	} {
 		p := retentionPolicy{preset: true, nodeMillis: day, rest: tc.above, fleets: map[string]ledger.Retention{"pay": tc.own},

@@ -1,13 +1,5 @@
 package tasks
 
-// Users run workflows, but failures belong to single tasks. Retrying one of them alone can pay twice, or complete an order
-// that was refunded. Since format 5, a retry therefore reads the ledger's plans along the tree first:
-//
-//   - Upwards: a child is retried only if its failure ended each of its ancestors, and the topmost one is retried with it.
-//   - Downwards: no failed child that the retry covers may have gone on after its own failure.
-//
-// Each run then retries its failed children when it reaches them; see package steps.
-
 import (
 	"context"
 	"fmt"
@@ -15,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -36,7 +29,7 @@ func (n *Tasks) Retry(ctx context.Context, id string, choice RetryChoice) (api.T
 	if err != nil {
 		return api.Task{}, err
 	}
-	retry := ledger.Retry{ID: tid, By: by}
+	retry := task.Retry{ID: tid, By: by}
 	if n.FormatOf(spec.ControlShard) < ledger.Format5 {
 		return n.retryAlone(ctx, retry, choice.FromStep)
 	}
@@ -92,20 +85,20 @@ func (n *Tasks) retryUndo(ctx context.Context, t *api.Task, by string) (api.Task
 	if err != nil {
 		return api.Task{}, err
 	}
-	return n.retryAlone(ctx, ledger.Retry{ID: id, By: by}, "")
+	return n.retryAlone(ctx, task.Retry{ID: id, By: by}, "")
 }
 
 // failedUndo returns the undo task at which a rollback has stopped.
 func (n *Tasks) failedUndo(t *api.Task) (ledger.TaskID, error) {
 	id, err := n.TaskID(t.TaskID)
-	if err != nil || !strings.Contains(t.LastError, ledger.UndoBlockedText) {
+	if err != nil || !strings.Contains(t.LastError, task.UndoBlockedText) {
 		return n.TaskID(t.RollbackTaskID)
 	}
 	return id, problem.Refused(ledger.Outcome{Code: ledger.BadState, State: ledger.StateFailed}, id).
 		WithHint("its rollback has no task to retry; undo the step by hand, then run `quorate task resolve %s --as rolled-back --evidence TEXT`", id)
 }
 
-func (n *Tasks) retryWithWorkflow(ctx context.Context, t *api.Task, retry ledger.Retry, choice RetryChoice) (api.Task, error) {
+func (n *Tasks) retryWithWorkflow(ctx context.Context, t *api.Task, retry task.Retry, choice RetryChoice) (api.Task, error) {
 	w, err := n.workflowOf(ctx, *t, retry.ID)
 	switch {
 	case err != nil:
@@ -133,7 +126,7 @@ func (n *Tasks) retryWithWorkflow(ctx context.Context, t *api.Task, retry ledger
 			return api.Task{}, err
 		}
 	}
-	root, err := n.commitRetry(ctx, w.root, run.wrap(&ledger.RetryForChild{Retry: ledger.Retry{ID: w.root, By: retry.By}}))
+	root, err := n.commitRetry(ctx, w.root, run.wrap(&task.RetryForChild{Retry: task.Retry{ID: w.root, By: retry.By}}))
 	if err != nil || w.rolledBack {
 		return root, err
 	}
@@ -174,6 +167,10 @@ type workflow struct {
 }
 
 func (w *workflow) errPassed(t *api.Task) error {
+	if state, _ := ledger.ParseState(t.State); isFailedCopy(state, t.CreatedByStep, t.SubmittedBy) {
+		return problem.FailureHandled.TaskErrorf(t.TaskID, "task %s is a copy of a task in a linked cluster, which has received its failure", t.TaskID).
+			WithHint("retry the original in that cluster, with the key or ID %q; that runs this copy again", t.IdempotencyKey)
+	}
 	return problem.FailureHandled.TaskErrorf(t.TaskID, "workflow %s has gone past the failure of task %s, or no longer needs the task", w.passedBy, t.TaskID).
 		WithHint("see `quorate task why %s`; only if no other step has replaced this task, run it alone with --force", w.passedBy)
 }
@@ -255,7 +252,7 @@ func (n *Tasks) checkTree(ctx context.Context, id, decided ledger.TaskID) error 
 }
 
 // choiceFor returns the error that asks for a choice about a task's retry, or nil if it needs none.
-func choiceFor(id string, p *ledger.RetryPlan) *api.Error {
+func choiceFor(id string, p *task.RetryPlan) *api.Error {
 	const ifUndone = "submit the work again with new keys"
 	switch {
 	case !p.Retryable:
@@ -284,16 +281,16 @@ func choiceFor(id string, p *ledger.RetryPlan) *api.Error {
 }
 
 // RetryPlan reads the plan of a task's retry. It needs ledger format 5.
-func (n *Tasks) RetryPlan(ctx context.Context, id ledger.TaskID) (ledger.RetryPlan, error) {
+func (n *Tasks) RetryPlan(ctx context.Context, id ledger.TaskID) (task.RetryPlan, error) {
 	return route.OnLeader(ctx, n.Router, id.Shard(), route.MethodRetryPlan, id, n.retryPlanHere)
 }
 
-func (n *Tasks) retryPlanHere(ctx context.Context, id ledger.TaskID) (plan ledger.RetryPlan, err error) {
+func (n *Tasks) retryPlanHere(ctx context.Context, id ledger.TaskID) (plan task.RetryPlan, err error) {
 	m, err := n.CurrentShard(ctx, id.Shard())
 	if err != nil {
 		return plan, err
 	}
-	m.View(func(t *ledger.Tasks) { plan, err = t.RetryPlan(id) })
+	m.View(func(t *task.Tasks) { plan, err = t.RetryPlan(id) })
 	if err != nil {
 		return plan, problem.Internal(err)
 	}
@@ -301,7 +298,7 @@ func (n *Tasks) retryPlanHere(ctx context.Context, id ledger.TaskID) (plan ledge
 }
 
 // retryAlone retries one task. If step is not empty, that step and the later ones run again.
-func (n *Tasks) retryAlone(ctx context.Context, c ledger.Retry, step string) (api.Task, error) {
+func (n *Tasks) retryAlone(ctx context.Context, c task.Retry, step string) (api.Task, error) {
 	if step != "" {
 		if err := n.RequireFormat(ctx, ledger.Format3, "from_step"); err != nil {
 			return api.Task{}, err
@@ -310,11 +307,11 @@ func (n *Tasks) retryAlone(ctx context.Context, c ledger.Retry, step string) (ap
 	return n.commitRetry(ctx, c.ID, retryCommand(c, step))
 }
 
-func retryCommand(c ledger.Retry, step string) ledger.Command {
+func retryCommand(c task.Retry, step string) ledger.Command {
 	if step == "" {
 		return &c
 	}
-	return &ledger.RetryFrom{Retry: c, Step: step}
+	return &task.RetryFrom{Retry: c, Step: step}
 }
 
 func (n *Tasks) commitRetry(ctx context.Context, id ledger.TaskID, c ledger.Command) (api.Task, error) {
@@ -322,10 +319,10 @@ func (n *Tasks) commitRetry(ctx context.Context, id ledger.TaskID, c ledger.Comm
 		return api.Task{}, err
 	}
 	t, err := n.withinQuota(ctx, id, func() (api.Task, error) { return n.change(ctx, id, c) })
-	run, isRun := c.(*ledger.RetryRun)
+	run, isRun := c.(*task.RetryRun)
 	switch e := problem.FromOrNil(err); {
 	case e == nil || e.Code != "bad_state":
-	case isRun && run.OnNewState == ledger.RefuseOnNewState && isTerminal(e.State) && e.State != "completed":
+	case isRun && run.OnNewState == task.RefuseOnNewState && isTerminal(e.State) && e.State != "completed":
 		return t, errNewState(id)
 	case slices.Contains([]string{"failed", "cancelled", "timed_out"}, e.State):
 		e.Detail += ": it was erased, its rollback failed, or it belongs to a rollback or check that is over"
@@ -349,5 +346,5 @@ func (n *Tasks) Dismiss(ctx context.Context, id, reason string) (api.Task, error
 	if err != nil {
 		return api.Task{}, err
 	}
-	return n.change(ctx, tid, &ledger.Dismiss{ID: tid, By: by, Reason: spec.SanitizeText(reason)})
+	return n.change(ctx, tid, &task.Dismiss{ID: tid, By: by, Reason: spec.SanitizeText(reason)})
 }

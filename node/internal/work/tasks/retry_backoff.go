@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -14,13 +15,13 @@ const maxBackoffSearch = 256
 func (n *Tasks) canEndBackoffs() bool { return n.FormatOf(spec.ControlShard) >= ledger.Format6 }
 
 // retryUnfinished ends the backoff of a task, and those of the descendants that it waits for.
-func (n *Tasks) retryUnfinished(ctx context.Context, t *api.Task, retry ledger.Retry) (api.Task, error) {
+func (n *Tasks) retryUnfinished(ctx context.Context, t *api.Task, retry task.Retry) (api.Task, error) {
 	ended, err := n.endBackoffsBelow(ctx, retry)
 	switch {
 	case err != nil:
 		return api.Task{}, err
 	case t.InBackoff:
-		return n.change(ctx, retry.ID, &ledger.EndBackoff{ID: retry.ID, Epoch: t.Epoch, By: retry.By})
+		return n.change(ctx, retry.ID, &task.EndBackoff{ID: retry.ID, Epoch: t.Epoch, By: retry.By})
 	case ended && !t.Suspended:
 		return *t, nil
 	}
@@ -28,7 +29,7 @@ func (n *Tasks) retryUnfinished(ctx context.Context, t *api.Task, retry ledger.R
 }
 
 // endBackoffsBelow reports whether a descendant was in a backoff.
-func (n *Tasks) endBackoffsBelow(ctx context.Context, retry ledger.Retry) (ended bool, _ error) {
+func (n *Tasks) endBackoffsBelow(ctx context.Context, retry task.Retry) (ended bool, _ error) {
 	visited := 0
 	for parents := []ledger.TaskID{retry.ID}; len(parents) > 0; parents = parents[1:] {
 		plan, err := n.RetryPlan(ctx, parents[0])
@@ -46,7 +47,7 @@ func (n *Tasks) endBackoffsBelow(ctx context.Context, retry ledger.Retry) (ended
 			child, err := n.readTask(ctx, id)
 			if err == nil && child.InBackoff {
 				ended = true
-				_, err = n.change(ctx, id, &ledger.EndBackoff{ID: id, Epoch: child.Epoch, By: retry.By})
+				_, err = n.change(ctx, id, &task.EndBackoff{ID: id, Epoch: child.Epoch, By: retry.By})
 			}
 			if err != nil && !isNotFound(err) {
 				return ended, err

@@ -7,16 +7,17 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // runRetry is the decision about a task's retry in case its key has a newer state. It is zero unless the task is a
-// keyed run. The ledger applies it when the run's turn comes; see [ledger.OnNewState].
+// keyed run. The ledger applies it when the run's turn comes; see [task.OnNewState].
 type runRetry struct {
 	id         ledger.TaskID
-	onNewState ledger.OnNewState
+	onNewState task.OnNewState
 	effect     string // describes the first effect
 }
 
@@ -40,22 +41,22 @@ func (n *Tasks) decideRunRetry(ctx context.Context, t *api.Task, force bool) (r 
 	switch {
 	case err != nil:
 	case r.effect == "" && plan.MayRepeat:
-		r.onNewState = ledger.RepeatOnNewState
+		r.onNewState = task.RepeatOnNewState
 	case r.effect == "":
-		r.onNewState = ledger.RestartOnNewState
+		r.onNewState = task.RestartOnNewState
 	case force:
-		r.onNewState = ledger.IgnoreNewState
+		r.onNewState = task.IgnoreNewState
 	case plan.NewState:
 		err = r.needsChoice()
 	default:
-		r.onNewState = ledger.RefuseOnNewState
+		r.onNewState = task.RefuseOnNewState
 	}
 	return r, err
 }
 
 // firstEffect describes an effect of a run or of a descendant that the restarted run could not recognize by its name.
 // It returns "" if there is certainly none.
-func (n *Tasks) firstEffect(ctx context.Context, run ledger.TaskID, own ledger.Effects) (string, error) {
+func (n *Tasks) firstEffect(ctx context.Context, run ledger.TaskID, own task.Effects) (string, error) {
 	if own.First != "" {
 		return describeEffect(run, own.First), nil
 	}
@@ -81,11 +82,11 @@ func (n *Tasks) firstEffect(ctx context.Context, run ledger.TaskID, own ledger.E
 	return "", nil
 }
 
-func describeEffect(task ledger.TaskID, step string) string {
-	if step == ledger.RecordedRequests {
-		return fmt.Sprintf("task %s has submitted a task or sent a signal", task)
+func describeEffect(id ledger.TaskID, step string) string {
+	if step == task.RecordedRequests {
+		return fmt.Sprintf("task %s has submitted a task or sent a signal", id)
 	}
-	return fmt.Sprintf("step %q of task %s has had an effect", step, task)
+	return fmt.Sprintf("step %q of task %s has had an effect", step, id)
 }
 
 func (r runRetry) needsChoice() *api.Error {
@@ -94,7 +95,7 @@ func (r runRetry) needsChoice() *api.Error {
 		WithHint("`quorate task retry %s --force` finishes the run with its saved steps and earlier state, repeats no effect, and leaves the key's state unchanged; to handle the message with the current state, which pays again, dismiss the run and send the message again", id)
 }
 
-// errMayRepeat refuses the retry of a run that has failed with [ledger.RepeatError].
+// errMayRepeat refuses the retry of a run that has failed with [task.RepeatError].
 func errMayRepeat(t *api.Task) *api.Error {
 	cause, _, _ := strings.Cut(strings.TrimPrefix(t.LastError, "retry_needs_choice: "), "; `quorate")
 	return problem.RetryNeedsChoice.TaskErrorf(t.TaskID, "%s", cause).
@@ -111,7 +112,7 @@ func (r runRetry) wrap(c ledger.Command) ledger.Command {
 	if r.onNewState == 0 {
 		return c
 	}
-	return &ledger.RetryRun{OnNewState: r.onNewState, Command: c}
+	return &task.RetryRun{OnNewState: r.onNewState, Command: c}
 }
 
 // decideRootRetry is decideRunRetry for the workflow that is retried with a failed task t, which may be t itself.

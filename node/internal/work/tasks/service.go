@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -45,7 +46,7 @@ type Tasks struct {
 	ForgetStreams    func(ledger.TaskID)
 	SimilarEffects   func(context.Context, *api.Task) []api.SimilarEffect // for the approvers of a task
 
-	memoMu sync.Mutex // guards the Value of every ledger.Memo
+	memoMu sync.Mutex // guards the Value of every task.Memo
 }
 
 // New returns a Tasks that checks submissions against the rules and quotas, and results against quality gates.
@@ -66,7 +67,7 @@ func (n *Tasks) Run() {
 }
 
 // TasksChanged handles the events from applying log entries to a task shard.
-func (n *Tasks) TasksChanged(shard uint32, events []ledger.Event) {
+func (n *Tasks) TasksChanged(shard uint32, events []task.Event) {
 	n.watchRollbacks(shard, events)
 	n.waiters.applied(events)
 	n.followers.Applied(nil, events)
@@ -84,6 +85,6 @@ func (n *Tasks) TasksReloaded(shard uint32) {
 		if !known {
 			e.State = ledger.StateCancelled // any final state makes the waiter read the task from its leader
 		}
-		n.waiters.applied([]ledger.Event{e})
+		n.waiters.applied([]task.Event{e})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -63,7 +64,7 @@ func (n *Tasks) coveredChildrenHere(ctx context.Context, id ledger.TaskID) (chil
 	if err != nil {
 		return nil, err
 	}
-	m.View(func(t *ledger.Tasks) { children, err = t.CoveredChildren(id) })
+	m.View(func(t *task.Tasks) { children, err = t.CoveredChildren(id) })
 	if err != nil {
 		return nil, problem.Internal(err)
 	}

@@ -4,12 +4,11 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"strings"
-	"time"
+	"sync"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
 // An SDK gives each task a random idempotency key, which binds it to a random shard, full or not. The node cannot move
@@ -19,68 +18,23 @@ import (
 // generatedKeyPrefix starts the keys that the SDKs generate.
 const generatedKeyPrefix = "auto-"
 
-// offerSpareKeys sets [api.Error.SpareKey] in the verdicts of generated keys that a full shard has rejected.
-func (n *Tasks) offerSpareKeys(ctx context.Context, specs []api.TaskSpec, verdicts []api.SubmitVerdict) {
-	if n.OpenTaskShards() == 1 {
-		return
-	}
-	rejected := map[uint32][]int{}
-	for i := range verdicts {
-		e := verdicts[i].Error
-		if !route.LacksSpace(e) || !strings.HasPrefix(specs[i].IdempotencyKey, generatedKeyPrefix) {
-			continue
+// spareKeys returns a function that generates a key of the shard spare for a task that the shard full has rejected. The
+// function returns "" if the task's present key may be in use, as when a proxy has repeated the request.
+func (n *Tasks) spareKeys(ctx context.Context, full, spare uint32) func(*api.TaskSpec) string {
+	caughtUp := sync.OnceValue(func() bool { return n.WaitCaughtUp(ctx, full) == nil })
+	return func(s *api.TaskSpec) string {
+		fleet := cmp.Or(s.FleetID, api.DefaultFleet)
+		if !caughtUp() || n.replicaHasKey(full, fleet, s.IdempotencyKey) {
+			return ""
 		}
-		if id, err := ledger.ParseTaskID(e.Task); err == nil {
-			n.full[id.Shard()].Store(new(time.Now()))
-			rejected[id.Shard()] = append(rejected[id.Shard()], i)
-		}
-	}
-	for full, indexes := range rejected {
-		spare := n.anyShard()
-		if !n.takesTasks(spare) || n.WaitCaughtUp(ctx, full) != nil {
-			continue
-		}
-		generations := n.Growth().Generations.Within(1 + n.OpenTaskShards())
-		for _, i := range indexes {
-			fleet := cmp.Or(specs[i].FleetID, api.DefaultFleet)
-			if n.replicaHasKey(full, fleet, specs[i].IdempotencyKey) { // a proxy repeated the request, and the replica lagged
-				continue
-			}
-			e := *verdicts[i].Error
-			e.SpareKey = generateKeyIn(generations, spare, fleet)
-			verdicts[i].Error = &e
-		}
-	}
-}
-
-// takeSpareKeys acts as the client for the keys that this node has generated, which completed has and given lacks. It
-// submits such tasks with their spare keys, and replaces their verdicts.
-func (n *Tasks) takeSpareKeys(ctx context.Context, given, completed []api.TaskSpec, verdicts []api.SubmitVerdict) {
-	for range n.OpenTaskShards() - 1 {
-		var rekeyed []api.TaskSpec
-		var indexes []int
-		for i := range verdicts {
-			if e := verdicts[i].Error; e != nil && e.SpareKey != "" && given[i].IdempotencyKey == "" {
-				task := completed[i]
-				task.IdempotencyKey = e.SpareKey
-				rekeyed = append(rekeyed, task)
-				indexes = append(indexes, i)
-			}
-		}
-		if len(rekeyed) == 0 {
-			return
-		}
-		again, _ := n.submitCompleted(ctx, rekeyed, nil) // after an error, the rejections stand
-		for k, v := range again {
-			verdicts[indexes[k]] = v
-		}
+		return generateKeyIn(n.Growth().Generations.Within(1+n.OpenTaskShards()), spare, fleet)
 	}
 }
 
 // replicaHasKey reports whether this node has a replica of a shard in which a key is in use or unreadable.
 func (n *Tasks) replicaHasKey(shard uint32, fleet, key string) (has bool) {
 	if m := n.TaskShard(shard); m != nil {
-		m.View(func(t *ledger.Tasks) {
+		m.View(func(t *task.Tasks) {
 			_, found, err := t.PeekKey(fleet, key)
 			has = found || err != nil
 		})

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -23,36 +24,17 @@ func (n *Tasks) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitV
 // SubmitWithin is like Submit, but proposes each admitted task inside the command that envelope returns.
 func (n *Tasks) SubmitWithin(ctx context.Context, specs []api.TaskSpec, envelope Envelope) ([]api.SubmitVerdict, error) {
 	completed := n.Declarations.ApplyAll(specs)
-	verdicts, err := n.submitCompleted(ctx, completed, envelope)
-	n.takeSpareKeys(ctx, specs, completed, verdicts)
-	return verdicts, err
-}
-
-// submitCompleted is SubmitWithin for tasks whose declarations are applied.
-func (n *Tasks) submitCompleted(ctx context.Context, specs []api.TaskSpec, envelope Envelope) ([]api.SubmitVerdict, error) {
-	keyless := n.anyShard()
-	verdicts, err := n.submitOnce(ctx, specs, keyless, envelope)
-	if err == nil && envelope == nil {
-		n.overflow(ctx, specs, verdicts, keyless)
-	}
-	errorOf := func(v *api.SubmitVerdict) *api.Error { return v.Error }
-	readmitMoved(ctx, n, specs, verdicts, errorOf, func(moved []api.TaskSpec, indexes []int) ([]api.SubmitVerdict, error) {
-		if envelope == nil {
-			return n.submitOnce(ctx, moved, keyless, nil)
-		}
-		return n.submitOnce(ctx, moved, keyless, func(i int, task ledger.Command) ledger.Command { return envelope(indexes[i], task) })
-	})
-	if envelope == nil {
-		n.offerSpareKeys(ctx, specs, verdicts)
-	}
-	return verdicts, err
+	p := placement{tasks: n, given: specs, envelope: envelope, keyless: n.anyShard()}
+	err := p.place(ctx, completed)
+	return p.verdicts, err
 }
 
 // ApplyDeclaration completes a task of a fleet with the options that its handler has declared. It is idempotent, and sets
 // no key. Callers of [Tasks.SubmitChildren] call it first, because a child's default key depends on its guarantee.
 func (n *Tasks) ApplyDeclaration(fleet string, s *api.TaskSpec) { n.Declarations.Apply(fleet, s) }
 
-func (n *Tasks) submitOnce(ctx context.Context, specs []api.TaskSpec, keyless uint32, envelope Envelope) ([]api.SubmitVerdict, error) {
+// submitRound validates, admits and commits completed tasks. Each goes to one shard.
+func (n *Tasks) submitRound(ctx context.Context, specs []api.TaskSpec, keyless uint32, envelope Envelope) ([]api.SubmitVerdict, error) {
 	b, err := n.newBuilder(ctx, len(specs), "tasks")
 	if err != nil {
 		return nil, err
@@ -61,13 +43,13 @@ func (n *Tasks) submitOnce(ctx context.Context, specs []api.TaskSpec, keyless ui
 	b.owners = n.ownersOf(ctx, specs)
 	batch := &batchEncoder{builder: b}
 	if len(specs) > 1 {
-		batch.seals = make([]ledger.Sealed, len(specs))
+		batch.seals = make([]task.Sealed, len(specs))
 	}
 	return n.admit(ctx, admission{
 		operation: "submit",
 		size:      len(specs),
 		fleet:     func(i int) string { return specs[i].FleetID },
-		build:     func(i int) (ledger.Command, *ledger.Ruled, *api.Error) { return n.batchCommand(ctx, batch, specs, i) },
+		build:     func(i int) (ledger.Command, *task.Ruled, *api.Error) { return n.batchCommand(ctx, batch, specs, i) },
 		verdict:   func(_ int, c ledger.Command, a route.CommandResult) api.SubmitVerdict { return submitVerdict(c, a) },
 		commit: func(cmds []ledger.Command, verdicts []api.SubmitVerdict) {
 			n.Decide(ctx, envelope.enclose(cmds), shardsOf(cmds), func(i int, a route.CommandResult) { verdicts[i] = submitVerdict(cmds[i], a) })
@@ -76,7 +58,7 @@ func (n *Tasks) submitOnce(ctx context.Context, specs []api.TaskSpec, keyless ui
 }
 
 // batchCommand returns the command for specs[i], from the batch's template if possible.
-func (n *Tasks) batchCommand(ctx context.Context, b *batchEncoder, specs []api.TaskSpec, i int) (ledger.Command, *ledger.Ruled, *api.Error) {
+func (n *Tasks) batchCommand(ctx context.Context, b *batchEncoder, specs []api.TaskSpec, i int) (ledger.Command, *task.Ruled, *api.Error) {
 	if c := n.fromTemplate(b, &specs[i], i); c != nil {
 		return c, nil, nil
 	}
@@ -84,7 +66,7 @@ func (n *Tasks) batchCommand(ctx context.Context, b *batchEncoder, specs []api.T
 	if c != ledger.Command(&b.scratch) || len(specs) == 1 { // the router encodes a single task into a reused buffer
 		return c, ruled, err
 	}
-	open := ruled != nil || err != nil || ledger.Compressible(c) // the router compresses only decoded commands
+	open := ruled != nil || err != nil || task.Compressible(c) // the router compresses only decoded commands
 	b.template = taskTemplate{}
 	if !open {
 		b.template = n.newTemplate(specs[i:], &b.scratch)
@@ -95,16 +77,16 @@ func (n *Tasks) batchCommand(ctx context.Context, b *batchEncoder, specs []api.T
 // batchEncoder encodes the commands of one submit call into a shared buffer.
 type batchEncoder struct {
 	builder
-	scratch  ledger.Submit // reused for each plain task
+	scratch  task.Submit // reused for each plain task
 	template taskTemplate
-	seals    []ledger.Sealed // preallocated slots for the remaining tasks
+	seals    []task.Sealed // preallocated slots for the remaining tasks
 	buf      []byte
 }
 
 // take returns a copy of c, so that the caller can reuse c. The copy is in encoded form, unless the looked
 // argument says that the caller still needs to read its fields. The last argument lists the remaining tasks
 // of the batch.
-func (s *batchEncoder) take(c *ledger.Submit, looked bool, left []api.TaskSpec) ledger.Command {
+func (s *batchEncoder) take(c *task.Submit, looked bool, left []api.TaskSpec) ledger.Command {
 	if looked {
 		own := *c
 		return &own
@@ -114,7 +96,7 @@ func (s *batchEncoder) take(c *ledger.Submit, looked bool, left []api.TaskSpec) 
 	if start == 0 { // assume that the other tasks are about this size, apart from their inputs
 		room := (min(len(s.buf)-len(c.Spec.Input), route.CommandGuess) + route.CommandSpare) * len(left)
 		for i := range left {
-			if n := len(left[i].Input); n < ledger.CompressedPayloadBytes {
+			if n := len(left[i].Input); n < task.CompressedPayloadBytes {
 				room += n
 			}
 		}
@@ -167,16 +149,16 @@ func (e Envelope) enclose(cmds []ledger.Command) []ledger.Command {
 func (n *Tasks) CheckSpec(ctx context.Context, s api.TaskSpec) *api.Error {
 	n.ApplyDeclaration(s.FleetID, &s)
 	now := n.LedgerMillis()
-	task := new(ledger.Spec)
-	terms, _, e := n.parseTask(task, &s, "", now)
+	submitted := new(task.Spec)
+	terms, _, e := n.parseTask(submitted, &s, "", now)
 	if e != nil {
 		return e
 	}
-	if e := spec.CheckNew(task, &terms, now); e != nil {
+	if e := spec.CheckNew(submitted, &terms, now); e != nil {
 		return e
 	}
-	if task.Guarantee == ledger.ExactlyOnce && !terms.Verifiable() && !terms.Rollback.Declared() {
+	if submitted.Guarantee == ledger.ExactlyOnce && !terms.Verifiable() && !terms.Rollback.Declared() {
 		return problem.Invalid("exactly_once needs verify or rollback")
 	}
-	return n.admissible(ctx, &ledger.Declare{Spec: *task, Terms: terms})
+	return n.admissible(ctx, &task.Declare{Spec: *submitted, Terms: terms})
 }

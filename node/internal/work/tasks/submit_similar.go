@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -14,7 +15,7 @@ import (
 type taskTemplate struct {
 	spec    *api.TaskSpec // nil if there is no template
 	fleet   string
-	stencil *ledger.Stencil
+	stencil *task.Stencil
 }
 
 // alike reports whether two tasks are plain and differ only in input and idempotency key. Tasks that got their retry
@@ -32,18 +33,18 @@ func plainTask(s *api.TaskSpec) bool {
 
 // newTemplate returns a template for specs[0], which was accepted as the command c. It returns an empty
 // template if the next task differs. It also does so if any rule applies, because rules can read the input.
-func (n *Tasks) newTemplate(specs []api.TaskSpec, c *ledger.Submit) (m taskTemplate) {
+func (n *Tasks) newTemplate(specs []api.TaskSpec, c *task.Submit) (m taskTemplate) {
 	if len(specs) < 2 || n.Cfg.HasPolicy || !alike(&specs[0], &specs[1]) || n.rules.Governs(c.Spec.Fleet) {
 		return m
 	}
-	return taskTemplate{spec: &specs[0], fleet: c.Spec.Fleet, stencil: ledger.NewStencil(c)}
+	return taskTemplate{spec: &specs[0], fleet: c.Spec.Fleet, stencil: task.NewStencil(c)}
 }
 
 // fromTemplate builds the command for the i-th task of a batch if it matches the template. It returns nil if the task
 // differs, is large or is invalid; the caller then runs the full validation.
 func (n *Tasks) fromTemplate(batch *batchEncoder, s *api.TaskSpec, i int) ledger.Command {
 	m, shard := &batch.template, batch.keyless
-	if m.spec == nil || len(s.Input) >= ledger.CompressedPayloadBytes || !alike(m.spec, s) || len(s.IdempotencyKey) > spec.MaxKeyBytes || text.Name(s.IdempotencyKey) != nil || n.CheckJSON("input", s.Input) != nil {
+	if m.spec == nil || len(s.Input) >= task.CompressedPayloadBytes || !alike(m.spec, s) || len(s.IdempotencyKey) > spec.MaxKeyBytes || text.Name(s.IdempotencyKey) != nil || n.CheckJSON("input", s.Input) != nil {
 		return nil
 	}
 	if s.IdempotencyKey != "" {

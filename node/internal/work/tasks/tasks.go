@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -110,7 +111,7 @@ func (n *Tasks) Cancel(ctx context.Context, id, reason string) (api.Task, error)
 	if err != nil {
 		return api.Task{}, err
 	}
-	return n.change(ctx, tid, &ledger.Cancel{ID: tid, By: by, Reason: spec.SanitizeText(reason)})
+	return n.change(ctx, tid, &task.Cancel{ID: tid, By: by, Reason: spec.SanitizeText(reason)})
 }
 
 // waiters tracks the calls that wait for a task to change or finish on the local replica.
@@ -187,7 +188,7 @@ func (w *waiters) inShard(shard uint32) (ids []ledger.TaskID) {
 	return ids
 }
 
-func (w *waiters) applied(events []ledger.Event) {
+func (w *waiters) applied(events []task.Event) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.mu.on) == 0 {

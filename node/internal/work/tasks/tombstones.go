@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -28,7 +29,7 @@ func (n *Tasks) effectKeyMillis() int64 {
 
 // tombstoneMillis returns the retention of a tombstone; 0 means forever. The key of a pruned task stays as long as it
 // would have without pruning. If that is forever, it stays as long as an effect's, or keys would fill the disk.
-func (n *Tasks) tombstoneMillis(p *retentionPolicy, t *ledger.Task) int64 {
+func (n *Tasks) tombstoneMillis(p *retentionPolicy, t *task.Task) int64 {
 	effect, own := p.withClockJumps(n.effectKeyMillis()), p.ofFleet(t.Spec.Fleet, true)
 	switch {
 	case t.Spec.Guarantee != ledger.ExactlyOnce:
@@ -49,9 +50,9 @@ func (n *Tasks) expireTombstones(shard uint32, p *retentionPolicy, now int64) {
 	saved, _ := n.expiryFrom.LoadAndDelete(shard)
 	next, _ := saved.(ledger.TaskID)
 	for barren := 0; barren < retentionIdlePages && n.Ctx.Err() == nil; {
-		var c ledger.ExpireTombstones
+		var c task.ExpireTombstones
 		var err error
-		m.View(func(t *ledger.Tasks) { c, next, err = n.expiredTombstones(t, p, now, next) })
+		m.View(func(t *task.Tasks) { c, next, err = n.expiredTombstones(t, p, now, next) })
 		if err != nil {
 			n.Cfg.Logger.Warn("cannot scan for expired idempotency keys", "layer", "L7", "shard", shard, "error", err)
 			return
@@ -67,7 +68,7 @@ func (n *Tasks) expireTombstones(shard uint32, p *retentionPolicy, now int64) {
 }
 
 // expiredTombstones returns the command for one page of tombstones, and the cursor of the next page or zero.
-func (n *Tasks) expiredTombstones(t *ledger.Tasks, p *retentionPolicy, now int64, after ledger.TaskID) (c ledger.ExpireTombstones, next ledger.TaskID, err error) {
+func (n *Tasks) expiredTombstones(t *task.Tasks, p *retentionPolicy, now int64, after ledger.TaskID) (c task.ExpireTombstones, next ledger.TaskID, err error) {
 	least := p.withClockJumps(n.effectKeyMillis())
 	early, err := t.EarlyDeletions()
 	if shortest := p.shortest(); early.Tombstones > 0 && shortest > 0 && (least == 0 || shortest < least) {
@@ -91,13 +92,13 @@ func (n *Tasks) expiredTombstones(t *ledger.Tasks, p *retentionPolicy, now int64
 }
 
 // taskOrTombstone reads a task from a replica. If only its tombstone is left, evicted is true.
-func taskOrTombstone(m *route.TaskMachine, id ledger.TaskID) (t ledger.Tombstone, evicted bool, err error) {
+func taskOrTombstone(m *route.TaskMachine, id ledger.TaskID) (t task.Tombstone, evicted bool, err error) {
 	var live bool
 	if t.Task, live, err = m.Task(id); err == nil && !live {
-		m.View(func(s *ledger.Tasks) { t, evicted, err = s.Tombstone(id) })
+		m.View(func(s *task.Tasks) { t, evicted, err = s.Tombstone(id) })
 	}
 	if route.IsPayloadDamaged(err) { // only the result is essential: a caller would take a missing one for null
-		t.Task, live, err = m.TaskWith(id, ledger.PayloadResult)
+		t.Task, live, err = m.TaskWith(id, task.PayloadResult)
 		t.Task.Error = cmp.Or(t.Task.Error, "payload_damaged: the input or context is damaged")
 	}
 	switch {
@@ -131,19 +132,19 @@ func rejectEvicted(ctx context.Context, t api.Task, err error) (api.Task, error)
 // withFingerprint returns a task's entry in a command that deletes its payloads. It takes a copy, so that a page of
 // tasks does not retain every payload. ok is false if they cannot be read now. If one is lost, the fingerprint is
 // zero, and only an identical request repeats the key.
-func withFingerprint(t ledger.Task) (x ledger.EvictedEffect, ok bool) {
+func withFingerprint(t task.Task) (x task.EvictedEffect, ok bool) {
 	if t.Trimmed != nil {
-		return ledger.EvictedEffect{ID: t.ID, Fingerprint: *t.Trimmed}, true
+		return task.EvictedEffect{ID: t.ID, Fingerprint: *t.Trimmed}, true
 	}
-	if err := t.Load(ledger.PayloadInput | ledger.PayloadContext); err != nil {
-		return ledger.EvictedEffect{ID: t.ID}, errors.Is(err, ledger.ErrPayloadGone)
+	if err := t.Load(task.PayloadInput | task.PayloadContext); err != nil {
+		return task.EvictedEffect{ID: t.ID}, errors.Is(err, task.ErrPayloadGone)
 	}
-	return ledger.EvictedEffect{ID: t.ID, Fingerprint: fingerprint(&t.Spec, new(termsOf(&t)))}, true
+	return task.EvictedEffect{ID: t.ID, Fingerprint: fingerprint(&t.Spec, new(termsOf(&t)))}, true
 }
 
-func termsOf(t *ledger.Task) ledger.Terms {
+func termsOf(t *task.Task) task.Terms {
 	if t.Txn == nil {
-		return ledger.Terms{}
+		return task.Terms{}
 	}
 	return t.Txn.Terms
 }
@@ -151,7 +152,7 @@ func termsOf(t *ledger.Task) ledger.Terms {
 // fingerprint hashes the parts of a request that [differing] compares but a tombstone does not keep. The
 // first half of the hash covers the payloads. The second half covers the command, and is zero if the request
 // names none. Fingerprints are stored, so this encoding must not change.
-func fingerprint(s *ledger.Spec, m *ledger.Terms) (sum [32]byte) {
+func fingerprint(s *task.Spec, m *task.Terms) (sum [32]byte) {
 	b := fmt.Appendf(nil, "%x", s.Description)
 	for _, value := range [][]byte{s.Input, contextWithoutCommand(s.Context), s.Rollback, s.Verify, s.Approval, s.Compliance, m.Snapshot} {
 		b = fmt.Appendf(b, " %x", text.Digest(value))
@@ -166,13 +167,13 @@ func fingerprint(s *ledger.Spec, m *ledger.Terms) (sum [32]byte) {
 }
 
 // differingFromTombstone is like [differing], but compares against the tombstone of an evicted task.
-func differingFromTombstone(t *ledger.Tombstone, c ledger.Command) string {
-	asked := ledger.Declare{ID: spec.DeclaredID(c), Spec: *spec.DeclaredSpec(c)}
-	if d, ok := c.(*ledger.Declare); ok {
+func differingFromTombstone(t *task.Tombstone, c ledger.Command) string {
+	asked := task.Declare{ID: spec.DeclaredID(c), Spec: *spec.DeclaredSpec(c)}
+	if d, ok := c.(*task.Declare); ok {
 		asked.Terms = d.Terms
 	}
 	sum := fingerprint(&asked.Spec, &asked.Terms)
-	ledger.StripPayloads(&asked.Spec, &asked.Terms)
+	task.StripPayloads(&asked.Spec, &asked.Terms)
 	if field := differing(&t.Task, &asked); field != "" {
 		return field
 	}

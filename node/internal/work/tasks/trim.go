@@ -4,9 +4,10 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 )
 
-// Trimmer deletes the inputs and step values of completed tasks; see [ledger.Trim]. It is not safe for concurrent use.
+// Trimmer deletes the inputs and step values of completed tasks; see [task.Trim]. It is not safe for concurrent use.
 type Trimmer struct {
 	n    *Tasks
 	from map[uint32]ledger.TaskID // where each shard's scan continues
@@ -24,9 +25,9 @@ func (x *Trimmer) Trim(shard uint32, need int64) (freed int64, err error) {
 	}
 	ancestors := x.n.retentionPolicy().ancestors
 	for pages, more := 0, true; more && freed < need && pages < retentionIdlePages; pages++ {
-		q := ledger.Query{Peek: true, After: x.from[shard], Limit: retentionPage, States: []ledger.State{ledger.StateCompleted}}
-		var page ledger.Page
-		m.View(func(t *ledger.Tasks) { page, err = t.Scan(q) })
+		q := task.Query{Peek: true, After: x.from[shard], Limit: retentionPage, States: []ledger.State{ledger.StateCompleted}}
+		var page task.Page
+		m.View(func(t *task.Tasks) { page, err = t.Scan(q) })
 		if err != nil {
 			return freed, err
 		}
@@ -51,8 +52,8 @@ func (x *Trimmer) Trim(shard uint32, need int64) (freed int64, err error) {
 }
 
 // trimCommand selects tasks from a page, and ends the page at the one that reaches need.
-func trimCommand(page *ledger.Page, need int64) (c *ledger.Trim, bytes int64) {
-	c = new(ledger.Trim)
+func trimCommand(page *task.Page, need int64) (c *task.Trim, bytes int64) {
+	c = new(task.Trim)
 	for _, t := range page.Tasks {
 		if t.TrimBytes() == 0 {
 			continue

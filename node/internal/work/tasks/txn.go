@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -49,7 +51,7 @@ func (n *Tasks) judge(ctx context.Context, id string, j api.Judgement, reject bo
 	if e := checkActorAndReason(j.By, j.Reason); e != nil {
 		return api.Task{}, e
 	}
-	c := &ledger.Decide{ID: tid, By: j.By, Reject: reject, Reason: spec.SanitizeText(j.Reason)}
+	c := &task.Decide{ID: tid, By: j.By, Reject: reject, Reason: spec.SanitizeText(j.Reason)}
 	if j.Digest != "" {
 		b, err := hex.DecodeString(strings.TrimPrefix(j.Digest, "sha256:"))
 		if err != nil || len(b) != len(c.Digest) {
@@ -75,13 +77,13 @@ func (n *Tasks) judge(ctx context.Context, id string, j api.Judgement, reject bo
 }
 
 // consent approves a ready task, so that an agent of any trust tier may receive it.
-func (n *Tasks) consent(ctx context.Context, c *ledger.Decide) (api.Task, error) {
+func (n *Tasks) consent(ctx context.Context, c *task.Decide) (api.Task, error) {
 	agent := false
-	n.Control.View(func(x *ledger.Control) { _, agent = x.Agent(c.By) })
+	n.Control.View(func(x *control.Control) { _, agent = x.Agent(c.By) })
 	if agent {
 		return api.Task{}, problem.AgentApproves(c.ID, c.By)
 	}
-	return n.govern(ctx, c.ID, &ledger.Consent{ID: c.ID, By: c.By, Digest: c.Digest, Reason: c.Reason})
+	return n.govern(ctx, c.ID, &task.Consent{ID: c.ID, By: c.By, Digest: c.Digest, Reason: c.Reason})
 }
 
 // Size limits of the free text in decisions.
@@ -109,7 +111,7 @@ func (n *Tasks) Resolve(ctx context.Context, id string, r api.Resolution) (api.T
 	if e := checkActorAndReason(r.By, ""); e != nil {
 		return api.Task{}, e
 	}
-	as, err := ledger.ParseResolution(strings.ReplaceAll(r.As, "_", "-"))
+	as, err := task.ParseResolution(strings.ReplaceAll(r.As, "_", "-"))
 	switch {
 	case err != nil:
 		return api.Task{}, problem.BadResolution.Errorf("invalid resolution %.40q: use completed, not-done or rolled-back", r.As)
@@ -121,14 +123,14 @@ func (n *Tasks) Resolve(ctx context.Context, id string, r api.Resolution) (api.T
 	if e := n.CheckJSON("result", r.Result); e != nil {
 		return api.Task{}, e
 	}
-	c := ledger.Resolve{ID: tid, By: r.By, As: as, Evidence: spec.SanitizeText(r.Evidence), Result: r.Result}
+	c := task.Resolve{ID: tid, By: r.By, As: as, Evidence: spec.SanitizeText(r.Evidence), Result: r.Result}
 	t, err := n.readTask(ctx, tid)
 	switch {
 	case err != nil:
 		return api.Task{}, err
 	case r.Epoch != 0 && r.Epoch != t.Epoch:
 		return api.Task{}, problem.Stale(tid, r.Epoch).WithHint("the task is at epoch %d: check whether that attempt had the effect, then resolve it again", t.Epoch)
-	case as == ledger.ResolveCompleted && (t.State == ledger.StateUnknown.String() || t.RollbackFailed):
+	case as == task.ResolveCompleted && (t.State == ledger.StateUnknown.String() || t.RollbackFailed):
 		if err := n.mayAccept(ctx, tid, &t, &r); err != nil {
 			return api.Task{}, err
 		}
@@ -136,7 +138,7 @@ func (n *Tasks) Resolve(ctx context.Context, id string, r api.Resolution) (api.T
 	if n.FormatOf(spec.ControlShard) < ledger.Format3 {
 		return n.govern(ctx, tid, &c)
 	}
-	return n.govern(ctx, tid, &ledger.ResolveAttempt{Resolve: c, Epoch: t.Epoch})
+	return n.govern(ctx, tid, &task.ResolveAttempt{Resolve: c, Epoch: t.Epoch})
 }
 
 // Rollback requests that a task's effect be undone.
@@ -149,7 +151,7 @@ func (n *Tasks) Rollback(ctx context.Context, id, reason string) (api.Task, erro
 	if e := checkActorAndReason(by, reason); e != nil {
 		return api.Task{}, e
 	}
-	return n.govern(ctx, tid, &ledger.Rollback{ID: tid, By: by, Reason: spec.SanitizeText(reason)})
+	return n.govern(ctx, tid, &task.Rollback{ID: tid, By: by, Reason: spec.SanitizeText(reason)})
 }
 
 // Save stores a checkpoint or snapshot of a leased task.
@@ -158,9 +160,9 @@ func (n *Tasks) Save(ctx context.Context, id string, s api.SaveRequest, snapshot
 	if err != nil {
 		return api.Task{}, err
 	}
-	limit, what := ledger.MaxCheckpointBytes, "checkpoint"
+	limit, what := task.MaxCheckpointBytes, "checkpoint"
 	if snapshot {
-		limit, what = ledger.MaxSnapshotBytes, "snapshot"
+		limit, what = task.MaxSnapshotBytes, "snapshot"
 	}
 	switch {
 	case len(s.State) == 0:
@@ -173,7 +175,7 @@ func (n *Tasks) Save(ctx context.Context, id string, s api.SaveRequest, snapshot
 		return api.Task{}, problem.StateNotJSON.Errorf("invalid %s: %v", what, f)
 	}
 	n.tracker.Seen(s.AgentID)
-	return n.change(ctx, tid, &ledger.Attach{ID: tid, Agent: s.AgentID, Epoch: s.Epoch, Snapshot: snapshot, Version: s.Version, State: s.State, Node: n.ID.NodeID})
+	return n.change(ctx, tid, &task.Attach{ID: tid, Agent: s.AgentID, Epoch: s.Epoch, Snapshot: snapshot, Version: s.Version, State: s.State, Node: n.ID.NodeID})
 }
 
 // RollbackSession undoes the steps of a session in reverse order. It returns the saga task, which
@@ -198,7 +200,7 @@ func (n *Tasks) RollbackSession(ctx context.Context, session string, r api.Sessi
 	}
 	shard := n.HomeShard(r.FleetID, "session\x00"+session)
 	steps, part := newestSteps(steps)
-	c := &ledger.Saga{ID: ledger.NewTaskID(shard, n.LedgerMillis(), n.Random()), Fleet: r.FleetID, Session: session, Steps: steps, By: r.By, Reason: part + spec.SanitizeText(r.Reason)}
+	c := &task.Saga{ID: ledger.NewTaskID(shard, n.LedgerMillis(), n.Random()), Fleet: r.FleetID, Session: session, Steps: steps, By: r.By, Reason: part + spec.SanitizeText(r.Reason)}
 	return n.govern(ctx, c.ID, c)
 }
 
@@ -257,10 +259,10 @@ func undoable(t *api.Task) bool {
 // newestSteps truncates steps to the maximum that one saga can hold. If it drops any, the result part is a
 // note to put before the saga's description. A further rollback undoes the dropped steps.
 func newestSteps(steps []ledger.TaskID) (_ []ledger.TaskID, part string) {
-	if len(steps) <= ledger.MaxSteps {
+	if len(steps) <= task.MaxSteps {
 		return steps, ""
 	}
-	return steps[:ledger.MaxSteps], fmt.Sprintf("too_many_steps: undoing only the newest %d of %d steps; repeat the rollback for the rest. ", ledger.MaxSteps, len(steps))
+	return steps[:task.MaxSteps], fmt.Sprintf("too_many_steps: undoing only the newest %d of %d steps; repeat the rollback for the rest. ", task.MaxSteps, len(steps))
 }
 
 // undoOrder sorts steps for rollback. Dependents come before their dependencies, regardless of clock skew
@@ -319,7 +321,7 @@ func (q *undoQueue) Pop() any {
 	return t
 }
 
-func renderCheckpoint(s *ledger.Saved) *api.Checkpoint {
+func renderCheckpoint(s *task.Saved) *api.Checkpoint {
 	if s.Version == 0 {
 		return nil
 	}
@@ -328,7 +330,7 @@ func renderCheckpoint(s *ledger.Saved) *api.Checkpoint {
 
 // renderTxn adds the request digest to a task's API form. If the task has transactional options (terms), it
 // adds those fields too.
-func renderTxn(out *api.Task, t *ledger.Task) {
+func renderTxn(out *api.Task, t *task.Task) {
 	out.RequestDigest, out.Erased = hex.EncodeToString(t.RequestHash[:]), t.Erased
 	out.Pruned, out.DeadLetter = t.Pruned, t.DeadLetter()
 	out.RetriedAt = spec.TimePtr(t.Steps.RetriedMillis)
@@ -346,11 +348,12 @@ func renderTxn(out *api.Task, t *ledger.Task) {
 	if x.Terms.Salt != ([16]byte{}) {
 		out.DigestSalt = hex.EncodeToString(x.Terms.Salt[:])
 	}
-	if t.Erased && ledger.IsShortRequest(t.RequestHash) {
+	if t.Erased && task.IsShortRequest(t.RequestHash) {
 		out.RequestDigest = ""
 	}
+	out.CancelRequested, out.AwaitsLink = x.Cancel && t.State == ledger.StateUnknown, x.Inquiry.Delegated
 	out.AttemptTimeoutSeconds = float64(x.Terms.AttemptMillis) / 1000
-	out.Limit, out.WaitsForLimit = spec.RenderLimit(x.Terms.Limit), x.Slot.State == ledger.SlotWaiting
+	out.Limit, out.WaitsForLimit = spec.RenderLimit(x.Terms.Limit), x.Slot.State == task.SlotWaiting
 	out.Gate, out.CheckTaskID = x.Terms.Gate, name(x.Check)
 	out.ApproversNeeded, out.Rule, out.RulePack = int(x.Terms.Approvers), x.Terms.Rule, x.Terms.Pack
 	for _, a := range x.Consents() {
@@ -366,7 +369,7 @@ func renderTxn(out *api.Task, t *ledger.Task) {
 		out.OnDependencyFailure = "skip"
 	}
 	out.Role, out.AboutTaskID, out.VerifyTaskID, out.RollbackTaskID = x.Role.String(), name(x.Of), name(x.Verify), name(x.Rollback)
-	if out.SagaTaskID, out.RollbackFailed = name(x.Saga), x.Stuck; x.Role == ledger.RoleSaga {
+	if out.SagaTaskID, out.RollbackFailed = name(x.Saga), x.Stuck; x.Role == task.RoleSaga {
 		out.StepsDone = int(x.Next)
 	}
 	if len(out.Compliance) == 0 && x.Terms.Classification != "" { // the fleet's default

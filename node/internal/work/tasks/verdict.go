@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/ops"
@@ -44,8 +45,8 @@ func (n *Tasks) JudgeTask(ctx context.Context, id string, v api.TaskVerdict) (ap
 	switch {
 	case err != nil:
 		return api.Task{}, err
-	case len(v.Reason) > maxVerdictReason || len(v.EvalSet) > ledger.MaxEvalSetBytes:
-		return api.Task{}, problem.Invalid(fmt.Sprintf("reason must not exceed %d bytes, and eval_set %d", maxVerdictReason, ledger.MaxEvalSetBytes))
+	case len(v.Reason) > maxVerdictReason || len(v.EvalSet) > task.MaxEvalSetBytes:
+		return api.Task{}, problem.Invalid(fmt.Sprintf("reason must not exceed %d bytes, and eval_set %d", maxVerdictReason, task.MaxEvalSetBytes))
 	case text.Name(v.EvalSet) != nil:
 		return api.Task{}, problem.Invalid(fmt.Sprintf("eval_set %q must be a digest or a name", v.EvalSet))
 	}
@@ -62,10 +63,10 @@ func (n *Tasks) JudgeTask(ctx context.Context, id string, v api.TaskVerdict) (ap
 	if mayBeAgent(&caller, t.AgentID) {
 		return api.Task{}, refusedVerdict(ledger.Outcome{Code: ledger.SelfApproval}, &t)
 	}
-	c := &ledger.JudgeResult{ID: tid, ResultVerdict: ledger.ResultVerdict{Correct: v.Correct, EvalSet: v.EvalSet}, By: by, Reason: spec.SanitizeText(v.Reason)}
+	c := &task.JudgeResult{ID: tid, ResultVerdict: task.ResultVerdict{Correct: v.Correct, EvalSet: v.EvalSet}, By: by, Reason: spec.SanitizeText(v.Reason)}
 	onlyAgent := caller.Proven() && spec.SubmitsAsAgent(caller.Roles)
 	if !v.Correct && onlyAgent && n.FormatOf(spec.ControlShard) >= ledger.Format4 {
-		c.EvalSet = ledger.AdvisoryPrefix + c.EvalSet // an agent must not be able to revoke its competitor
+		c.EvalSet = task.AdvisoryPrefix + c.EvalSet // an agent must not be able to revoke its competitor
 	}
 	if _, err := n.Commit(ctx, tid.Shard(), c, func(o ledger.Outcome) *api.Error { return refusedVerdict(o, &t) }); err != nil {
 		return api.Task{}, err
@@ -91,7 +92,7 @@ func (n *Tasks) PrepareWithdrawal(ctx context.Context, id, reason string) (t api
 		return t, nil, refusedVerdict(ledger.Outcome{Code: ledger.SelfApproval}, &t)
 	}
 	return t, func() error {
-		c := &ledger.WithdrawVerdict{ID: tid, By: by, Reason: spec.SanitizeText(reason)}
+		c := &task.WithdrawVerdict{ID: tid, By: by, Reason: spec.SanitizeText(reason)}
 		_, err := n.Commit(ctx, tid.Shard(), c, func(o ledger.Outcome) *api.Error { return refusedVerdict(o, &t) })
 		return err
 	}, nil
@@ -114,9 +115,9 @@ func refusedVerdict(o ledger.Outcome, t *api.Task) *api.Error {
 	return problem.Refused(o, o.ID)
 }
 
-func renderVerdict(v *ledger.ResultVerdict) *api.TaskVerdict {
+func renderVerdict(v *task.ResultVerdict) *api.TaskVerdict {
 	if v == nil || v.Withdrawn() {
 		return nil
 	}
-	return &api.TaskVerdict{Correct: v.Correct, EvalSet: strings.TrimPrefix(v.EvalSet, ledger.AdvisoryPrefix)}
+	return &api.TaskVerdict{Correct: v.Correct, EvalSet: strings.TrimPrefix(v.EvalSet, task.AdvisoryPrefix)}
 }

@@ -169,6 +169,19 @@
 // creates a token that can act only as --id, and revokes it on exit. With any other role, it stores its own
 // token, so give the runner only the role agent.
 //
+// # Tasks of a session that stops
+//
+//   - A declared effect or an exactly_once task. On session end: unknown. At the usage limit: unknown; a verifier's
+//     "no" is accepted only after 15 minutes.
+//   - Another session's task, after it has edited files, committed them all and finished its reply. On session end:
+//     completed. At the usage limit: released.
+//   - Any other task that it claimed or received, or its session task with an unanswered handoff offer. On session
+//     end: released. At the usage limit: released.
+//   - Its session task, with uncommitted changes. On session end: released; cancelled for a single agent. At the
+//     usage limit: released.
+//   - Its session task, with all changes committed. On session end: completed. At the usage limit: released.
+//   - Its session task, with discarded changes or none. On session end: cancelled. At the usage limit: released.
+//
 // # Limits
 //
 //   - End of a Codex transcript that is searched for its exit status: 16 MiB.

@@ -3,7 +3,7 @@ import { hostname } from "node:os";
 import { Cluster } from "./cluster.js";
 import { codeDigest } from "./code.js";
 import { resolve } from "./config.js";
-import { current } from "./frame.js";
+import { current } from "./current.js";
 import { namedHandle } from "./handle.js";
 import { effectPerformer, type Performer, rollbackPerformer, taskPerformer, verifyPerformer } from "./handlers.js";
 import { milliseconds, requireKnown } from "./options.js";

@@ -1,7 +1,7 @@
 // Where code runs: in a handler, or in the function of one of its steps. A frame gives operations their names.
 
-import { AsyncLocalStorage } from "node:async_hooks";
 import type { Attempt } from "./attempt.js";
+import { current } from "./current.js";
 import { isPublish } from "./history.js";
 import { mapIdentity, tag } from "./identity.js";
 import { Journal } from "./journal.js";
@@ -12,8 +12,6 @@ import type { Scope } from "./timers.js";
 
 export const maxNameBytes = 256;
 const maxScopeBytes = 256;
-
-export const current = new AsyncLocalStorage<Frame>();
 
 /** Returns the innermost running step of the attempt that the calling code belongs to, or the root.
  * A function that has timed out keeps its frame, which rejects further operations. */

@@ -2,15 +2,16 @@
 
 import { randomUUID } from "node:crypto";
 import type { Cluster } from "./cluster.js";
+import { current } from "./current.js";
 import { decode } from "./decode.js";
+import { uncaughtMark } from "./error-text.js";
 import { OutcomeUnknownError, QuorateError, TaskFailedError, UnavailableError, WaitTimeoutError } from "./errors.js";
 import { events } from "./events.js";
 import { filePath, transferMs } from "./files.js";
-import { callerRequests, current } from "./frame.js";
+import { callerRequests } from "./frame.js";
 import { readSteps } from "./journal.js";
 import { longPoll } from "./long-poll.js";
 import { requireKnown, seconds, toJSON } from "./options.js";
-import { uncaughtMark } from "./outcome.js";
 import type { TaskFilter } from "./query-types.js";
 import { Query } from "./query.js";
 import type { Step } from "./step-types.js";

@@ -2,14 +2,16 @@
 
 import type { Attempt } from "./attempt.js";
 import { contextOf } from "./context.js";
+import { current } from "./current.js";
 import { decode } from "./decode.js";
+import { describe } from "./error-text.js";
 import { NotDoneError, PermanentError, ReleaseError } from "./errors.js";
-import { current, Frame } from "./frame.js";
+import { Frame } from "./frame.js";
 import { familyOf } from "./history.js";
 import type { Journal } from "./journal.js";
 import { warnOfUnmatchedUndos } from "./operations.js";
 import { typeName } from "./options.js";
-import { describe, failure, type Settlement, success } from "./outcome.js";
+import { failure, type Settlement, success } from "./outcome.js";
 import { deferral } from "./proxy.js";
 import type { Validator } from "./step-types.js";
 import { settles } from "./timers.js";

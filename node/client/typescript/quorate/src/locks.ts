@@ -10,9 +10,10 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { createHash } from "node:crypto";
 import type { Attempt } from "./attempt.js";
 import { longPollMs } from "./cluster.js";
+import { describe } from "./error-text.js";
 import { QuorateError, WaitTimeoutError } from "./errors.js";
 import type { Frame } from "./frame.js";
-import { describe, release } from "./outcome.js";
+import { release } from "./outcome.js";
 import { step } from "./steps.js";
 import type { Reservation } from "./types.js";
 

@@ -1,5 +1,5 @@
 import type { Attempt } from "./attempt.js";
-import { describe } from "./outcome.js";
+import { describe } from "./error-text.js";
 import { pause, Scope, settles } from "./timers.js";
 
 const maxLogBytes = 64 << 10;

@@ -1,7 +1,7 @@
 // Waits for a change in the cluster, through any outage.
 
 import { type Cluster, longPollMs } from "./cluster.js";
-import { current } from "./frame.js";
+import { current } from "./current.js";
 import type { WaitOptions } from "./keyed-types.js";
 import { milliseconds, requireKnown } from "./options.js";
 import { after, Scope } from "./timers.js";

@@ -3,6 +3,7 @@
 import { createHash } from "node:crypto";
 import { isThrottled } from "./cluster.js";
 import { requireValidator } from "./decode.js";
+import { describe, stepErrorOf } from "./error-text.js";
 import { StepError } from "./errors.js";
 import type { Frame } from "./frame.js";
 import { fingerprintOf, questionIdentity, tag } from "./identity.js";
@@ -10,7 +11,7 @@ import { type Journal, maxBatchChars, maxStepBatch } from "./journal.js";
 import type { SignalsOptions } from "./keyed-types.js";
 import { differs } from "./names.js";
 import { requireKnown, seconds, submitOptionNames, toJSON, typeName } from "./options.js";
-import { describe, release, stepErrorOf } from "./outcome.js";
+import { release } from "./outcome.js";
 import type { AskOptions, CallOptions, MapCallOptions, Parsed, Step, Validator, Wait } from "./step-types.js";
 import { argument, listOf, named, outcomeOf, requireCount, saveValue, valueOf } from "./steps.js";
 import { Declaration } from "./task.js";

@@ -2,11 +2,12 @@
 
 import { Readable } from "node:stream";
 import type { Attempt } from "./attempt.js";
+import { current } from "./current.js";
+import { describe } from "./error-text.js";
 import { NotDoneError, PermanentError, QuorateError } from "./errors.js";
-import { current } from "./frame.js";
 import { minResetMs } from "./outage-waits.js";
 import { faultOf } from "./outage.js";
-import { describe, release, type Settlement } from "./outcome.js";
+import { release, type Settlement } from "./outcome.js";
 import { Scope } from "./timers.js";
 import type { ProxySettings } from "./types.js";
 

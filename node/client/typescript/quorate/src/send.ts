@@ -2,9 +2,11 @@
 
 import { createHash, randomUUID } from "node:crypto";
 import type { CallOptions, Cluster } from "./cluster.js";
+import { current } from "./current.js";
+import { describe } from "./error-text.js";
 import { PermanentError, QuorateError, UnavailableError } from "./errors.js";
-import { current, type Frame, frameOf } from "./frame.js";
-import { describe, release } from "./outcome.js";
+import { type Frame, frameOf } from "./frame.js";
+import { release } from "./outcome.js";
 import { step } from "./steps.js";
 
 const throttledMs = 2000; // how long a handler retries a send, and how long it is then released

@@ -2,6 +2,7 @@
 
 import { withoutAddedFields } from "./added-fields.js";
 import { decode, requireValidator, validate } from "./decode.js";
+import { describe, describeFully, stepErrorOf } from "./error-text.js";
 import { NotDoneError, PermanentError, ReleaseError, StepError } from "./errors.js";
 import { contentTypeOf, pieces, readFile, upload } from "./files.js";
 import type { Frame } from "./frame.js";
@@ -9,7 +10,7 @@ import { fingerprintOf } from "./identity.js";
 import { guardGetters, noteInstances } from "./instances.js";
 import { encode, milliseconds, rejectInstance, requireKnown, typeName } from "./options.js";
 import type { Fault } from "./outage.js";
-import { describe, describeFully, type Settlement, stepErrorOf, UnreadableError } from "./outcome.js";
+import { type Settlement, UnreadableError } from "./outcome.js";
 import { deferral, proxyDown } from "./proxy.js";
 import type { Chunks, FileOptions, Identified, MapOptions, Parsed, Step, StepOptions, StoredFile, Validator } from "./step-types.js";
 import { TokenSender } from "./tokens.js";

@@ -2,15 +2,16 @@
 
 import { randomUUID } from "node:crypto";
 import type { CallOptions, Cluster } from "./cluster.js";
+import { current } from "./current.js";
 import { requireValidator } from "./decode.js";
+import { describe } from "./error-text.js";
 import { type Problem, QuorateError, UnavailableError } from "./errors.js";
-import { callerRequests, current } from "./frame.js";
+import { callerRequests } from "./frame.js";
 import { handleOf, namedHandle, replayedHandle } from "./handle.js";
 import type { KeyHandle, Message } from "./keyed-types.js";
 import { keyHandleOf, type KeyRef, messageOf, requireText } from "./keyed.js";
 import { limitFields, limitKey } from "./limits.js";
 import { encode, maxValueBytes, rejectInstance, requireKnown, seconds, specFields, submitOptionNames, taskOptionNames, toJSON, typeName } from "./options.js";
-import { describe } from "./outcome.js";
 import type { Requests } from "./requests.js";
 import { sendMessage } from "./send.js";
 import { maxSpareKeys, revise, type Submission, submitAlone } from "./submission.js";

@@ -17,6 +17,7 @@
 import { once } from "node:events";
 import type { App } from "./app.js";
 import { Attempt, outageFormat } from "./attempt.js";
+import { describe } from "./error-text.js";
 import { TaskFailedError } from "./errors.js";
 import { type Performer, performerFor } from "./handlers.js";
 import { isBackoff } from "./history.js";
@@ -24,7 +25,6 @@ import { MemoryCluster, type MemoryTask, type Spec } from "./memory.js";
 import { checkRetry, chooseOnNewState, retry, type RetryChoice } from "./memory-retry.js";
 import { continueRollback } from "./memory-undo.js";
 import { milliseconds, requireKnown, toJSON } from "./options.js";
-import { describe } from "./outcome.js";
 import type { Step } from "./step-types.js";
 import type { Declaration } from "./task.js";
 import { Scope } from "./timers.js";

@@ -7,8 +7,8 @@ import { readFileSync } from "node:fs";
 import net from "node:net";
 import tls from "node:tls";
 import { saveFingerprint, type Settings } from "./config.js";
+import { describe } from "./error-text.js";
 import { ConfigError } from "./errors.js";
-import { describe } from "./outcome.js";
 import type { Logger } from "./types.js";
 
 const serverAuth = "1.3.6.1.5.5.7.3.1";

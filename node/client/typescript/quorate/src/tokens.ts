@@ -1,8 +1,8 @@
 // Sends the text of a streamed step to the cluster as it is produced.
 
 import type { Attempt } from "./attempt.js";
+import { describe } from "./error-text.js";
 import { cutHalfPair } from "./files.js";
-import { describe } from "./outcome.js";
 import { Scope, settles } from "./timers.js";
 
 const maxPieceBytes = 32 << 10;

@@ -1,10 +1,11 @@
 // The tries of a step's function: their time limit, and the backoff between them.
 
-import { current, Frame, maxNameBytes } from "./frame.js";
+import { current } from "./current.js";
+import { timedOutMark } from "./error-text.js";
+import { Frame, maxNameBytes } from "./frame.js";
 import { isBackoff } from "./history.js";
 import { isOutageWait, maxBackoffMs, minResetMs, type OutageWait } from "./outage-waits.js";
 import type { Fault } from "./outage.js";
-import { timedOutMark } from "./outcome.js";
 import { after, pause, Scope } from "./timers.js";
 import { holdMs } from "./waits.js";
 

@@ -6,9 +6,10 @@ import { Attempt, type Lease, reasons } from "./attempt.js";
 import { Batcher } from "./batch.js";
 import type { Cluster } from "./cluster.js";
 import { declareHandlers } from "./declare.js";
+import { describe } from "./error-text.js";
 import { QuorateError, ReleaseError } from "./errors.js";
 import { type Performer, performerFor } from "./handlers.js";
-import { describe, failure, minDelaySeconds, type Settlement, withoutResult } from "./outcome.js";
+import { failure, minDelaySeconds, type Settlement, withoutResult } from "./outcome.js";
 import { Renewer } from "./renewer.js";
 import { after, pause, Scope, settles, type Signal } from "./timers.js";
 

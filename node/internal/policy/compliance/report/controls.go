@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/pattern"
 )
 
@@ -27,9 +28,9 @@ func changesControl(r *ledger.Record) bool {
 	switch r.Verb {
 	case ledger.VerbResourcePut, ledger.VerbResourceDelete:
 		kind, _, _ := strings.Cut(r.Detail, "/")
-		return ledger.ResourceID{Kind: kind}.Object().Kind() != ""
+		return control.ResourceID{Kind: kind}.Object().Kind() != ""
 	case ledger.VerbOutletPut, ledger.VerbOutletRemove:
-		return ledger.ObjectOf(&ledger.OutletRemove{Name: r.Detail}).Kind() != ""
+		return control.ObjectOf(&control.OutletRemove{Name: r.Detail}).Kind() != ""
 	}
 	return r.Object != "" || slices.Contains(accessVerbs, r.Verb) || slices.Contains(policyVerbs, r.Verb)
 }

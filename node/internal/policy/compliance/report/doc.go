@@ -7,6 +7,7 @@
 //   - controls.go adds the changes of all other controls, and their values.
 //   - scope.go decides which packs and records belong to the regulation.
 //   - sorter.go sorts the records of the actions in scope on disk, by action time.
+//   - evidence.go finds the evidence that actions lack, and mandatory.go the mandatory regulations without a pack.
 //   - row.go builds one row per action from its records, and proof.go embeds their Merkle paths.
 //   - page.go and json.go write the document.
 //
@@ -27,6 +28,12 @@
 //   - Actions in scope: Each action requested in the period that a rule for the regulation evaluated, or that names the
 //     regulation. A row has the requester, agent, approver, ticket, article, decision and outcome. A child task's row
 //     also names its parent and the people behind it.
+//   - Evidence: A row has the references that its action supplied (evidence in JSON). Required evidence that it lacked
+//     (missing_evidence), or that its records do not mention (unrecorded_evidence), is a caveat. An action that was
+//     refused or ended before it ran needs none, and a sign-off is missing only once the action may run without it.
+//   - Mandatory regulations: A manifest's mandatory regulation is a caveat if the fleet has no pack for it at the end
+//     of the period, or had none when a task was created. It prevents ready_for_submission only in a report about
+//     that regulation, its manifest or all packs. Every other caveat always does.
 //
 // Replacing a pack with a weaker one hides no action. If no rule for the regulation evaluated a task, but a rule of a
 // pack that its fleet had earlier selects it, the task is in scope and has a finding that names that pack

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/sorting"
 )
@@ -72,6 +73,7 @@ type gap struct {
 type fleetHistory struct {
 	gaps    []*gap
 	removed []removal
+	lapses  []*lapse
 	listed  bool // the actions in its gaps have rows; otherwise they are only counted
 }
 
@@ -104,7 +106,7 @@ func (h *history) add(r *ledger.Record) {
 	case ledger.VerbFleetBind:
 		x.Text = h.bind(source{fleet: r.Fleet}, r.TimeMillis, r.Detail)
 	case ledger.VerbResourcePut, ledger.VerbResourceDelete:
-		if !strings.HasPrefix(r.Detail, ledger.FleetResource+"/") {
+		if !strings.HasPrefix(r.Detail, control.FleetResource+"/") {
 			break
 		}
 		if r.Verb == ledger.VerbResourceDelete {
@@ -146,7 +148,7 @@ func (h *history) bind(s source, at int64, packs string) string {
 
 // gate describes the change of a gate, and reports whether the gate concerns the report before or after it.
 func (h *history) gate(r *ledger.Record) (text string, shown bool) {
-	name := strings.TrimPrefix(r.Detail, ledger.ClassGate+"/")
+	name := strings.TrimPrefix(r.Detail, control.ClassGate+"/")
 	before, existed := h.gates[name]
 	text = "Gate " + name + " deleted"
 	if delete(h.gates, name); r.Verb == ledger.VerbGatePut {
@@ -217,6 +219,9 @@ func (h *history) of(fleet string) *fleetHistory {
 		return f
 	}
 	f = &fleetHistory{listed: h.c.Fleet != "", removed: h.removals(fleet)}
+	if h.c.version >= 5 {
+		f.lapses = h.lapses(fleet)
+	}
 	h.fleets[fleet] = f
 	governing, since, note := map[source]bool{}, h.from, ""
 	if h.incomplete {
@@ -229,7 +234,7 @@ func (h *history) of(fleet string) *fleetHistory {
 	}
 	for _, b := range h.bindings {
 		switch {
-		case b.fleet != fleet && b.fleet != ledger.EveryFleet:
+		case b.fleet != fleet && b.fleet != control.EveryFleet:
 		case b.packs != "" && slices.ContainsFunc(strings.Split(b.packs, ","), h.scope.governs):
 			closeGap(b.at)
 			governing[b.source], f.listed = true, true

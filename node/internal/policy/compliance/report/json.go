@@ -69,7 +69,7 @@ func (d *document) writeJSON(out io.Writer) error {
 			says += " The list is truncated; run quorate compliance report for all decisions."
 		}
 		member("report", says)
-		member("ready_for_submission", s.Actions > 0 && !truncated && d.unchecked.rows == 0 && d.weakened == 0 && len(d.caveats()) == 0)
+		member("ready_for_submission", s.Actions > 0 && !truncated && d.unchecked.rows == 0 && d.weakened == 0 && d.complete())
 	} else {
 		member("report", strings.Join(d.totals(), ", "))
 	}

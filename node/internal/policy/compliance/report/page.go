@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -32,8 +32,10 @@ const (
 
 // generatorName and a version number identify a report's format.
 const (
-	generatorName  = "quorate compliance report "
-	currentVersion = 4 // 3 added controls, provenance and losses of history; 4 selects actions by the rules that triggered
+	generatorName = "quorate compliance report "
+	// Version 3 added controls, provenance and losses of history. Version 4 selects actions by the rules that
+	// triggered. Version 5 added evidence and mandatory regulations.
+	currentVersion = 5
 )
 
 func (d *document) generator() string { return fmt.Sprint(generatorName, d.c.version) }
@@ -92,8 +94,20 @@ func (d *document) totals() []string {
 		fmt.Sprintf("%d with findings", s.Lacks), plural(s.Changes, "rule change"), plural(s.Gaps, "period") + " without a pack", plural(s.Unchecked, "action") + " in those periods"}
 }
 
-// caveats returns what the report cannot show.
+// caveats returns what the report cannot show, and the mandatory regulations that had no pack.
 func (d *document) caveats() []string {
+	lapses, _ := d.history.lapseCaveats()
+	return append(d.omissions(), lapses...)
+}
+
+// complete reports whether no caveat concerns the report's regulation.
+func (d *document) complete() bool {
+	_, lapsed := d.history.lapseCaveats()
+	return !lapsed && len(d.omissions()) == 0
+}
+
+// omissions returns what the report cannot show.
+func (d *document) omissions() []string {
 	list := []string{}
 	if d.partial {
 		list = append(list, "The export has only this fleet's records, and the hashes of all others. It cannot show rules that apply to all fleets, or that no action is missing.")
@@ -111,7 +125,8 @@ func (d *document) caveats() []string {
 	for _, name := range d.history.unreadableRemovals() {
 		list = append(list, "Pack "+name+" was removed from a fleet, and its text is not available. Actions that only its rules select may be missing.")
 	}
-	return list
+	list = append(list, d.missing.caveats("The required evidence %s is missing for %s.")...)
+	return append(list, d.unrecorded.caveats("The audit log does not say whether the required evidence %s was supplied for %s.")...)
 }
 
 func stamp(t time.Time) string { return t.UTC().Format(time.DateTime) }
@@ -168,7 +183,7 @@ func Totals(start []byte) string {
 }
 
 func fleetName(fleet string) string {
-	if fleet == "" || fleet == ledger.EveryFleet {
+	if fleet == "" || fleet == control.EveryFleet {
 		return "all fleets"
 	}
 	return fleet
@@ -205,7 +220,7 @@ func (d *document) changeSection(e *errWriter) {
 	e.table("", columns...)
 	for _, x := range d.history.changes {
 		fleet := x.Fleet
-		if fleet == ledger.EveryFleet {
+		if fleet == control.EveryFleet {
 			fleet = fleetName(fleet)
 		}
 		values := api.Record{Old: x.Old, New: x.New}
@@ -245,7 +260,11 @@ func (d *document) requiredSection(e *errWriter) {
 	if len(list) == 0 {
 		return
 	}
-	e.printf("<h2>Additional evidence required</h2>\n<p>The rules also require the following evidence, which is not in the audit log.</p>\n<dl>\n")
+	says := "The rules also require the following evidence, which is not in the audit log."
+	if d.c.version >= 5 {
+		says = "The rules also require the following evidence. The rows above show each action's reference to it; the documents are not in the audit log."
+	}
+	e.printf("<h2>Additional evidence required</h2>\n<p>%s</p>\n<dl>\n", says)
 	for _, w := range list {
 		e.printf("<dt>%s <dd>%s (%s of %s)\n", text(w.Type), text(w.Description), text(w.Rule), text(w.Pack))
 	}

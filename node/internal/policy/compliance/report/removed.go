@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 )
 
 // removal is the first time that a pack for the regulation was unbound from a fleet or replaced. A weaker
@@ -19,7 +20,7 @@ type removal struct {
 func (h *history) removals(fleet string) (list []removal) {
 	bound := map[source][]string{}
 	for _, b := range h.bindings {
-		if b.fleet != fleet && b.fleet != ledger.EveryFleet {
+		if b.fleet != fleet && b.fleet != control.EveryFleet {
 			continue
 		}
 		packs := appendNew(nil, strings.Split(b.packs, ",")...)

@@ -93,7 +93,7 @@ func Issue(out io.Writer, export io.Reader, c Config, by Issuer) (sum Summary, e
 	if err := s.run(); err != nil {
 		return sum, err
 	}
-	d := &document{scan: s, sealed: by.Seal != nil}
+	d := &document{scan: s, sealed: by.Seal != nil, missing: shortfalls{}, unrecorded: shortfalls{}}
 	if d.title, err = s.title(); err != nil {
 		return sum, err
 	}
@@ -122,12 +122,13 @@ func (c *Config) isJSON() bool { return c.Format == JSON || c.Format == Evidence
 // document is a report whose records have been read.
 type document struct {
 	*scan
-	title            string
-	sealed           bool
-	sum              Summary
-	gaps             []*gap
-	weakened         int      // the actions that only a removed pack selects
-	ruled, unchecked *rowFile // the actions in scope, and the others that ran without a pack
+	title               string
+	sealed              bool
+	sum                 Summary
+	gaps                []*gap
+	weakened            int        // the actions that only a removed pack selects
+	missing, unrecorded shortfalls // the evidence that actions lack, and that their records do not mention
+	ruled, unchecked    *rowFile   // the actions in scope, and the others that ran without a pack
 }
 
 // rowFile holds the rendered rows of one table.
@@ -190,12 +191,17 @@ func (d *document) add(a *action) (err error) {
 	if g != nil {
 		g.Actions, r.Unchecked = g.Actions+1, true
 	}
+	if inScope && d.c.version >= 5 {
+		d.scope.checkEvidence(a, &r)
+		d.missing.add(r.Missing, r.Task)
+		d.unrecorded.add(r.Unrecorded, r.Task)
+	}
 	if inScope {
 		into = d.ruled
 		d.sum.Actions++
 		d.sum.Refused += count(r.refused)
 		d.sum.Approved += count(len(r.Approvers) > 0)
-		d.sum.Lacks += count(len(r.Findings) > 0 || r.Unchecked || removed != "")
+		d.sum.Lacks += count(len(r.Findings)+len(r.Missing) > 0 || r.Unchecked || removed != "")
 	}
 	if d.ruled.rows+d.unchecked.rows < d.c.Proofs {
 		if r.Proofs, err = d.prove(a); err != nil {

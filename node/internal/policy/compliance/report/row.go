@@ -53,12 +53,17 @@ type row struct {
 	Outcome   string    `json:"outcome"`
 	Findings  []string  `json:"findings,omitempty"`
 	Records   []string  `json:"records"`
-	refused   bool
+	// Evidence maps the name of each piece of evidence that was supplied to its text, "withheld" or "present".
+	Evidence map[string]string `json:"evidence,omitempty"`
+	refused  bool
+	state    ledger.State // the last one; zero if no task was created
 
 	// The remaining fields do not follow from the action's records.
 	Derived     []string `json:"articles_from_packs,omitempty"`
 	Unchecked   bool     `json:"without_pack,omitempty"`
 	RemovedPack string   `json:"selected_by_removed_pack,omitempty"`
+	Missing     []string `json:"missing_evidence,omitempty"`
+	Unrecorded  []string `json:"unrecorded_evidence,omitempty"`
 	Proofs      string   `json:"proofs,omitempty"`
 }
 
@@ -91,6 +96,10 @@ func (a *action) row(version int) row {
 			return slices.ContainsFunc(x.Articles, func(full string) bool { return abbreviates(bare, full) })
 		})
 	}
+	if version >= 5 {
+		x.addEvidence(a.records)
+	}
+	x.state = state
 	x.conclude(state)
 	return x
 }
@@ -180,7 +189,7 @@ func (x *row) html() string {
 	note("token created by ", x.Creators...)
 	cell("<td>", x.Agents...)
 	cell("<td>", x.Approvers...)
-	cell("<td>", x.Ticket)
+	cell("<td>", append([]string{x.Ticket}, x.evidenceLines()...)...)
 	cell("<td>", x.Articles...)
 	for _, article := range x.Derived {
 		b.WriteString("<i>" + text(article) + "</i>")
@@ -191,6 +200,12 @@ func (x *row) html() string {
 	cell(map[bool]string{false: "<td>", true: `<td class="refused">`}[x.refused], x.Outcome)
 	for _, finding := range x.Findings {
 		b.WriteString("<b>" + finding + "</b>")
+	}
+	if len(x.Missing) > 0 {
+		b.WriteString("<i>Missing evidence: " + text(strings.Join(x.Missing, ", ")) + "</i>")
+	}
+	if len(x.Unrecorded) > 0 {
+		b.WriteString("<i>Evidence not recorded: " + text(strings.Join(x.Unrecorded, ", ")) + "</i>")
 	}
 	if x.Unchecked {
 		b.WriteString("<i>In a period without a pack</i>")

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/ledger/proof"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
@@ -223,7 +224,7 @@ func (t *tree) begin(frontier []string) bool {
 	return len(t.Peaks) == len(frontier)
 }
 
-// Offsets of the record header fields used to filter without decoding (see ledger/audit_record.go).
+// Offsets of the record header fields used to filter without decoding (see ledger/shard/audit_record.go).
 const (
 	atTime, atTask, atFrom, atTo = 21, 29, 46, 47
 	headBytes                    = 49
@@ -271,6 +272,9 @@ func (s *scan) take(shard uint32) error {
 	if f := s.history.of(r.Fleet); !f.listed && len(f.gaps) > 0 && creates(r) && s.requested(id) {
 		f.gaps[0].Actions++
 	}
+	if creates(r) {
+		s.history.of(r.Fleet).noteCreation(r.TimeMillis)
+	}
 	if !known && !s.selects(r) {
 		return nil
 	}
@@ -303,11 +307,15 @@ func (s *scan) actionInScope(a *action) bool {
 // title returns the name of the regulation, or an error if the log has no such regulation or fleet.
 func (s *scan) title() (string, error) {
 	delete(s.fleets, "")
-	delete(s.fleets, ledger.EveryFleet)
+	delete(s.fleets, control.EveryFleet)
 	if fleet := s.c.Fleet; fleet != "" && fleet != api.DefaultFleet && !s.partial && !s.fleets[fleet] {
 		return "", &ScopeError{"fleet", fleet, slices.Sorted(maps.Keys(s.fleets))}
 	}
-	return s.scope.title()
+	title, err := s.scope.title()
+	if mandated := s.history.mandated(); err != nil && mandated != "" {
+		return mandated, nil
+	}
+	return title, err
 }
 
 // bloomFilter is a Bloom filter of one shard's selected tasks. A false positive only adds records that get no row.

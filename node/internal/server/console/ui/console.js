@@ -279,7 +279,7 @@
         const open = one('details[name="act"][open]');
         if (open) { open.open = false; (open.closest('[tabindex]') ?? one('summary', open)).focus(); } else doc.activeElement.blur();
       } else if (!typing(e.target)) {
-        const view = /^[1-8]$/.test(e.key) && all('.views a')[e.key - 1];
+        const view = /^[1-9]$/.test(e.key) && all('.views a')[e.key - 1];
         const fn = view ? () => view.click() : keys[e.key];
         if (fn && !(e.key === 'Enter' && e.target !== row())) { e.preventDefault(); fn(); }
       }

@@ -27,11 +27,13 @@
 //   data fields, but not a custom class. Other class instances become plain objects, in the first run too.
 
 import { createHash } from "node:crypto";
+import { current } from "../current.js";
+import { describe, describeFully } from "../error-text.js";
 import { PermanentError, ReleaseError } from "../errors.js";
-import { current, Frame, frameOf } from "../frame.js";
+import { Frame, frameOf } from "../frame.js";
 import { fingerprintOf } from "../identity.js";
 import { modelErrors } from "../outage.js";
-import { describe, describeFully, failure, release } from "../outcome.js";
+import { failure, release } from "../outcome.js";
 import { deferral } from "../proxy.js";
 import type { Step } from "../step-types.js";
 import { noteOutage, saveError, saveValue } from "../steps.js";

@@ -1,8 +1,8 @@
 // One task whose steps store part of a LangGraph thread. thread.ts describes the layout.
 
 import type { Cluster } from "../cluster.js";
+import { current } from "../current.js";
 import { QuorateError } from "../errors.js";
-import { current } from "../frame.js";
 import type { TaskState, TaskStatus } from "../types.js";
 
 const requestBytes = 768 << 10; // below the default request limit of nginx

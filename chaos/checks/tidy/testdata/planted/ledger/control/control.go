@@ -1,0 +1,3 @@
+package control
+
+import _ "github.com/quorate/quorate/ledger/task"

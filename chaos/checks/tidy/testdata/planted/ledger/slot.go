@@ -1,5 +1,0 @@
-package ledger
-
-type slot struct{ task string }
-
-func holder() node { return node{} }

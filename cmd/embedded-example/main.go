@@ -1,0 +1,79 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log"
+	"log/slog"
+	"os"
+	"time"
+
+	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/client/durable"
+)
+
+func main() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	err := run(ctx)
+	cancel()
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run(ctx context.Context) error {
+	dir, err := os.MkdirTemp("", "quorate-example")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+
+	cfg := node.Edge()
+	cfg.DataDir = dir
+	cfg.NoListen = true
+	cfg.Logger = slog.New(slog.DiscardHandler)
+	n, err := node.Open(cfg)
+	if err != nil {
+		return err
+	}
+	return errors.Join(greet(ctx, n), n.Close())
+}
+
+// greet starts a worker in the node's process, and submits one task to it.
+func greet(ctx context.Context, n *node.Node) (err error) {
+	if err := n.AwaitReady(ctx); err != nil {
+		return err
+	}
+	c, err := n.Client(client.Config{})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	app, err := durable.New(durable.Config{Client: c})
+	if err != nil {
+		return err
+	}
+	task := durable.Task(app, "greet:person", func(_ context.Context, name string) (string, error) {
+		return "Hello, " + name + "!", nil
+	})
+
+	working, stop := context.WithCancel(ctx)
+	stopped := make(chan error, 1)
+	go func() { stopped <- app.Run(working, durable.RunConfig{}) }()
+	defer func() {
+		stop()
+		err = errors.Join(err, <-stopped)
+	}()
+
+	handle, err := task.Submit(ctx, "Ada")
+	if err != nil {
+		return err
+	}
+	greeting, err := handle.Result(ctx)
+	if err != nil {
+		return err
+	}
+	return json.NewEncoder(os.Stdout).Encode(map[string]string{"result": greeting})
+}

@@ -1,0 +1,5 @@
+//go:build unix
+
+package docs
+
+func init() { tutorialNames["from one device to a hub"] = "sites" }

@@ -1,0 +1,7 @@
+package control
+
+import "reflect"
+
+func init() {
+	fieldsAfterFormat2[reflect.TypeFor[FleetRetention]()] = []string{"DeadLetterMillis"}
+}

@@ -1,0 +1,2 @@
+// Package enum names and parses the values of the ledger's enumerations.
+package enum

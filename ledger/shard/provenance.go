@@ -1,0 +1,120 @@
+package shard
+
+import (
+	"slices"
+
+	"github.com/quorate/quorate/ledger/internal/lists"
+	"github.com/quorate/quorate/ledger/internal/wire"
+)
+
+// A control that reads only a task's own request can be bypassed by having another task make the request. Since format 4,
+// each task therefore stores its provenance. Invariants:
+//
+//   - It is complete when the task is created, so it needs no ancestor, which retention may have deleted.
+//     A task gains classes with the data that it receives (ledger/task/classes.go), and a keyed run gains people (joinRun).
+//   - People and data classes pass down a tree. The authors of results pass up; see noteAuthor.
+//   - It is not part of the request's hash.
+
+// Limits of a provenance.
+const (
+	MaxLineage    = 32  // beyond this, the most distant ones but the root are dropped
+	MaxRequesters = 64  // of each other list; a task keeps its first and last requesters, and is otherwise rejected
+	MaxAuthors    = 256 // agents of deleted steps and of grandchildren; further ones are dropped
+)
+
+// Provenance describes where a task comes from. Its fleet and its own submitter are in its task.Spec.
+type Provenance struct {
+	Token      string   // the ID of the submitter's token
+	Ancestors  []TaskID // creators, parents and the originals of forks; the root is first
+	Requesters []string // the other people behind it: the submitters of its ancestors, and the authors of their schedule
+	Tokens     []string // the IDs of their tokens
+	Creators   []string // the [Principal].Creators of the submitter and the requesters
+	Sponsors   []string // the same for the tokens of agents that created a child or declared an action
+	Classes    []string // the data classes of the data that it has received, then those of its ancestors, nearest last
+	CreatedIn  TaskID   // the ancestor whose holder created it other than by a step; since format 5
+
+	// ResultClass replaces the task's classes for its result. It is not inherited. Since format 6.
+	ResultClass string
+}
+
+// Encode returns the value of task.Spec.Provenance, which is nil for the zero Provenance.
+func (p *Provenance) Encode() []byte {
+	b := wire.AppendString(nil, p.Token)
+	if len(p.Ancestors)+len(p.Requesters)+len(p.Tokens)+len(p.Creators)+len(p.Sponsors)+len(p.Classes)+len(p.ResultClass) == 0 {
+		if p.Token == "" {
+			return nil
+		}
+		return b
+	}
+	b = wire.AppendIDs(b, p.Ancestors)
+	for _, list := range p.lists() {
+		b = wire.AppendStrings(b, *list)
+	}
+	if !p.CreatedIn.IsZero() || p.ResultClass != "" {
+		b = append(b, p.CreatedIn[:]...)
+	}
+	if p.ResultClass != "" {
+		b = wire.AppendString(b, p.ResultClass)
+	}
+	return b
+}
+
+func (p *Provenance) lists() [wire.ProvenanceLists]*[]string {
+	return [...]*[]string{&p.Requesters, &p.Tokens, &p.Creators, &p.Sponsors, &p.Classes}
+}
+
+// DecodeProvenance decodes task.Spec.Provenance.
+func DecodeProvenance(b []byte) (p Provenance) {
+	if len(b) == 0 {
+		return p
+	}
+	r := wire.NewReader(b)
+	if p.Token = r.Str(); len(r.Rest()) > 0 {
+		p.Ancestors = wire.ReadIDs[TaskID](&r)
+		for _, list := range p.lists() {
+			*list = wire.ReadStrings(&r)
+		}
+		copy(p.CreatedIn[:], r.Rest())
+		p.ResultClass = wire.ReadResultClass(&r)
+	}
+	return p
+}
+
+// Merge adds the people, tokens and classes of another provenance, whose submitter is by.
+func (p *Provenance) Merge(from *Provenance, by string) {
+	for i, list := range p.lists() {
+		*list = lists.Union(*list, *from.lists()[i]...)
+	}
+	p.Requesters, p.Tokens = lists.Union(p.Requesters, by), lists.Union(p.Tokens, from.Token)
+	p.Tokens = p.Tokens[max(len(p.Tokens)-MaxRequesters, 0):] // tokens are rotated, and no control reads them
+}
+
+// Inherit makes p the provenance of a task that the task id has created. If p already has ancestors, they stay,
+// and so does its root.
+func (p *Provenance) Inherit(id TaskID, from *Provenance, by, class string) {
+	p.Merge(from, by)
+	p.Classes = lists.Union(p.Classes, class)
+	if extra := len(p.Requesters) - MaxRequesters; extra > 0 { // the workers of an endless chain
+		p.Requesters = slices.Concat(p.Requesters[:MaxRequesters/2], p.Requesters[MaxRequesters/2+extra:])
+	}
+	added := slices.DeleteFunc(append(slices.Clone(from.Ancestors), id), func(a TaskID) bool { return slices.Contains(p.Ancestors, a) })
+	p.Ancestors = slices.Concat(p.Ancestors, added)
+	if extra := len(p.Ancestors) - MaxLineage; extra > 0 {
+		p.Ancestors = slices.Delete(p.Ancestors, 1, 1+extra)
+	}
+}
+
+// TooLarge reports whether a list exceeds [MaxRequesters].
+func (p *Provenance) TooLarge() bool {
+	return max(len(p.Requesters), len(p.Creators), len(p.Sponsors), len(p.Classes)) > MaxRequesters
+}
+
+// Includes reports whether an approver is behind a task that by has submitted. A token counts as its creators. That
+// extends to the tokens of working agents only if strict is set.
+func (p *Provenance) Includes(by string, approver *Principal, strict bool) bool {
+	people := slices.Concat([]string{by}, p.Requesters, p.Creators)
+	if strict {
+		people = append(people, p.Sponsors...)
+	}
+	return anySameActor(people, approver.Name) || anySameActor(people, approver.Creators...)
+}

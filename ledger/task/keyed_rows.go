@@ -1,0 +1,286 @@
+package task
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"github.com/quorate/quorate/ledger/internal/wire"
+	"github.com/quorate/quorate/ledger/shard"
+)
+
+// A key has no memory of its own. Its rows are written through the payload store's batches, and padded with zeros.
+//
+//	'K' key hash              a keyHead
+//	'M' key hash, message ID  a keyMessage, until the run that owns it has ended or continued
+//	'R' key hash, message ID  a keyReceipt, until that run is evicted
+//	'T' key hash              the state
+//	'V' key hash              the published values: version, JSON
+//	'W' task ID, place u32    the row key of the receipt of a message that the run has read
+//	'X' time u64, key hash    the key is due at that key time; see keyed_clock.go
+const (
+	prefixKeyHead    = 'K'
+	prefixKeyMessage = 'M'
+	prefixKeyReceipt = 'R'
+	prefixKeyState   = 'T'
+	prefixKeyValues  = 'V'
+	prefixRunReceipt = 'W'
+	prefixKeyDue     = 'X'
+)
+
+func keyedRow(prefix byte, hash KeyHash) payloadKey { return messageRow(prefix, hash, KeyMessageID{}) }
+
+func lastKeyedRow(prefix byte, hash KeyHash) payloadKey {
+	return messageRow(prefix, hash, KeyMessageID(bytes.Repeat([]byte{0xff}, len(KeyMessageID{}))))
+}
+
+func messageRow(prefix byte, hash KeyHash, id KeyMessageID) (row payloadKey) {
+	row[0] = prefix
+	copy(row[1:], hash[:])
+	copy(row[rowKeySize:], id[:])
+	return row
+}
+
+// runReceipts is the size of a run's ring of receipts. Only a run that continues can fill it.
+const runReceipts = MaxTaskSteps + RememberedSignals
+
+func runReceiptRow(run shard.TaskID, n uint64) payloadKey {
+	row := stepKey(run, uint32(n%runReceipts))
+	row[0] = prefixRunReceipt
+	return row
+}
+
+func keyDueRow(millis int64, hash KeyHash) (row payloadKey) {
+	row[0] = prefixKeyDue
+	binary.BigEndian.PutUint64(row[1:], uint64(millis))
+	copy(row[9:], hash[:])
+	return row
+}
+
+// setKeyedRow writes a row, or deletes it if value is nil.
+func (t *Tasks) setKeyedRow(row payloadKey, value []byte) {
+	t.payloads.set(row, value)
+	t.changes = wire.Mix(wire.HashBytes(t.changes, row[:]), uint64(checksum(value)))
+}
+
+// keyHead is a decoded copy of a key's main row.
+type keyHead struct {
+	KeyRef     // Key is empty once the key is deleted
+	open, last shard.TaskID
+	queued     []shard.TaskID
+	mailbox    []unreadMessage // by number
+	sent       uint64          // number of the latest message
+	revision   uint64
+	receipts   int64
+	ttl        int64
+	expires    int64 // in key time
+	updated    int64
+
+	stateBytes, valueBytes int64
+
+	classes []string // the data classes of the state
+	salt    [16]byte // for the runs that inherit them
+
+	// These fields are not stored.
+	hash        KeyHash
+	exists      bool
+	skipped     int64 // ledger time minus key time, if expires is set
+	counted     int64 // the key's part of storedIndex
+	countedRows keyRowCounts
+}
+
+// unreadMessage is the entry of a message in its mailbox.
+type unreadMessage struct {
+	id      KeyMessageID
+	name    string
+	number  uint64
+	bytes   int64
+	ownRun  bool
+	started bool     // a run may have had the ID of its task
+	classes []string // its sensitive data classes
+}
+
+func (k *keyHead) numbers() [6]*int64 {
+	return [...]*int64{&k.receipts, &k.ttl, &k.expires, &k.updated, &k.stateBytes, &k.valueBytes}
+}
+
+func (k *keyHead) append(dst []byte) []byte {
+	dst = append(append(k.KeyRef.append(dst), k.open[:]...), k.last[:]...)
+	dst = wire.AppendUint(wire.AppendUint(wire.AppendIDs(dst, k.queued), k.sent), k.revision)
+	for _, n := range k.numbers() {
+		dst = wire.AppendInt(dst, *n)
+	}
+	dst = append(wire.AppendStrings(dst, k.classes), k.salt[:]...)
+	dst = wire.AppendUint(dst, uint64(len(k.mailbox)))
+	for _, m := range k.mailbox {
+		dst = wire.AppendInt(wire.AppendUint(wire.AppendString(dst, m.name), m.number), m.bytes)
+		dst = append(wire.AppendBool(wire.AppendBool(dst, m.ownRun), m.started), m.id[:]...)
+		dst = wire.AppendStrings(dst, m.classes)
+	}
+	return dst
+}
+
+func decodeKeyHead(hash KeyHash, b []byte) (*keyHead, error) {
+	r := wire.NewReader(b)
+	k := &keyHead{KeyRef: readKeyRef(&r), hash: hash, exists: true}
+	r.Fixed(k.open[:])
+	r.Fixed(k.last[:])
+	k.queued, k.sent, k.revision = wire.ReadIDs[shard.TaskID](&r), r.Uint(), r.Uint()
+	for _, n := range k.numbers() {
+		*n = r.Int()
+	}
+	k.classes = wire.ReadStrings(&r)
+	r.Fixed(k.salt[:])
+	k.mailbox = make([]unreadMessage, r.Count(len(KeyMessageID{})))
+	for i := range k.mailbox {
+		k.mailbox[i] = unreadMessage{name: r.Text(), number: r.Uint(), bytes: r.Int(), ownRun: r.Bool(), started: r.Bool()}
+		r.Fixed(k.mailbox[i].id[:])
+		k.mailbox[i].classes = wire.ReadStrings(&r)
+	}
+	k.counted = k.storedBytes()
+	k.countedRows = k.rowCounts()
+	return k, r.End()
+}
+
+func (k *keyHead) mailboxBytes() (n int64) {
+	for i := range k.mailbox {
+		n += k.mailbox[i].bytes
+	}
+	return n
+}
+
+// storedBytes returns the size that counts towards the fleet's quota.
+func (k *keyHead) storedBytes() int64 {
+	if k.Fleet == "" { // a repair has found only the state
+		return 0
+	}
+	return int64(len(k.Key)) + k.stateBytes + k.valueBytes + k.mailboxBytes()
+}
+
+// readKeyHead returns an empty head for a key that does not exist.
+func (t *Tasks) readKeyHead(hash KeyHash) (*keyHead, error) {
+	b, err := t.readRow(keyedRow(prefixKeyHead, hash))
+	if b == nil || err != nil {
+		return &keyHead{hash: hash}, err
+	}
+	return t.loadKeyHead(hash, b)
+}
+
+// loadKeyHead is decodeKeyHead for a caller that needs the expiry time.
+func (t *Tasks) loadKeyHead(hash KeyHash, b []byte) (*keyHead, error) {
+	k, err := decodeKeyHead(hash, b)
+	if err == nil && k.expires != 0 {
+		k.skipped, err = t.readSkippedMillis()
+	}
+	return k, err
+}
+
+// saveKey writes a head, or deletes a key of which nothing is left.
+func (t *Tasks) saveKey(k *keyHead) {
+	var row []byte
+	if k.receipts > 0 || k.stateBytes > 0 || !k.open.IsZero() {
+		row = k.append(make([]byte, 0, 128+32*len(k.mailbox)))
+	} else {
+		t.clearKey(k)
+	}
+	t.setKeyedRow(keyedRow(prefixKeyHead, k.hash), row)
+	size := k.storedBytes()
+	t.stored.add(k.Fleet, size-k.counted)
+	k.counted = size
+	t.rowCounts.replaceKey(k.countedRows, k.rowCounts())
+	k.countedRows = k.rowCounts()
+}
+
+// publishKey is saveKey for a change that readers see.
+func (t *Tasks) publishKey(k *keyHead) {
+	k.updated = t.now
+	k.revision = t.index
+	t.saveKey(k)
+	if t.keyChangesAt != t.index {
+		t.keyChanges = t.keyChanges[:0]
+		t.keyChangesAt = t.index
+	}
+	t.keyChanges = append(t.keyChanges, k.hash)
+}
+
+// countStoredKeys adds the keys to storedIndex, and reports whether it could read all of them.
+func (t *Tasks) countStoredKeys() bool {
+	known := true
+	from, to := prefixRange(prefixKeyHead)
+	err := t.cold.Scan(from, to, func(_, value []byte) bool {
+		if k, err := decodeKeyHead(KeyHash{}, value); err == nil {
+			t.stored.add(k.Fleet, k.counted)
+		} else {
+			known = false
+		}
+		return true
+	})
+	return known && err == nil
+}
+
+// keyMessage is an accepted message.
+type keyMessage struct {
+	KeySend
+	number uint64
+	millis int64
+}
+
+func (m *keyMessage) encode() []byte {
+	return m.Append(wire.AppendInt(wire.AppendUint(make([]byte, 0, 128+m.bytes()), m.number), m.millis))
+}
+
+func (c *KeySend) bytes() int64 { return int64(len(c.Name) + len(c.Value) + len(c.Task)) }
+
+func (m *keyMessage) unread() unreadMessage {
+	return unreadMessage{id: m.MessageID(), name: m.Name, number: m.number, bytes: m.bytes(), ownRun: m.OwnRun, classes: m.sensitiveClasses()}
+}
+
+// decodeKeyMessage decodes a message's row. The result aliases b.
+func decodeKeyMessage(b []byte) (*keyMessage, error) {
+	r := wire.Reader{Data: b, Alias: true}
+	m := &keyMessage{number: r.Uint(), millis: r.Int()}
+	wire.ReadHead(&r)
+	m.read(&r)
+	return m, r.End()
+}
+
+// findKeyMessage returns a message for Apply, or nil.
+func (t *Tasks) findKeyMessage(hash KeyHash, id KeyMessageID) *keyMessage {
+	return mustRead(t.readKeyMessage(hash, id))
+}
+
+func (t *Tasks) readKeyMessage(hash KeyHash, id KeyMessageID) (*keyMessage, error) {
+	b, err := t.readRow(messageRow(prefixKeyMessage, hash, id))
+	if b == nil || err != nil {
+		return nil, err
+	}
+	return decodeKeyMessage(b)
+}
+
+// keyReceipt deduplicates a message, and locates its reply.
+type keyReceipt struct {
+	owner shard.TaskID // zero: the message is in the mailbox
+	sum   uint32       // see KeySend.checksum; 0: erased
+}
+
+func (c *KeySend) checksum() uint32 { return (31*checksum([]byte(c.Name))+checksum(c.Value))<<1 | 1 }
+
+func (p keyReceipt) encode() []byte { return wire.AppendUint(p.owner[:], uint64(p.sum)) }
+
+func decodeReceipt(b []byte) (*keyReceipt, error) {
+	r := wire.NewReader(b)
+	p := new(keyReceipt)
+	r.Fixed(p.owner[:])
+	p.sum = r.Uint32()
+	if err := r.End(); err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+func (t *Tasks) readReceipt(row payloadKey) (*keyReceipt, error) {
+	b, err := t.readRow(row)
+	if b == nil || err != nil {
+		return nil, err
+	}
+	return decodeReceipt(b)
+}

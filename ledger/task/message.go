@@ -1,0 +1,502 @@
+package task
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/ledger/internal/wire"
+	"github.com/quorate/quorate/ledger/shard"
+)
+
+// Message is a message to an agent or a person, stored until it is read or expires. It lives in the
+// recipient's task shard, which orders concurrent senders. A recipient has a separate inbox, with its
+// own IDs and limits, in each fleet.
+type Message struct {
+	ID         string // chosen by the sender; deduplicates resends
+	To         string
+	From       string
+	Task       shard.TaskID // related task; zero: none
+	Envelope   []byte       // JSON as sent; shared, read-only; nil once read
+	Number     uint64       // sequence number within the shard
+	SentMillis int64
+	EndMillis  int64  // expiry time, whether read or not
+	Read       bool   // already read; kept only for deduplication
+	Fleet      string // empty if it was sent before Format3
+}
+
+const (
+	kindMessageSend wire.Kind = 162
+	kindMessageRead wire.Kind = 163
+)
+
+// Since Format3. A message command that names a fleet has its own kind, and ends with the fleet.
+const (
+	kindMessageSendInFleet wire.Kind = 211
+	kindMessageReadInFleet wire.Kind = 212
+)
+
+// messageRowInFleet is the version of a message row that ends with the fleet.
+const messageRowInFleet = 2
+
+// Message limits.
+const (
+	MaxMessageBytes    = 8 << 10  // per envelope
+	MaxMailbox         = 256      // unread messages per recipient and fleet
+	MaxFromOne         = 64       // unread messages per recipient from one sender
+	maxShardMessages   = 1 << 14  // per shard, including read messages
+	maxShardMail       = 16 << 20 // envelope bytes per shard
+	maxMessageMillis   = 30 * 24 * 3600 * 1000
+	messageDedupMillis = 60 * 1000 // how long a read message is kept for deduplication
+	messageFixed       = 256       // approximate bytes per message, excluding the envelope
+
+	// A full shard still accepts the messages of a fleet that uses less than 1/smallFleetPart of its
+	// limits, until it exceeds them by 1/spareMailPart. One fleet therefore cannot block the others.
+	smallFleetPart = 64
+	spareMailPart  = 4
+)
+
+// MessageSend adds a message to the recipient's mailbox.
+type MessageSend struct {
+	ID       string
+	To       string
+	From     string
+	Task     shard.TaskID
+	Envelope []byte
+	Millis   int64  // time to live
+	Fleet    string // requires Format3
+}
+
+func (c *MessageSend) CommandKind() wire.Kind {
+	if c.Fleet != "" {
+		return kindMessageSendInFleet
+	}
+	return kindMessageSend
+}
+
+func appendOptionalFleet(dst []byte, fleet string) []byte {
+	if fleet == "" {
+		return dst
+	}
+	return wire.AppendString(dst, fleet)
+}
+
+// readOptionalFleet reads the fleet that ends a command of kind k. Other kinds have none.
+func readOptionalFleet(r *wire.Reader, k wire.Kind) (fleet string) {
+	if r.Err == nil && wire.Kind(r.Data[1]) == k {
+		if fleet = r.Str(); r.Err == nil && fleet == "" {
+			r.Fail("the fleet is empty")
+		}
+	}
+	return fleet
+}
+
+// Append implements Command.
+func (c *MessageSend) Append(dst []byte) []byte {
+	dst = wire.AppendString(wire.AppendString(wire.AppendString(wire.AppendHead(dst, c.CommandKind()), c.ID), c.To), c.From)
+	return appendOptionalFleet(wire.AppendInt(wire.AppendBytes(append(dst, c.Task[:]...), c.Envelope), c.Millis), c.Fleet)
+}
+
+func (c *MessageSend) read(r *wire.Reader) {
+	c.ID, c.To, c.From = r.Text(), r.Str(), r.Str()
+	r.Fixed(c.Task[:])
+	c.Envelope, c.Millis, c.Fleet = r.Bytes(), r.Int(), readOptionalFleet(r, kindMessageSendInFleet)
+}
+
+// MessageRead marks messages as read and deletes their content.
+type MessageRead struct {
+	To    string
+	IDs   []string // at most 1,024
+	Fleet string   // must equal [Message.Fleet]
+}
+
+func (c *MessageRead) CommandKind() wire.Kind {
+	if c.Fleet != "" {
+		return kindMessageReadInFleet
+	}
+	return kindMessageRead
+}
+
+// Append implements Command.
+func (c *MessageRead) Append(dst []byte) []byte {
+	return appendOptionalFleet(wire.AppendStrings(wire.AppendString(wire.AppendHead(dst, c.CommandKind()), c.To), c.IDs), c.Fleet)
+}
+
+func (c *MessageRead) read(r *wire.Reader) {
+	c.To, c.IDs, c.Fleet = r.Str(), wire.ReadStrings(r), readOptionalFleet(r, kindMessageReadInFleet)
+}
+
+// MessagesDue deletes up to 1,024 expired messages. The shard leader proposes it.
+type MessagesDue struct{}
+
+func (c *MessageSend) validate() string {
+	switch {
+	case c.ID == "" || c.To == "" || c.From == "":
+		return "a message needs an ID, a receiver and a sender"
+	case max(len(c.ID), len(c.To), len(c.From), len(c.Fleet)) > wire.MaxNameBytes:
+		return "a name is too long"
+	case len(c.Envelope) == 0 || len(c.Envelope) > MaxMessageBytes:
+		return "the message is empty or too large"
+	case c.Millis <= 0 || c.Millis > maxMessageMillis:
+		return "the duration is not positive or exceeds the limit"
+	}
+	return ""
+}
+
+// appendRow writes version, ID, to, from, task 16 bytes, envelope, number, sent at, end, read
+// and, in version messageRowInFleet, the fleet.
+func (m *Message) appendRow(dst []byte) []byte {
+	version := uint8(wire.RowVersion)
+	if m.Fleet != "" {
+		version = messageRowInFleet
+	}
+	dst = wire.AppendString(wire.AppendString(wire.AppendString(append(dst, version), m.ID), m.To), m.From)
+	dst = wire.AppendUint(wire.AppendBytes(append(dst, m.Task[:]...), m.Envelope), m.Number)
+	return appendOptionalFleet(wire.AppendBool(wire.AppendInt(wire.AppendInt(dst, m.SentMillis), m.EndMillis), m.Read), m.Fleet)
+}
+
+func (m *Message) read(r *wire.Reader) {
+	v := r.U8()
+	if r.Err == nil && v != wire.RowVersion && v != messageRowInFleet {
+		r.Fail("unsupported message version")
+	}
+	m.ID, m.To, m.From = r.Text(), r.Str(), r.Str()
+	r.Fixed(m.Task[:])
+	m.Envelope, m.Number = r.Bytes(), r.Uint()
+	m.SentMillis, m.EndMillis, m.Read = r.Int(), r.Int(), r.Bool()
+	if v == messageRowInFleet {
+		m.Fleet = r.Str()
+	}
+}
+
+// mail holds a shard's messages. All of them are in memory as well as in the checkpoint.
+type mail struct {
+	boxes map[string]*mailbox
+	last  uint64 // highest message number assigned
+	count int
+	bytes int   // total envelope size
+	next  int64 // lower bound on the next expiry; 0: no messages
+
+	fleets map[string]mailUsage
+
+	news    []string // recipients of new messages since the last TakeMailNews
+	changed []uint64 // numbers of the messages changed since the last Freeze
+}
+
+// mailUsage is a fleet's part of a shard's messages.
+type mailUsage struct{ count, bytes int }
+
+// use adds to the number and size of a fleet's messages.
+func (s *mail) use(fleet string, count, bytes int) {
+	s.count, s.bytes = s.count+count, s.bytes+bytes
+	u := s.fleets[fleet]
+	if u.count, u.bytes = u.count+count, u.bytes+bytes; u.count == 0 {
+		delete(s.fleets, fleet)
+	} else {
+		s.fleets[fleet] = u
+	}
+}
+
+// full reports whether the shard has no room for a fleet's message of the given size.
+func (s *mail) full(fleet string, size int) bool {
+	count, bytes := maxShardMessages, maxShardMail
+	if u := s.fleets[fleet]; fleet != "" && u.count < count/smallFleetPart && u.bytes+size <= bytes/smallFleetPart {
+		count, bytes = count+count/spareMailPart, bytes+bytes/spareMailPart
+	}
+	return s.count >= count || s.bytes+size > bytes
+}
+
+// mailbox holds one recipient's messages of all fleets, sorted by number.
+type mailbox struct {
+	list   []*Message
+	unread int
+}
+
+func (b *mailbox) at(fleet, id string) int {
+	return slices.IndexFunc(b.list, func(m *Message) bool { return m.ID == id && m.Fleet == fleet })
+}
+
+func (b *mailbox) from(fleet, sender string, now int64) (n int) {
+	for _, m := range b.list {
+		if m.From == sender && m.Fleet == fleet && !m.Read && m.EndMillis > now {
+			n++
+		}
+	}
+	return n
+}
+
+// waiting returns an upper bound on a fleet's unread messages, which is exact if it reaches the limit.
+func (b *mailbox) waiting(fleet string, now int64) (n int) {
+	if b.unread < MaxMailbox {
+		return b.unread
+	}
+	for _, m := range b.list {
+		if m.Fleet == fleet && !m.Read && m.EndMillis > now {
+			n++
+		}
+	}
+	return n
+}
+
+// TakeMailNews returns the recipients of new messages since the last call. It requires exclusive
+// access.
+func (t *Tasks) TakeMailNews() []string {
+	if len(t.mail.news) == 0 {
+		return nil
+	}
+	news := t.mail.news
+	t.mail.news = nil
+	return news
+}
+
+// MessagesEnd returns a lower bound on the next message expiry, or 0 if there are no messages. It
+// also returns their approximate total size in bytes.
+func (t *Tasks) MessagesEnd() (millis int64, size int) {
+	return t.mail.next, t.mail.bytes + t.mail.count*messageFixed
+}
+
+// Messages calls fn for each of a recipient's unread messages in all fleets, oldest first, until
+// fn returns false.
+func (t *Tasks) Messages(to string, fn func(*Message) bool) {
+	if b := t.mail.boxes[to]; b != nil {
+		for _, m := range b.list {
+			if !m.Read && m.EndMillis > t.now && !fn(m) {
+				return
+			}
+		}
+	}
+}
+
+// MessagesByPrefix returns the unread messages of all recipients whose names start with prefix, oldest first.
+func (t *Tasks) MessagesByPrefix(prefix string) (list []*Message) {
+	for to, b := range t.mail.boxes {
+		if strings.HasPrefix(to, prefix) {
+			list = append(list, b.list...)
+		}
+	}
+	slices.SortFunc(list, func(a, b *Message) int { return cmp.Compare(a.Number, b.Number) })
+	return slices.DeleteFunc(list, func(m *Message) bool { return m.Read })
+}
+
+// MailboxRoom returns [shard.MailboxFull] if the message would exceed a limit, and OK otherwise.
+func (t *Tasks) MailboxRoom(c *MessageSend) shard.Outcome {
+	b := t.mail.boxes[c.To]
+	switch {
+	case b != nil && b.at(c.Fleet, c.ID) >= 0:
+		return shard.Outcome{}
+	case b != nil && b.waiting(c.Fleet, t.now) >= MaxMailbox:
+		return shard.Outcome{Code: shard.MailboxFull, Detail: fmt.Sprintf("the limit of %d unread messages is reached for %s", MaxMailbox, c.To)}
+	case b != nil && b.unread >= MaxFromOne && b.from(c.Fleet, c.From, t.now) >= MaxFromOne:
+		return shard.Outcome{Code: shard.MailboxFull, Detail: fmt.Sprintf("the limit of %d unread messages from %s is reached for %s", MaxFromOne, c.From, c.To)}
+	case t.mail.full(c.Fleet, len(c.Envelope)):
+		return shard.Outcome{Code: shard.MailboxFull, Detail: fmt.Sprintf("shard %d is full: it holds %d messages", t.shard, t.mail.count)}
+	}
+	return shard.Outcome{}
+}
+
+func (t *Tasks) messageSend(c *MessageSend) shard.Outcome {
+	if detail := c.validate(); detail != "" {
+		return shard.Outcome{Code: shard.Invalid, Detail: detail}
+	}
+	if o := t.MailboxRoom(c); o.Code != shard.OK {
+		return o
+	}
+	m := &Message{ID: c.ID, To: c.To, From: c.From, Task: c.Task, Envelope: c.Envelope, Number: t.mail.last + 1, SentMillis: t.now, EndMillis: t.now + c.Millis, Fleet: c.Fleet}
+	if b := t.mail.boxes[c.To]; b != nil {
+		if i := b.at("", c.ID); i >= 0 && c.Fleet != "" && b.list[i].From == c.From {
+			return shard.Outcome{Replayed: true} // first sent before the upgrade to Format3
+		}
+		if i := b.at(c.Fleet, c.ID); i >= 0 {
+			if old := b.list[i]; old.From == m.From && (old.Read || bytes.Equal(old.Envelope, m.Envelope)) {
+				return shard.Outcome{Replayed: true}
+			}
+			return shard.Outcome{Code: shard.Exists, Detail: fmt.Sprintf("%s already has a different message with the ID %s", c.To, c.ID)}
+		}
+	}
+	t.mail.last++
+	t.mail.enter(m)
+	t.mail.news = append(t.mail.news, m.To)
+	t.noteMessage(m, shard.VerbMessage)
+	return shard.Outcome{}
+}
+
+func (s *mail) enter(m *Message) {
+	if s.boxes == nil {
+		s.boxes, s.fleets = map[string]*mailbox{}, map[string]mailUsage{}
+	}
+	b := s.boxes[m.To]
+	if b == nil {
+		b = new(mailbox)
+		s.boxes[m.To] = b
+	}
+	b.list = append(b.list, m)
+	if !m.Read {
+		b.unread++
+	}
+	s.use(m.Fleet, 1, len(m.Envelope))
+	s.soon(m.EndMillis)
+}
+
+func (s *mail) soon(end int64) {
+	if s.next == 0 || end < s.next {
+		s.next = end
+	}
+}
+
+func (t *Tasks) noteMessage(m *Message, verb string) {
+	t.mail.changed = append(t.mail.changed, m.Number)
+	t.changes = wire.Mix(wire.Mix(t.changes, m.Number), uint64(m.EndMillis))
+	t.rec = shard.Record{Verb: verb, Index: t.index, TimeMillis: t.now, Fleet: m.Fleet, Agent: m.From, Parent: m.Task, Detail: wire.Cut("to "+m.To+": "+m.ID, wire.MaxDetailBytes)}
+	switch verb {
+	case shard.VerbMessage:
+		t.rec.RequestDigest = wire.Digest(m.Envelope)
+	case shard.VerbMessageRead:
+		t.rec.Actor = m.To
+	}
+	t.journal.Write(&t.rec)
+}
+
+func (t *Tasks) messageRead(c *MessageRead) shard.Outcome {
+	if len(c.To) > wire.MaxNameBytes || len(c.IDs) > MaxEnded {
+		return shard.Outcome{Code: shard.Invalid, Detail: fmt.Sprintf("more than %d messages, or a name is too long", MaxEnded)}
+	}
+	o, b := shard.Outcome{Replayed: true}, t.mail.boxes[c.To]
+	if b == nil {
+		return o
+	}
+	for _, id := range c.IDs {
+		i := b.at(c.Fleet, id)
+		if i < 0 || b.list[i].Read {
+			continue
+		}
+		m := *b.list[i] // copy: readers may hold the old message
+		t.mail.use(m.Fleet, 0, -len(m.Envelope))
+		m.Envelope, m.Read, m.EndMillis = nil, true, min(m.EndMillis, t.now+messageDedupMillis)
+		b.list[i] = &m
+		b.unread--
+		t.mail.soon(m.EndMillis)
+		t.noteMessage(&m, shard.VerbMessageRead)
+		o.Replayed = false
+	}
+	return o
+}
+
+func (t *Tasks) messagesDue() shard.Outcome {
+	var over []*Message
+	next := int64(math.MaxInt64)
+	for _, b := range t.mail.boxes {
+		for _, m := range b.list {
+			if m.EndMillis <= t.now {
+				over = append(over, m)
+			} else {
+				next = min(next, m.EndMillis)
+			}
+		}
+	}
+	if len(over) == 0 {
+		t.mail.setNext(next)
+		return shard.Outcome{Code: shard.NotDue}
+	}
+	slices.SortFunc(over, func(a, b *Message) int { return cmp.Compare(a.Number, b.Number) })
+	if len(over) > MaxEnded {
+		next, over = t.now, over[:MaxEnded]
+	}
+	for _, m := range over {
+		t.endMessage(m)
+	}
+	t.mail.setNext(next)
+	return shard.Outcome{}
+}
+
+// endMessage deletes a message. Only an unread one gets an audit record.
+func (t *Tasks) endMessage(m *Message) {
+	t.mail.drop(m)
+	if m.Read {
+		t.mail.changed = append(t.mail.changed, m.Number)
+		t.changes = wire.Mix(t.changes, m.Number)
+	} else {
+		t.noteMessage(m, shard.VerbMessageEnd)
+	}
+}
+
+func (s *mail) setNext(next int64) {
+	if s.next = next; s.count == 0 {
+		s.next = 0
+	}
+}
+
+func (s *mail) drop(m *Message) {
+	b := s.boxes[m.To]
+	b.list = slices.DeleteFunc(b.list, func(x *Message) bool { return x.Number == m.Number })
+	if !m.Read {
+		b.unread--
+	}
+	if len(b.list) == 0 {
+		delete(s.boxes, m.To)
+	}
+	s.use(m.Fleet, -1, -len(m.Envelope))
+}
+
+// freezeMail encodes the rows that changed.
+func (t *Tasks) freezeMail() {
+	s := &t.mail
+	if len(s.changed) == 0 {
+		return
+	}
+	slices.Sort(s.changed)
+	s.changed = slices.Compact(s.changed)
+	there := make(map[uint64]*Message, len(s.changed))
+	for _, b := range s.boxes {
+		for _, m := range b.list {
+			if _, ok := slices.BinarySearch(s.changed, m.Number); ok {
+				there[m.Number] = m
+			}
+		}
+	}
+	for _, number := range s.changed {
+		name := seqRowName(number)
+		key := appendRowKey(nil, prefixMessage, &name)
+		if m := there[number]; m != nil {
+			t.rows.puts = append(t.rows.puts, shard.KV{key, m.appendRow(nil)})
+		} else {
+			t.rows.deletes = append(t.rows.deletes, key)
+		}
+	}
+	t.rows.puts = append(t.rows.puts, shard.KV{appendRowKey(nil, prefixMessage, new([16]byte)), wire.AppendUint(nil, s.last)})
+	s.changed = s.changed[:0]
+}
+
+func (t *Tasks) restoreMessage(name [16]byte, r *wire.Reader) {
+	if name == ([16]byte{}) {
+		t.mail.last = r.Uint()
+		return
+	}
+	m := new(Message)
+	if m.read(r); seqRowName(m.Number) != name || m.Number > t.mail.last {
+		r.Fail("not a message of this shard")
+	}
+	if r.Err == nil {
+		t.mail.enter(m)
+	}
+}
+
+// digest adds the messages to the shard's digest.
+func (s *mail) digest(h uint64) uint64 {
+	if s.last == 0 {
+		return h
+	}
+	var sum uint64
+	for _, b := range s.boxes { // a sum, because map order is not deterministic
+		for _, m := range b.list {
+			one := wire.HashBytes(m.Number, m.Envelope)
+			if m.Fleet != "" {
+				one = wire.HashBytes(one, []byte(m.Fleet))
+			}
+			sum += wire.Mix(one, uint64(m.EndMillis))
+		}
+	}
+	return wire.Mix(wire.Mix(h, s.last), sum)
+}

@@ -1,0 +1,659 @@
+package task
+
+import (
+	"cmp"
+	"container/heap"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/ledger/internal/wire"
+	"github.com/quorate/quorate/ledger/shard"
+)
+
+// Reservation is an agent's time-limited lock on files in a repository, or on a name. It is either
+// held or queued.
+type Reservation struct {
+	ID         shard.TaskID // built like a task ID, so it identifies the shard
+	Fleet      string
+	Repository string // empty: Things holds a single name
+	Things     []Thing
+	Tree       string // working tree; empty: conflicts with every tree
+	Shared     bool   // compatible with other shared reservations
+	Strict     bool   // also conflicts across working trees
+	Across     bool   // also conflicts with other fleets' reservations that set Across
+	Agent      string
+	Task       shard.TaskID // released when this task finishes; zero: none
+	Session    string
+	Reason     string
+	Millis     int64  // duration, from the grant or the last renewal
+	Trust      uint32 // in thousandths; orders simultaneous requests
+
+	// Block names the part of a workflow that the reservation protects. If it is set, the owner is Task, and Agent is
+	// only the last agent that ran it. Since format 5.
+	Block        string `json:",omitempty"`
+	Continuation uint64 `json:",omitempty"` // with Block: how often Task had continued
+	StepSeq      uint32 `json:",omitempty"` // with Block: the latest change of Task's steps at the first request
+
+	Epoch       uint64 // fencing token, increasing within the shard; 0: queued
+	AskedMillis int64
+	HeldMillis  int64 // grant time; 0: queued
+	EndMillis   int64
+	Place       uint64 // arrival order; the final tie-breaker
+
+	Lent  bool `json:",omitempty"` // a descendant of Task uses it; see [LendReservation]. Since format 6
+	loans loans
+}
+
+// Thing is a reserved file path, glob pattern or name.
+type Thing struct {
+	Name string // as the caller wrote it
+	Key  string // normalized for comparison; see Overlap
+}
+
+// Held reports whether the reservation has been granted.
+func (r *Reservation) Held() bool { return r.Epoch != 0 }
+
+// Reservation limits.
+const (
+	MaxThings       = 256     // paths per reservation
+	MaxPatterns     = 16      // paths with wildcards per reservation
+	MaxReservations = 1 << 14 // held or queued, per shard
+	maxHoldMillis   = 366 * 24 * 3600 * 1000
+	MaxEnded        = 1 << 10 // reservations or messages removed per command
+)
+
+// conflicts reports whether two reservations conflict, ignoring their working trees.
+func (r *Reservation) conflicts(o *Reservation) bool {
+	if r.Shared && o.Shared || r.sameOwner(o) || r.Fleet != o.Fleet && !(r.Across && o.Across) {
+		return false
+	}
+	if r.borrows(o) || o.borrows(r) {
+		return false
+	}
+	for i := range r.Things {
+		for k := range o.Things {
+			if a, b := r.Things[i].Key, o.Things[k].Key; a == b || r.Repository != "" && Overlap(a, b) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// sameOwner reports whether two reservations have the same owner: the same agent and, if both name a
+// task, the same task. A block belongs to its task under any agent. An owner never waits for itself.
+func (r *Reservation) sameOwner(o *Reservation) bool {
+	if r.Task == o.Task && (r.Block != "" || o.Block != "") {
+		return true
+	}
+	return r.Agent == o.Agent && (r.Task == o.Task || r.Task.IsZero() || o.Task.IsZero())
+}
+
+// inSeparateTrees reports whether two reservations can coexist because they are in different working trees.
+func (r *Reservation) inSeparateTrees(o *Reservation) bool {
+	return r.Tree != "" && o.Tree != "" && r.Tree != o.Tree && !r.Strict && !o.Strict
+}
+
+// blocks reports whether o must wait for r.
+func (r *Reservation) blocks(o *Reservation) bool {
+	return (r.Held() || r.before(o)) && !r.inSeparateTrees(o) && r.conflicts(o)
+}
+
+// before defines the queue order: earlier requests first, then higher trust.
+func (r *Reservation) before(o *Reservation) bool { return r.compare(o) < 0 }
+
+// same reports whether r and o are the same request.
+func (r *Reservation) same(o *Reservation) bool {
+	sameBlock := r.Block == o.Block && r.Continuation == o.Continuation
+	sameRequester := sameBlock && (r.Block != "" || r.Agent == o.Agent)
+	return r.Fleet == o.Fleet && sameRequester && r.Task == o.Task && r.Shared == o.Shared && r.Tree == o.Tree && r.Session == o.Session &&
+		slices.EqualFunc(r.Things, o.Things, func(a, b Thing) bool { return a.Key == b.Key })
+}
+
+func (r *Reservation) compare(o *Reservation) int {
+	return cmp.Or(cmp.Compare(r.AskedMillis, o.AskedMillis), cmp.Compare(o.Trust, r.Trust), cmp.Compare(r.Place, o.Place))
+}
+
+// validate returns a validation error that does not depend on ledger state, or "".
+func (r *Reservation) validate(shard uint32) string {
+	patterns := 0
+	for i := range r.Things {
+		x := &r.Things[i]
+		if x.Name == "" || x.Key == "" || max(len(x.Name), len(x.Key)) > wire.MaxNameBytes {
+			return "a path or name is missing or too long"
+		}
+		if strings.ContainsAny(x.Key, "*?") {
+			patterns++
+		}
+	}
+	switch {
+	case r.ID.Shard() != shard:
+		return "the reservation ID belongs to another shard"
+	case r.Fleet == "" || r.Agent == "":
+		return "fleet or agent is missing"
+	case max(len(r.Fleet), len(r.Repository), len(r.Tree), len(r.Agent), len(r.Session)) > wire.MaxNameBytes || len(r.Reason) > wire.MaxErrorBytes:
+		return "a name or the reason is too long"
+	case len(r.Block) > wire.MaxNameBytes || r.Block != "" && r.Task.IsZero():
+		return "the block is too long, or has no task"
+	case len(r.Things) == 0 || len(r.Things) > MaxThings || r.Repository == "" && len(r.Things) > 1:
+		return "a reservation requires either one name or a list of paths within the limit"
+	case r.Repository != "" && patterns > MaxPatterns:
+		return "too many paths have wildcards"
+	case r.Millis <= 0 || r.Millis > maxHoldMillis:
+		return "the duration is not positive or exceeds the limit"
+	}
+	return ""
+}
+
+// Reserve requests a reservation, which is either granted immediately or queued. Repeating a
+// request extends the existing reservation. The ledger sets Epoch and the later fields of
+// [Reservation], so they are not encoded.
+type Reserve struct {
+	Reservation
+	Now bool // fail instead of queueing
+}
+
+// Append implements Command.
+func (c *Reserve) Append(dst []byte) []byte {
+	return wire.AppendBool(c.Reservation.appendRequest(wire.AppendHead(dst, kindReserve)), c.Now)
+}
+
+func (c *Reserve) read(r *wire.Reader) {
+	c.readRequest(r)
+	c.Now = r.Bool()
+}
+
+// Prolong extends a held or queued reservation to Millis from now.
+type Prolong struct {
+	ID     shard.TaskID
+	Millis int64
+}
+
+// Unreserve releases reservations.
+//
+//codec:text Reason
+type Unreserve struct {
+	IDs    []shard.TaskID // at most 1,024
+	By     string
+	Reason string
+}
+
+// ReservationsDue releases up to 1,024 expired reservations. The shard leader proposes it.
+type ReservationsDue struct{}
+
+const (
+	reservationShared = 1 << iota
+	reservationStrict
+	reservationTask // a 16-byte task ID is present
+	reservationAcross
+	reservationBlock // the block and the continuation follow the task
+	reservationEnd
+)
+
+// appendRequest appends the request fields: ID (16 bytes), flags u8, fleet, repository, tree, agent,
+// session, reason, optional task (16 bytes), duration, trust, and each Thing's name and key. A key
+// equal to its name is encoded as empty.
+func (x *Reservation) appendRequest(dst []byte) []byte {
+	var flags uint8
+	for i, on := range []bool{x.Shared, x.Strict, !x.Task.IsZero(), x.Across, x.Block != ""} {
+		if on {
+			flags |= 1 << i
+		}
+	}
+	dst = append(append(dst, x.ID[:]...), flags)
+	for _, s := range [...]string{x.Fleet, x.Repository, x.Tree, x.Agent, x.Session, x.Reason} {
+		dst = wire.AppendString(dst, s)
+	}
+	if !x.Task.IsZero() {
+		dst = append(dst, x.Task[:]...)
+	}
+	if x.Block != "" {
+		dst = wire.AppendUint(wire.AppendString(dst, x.Block), x.Continuation)
+		dst = wire.AppendUint(dst, uint64(x.StepSeq))
+	}
+	dst = wire.AppendUint(wire.AppendUint(wire.AppendInt(dst, x.Millis), uint64(x.Trust)), uint64(len(x.Things)))
+	for i := range x.Things {
+		key := x.Things[i].Key
+		if key == x.Things[i].Name {
+			key = ""
+		}
+		dst = wire.AppendString(wire.AppendString(dst, x.Things[i].Name), key)
+	}
+	return dst
+}
+
+func (x *Reservation) readRequest(r *wire.Reader) {
+	r.Fixed(x.ID[:])
+	flags := r.U8()
+	if flags >= reservationEnd {
+		r.Fail("unknown reservation flags")
+	}
+	x.Shared, x.Strict, x.Across = flags&reservationShared != 0, flags&reservationStrict != 0, flags&reservationAcross != 0
+	for _, s := range [...]*string{&x.Fleet, &x.Repository, &x.Tree, &x.Agent, &x.Session} {
+		*s = r.Str()
+	}
+	x.Reason = r.Text()
+	if flags&reservationTask != 0 {
+		if r.Fixed(x.Task[:]); x.Task.IsZero() {
+			r.Fail("empty task")
+		}
+	}
+	if flags&reservationBlock != 0 {
+		x.Block = r.Text()
+		x.Continuation = r.Uint()
+		x.StepSeq = r.Uint32()
+		if x.Block == "" {
+			r.Fail("empty block")
+		}
+	}
+	x.Millis, x.Trust = r.Int(), r.Uint32()
+	if n := r.Count(2); n > 0 {
+		x.Things = make([]Thing, n)
+	}
+	for i := range x.Things {
+		t := &x.Things[i]
+		t.Name, t.Key = r.Str(), r.Str()
+		if t.Key == t.Name && t.Key != "" {
+			r.Fail("the key repeats the name")
+		} else if t.Key == "" {
+			t.Key = t.Name
+		}
+	}
+}
+
+// reservations holds a shard's reservations. All of them are in memory as well as in the
+// checkpoint. A released reservation leaves only its audit records.
+type reservations struct {
+	byID   map[shard.TaskID]*booking
+	spaces map[spaceName]*space
+	ends   bookingEnds
+	epoch  uint64 // highest epoch granted
+	place  uint64 // highest Place assigned
+
+	ofTasks int // number of reservations tied to a task
+
+	changes uint64         // see ReservationChanges
+	dirty   []*booking     // changed since the last Freeze; may include released ones
+	gone    []shard.TaskID // released since the last Freeze; their rows must be deleted
+	raised  bool           // a restore raised epoch since the last Freeze
+}
+
+// booking is a reservation with its in-memory bookkeeping.
+type booking struct {
+	Reservation
+	at    *space
+	index int // position in ends
+	dirty bool
+	row   bool // has a checkpoint row
+
+	revision uint64 // see journal.revision
+}
+
+// bookingEnds is a min-heap ordered by expiry time.
+type bookingEnds []*booking
+
+func (h bookingEnds) Len() int { return len(h) }
+func (h bookingEnds) Less(i, k int) bool {
+	return h[i].EndMillis < h[k].EndMillis || h[i].EndMillis == h[k].EndMillis && h[i].ID.Compare(h[k].ID) < 0
+}
+func (h bookingEnds) Swap(i, k int) { h[i], h[k] = h[k], h[i]; h[i].index, h[k].index = i, k }
+func (h *bookingEnds) Push(x any)   { b := x.(*booking); b.index = len(*h); *h = append(*h, b) }
+func (h *bookingEnds) Pop() any {
+	b := (*h)[len(*h)-1]
+	(*h)[len(*h)-1] = nil
+	*h = (*h)[:len(*h)-1]
+	return b
+}
+
+func (t *Tasks) decideReservation(c shard.Command) shard.Outcome {
+	switch c := c.(type) {
+	case *Reserve:
+		return t.reserve(c)
+	case *Prolong:
+		return t.prolong(c)
+	case *Unreserve:
+		return t.unreserve(c)
+	case *UnreserveAsOf:
+		return t.unreserveAsOf(c)
+	case *PassReservations:
+		return t.passReservations(c)
+	case *LendReservation:
+		return t.lendReservation(c)
+	}
+	return t.reservationsDue()
+}
+
+func (t *Tasks) reserve(c *Reserve) shard.Outcome {
+	if detail := c.validate(t.shard); detail != "" {
+		return shard.Outcome{Code: shard.Invalid, ID: c.ID, Detail: detail}
+	}
+	if c.Block != "" && t.journal.Rules < shard.Format5 {
+		return shard.Outcome{Code: shard.UpgradeNotFinished, ID: c.ID, Detail: "a reservation for a block requires ledger format 5"}
+	}
+	s := &t.booked
+	if s.byID == nil {
+		s.byID, s.spaces = map[shard.TaskID]*booking{}, map[spaceName]*space{}
+	}
+	if b := s.byID[c.ID]; b != nil { // a retried command
+		return t.reservationOutcome(b, true)
+	}
+	x := c.Reservation
+	x.Epoch, x.HeldMillis, x.AskedMillis, x.Place = 0, 0, t.now, s.place+1
+	x.EndMillis = t.now + x.Millis
+	at := s.spaces[x.space()]
+	near := at.candidates(&x)
+	if i := slices.IndexFunc(near, func(b *booking) bool { return b.same(&x) }); i >= 0 {
+		b := near[i]
+		t.reviseBooking(b)
+		t.withdrawOffer(b)
+		t.adoptBooking(b, x.Agent)
+		t.prolongBooking(b, x.Millis)
+		return t.reservationOutcome(b, true)
+	}
+	at.borrow(&x, near)
+	barred := t.isBlocked(at, &x)
+	switch {
+	case barred && c.Now:
+		t.recordBooking(shard.VerbRefused, &x, "", "", shard.Reserved)
+		return shard.Outcome{Code: shard.Reserved, ID: c.ID}
+	case barred && at.wouldDeadlock(&x):
+		t.recordBooking(shard.VerbRefused, &x, "", "", shard.CircularWait)
+		return shard.Outcome{Code: shard.CircularWait, ID: c.ID}
+	case len(s.byID) >= MaxReservations:
+		return shard.Outcome{Code: shard.ReservationsFull, ID: c.ID, Detail: fmt.Sprintf("there are %d reservations in shard %d", len(s.byID), t.shard)}
+	}
+	b := &booking{Reservation: x, revision: t.journal.Revision(t.index)}
+	s.place++
+	s.enter(b)
+	if barred {
+		t.touchBooking(b)
+		t.recordBooking(shard.VerbReserveLine, &b.Reservation, "", "", shard.OK)
+		return t.reservationOutcome(b, false)
+	}
+	t.grantReservation(b)
+	return t.reservationOutcome(b, false)
+}
+
+// adoptBooking gives a block's reservation to the agent that now runs its task. A higher epoch fences the previous one.
+func (t *Tasks) adoptBooking(b *booking, agent string) {
+	previous := b.Agent
+	if previous == agent {
+		return
+	}
+	b.Agent = agent
+	if b.Held() {
+		t.booked.epoch++
+		b.Epoch = t.booked.epoch
+	}
+	t.touchBooking(b)
+	t.recordBooking(shard.VerbReservePass, &b.Reservation, previous, "", shard.OK)
+}
+
+func (s *reservations) enter(b *booking) {
+	s.byID[b.ID], b.at = b, s.spaceOf(&b.Reservation)
+	b.at.enter(b)
+	heap.Push(&s.ends, b)
+	if !b.Task.IsZero() {
+		s.ofTasks++
+	}
+}
+
+func (h *bookingEnds) fix(b *booking) { heap.Fix(h, b.index) }
+
+func (b *booking) order(o *Reservation) int { return b.compare(o) }
+
+// BesideOthers is the outcome detail when another owner holds the same paths in a different working
+// tree.
+const BesideOthers = "others are there in another working tree"
+
+// reservationOutcome returns the outcome that describes b.
+func (t *Tasks) reservationOutcome(b *booking, replayed bool) shard.Outcome {
+	o := shard.Outcome{ID: b.ID, Epoch: b.Epoch, Replayed: replayed}
+	if !b.Usable() {
+		o.Code = shard.InLine
+		o.Epoch = 0
+	} else if b.at.heldInOtherTree(&b.Reservation) {
+		o.Detail = BesideOthers
+	}
+	return o
+}
+
+// isBlocked reports whether x must wait. It first releases any expired reservations that block x.
+func (t *Tasks) isBlocked(at *space, x *Reservation) bool {
+	for {
+		near := at.candidates(x)
+		i := slices.IndexFunc(near, func(b *booking) bool { return at.blocks(&b.Reservation, x) })
+		if i < 0 {
+			return false
+		}
+		if near[i].EndMillis > t.now {
+			return true
+		}
+		t.endBooking(near[i], shard.VerbReserveExpire, "", "")
+	}
+}
+
+func (t *Tasks) grantReservation(b *booking) {
+	b.at.queued--
+	t.booked.epoch++
+	b.Epoch, b.HeldMillis, b.EndMillis = t.booked.epoch, t.now, t.now+b.Millis
+	heap.Fix(&t.booked.ends, b.index)
+	t.touchBooking(b)
+	t.recordBooking(shard.VerbReserve, &b.Reservation, "", "", shard.OK)
+	t.useLoans(b)
+	if b.at.queued > 0 { // the owner's other requests may now skip waiters that b blocks
+		t.grantWaiters(b.at, b.at.list, func(w *booking) bool { return w.sameOwner(&b.Reservation) })
+	}
+}
+
+// grantWaiters grants each queued reservation in list that matches fn and is not blocked.
+func (t *Tasks) grantWaiters(at *space, list []*booking, fn func(w *booking) bool) {
+	for _, w := range list {
+		if !w.Held() && w.EndMillis > t.now && fn(w) && at.free(w) {
+			t.grantReservation(w)
+		}
+	}
+}
+
+func (t *Tasks) prolong(c *Prolong) shard.Outcome {
+	b := t.booked.byID[c.ID]
+	switch {
+	case c.Millis <= 0 || c.Millis > maxHoldMillis:
+		return shard.Outcome{Code: shard.Invalid, ID: c.ID, Detail: "the duration is not positive or exceeds the limit"}
+	case b == nil:
+		return shard.Outcome{Code: shard.NotFound, ID: c.ID}
+	}
+	t.prolongBooking(b, c.Millis)
+	return t.reservationOutcome(b, false)
+}
+
+// prolongBooking extends a reservation. It never shortens one, so a repeated request is harmless.
+func (t *Tasks) prolongBooking(b *booking, millis int64) {
+	if end := t.now + millis; end > b.EndMillis {
+		late := b.EndMillis <= t.now
+		b.Millis, b.EndMillis = millis, end
+		heap.Fix(&t.booked.ends, b.index)
+		t.touchBooking(b)
+		t.recordBooking(shard.VerbReserveProlong, &b.Reservation, "", "", shard.OK)
+		if late && !b.Held() && b.at.free(b) { // it was skipped while expired
+			t.grantReservation(b)
+		}
+	}
+}
+
+func (t *Tasks) unreserve(c *Unreserve) shard.Outcome {
+	if len(c.IDs) > MaxEnded || len(c.By) > wire.MaxNameBytes || len(c.Reason) > wire.MaxErrorBytes {
+		return shard.Outcome{Code: shard.Invalid, Detail: fmt.Sprintf("more than %d reservations, or a name or the reason is too long", MaxEnded)}
+	}
+	o := shard.Outcome{Replayed: true}
+	for _, id := range c.IDs {
+		if b := t.booked.byID[id]; b != nil {
+			t.endBooking(b, shard.VerbReserveEnd, c.By, c.Reason)
+			o.Replayed = false
+		}
+	}
+	return o
+}
+
+func (t *Tasks) reservationsDue() shard.Outcome {
+	o := shard.Outcome{Code: shard.NotDue}
+	for range MaxEnded {
+		ends := t.booked.ends
+		if len(ends) == 0 || ends[0].EndMillis > t.now {
+			break
+		}
+		t.endBooking(ends[0], shard.VerbReserveExpire, "", "")
+		o.Code = shard.OK
+	}
+	return o
+}
+
+// endBooking releases a reservation and grants the waiters that only it was blocking.
+func (t *Tasks) endBooking(b *booking, verb, by, why string) {
+	s, at := &t.booked, b.at
+	if b.Lent || len(b.loans.offeredTo) > 0 {
+		t.revokeLoans(b)
+	}
+	delete(s.byID, b.ID)
+	heap.Remove(&s.ends, b.index)
+	if !b.Task.IsZero() {
+		s.ofTasks--
+	}
+	if at.leave(b); len(at.list) == 0 {
+		delete(s.spaces, at.name)
+	}
+	if b.row {
+		s.gone = append(s.gone, b.ID)
+	}
+	b.at = nil
+	t.noteBooking(b)
+	t.recordBooking(verb, &b.Reservation, by, why, shard.OK)
+	if at.queued > 0 {
+		t.grantWaiters(at, at.candidates(&b.Reservation), func(w *booking) bool { return !w.inSeparateTrees(&b.Reservation) && b.conflicts(&w.Reservation) })
+	}
+	t.returnLoans(b)
+}
+
+func (t *Tasks) touchBooking(b *booking) {
+	if !b.dirty {
+		b.dirty = true
+		t.booked.dirty = append(t.booked.dirty, b)
+	}
+	t.noteBooking(b)
+}
+
+func (t *Tasks) noteBooking(b *booking) {
+	t.booked.changes++
+	t.changes = wire.Mix(wire.Mix(t.changes^binary.BigEndian.Uint64(b.ID[8:]), b.Epoch), uint64(b.EndMillis))
+}
+
+// UnreserveAsOf releases a reservation unless it was requested or transferred after log index AsOf.
+//
+//codec:text Reason
+type UnreserveAsOf struct {
+	ID         shard.TaskID
+	AsOf       uint64
+	Epoch      uint64 // if not 0, the reservation must also have this epoch
+	By, Reason string
+}
+
+func (t *Tasks) unreserveAsOf(c *UnreserveAsOf) shard.Outcome {
+	if b := t.booked.byID[c.ID]; b != nil && (b.revision > c.AsOf || c.Epoch != 0 && c.Epoch != b.Epoch) {
+		return shard.Outcome{Replayed: true}
+	}
+	return t.unreserve(&Unreserve{IDs: []shard.TaskID{c.ID}, By: c.By, Reason: c.Reason})
+}
+
+// reviseBooking notes that the current command requests or transfers b.
+func (t *Tasks) reviseBooking(b *booking) {
+	if revision := t.journal.Revision(t.index); revision != b.revision {
+		b.revision = revision
+		t.touchBooking(b)
+	}
+}
+
+// PassReservations transfers a task's reservations to the receiver of a handoff. Held reservations
+// stay held with a higher epoch, and queued ones keep their position. If the sender holds a
+// conflicting reservation of its own, the receiver's is queued instead.
+//
+// In the task's shard, [HandoffAccept] does the transfer. For other shards, a node that observes
+// the handoff proposes this command. The sender keeps the reservations until then.
+type PassReservations struct {
+	Task     shard.TaskID
+	From, To string
+	Millis   int64 // minimum remaining duration
+}
+
+func (t *Tasks) passReservations(c *PassReservations) shard.Outcome {
+	if c.Task.IsZero() || c.From == "" || c.To == "" || max(len(c.From), len(c.To)) > wire.MaxNameBytes || c.Millis < 0 || c.Millis > maxHoldMillis {
+		return shard.Outcome{Code: shard.Invalid, ID: c.Task, Detail: "the task or an agent is missing, a name is too long, or the time is out of range"}
+	}
+	return shard.Outcome{ID: c.Task, Replayed: !t.pass(c)}
+}
+
+// pass transfers the reservations and reports whether there were any.
+func (t *Tasks) pass(c *PassReservations) bool {
+	if t.booked.ofTasks == 0 || c.From == c.To {
+		return false
+	}
+	var list []*booking
+	for _, b := range t.booked.ends {
+		if b.Task == c.Task && b.Agent == c.From && b.EndMillis > t.now {
+			list = append(list, b)
+		}
+	}
+	slices.SortFunc(list, func(a, b *booking) int { return cmp.Compare(a.Place, b.Place) }) // heap order differs between replicas
+	for _, b := range list {
+		b.Agent = c.To
+		t.reviseBooking(b)
+	}
+	for _, b := range list {
+		switch {
+		case !b.Held():
+		case b.at.taken(b): // the sender keeps a conflicting reservation of its own
+			b.Epoch, b.HeldMillis = 0, 0
+			b.at.queued++
+		default:
+			t.booked.epoch++
+			b.Epoch, b.HeldMillis = t.booked.epoch, t.now
+		}
+		t.renewAtLeast(b, c.Millis)
+		t.touchBooking(b)
+		t.recordBooking(shard.VerbReservePass, &b.Reservation, c.From, "", shard.OK)
+	}
+	for _, b := range list {
+		t.recheckOwnerQueue(b)
+	}
+	return len(list) > 0
+}
+
+// taken reports whether a held reservation conflicts with b.
+func (at *space) taken(b *booking) bool {
+	return slices.ContainsFunc(at.candidates(&b.Reservation), func(o *booking) bool {
+		return o != b && o.Held() && !o.inSeparateTrees(&b.Reservation) && o.conflicts(&b.Reservation)
+	})
+}
+
+// renewAtLeast renews a reservation for its own duration or millis, whichever is longer.
+func (t *Tasks) renewAtLeast(b *booking, millis int64) {
+	b.Millis = max(b.Millis, millis)
+	b.EndMillis = max(b.EndMillis, t.now+b.Millis)
+	t.booked.ends.fix(b)
+}
+
+// recheckOwnerQueue runs after b changes owner. It grants the new owner's queued reservations that are no
+// longer blocked, and cancels those that would now deadlock.
+func (t *Tasks) recheckOwnerQueue(b *booking) {
+	at := b.at
+	if at == nil || at.queued == 0 {
+		return
+	}
+	t.grantWaiters(at, slices.Clone(at.list), func(w *booking) bool { return w.sameOwner(&b.Reservation) })
+	for _, w := range slices.Clone(at.list) {
+		if w.Agent == b.Agent && !w.Held() && at.wouldDeadlock(&w.Reservation) {
+			t.endBooking(w, shard.VerbReserveEnd, "", "it waited for who waits for its agent")
+		}
+	}
+}

@@ -1,0 +1,215 @@
+package task
+
+import (
+	"cmp"
+
+	"github.com/quorate/quorate/ledger/internal/journal"
+	"github.com/quorate/quorate/ledger/internal/wire"
+	"github.com/quorate/quorate/ledger/shard"
+)
+
+// A shard loses history when it is restored from a backup or a survivor, and when its log is salvaged. The outside
+// world remembers what the shard has forgotten. Invariants, since format 4:
+//
+//   - Epochs, message numbers and slot rounds continue above all that the lost history can have issued.
+//   - An effect that the lost history can have performed becomes ready only after a verification. [Tasks.move]
+//     enforces that for every path; see [Tasks.unverified].
+//   - Links with other shards are repaired; see reconcile.go.
+
+// restored revokes every lease of the old cluster. It raises each unfinished task's epoch to the
+// floor, which fences out the old holder. Existing reservations last until they expire, and new
+// ones get epochs above the floor.
+//
+// A running exactly_once task becomes unknown. Since format 3, so does every exactly_once task that
+// could have run after the backup was taken.
+func (t *Tasks) restored(c *shard.ClusterRestored) shard.Outcome {
+	if detail := c.Problem(); detail != "" {
+		return shard.Outcome{Code: shard.Invalid, Detail: detail}
+	}
+	loss := t.journal.RecordLoss(c, t.index, t.previous, t.now)
+	t.booked.raise(c.EpochFloor)
+	t.noteLoss(loss)
+	t.resetLimitsAfterRestore(c.Shards)
+	t.askAgainAfterRestore()
+	t.revokeAll(c.EpochFloor)
+	if t.journal.Rules < shard.Format4 {
+		return shard.Outcome{}
+	}
+	if !c.Salvaged() {
+		t.unfenceBeyond(c.Shards)
+	}
+	if t.mail.last < c.EpochFloor {
+		t.mail.last, t.mail.changed = c.EpochFloor, append(t.mail.changed, c.EpochFloor)
+	}
+	t.eachPendingSpawn(func(l *Letter, c *Spawn) { // the lost history has probably delivered it
+		c.Restored = true
+		l.Command = c.Append(nil)
+		t.extras = append(t.extras, extra{prefix: prefixOutbox, name: seqRowName(l.Seq)})
+	})
+	notice := Reconcile{t.shard, loss.FromMillis, loss.ToMillis}
+	for shard := uint32(1); shard < c.Shards; shard++ {
+		if shard != t.shard {
+			t.sendToShard(shard, &notice)
+		}
+	}
+	t.reconcile(notice, t.linkedTasks(true))
+	return shard.Outcome{}
+}
+
+// adoptEarlierLoss applies the rules of format 4 to the tasks that a loss under format 3 has left.
+func (t *Tasks) adoptEarlierLoss() {
+	t.losses = journal.Losses{{FromMillis: t.restoredAt, ToMillis: t.restoredAt, EpochFloor: t.term << EpochTermShift}}
+	t.saveLosses()
+	t.reconcile(Reconcile{t.shard, t.restoredAt, t.restoredAt}, t.linkedTasks(false))
+}
+
+// revokeAll raises the epochs of the unfinished tasks to floor, and puts their effects in doubt.
+func (t *Tasks) revokeAll(floor uint64) {
+	t.raiseLazily(floor)
+	t.pageInAll(func(s *stub) bool { return s.shared.Epoch < floor })
+	var affected []shard.TaskID // handled after the loop, because new verify tasks would invalidate the cursor
+	for w := t.order.from(shard.TaskID{}); ; w.next() {
+		it, ok := w.peek()
+		if !ok {
+			break
+		}
+		e := t.entryForUpdate(it.place)
+		t.lazyFloor.raise(e)
+		if e.state.Terminal() || e.epoch >= floor {
+			continue
+		}
+		if e.state == shard.StateSubmitted && e.notBefore > t.now && t.unverified(e) {
+			continue // it is verified when it is due
+		}
+		e.epoch = floor
+		t.touch(it.place, e)
+		if e.state == shard.StateRunning || e.guarantee == shard.ExactlyOnce && t.journal.Rules >= shard.Format3 {
+			affected = append(affected, e.id)
+		}
+	}
+	for _, id := range affected {
+		switch i, e := t.find(id); {
+		case e.state == shard.StateRunning:
+			t.interrupted(i, e)
+		case e.guarantee != shard.ExactlyOnce || t.journal.Rules < shard.Format3 || e.state.Terminal() || e.state == shard.StateRollingBack:
+		case e.state == shard.StateUnknown: // it may have been resolved and started again
+			t.mayStillAct(e)
+		case e.notBefore <= t.now:
+			t.mayHaveRun(i, e)
+		}
+	}
+}
+
+// predatesLoss reports whether a task's ID was issued before the end of a lost history. It is false before format 4.
+func (t *Tasks) predatesLoss(id shard.TaskID) bool {
+	return t.restoredAt != 0 && t.journal.Rules >= shard.Format4 && !id.IsZero() && id.Millis() <= t.restoredAt
+}
+
+// inLostHistory reports whether a lost history can have run this task, or one that it replaces.
+func (t *Tasks) inLostHistory(e *entry) bool {
+	if e.steps.past().reachedMillis > t.restoredAt {
+		return t.repeatsLost(e)
+	}
+	return e.created <= t.restoredAt || e.steps != nil && e.steps.restored || t.repeatsLost(e)
+}
+
+// unverified reports whether a lost history can have performed an effect that has not been in doubt since.
+// Doubt raises the epoch to the floor, so a loss need not visit finished tasks.
+func (t *Tasks) unverified(e *entry) bool {
+	if e.guarantee != shard.ExactlyOnce || e.epoch >= t.losses.Last().EpochFloor || e.open() {
+		return false
+	}
+	return e.state != 0 && t.inLostHistory(e) || t.repeatsLost(e) || t.predatesLoss(e.brief().Parent)
+}
+
+// mayHaveRun marks as unknown an exactly_once task that was waiting when the backup was taken. If
+// its effect did not happen, the task resumes waiting with its approvals, dependencies and attempts
+// unchanged.
+func (t *Tasks) mayHaveRun(i uint32, e *entry) {
+	t.rec = shard.Record{Verb: shard.VerbClusterRestored, Epoch: e.epoch, Detail: mayHaveRunReason}
+	t.doubt(i, e)
+}
+
+const mayHaveRunReason = "it may have run after the restored backup was taken"
+
+// doubt implements mayHaveRun. The caller sets t.rec.
+func (t *Tasks) doubt(i uint32, e *entry) {
+	q, reason := Inquiry{Restored: true, Uncounted: true}, mayHaveRunReason
+	if t.journal.Rules >= shard.Format4 {
+		q.RetryMillis, e.epoch = e.notBefore, max(e.epoch, t.losses.Last().EpochFloor)
+	}
+	if t.losses.Last().Salvaged {
+		reason = "it may have run in the lost part of the log"
+	}
+	e.ended, e.notBefore, e.x.Inquiry = endSettled, 0, q
+	t.mayStillAct(e)
+	e.x.Inquiry.ActiveMillis -= t.now - t.restoredAt // an agent of the lost history began no later than that
+	t.markUnknown(i, e, reason)
+}
+
+// slept accounts for a sleep that has ended. If the task did nothing else meanwhile, a lost history needed as long to
+// get past it. A chain of detached children leaves the doubt once its sleeps add up to more than the lost period.
+func (t *Tasks) slept(e *entry, s *Step) {
+	x := e.steps
+	if t.restoredAt == 0 || t.journal.Rules < shard.Format4 || !t.inLostHistory(e) || len(x.open) != 1 || !x.open[0].relative || s.Seq != x.seq {
+		return
+	}
+	if len(x.lost) > 0 || s.OpenMillis <= t.restoredAt && !x.open[0].awaited {
+		return // the lost history may have created children during the sleep
+	}
+	opened := mustRead(decodeStep(s.Seq, mustRead(t.readRow(stepKey(e.id, s.Seq))))) // without later clock steps
+	x.earliest = e.earliest() + opened.DueMillis - opened.OpenMillis
+}
+
+// earliest returns the earliest time at which a lost history can have reached the task's current step.
+func (e *entry) earliest() int64 { return cmp.Or(e.steps.earliest, e.created) }
+
+// noteLoss remembers that the tasks that exist now may have created effects that the shard has forgotten.
+func (t *Tasks) noteLoss(l shard.Loss) {
+	if t.journal.Rules >= shard.Format4 {
+		t.losses = t.losses.With(l)
+	}
+	if t.journal.Rules >= shard.Format3 {
+		t.restoredAt = max(t.restoredAt, t.now)
+		t.saveLosses()
+	}
+}
+
+func (t *Tasks) saveLosses() {
+	t.payloads.set(payloadKey{prefixRestored}, t.losses.Append(wire.AppendInt(nil, t.restoredAt)))
+}
+
+func (t *Tasks) loadLosses() error {
+	b, err := t.readRow(payloadKey{prefixRestored})
+	if b == nil || err != nil {
+		return err
+	}
+	r := wire.NewReader(b)
+	t.restoredAt, t.losses = r.Int(), journal.ReadLosses(&r)
+	return r.End()
+}
+
+// Losses returns the shard's latest losses of history, oldest first. Callers must not modify them.
+func (t *Tasks) Losses() []shard.Loss { return t.losses }
+
+// LostUntilMillis returns the time at which the shard's own latest loss of history ended, or 0.
+func (t *Tasks) LostUntilMillis() int64 {
+	if t.journal.Rules < shard.Format4 {
+		return t.restoredAt
+	}
+	return t.losses.Last().ToMillis
+}
+
+// interrupted revokes a replicated lease held by an agent of the old cluster.
+func (t *Tasks) interrupted(i uint32, e *entry) {
+	const reason = "the cluster was restored while it was performed"
+	t.rec = shard.Record{Verb: shard.VerbClusterRestored, Agent: e.agent, Epoch: e.epoch, Detail: reason}
+	if e.guarantee == shard.ExactlyOnce {
+		t.mayStillAct(e)
+		t.markUnknown(i, e, reason)
+		return
+	}
+	t.endAttempt(e, e.agent, e.epoch, endExpired)
+	e.err = reason
+	t.failed(i, e, t.afterFailure(e, true), false)
+}

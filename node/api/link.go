@@ -1,0 +1,260 @@
+package api
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/json"
+	"time"
+)
+
+// This file has the messages between a link and its two clusters. Package link describes the protocol.
+
+// CarrierAction is the action of the tasks with which a link waits for its copies. Their target is the site's name.
+const CarrierAction = "link.carry"
+
+// LinkAgentPrefix starts the agent ID of a link in both of its clusters. The rest is the site's name.
+const LinkAgentPrefix = "link."
+
+// Limits of a link.
+const (
+	MaxLinkHeld         = 1000      // tasks that it holds in one direction
+	MaxLinkCapabilities = 100       // patterns in one direction
+	LinkBatchBytes      = 256 << 10 // payloads in one message, unless it has only one
+)
+
+// LinkRef identifies the link that sends a request.
+type LinkRef struct {
+	Site     string        `json:"site"`
+	FleetID  string        `json:"fleet_id,omitempty"`
+	Identity *SiteIdentity `json:"identity,omitempty" doc:"Set in requests to the hub, and only there"`
+}
+
+// SiteIdentity distinguishes a site from other devices with its link file, and from copies of its data directory.
+type SiteIdentity struct {
+	ClusterID  string `json:"cluster_id"`
+	Generation uint64 `json:"generation,omitempty" doc:"Grows whenever a link starts"`
+
+	RestoredFrom string `json:"restored_from,omitempty" doc:"The ID that the cluster had before a restore"`
+	LostMillis   int64  `json:"lost_ms,omitempty" doc:"When its latest loss of history ended"`
+}
+
+// LinkConnect registers a link with one of its clusters.
+type LinkConnect struct {
+	LinkRef
+	Outbound []string `json:"outbound,omitempty" doc:"The capabilities whose tasks the link takes from this cluster"`
+	Inbound  []string `json:"inbound,omitempty" doc:"The capabilities whose tasks it copies to this cluster"`
+	Advance  bool     `json:"advance,omitempty" doc:"At the site: raise the generation"`
+	Contest  bool     `json:"contest,omitempty" doc:"At the hub: the link has just started, so a running link should raise its generation"`
+}
+
+// LinkConnected is the response to a [LinkConnect].
+type LinkConnected struct {
+	Identity  SiteIdentity `json:"identity"`
+	Contested bool         `json:"contested,omitempty" doc:"Two links have presented this generation, and the older one may still be running"`
+	Warnings  []string     `json:"warnings,omitempty"`
+}
+
+// LinkDigest identifies a set of leases or carriers, whatever their order. The empty set has the digest 0.
+type LinkDigest uint64
+
+// Add adds a member to the set.
+func (d *LinkDigest) Add(taskID string, epoch uint64) {
+	sum := sha256.Sum256(binary.BigEndian.AppendUint64([]byte(taskID), epoch))
+	*d += LinkDigest(binary.BigEndian.Uint64(sum[:]))
+}
+
+// LinkLeaseRequest requests leases that last until the link reports.
+type LinkLeaseRequest struct {
+	LinkRef
+	Carriers    bool    `json:"carriers,omitempty" doc:"Lease carriers instead of outbound tasks. The fields after wait_seconds are then ignored"`
+	Max         int     `json:"max,omitempty" doc:"0 to 1024"`
+	WaitSeconds float64 `json:"wait_seconds,omitempty" doc:"At most 60"`
+
+	Digest       LinkDigest `json:"digest,omitempty" doc:"Of the leases that the link knows. The wait ends after a second if the cluster has others"`
+	Watch        bool       `json:"watch,omitempty" doc:"Repeat that comparison every second"`
+	Declarations string     `json:"declarations,omitempty" doc:"Digest of the inbound declarations that the link knows. The wait ends if they change"`
+}
+
+// LinkLeases is the response to a [LinkLeaseRequest].
+type LinkLeases struct {
+	Tasks        []LinkTask        `json:"tasks,omitempty"`
+	Carriers     []LeasedCarrier   `json:"carriers,omitempty"`
+	Truncated    bool              `json:"truncated,omitempty" doc:"Not all payloads fit in the response"`
+	Differs      bool              `json:"differs,omitempty" doc:"The cluster has other leases than the request's digest"`
+	Contested    bool              `json:"contested,omitempty" doc:"Another link has started, so this one must connect again"`
+	Declarations *LinkDeclarations `json:"declarations,omitempty" doc:"Present if they differ from the request's"`
+}
+
+// LinkDeclarations are the options that a cluster's handlers have declared for a link's inbound capabilities.
+type LinkDeclarations struct {
+	Digest string        `json:"digest,omitempty"`
+	List   []Declaration `json:"list,omitempty"`
+}
+
+// LinkHold is a task that the link holds at its origin.
+type LinkHold struct {
+	TaskID          string `json:"task_id"`
+	Epoch           uint64 `json:"epoch"`
+	Unknown         bool   `json:"unknown,omitempty" doc:"The task is unknown until the link reports"`
+	CancelRequested bool   `json:"cancel_requested,omitempty"`
+}
+
+// LinkTask describes a task at its origin.
+type LinkTask struct {
+	LinkHold
+	State    string `json:"state,omitempty" schema:"TaskState" doc:"Present if the link does not hold the task. Only effect and doubted then follow"`
+	Effect   bool   `json:"effect,omitempty"`
+	Sent     bool   `json:"sent,omitempty" doc:"The effect may have a copy"`
+	Doubted  uint64 `json:"doubted,omitempty" doc:"The epoch of the copy's attempt that was last reported as unknown"`
+	Keyed    bool   `json:"keyed,omitempty"`
+	About    string `json:"about,omitempty" doc:"For a verify, rollback or undo task: the task that it is about"`
+	Key      string `json:"key,omitempty" doc:"The idempotency key of the copy"`
+	Priority string `json:"priority,omitempty"`
+
+	Copy *CopySpec `json:"copy,omitempty" doc:"Absent if it does not fit in the response"`
+}
+
+// CopySpec describes the copy of a task.
+type CopySpec struct {
+	Task    TaskSpec `json:"task"`
+	Classes []string `json:"classes,omitempty" doc:"Further sensitive data classes"`
+	Retried bool     `json:"retried,omitempty" doc:"The original was retried manually, so an earlier copy is retried too"`
+
+	Approved bool `json:"approved,omitempty" doc:"The original was approved or auto-approved"`
+
+	SecondsLeft float64 `json:"seconds_left,omitempty" doc:"Until the deadline, by the origin's clock"`
+}
+
+// Size returns the number of bytes of the user's data.
+func (c *CopySpec) Size() int {
+	return len(c.Task.Input) + len(c.Task.Context) + len(c.Task.Description) + len(c.Task.Verify)
+}
+
+// CarrierInput is the input of a carrier. It names one lease of a task at its origin.
+type CarrierInput struct {
+	TaskID    string `json:"task_id"`
+	TaskEpoch uint64 `json:"task_epoch"`
+	Key       string `json:"key" doc:"The idempotency key of the copy"`
+	FindOnly  bool   `json:"find_only,omitempty" doc:"The effect was sent under an earlier carrier, so this one creates no copy"`
+}
+
+// Carrier is an unfinished carrier.
+type Carrier struct {
+	CarrierID string `json:"carrier_id"`
+	CarrierInput
+}
+
+// LeasedCarrier is a carrier that needs a copy, or whose copy has ended.
+type LeasedCarrier struct {
+	Carrier
+	Epoch   uint64       `json:"epoch"`
+	Outcome *CopyOutcome `json:"outcome,omitempty"`
+}
+
+// The states of a [CopyOutcome] that are no task states.
+const (
+	CopyLost    = "lost"    // the effect was sent, but the receiver has no record of it
+	CopyWaiting = "waiting" // the copy is open, and Error says what it waits for, if anything
+)
+
+// CopyOutcome is what has become of a copy.
+type CopyOutcome struct {
+	State   string          `json:"state" enum:"completed,failed,cancelled,timed_out,unknown,lost,waiting"`
+	Result  json.RawMessage `json:"result,omitempty"`
+	Error   string          `json:"error,omitempty"`
+	Classes []string        `json:"classes,omitempty" doc:"The sensitive data classes of the result or error"`
+}
+
+// Size returns the number of bytes of the user's data.
+func (o *CopyOutcome) Size() int { return len(o.Result) + len(o.Error) }
+
+// CopyProgress is the progress of a task whose copy waits for something other than a worker.
+type CopyProgress struct {
+	Copy string `json:"copy,omitempty"`
+}
+
+// LinkExchange is a batch of a link's requests. It has exactly one list.
+type LinkExchange struct {
+	LinkRef
+	Fetch   []string      `json:"fetch,omitempty" doc:"At the origin: describe these tasks"`
+	Mark    []Held        `json:"mark,omitempty" doc:"At the origin: record that these running effects are about to be copied"`
+	Report  []CopyReport  `json:"report,omitempty" doc:"At the origin: end tasks as their copies have ended"`
+	Declare []Declaration `json:"declare,omitempty" doc:"At the origin: store the receiver's declarations"`
+
+	Open    []NewCarrier `json:"open,omitempty" doc:"At the receiver: submit carriers"`
+	Copy    []NewCopy    `json:"copy,omitempty" doc:"At the receiver: create the copies of leased carriers, which then wait for them"`
+	Stop    []CopyStop   `json:"stop,omitempty" doc:"At the receiver: end the copies of tasks that have ended"`
+	Release []Held       `json:"release,omitempty" doc:"At the receiver: return leased carriers"`
+	Close   []Held       `json:"close,omitempty" doc:"At the receiver: complete leased carriers"`
+}
+
+// CopyReport reports on the copy of a held task.
+type CopyReport struct {
+	Held
+	CopyOutcome
+	Doubted uint64 `json:"doubted,omitempty" doc:"With the state unknown: the epoch of the copy"`
+}
+
+// NewCarrier is a request to submit a carrier.
+type NewCarrier struct {
+	CarrierInput
+	Priority string `json:"priority,omitempty"`
+}
+
+// NewCopy is a request to create the copy of a leased carrier.
+type NewCopy struct {
+	Held
+	CopySpec
+	Sent     bool   `json:"sent,omitempty" doc:"An earlier request may have created the copy"`
+	FindOnly bool   `json:"find_only,omitempty" doc:"As in the carrier's input"`
+	NotDone  uint64 `json:"not_done,omitempty" doc:"The epoch of an unknown attempt of the copy, which the origin has found to have had no effect"`
+}
+
+// CopyStop is a request to cancel the copy of a carrier.
+type CopyStop struct {
+	CarrierID  string `json:"carrier_id"`
+	Resolution string `json:"resolution,omitempty" enum:"completed,rolled-back" doc:"Resolves the copy if it is unknown"`
+	Doubted    uint64 `json:"doubted,omitempty" doc:"The epoch that the resolution is about"`
+}
+
+// LinkResults has one result for each item of a [LinkExchange], in order.
+type LinkResults struct {
+	Results  []LinkResult `json:"results"`
+	Warnings []string     `json:"warnings,omitempty"`
+}
+
+// LinkResult is the result of one item.
+type LinkResult struct {
+	Error     *Error       `json:"error,omitempty"`
+	Task      *LinkTask    `json:"task,omitempty" doc:"For fetch"`
+	CarrierID string       `json:"carrier_id,omitempty" doc:"For open"`
+	Outcome   *CopyOutcome `json:"outcome,omitempty" doc:"For copy, if no copy can run"`
+}
+
+// LinkCompare asks for a cluster's part of a link's state.
+type LinkCompare struct {
+	LinkRef
+	Carriers bool       `json:"carriers,omitempty" doc:"Compare the carriers instead of the held tasks"`
+	Digest   LinkDigest `json:"digest,omitempty" doc:"Of the leases or carriers that the link knows"`
+}
+
+// LinkState is the response to a [LinkCompare].
+type LinkState struct {
+	Same     bool       `json:"same,omitempty" doc:"The digest is right, so running and carriers are omitted"`
+	Running  []Held     `json:"running,omitempty"`
+	Unknown  []LinkHold `json:"unknown,omitempty"`
+	Carriers []Carrier  `json:"carriers,omitempty"`
+
+	Leased  []Held        `json:"leased,omitempty" doc:"The carriers that the link has leased"`
+	Stalled []StalledCopy `json:"stalled,omitempty"`
+}
+
+// StalledCopy is a copy that awaits approval, or whose outcome is unknown.
+type StalledCopy struct {
+	CarrierID string `json:"carrier_id"`
+	Reason    string `json:"reason"`
+	Doubted   uint64 `json:"doubted,omitempty" doc:"Its epoch, if its outcome is unknown, its worker can no longer act, and no verifier is at work"`
+}
+
+// LinkWatchInterval is how often a waiting [LinkLeaseRequest] looks for changes.
+const LinkWatchInterval = time.Second

@@ -1,0 +1,89 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+// end is one of a link's two clusters. Only connect changes it, and never during a session.
+type end struct {
+	name   string
+	client *client.Client
+	ref    api.LinkRef
+	log    *slog.Logger
+}
+
+// call tries each of the cluster's nodes once. The link must learn of an outage, so that it stops taking tasks.
+func call[In, Out any](ctx context.Context, e *end, request func(*client.Client, context.Context, In) (Out, error), in In) (Out, error) {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	out, err := request(e.client, client.WithRetryObserver(api.WithCreator(ctx, ""), fail), in)
+	if err == nil {
+		return out, nil
+	}
+	if ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	return out, fmt.Errorf("at the %s: %w", e.name, err)
+}
+
+func (e *end) connect(ctx context.Context, in api.LinkConnect) (api.LinkConnected, error) {
+	in.LinkRef = e.ref
+	out, err := call(ctx, e, (*client.Client).LinkConnect, in)
+	atHub := in.Identity != nil
+	if refusal, ok := errors.AsType[*api.Error](err); ok && atHub && refusal.Status == http.StatusUnauthorized {
+		refusal.Hint = "the hub no longer accepts this link file; get a new one there with quorate site replace " + in.Site + ", or with quorate site add if the site was removed; to take back the uploads instead, run quorate site remove here"
+		err = fmt.Errorf("at the %s: %w", e.name, refusal) // the message includes the hint
+	}
+	return out, err
+}
+
+func (e *end) lease(ctx context.Context, in api.LinkLeaseRequest) (api.LinkLeases, error) {
+	in.LinkRef = e.ref
+	return call(ctx, e, (*client.Client).LinkLease, in)
+}
+
+func (e *end) compare(ctx context.Context, in api.LinkCompare) (api.LinkState, error) {
+	in.LinkRef = e.ref
+	return call(ctx, e, (*client.Client).LinkCompare, in)
+}
+
+// exchange sends items in batches, and returns one result for each. wrap puts a batch into a request.
+func exchange[T any](ctx context.Context, e *end, items []T, wrap func([]T) api.LinkExchange) ([]api.LinkResult, error) {
+	results := make([]api.LinkResult, 0, len(items))
+	for len(results) < len(items) {
+		batch := items[len(results):min(len(results)+api.MaxBatch, len(items))]
+		in := wrap(batch)
+		in.LinkRef = e.ref
+		out, err := call(ctx, e, (*client.Client).LinkExchange, in)
+		if rejection, ok := errors.AsType[*api.Error](err); ok && rejection.Status == http.StatusRequestEntityTooLarge {
+			out, err = tooLarge(rejection, len(batch)), nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		if len(out.Results) != len(batch) {
+			return nil, fmt.Errorf("at the %s: got %d results for %d items", e.name, len(out.Results), len(batch))
+		}
+		for _, warning := range out.Warnings {
+			e.log.Warn(warning, "layer", "L5", "at", e.name)
+		}
+		results = append(results, out.Results...)
+	}
+	return results, nil
+}
+
+// tooLarge defers the items of a request that a proxy has refused, so that they hold up no others.
+func tooLarge(rejection *api.Error, items int) (out api.LinkResults) {
+	rejection.Retry = api.RetryLater
+	for range items {
+		out.Results = append(out.Results, api.LinkResult{Error: rejection})
+	}
+	return out
+}

@@ -1,0 +1,185 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/node/api"
+)
+
+// The layers of the Agent OSI Model.
+const (
+	layerExecution = iota + 1
+	layerCommunication
+	layerDiscovery
+	layerSession
+	layerCoordination
+	layerVerification
+	layerGovernance
+)
+
+func layerTitle(layer int) string { return fmt.Sprintf("L%d %s", layer, api.LayerName(layer)) }
+
+// statedLayer matches the layer in an API error that a handler has passed on, as an SDK's text or as JSON.
+var statedLayer = regexp.MustCompile(`\bL([1-7]) (?:[a-z]+: [a-z_]+|[a-z]+_[a-z_]+): |"layer": ?([1-7])\b`)
+
+// errorLayers classifies the errors of the ledger, and the standard errors of networks. The first match applies.
+var errorLayers = []struct {
+	layer   int
+	pattern *regexp.Regexp
+}{
+	{layerGovernance, regexp.MustCompile(`^(rejected by |rollback_failed)|\b(rule_violated|compliance_refused)\b`)},
+	{layerVerification, regexp.MustCompile(`^(its check |the check returned no verdict)`)},
+	{layerCoordination, regexp.MustCompile(`^(the deadline passed|the task ended as timed_out|the task it waited for)`)},
+	{layerDiscovery, regexp.MustCompile(`(?i)no such host|could not resolve host|name or service not known|\bENOTFOUND\b`)},
+	{layerCommunication, regexp.MustCompile(`(?i)\b(unauthorized|403:? forbidden|(error|status|code|http):? 40[13]|connection refused|ECONNREFUSED|x509|certificate verify failed)\b`)},
+}
+
+// layerOfText returns the layer that an error's text shows, or 0.
+func layerOfText(message string) int {
+	if m := statedLayer.FindStringSubmatch(message); m != nil {
+		return int(cmp.Or(m[1], m[2])[0] - '0')
+	}
+	for _, x := range errorLayers {
+		if x.pattern.MatchString(message) {
+			return x.layer
+		}
+	}
+	return 0
+}
+
+// maxChildDepth limits the generations of children that are read to find the origin of an error.
+const maxChildDepth = 4
+
+// layerOfError returns the layer in which a task's last error arose. An error without other evidence is the handler's.
+func (n *Health) layerOfError(ctx context.Context, t *api.Task) int {
+	if t.RollbackFailed {
+		return layerGovernance
+	}
+	t = n.originOfError(ctx, t)
+	switch {
+	case waitsForCode(t):
+		return layerExecution
+	case n.refusedByGate(ctx, t):
+		return layerVerification
+	case t.State == "unknown", t.State == "timed_out" && t.LastError == "":
+		return layerCoordination
+	}
+	if layer := layerOfText(t.LastError); layer != 0 {
+		return layer
+	}
+	if p := n.handoffProblems(t); p.unresolved && t.UpdatedAt.Sub(p.list[len(p.list)-1].at) < handoffFailureGap {
+		return layerSession
+	}
+	return layerExecution
+}
+
+// handoffFailureGap is the time within which a task's error counts as the result of a failed handoff.
+const handoffFailureGap = time.Minute
+
+// originOfError returns the descendant whose error a workflow has passed on, or else t.
+func (n *Health) originOfError(ctx context.Context, t *api.Task) *api.Task {
+	for depth := 0; depth < maxChildDepth && t.StepCount > 0; depth++ {
+		steps, _ := n.steps.Outline(ctx, t.TaskID) // on error, t is the origin
+		s := api.FailedStep(steps, t.LastError)
+		if s == nil || s.TaskID == "" {
+			break
+		}
+		child, err := n.tasks.Task(ctx, s.TaskID, 0)
+		if err != nil { // retention may have deleted it
+			break
+		}
+		t = &child
+	}
+	return t
+}
+
+// refusedByGate reports whether a task's last error is a gate's reason. That is free text, and a handler may fail with
+// a result too, so only the audit log tells them apart.
+func (n *Health) refusedByGate(ctx context.Context, t *api.Task) bool {
+	lostAgent := t.LastError == "agent_lost" || t.LastError == "lease_expired" || t.LastError == "attempt_timeout"
+	if len(t.Gate) == 0 || len(t.Result) == 0 || lostAgent {
+		return false
+	}
+	var last api.Record
+	for _, verb := range []string{ledger.VerbFail, ledger.VerbChecked} {
+		page, err := n.audit.Audit(ctx, api.AuditFilter{TaskID: t.TaskID, Verb: verb, Shard: -1, Limit: api.MaxPage})
+		if err != nil {
+			return true // the likelier of the two
+		}
+		if k := len(page.Records); k > 0 && page.Records[k-1].Seq > last.Seq {
+			last = page.Records[k-1]
+		}
+	}
+	return strings.HasPrefix(last.Detail, "refused by ")
+}
+
+// cancelledByRule reports whether a rule refused a task that was already queued.
+func (n *Health) cancelledByRule(ctx context.Context, t *api.Task) bool {
+	page, _ := n.audit.Audit(ctx, api.AuditFilter{TaskID: t.TaskID, Verb: ledger.VerbCancel, Shard: -1}) // on error, name no layer
+	return len(page.Records) > 0 && strings.HasPrefix(page.Records[len(page.Records)-1].Actor, "rule ")
+}
+
+// layerOfTask returns the layer that has failed or blocks a task, or 0 if the task proceeds normally.
+func (n *Health) layerOfTask(ctx context.Context, t *api.Task) int {
+	if layer := n.layerOfAgents(t); layer != 0 {
+		return layer
+	}
+	switch {
+	case t.State == "awaiting_approval":
+		return layerGovernance
+	case t.State == "completed":
+		return 0
+	case t.State == "cancelled" || t.UndoCause == "cancelled": // the error is the caller's reason
+		if strings.HasPrefix(t.LastError, "rejected by ") || t.RollbackFailed || n.cancelledByRule(ctx, t) {
+			return layerGovernance
+		}
+		return 0
+	case hasFailed(t):
+		return n.layerOfError(ctx, t)
+	case n.handoffProblems(t).unresolved:
+		return layerSession
+	}
+	return 0
+}
+
+// layerOfAgents returns a layer if a task's holder is stuck, or if no healthy agent can take a ready task.
+func (n *Health) layerOfAgents(t *api.Task) (layer int) {
+	capability := t.Action + ":" + t.Target
+	switch {
+	case t.State == "assigned" || t.State == "running":
+		n.Control.View(func(c *control.Control) {
+			if a, ok := c.Agent(t.AgentID); ok && isStuck(&a) {
+				layer = layerDiscovery
+			}
+		})
+	case t.State == "ready" && !t.SelfLeased && needsAgent(capability):
+		layer = layerExecution // no such agent has started
+		for _, a := range n.eligibility.Serving(t.FleetID) {
+			if !able(a.Capabilities, capability) {
+				continue
+			}
+			if a.State == control.AgentHealthy {
+				return 0
+			}
+			layer = layerDiscovery
+		}
+	}
+	return layer
+}
+
+// hasFailed reports whether a task or one of its attempts has failed. The reason for a release is no failure.
+func hasFailed(t *api.Task) bool {
+	if t.State == "failed" || t.State == "timed_out" {
+		return true
+	}
+	onlyReleased := t.Attempts == 0 && t.StepCount == 0 && (t.State == "submitted" || t.State == "ready")
+	undoneOnRequest := t.UndoCause == "completed" && !t.RollbackFailed
+	return t.LastError != "" && !onlyReleased && !undoneOnRequest
+}

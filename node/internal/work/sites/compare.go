@@ -1,0 +1,153 @@
+package sites
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"regexp"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/spec"
+)
+
+// maxReasonBytes limits the part of a copy's error that a comparison repeats.
+const maxReasonBytes = 256
+
+// keyRound matches what a step appends to the key of an effect that was rolled back.
+var keyRound = regexp.MustCompile(`~\d+$`)
+
+// Compare returns what a link holds in this cluster: its outbound tasks, or its carriers.
+func (s *Service) Compare(ctx context.Context, in api.LinkCompare) (api.LinkState, error) {
+	ctx, e, err := s.admit(ctx, &in.LinkRef)
+	if err != nil {
+		return api.LinkState{}, err
+	}
+	if in.Carriers {
+		return e.compareCarriers(ctx, in.Digest)
+	}
+	return e.compareHeld(ctx, in.Digest)
+}
+
+// compareHeld reads the leases first, so that it finds an effect that is cancelled in between.
+func (e *end) compareHeld(ctx context.Context, known api.LinkDigest) (out api.LinkState, _ error) {
+	leases, err := e.leases(ctx, true)
+	if err != nil {
+		return out, err
+	}
+	if out.Same = leases.Digest == known; !out.Same {
+		out.Running = leases.List
+	}
+	err = e.eachTask(ctx, api.TaskFilter{AgentID: e.agent, States: []string{ledger.StateUnknown.String()}, Brief: true}, func(t *api.Task) {
+		if e.awaits(t) && e.fleets.Serves(e.fleet, t.FleetID) {
+			out.Unknown = append(out.Unknown, holdOf(t))
+		}
+	})
+	return out, err
+}
+
+// carrier is an unfinished carrier.
+type carrier struct {
+	api.Carrier
+	epoch     uint64 // of the link's lease; 0: it has none
+	suspended bool   // it waits for its copy
+}
+
+func (e *end) openCarriers(ctx context.Context) (list []carrier, _ error) {
+	open := []string{ledger.StateSubmitted.String(), ledger.StateReady.String(), ledger.StateAssigned.String(), ledger.StateRunning.String()}
+	err := e.eachTask(ctx, api.TaskFilter{FleetID: e.fleet, Action: api.CarrierAction, Target: e.site, States: open}, func(t *api.Task) {
+		c := carrier{Carrier: api.Carrier{CarrierID: t.TaskID}, suspended: t.Suspended}
+		_ = json.Unmarshal(t.Input, &c.CarrierInput) // the link closes a carrier that names no task
+		if e.runs(t) {
+			c.epoch = t.Epoch
+		}
+		list = append(list, c)
+	})
+	return list, err
+}
+
+func (e *end) compareCarriers(ctx context.Context, known api.LinkDigest) (out api.LinkState, _ error) {
+	carriers, err := e.openCarriers(ctx)
+	if err != nil {
+		return out, err
+	}
+	var digest api.LinkDigest
+	waiting := map[string][]string{} // carriers by the key of their copy
+	for _, c := range carriers {
+		digest.Add(c.CarrierID, 0)
+		out.Carriers = append(out.Carriers, c.Carrier)
+		if c.epoch != 0 {
+			out.Leased = append(out.Leased, api.Held{TaskID: c.CarrierID, Epoch: c.epoch})
+		}
+		if c.suspended {
+			waiting[c.Key] = append(waiting[c.Key], c.CarrierID)
+		}
+	}
+	if out.Same = digest == known; out.Same {
+		out.Carriers = nil
+	}
+	if len(waiting) > 0 {
+		out.Stalled, err = e.stalledCopies(ctx, waiting)
+	}
+	return out, err
+}
+
+// stalledCopies returns the copies that no worker can finish at present.
+func (e *end) stalledCopies(ctx context.Context, carriersByKey map[string][]string) (list []api.StalledCopy, _ error) {
+	var copies []api.Task
+	stalled := []string{ledger.StateAwaitingApproval.String(), ledger.StateUnknown.String()}
+	carriersOf := func(t *api.Task) []string {
+		if found := carriersByKey[t.IdempotencyKey]; found != nil {
+			return found
+		}
+		return carriersByKey[keyRound.ReplaceAllString(t.IdempotencyKey, "")]
+	}
+	err := e.eachTask(ctx, api.TaskFilter{FleetID: e.fleet, States: stalled, Brief: true}, func(t *api.Task) {
+		if carriersOf(t) != nil {
+			copies = append(copies, *t)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	for i, s := range forEach(copies, func(t *api.Task) api.StalledCopy { return e.describeStall(ctx, t) }) {
+		for _, s.CarrierID = range carriersOf(&copies[i]) {
+			list = append(list, s)
+		}
+	}
+	return list, nil
+}
+
+func (e *end) describeStall(ctx context.Context, t *api.Task) api.StalledCopy {
+	switch {
+	case !isUnknown(t):
+		return api.StalledCopy{Reason: fmt.Sprintf("its copy %s awaits approval at %s", t.TaskID, e.name())}
+	case e.mayStillChange(t) || e.isOpen(ctx, t.VerifyTaskID) || e.isOpen(ctx, t.CheckTaskID):
+		return api.StalledCopy{Reason: fmt.Sprintf("its copy %s is being verified at %s", t.TaskID, e.name())}
+	}
+	return api.StalledCopy{Doubted: t.Epoch, Reason: fmt.Sprintf("its copy %s is unknown at %s: %s", t.TaskID, e.name(), spec.Truncate(t.LastError, maxReasonBytes))}
+}
+
+// isOpen reports whether a task may be unfinished. id may be empty.
+func (e *end) isOpen(ctx context.Context, id string) bool {
+	if id == "" {
+		return false
+	}
+	t, err := e.tasks.Task(ctx, id, 0)
+	return !isMissing(err) && t.CompletedAt == nil
+}
+
+// mayStillChange reports whether the worker of an unknown effect may yet perform it. The origin would then take a
+// verifier's "no" for evidence.
+func (e *end) mayStillChange(t *api.Task) bool {
+	id, _ := ledger.ParseTaskID(t.TaskID) // a node has rendered it
+	until := t.UpdatedAt.UnixMilli() + int64(t.LeaseSeconds*1000)
+	if replica := e.r.TaskShard(id.Shard()); replica != nil {
+		stored, ok, err := replica.Peek(id)
+		if err != nil || !ok || stored.State != ledger.StateUnknown || stored.Epoch != t.Epoch { // the replica is behind
+			return true
+		}
+		until = stored.Txn.Inquiry.ActiveMillis
+	}
+	return t.AwaitsLink || until > e.r.LedgerMillis()
+}

@@ -1,0 +1,143 @@
+package sites
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/tasks"
+)
+
+const (
+	// copyStep is the name of a carrier's only step.
+	copyStep = "copy"
+	// copyRetryDelay is how long a carrier waits after its copy could not be created, as on a full disk.
+	copyRetryDelay = 15 * time.Second
+	// outageWait is how long a task without a retry policy retries an outage. A child would pass it to its parent sooner.
+	outageWait = 30 * time.Minute
+	// maxClockSkew is how far the clocks of two clusters may differ before a copy's deadline is shifted.
+	maxClockSkew = time.Minute
+)
+
+// copy creates the copy of a leased carrier or finds it by its key, and suspends the carrier until the copy ends.
+func (e *end) copy(ctx context.Context, c *api.NewCopy) api.LinkResult {
+	if err := e.checkCarrier(ctx, c.TaskID); err != nil {
+		return failure(err)
+	}
+	outcome, err := e.attach(ctx, c)
+	rejection := problem.FromOrNil(err)
+	switch {
+	case isInvalid(rejection) && c.Sent:
+		return api.LinkResult{Outcome: e.lost()}
+	case isInvalid(rejection), rejection != nil && rejection.Code == "retry_needs_choice":
+		return api.LinkResult{Outcome: &api.CopyOutcome{State: ledger.StateFailed.String(), Error: fmt.Sprintf("%s has rejected the copy: %v", e.name(), rejection)}}
+	case rejection != nil:
+		e.settleCarriers(ctx, []api.Held{c.Held}, api.Settlement{Verdict: api.VerdictRelease, Error: rejection.Detail, RetryAfterSeconds: copyRetryDelay.Seconds()})
+	}
+	return api.LinkResult{Outcome: outcome, Error: rejection}
+}
+
+func (e *end) lost() *api.CopyOutcome {
+	return &api.CopyOutcome{State: api.CopyLost, Error: "it may have been sent, but " + e.name() + " has no record of it"}
+}
+
+// attach implements copy. It returns an outcome if no copy may be created.
+func (e *end) attach(ctx context.Context, c *api.NewCopy) (*api.CopyOutcome, error) {
+	copied := e.completeCopy(c)
+	earlier, err := e.earlierCopy(ctx, c, &copied)
+	needsRetry := c.Retried && earlier != nil && isRetryable(earlier)
+	late := earlier == nil && copied.Deadline != nil && !copied.Deadline.After(e.r.Cfg.Now())
+	switch {
+	case err != nil:
+		return nil, err
+	case c.FindOnly && (earlier == nil || needsRetry), late && c.Sent:
+		return e.lost(), nil
+	case late:
+		return &api.CopyOutcome{State: ledger.StateTimedOut.String(), Error: "the deadline passed before the task reached " + e.name()}, nil
+	case needsRetry:
+		err = tasks.RetryCopy(ctx, e.tasks, earlier)
+	case earlier != nil && isUnknown(earlier) && c.NotDone == earlier.Epoch:
+		_ = e.resolve(ctx, earlier, task.ResolveNotDone.String()) // if this fails, the original becomes unknown again
+	}
+	if err != nil {
+		return nil, err
+	}
+	if earlier != nil {
+		ctx = tasks.AcceptingChild(ctx, earlier.TaskID)
+		copied.Deadline = nil // it may have passed
+	}
+	if err := e.tasks.NoteRead(api.WithCreator(ctx, c.TaskID), c.Classes); err != nil {
+		return nil, err
+	}
+	if e.Approves && !c.Approved { // it became an effect only here; see [Service.ApprovedAtHub]
+		caller := api.CallerOf(ctx)
+		caller.Name = e.agent + "/unapproved"
+		ctx = api.WithCaller(ctx, caller)
+	}
+	step := api.StepRequest{Name: copyStep, Task: &copied, OutageWaitSeconds: outageWait.Seconds()}
+	if _, err := e.steps.Save(ctx, c.TaskID, api.StepsRequest{AgentID: e.agent, Epoch: c.Epoch, Steps: []api.StepRequest{step}}); err != nil {
+		return nil, err
+	}
+	_, err = e.steps.Suspend(ctx, c.TaskID, api.SuspendRequest{AgentID: e.agent, Epoch: c.Epoch, Names: []string{copyStep}})
+	return nil, err
+}
+
+// completeCopy adapts a copy to this cluster's clock, and to the declarations of the workers that may run it.
+func (e *end) completeCopy(c *api.NewCopy) api.TaskSpec {
+	copied := c.Task
+	if copied.Deadline != nil {
+		byOrigin := e.r.Cfg.Now().Add(time.Duration(c.SecondsLeft * float64(time.Second)))
+		if byOrigin.Sub(*copied.Deadline).Abs() > maxClockSkew {
+			copied.Deadline = &byOrigin
+		}
+	}
+	e.tasks.ApplyDeclaration(e.fleet, &copied)
+	limit := copied.Limit // a pool's limits count only its own tasks
+	for _, pool := range e.pools() {
+		e.tasks.ApplyDeclaration(pool, &copied)
+	}
+	copied.Limit = limit
+	if api.ExactlyOnce(copied.Guarantee) && len(copied.Verify) == 0 { // the original has the verifier or the rollback
+		copied.Verify, _ = json.Marshal(api.Hook{Person: task.AnyVerifier}) // cannot fail
+	}
+	return copied
+}
+
+// earlierCopy returns the copy that an earlier carrier has created, or nil. It looks only if the answer matters. Otherwise
+// the step finds that copy. If a retry cannot revive the task that has the key, it gives the copy the next free one.
+func (e *end) earlierCopy(ctx context.Context, c *api.NewCopy, task *api.TaskSpec) (*api.Task, error) {
+	key := task.IdempotencyKey
+	if !c.Retried && !c.FindOnly && c.NotDone == 0 && task.Deadline == nil || key == "" {
+		return nil, nil
+	}
+	for round := 2; ; round++ {
+		t, err := tasks.ByKey(ctx, e.tasks, e.fleet, task.IdempotencyKey)
+		if t == nil {
+			return nil, err
+		}
+		inputGone := t.Evicted || t.Pruned || t.Erased || t.Continuations > 0
+		if t.Action != task.Action || t.Target != task.Target || !inputGone && !text.Same(t.Input, task.Input) {
+			return nil, nil // the step reports the conflict
+		}
+		if !c.Retried || !hasFailed(t) || isRetryable(t) {
+			return t, nil
+		}
+		task.IdempotencyKey = fmt.Sprintf("%s~%d", key, round)
+	}
+}
+
+// hasFailed reports whether a task has ended without completing.
+func hasFailed(t *api.Task) bool {
+	return t.CompletedAt != nil && t.State != ledger.StateCompleted.String()
+}
+
+func isRetryable(t *api.Task) bool {
+	undoneEffect := t.State == ledger.StateRolledBack.String() && t.UndoCause == ""
+	return hasFailed(t) && !undoneEffect && !t.Evicted && !t.Erased && !t.Pruned
+}

@@ -1,0 +1,29 @@
+// Package sites is a cluster's end of the links between a hub and its sites.
+//
+// Package link has the protocol, and moves the messages. This package decides what they mean, in the same way at the hub
+// and at a site: origin.go for the tasks that a link takes from this cluster, and receiver.go and copy.go for the
+// carriers and copies that it brings.
+//
+// Both clusters store one resource of kind "site". The hub's says which device is the site (connect.go). The site's holds
+// its generation.
+//
+// # Invariants
+//
+//   - A lease is delegated (see [ledger.DelegatedHold]) before the link receives it, and no node counts it as a sign of
+//     life. The state of the link's agent is therefore that of the site.
+//   - Every request can be repeated. A request that ends a task names its epoch.
+//   - A copy passes the receiver's rules, gates and quotas like any child. A carrier passes only the quotas.
+//   - A site's token cannot waive an approval at the hub.
+//
+// # Design decisions
+//
+//   - Links have routes of their own, and ordinary renewals stay limited to an hour. A long lease alone would not be
+//     enough: the origin would still end it at the task's deadline or attempt timeout, and would verify a cancelled effect
+//     before the site had heard of the cancellation.
+//   - A copy is an awaited child, so its failure is a dead letter only at the origin, and a retry at the receiver is
+//     refused. The origin may have rolled back by then. If a carrier is cancelled, the link opens another.
+//
+// # Tests
+//
+// Run "go test ./node/internal/work/clustertest -run Link".
+package sites

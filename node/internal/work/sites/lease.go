@@ -1,0 +1,169 @@
+package sites
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/contain"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/dispatch"
+)
+
+// Lease waits for outbound tasks or carriers, and leases them until the link reports.
+func (s *Service) Lease(ctx context.Context, in api.LinkLeaseRequest) (api.LinkLeases, error) {
+	ctx, e, err := s.admit(ctx, &in.LinkRef)
+	if err != nil {
+		return api.LinkLeases{}, err
+	}
+	request := api.LeaseRequest{AgentID: e.agent, Max: in.Max, WaitSeconds: in.WaitSeconds}
+	if err := dispatch.CheckLeaseRequest(&request); err != nil {
+		return api.LinkLeases{}, err
+	}
+	request.WaitSeconds = min(request.WaitSeconds, 2*s.r.Cfg.AgentInterval.Seconds()) // three silent intervals mean offline
+	if in.Carriers {
+		return e.leaseCarriers(ctx, request)
+	}
+	return e.take(ctx, request, &in)
+}
+
+// lease waits for tasks with the given capabilities. Without any, or without room for a task, it only waits.
+func (e *end) lease(ctx context.Context, request api.LeaseRequest, capabilities []string) ([]api.Lease, error) {
+	if request.Max > 0 && len(capabilities) > 0 {
+		got, err := e.agents.Dispatcher.Lease(dispatch.WithSelection(ctx, dispatch.Selection{Capabilities: capabilities}), request)
+		return got.Tasks, err
+	}
+	if e.r.Closing() {
+		return nil, problem.Draining()
+	}
+	over := time.NewTimer(time.Duration(request.WaitSeconds * float64(time.Second)))
+	defer over.Stop()
+	select {
+	case <-over.C:
+	case <-e.r.Leaving:
+	case <-ctx.Done():
+	}
+	return nil, nil
+}
+
+func heldOf(leases []api.Lease) []api.Held {
+	held := make([]api.Held, len(leases))
+	for i := range leases {
+		held[i] = api.Held{TaskID: leases[i].TaskID, Epoch: leases[i].Epoch}
+	}
+	return held
+}
+
+// take leases outbound tasks. It also returns when the link has missed a change.
+func (e *end) take(ctx context.Context, request api.LeaseRequest, in *api.LinkLeaseRequest) (out api.LinkLeases, _ error) {
+	if out.Declarations = e.changedDeclarations(in.Declarations); out.Declarations != nil {
+		return out, nil
+	}
+	if e.Contested {
+		return api.LinkLeases{Contested: true}, nil
+	}
+	waiting, stop := context.WithCancel(ctx)
+	defer stop()
+	var watcher contain.Group
+	watcher.Go(func() {
+		defer stop()
+		e.watch(waiting, in, &out)
+	})
+	got, err := e.lease(waiting, request, withVerifiers(e.Outbound))
+	stop()
+	watcher.Wait()
+	if len(got) == 0 {
+		if out.Differs || out.Contested || out.Declarations != nil {
+			err = nil
+		}
+		return out, err
+	}
+	out.Differs = false // the new leases may explain it
+	if err := e.delegate(context.WithoutCancel(ctx), heldOf(got), nil); err != nil {
+		return out, err
+	}
+	ids := make([]string, len(got))
+	for i := range got {
+		ids[i] = got[i].TaskID
+	}
+	for _, r := range e.fetch(ctx, ids) { // the link's next comparison finds a task that is missing here
+		if r.Task != nil && r.Task.State == "" {
+			out.Tasks = append(out.Tasks, *r.Task)
+			out.Truncated = out.Truncated || r.Task.Copy == nil
+		}
+	}
+	return out, nil
+}
+
+// watch returns when ctx ends, or when out has a change that the link does not know.
+func (e *end) watch(ctx context.Context, in *api.LinkLeaseRequest, out *api.LinkLeases) {
+	for first := true; route.Sleep(ctx, api.LinkWatchInterval); first = false {
+		if out.Declarations = e.changedDeclarations(in.Declarations); out.Declarations != nil {
+			return
+		}
+		if x := e.local(e.site); x != nil && x.Value.Contested {
+			out.Contested = true
+			return
+		}
+		if !first && !in.Watch {
+			continue
+		}
+		if now, err := e.leases(ctx, false); err == nil && now.Digest != in.Digest {
+			out.Differs = true
+			return
+		}
+	}
+}
+
+// leaseCarriers leases the carriers that need a copy, or whose copy has ended.
+func (e *end) leaseCarriers(ctx context.Context, request api.LeaseRequest) (out api.LinkLeases, _ error) {
+	got, err := e.lease(ctx, request, []string{carrierCapability(e.site)})
+	if len(got) == 0 {
+		return out, err
+	}
+	if err := e.delegate(context.WithoutCancel(ctx), heldOf(got), nil); err != nil {
+		return out, err
+	}
+	var size int
+	var excess []api.Held
+	got = slices.DeleteFunc(got, func(l api.Lease) bool {
+		omitted := l.KeptSteps != nil && len(l.KeptSteps.Steps) == 0 && l.KeptSteps.More // its step did not fit in the lease
+		if omitted {
+			excess = append(excess, api.Held{TaskID: l.TaskID, Epoch: l.Epoch})
+		}
+		return omitted
+	})
+	for _, c := range slices.DeleteFunc(forEach(got, func(l *api.Lease) *api.LeasedCarrier { return e.describeCarrier(ctx, l) }), isNil) {
+		if c.Outcome != nil {
+			size += c.Outcome.Size()
+		}
+		if size > api.LinkBatchBytes && c.Outcome != nil && len(out.Carriers) > 0 {
+			excess = append(excess, api.Held{TaskID: c.CarrierID, Epoch: c.Epoch})
+			continue
+		}
+		out.Carriers = append(out.Carriers, *c)
+	}
+	out.Truncated = len(excess) > 0
+	e.settleCarriers(ctx, excess, api.Settlement{Verdict: api.VerdictRelease}) // otherwise the link's next comparison does that
+	return out, nil
+}
+
+func isNil[T any](p *T) bool { return p == nil }
+
+// describeCarrier returns nil if it cannot read the carrier. The link's next comparison then releases it.
+func (e *end) describeCarrier(ctx context.Context, l *api.Lease) *api.LeasedCarrier {
+	c := &api.LeasedCarrier{Carrier: api.Carrier{CarrierID: l.TaskID}, Epoch: l.Epoch}
+	_ = json.Unmarshal(l.Input, &c.CarrierInput) // the link closes a carrier that names no task
+	if l.KeptSteps == nil || len(l.KeptSteps.Steps) == 0 || l.KeptSteps.Steps[0].State == api.StepOpen {
+		return c
+	}
+	t, err := e.tasks.Task(ctx, l.TaskID, 0)
+	if err != nil {
+		return nil
+	}
+	c.Outcome = e.outcomeOf(&l.KeptSteps.Steps[0], &t)
+	return c
+}

@@ -1,8 +1,0 @@
-//go:build race
-
-package node
-
-import "time"
-
-// The race detector slows nodes down enough to cause spurious elections at the default tick.
-func init() { clusterTick = 300 * time.Millisecond }
