@@ -134,7 +134,8 @@ func TestEffectCancelledInAnOutageWaitsForItsLink(t *testing.T) {
 		l := w.work(w.effect)
 		w.cut()
 		neverArrived := submit("never-arrived")
-		w.origin.AwaitState(neverArrived, "running")
+		w.hub.Advance(time.Second) // the link has read the task, and is blocked by the outage
+		w.expectState(neverArrived, "running")
 		for _, id := range []string{ran, neverArrived} {
 			w.check(nodetest.Err(w.origin.Admin.Cancel(t.Context(), id, "")))
 		}
@@ -148,6 +149,23 @@ func TestEffectCancelledInAnOutageWaitsForItsLink(t *testing.T) {
 		w.mend()
 		w.expectResult(ran, `"paid"`)
 		w.origin.AwaitState(neverArrived, "cancelled")
+		w.expectDone()
+	})
+}
+
+// A node grants a link's lease in one log entry, and delegates it in the next.
+func TestEffectCancelledBeforeItsLeaseIsDelegated(t *testing.T) {
+	eachWay(t, func(t *testing.T, w way) {
+		w.check(w.stop())
+		w.hub.Advance(time.Second)
+		s := w.spec(w.effect, "e")
+		s.Verify = json.RawMessage(`{"person":"*"}`)
+		id := w.origin.Submit(s)
+		w.origin.Lease(api.LinkAgentPrefix + shop)
+		w.check(nodetest.Err(w.origin.Admin.Cancel(t.Context(), id, "")))
+		w.expectState(id, "unknown")
+		w.start()
+		w.origin.AwaitState(id, "cancelled")
 		w.expectDone()
 	})
 }

@@ -53,7 +53,10 @@ func (e *end) runs(t *api.Task) bool {
 }
 
 // awaits reports whether a task is unknown until the link reports.
-func (e *end) awaits(t *api.Task) bool { return t.AgentID == e.agent && t.AwaitsLink && isUnknown(t) }
+func (e *end) awaits(t *api.Task) bool {
+	cancelledUnsent := t.CancelRequested && t.Checkpoint == nil // perhaps before its lease was delegated
+	return t.AgentID == e.agent && isUnknown(t) && (t.AwaitsLink || cancelledUnsent)
+}
 
 // fetch describes tasks, with as many copies as fit in a response.
 func (e *end) fetch(ctx context.Context, ids []string) []api.LinkResult {
