@@ -35,7 +35,7 @@ func (t *Tasks) raiseLazily(epoch uint64) {
 	for w := t.stubs.from(shard.TaskID{}); w.peek() != nil; w.next() {
 		if b := w.peek().Unpack(); b.Epoch < epoch && b.Guarantee != shard.ExactlyOnce {
 			b.Epoch = epoch
-			w.peek().PackedBrief, _ = t.stubs.packer.Pack(b)
+			t.stubs.runForUpdate(w.run)[w.at].PackedBrief, _ = t.stubs.packer.Pack(b)
 		}
 	}
 }

@@ -17,7 +17,7 @@ type PackedBrief struct {
 // BriefPacker creates packed briefs. The zero value is ready to use.
 type BriefPacker struct {
 	shared map[Brief]*Brief
-	last   *Brief
+	recent [4]*Brief // newest first; comparing a few briefs is faster than hashing one
 }
 
 // maxSharedBriefs is the number of distinct briefs at which a packer starts over.
@@ -45,18 +45,28 @@ func (k *BriefPacker) Pack(b Brief) (p PackedBrief, allocated bool) {
 			*millis = 0
 		}
 	}
-	if k.last == nil || *k.last != b {
-		k.last = k.shared[b]
+	p.shared, allocated = k.intern(&b)
+	return p, allocated
+}
+
+// intern returns an immutable copy of b, and whether that copy is new.
+func (k *BriefPacker) intern(b *Brief) (shared *Brief, allocated bool) {
+	for _, r := range k.recent {
+		if r != nil && *r == *b {
+			return r, false
+		}
 	}
-	if k.last == nil {
+	shared = k.shared[*b]
+	if shared == nil {
 		if k.shared == nil || len(k.shared) == maxSharedBriefs {
 			k.shared = map[Brief]*Brief{}
 		}
-		k.last, allocated = new(b), true
-		k.shared[b] = k.last
+		shared, allocated = new(*b), true
+		k.shared[*b] = shared
 	}
-	p.shared = k.last
-	return p, allocated
+	copy(k.recent[1:], k.recent[:])
+	k.recent[0] = shared
+	return shared, allocated
 }
 
 // Unpack returns the brief that was packed.

@@ -71,6 +71,7 @@ func (s *stub) bytes() int64 {
 type stubIndex struct {
 	runs    [][]stub // none is empty
 	began   []int64  // for each run, an upper bound on entry.waitBegan
+	shared  []bool   // for each run, whether a Backlog may still read it
 	count   int
 	bytes   int64
 	updated int64 // no stub has a later entry.updated
@@ -124,10 +125,11 @@ func (x *stubIndex) insert(s stub, began int64) {
 	if len(x.runs) == 0 {
 		x.runs = [][]stub{nil}
 		x.began = []int64{noWait}
+		x.shared = []bool{false}
 	} else if run == len(x.runs) {
 		run, at = run-1, len(x.runs[run-1])
 	}
-	r := x.runs[run]
+	r := x.runForUpdate(run)
 	if len(r) == cap(r) {
 		r = append(make([]stub, 0, len(r)+stubRunGrowth), r...)
 	}
@@ -138,6 +140,7 @@ func (x *stubIndex) insert(s stub, began int64) {
 		const half = maxStubRun/2 - 1 // fills a size class of the allocator
 		x.runs = slices.Insert(x.runs, run, slices.Clone(r[:half]))
 		x.began = slices.Insert(x.began, run, x.began[run])
+		x.shared = slices.Insert(x.shared, run, false)
 		x.runs[run+1] = slices.Delete(r, 0, half)
 		if run+2 < len(x.runs) { // only the last run is likely to fill again
 			x.runs[run+1] = slices.Clone(x.runs[run+1])
@@ -151,16 +154,34 @@ func (x *stubIndex) remove(id shard.TaskID) stub {
 	s := x.runs[run][at]
 	x.count--
 	x.bytes -= s.bytes()
-	switch r := slices.Delete(x.runs[run], at, at+1); {
+	switch r := slices.Delete(x.runForUpdate(run), at, at+1); {
 	case len(r) == 0:
 		x.runs = slices.Delete(x.runs, run, run+1)
 		x.began = slices.Delete(x.began, run, run+1)
+		x.shared = slices.Delete(x.shared, run, run+1)
 	case len(r) < cap(r)/3:
 		x.runs[run] = slices.Clone(r)
 	default:
 		x.runs[run] = r
 	}
 	return s
+}
+
+// share returns the current runs, which no later change affects.
+func (x *stubIndex) share() [][]stub {
+	for run := range x.shared {
+		x.shared[run] = true
+	}
+	return slices.Clone(x.runs)
+}
+
+// runForUpdate returns a run for modification, after copying it if it is shared.
+func (x *stubIndex) runForUpdate(run int) []stub {
+	if x.shared[run] {
+		x.runs[run] = slices.Clone(x.runs[run])
+		x.shared[run] = false
+	}
+	return x.runs[run]
 }
 
 // stubWalk is a cursor into a stubIndex. Any change to the index invalidates it. The zero value is at its end.

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"cmp"
+	"runtime"
 	"sync"
 	"sync/atomic"
 
@@ -39,6 +40,9 @@ type Table struct {
 	// Unpacked is the number of waiting tasks above which the table packs slots; see table_packed.go.
 	Unpacked int
 	counted  countCache
+	yield    func() // called without the lock, between the steps of a pass over the backlog
+	// requeueing is held while a backlog is queued, because interleaved passes would lose its order. Acquire it before mu.
+	requeueing sync.Mutex
 
 	mu struct {
 		sync.Mutex
@@ -48,7 +52,8 @@ type Table struct {
 		suspects  int     // inherited tasks without attempts that [Table.PinIfInherited] has seen in this term
 		slots     []*slot // nil: packed
 		packed    packedSlots
-		firstGen  uint32 // generation of a new slot; above those of earlier terms
+		unloaded  Backlog // tasks that have no slot yet, or nil; see table_takeover.go
+		firstGen  uint32  // generation of a new slot; above those of earlier terms
 		free      []uint32
 		byID      idTable[uint32] // each task's slot index + 1, until its slot is first packed
 		wheel     wheel
@@ -150,6 +155,7 @@ func NewTable(shard uint32, push func([]Ready)) *Table {
 	d := &Table{shard: shard, push: push, Now: func() int64 { return 0 }, Why: func(string, string) *Choice { return nil }, Offset: func() int64 { return 0 },
 		Class: func(b *task.Brief) string { return b.Capability }}
 	d.Scoped, d.Unpacked = d.Class, defaultUnpacked
+	d.yield = runtime.Gosched
 	d.mu.lastSeen = map[ledger.TaskID]uint64{}
 	return d
 }
@@ -161,30 +167,6 @@ func (d *Table) handle(i, gen uint32) sched.Handle {
 
 // HandleShard returns the shard of a handle.
 func HandleShard(h sched.Handle) uint32 { return uint32(h >> (handleSlotBits + handleGenBits)) }
-
-// Lead loads the unfinished tasks at the start of a term. No leases are granted until [Table.Begin] or
-// [Table.Open]. It runs on the shard's goroutine, after all entries of earlier terms are applied.
-func (d *Table) Lead(term uint64, live func(func(task.Brief) bool)) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.clear()
-	d.mu.term = term
-	live(func(b task.Brief) bool {
-		if b.Suspended {
-			d.mu.suspended.update(&b)
-			return true
-		}
-		i := d.put(&b)
-		d.mu.slots[i].old = true
-		d.mu.slots[i].inherited = b.Epoch
-		if !d.watch(i) {
-			d.rearm(i)
-		}
-		d.packLater(i)
-		d.packLoose()
-		return true
-	})
-}
 
 // Follow clears the table when this node loses leadership.
 func (d *Table) Follow() {
@@ -203,12 +185,20 @@ func (d *Table) clear() {
 	m.waits.takePins()
 	m.waits.lined = map[*waitGroup]struct{}{}
 	clear(m.ration.lines[:])
-	var scratch slot
-	for i := range uint32(len(m.slots)) {
-		s := d.view(i, &scratch)
-		d.forgetAffinity(s)
-		m.firstGen = max(m.firstGen, s.gen+1) // makes the task's existing scheduler entries stale
+	lastGen := max(m.firstGen, m.packed.maxGen)
+	for _, s := range m.slots {
+		if s != nil {
+			d.forgetAffinity(s)
+			lastGen = max(lastGen, s.gen)
+		}
 	}
+	for _, h := range m.packed.history {
+		d.forgetAffinity(&slot{affinity: h.affinity})
+	}
+	if len(m.slots) > 0 {
+		m.firstGen = lastGen + 1 // makes the existing scheduler entries stale
+	}
+	m.unloaded = nil
 	m.slots, m.free, m.packed = nil, nil, packedSlots{}
 	m.byID.clear()
 	d.Retried.Store(0)
@@ -229,36 +219,35 @@ type Report struct {
 
 // Begin enables leases on tasks created in this term. Older tasks wait for [Table.Open].
 func (d *Table) Begin(term uint64) {
-	d.mu.Lock()
-	if d.mu.term != term || d.mu.opened || d.mu.fresh {
-		d.mu.Unlock()
-		return
-	}
-	d.mu.fresh = true
-	out := d.backlog(func(s *slot) bool { return !s.old })
-	d.mu.Unlock()
-	d.push(out)
+	d.queueBacklog(func() []Ready {
+		if d.mu.term != term || d.mu.opened || d.mu.fresh {
+			return nil
+		}
+		d.mu.fresh = true
+		return d.backlog(func(s *slot) bool { return !s.old && !s.deferred })
+	})
 }
 
 // Open completes a failover. It restores the reported leases and queues all other ready tasks.
 // Reports with an epoch of this term or later are invalid and ignored. Open does nothing if the
 // term has ended.
 func (d *Table) Open(term uint64, reports []Report, nowMillis int64) {
-	d.mu.Lock()
-	if d.mu.term != term || d.mu.opened {
-		d.mu.Unlock()
-		return
-	}
-	d.mu.opened = true
-	d.mu.suspects = 0
-	for _, r := range reports {
-		if r.Epoch>>EpochTermShift < term {
-			d.restore(r, nowMillis)
+	d.queueBacklog(func() []Ready {
+		if d.mu.term != term || d.mu.opened {
+			return nil
 		}
-	}
-	out := d.backlog(func(s *slot) bool { return !s.deferred && (s.old || !d.mu.fresh) })
-	d.mu.Unlock()
-	d.push(out)
+		d.mu.opened = true
+		d.mu.suspects = 0
+		for _, r := range reports {
+			if r.Epoch>>EpochTermShift < term {
+				d.restore(r, nowMillis)
+			}
+		}
+		if !d.loadAll() {
+			return nil
+		}
+		return d.backlog(func(s *slot) bool { return !s.deferred && (s.old || !d.mu.fresh) })
+	})
 }
 
 // RestoreLate restores leases reported after [Table.Open], unless their tasks were leased again in the
@@ -405,6 +394,7 @@ func (d *Table) Applied(events []task.Event) {
 	out := d.out[:0]
 	for k := range events {
 		e := &events[k]
+		d.loadTask(&e.ID)
 		if len(d.mu.waits.groups) > 0 && e.From != 0 {
 			out = d.waitApplied(e, out)
 		}
@@ -495,6 +485,7 @@ func (d *Table) indexOf(id *ledger.TaskID) (uint32, bool) {
 	if i := d.mu.byID.find(id); i != nil {
 		return *i - 1, true
 	}
+	d.loadTask(id)
 	return d.mu.packed.find(id)
 }
 

@@ -47,6 +47,7 @@ type packedSlots struct {
 	history map[uint32]*slotHistory // by slot; only if it differs from plainHistory
 	buckets []uint32                // see table_packed_index.go
 	indexed int                     // slots in buckets
+	maxGen  uint32                  // highest generation of a slot at its packing
 	packer  task.BriefPacker
 	loose   []uint32 // slots to pack at the next tick, if they still wait
 	spare   []*slot
@@ -147,6 +148,7 @@ func (d *Table) pack(i uint32) {
 }
 
 func (d *Table) release(i uint32) {
+	d.mu.packed.maxGen = max(d.mu.packed.maxGen, d.mu.slots[i].gen)
 	if x := &d.mu.packed; len(x.spare) < maxSpareSlots {
 		x.spare = append(x.spare, d.mu.slots[i])
 	}

@@ -68,39 +68,72 @@ func (d *Table) Withhold(id ledger.TaskID, agent string, epoch uint64, atMillis 
 
 // Again requeues all waiting tasks after their scheduling classes have changed.
 func (d *Table) Again() {
-	d.mu.Lock()
-	var out []Ready
-	if d.mu.opened || d.mu.fresh {
-		out = d.backlog(func(s *slot) bool { return !s.deferred && (d.mu.opened || !s.old) })
-	}
-	d.mu.Unlock()
-	d.push(out)
+	d.queueBacklog(func() []Ready {
+		if !d.mu.opened && !d.mu.fresh {
+			return nil
+		}
+		return d.backlog(func(s *slot) bool { return !s.deferred && (d.mu.opened || !s.old) })
+	})
 }
 
-// backlog returns new scheduler entries for the waiting tasks that match, oldest first. Call with the lock held.
-func (d *Table) backlog(match func(*slot) bool) []Ready {
-	type place struct {
-		readyMillis int64
-		queuedAgo   uint32 // orders the tasks of one millisecond
-		slot        uint32
+// queueBacklog calls collect with the lock held, and queues the tasks that it returns.
+func (d *Table) queueBacklog(collect func() []Ready) {
+	d.requeueing.Lock()
+	defer d.requeueing.Unlock()
+	d.mu.Lock()
+	out := collect()
+	d.mu.Unlock()
+	if len(out) > 0 {
+		d.push(out)
 	}
-	var places []place
+}
+
+// backlogPlace is the position of a waiting task in its shard's backlog.
+type backlogPlace struct {
+	readyMillis int64
+	queuedAgo   uint32 // orders the tasks of one millisecond
+	slot        uint32
+}
+
+func (a backlogPlace) compare(b backlogPlace) int {
+	return cmp.Or(cmp.Compare(a.readyMillis, b.readyMillis), cmp.Compare(b.queuedAgo, a.queuedAgo), cmp.Compare(a.slot, b.slot))
+}
+
+// backlog returns new scheduler entries for the waiting tasks that match, oldest first, or nil if the term ends. Call with
+// the lock held, which it releases between steps. A task that becomes ready meanwhile is queued by that change.
+func (d *Table) backlog(match func(*slot) bool) (out []Ready) {
+	var places []backlogPlace
 	var scratch slot
-	for i := range uint32(len(d.mu.slots)) {
-		if s := d.view(i, &scratch); s.waits() && match(s) {
-			places = append(places, place{s.brief.ReadyMillis, uint32(d.mu.queued - s.queued), i})
+	queued := d.mu.queued
+	for i := range len(d.mu.slots) {
+		if s := d.view(uint32(i), &scratch); s.waits() && match(s) {
+			places = append(places, backlogPlace{s.brief.ReadyMillis, uint32(queued - min(s.queued, queued)), uint32(i)})
+		}
+		if !d.yieldAfter(i) {
+			return nil
 		}
 	}
-	sorting.Func(places, func(a, b place) int {
-		return cmp.Or(cmp.Compare(a.readyMillis, b.readyMillis), cmp.Compare(b.queuedAgo, a.queuedAgo), cmp.Compare(a.slot, b.slot))
-	})
-	out := make([]Ready, len(places))
+	prepare := func() {
+		sorting.Func(places, backlogPlace.compare)
+		out = make([]Ready, 0, len(places))
+	}
+	if len(places) < stepSlots {
+		prepare()
+	} else if !d.unlocked(prepare) {
+		return nil
+	}
 	for k, p := range places {
 		d.update(p.slot, func() {
-			d.mu.slots[p.slot].gen++ // makes the task's existing scheduler entry stale
-			out[k] = d.ready(p.slot)
+			if s := d.mu.slots[p.slot]; s.waits() && match(s) {
+				s.gen++ // makes the task's existing scheduler entry stale
+				r := d.ready(p.slot)
+				r.Requeued = true
+				out = append(out, r)
+			}
 		})
-		out[k].Requeued = true
+		if !d.yieldAfter(k) {
+			return nil
+		}
 	}
 	return out
 }

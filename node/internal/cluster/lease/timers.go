@@ -22,8 +22,10 @@ func (s *slot) attemptDeadline(offset int64) int64 {
 }
 
 // rearm schedules the earliest timer of slot i. Call with the lock held.
-func (d *Table) rearm(i uint32) {
-	s := d.mu.slots[i]
+func (d *Table) rearm(i uint32) { d.arm(i, d.mu.slots[i]) }
+
+// arm is like rearm, given the contents of a slot that may be packed.
+func (d *Table) arm(i uint32, s *slot) {
 	due, offset := int64(0), d.Offset()
 	local := func(t int64) {
 		if t > 0 && (due == 0 || t < due) {

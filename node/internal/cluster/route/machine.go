@@ -2,6 +2,7 @@ package route
 
 import (
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -277,8 +278,9 @@ func (m *TaskMachine) Thaw() {} // thawSome does the work
 
 func (m *TaskMachine) Lead(term uint64) {
 	m.Time.leaderKnown()
+	running, waiting := m.Backlog()
 	m.View(func(t *task.Tasks) {
-		m.LeaseTable.Lead(term, t.Live)
+		m.LeaseTable.LeadWithBacklog(term, slices.Values(running), waiting)
 		m.enablePins()
 		m.LeaseTable.RestorePins(t.Pins)
 	})
@@ -328,6 +330,13 @@ func (m *TaskMachine) View(fn func(*task.Tasks)) {
 	m.rlock()
 	defer m.Mu.RUnlock()
 	fn(m.Mu.Tasks)
+}
+
+// Backlog calls [task.Tasks.Backlog] under the lock. Reading the result does not delay Apply.
+func (m *TaskMachine) Backlog() (running []task.Brief, waiting *task.Backlog) {
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	return m.Mu.Tasks.Backlog()
 }
 
 // MaintainIndex calls [task.Tasks.MaintainIndex] under the lock.

@@ -45,14 +45,14 @@ func (n *Credentials) wakeTasks() {
 
 func (n *Credentials) wakeCommands(m *route.TaskMachine) (list []ledger.Command) {
 	var delayed []ledger.TaskID
-	m.View(func(tasks *task.Tasks) {
-		tasks.Live(func(b task.Brief) bool {
-			if b.State == ledger.StateSubmitted && b.Epoch > 0 && b.NotBeforeMillis > 0 && !b.Suspended {
-				delayed = append(delayed, b.ID)
-			}
-			return true
-		})
-	})
+	_, waiting := m.Backlog()
+	for p, ok := waiting.Next(); ok; p, ok = waiting.Next() {
+		b := p.Unpack()
+		isDelayed := b.State == ledger.StateSubmitted && b.NotBeforeMillis > 0 && !b.Suspended
+		if isDelayed && b.Epoch > 0 {
+			delayed = append(delayed, b.ID)
+		}
+	}
 	for _, id := range delayed {
 		var t task.Task
 		m.View(func(tasks *task.Tasks) { t, _, _ = tasks.Peek(id) }) // an unreadable task waits for the reset

@@ -1,0 +1,130 @@
+package lease
+
+import (
+	"iter"
+
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
+)
+
+// A new leader needs a slot for every unfinished task, which takes about a second per million. The shard's goroutine also
+// sends Raft's heartbeats. If it did that work, or waited for the table's lock meanwhile, the followers would elect
+// another leader, which would do the same. A large backlog is therefore loaded from a snapshot, in steps. Invariants:
+//
+//   - Running tasks are loaded at once, so the table knows every holder that the log names.
+//   - A task is loaded before any lookup or event concerns it, so only counts show that a load is in progress.
+//   - No pass over the backlog holds the lock for more than stepSlots slots.
+
+// stepSlots is the number of slots that a pass visits under one lock, in a few milliseconds.
+const stepSlots = 4096
+
+// Backlog holds the tasks that were waiting at the start of a term; see [task.Backlog].
+type Backlog interface {
+	Len() int
+	Next() (task.PackedBrief, bool)
+	Take(ledger.TaskID) (task.PackedBrief, bool)
+}
+
+// Lead is [Table.LeadWithBacklog] with an empty backlog.
+func (d *Table) Lead(term uint64, live func(func(task.Brief) bool)) {
+	d.LeadWithBacklog(term, live, new(task.Backlog))
+}
+
+// LeadWithBacklog starts a term with the unfinished tasks. It loads those of live, and leaves a large backlog to
+// [Table.Load]. No leases are granted until [Table.Begin] or [Table.Open]. It runs on the shard's goroutine, after all
+// entries of earlier terms are applied.
+func (d *Table) LeadWithBacklog(term uint64, live iter.Seq[task.Brief], backlog Backlog) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.clear()
+	d.mu.term = term
+	if count := backlog.Len(); count > stepSlots {
+		d.mu.unloaded = backlog
+		d.mu.packed.buckets = make([]uint32, count) // growing the index would triple the cache misses
+	} else {
+		for p, ok := backlog.Next(); ok; p, ok = backlog.Next() {
+			d.inherit(p.Unpack())
+		}
+	}
+	for b := range live {
+		d.inherit(b)
+	}
+}
+
+// inherit adds a task of an earlier term.
+func (d *Table) inherit(b task.Brief) {
+	if b.Suspended {
+		d.mu.suspended.update(&b)
+		return
+	}
+	i := d.put(&b)
+	d.mu.slots[i].old = true
+	d.mu.slots[i].inherited = b.Epoch
+	if !d.watch(i) {
+		d.rearm(i)
+	}
+	d.packLater(i)
+	d.packLoose()
+}
+
+// inheritPacked is like inherit for a task of a large backlog. Pointers to other slots stay valid.
+func (d *Table) inheritPacked(p task.PackedBrief) {
+	m := &d.mu
+	s := slot{brief: p.Unpack()}
+	if s.brief.Suspended {
+		m.suspended.update(&s.brief)
+		return
+	}
+	i := uint32(len(m.slots))
+	m.slots = append(m.slots, nil)
+	*m.packed.at(i) = packedSlot{brief: p, gen: m.firstGen, old: true}
+	m.packed.index(i)
+	m.packed.discardCohorts(i)
+	d.arm(i, &s)
+}
+
+// loadTask loads a task if it is still in the backlog. Call with the lock held.
+func (d *Table) loadTask(id *ledger.TaskID) {
+	if d.mu.unloaded == nil {
+		return
+	}
+	if p, ok := d.mu.unloaded.Take(*id); ok {
+		d.inheritPacked(p)
+	}
+}
+
+// Load loads the rest of the backlog. [Table.Open] does that too, but first waits for the nodes' reports.
+func (d *Table) Load() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.loadAll()
+}
+
+// loadAll returns false if the term has ended. Call with the lock held, which it releases between steps.
+func (d *Table) loadAll() bool {
+	for count := 0; d.mu.unloaded != nil; count++ {
+		if p, ok := d.mu.unloaded.Next(); ok {
+			d.inheritPacked(p)
+		} else {
+			d.mu.unloaded = nil
+		}
+		if !d.yieldAfter(count) {
+			return false
+		}
+	}
+	return true
+}
+
+// yieldAfter briefly releases the lock if the k-th slot of a pass ends a step. It returns false if the term has ended.
+func (d *Table) yieldAfter(k int) bool {
+	return k%stepSlots != stepSlots-1 || d.unlocked(d.yield)
+}
+
+// unlocked calls fn without the lock, which the caller holds. It returns false if the term has ended meanwhile.
+func (d *Table) unlocked(fn func()) (sameTerm bool) {
+	term := d.mu.term
+	d.mu.Unlock()
+	fn()
+	d.mu.Lock()
+	return d.mu.term == term
+}
