@@ -57,6 +57,7 @@ type stealer struct {
 	hungAt   time.Time
 	look     time.Duration // delay before the next idle check
 	nextScan time.Time     // earliest time of the next scan
+	idle     []idleAgent   // buffer reused by idleAgents
 }
 
 func newStealer() *stealer {
@@ -186,7 +187,8 @@ type idleAgent struct {
 func (d *Dispatcher) idleAgents(waiting []*agentSlot) (idle []idleAgent, young bool) {
 	now := d.router.NowMillis()
 	t := d.stealer
-	idle = make([]idleAgent, 0, len(waiting))
+	clear(t.idle)
+	idle = t.idle[:0]
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, s := range waiting {
@@ -202,6 +204,7 @@ func (d *Dispatcher) idleAgents(waiting []*agentSlot) (idle []idleAgent, young b
 			}
 		}
 	}
+	t.idle = idle
 	return idle, young
 }
 

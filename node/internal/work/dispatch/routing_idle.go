@@ -81,28 +81,66 @@ func (d *Dispatcher) canStart(s *agentSlot, class string) (idle, eligible bool) 
 	return parked && s.incoming.Load() == 0 && !d.holds.Busy(s.agent), true
 }
 
-// idleNow sorts the requested agents into idle and busy ones. returning is true if an agent that is better than
-// all the idle ones is about to ask for a task.
+// availability tells when an agent could start a task.
+type availability uint8
+
+const (
+	agentAbsent    availability = iota // it takes no such work through this node
+	agentBusy                          // it works, or did so recently
+	agentReturning                     // it is about to ask for a task
+	agentIdle
+)
+
+func (d *Dispatcher) availabilityOf(agent, class string, nowMillis int64) availability {
+	s := d.localSlot(agent)
+	if s == nil || d.router.Draining.Load() {
+		return agentAbsent
+	}
+	idle, eligible := d.canStart(s, class)
+	if idle {
+		return agentIdle
+	}
+	settling, held := int(s.activity.settling.Load()), d.holds.Count(agent)
+	since := nowMillis - s.activity.settled.Load()
+	seeking := s.seeking.Load() > 0
+	active := held > 0 || since < activeMillis || seeking
+	free := held <= settling && s.incoming.Load() == 0 && s.activity.waits.Load()
+	justFinished := settling > 0 || since < returnMillis || seeking
+	switch {
+	case !eligible || !active:
+		return agentAbsent
+	case free && justFinished:
+		return agentReturning
+	}
+	return agentBusy
+}
+
+// bestIsReturning reports whether an agent that is better than all the idle ones is about to ask for a task. It is
+// polled, so it stops at the first agent that decides the result.
+func (d *Dispatcher) bestIsReturning(q *idleRequest) bool {
+	now := d.router.NowMillis()
+	for _, agent := range q.Agents {
+		if a := d.availabilityOf(agent, q.Class, now); a >= agentReturning {
+			return a == agentReturning
+		}
+	}
+	return false
+}
+
+// idleNow sorts the requested agents into idle and busy ones. returning is the result of bestIsReturning.
 func (d *Dispatcher) idleNow(q *idleRequest) (r idleResponse, returning bool) {
 	r.node = d.router.ID.RaftID
 	if d.router.Draining.Load() {
 		return r, false
 	}
+	now := d.router.NowMillis()
 	for _, agent := range q.Agents {
-		s := d.localSlot(agent)
-		if s == nil {
-			continue
-		}
-		idle, eligible := d.canStart(s, q.Class)
-		settling, held := int(s.activity.settling.Load()), d.holds.Count(agent)
-		since := d.router.NowMillis() - s.activity.settled.Load()
-		switch {
-		case idle:
+		switch a := d.availabilityOf(agent, q.Class, now); a {
+		case agentIdle:
 			r.Idle = append(r.Idle, agent)
-		case eligible && (held > 0 || since < activeMillis || s.seeking.Load() > 0):
+		case agentBusy, agentReturning:
 			r.Busy = append(r.Busy, agent)
-			free := held <= settling && s.incoming.Load() == 0 && s.activity.waits.Load()
-			returning = returning || len(r.Idle) == 0 && free && (settling > 0 || since < returnMillis || s.seeking.Load() > 0)
+			returning = returning || a == agentReturning && len(r.Idle) == 0
 		}
 	}
 	if q.Others {
@@ -121,12 +159,11 @@ func (d *Dispatcher) idleHere(ctx context.Context, q idleRequest) (idleResponse,
 		return idleResponse{}, problem.ErrShort
 	}
 	until := d.router.NowMillis() + returnMillis
-	for pause := idlePoll; ; pause = min(pause*3/2, maxIdlePoll) {
-		r, returning := d.idleNow(&q)
-		worthWaiting := returning && q.Wait && ctx.Err() == nil
-		if !worthWaiting || d.router.NowMillis() >= until {
-			return r, nil
+	for pause := idlePoll; q.Wait && d.bestIsReturning(&q); pause = min(pause*3/2, maxIdlePoll) {
+		if d.router.NowMillis() >= until || !route.Sleep(ctx, pause) {
+			break
 		}
-		route.Sleep(ctx, pause)
 	}
+	r, _ := d.idleNow(&q)
+	return r, nil
 }
