@@ -473,6 +473,7 @@ func (r stateReader) scan(from, to []byte, first, next func(*pebble.Iterator) bo
 	}
 	defer it.Close()
 	prefix := len(shardPrefix(0)) + 1
+	rows := 0
 	for ok := first(it); ok; ok = next(it) {
 		v, err := it.ValueAndErr()
 		if err != nil {
@@ -480,6 +481,10 @@ func (r stateReader) scan(from, to []byte, first, next func(*pebble.Iterator) bo
 		}
 		if !fn(it.Key()[prefix:], v) {
 			return nil
+		}
+		rows++
+		if rows == scanAheadAfter {
+			return r.failed(scanAhead(it, next, func(key, value []byte) bool { return fn(key[prefix:], value) }), from)
 		}
 	}
 	return r.failed(it.Error(), from)
