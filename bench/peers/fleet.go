@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"time"
 
@@ -41,7 +42,17 @@ var fleetWorkload = Workload{
 			Run: func(ctx context.Context, o Options) ([]Value, error) { return natsFleets(ctx, o, "always") }},
 		{Name: "nats-default", Note: "the same with the default sync_interval (fsync every two minutes)",
 			Run: func(ctx context.Context, o Options) ([]Value, error) { return natsFleets(ctx, o, "") }},
+		floorContender,
+		fleetVariant("four-shards", "Quorate with four task shards instead of one", bench.FleetConfig{Workload: "fleet", Shards: 4}),
+		fleetVariant("http", "Quorate through HTTP/JSON instead of the Go client", bench.FleetConfig{Workload: "http"}),
 	},
+}
+
+// fleetVariant returns Quorate in another configuration as a peer for the first of fleetCases.
+func fleetVariant(name, note string, cfg bench.FleetConfig) Contender {
+	return Contender{Name: name, Note: note, Run: func(ctx context.Context, o Options) ([]Value, error) {
+		return quorateFleets(ctx, o, o.Quorate, []fleetCase{{fleetCases[0].metric, cfg}})
+	}}
 }
 
 var baselineCases = []fleetCase{
@@ -66,6 +77,9 @@ var baselineWorkload = Workload{
 // measureCases measures each case in turn. The function measure returns lifecycles per second.
 func measureCases(o Options, cases []fleetCase, measure func(bench.FleetConfig) (float64, error)) (vs []Value, err error) {
 	for _, c := range cases {
+		if !strings.HasPrefix(c.metric, o.Metric) {
+			continue
+		}
 		c.cfg.Duration, c.cfg.WarmUp = o.Duration, o.WarmUp
 		rate, err := measure(c.cfg)
 		if err != nil {

@@ -27,6 +27,7 @@ import (
 var roles = map[string]func(args []string) error{
 	"dragonboat-node": dragonboatNode,
 	"etcd-node":       etcdNode,
+	"floor-node":      floorNode,
 	"nats-node":       natsNode,
 	"program":         programNode,
 }
@@ -69,6 +70,7 @@ func run(ctx context.Context, args []string) error {
 	f.DurationVar(&o.Duration, "duration", 10*time.Second, "measured period per metric and round; use 30s for published results")
 	f.DurationVar(&o.WarmUp, "warm-up", 2*time.Second, "how long the load runs before measurement starts")
 	f.IntVar(&o.Uploads, "uploads", harness.SiteUploads, "size of the backlog in the sites workloads; sites-bytes uses at most 10000")
+	f.StringVar(&o.Metric, "metric", "", "in the fleet and baseline workloads, measure only the metrics whose names begin with this text")
 	rates := f.String("rates", "2000,8000", "comma-separated rates, in tasks per second, at which lifecycle measures latency; empty to skip")
 	if err := f.Parse(args); err != nil {
 		return err
@@ -102,6 +104,9 @@ func run(ctx context.Context, args []string) error {
 		lines, err := runRounds(ctx, w, chosen, *rounds, o)
 		if err != nil {
 			return err
+		}
+		if len(lines) == 0 && o.Metric != "" {
+			return fmt.Errorf("no metric of workload %s begins with %q; omit -metric to see them all", w.Name, o.Metric)
 		}
 		if *asJSON {
 			err = harness.WriteLines(os.Stdout, lines...)

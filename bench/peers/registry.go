@@ -51,6 +51,7 @@ type Options struct {
 	WarmUp   time.Duration // load before measurement starts
 	Rates    []int         // tasks per second at which the lifecycle workload measures latency
 	Uploads  int           // size of the backlog in the sites workloads
+	Metric   string        // prefix of the metrics that the fleet and baseline workloads measure
 	Logf     func(format string, args ...any)
 }
 
