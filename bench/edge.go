@@ -24,7 +24,7 @@ type EdgeConfig struct {
 	Program        string        // program that embeds a node, measured for size and memory; default is Binary
 	Dir            string        // directory on the device whose writes are counted; default is the temporary directory
 	NetworkProfile string        // lan or wan; default wan
-	Duration       time.Duration // of each measurement of writes or traffic; default 1 min
+	Duration       time.Duration // of each measurement of writes or traffic; the default, 500 s, covers 100 tasks
 	// Isolated means that this process is alone in a new network namespace. If it is false, Edge runs
 	// Binary again in such a namespace, where the system permits that.
 	Isolated bool
@@ -58,6 +58,7 @@ type EdgeReport struct {
 // The workload of the write measurement.
 const (
 	edgeTaskInterval = 5 * time.Second
+	edgeTasks        = 100 // by default
 	edgeInputBytes   = 1 << 10
 )
 
@@ -90,7 +91,7 @@ func Edge(ctx context.Context, cfg EdgeConfig) (r EdgeReport, err error) {
 }
 
 func (c EdgeConfig) withDefaults() (_ EdgeConfig, err error) {
-	c.NetworkProfile, c.Duration, c.Dir = cmp.Or(c.NetworkProfile, "wan"), cmp.Or(c.Duration, time.Minute), cmp.Or(c.Dir, os.TempDir())
+	c.NetworkProfile, c.Duration, c.Dir = cmp.Or(c.NetworkProfile, "wan"), cmp.Or(c.Duration, edgeTasks*edgeTaskInterval), cmp.Or(c.Dir, os.TempDir())
 	if c.Binary == "" {
 		c.Binary, err = os.Executable()
 	}

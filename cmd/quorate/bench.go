@@ -323,7 +323,7 @@ type benchEdgeCmd struct {
 	Program        string        `env:"-" placeholder:"FILE" help:"Program that embeds a node, to measure its size and idle memory. It runs without arguments in an empty directory. Default: this executable."`
 	Dir            string        `env:"-" placeholder:"DIR" help:"Directory on the device whose writes are counted. Nothing else should write to that device. Default: the temporary directory."`
 	NetworkProfile string        `env:"-" enum:"lan,wan" default:"wan" help:"Network profile for the traffic measurement: lan or wan."`
-	Duration       time.Duration `default:"1m" help:"How long to measure the writes, and then the traffic."`
+	Duration       time.Duration `default:"500s" help:"How long to measure the writes, and then the traffic. One task runs every 5s."`
 	Isolated       bool          `env:"-" hidden:"" help:"This process is alone in a new network namespace."`
 	JSON           bool          `name:"json" help:"Print JSON."`
 }
