@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/node"
@@ -161,6 +162,7 @@ func (w way) awaitCopy(key string) (t api.Task) {
 		t = page.Tasks[0]
 		return nil
 	})
+	synctest.Wait() // the link has finished the step that created it
 	return t
 }
 
