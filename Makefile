@@ -65,7 +65,7 @@ PARALLEL ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
 TEST = RAPID_SEED=$${RAPID_SEED:-1} $(GOTEST) $(TOOLS) -timeout 15m -parallel 8 -vet=off
 
 # Tests of volume, without the prefix Test. Each takes several seconds, for its many seeds, cases, tasks or bytes.
-VOLUME = Chaos SiteSimulation Sim MonthOfAFleet NeverTwoClusters LostHistoryAtRandomCuts Mutations WakeupSweep [A-Za-z]*Exhaustive \
+VOLUME = Chaos CostsPerTask SiteSimulation Sim MonthOfAFleet NeverTwoClusters LostHistoryAtRandomCuts Mutations WakeupSweep [A-Za-z]*Exhaustive \
 	QueryBoundsLargeCounts GrowthDoublesCapacity GrownClusterAvoidsFullShards ShortMinorityStandsAside TenBudgets Headroom SmallTasksAndArchive \
 	BacklogWithStepsDrains WorkResumesAfterRetention LargestFile LargeAcrossNodes ManyAgentsAreListed ConstantMemory \
 	DamagedSurvivorLosesOnlyWhatItNames DamagedPayloadFailsOnlyItsTask DamagedNodeKeepsLastIntactBackup RepairOfAnyFile \

@@ -224,7 +224,7 @@ func (r FleetReport) print(out io.Writer) {
 	r.Latency.printSinceDue(out, "completed")
 	fmt.Fprintf(out, "  gap between tasks     p50 %.1f  p99 %.1f ms\n", r.Gap.P50Millis, r.Gap.P99Millis)
 	printCost(out, "lifecycle", r.NodesCoreMicros, r.GeneratorCoreMicros, 0)
-	fmt.Fprintf(out, "  nodes per lifecycle   %.1f allocations, %.1f KiB allocated, %.2f write calls\n", r.Allocations, r.AllocatedKiB, r.WriteCalls)
+	fmt.Fprintf(out, "  nodes per lifecycle   %.1f allocations, %.1f KiB allocated, %.2f write calls, %.2f fsyncs\n", r.Allocations, r.AllocatedKiB, r.WriteCalls, r.Fsyncs)
 	fmt.Fprintf(out, "  per node              peak memory %.0f MiB, %.2f bytes written to disk per input byte\n", r.PeakMiB, r.DiskPerInputByte)
 	fmt.Fprintf(out, "  lost                  %d acknowledged tasks; %d submissions were retried\n", r.Lost, r.Retried)
 }

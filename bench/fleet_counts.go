@@ -12,11 +12,12 @@ type FleetCounts struct {
 	Allocations  float64 `json:"allocations_per_lifecycle"`
 	AllocatedKiB float64 `json:"allocated_kib_per_lifecycle"`
 	WriteCalls   float64 `json:"write_calls_per_lifecycle"`
+	Fsyncs       float64 `json:"fsyncs_per_lifecycle"` // of the Raft logs; 0 for a release that does not count them
 }
 
 // nodeCounts holds the totals of all nodes since they started.
 type nodeCounts struct {
-	allocations, bytes, writes, settled float64
+	allocations, bytes, writes, fsyncs, settled float64
 }
 
 func countNodes(ctx context.Context, nodes []*proc.Node) (c nodeCounts, err error) {
@@ -38,6 +39,7 @@ func countNodes(ctx context.Context, nodes []*proc.Node) (c nodeCounts, err erro
 		c.allocations += total("go_memstats_mallocs_total")
 		c.bytes += total("go_memstats_alloc_bytes_total")
 		c.settled += total("quorate_l5_tasks_settled_total")
+		c.fsyncs += total("quorate_l5_log_fsyncs_total")
 		c.writes += float64(writes)
 	}
 	return c, nil
@@ -45,5 +47,10 @@ func countNodes(ctx context.Context, nodes []*proc.Node) (c nodeCounts, err erro
 
 func (c nodeCounts) perLifecycle(before nodeCounts) FleetCounts {
 	tasks := max(c.settled-before.settled, 1)
-	return FleetCounts{Allocations: (c.allocations - before.allocations) / tasks, AllocatedKiB: (c.bytes - before.bytes) / 1024 / tasks, WriteCalls: (c.writes - before.writes) / tasks}
+	return FleetCounts{
+		Allocations:  (c.allocations - before.allocations) / tasks,
+		AllocatedKiB: (c.bytes - before.bytes) / 1024 / tasks,
+		WriteCalls:   (c.writes - before.writes) / tasks,
+		Fsyncs:       (c.fsyncs - before.fsyncs) / tasks,
+	}
 }

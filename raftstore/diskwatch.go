@@ -86,6 +86,9 @@ func decodeDiskNote(b []byte) (flags byte, err error) {
 	return b[2], nil
 }
 
+// LogSyncs returns the number of fsyncs of the write-ahead log since Open.
+func (s *Store) LogSyncs() uint64 { return s.env.engine(0).sink.db.Syncs() } // the engines share one log
+
 // DiskHealth returns the current state of the disk.
 func (s *Store) DiskHealth() DiskHealth {
 	w := &s.watch

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -41,6 +42,7 @@ type Config struct {
 type Log struct {
 	cfg     Config
 	decayed chan error // capacity 1; see Decayed
+	syncs   atomic.Uint64
 
 	mu struct {
 		sync.Mutex

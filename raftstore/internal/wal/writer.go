@@ -138,11 +138,15 @@ func (l *Log) sync() error {
 	if l.file == nil {
 		return nil
 	}
+	l.syncs.Add(1)
 	if err := l.file.file.SyncData(); err != nil {
 		return fmt.Errorf("fsync of %s: %w", l.path(l.file.start), err)
 	}
 	return nil
 }
+
+// Syncs returns how often the log has fsynced its records since it was opened.
+func (l *Log) Syncs() uint64 { return l.syncs.Load() }
 
 func (l *Log) path(start int64) string {
 	return l.cfg.FS.PathJoin(l.cfg.Dir, fmt.Sprintf("%016x.wal", start))

@@ -57,6 +57,7 @@ var (
 	descRefused  = prometheus.NewDesc("quorate_l5_disk_full_refused_total", "Submissions rejected for lack of disk space.", nil, nil)
 	descStalled  = prometheus.NewDesc("quorate_l5_disk_stalled", "1 while log writes are stalled, and for ten seconds afterwards.", nil, nil)
 	descStalls   = prometheus.NewDesc("quorate_l5_disk_stalls_total", "Number of times that log writes stalled.", nil, nil)
+	descSyncs    = prometheus.NewDesc("quorate_l5_log_fsyncs_total", "Fsyncs of the Raft log, which all shards share.", nil, nil)
 	descPending  = prometheus.NewDesc("quorate_l5_log_write_pending_seconds", "Age of the log write in progress.", nil, nil)
 	descStuck    = prometheus.NewDesc("quorate_l7_rollbacks_unsettled", "Unresolved failed rollbacks in the shards that this node leads.", nil, nil)
 	descSteals   = prometheus.NewDesc("quorate_l5_steals_total", "Tasks stolen by idle agents in the shards that this node leads, by the nodes of the previous and the new agent.", []string{"from", "to"}, nil)
@@ -156,7 +157,7 @@ func (g gauges) disk(ch chan<- prometheus.Metric) {
 	for part, v := range map[string]int64{"log": p.Log, "state": p.State, "journal": p.Journal, "hashes": p.Hashes, "index": p.Index, "archive": p.Archive, "other": p.Other} {
 		ch <- prometheus.MustNewConstMetric(descUsed, prometheus.GaugeValue, float64(v), part)
 	}
-	for d, v := range map[*prometheus.Desc]uint64{descRefused: h.Refused, descStalls: h.Stalls} {
+	for d, v := range map[*prometheus.Desc]uint64{descRefused: h.Refused, descStalls: h.Stalls, descSyncs: g.n.Store.LogSyncs()} {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(v))
 	}
 }

@@ -25,6 +25,7 @@ type Host struct {
 	busyUntil time.Time // when the uplink has sent its queue
 	delay     time.Duration
 	sent      int
+	writes    int // see Writes
 }
 
 const (

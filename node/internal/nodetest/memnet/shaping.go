@@ -24,11 +24,19 @@ func (h *Host) Sent() int {
 	return h.sent
 }
 
+// Writes returns how often the host has sent TCP data. Each time stands for a system call.
+func (h *Host) Writes() int {
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	return h.writes
+}
+
 func (h *Host) shaped(to *Host) bool { return h != to && h.uplink > 0 && to.uplink > 0 }
 
 // transmit accounts for TCP data, and returns when it arrives. The caller holds the lock.
 func (h *Host) transmit(to *Host, size int) time.Time {
 	headers := tcpHeaders * max(1, (size+maxSegment-1)/maxSegment)
+	h.writes++
 	h.sent += size + headers
 	to.sent += headers
 	left := time.Now()
