@@ -15,6 +15,7 @@ from typing import Any
 from . import _codec
 from ._config import log
 
+STEP_VALUE = "its value"  # the path of a step's whole value
 _JSON_SCALARS = (str, int, float, bool, type(None))
 
 
@@ -60,6 +61,13 @@ class _Comparison:
             self.warned = True
             log.warning("a value changes in JSON, which strict mode would reject: %s", message)
 
+    def _remedy(self, value: object, path: str) -> str:
+        """Returns the advice for a value that would lose its class."""
+        name_it = "name its exact type in the annotation or in returns="
+        if self.hint is Any:
+            return f"pass returns={type(value).__name__}" if path == STEP_VALUE else name_it
+        return f"{name_it}, and give similar members of a union a Literal field that tells them apart"
+
     def _compare(self, old: Any, new: Any, path: str, in_model: bool) -> None:
         """in_model is set inside a Pydantic model, whose author has chosen how it is written."""
         if type(new) in _JSON_SCALARS and isinstance(old, _JSON_SCALARS) and old == new:
@@ -69,8 +77,7 @@ class _Comparison:
         if converted and _needs_its_class(self.hint, old, new):
             lost_type = isinstance(old, (set, frozenset, *_codec.TEXT_TYPES)) and not in_model and new is not None
             self._report(
-                f"{path} is a {type(old).__name__}, but would be read as a {type(new).__name__}; name its exact type in the "
-                "annotation or in returns=, and give similar members of a union a Literal field that tells them apart",
+                f"{path} is a {type(old).__name__}, but would be read as a {type(new).__name__}; {self._remedy(old, path)}",
                 wrong=lost_type or (_is_named(new) and _are_alternatives(self.hint, {_class_of(old), _class_of(new)}, [])),
             )
         if fields is not None:

@@ -102,7 +102,7 @@ class Steps:
         def save(value: object, took: float) -> Future:
             encoded = _step_value(value)
             try:
-                _round_trip.check(hint, value, encoded, "its value", self._attempt.strict, exact=self._attempt.strict)
+                _round_trip.check(hint, value, encoded, _round_trip.STEP_VALUE, self._attempt.strict, exact=self._attempt.strict)
             except Exception as error:  # outside strict mode, a handler may catch invalid data, such as a model's output
                 if not (self._attempt.strict or isinstance(error, _round_trip.ChangedError) or self._contains_effect(frame)):
                     return self._store.save(

@@ -1,6 +1,7 @@
 """Calls and values that only strict mode rejects."""
 
 import unittest
+from datetime import datetime
 
 import quorate
 from quorate import testing
@@ -42,6 +43,13 @@ class Strict(unittest.TestCase):
 
     def test_a_key_does_not_become_text(self):
         self.assertIn("would be read as text", testing.run(*declare(lambda t: t.step("s", lambda: {1: "a"}))).error)
+
+    def test_an_untyped_step_is_told_which_type_to_pass(self):
+        day = datetime.fromisoformat("2026-01-02T03:04:05Z")
+        self.assertRegex(testing.run(*declare(lambda t: t.step("s", lambda: day))).error, "; pass returns=datetime$")
+        self.assertEqual(testing.run(*declare(lambda t: t.step("s", lambda: day, returns=datetime).year)).result(), 2026)
+        for handler in lambda t: t.step("s", lambda: [day]), lambda t: day:
+            self.assertNotRegex(testing.run(*declare(handler)).error, "returns=datetime|union")
 
     def test_an_accepted_signal_is_not_rejected_later(self):
         def picky(t):
