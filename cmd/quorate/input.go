@@ -48,9 +48,24 @@ func readInput(flag, s string, in io.Reader) (json.RawMessage, error) {
 		return nil, err
 	}
 	if f := text.JSON(b); f != nil {
-		return nil, fmt.Errorf("%s is not JSON: %s%w", flag, from, textfile.Locate(b, f, 1, 1))
+		return nil, fmt.Errorf("%s is not JSON: %s%w%s", flag, from, textfile.Locate(b, f, 1, 1), quotingHint(flag, s))
 	}
 	return bytes.TrimSpace(b), nil
+}
+
+// isPlainText reports whether an argument is neither a source of JSON nor meant to be JSON itself.
+func isPlainText(arg string) bool {
+	return arg != "-" && strings.IndexAny(strings.TrimSpace(arg), `@{["`) != 0 && !json.Valid([]byte(arg))
+}
+
+// quotingHint shows how to pass plain text to a flag that accepts a JSON string. Otherwise it returns "".
+func quotingHint(flag, arg string) string {
+	acceptsString := flag == "--input" || flag == "--result"
+	if !acceptsString || !isPlainText(arg) {
+		return ""
+	}
+	quoted, _ := json.Marshal(arg) // every string can be encoded
+	return "; for text, use " + commandLine([]string{string(quoted)})
 }
 
 // readPrefix reads at most limit bytes of a file.

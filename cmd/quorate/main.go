@@ -73,14 +73,6 @@ func otherCommands(args []string) (patterns []string) {
 	return []string{`^cli\.(` + strings.Join(others, "|") + `)$`}
 }
 
-// failedCommand returns the command whose arguments caused a parse error, such as "quorate task".
-func failedCommand(err error) string {
-	if e := new(kong.ParseError); errors.As(err, &e) && e.Context != nil && e.Context.Selected() != nil {
-		return e.Context.Selected().FullPath()
-	}
-	return "quorate"
-}
-
 // run executes a command line and returns its exit code.
 func run(args []string, in io.Reader, out, errw io.Writer) int {
 	if len(args) == 1 && args[0] == "hook" { // fast path: agents block on every hook call
@@ -108,10 +100,11 @@ func run(args []string, in io.Reader, out, errw io.Writer) int {
 		return exited
 	}
 	if err != nil {
+		command, err := explainParseError(err)
 		if asksJSON(args) {
 			return report(errw, true, usageError{err})
 		}
-		say(errw, "quorate: %v\n  run `%s --help` for usage\n", err, failedCommand(err))
+		say(errw, "quorate: %v\n  run `%s --help` for usage\n", err, command)
 		return exitUsage
 	}
 	ctx, stop := signal.NotifyContext(taskContext(), os.Interrupt, syscall.SIGTERM)

@@ -305,6 +305,7 @@ func (c *devCmd) Run(ctx context.Context, con console) error {
 		}
 		n, err := node.Open(cfg)
 		if errors.Is(err, syscall.EADDRINUSE) && i == 0 {
+			say(con.err, "warning: port %d is in use, so this cluster takes another; commands reach it only after you export QUORATE_API as below\n", c.APIPort)
 			cfg.APIAddr = "127.0.0.1:0"
 			n, err = node.Open(cfg)
 		}

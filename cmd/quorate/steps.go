@@ -204,7 +204,7 @@ func sendSignal(ctx context.Context, con console, cl *client.Client, to *oneTask
 
 // readValue is like readInput, but an argument that does not begin like a JSON object, array or string may be plain text.
 func readValue(arg string, in io.Reader) (json.RawMessage, error) {
-	if arg == "-" || strings.IndexAny(strings.TrimSpace(arg), `@{["`) == 0 || json.Valid([]byte(arg)) {
+	if !isPlainText(arg) {
 		return readInput("the value", arg, in)
 	}
 	if !utf8.ValidString(arg) {

@@ -345,15 +345,30 @@ func showTask(con console, t api.Task, err error, wantJSON bool) error {
 		h := &t.Handoffs[n-1]
 		rows = append(rows, []string{"handoff", fmt.Sprintf("%s, %s to %s", h.State, h.From, h.To)})
 	}
-	for _, f := range []struct{ name, value string }{{"progress", string(t.Progress)}, {"checkpoint", formatCheckpoint(t.Checkpoint)}, {"steps", formatSteps(&t)}, {"error", t.LastError}, {"input", string(t.Input)}, {"result", string(t.Result)}, {"pruned", formatPruned(&t)}} {
+	for _, f := range []struct{ name, value string }{{"progress", string(t.Progress)}, {"checkpoint", formatCheckpoint(t.Checkpoint)}, {"steps", formatSteps(&t)}, {"error", t.LastError}, {"input", string(t.Input)}} {
 		if f.value != "" {
 			rows = append(rows, []string{f.name, short(f.value, 200)})
 		}
+	}
+	if len(t.Result) > 0 {
+		rows = append(rows, []string{"result", unindent(t.Result)})
+	}
+	if t.Pruned {
+		rows = append(rows, []string{"pruned", formatPruned(&t)})
 	}
 	for _, r := range rows {
 		say(con.out, "%-11s %s\n", r[0], r[1])
 	}
 	return nil
+}
+
+// unindent returns JSON as one line. Its strings are unchanged, because they contain no raw line break or tab.
+func unindent(value json.RawMessage) string {
+	parts := strings.FieldsFunc(string(value), func(r rune) bool { return r < ' ' })
+	for i, part := range parts {
+		parts[i] = strings.TrimSpace(part)
+	}
+	return strings.Join(parts, " ")
 }
 
 // formatAffinity formats a task's affinity key and wait.
@@ -542,10 +557,7 @@ func commandLine(args []string) string {
 
 // formatPruned names the parts of a task that were deleted before their retention ended.
 func formatPruned(t *api.Task) string {
-	switch {
-	case !t.Pruned:
-		return ""
-	case t.Evicted:
+	if t.Evicted {
 		return "the input, steps and result were deleted for lack of disk space"
 	}
 	return "large inputs and step values were deleted for lack of disk space"
