@@ -150,7 +150,9 @@ The backoff ends when an attempt succeeds, the agent registers another version, 
 
 "quorate task why" and "quorate agent list" (state draining) show the end of the backoff and the agent's last error.
 
-The column REASON also counts abandoned handlers, which still run after their stop signal and have lost their slots. See "quorate help timeouts".`
+The column REASON also counts abandoned handlers, which still run after their stop signal and have lost their slots. See "quorate help timeouts".
+
+A better agent is healthy and covers the whole capability: code:* covers code:go, but not the reverse. It must also have completed a task in the last 10 s without failing five times since, or be running a task with no failure since its last success. If all capable agents fail, none backs off.`
 }
 
 func (c *agentListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -237,7 +239,22 @@ func (*agentAddCmd) Help() string {
 
 A private address must be on the allowlist. The cluster rejects its own address, because tasks would loop. Deregistering the agent cancels its remote tasks and reassigns them.
 
-A fleet's administrator can add remote agents, which are dedicated to the fleet and whose hosts must be on the allowlist. The fleet's tokens cannot replace or deregister one that a cluster administrator added.`
+A fleet's administrator can add remote agents, which are dedicated to the fleet and whose hosts must be on the allowlist. The fleet's tokens cannot replace or deregister one that a cluster administrator added.
+
+The remote task's status message, including a request for input, appears as the task's progress, {"state": …, "says": …}, within 5 s. To reply, send the agent a message that names the task. If the remote task returns a single text or data part, that part is the result. Otherwise the result is {"artifacts": […]}. If there are no artifacts, the final status message is converted in the same way.
+
+Within one attempt, an exactly_once or best_effort message is never resent if it may have been delivered. Redirects are not followed.
+
+  - If the message meets a rate limit, the task is released without using an attempt. The agent gets no new task during the stated delay.
+  - If the connection fails 12 times, the attempt fails, with not_done for an exactly_once task.
+  - If the response is lost, invalid or a server error, the node tracks the task that ListTasks shows. If none is listed, an exactly_once task becomes unknown, and an at_least_once task is sent again with the same messageId.
+  - If the request is rejected, or the remote task ends as REJECTED or CANCELED, the task fails without a retry. FAILED fails only the attempt. An exactly_once task is verified or rolled back after any of these states, unless the status message has the data part {"not_done": true}.
+  - If GetTask fails 36 times, an at_least_once attempt fails. An exactly_once task becomes unknown, unless it has a verifier or a rollback, in which case polling continues.
+  - If the remote agent no longer knows the task, an exactly_once task becomes unknown, and an at_least_once attempt fails. An attempt that times out ends in the same way, after CancelTask.
+  - If the result exceeds --max-payload, an exactly_once task becomes unknown, and an at_least_once task fails. Neither is retried, and the error gives the size.
+  - After a lost response, the remote agent may still be working. A verifier's "no" is therefore accepted only after the attempt timeout. Without an attempt timeout, the wait is the lease duration, and at least 60 s.
+  - The next attempt first looks for the earlier remote task and tracks it if it is still running. For exactly_once tasks, this also works when another remote agent gets the attempt, but not when an ordinary worker does.
+  - The checkpoint keeps the remote task's ID, so you can still fetch an oversized result from the remote agent.`
 }
 
 func (c *agentAddCmd) Run(ctx context.Context, con console, cl *client.Client) error {

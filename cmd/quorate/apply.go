@@ -35,7 +35,13 @@ With --prune:
   - Objects in use, such as bound packs, and those that you may not delete are kept and reported.
   - fleet_settings, growth and replication are never reset.
 
-The exit code is 0 on success, whether or not anything differs; 1 if the cluster rejects an object, a write fails or, with --exit-code, anything differs; and 2 if a file or a reference cannot be read.`
+The exit code is 0 on success, whether or not anything differs; 1 if the cluster rejects an object, a write fails or, with --exit-code, anything differs; and 2 if a file or a reference cannot be read.
+
+In a directory tree, "apply" reads every *.yaml, *.yml and *.json file, except hidden ones and those that an object refers to. Files may be UTF-8 or UTF-16. A YAML document is limited to 256 KiB, a file to 32 MiB and one run to 16,384 objects.
+
+The fields are those of the HTTP API. Status fields, such as put_at, are ignored. Unknown kinds and fields, fields without a value and duplicate objects are errors.
+
+References work for any text field, such as text_file and ca_file, and for a JSON schema in schema_file.`
 }
 
 func (c *applyCmd) Run(ctx context.Context, con console, cl *client.Client) error {

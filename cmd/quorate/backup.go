@@ -258,7 +258,9 @@ Security: a cluster that had a key or required tokens still does, even without -
 
 Tasks: unfinished exactly_once tasks that could have run since the backup become unknown and wait for their verify task or a person. Unfinished at_least_once tasks run again. The cluster has no record of effects or idempotency keys submitted after the backup, so check the target systems before you resubmit them.
 
-The cluster, Raft and event IDs are new. Terms and epochs start above all old values, so agents of the old cluster get stale_lease. These values derive from this host's clock, which must be correct. Audit chains continue after a cluster_restored record.`
+The cluster, Raft and event IDs are new. Terms and epochs start above all old values, so agents of the old cluster get stale_lease. These values derive from this host's clock, which must be correct. Audit chains continue after a cluster_restored record.
+
+A rate limit allows no start for one window after a restore, because its later starts are unknown. Event stream cursors of the old cluster get bad_event_id. Compliance reports name the lost period.`
 }
 
 // Run restores a cluster, or verifies a backup with --check.

@@ -31,7 +31,14 @@ A spent limit per task returns 429 budget_spent with "retry: no". A rejection th
 
 A node that cannot reach the control shard's leader returns 503, because a money or token limit may have been lowered. A node that has not reached it since starting rejects all calls.
 
-Free endpoints, such as a list of models, and credentials that are not a model API work after the money or tokens are spent.`
+Free endpoints, such as a list of models, and credentials that are not a model API work after the money or tokens are spent.
+
+Each node holds a share of each limit, so that it can admit calls without asking the others. Beyond its calls in flight, it asks for at most a sixteenth of the unspent amount, and returns that when another node waits. A call reserves its input and its output limit from the share. When it ends, its usage replaces the reservation.
+
+A task is deferred if its attempt fails after a budget or an upstream 429 rejected its call.
+
+  - If the call has no X-Quorate-Agent or X-Quorate-Task header, the rejection applies to every running task that the token could have made the call for.
+  - If such an attempt saves a step's error through the node that granted or renewed its lease, the error is discarded, the task is released, and the response is stale_lease. This does not apply to exactly_once tasks.`
 }
 
 type budgetSetCmd struct {
@@ -225,7 +232,26 @@ func (*budgetChargesCmd) Help() string {
 
 To settle a pending charge, the credential must allow GET on the response, or on the batch and its results. Otherwise, or after 7 days, the estimate stays. To count the requests of an OpenAI batch, the proxy downloads its input file. Allow GET /v1/files/*/content; a file that it cannot read is estimated as one request.
 
-"quorate doctor" warns if at least 10, and more than half, of a credential's charges today are estimates.`
+"quorate doctor" warns if at least 10, and more than half, of a credential's charges today are estimates.
+
+The charge depends on how the call ended:
+
+  - The response reports its usage: That usage.
+  - Google's search grounding: The usage and the list fee, marked as an estimate because of Google's free allowance.
+  - The provider ran a tool whose fee is unknown: image generation, file search, code execution, Google's maps grounding, or a web search without a "search" price: The reported usage without that fee, marked as an estimate.
+  - No usage, an unreadable response, a timeout, a cut connection, text after the last usage, or a caller that leaves: An estimate. If the caller leaves after the finish reason, the proxy first waits up to 2 s for the usage.
+  - An error status, a redirect, an error event before any output, or a connection that is refused, or cut within 5 s and before a response: Nothing.
+  - Listing models, counting tokens, or retrieving a stored response or batch: Nothing.
+  - A background response or interaction: An estimate, at least the last settled usage of that credential and model, until its usage settles it.
+  - Creating a batch: An estimate at batch prices, with each request at its output limit. The results settle it. The proxy turns Anthropic's results_url into a path, so that the SDKs download the results through it.
+
+An estimate uses the reported counts, and otherwise one token per four bytes of the request and of the generated text. If the output did not arrive, it assumes the output limit, but at most 4,096 tokens, and at most 500 for each second of the call.
+
+Unless the response states its cost, reported usage is charged but marked as an estimate if:
+
+  - it has an unknown field that is not zero or empty, or its counts do not add up;
+  - its service tier, audio tokens or generated images have no price, or it does not confirm the requested tier;
+  - a surcharge may apply, as for Anthropic's inference_geo or a Bedrock guardrail.`
 }
 
 func (c *budgetChargesCmd) Run(ctx context.Context, con console, cl *client.Client) error {

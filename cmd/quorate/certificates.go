@@ -27,7 +27,9 @@ func (*agentCertificateCmd) Help() string {
 
 The certificates of an agent's last 8 tested versions are kept. Each applies again when the agent returns to its version.
 
-GET /v1/certification lists certificates. GET /v1/certification/verify/ID, also under /wwa, returns tier, issued, expires and valid; "certified" is true only for a valid certificate of that tier.`
+GET /v1/certification lists certificates. GET /v1/certification/verify/ID, also under /wwa, returns tier, issued, expires and valid; "certified" is true only for a valid certificate of that tier.
+
+A revocation needs a share of correct answers, for one certified capability or action, that is 15 points below the test's --min-score, or below 50 %. Chance must also be ruled out: the log-likelihood ratio against that score must reach 9 for all answers, or 18 for the latest. At 0.9, that takes four wrong answers from a new version, or eight in a row after a good record. Live work in all fleets counts, and "quorate eval" on the certificate's own sets. Passing a test restarts the count of wrong answers for the tested action. A revocation writes an audit record and a warning in the log.`
 }
 
 // Run shows an agent's certificate. It fails if the agent has no valid certificate.

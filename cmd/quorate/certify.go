@@ -160,7 +160,21 @@ With --cases, the agent gets only your cases, and may reject all other input. Ea
 
 Passing the cases earns the tier certified for the tested capability only. Further runs for the same version add to the certificate, up to 32 results. A certificate expires with its oldest result.
 
-Exit codes: 0 the agent is certified, 1 a test failed, 2 usage error.`
+Exit codes: 0 the agent is certified, 1 a test failed, 2 usage error.
+
+The action of a capability selects a role test:
+
+  - build or builder returns {"language":"go","source":"…"}. The suite checks the syntax, and that javascript or sh (Bash) declares the function longest. For go, it checks the signature, and fully type-checks a file without imports.
+  - review or reviewer gets code, and returns {"lines":["3",…]}.
+  - test or tester gets a function, and returns {"cases":[{"age":30,"km":5,"want":2},…]}.
+  - document or documenter gets a Go package, and returns {"functions":[{"name":"…","parameters":["…"],"text":"…"}]}.
+  - comply or compliance gets actions, and returns {"lines":["a1",…]}.
+  - audit or auditor gets a log that differs on each run. It returns {"lines":["t3","407",…]}, with exactly the missing sequence numbers and the tasks that lacked a timely independent approval.
+  - orchestrate or orchestrator returns no result. It hands off the task to the agent in "to", which is named after the test fleet.
+
+With the function get from the script in "quorate help agent-tests", the handoff is one line:
+
+	quorate handoff give "$(get to)" --pending "the sum is $(get 'numbers | add')" --wait`
 }
 
 func (c *agentTestCmd) Run(ctx context.Context, con console, cl *client.Client) error {

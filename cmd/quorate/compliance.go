@@ -100,7 +100,21 @@ func (*packPutCmd) Help() string {
   - The human_in_the_loop triggers apply unless enabled is false.
   - With "enabled: true", auto_approve also covers the approval that exactly_once tasks need. Its action and target may end in *.
   - A mandatory regulation is enforced only by a pack that is bound beside the manifest. "bind", "quorate doctor" and reports name each one that has no pack.
-  - audit_level, timeout_seconds and legal_required are not enforced. For legal_required, the approval message asks for an approver from the legal department.`
+  - audit_level, timeout_seconds and legal_required are not enforced. For legal_required, the approval message asks for an approver from the legal department.
+
+A Works With Agents rule pack is translated as follows:
+
+  - The pack "NHS DTAC", version 2.1, becomes nhs-dtac@2.1.
+  - "events: [deploy]": All tasks whose action is "deploy".
+  - action.verb: The task's action.
+  - action.parameters.X: X in the task's input. For the rollback of an action document, it defaults to the action's.
+  - Any other field, with or without the prefix "action.": The task's field of that name, or else that key in its context or input. If it is in several places, each value must pass.
+  - guarantee_level equals atp-3: The guarantee level is raised to exactly_once.
+  - compliance.sign_off_required equals true: One approval is required.
+  - compliance.audit_trail_id exists: Always true, because every task has an audit trail.
+  - The severity "high" is critical. "medium", "low" and "info" are warnings.
+  - data_classes (an extension, also in manifests): The valid data classes.
+  - An unknown operator: The pack is rejected, and the error names the operator.`
 }
 
 func (c *packPutCmd) Run(ctx context.Context, con console, cl *client.Client) error {

@@ -295,7 +295,24 @@ The presets openai, anthropic and google each have the whole built-in table, als
 
 The table includes the price changes that were announced by its date. Output limits come from LiteLLM 1.82.6 of 2026-03-22.
 
-Any role can read an entry without a credential: GET /v1/prices?model=gpt-5, or Client.BuiltInPrice in Go. A crew prices its agents' tokens that way.`
+Any role can read an entry without a credential: GET /v1/prices?model=gpt-5, or Client.BuiltInPrice in Go. A crew prices its agents' tokens that way.
+
+A name without a price of its own resolves to the name without its version or vendor prefix:
+
+  - gpt-5-2025-08-07 or openai/gpt-5 resolves to gpt-5.
+  - claude-sonnet-4-5-20250929 or claude-sonnet-4-5@20250929 resolves to claude-sonnet-4-5.
+  - claude-3-5-haiku-latest resolves to claude-3-5-haiku.
+  - models/gemini-2.0-flash-001 resolves to gemini-2.0-flash.
+  - ft:gpt-4o-mini-2024-07-18:acme::abc resolves to ft:gpt-4o-mini-2024-07-18, never the cheaper base model.
+  - bedrock/us.anthropic.MODEL or the ARN of that inference profile resolves to us.anthropic.MODEL.
+  - global.anthropic.MODEL resolves to anthropic.MODEL.
+
+A Bedrock name keeps its region, such as us., because regions have their own prices.
+
+A price file is read as follows:
+
+  - input_cost_per_request, output_cost_per_request and input_cost_per_query are charged once per call.
+  - An entry such as groq/llama-3.3-70b-versatile also prices the name without the provider. If several providers have that name, the one in the origin's host name wins, then an entry without a provider. Otherwise their prices must agree.`
 }
 
 func (c *credentialPriceCmd) Run(ctx context.Context, con console, cl *client.Client) error {

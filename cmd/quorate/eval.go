@@ -109,7 +109,36 @@ Exit codes:
 
   - 0: at least one result was scored, and every candidate reached --threshold, if set. Agents that share the cases count by their total.
   - 1: a SHARE is below --threshold (below_threshold), nothing could be scored, --wait expired, the cluster rejected a task, or the command was interrupted.
-  - 2: a flag or the file is invalid. Nothing was submitted.`
+  - 2: a flag or the file is invalid. Nothing was submitted.
+
+The results have these columns:
+
+  - SHARE: CORRECT divided by TOTAL, which includes errors and unanswered cases.
+  - 95%-INTERVAL: The Wilson interval for the number of distinct cases. --repeat does not narrow it.
+  - MEDIAN: The time from the start of a task to its completion, without the queue. It covers the tasks whose shards have a replica on the responding node.
+
+Candidates are compared case by case. A failed attempt counts as not correct; unanswered and unscored runs are left out. With --repeat, the candidate with the higher share of correct runs wins the case.
+
+  - The p-value comes from the exact two-sided sign test of cases won and lost, which is McNemar's exact test without repeats. A difference is significant below 0.05.
+  - The interval is Newcombe's for paired proportions. It is widened to include 0 if the difference is not significant.
+  - Up to five candidates are compared in all pairs, and more with the first. The p-values are Holm-adjusted.
+  - Agents that shared the cases, and have fewer than half in common, are compared as independent samples and marked unpaired.
+
+The scorer "numeric" reads a result as follows:
+
+  - The final number is the one after the last #### or in the last \boxed{}, and otherwise the last in the text. It can be written as -1,234.5, "1 000", $18, 1e-3, 3/4, "1 1/2" or their LaTeX forms, and on its own also as 0,5. A unit such as m^2 is ignored.
+  - An answer that is not a plain number is wrong for "numeric", such as 2\sqrt{3}, 2^{10}, 2x, 10-15, 10:30 or "5 million".
+  - For "numeric", an expected value with several numbers and no marker is rejected. So is 1,234 or 1.234 in a table with semicolons, where it is ambiguous.
+
+A CSV or TSV file is read as follows:
+
+  - Text that is neither UTF-8 nor UTF-16 is read as Windows-1252, Excel's default, with a warning. A file that looks like another code page, or mixes encodings, is rejected. Similar code pages, such as Turkish, cannot be detected, so save as CSV UTF-8.
+  - The delimiter is a comma, semicolon, tab or |, or the one in a first line such as sep=;.
+  - Title rows above the header, empty rows and columns, and an unnamed first column are ignored.
+  - Cells are text, so 007 stays 007. Only a cell that is the whole input and contains a JSON object or array is sent as JSON.
+  - Spaces around a cell are removed unless they are within quotes.
+
+--skip-unsupported skips unsupported promptfoo assertions, and counts them by type in a warning and in "skipped" of --json. It skips a whole test if no assertion remains, if its "threshold" depends on a skipped one, or if it has an unsupported setting. Unsupported settings of the whole file are still rejected. An unused --judge or --ignore-prompts only warns, so the same flags serve a folder of files.`
 }
 
 // Run submits the cases and prints the scores.

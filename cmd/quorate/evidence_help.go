@@ -15,7 +15,17 @@ Deregistering clears nothing. The record is deleted only if the agent ID passes 
 
 Rare targets are pooled. Beyond 128 entries per agent, the lightest are merged into ACTION:* or *:*. Entries with failures stay longest.
 
-A fleet's token sees the undeclared targets only of that fleet's own agents.`
+A fleet's token sees the undeclared targets only of that fleet's own agents.
+
+The trust score has these components:
+
+  - success_rate, weight 0.30: The share of good results, over all capabilities. Other versions count until the current one has eight results.
+  - "uptime", weight 0.15: The share of time that the agent was healthy. Omitted for a deployment.
+  - peer_rating, weight 0.15: Ratings from agents that it worked with ("POST /v1/trust/rate").
+  - "pitfalls", weight 0.20: Up to ten pitfalls that it reported first, if they raise the score.
+  - "skills", weight 0.20: Not measured.
+
+Components without data are omitted, and the other weights scaled to 1. The score of an agent with bad results never exceeds its success rate, so uptime, ratings and pitfalls cannot make up for failures. Self-reported data ("POST /v1/trust/report") appears as "claims" and does not affect the score.`
 }
 
 func (*agentAutonomyCmd) Help() string {

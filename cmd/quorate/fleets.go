@@ -149,7 +149,11 @@ func (*fleetGetCmd) Help() string {
 
 A best_effort task without a key counts against the quota for at least a second, because it is acknowledged before it is stored.
 
-In a batch, the verdicts of tasks over the quota have quota_exceeded and retry_after_ms. "quorate submit" retries for --patience (10 seconds), or longer while a batch makes progress. The Go client retries until its context ends or its Patience expires.`
+In a batch, the verdicts of tasks over the quota have quota_exceeded and retry_after_ms. "quorate submit" retries for --patience (10 seconds), or longer while a batch makes progress. The Go client retries until its context ends or its Patience expires.
+
+Children of steps may use twice the limits on waiting tasks and bytes, and a parent without an unfinished child always gets one. A parent whose other children do not fit is released for 0.1 to 60 seconds without using an attempt, and its running steps start again. So a fan-out of any size finishes, unless a child waits for a sibling that does not fit. An exactly_once or best_effort parent gets the 429 instead.
+
+The quota on stored bytes rejects children of steps, and declared actions that can start at once, only at twice its value. Their parents then wait without a worker.`
 }
 
 func (c *fleetGetCmd) Run(ctx context.Context, con console, cl *client.Client) error {

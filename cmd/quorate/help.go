@@ -101,7 +101,7 @@ func (versionFlag) BeforeReset(app *kong.Kong) error {
 }
 
 type helpCmd struct {
-	Topic []string `arg:"" optional:"" help:"Command (task why), page (concepts), section (retries/retry-a-step), error code (no_leader) or words to search for. Omit it to list the pages."`
+	Topic []string `arg:"" optional:"" help:"Command (task why), page (concepts), section (retries/retry-a-step), error code (no_leader) or a question, which lists the five best sections. Omit it to list the pages."`
 	All   bool     `env:"-" help:"Show a command's whole description, and every flag with its environment variable."`
 }
 

@@ -39,7 +39,19 @@ test-and-deploy.
     release:notes.
   - Names that start or end with dry or dry-run.
   - Unit test files such as deploy_test.py, and sourced settings such as
-    deploy.env.`
+    deploy.env.
+
+A pattern in a rule pack is a list of these terms, separated by spaces:
+
+  - ship.sh, ops/*.sh (first term): The program's file name; with a slash, the end of its path as written.
+  - apply: The next operand. Options between operands are skipped.
+  - "...": Any number of operands.
+  - -f, --force, --env=prod: An option in any position, also as -uf or "--env prod".
+  - ENV=prod: An assignment before the program or among its arguments.
+  - deploy*: * stands for any characters. Only the names of options and variables are case-sensitive.
+  - apply|delete: Either alternative.
+  - deploy*|!deploy-docs: An alternative, unless one with "!" matches.
+  - !--check: A command without that argument.`
 }
 
 // Run shows how the hook classifies a shell line.

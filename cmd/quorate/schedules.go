@@ -26,7 +26,14 @@ The level of a schedule's owner decides who can change, pause or delete it. Stor
 
 Resuming or deleting a paused schedule also needs the level of the admin who paused it.
 
-Over HTTP, PUT /v1/schedules/{name} creates or replaces a schedule. GET returns it with next_at, upcoming, recent, counts and any warning. DELETE keeps its tasks. Both take ?fleet_id=, as does the list at GET /v1/schedules, with limit and cursor. POST /v1/schedules/{name}/pause and /resume take an optional fleet_id in the body.`
+Over HTTP, PUT /v1/schedules/{name} creates or replaces a schedule. GET returns it with next_at, upcoming, recent, counts and any warning. DELETE keeps its tasks. Both take ?fleet_id=, as does the list at GET /v1/schedules, with limit and cursor. POST /v1/schedules/{name}/pause and /resume take an optional fleet_id in the body.
+
+Schedules follow the median of the nodes' system clocks.
+
+  - The clocks jump forward: The skipped times are missed times, so a jump of years fires at most one task, or 1,000 with "missed: all".
+  - The clocks are corrected afterwards: The schedule returns to the real time. It does not repeat the times that fired under the wrong clock.
+  - The clocks go back by up to a day: The schedule waits until they reach its next time.
+  - The clocks are more than a day behind the ledger, as after a boot without a battery clock: The schedule follows ledger time until they are synchronized.`
 }
 
 // scheduleFlags are shared by the commands that name schedules.

@@ -5,17 +5,6 @@
 // variable, or from a file relative to the one that refers to it. The package knows no kind: the node
 // validates the objects.
 //
-// # Files
-//
-// In a directory tree, "apply" reads every *.yaml, *.yml and *.json file, except hidden ones and those that an object
-// refers to. Files may be UTF-8 or UTF-16. A YAML document is limited to 256 KiB, a file to 32 MiB and one run to
-// 16,384 objects.
-//
-// The fields are those of the HTTP API. Status fields, such as put_at, are ignored. Unknown kinds and fields, fields
-// without a value and duplicate objects are errors.
-//
-// References work for any text field, such as text_file and ca_file, and for a JSON schema in schema_file.
-//
 // # Applying
 //
 // POST /v1/apply and GET /v1/export are the HTTP operations. After a failed write, the response has status 200 and an

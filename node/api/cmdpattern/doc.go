@@ -9,19 +9,6 @@
 // Doubt favours the effect: a word after an option is tried both as its value and as an operand, but an exemption
 // must account for every operand.
 //
-// # Terms
-//
-//   - ship.sh, ops/*.sh (first term): The program's file name; with a slash, the end of its path as
-//     written.
-//   - apply: The next operand. Options between operands are skipped.
-//   - "...": Any number of operands.
-//   - -f, --force, --env=prod: An option in any position, also as -uf or "--env prod".
-//   - ENV=prod: An assignment before the program or among its arguments.
-//   - deploy*: * stands for any characters. Only the names of options and variables are case-sensitive.
-//   - apply|delete: Either alternative.
-//   - deploy*|!deploy-docs: An alternative, unless one with "!" matches.
-//   - !--check: A command without that argument.
-//
 // # Patterns in rule packs
 //
 //   - A command may have more operands than its pattern. An exemption must match all of them, so "make

@@ -78,15 +78,6 @@
 //     would spend a share of a limit that has been lowered.
 //   - A task whose own budget is spent fails. That limit never resets, so a deferred task would wait forever.
 //
-// # Deferred tasks
-//
-// A task is deferred if its attempt fails after a budget or an upstream 429 rejected its call.
-//
-//   - If the call has no X-Quorate-Agent or X-Quorate-Task header, the rejection applies to every running task that
-//     the token could have made the call for.
-//   - If such an attempt saves a step's error through the node that granted or renewed its lease, the error is
-//     discarded, the task is released, and the response is stale_lease. This does not apply to exactly_once tasks.
-//
 // # Limits
 //
 //   - Tasks that a budget lists: 100.

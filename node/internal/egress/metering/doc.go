@@ -36,34 +36,12 @@
 // removes the usage from the stream unless the caller asked for it. If the origin rejects the option, the proxy sends
 // the original request.
 //
-// The charge depends on how the call ended:
-//   - The response reports its usage: That usage.
-//   - Google's search grounding: The usage and the list fee, marked as an estimate because of Google's free allowance.
-//   - The provider ran a tool whose fee is unknown: image generation, file search, code execution, Google's maps
-//     grounding, or a web search without a "search" price: The reported usage without that fee, marked as an estimate.
-//   - No usage, an unreadable response, a timeout, a cut connection, text after the last usage, or a caller that
-//     leaves: An estimate. If the caller leaves after the finish reason, the proxy first waits up to 2 s for the usage.
-//   - An error status, a redirect, an error event before any output, or a connection that is refused, or cut within 5 s
-//     and before a response: Nothing.
-//   - Listing models, counting tokens, or retrieving a stored response or batch: Nothing.
-//   - A background response or interaction: An estimate, at least the last settled usage of that credential and model,
-//     until its usage settles it.
-//   - Creating a batch: An estimate at batch prices, with each request at its output limit. The results settle it. The
-//     proxy turns Anthropic's results_url into a path, so that the SDKs download the results through it.
-//
-// An estimate uses the reported counts, and otherwise one token per four bytes of the request and of the generated
-// text. If the output did not arrive, it assumes the output limit, but at most 4,096 tokens, and at most 500 for each
-// second of the call.
+// "quorate help --all budget charges" specifies the charge for each way in which a call can end.
 //
 // A gateway states a call's cost as follows:
 //   - LiteLLM: The header x-litellm-response-cost, unless it is 0.
 //   - OpenRouter: usage.cost. With is_byok, usage.cost_details.upstream_inference_cost is added.
 //   - Any other: usage.cost or usage.cost.total_cost, even if it is 0.
-//
-// Unless the response states its cost, reported usage is charged but marked as an estimate if:
-//   - it has an unknown field that is not zero or empty, or its counts do not add up;
-//   - its service tier, audio tokens or generated images have no price, or it does not confirm the requested tier;
-//   - a surcharge may apply, as for Anthropic's inference_geo or a Bedrock guardrail.
 //
 // The cluster polls for pending usage, across restarts: every 30 s or sooner in the first hour, every 11 minutes after
 // a day, and whenever a caller retrieves or deletes the response or batch. Periodic polls honor Retry-After. Metrics
@@ -79,18 +57,4 @@
 //     the memory budget; in files, 4 GiB in all, while 64 MiB of the disk stay free.
 //   - A stored result that settles a charge: 32 MiB.
 //   - Model name in a charge: 128 bytes.
-//
-// # Resolving model names
-//
-// A name without a price of its own resolves to the name without its version or vendor prefix:
-//
-//   - gpt-5-2025-08-07 or openai/gpt-5 resolves to gpt-5.
-//   - claude-sonnet-4-5-20250929 or claude-sonnet-4-5@20250929 resolves to claude-sonnet-4-5.
-//   - claude-3-5-haiku-latest resolves to claude-3-5-haiku.
-//   - models/gemini-2.0-flash-001 resolves to gemini-2.0-flash.
-//   - ft:gpt-4o-mini-2024-07-18:acme::abc resolves to ft:gpt-4o-mini-2024-07-18, never the cheaper base model.
-//   - bedrock/us.anthropic.MODEL or the ARN of that inference profile resolves to us.anthropic.MODEL.
-//   - global.anthropic.MODEL resolves to anthropic.MODEL.
-//
-// A Bedrock name keeps its region, such as us., because regions have their own prices.
 package metering

@@ -59,21 +59,6 @@
 // A published rule's evidence of type X is the field X or X_ref, in the task's context or input or in their
 // compliance sections. The pairs take at most 850 bytes; "evidence.others omitted" marks a longer list.
 //
-// # Translation of Works With Agents packs
-//
-//   - The pack "NHS DTAC", version 2.1, becomes nhs-dtac@2.1.
-//   - "events: [deploy]": All tasks whose action is "deploy".
-//   - action.verb: The task's action.
-//   - action.parameters.X: X in the task's input. For the rollback of an action document, it defaults to the action's.
-//   - Any other field, with or without the prefix "action.": The task's field of that name, or else that key in its
-//     context or input. If it is in several places, each value must pass.
-//   - guarantee_level equals atp-3: The guarantee level is raised to exactly_once.
-//   - compliance.sign_off_required equals true: One approval is required.
-//   - compliance.audit_trail_id exists: Always true, because every task has an audit trail.
-//   - The severity "high" is critical. "medium", "low" and "info" are warnings.
-//   - data_classes (an extension, also in manifests): The valid data classes.
-//   - An unknown operator: The pack is rejected, and the error names the operator.
-//
 // # Spelling in expressions
 //
 // In a "cel" expression, the checks for wrong types and misspelt keys apply to the fields that it names with

@@ -65,27 +65,6 @@
 //   - The cluster is down: Uptime continues in each agent's last state. The time between a backup and its restore does
 //     not count.
 //
-// # Components of the score
-//
-//   - success_rate, weight 0.30: The share of good results, over all capabilities. Other versions count until the
-//     current one has eight results.
-//   - "uptime", weight 0.15: The share of time that the agent was healthy. Omitted for a deployment.
-//   - peer_rating, weight 0.15: Ratings from agents that it worked with ("POST /v1/trust/rate").
-//   - "pitfalls", weight 0.20: Up to ten pitfalls that it reported first, if they raise the score.
-//   - "skills", weight 0.20: Not measured.
-//
-// Components without data are omitted, and the other weights scaled to 1. The score of an agent with bad results
-// never exceeds its success rate, so uptime, ratings and pitfalls cannot make up for failures. Self-reported data
-// ("POST /v1/trust/report") appears as "claims" and does not affect the score.
-//
-// # Substitutes
-//
-// A failing agent backs off from each capability for which a better agent exists.
-//
-// A better agent is healthy and covers the whole capability: code:* covers code:go, but not the reverse. It must
-// also have completed a task in the last 10 s without failing five times since, or be running a task with no
-// failure since its last success. If all capable agents fail, none backs off.
-//
 // # Attribution
 //
 // docs/reference/evidence.md says how the common outcomes count. The rarer ones count as follows:

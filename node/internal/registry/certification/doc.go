@@ -24,15 +24,6 @@
 //
 // The cluster sees only the set's digest, so it trusts the administrator to run that set.
 //
-// # Revocation
-//
-// A revocation needs a share of correct answers, for one certified capability or action, that is 15 points below the
-// test's --min-score, or below 50 %. Chance must also be ruled out: the log-likelihood ratio against that score must
-// reach 9 for all answers, or 18 for the latest. At 0.9, that takes four wrong answers from a new version, or eight in
-// a row after a good record. Live work in all fleets counts, and "quorate eval" on the certificate's own sets. Passing
-// a test restarts the count of wrong answers for the tested action. A revocation
-// writes an audit record and a warning in the log.
-//
 // # Tests
 //
 //   - A certificate covers one version and the cases that it passed, and only wrong answers revoke it. Run

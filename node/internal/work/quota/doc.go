@@ -12,16 +12,6 @@
 //
 // Tasks that the ledger creates or requeues do not pass this package. They count as usage but are never rejected.
 //
-// # Children
-//
-// Children of steps may use twice the limits on waiting tasks and bytes, and a parent without an unfinished child
-// always gets one. A parent whose other children do not fit is released for 0.1 to 60 seconds without using an attempt,
-// and its running steps start again. So a fan-out of any size finishes, unless a child waits for a sibling that does
-// not fit. An exactly_once or best_effort parent gets the 429 instead.
-//
-// The quota on stored bytes rejects children of steps, and declared actions that can start at once, only at twice its
-// value. Their parents then wait without a worker.
-//
 // # Stored bytes
 //
 // The quota never rejects a result, step value, signal, file or checkpoint, and admission sees those up to a second

@@ -13,18 +13,6 @@
 //     acknowledged pause, change or deletion fires under the old definition.
 //   - The work for one schedule is bounded by api.MaxScheduleCatchUp, however far the clock has jumped.
 //
-// # Wrong clocks
-//
-// Schedules follow the median of the nodes' system clocks.
-//
-//   - The clocks jump forward: The skipped times are missed times, so a jump of years fires at most one task, or
-//     1,000 with "missed: all".
-//   - The clocks are corrected afterwards: The schedule returns to the real time. It does not repeat the times
-//     that fired under the wrong clock.
-//   - The clocks go back by up to a day: The schedule waits until they reach its next time.
-//   - The clocks are more than a day behind the ledger, as after a boot without a battery clock: The schedule
-//     follows ledger time until they are synchronized.
-//
 // # Design decisions
 //
 //   - A schedule's definition is a resource in the control shard. apply, export, backups and the audit log need no
