@@ -25,6 +25,11 @@ type crewAddCmd struct {
 func (*crewAddCmd) Help() string {
 	return `Only new tasks are added, so you can edit a file and add it again. "quorate help backlog-file" describes the file.
 
+Open checkboxes and GitHub issues are tasks. At a terminal, any other tasks are
+shown as a numbered list, and need a yes or --split. Without a terminal, or with
+--json, they are added with a warning. If such a file has two readings and no
+open checkbox, both are printed and nothing is added.
+
 An item stays the same task if you move, renumber or wrap it, or rename its
 section. If you edit a GitHub issue or a row's owner or priority, check a
 nested item, or renumber a dependency, the task keeps its earlier text. Other
@@ -40,8 +45,10 @@ func (c *crewAddCmd) Run(ctx context.Context, con console, cl *client.Client) er
 	if err != nil {
 		return err
 	}
-	file, err := c.read(con)
-	if err != nil {
+	file, err := c.read(ctx, con)
+	if errors.Is(err, board.ErrDeclined) {
+		return err
+	} else if err != nil {
 		return usageError{err}
 	}
 	for _, warning := range file.Warnings {
@@ -64,7 +71,7 @@ func (c *crewAddCmd) Run(ctx context.Context, con console, cl *client.Client) er
 }
 
 // read returns the tasks that the command line gives.
-func (c *crewAddCmd) read(con console) (board.File, error) {
+func (c *crewAddCmd) read(ctx context.Context, con console) (board.File, error) {
 	switch {
 	case (c.Text == nil) == (c.File == ""):
 		return board.File{}, errors.New("give either the text of one task or --file FILE")
@@ -73,7 +80,7 @@ func (c *crewAddCmd) read(con console) (board.File, error) {
 		if err != nil {
 			return board.File{}, err
 		}
-		f, err := board.Parse(b, c.Split)
+		f, err := c.parse(ctx, con, b)
 		if e, ok := errors.AsType[*board.AmbiguousError](err); ok {
 			e.PrintReadings(con.err, b, addCommand(os.Args[1:]))
 		}
@@ -94,6 +101,23 @@ func (c *crewAddCmd) read(con console) (board.File, error) {
 		return board.File{}, fmt.Errorf("the task %w", err)
 	}
 	return board.File{Entries: []board.Entry{{Text: text}}}, nil
+}
+
+// parse splits a file into tasks. A person confirms the guesses, and a script gets a warning about them.
+func (c *crewAddCmd) parse(ctx context.Context, con console, content []byte) (board.File, error) {
+	interactive := isTerminal(con.in) && isTerminal(con.err) && !c.JSON
+	if !interactive || c.DryRun || c.Split != board.SplitAuto {
+		f, err := board.Parse(content, c.Split)
+		if warning := f.GuessWarning(); warning != "" {
+			f.Warnings = append(f.Warnings, warning)
+		}
+		return f, err
+	}
+	f, err := board.ParseAndConfirm(content, con.err, func(question string) bool { return confirmed(ctx, con, question) })
+	if ctx.Err() != nil {
+		return board.File{}, board.ErrDeclined
+	}
+	return f, err
 }
 
 // addCommand returns the shell line that repeats a command without --dry-run and --split. It hides a token.

@@ -196,16 +196,22 @@ func (c *someTasks) confirm(ctx context.Context, con console, verb string, plan 
 	}
 	printTasks(con.err, plan.Examples, false, true)
 	printBreakdown(con.err, verb, plan, "will be skipped")
+	if !confirmed(ctx, con, "Really "+action+"?") {
+		return errors.New("not confirmed; nothing was changed")
+	}
+	return nil
+}
+
+// confirmed asks a question, and reports whether the user answers yes before ctx ends.
+func confirmed(ctx context.Context, con console, question string) bool {
 	answer := make(chan string, 1)
-	go func() { answer <- ask(con, "Really "+action+"?") }() // a read cannot be interrupted; it ends with the process
+	go func() { answer <- ask(con, question) }() // a read cannot be interrupted; it ends with the process
 	select {
 	case a := <-answer:
-		if a == "yes" || a == "y" {
-			return nil
-		}
+		return a == "yes" || a == "y"
 	case <-ctx.Done():
+		return false
 	}
-	return errors.New("not confirmed; nothing was changed")
 }
 
 func (c *someTasks) printResult(con console, verb string, result *api.BulkResult, confirmed int) (err error) {

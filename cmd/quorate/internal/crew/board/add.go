@@ -42,6 +42,8 @@ type Addition struct {
 	Split   string    `json:"split,omitempty"`
 	Tasks   []Added   `json:"tasks"`
 	Skipped []Skipped `json:"skipped"`
+
+	splitNote string
 }
 
 // Added is the outcome for one entry.
@@ -64,7 +66,7 @@ type Added struct {
 // batch is spread over the shards and would be queued in their order. After an error, the result lists the
 // entries that came before it, and a repeated call adds the rest.
 func Add(ctx context.Context, c *client.Client, f File, o AddOptions) (Addition, error) {
-	out := Addition{Backlog: o.Backlog, DryRun: o.DryRun, Split: f.Split, Tasks: []Added{}, Skipped: append([]Skipped{}, f.Skipped...)}
+	out := Addition{Backlog: o.Backlog, DryRun: o.DryRun, Split: f.Split, splitNote: f.splitNote(), Tasks: []Added{}, Skipped: append([]Skipped{}, f.Skipped...)}
 	record := OpenRecord(ctx, o.Dir)
 	common, err := record.resolveAfter(ctx, c, o.After)
 	if err != nil {
@@ -188,10 +190,18 @@ func (a *Addition) Print(out, notes io.Writer) {
 		}
 		display.Say(notes, "skipped %s (%s): %s\n", where, s.Reason, oneLine(s.Text))
 	}
-	display.Say(notes, "%s %s to the backlog %s%s.\n", strings.ToUpper(verb[:1])+verb[1:], count(added, "task"), oneLine(a.Backlog), splitNotes[a.Split])
+	display.Say(notes, "%s %s to the backlog %s%s.\n", strings.ToUpper(verb[:1])+verb[1:], count(added, "task"), oneLine(a.Backlog), a.splitNote)
 	if old := len(a.Tasks) - added; old > 0 {
 		display.Say(notes, "Already added: %s. Use --again to add an identical task, or `quorate task retry TASK` for a failed one.\n", count(old, "task"))
 	}
+}
+
+// splitNote returns the clause that says how the file was divided into tasks.
+func (f File) splitNote() string {
+	if f.Split == SplitCheckboxes && len(f.guesses()) > 0 {
+		return ", one per open checkbox or plain item in a checklist (see --split)"
+	}
+	return splitNotes[f.Split]
 }
 
 var splitNotes = map[string]string{SplitCheckboxes: ", one per open checkbox (see --split)", SplitTable: ", one per table row (see --split)",

@@ -12,18 +12,12 @@ type AmbiguousError struct {
 	Line     int
 	Text     string   // of that line
 	Question string   // a statement about the line that may be true
-	Splits   []string // the split if it is true, and the split if it is false, if there is one
+	Splits   []string // the split if it is true, and the split if it is false
 }
 
 func (e *AmbiguousError) Error() string {
-	otherwise := `move it below a heading "Notes"`
-	if len(e.Splits) > 1 {
-		otherwise = "--split " + e.Splits[1]
-	} else if e.Splits[0] == SplitLines { // a heading would change how the other lines are read
-		otherwise = `begin each task with "- [ ] "`
-	}
-	return fmt.Sprintf("line %d: cannot tell whether %q %s, so nothing was added; pass --split %s if so, or else %s",
-		e.Line, e.Text, e.Question, e.Splits[0], otherwise)
+	return fmt.Sprintf("line %d: cannot tell whether %q %s, so nothing was added; pass --split %s if so, or else --split %s",
+		e.Line, e.Text, e.Question, e.Splits[0], e.Splits[1])
 }
 
 // PrintReadings lists the tasks that each split finds in the file, with the command that adds them.
@@ -40,8 +34,4 @@ func (e *AmbiguousError) PrintReadings(w io.Writer, content []byte, command stri
 		}
 		display.Say(w, "To add these tasks, run: %s --split %s\n\n", command, split)
 	}
-}
-
-func (p *parser) ambiguous(line int, question string, splits ...string) error {
-	return &AmbiguousError{Line: line, Text: shorten(p.lines[line-1]), Question: question, Splits: splits}
 }

@@ -7,7 +7,7 @@ import (
 
 func TestRemedyForAmbiguousLinesWorks(t *testing.T) {
 	const file = "Things for this week\n\n@fix rounding\n@add coupons\n\nAsk Bob if unsure.\n"
-	_, err := Parse([]byte(strings.ReplaceAll(file, "@", "")), SplitAuto)
+	_, err := ParseAndConfirm([]byte(strings.ReplaceAll(file, "@", "")), t.Output(), func(string) bool { return false })
 	if err == nil || !strings.Contains(err.Error(), `begin each task with "- [ ] "`) {
 		t.Errorf("got %v, want the advice to use checkboxes", err)
 	}

@@ -1,8 +1,8 @@
 package board
 
 import (
-	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -92,14 +92,11 @@ func TestRejectedBacklogs(t *testing.T) {
 		{"tasks:\n  - title: A\n    done: true", "YAML"},
 		{"<tasks>\n <task>A</task>\n</tasks>", "XML"},
 		{"// export\n[\n{\"title\":\"A\"}]", "JSON with other text"},
-		{"## A\nx\n### Tasks\n- [ ] a\n## B\ny\n### Tasks\n- [ ] b", "--split headings"},
 		{"Shop:\n  ☐ A\n  ✔ B", "PlainTasks"},
 		{"* NEXT A\n* DONE B", "Org mode"},
 		{"[[task]]\ntitle = \"A\"", "TOML"},
 		{"## Fix login\n- a\n## Dark mode\n- b", "--split headings if so, or else --split list"},
-		{"## Cart\nx\n- [ ] a\n## Menu\ny\n- [ ] b", "or else --split checkboxes"},
 		{"## Cart\n- [x] a\n## Menu\n- b", "without checkboxes"},
-		{"## Bugs\n- a\n## Menu\n- [ ] b", "without checkboxes"},
 		{"- a\n\n| Task |\n|-|\n| b |", "--split table"},
 		{"| Task | Status |\n|-|-|\n| A | 🟡 |", "line 3: unknown status"},
 		{"| Task |\n|-|\n| A | B |", "more cells"},
@@ -173,16 +170,10 @@ func TestPossibleNotesNeedASplit(t *testing.T) {
 		"Shop\n~~\nTax": 2,
 		"The shop, which we rewrote in the spring of last year,\nhas many users.\n\nTax": 1,
 	} {
-		_, err := Parse([]byte(file), SplitAuto)
-		e, ok := errors.AsType[*AmbiguousError](err)
-		if !ok || e.Line != line {
-			t.Errorf("%q: %v, want an ambiguity in line %d", file, err, line)
-			continue
-		}
-		var reading strings.Builder
-		e.PrintReadings(&reading, []byte(file), "add")
-		if want := fmt.Sprintf("  line %d: ", line); !strings.Contains(reading.String(), want) {
-			t.Errorf("%q: the reading is %q, want %q in it", file, &reading, want)
+		f, err := Parse([]byte(file), SplitAuto)
+		guessed := slices.ContainsFunc(f.guesses(), func(e Entry) bool { return e.Line == line || e.Line == line+1 })
+		if !guessed || !strings.Contains(f.GuessWarning(), "--split") {
+			t.Errorf("%q: %+v, %v; want a guess in or directly below line %d, and a warning", file, f, err, line)
 		}
 	}
 }

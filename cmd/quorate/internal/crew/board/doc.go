@@ -5,13 +5,9 @@
 // escaped before it reaches a terminal. [Parse] drops no text without listing it, and [Add] may be repeated:
 // the idempotency key of a task is a digest of its text.
 //
-// # Mixed forms
+// # Guesses
 //
-// A file whose tasks have different forms adds nothing. These files count as mixed:
-//
-//   - Only some lists have IDs, bold titles, verbs such as Fix, or a heading such as Tasks.
-//   - Headings differ in level or numbering, or only some have text or verbs.
-//   - Plain lines are mixed with paragraphs.
-//   - A list may also be the details of one task, if its heading has over five words or its fields repeat in another
-//     section.
+// Only open checkboxes and issues are certain to be tasks. Without --split, any other task is a guess: a person
+// confirms it, and a script gets a warning. The guesses and their word lists are frozen, because scripts depend on
+// them. The remedy for a misread file is --split, not another pattern.
 package board

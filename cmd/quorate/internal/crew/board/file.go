@@ -23,7 +23,7 @@ const (
 // The ways to split a file into tasks.
 const (
 	SplitAuto       = "auto"
-	SplitCheckboxes = "checkboxes" // every open item of a list that has checkboxes
+	SplitCheckboxes = "checkboxes" // every open checkbox
 	SplitTable      = "table"      // every row of a table with a column of tasks
 	SplitList       = "list"       // every top-level list item
 	SplitHeadings   = "headings"   // every heading with its body, and the list items outside them
@@ -40,6 +40,7 @@ type Entry struct {
 	After   []int  // indexes in File.Entries of the entries that must be merged first; they precede this one
 
 	hasTwin bool // an item with the same title was skipped for its status
+	guessed bool // it has no open checkbox, and SplitAuto chose it
 }
 
 // Skipped is text of a file that is in no task.
@@ -73,11 +74,28 @@ type File struct {
 
 // Parse splits the UTF-8 text of a backlog file into tasks. Every line with text is part of an entry, is
 // the heading of an entry's section, or is listed as skipped.
+//
+// SplitAuto may guess; see [ParseAndConfirm] and [File.GuessWarning]. If it finds two readings, it returns the open
+// checkboxes, or else an [AmbiguousError].
 func Parse(content []byte, split string) (File, error) {
+	f, err := parse(content, split)
+	e, ambiguous := errors.AsType[*AmbiguousError](err)
+	if !ambiguous {
+		return f, err
+	}
+	f, err = parse(content, SplitCheckboxes)
+	if err != nil || len(f.Entries) == 0 {
+		return File{}, e
+	}
+	f.Warnings = append(f.Warnings, fmt.Sprintf("line %d: only open checkboxes are read as tasks; if %q %s, use --split %s", e.Line, e.Text, e.Question, e.Splits[0]))
+	return f, nil
+}
+
+func parse(content []byte, split string) (File, error) {
 	if len(content) > MaxFileBytes {
 		return File{}, fmt.Errorf("the file has %d bytes; the limit is %d", len(content), MaxFileBytes)
 	}
-	p := parser{lines: splitLines(string(content)), leftOut: map[string]string{}}
+	p := parser{lines: splitLines(string(content)), leftOut: map[string]string{}, auto: split == SplitAuto}
 	if i := slices.IndexFunc(p.lines, func(line string) bool { return strings.Contains(line, "\x00") }); i >= 0 {
 		return File{}, fmt.Errorf("line %d has a NUL byte; a backlog must be a text file", i+1)
 	}
@@ -129,9 +147,6 @@ func (p *parser) read(split string) error {
 		p.Split, p.err = p.chooseSplit(root)
 	}
 	p.skipAll(p.walk(root, ""), skipOther)
-	if split == SplitAuto && p.err == nil {
-		return p.checkUniform(root)
-	}
 	return p.err
 }
 
@@ -153,21 +168,20 @@ type parser struct {
 	lines   []string
 	leftOut map[string]string // the reason for each task that was skipped for its status, by its names
 	err     error             // a reason to reject the file
-
-	candidates []candidate // of the entries, except rows and issues
+	auto    bool              // the user did not choose the split
 }
 
 var uncheck = strings.NewReplacer(" [x] ", " [ ] ", " [X] ", " [ ] ")
 
-func (p *parser) add(b candidate, body []string, section string) {
+func (p *parser) add(b block, body []string, section string) {
 	text := strings.TrimSpace(b.text + "\n" + strings.Join(body, "\n"))
 	if text == "" {
 		p.skip(b.from, b.to, skipEmpty)
 		return
 	}
-	b.hasBody = len(body) > 0
-	p.candidates = append(p.candidates, b)
-	p.Entries = append(p.Entries, Entry{Line: b.from + 1, Text: text, ID: uncheck.Replace(text), Section: section})
+	open, _ := countCheckboxes(body)
+	hasCheckbox := b.checkbox || p.Split == SplitCheckboxes && open > 0
+	p.Entries = append(p.Entries, Entry{Line: b.from + 1, Text: text, ID: uncheck.Replace(text), Section: section, guessed: p.auto && !hasCheckbox})
 }
 
 // leaveOut skips tasks for their status, and records their names for the tasks that depend on them.

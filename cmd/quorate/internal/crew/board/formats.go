@@ -170,6 +170,6 @@ func (p *parser) addRows(table block, section string) {
 			p.leaveOut(line, line+1, marked)
 			continue
 		}
-		p.addRecord(Entry{Line: line + 1, Text: text, ID: planningField().ReplaceAllString(text, ""), Section: section}, status)
+		p.addRecord(Entry{Line: line + 1, Text: text, ID: planningField().ReplaceAllString(text, ""), Section: section, guessed: p.auto}, status)
 	}
 }

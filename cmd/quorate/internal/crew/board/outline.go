@@ -2,7 +2,7 @@ package board
 
 // A heading with a list below it is either one task with its details, or a section of several tasks. A
 // wrong guess costs a turn for each wrong task, so every heading counts as evidence, and a file with
-// evidence for both readings is rejected.
+// evidence for both readings is ambiguous.
 
 import (
 	"cmp"
@@ -185,7 +185,7 @@ func (p *parser) collect(o *outline, e *evidence) {
 	}
 }
 
-// chooseSplit applies the rule that docs/reference/backlog-file.md describes.
+// chooseSplit guesses the split. Scripts depend on its results, so its rules are frozen.
 func (p *parser) chooseSplit(root *outline) (string, error) {
 	var e evidence
 	p.collect(root, &e)
@@ -194,7 +194,7 @@ func (p *parser) chooseSplit(root *outline) (string, error) {
 		list, heading = SplitCheckboxes, e.task
 	}
 	unsure := func(line int, question, yes, no string) (string, error) {
-		return "", p.ambiguous(line, question, yes, no)
+		return "", &AmbiguousError{Line: line, Text: shorten(p.lines[line-1]), Question: question, Splits: []string{yes, no}}
 	}
 	switch {
 	case e.table > 0 && e.task > 0:

@@ -28,7 +28,7 @@ func (p *parser) walk(o *outline, section string) (notes []block) {
 	case o.role == notesRole:
 		return []block{{from: o.head.from, to: o.end}}
 	case isTask:
-		p.add(candidate{block: o.head, owner: o}, body, section)
+		p.add(o.head, body, section)
 		return nil
 	}
 	named := o.head.text != "" && (!o.title || o.head.level > 1 && len(o.children) == 0) && !listWords().MatchString(words(o.head.text))
@@ -66,16 +66,10 @@ func bodyStatus(head block, body []string) string {
 func (p *parser) addBlocks(o *outline, section string) (notes []block) {
 	blocks := applyLabels(o.blocks)
 	inChecklist := checklistItems(blocks)
-	var intro block
 	for i, b := range blocks {
-		switch {
-		case b.text == "</details>":
-			intro = block{}
-		case b.kind == textBlock, b.kind == labelBlock:
-			intro = b
-		}
 		isTask := b.isItem() && p.Split != SplitTable || b.kind == textBlock && p.Split == SplitLines
-		plain := p.Split == SplitCheckboxes && !inChecklist[i]
+		listed := b.checkbox || p.auto && inChecklist[i]
+		plain := p.Split == SplitCheckboxes && !listed
 		body := p.lines[b.from+1 : b.to]
 		open, _ := countCheckboxes(body)
 		switch status := cmp.Or(b.status, bodyStatus(b, body)); {
@@ -93,7 +87,7 @@ func (p *parser) addBlocks(o *outline, section string) (notes []block) {
 		case status != "":
 			p.leaveOut(b.from, b.to, status)
 		case !plain || open > 0:
-			p.add(candidate{block: b, owner: o, intro: intro}, b.body(p.lines), section)
+			p.add(b, b.body(p.lines), section)
 		case len(p.Entries)+len(p.leftOut) == 0 && (o.role != groupRole || o.title || o.head.text == ""):
 			notes = append(notes, b)
 		default:

@@ -29,7 +29,6 @@ var (
 	ruleWords = lazyregexp.New(`^(?:(?:ground|general|house|global|project|coding|agent|working|status|priority) )?` +
 		`(?:rules|conventions|guidelines|constraints|instructions|legend|definition of done|before you start|(?:please )?keep in mind|how to use|` +
 		`how we work|before you open a (?:pr|pull request)|order of work|(?:suggested|recommended) order)(?: (?:for|this) .*)?$`)
-	areaWords   = lazyregexp.New(`^(?:ui|ux|api|cli|(?:front|back) ?end|performance|others?|misc(?:ellaneous)?)$`)
 	noteWords   = lazyregexp.New(`^(?:notes?|context|background|overview|about|intro(?:duction)?|summary|references|risks|open questions|(?:table of )?contents|current stat(?:e|us))$`)
 	detailWords = lazyregexp.New(`^(?:(?:acceptance|done when|steps|describe the|(?:how )?to reproduce)\b.*|(?:expected|actual|current)(?: behaviou?r| results?)?|` +
 		`(?:additional )?context|background|description|details|requirements|summary|environment|problem|motivation|(?:proposed )?solution|reproduction|screenshots|logs)$`)
@@ -41,8 +40,6 @@ var (
 		`rename|replace|show|support|update|upgrade|use|write)\s|(?:task|issue|bug|feature|story|ticket)\W+\d|bug:)|^\W*(?:#|[A-Z]+-|T)\d+\b|\(#\d+\)$`)
 	criteriaLabel = lazyregexp.New(`(?i)^\W*(?:acceptance(?: criteria)?|done when|steps to reproduce)[*_]*(?::|$)`)
 	prohibition   = lazyregexp.New(`(?i)^\W*(?:please )?(?:(?:do not|don.?t|never) (?:touch|modify|edit|change|commit|push)|always run|rules?:)\s`)
-	fieldLabel    = lazyregexp.New(`^[*_]*\pL[\pL -]{0,20}[*_]*:`)
-	changeType    = lazyregexp.New(`(?i)^[*_]*(?:feat|feature|fix|chore|docs|test|refactor|perf)[*_]*:`)
 	statusField   = lazyregexp.New(`(?i)(?:^| [|·] )\W*(?:status|state)[*_]*:([^|·]*)`)
 	doneMark      = lazyregexp.New(`^[*_]*[✅✔✓☑☒]|[✅✔✓☑]\x{FE0F}?[*_ \d-]*$|✅\W*(?i:done|complete)|\((?i:done|fixed) by [^()]*\)$|^x \d{4}-|^\[[xX]\]\pL|^DONE\s|\s@done\b|^:(?:white|heavy)_check_mark:|_check_mark:$`)
 	struck        = lazyregexp.New(`^\**(?:~~[^~]+~~|<(?:del|s|strike)>[^<]+</(?:del|s|strike)>)(?:$|\s*[^\pL\s]|\s+(?i:done|fixed))`)
