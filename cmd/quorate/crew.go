@@ -99,6 +99,7 @@ func (c *crewStatusCmd) Run(ctx context.Context, con console, cl *client.Client)
 	}
 	say(con.out, "Backlog %s\n\n", name)
 	board.Report(con.out, items)
+	c.record.PrintNextStep(ctx, con.out, items)
 	return nil
 }
 

@@ -26,7 +26,8 @@ type crewRunCmd struct {
 	Setup     string `placeholder:"CMD" help:"Shell command that prepares a worktree before each turn and each test, such as npm ci."`
 	Dir       string `env:"-" placeholder:"DIR" help:"Directory of the checkout whose copy the agents, the setup and the tests start in. Default: the current one."`
 
-	NoCommitHooks bool `help:"Commit without the repository's hooks. The pre-push hook still runs."`
+	NoCommitHooks     bool `help:"Commit without the repository's hooks. The pre-push hook still runs."`
+	AllowOutsideFiles bool `help:"Warn instead of refusing to start if the tests use files from your checkout or an installed copy. Changes to those files are merged untested."`
 
 	Agents        []string `placeholder:"NAME=SLOTS" help:"Agents and their numbers of parallel tasks: claude, codex, gemini, opencode, command, or a name from --acp. Default: one slot for --command and each --acp."`
 	Command       string   `placeholder:"CMD" help:"Shell command for the agent named command. It gets the prompt on standard input, in the worktree."`
@@ -57,8 +58,9 @@ cases:
   - An agent is not installed or not logged in.
   - The target is checked out, or the remote cannot be reached.
   - The target's commit, or HEAD for a new target, fails the tests twice.
-  - The tests use your checkout's code, as through an editable install. To find
-    out, the run breaks the source files in a worktree and tests again.
+  - The tests use a tracked file from your checkout, as through PATH or an
+    editable install. To find out, the run breaks files in a worktree and tests
+    again. A file that --test names by its full path only causes a warning.
   - A rehearsed commit fails, or its push to a temporary crew-task/check-*
     branch.
   - Another run merges the same backlog somewhere else.
@@ -66,6 +68,10 @@ cases:
 The run exits when every task is finished or needs you, with code 1 if a task
 failed. "--until 07:00" stops the agents at that time, and lets queued merges
 finish; Ctrl-C stops both. The next run continues the saved work.
+
+A turn in which the model never responded uses no attempt and no budget. The
+agent is paused for 5 seconds, and twice as long each time, up to 5 minutes.
+After 6 hours without a response, the task needs you.
 
 A --command program runs in the worktree once for each turn, with the whole
 request and any feedback on stdin. It edits files, and the crew commits them.
@@ -98,13 +104,15 @@ func (c *crewRunCmd) Run(ctx context.Context, con console, cl *client.Client) er
 	}
 	say(con.out, "\n")
 	board.Report(con.out, items)
+	ctx = context.WithoutCancel(ctx) // an interrupted run has a report too
+	board.OpenRecord(ctx, ".").PrintNextStep(ctx, con.out, items)
 	return err
 }
 
 // config validates the flags.
 func (c *crewRunCmd) config(ctx context.Context, cl *client.Client) (cfg crew.Config, err error) {
 	cfg = crew.Config{Client: cl, Fleet: c.Fleet, Test: c.Test, Setup: c.Setup, Into: c.Into, UnpricedTurn: c.UnpricedTurn,
-		Silence: c.Silence, TestTimeout: c.TestTimeout, KeepRunning: c.KeepRunning}
+		Silence: c.Silence, TestTimeout: c.TestTimeout, KeepRunning: c.KeepRunning, AllowOutsideFiles: c.AllowOutsideFiles}
 	switch {
 	case runtime.GOOS == "windows":
 		return cfg, errors.New("a crew cannot run on Windows; use WSL")

@@ -60,7 +60,10 @@ type State struct {
 	Summary      string    `json:"summary,omitempty"`       // the agent's last message
 	Question     string    `json:"question,omitempty"`      // why the task needs a person
 	QuestionStep string    `json:"question_step,omitempty"` // a signal of this name with a string answers it
-	Until        time.Time `json:"until,omitzero"`          // a usage limit stopped the task, and resets then
+	Until        time.Time `json:"until,omitzero"`          // a usage limit or an outage pauses the task until then
+
+	WaitReason string `json:"wait_reason,omitempty"` // the agent's error that caused that pause; empty for a usage limit
+	Outage     Outage `json:"outage,omitzero"`
 
 	Change      *Change      `json:"change,omitempty"` // of Commit
 	TestFailure *TestFailure `json:"test_failure,omitempty"`
@@ -76,6 +79,12 @@ type State struct {
 	Position Position `json:"position,omitzero"`
 
 	Cost Cost `json:"cost,omitzero"`
+}
+
+// Outage counts a task's consecutive turns in which the model never responded. They use no attempt.
+type Outage struct {
+	Since time.Time `json:"since"`
+	Turns int       `json:"turns"`
 }
 
 // Position is a change's place in the merge queue, among the changes that share a file with it.
@@ -119,7 +128,7 @@ type Result struct {
 // The values of [Item.Status].
 const (
 	Queued    = "queued"
-	Waiting   = "waiting" // for a usage limit to reset, or for other tasks
+	Waiting   = "waiting" // for a usage limit to reset, for an outage to end, or for other tasks
 	Working   = "working"
 	Reviewing = "reviewing"
 	Merging   = "merging"

@@ -125,7 +125,9 @@ func (it *Item) setUnheld(t *api.Task, s *State) {
 	case len(t.WaitsFor) > 0:
 		it.Status, it.Detail = Waiting, "after "+strings.Join(t.WaitsFor, ", ")
 	case s.Until.After(time.Now()):
-		it.Status, it.Detail, it.Until = Waiting, "usage limit", s.Until
+		it.Status = Waiting
+		it.Detail = cmp.Or(s.WaitReason, "usage limit")
+		it.Until = s.Until
 	case t.WaitsForLimit:
 		it.Status, it.Detail = Waiting, "concurrency or rate limit"
 	default:
@@ -136,6 +138,7 @@ func (it *Item) setUnheld(t *api.Task, s *State) {
 		if it.Detail == "agent_lost" {
 			it.Detail = "its run was interrupted"
 		}
+		it.Detail = cmp.Or(s.WaitReason, it.Detail) // the run may have ended during an outage
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/board"
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/node/api/backlog"
@@ -32,7 +33,13 @@ func (j *job) awaitAnswer(ctx context.Context) error {
 	if j.Commit != "" && strings.HasPrefix(j.Question, lostPrefix) && errors.Is(j.Repo.Fetch(ctx, j.change()), repo.ErrMissing) {
 		j.State = backlog.State{Round: j.Round, Cost: j.Cost}
 	}
-	j.Feedback, j.Repairs = replyPrompt(j.Question, answer), 0
+	reply := replyPrompt(j.Question, answer)
+	if j.Outage.Turns > 0 && j.Feedback != "" { // no model has read the earlier feedback
+		reply = tail(j.Feedback, board.MaxTextBytes) + "\n\n" + reply
+	}
+	j.Feedback = reply
+	j.Repairs = 0
+	j.Outage = backlog.Outage{}
 	return j.enter(ctx, backlog.PhaseWork)
 }
 

@@ -36,8 +36,6 @@ type Agent struct {
 	// Metered means that the agent reports its cost after each model response, so a crash leaves no
 	// whole turn unpriced.
 	Metered bool
-	// Program means that the agent is the user's own command, whose failures are about the task.
-	Program bool
 }
 
 // Config configures a run. Zero limits mean none.
@@ -62,7 +60,11 @@ type Config struct {
 	TestTimeout        time.Duration // of the test command and of the setup command
 	KeepRunning        bool          // wait for new tasks and replies
 
+	AllowOutsideFiles bool // only warn if the tests use the checkout or an installed copy
+
 	Out io.Writer
+
+	outagePause, outageTimeout time.Duration // tests replace firstOutagePause and defaultOutageTimeout
 }
 
 // runner is the state of one run.
@@ -75,6 +77,7 @@ type runner struct {
 	merge  *durable.Declared[mergeRequest, mergeResult]
 	gate   *durable.Declared[backlog.Input, json.RawMessage]
 
+	started       time.Time
 	rechecked     time.Time // when watch last checked the suspended tasks against git
 	sharedInstall bool      // see lockInstall; constant after the preflight
 
@@ -101,7 +104,7 @@ var (
 // Run checks the configuration, and works on the backlog until nothing is left that it could do. It
 // returns the backlog's tasks, also with an error, or nil if it did not start or cannot read them.
 func Run(ctx context.Context, cfg Config) ([]backlog.Item, error) {
-	r := &runner{Config: cfg, changed: make(chan struct{}, 1), merging: make(chan struct{}, 1)}
+	r := &runner{Config: cfg, started: time.Now(), changed: make(chan struct{}, 1), merging: make(chan struct{}, 1)}
 	r.alive, r.abort = context.WithCancelCause(context.WithoutCancel(ctx))
 	defer r.abort(nil)
 	r.working, r.halt = context.WithCancelCause(r.alive)

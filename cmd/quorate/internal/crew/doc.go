@@ -69,7 +69,7 @@
 //
 // An editable install, a search path or a linked node_modules can make the tests run the checkout's code. A run
 // checks that first. It refuses to start if the tests use the checkout or a separately installed Python copy, and
-// warns if they ignore the worktree for another reason.
+// warns if they ignore the worktree for another reason. --allow-outside-files turns the refusal into a warning.
 //
 // # Rare failures
 //
@@ -77,8 +77,8 @@
 //
 //   - A conflict in a binary, deleted or renamed file, which the agent neither changes nor confirms; changes inside a
 //     submodule, which a crew cannot merge; two reviews without a verdict: The task needs a person.
-//   - A limit without a reset time, or an agent other than --command that fails on three tasks in a row: The agent is
-//     paused for 30 seconds, and twice as long each time, up to 30 minutes.
+//   - A limit without a reset time: The agent is paused for 30 seconds, and twice as long each time, up to 30 minutes.
+//     After a turn without a response, the pause grows from 5 seconds to 5 minutes; see outage.go.
 //   - The remote rejects pushes for a minute, for example to a protected branch: The run stops with the remote's
 //     message.
 //   - The target is checked out, being rebased or deleted, or signing fails: The run stops with the reason. Start it

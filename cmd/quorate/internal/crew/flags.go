@@ -73,8 +73,7 @@ func (f Roster) Build(price driver.PriceFunc) (agents []Agent, reviewers []strin
 		if a.Driver, err = driver.New(c); err != nil {
 			return nil, nil, err
 		}
-		a.Program = c.Command != ""
-		a.Metered = !a.Program && c.ACP == "" && (a.Name == "claude" || a.Name == "codex")
+		a.Metered = c.Command == "" && c.ACP == "" && (a.Name == "claude" || a.Name == "codex")
 	}
 	return agents, reviewers, nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"path/filepath"
 	"time"
 
@@ -52,24 +53,55 @@ func (r *runner) testBase(ctx context.Context, tree *repo.Tree, base string) err
 	}
 	editable := p.SharedInstall()
 	found, err := r.runProbe(ctx, p, tree, base, 2*time.Since(began)+probeSlack)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case found.Copy != "":
-		return fmt.Errorf("the tests use another copy of the project instead of the worktree, so a broken change would pass, and no task was started. They import %s.\n%s", found.Copy, isolationAdvice)
-	case len(found.Leaked) > 0:
-		return fmt.Errorf("the tests use your checkout instead of the worktree, so a broken change would pass, and no task was started. They take %s from %s, through %s.\n%s",
-			listOf(found.Leaked), r.Repo.Root, cmp.Or(found.Via, "an installed package, a search path or a link"), isolationAdvice)
-	case found.Blind:
-		r.say("Warning: the tests also pass when the worktree's source files are broken, so a broken change can be merged. If they use an installed copy, install the worktree's with --setup.")
-	case found.Sees:
-		r.say("The test command sees the worktree.")
+	}
+	if err := r.reportProbe(found); err != nil {
+		return err
 	}
 	if install := cmp.Or(editable, found.Shared); install != "" {
 		r.sharedInstall = true
 		r.say("Warning: the project is installed outside the worktree, in %s. Setups and merge tests therefore run one at a time, and an agent's own tests may run another task's code. If you use that environment, install your checkout again after the run.\n%s", install, display.Lines(isolationAdvice))
 	}
 	return nil
+}
+
+// reportProbe prints the probe's result and the checks that it could not make. It returns an error for a leak.
+func (r *runner) reportProbe(found probe.Result) error {
+	used := "your checkout"
+	evidence := fmt.Sprintf("They take %s from %s, through %s", listOf(found.Leaked), r.Repo.Root, cmp.Or(found.Via, "an installed package, a search path or a link"))
+	if found.Copy != "" {
+		used = "another copy of the project"
+		evidence = "They import " + found.Copy
+	}
+	switch {
+	case len(found.Leaked) > 0 && !r.AllowOutsideFiles:
+		return fmt.Errorf("the tests use %s instead of the worktree, so a broken change would pass, and no task was started. %s.\n%s", used, evidence, leakAdvice(found))
+	case len(found.Leaked) > 0:
+		r.say("Warning: the tests use %s instead of the worktree, so a broken change can be merged (--allow-outside-files). %s.", used, evidence)
+	case found.Blind:
+		r.say("Warning: the tests also pass when the worktree's source files are broken, so a broken change can be merged. If they use an installed copy, install the worktree's with --setup.")
+	case !found.Sees:
+		r.say("Not checked: whether the tests notice a broken file, because no file was recognized as source code.")
+	case len(found.Undecided) == 0:
+		r.say("The test command sees the worktree.")
+	}
+	if len(found.Undecided) > 0 {
+		r.say("Warning: the tests or another program opened %s in your checkout. If the tests use those copies, a change to them is merged untested.", listOf(found.Undecided))
+	}
+	if found.Unwatched {
+		r.say("Not checked: which files the tests open in your checkout, for example through PATH. That needs Linux, within its inotify limits.")
+	}
+	return nil
+}
+
+// leakAdvice returns the remedy for a leak.
+func leakAdvice(found probe.Result) string {
+	advice := isolationAdvice
+	if found.Via == "PATH" {
+		advice = "Put the worktree's directory first in PATH, as in:\n  --test 'export PATH=\"$(git rev-parse --show-toplevel)/" + path.Dir(found.Leaked[0]) + ":$PATH\"; make test'"
+	}
+	return advice + "\nIf no task will change these files, pass --allow-outside-files."
 }
 
 // lockInstall waits until no other worktree of the clone sets up or tests a shared install. A setup would

@@ -23,8 +23,6 @@ const (
 	// long each time.
 	firstPause = 30 * time.Second
 	maxPause   = 30 * time.Minute
-	// outageTasks is the number of tasks on which an agent must fail in a row to be paused.
-	outageTasks = 3
 	// Up to lendersPerSlot tasks for each slot, and maxLenders in all, may wait for another change without
 	// keeping a new task from starting. More would spend the budget on changes that only lengthen the queue.
 	lendersPerSlot = 2
@@ -62,10 +60,15 @@ func (p place) environ(more ...string) []string {
 // account is an agent and the state of its login. The pool's lock guards it.
 type account struct {
 	Agent
-	until    time.Time // paused until then
-	pause    time.Duration
+	agentPause
+	pause    time.Duration // the length of the last pause without a known end
 	disabled bool
-	failing  []string // the tasks of its consecutive failed turns
+}
+
+// agentPause says until when an agent is not used, and why.
+type agentPause struct {
+	until  time.Time
+	outage string // the agent's error; empty for a usage limit
 }
 
 func (a *account) usable() bool { return !a.disabled && !time.Now().Before(a.until) }
@@ -196,37 +199,47 @@ func (p *pool) nextChange() <-chan struct{} {
 
 func (p *pool) release(s *slot) { p.change(func() { s.busy = false }) }
 
-// pausedUntil returns when a can work again, or zero if it can now.
-func (p *pool) pausedUntil(a *account) time.Time {
+// pauseOf returns the pause of a, or zero if it can work now.
+func (p *pool) pauseOf(a *account) agentPause {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if time.Now().Before(a.until) {
-		return a.until
+		return a.agentPause
 	}
-	return time.Time{}
+	return agentPause{}
 }
 
-// nextUsable returns when the first paused agent with a slot can work again, or zero if none will.
-func (p *pool) nextUsable() (first time.Time) {
+// shortestPause returns the pause that ends first among the agents with a slot, or zero if all are disabled.
+func (p *pool) shortestPause() (first agentPause) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, s := range p.slots {
-		if a := s.account; !a.disabled && (first.IsZero() || a.until.Before(first)) {
-			first = a.until
+		if a := s.account; !a.disabled && (first.until.IsZero() || a.until.Before(first.until)) {
+			first = a.agentPause
 		}
 	}
 	return first
 }
 
-// pause stops using a until the given time, or for a growing delay if that is unknown or has passed.
-func (p *pool) pause(a *account, until time.Time) (end time.Time) {
+// pause stops using a until its usage limit resets, and returns the end of the pause.
+func (p *pool) pause(a *account, resetsAt time.Time) time.Time {
+	return p.extendPause(a, agentPause{until: resetsAt}, firstPause, maxPause)
+}
+
+// pauseForOutage stops using a because its model does not respond, and returns the end of the pause.
+func (p *pool) pauseForOutage(a *account, shortest time.Duration, reason string) time.Time {
+	return p.extendPause(a, agentPause{outage: reason}, shortest, maxOutagePause)
+}
+
+// extendPause applies next, with a growing delay if its end is unknown or has passed.
+func (p *pool) extendPause(a *account, next agentPause, shortest, longest time.Duration) (end time.Time) {
 	p.change(func() {
-		if now := time.Now(); !until.After(now) && !a.until.After(now) {
-			a.pause = min(max(2*a.pause, firstPause), maxPause)
-			until = now.Add(a.pause)
+		if now := time.Now(); !next.until.After(now) && !a.until.After(now) {
+			a.pause = min(max(2*a.pause, shortest), longest)
+			next.until = now.Add(a.pause)
 		}
-		if until.After(a.until) {
-			a.until = until
+		if next.until.After(a.until) {
+			a.agentPause = next
 		}
 		end = a.until
 	})
@@ -246,18 +259,7 @@ func (p *pool) disable(a *account) (left bool) {
 }
 
 // succeeded notes that a has finished a turn.
-func (p *pool) succeeded(a *account) { p.change(func() { a.pause, a.failing = 0, nil }) }
-
-// failed notes a failed turn, and reports whether the agent itself seems to be down.
-func (p *pool) failed(a *account, task string) (outage bool) {
-	p.change(func() {
-		if !slices.Contains(a.failing, task) {
-			a.failing = append(a.failing, task)
-		}
-		outage = !a.Program && len(a.failing) >= outageTasks
-	})
-	return outage
-}
+func (p *pool) succeeded(a *account) { p.change(func() { a.pause = 0 }) }
 
 func (p *pool) canWork(a *account) bool {
 	p.mu.Lock()

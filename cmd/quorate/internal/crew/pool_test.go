@@ -14,9 +14,6 @@ func TestAgentThatFailsOnEveryTaskIsPausedForLonger(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		a := p.accounts["a"]
-		if p.failed(a, "1") || p.failed(a, "2") || p.failed(a, "1") || !p.failed(a, "3") {
-			t.Error("an outage is failures on three different tasks")
-		}
 		for _, want := range []time.Duration{firstPause, 2 * firstPause} {
 			p.pause(a, time.Time{}) // both slots report it
 			if got := time.Until(p.pause(a, time.Time{})); got != want {
@@ -28,7 +25,7 @@ func TestAgentThatFailsOnEveryTaskIsPausedForLonger(t *testing.T) {
 			time.Sleep(want) // virtual time
 			synctest.Wait()
 		}
-		if p.succeeded(a); p.capacity() != 2 || p.failed(a, "4") {
+		if p.succeeded(a); p.capacity() != 2 || a.pause != 0 {
 			t.Error("a success does not end the outage")
 		}
 	})

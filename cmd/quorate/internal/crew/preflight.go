@@ -71,7 +71,7 @@ func (r *runner) preflight(ctx context.Context) (tasks []api.Task, err error) {
 		return nil, err
 	}
 	defer tree.Unlock()
-	r.printPlan(base)
+	r.printPlan(ctx, base)
 	if err := r.checkBase(ctx, tree, base); err != nil {
 		return nil, err
 	}
@@ -118,10 +118,11 @@ func (r *runner) planLine(label, format string, args ...any) {
 }
 
 // printPlan prints what the run will do, and everything that it allows the agents.
-func (r *runner) printPlan(base string) {
+func (r *runner) printPlan(ctx context.Context, base string) {
 	line := r.planLine
 	line("Backlog", "%s", r.Backlog)
 	line("Target", "%s at %.12s%s", r.Into, base, map[bool]string{true: ", pushed to " + r.Repo.Remote}[r.Repo.Remote != ""])
+	r.printUncommitted(ctx)
 	line("Directory", "%s", cmp.Or(r.Repo.Subdir, "the repository's root"))
 	line("Signing", "%s", cmp.Or(r.Repo.Signing, "none"))
 	line("Worktrees", "%s", r.home)
@@ -137,6 +138,18 @@ func (r *runner) printPlan(base string) {
 		if slices.Contains(r.Reviewers, a.Name) {
 			line("", "%s (review): %s", a.Name, a.Driver.Permissions(true))
 		}
+	}
+}
+
+// printUncommitted names the user's work that the worktrees lack.
+func (r *runner) printUncommitted(ctx context.Context) {
+	switch files, err := r.Repo.Uncommitted(ctx); {
+	case err != nil:
+		r.planLine("Omitted", "any uncommitted files; cannot list them: %v", err)
+	case len(files) == 1:
+		r.planLine("Omitted", "1 uncommitted file (%s), which the agents will not see", files[0])
+	case len(files) > 1:
+		r.planLine("Omitted", "%d uncommitted files (%s), which the agents will not see", len(files), listOf(files))
 	}
 }
 

@@ -2,7 +2,6 @@ package crew
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/driver"
 	"github.com/quorate/quorate/cmd/quorate/internal/lazyregexp"
 	"github.com/quorate/quorate/node/api/backlog"
-	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/client"
 )
 
@@ -24,27 +22,26 @@ func (j *job) review(ctx context.Context) error {
 	}
 	var last string
 	for tries := 0; tries < maxReviews; {
-		a, until := j.reviewer()
+		a, pause := j.reviewer()
 		if a == nil {
-			j.State.Until = until
+			j.setPause(pause)
 			if err := j.save(ctx); err != nil {
 				return err
 			}
-			return client.Release(fmt.Errorf("the reviewer is paused until %s", until.Format(time.RFC3339)), time.Until(until))
+			return client.Release(fmt.Errorf("the reviewer is paused until %s", pause.until.Format(time.RFC3339)), time.Until(pause.until))
 		}
 		out, stopped, err := j.readChange(ctx, a)
 		if err != nil {
 			return err
 		}
-		if stopped != nil || out.Status != driver.Finished && out.Status != driver.Failed {
-			if err := j.unfinished(ctx, a, out, stopped); err != nil {
+		attempted := out.Status == driver.Finished || out.Status == driver.Failed && !out.NoResponse
+		if stopped != nil || !attempted {
+			if err := j.unfinished(ctx, a, out, stopped); err != nil || j.Phase != backlog.PhaseReview {
 				return err
 			}
 			continue
 		}
 		switch approved, ok := verdictIn(out.Message); {
-		case out.Status == driver.Failed && j.pauseIfDown(a):
-			return errors.New("the review failed: " + text.Redact(out.Reason))
 		case out.Status == driver.Failed:
 			last = out.Reason
 		case !ok:
@@ -61,20 +58,22 @@ func (j *job) review(ctx context.Context) error {
 }
 
 // reviewer returns the first reviewer that is not the author, or the author if there is no other. If all
-// of those are paused, it returns when the first can work again.
-func (j *job) reviewer() (_ *account, until time.Time) {
+// of those are paused, it returns the pause that ends first.
+func (j *job) reviewer() (_ *account, first agentPause) {
 	for _, name := range j.Reviewers {
 		a := j.pool.accounts[name]
 		if name == j.Agent && len(j.Reviewers) > 1 {
 			continue
 		}
-		if end := j.pool.pausedUntil(a); end.IsZero() {
-			return a, end
-		} else if until.IsZero() || end.Before(until) {
-			until = end
+		pause := j.pool.pauseOf(a)
+		if pause.until.IsZero() {
+			return a, pause
+		}
+		if first.until.IsZero() || pause.until.Before(first.until) {
+			first = pause
 		}
 	}
-	return nil, until
+	return nil, first
 }
 
 // readChange runs one review. The worktree is not claimed, so whatever the reviewer changes is discarded.

@@ -6,24 +6,22 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
 )
 
-// datedPrefix begins the name of a default target branch.
-const datedPrefix = "crew/"
-
 // defaultTarget returns today's branch, unless the unfinished tasks belong to an earlier run whose
 // branch the user has not merged yet. A run that restarts after midnight thus keeps its target.
 func (r *runner) defaultTarget(ctx context.Context, tasks []api.Task) string {
-	into := datedPrefix + time.Now().Format(time.DateOnly)
+	into := repo.DatedPrefix + time.Now().Format(time.DateOnly)
 	oldest := slices.IndexFunc(tasks, func(t api.Task) bool { return !finished(&t) })
 	if oldest < 0 {
 		return into
 	}
 	last, newest := "", tasks[oldest].CreatedAt
 	for i := range tasks {
-		if s := backlog.StateOf(&tasks[i]); strings.HasPrefix(s.Into, datedPrefix) && tasks[i].UpdatedAt.After(newest) {
+		if s := backlog.StateOf(&tasks[i]); strings.HasPrefix(s.Into, repo.DatedPrefix) && tasks[i].UpdatedAt.After(newest) {
 			last, newest = s.Into, tasks[i].UpdatedAt
 		}
 	}
@@ -53,7 +51,7 @@ func (r *runner) chooseBase(ctx context.Context) (tip, base string, err error) {
 	if err != nil || behind == 0 {
 		return tip, base, err
 	}
-	own := strings.HasPrefix(r.Into, datedPrefix) || r.Repo.CreatedByCrew(ctx, r.Into)
+	own := strings.HasPrefix(r.Into, repo.DatedPrefix) || r.Repo.CreatedByCrew(ctx, r.Into)
 	if own && r.Repo.History().Absorbed(ctx, head, base) {
 		r.say("%s was merged, and advances from %.12s to HEAD.", r.Into, base)
 		return tip, head, nil

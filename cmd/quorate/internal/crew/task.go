@@ -1,6 +1,7 @@
 package crew
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,7 +64,7 @@ func (r *runner) perform(ctx context.Context, in board.Input) (*backlog.Result, 
 	if err := j.attempt.Checkpoint(&j.State); err != nil {
 		return nil, client.Permanent(fmt.Errorf("the task's checkpoint was not written by a crew: %w", err))
 	}
-	j.State.Until = time.Time{}
+	j.setPause(agentPause{})
 	if !j.Position.Since.IsZero() {
 		j.rejoinBy = time.Now().Add(rejoinTime)
 	}
@@ -127,8 +128,9 @@ func (j *job) outcome(ctx context.Context, err error) error {
 		j.abort(err)
 		return client.Release(err, 0)
 	case errors.Is(err, errNoAgent):
-		if j.State.Until = j.pool.nextUsable(); !j.State.Until.IsZero() {
-			err = fmt.Errorf("a usage limit or an outage has paused every agent until %s", j.State.Until.Format(time.RFC3339))
+		j.setPause(j.pool.shortestPause())
+		if !j.State.Until.IsZero() {
+			err = fmt.Errorf("every agent is paused until %s: %s", j.State.Until.Format(time.RFC3339), cmp.Or(j.WaitReason, "usage limit"))
 		}
 		return errors.Join(client.Release(err, 0), j.save(ctx))
 	case marks.Verdict == api.VerdictRelease:
@@ -139,6 +141,12 @@ func (j *job) outcome(ctx context.Context, err error) error {
 	j.note("%v", err)
 	j.saveFailure(ctx, err)
 	return err
+}
+
+// setPause records the pause for which the task waits, for the report.
+func (j *job) setPause(p agentPause) {
+	j.State.Until = p.until
+	j.WaitReason = p.outage
 }
 
 // saveFailure saves err as a step if the task has gone past a failed one, such as a gate's refusal. The cluster would

@@ -81,12 +81,19 @@ func (j *job) turn(ctx context.Context, a *account, t driver.Turn) (out driver.O
 	close(done)
 	reporter.Wait()
 
+	unused := out.Status != driver.Finished && out.Usage.USD == 0 && idle() // the model did nothing
+	out.NoResponse = out.NoResponse && unused && running.Err() == nil
 	refused := out.Status == driver.Limited || out.Status == driver.Unauthorized || out.Status == driver.Forgotten
-	if refused && out.Usage.USD == 0 && idle() { // the model did nothing
+	if refused && unused || out.NoResponse {
 		out.Usage.Known = true
 	}
 	m.record(out.Conversation, &out.Usage)
-	j.Conversation, j.Meter, j.Cost = m.state.Conversation, m.state.Meter, m.state.Cost
+	j.Cost = m.state.Cost
+	if !out.NoResponse { // otherwise the next turn repeats this one, with the same prompt
+		j.Conversation = m.state.Conversation
+		j.Meter = m.state.Meter
+		j.Outage = backlog.Outage{}
+	}
 	switch {
 	case ctx.Err() != nil:
 		return out, context.Cause(ctx)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/driver"
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
@@ -71,7 +70,7 @@ func (j *job) work(ctx context.Context) error {
 	}
 	j.noteDenials(out.Denied)
 	if out.Status == driver.Forgotten && j.Conversation != "" {
-		j.Conversation, j.Meter = "", ""
+		j.forgetConversation()
 		return j.save(ctx)
 	}
 	if stopped != nil || out.Status != driver.Finished {
@@ -221,23 +220,20 @@ func (j *job) unfinished(ctx context.Context, a *account, out driver.Outcome, st
 		return context.Cause(j.working)
 	case out.Status == driver.Capped && j.TaskBudget > 0:
 		return j.overBudget()
+	case out.NoResponse:
+		return j.handleOutage(ctx, a, reason)
 	case j.Phase == backlog.PhaseReview:
 		return errors.New("the review failed: " + reason)
 	default:
-		j.pauseIfDown(a)
 		return j.sendBack(ctx, "the turn of "+a.Name+" ended with an error: "+firstLine(reason), interruptedPrompt(j.Feedback, reason))
 	}
 	return nil
 }
 
-// pauseIfDown notes a failed turn. It pauses the agent if its failures are not about one task, so that an
-// outage of its model does not fail the whole backlog.
-func (j *job) pauseIfDown(a *account) bool {
-	down := j.pool.failed(a, j.attempt.ID)
-	if down {
-		j.note("%s fails on every task, and is paused until %s", a.Name, j.pool.pause(a, time.Time{}).Format(time.TimeOnly))
-	}
-	return down
+// forgetConversation makes the author's next turn start a new conversation.
+func (j *job) forgetConversation() {
+	j.Conversation = ""
+	j.Meter = ""
 }
 
 // listOf joins the first few names.

@@ -3,9 +3,12 @@ package board
 import (
 	"context"
 	"fmt"
+	"io"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/cmd/quorate/internal/git"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
@@ -55,6 +58,23 @@ func (r *Record) Items(ctx context.Context, tasks []api.Task) []backlog.Item {
 		}
 	}
 	return items
+}
+
+// PrintNextStep prints the command that merges each target whose work the checkout lacks.
+func (r *Record) PrintNextStep(ctx context.Context, w io.Writer, items []backlog.Item) {
+	if r.repo == nil {
+		return
+	}
+	seen := map[string]bool{}
+	for _, it := range slices.Backward(items) {
+		if it.Status != backlog.Merged || seen[it.Branch] || !r.repo.Has(ctx, it.Commit) {
+			continue
+		}
+		seen[it.Branch] = true
+		if command := r.history.MergeCommand(ctx, it.Branch, it.Commit); command != "" {
+			display.Say(w, "To bring the merged work into your branch, run: %s\n", command)
+		}
+	}
 }
 
 // mergedKeys maps the keys of the tasks that were merged in the repository to their commits. It reads whole

@@ -180,6 +180,7 @@ func (s *acpTurn) prompt() error {
 		return err
 	}
 	s.responded = true
+	s.worked = true // a stop reason such as refusal is a response
 	if s.agent.vendor == "gemini" || s.info.Name == "gemini-cli" {
 		s.cost.priceGemini(s.agent.price, &r)
 	}
@@ -203,6 +204,7 @@ func (s *acpTurn) outcome(err error) Outcome {
 	case Forgotten:
 		out.Conversation = ""
 	}
+	out.NoResponse = out.Status == Failed && !s.worked
 	out.Usage = s.cost.final(s.responded)
 	if rejected := out.Status == Limited || out.Status == Unauthorized; !s.prompted || rejected && !s.worked {
 		out.Usage.Known = true // no model call succeeded

@@ -56,6 +56,8 @@ func (s *acpTurn) update(n *acp.SessionNotification) {
 	case !s.prompted: // replayed history
 	case u.AgentMessageChunk != nil:
 		s.addText(u.AgentMessageChunk)
+	case u.AgentThoughtChunk != nil:
+		s.worked = true
 	case u.ToolCall != nil:
 		c := u.ToolCall
 		delete(s.calls, c.ToolCallId)

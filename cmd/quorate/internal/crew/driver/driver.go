@@ -75,6 +75,9 @@ type Outcome struct {
 	Denied       []string  // tool calls that the permissions did not allow, one line each
 	Reason       string    // why the turn did not finish
 	ResetsAt     time.Time // when a limit ends; zero if unknown
+	// NoResponse means that the turn Failed before the model's first response. It is never set for a --command
+	// program, whose exit code decides.
+	NoResponse bool
 }
 
 // MaxMessage limits Outcome.Message.

@@ -135,6 +135,7 @@ func (s *stream) conclude(err error, usage Usage, other string) Outcome {
 	// A rejected request is free.
 	usage.Known = usage.Known || !s.worked && (missing || out.Status == Limited || out.Status == Unauthorized || out.Status == Forgotten)
 	out.Usage = usage
+	out.NoResponse = out.Status == Failed && !s.worked
 	return out
 }
 

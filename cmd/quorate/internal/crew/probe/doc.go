@@ -9,8 +9,9 @@
 //     not by whom. They count if they repeat in a second run, and stop when the tests do.
 //   - The tests pass although the worktree's copies of some files are broken. They may just not cover them.
 //
-// None is proof alone, so a leak takes two that agree on the files. Tests, their helpers and configuration
-// are never broken, because they would fail the command wherever the code comes from.
+// None is proof alone, so a leak takes two that agree on the files. Every tracked file with a read is a
+// suspect, whatever its name. Names only select the source files that are broken without a read: broken tests
+// and configuration would fail the command wherever the code comes from.
 //
 // Python also reports its imports, which reveal an installed copy; see python.go.
 //

@@ -6,16 +6,11 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
-
-	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 )
 
 const (
 	// syntaxError is invalid in every programming language. PHP would print it without the tag.
 	syntaxError = "<?php )]} broken by quorate crew, to check that the tests can fail\n"
-	// quietTime is how long the checkout is watched without the tests, to notice other readers.
-	quietTime = time.Second
 	// maxRouteRuns limits the routes that get a run of the tests each.
 	maxRouteRuns = 16
 )
@@ -37,7 +32,7 @@ type Probe struct {
 	imports map[string]bool // Python's, as real paths; nil if unknown
 }
 
-// Result is what a probe has found. It is zero for a commit without source files.
+// Result is what a probe has found. Sees and Blind are both false for a commit without source files.
 type Result struct {
 	Leaked []string // files that the tests take from the checkout, or from a copy
 	Via    string   // the route to them, if it is known
@@ -45,6 +40,9 @@ type Result struct {
 	Shared string   // a copy outside the worktree that the setup or the tests update
 	Sees   bool     // an edit of the worktree's source files reaches the tests
 	Blind  bool     // they pass on broken files, but nothing shows that they use the checkout
+
+	Undecided []string // files that were opened in the checkout, without proof of a leak
+	Unwatched bool     // the system did not report reads
 }
 
 // Observe calls test, which runs the tests, and notes the reads.
@@ -55,9 +53,42 @@ func (p *Probe) Check(ctx context.Context) (Result, error) {
 	sources, documents := p.classify()
 	routes := p.routes()
 	used := slices.DeleteFunc(slices.Clone(routes), p.unused)
-	if res, err := p.checkReads(ctx, sources, routes); res.Leaked != nil || err != nil {
+	opened := p.read(p.Files)
+	openedSources := p.read(sources)
+	unwatched := p.reads == nil
+	searched := len(openedSources) > 0 && slices.ContainsFunc(opened, prose().MatchString) // as by grep or a backup
+
+	first, err := p.checkReads(ctx, openedSources, routes, searched)
+	if first.Leaked != nil || err != nil {
+		return first, err
+	}
+	res, err := p.checkSources(ctx, sources, documents, used)
+	if res.Leaked != nil || err != nil {
 		return res, err
 	}
+	// The other files get their own run, because an emptied test or Makefile would hide a source file's leak.
+	searched = searched && len(first.Undecided) > 0
+	named := p.namedRoutes()
+	var suspects, expected []string
+	for _, f := range opened {
+		switch {
+		case slices.Contains(openedSources, f):
+		case searched || expectedRead(f, named):
+			expected = append(expected, f)
+		default:
+			suspects = append(suspects, f)
+		}
+	}
+	second, err := p.checkReads(ctx, suspects, routes, false)
+	res.Leaked = second.Leaked
+	res.Via = second.Via
+	res.Undecided = slices.Concat(first.Undecided, second.Undecided, expected)
+	res.Unwatched = unwatched
+	return res, err
+}
+
+// checkSources looks whether the tests notice broken source files. used has the routes that they may take.
+func (p *Probe) checkSources(ctx context.Context, sources, documents []string, used []route) (Result, error) {
 	if len(sources) == 0 {
 		return p.checkRoutes(ctx, documents, slices.DeleteFunc(used, func(r route) bool { return !r.explicit || r.path != "." }))
 	}
@@ -87,42 +118,6 @@ func (p *Probe) unused(r route) bool {
 		return len(r.filter(p.imported(p.Checkout))) == 0
 	}
 	return !r.explicit && p.reads != nil && len(r.filter(slices.Collect(maps.Keys(p.reads)))) == 0
-}
-
-// read returns those of the files that were opened during the last run.
-func (p *Probe) read(files []string) []string {
-	return slices.DeleteFunc(slices.Clone(files), func(f string) bool { return !p.reads[f] })
-}
-
-// checkReads looks for a leak among the source files that were opened in the checkout.
-func (p *Probe) checkReads(ctx context.Context, sources []string, routes []route) (Result, error) {
-	suspects := p.read(sources)
-	if len(suspects) == 0 {
-		return Result{}, nil
-	}
-	searched := slices.ContainsFunc(p.read(p.Files), prose().MatchString) // as by grep or a backup
-	p.Observe(func() { ctxtime.Sleep(ctx, quietTime) })
-	if len(p.read(suspects)) > 0 {
-		return Result{}, nil
-	}
-	// Unlike a syntax error, an empty file gets past a linter that runs before the tests.
-	passed, err := p.passesWith(ctx, suspects, "")
-	if !passed && !searched && err == nil { // some tests may use the worktree's copy, and others the checkout's
-		_, err = p.passesWith(ctx, nil, "")
-	}
-	suspects = p.read(suspects)
-	if err != nil || len(suspects) == 0 {
-		return Result{}, err
-	}
-	for _, r := range routes {
-		if files := r.filter(suspects); len(files) > 0 && (passed || !searched) {
-			return Result{Leaked: files, Via: r.via}, nil
-		}
-	}
-	if passed {
-		return Result{Leaked: suspects}, nil
-	}
-	return Result{}, nil
 }
 
 // checkRoutes breaks the files of one route at a time, so that a sound package cannot hide another's leak.

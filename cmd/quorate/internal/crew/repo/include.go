@@ -17,20 +17,27 @@ const includeFile = ".worktreeinclude"
 // Include copies the files that includeFile selects into the worktree, and returns their paths. It copies
 // the content of a symbolic link, so that an agent cannot write to the user's files through it.
 func (t *Tree) Include(ctx context.Context) (copied []string, err error) {
-	list := filepath.Join(t.repo.Root, includeFile)
-	if _, err := os.Stat(list); errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	out, err := t.repo.git(ctx, "ls-files", "--others", "--ignored", "--exclude-from="+list, "-z")
-	if err != nil {
+	included, err := t.repo.includedFiles(ctx)
+	if len(included) == 0 || err != nil {
 		return nil, err
 	}
+	list := filepath.Join(t.repo.Root, includeFile)
 	tracked, err := t.git(ctx, "ls-files", "--cached", "--ignored", "--exclude-from="+list, "-z")
 	if err != nil {
 		return nil, err
 	}
-	copied = slices.DeleteFunc(paths(out), func(p string) bool { return strings.Contains("\x00"+tracked, "\x00"+p+"\x00") })
+	copied = slices.DeleteFunc(included, func(p string) bool { return strings.Contains("\x00"+tracked, "\x00"+p+"\x00") })
 	return copied, copyFiles(t.repo.Root, t.Dir, copied)
+}
+
+// includedFiles returns the checkout's untracked files that includeFile selects.
+func (r *Repo) includedFiles(ctx context.Context) ([]string, error) {
+	list := filepath.Join(r.Root, includeFile)
+	if _, err := os.Stat(list); errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	out, err := r.git(ctx, "ls-files", "--others", "--ignored", "--exclude-from="+list, "-z")
+	return paths(out), err
 }
 
 // copyFiles copies those of the files that exist and are regular from one directory to another.
