@@ -11,10 +11,11 @@ import (
 // The weights of a term by its place. Any number of occurrences in the body weigh less than bodyWeight.
 const (
 	bodyWeight    = 2.0
-	headingWeight = 1.5 // doubled if the query covers the whole heading
-	summaryWeight = 1.0 // in the page's name or summary, for its first section
-	pageWeight    = 0.4 // the same, for its other sections
-	typicalTerms  = 80  // length of a typical section
+	headingWeight = 1.5  // doubled if the query covers the whole heading
+	summaryWeight = 2.0  // in the page's name or summary, for its first section
+	pageWeight    = 0.4  // the same, for its other sections
+	fillerWeight  = 0.25 // factor for a filler, wherever it is
+	typicalTerms  = 80   // length of a typical section
 )
 
 // A hit is a section that is ranked against a query.
@@ -25,15 +26,20 @@ type hit struct {
 	score                              float64
 }
 
-// rank returns the sections that contain more than half of the query's terms, or one in their heading, best first.
-func rank(pages fs.FS, query string) []*hit {
-	var all []*hit
+// index returns every section of the manual with its terms.
+func index(pages fs.FS) (all []*hit) {
 	for _, e := range entries(pages) {
 		about := terms(e.name + " " + e.summary)
 		for _, s := range sections(source(pages, e.name)) {
 			all = append(all, &hit{section: s, page: e, headingTerms: terms(s.heading), bodyTerms: terms(plain(s.body)), pageTerms: about})
 		}
 	}
+	return all
+}
+
+// rank returns the sections that contain more than half of the query's terms, by number or by weight, or one
+// in their heading, best first.
+func rank(all []*hit, query string) []*hit {
 	want := terms(query)
 	rarity := make([]float64, len(want)) // inverse document frequency
 	for i, term := range want {
@@ -44,11 +50,14 @@ func rank(pages fs.FS, query string) []*hit {
 			}
 		}
 		rarity[i] = math.Log(1 + float64(len(all))/matches)
+		if slices.Contains(fillers, term) {
+			rarity[i] *= fillerWeight
+		}
 	}
 	for _, h := range all {
 		h.score = h.relevance(want, rarity) * h.boost(query, want)
 	}
-	all = slices.DeleteFunc(all, func(h *hit) bool { return h.score == 0 })
+	all = slices.DeleteFunc(slices.Clone(all), func(h *hit) bool { return h.score == 0 })
 	slices.SortStableFunc(all, func(a, b *hit) int { return cmp.Compare(b.score, a.score) })
 	return all
 }
@@ -92,10 +101,10 @@ func (h *hit) relevance(want []string, rarity []float64) float64 {
 			found++
 		}
 	}
-	if 2*found <= len(want) && count(h.headingTerms, want...) == 0 {
+	if 2*found <= len(want) && covered <= total/2 && count(h.headingTerms, want...) == 0 {
 		return 0
 	}
-	return sum * covered / total
+	return sum * math.Sqrt(covered/total)
 }
 
 // boost returns the factor that favors an exact heading, a flag's row, a page's name, a phrase and the guide.
@@ -105,7 +114,7 @@ func (h *hit) boost(query string, want []string) float64 {
 	switch {
 	case strings.Contains(h.anchor, "-") && anchorOf(h.heading) == anchorOf(query):
 		factor = 10
-	case strings.Contains(query, "-") && strings.Contains(h.body, "| `--"+strings.TrimLeft(query, "-")):
+	case h.flagRow(query) != "":
 		factor = 8
 	case h.level == 1 && slices.Equal(terms(h.page.name), want):
 		factor = 2
@@ -113,7 +122,7 @@ func (h *hit) boost(query string, want []string) float64 {
 		factor = 1.3
 	}
 	switch {
-	case h.page.name == "commands", h.page.group == "Contribute":
+	case h.page.name == "commands", h.page.group == "Contribute", strings.HasPrefix(h.page.name, "upgrade-"):
 		return factor * 0.55
 	case h.page.group == "Reference", h.level > 1 && strings.HasPrefix(h.page.name, "tutorial-"):
 		return factor * 0.7
@@ -121,10 +130,19 @@ func (h *hit) boost(query string, want []string) float64 {
 	return factor
 }
 
-// missing returns the words of a query that the section does not contain.
-func (h *hit) missing(query string) []string {
-	return slices.DeleteFunc(strings.Fields(query), func(word string) bool {
+// isNamed reports whether the query is the section's heading, or the name of the page that it opens. Inflections
+// and synonyms may differ, but a question that contains the name is not the name.
+func (h *hit) isNamed(query string) bool {
+	equals := func(name string) bool {
+		return len(words(name)) == len(words(query)) && slices.Equal(terms(name), terms(query))
+	}
+	return equals(h.heading) || h.level == 1 && equals(h.page.name)
+}
+
+// unmatched returns the words of a query that no hit contains, which are often misspelled.
+func unmatched(hits []*hit, query string) []string {
+	return slices.DeleteFunc(words(query), func(word string) bool {
 		want := terms(word)
-		return !slices.ContainsFunc(want, func(term string) bool { return h.weight(term, want) == 0 })
+		return len(want) == 0 || slices.ContainsFunc(hits, func(h *hit) bool { return h.weight(want[0], want) > 0 })
 	})
 }

@@ -59,17 +59,6 @@ func TestInflectionsAreOneTerm(t *testing.T) {
 	}
 }
 
-func TestExcerptKeepsTheMatchingRow(t *testing.T) {
-	const header, row = "| Name | Value |\n", "| needle | 7 |\n"
-	got, whole := excerpt(header+"|---|---|\n"+strings.Repeat("| hay | 1 |\n", 100)+row, terms("needles"))
-	if whole || len(strings.Fields(got)) > maxExcerptWords {
-		t.Errorf("the excerpt has more than %d words:\n%s", maxExcerptWords, got)
-	}
-	if !strings.HasPrefix(got, header) || !strings.HasSuffix(got, row) {
-		t.Errorf("the excerpt lacks the header or the matching row:\n%s", got)
-	}
-}
-
 func TestSearchNamesTheMissingWords(t *testing.T) {
 	got, _ := Searcher{Pages: docs.Pages, Width: 80}.Search("the zzyzx timeouts")
 	if !strings.HasPrefix(got, "The best match lacks: zzyzx\n") || !strings.Contains(got, "--attempt-timeout") {

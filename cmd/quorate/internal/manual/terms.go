@@ -10,6 +10,11 @@ import (
 var stopWords = strings.Fields(`a an and are as at be by can do does for from how i if in is it its me multi my of on or
 	quorate s should that the there this to was we what when where which will with you your`)
 
+// fillers are the terms that phrase a question without naming its subject. Unlike stop words, they can be searched for.
+var fillers = terms(`about all another any anything avoid could each every find get give happen has have into just know
+	let make many much need one other our out possible put same see show some something thing turn use want way whether
+	while without would`)
+
 // synonyms maps irregular forms, abbreviations and other systems' terms to the manual's words.
 var synonyms = map[string]string{
 	"activities": "step", "activity": "step", "auth": "authentication", "cancellation": "cancel",
@@ -21,10 +26,14 @@ var synonyms = map[string]string{
 	"timezone": "time zone", "namespace": "fleet", "namespaces": "fleet", "timer": "sleep", "timers": "sleep",
 }
 
+// words returns the words of text in lower case, without punctuation.
+func words(text string) []string {
+	return strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+}
+
 // terms returns the stems of the words in text, without stop words.
 func terms(text string) (list []string) {
-	separator := func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }
-	for w := range strings.FieldsFuncSeq(strings.ToLower(text), separator) {
+	for _, w := range words(text) {
 		if synonym, ok := synonyms[w]; ok {
 			list = append(list, terms(synonym)...)
 		} else if _, stop := slices.BinarySearch(stopWords, w); !stop {
