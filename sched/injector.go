@@ -8,7 +8,7 @@ import (
 
 const (
 	cacheLine  = 128 // two 64-byte lines, because the prefetcher loads them in pairs
-	blockSlots = 191 // makes a block 3 KiB, an allocator size class; 17.4 bytes per handle
+	blockSlots = 191 // makes a block 3 KiB, an allocator size class; 18.1 bytes per handle
 	// publishSpins is how many times a consumer rechecks a claimed but unpublished slot before
 	// invalidating it.
 	publishSpins = 16
@@ -54,11 +54,13 @@ type node struct {
 	// read counts the handles claimed and read. It reaches blockSlots only if no slot was
 	// invalidated, which also proves that no producer is still writing.
 	read atomic.Uint64
+	_    [cacheLine - 16]byte
+	// Both ends read the remaining fields in every call, so they share no cache line with a counter.
 	next atomic.Pointer[node]
 	base uint64 // total slots in earlier nodes
 	life uint64 // generation of the block
 	*block
-	_ [cacheLine - 48]byte
+	_ [cacheLine - 32]byte
 }
 
 type block struct {

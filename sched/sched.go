@@ -114,7 +114,8 @@ type Scheduler struct {
 
 	spinners    atomic.Int32
 	maxSpinners int32
-	announced   atomic.Bool // OnBacklog was called since the last Depths
+	_           [cacheLine]byte // idle workers write spinners, and every push reads announced
+	announced   atomic.Bool     // OnBacklog was called since the last Depths
 
 	affinityLanes sync.Map // ID to *affinityLane
 	lastLaneID    atomic.Uint32

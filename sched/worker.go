@@ -179,8 +179,11 @@ func (w *Worker) Take(ctx context.Context, buf []Handle) (int, error) {
 	} else {
 		n = w.TryTake(buf)
 	}
-	if n > 0 || w.woken.Load() || w.closed.Load() {
+	if w.woken.Load() {
 		w.woken.Store(false)
+		return n, nil
+	}
+	if n > 0 || w.closed.Load() {
 		return n, nil
 	}
 	if err := ctx.Err(); err != nil {
