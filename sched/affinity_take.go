@@ -72,11 +72,10 @@ func (w *Worker) TryTakeOwn(ls *Lanes, buf []Handle) int {
 // TakeOwnFor is like [Scheduler.TakeFor] for a remote worker that serves the owner of ls. The order is
 // that of [Worker.TryTakeOwn].
 func (s *Scheduler) TakeOwnFor(ls *Lanes, caps []string, buf []Handle) int {
-	var mask mask
 	var sh shares
-	s.maskFor(caps, &mask)
-	n := s.collectOwn(ls, func(c *class) bool { return Matches(caps, c.name) }, &mask, buf, &sh)
-	return n + s.collect(nil, nil, &mask, buf[n:], &sh)
+	mask := maskOf(s.appendClassesFor(make([]Class, 0, stackClasses), caps))
+	n := s.collectOwn(ls, func(c *class) bool { return Matches(caps, c.name) }, mask, buf, &sh)
+	return n + s.collect(nil, nil, mask, buf[n:], &sh)
 }
 
 // collectOwn takes handles from ls and the shared queues in order, until buf is full or ls has no

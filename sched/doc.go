@@ -68,7 +68,8 @@
 //   - Worker indexes are reused, so capabilities are rechecked after a worker is claimed.
 //
 // When no call is running, no parked worker can run a queued handle. The exhaustive tests (Lane,
-// AffinityLane, Tickets, Wake, Hint, Reuse and Injector) check every interleaving and detect 32 injected bugs.
+// AffinityLane, Tickets, Wake, Hint, Reuse, PendingReads, Injector and Scan) check every interleaving
+// and detect 35 injected bugs.
 //
 // # Single-queue fast path
 //
@@ -77,6 +78,11 @@
 // unsure hint (fronts.go), so producers and consumers write only to the queue. A batch with one
 // class and band is queued without regrouping. PushRun copies handles in bulk, and skips writing
 // ready times once every slot of a lane has the same one.
+//
+// On this path, a push costs two atomic writes and a take of one handle costs one, because the worker
+// reports its reads once per block (pendingReads). A take of a batch that catches up with a running
+// producer pauses once, for up to about 2 µs (takeSole). TakeFor keeps no state between calls, but
+// it neither compares nor allocates if only one matching queue has work (take_for.go).
 //
 // # Performance
 //

@@ -103,18 +103,22 @@ type classQueue struct {
 	band  Band
 }
 
-// take takes handles and updates the hint unless it is unsure. more reports whether the queue may
-// have more handles.
-func (q *classQueue) take(s *Scheduler, buf []Handle) (n int, more bool) {
+// take takes handles and updates the hint.
+func (q *classQueue) take(s *Scheduler, buf []Handle) int {
 	n, next := s.class(q.class).bands[q.band].take(buf)
-	if more = next != 0; !more {
+	q.setHint(s, next)
+	return n
+}
+
+// setHint records the hint that a take returned, unless the current hint is unsure.
+func (q *classQueue) setHint(s *Scheduler, next int64) {
+	if next == 0 {
 		next = unsure // the next reader sets it to 0 if the queue is still empty
 	}
 	hint := &q.front.oldest[q.band]
 	if old := hint.Load(); old != next && old != unsure {
 		s.show(hint, next)
 	}
-	return n, more
 }
 
 // takeFast is the fast path for a worker that had only one non-empty queue. It takes from that queue
@@ -133,13 +137,29 @@ func (w *Worker) takeFast(buf []Handle) (n int, sole bool) {
 	return n, sole || n > 0
 }
 
+// maxBatchBackOff caps the pause in takeSole at 128·32 loop iterations, about 2 µs.
+const maxBatchBackOff = 128
+
 // takeSole takes up to len(buf) handles from w.sole. sole is false if another queue may have work.
 func (w *Worker) takeSole(buf []Handle) (n int, sole bool) {
+	paused := false
 	for w.s.changes.Load() == w.changes {
-		k, more := w.sole.take(w.s, buf[n:])
-		if n += k; !more || n == len(buf) {
+		k, next := w.soleQueue.take(buf[n:])
+		w.sole.setHint(w.s, next)
+		n += k
+		if next == 0 || n == len(buf) {
 			return n, true
 		}
+		if next == unsure { // the end of a block, or an invalidated slot
+			continue
+		}
+		// A producer published during this take. Let it get ahead once, or every handle would move
+		// the same cache lines between the two CPUs.
+		if paused {
+			return n, true
+		}
+		paused = true
+		backOff(uint32(min(len(buf)-n, maxBatchBackOff)))
 	}
 	return n, false
 }
@@ -163,13 +183,12 @@ func (x *source) take(s *Scheduler, buf []Handle) int {
 		return n
 	}
 	if x.front.tickets {
-		if n, _ := x.classQueue.take(s, buf[:1]); n == 0 {
+		if x.classQueue.take(s, buf[:1]) == 0 {
 			return 0
 		}
 		return s.stealFor(buf)
 	}
-	n, _ := x.classQueue.take(s, buf)
-	return n
+	return x.classQueue.take(s, buf)
 }
 
 // choice selects the next source for one consumer.

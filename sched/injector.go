@@ -29,7 +29,7 @@ const (
 // whole run of slots at once.
 //
 // Nodes are garbage collected. Their blocks, which are nine tenths of the memory, are pooled. The
-// consumer that reads a block's last handle (see node.read) returns the block to the pool. No
+// consumer that counts a block's last read (see block.read) returns the block to the pool. No
 // hazard pointers are needed, because only stamps are read without being claimed, and stamps carry
 // the block's generation.
 //
@@ -51,10 +51,7 @@ type node struct {
 	// deq is the consumer position: the run's first slot in the upper half and the next slot in the
 	// lower. They differ only if a run is partly consumed.
 	deq atomic.Uint64
-	// read counts the handles claimed and read. It reaches blockSlots only if no slot was
-	// invalidated, which also proves that no producer is still writing.
-	read atomic.Uint64
-	_    [cacheLine - 16]byte
+	_   [cacheLine - 8]byte
 	// Both ends read the remaining fields in every call, so they share no cache line with a counter.
 	next atomic.Pointer[node]
 	base uint64 // total slots in earlier nodes
@@ -70,6 +67,10 @@ type block struct {
 	// run, which pairs with the stamp loads in front and take. Only the consumer that advanced deq
 	// past a slot reads it.
 	handles [blockSlots]Handle
+	// read counts the handles claimed and read. It reaches blockSlots only if no slot was
+	// invalidated, which also proves that no producer is still writing.
+	// It comes last because every push loads the block's first byte as a nil check.
+	read atomic.Uint64
 }
 
 // item is an Item whose class and band are implied by the queue.
@@ -120,19 +121,15 @@ func (q *injector) pushRun(hs []Handle, millis int64) {
 	}
 }
 
-// pushOne is the fast path for a single handle. It returns false if the caller must fall back to
-// push.
-func (q *injector) pushOne(h Handle, millis int64) bool {
-	b := q.tail.Load()
-	if b == nil {
-		return false
+// write claims a slot and stores h in it. The caller must then publish the slot. write returns
+// false if the node is full.
+func (b *node) write(h Handle) (slot uint64, ok bool) {
+	slot = b.enq.Add(1) - 1
+	if slot >= blockSlots {
+		return 0, false
 	}
-	i := b.enq.Add(1) - 1
-	if i >= blockSlots {
-		return false
-	}
-	b.handles[i] = h
-	return b.publish(i, 1, millis)
+	b.handles[slot] = h
+	return slot, true
 }
 
 // publish stamps a run. It returns false if a consumer invalidated the run.
@@ -178,9 +175,10 @@ func newNode(base uint64) *node {
 }
 
 // recycle returns the block to the pool. No other goroutine may hold one of its slots.
-func (b *node) recycle() {
-	if b.life < maxLife {
-		blocks.Put(b.block)
+func (b *block) recycle() {
+	if b.lives < maxLife {
+		b.read.Store(0)
+		blocks.Put(b)
 	}
 }
 
@@ -190,24 +188,24 @@ type place struct{ run, at uint64 }
 func placeOf(deq uint64) place { return place{deq >> 32, deq & (1<<32 - 1)} }
 func (p place) deq() uint64    { return p.run<<32 | p.at }
 
-// step advances p over up to limit handles of its run, or over one invalidated slot. It returns
-// false if nothing is published at p.
-func (b *node) step(p *place, limit int) (n uint64, ok bool) {
-	x := b.stamps[p.run].Load()
-	if x&maxLife != b.life {
-		return 0, false
+// scan advances p over up to limit adjacent published handles.
+func (b *node) scan(p place, limit int) (n int, to place) {
+	last := min(p.at+uint64(limit), blockSlots)
+	to = p
+	for to.at < last {
+		x := b.stamps[to.run].Load()
+		count := x >> lifeBits & (1<<countBits - 1)
+		if x&maxLife != b.life || count == 0 {
+			break
+		}
+		if to.run+count > last {
+			to.at = last
+			break
+		}
+		to.run += count
+		to.at = to.run
 	}
-	if x = x >> lifeBits & (1<<countBits - 1); x == 0 {
-		p.at++
-		p.run = p.at
-		return 0, true
-	}
-	end := p.run + x
-	n = min(end-p.at, uint64(limit))
-	if p.at += n; p.at == end {
-		p.run = end
-	}
-	return n, true
+	return int(to.at - p.at), to
 }
 
 // front finds the oldest published handle, skipping invalidated slots.
@@ -278,21 +276,11 @@ func (q *injector) take(buf []Handle) (n int, next int64) {
 		if !ok {
 			return 0, 0
 		}
-		to := from
-		for n = 0; ok && to.at < blockSlots && n < len(buf); {
-			var k uint64
-			k, ok = b.step(&to, len(buf)-n)
-			n += int(k)
-		}
-		if !b.deq.CompareAndSwap(from.deq(), to.deq()) {
+		n, to := b.scan(from, len(buf))
+		if n == 0 || !b.deq.CompareAndSwap(from.deq(), to.deq()) {
 			continue
 		}
-		for got := 0; got < n; {
-			at := from.at
-			k, _ := b.step(&from, n-got)
-			copy(buf[got:], b.handles[at:at+k])
-			got += int(k)
-		}
+		copy(buf, b.handles[from.at:to.at])
 		next = b.hint(to)
 		b.done(n)
 		return n, next
@@ -305,27 +293,58 @@ func (q *injector) takeOne(h *Handle) (next int64, ok bool) {
 	if b == nil {
 		return 0, false
 	}
-	deq := b.deq.Load()
-	p := placeOf(deq)
-	if p.at >= blockSlots {
+	from := b.deq.Load()
+	to := b.afterOne(from)
+	if to == 0 || !b.deq.CompareAndSwap(from, to) {
 		return 0, false
 	}
-	at := p.at
-	if n, _ := b.step(&p, 1); n == 0 || !b.deq.CompareAndSwap(deq, p.deq()) {
-		return 0, false
-	}
-	*h = b.handles[at]
-	next = b.hint(p)
+	*h = b.handles[placeOf(from).at]
+	next = b.hint(placeOf(to))
 	b.done(1)
 	return next, true
 }
 
+// afterOne returns the value of deq after one more handle, or 0 if none is published there. Unlike
+// scan, it is small enough to be inlined.
+func (b *node) afterOne(deq uint64) uint64 {
+	run := deq >> 32
+	if run >= blockSlots {
+		return 0
+	}
+	x := b.stamps[run].Load()
+	count := x >> lifeBits & (1<<countBits - 1)
+	if x&maxLife != b.life || count == 0 {
+		return 0
+	}
+	deq++
+	if uint32(deq) == uint32(run+count) {
+		deq += count << 32
+	}
+	return deq
+}
+
 // done records that n claimed handles have been read. The caller must not access the block
 // afterwards.
-func (b *node) done(n int) {
+func (b *block) done(n int) {
 	if b.read.Add(uint64(n)) == blockSlots {
 		b.recycle()
 	}
+}
+
+// pendingReads counts the handles that one consumer has read from a block but not yet passed to
+// done, which saves an atomic write per take. The delay only postpones the block's reuse. It refers
+// to the block because a reference to the node would keep all later nodes alive.
+type pendingReads struct {
+	block *block
+	count int
+}
+
+// moveTo reports the pending reads, and starts a count for b, which may be nil.
+func (p *pendingReads) moveTo(b *block) {
+	if p.count > 0 {
+		p.block.done(p.count)
+	}
+	*p = pendingReads{block: b}
 }
 
 // hint returns the front hint for the handle at p.
@@ -333,10 +352,14 @@ func (b *node) hint(p place) int64 {
 	if p.at >= blockSlots {
 		return unsure
 	}
-	if x := b.stamps[p.run].Load(); x&maxLife == b.life && x&(1<<stampBits-1) != b.life {
-		return int64(x)>>stampBits<<1 | 1
+	x := b.stamps[p.run].Load()
+	if x&maxLife != b.life {
+		return 0
 	}
-	return 0
+	if x&(1<<stampBits-1) == b.life { // invalidated, so a later slot is published
+		return unsure
+	}
+	return int64(x)>>stampBits<<1 | 1
 }
 
 // len returns the approximate queue length. It includes pushes in progress and invalidated slots

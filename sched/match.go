@@ -255,6 +255,7 @@ func (s *Scheduler) collect(w *Worker, own []*laneSet, mask *mask, buf []Handle,
 		}
 		if w != nil && k > 0 && src.lane == nil && !src.others && !src.front.tickets {
 			w.sole, w.changes = src.classQueue, changes
+			w.soleQueue = &s.class(src.class).bands[src.band]
 			if n == len(buf) {
 				return n
 			}
@@ -338,31 +339,6 @@ func (s *Scheduler) hasWork(mask *mask) (found bool) {
 		return !found
 	})
 	return found
-}
-
-// TakeFor takes up to len(buf) queued handles that match caps for a remote worker, in the same
-// order as Take. It skips classes for which a local worker is waiting. It is lock-free but
-// allocates a mask.
-func (s *Scheduler) TakeFor(caps []string, buf []Handle) int {
-	var mask mask
-	var sh shares // random initial state is fair over many calls
-	s.maskFor(caps, &mask)
-	return s.collect(nil, nil, &mask, buf, &sh)
-}
-
-// maskFor fills an empty mask with the non-empty classes that a remote worker may take from.
-func (s *Scheduler) maskFor(caps []string, mask *mask) {
-	classes := *s.classes.Load()
-	mask.grow(len(classes))
-	for _, c := range classes {
-		id := uint32(c.id)
-		if !s.ready.has(id) && !s.laned.has(id) || !Matches(caps, c.name) {
-			continue
-		}
-		if s.waiting.empty() || s.countWaiting(c, 1) == 0 {
-			mask.set(id)
-		}
-	}
 }
 
 // scoreOf returns a worker's rank in millionths. Integers compare identically on all platforms.

@@ -135,14 +135,15 @@ type Scheduler struct {
 }
 
 type class struct {
-	id    Class
-	name  string // the capability
-	fleet string
-	front *front
-	first uint32        // index of the capability, in order of first use
-	able  bitmap        // indexes of the workers that can run the class; modified under Scheduler.mu
-	turn  atomic.Uint32 // where the next search for a waiting worker starts
-	lanes atomic.Pointer[[]*laneSet]
+	id        Class
+	name      string // the capability
+	fleet     string
+	front     *front
+	readyWord *atomic.Uint64 // the word of Scheduler.ready that has the class's bit
+	first     uint32         // index of the capability, in order of first use
+	able      bitmap         // indexes of the workers that can run the class; modified under Scheduler.mu
+	turn      atomic.Uint32  // where the next search for a waiting worker starts
+	lanes     atomic.Pointer[[]*laneSet]
 	// tickets is the companion class for steals from affinity lanes; nil until the first release.
 	tickets atomic.Pointer[class]
 	started atomic.Pointer[class]    // nil until StartedClass is called
@@ -264,6 +265,7 @@ func (s *Scheduler) addClass(n className, kind classKind) *class {
 	}
 	c.lanes.Store(&[]*laneSet{})
 	s.ready.grow(len(old) + 1)
+	c.readyWord = s.ready.all()[id/pageBits].word(uint32(id))
 	s.laned.grow(len(old) + 1)
 	c.able.grow(len(*s.workers.Load()))
 	for w := range s.mu.all {
@@ -302,9 +304,15 @@ type Item struct {
 func (s *Scheduler) Push(h Handle, c Class, b Band, readyMillis int64) {
 	cl := s.class(c)
 	b = min(b, bands-1)
-	if s.waiting.empty() && cl.bands[b].pushOne(h, readyMillis) {
-		s.queued(cl, b, readyMillis, 1)
-		return
+	if tail := cl.bands[b].tail.Load(); tail != nil && s.waiting.empty() {
+		if i, ok := tail.write(h); ok && tail.publish(i, 1, readyMillis) {
+			// These are the loads of queued, in the same order. Usually they find nothing to do.
+			visible := cl.front.oldest[b].Load() != 0 && cl.isReady()
+			if !visible || !s.waiting.empty() || !s.announced.Load() {
+				s.queued(cl, b, readyMillis, 1)
+			}
+			return
+		}
 	}
 	x := [1]item{{Handle: h, ReadyMillis: readyMillis}}
 	s.push(cl, b, x[:])
@@ -396,7 +404,7 @@ func (s *Scheduler) queued(c *class, b Band, millis int64, n int) {
 
 // announce marks c ready and wakes workers after n handles are published.
 func (s *Scheduler) announce(c *class, n int) {
-	if !s.ready.has(uint32(c.id)) {
+	if !c.isReady() {
 		s.ready.set(uint32(c.id))
 		s.changes.Add(1) // workers that saw the bit clear skipped this class's hints
 	}
@@ -416,6 +424,9 @@ func (s *Scheduler) wakeWorkers(c *class, n int) {
 		}
 	}
 }
+
+// isReady reports whether c is in Scheduler.ready.
+func (c *class) isReady() bool { return c.readyWord.Load()&bit(uint32(c.id)) != 0 }
 
 // queued reports whether any of c's injectors has a published handle.
 func (c *class) queued() bool {

@@ -41,11 +41,13 @@ type Worker struct {
 	closed atomic.Bool
 	// sole was the worker's only non-empty queue when Scheduler.changes equalled changes. A push to
 	// the worker's own lanes resets changes to 0.
-	sole    classQueue
-	changes uint64
-	sets    []*laneSet // read by the owner; modified under Scheduler.mu
-	shares  shares
-	mask    mask // runnable classes; modified under Scheduler.mu
+	sole      classQueue
+	soleQueue *injector // the injector of sole
+	reads     pendingReads
+	changes   uint64
+	sets      []*laneSet // read by the owner; modified under Scheduler.mu
+	shares    shares
+	mask      mask // runnable classes; modified under Scheduler.mu
 
 	name  string
 	caps  []string      // guarded by Scheduler.mu
@@ -146,6 +148,23 @@ func (w *Worker) UpdateCapabilities(caps []string) {
 // TryTake takes up to len(buf) handles without blocking. It takes from the worker's lanes and the
 // shared queues in priority order, or else steals from another worker. It is lock-free.
 func (w *Worker) TryTake(buf []Handle) int {
+	if w.sole.front != nil && len(buf) == 1 && w.s.changes.Load() == w.changes {
+		// This is takeSole for one handle, without the calls, which would cost as much as the take.
+		b := w.soleQueue.head.Load()
+		from := b.deq.Load()
+		if to := b.afterOne(from); to != 0 && b.deq.CompareAndSwap(from, to) {
+			buf[0] = b.handles[placeOf(from).at]
+			if w.sole.front.oldest[w.sole.band].Load() != unsure {
+				w.sole.setHint(w.s, b.hint(placeOf(to)))
+			}
+			if w.reads.block != b.block {
+				w.reads.moveTo(b.block)
+			}
+			w.reads.count++
+			w.misses = 0
+			return 1
+		}
+	}
 	var n int
 	if w.lanes == 1 && w.s.ready.empty() { // the only possible source
 		n = w.hot.take(buf)
@@ -260,6 +279,7 @@ func (w *Worker) park(ctx context.Context, buf []Handle) (n int, err error) {
 
 // register marks the worker as waiting, and then reports whether it has to wait.
 func (w *Worker) register(buf []Handle) bool {
+	w.reads.moveTo(nil) // a waiting worker must not keep a block from reuse
 	w.buf, w.given, w.wokenFor = buf, 0, nil
 	w.since.Store(max(w.s.cfg.NowMillis(), 1))
 	w.s.waiting.set(w.index)
