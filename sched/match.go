@@ -273,7 +273,8 @@ func (s *Scheduler) collect(w *Worker, own []*laneSet, mask *mask, buf []Handle,
 	}
 	backOff(w.misses)
 	if n = s.steal(mask, buf); n > 0 {
-		w.misses = 0
+		// A short steal means that the thief has caught up with the owner, so it backs off too.
+		w.misses = uint32(min(min(len(buf), stealRun)-n, maxMisses))
 	} else if w.misses < maxMisses {
 		w.misses++
 	}

@@ -30,7 +30,7 @@ type Worker struct {
 	// are rarely cached.
 	s     *Scheduler
 	index uint32
-	// Owner-only fields. misses counts consecutive failed steals and lanes counts the worker's
+	// Owner-only fields. misses grows with failed or short steals, and lanes counts the worker's
 	// lanes. hot is the lane pushed to last, and the only one that may hold unpublished handles.
 	misses uint32
 	lanes  int
