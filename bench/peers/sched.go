@@ -19,6 +19,7 @@ var schedWorkload = Workload{
 		"Taskflow (C++) is not measured because Debian does not package it; one earlier run on two cores took 431 ns per externally submitted task and 165 ns per task in a prebuilt graph of 1 M",
 	Quorate: schedContender(bench.SchedContenders()[0], "lanes, injectors and parking of package sched"),
 	Peers: append([]Contender{
+		schedContender(schedLocalTake(), "Quorate's own take for a local agent, as the reference for a remote agent"),
 		schedContender(xsyncQueue(), "MPMCQueue of 1,024; Gosched when full or empty"),
 		schedContender(antsPool(), "Pool of 2 workers"),
 		schedContender(pondPool(), "NewPool(2), Go"),
@@ -57,6 +58,13 @@ func schedContender(c bench.SchedContender, note string) Contender {
 		}
 		return out, nil
 	}}
+}
+
+// schedLocalTake runs the local agent's benchmark under the remote agent's name, so that the table
+// shows their ratio.
+func schedLocalTake() bench.SchedContender {
+	local := bench.SchedContenders()[0].Work[bench.SchedNodeQueue]
+	return bench.SchedContender{Name: "local", Work: map[string]func(int){bench.SchedNodeRemote: local}}
 }
 
 func xsyncQueue() bench.SchedContender {
