@@ -448,7 +448,7 @@ func (t *Tasks) cancel(c *Cancel, held *Interrupt) shard.Outcome {
 		e.x.Cancel = true
 		t.rec = shard.Record{Verb: shard.VerbCancel, Actor: c.By, Agent: e.agent, Epoch: e.epoch, Detail: t.cancelReason(e, c)}
 		t.mayStillAct(e)
-		return t.markUnknown(i, e, "cancelled while it ran")
+		return t.markUnknown(i, e, CancelledWhileRunning)
 	}
 	e.notBefore = 0
 	t.countInterrupted(e, held)

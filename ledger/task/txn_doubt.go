@@ -13,6 +13,9 @@ import (
 // unknown until one of these resolves it, in order of preference: a late report from the agent, the
 // verify hook, a rollback, or a person.
 
+// CancelledWhileRunning is the error of an effect that a cancellation has made unknown.
+const CancelledWhileRunning = "cancelled while it ran"
+
 // expireLogged expires a replicated lease.
 func (t *Tasks) expireLogged(i uint32, e *entry, c *Expire) shard.Outcome {
 	if e.state != shard.StateRunning || c.Epoch != e.epoch || c.Agent != e.agent {

@@ -170,6 +170,23 @@ func TestEffectCancelledBeforeItsLeaseIsDelegated(t *testing.T) {
 	})
 }
 
+func TestCancelledCopyInDoubtIsReportedOnce(t *testing.T) {
+	runLinked(t, nodetest.Options{Nodes: 1}, func(t *testing.T, l *linked) {
+		w := l.down()
+		s := w.spec(w.effect, "e")
+		s.Verify = json.RawMessage(`{"person":"*"}`)
+		id := w.origin.Submit(s)
+		w.work(w.effect)
+		w.check(nodetest.Err(w.origin.Admin.Cancel(t.Context(), id, "")))
+		w.hub.Advance(3 * time.Minute)
+		before := w.expectState(id, "unknown").Checkpoint.Version
+		w.hub.Advance(2 * time.Minute)
+		if after := w.expectState(id, "unknown").Checkpoint.Version; after != before {
+			t.Errorf("the link saved its mark %d more times", after-before)
+		}
+	})
+}
+
 func TestUnknownCopyIsVerifiedWhereItRan(t *testing.T) {
 	eachWay(t, func(t *testing.T, w way) {
 		id := w.origin.Submit(w.spec(w.effect, "e"))

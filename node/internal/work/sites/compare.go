@@ -39,6 +39,13 @@ func (e *end) compareHeld(ctx context.Context, known api.LinkDigest) (out api.Li
 		out.Running = leases.List
 	}
 	err = e.eachTask(ctx, api.TaskFilter{AgentID: e.agent, States: []string{ledger.StateUnknown.String()}, Brief: true}, func(t *api.Task) {
+		if e.awaits(t) && !t.AwaitsLink { // the list omits the mark
+			whole, err := e.read(ctx, t.TaskID)
+			if err != nil {
+				return // a later comparison finds it again
+			}
+			t = whole
+		}
 		if e.awaits(t) && e.fleets.Serves(e.fleet, t.FleetID) {
 			out.Unknown = append(out.Unknown, holdOf(t))
 		}

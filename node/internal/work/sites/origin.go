@@ -52,10 +52,15 @@ func (e *end) runs(t *api.Task) bool {
 	return t.AgentID == e.agent && (t.State == ledger.StateAssigned.String() || t.State == ledger.StateRunning.String())
 }
 
-// awaits reports whether a task is unknown until the link reports.
+// awaits reports whether a task is unknown until the link reports. A cancellation can precede the lease's delegation.
 func (e *end) awaits(t *api.Task) bool {
-	cancelledUnsent := t.CancelRequested && t.Checkpoint == nil // perhaps before its lease was delegated
-	return t.AgentID == e.agent && isUnknown(t) && (t.AwaitsLink || cancelledUnsent)
+	return t.AgentID == e.agent && isUnknown(t) && (t.AwaitsLink || cancelledUnsent(t))
+}
+
+// cancelledUnsent reports whether a cancellation stopped an effect before it was marked as sent. A missing mark proves
+// nothing if the effect was unknown before its cancellation, because a restore may have lost the mark.
+func cancelledUnsent(t *api.Task) bool {
+	return t.CancelRequested && t.LastError == task.CancelledWhileRunning && t.Checkpoint == nil
 }
 
 // fetch describes tasks, with as many copies as fit in a response.
@@ -94,8 +99,8 @@ func holdOf(t *api.Task) api.LinkHold {
 func (e *end) describe(t *api.Task) *api.LinkTask {
 	out := &api.LinkTask{LinkHold: holdOf(t), Effect: api.ExactlyOnce(t.Guarantee), Doubted: markOf(t).Doubted}
 	switch {
-	case e.awaits(t): // a restore raises the epoch, and may have lost the mark
-		out.Sent = t.Checkpoint != nil || !t.CancelRequested
+	case e.awaits(t):
+		out.Sent = !cancelledUnsent(t)
 	case e.runs(t):
 		out.Sent = out.Effect && t.Checkpoint != nil && t.Checkpoint.Epoch == t.Epoch
 	default:
