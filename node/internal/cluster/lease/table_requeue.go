@@ -123,14 +123,13 @@ func (d *Table) backlog(match func(*slot) bool) (out []Ready) {
 		return nil
 	}
 	for k, p := range places {
-		d.update(p.slot, func() {
-			if s := d.mu.slots[p.slot]; s.waits() && match(s) {
-				s.gen++ // makes the task's existing scheduler entry stale
-				r := d.ready(p.slot)
-				r.Requeued = true
-				out = append(out, r)
-			}
-		})
+		if s := d.view(p.slot, &scratch); s.waits() && match(s) {
+			d.update(p.slot, func() {
+				d.mu.slots[p.slot].gen++ // makes the task's existing scheduler entry stale
+				out = append(out, d.ready(p.slot))
+			})
+			out[len(out)-1].Requeued = true
+		}
 		if !d.yieldAfter(k) {
 			return nil
 		}

@@ -11,9 +11,9 @@ import (
 // sends Raft's heartbeats. If it did that work, or waited for the table's lock meanwhile, the followers would elect
 // another leader, which would do the same. A large backlog is therefore loaded from a snapshot, in steps. Invariants:
 //
-//   - Running tasks are loaded at once, so the table knows every holder that the log names.
+//   - Running and pinned tasks are loaded at once, so the table knows every holder that the log names.
 //   - A task is loaded before any lookup or event concerns it, so only counts show that a load is in progress.
-//   - No pass over the backlog holds the lock for more than stepSlots slots.
+//   - Loading and queueing hold the lock for at most stepSlots slots at a time.
 
 // stepSlots is the number of slots that a pass visits under one lock, in a few milliseconds.
 const stepSlots = 4096
@@ -41,6 +41,7 @@ func (d *Table) LeadWithBacklog(term uint64, live iter.Seq[task.Brief], backlog 
 	if count := backlog.Len(); count > stepSlots {
 		d.mu.unloaded = backlog
 		d.mu.packed.buckets = make([]uint32, count) // growing the index would triple the cache misses
+		d.mu.wheel.advance(d.Now(), nil)            // it is empty; a stale position would make the first tick reinsert every timer
 	} else {
 		for p, ok := backlog.Next(); ok; p, ok = backlog.Next() {
 			d.inherit(p.Unpack())

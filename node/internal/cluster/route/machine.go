@@ -278,13 +278,19 @@ func (m *TaskMachine) Thaw() {} // thawSome does the work
 
 func (m *TaskMachine) Lead(term uint64) {
 	m.Time.leaderKnown()
-	running, waiting := m.Backlog()
+	m.startLeaseTable(term)
+	m.OnLead(m.Shard, term)
+}
+
+func (m *TaskMachine) startLeaseTable(term uint64) {
+	m.lockToApply()
+	running, waiting := m.Mu.Tasks.Backlog() // reads no row
+	m.Mu.Unlock()
 	m.View(func(t *task.Tasks) {
 		m.LeaseTable.LeadWithBacklog(term, slices.Values(running), waiting)
 		m.enablePins()
 		m.LeaseTable.RestorePins(t.Pins)
 	})
-	m.OnLead(m.Shard, term)
 }
 
 func (m *TaskMachine) Follow(leader uint64) {
@@ -334,7 +340,7 @@ func (m *TaskMachine) View(fn func(*task.Tasks)) {
 
 // Backlog calls [task.Tasks.Backlog] under the lock. Reading the result does not delay Apply.
 func (m *TaskMachine) Backlog() (running []task.Brief, waiting *task.Backlog) {
-	m.Mu.Lock()
+	m.lockLowPriority()
 	defer m.Mu.Unlock()
 	return m.Mu.Tasks.Backlog()
 }
