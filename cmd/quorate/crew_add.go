@@ -15,7 +15,7 @@ type crewAddCmd struct {
 	crewFlags `embed:""`
 	Text      *string  `arg:"" optional:"" help:"One task. Its first line is the title."`
 	File      string   `short:"f" env:"-" placeholder:"FILE" help:"File with tasks: Markdown, text or the JSON of gh issue list. Use - for standard input."`
-	Split     string   `env:"-" enum:"auto,checkboxes,list,headings,table,lines" default:"auto" help:"What a task is in the file: auto, checkboxes (an open one), list (a list item), headings (a heading with its body), table (a row) or lines."`
+	Split     string   `env:"-" enum:"auto,open,checkboxes,list,headings,table,lines" default:"auto" help:"What a task is in the file: auto, open (an open checkbox), checkboxes (also a plain item in a checklist), list (a list item), headings (a heading with its body), table (a row) or lines."`
 	After     []string `env:"-" placeholder:"TASK" help:"Start only after these tasks are merged."`
 	Again     bool     `env:"-" help:"Add tasks even if identical ones were added before."`
 	DryRun    bool     `env:"-" help:"Show the tasks without adding them."`

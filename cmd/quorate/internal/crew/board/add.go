@@ -198,11 +198,12 @@ func (a *Addition) Print(out, notes io.Writer) {
 
 // splitNote returns the clause that says how the file was divided into tasks.
 func (f File) splitNote() string {
-	if f.Split == SplitCheckboxes && len(f.guesses()) > 0 {
+	if f.Split == SplitCheckboxes && slices.ContainsFunc(f.Entries, func(e Entry) bool { return e.plain }) {
 		return ", one per open checkbox or plain item in a checklist (see --split)"
 	}
 	return splitNotes[f.Split]
 }
 
 var splitNotes = map[string]string{SplitCheckboxes: ", one per open checkbox (see --split)", SplitTable: ", one per table row (see --split)",
+	SplitOpen: ", one per open checkbox (see --split)",
 	SplitList: ", one per list item (see --split)", SplitHeadings: ", one per heading (see --split)", SplitLines: ", one per line (see --split)"}

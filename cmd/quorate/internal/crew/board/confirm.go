@@ -25,7 +25,7 @@ func (f File) GuessWarning() string {
 	}
 	advice := "pass --split " + f.Split + " to confirm this reading, or another --split to change it"
 	if f.Split == SplitCheckboxes {
-		advice = "pass --split checkboxes for only the open checkboxes, or --split list for every item"
+		advice = "pass --split checkboxes to confirm this reading, or --split open for only the open checkboxes"
 	}
 	return fmt.Sprintf("line %d: %q is read as a task without an open checkbox (%d in all); %s", guesses[0].Line, guesses[0].Title(), len(guesses), advice)
 }
@@ -33,13 +33,9 @@ func (f File) GuessWarning() string {
 // ParseAndConfirm is like [Parse] with SplitAuto, but lists the tasks that are neither open checkboxes nor issues on
 // w, and returns them only if confirm returns true.
 func ParseAndConfirm(content []byte, w io.Writer, confirm func(question string) bool) (File, error) {
-	f, err := Parse(content, SplitAuto)
+	f, err := parse(content, SplitAuto)
 	if e, ok := errors.AsType[*AmbiguousError](err); ok {
-		f, err = Parse(content, e.Splits[0])
-		if err != nil || len(f.Entries) == 0 || !f.confirmAll(w, confirm) {
-			return File{}, e
-		}
-		return f, nil
+		return e.confirmReading(content, w, confirm)
 	}
 	guesses := f.guesses()
 	switch {
@@ -49,12 +45,32 @@ func ParseAndConfirm(content []byte, w io.Writer, confirm func(question string) 
 		display.Say(w, "The file has %s with an open checkbox. These items have none:\n", count(len(f.Entries)-len(guesses), "task"))
 		printNumbered(w, guesses)
 		if !confirm("Add these items too?") {
-			return Parse(content, SplitCheckboxes)
+			return Parse(content, SplitOpen)
 		}
 	case !f.confirmAll(w, confirm):
-		return File{}, fmt.Errorf(`%w; begin each task with "- [ ] " and pass --split checkboxes, or choose another --split`, ErrDeclined)
+		return File{}, fmt.Errorf(`%w; begin each task with "- [ ] " and pass --split open, or choose another --split`, ErrDeclined)
 	}
 	return f, nil
+}
+
+// confirmReading offers the first reading of an ambiguous file, and falls back to the open checkboxes.
+func (e *AmbiguousError) confirmReading(content []byte, w io.Writer, confirm func(question string) bool) (File, error) {
+	fallback, fallbackErr := Parse(content, SplitAuto)
+	offered, err := Parse(content, e.Splits[0])
+	if err != nil || len(offered.Entries) == 0 {
+		return fallback, fallbackErr
+	}
+	ask := confirm
+	if fallbackErr == nil {
+		ask = func(question string) bool {
+			display.Say(w, "Answer no to add the %s with an open checkbox instead, or press Ctrl-C to add nothing.\n", count(len(fallback.Entries), "task"))
+			return confirm(question)
+		}
+	}
+	if offered.confirmAll(w, ask) {
+		return offered, nil
+	}
+	return fallback, fallbackErr
 }
 
 func (f File) confirmAll(w io.Writer, confirm func(question string) bool) bool {

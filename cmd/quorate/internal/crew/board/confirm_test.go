@@ -22,12 +22,13 @@ func TestOnlyCheckboxesAndIssuesNeedNoConfirmation(t *testing.T) {
 		{"- [ ] A\n  - detail\n- [x] B", "A", "A", "A", ""},
 		{"## [ ] A\nx\n## [ ] B", "A|B", "A|B", "A|B", ""},
 		{`[{"title":"A"}]`, "A", "A", "A", ""},
-		{"- [Docs](url)\n- [ ] A", "[Docs](url)|A", "[Docs](url)|A", "A", "--split checkboxes"},
-		{"- A\n- [x] B", "A", "A", "", "--split list"},
-		{"# Bugs\n- [ ] A\n# Make sure to\n- [ ] B\n- note\n# Later\n- [ ] C", "A|B", "A|B", "A|B", "--split headings"},
-		{"## A\nx\n### Tasks\n- [ ] a\n## B\ny\n### Tasks\n- [ ] b", "a|b", "a|b", "a|b", "--split headings"},
-		{"## Cart\nx\n- [ ] a\n## Menu\ny\n- [ ] b", "a|b", "a|b", "a|b", "--split headings"},
-		{"## Bugs\n- a\n## Menu\n- [ ] b", "b", "b", "b", "--split list"},
+		{"- [Docs](url)\n- [ ] A", "[Docs](url)|A", "[Docs](url)|A", "A", "--split open"},
+		{"- A\n- [x] B", "A", "A", "", "--split checkboxes"},
+		{"# Bugs\n- [ ] A\n# Make sure to\n- [ ] B\n- note\n# Later\n- [ ] C", "A|B", "Bugs|Make sure to", "A|B", "--split headings"},
+		{"## A\nx\n### Tasks\n- [ ] a\n## B\ny\n### Tasks\n- [ ] b", "a|b", "A|B", "a|b", "--split headings"},
+		{"## Cart\nx\n- [ ] a\n## Menu\ny\n- [ ] b", "a|b", "Cart|Menu", "a|b", "--split headings"},
+		{"## Bugs\n- a\n## Menu\n- [ ] b", "b", "a|b", "b", "--split list"},
+		{"| Task |\n|-|\n| A |\n| B |\n\n- [ ] C\n- note", "C", "A|B", "C", "--split table"},
 		{"# TODO tax\nx\n# TODO fees", "TODO tax|TODO fees", "TODO tax|TODO fees", "", "--split headings"},
 		{"## Fix login\n- [ ] criterion", "Fix login", "Fix login", "", "--split headings"},
 		{"- A\n- B", "A|B", "A|B", "", "--split list"},
@@ -49,6 +50,15 @@ func TestOnlyCheckboxesAndIssuesNeedNoConfirmation(t *testing.T) {
 			if strings.Contains(shown.String(), " 1. ") != (c.yes != c.no) {
 				t.Errorf("%q: printed %q, want a numbered list only if the answer matters", c.file, &shown)
 			}
+		}
+	}
+}
+
+func TestOnlySplitOpenOmitsPlainItemsOfAChecklist(t *testing.T) {
+	for split, want := range map[string]string{"checkboxes": "A|B|C", "open": "A|C"} {
+		f, err := Parse([]byte("- [ ] A\n- B\n- Frontend\n  - [ ] C"), split)
+		if titlesOf(f) != want || f.GuessWarning() != "" || err != nil {
+			t.Errorf("--split %s: %q, warning %q, %v; want %q and no warning", split, titlesOf(f), f.GuessWarning(), err, want)
 		}
 	}
 }

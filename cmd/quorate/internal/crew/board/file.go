@@ -23,7 +23,8 @@ const (
 // The ways to split a file into tasks.
 const (
 	SplitAuto       = "auto"
-	SplitCheckboxes = "checkboxes" // every open checkbox
+	SplitOpen       = "open"       // every open checkbox
+	SplitCheckboxes = "checkboxes" // every open item of a list that has checkboxes
 	SplitTable      = "table"      // every row of a table with a column of tasks
 	SplitList       = "list"       // every top-level list item
 	SplitHeadings   = "headings"   // every heading with its body, and the list items outside them
@@ -40,6 +41,7 @@ type Entry struct {
 	After   []int  // indexes in File.Entries of the entries that must be merged first; they precede this one
 
 	hasTwin bool // an item with the same title was skipped for its status
+	plain   bool // it is a heading, item or line without an open checkbox
 	guessed bool // it has no open checkbox, and SplitAuto chose it
 }
 
@@ -83,7 +85,7 @@ func Parse(content []byte, split string) (File, error) {
 	if !ambiguous {
 		return f, err
 	}
-	f, err = parse(content, SplitCheckboxes)
+	f, err = parse(content, SplitOpen)
 	if err != nil || len(f.Entries) == 0 {
 		return File{}, e
 	}
@@ -171,6 +173,8 @@ type parser struct {
 	auto    bool              // the user did not choose the split
 }
 
+func (p *parser) byCheckbox() bool { return p.Split == SplitOpen || p.Split == SplitCheckboxes }
+
 var uncheck = strings.NewReplacer(" [x] ", " [ ] ", " [X] ", " [ ] ")
 
 func (p *parser) add(b block, body []string, section string) {
@@ -180,8 +184,8 @@ func (p *parser) add(b block, body []string, section string) {
 		return
 	}
 	open, _ := countCheckboxes(body)
-	hasCheckbox := b.checkbox || p.Split == SplitCheckboxes && open > 0
-	p.Entries = append(p.Entries, Entry{Line: b.from + 1, Text: text, ID: uncheck.Replace(text), Section: section, guessed: p.auto && !hasCheckbox})
+	hasCheckbox := b.checkbox || p.byCheckbox() && open > 0
+	p.Entries = append(p.Entries, Entry{Line: b.from + 1, Text: text, ID: uncheck.Replace(text), Section: section, plain: !hasCheckbox, guessed: p.auto && !hasCheckbox})
 }
 
 // leaveOut skips tasks for their status, and records their names for the tasks that depend on them.

@@ -68,8 +68,8 @@ func (p *parser) addBlocks(o *outline, section string) (notes []block) {
 	inChecklist := checklistItems(blocks)
 	for i, b := range blocks {
 		isTask := b.isItem() && p.Split != SplitTable || b.kind == textBlock && p.Split == SplitLines
-		listed := b.checkbox || p.auto && inChecklist[i]
-		plain := p.Split == SplitCheckboxes && !listed
+		listed := b.checkbox || p.Split == SplitCheckboxes && inChecklist[i]
+		plain := p.byCheckbox() && !listed
 		body := p.lines[b.from+1 : b.to]
 		open, _ := countCheckboxes(body)
 		switch status := cmp.Or(b.status, bodyStatus(b, body)); {
@@ -79,7 +79,7 @@ func (p *parser) addBlocks(o *outline, section string) (notes []block) {
 			p.addRows(b, section)
 		case !isTask:
 			notes = append(notes, b)
-		case p.Split == SplitCheckboxes && p.groupsItems(b), b.status == "" && len(body) > 0 && words(b.text) != "" && openWords().MatchString(words(b.text)):
+		case p.byCheckbox() && p.groupsItems(b), b.status == "" && len(body) > 0 && words(b.text) != "" && openWords().MatchString(words(b.text)):
 			nested, err := scan(p.lines[:b.to], b.from+1)
 			p.err = cmp.Or(p.err, err)
 			head := block{from: b.from, to: b.from + 1, text: b.text, status: sectionStatus(b.text)}
