@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"path"
 	"path/filepath"
 	"time"
 
@@ -33,7 +32,8 @@ func (r *runner) testBase(ctx context.Context, tree *repo.Tree, base string) err
 		return err
 	}
 	place := r.pool.mergePlace
-	p := &probe.Probe{Checkout: r.Repo.Root, Worktree: tree.Dir, Dir: tree.WorkDir(), Files: files, Test: r.Test, Setup: r.Setup, Env: place.environ()}
+	p := &probe.Probe{Checkout: r.Repo.Root, Worktree: tree.Dir, Dir: tree.WorkDir(), Files: files, Test: r.Test, Setup: r.Setup, Env: place.environ(),
+		AllowLeaks: r.AllowOutsideFiles}
 	r.say("Testing the base: %s", r.Test)
 	began := time.Now()
 	var res commandResult
@@ -76,6 +76,9 @@ func (r *runner) reportProbe(found probe.Result) error {
 	}
 	switch {
 	case len(found.Leaked) > 0 && !r.AllowOutsideFiles:
+		if len(found.Undecided) > 0 {
+			evidence += ". They or another program also opened " + listOf(found.Undecided) + " in your checkout"
+		}
 		return fmt.Errorf("the tests use %s instead of the worktree, so a broken change would pass, and no task was started. %s.\n%s", used, evidence, leakAdvice(found))
 	case len(found.Leaked) > 0:
 		r.say("Warning: the tests use %s instead of the worktree, so a broken change can be merged (--allow-outside-files). %s.", used, evidence)
@@ -89,6 +92,9 @@ func (r *runner) reportProbe(found probe.Result) error {
 	if len(found.Undecided) > 0 {
 		r.say("Warning: the tests or another program opened %s in your checkout. If the tests use those copies, a change to them is merged untested.", listOf(found.Undecided))
 	}
+	if len(found.Copied) > 0 {
+		r.say("Warning: the tests also import %s from outside the worktree, so a change to them is merged untested.", listOf(found.Copied))
+	}
 	if found.Unwatched {
 		r.say("Not checked: which files the tests open in your checkout, for example through PATH. That needs Linux, within its inotify limits.")
 	}
@@ -99,7 +105,7 @@ func (r *runner) reportProbe(found probe.Result) error {
 func leakAdvice(found probe.Result) string {
 	advice := isolationAdvice
 	if found.Via == "PATH" {
-		advice = "Put the worktree's directory first in PATH, as in:\n  --test 'export PATH=\"$(git rev-parse --show-toplevel)/" + path.Dir(found.Leaked[0]) + ":$PATH\"; make test'"
+		advice = "Put the worktree's directory first in PATH, as in:\n  --test 'export PATH=\"$(git rev-parse --show-toplevel)/" + found.Path + ":$PATH\"; make test'"
 	}
 	return advice + "\nIf no task will change these files, pass --allow-outside-files."
 }

@@ -22,6 +22,7 @@ type Probe struct {
 	Files              []string // the commit's regular files
 	Test, Setup        string
 	Env                []string
+	AllowLeaks         bool // the run continues after a leak, so it still needs [Result.Shared]
 
 	// Prepare restores the worktree, calls edit, and reports whether the setup then succeeds.
 	Prepare func(ctx context.Context, edit func() error) (bool, error)
@@ -36,12 +37,14 @@ type Probe struct {
 type Result struct {
 	Leaked []string // files that the tests take from the checkout, or from a copy
 	Via    string   // the route to them, if it is known
+	Path   string   // where that route leads, relative to the checkout
 	Copy   string   // one of the copies
 	Shared string   // a copy outside the worktree that the setup or the tests update
 	Sees   bool     // an edit of the worktree's source files reaches the tests
 	Blind  bool     // they pass on broken files, but nothing shows that they use the checkout
 
 	Undecided []string // files that were opened in the checkout, without proof of a leak
+	Copied    []string // other files that the tests import from a copy; only with AllowLeaks
 	Unwatched bool     // the system did not report reads
 }
 
@@ -51,11 +54,36 @@ func (p *Probe) Observe(test func()) { p.reads = watch(p.Checkout, p.Files, test
 // Check looks for a leak. The worktree must be set up, and may be left broken.
 func (p *Probe) Check(ctx context.Context) (Result, error) {
 	sources, documents := p.classify()
+	opened := p.read(p.Files)
+	unwatched := p.reads == nil
+	res, err := p.firstLeak(ctx, sources, documents, opened)
+	res.Unwatched = unwatched
+	if res.Leaked == nil || err != nil {
+		return res, err
+	}
+	res.Undecided = without(opened, res.Leaked)
+	if !p.AllowLeaks || res.Copy != "" || res.Shared != "" {
+		return res, nil
+	}
+	copies, err := p.checkCopies(ctx, sources)
+	res.Shared = copies.Shared
+	res.Copied = without(copies.Leaked, slices.Concat(res.Leaked, res.Undecided))
+	return res, err
+}
+
+func without(files, omitted []string) []string {
+	omit := map[string]bool{}
+	for _, f := range omitted {
+		omit[f] = true
+	}
+	return slices.DeleteFunc(slices.Clone(files), func(f string) bool { return omit[f] })
+}
+
+// firstLeak runs the checks until one finds a leak. opened has the files that the base's tests read in the checkout.
+func (p *Probe) firstLeak(ctx context.Context, sources, documents, opened []string) (Result, error) {
 	routes := p.routes()
 	used := slices.DeleteFunc(slices.Clone(routes), p.unused)
-	opened := p.read(p.Files)
 	openedSources := p.read(sources)
-	unwatched := p.reads == nil
 	searched := len(openedSources) > 0 && slices.ContainsFunc(opened, prose().MatchString) // as by grep or a backup
 
 	first, err := p.checkReads(ctx, openedSources, routes, searched)
@@ -73,7 +101,7 @@ func (p *Probe) Check(ctx context.Context) (Result, error) {
 	for _, f := range opened {
 		switch {
 		case slices.Contains(openedSources, f):
-		case searched || expectedRead(f, named):
+		case searched || p.expectedRead(f, named):
 			expected = append(expected, f)
 		default:
 			suspects = append(suspects, f)
@@ -82,8 +110,8 @@ func (p *Probe) Check(ctx context.Context) (Result, error) {
 	second, err := p.checkReads(ctx, suspects, routes, false)
 	res.Leaked = second.Leaked
 	res.Via = second.Via
+	res.Path = second.Path
 	res.Undecided = slices.Concat(first.Undecided, second.Undecided, expected)
-	res.Unwatched = unwatched
 	return res, err
 }
 
@@ -103,7 +131,7 @@ func (p *Probe) checkSources(ctx context.Context, sources, documents []string, u
 	p.Observe(func() { passed, err = p.passesWith(ctx, sources, syntaxError) }) // with the setup, which may copy the checkout
 	for _, r := range p.into("the setup command", p.paths(p.Setup)) {
 		if files := r.filter(p.read(sources)); passed && len(files) > 0 && !p.unused(r) {
-			return Result{Leaked: files, Via: r.via}, err
+			return Result{Leaked: files, Via: r.via, Path: r.path}, err
 		}
 	}
 	return Result{Sees: !passed, Blind: passed}, err
@@ -134,7 +162,7 @@ func (p *Probe) checkRoutes(ctx context.Context, files []string, routes []route)
 			return Result{}, err
 		}
 		if passed && !p.unused(r) {
-			return Result{Leaked: reached, Via: r.via}, nil
+			return Result{Leaked: reached, Via: r.via, Path: r.path}, nil
 		}
 	}
 	return Result{}, nil

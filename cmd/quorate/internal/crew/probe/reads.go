@@ -2,6 +2,7 @@ package probe
 
 import (
 	"context"
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -20,14 +21,24 @@ func (p *Probe) read(files []string) []string {
 }
 
 // expectedRead reports whether a read of f in the checkout is no evidence of a leak: the command asks for the
-// checkout's copy of a checker or of the tests, or an editor's git status opens the file.
-func expectedRead(f string, named []route) bool {
+// checkout's copy of a checker, its helpers or the tests, or an editor's git status opens the file.
+func (p *Probe) expectedRead(f string, named []route) bool {
 	if base := path.Base(f); base == ".gitignore" || base == ".gitattributes" || base == ".gitmodules" {
 		return true
 	}
 	return slices.ContainsFunc(named, func(r route) bool {
-		return r.path == f || testFile().MatchString(r.path+"/") && testFile().MatchString(f)
+		return r.path == f || p.besideChecker(f, r.path) || testFile().MatchString(r.path+"/") && testFile().MatchString(f)
 	})
+}
+
+// besideChecker reports whether checker is a file in the directory of f. The root does not count, because it holds
+// the project's own files.
+func (p *Probe) besideChecker(f, checker string) bool {
+	if dir := path.Dir(f); dir == "." || dir != path.Dir(checker) {
+		return false
+	}
+	st, err := os.Stat(filepath.Join(p.Checkout, checker))
+	return err == nil && st.Mode().IsRegular()
 }
 
 // namedRoutes returns the checkout's paths that the test command spells out, rather than reaches through a link.
@@ -67,7 +78,7 @@ func (p *Probe) checkReads(ctx context.Context, suspects []string, routes []rout
 	suspects = p.read(suspects)
 	for _, r := range slices.Concat(routes, p.programRoutes()) {
 		if files := r.filter(suspects); len(files) > 0 && (passed || !searched) {
-			return Result{Leaked: files, Via: r.via}, nil
+			return Result{Leaked: files, Via: r.via, Path: r.path}, nil
 		}
 	}
 	if passed {

@@ -78,3 +78,24 @@ func TestReadsThatProveNoLeakAreListed(t *testing.T) {
 		})
 	}
 }
+
+func TestHelperBesideANamedCheckerIsNoLeak(t *testing.T) {
+	for _, c := range []struct {
+		name, file, create, named string
+		leak                      bool
+	}{
+		{"helper", "scripts/lib.sh", "touch", "scripts/check.sh", false},
+		{"subdirectory", "scripts/sub/lib.sh", "touch", "scripts/check.sh", true},
+		{"root", "total", "touch", "check.sh", true},
+		{"named directory", "scripts/lib.sh", "mkdir -p", "scripts/cache", true},
+		{"source file", "src/total.sh", "touch", "src/check.sh", true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			res, err := probeWithScript(t, c.file, c.create+` "$C/`+c.named+`"; . "$F"; sh all.sh`).Check(t.Context())
+			if slices.Contains(res.Leaked, c.file) != c.leak || slices.Contains(res.Undecided, c.file) == c.leak || err != nil {
+				t.Errorf("got %+v, %v; want %s listed, with leak = %t", res, err, c.file, c.leak)
+			}
+		})
+	}
+}
