@@ -72,6 +72,12 @@
 // message ID. An agent keeps its subscription and pulls one message at a time. Like a Quorate agent, it requests the
 // next task while its acknowledgement is being confirmed.
 //
+// The floor runs under the same load generator. Its three processes forward each task and result to one another and
+// fsync them in groups, but none waits for another's fsync.
+//
+// The counts per lifecycle rise on a busy machine, because background work is spread over fewer tasks. The gate
+// therefore limits them in virtual time: "go test ./node/internal/nodetest -run CostsPerTask -v".
+//
 // # Method: routing
 //
 // "quorate bench routing --seed 1" submits 3,000 tasks one at a time to six agents on three nodes. Three agents have
