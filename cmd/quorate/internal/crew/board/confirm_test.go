@@ -29,7 +29,7 @@ func TestOnlyCheckboxesAndIssuesNeedNoConfirmation(t *testing.T) {
 		{"## Cart\nx\n- [ ] a\n## Menu\ny\n- [ ] b", "a|b", "Cart|Menu", "a|b", "--split headings"},
 		{"## Bugs\n- a\n## Menu\n- [ ] b", "b", "a|b", "b", "--split list"},
 		{"| Task |\n|-|\n| A |\n| B |\n\n- [ ] C\n- note", "C", "A|B", "C", "--split table"},
-		{"# TODO tax\nx\n# TODO fees", "TODO tax|TODO fees", "TODO tax|TODO fees", "", "--split headings"},
+		{"# Todo tax\nx\n# Todo fees", "Todo tax|Todo fees", "Todo tax|Todo fees", "", "--split headings"},
 		{"## Fix login\n- [ ] criterion", "Fix login", "Fix login", "", "--split headings"},
 		{"- A\n- B", "A|B", "A|B", "", "--split list"},
 		{"A\nB", "A|B", "A|B", "", "--split lines"},
