@@ -325,7 +325,7 @@ func TestDiagnosisOutlastsANodeAndEndsByItself(t *testing.T) {
 func TestConsoleNamesFleetsKeysAndReasons(t *testing.T) {
 	inShop(t, func(t *testing.T, s *shop) {
 		s.failEach(shopJob, "torn", "torn")
-		expectParts(t, "the overview", s.page(s.AdminToken, ""), `:box</span></a> <span class="soft">in fleet shop`, "Open an example</a>, which", ">dead letters</a>", "in flight</span>")
+		expectParts(t, "the overview", s.page(s.AdminToken, ""), `:box</span></a> <span class="soft">in fleet shop`, "Open an example</a>, which", ">dead letters</a>", "</b> <span>open<")
 
 		s.Register("sam", "pack:box")
 		s.Submit(api.TaskSpec{FleetID: "bank", Action: "pack", Target: "box"})
