@@ -67,6 +67,7 @@
 //	checkpoint          shard   when the checkpoint is written; Close waits for it
 //	reclaim             shard   when the emptied key ranges are compacted or Close cancels it; Close waits for it
 //	sender              shard   when the snapshot is sent or Close cancels it; Close waits for it
+//	scan reader         Scan    with its long scan, which waits for it (scan_ahead.go)
 //	guard               Store   with the guarded call (Open, Bootstrap, Close), or on a fatal Pebble error
 //
 // # Performance

@@ -57,7 +57,7 @@ func startedCluster(ctx context.Context, cl *client.Client) (api.Cluster, error)
 		if err != nil || hasAddress || try == tries {
 			return cluster, err
 		}
-		ctxtime.Sleep(ctx, pause)
+		ctxtime.Sleep(ctx, pause) // the API has no event for a new address
 	}
 }
 

@@ -143,7 +143,7 @@ func TestRestoredSiteVerifiesWhatItHasLost(t *testing.T) {
 		l.start() // the backup has an older generation now
 		later := w.origin.Submit(w.spec(w.effect, "later"))
 		leases := []api.Lease{w.work(w.effect), w.work(w.effect)}
-		l.check(l.stop()) // a cut connection would deliver the reports once it is mended
+		l.check(l.stop()) // a cut connection would deliver the reports once it is restored
 		for _, got := range leases {
 			w.complete(got, `1`)
 		}
@@ -267,7 +267,7 @@ func TestRemovedSiteGivesUpItsTasks(t *testing.T) {
 				t.Errorf("the effect waits for a link that is gone: %+v", task)
 			}
 		}
-		l.mend()
+		l.reconnect()
 		l.hub.Advance(2 * time.Minute)
 		up.complete(up.work(up.plain), `1`)
 		l.hub.AwaitState(upload.TaskID, "completed")

@@ -107,7 +107,7 @@ func (l *linked) cut() {
 	l.uplink.Unplug()
 }
 
-func (l *linked) mend() { l.uplink.Plug() }
+func (l *linked) reconnect() { l.uplink.Plug() }
 
 func (w way) spec(action, key string) api.TaskSpec {
 	s := api.TaskSpec{FleetID: w.fleet, Action: action, Target: "it", IdempotencyKey: key, Input: json.RawMessage(`{"n":1}`)}

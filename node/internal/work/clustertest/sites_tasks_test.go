@@ -59,7 +59,7 @@ func TestLinkedTaskOutlastsAnOutage(t *testing.T) {
 		w.expectState(plain, "running")
 		w.expectState(effect, "running")
 		w.check(w.stop())
-		w.mend()
+		w.reconnect()
 		w.start()
 		for _, id := range []string{plain, effect} {
 			if done := w.expectResult(id, `"done"`); done.Attempts != 1 {
@@ -146,7 +146,7 @@ func TestEffectCancelledInAnOutageWaitsForItsLink(t *testing.T) {
 				t.Errorf("the task is %+v", task)
 			}
 		}
-		w.mend()
+		w.reconnect()
 		w.expectResult(ran, `"paid"`)
 		w.origin.AwaitState(neverArrived, "cancelled")
 		w.expectDone()
@@ -194,7 +194,7 @@ func TestUnknownCopyIsVerifiedWhereItRan(t *testing.T) {
 		w.cut()
 		w.receiver.Settle("clerk", l, api.Settlement{Verdict: api.VerdictUnknown, Error: "no response"})
 		w.complete(w.work(w.effect+".verify"), `{"happened":true,"result":"found"}`)
-		w.mend()
+		w.reconnect()
 		w.expectResult(id, `"found"`)
 		w.expectDone()
 	})
@@ -232,7 +232,7 @@ func TestRollbackCrossesTheLink(t *testing.T) {
 		w.check(nodetest.Err(w.origin.Admin.Cancel(t.Context(), id, "")))
 		w.cut()
 		w.check(nodetest.Err(w.origin.Admin.Rollback(t.Context(), id, "ann", "")))
-		w.mend()
+		w.reconnect()
 		w.hub.Advance(2 * time.Minute)
 		verifier := w.work(w.effect + ".verify") // the rollback must wait for the outcome of the copy
 		if more, err := w.receiver.Admin.Lease(t.Context(), api.LeaseRequest{AgentID: "clerk"}); err != nil || len(more.Tasks) > 0 {

@@ -261,7 +261,7 @@ func TestLinkOutageIsOneWarningAtTheSite(t *testing.T) {
 		l.site.Advance(40 * time.Minute)
 		l.expectOneWarning(l.site.Admin, "L2 link", "the link to the hub has been down since 20", "1 waiting and 2 held uploads")
 		l.expectQuietStatus(l.site)
-		l.mend()
+		l.reconnect()
 		l.site.Advance(noticeOutage)
 		if lines := l.warnings(l.site.Admin); len(lines) > 0 {
 			t.Errorf("after the outage, the doctor warns: %q", lines)

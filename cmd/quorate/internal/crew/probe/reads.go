@@ -59,7 +59,7 @@ func (p *Probe) checkReads(ctx context.Context, suspects []string, routes []rout
 	if len(suspects) == 0 {
 		return Result{}, nil
 	}
-	p.Observe(func() { ctxtime.Sleep(ctx, quietTime) })
+	p.Observe(func() { ctxtime.Sleep(ctx, quietTime) }) // the absence of other readers has no event
 	if len(p.read(suspects)) > 0 {
 		return Result{Undecided: suspects}, nil
 	}
