@@ -67,6 +67,7 @@ func (d *Table) CountFleets(include func(fleet string) bool, into map[string]*Ta
 
 // countClasses returns the counts, and the number of slots that it has read.
 func (d *Table) countClasses() (counts map[taskClass]*TableCounts, read int) {
+	d.Load()
 	counts = map[taskClass]*TableCounts{}
 	d.mu.Lock()
 	d.mu.suspended.count(counts)
@@ -117,6 +118,7 @@ func (c *TableCounts) add(s *slot, tasks int, nowMillis int64) {
 // differ is true for the first and the last time at which they began to wait. Both functions run with the table's lock,
 // and visit must not retain the brief.
 func (d *Table) EachWaiting(differ func(oldest, newest int64) bool, visit func(b *task.Brief, tasks int)) (read int) {
+	d.Load()
 	now := d.Now()
 	scan := cohortScan{differ: differ, visit: func(s *slot, tasks int) {
 		offered := s.brief.State == ledger.StateReady && !s.delayed(now) && !s.brief.Self

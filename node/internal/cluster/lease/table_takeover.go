@@ -12,7 +12,7 @@ import (
 // another leader, which would do the same. A large backlog is therefore loaded from a snapshot, in steps. Invariants:
 //
 //   - Running and pinned tasks are loaded at once, so the table knows every holder that the log names.
-//   - A task is loaded before any lookup or event concerns it, so only counts show that a load is in progress.
+//   - A task is loaded before any lookup or event concerns it, and a count first completes the load.
 //   - Loading and queueing hold the lock for at most stepSlots slots at a time.
 
 // stepSlots is the number of slots that a pass visits under one lock, in a few milliseconds.

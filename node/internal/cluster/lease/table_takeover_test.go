@@ -164,3 +164,30 @@ func TestTermMayEndDuringAnyStep(t *testing.T) {
 		}
 	}
 }
+
+// An autoscaler would take the count of a partly loaded table for a shrinking queue.
+func TestCountsIncludeUnloadedTasks(t *testing.T) {
+	for name, count := range map[string]func(*takeover) any{
+		"counts": func(x *takeover) any {
+			counts := map[string]*TableCounts{"a:b": {}}
+			x.Counts(counts)
+			return *counts["a:b"]
+		},
+		"waiting": func(x *takeover) any {
+			sum := 0
+			x.EachWaiting(nil, func(_ *task.Brief, tasks int) { sum += tasks })
+			return sum
+		},
+		"rivals": func(x *takeover) any {
+			sum := 0
+			x.rivals(&slot{brief: x.tasks[0]}, func(*slot) { sum++ })
+			return sum
+		},
+	} {
+		loaded := newTakeover()
+		loaded.Load()
+		if got, want := count(newTakeover()), count(loaded); got != want {
+			t.Errorf("%s: got %+v before the load, want %+v", name, got, want)
+		}
+	}
+}

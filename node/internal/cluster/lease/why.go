@@ -54,6 +54,7 @@ func (d *Table) Ahead(id ledger.TaskID) (q QueueAhead) {
 
 // rivals calls fn, with the lock held, for each other queued task in the same scheduler class.
 func (d *Table) rivals(of *slot, fn func(*slot)) {
+	d.Load()
 	var scratch slot
 	for from := 0; ; from += scanBatch {
 		d.mu.Lock()
