@@ -18,7 +18,7 @@ const refund = tool({
   async execute({ id }, run?: RunContext<Context>) {
     const t = run!.context;
     if (await t.ask("manager", `Refund order ${id}?`) !== "yes") return "The manager declined.";
-    return t.call("pay", pay, id, { key: id });
+    return t.call("pay", pay, id, { key: `refund-${id}` });
   },
 });
 
