@@ -256,7 +256,7 @@ type actionRunCmd struct {
 	Stdin     bool           `help:"Pass standard input (up to 64 MiB) to the command instead of the task's JSON. Its digest is part of the request."`
 	Desc      string         `name:"description" help:"Description shown to approvers."`
 	Guarantee string         `default:"exactly_once" help:"Delivery guarantee: exactly_once (default), at_least_once or best_effort."`
-	Wait      *time.Duration `placeholder:"10m" help:"How long to wait for permission to run; 0s does not wait. Default: no limit."`
+	Wait      *time.Duration `placeholder:"DURATION" help:"How long to wait for permission to run; 0s does not wait. Default: no limit."`
 	Lease     time.Duration  `default:"60s" help:"Lease duration. If the lease is not renewed in time, the outcome becomes unknown."`
 	Fleet     string         `help:"Fleet (tenant) that owns the task."`
 	Session   string         `help:"Session ID."`
@@ -277,7 +277,7 @@ const (
 )
 
 func (*actionRunCmd) Help() string {
-	return `The command must exit with 0 if the effect happened, and with another code if it did not. A failed action can be retried once its verifier, if any, confirms the failure. A command that cannot tell should kill itself with a signal (kill -9), which leaves an exactly_once action unknown.
+	return `The command must exit with 0 if the effect happened. After any other ending, an exactly_once action is unknown until it is verified or rolled back. List the exit codes that prove that nothing happened in --not-done-exit.
 
 The command line and the --stdin data are part of the request, but the contents of files that the command names are not. Approvers see the request, and a different request with the same key is rejected. Values that look like secrets are redacted before they are sent.
 

@@ -22,7 +22,7 @@ import (
 // ownerCasesFlags select the eval set that a fleet requires or an agent is tested on.
 type ownerCasesFlags struct {
 	Cases        string `env:"-" placeholder:"FILE" help:"Eval set with your own cases, in any format that quorate eval reads."`
-	MinScore     string `env:"-" placeholder:"0.9|90%" help:"Share of the cases that must be correct, from 0.5 to 1. Default: 0.9."`
+	MinScore     string `env:"-" placeholder:"SHARE" help:"Share of the cases that must be correct, from 0.5 to 1, or a percentage. Default: 0.9."`
 	evalSetFlags `embed:"" group:"Fields and scorers of --cases"`
 }
 

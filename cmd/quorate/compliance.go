@@ -265,7 +265,7 @@ type replayCmd struct {
 	File     string `arg:"" optional:"" help:"Rule pack to replay: a YAML file, or - for standard input."`
 	Weights  string `placeholder:"FILE" help:"Replay agent ranking weights instead: a YAML file with the keys rank-success, rank-load and rank-trust."`
 	Gate     string `placeholder:"FILE" help:"Replay a quality gate instead: a JSON file in the format of quorate submit --gate. Its fleet_id and capability select the tasks."`
-	Period   string `placeholder:"2026-11" help:"Year, month or day to replay. Default: the last seven days."`
+	Period   string `placeholder:"YYYY[-MM[-DD]]" help:"Year, month or day to replay. Default: the last seven days."`
 	Fleet    string `help:"Filter by fleet."`
 	JSON     bool   `name:"json" help:"Print JSON."`
 }

@@ -28,7 +28,7 @@ type evalSetFlags struct {
 	ExpectField     string   `env:"-" placeholder:"PATH" help:"Field with the expected value. PATH[] accepts any element of a list. Default: a field with a usual name, such as expect, answer or ideal."`
 	ResultField     string   `env:"-" placeholder:"PATH" help:"Score only this field of each result."`
 	Scorer          string   `env:"-" placeholder:"NAME" help:"How to compare a result with the expected value: exact, prefix, numeric, contains, regex, schema, cel or judge. Default: exact; numeric for a value that ends in #### NUMBER; prefix for openai/evals."`
-	Tolerance       string   `env:"-" placeholder:"0.01|1%" help:"Greatest difference that the numeric scorer accepts. Selects that scorer."`
+	Tolerance       string   `env:"-" placeholder:"AMOUNT" help:"Greatest difference that the numeric scorer accepts, such as 0.01 or 1%. Selects that scorer."`
 	IgnoreCase      bool     `env:"-" help:"Ignore case in the scorers exact, prefix, contains and regex."`
 	Schema          string   `env:"-" placeholder:"FILE" help:"JSON Schema that every result must match."`
 	Expression      string   `env:"-" placeholder:"CEL" help:"Expression over input, result and expected that must be true. Replaces the default scorer."`
@@ -89,8 +89,8 @@ type evalCmd struct {
 	Parallel     int           `env:"-" placeholder:"N" help:"Unfinished tasks for each candidate. Default: 64 among all candidates."`
 	Timeout      time.Duration `env:"-" placeholder:"DURATION" help:"Time limit for one case, without its time in the queue. Exceeding it counts as an error."`
 	Within       time.Duration `default:"1h" help:"Overall timeout. Unfinished tasks are cancelled and count as unanswered."`
-	Wait         time.Duration `placeholder:"1m" help:"Exit with 1 if no agent takes a task of some capability for this long. Default: wait until --within."`
-	Threshold    string        `env:"-" aliases:"min-score" placeholder:"0.9|90%" help:"Exit with 1 unless every candidate answers at least this share of all cases correctly."`
+	Wait         time.Duration `placeholder:"DURATION" help:"Exit with 1 if no agent takes a task of some capability for this long. Default: wait until --within."`
+	Threshold    string        `env:"-" aliases:"min-score" placeholder:"SHARE" help:"Exit with 1 unless every candidate answers at least this share of all cases correctly, such as 0.9 or 90%."`
 	DryRun       bool          `env:"-" help:"Print the tasks and expected values as JSON Lines, and submit nothing."`
 	Wrong        bool          `help:"Also list the wrong answers, and every error."`
 	Out          string        `env:"-" placeholder:"FILE" help:"Write each run's result and verdict to this file as JSON Lines."`

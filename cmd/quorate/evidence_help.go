@@ -29,7 +29,7 @@ Components without data are omitted, and the other weights scaled to 1. The scor
 }
 
 func (*agentAutonomyCmd) Help() string {
-	return `A new agent or version earns its evidence with approved tasks, or with tasks of the same capability in a fleet without the requirement, such as the cases of "quorate eval".
+	return `A new agent or version earns its evidence with approved tasks, or with tasks of the same capability in a fleet without the requirement. The cases of "quorate eval" do not count.
 
 Failures among the last 24 results do not cost an agent the autonomy that it had before them; they can only suspend it. Wrong answers count at once.
 

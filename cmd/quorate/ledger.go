@@ -377,10 +377,10 @@ func printArchived(con console, list []api.Archived) {
 type retentionCmd struct {
 	apiFlags    `embed:""`
 	Fleet       string         `default:"*" help:"Fleet to change; * is the default for all fleets."`
-	Tasks       *time.Duration `placeholder:"72h" help:"How long to keep finished tasks; 0 keeps them forever."`
-	Keys        *time.Duration `placeholder:"24h" help:"How long to keep idempotency keys and their tasks; 0 keeps them forever."`
-	DeadLetters *time.Duration `env:"-" placeholder:"336h" help:"How long to keep dead letters and their descendants; 0 keeps them forever. Default: 14 days, or --tasks if that is longer."`
-	Records     *time.Duration `placeholder:"2160h" help:"How long to keep audit records before archiving them (see quorate start --archive-dir); 0 never archives them."`
+	Tasks       *time.Duration `placeholder:"DURATION" help:"How long to keep finished tasks; 0 keeps them forever."`
+	Keys        *time.Duration `placeholder:"DURATION" help:"How long to keep idempotency keys and their tasks; 0 keeps them forever."`
+	DeadLetters *time.Duration `env:"-" placeholder:"DURATION" help:"How long to keep dead letters and their descendants; 0 keeps them forever. Default: 14 days, or --tasks if that is longer."`
+	Records     *time.Duration `placeholder:"DURATION" help:"How long to keep audit records before archiving them (see quorate start --archive-dir); 0 never archives them."`
 	Archive     bool           `default:"true" negatable:"" help:"With --records, archive expired records. --no-archive deletes them instead."`
 	Remove      bool           `help:"Remove the fleet's settings, so that the defaults apply."`
 	By          string         `help:"Name to record in the audit log."`

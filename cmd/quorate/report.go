@@ -23,7 +23,7 @@ import (
 type reportCmd struct {
 	apiFlags   `embed:""`
 	Regulation string `help:"Regulation, article or pack to report on, such as \"SOC 2\" or \"GDPR Art. 17\". Default: all actions checked by rules."`
-	Period     string `placeholder:"2026-11" help:"Year, month or day to report on. Default: the current month."`
+	Period     string `placeholder:"YYYY[-MM[-DD]]" help:"Year, month or day to report on. Default: the current month."`
 	Fleet      string `help:"Filter by fleet."`
 	Export     string `placeholder:"FILE" help:"Read a file from quorate ledger export --out instead of contacting a cluster. The report is then verified against that file."`
 	Proofs     int    `default:"1000" help:"Maximum number of actions to include proofs for, at about 5 kB each."`

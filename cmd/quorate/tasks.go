@@ -437,7 +437,7 @@ type taskReleaseCmd struct {
 	callerFlags `embed:""`
 	heldFlags   `embed:""`
 	ID          string        `arg:"" optional:"" task:"" help:"Task ID, short ID or key. Defaults to the current task when the command is started by quorate agent run."`
-	After       time.Duration `env:"-" placeholder:"10m" help:"Minimum delay before the task runs again."`
+	After       time.Duration `env:"-" placeholder:"DURATION" help:"Minimum delay before the task runs again."`
 	NotDone     bool          `env:"-" help:"The effect certainly did not happen, so an exactly_once task needs no verification."`
 	Reason      string        `env:"-" help:"Why the task is released."`
 	JSON        bool          `name:"json" help:"Print JSON."`

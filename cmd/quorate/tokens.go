@@ -35,7 +35,7 @@ type tokenCreateCmd struct {
 	Role     []string `required:"" enum:"viewer,submitter,agent,approver,auditor,admin" help:"Roles to grant: viewer (read), submitter (submit tasks), agent (run and submit tasks), approver (approve others' tasks), auditor (read the audit log) or admin (everything)."`
 	Fleet    string   `help:"Restrict the token to this fleet. Agents that use it receive only the fleet's tasks. Default: the fleet of your own token."`
 	Agent    []string `placeholder:"ID" help:"Agent IDs that the token may act as; * is a wildcard. Default: all."`
-	TTL      lifetime `name:"ttl" placeholder:"90d" help:"Token lifetime. Default: no expiry."`
+	TTL      lifetime `name:"ttl" placeholder:"DURATION" help:"Token lifetime, such as 90d. Default: no expiry."`
 	JSON     bool     `name:"json" help:"Print JSON."`
 }
 
