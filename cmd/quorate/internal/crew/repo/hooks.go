@@ -131,9 +131,16 @@ func (t *Tree) hooked(ctx context.Context, args ...string) (string, error) {
 	}
 	defer os.Remove(trace.Name())
 	defer trace.Close()
-	out, err := git.Options{Dir: t.Dir, BaseEnv: t.Env,
-		Config: slices.Concat(hookSettings, t.repo.pushSettings, []string{"core.hooksPath=" + dir}),
-		Env:    slices.Concat(t.repo.identity, []string{"GIT_TRACE2_EVENT=" + trace.Name()})}.Run(ctx, args...)
+	options := git.Options{Dir: t.Dir, BaseEnv: t.Env,
+		Config: slices.Concat(hookSettings, []string{"core.hooksPath=" + dir}),
+		Env:    slices.Concat(t.repo.identity, []string{"GIT_TRACE2_EVENT=" + trace.Name()})}
+	if url := t.repo.relativeURL; url != "" {
+		// The option -c would end the setting's name at an "=" in the path.
+		rewrite := "--config-env=url." + filepath.Join(t.repo.Root, url) + "/.insteadOf=CREW_REMOTE_URL"
+		args = append([]string{rewrite}, args...)
+		options.Env = append(options.Env, "CREW_REMOTE_URL="+url)
+	}
+	out, err := options.Run(ctx, args...)
 	if err == nil || ctx.Err() != nil {
 		return out, err
 	}

@@ -36,12 +36,12 @@ type Repo struct {
 	Signing       string // the format of the commits' signatures, or "" for none
 	NoCommitHooks bool   // set before the first use
 
-	dir          string   // the common git directory
-	identity     []string // variables for a user who has configured no name
-	pushSettings []string
-	rejected     atomic.Pointer[time.Time] // since when the remote has rejected pushes; reset by a merge
-	fetching     sync.Mutex                // parallel fetches would fail to lock the same ref
-	worktrees    sync.Mutex                // git cannot list or add worktrees while it adds another
+	dir         string                    // the common git directory
+	identity    []string                  // variables for a user who has configured no name
+	relativeURL string                    // the remote's URL, if it is a path relative to Root
+	rejected    atomic.Pointer[time.Time] // since when the remote has rejected pushes; reset by a merge
+	fetching    sync.Mutex                // parallel fetches would fail to lock the same ref
+	worktrees   sync.Mutex                // git cannot list or add worktrees while it adds another
 }
 
 // Open returns the repository that contains dir.
@@ -70,7 +70,7 @@ func Open(ctx context.Context, dir, remote string) (*Repo, error) {
 			return nil, fmt.Errorf("the repository has no remote %q; add it with git remote add", remote)
 		}
 		if !filepath.IsAbs(url) && !strings.ContainsAny(url, ":~") { // relative to the checkout, not to a worktree
-			r.pushSettings = []string{"url." + filepath.Join(r.Root, url) + "/.insteadOf=" + url}
+			r.relativeURL = url
 		}
 		if r.Store, err = repopath.Repository(url); err != nil {
 			r.Store = text.Redact(url)
