@@ -3,15 +3,18 @@ package crew
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/board"
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/driver"
+	"github.com/quorate/quorate/cmd/quorate/internal/ctxtime"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
+	"github.com/quorate/quorate/node/client"
 )
 
 // The agent's hook denies a command that needs approval, and creates a request. An approval is valid only
@@ -26,7 +29,12 @@ type commandRequest struct {
 
 // openRequests returns the commands in the job's worktree that await approval.
 func (j *job) openRequests(ctx context.Context) (open []commandRequest, err error) {
-	page, err := j.Client.Tasks(ctx, api.TaskFilter{FleetID: j.attempt.Fleet, States: []string{"awaiting_approval"}, Last: api.DefaultPage})
+	filter := api.TaskFilter{FleetID: j.attempt.Fleet, States: []string{"awaiting_approval"}, Last: api.DefaultPage}
+	page, err := j.Client.Tasks(ctx, filter)
+	// An error would repeat a finished turn, so this waits for the cluster as long as the lease lasts.
+	for retryable(err) && ctxtime.Sleep(ctx, pollInterval) {
+		page, err = j.Client.Tasks(ctx, filter)
+	}
 	dir, _ := filepath.EvalSymlinks(j.tree.Dir) // a missing worktree has no requests
 	for i := range page.Tasks {
 		r := commandRequest{id: page.Tasks[i].TaskID}
@@ -35,6 +43,14 @@ func (j *job) openRequests(ctx context.Context) (open []commandRequest, err erro
 		}
 	}
 	return open, err
+}
+
+// retryable reports whether a request has failed in a way that may pass.
+func retryable(err error) bool {
+	if e, ok := errors.AsType[*api.Error](err); ok {
+		return e.Retry != api.RetryNo
+	}
+	return errors.Is(err, client.ErrNoAnswer)
 }
 
 // pendingCommand describes a command of the turn that has not run for lack of approval, or returns "". The
