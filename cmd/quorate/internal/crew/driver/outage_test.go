@@ -2,7 +2,10 @@
 
 package driver
 
-import "testing"
+import (
+	"context"
+	"testing"
+)
 
 func TestStreamReportsNoResponse(t *testing.T) {
 	claudeError := func(text string) string {
@@ -44,5 +47,18 @@ func TestACPReportsNoResponse(t *testing.T) {
 		if out := mockAgent(t, script).Run(t.Context(), Turn{Dir: t.TempDir()}); out.NoResponse != want {
 			t.Errorf("%s: got %+v, want NoResponse = %t", script, out, want)
 		}
+	}
+}
+
+func TestStoppedTurnIsFreeIfItsRequestsFailed(t *testing.T) {
+	const retry = `{"type":"system","subtype":"api_retry","error_status":529,"error":"overloaded"}`
+	for line, want := range map[string]bool{retry: true, claudeInit: false} {
+		a := newStandInAgent(t, "claude", printLines(line)+"exec tail -f /dev/null")
+		ctx, stop := context.WithCancel(t.Context())
+		a.turn.Observe = func(Event) { stop() }
+		if out := a.Run(ctx, a.turn); out.Usage.Known != want {
+			t.Errorf("stopped after %s: got %+v, want Known = %t", line, out.Usage, want)
+		}
+		stop()
 	}
 }

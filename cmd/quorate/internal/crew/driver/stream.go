@@ -110,6 +110,8 @@ func (s *stream) conclude(err error, usage Usage, other string) Outcome {
 		out.Status, out.Reason, out.ResetsAt = s.gaveUp.Status, s.gaveUp.Reason, s.gaveUp.ResetsAt
 	case errors.Is(err, errGaveUp): // it recovered in time
 	case err != nil && !crashed && !silent: // cancelled, or not started
+		onlyErrors := !s.worked && out.Reason != "" // an agent retries for minutes during an outage
+		usage.Known = usage.Known || onlyErrors
 		out.Status, out.Reason = Failed, fmt.Sprintf("%s: %v", s.program, err)
 	case out.Status == Finished && crashed:
 		out.Status, out.Reason = Failed, joinReason(fmt.Sprintf("%s failed after its result (%v)", s.program, err), last)
