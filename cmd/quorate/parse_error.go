@@ -36,7 +36,11 @@ func explainParseError(err error) (command string, _ error) {
 		similar = " (did you mean " + similar + ")"
 	}
 	command = "quorate " + commandName(group)
-	return command, fmt.Errorf("unknown command %q%s; %s has %s", word, similar, command, strings.Join(names, ", "))
+	known := strings.Join(names, ", ")
+	if command == "quorate crew" && slices.Contains([]string{"cancel", "retry", "logs"}, word) {
+		known += "; for a crew's task, use `quorate task " + word + "`"
+	}
+	return command, fmt.Errorf("unknown command %q%s; %s has %s", word, similar, command, known)
 }
 
 // isImplied reports whether a command without arguments was selected only as its group's default, so that word
