@@ -37,7 +37,7 @@ func terms(text string) (list []string) {
 		if synonym, ok := synonyms[w]; ok {
 			list = append(list, terms(synonym)...)
 		} else if _, stop := slices.BinarySearch(stopWords, w); !stop {
-			list = append(list, stem(w))
+			list = append(list, root(stem(w)))
 		}
 	}
 	return list
@@ -56,6 +56,18 @@ func stem(w string) string {
 	}
 	if rest, ok := strings.CutSuffix(w, "y"); ok {
 		return rest + "i"
+	}
+	return w
+}
+
+// root removes from a stem the suffixes that make a noun of a verb, because a question says "depend" where a heading
+// says "dependencies". A short root would join unrelated words, such as "sign" and "signal".
+func root(w string) string {
+	const shortest = 5
+	for _, suffix := range []string{"ment", "enci", "ent", "al", "ion", "cat", "at"} {
+		if rest, ok := strings.CutSuffix(w, suffix); ok && len(rest) >= shortest {
+			w = stem(rest)
+		}
 	}
 	return w
 }
