@@ -62,3 +62,10 @@ func TestOnlySplitOpenOmitsPlainItemsOfAChecklist(t *testing.T) {
 		}
 	}
 }
+
+func TestPullRequestsAmongIssuesAreSkipped(t *testing.T) {
+	f, err := Parse([]byte(`[{"number":1,"title":"A","state":"open"},{"number":2,"title":"B","state":"open","pull_request":{}}]`), SplitAuto)
+	if err != nil || titlesOf(f) != "#1 A" || len(f.Skipped) != 1 || f.Skipped[0].Text != "#2 B" {
+		t.Errorf("tasks %q, skipped %+v, %v; want the issue as a task, and the pull request as skipped", titlesOf(f), f.Skipped, err)
+	}
+}

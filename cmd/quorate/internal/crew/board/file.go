@@ -56,6 +56,7 @@ type Skipped struct {
 // The values of [Skipped.Reason].
 const (
 	skipDone     = "done"
+	skipPull     = "a pull request"
 	skipInactive = "not ready" // in progress, blocked or postponed
 	skipDropped  = "not planned"
 	skipBlocked  = "depends on unfinished work that is not added"

@@ -50,6 +50,7 @@ type issue struct {
 	Title, Body, State string
 	Closed             bool
 	ClosedAt           string
+	PullRequest        any `json:"pull_request"` // GitHub's REST API lists pull requests among the issues
 	// Other trackers export these fields. Ignoring them would lose text or repeat finished work.
 	Description, Status, Done, Completed any
 }
@@ -85,7 +86,11 @@ func (p *parser) readIssues(text string) error {
 		if is.State == "" && (is.Closed || is.ClosedAt > "1") { // an open issue has null or the year 0001
 			is.State = "closed"
 		}
-		p.addRecord(Entry{Line: line, ID: id, Text: strings.Join(splitLines(is.Title+"\n"+is.Body), "\n")}, is.State)
+		if is.PullRequest != nil {
+			p.Skipped = append(p.Skipped, Skipped{Line: line, LastLine: line, Reason: skipPull, Text: is.Title})
+		} else {
+			p.addRecord(Entry{Line: line, ID: id, Text: strings.Join(splitLines(is.Title+"\n"+is.Body), "\n")}, is.State)
+		}
 		line += strings.Count(string(element), "\n")
 		text = after
 	}
