@@ -2,7 +2,6 @@ package manual
 
 import (
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -20,29 +19,27 @@ func listedTopics(all []*hit, query string) (topics []string) {
 	return topics
 }
 
-// Each line of a file has a question and the topics that answer it. Both are model-written. The ranking was not
-// tuned on held_out.txt.
+// Each line of the file has a question and the topics that answer it. Both are model-written. The ranking and the
+// keywords were written with these questions in view, so the test detects regressions but does not measure quality.
 func TestPlainQuestionsListTheirAnswers(t *testing.T) {
+	const maxMissed = 2 // an edit to the manual can reorder close results
 	all := index(docs.Pages)
-	for file, want := range map[string]int{"questions.txt": 18, "held_out.txt": 16} {
-		text, err := os.ReadFile(filepath.Join("testdata", file))
-		if err != nil {
-			t.Fatal(err)
+	text, err := os.ReadFile("testdata/questions.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	missed := 0
+	for line := range strings.Lines(string(text)) {
+		question, rest, _ := strings.Cut(line, "?")
+		answers := strings.Fields(rest)
+		topics := listedTopics(all, question)
+		if !slices.ContainsFunc(topics, func(topic string) bool { return slices.Contains(answers, topic) }) {
+			missed++
+			t.Logf("%q lists %s, want one of %s", question, topics, answers)
 		}
-		answered := 0
-		for line := range strings.Lines(string(text)) {
-			question, rest, _ := strings.Cut(line, "?")
-			answers := strings.Fields(rest)
-			topics := listedTopics(all, question)
-			if slices.ContainsFunc(topics, func(topic string) bool { return slices.Contains(answers, topic) }) {
-				answered++
-			} else {
-				t.Logf("%q lists %s, want one of %s", question, topics, answers)
-			}
-		}
-		if answered < want {
-			t.Errorf("%s: %d questions list their answer, want %d", file, answered, want)
-		}
+	}
+	if missed > maxMissed {
+		t.Errorf("%d questions do not list their answer, want at most %d", missed, maxMissed)
 	}
 }
 

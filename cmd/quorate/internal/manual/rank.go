@@ -12,6 +12,7 @@ import (
 const (
 	bodyWeight    = 2.0
 	headingWeight = 1.5  // doubled if the query covers the whole heading
+	keywordWeight = 2.4  // the same, for a phrase in keywords.txt
 	summaryWeight = 2.0  // in the page's name or summary, for its first section
 	pageWeight    = 0.4  // the same, for its other sections
 	fillerWeight  = 0.25 // factor for a filler, wherever it is
@@ -23,22 +24,26 @@ type hit struct {
 	section
 	page                               entry
 	headingTerms, bodyTerms, pageTerms []string
+	keywords                           [][]string // the terms of each phrase
 	score                              float64
 }
 
 // index returns every section of the manual with its terms.
 func index(pages fs.FS) (all []*hit) {
+	phrases := keywords()
 	for _, e := range entries(pages) {
 		about := terms(e.name + " " + e.summary)
 		for _, s := range sections(source(pages, e.name)) {
-			all = append(all, &hit{section: s, page: e, headingTerms: terms(s.heading), bodyTerms: terms(plain(s.body)), pageTerms: about})
+			h := &hit{section: s, page: e, headingTerms: terms(s.heading), bodyTerms: terms(plain(s.body)), pageTerms: about}
+			h.keywords = phrases[Searcher{}.topic(h)]
+			all = append(all, h)
 		}
 	}
 	return all
 }
 
 // rank returns the sections that contain more than half of the query's terms, by number or by weight, or one
-// in their heading, best first.
+// in their heading or keywords, best first.
 func rank(all []*hit, query string) []*hit {
 	want := terms(query)
 	rarity := make([]float64, len(want)) // inverse document frequency
@@ -77,9 +82,16 @@ func count(list []string, want ...string) (n float64) {
 func (h *hit) weight(term string, want []string) float64 {
 	n := count(h.bodyTerms, term)
 	weight := bodyWeight * n / (n + 0.8 + 0.4*float64(len(h.bodyTerms))/typicalTerms)
+	best := 0.0
 	if slices.Contains(h.headingTerms, term) {
-		weight += headingWeight * (1 + count(h.headingTerms, want...)/float64(len(h.headingTerms)))
+		best = headingWeight * (1 + coverage(h.headingTerms, want))
 	}
+	for _, phrase := range h.keywords {
+		if slices.Contains(phrase, term) {
+			best = max(best, keywordWeight*(1+coverage(phrase, want)))
+		}
+	}
+	weight += best
 	switch {
 	case !slices.Contains(h.pageTerms, term):
 		return weight
@@ -87,6 +99,11 @@ func (h *hit) weight(term string, want []string) float64 {
 		return weight + summaryWeight
 	}
 	return weight + pageWeight
+}
+
+// coverage returns the share of a phrase's terms that are wanted.
+func coverage(phrase, want []string) float64 {
+	return count(phrase, want...) / float64(len(phrase))
 }
 
 // relevance sums the terms' weights, with a penalty for missing terms.
@@ -101,7 +118,8 @@ func (h *hit) relevance(want []string, rarity []float64) float64 {
 			found++
 		}
 	}
-	if 2*found <= len(want) && covered <= total/2 && count(h.headingTerms, want...) == 0 {
+	prominent := count(h.headingTerms, want...)+count(slices.Concat(h.keywords...), want...) > 0
+	if 2*found <= len(want) && covered <= total/2 && !prominent {
 		return 0
 	}
 	return sum * math.Sqrt(covered/total)
@@ -112,7 +130,7 @@ func (h *hit) boost(query string, want []string) float64 {
 	factor := 1.0
 	phrase := strings.Join(want, " ")
 	switch {
-	case strings.Contains(h.anchor, "-") && anchorOf(h.heading) == anchorOf(query):
+	case strings.ContainsAny(h.anchor, "-_") && anchorOf(h.heading) == anchorOf(query):
 		factor = 10
 	case h.flagRow(query) != "":
 		factor = 8

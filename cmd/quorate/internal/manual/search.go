@@ -61,7 +61,11 @@ func (s Searcher) preview(h *hit, query string) string {
 // Related lists the parts of the guide whose name or heading contains a command's name.
 func (s Searcher) Related(command string) string {
 	want := terms(command)
-	hits := slices.DeleteFunc(rank(index(s.Pages), command), func(h *hit) bool {
+	all := index(s.Pages)
+	for _, h := range all {
+		h.keywords = nil // a command's name is already the manual's term
+	}
+	hits := slices.DeleteFunc(rank(all, command), func(h *hit) bool {
 		named := h.level == 1 && h.page.name == command
 		return !named && (h.page.group == "Reference" || count(h.headingTerms, want...) == 0)
 	})

@@ -11,9 +11,10 @@ var stopWords = strings.Fields(`a an and are as at be by can do does for from ho
 	quorate s should that the there this to was we what when where which will with you your`)
 
 // fillers are the terms that phrase a question without naming its subject. Unlike stop words, they can be searched for.
-var fillers = terms(`about all another any anything avoid could each every find get give happen has have into just know
-	let make many much need one other our out possible put same see show some something thing turn use want way whether
-	while without would`)
+var fillers = terms(`about all am another any anything avoid been being best but certain could did doing each every find get
+	give got happen has have into just know let like look make many much need one other our out possible put really same
+	see show so some something sure tell than their them then they thing turn us use want way were whether while without
+	would`)
 
 // synonyms maps irregular forms, abbreviations and other systems' terms to the manual's words.
 var synonyms = map[string]string{
@@ -26,9 +27,13 @@ var synonyms = map[string]string{
 	"timezone": "time zone", "namespace": "fleet", "namespaces": "fleet", "timer": "sleep", "timers": "sleep",
 }
 
+// contractions spells out negations, because the last letter of "isn't" would match the t in every code example.
+var contractions = strings.NewReplacer("can't", "cannot", "won't", "will not", "n't", " not")
+
 // words returns the words of text in lower case, without punctuation.
 func words(text string) []string {
-	return strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+	text = contractions.Replace(strings.ToLower(text))
+	return strings.FieldsFunc(text, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
 }
 
 // terms returns the stems of the words in text, without stop words.

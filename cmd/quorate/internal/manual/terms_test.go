@@ -23,3 +23,10 @@ func TestVerbAndItsNounAreOneTerm(t *testing.T) {
 		}
 	}
 }
+
+func TestNegationsAreSpelledOut(t *testing.T) {
+	const text = "Isn't won't can't"
+	if got, want := terms(text), terms("is not will not cannot"); !slices.Equal(got, want) {
+		t.Errorf("terms(%q) = %q, want %q", text, got, want)
+	}
+}
