@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/sorting"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // Limits of the search for the task that a call belongs to.
@@ -191,7 +192,7 @@ func (n *Proxy) confirm(ctx context.Context, h lease.ActiveTask) (worker, error)
 		return worker{}, errNotHeld
 	case err != nil:
 		return worker{}, err
-	case isToolCall(&t):
+	case tasks.IsToolCall(&t):
 		return worker{}, errNotHeld
 	case t.State == "ready":
 		return worker{Agent: h.Agent, Task: t.TaskID, Fleet: t.FleetID, Requeued: true}, errRequeued

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"log/slog"
 	"net/http/httputil"
@@ -51,6 +52,9 @@ type Config struct {
 	Dial         testhook.Dial
 }
 
+// KeySource returns the cluster's secret key for a purpose. A restore does not change it.
+type KeySource func(ctx context.Context, purpose string) ([]byte, error)
+
 // Proxy forwards calls to the origins of credentials.
 type Proxy struct {
 	*route.Router
@@ -60,6 +64,8 @@ type Proxy struct {
 	agents  *agents.Agents
 	tasks   *tasks.Tasks
 	spans   *telemetry.Telemetry // nil if the node exports none
+
+	deriveKey KeySource
 
 	authorized authCache
 	budgets    *budget.Keeper
@@ -78,9 +84,9 @@ type Proxy struct {
 }
 
 // New returns the proxy of r's node and registers its RPC handlers.
-func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *agents.Agents, t *tasks.Tasks, spans *telemetry.Telemetry, cfg Config) *Proxy {
+func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *agents.Agents, t *tasks.Tasks, keys KeySource, spans *telemetry.Telemetry, cfg Config) *Proxy {
 	cfg.MaxCallBytes = cmp.Or(cfg.MaxCallBytes, MaxCallBytes)
-	n := &Proxy{Router: r, cfg: cfg, fleets: fleets, secrets: s, agents: a, tasks: t, spans: spans}
+	n := &Proxy{Router: r, cfg: cfg, fleets: fleets, secrets: s, agents: a, tasks: t, spans: spans, deriveKey: keys}
 	n.spools.init(r.Cfg.FS, r.Cfg.DataDir, r.Cfg.MemoryBudgetBytes)
 	n.budgets = newKeeper(r)
 	n.relay = &httputil.ReverseProxy{

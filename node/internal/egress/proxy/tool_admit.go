@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"strings"
 	"sync"
 	"time"
 
@@ -31,11 +30,6 @@ type toolCall struct {
 	endOnce sync.Once
 	ending  chan toolEnding // capacity 1
 	settled chan struct{}   // closed once the ending is stored
-}
-
-// isToolCall reports whether a task stands for a tool call. Its agent does not work on it.
-func isToolCall(t *api.Task) bool {
-	return t.SelfLeased && strings.HasPrefix(t.InstanceID, instancePrefix)
 }
 
 // admit declares the call's action. If it returns nil, the action has a lease, and the caller must call forward.

@@ -10,6 +10,7 @@ package proxy
 //   - A series continues only after an action that has ended. It stops at a rejection, and at an
 //     exactly_once action whose outcome is unknown. If a person confirms that effect, the next call is told so.
 //   - Session IDs and keys are MACs. They outlast an erasure, and must not confirm a guess of the arguments.
+//   - A series outlasts a restore, but an approval from the backup permits no call that may have been made since.
 
 import (
 	"bytes"
@@ -24,6 +25,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -38,30 +40,34 @@ const (
 var anyVerifier = json.RawMessage(`{"person":"*"}`)
 
 // seriesName returns a name that only this cluster can derive from parts.
-func (n *Proxy) seriesName(parts ...string) string {
-	mac := hmac.New(sha256.New, n.CursorKey)
+func seriesName(key []byte, parts ...string) string {
+	mac := hmac.New(sha256.New, key)
 	fmt.Fprintf(mac, "tool call %q", parts)
 	return instancePrefix + hex.EncodeToString(mac.Sum(nil)[:16])
 }
 
 // series returns the session ID of the calls that may use each other's approval.
-func (t *toolCall) series(ctx context.Context, action *api.ActionRequest) string {
+func (t *toolCall) series(ctx context.Context, key []byte, action *api.ActionRequest) string {
 	c := t.call
 	arguments := text.Digest(action.Input)
 	parts := []string{action.FleetID, c.name, c.of.Origin, c.place.escaped, withoutToken(c.in.URL.RawQuery, c.token), action.Target, string(arguments[:])}
 	if len(t.creators) != 1 { // otherwise the task's next holder may use the approval
 		parts = append(parts, api.CallerOf(ctx).Name, c.in.Header.Get(agentHeader))
 	}
-	return c.n.seriesName(append(parts, t.creators...)...)
+	return seriesName(key, append(parts, t.creators...)...)
 }
 
 // declareInSeries takes the lease of the series' open action, which it creates if there is none.
 func (t *toolCall) declareInSeries(ctx context.Context, action api.ActionRequest) error {
 	n := t.call.n
+	key, err := n.deriveKey(ctx, "tool calls")
+	if err != nil {
+		return err
+	}
 	t.keyed = true
-	action.SessionID = t.series(ctx, &action)
+	action.SessionID = t.series(ctx, key, &action)
 	action.Verify = anyVerifier
-	action.IdempotencyKey = n.seriesName(action.SessionID, "")
+	action.IdempotencyKey = seriesName(key, action.SessionID, "")
 	approvals, _ := n.tasks.ApprovalsFor(ctx, &action) // the declaration repeats a refusal
 	latest, err := n.tasks.Tasks(ctx, api.TaskFilter{FleetID: action.FleetID, SessionID: action.SessionID, Last: 1, Brief: true})
 	if err != nil {
@@ -87,13 +93,24 @@ func (t *toolCall) declareInSeries(ctx context.Context, action api.ActionRequest
 		if err := t.obstacle(ctx, v, approvals); err != nil {
 			return err
 		}
-		confirmed = ""
-		if v.Decision == api.DecisionDone && !v.Evicted && !bytes.Contains(v.Result, []byte(resultTypeKey)) {
-			confirmed = v.TaskID
+		if confirmed, err = t.confirmedByPerson(ctx, v); err != nil {
+			return err
 		}
-		action.IdempotencyKey = n.seriesName(action.SessionID, v.TaskID)
+		action.IdempotencyKey = seriesName(key, action.SessionID, v.TaskID)
 	}
 	return problem.CallsFull.Errorf("more than %d identical calls are in progress", maxSeriesSteps).WithHint("call again shortly")
+}
+
+// confirmedByPerson returns the ID of an action that a person has resolved as completed, or "" for any other.
+func (t *toolCall) confirmedByPerson(ctx context.Context, v api.ActionVerdict) (string, error) {
+	if v.Decision != api.DecisionDone || v.Evicted || bytes.Contains(v.Result, []byte(resultTypeKey)) {
+		return "", nil
+	}
+	stored, err := t.call.n.tasks.Task(ctx, v.TaskID, 0)
+	if err != nil || stored.Erased { // an erasure deletes the proxy's result too
+		return "", err
+	}
+	return v.TaskID, nil
 }
 
 // reportConfirmed tells a caller once that its earlier call has succeeded, and ends the action that it has just declared.
@@ -157,9 +174,9 @@ func (t *toolCall) describeApproval(ctx context.Context, task string) string {
 	id, _ := ledger.ParseTaskID(task) // a node has rendered it
 	var reasons []string
 	if n.TaskShard(id.Shard()) != nil && n.WaitCaughtUp(ctx, id.Shard()) == nil {
-		for _, control := range n.tasks.Controls(ctx, id) {
-			if control.Verdict == api.ControlRequireApproval {
-				reasons = append(reasons, strings.TrimSpace(control.Control+" "+control.Name)+": "+control.Detail)
+		for _, c := range n.tasks.Controls(ctx, id) {
+			if c.Verdict == api.ControlRequireApproval {
+				reasons = append(reasons, strings.TrimSpace(c.Control+" "+c.Name)+": "+c.Detail)
 			}
 		}
 	}
@@ -175,6 +192,7 @@ func (t *toolCall) describeApproval(ctx context.Context, task string) string {
 
 // checkLeased gives up an action that has passed fewer controls than a new one would. An agent can declare an equal
 // action itself, without the creator, and the creator may have gained a data class since the first call.
+// It also gives up an action whose approval may have been used.
 func (t *toolCall) checkLeased(ctx context.Context, approvals int) error {
 	stored, err := t.call.n.tasks.Task(ctx, t.task, 0)
 	if err != nil {
@@ -182,11 +200,31 @@ func (t *toolCall) checkLeased(ctx context.Context, approvals int) error {
 		return err
 	}
 	hasCreator := len(t.creators) != 1 || stored.Provenance != nil && slices.Contains(stored.Provenance.Ancestors, t.creators[0])
-	if hasCreator && len(stored.ApprovedBy) >= approvals {
+	var reason string
+	switch {
+	case !hasCreator || len(stored.ApprovedBy) < approvals:
+		reason = "was requested under other controls than this call has"
+	case t.approvedBeforeRestore(&stored):
+		reason = "was approved before the cluster was restored, and that approval may have been used"
+	default:
 		return nil
 	}
-	if err := t.settle(ctx, toolEnding{notDone: true, final: true, reason: "the call has other controls than this request had"}); err != nil {
+	if err := t.settle(ctx, toolEnding{notDone: true, final: true, reason: "it " + reason}); err != nil {
 		return err
 	}
-	return problem.ActionEnded.TaskErrorf(t.task, "task %s was requested under other controls than this call has", t.task).WithHint("call again to make a new request")
+	return problem.ActionEnded.TaskErrorf(t.task, "task %s %s", t.task, reason).WithHint("call again to make a new request")
+}
+
+// approvedBeforeRestore reports whether a lost history can have used an action's approval. An exactly_once action is
+// exempt, because the ledger has had it verified.
+func (t *toolCall) approvedBeforeRestore(action *api.Task) (before bool) {
+	if len(action.ApprovedBy) == 0 || api.ExactlyOnce(action.Guarantee) {
+		return false
+	}
+	approved := action.ApprovedBy[len(action.ApprovedBy)-1].At.UnixMilli()
+	t.call.n.Control.View(func(c *control.Control) {
+		losses := c.Losses()
+		before = len(losses) > 0 && approved < losses[len(losses)-1].ToMillis
+	})
+	return before
 }

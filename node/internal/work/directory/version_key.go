@@ -48,6 +48,16 @@ func (n *Directory) keyVersion(ctx context.Context, m *api.Manifest) error {
 	return nil
 }
 
+// DeriveKey returns a secret key for another purpose, which outlasts key rotations and restores.
+func (n *Directory) DeriveKey(ctx context.Context, purpose string) ([]byte, error) {
+	key, err := n.loadVersionKey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	derived := sha256.Sum256([]byte(purpose + "\x00" + key))
+	return derived[:], nil
+}
+
 // loadVersionKey returns the key, and creates it on first use.
 func (n *Directory) loadVersionKey(ctx context.Context) (string, error) {
 	if x, err := n.versionKeys.Get(api.WithStale(ctx), "", versionKeyName); err == nil { // it never changes

@@ -39,7 +39,7 @@ var bulkVerbs = map[string]bulkVerb{
 	},
 	api.BulkRetry: {
 		states:  []string{"failed", "timed_out", "cancelled", "rolled_back"},
-		selects: (*bulk).isOpenFailure,
+		selects: func(b *bulk, t *api.Task) bool { return b.isOpenFailure(t) && !IsToolCall(t) },
 		defers:  func(t *api.Task) bool { return len(t.After) > 0 },
 		apply:   (*bulk).retry,
 	},

@@ -37,6 +37,9 @@ func (n *Tasks) Retry(ctx context.Context, id string, choice RetryChoice) (api.T
 	if err != nil {
 		return t, err
 	}
+	if IsToolCall(&t) && t.IdempotencyKey == "" { // no later call can find it
+		return api.Task{}, errToolCallRetry(tid, &t)
+	}
 	if stoppedInRollback(&t) && choice.FromStep == "" {
 		return n.retryUndo(ctx, &t, by)
 	}

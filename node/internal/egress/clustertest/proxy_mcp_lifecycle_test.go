@@ -1,0 +1,62 @@
+package clustertest_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/nodetest"
+)
+
+func TestMCPDecisionsOutlastARestore(t *testing.T) {
+	runCRM(t, newEra, func(t *testing.T, m *crm) {
+		const pending, rejected, used = `{"amount":500}`, `{"amount":501}`, `{"amount":502}`
+		m.ok(m.Admin.PutFleet(t.Context(), api.Fleet{FleetID: api.DefaultFleet, AutoApprove: []string{"crm:pay"}}))
+		m.Go(func(context.Context) {
+			m.Advance(time.Second)
+			m.server.CloseConns()
+		})
+		m.expect(m.connect(0, nil), "pay", `{"seconds":5}`, "failure: ")
+		payment := m.awaitActions("pay", "unknown")[0].TaskID
+		session := m.connect(0, nil)
+		request := m.request(session, "refund", pending)
+		m.ok(m.ClientIn("", "sam", api.RoleAdmin).Reject(t.Context(), m.request(session, "refund", rejected), api.Judgement{}))
+		m.approve(m.request(session, "refund", used))
+		backup := m.Backup()
+		m.expect(session, "refund", used, "ran refund")
+
+		m.Restore(node.RestoreConfig{Backup: backup, ClusterKey: m.Key()})
+		session = m.connect(1, nil)
+		m.expect(session, "pay", `{"seconds":5}`, "error: ", "quorate task resolve "+payment)
+		m.expect(session, "refund", rejected, "error: ", "rejected by")
+		m.approve(request)
+		m.expect(session, "refund", pending, "ran refund")
+		m.expect(session, "refund", used, "error: ", "may have been used")
+		m.approve(m.request(session, "refund", used))
+		m.expect(session, "refund", used, "ran refund")
+	})
+}
+
+func TestMCPErasedCallDoesNotAnswerTheNext(t *testing.T) {
+	runCRM(t, newEra, func(t *testing.T, m *crm) {
+		session := m.connect(0, nil)
+		for range 2 {
+			request := m.request(session, "refund", `{"amount":500}`)
+			m.approve(request)
+			m.expect(session, "refund", `{"amount":500}`, "ran refund")
+			m.ok(m.Admin.Erase(t.Context(), request, "request 7"))
+		}
+	})
+}
+
+func TestMCPFailedCallIsNotRetried(t *testing.T) {
+	runCRM(t, newEra, func(t *testing.T, m *crm) {
+		m.expect(m.connect(0, nil), "search", `{"fail":true}`, "error: ")
+		call := m.awaitActions("search", "failed")[0].TaskID
+		m.ok(m.Admin.Bulk(t.Context(), api.TaskFilter{Action: "crm"}, api.BulkRequest{Verb: api.BulkRetry}, nil))
+		m.awaitActions("search", "failed")
+		m.ExpectCode("bad_state", nodetest.Err(m.Admin.Retry(t.Context(), call)))
+	})
+}
