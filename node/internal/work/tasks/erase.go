@@ -30,6 +30,12 @@ func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) 
 		if family, remains, err = n.family(ctx, tid); err != nil {
 			return api.Task{}, err
 		}
+		carriers, unreported, err := n.carriersOf(ctx, tid)
+		if err != nil {
+			return api.Task{}, err
+		}
+		family = append(family, carriers...)
+		remains = cmp.Or(remains, unreported)
 	}
 	byShard := map[uint32][]ledger.Command{}
 	for _, id := range family[1:] {
