@@ -276,6 +276,13 @@ Fifteen seconds after its next state checkpoint, a node truncates its Raft logs 
 
 func (c *ledgerEraseCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	t, err := cl.Erase(ctx, c.ID, c.Reason)
+	if err != nil && problem(err).Code == "task_not_found" {
+		// A link's copy of a task without a key has that task's ID as its key.
+		found, _ := findTasks(ctx, cl, "", c.ID) // if this fails, the first error stands
+		if len(found) == 1 && strings.HasPrefix(found[0].SubmittedBy, api.LinkAgentPrefix) {
+			t, err = cl.Erase(ctx, found[0].TaskID, c.Reason)
+		}
+	}
 	if err != nil {
 		return err
 	}
