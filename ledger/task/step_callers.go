@@ -60,6 +60,8 @@ type sharing struct {
 	gaveUp  bool   // some of the task's own children have an indexGivenUp entry
 	skipped uint32 // see SkippedUndos
 	claims  undoClaims
+
+	borrowed borrowedKey
 }
 
 func (s *sharing) append(dst []byte) []byte {
@@ -67,6 +69,7 @@ func (s *sharing) append(dst []byte) []byte {
 	dst = wire.AppendUint(wire.AppendBool(wire.AppendBool(wire.AppendBool(dst, s.overflow), s.orphaned), s.gaveUp), uint64(s.skipped))
 	dst = wire.AppendBool(wire.AppendUint(dst, uint64(s.undoShards)), s.submitterLeft)
 	dst = wire.AppendUint(append(dst, s.poll.saga[:]...), uint64(s.poll.round))
+	dst = wire.AppendString(wire.AppendUint(dst, uint64(s.borrowed.seq)), s.borrowed.key)
 	return s.claims.append(dst)
 }
 
@@ -77,6 +80,7 @@ func (s *sharing) read(r *wire.Reader) {
 	s.undoShards, s.submitterLeft = shardMask(r.Uint()), r.Bool()
 	r.Fixed(s.poll.saga[:])
 	s.poll.round = r.Uint32()
+	s.borrowed = borrowedKey{r.Uint32(), strings.Clone(r.Text())}
 	s.claims.read(r)
 	if len(s.callers)%callerBytes != 0 {
 		r.Fail("invalid callers")
@@ -84,7 +88,7 @@ func (s *sharing) read(r *wire.Reader) {
 }
 
 func (s *sharing) rowSize() int {
-	return 112 + len(s.callers) + len(s.claims.tasks) + len(s.claims.effects)
+	return 120 + len(s.callers) + len(s.borrowed.key) + len(s.claims.tasks) + len(s.claims.effects)
 }
 
 func (s *sharing) list() []caller {
@@ -292,7 +296,11 @@ func (t *Tasks) repeatCall(i uint32, e *entry, s *Step, c *ChildReport) {
 // judgeClaim handles a claim at its child.
 func (t *Tasks) judgeClaim(c *UndoClaim) {
 	next := *c
-	if !t.updateChild(c.Child, func(e *entry, evicted bool) { next.Stage = t.verdictOn(e, evicted, &next) }) {
+	exists := t.updateChild(c.Child, func(e *entry, evicted bool) {
+		next.Stage = t.verdictOn(e, evicted, &next)
+		e.redirectForKey(&next)
+	})
+	if !exists {
 		next.Stage = claimGranted
 		if !c.Whole {
 			next.Stage = claimStepsLost

@@ -2,7 +2,6 @@ package task
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -285,11 +284,10 @@ func (t *Tasks) undoContext(e *entry, s *Step, target uint32) []byte {
 	return append(b, '}')
 }
 
-// createUndoTask creates the rollback hook of an undo step. Its key is the same in a history that is repeated after a restore.
+// createUndoTask creates the rollback hook of an undo step.
 func (t *Tasks) createUndoTask(e *entry, step *Step, c *Declare) shard.TaskID {
 	r, s := e.recovery(), &c.Spec
-	place := sha256.Sum256(fmt.Appendf(nil, "%d %s", r.Rollbacks, step.Name))
-	s.Key = fmt.Sprintf("undo-%s-%x", e.id, place[:8])
+	s.Key = e.undoKey(step)
 	s.Description = "rollback of " + e.id.String()
 	s.Priority = max(s.Priority, t.hookPriority(e))
 	s.Parent = e.id

@@ -37,6 +37,8 @@ const (
 	claimStepsLost
 	claimTooManyCallers
 	claimTooDeep // see maxProbeHops
+
+	claimLendKey // to the child's creator, before claimGranted; see step_undo_key.go
 )
 
 // shardMask is a set of shards. It may report more than were added, but only above 64 shards.
@@ -69,11 +71,15 @@ type UndoClaim struct {
 	TooDeep bool      // with claimKept: the search for Workflow has reached maxProbeHops
 	Session string    // set in the poll of a saga's step; see txn_shared_steps.go
 	Open    bool      // Child is detached, and had not finished as far as Caller knew
+
+	Single bool   // Item is an undo step that covers only the call of Child
+	Key    string // with Single and claimGranted: the key for its task, or empty for its own
 }
 
 // hasExtension reports whether the message needs its optional last fields.
 func (c *UndoClaim) hasExtension() bool {
-	return c.Shards != 0 || c.TooDeep || c.Session != "" || c.Open
+	flagged := c.TooDeep || c.Open || c.Single
+	return c.Shards != 0 || c.Session != "" || flagged
 }
 
 func (c *UndoClaim) ids() [7]*shard.TaskID {
@@ -97,7 +103,10 @@ func (c *UndoClaim) Append(dst []byte) []byte {
 	if !c.hasExtension() {
 		return dst
 	}
-	dst = append(wire.AppendUint(dst, uint64(c.Shards)), packFlags(c.TooDeep, c.Open))
+	dst = append(wire.AppendUint(dst, uint64(c.Shards)), packFlags(c.TooDeep, c.Open, c.Single))
+	if c.Single {
+		dst = wire.AppendString(dst, c.Key)
+	}
 	return wire.AppendString(dst, c.Session)
 }
 
@@ -119,8 +128,12 @@ func (c *UndoClaim) read(r *wire.Reader) {
 	c.Shards = shardMask(r.Uint())
 	flags := r.U8()
 	c.TooDeep, c.Open = flags&1 != 0, flags&2 != 0
+	c.Single = flags&4 != 0
+	if c.Single {
+		c.Key = r.Text()
+	}
 	c.Session = r.Text()
-	if !c.hasExtension() || flags > 3 {
+	if !c.hasExtension() || flags > 7 {
 		r.Fail("the last fields are empty or invalid")
 	}
 }
@@ -129,7 +142,7 @@ func (t *Tasks) sendClaim(c *UndoClaim) {
 	to := c.Workflow
 	if c.Stage < claimProbe {
 		to = c.Child
-	} else if c.Stage == claimProbe {
+	} else if c.Stage == claimProbe || c.Stage == claimLendKey {
 		to = c.At
 	}
 	if to.Shard() != t.shard {
@@ -141,7 +154,7 @@ func (t *Tasks) sendClaim(c *UndoClaim) {
 
 func (t *Tasks) undoClaim(c *UndoClaim) shard.Outcome {
 	switch {
-	case c.Stage == 0 || c.Stage > claimTooDeep:
+	case c.Stage == 0 || c.Stage > claimLendKey:
 		return shard.Outcome{Code: shard.Invalid, ID: c.Workflow, Detail: "the claim's stage is unknown"}
 	case c.Stage < claimProbe && c.Session != "":
 		t.judgeForSaga(c)
@@ -149,6 +162,8 @@ func (t *Tasks) undoClaim(c *UndoClaim) shard.Outcome {
 		t.judgeClaim(c)
 	case c.Stage == claimProbe:
 		t.probeCaller(c)
+	case c.Stage == claimLendKey:
+		t.lendKey(c)
 	case c.Session != "":
 		t.sagaPollAnswered(c)
 	default:
@@ -290,6 +305,10 @@ func (t *Tasks) awaitedClaim(e *entry) *UndoClaim {
 	if s := mustRead(t.stepAt(e, c.Item)); s != nil && !u.whole {
 		c.ChildRound = s.childRound
 	}
+	if u.whole && x.caller == e.id {
+		call := mustRead(t.stepAt(e, r.undo.first().target))
+		c.Single = call != nil && call.Child == x.child
+	}
 	return c
 }
 
@@ -336,6 +355,9 @@ func (t *Tasks) claimJudged(c *UndoClaim) {
 	switch c.Stage {
 	case claimGranted:
 		u.won = u.won || c.Work
+		if c.Key != "" {
+			e.steps.recovery.sharing.borrowed = borrowedKey{c.Item, strings.Clone(c.Key)}
+		}
 	case claimDenied:
 		u.rival = cmp.Or(u.rival, c.Rival)
 		if c.Caller == e.id {
