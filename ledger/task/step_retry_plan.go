@@ -30,6 +30,8 @@ type RetryPlan struct {
 	NewState  bool // it is a keyed run whose key has another state than it had
 	MayRepeat bool // it is a keyed run that has failed instead of making a call that may repeat an effect
 
+	Undoing shard.TaskID `json:",omitzero"` // the child whose rollback its own rollback waits for
+
 	// Standing maps steps to an effect that a retry from them would keep, although Later or Unbound may have undone it.
 	Standing map[string]string
 }
@@ -55,7 +57,11 @@ func (t *Tasks) RetryPlan(id shard.TaskID) (p RetryPlan, err error) {
 		return p, wrapCold(t.shard, err)
 	}
 	reached := reachedChildren(all)
+	undo := e.recovery().undo
 	for _, s := range all {
+		if undo.busy && s.Kind == StepChild && s.Seq == undo.first().seq {
+			p.Undoing = s.Child
+		}
 		if s.unbound {
 			p.Unbound = s.Name
 		}

@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"context"
+	"slices"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/task"
@@ -16,7 +17,7 @@ func (n *Tasks) canEndBackoffs() bool { return n.FormatOf(spec.ControlShard) >= 
 
 // retryUnfinished ends the backoff of a task, and those of the descendants that it waits for.
 func (n *Tasks) retryUnfinished(ctx context.Context, t *api.Task, retry task.Retry) (api.Task, error) {
-	ended, err := n.endBackoffsBelow(ctx, retry)
+	ended, err := n.endBackoffsBelow(ctx, t, retry.By)
 	switch {
 	case err != nil:
 		return api.Task{}, err
@@ -29,33 +30,38 @@ func (n *Tasks) retryUnfinished(ctx context.Context, t *api.Task, retry task.Ret
 }
 
 // endBackoffsBelow reports whether a descendant was in a backoff.
-func (n *Tasks) endBackoffsBelow(ctx context.Context, retry task.Retry) (ended bool, _ error) {
-	visited := 0
-	for parents := []ledger.TaskID{retry.ID}; len(parents) > 0; parents = parents[1:] {
-		plan, err := n.RetryPlan(ctx, parents[0])
-		if err != nil {
+func (n *Tasks) endBackoffsBelow(ctx context.Context, t *api.Task, by string) (ended bool, _ error) {
+	queue, err := n.awaitedBy(ctx, t)
+	if err != nil {
+		return false, err
+	}
+	for i := 0; i < min(len(queue), maxBackoffSearch); i++ {
+		below, err := n.readTask(ctx, queue[i])
+		if err == nil && below.InBackoff {
+			ended = true
+			_, err = n.change(ctx, queue[i], &task.EndBackoff{ID: queue[i], Epoch: below.Epoch, By: by})
+		}
+		var next []ledger.TaskID
+		if err == nil && below.CompletedAt == nil {
+			next, err = n.awaitedBy(ctx, &below)
+		}
+		if err != nil && !isNotFound(err) {
 			return ended, err
 		}
-		for _, id := range plan.Attached {
-			visited++
-			if visited > maxBackoffSearch {
-				return ended, nil
-			}
-			if id.IsZero() { // it is still being created
-				continue
-			}
-			child, err := n.readTask(ctx, id)
-			if err == nil && child.InBackoff {
-				ended = true
-				_, err = n.change(ctx, id, &task.EndBackoff{ID: id, Epoch: child.Epoch, By: retry.By})
-			}
-			if err != nil && !isNotFound(err) {
-				return ended, err
-			}
-			if child.StepCount > 0 && child.CompletedAt == nil {
-				parents = append(parents, id)
-			}
-		}
+		queue = append(queue, next...)
 	}
 	return ended, nil
+}
+
+// awaitedBy returns the tasks that an unfinished task may be waiting for: its verifier, its undo task and its children.
+func (n *Tasks) awaitedBy(ctx context.Context, t *api.Task) (ids []ledger.TaskID, err error) {
+	verifier, _ := ledger.ParseTaskID(t.VerifyTaskID) // zero if it has none
+	undo, _ := ledger.ParseTaskID(t.RollbackTaskID)
+	var plan task.RetryPlan
+	if t.StepCount > 0 {
+		id, _ := ledger.ParseTaskID(t.TaskID) // a node has rendered it
+		plan, err = n.RetryPlan(ctx, id)
+	}
+	ids = append([]ledger.TaskID{verifier, undo, plan.Undoing}, plan.Attached...)
+	return slices.DeleteFunc(ids, ledger.TaskID.IsZero), err
 }
