@@ -97,7 +97,7 @@ func FleetOwesUndo(fleet string, owing, unknown []string) *api.Error {
 	add("effects that are running or have an unknown outcome", unknown)
 	err := fleetInUse.Errorf("fleet %s cannot be purged yet; %s", fleet, strings.Join(reasons, "; "))
 	if len(owing) == 0 {
-		return err.WithHint("wait for the running effects, settle each unknown one with quorate task resolve, and purge again")
+		return err.WithHint("wait for the running effects or cancel them, settle each unknown one with quorate task resolve, and purge again")
 	}
 	return err.WithHint("with the fleet enabled and its workers running, run quorate task cancel --fleet %s --yes, and purge again when those tasks have finished; "+
 		"quorate task why explains one that does not finish", fleet)
