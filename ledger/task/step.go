@@ -745,7 +745,7 @@ func (t *Tasks) unlinkStep(e *entry, s *Step) {
 		t.payloads.set(indexKey(e.id, indexSignalKey, signalKey(s.signalName(), s.key)), nil)
 	}
 	if s.Kind == StepChild {
-		t.forgetGivenUp(e, s.Child)
+		t.forgetChild(e, s.Child)
 	}
 	x.removeOpen(s.Seq)
 	if !s.hidden() {

@@ -1,6 +1,7 @@
 package task
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -75,4 +76,33 @@ func TestUndosOfDifferentWorkHaveDifferentKeys(t *testing.T) {
 			w.t.Errorf("got the keys %v, want 4 different ones", w.undoKeys())
 		}
 	})
+}
+
+func TestLendingKeysReadsTheCreatorsStepsOnce(t *testing.T) {
+	const calls = 50
+	w := sharingWorld{newOutageWorld(t, 1), map[string]int{}}
+	creator := w.workflow()
+	effects := map[string]shard.TaskID{}
+	for i := range calls {
+		name := fmt.Sprint("pay", i)
+		w.declareUndo(creator, name)
+		effects[name] = w.perform(creator, name)
+	}
+	w.cancel(creator)
+	want := w.undoKeys()
+	tasks := w.shards[creator.Shard()]
+	_, e := tasks.find(creator)
+	for name, effect := range effects {
+		var got string
+		allocations := testing.AllocsPerRun(1, func() { got = tasks.undoKeyOfChild(e, effect) })
+		if got == "" || got != want[name] || allocations >= calls {
+			t.Fatalf("%s: key %q with %v allocations, want %q with fewer than one per call", name, got, allocations, want[name])
+		}
+	}
+	tasks.evictSteps(e)
+	for name, effect := range effects {
+		if mustRead(tasks.readRow(undoKeyRow(e, effect))) != nil {
+			t.Fatalf("the key of %s outlasts its step", name)
+		}
+	}
 }
