@@ -26,6 +26,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -217,14 +218,17 @@ func (t *toolCall) checkLeased(ctx context.Context, approvals int) error {
 
 // approvedBeforeRestore reports whether a lost history can have used an action's approval. An exactly_once action is
 // exempt, because the ledger has had it verified.
-func (t *toolCall) approvedBeforeRestore(action *api.Task) (before bool) {
+func (t *toolCall) approvedBeforeRestore(action *api.Task) bool {
 	if len(action.ApprovedBy) == 0 || api.ExactlyOnce(action.Guarantee) {
 		return false
 	}
 	approved := action.ApprovedBy[len(action.ApprovedBy)-1].At.UnixMilli()
-	t.call.n.Control.View(func(c *control.Control) {
-		losses := c.Losses()
-		before = len(losses) > 0 && approved < losses[len(losses)-1].ToMillis
-	})
-	return before
+	var losses []ledger.Loss
+	t.call.n.Control.View(func(c *control.Control) { losses = c.Losses() })
+	id, _ := ledger.ParseTaskID(action.TaskID) // a node has rendered it
+	if m := t.call.n.TaskShard(id.Shard()); m != nil {
+		// A salvage can lose the history of only this shard.
+		m.View(func(s *task.Tasks) { losses = slices.Concat(losses, s.Losses()) })
+	}
+	return slices.ContainsFunc(losses, func(l ledger.Loss) bool { return approved < l.ToMillis })
 }
