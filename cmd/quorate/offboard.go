@@ -286,6 +286,9 @@ func (c *fleetRemoveCmd) Run(ctx context.Context, con console, cl *client.Client
 		if deleted.Warning != "" {
 			say(con.err, "warning: %s\n", deleted.Warning)
 		}
+		if errors.Is(err, client.ErrNoAnswer) {
+			say(con.err, "fleet %s may be disabled and partly purged; repeat this command to finish\n", name)
+		}
 		return err
 	})
 }
