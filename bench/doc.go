@@ -190,6 +190,8 @@
 //   - Plot latency against throughput, or a failover: "quorate bench curve --plot FILE",
 //     "quorate bench lifecycle --kill --plot FILE".
 //   - Profile the nodes: "quorate bench lifecycle --profile DIR", "quorate bench fleet --profile DIR".
+//   - Try profile-guided optimization: merge those profiles with "go tool pprof -proto", and build with "go build -pgo".
+//     It speeds up the http workload, but not fleet, and recompiles every dependency, so no make target uses it.
 //   - Compare two builds on the working and http fleets: make bench-peers WORKLOAD=baseline ARGS="-baseline PATH".
 //   - Compare Quorate with other systems: "make bench-peers".
 //   - Measure embedding, MCP, A2A, handoffs or webhooks: "go test ./node ./node/internal/*/e2etest -run xxx -bench NAME";

@@ -67,7 +67,7 @@ func run(ctx context.Context, args []string) error {
 	o := Options{}
 	f.StringVar(&o.Quorate, "quorate", "bin/quorate", "path of the quorate executable")
 	f.StringVar(&o.Baseline, "baseline", "", "path of the quorate executable that the baseline workload compares with")
-	f.DurationVar(&o.Duration, "duration", 10*time.Second, "measured period per metric and round; use 30s for published results")
+	f.DurationVar(&o.Duration, "duration", 10*time.Second, "measured period per metric and round; use 30s for sustained load")
 	f.DurationVar(&o.WarmUp, "warm-up", 2*time.Second, "how long the load runs before measurement starts")
 	f.IntVar(&o.Uploads, "uploads", harness.SiteUploads, "size of the backlog in the sites workloads; sites-bytes uses at most 10000")
 	f.StringVar(&o.Metric, "metric", "", "in the fleet and baseline workloads, measure only the metrics whose names begin with this text")
