@@ -1,9 +1,11 @@
 package clustertest_test
 
 import (
+	"encoding/json"
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
@@ -41,5 +43,92 @@ func TestErasureIncludesTheCarrierOfARemovedLink(t *testing.T) {
 		if got := w.receiver.Task(copied.ParentTaskID); !got.Erased {
 			t.Errorf("the carrier is %s and keeps the result, want it erased", got.State)
 		}
+	})
+}
+
+func (w way) expectErased(want bool, copies ...api.Lease) {
+	w.t.Helper()
+	for _, l := range copies {
+		if got := w.receiver.Task(l.TaskID).Erased; got != want {
+			w.t.Errorf("the copy of %s with the key %s: erased is %t, want %t", l.Action, l.IdempotencyKey, got, want)
+		}
+	}
+}
+
+// startRollback returns the copy of a completed effect, and the running copy of its rollback.
+func (w way) startRollback(key string) (effect, undo api.Lease) {
+	s := w.spec(w.effect, key)
+	s.Rollback = json.RawMessage(`{"action":"` + w.plain + `"}`)
+	id := w.origin.Submit(s)
+	effect = w.work(w.effect)
+	w.complete(effect, `1`)
+	w.expectResult(id, `1`)
+	w.check(nodetest.Err(w.origin.Admin.Rollback(w.t.Context(), id, "ann", "")))
+	return effect, w.work(w.plain)
+}
+
+func TestErasureIncludesTheCopyOfARollback(t *testing.T) {
+	eachWay(t, func(t *testing.T, w way) {
+		other, otherUndo := w.startRollback("other")
+		w.complete(otherUndo, `null`)
+		effect, undo := w.startRollback("e")
+		erase := func() error { return nodetest.Err(w.receiver.Admin.Erase(t.Context(), effect.TaskID, "request 7")) }
+		w.receiver.ExpectCode("bad_state", erase())
+		w.hub.Advance(time.Second)
+		w.check(w.stop())
+		w.complete(undo, `"personal"`)
+		for range 2 { // the carrier has the result
+			w.receiver.ExpectCode("bad_state", erase())
+		}
+		w.start()
+		w.expectDone()
+		w.check(erase())
+		w.expectErased(true, effect, undo)
+		w.expectErased(false, other, otherUndo)
+	})
+}
+
+func TestErasureIncludesTheCopyOfAVerifier(t *testing.T) {
+	runLinked(t, nodetest.Options{Nodes: 1}, func(t *testing.T, l *linked) {
+		w := l.down()
+		backup := l.site.Backup()
+		id := w.origin.Submit(w.spec(w.effect, "e"))
+		w.work(w.effect)
+		l.check(l.stop())
+		l.site.Restore(node.RestoreConfig{Backup: backup})
+		l.start()
+		verifier := w.work(w.effect + ".verify")
+		w.complete(verifier, `false`)
+		effect := w.work(w.effect)
+		w.complete(effect, `1`)
+		w.expectResult(id, `1`)
+		w.expectDone()
+		w.check(nodetest.Err(w.receiver.Admin.Erase(t.Context(), effect.TaskID, "request 7")))
+		w.expectErased(true, effect, verifier)
+	})
+}
+
+func TestErasureIncludesTheCopiesOfRetries(t *testing.T) {
+	eachWay(t, func(t *testing.T, w way) {
+		id := w.origin.Submit(w.spec(w.plain, "k"))
+		first := w.work(w.plain)
+		latest := first
+		for range 2 {
+			w.receiver.Settle("clerk", latest, api.Settlement{Verdict: api.VerdictFail, Error: "broken", NoRetry: true})
+			w.origin.AwaitState(id, "failed")
+			w.expectDone()
+			w.check(nodetest.Err(w.receiver.Admin.Erase(t.Context(), first.TaskID, "request 7")))
+			w.expectErased(true, latest)
+			w.check(nodetest.Err(w.origin.Admin.Retry(t.Context(), id)))
+			latest = w.work(w.plain)
+		}
+		w.complete(latest, `1`)
+		w.origin.Submit(w.spec(w.plain, "k~4"))
+		unrelated := w.work(w.plain)
+		w.complete(unrelated, `1`)
+		w.expectDone()
+		w.check(nodetest.Err(w.receiver.Admin.Erase(t.Context(), first.TaskID, "request 7")))
+		w.expectErased(true, latest)
+		w.expectErased(false, unrelated)
 	})
 }

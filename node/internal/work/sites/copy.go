@@ -128,7 +128,7 @@ func (e *end) earlierCopy(ctx context.Context, c *api.NewCopy, task *api.TaskSpe
 		if !c.Retried || !hasFailed(t) || isRetryable(t) {
 			return t, nil
 		}
-		task.IdempotencyKey = fmt.Sprintf("%s~%d", key, round)
+		task.IdempotencyKey = tasks.RetryKey(key, round)
 	}
 }
 

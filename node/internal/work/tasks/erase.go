@@ -25,6 +25,7 @@ func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) 
 	}
 	whole := n.FormatOf(spec.ControlShard) >= ledger.Format3 // older releases lack the RPC and the command
 	family := []ledger.TaskID{tid}
+	var copies []ledger.TaskID
 	var remains *api.Error
 	if whole {
 		if family, remains, err = n.family(ctx, tid); err != nil {
@@ -34,12 +35,22 @@ func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) 
 		if err != nil {
 			return api.Task{}, err
 		}
-		family = append(family, carriers...)
-		remains = cmp.Or(remains, unreported)
+		if copies, err = n.relatedCopies(ctx, tid); err != nil {
+			return api.Task{}, err
+		}
+		others, left, err := n.familiesOfCopies(ctx, tid, copies)
+		if err != nil {
+			return api.Task{}, err
+		}
+		family = slices.Concat(family, carriers, others)
+		remains = cmp.Or(remains, unreported, left)
 	}
+	withRoot := "with task " + tid.String()
 	byShard := map[uint32][]ledger.Command{}
 	for _, id := range family[1:] {
-		byShard[id.Shard()] = append(byShard[id.Shard()], &task.Erase{ID: id, By: by, Reason: "with task " + tid.String()})
+		if !slices.Contains(copies, id) {
+			byShard[id.Shard()] = append(byShard[id.Shard()], &task.Erase{ID: id, By: by, Reason: withRoot})
+		}
 	}
 	root := &task.Erase{ID: tid, By: by, Reason: spec.SanitizeText(reason)}
 	_, missing := n.Commit(ctx, tid.Shard(), root, func(o ledger.Outcome) *api.Error { return problem.Refused(o, tid) })
@@ -52,6 +63,11 @@ func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) 
 			byShard[shard] = append(byShard[shard], &task.EraseCopies{Tasks: ids})
 		}
 		if err := n.commitErasures(ctx, shard, byShard[shard]); err != nil {
+			return api.Task{}, err
+		}
+	}
+	for _, id := range slices.Backward(copies) { // last, because a repeat finds them by their contexts
+		if err := n.commitErasures(ctx, id.Shard(), []ledger.Command{&task.Erase{ID: id, By: by, Reason: withRoot}}); err != nil {
 			return api.Task{}, err
 		}
 	}
