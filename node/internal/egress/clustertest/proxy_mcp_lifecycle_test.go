@@ -60,3 +60,24 @@ func TestMCPFailedCallIsNotRetried(t *testing.T) {
 		m.ExpectCode("bad_state", nodetest.Err(m.Admin.Retry(t.Context(), call)))
 	})
 }
+
+func TestMCPCancelledHandlerIsRefused(t *testing.T) {
+	runCRM(t, newEra, func(t *testing.T, m *crm) {
+		m.ok(m.Admin.PutCredential(t.Context(), api.NewCredential{Name: "crm", MCP: true, Origin: m.NewHost().Serve(m.handler()),
+			Header: "Authorization: Bearer @-", Secret: upstreamSecret, Allow: []string{"* /mcp"}, While: api.WhileTask, Replace: true}))
+		cancelled := m.hold(0, "personal").TaskID
+		session := m.connect(1, nil)
+		m.expect(session, "export", `{}`, "error: ", "needs a basis")
+		m.ok(m.Admin.Cancel(t.Context(), cancelled, ""))
+		m.expect(session, "export", `{}`, "error: ")
+		m.Advance(2 * time.Second)
+		m.expect(session, "export", `{}`, "error: ", "must hold a task")
+
+		m.hold(0, "public") // only the header tells the two handlers apart
+		m.post(1, rawCall("export"), "X-Quorate-Task", cancelled)
+		if got := m.receivedWith("export"); got != 0 {
+			t.Errorf("the server has received %d exports, want none", got)
+		}
+		m.expect(session, "export", `{}`, "ran export")
+	})
+}
