@@ -43,7 +43,7 @@ func (t *Tasks) evictEach(c *Evict, txns bool, evicting func(k int, e *entry)) s
 		if e == nil || !e.state.Terminal() || e.completed >= c.BeforeMillis || e.x != nil && !(txns && t.settled(e)) {
 			continue
 		}
-		if e.awaitsUndo() && len(e.steps.parents) > 0 {
+		if e.awaitsUndo() && (len(e.steps.parents) > 0 || e.hasUndos()) { // calls wait for the undo, or it needs the steps
 			continue
 		}
 		if i == 0 { // reload from the checkpoint
