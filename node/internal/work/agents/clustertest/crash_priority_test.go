@@ -3,6 +3,7 @@ package clustertest_test
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -11,24 +12,16 @@ import (
 )
 
 // startSuspects starts a worker with some tasks, kills it the given number of times, and returns when its next process
-// runs one of them.
+// runs one of them. It counts the handler's calls, because a task is also assigned while its lease is being refused.
 func startSuspects(c *nodetest.Cluster, w crashingWorker, tasks, crashes int) (ids []string) {
 	ids = c.Nodes[0].MustSubmitMany(tasks, api.TaskSpec{Action: "run", Target: "good"})
+	w.starts = new(atomic.Int32)
 	kill := w.supervise(c)
 	for attempt := range crashes + 1 {
-		want := tasks
-		if attempt == crashes {
-			want = 1
-		}
+		want := min((attempt+1)*tasks, crashes*tasks+1)
 		c.Eventually(fmt.Sprint("attempt ", attempt+1), func() error {
-			running := 0
-			for _, id := range ids {
-				if x := c.Task(id); x.AgentID == fmt.Sprint(w.id, "-", attempt) && x.State != "ready" {
-					running++
-				}
-			}
-			if running < want {
-				return fmt.Errorf("%d tasks run, want %d", running, want)
+			if got := int(w.starts.Load()); got < want {
+				return fmt.Errorf("%d attempts have started, want %d", got, want)
 			}
 			return nil
 		})

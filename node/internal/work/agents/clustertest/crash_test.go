@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,9 +25,13 @@ type crashingWorker struct {
 	crashAfter  time.Duration
 	takes       time.Duration // of a healthy task
 	kill        chan struct{}
+	starts      *atomic.Int32 // counts the handler's calls; optional
 }
 
 func (w crashingWorker) handle(ctx context.Context, poison bool) error {
+	if w.starts != nil {
+		w.starts.Add(1)
+	}
 	takes := w.takes
 	if poison {
 		takes = w.crashAfter
