@@ -72,13 +72,13 @@ type UndoClaim struct {
 	Session string    // set in the poll of a saga's step; see txn_shared_steps.go
 	Open    bool      // Child is detached, and had not finished as far as Caller knew
 
-	Single bool   // Item is an undo step that covers only the call of Child
-	Key    string // with Single and claimGranted: the key for its task, or empty for its own
+	Covers uint64 // in the first claim for an undo step: see coverageOf
+	Key    string // with Covers and claimGranted: the key for its task, or empty for its own
 }
 
 // hasExtension reports whether the message needs its optional last fields.
 func (c *UndoClaim) hasExtension() bool {
-	flagged := c.TooDeep || c.Open || c.Single
+	flagged := c.TooDeep || c.Open || c.Covers != 0
 	return c.Shards != 0 || c.Session != "" || flagged
 }
 
@@ -103,9 +103,9 @@ func (c *UndoClaim) Append(dst []byte) []byte {
 	if !c.hasExtension() {
 		return dst
 	}
-	dst = append(wire.AppendUint(dst, uint64(c.Shards)), packFlags(c.TooDeep, c.Open, c.Single))
-	if c.Single {
-		dst = wire.AppendString(dst, c.Key)
+	dst = append(wire.AppendUint(dst, uint64(c.Shards)), packFlags(c.TooDeep, c.Open, c.Covers != 0))
+	if c.Covers != 0 {
+		dst = wire.AppendString(wire.AppendUint(dst, c.Covers), c.Key)
 	}
 	return wire.AppendString(dst, c.Session)
 }
@@ -128,12 +128,13 @@ func (c *UndoClaim) read(r *wire.Reader) {
 	c.Shards = shardMask(r.Uint())
 	flags := r.U8()
 	c.TooDeep, c.Open = flags&1 != 0, flags&2 != 0
-	c.Single = flags&4 != 0
-	if c.Single {
+	hasCoverage := flags&4 != 0
+	if hasCoverage {
+		c.Covers = r.Uint()
 		c.Key = r.Text()
 	}
 	c.Session = r.Text()
-	if !c.hasExtension() || flags > 7 {
+	if !c.hasExtension() || flags > 7 || hasCoverage && c.Covers == 0 {
 		r.Fail("the last fields are empty or invalid")
 	}
 }
@@ -216,11 +217,13 @@ type undoClaims struct {
 	alreadyUndone  bool
 	rival          shard.TaskID
 	shards         shardMask // of the callers whose claims have been judged
+	covers         uint64    // see coverageOf; 0 after the first verdict
 }
 
 func (u *undoClaims) append(dst []byte) []byte {
 	dst = append(append(dst, packFlags(u.active, u.waiting, u.whole, u.won, u.alreadyUndone)), u.rival[:]...)
-	return wire.AppendUint(wire.AppendString(wire.AppendString(dst, u.tasks), u.effects), uint64(u.shards))
+	dst = wire.AppendString(wire.AppendString(dst, u.tasks), u.effects)
+	return wire.AppendUint(wire.AppendUint(dst, uint64(u.shards)), u.covers)
 }
 
 func (u *undoClaims) read(r *wire.Reader) {
@@ -231,6 +234,7 @@ func (u *undoClaims) read(r *wire.Reader) {
 	r.Fixed(u.rival[:])
 	u.tasks, u.effects = strings.Clone(r.Text()), strings.Clone(r.Text())
 	u.shards = shardMask(r.Uint())
+	u.covers = r.Uint()
 	if len(u.tasks)%claimTargetBytes != 0 || len(u.effects)%claimTargetBytes != 0 {
 		r.Fail("invalid claims of a rollback")
 	}
@@ -280,15 +284,20 @@ func (t *Tasks) queueClaims(queue []byte, steps ...*Step) []byte {
 func (t *Tasks) beginClaims(e *entry) {
 	r := e.steps.recovery
 	var targets []claimTarget
+	var calls []*Step
 	for r.undo.first().target == childClaim {
 		if s := mustRead(t.stepAt(e, r.undo.first().seq)); s != nil {
 			targets = append(targets, e.targetOf(s))
+			calls = append(calls, s)
 		}
 		r.undo.pop()
 	}
 	s := mustRead(t.stepAt(e, r.undo.first().seq))
 	r.sharing.claims = undoClaims{active: true, whole: s == nil || s.Kind == StepUndo}
 	r.sharing.claims.add(targets)
+	if s != nil && s.Kind == StepUndo {
+		r.sharing.claims.covers = coverageOf(s, mustRead(t.stepAt(e, r.undo.first().target)), calls)
+	}
 }
 
 // awaitedClaim returns the request whose verdict a rollback needs next, or nil.
@@ -300,14 +309,10 @@ func (t *Tasks) awaitedClaim(e *entry) *UndoClaim {
 	}
 	x := decodeTargets((*u.current())[:claimTargetBytes])[0]
 	c := &UndoClaim{Stage: claimRequest, Workflow: e.id, Round: r.Rollbacks, Item: r.undo.first().seq,
-		Caller: x.caller, CallerSeq: x.callerSeq, Child: x.child, Whole: u.whole, Open: x.open, Rival: u.rival}
+		Caller: x.caller, CallerSeq: x.callerSeq, Child: x.child, Whole: u.whole, Open: x.open, Rival: u.rival, Covers: u.covers}
 	c.Shards = u.shards | shardBit(x.caller.Shard())
 	if s := mustRead(t.stepAt(e, c.Item)); s != nil && !u.whole {
 		c.ChildRound = s.childRound
-	}
-	if u.whole && x.caller == e.id {
-		call := mustRead(t.stepAt(e, r.undo.first().target))
-		c.Single = call != nil && call.Child == x.child
 	}
 	return c
 }
@@ -351,6 +356,7 @@ func (t *Tasks) claimJudged(c *UndoClaim) {
 	list := u.current()
 	*list = (*list)[claimTargetBytes:]
 	u.waiting = false
+	u.covers = 0
 	u.shards = want.Shards
 	switch c.Stage {
 	case claimGranted:

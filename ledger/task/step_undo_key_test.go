@@ -21,16 +21,27 @@ func (w sharingWorld) undoKeys() map[string]string {
 
 // Each order is a history that could follow the same backup.
 func TestUndoKeyDoesNotDependOnTheLastCaller(t *testing.T) {
+	t.Run("effect", func(t *testing.T) { compareUndoKeys(t, "pay") })
+	t.Run("map", func(t *testing.T) { compareUndoKeys(t, "pay/0", "pay/1", "pay/2") })
+}
+
+func compareUndoKeys(t *testing.T, steps ...string) {
 	for seed := range uint64(20) {
 		var want string
 		for _, order := range []string{"no duplicate", "creator last", "duplicate last", "at once"} {
 			w := sharingWorld{newOutageWorld(t, seed), map[string]int{}}
 			creator, duplicate := w.workflow(), w.workflow()
 			w.declareUndo(creator, "pay")
-			effect := w.perform(creator, "pay")
 			if order != "no duplicate" {
 				w.declareUndo(duplicate, "pay")
-				w.join(duplicate, "pay", effect)
+			}
+			effects := map[shard.TaskID]shard.State{}
+			for _, step := range steps {
+				effect := w.perform(creator, step)
+				effects[effect] = shard.StateRolledBack
+				if order != "no duplicate" {
+					w.join(duplicate, step, effect)
+				}
 			}
 			switch order {
 			case "no duplicate":
@@ -45,7 +56,7 @@ func TestUndoKeyDoesNotDependOnTheLastCaller(t *testing.T) {
 			case "at once":
 				w.cancel(duplicate, creator)
 			}
-			w.want("pay", 1, map[shard.TaskID]shard.State{effect: shard.StateRolledBack})
+			w.want("pay", 1, effects)
 			if got := w.undoKeys()["pay"]; got != want {
 				t.Fatalf("seed %d, %s: the undo has the key %q, want %q", seed, order, got, want)
 			}
@@ -94,8 +105,8 @@ func TestLendingKeysReadsTheCreatorsStepsOnce(t *testing.T) {
 	_, e := tasks.find(creator)
 	for name, effect := range effects {
 		var got string
-		allocations := testing.AllocsPerRun(1, func() { got = tasks.undoKeyOfChild(e, effect) })
-		if got == "" || got != want[name] || allocations >= calls {
+		allocations := testing.AllocsPerRun(1, func() { got = tasks.undoKeysOfChild(e, effect) })
+		if !strings.HasSuffix(got, "="+want[name]) || allocations >= calls {
 			t.Fatalf("%s: key %q with %v allocations, want %q with fewer than one per call", name, got, allocations, want[name])
 		}
 	}
