@@ -47,6 +47,7 @@ var methodNames = map[route.Method]string{
 	route.MethodActivities: "activities", route.MethodLeasesOf: "leases_of", route.MethodTrustDays: "trust_days", route.MethodAutonomy: "autonomy",
 	route.MethodPendingAttempts: "pending_attempts",
 	route.MethodLeaseIsolated:   "lease_isolated",
+	route.MethodLastLoss:        "last_loss",
 	route.MethodScheduleCursors: "schedule_cursors",
 
 	route.MethodDelegate: "delegate", route.MethodLinkLeases: "link_leases", route.MethodLinkStates: "link_states", route.MethodLinkCounts: "link_counts",

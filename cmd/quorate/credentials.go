@@ -69,6 +69,8 @@ With --data-class, the task's class must be listed, and so must the sensitive cl
 
 With --mcp, see "quorate help mcp-servers". The proxy forwards POST with one JSON-RPC message, and DELETE, as far as --allow permits them. It answers GET with 405, so a client cannot resume a broken stream. It refuses batches, duplicate keys, unknown methods and members, compressed bodies, and Mcp-Method or Mcp-Name headers that disagree with the body. Rules see only tool calls, not the reading of resources and prompts. Budgets count requests, but not notifications, responses and subscriptions. If the server asks for input, the approval stays valid for the next round with the same arguments. So it does if the server is unreachable, or rejects the request with a status such as 401, 404 or 429.
 
+An exactly_once tool call with an unknown outcome blocks identical calls until a person resolves it. If one has succeeded without approval, each later attempt of its task is told so once, and may then repeat it. A call without X-Quorate-Task has the data classes of the tasks that its agent has lost, until the agent reports their outcomes, or for the longer of their lease duration and 10 minutes.
+
 Some origins read %2F as a path separator, which could bypass a rule. A path segment with %2F therefore matches only a pattern that contains %2F:
 
   - GET /api/v4/projects/team%2F*/issues: The issues of GitLab's projects below team.

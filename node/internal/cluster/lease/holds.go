@@ -31,6 +31,7 @@ type Holdings struct {
 		promised   map[promiseTo]time.Time   // when each promise made to a peer expires; see Limits
 		word       denials
 		isolations map[string]*isolation // by agent; see holds_isolation.go
+		revoked    []revokedLease        // oldest first; see holds_revoked.go
 		// witnessed holds copies of leases that a new leader might otherwise miss (witness.go).
 		witnessed map[ledger.TaskID]Witness
 	}
@@ -331,6 +332,7 @@ func (h *Holdings) DropAgent(agent string) {
 	defer h.mu.Unlock()
 	delete(h.mu.isolations, agent)
 	for id, x := range h.leasesOf(agent) {
+		h.noteRevoked(x)
 		h.forget(id, x)
 	}
 }
@@ -394,6 +396,7 @@ func (h *Holdings) Applied(events []task.Event) (gone []Revoked) {
 		if e.Epoch == x.epoch && e.Agent == x.agent && e.Settled {
 			continue // the holder itself ended the lease
 		}
+		h.noteRevoked(x)
 		reason := e.State.String()
 		if !e.State.Terminal() && e.State != ledger.StateUnknown {
 			reason = "stale_lease"

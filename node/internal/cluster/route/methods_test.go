@@ -100,6 +100,7 @@ var (
 
 		MethodAutoApprove: 215,
 		MethodBarAgent:    216,
+		MethodLastLoss:    213,
 		MethodApprovers:   214,
 		MethodQuota:       220,
 		MethodFleetUsage:  221,

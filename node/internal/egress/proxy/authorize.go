@@ -35,11 +35,13 @@ type worker struct {
 	Trace     string          `json:"trace,omitempty"`     // traceparent of the attempt, if spans are exported
 	State     string          `json:"state,omitempty"`     // its tracestate
 	Classes   []string        `json:"classes,omitempty"`   // see classesOf
+	Epoch     uint64          `json:"epoch,omitempty"`
 
 	// Set only in the response to a request for all tasks.
 	Started      bool          `json:"started,omitempty"`
 	StartKnownIn time.Duration `json:"start_known_in,omitempty"`
 	Requeued     bool          `json:"requeued,omitempty"` // see errRequeued
+	Revoked      bool          `json:"revoked,omitempty"`  // the agent has lost the task, but its handler may still run
 }
 
 // attribute sets the fields of a call that say whose it is.

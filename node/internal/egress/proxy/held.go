@@ -32,7 +32,7 @@ type heldTasksRequest struct {
 	Task  string   `json:"task,omitempty"`
 	All   bool     `json:"all,omitempty"` // also list the less likely tasks
 
-	// Strict also reports the leases that cannot be confirmed: as an error, or as a task that was requeued. Since format 6.
+	// Strict also reports the leases that cannot be confirmed: as an error, or as a requeued or revoked task. Since format 6.
 	Strict bool `json:"strict,omitempty"`
 
 	Caller tenancy `json:"caller,omitzero"`
@@ -94,7 +94,8 @@ func (n *Proxy) findHeldTask(ctx context.Context, q heldTasksRequest) (who worke
 // workingHere returns the task, if any, that a matching agent has leased through this node and is most likely working on.
 func (n *Proxy) workingHere(ctx context.Context, q heldTasksRequest) ([]worker, error) {
 	var held []lease.ActiveTask
-	if mine := n.agentsOf(q); q.Agent == "" {
+	mine := n.agentsOf(q)
+	if q.Agent == "" {
 		held = n.agents.Holds.HeldBy(mine, maxHeld)
 	} else if held = n.agents.Holds.HeldByAgent(q.Agent, maxHeld); len(held) > 0 && !mine(q.Agent) {
 		held = nil
@@ -110,7 +111,11 @@ func (n *Proxy) workingHere(ctx context.Context, q heldTasksRequest) ([]worker, 
 	for _, h := range held[:min(len(held), maxWorking)] {
 		who, err := n.confirm(ctx, h)
 		switch {
-		case !q.Strict || err == nil || errors.Is(err, errNotHeld):
+		case !q.Strict || err == nil:
+		case errors.Is(err, errNotHeld):
+			if who.Revoked { // this node has yet to learn that
+				list = append(list, who)
+			}
 		case errors.Is(err, errRequeued):
 			err = nil
 		default:
@@ -122,6 +127,11 @@ func (n *Proxy) workingHere(ctx context.Context, q heldTasksRequest) ([]worker, 
 			}
 			who.Started, who.StartKnownIn = h.Begun, n.startKnownIn(h.Agent, h.Since)
 			list = append(list, who)
+		}
+	}
+	if q.Strict {
+		for _, h := range n.agents.Holds.RevokedFrom(mine, maxWorking) {
+			list = append(list, worker{Agent: h.Agent, Task: h.ID.String(), Revoked: true})
 		}
 	}
 	return list, nil
@@ -197,9 +207,9 @@ func (n *Proxy) confirm(ctx context.Context, h lease.ActiveTask) (worker, error)
 	case t.State == "ready":
 		return worker{Agent: h.Agent, Task: t.TaskID, Fleet: t.FleetID, Requeued: true}, errRequeued
 	case t.AgentID != h.Agent || t.State != "running" && t.State != "assigned":
-		return worker{}, errNotHeld
+		return worker{Agent: h.Agent, Task: t.TaskID, Revoked: t.State != "completed"}, errNotHeld
 	}
-	who := worker{Agent: h.Agent, Task: t.TaskID, Fleet: t.FleetID, Priority: t.Priority, Ancestors: old.who.Ancestors}
+	who := worker{Agent: h.Agent, Task: t.TaskID, Fleet: t.FleetID, Priority: t.Priority, Ancestors: old.who.Ancestors, Epoch: t.Epoch}
 	if owner, tested := n.fleets.Owner(t.FleetID); tested == h.Agent {
 		who.Fleet = owner
 	}

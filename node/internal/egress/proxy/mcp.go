@@ -123,6 +123,9 @@ func (n *Proxy) refuseMessage(c *call, w http.ResponseWriter, e *api.Error, malf
 	if e.Hint != "" {
 		message += " Remedy: " + strings.TrimSuffix(e.Hint, ".") + "."
 	}
+	if c.tool != nil && len(c.tool.revoked) > 0 {
+		message += " The agent has lost task " + c.tool.revoked[0] + ", whose data classes still apply to calls without the " + taskHeader + " header."
+	}
 	status, response := e.Status, mcpwire.RPCError(c.message.ID, malformed, message, e)
 	if c.tool != nil {
 		status, response = http.StatusOK, mcpwire.ToolError(c.message.ID, message, e)

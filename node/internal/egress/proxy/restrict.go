@@ -47,7 +47,7 @@ func classesOf(t *api.Task) []string {
 // currentClasses bypasses the cache of leases, because a task gains classes while it runs.
 func (n *Proxy) currentClasses(ctx context.Context, w *worker) ([]string, error) {
 	t, err := n.tasks.Task(ctx, w.Task, 0)
-	if e := problem.FromOrNil(err); e != nil && e.Status == http.StatusNotFound { // it has just been deleted
+	if isGone(err) { // it has just been deleted
 		return w.Classes, nil
 	}
 	return classesOf(&t), err
@@ -66,6 +66,11 @@ func (n *Proxy) checkClasses(ctx context.Context, c *call) error {
 	if !complete {
 		return refuse("the task of this call is unknown", "call while the agent holds a task, and name it in the "+taskHeader+" header")
 	}
+	if c.tool != nil {
+		for _, id := range c.tool.revoked {
+			possible = append(possible, worker{Task: id, Revoked: true})
+		}
+	}
 	for i, w := range possible {
 		if slices.ContainsFunc(possible[:i], func(earlier worker) bool { return earlier.Task == w.Task }) {
 			continue
@@ -74,7 +79,7 @@ func (n *Proxy) checkClasses(ctx context.Context, c *call) error {
 		if err != nil {
 			return err
 		}
-		if len(classes) == 0 {
+		if len(classes) == 0 && !w.Revoked {
 			return refuse("task "+w.Task+" has none", "submit the task with --data-class, or give its fleet a --default-data-class")
 		}
 		for _, class := range classes {

@@ -22,6 +22,7 @@ const (
 type toolCall struct {
 	call     *call
 	creators []string // the tasks that it may be part of, sorted
+	revoked  []string // other tasks whose handlers may still run
 
 	lease api.Claim // set by admit, like the next two fields
 	task  string
@@ -45,6 +46,7 @@ func (t *toolCall) admit(ctx context.Context) error {
 }
 
 func (t *toolCall) withCreators(ctx context.Context) context.Context {
+	ctx = tasks.WithRevokedTasks(ctx, t.revoked)
 	if len(t.creators) == 1 {
 		return api.WithCreator(ctx, t.creators[0])
 	}
@@ -56,6 +58,9 @@ func (t *toolCall) withCreators(ctx context.Context) context.Context {
 func (t *toolCall) declareAction(ctx context.Context) error {
 	n, action := t.call.n, t.action(ctx)
 	approvals, refusal := n.tasks.ApprovalsFor(ctx, &action)
+	if needsKey(refusal) && len(t.creators) > 1 { // a retry beside other tasks would start another series
+		return problem.CreatorAmbiguous.Errorf("the call must happen exactly once, and may be part of task %s or %s", t.creators[0], t.creators[1])
+	}
 	if approvals > 0 || needsKey(refusal) {
 		return t.declareInSeries(ctx, action)
 	}
@@ -80,7 +85,7 @@ func needsKey(refusal *api.Error) bool {
 // action returns the call's action. It has no retries, because only the caller can repeat a call.
 func (t *toolCall) action(ctx context.Context) api.ActionRequest {
 	c := t.call
-	return api.ActionRequest{AgentID: c.who.Agent, InstanceID: instancePrefix + rand.Text(), TaskSpec: api.TaskSpec{
+	return api.ActionRequest{AgentID: c.who.Agent, InstanceID: t.attemptPrefix() + rand.Text(), TaskSpec: api.TaskSpec{
 		FleetID:      cmp.Or(c.who.Fleet, api.CallerOf(ctx).Fleet, api.DefaultFleet),
 		Action:       c.name,
 		Target:       c.message.Name,

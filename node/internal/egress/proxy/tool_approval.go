@@ -8,12 +8,11 @@ package proxy
 //   - Concurrent calls derive the same key, so they share one request for approval.
 //   - The ledger leases an approved action to one instance ID, and each call has its own.
 //   - A series continues only after an action that has ended. It stops at a rejection, and at an
-//     exactly_once action whose outcome is unknown. If a person confirms that effect, the next call is told so.
+//     exactly_once action whose outcome is unknown. See also tool_repeat.go.
 //   - Session IDs and keys are MACs. They outlast an erasure, and must not confirm a guess of the arguments.
 //   - A series outlasts a restore, but an approval from the backup permits no call that may have been made since.
 
 import (
-	"bytes"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -29,6 +28,7 @@ import (
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -77,7 +77,7 @@ func (t *toolCall) declareInSeries(ctx context.Context, action api.ActionRequest
 	if len(latest.Tasks) > 0 && latest.Tasks[0].IdempotencyKey != "" {
 		action.IdempotencyKey = latest.Tasks[0].IdempotencyKey
 	}
-	confirmed := "" // the action before, if a person has found that it had its effect
+	effect := "" // an earlier action whose effect the caller may not know
 	for range maxSeriesSteps {
 		v := t.declare(ctx, action)
 		if v.Decision == api.DecisionInProgress && approvals > 0 {
@@ -85,8 +85,8 @@ func (t *toolCall) declareInSeries(ctx context.Context, action api.ActionRequest
 			waiting.WaitSeconds = inUseWait.Seconds()
 			v = t.declare(ctx, waiting)
 		}
-		if confirmed != "" && (v.Decision == api.DecisionGo || v.Decision == api.DecisionWait) {
-			return t.reportConfirmed(ctx, confirmed, v)
+		if effect != "" && (v.Decision == api.DecisionGo || v.Decision == api.DecisionWait) {
+			return t.reportEffect(ctx, effect, v)
 		}
 		if v.Decision == api.DecisionGo {
 			return t.checkLeased(ctx, approvals)
@@ -94,39 +94,12 @@ func (t *toolCall) declareInSeries(ctx context.Context, action api.ActionRequest
 		if err := t.obstacle(ctx, v, approvals); err != nil {
 			return err
 		}
-		if confirmed, err = t.confirmedByPerson(ctx, v); err != nil {
+		if effect, err = t.unseenEffect(ctx, v, approvals, effect); err != nil {
 			return err
 		}
 		action.IdempotencyKey = seriesName(key, action.SessionID, v.TaskID)
 	}
 	return problem.CallsFull.Errorf("more than %d identical calls are in progress", maxSeriesSteps).WithHint("call again shortly")
-}
-
-// confirmedByPerson returns the ID of an action that a person has resolved as completed, or "" for any other.
-func (t *toolCall) confirmedByPerson(ctx context.Context, v api.ActionVerdict) (string, error) {
-	if v.Decision != api.DecisionDone || v.Evicted || bytes.Contains(v.Result, []byte(resultTypeKey)) {
-		return "", nil
-	}
-	stored, err := t.call.n.tasks.Task(ctx, v.TaskID, 0)
-	if err != nil || stored.Erased { // an erasure deletes the proxy's result too
-		return "", err
-	}
-	return v.TaskID, nil
-}
-
-// reportConfirmed tells a caller once that its earlier call has succeeded, and ends the action that it has just declared.
-func (t *toolCall) reportConfirmed(ctx context.Context, earlier string, next api.ActionVerdict) (err error) {
-	detail := "an identical call (task " + earlier + "), whose response was lost, has had its effect"
-	reason := "the call was not sent, because " + detail
-	if next.Decision == api.DecisionGo {
-		err = t.settle(ctx, toolEnding{notDone: true, final: true, reason: reason})
-	} else {
-		_, err = t.call.n.tasks.Cancel(ctx, next.TaskID, reason)
-	}
-	if err != nil {
-		return err
-	}
-	return problem.CallNotAllowed.TaskErrorf(earlier, "%s", detail).WithHint("treat that call as successful; call again only if you want the effect a second time")
 }
 
 // obstacle returns why an action that the call has not leased stops the series, or nil.
@@ -196,6 +169,10 @@ func (t *toolCall) describeApproval(ctx context.Context, task string) string {
 // It also gives up an action whose approval may have been used.
 func (t *toolCall) checkLeased(ctx context.Context, approvals int) error {
 	stored, err := t.call.n.tasks.Task(ctx, t.task, 0)
+	maybeUsed := false
+	if err == nil {
+		maybeUsed, err = t.call.n.approvedBeforeRestore(ctx, &stored)
+	}
 	if err != nil {
 		_ = t.settle(ctx, toolEnding{notDone: true, reason: "the call was not sent"}) // or else its lease expires
 		return err
@@ -205,7 +182,7 @@ func (t *toolCall) checkLeased(ctx context.Context, approvals int) error {
 	switch {
 	case !hasCreator || len(stored.ApprovedBy) < approvals:
 		reason = "was requested under other controls than this call has"
-	case t.approvedBeforeRestore(&stored):
+	case maybeUsed:
 		reason = "was approved before the cluster was restored, and that approval may have been used"
 	default:
 		return nil
@@ -218,17 +195,28 @@ func (t *toolCall) checkLeased(ctx context.Context, approvals int) error {
 
 // approvedBeforeRestore reports whether a lost history can have used an action's approval. An exactly_once action is
 // exempt, because the ledger has had it verified.
-func (t *toolCall) approvedBeforeRestore(action *api.Task) bool {
+func (n *Proxy) approvedBeforeRestore(ctx context.Context, action *api.Task) (bool, error) {
 	if len(action.ApprovedBy) == 0 || api.ExactlyOnce(action.Guarantee) {
-		return false
+		return false, nil
 	}
-	approved := action.ApprovedBy[len(action.ApprovedBy)-1].At.UnixMilli()
-	var losses []ledger.Loss
-	t.call.n.Control.View(func(c *control.Control) { losses = c.Losses() })
 	id, _ := ledger.ParseTaskID(action.TaskID) // a node has rendered it
-	if m := t.call.n.TaskShard(id.Shard()); m != nil {
-		// A salvage can lose the history of only this shard.
-		m.View(func(s *task.Tasks) { losses = slices.Concat(losses, s.Losses()) })
+	lostUntil, err := route.OnLeader(ctx, n.Router, id.Shard(), route.MethodLastLoss, id.Shard(), n.lastLossHere)
+	return action.ApprovedBy[len(action.ApprovedBy)-1].At.UnixMilli() < lostUntil, err
+}
+
+// lastLossHere runs on a task shard's leader. It returns the end of the latest history that the cluster has lost in a
+// restore, or the shard in a salvage.
+func (n *Proxy) lastLossHere(_ context.Context, shard uint32) (untilMillis int64, _ error) {
+	replica := n.TaskShard(shard)
+	if replica == nil {
+		return 0, problem.ErrNotLeader
 	}
-	return slices.ContainsFunc(losses, func(l ledger.Loss) bool { return approved < l.ToMillis })
+	note := func(losses []ledger.Loss) {
+		for _, loss := range losses {
+			untilMillis = max(untilMillis, loss.ToMillis)
+		}
+	}
+	n.Control.View(func(c *control.Control) { note(c.Losses()) })
+	replica.View(func(s *task.Tasks) { note(s.Losses()) })
+	return untilMillis, nil
 }

@@ -59,7 +59,19 @@ func without(list, others []worker) []worker {
 	})
 }
 
-// listHeld returns the tasks that the caller may hold. The result is read-only.
+// splitRevoked separates the revoked tasks of a list from the held ones. It returns each revoked task once.
+func splitRevoked(list []worker) (held []worker, revoked []string) {
+	for _, w := range list {
+		if !w.Revoked {
+			held = append(held, w)
+		} else if !slices.Contains(revoked, w.Task) {
+			revoked = append(revoked, w.Task)
+		}
+	}
+	return held, revoked
+}
+
+// listHeld returns the tasks that the caller may hold, and sets the call's revoked tasks. The result is read-only.
 func (n *Proxy) listHeld(ctx context.Context, c *call) ([]worker, error) {
 	q := c.tasks
 	q.All = true
@@ -69,6 +81,7 @@ func (n *Proxy) listHeld(ctx context.Context, c *call) ([]worker, error) {
 	caller, now := listingKey{c.name, api.CallerOf(ctx).Token, q.Agent}, n.NowMillis()
 	last := n.listings.get(caller)
 	held, incomplete := n.askEveryNode(ctx, q)
+	held, c.tool.revoked = splitRevoked(held)
 	agreedAt := last.agreedAt
 	if incomplete != nil || now >= agreedAt+entitledMillis || len(without(last.held, held)) > 0 {
 		leased, err := n.askEveryShard(ctx, c)
@@ -94,6 +107,8 @@ func (n *Proxy) listHeld(ctx context.Context, c *call) ([]worker, error) {
 		switch who, err := n.confirm(ctx, lease.ActiveTask{ID: id, Agent: w.Agent}); {
 		case err == nil || errors.Is(err, errRequeued):
 			held = append(held, who)
+		case who.Revoked:
+			c.tool.revoked = append(c.tool.revoked, who.Task)
 		case !errors.Is(err, errNotHeld):
 			return nil, err
 		}

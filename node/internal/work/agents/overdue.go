@@ -60,7 +60,13 @@ func (n *Agents) dropEnded(q leasesOfRequest, list []lease.Report) bool {
 			continue
 		}
 		state, running := n.stillRunning(ctx, r)
-		if !running && n.Holds.Yield(r.ID, r.Agent, r.Epoch) {
+		if running {
+			continue
+		}
+		if state != ledger.StateCompleted.String() {
+			n.Holds.NoteRevoked(r.ID, r.Epoch)
+		}
+		if n.Holds.Yield(r.ID, r.Agent, r.Epoch) {
 			gone = append(gone, lease.Revoked{ID: r.ID, Agent: r.Agent, Epoch: r.Epoch, Reason: revocationReason(state, "stale_lease")})
 		}
 	}

@@ -62,6 +62,7 @@ func (n *Agents) renewAs(ctx context.Context, verb, id string, c api.Claim) (api
 	r, err := route.OnLeader(ctx, n.Router, tid.Shard(), route.MethodRenew, q, n.renewHere)
 	if err != nil {
 		if problem.From(err).Code == "stale_lease" {
+			n.Holds.NoteRevoked(tid, c.Epoch)
 			n.Holds.Drop(tid, c.Epoch)
 		}
 		return r, err
@@ -250,6 +251,9 @@ func (n *Agents) settleCommand(c *task.Complete, s *api.Settlement) (ledger.Task
 }
 
 func (n *Agents) settleVerdict(v *api.SettleVerdict, s *api.Settlement, id ledger.TaskID, a route.CommandResult) {
+	if a.Err != nil || a.Outcome.Code != ledger.OK {
+		n.Holds.ForgetRevoked(id, s.AgentID, s.Epoch)
+	}
 	if a.Err != nil {
 		v.Error = problem.From(a.Err)
 		if v.Error.Code == "stale_lease" {
