@@ -266,6 +266,8 @@ type ledgerEraseCmd struct {
 func (*ledgerEraseCmd) Help() string {
 	return `If retention has already deleted the task or its descendants, the command finds them in the audit log, erases their reasons and messages, and cleans the files. It reports task_not_found if a deleted task had neither reasons nor descendants.
 
+In the other cluster of a link, a cluster administrator passes the full ID of the topmost task, to erase the copies of that task, its descendants and its undo steps. The key of one copy erases it with its later retries, verifiers and rollback.
+
 Fifteen seconds after its next state checkpoint, a node truncates its Raft logs past the erasure, replaces all log files and compacts the state tables that held the text. One such purge serves all erasures up to that time, and it resumes after a crash.
 
   - A follower that lags by more than two minutes, or is down, then catches up from a snapshot.

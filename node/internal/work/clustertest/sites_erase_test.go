@@ -35,6 +35,17 @@ func TestErasureReportsAResultThatAwaitsItsLink(t *testing.T) {
 	})
 }
 
+func TestErasureReportsAResultInASecondCarrier(t *testing.T) {
+	eachWay(t, func(t *testing.T, w way) {
+		id := w.origin.Submit(w.spec(w.plain, "k"))
+		w.receiver.Settle("clerk", w.work(w.plain), api.Settlement{Verdict: api.VerdictFail, Error: "broken", NoRetry: true})
+		w.origin.AwaitState(id, "failed")
+		w.check(nodetest.Err(w.origin.Admin.Retry(t.Context(), id)))
+		w.completeUnreported(`"personal"`)
+		w.receiver.ExpectCode("bad_state", nodetest.Err(w.receiver.Admin.Erase(t.Context(), id, "request 7")))
+	})
+}
+
 func TestErasureIncludesTheCarrierOfARemovedLink(t *testing.T) {
 	eachWay(t, func(t *testing.T, w way) {
 		_, copied := w.completeUnreported(`"personal"`)
@@ -130,5 +141,87 @@ func TestErasureIncludesTheCopiesOfRetries(t *testing.T) {
 		w.check(nodetest.Err(w.receiver.Admin.Erase(t.Context(), first.TaskID, "request 7")))
 		w.expectErased(true, latest)
 		w.expectErased(false, unrelated)
+	})
+}
+
+func TestErasureIncludesTheCopiesThatAGateAskedFor(t *testing.T) {
+	eachWay(t, func(t *testing.T, w way) {
+		s := w.spec(w.plain, "k")
+		s.Gate = json.RawMessage(`{"expression":"result == 2"}`)
+		id := w.origin.Submit(s)
+		refused := w.work(w.plain)
+		w.complete(refused, `1`)
+		accepted := w.work(w.plain)
+		w.complete(accepted, `2`)
+		w.expectResult(id, `2`)
+		w.expectDone()
+		w.check(nodetest.Err(w.receiver.Admin.Erase(t.Context(), refused.TaskID, "request 7")))
+		w.expectErased(true, refused, accepted)
+	})
+}
+
+func TestErasureIncludesTheCopiesOfAWorkflow(t *testing.T) {
+	runLinked(t, nodetest.Options{Nodes: 1, Shards: 2}, func(t *testing.T, l *linked) {
+		w := l.up()
+		w.origin.Register("till", "sell:*")
+		id := w.origin.Submit(w.spec("sell", "sale"))
+		workflow := w.origin.Lease("till")
+		call := func(name, undo string) api.Lease {
+			steps := []api.StepRequest{{Name: undo, Undo: true, Task: new(w.spec(w.plain, ""))}, {Name: name, Task: new(w.spec(w.plain, ""))}}
+			w.check(nodetest.Err(w.origin.Admin.SaveSteps(t.Context(), id, api.StepsRequest{AgentID: "till", Epoch: workflow.Epoch, Steps: steps})))
+			copied := w.work(w.plain)
+			w.complete(copied, `"personal"`)
+			w.expectDone()
+			return copied
+		}
+		first := call("item", "item!undo")
+		second := call("item~2", "item!undo~2")
+		w.origin.Settle("till", workflow, api.Settlement{Verdict: api.VerdictFail, Error: "broken", NoRetry: true})
+		secondUndo := w.work(w.plain)
+		w.complete(secondUndo, `null`)
+		firstUndo := w.work(w.plain)
+		w.complete(firstUndo, `null`)
+		w.expectDone()
+		w.check(nodetest.Err(w.receiver.Admin.Erase(t.Context(), second.TaskID, "request 7")))
+		w.expectErased(false, first, firstUndo)
+		w.check(nodetest.Err(w.receiver.Admin.Erase(t.Context(), id, "request 7")))
+		w.expectErased(true, first, firstUndo, second, secondUndo)
+	})
+}
+
+func TestErasureByTheIDOfTheOriginal(t *testing.T) {
+	runLinked(t, nodetest.Options{Nodes: 1, Shards: 8}, func(t *testing.T, l *linked) {
+		w := l.down()
+		copies := map[string]api.Lease{}
+		for _, key := range []string{"", "a", "b", "c", "d", "e"} { // also in shards that the site lacks
+			id := w.origin.Submit(w.spec(w.plain, key))
+			copies[id] = w.work(w.plain)
+			w.complete(copies[id], `1`)
+		}
+		w.expectDone()
+		for id, copied := range copies {
+			w.expectErased(false, copied)
+			w.check(nodetest.Err(w.receiver.Admin.Erase(t.Context(), id, "request 7")))
+			w.expectErased(true, copied)
+		}
+	})
+}
+
+func TestErasureFindsTheRollbackOfADeletedCopy(t *testing.T) {
+	eachWay(t, func(t *testing.T, w way) {
+		w.check(nodetest.Err(w.receiver.Admin.SetRetention(t.Context(), api.Retention{FleetID: w.receiverFleet, TasksMillis: 60_000, KeysMillis: 60_000})))
+		s := w.spec(w.effect, "e")
+		s.Rollback = json.RawMessage(`{"action":"` + w.plain + `"}`)
+		id := w.origin.Submit(s)
+		effect := w.work(w.effect)
+		w.complete(effect, `1`)
+		w.hub.Advance(5 * time.Minute)
+		w.receiver.ExpectCode("task_not_found", nodetest.Err(w.receiver.Admin.Task(t.Context(), effect.TaskID, 0)))
+		w.check(nodetest.Err(w.origin.Admin.Rollback(t.Context(), id, "ann", "")))
+		undo := w.work(w.plain)
+		w.complete(undo, `null`)
+		w.expectDone()
+		w.check(nodetest.Err(w.receiver.Admin.Erase(t.Context(), id, "request 7")))
+		w.expectErased(true, undo)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -80,17 +81,42 @@ func (e *end) attach(ctx context.Context, c *api.NewCopy) (*api.CopyOutcome, err
 		caller.Name = e.agent + "/unapproved"
 		ctx = api.WithCaller(ctx, caller)
 	}
+	source, err := e.resolveSource(ctx, &c.Task, copied.IdempotencyKey)
+	if err != nil {
+		return nil, err
+	}
 	step := api.StepRequest{Name: copyStep, Task: &copied, OutageWaitSeconds: outageWait.Seconds()}
-	if _, err := e.steps.Save(ctx, c.TaskID, api.StepsRequest{AgentID: e.agent, Epoch: c.Epoch, Steps: []api.StepRequest{step}}); err != nil {
+	if _, err := e.steps.Save(tasks.WithCopySource(ctx, source), c.TaskID, api.StepsRequest{AgentID: e.agent, Epoch: c.Epoch, Steps: []api.StepRequest{step}}); err != nil {
 		return nil, err
 	}
 	_, err = e.steps.Suspend(ctx, c.TaskID, api.SuspendRequest{AgentID: e.agent, Epoch: c.Epoch, Names: []string{copyStep}})
 	return nil, err
 }
 
+// resolveSource translates the result of the origin's [end.sourceOf] for a copy that gets the given key.
+func (e *end) resolveSource(ctx context.Context, sent *api.TaskSpec, key string) (ledger.TaskID, error) {
+	topmost, relatedKey, descendant := strings.Cut(sent.CreatorTaskID, "/")
+	if key != sent.IdempotencyKey { // it replaces a failed copy
+		relatedKey = sent.IdempotencyKey
+	}
+	remote := tasks.RemoteSource(topmost, descendant)
+	if relatedKey == "" {
+		return remote, nil
+	}
+	related, err := tasks.ByKey(ctx, e.tasks, e.fleet, relatedKey)
+	if related == nil {
+		if isMissing(err) { // the key has outlived its task
+			err = nil
+		}
+		return remote, err
+	}
+	return ledger.ParseTaskID(related.TaskID)
+}
+
 // completeCopy adapts a copy to this cluster's clock, and to the declarations of the workers that may run it.
 func (e *end) completeCopy(c *api.NewCopy) api.TaskSpec {
 	copied := c.Task
+	copied.CreatorTaskID = "" // see resolveSource
 	if copied.Deadline != nil {
 		byOrigin := e.r.Cfg.Now().Add(time.Duration(c.SecondsLeft * float64(time.Second)))
 		if byOrigin.Sub(*copied.Deadline).Abs() > maxClockSkew {
@@ -128,7 +154,7 @@ func (e *end) earlierCopy(ctx context.Context, c *api.NewCopy, task *api.TaskSpe
 		if !c.Retried || !hasFailed(t) || isRetryable(t) {
 			return t, nil
 		}
-		task.IdempotencyKey = tasks.RetryKey(key, round)
+		task.IdempotencyKey = fmt.Sprintf("%s~%d", key, round)
 	}
 }
 

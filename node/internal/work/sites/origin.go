@@ -76,7 +76,14 @@ func (e *end) fetch(ctx context.Context, ids []string) []api.LinkResult {
 		if err != nil {
 			return failure(err)
 		}
-		return api.LinkResult{Task: e.describe(t)}
+		described := e.describe(t)
+		if described.Copy != nil {
+			described.Copy.Task.CreatorTaskID, err = e.sourceOf(ctx, t, described.Key)
+		}
+		if err != nil {
+			return failure(err)
+		}
+		return api.LinkResult{Task: described}
 	})
 	var size, copies int
 	for _, r := range results {
@@ -114,11 +121,39 @@ func (e *end) describe(t *api.Task) *api.LinkTask {
 	return out
 }
 
+// copyKey returns the idempotency key of a task's first copy.
+func copyKey(t *api.Task) string { return cmp.Or(t.IdempotencyKey, t.TaskID) }
+
+// sourceOf returns the CreatorTaskID of a task's copy with the given key, which tells the receiver when to erase it. For
+// the first copy of a topmost task, it is that task's ID. For others, it is TOPMOST/KEY, where the optional KEY names the
+// copy that this one repeats, verifies or rolls back.
+func (e *end) sourceOf(ctx context.Context, t *api.Task, key string) (string, error) {
+	topmost := t.TaskID
+	if p := t.Provenance; p != nil && len(p.Ancestors) > 0 {
+		topmost = p.Ancestors[0]
+	}
+	switch {
+	case key != copyKey(t):
+		return topmost + "/" + copyKey(t), nil
+	case t.AboutTaskID != "":
+		about, err := e.read(ctx, t.AboutTaskID)
+		if err != nil && !isMissing(err) {
+			return "", err
+		}
+		if err == nil && covers(e.Outbound, about.Action, about.Target) {
+			return topmost + "/" + copyKey(about), nil
+		}
+	case topmost == t.TaskID:
+		return topmost, nil
+	}
+	return topmost + "/", nil
+}
+
 // copyOf returns the copy of a held task. Approvals, gates, limits and the rollback stay with the original. Options
 // with their default values are omitted, so that the receiver's declarations apply.
 func (e *end) copyOf(t *api.Task) *api.CopySpec {
 	c := api.TaskSpec{Action: t.Action, Target: t.Target, Description: t.Description, Input: t.Input, Context: t.Context,
-		IdempotencyKey: cmp.Or(t.IdempotencyKey, t.TaskID), Deadline: t.Deadline, AttemptTimeoutSeconds: t.AttemptTimeoutSeconds,
+		IdempotencyKey: copyKey(t), Deadline: t.Deadline, AttemptTimeoutSeconds: t.AttemptTimeoutSeconds,
 		SessionID: t.SessionID, Traceparent: cmp.Or(t.AttemptTraceparent, t.Traceparent), Tracestate: t.Tracestate, Verify: e.crossingVerifier(t)}
 	if t.Priority != task.PriorityNormal.String() {
 		c.Priority = t.Priority

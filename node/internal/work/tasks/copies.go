@@ -2,7 +2,6 @@ package tasks
 
 import (
 	"context"
-	"encoding/json"
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
@@ -66,53 +65,4 @@ func RetryCopy(ctx context.Context, n *Tasks, t *api.Task) error {
 	}
 	_, err = n.retryAlone(ctx, task.Retry{ID: id, By: by}, "")
 	return err
-}
-
-// carriersOf returns the finished carriers of a link's copy, which have its outcome and are erased with it. remains
-// reports a carrier that must still deliver the outcome.
-func (n *Tasks) carriersOf(ctx context.Context, id ledger.TaskID) (_ []ledger.TaskID, remains *api.Error, _ error) {
-	t, err := n.readTask(ctx, id)
-	if err != nil && !isNotFound(err) {
-		return nil, nil, err
-	}
-	if !t.CreatedByStep || t.IdempotencyKey == "" {
-		return nil, nil, nil
-	}
-	var finished []string
-	parent, err := n.Task(ctx, t.ParentTaskID, 0)
-	switch {
-	case isNotFound(err) && strings.HasPrefix(t.SubmittedBy, api.LinkAgentPrefix):
-		finished = append(finished, t.ParentTaskID) // its deleted rows may still be in the files
-	case err != nil && !isNotFound(err):
-		return nil, nil, err
-	case parent.Action != api.CarrierAction:
-		return nil, nil, nil
-	}
-	for f := (api.TaskFilter{FleetID: t.FleetID, Action: api.CarrierAction, Limit: api.MaxPage}); ; {
-		page, err := n.list(ctx, f, nil)
-		for i := range page.Tasks {
-			carrier := &page.Tasks[i]
-			var input api.CarrierInput
-			_ = json.Unmarshal(carrier.Input, &input) // an erased carrier has none
-			switch {
-			case input.Key != t.IdempotencyKey && carrier.TaskID != t.ParentTaskID:
-			case isTerminal(carrier.State):
-				finished = append(finished, carrier.TaskID)
-			default:
-				remains = errUnreported(id, carrier)
-			}
-		}
-		f.Cursor = page.NextCursor
-		if err != nil || f.Cursor == "" {
-			return parseIDs(finished), remains, err
-		}
-	}
-}
-
-func errUnreported(id ledger.TaskID, carrier *api.Task) *api.Error {
-	e := problem.Refused(ledger.Outcome{Code: ledger.BadState}, id)
-	e.Task = carrier.TaskID
-	e.State = carrier.State
-	e.Detail = "task " + id.String() + " was erased, but its carrier " + carrier.TaskID + " keeps the outcome for the link of site " + carrier.Target
-	return e.WithHint("repeat this erasure once the link has reported; if it never will, run `quorate task cancel %s` first", carrier.TaskID)
 }

@@ -17,40 +17,45 @@ import (
 
 // Erase deletes the payloads of a finished task and of the tasks that were created from it, together with their
 // logs, messages and notes. Each node then removes the text from its files. Erase is safe to repeat, and a repeat
-// finishes the work of a call that failed.
+// finishes the work of a call that failed. For a topmost task in the other cluster of a link, it erases the copies here.
 func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) {
+	t, missing := n.eraseLocal(ctx, id, reason)
+	if !isNotFound(missing) || n.FormatOf(spec.ControlShard) < ledger.Format6 {
+		return t, missing
+	}
+	copies, _, err := n.createdFrom(ctx, []ledger.TaskID{RemoteSource(id, false), RemoteSource(id, true)})
+	copies = slices.DeleteFunc(copies, func(q derivedRequest) bool { return q.hidden != nil })
+	if len(copies) == 0 {
+		return t, cmp.Or(err, missing)
+	}
+	for _, copied := range copies {
+		if _, err := n.eraseLocal(ctx, copied.ID.String(), reason); err != nil && !isNotFound(err) {
+			return t, err
+		}
+	}
+	t.TaskID = id
+	t.Erased = true
+	return t, nil
+}
+
+// eraseLocal implements Erase for a task of this cluster.
+func (n *Tasks) eraseLocal(ctx context.Context, id, reason string) (api.Task, error) {
 	tid, by, err := n.taskAndCaller(ctx, id)
 	if err != nil {
 		return api.Task{}, err
 	}
 	whole := n.FormatOf(spec.ControlShard) >= ledger.Format3 // older releases lack the RPC and the command
 	family := []ledger.TaskID{tid}
-	var copies []ledger.TaskID
 	var remains *api.Error
 	if whole {
 		if family, remains, err = n.family(ctx, tid); err != nil {
 			return api.Task{}, err
 		}
-		carriers, unreported, err := n.carriersOf(ctx, tid)
-		if err != nil {
-			return api.Task{}, err
-		}
-		if copies, err = n.relatedCopies(ctx, tid); err != nil {
-			return api.Task{}, err
-		}
-		others, left, err := n.familiesOfCopies(ctx, tid, copies)
-		if err != nil {
-			return api.Task{}, err
-		}
-		family = slices.Concat(family, carriers, others)
-		remains = cmp.Or(remains, unreported, left)
 	}
 	withRoot := "with task " + tid.String()
 	byShard := map[uint32][]ledger.Command{}
 	for _, id := range family[1:] {
-		if !slices.Contains(copies, id) {
-			byShard[id.Shard()] = append(byShard[id.Shard()], &task.Erase{ID: id, By: by, Reason: withRoot})
-		}
+		byShard[id.Shard()] = append(byShard[id.Shard()], &task.Erase{ID: id, By: by, Reason: withRoot})
 	}
 	root := &task.Erase{ID: tid, By: by, Reason: spec.SanitizeText(reason)}
 	_, missing := n.Commit(ctx, tid.Shard(), root, func(o ledger.Outcome) *api.Error { return problem.Refused(o, tid) })
@@ -63,11 +68,6 @@ func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) 
 			byShard[shard] = append(byShard[shard], &task.EraseCopies{Tasks: ids})
 		}
 		if err := n.commitErasures(ctx, shard, byShard[shard]); err != nil {
-			return api.Task{}, err
-		}
-	}
-	for _, id := range slices.Backward(copies) { // last, because a repeat finds them by their contexts
-		if err := n.commitErasures(ctx, id.Shard(), []ledger.Command{&task.Erase{ID: id, By: by, Reason: withRoot}}); err != nil {
 			return api.Task{}, err
 		}
 	}
@@ -120,7 +120,7 @@ func (n *Tasks) commitErasures(ctx context.Context, shard uint32, cmds []ledger.
 // The audit log links tasks that retention has deleted. The stored tasks link those whose records were archived or
 // predate format 4. Of the fleets that the caller may not access, it includes only the family's own steps, hooks, forks
 // and copies. remains reports the data that outlives the family's erasure: another descendant there, or a key's state
-// or message.
+// or message, or an outcome that a link has not reported. The family includes the finished carriers of a link's copies.
 func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger.TaskID, remains *api.Error, _ error) {
 	seen := map[ledger.TaskID]bool{}
 	var messages []task.MessagePlace
@@ -154,14 +154,20 @@ func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger
 			case ancestors.anyUnfinished(a.UndoCallers, a.CompletedMillis):
 				return nil, nil, errUndoOwed(q.ID, a.UndoCallers[0])
 			}
-			family = append(family, q.ID)
+			carriers, unreported, err := n.finishedCarriers(ctx, q.ID, a.Carriers)
+			if err != nil {
+				return nil, nil, err
+			}
+			family = append(append(family, q.ID), carriers...)
+			remains = cmp.Or(remains, unreported)
 			if remains == nil && a.RemainingKey != nil {
 				remains = keyRemains(root, a.RemainingKey, "the state that its runs wrote")
 			}
 			if a.State == 0 && !q.Parent.IsZero() { // it was deleted and may be foreign, so spare its descendants
 				continue
 			}
-			seen[q.ID], origins = true, append(origins, q.ID)
+			seen[q.ID] = true
+			origins = append(append(origins, q.ID), a.Sources...)
 			for _, id := range slices.Concat(a.Hooks, a.Created) {
 				linked = append(linked, derivedRequest{ID: id})
 			}
@@ -290,6 +296,9 @@ type derivedResponse struct {
 
 	Messages []task.MessagePlace `json:"messages,omitempty"` // the remaining messages from Origins to busy keys
 
+	Carriers []ledger.TaskID `json:"carriers,omitempty"` // of a link's copy: its first carrier, and then all tasks that share it
+	Sources  []ledger.TaskID `json:"sources,omitempty"`  // of a topmost task's copy: the source of its descendants' copies
+
 	UndoCallers     []ledger.TaskID `json:"undo_callers,omitempty"` // the tasks whose rollback would run its undo steps
 	CompletedMillis int64           `json:"completed_millis,omitempty"`
 }
@@ -314,6 +323,7 @@ func (n *Tasks) derivedHere(ctx context.Context, q derivedRequest) (a derivedRes
 			a.Hooks, a.Children, err = l.Derived(q.ID)
 		}
 		a.Created = t.Steps.Forks()
+		a.describeCopy(&t)
 		if t.State == ledger.StateCompleted && t.Steps.Owned && t.Steps.Undos > 0 && !t.Erased {
 			a.UndoCallers, a.CompletedMillis = append(t.Steps.Callers(), t.Spec.Parent), t.CompletedMillis
 		}

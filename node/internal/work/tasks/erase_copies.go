@@ -1,112 +1,80 @@
 package tasks
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
-	"fmt"
+	"crypto/sha256"
 	"slices"
-	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// RetryKey returns the key of a link's copy that replaces a failed copy. The first replacement is round 2.
-func RetryKey(key string, round int) string { return fmt.Sprintf("%s~%d", key, round) }
+// Each copy of a link has its own carrier, so no copy descends from another. A copy therefore stores its source as
+// [ledger.Provenance].CreatedIn, which the audit log indexes, and is erased with that source. The source is the copy that
+// it repeats, verifies or rolls back, or else a [RemoteSource].
 
-func isCopy(t *api.Task) bool {
-	return t.CreatedByStep && strings.HasPrefix(t.SubmittedBy, api.LinkAgentPrefix)
+// descendantByte is the byte of a remote source that is 1 for the copies of descendants. It follows the shard number.
+const descendantByte = 2
+
+// RemoteSource returns the source for the copy of a topmost task in the other cluster, or for the copies of that task's
+// descendants. It is an ID in the control shard, so no task has it.
+func RemoteSource(topmost string, descendant bool) (id ledger.TaskID) {
+	sum := sha256.Sum256([]byte(topmost))
+	copy(id[descendantByte+1:], sum[:])
+	if descendant {
+		id[descendantByte] = 1
+	}
+	return id
 }
 
-// relatedCopies returns the other copies that have the input of a link's copy: those of its original's retries, verifiers
-// and rollbacks. Each has its own carrier, so none is a descendant. A copy follows the copy through which it was found.
-func (n *Tasks) relatedCopies(ctx context.Context, id ledger.TaskID) ([]ledger.TaskID, error) {
-	root, err := n.readTask(ctx, id)
-	if err != nil && !isNotFound(err) {
-		return nil, err
-	}
-	if !isCopy(&root) || !isTerminal(root.State) {
-		return nil, nil
-	}
-	hooks, err := n.hookCopies(ctx, root.FleetID)
-	if err != nil {
-		return nil, err
-	}
-	var related []string
-	for queue := []*api.Task{&root}; len(queue) > 0; queue = queue[1:] {
-		t := queue[0]
-		retries, err := n.retryCopies(ctx, t)
-		if err != nil {
-			return nil, err
-		}
-		for _, found := range append(retries, hooks[t.IdempotencyKey]...) {
-			if found.TaskID != root.TaskID && !slices.Contains(related, found.TaskID) {
-				related = append(related, found.TaskID)
-				queue = append(queue, found)
-			}
-		}
-	}
-	return parseIDs(related), nil
+type copySourceKey struct{}
+
+// WithCopySource returns a context in which a step creates a link's copy with the given source.
+func WithCopySource(ctx context.Context, source ledger.TaskID) context.Context {
+	return context.WithValue(ctx, copySourceKey{}, source)
 }
 
-// retryCopies returns the copies that have replaced a failed copy.
-func (n *Tasks) retryCopies(ctx context.Context, first *api.Task) (list []*api.Task, err error) {
-	for t := first; t.State != ledger.StateCompleted.String(); {
-		t, err = ByKey(ctx, n, first.FleetID, RetryKey(first.IdempotencyKey, len(list)+2))
-		sameCapability := t != nil && t.Action == first.Action && t.Target == first.Target
-		if !sameCapability || !isCopy(t) && !t.Evicted {
-			break
-		}
-		list = append(list, t)
+// describeCopy sets Carriers and Sources if t is a link's copy. Any other task's CreatedIn is zero or an ancestor.
+func (a *derivedResponse) describeCopy(t *task.Task) {
+	p := ledger.DecodeProvenance(t.Spec.Provenance)
+	source := p.CreatedIn
+	if !t.Steps.Owned || source.IsZero() || slices.Contains(p.Ancestors, source) {
+		return
 	}
-	return list, err
-}
-
-// hookCopies returns a fleet's copies of verify and rollback tasks, by the key of the copy that they are about.
-func (n *Tasks) hookCopies(ctx context.Context, fleet string) (map[string][]*api.Task, error) {
-	hooks := map[string][]*api.Task{}
-	for f := (api.TaskFilter{FleetID: fleet, Text: " of ", Limit: api.MaxPage}); ; { // as in the description "rollback of ID"
-		page, err := n.list(ctx, f, nil)
-		for _, t := range page.Tasks {
-			var about struct {
-				Verify   string `json:"verify"`
-				Rollback string `json:"rollback"`
-				Key      string `json:"idempotency_key"`
-			}
-			_ = json.Unmarshal(t.Context, &about) // other tasks may have any context
-			original := cmp.Or(about.Verify, about.Rollback)
-			if isCopy(&t) && original != "" && strings.HasSuffix(t.Description, original) {
-				key := cmp.Or(about.Key, original)
-				t.Input, t.Context, t.Result = nil, nil, nil
-				hooks[key] = append(hooks[key], &t)
-			}
-		}
-		f.Cursor = page.NextCursor
-		if err != nil || f.Cursor == "" {
-			return hooks, err
-		}
+	a.Carriers = append([]ledger.TaskID{t.Spec.Parent}, t.Steps.AllCallers()...)
+	if source.Shard() == spec.ControlShard && source[descendantByte] == 0 {
+		source[descendantByte] = 1
+		a.Sources = []ledger.TaskID{source}
 	}
 }
 
-// familiesOfCopies is like family for the related copies of root, and includes their carriers. It fails if a copy has not
-// been reported, because a repeated erasure could not find the carrier of an erased copy.
-func (n *Tasks) familiesOfCopies(ctx context.Context, root ledger.TaskID, copies []ledger.TaskID) (all []ledger.TaskID, remains *api.Error, _ error) {
-	for _, id := range copies {
-		carriers, unreported, err := n.carriersOf(ctx, id)
-		if err != nil {
+// finishedCarriers returns the carriers of a copy that have its outcome and are erased with it. remains reports a carrier
+// that must still deliver the outcome. callers is [derivedResponse].Carriers.
+func (n *Tasks) finishedCarriers(ctx context.Context, copied ledger.TaskID, callers []ledger.TaskID) (finished []ledger.TaskID, remains *api.Error, _ error) {
+	for i, id := range callers {
+		t, err := n.readTask(ctx, id)
+		switch {
+		case err != nil && !isNotFound(err):
 			return nil, nil, err
+		case err != nil && i == 0: // its deleted rows may still be in the files
+			finished = append(finished, id)
+		case t.Action != api.CarrierAction, slices.Contains(finished, id):
+		case isTerminal(t.State):
+			finished = append(finished, id)
+		default:
+			remains = errUnreported(copied, &t)
 		}
-		if unreported != nil {
-			unreported.Detail = "task " + id.String() + " is erased with task " + root.String() + ", but its link has not reported its outcome"
-			return nil, nil, unreported
-		}
-		family, left, err := n.family(ctx, id)
-		if err != nil {
-			return nil, nil, err
-		}
-		all = slices.Concat(all, family, carriers)
-		remains = cmp.Or(remains, left)
 	}
-	return all, remains, nil
+	return finished, remains, nil
+}
+
+func errUnreported(id ledger.TaskID, carrier *api.Task) *api.Error {
+	e := problem.Refused(ledger.Outcome{Code: ledger.BadState}, id)
+	e.Task = carrier.TaskID
+	e.State = carrier.State
+	e.Detail = "task " + id.String() + " was erased, but its carrier " + carrier.TaskID + " keeps the outcome for the link of site " + carrier.Target
+	return e.WithHint("repeat this erasure once the link has reported; if it never will, run `quorate task cancel %s` first", carrier.TaskID)
 }

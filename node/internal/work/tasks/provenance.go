@@ -78,6 +78,9 @@ func (n *Tasks) inheritanceFor(ctx context.Context, b *builder, s *api.TaskSpec,
 			p.CreatedIn = id
 		}
 	}
+	if source, ok := ctx.Value(copySourceKey{}).(ledger.TaskID); ok {
+		p.CreatedIn = source
+	}
 	rejection, err := n.inheritFromPossibleCreators(ctx, &p, cmp.Or(s.FleetID, api.DefaultFleet))
 	if err != nil {
 		return inherited, problem.From(err)
