@@ -153,7 +153,8 @@ func encode(in any) ([]byte, error) {
 
 // attempt sends one request to one node.
 func (c *Client) attempt(ctx context.Context, within time.Duration, at *endpoint, method, path string, body []byte, out any, header ...string) error {
-	if waits := within - requestTimeout; waits <= longestWait && c.patience > 0 && c.patience < nodeWaits { // ask the node to give up sooner
+	impatient := c.patience > 0 && c.patience < nodeWaits
+	if waits := within - requestTimeout; waits <= longestWait && impatient && !isLongRunning(ctx) { // ask the node to give up sooner
 		wait := c.patience + waits
 		header = append(header, "Prefer", "wait="+strconv.Itoa(int((wait+time.Second-1)/time.Second))) // RFC 7240
 		within = wait + 2*time.Second
@@ -392,7 +393,7 @@ func (c *Client) Retry(ctx context.Context, id string) (api.Task, error) {
 
 // Erase deletes the payload of a finished task.
 func (c *Client) Erase(ctx context.Context, id, reason string) (api.Task, error) {
-	return post[api.Task](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/erase", map[string]string{"reason": reason})
+	return post[api.Task](longRunning(ctx), c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/erase", map[string]string{"reason": reason})
 }
 
 // Lease leases ready tasks for an agent.

@@ -257,18 +257,6 @@ func (c *Client) Objects(ctx context.Context, f api.ObjectFilter) (out api.Objec
 	return out, err
 }
 
-// PurgeFleet calls POST /v1/fleets/{fleet}/purge. Disable a fleet, delete its tasks, keys, messages, tokens, agents and settings, and remove it. Its audit records and costs stay, but not for a later fleet of that name. It changes nothing while a task owes an undo.
-func (c *Client) PurgeFleet(ctx context.Context, fleet string) (out api.ObjectList, err error) {
-	err = c.call(ctx, requestTimeout, "POST", "/v1/fleets/"+segment(fleet)+"/purge", nil, &out)
-	return out, err
-}
-
-// Offboard calls POST /v1/offboard. List or end the tokens, schedules, webhooks and open questions that a person leaves behind.
-func (c *Client) Offboard(ctx context.Context, in api.OffboardRequest) (out api.Leftovers, err error) {
-	err = c.call(ctx, requestTimeout, "POST", "/v1/offboard", in, &out)
-	return out, err
-}
-
 // RecordBackup calls POST /v1/backups. Record the outcome of a backup in the audit log and the metrics. `quorate backup` does this.
 func (c *Client) RecordBackup(ctx context.Context, in api.BackupReport) error {
 	return c.call(ctx, requestTimeout, "POST", "/v1/backups", in, nil)

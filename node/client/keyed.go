@@ -41,6 +41,9 @@ func (c *Client) KeyedState(ctx context.Context, key api.KeyRef) (api.KeyedState
 
 // DeleteKeyed deletes the state and the published values of a key that has no open run.
 func (c *Client) DeleteKeyed(ctx context.Context, in api.KeyedDelete) (api.KeyedDeleted, error) {
+	if in.Erase || in.Cancel {
+		ctx = longRunning(ctx)
+	}
 	return post[api.KeyedDeleted](ctx, c, requestTimeout, "/v1/keyed/delete", in)
 }
 

@@ -135,6 +135,9 @@ func (c *Client) callRevising(ctx context.Context, within time.Duration, method,
 		return err
 	}
 	r := backoff{patience: c.patience, since: time.Now().Add(within - requestTimeout)}
+	if isLongRunning(ctx) {
+		r.since = time.Time{}
+	}
 	begun := false // an earlier attempt may have taken effect
 	var upgrade upgradeWatch
 	for {

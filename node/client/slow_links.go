@@ -22,6 +22,16 @@ const (
 	maxExtension = 10 * time.Minute // in total
 )
 
+type longRunningKey struct{}
+
+// longRunning returns the context for an operation whose duration grows with the data. Its attempt lasts for as long as
+// the node responds to probes, and its retry timeout starts at the first failure.
+func longRunning(ctx context.Context) context.Context {
+	return context.WithValue(ctx, longRunningKey{}, true)
+}
+
+func isLongRunning(ctx context.Context) bool { return ctx.Value(longRunningKey{}) != nil }
+
 // attemptTimer ends an attempt's context when it times out.
 type attemptTimer struct {
 	c      *Client
@@ -58,8 +68,14 @@ func (t *attemptTimer) watch() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for end := t.within; t.ctx.Err() == nil; {
+		limit, alive := t.probe(end)
+		if alive && isLongRunning(t.ctx) {
+			end += requestTimeout
+			t.sleepUntil(end - probeLead)
+			continue
+		}
 		next := end
-		if limit := t.nodeTimeout(end); limit > 0 { // extend in steps, because the node may still fail
+		if limit > 0 { // extend in steps, because the node may still fail
 			next = min(end+requestTimeout, time.Duration(t.moved.Load())+t.within-requestTimeout+limit+probeMargin)
 		}
 		if next <= end {
@@ -81,21 +97,21 @@ func (t *attemptTimer) sleepUntil(offset time.Duration) {
 	}
 }
 
-// nodeTimeout returns the request timeout that the node reports before the given offset, or 0.
-func (t *attemptTimer) nodeTimeout(until time.Duration) time.Duration {
+// probe reports whether the node responds before the given offset, and returns the request timeout that it names, or 0.
+func (t *attemptTimer) probe(until time.Duration) (timeout time.Duration, alive bool) {
 	ctx, cancel := context.WithDeadline(t.ctx, t.began.Add(until))
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, t.at.url+"/healthz", nil)
 	if err != nil {
-		return 0
+		return 0, false
 	}
 	resp, err := t.c.http.Do(req)
 	if err != nil {
-		return 0
+		return 0, false
 	}
 	defer resp.Body.Close()
 	n, _ := strconv.ParseUint(resp.Header.Get(api.TimeoutHeader), 10, 16)
-	return time.Duration(n) * time.Second
+	return time.Duration(n) * time.Second, resp.StatusCode == http.StatusOK
 }
 
 // track reports the progress of a body to the timer, unless the body is known to be small.

@@ -30,9 +30,9 @@ var (
 	_ = ops.Declare(Ops, "list_objects", "GET /v1/objects", "List the stored settings and tokens with their owners.",
 		ops.Operate, ops.InFleet("FleetID"), (*Service).list, ops.Client("Objects"))
 	_ = ops.Declare(Ops, "offboard", "POST /v1/offboard", "List or end the tokens, schedules, webhooks and open questions that a person leaves behind.",
-		ops.Operate, ops.InFleet("FleetID"), offboard, ops.Client("Offboard"))
+		ops.Operate, ops.InFleet("FleetID"), offboard)
 	_ = ops.Declare(Ops, "purge_fleet", "POST /v1/fleets/{fleet}/purge", "Disable a fleet, delete its tasks, keys, messages, tokens, agents and settings, and remove it. Its audit records and costs stay, but not for a later fleet of that name. It changes nothing while a task owes an undo.",
-		ops.Operate, ops.ClusterWide, purge, ops.LongPoll, ops.Client("PurgeFleet"))
+		ops.Operate, ops.ClusterWide, purge, ops.LongPoll)
 )
 
 // Service reads the objects of a node's control replica.
