@@ -269,7 +269,7 @@ func listServices(n *core, cfg Config) {
 		n.certificates, n.health, n.backups, n.sites}
 	n.services = append(n.services, n.streams, n.keyed, n.files, n.tasks.Quotas, n.tasks.Declarations, prune.New(n.Router, n.tasks, n.audit, n.health.MeasureDisk))
 	n.services = append(n.services, schedule.New(n.Router, n.resources, n.fleets, n.tasks))
-	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)}, offboard.New(n.Router, n.resources, n.fleets, n.tasks, n.steps, n.audit))
+	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)}, offboard.New(n.Router, n.resources, n.fleets, n.tasks, n.steps, n.sites, n.audit))
 	n.services = append(n.services, reporting.New(n.audit, n.rules))
 	n.services = append(n.services, repair.New(n.Router, cfg.repair, n.audit, n.members, cfg.keyVersion))
 	n.services = append(n.services, buildChecks(n, &cfg)...)

@@ -273,7 +273,9 @@ func (*fleetRemoveCmd) Help() string {
 
 --purge disables the fleet, cancels and erases its tasks, deletes its keys, messages, reservations, pitfalls, tokens, dedicated agents and settings, and removes it. Audit records, their retention and costs stay, for the cluster's administrators, auditors and viewers. A later fleet of the same name cannot read them, nor can shared agents, and its budgets start at zero.
 
-A purge changes nothing while a workflow owes an undo, or an effect is running or has an unknown outcome. The error names those tasks. Keep the fleet enabled and its workers running, cancel the tasks, and repeat the command when they have finished. If no worker is left, do the undo yourself, cancel the undo task, and record it with "quorate task resolve".`
+A purge changes nothing while a workflow owes an undo, or an effect is running or has an unknown outcome. The error names those tasks. Keep the fleet enabled and its workers running, cancel the tasks, and repeat the command when they have finished. If no worker is left, do the undo yourself, cancel the undo task, and record it with "quorate task resolve".
+
+A purge also refuses a fleet with a site's link. Run "quorate site remove" first.`
 }
 
 func (c *fleetRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {

@@ -53,7 +53,9 @@ type siteRemoveCmd struct {
 }
 
 func (*siteRemoveCmd) Help() string {
-	return `The site's fleet and its tasks stay. Held ordinary tasks wait again, and held effects become unknown; record their outcomes with "quorate task resolve". Nothing is deleted at the device, and its link exits with an error. Run the command there too, so that the link releases the uploads that it holds.`
+	return `Copies still run in the other cluster, unless you first cancel their tasks while the link is online.
+
+The site's fleet and its tasks stay. Held ordinary tasks wait again, and held effects become unknown; record their outcomes with "quorate task resolve". Nothing is deleted at the device, and its link exits with an error. Run the command there too, so that the link releases the uploads that it holds.`
 }
 
 func (c *siteRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -78,6 +80,7 @@ func (c *siteRemoveCmd) Run(ctx context.Context, con console, cl *client.Client)
 			say(con.err, "  to cancel them, run: quorate task cancel --fleet %s\n", name)
 		}
 		say(con.err, "  to delete the fleet and all its tasks, run: quorate fleet remove %s --purge\n", name)
+		say(con.err, "  the device keeps its copies, and still runs the unfinished ones; cancel or erase them there\n")
 	}
 	return nil
 }

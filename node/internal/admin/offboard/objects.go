@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/sites"
 	"github.com/quorate/quorate/node/internal/work/steps"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
@@ -41,6 +42,7 @@ type Service struct {
 	fleets *fleet.Service
 	tasks  *tasks.Tasks
 	steps  *steps.Service
+	sites  *sites.Service
 	store  *resource.Store
 	audit  *audit.Audit
 
@@ -48,8 +50,8 @@ type Service struct {
 }
 
 // New returns the service of r's node.
-func New(r *route.Router, store *resource.Store, fleets *fleet.Service, t *tasks.Tasks, s *steps.Service, log *audit.Audit) *Service {
-	return &Service{r, fleets, t, s, store, log, resource.NewKind[succession](store, successionKind)}
+func New(r *route.Router, store *resource.Store, fleets *fleet.Service, t *tasks.Tasks, s *steps.Service, links *sites.Service, log *audit.Audit) *Service {
+	return &Service{r, fleets, t, s, links, store, log, resource.NewKind[succession](store, successionKind)}
 }
 
 func (s *Service) render(x *control.OwnedObject) api.StoredObject {

@@ -19,7 +19,7 @@ import (
 )
 
 // purge deletes a fleet with all that it owns, as [shard.StoredKinds] declares. It refuses before it changes anything
-// if that would lose an undo. After a later failure, the fleet stays disabled.
+// if that would lose an undo or end a link. After a later failure, the fleet stays disabled.
 func purge(t *ops.Table, ctx context.Context, name string) (out api.ObjectList, _ error) {
 	s, err := ops.Service[*Service](t)
 	if err != nil {
@@ -74,6 +74,9 @@ func (s *Service) disableForPurge(ctx context.Context, name string) error {
 
 func (s *Service) checkPurge(ctx context.Context, name string) error {
 	if err := s.tasks.CheckPurge(ctx, name); err != nil {
+		return err
+	}
+	if err := s.sites.CheckPurge(ctx, name); err != nil {
 		return err
 	}
 	hasKeys, err := s.fleets.HasKeys(ctx, name)

@@ -151,6 +151,22 @@ func (s *Service) Remove(ctx context.Context, name string) error {
 	return nil
 }
 
+// CheckPurge returns an error if a fleet has a link that may have made copies. A purge would end the link before it could
+// cancel them. Even a link that holds nothing may not have heard of a cancellation yet.
+func (s *Service) CheckPurge(ctx context.Context, fleet string) error {
+	all, err := s.records.List(ctx, fleet)
+	for i := range all {
+		x := &all[i]
+		replaced := !x.Value.AtSite && len(x.Value.Outbound) > 0
+		if hasConnected(&x.Value) || replaced {
+			e := problem.FleetInUse(fleet, nil)
+			e.Detail = "fleet " + fleet + " cannot be purged yet; it has the link of site " + x.Name + ", and copies of its tasks could still run in the other cluster"
+			return e.WithHint("while the link is online, run quorate task cancel --fleet %s --yes, and wait until the copies are cancelled; then run quorate site remove %s, and purge again", fleet, x.Name)
+		}
+	}
+	return err
+}
+
 // giveUp releases a link's tasks, after which an effect needs a verification. It cancels the carriers that have no open copy.
 // The others stay, because the uploads that have arrived must still run.
 func (e *end) giveUp(ctx context.Context) error {

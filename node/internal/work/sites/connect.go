@@ -173,6 +173,9 @@ func checkIdentity(x *stored, id *api.SiteIdentity) error {
 	case id.ClusterID != known.ClusterID:
 		return problem.SiteInUse.Errorf("site %s is another device, with the cluster ID %s", x.Name, known.ClusterID).
 			WithHint("give each device its own link file; if this device replaces that one, run quorate site replace %s at the hub", x.Name)
+	case id.Generation == 0 && known.Generation > 0:
+		return problem.SiteInUse.Errorf("the link of site %s was removed on this device, or its data directory is older than the link", x.Name).
+			WithHint("at the hub, run quorate site remove %s, or get a new link file with quorate site replace %[1]s", x.Name)
 	case id.Generation < known.Generation:
 		return problem.SiteInUse.Errorf("a newer link has connected as site %s, from this device or from a copy of its data directory", x.Name).
 			WithHint("run one link for each site; if this device is the site, stop the other and run quorate site replace %s at the hub", x.Name)
