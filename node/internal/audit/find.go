@@ -174,7 +174,11 @@ func (s *finder) late() bool {
 
 // searchLocal searches a shard's index blocks, then scans the records that are not indexed yet.
 func (s *finder) searchLocal(shard uint32, from uint64) error {
-	x, err := s.n.MerkleLogs.index(shard, s.n.journal(shard))
+	journal := s.n.journal(shard)
+	if journal == nil { // the replica has just moved
+		return problem.ErrNotLeader
+	}
+	x, err := s.n.MerkleLogs.index(shard, journal)
 	if err != nil {
 		return problem.Internal(err)
 	}
@@ -193,7 +197,7 @@ func (s *finder) searchLocal(shard uint32, from uint64) error {
 		newest = s.f.To.UnixMilli()
 	}
 	next, offset, err := x.Find(from, s.terms, oldest, newest, func() bool { return !s.late() }, func(seq uint64, offset int64) bool {
-		s.err = s.n.Store.Journal(shard).Read(offset, func(_, _ int64, b []byte) bool {
+		s.err = journal.Read(offset, func(_, _ int64, b []byte) bool {
 			s.take(shard, seq, b)
 			return false
 		})
@@ -219,7 +223,7 @@ func (s *finder) searchLocal(shard uint32, from uint64) error {
 	}
 	s.last.Seq = max(s.last.Seq, next-1) // lets the next page skip the index blocks
 	seq := next
-	err = s.n.Store.Journal(shard).Read(offset, func(_, _ int64, b []byte) bool {
+	err = journal.Read(offset, func(_, _ int64, b []byte) bool {
 		if seq >= from {
 			if seq%deadlineCheckRecords == 0 && s.late() {
 				return false
@@ -278,6 +282,9 @@ func (t *merkleLogs) index(shard uint32, j merkle.Journal) (*merkle.Index, error
 func (t *merkleLogs) indexLocked(shard uint32, j merkle.Journal) (*merkle.Index, error) {
 	if x := t.mu.indexes[shard]; x != nil {
 		return x, nil
+	}
+	if j == nil {
+		return nil, problem.NoReplica(shard)
 	}
 	x, err := merkle.OpenIndex(t.Fs, t.Dir, shard, j)
 	if err == nil {

@@ -16,11 +16,11 @@ import (
 // CreatedFrom returns the tasks whose [task.Lookup] has one of origins as Origin or CreatedIn, according to this node's
 // journal of a shard. The result may list a task twice. sends holds the records of their messages to busy keys.
 func (n *Audit) CreatedFrom(ctx context.Context, shard uint32, origins []ledger.TaskID) (found []ledger.TaskID, sends []*ledger.Record, _ error) {
-	journal := n.Store.Journal(shard)
+	journal := n.journal(shard)
 	if journal == nil {
 		return nil, nil, problem.ErrNotLeader
 	}
-	index, err := n.MerkleLogs.index(shard, n.journal(shard))
+	index, err := n.MerkleLogs.index(shard, journal)
 	if err != nil {
 		return nil, nil, problem.Internal(err)
 	}

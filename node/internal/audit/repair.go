@@ -180,7 +180,11 @@ func (m *repairer) repairPass() error {
 
 // walk advances to the first damaged record and returns its bytes, or nil if it is unreadable.
 func (m *repairer) walk(last uint64) (own []byte, err error) {
-	err = m.n.Store.Journal(m.shard).Read(m.at.offset, func(_, next int64, b []byte) bool {
+	journal := m.n.Store.Journal(m.shard)
+	if journal == nil {
+		return nil, problem.NoReplica(m.shard)
+	}
+	err = journal.Read(m.at.offset, func(_, next int64, b []byte) bool {
 		head, _, body, verr := ledger.VerifyChain(m.shard, m.at.head, b)
 		if verr != nil || !m.hashed(head.Seq, body) {
 			own = bytes.Clone(b)
