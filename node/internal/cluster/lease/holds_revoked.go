@@ -48,14 +48,14 @@ func (h *Holdings) ForgetRevoked(id ledger.TaskID, agent string, epoch uint64) {
 	h.mu.revoked = slices.DeleteFunc(h.mu.revoked, func(r revokedLease) bool { return r.ID == id && r.Epoch == epoch && r.Agent == agent })
 }
 
-// RevokedFrom returns up to limit revoked leases whose handlers may still run, of the agents that mine accepts.
-func (h *Holdings) RevokedFrom(mine func(agent string) bool, limit int) (list []ActiveTask) {
+// RevokedFrom returns the revoked leases whose handlers may still run, of the agents that mine accepts.
+func (h *Holdings) RevokedFrom(mine func(agent string) bool) (list []ActiveTask) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := h.clock()
 	h.mu.revoked = slices.DeleteFunc(h.mu.revoked, func(r revokedLease) bool { return !now.Before(r.until) })
 	for _, r := range h.mu.revoked {
-		if len(list) < limit && mine(r.Agent) {
+		if mine(r.Agent) {
 			list = append(list, r.ActiveTask)
 		}
 	}

@@ -21,7 +21,7 @@ func TestRevokedLeasesAreBoundedInTimeAndNumber(t *testing.T) {
 		want  int
 	}{{minRevokedFor - 1, maxRevoked}, {minRevokedFor, 1}, {time.Hour, 0}} {
 		now = time.Time{}.Add(step.after)
-		if got := len(h.RevokedFrom(func(string) bool { return true }, 2*maxRevoked)); got != step.want {
+		if got := len(h.RevokedFrom(func(string) bool { return true })); got != step.want {
 			t.Errorf("after %v: got %d revoked leases, want %d", step.after, got, step.want)
 		}
 	}

@@ -152,3 +152,17 @@ func TestMCPApprovalDoesNotOutlastASalvage(t *testing.T) {
 		m.expect(session, "refund", `{"amount":500}`, "error: ", "may have been used")
 	})
 }
+
+func TestMCPManyRevokedLeasesBlockOnlyPayments(t *testing.T) {
+	runCRM(t, newEra, func(t *testing.T, m *crm) {
+		m.ok(m.Admin.PutFleet(t.Context(), api.Fleet{FleetID: api.DefaultFleet, AutoApprove: []string{"crm:pay"}}))
+		for range 70 {
+			m.ok(m.Admin.Cancel(t.Context(), m.hold(0, "public").TaskID, ""))
+		}
+		m.Advance(2 * time.Second)
+		m.hold(0, "public")
+		session := m.connect(1, nil)
+		m.expect(session, "export", `{}`, "ran export")
+		m.expect(session, "pay", `{}`, "error: ", "X-Quorate-Task")
+	})
+}

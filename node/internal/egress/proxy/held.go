@@ -129,12 +129,11 @@ func (n *Proxy) workingHere(ctx context.Context, q heldTasksRequest) ([]worker, 
 			list = append(list, who)
 		}
 	}
-	if q.Strict {
-		for _, h := range n.agents.Holds.RevokedFrom(mine, maxWorking) {
-			list = append(list, worker{Agent: h.Agent, Task: h.ID.String(), Revoked: true})
-		}
+	if !q.Strict {
+		return list, nil
 	}
-	return list, nil
+	revoked, err := n.revokedHere(ctx, mine)
+	return append(list, revoked...), err
 }
 
 // sortByActivity puts the task first that the agent is most likely working on: the newest one that it has started. If it has
@@ -207,7 +206,7 @@ func (n *Proxy) confirm(ctx context.Context, h lease.ActiveTask) (worker, error)
 	case t.State == "ready":
 		return worker{Agent: h.Agent, Task: t.TaskID, Fleet: t.FleetID, Requeued: true}, errRequeued
 	case t.AgentID != h.Agent || t.State != "running" && t.State != "assigned":
-		return worker{Agent: h.Agent, Task: t.TaskID, Revoked: t.State != "completed"}, errNotHeld
+		return worker{Task: t.TaskID, Classes: classesOf(&t), Revoked: t.State != "completed" && !t.Suspended}, errNotHeld
 	}
 	who := worker{Agent: h.Agent, Task: t.TaskID, Fleet: t.FleetID, Priority: t.Priority, Ancestors: old.who.Ancestors, Epoch: t.Epoch}
 	if owner, tested := n.fleets.Owner(t.FleetID); tested == h.Agent {

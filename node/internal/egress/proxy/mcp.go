@@ -123,11 +123,11 @@ func (n *Proxy) refuseMessage(c *call, w http.ResponseWriter, e *api.Error, malf
 	if e.Hint != "" {
 		message += " Remedy: " + strings.TrimSuffix(e.Hint, ".") + "."
 	}
-	if c.tool != nil && len(c.tool.revoked) > 0 {
-		message += " The agent has lost task " + c.tool.revoked[0] + ", whose data classes still apply to calls without the " + taskHeader + " header."
-	}
 	status, response := e.Status, mcpwire.RPCError(c.message.ID, malformed, message, e)
 	if c.tool != nil {
+		if _, lost := c.tool.revokedClasses(); lost != "" {
+			message += " The agent has lost task " + lost + ", whose data classes still apply to calls without the " + taskHeader + " header."
+		}
 		status, response = http.StatusOK, mcpwire.ToolError(c.message.ID, message, e)
 	} else if errors.Is(malformed, mcpwire.ErrUnknownMethod) && c.message.ID != nil {
 		status = http.StatusOK // a client may try an extension, and continue without it

@@ -46,8 +46,11 @@ func classesOf(t *api.Task) []string {
 
 // currentClasses bypasses the cache of leases, because a task gains classes while it runs.
 func (n *Proxy) currentClasses(ctx context.Context, w *worker) ([]string, error) {
+	if w.Revoked {
+		return w.Classes, nil
+	}
 	t, err := n.tasks.Task(ctx, w.Task, 0)
-	if isGone(err) { // it has just been deleted
+	if e := problem.FromOrNil(err); e != nil && e.Status == http.StatusNotFound { // it has just been deleted
 		return w.Classes, nil
 	}
 	return classesOf(&t), err
@@ -67,8 +70,8 @@ func (n *Proxy) checkClasses(ctx context.Context, c *call) error {
 		return refuse("the task of this call is unknown", "call while the agent holds a task, and name it in the "+taskHeader+" header")
 	}
 	if c.tool != nil {
-		for _, id := range c.tool.revoked {
-			possible = append(possible, worker{Task: id, Revoked: true})
+		if classes, lost := c.tool.revokedClasses(); lost != "" {
+			possible = append(possible, worker{Task: lost, Classes: classes, Revoked: true})
 		}
 	}
 	for i, w := range possible {
@@ -79,7 +82,7 @@ func (n *Proxy) checkClasses(ctx context.Context, c *call) error {
 		if err != nil {
 			return err
 		}
-		if len(classes) == 0 && !w.Revoked {
+		if len(classes) == 0 {
 			return refuse("task "+w.Task+" has none", "submit the task with --data-class, or give its fleet a --default-data-class")
 		}
 		for _, class := range classes {

@@ -81,6 +81,7 @@ type Proxy struct {
 
 	unsettled atomic.Int64 // tool calls whose actions are running
 	listings  listings
+	revoked   confirmedLeases // see revokedHere
 }
 
 // New returns the proxy of r's node and registers its RPC handlers.

@@ -22,7 +22,7 @@ const (
 type toolCall struct {
 	call     *call
 	creators []string // the tasks that it may be part of, sorted
-	revoked  []string // other tasks whose handlers may still run
+	revoked  []worker // other tasks whose handlers may still run
 
 	lease api.Claim // set by admit, like the next two fields
 	task  string
@@ -46,7 +46,8 @@ func (t *toolCall) admit(ctx context.Context) error {
 }
 
 func (t *toolCall) withCreators(ctx context.Context) context.Context {
-	ctx = tasks.WithRevokedTasks(ctx, t.revoked)
+	classes, _ := t.revokedClasses()
+	ctx = tasks.WithParentClasses(ctx, classes)
 	if len(t.creators) == 1 {
 		return api.WithCreator(ctx, t.creators[0])
 	}
@@ -60,6 +61,9 @@ func (t *toolCall) declareAction(ctx context.Context) error {
 	approvals, refusal := n.tasks.ApprovalsFor(ctx, &action)
 	if needsKey(refusal) && len(t.creators) > 1 { // a retry beside other tasks would start another series
 		return problem.CreatorAmbiguous.Errorf("the call must happen exactly once, and may be part of task %s or %s", t.creators[0], t.creators[1])
+	}
+	if needsKey(refusal) && len(t.revoked) > 0 {
+		return problem.CreatorAmbiguous.Errorf("the call must happen exactly once, and may be part of task %s, which the agent has lost", t.revoked[0].Task)
 	}
 	if approvals > 0 || needsKey(refusal) {
 		return t.declareInSeries(ctx, action)

@@ -71,7 +71,7 @@ func (n *Proxy) findCreator(ctx context.Context, c *call) error {
 		}
 		c.tool.creators = append(c.tool.creators, w.Task)
 	}
-	c.tool.revoked = slices.DeleteFunc(c.tool.revoked, func(id string) bool { return slices.Contains(c.tool.creators, id) })
+	c.tool.revoked = without(c.tool.revoked, held)
 	if len(held) > 1 && n.fleets.HasPauses() {
 		return problem.CreatorAmbiguous.Errorf("the call may be part of task %s or %s, and one of them may be paused", held[0].Task, held[1].Task).WithHint("%s", nameTaskHint)
 	}
@@ -84,7 +84,7 @@ func (n *Proxy) everyHeldTask(ctx context.Context, c *call) ([]worker, error) {
 	if err != nil {
 		return nil, problem.NotThereYet.Errorf("the caller's tasks cannot be determined: %s", problem.From(err).Detail).WithHint("call again shortly")
 	}
-	if len(held)+len(c.tool.revoked) >= maxWorking {
+	if len(held) >= maxWorking {
 		return nil, problem.CreatorAmbiguous.Errorf("the call may be part of any of %d or more tasks", maxWorking).WithHint("%s", nameTaskHint)
 	}
 	held = slices.Clone(held)

@@ -59,18 +59,6 @@ func without(list, others []worker) []worker {
 	})
 }
 
-// splitRevoked separates the revoked tasks of a list from the held ones. It returns each revoked task once.
-func splitRevoked(list []worker) (held []worker, revoked []string) {
-	for _, w := range list {
-		if !w.Revoked {
-			held = append(held, w)
-		} else if !slices.Contains(revoked, w.Task) {
-			revoked = append(revoked, w.Task)
-		}
-	}
-	return held, revoked
-}
-
 // listHeld returns the tasks that the caller may hold, and sets the call's revoked tasks. The result is read-only.
 func (n *Proxy) listHeld(ctx context.Context, c *call) ([]worker, error) {
 	q := c.tasks
@@ -108,7 +96,7 @@ func (n *Proxy) listHeld(ctx context.Context, c *call) ([]worker, error) {
 		case err == nil || errors.Is(err, errRequeued):
 			held = append(held, who)
 		case who.Revoked:
-			c.tool.revoked = append(c.tool.revoked, who.Task)
+			c.tool.revoked = append(c.tool.revoked, who)
 		case !errors.Is(err, errNotHeld):
 			return nil, err
 		}

@@ -61,5 +61,5 @@ func (t *toolCall) reportEffect(ctx context.Context, effect string, next api.Act
 		return err
 	}
 	return problem.CallNotAllowed.TaskErrorf(effect, "an earlier identical call (task %s) has had its effect", effect).
-		WithHint("treat that call as successful; call again only if you want the effect a second time")
+		WithHint("treat that call as successful; call again only if you want the effect a second time, and give planned repetitions different arguments")
 }

@@ -30,20 +30,10 @@ func PossibleCreatorsOf(ctx context.Context) []string {
 	return ids
 }
 
-type revokedTasksKey struct{}
-
-// WithRevokedTasks returns a context for a caller who has lost these tasks, but may still work on them. A new task
-// inherits their people and data classes. It is not rejected, because a cancellation must not stop an agent's next task.
-func WithRevokedTasks(ctx context.Context, ids []string) context.Context {
-	return context.WithValue(ctx, revokedTasksKey{}, ids)
-}
-
 // inheritFromPossibleCreators adds their provenance to p, which must have the task's known ancestors. It returns the
 // reason to reject a new task, if there is one.
 func (n *Tasks) inheritFromPossibleCreators(ctx context.Context, p *ledger.Provenance, fleet string) (rejection *api.Error, _ error) {
-	held := parseIDs(PossibleCreatorsOf(ctx))
-	revoked, _ := ctx.Value(revokedTasksKey{}).([]string)
-	for i, id := range append(held, parseIDs(revoked)...) {
+	for _, id := range parseIDs(PossibleCreatorsOf(ctx)) {
 		if slices.Contains(p.Ancestors, id) {
 			continue
 		}
@@ -52,9 +42,6 @@ func (n *Tasks) inheritFromPossibleCreators(ctx context.Context, p *ledger.Prove
 			return nil, err
 		}
 		p.Merge(&from, "")
-		if i >= len(held) {
-			continue
-		}
 		if slices.ContainsFunc(from.Classes, task.Sensitive) || n.hasTreeBudget(fleet, from.Ancestors) {
 			return problem.CreatorAmbiguous.Errorf("the call does not say whether it is part of task %s, which has sensitive data or a budget", id), nil
 		}

@@ -1,0 +1,54 @@
+package proxy
+
+// A tool call that names no task may come from a handler that has lost its lease. Refusing every such call would let a
+// cancellation stop the agent's next task. Instead, the call takes on the sensitive classes of the revoked tasks, and
+// only an exactly_once call is refused.
+
+import (
+	"context"
+	"slices"
+
+	"github.com/quorate/quorate/ledger/task"
+)
+
+// revokedHere returns the tasks that matching agents have lost through this node. It reads each task once.
+func (n *Proxy) revokedHere(ctx context.Context, mine func(agent string) bool) (list []worker, _ error) {
+	for _, h := range n.agents.Holds.RevokedFrom(mine) {
+		x, known := n.revoked.get(h.ID)
+		if !known || x.epoch != h.Epoch {
+			t, err := n.tasks.Task(ctx, h.ID.String(), 0)
+			if err != nil && !isGone(err) {
+				return nil, err
+			}
+			x = confirmedLease{who: worker{Task: h.ID.String(), Classes: classesOf(&t), Revoked: true}, epoch: h.Epoch}
+			n.revoked.put(h.ID, x)
+		}
+		list = append(list, x.who)
+	}
+	return list, nil
+}
+
+// splitRevoked separates the revoked tasks of a list from the held ones.
+func splitRevoked(list []worker) (held, revoked []worker) {
+	for _, w := range list {
+		if w.Revoked {
+			revoked = append(revoked, w)
+		} else {
+			held = append(held, w)
+		}
+	}
+	return held, revoked
+}
+
+// revokedClasses returns the sensitive classes of the call's revoked tasks, and the last task that has one.
+func (t *toolCall) revokedClasses() (classes []string, source string) {
+	for _, w := range t.revoked {
+		for _, class := range w.Classes {
+			if task.Sensitive(class) && !slices.Contains(classes, class) {
+				classes = append(classes, class)
+				source = w.Task
+			}
+		}
+	}
+	return classes, source
+}
