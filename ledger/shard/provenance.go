@@ -31,7 +31,7 @@ type Provenance struct {
 	Creators   []string // the [Principal].Creators of the submitter and the requesters
 	Sponsors   []string // the same for the tokens of agents that created a child or declared an action
 	Classes    []string // the data classes of the data that it has received, then those of its ancestors, nearest last
-	CreatedIn  TaskID   // the ancestor whose holder created it other than by a step; since format 5
+	CreatedIn  TaskID   // the ancestor whose holder created it other than by a step, or the source of a link's copy; since format 5
 
 	// ResultClass replaces the task's classes for its result. It is not inherited. Since format 6.
 	ResultClass string

@@ -32,7 +32,7 @@ var (
 		ops.Operate, ops.InFleet("FleetID"), (*Service).list, ops.Client("Objects"))
 	_ = ops.Declare(Ops, "offboard", "POST /v1/offboard", "List or end the tokens, schedules, webhooks and open questions that a person leaves behind.",
 		ops.Operate, ops.InFleet("FleetID"), offboard)
-	_ = ops.Declare(Ops, "purge_fleet", "POST /v1/fleets/{fleet}/purge", "Disable a fleet, delete its tasks, keys, messages, tokens, agents and settings, and remove it. Its audit records and costs stay, but not for a later fleet of that name. It changes nothing while a task owes an undo.",
+	_ = ops.Declare(Ops, "purge_fleet", "POST /v1/fleets/{fleet}/purge", "Disable a fleet, delete its tasks, keys, messages, tokens, agents and settings, and remove it. Its audit records and costs stay, but not for a later fleet of that name. It changes nothing while a task owes an undo, or the fleet has a site's link.",
 		ops.Operate, ops.ClusterWide, purge, ops.LongPoll)
 )
 

@@ -225,3 +225,37 @@ func TestErasureFindsTheRollbackOfADeletedCopy(t *testing.T) {
 		w.expectErased(true, undo)
 	})
 }
+
+func TestErasureSparesTheCopyOfATaskThatOnlyNamesItsParent(t *testing.T) {
+	eachWay(t, func(t *testing.T, w way) {
+		parent := w.origin.Submit(w.spec(w.plain, "parent"))
+		w.complete(w.work(w.plain), `1`)
+		s := w.spec(w.plain, "other")
+		s.ParentTaskID = parent
+		other := w.origin.Submit(s)
+		copied := w.work(w.plain)
+		w.complete(copied, `1`)
+		w.expectDone()
+		w.check(nodetest.Err(w.receiver.Admin.Erase(t.Context(), parent, "request 7")))
+		w.expectErased(false, copied)
+		w.check(nodetest.Err(w.receiver.Admin.Erase(t.Context(), other, "request 8")))
+		w.expectErased(true, copied)
+	})
+}
+
+func TestErasureIncludesWhatACopySentBack(t *testing.T) {
+	runLinked(t, nodetest.Options{Nodes: 1, Shards: 2}, func(t *testing.T, l *linked) {
+		down, up := l.down(), l.up()
+		id := l.hub.Submit(down.spec(down.plain, "order"))
+		atSite := down.work(down.plain)
+		s := up.spec(up.plain, "receipt")
+		s.CreatorTaskID = atSite.TaskID
+		l.site.Submit(s)
+		atHub := up.work(up.plain)
+		up.complete(atHub, `"personal"`)
+		down.complete(atSite, `1`)
+		up.expectDone()
+		l.check(nodetest.Err(l.hub.Admin.Erase(t.Context(), id, "request 7")))
+		up.expectErased(true, atHub)
+	})
+}

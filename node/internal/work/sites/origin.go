@@ -128,9 +128,9 @@ func copyKey(t *api.Task) string { return cmp.Or(t.IdempotencyKey, t.TaskID) }
 // the first copy of a topmost task, it is that task's ID. For others, it is TOPMOST/KEY, where the optional KEY names the
 // copy that this one repeats, verifies or rolls back.
 func (e *end) sourceOf(ctx context.Context, t *api.Task, key string) (string, error) {
-	topmost := t.TaskID
-	if p := t.Provenance; p != nil && len(p.Ancestors) > 0 {
-		topmost = p.Ancestors[0]
+	topmost, err := tasks.Topmost(ctx, e.tasks, t)
+	if err != nil {
+		return "", err
 	}
 	switch {
 	case key != copyKey(t):

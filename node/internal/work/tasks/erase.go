@@ -28,10 +28,13 @@ func (n *Tasks) Erase(ctx context.Context, id, reason string) (api.Task, error) 
 	if len(copies) == 0 {
 		return t, cmp.Or(err, missing)
 	}
-	for _, copied := range copies {
-		if _, err := n.eraseLocal(ctx, copied.ID.String(), reason); err != nil && !isNotFound(err) {
-			return t, err
+	for _, copied := range copies { // one that must wait does not delay the others
+		if _, failed := n.eraseLocal(ctx, copied.ID.String(), reason); !isNotFound(failed) {
+			err = cmp.Or(err, failed)
 		}
+	}
+	if err != nil {
+		return t, err
 	}
 	t.TaskID = id
 	t.Erased = true
@@ -175,6 +178,9 @@ func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger
 				linked = append(linked, derivedRequest{ID: id, Parent: q.ID})
 			}
 		}
+		if slices.Contains(origins, root) { // a copy in another cluster may have sent tasks back
+			origins = append(origins, RemoteSource(root.String(), true))
+		}
 		recorded, sent, err := n.createdFrom(ctx, origins)
 		if err != nil {
 			return nil, nil, err
@@ -280,6 +286,8 @@ type derivedRequest struct {
 	Parent ledger.TaskID `json:"parent,omitzero"` // the task whose step refers to it
 	hidden *origin       // set if the task is in a fleet that the caller may not access
 
+	Upward bool `json:"upward,omitempty"` // asks only for State and Above; since format 6
+
 	// Since format 4, these fields can replace ID, to search a shard's audit log.
 	Shard   uint32          `json:"shard,omitempty"`
 	Origins []ledger.TaskID `json:"origins,omitempty"`
@@ -299,6 +307,8 @@ type derivedResponse struct {
 	Carriers []ledger.TaskID `json:"carriers,omitempty"` // of a link's copy: its first carrier, and then all tasks that share it
 	Sources  []ledger.TaskID `json:"sources,omitempty"`  // of a topmost task's copy: the source of its descendants' copies
 
+	Above ledger.TaskID `json:"above,omitzero"` // the task or remote source with which ID is erased
+
 	UndoCallers     []ledger.TaskID `json:"undo_callers,omitempty"` // the tasks whose rollback would run its undo steps
 	CompletedMillis int64           `json:"completed_millis,omitempty"`
 }
@@ -310,6 +320,9 @@ func (n *Tasks) derivedHere(ctx context.Context, q derivedRequest) (a derivedRes
 	}
 	if len(q.Origins) > 0 {
 		return n.searchOrigins(ctx, m, q)
+	}
+	if q.Upward {
+		return n.aboveHere(m, q.ID)
 	}
 	now := n.LedgerMillis()
 	m.View(func(l *task.Tasks) {

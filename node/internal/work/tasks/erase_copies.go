@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -20,14 +22,53 @@ import (
 const descendantByte = 2
 
 // RemoteSource returns the source for the copy of a topmost task in the other cluster, or for the copies of that task's
-// descendants. It is an ID in the control shard, so no task has it.
+// descendants. It is an ID in the control shard, so no task has it. topmost may already be such an ID.
 func RemoteSource(topmost string, descendant bool) (id ledger.TaskID) {
-	sum := sha256.Sum256([]byte(topmost))
-	copy(id[descendantByte+1:], sum[:])
+	id, err := ledger.ParseTaskID(topmost)
+	if err != nil || id.Shard() != spec.ControlShard {
+		sum := sha256.Sum256([]byte(topmost))
+		id = ledger.TaskID{}
+		copy(id[descendantByte+1:], sum[:])
+	}
 	if descendant {
 		id[descendantByte] = 1
 	}
 	return id
+}
+
+// Topmost returns the most distant task whose erasure includes t, or the remote source of such a copy. A parent that was
+// only named does not count. Beyond a deleted task, or in a very long chain, it returns the first ancestor.
+func Topmost(ctx context.Context, n *Tasks, t *api.Task) (string, error) {
+	if t.Provenance == nil || len(t.Provenance.Ancestors) == 0 {
+		return t.TaskID, nil
+	}
+	id, _ := ledger.ParseTaskID(t.TaskID) // a node has rendered it
+	for range ledger.MaxLineage {
+		if id.Shard() == spec.ControlShard || id.Shard() >= n.Shards() { // a task of another cluster
+			return id.String(), nil
+		}
+		a, err := n.derivedFrom(ctx, derivedRequest{ID: id, Upward: true}, false)
+		if err != nil {
+			return "", err
+		}
+		if a.State == 0 {
+			break
+		}
+		if a.Above.IsZero() {
+			return id.String(), nil
+		}
+		id = a.Above
+	}
+	return t.Provenance.Ancestors[0], nil
+}
+
+func (n *Tasks) aboveHere(m *route.TaskMachine, id ledger.TaskID) (derivedResponse, error) {
+	t, found, err := m.Peek(id)
+	if !found || err != nil {
+		return derivedResponse{}, err
+	}
+	o := originOfTask(new(n.renderTask(&t)))
+	return derivedResponse{State: t.State, Above: cmp.Or(ledger.DecodeProvenance(t.Spec.Provenance).CreatedIn, o.owner())}, nil
 }
 
 type copySourceKey struct{}
