@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Limits of streaks.
@@ -88,7 +90,7 @@ func Merge(reports []Streak) (failing []Streak) {
 			failing = append(failing, *s)
 		}
 	}
-	slices.SortFunc(failing, func(a, b Streak) int {
+	sorting.Func(failing, func(a, b Streak) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), len(b.Failures)-len(a.Failures), cmp.Compare(a.Fleet, b.Fleet), cmp.Compare(a.Subject, b.Subject))
 	})
 	return failing
