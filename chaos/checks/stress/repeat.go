@@ -29,6 +29,9 @@ const (
 // processorCounts are the values of GOMAXPROCS, which the processes of a test use in turn.
 var processorCounts = []int{2, 1, 4}
 
+// minProcessors lists the tests that wait for a race between threads, which one processor almost never produces.
+var minProcessors = map[string]int{"./sched TestInjectedBugs": 2}
+
 // result is the outcome of all runs of a test.
 type result struct {
 	test
@@ -51,6 +54,7 @@ func repeat(ctx context.Context, cfg config, t test) result {
 	began := time.Now()
 	for i := 0; r.runs < cfg.runs && time.Since(began) < cfg.duration; i++ {
 		b := batch{test: t, count: 1, processors: processorCounts[i%len(processorCounts)], seed: 1 + rand.Uint64N(1<<40)}
+		b.processors = max(b.processors, minProcessors[t.dir+" "+t.name])
 		if r.runs > 0 {
 			fitting := int(batchTime * time.Duration(r.runs) / time.Since(began))
 			b.count = max(1, min(fitting, maxBatch, cfg.runs-r.runs))
