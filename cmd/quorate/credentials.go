@@ -69,9 +69,9 @@ With --data-class, the task's class must be listed, and so must the sensitive cl
 
 With --mcp, see "quorate help mcp-servers". The proxy forwards POST with one JSON-RPC message, and DELETE, as far as --allow permits them. It answers GET with 405, so a client cannot resume a broken stream. It refuses batches, duplicate keys, unknown methods and members, compressed bodies, and Mcp-Method or Mcp-Name headers that disagree with the body. Rules see only tool calls, not the reading of resources and prompts. Budgets count requests, but not notifications, responses and subscriptions. If the server asks for input, the approval stays valid for the next round with the same arguments. So it does if the server is unreachable, or rejects the request with a status such as 401, 404 or 429.
 
-An exactly_once tool call with an unknown outcome blocks identical calls until a person resolves it. If one has succeeded without approval, its task is told so once after each retry or suspension, and may then repeat it. Give planned repetitions, such as instalments, different arguments.
+An exactly_once tool call with an unknown outcome blocks identical calls until a person resolves it. If one has succeeded without approval, its task cannot repeat it. Give planned repetitions, such as instalments, different arguments or their own tasks.
 
-After a cancellation or a timeout, a handler may still run. For the lease's duration, and at least 10 minutes, its agent's calls without X-Quorate-Task therefore have that task's sensitive classes, and exactly_once calls are refused. This ends earlier if the handler reports an outcome.
+After a cancellation or a timeout, a handler may still run. For the lease's duration, and at least 10 minutes, its agent's calls without X-Quorate-Task therefore have that task's sensitive classes, and exactly_once calls are refused. This ends earlier if the handler reports an outcome, or the agent's node restarts.
 
 Some origins read %2F as a path separator, which could bypass a rule. A path segment with %2F therefore matches only a pattern that contains %2F:
 

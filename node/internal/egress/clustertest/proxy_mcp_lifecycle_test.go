@@ -125,10 +125,9 @@ func TestMCPRetriedTaskDoesNotPayAgain(t *testing.T) {
 			held = m.Nodes[0].MustLease("b1")
 			m.expect(m.connect(node, nil), "pay", `{}`, "error: ", "has had its effect", payment)
 		}
+		m.expect(session, "pay", `{}`, "error: ", "has had its effect") // as a step's retry does
 		m.expectRuns("pay")
-		for range 2 { // the caller now knows of the earlier payments
-			m.expect(session, "pay", `{}`, "ran pay")
-		}
+		m.expect(session, "pay", `{"instalment":2}`, "ran pay")
 
 		m.hold(0, "public")
 		m.expect(session, "pay", `{}`, "error: ", "X-Quorate-Task")

@@ -88,7 +88,7 @@ func TestMCPApprovalPermitsOneOfConcurrentCalls(t *testing.T) {
 					got := m.call(sessions[i%3], tool, arguments)
 					if got == "ran "+tool {
 						ran.Add(1)
-					} else if !strings.Contains(got, "approval") && !strings.Contains(got, "in progress") {
+					} else if !strings.Contains(got, "approval") && !strings.Contains(got, "an identical call") {
 						t.Errorf("%s: got %q, want a result, or a word about the approval or the identical call", tool, got)
 					}
 				})
@@ -108,7 +108,8 @@ func TestMCPApprovalPermitsOneOfConcurrentCalls(t *testing.T) {
 
 		m.ok(m.Admin.PutFleet(t.Context(), api.Fleet{FleetID: api.DefaultFleet, AutoApprove: []string{"crm:pay"}}))
 		burst("pay", `{"seconds":1}`, 1)
-		burst("pay", `{"seconds":1}`, 1)
+		burst("pay", `{"seconds":1}`, 0)
+		burst("pay", `{"seconds":2}`, 1)
 	})
 }
 

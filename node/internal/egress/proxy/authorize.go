@@ -35,7 +35,6 @@ type worker struct {
 	Trace     string          `json:"trace,omitempty"`     // traceparent of the attempt, if spans are exported
 	State     string          `json:"state,omitempty"`     // its tracestate
 	Classes   []string        `json:"classes,omitempty"`   // see classesOf
-	Epoch     uint64          `json:"epoch,omitempty"`
 
 	// Set only in the response to a request for all tasks.
 	Started      bool          `json:"started,omitempty"`

@@ -208,7 +208,7 @@ func (n *Proxy) confirm(ctx context.Context, h lease.ActiveTask) (worker, error)
 	case t.AgentID != h.Agent || t.State != "running" && t.State != "assigned":
 		return worker{Task: t.TaskID, Classes: classesOf(&t), Revoked: t.State != "completed" && !t.Suspended}, errNotHeld
 	}
-	who := worker{Agent: h.Agent, Task: t.TaskID, Fleet: t.FleetID, Priority: t.Priority, Ancestors: old.who.Ancestors, Epoch: t.Epoch}
+	who := worker{Agent: h.Agent, Task: t.TaskID, Fleet: t.FleetID, Priority: t.Priority, Ancestors: old.who.Ancestors}
 	if owner, tested := n.fleets.Owner(t.FleetID); tested == h.Agent {
 		who.Fleet = owner
 	}

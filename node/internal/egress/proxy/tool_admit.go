@@ -89,7 +89,7 @@ func needsKey(refusal *api.Error) bool {
 // action returns the call's action. It has no retries, because only the caller can repeat a call.
 func (t *toolCall) action(ctx context.Context) api.ActionRequest {
 	c := t.call
-	return api.ActionRequest{AgentID: c.who.Agent, InstanceID: t.attemptPrefix() + rand.Text(), TaskSpec: api.TaskSpec{
+	return api.ActionRequest{AgentID: c.who.Agent, InstanceID: instancePrefix + rand.Text(), TaskSpec: api.TaskSpec{
 		FleetID:      cmp.Or(c.who.Fleet, api.CallerOf(ctx).Fleet, api.DefaultFleet),
 		Action:       c.name,
 		Target:       c.message.Name,

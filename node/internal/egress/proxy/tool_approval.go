@@ -8,11 +8,14 @@ package proxy
 //   - Concurrent calls derive the same key, so they share one request for approval.
 //   - The ledger leases an approved action to one instance ID, and each call has its own.
 //   - A series continues only after an action that has ended. It stops at a rejection, and at an
-//     exactly_once action whose outcome is unknown. See also tool_repeat.go.
+//     exactly_once action whose outcome is unknown. If a person confirms that effect, the next call is told so.
+//   - Without approvals, a task's series also stops at a success. A retry of the task or of a step cannot be told from
+//     a planned repetition.
 //   - Session IDs and keys are MACs. They outlast an erasure, and must not confirm a guess of the arguments.
 //   - A series outlasts a restore, but an approval from the backup permits no call that may have been made since.
 
 import (
+	"bytes"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -77,7 +80,7 @@ func (t *toolCall) declareInSeries(ctx context.Context, action api.ActionRequest
 	if len(latest.Tasks) > 0 && latest.Tasks[0].IdempotencyKey != "" {
 		action.IdempotencyKey = latest.Tasks[0].IdempotencyKey
 	}
-	effect := "" // an earlier action whose effect the caller may not know
+	confirmed := "" // the action before, if a person has found that it had its effect
 	for range maxSeriesSteps {
 		v := t.declare(ctx, action)
 		if v.Decision == api.DecisionInProgress && approvals > 0 {
@@ -85,8 +88,8 @@ func (t *toolCall) declareInSeries(ctx context.Context, action api.ActionRequest
 			waiting.WaitSeconds = inUseWait.Seconds()
 			v = t.declare(ctx, waiting)
 		}
-		if effect != "" && (v.Decision == api.DecisionGo || v.Decision == api.DecisionWait) {
-			return t.reportEffect(ctx, effect, v)
+		if confirmed != "" && (v.Decision == api.DecisionGo || v.Decision == api.DecisionWait) {
+			return t.reportConfirmed(ctx, confirmed, v)
 		}
 		if v.Decision == api.DecisionGo {
 			return t.checkLeased(ctx, approvals)
@@ -94,12 +97,39 @@ func (t *toolCall) declareInSeries(ctx context.Context, action api.ActionRequest
 		if err := t.obstacle(ctx, v, approvals); err != nil {
 			return err
 		}
-		if effect, err = t.unseenEffect(ctx, v, approvals, effect); err != nil {
+		if confirmed, err = t.confirmedByPerson(ctx, v); err != nil {
 			return err
 		}
 		action.IdempotencyKey = seriesName(key, action.SessionID, v.TaskID)
 	}
 	return problem.CallsFull.Errorf("more than %d identical calls are in progress", maxSeriesSteps).WithHint("call again shortly")
+}
+
+// confirmedByPerson returns the ID of an action that a person has resolved as completed, or "" for any other.
+func (t *toolCall) confirmedByPerson(ctx context.Context, v api.ActionVerdict) (string, error) {
+	if v.Decision != api.DecisionDone || v.Evicted || bytes.Contains(v.Result, []byte(resultTypeKey)) {
+		return "", nil
+	}
+	stored, err := t.call.n.tasks.Task(ctx, v.TaskID, 0)
+	if err != nil || stored.Erased { // an erasure deletes the proxy's result too
+		return "", err
+	}
+	return v.TaskID, nil
+}
+
+// reportConfirmed tells a caller once that its earlier call has succeeded, and ends the action that it has just declared.
+func (t *toolCall) reportConfirmed(ctx context.Context, earlier string, next api.ActionVerdict) (err error) {
+	detail := "an identical call (task " + earlier + "), whose response was lost, has had its effect"
+	reason := "the call was not sent, because " + detail
+	if next.Decision == api.DecisionGo {
+		err = t.settle(ctx, toolEnding{notDone: true, final: true, reason: reason})
+	} else {
+		_, err = t.call.n.tasks.Cancel(ctx, next.TaskID, reason)
+	}
+	if err != nil {
+		return err
+	}
+	return problem.CallNotAllowed.TaskErrorf(earlier, "%s", detail).WithHint("treat that call as successful; call again only if you want the effect a second time")
 }
 
 // obstacle returns why an action that the call has not leased stops the series, or nil.
@@ -125,6 +155,9 @@ func (t *toolCall) obstacle(ctx context.Context, v api.ActionVerdict, approvals 
 	case v.Decision == api.DecisionUnknown:
 		return refuse(api.RetryNo, fmt.Sprintf("an identical call (task %s) may have had its effect, and the rules forbid repeating it blindly", v.TaskID),
 			fmt.Sprintf("ask a person to check, and to run `quorate task resolve %s --as completed|not-done --evidence TEXT`", v.TaskID))
+	case v.Decision == api.DecisionDone && approvals == 0 && len(t.creators) == 1:
+		return refuse(api.RetryNo, fmt.Sprintf("an identical call (task %s) has had its effect, and the rules allow it once in each task", v.TaskID),
+			"treat that call as successful; a planned repetition needs different arguments, or its own task")
 	case v.Error != nil && v.Error.Code == ledger.KeyReused.String():
 		return nil
 	case state == ledger.StateCancelled:
