@@ -339,14 +339,29 @@ func (n *Members) founders() []uint64 {
 	return ids
 }
 
-func (n *Members) createHere(_ context.Context, shard uint32) (struct{}, error) {
+// lockReplicas serializes the creation and deletion of replicas. A deletion holds the lock while it waits for the
+// control shard's leader, so other callers must be able to give up.
+func (n *Members) lockReplicas(ctx context.Context) error {
+	select {
+	case n.changing <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return problem.NoLeader(spec.ControlShard)
+	}
+}
+
+func (n *Members) unlockReplicas() { <-n.changing }
+
+func (n *Members) createHere(ctx context.Context, shard uint32) (struct{}, error) {
 	var g control.Growth
 	n.Registry(func(c *control.Control) { g = c.Growth() })
 	if shard >= n.FoundingShards && shard > g.Planned().TaskShards() {
 		return struct{}{}, problem.NotThereYet.Errorf("this node does not know of shard %d yet", shard)
 	}
-	n.replicaMu.Lock()
-	defer n.replicaMu.Unlock()
+	if err := n.lockReplicas(ctx); err != nil {
+		return struct{}{}, err
+	}
+	defer n.unlockReplicas()
 	if int(shard) < len(g.Founders) && g.Founders[shard] != nil {
 		return struct{}{}, n.Store.CreateAdded(shard, g.Founders[shard])
 	}
@@ -358,8 +373,10 @@ func (n *Members) createHere(_ context.Context, shard uint32) (struct{}, error) 
 // replica that belongs here. A placement is always recorded before its replica is created. DropHere
 // therefore either sees the placement or finishes before the new replica exists.
 func (n *Members) DropHere(ctx context.Context, shard uint32) (struct{}, error) {
-	n.replicaMu.Lock()
-	defer n.replicaMu.Unlock()
+	if err := n.lockReplicas(ctx); err != nil {
+		return struct{}{}, err
+	}
+	defer n.unlockReplicas()
 	if err := n.WaitCaughtUp(ctx, spec.ControlShard); err != nil {
 		return struct{}{}, err
 	}

@@ -1,7 +1,6 @@
 package members
 
 import (
-	"sync"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/node/internal/audit"
@@ -16,14 +15,14 @@ type Members struct {
 	savedShards atomic.Uint32 // see saveShardsHere
 	damaged     atomic.Bool   // see SetDamaged
 	*route.Router
-	audit     *audit.Audit
-	depths    queueDepths
-	admin     administrator
-	failed    failedChanges
-	deciding  chan struct{}                  // capacity 1; see lockMembership
-	replicaMu sync.Mutex                     // serializes the creation and deletion of replicas
-	hosts     atomic.Pointer[map[uint64]int] // replica count per member; nil if unknown
-	Laggards  laggards
+	audit    *audit.Audit
+	depths   queueDepths
+	admin    administrator
+	failed   failedChanges
+	deciding chan struct{}                  // capacity 1; see lockMembership
+	changing chan struct{}                  // capacity 1; see lockReplicas
+	hosts    atomic.Pointer[map[uint64]int] // replica count per member; nil if unknown
+	Laggards laggards
 
 	// DrainClients starts to drain this node's clients, and reports whether that has finished. The node sets it.
 	DrainClients func() (drained bool)
@@ -38,7 +37,7 @@ type queueDepths interface {
 
 // New returns a Members and registers its peer RPC handlers.
 func New(r *route.Router, logs *audit.Audit, depths queueDepths) *Members {
-	n := &Members{Router: r, audit: logs, depths: depths, deciding: make(chan struct{}, 1)}
+	n := &Members{Router: r, audit: logs, depths: depths, deciding: make(chan struct{}, 1), changing: make(chan struct{}, 1)}
 	n.registerRPCs()
 	return n
 }
