@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger/task"
@@ -103,9 +102,8 @@ type core struct {
 	messages     *message.Messages
 	leaders      *election.Leaders
 
-	halted      atomic.Bool // the store has failed, so the state machines may be partly updated
-	leavingOnce sync.Once
-	services    []any // in start order
+	halted   atomic.Bool // the store has failed, so the state machines may be partly updated
+	services []any       // in start order
 
 	wrapMachine func(raftstore.Machine) raftstore.Machine // set by tests only
 	*route.Router
@@ -122,8 +120,8 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remo
 	sc.OnFatal = func(err error) {
 		n.halted.Store(true)
 		fatal(err)
+		n.startDraining()
 		n.Stop() // the services would retry until Close
-		n.announceLeaving()
 	}
 	sc.HistoryLost = func(shard uint32, lastTerm, kept uint64) [][]byte {
 		cfg.repair.LostWrites(shard, kept)
@@ -297,11 +295,10 @@ func (n *core) start() {
 
 // startDraining ends the long polls, and asks the agents with sessions to move to another node.
 func (n *core) startDraining() {
-	n.Draining.Store(true)
-	n.announceLeaving()
+	if !n.Draining.Swap(true) {
+		close(n.Leaving)
+	}
 }
-
-func (n *core) announceLeaving() { n.leavingOnce.Do(func() { close(n.Leaving) }) }
 
 // stop shuts down the services and the store. It transfers leadership first, so that requests in
 // flight can finish.
