@@ -22,10 +22,11 @@ import (
 const descendantByte = 2
 
 // RemoteSource returns the source for the copy of a topmost task in the other cluster, or for the copies of that task's
-// descendants. It is an ID in the control shard, so no task has it. topmost may already be such an ID.
+// descendants. It is an ID in the control shard, so no task has it. For descendants, topmost may itself be a source.
+// The result is never zero, which would match every task without a creator.
 func RemoteSource(topmost string, descendant bool) (id ledger.TaskID) {
 	id, err := ledger.ParseTaskID(topmost)
-	if err != nil || id.Shard() != spec.ControlShard {
+	if !descendant || err != nil || id.Shard() != spec.ControlShard {
 		sum := sha256.Sum256([]byte(topmost))
 		id = ledger.TaskID{}
 		copy(id[descendantByte+1:], sum[:])
