@@ -340,6 +340,7 @@ func (s *shard) replaceWith(g *stagedSnapshot, hs *pb.HardState) error {
 		return err
 	}
 	s.digests.since = c.index
+	s.completeCheckpointRequests() // an idle shard writes no further checkpoint
 	s.env.log.Info("raftstore: snapshot installed", "layer", "L5", "shard", s.id, "index", c.index, "term", c.term)
 	g.answer(struct{}{}, nil)
 	return nil
