@@ -28,12 +28,13 @@ func (n *Audit) CreatedFrom(ctx context.Context, shard uint32, origins []ledger.
 	if err != nil {
 		return nil, nil, err
 	}
+	wanted := func(id ledger.TaskID) bool { return !id.IsZero() && slices.Contains(origins, id) }
 	var record task.Lookup
 	var bad error
 	read := func(offset int64, toEnd bool) bool {
 		err := journal.Read(offset, func(_, _ int64, b []byte) bool {
 			bad = cmp.Or(record.Read(b), ctx.Err())
-			matches := !record.Origin.IsZero() && (slices.Contains(origins, record.Origin) || slices.Contains(origins, record.CreatedIn))
+			matches := !record.Origin.IsZero() && (wanted(record.Origin) || wanted(record.CreatedIn))
 			switch {
 			case !matches || bad != nil:
 			case record.Task.IsZero():

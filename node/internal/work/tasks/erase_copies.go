@@ -23,7 +23,7 @@ const descendantByte = 2
 
 // RemoteSource returns the source for the copy of a topmost task in the other cluster, or for the copies of that task's
 // descendants. It is an ID in the control shard, so no task has it. For descendants, topmost may itself be a source.
-// The result is never zero, which would match every task without a creator.
+// The result is never zero.
 func RemoteSource(topmost string, descendant bool) (id ledger.TaskID) {
 	id, err := ledger.ParseTaskID(topmost)
 	if !descendant || err != nil || id.Shard() != spec.ControlShard {
