@@ -9,9 +9,9 @@ import (
 
 // A handler keeps running after a cancellation, a deadline or an expiry, until it notices. Its calls must keep the
 // controls of its task, so a node remembers each revoked lease until the holder reports an outcome. A holder that
-// reports none has the lease's duration to notice, and at least minRevokedFor.
+// reports none has the lease's duration to notice, and at least MinRevokedFor.
 const (
-	minRevokedFor = 10 * time.Minute
+	MinRevokedFor = 10 * time.Minute
 	maxRevoked    = 1 << 12 // a node forgets the oldest first
 )
 
@@ -37,7 +37,7 @@ func (h *Holdings) noteRevoked(x *hold) {
 	if len(h.mu.revoked) == maxRevoked {
 		h.mu.revoked = h.mu.revoked[1:]
 	}
-	until := h.clock().Add(max(time.Duration(x.leaseMillis)*time.Millisecond, minRevokedFor))
+	until := h.clock().Add(max(time.Duration(x.leaseMillis)*time.Millisecond, MinRevokedFor))
 	h.mu.revoked = append(h.mu.revoked, revokedLease{ActiveTask{ID: x.id, Agent: x.agent, Epoch: x.epoch}, until})
 }
 

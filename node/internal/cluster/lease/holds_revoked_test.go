@@ -19,7 +19,7 @@ func TestRevokedLeasesAreBoundedInTimeAndNumber(t *testing.T) {
 	for _, step := range []struct {
 		after time.Duration
 		want  int
-	}{{minRevokedFor - 1, maxRevoked}, {minRevokedFor, 1}, {time.Hour, 0}} {
+	}{{MinRevokedFor - 1, maxRevoked}, {MinRevokedFor, 1}, {time.Hour, 0}} {
 		now = time.Time{}.Add(step.after)
 		if got := len(h.RevokedFrom(func(string) bool { return true })); got != step.want {
 			t.Errorf("after %v: got %d revoked leases, want %d", step.after, got, step.want)

@@ -82,12 +82,15 @@ type Proxy struct {
 	unsettled atomic.Int64 // tool calls whose actions are running
 	listings  listings
 	revoked   confirmedLeases // see revokedHere
+
+	started     time.Time
+	interrupted interruptedCaches
 }
 
 // New returns the proxy of r's node and registers its RPC handlers.
 func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *agents.Agents, t *tasks.Tasks, keys KeySource, spans *telemetry.Telemetry, cfg Config) *Proxy {
 	cfg.MaxCallBytes = cmp.Or(cfg.MaxCallBytes, MaxCallBytes)
-	n := &Proxy{Router: r, cfg: cfg, fleets: fleets, secrets: s, agents: a, tasks: t, spans: spans, deriveKey: keys}
+	n := &Proxy{Router: r, cfg: cfg, fleets: fleets, secrets: s, agents: a, tasks: t, spans: spans, deriveKey: keys, started: time.Now()}
 	n.spools.init(r.Cfg.FS, r.Cfg.DataDir, r.Cfg.MemoryBudgetBytes)
 	n.budgets = newKeeper(r)
 	n.relay = &httputil.ReverseProxy{

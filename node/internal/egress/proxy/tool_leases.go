@@ -87,6 +87,11 @@ func (n *Proxy) listHeld(ctx context.Context, c *call) ([]worker, error) {
 		n.listings.put(caller, listing{held: held, at: now, agreedAt: agreedAt})
 		return held, nil
 	}
+	interrupted, err := n.interruptedFrom(ctx, &n.interrupted.all, 0, n.agentsOf(q))
+	if err != nil {
+		return nil, err
+	}
+	c.tool.revoked = append(c.tool.revoked, interrupted...)
 	if now >= last.at+recentMillis {
 		return held, nil
 	}

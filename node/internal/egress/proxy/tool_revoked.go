@@ -21,11 +21,16 @@ func (n *Proxy) revokedHere(ctx context.Context, mine func(agent string) bool) (
 				return nil, err
 			}
 			x = confirmedLease{who: worker{Task: h.ID.String(), Classes: classesOf(&t), Revoked: true}, epoch: h.Epoch}
+			if err != nil { // it has been deleted
+				last, _ := n.confirmed.get(h.ID)
+				x.who.Classes = last.who.Classes
+			}
 			n.revoked.put(h.ID, x)
 		}
 		list = append(list, x.who)
 	}
-	return list, nil
+	forgotten, err := n.forgottenHere(ctx, mine)
+	return append(list, forgotten...), err
 }
 
 // splitRevoked separates the revoked tasks of a list from the held ones.
