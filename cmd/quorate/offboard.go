@@ -275,7 +275,7 @@ func (*fleetRemoveCmd) Help() string {
 
 A purge changes nothing while a workflow owes an undo, or an effect is running or has an unknown outcome. The error names those tasks. Keep the fleet enabled and its workers running, cancel the tasks, and repeat the command when they have finished. If no worker is left, do the undo yourself, cancel the undo task, and record it with "quorate task resolve".
 
-A purge also refuses a fleet with a site's link. Run "quorate site remove" first.`
+A purge also refuses a fleet with a site's link. Cancel the fleet's tasks while the link is online, so that their copies stop too, and then run "quorate site remove".`
 }
 
 func (c *fleetRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
