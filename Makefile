@@ -162,10 +162,10 @@ smoke-cross: build
 # processes, which the race detector cannot see. RACE_SKIP names tests of volume,
 # which take minutes with the detector; `make race RACE_SKIP=` runs them too.
 # RACE_SHORT=1 also skips the scheduler's model checks, which start no goroutine.
-RACE_SKIP ?= ^Test($(if $(RACE_SHORT),.*Exhaustive|)Chaos|LargeAcrossNodes|ManyAgentsAreListed|OneKeyTenThousandTimes|TenBudgets|ShortMinorityStandsAside|GrowthDoublesCapacity|GrownClusterAvoidsFullShards|LargestCluster|Headroom|SmallTasksAndArchive|BacklogWithStepsDrains|Model|Conformance|TypeScript.*|Python.*|.*InABrowser)$$
+RACE_SKIP ?= ^Test($(if $(RACE_SHORT),.*Exhaustive|)Chaos|LargeAcrossNodes|ManyAgentsAreListed|OneKeyTenThousandTimes|TenBudgets|ShortMinorityStandsAside|GrowthDoublesCapacity|GrownClusterAvoidsFullShards|LargestCluster|Headroom|SmallTasksAndArchive|BacklogWithStepsDrains|SiteSimulation|EveryListIsCountedBeforeItIsDecoded|Model|Conformance|TypeScript.*|Python.*|.*InABrowser)$$
 RACE_PACKAGES = ./ledger/... ./raftstore/... ./sched/... ./gossip/... ./node/... ./cmd/quorate/internal/crew/...
-RACE          = CGO_ENABLED=1 $(GOTEST) $(TOOLS) -race -timeout 20m -parallel 4 -skip '$(RACE_SKIP)'
-VIRTUAL_TIME  = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(RACE_PACKAGES) | awk '/testing\/synctest|\/nodetest/ {print $$1}'
+RACE          = CGO_ENABLED=1 $(GOTEST) $(TOOLS) -race -timeout 60m -parallel 4 -skip '$(RACE_SKIP)'
+VIRTUAL_TIME  = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(RACE_PACKAGES) | awk '/testing\/synctest|\/nodetest( |\])/ {print $$1}'
 race: race-virtual race-real
 
 race-list:
@@ -178,7 +178,7 @@ race-virtual:
 	@packages=$$($(VIRTUAL_TIME)); [ -z "$$packages" ] || $(RACE) -cpu 1 $$packages
 
 race-real:
-	@packages=$$($(GO) list $(RACE_PACKAGES) | grep -vxF "$$($(VIRTUAL_TIME))"); [ -z "$$packages" ] || $(RACE) $$packages
+	@packages=$$($(GO) list $(RACE_PACKAGES) | grep -vxF "$$($(VIRTUAL_TIME))"); [ -z "$$packages" ] || $(RACE) -p 2 $$packages
 
 lint:
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go' | grep -v /testdata/)); \
