@@ -83,8 +83,8 @@ type Proxy struct {
 	listings  listings
 	revoked   confirmedLeases // see revokedHere
 
-	started     time.Time
-	interrupted interruptedCaches
+	started   time.Time
+	forgotten atomic.Pointer[forgottenTasks]
 }
 
 // New returns the proxy of r's node and registers its RPC handlers.

@@ -7,7 +7,6 @@ package proxy
 import (
 	"context"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/ledger/task"
@@ -18,15 +17,10 @@ import (
 // maxInterrupted limits the tasks that one listing reads, newest first.
 const maxInterrupted = 10_000
 
-// interruptedTasks is a read-only result of listInterrupted.
-type interruptedTasks struct {
-	list  []worker
+// forgottenTasks caches the interrupted tasks of all agents that were created before this node started.
+type forgottenTasks struct {
+	list  []worker // read-only
 	until int64
-}
-
-// interruptedCaches bound the listings to one a second for each purpose.
-type interruptedCaches struct {
-	all, beforeStart atomic.Pointer[interruptedTasks]
 }
 
 // forgottenHere returns the interrupted tasks that matching agents may have leased through this node before it started.
@@ -35,27 +29,27 @@ func (n *Proxy) forgottenHere(ctx context.Context, mine func(agent string) bool)
 	if uptime >= lease.MinRevokedFor {
 		return nil, nil
 	}
-	return n.interruptedFrom(ctx, &n.interrupted.beforeStart, uptime, mine)
-}
-
-// interruptedFrom returns the recently interrupted tasks of matching agents, among those created at least minAge ago.
-func (n *Proxy) interruptedFrom(ctx context.Context, cache *atomic.Pointer[interruptedTasks], minAge time.Duration, mine func(agent string) bool) ([]worker, error) {
-	cached := cache.Load()
+	cached := n.forgotten.Load()
 	if cached == nil || n.NowMillis() >= cached.until {
-		list, err := n.listInterrupted(ctx, minAge)
+		list, err := n.listInterrupted(ctx, "", uptime)
 		if err != nil {
 			return nil, err
 		}
-		cached = &interruptedTasks{list: list, until: n.NowMillis() + entitledMillis}
-		cache.Store(cached)
+		cached = &forgottenTasks{list: list, until: n.NowMillis() + entitledMillis}
+		n.forgotten.Store(cached)
 	}
-	return slices.DeleteFunc(slices.Clone(cached.list), func(w worker) bool { return !mine(w.Agent) }), nil
+	return ofAgents(cached.list, mine), nil
 }
 
-// listInterrupted reads the tasks of all agents and fleets, because callers share its result.
-func (n *Proxy) listInterrupted(ctx context.Context, minAge time.Duration) (list []worker, _ error) {
+func ofAgents(list []worker, mine func(agent string) bool) []worker {
+	return slices.DeleteFunc(slices.Clone(list), func(w worker) bool { return !mine(w.Agent) })
+}
+
+// listInterrupted returns the recently interrupted tasks that were created at least minAge ago. An empty agent matches all.
+func (n *Proxy) listInterrupted(ctx context.Context, agent string, minAge time.Duration) (list []worker, _ error) {
 	now := time.UnixMilli(n.LedgerMillis())
 	filter := api.TaskFilter{
+		AgentID:       agent,
 		States:        []string{"cancelled", "timed_out"},
 		FinishedSince: now.Add(-lease.MinRevokedFor),
 		Until:         now.Add(-minAge),

@@ -87,11 +87,11 @@ func (n *Proxy) listHeld(ctx context.Context, c *call) ([]worker, error) {
 		n.listings.put(caller, listing{held: held, at: now, agreedAt: agreedAt})
 		return held, nil
 	}
-	interrupted, err := n.interruptedFrom(ctx, &n.interrupted.all, 0, n.agentsOf(q))
+	interrupted, err := n.listInterrupted(ctx, c.soleAgent(), 0)
 	if err != nil {
 		return nil, err
 	}
-	c.tool.revoked = append(c.tool.revoked, interrupted...)
+	c.tool.revoked = append(c.tool.revoked, ofAgents(interrupted, n.agentsOf(q))...)
 	if now >= last.at+recentMillis {
 		return held, nil
 	}
@@ -129,13 +129,19 @@ func (n *Proxy) askEveryNode(ctx context.Context, q heldTasksRequest) ([]worker,
 	return slices.Concat(lists...), errors.Join(errs...)
 }
 
+// soleAgent returns the one agent that the call or its token names, or "".
+func (c *call) soleAgent() string {
+	named, mine := c.namedAgent(), c.tasks.Mine
+	if named == "" && len(mine) == 1 && !strings.Contains(mine[0], "*") {
+		return mine[0]
+	}
+	return named
+}
+
 // askEveryShard lists the caller's leases at the shards' leaders, without its declared actions. It reads all running
 // tasks, unless the call or its token names one agent.
 func (n *Proxy) askEveryShard(ctx context.Context, c *call) (held []worker, _ error) {
-	filter := api.TaskFilter{AgentID: c.namedAgent(), States: []string{"assigned", "running"}, Limit: api.MaxPage, Newest: true, Brief: true}
-	if mine := c.tasks.Mine; filter.AgentID == "" && len(mine) == 1 && !strings.Contains(mine[0], "*") {
-		filter.AgentID = mine[0]
-	}
+	filter := api.TaskFilter{AgentID: c.soleAgent(), States: []string{"assigned", "running"}, Limit: api.MaxPage, Newest: true, Brief: true}
 	for {
 		page, err := n.tasks.Tasks(ctx, filter)
 		if err != nil {
