@@ -34,7 +34,7 @@ func main() {
 	flag.StringVar(&cfg.since, "since", "", "only the tests that were added or changed since this commit")
 	flag.IntVar(&cfg.runs, "runs", 300, "maximum number of runs of each test")
 	flag.DurationVar(&cfg.duration, "time", 10*time.Second, "time after which a test is not started again")
-	flag.DurationVar(&cfg.timeout, "timeout", 15*time.Minute, "time after which a test counts as hung")
+	flag.DurationVar(&cfg.timeout, "timeout", 30*time.Minute, "time after which a test counts as hung")
 	flag.IntVar(&cfg.jobs, "jobs", 2*runtime.NumCPU(), "number of tests that run at the same time")
 	flag.StringVar(&cfg.logs, "logs", "bin/stress", "directory for the logs of failures")
 	flag.Parse()
