@@ -345,6 +345,9 @@ func (w *worker) releaseUnreceived(ctx context.Context) {
 	w.mu.Unlock()
 	page, err := w.app.client.Tasks(ctx, api.TaskFilter{AgentID: w.id, States: []string{"assigned", "running"}, Limit: api.MaxPage})
 	for _, t := range page.Tasks {
+		if t.SelfLeased { // a handler's declared action or tool call
+			continue
+		}
 		// Another process with the same fixed ID might be running the task.
 		safe := w.cfg.AgentID == "" || t.State == "assigned" && !api.ExactlyOnce(t.Guarantee)
 		if safe && !received[api.Held{TaskID: t.TaskID, Epoch: t.Epoch}] {

@@ -217,6 +217,8 @@ class Worker:
             log.warning("cannot return the leases of a lost response, so they will expire: %s", error)
             return
         for task in page["tasks"]:
+            if task.get("self_leased"):  # a handler's declared action or tool call
+                continue
             # Another process with the same fixed ID might be running the task.
             safe = self._options.generated_id or (task["state"] == "assigned" and task["guarantee"] != "exactly_once")
             if safe and (task["task_id"], task["epoch"]) not in received:

@@ -153,6 +153,8 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 	for i := range list {
 		if s := &list[i]; s.Unreadable {
 			verdicts[i].Error = problem.FromOrNil(n.releaseUnreadable(ctx, cmp.Or(s.AgentID, agentID), s))
+		} else if s.NotDone && s.Error == unreceivedReason {
+			verdicts[i].Error = problem.FromOrNil(checkUnreceived(ctx, n.tasks, s))
 		}
 	}
 	if slices.ContainsFunc(list, func(s api.Settlement) bool { return s.Verdict != api.VerdictComplete }) { // the call would grow the stack

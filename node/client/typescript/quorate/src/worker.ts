@@ -173,7 +173,8 @@ export class Worker {
     const received = new Set([...this.unsettled, ...[...this.held.keys()].map((attempt) => nameOf(attempt.lease))]);
     try {
       const path = `/v1/tasks?state=assigned,running&limit=1000&agent_id=${encodeURIComponent(this.o.agentId)}`;
-      for (const task of (await this.cluster.call<{ tasks: (Lease & { state: string })[] }>("GET", path, { signal: this.ended })).tasks) {
+      for (const task of (await this.cluster.call<{ tasks: (Lease & { state: string; self_leased?: boolean })[] }>("GET", path, { signal: this.ended })).tasks) {
+        if (task.self_leased) continue; // a handler's declared action or tool call
         // Another process with the same fixed ID might be running the task.
         const safe = this.o.generatedId || (task.state === "assigned" && task.guarantee !== "exactly_once");
         if (!safe || received.has(nameOf(task))) continue;
