@@ -210,7 +210,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) (err error) {
 	n.secrets = credential.New(r, n.fleets, cfg.ring, n.webhooks.AllowsPrivate, n.tasks.FleetOf)
 	proxyConfig, _ := cfg.hooks.Proxy.(proxy.Config)
 	proxyConfig.Dial = cfg.hooks.Dial
-	n.proxy = proxy.New(r, n.fleets, n.secrets, n.agents, n.tasks, n.directory.DeriveKey, n.spans, proxyConfig)
+	n.proxy = proxy.New(r, n.fleets, n.secrets, n.agents, n.tasks, n.directory.DeriveKey, n.audit.Audit, n.spans, proxyConfig)
 
 	n.members = members.New(r, n.audit, n.agents.Dispatcher.Depths)
 	n.health = health.New(r, n.fleets, n.audit, n.tasks, n.steps, n.limits, n.reserve, n.eligibility, n.agents, n.directory.Tracker, n.handoffs, n.sites, n.members, cfg.certificate, &n.meter.Streaks)

@@ -21,7 +21,7 @@
 // (mcp.go). A tool call becomes a declared action: tool_creator.go finds its creator, tool_admit.go and
 // tool_approval.go declare it, and tool_settle.go renews its lease and reports its outcome. No byte of a tool call is
 // sent before its action has a lease. A call that names no task also takes the sensitive classes of the tasks that its
-// agent has recently lost (tool_revoked.go, tool_interrupted.go).
+// agent has recently lost (tool_revoked.go, tool_revoked_log.go).
 //
 // # Headers and bodies
 //
@@ -88,7 +88,6 @@
 //
 //   - Models of a credential that are held back: 256.
 //   - Running tasks that one rejected proxy call can defer: 1,024 per node.
-//   - Cancelled or timed-out tasks that are read in place of a node's lost memory: the newest 10,000 of ten minutes.
 //   - Label combinations of the proxy's metrics: 500, and 50 for one credential. Further calls are counted under "*".
 //   - Content encodings of a proxied body: 2.
 //   - Zstd window: 8 MiB.

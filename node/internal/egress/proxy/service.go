@@ -66,6 +66,7 @@ type Proxy struct {
 	spans   *telemetry.Telemetry // nil if the node exports none
 
 	deriveKey KeySource
+	audit     AuditSource
 
 	authorized authCache
 	budgets    *budget.Keeper
@@ -81,16 +82,16 @@ type Proxy struct {
 
 	unsettled atomic.Int64 // tool calls whose actions are running
 	listings  listings
-	revoked   confirmedLeases // see revokedHere
+	revoked   confirmedLeases // see describeRevoked
 
 	started   time.Time
-	forgotten atomic.Pointer[forgottenTasks]
+	forgotten atomic.Pointer[forgottenLeases]
 }
 
 // New returns the proxy of r's node and registers its RPC handlers.
-func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *agents.Agents, t *tasks.Tasks, keys KeySource, spans *telemetry.Telemetry, cfg Config) *Proxy {
+func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *agents.Agents, t *tasks.Tasks, keys KeySource, audit AuditSource, spans *telemetry.Telemetry, cfg Config) *Proxy {
 	cfg.MaxCallBytes = cmp.Or(cfg.MaxCallBytes, MaxCallBytes)
-	n := &Proxy{Router: r, cfg: cfg, fleets: fleets, secrets: s, agents: a, tasks: t, spans: spans, deriveKey: keys, started: time.Now()}
+	n := &Proxy{Router: r, cfg: cfg, fleets: fleets, secrets: s, agents: a, tasks: t, spans: spans, deriveKey: keys, audit: audit, started: time.Now()}
 	n.spools.init(r.Cfg.FS, r.Cfg.DataDir, r.Cfg.MemoryBudgetBytes)
 	n.budgets = newKeeper(r)
 	n.relay = &httputil.ReverseProxy{

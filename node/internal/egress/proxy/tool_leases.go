@@ -87,11 +87,15 @@ func (n *Proxy) listHeld(ctx context.Context, c *call) ([]worker, error) {
 		n.listings.put(caller, listing{held: held, at: now, agreedAt: agreedAt})
 		return held, nil
 	}
-	interrupted, err := n.listInterrupted(ctx, c.soleAgent(), 0)
+	logged, err := n.revokedInLog(ctx, c.soleAgent())
 	if err != nil {
 		return nil, err
 	}
-	c.tool.revoked = append(c.tool.revoked, ofAgents(interrupted, n.agentsOf(q))...)
+	revoked, err := n.describeRevoked(ctx, logged, n.agentsOf(q))
+	if err != nil {
+		return nil, err
+	}
+	c.tool.revoked = append(c.tool.revoked, revoked...)
 	if now >= last.at+recentMillis {
 		return held, nil
 	}

@@ -9,28 +9,43 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ledger/task"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
-// revokedHere returns the tasks that matching agents have lost through this node. It reads each task once.
-func (n *Proxy) revokedHere(ctx context.Context, mine func(agent string) bool) (list []worker, _ error) {
-	for _, h := range n.agents.Holds.RevokedFrom(mine) {
+// revokedHere returns the tasks that matching agents have lost through this node.
+func (n *Proxy) revokedHere(ctx context.Context, mine func(agent string) bool) ([]worker, error) {
+	forgotten, err := n.forgottenHere(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return n.describeRevoked(ctx, append(n.agents.Holds.RevokedFrom(mine), forgotten...), mine)
+}
+
+// describeRevoked returns the tasks of the matching agents' revoked leases, without tool calls. It reads each task once.
+func (n *Proxy) describeRevoked(ctx context.Context, leases []lease.ActiveTask, mine func(agent string) bool) (list []worker, _ error) {
+	for _, h := range leases {
+		if !mine(h.Agent) {
+			continue
+		}
 		x, known := n.revoked.get(h.ID)
-		if !known || x.epoch != h.Epoch {
+		if !known || x.epoch < h.Epoch {
 			t, err := n.tasks.Task(ctx, h.ID.String(), 0)
 			if err != nil && !isGone(err) {
 				return nil, err
 			}
-			x = confirmedLease{who: worker{Task: h.ID.String(), Classes: classesOf(&t), Revoked: true}, epoch: h.Epoch}
+			x = confirmedLease{who: worker{Task: h.ID.String(), Classes: classesOf(&t), Revoked: !tasks.IsToolCall(&t)}, epoch: h.Epoch}
 			if err != nil { // it has been deleted
 				last, _ := n.confirmed.get(h.ID)
 				x.who.Classes = last.who.Classes
 			}
 			n.revoked.put(h.ID, x)
 		}
-		list = append(list, x.who)
+		if x.who.Revoked {
+			list = append(list, x.who)
+		}
 	}
-	forgotten, err := n.forgottenHere(ctx, mine)
-	return append(list, forgotten...), err
+	return list, nil
 }
 
 // splitRevoked separates the revoked tasks of a list from the held ones.
