@@ -71,7 +71,7 @@ With --mcp, see "quorate help mcp-servers". The proxy forwards POST with one JSO
 
 An exactly_once tool call with an unknown outcome blocks identical calls until a person resolves it. If one has succeeded without approval, its task cannot repeat it. Give planned repetitions, such as instalments, different arguments or their own tasks.
 
-After a cancellation or a timeout, a handler may still run. For the lease's duration, and at least 10 minutes, its agent's calls without X-Quorate-Task therefore have that task's sensitive classes, and exactly_once calls are refused. This ends earlier if the handler reports an outcome. If the agent's node fails or restarts, it lasts 10 minutes at most.
+After a cancellation or a timeout, a handler may still run. For the lease's duration, and at least 10 minutes, its token's calls without X-Quorate-Task therefore have that task's sensitive classes, and exactly_once calls are refused. This ends earlier if the handler reports an outcome. If the agent's node fails or restarts, it lasts 10 minutes at most.
 
 Some origins read %2F as a path separator, which could bypass a rule. A path segment with %2F therefore matches only a pattern that contains %2F:
 

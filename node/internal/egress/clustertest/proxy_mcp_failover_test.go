@@ -103,3 +103,22 @@ func TestMCPWorkerCannotReturnACallInProgress(t *testing.T) {
 		m.expect(session, "pay", `{"seconds":5}`, "error: ", "has had its effect")
 	})
 }
+
+func TestMCPChildCancelledByItsParentCountsWhileANodeIsDown(t *testing.T) {
+	runCRM(t, newEra, func(t *testing.T, m *crm) {
+		m.ok(m.Admin.PutFleet(t.Context(), api.Fleet{FleetID: api.DefaultFleet, AutoApprove: []string{"crm:pay"}}))
+		m.Nodes[0].MustRegister("planner", "plan:it")
+		m.Nodes[0].MustSubmit(api.TaskSpec{Action: "plan", Target: "it"})
+		parent := m.Nodes[0].MustLease("planner")
+		m.ok(m.Admin.SaveSteps(t.Context(), parent.TaskID, api.StepsRequest{AgentID: "planner", Epoch: parent.Epoch,
+			Steps: []api.StepRequest{{Name: "part", Task: &api.TaskSpec{Action: "do", Target: "it"}}}}))
+		child := m.Nodes[0].MustLease("b1")
+		m.ok(m.Admin.Cancel(t.Context(), parent.TaskID, ""))
+		m.AwaitState(child.TaskID, "cancelled")
+		m.Nodes[0].Kill()
+		m.Advance(20 * time.Second)
+		m.ExpectCode("stale_lease", nodetest.Err(m.Nodes[1].Renew(t.Context(), child.TaskID, api.Claim{AgentID: "b1", Epoch: child.Epoch})))
+		m.Advance(time.Second)
+		m.expect(m.connect(1, nil), "pay", `{}`, "error: ", child.TaskID, "or wait")
+	})
+}

@@ -40,6 +40,9 @@ func (t *toolCall) admit(ctx context.Context) error {
 	defer cancel()
 	err := t.declareAction(ctx)
 	if e := problem.FromOrNil(err); e != nil && e.Code == "creator_ambiguous" {
+		if len(t.creators) <= 1 {
+			return e.WithHint("configure the MCP client to name its task in the %s header, or wait until the lost task's handler has returned or its lease is forgotten, usually after 10 minutes", taskHeader)
+		}
 		return e.WithHint("%s", nameTaskHint)
 	}
 	return err

@@ -22,19 +22,20 @@ func (n *Proxy) revokedHere(ctx context.Context, mine func(agent string) bool) (
 	return n.describeRevoked(ctx, append(n.agents.Holds.RevokedFrom(mine), forgotten...), mine)
 }
 
-// describeRevoked returns the tasks of the matching agents' revoked leases, without tool calls. It reads each task once.
+// describeRevoked returns the tasks of the matching agents' revoked leases, without tool calls. It caches each task.
 func (n *Proxy) describeRevoked(ctx context.Context, leases []lease.ActiveTask, mine func(agent string) bool) (list []worker, _ error) {
 	for _, h := range leases {
 		if !mine(h.Agent) {
 			continue
 		}
 		x, known := n.revoked.get(h.ID)
-		if !known || x.epoch < h.Epoch {
+		if !known || x.epoch != h.Epoch {
 			t, err := n.tasks.Task(ctx, h.ID.String(), 0)
 			if err != nil && !isGone(err) {
 				return nil, err
 			}
-			x = confirmedLease{who: worker{Task: h.ID.String(), Classes: classesOf(&t), Revoked: !tasks.IsToolCall(&t)}, epoch: h.Epoch}
+			completed := t.State == "completed" && t.Epoch == h.Epoch // its late result was accepted
+			x = confirmedLease{who: worker{Task: h.ID.String(), Classes: classesOf(&t), Revoked: !completed && !tasks.IsToolCall(&t)}, epoch: h.Epoch}
 			if err != nil { // it has been deleted
 				last, _ := n.confirmed.get(h.ID)
 				x.who.Classes = last.who.Classes

@@ -2,6 +2,7 @@ package proxy
 
 // Revoked leases are kept in memory, so they are lost while their node is down and after it has restarted. The audit log
 // then stands in. It names the holder of each lease that was revoked, and records that holder's late outcome as refused.
+// If the ledger itself cancels a task, such as a child, only the holder's next refused renewal names the lease.
 
 import (
 	"context"
@@ -54,13 +55,12 @@ func (n *Proxy) revokedInLog(ctx context.Context, agent string) (list []lease.Ac
 			return nil, err
 		}
 	}
-	if len(list) == 0 {
-		return nil, nil
-	}
 	reported := map[lease.ActiveTask]bool{}
 	err := n.eachRecentLease(ctx, ledger.VerbRefused, agent, func(h lease.ActiveTask, verb string) {
 		if slices.Contains(outcomeVerbs, verb) {
 			reported[h] = true
+		} else if verb == "renew" {
+			list = append(list, h)
 		}
 	})
 	return slices.DeleteFunc(list, func(h lease.ActiveTask) bool { return reported[h] }), err
