@@ -344,7 +344,7 @@ func (w *network) add(id uint64, change func(*Config)) *testNode {
 // open restarts a node from its directory.
 func (n *testNode) open(tb testing.TB) {
 	tb.Helper()
-	s, err := Open(n.cfg)
+	s, err := Open(withClonableFS(n.cfg))
 	if err != nil {
 		tb.Fatalf("open %d: %v", n.id, err)
 	}
