@@ -18,6 +18,7 @@ import (
 
 // A command that ignores SIGTERM is killed, so it never needs to be abandoned.
 func TestHungCommandFreesItsSlotAndTheDrainNamesItsTask(t *testing.T) {
+	t.Parallel() // runs after the tests in virtual time, which replace the random source that its HTTP/2 pings read
 	n, dir := openNode(t), t.TempDir()
 	c, err := client.New(client.Config{URLs: []string{n.APIAddr()}})
 	must(t, err)
