@@ -22,10 +22,8 @@ func (n *Proxy) confirmNamed(ctx context.Context, c *call) (fleet string, _ erro
 	if err != nil {
 		return "", err
 	}
-	caller := api.CallerOf(ctx)
-	visible := caller.Sees(t.FleetID) || caller.Fleet != "" && n.fleets.Serves(caller.Fleet, t.FleetID)
 	state, _ := ledger.ParseState(t.State) // an unknown state is not terminal
-	if !visible || state.Terminal() {
+	if !n.isVisible(ctx, &t) || state.Terminal() {
 		return "", errNotHeld
 	}
 	who, err := n.confirmOwn(ctx, c, &t)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/pattern"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/tasks"
@@ -65,8 +64,11 @@ func (n *Proxy) checkClasses(ctx context.Context, c *call) error {
 		return problem.CallNotAllowed.Errorf("credential %s allows only the data classes %s, and %s", c.name, strings.Join(c.of.DataClasses, ", "), reason).
 			WithHint("%s", hint)
 	}
-	possible, complete := n.possibleTasks(ctx, c)
-	if !complete {
+	possible, err := n.possibleTasks(ctx, c)
+	if err != nil {
+		return errUndetermined(err)
+	}
+	if len(possible) == 0 {
 		return refuse("the task of this call is unknown", "call while the agent holds a task, and name it in the "+taskHeader+" header")
 	}
 	if c.tool != nil {
@@ -95,22 +97,18 @@ func (n *Proxy) checkClasses(ctx context.Context, c *call) error {
 	return nil
 }
 
-// possibleTasks returns the task that a call names, or else all tasks that its caller holds through any running node.
-func (n *Proxy) possibleTasks(ctx context.Context, c *call) (list []worker, complete bool) {
-	if c.who.Task == "" || c.tasks.Task != "" {
-		return []worker{c.who}, c.who.Task != ""
+// possibleTasks returns the task that a call names, or else all tasks that its caller may hold. It returns none if the call
+// has no task, or too many.
+func (n *Proxy) possibleTasks(ctx context.Context, c *call) ([]worker, error) {
+	switch {
+	case c.who.Task == "":
+		return nil, nil
+	case c.tasks.Task != "":
+		return []worker{c.who}, nil
 	}
-	q := c.tasks
-	q.All = true
-	q.Fleet = ""
-	q.Agent = c.in.Header.Get(agentHeader)
-	list, err := n.workingHere(ctx, q)
-	for _, peer := range n.Others() {
-		if err == nil && n.Peers.Up(peer.RaftID) {
-			var more []worker
-			more, err = route.CallPeer[heldTasksRequest, []worker](ctx, n.Router, peer.RaftID, route.MethodHeldTasks, q)
-			list = append(list, more...)
-		}
+	held, _, err := n.listHeld(ctx, c)
+	if err != nil || len(held) >= maxWorking {
+		return nil, err
 	}
-	return append(list, c.who), err == nil && len(list) < maxWorking
+	return append(slices.Clone(held), c.who), nil
 }

@@ -153,11 +153,7 @@ func (n *Proxy) begin(c *call, w http.ResponseWriter, r *http.Request) (err erro
 	if err = n.checkRequest(c, r); err != nil {
 		return err
 	}
-	c.who, err = n.authorize(r.Context(), c.of, r.Header.Get(agentHeader), r.Header.Get(taskHeader))
-	if e := problem.FromOrNil(err); e != nil && c.tool != nil && e.Code == "credential_not_yours" {
-		c.who, err = n.authorizeAtShards(r, c, e)
-	}
-	if err != nil {
+	if c.who, err = n.identify(r, c); err != nil {
 		return err
 	}
 	if err = c.openCredential(); err != nil {

@@ -41,27 +41,6 @@ func (c *call) withOwnAgents(r *http.Request) (*http.Request, error) {
 	return c.in, nil
 }
 
-// authorizeAtShards looks for a lease that no node lists, because the agent's node is down or has restarted. If there is
-// none, it returns refusal.
-func (n *Proxy) authorizeAtShards(r *http.Request, c *call, refusal *api.Error) (worker, error) {
-	c.tasks = callerTasks(r, c)
-	held, err := n.askEveryShard(r.Context(), c)
-	if err != nil {
-		return worker{}, errUndetermined(err)
-	}
-	matches := func(want, got string) bool { return want == "" || want == got }
-	for _, w := range held {
-		if matches(r.Header.Get(agentHeader), w.Agent) && matches(c.tasks.Task, w.Task) && matches(c.of.Fleet, w.Fleet) {
-			return w, nil
-		}
-	}
-	return worker{}, refusal.WithHint("%s; if a node has just failed, call again shortly", refusal.Hint)
-}
-
-func errUndetermined(cause error) error {
-	return problem.NotThereYet.Errorf("the caller's tasks cannot be determined: %s", problem.From(cause).Detail).WithHint("call again shortly")
-}
-
 // findCreator sets the tasks that a tool call may be part of, or refuses the call.
 func (n *Proxy) findCreator(ctx context.Context, c *call) error {
 	if c.tasks.Task != "" {
@@ -99,12 +78,13 @@ func (n *Proxy) findCreator(ctx context.Context, c *call) error {
 	return nil
 }
 
-// everyHeldTask returns the tasks that the caller may hold, sorted by ID.
+// everyHeldTask returns the tasks that the caller may hold, sorted by ID, and sets the call's revoked tasks.
 func (n *Proxy) everyHeldTask(ctx context.Context, c *call) ([]worker, error) {
-	held, err := n.listHeld(ctx, c)
+	held, revoked, err := n.listHeld(ctx, c)
 	if err != nil {
 		return nil, errUndetermined(err)
 	}
+	c.tool.revoked = revoked
 	if len(held) >= maxWorking {
 		return nil, problem.CreatorAmbiguous.Errorf("the call may be part of any of %d or more tasks", maxWorking).WithHint("%s", nameTaskHint)
 	}

@@ -1,7 +1,7 @@
 package proxy
 
-// A tool call that names no task needs all leases of its caller. Nodes list the leases that they have granted or
-// renewed, which is cheap. But a node may be down, and it forgets its list when it restarts. The shards' leaders are
+// A call that names no task needs all leases of its caller if it is a tool call, or if its credential lists data classes.
+// Asking the nodes is cheap. But a node may be down, and it forgets its list when it restarts. The shards' leaders are
 // therefore asked too, unless they have agreed with the nodes within the last second and no lease has vanished since.
 //
 // A new leader in turn learns recent leases from the nodes. While a node is down, a task that the caller has recently
@@ -59,8 +59,8 @@ func without(list, others []worker) []worker {
 	})
 }
 
-// listHeld returns the tasks that the caller may hold, and sets the call's revoked tasks. The result is read-only.
-func (n *Proxy) listHeld(ctx context.Context, c *call) ([]worker, error) {
+// listHeld returns the tasks that the caller may hold, and for a tool call those that it has lost. held is read-only.
+func (n *Proxy) listHeld(ctx context.Context, c *call) (held, revoked []worker, _ error) {
 	q := c.tasks
 	q.All = true
 	q.Strict = true
@@ -69,12 +69,12 @@ func (n *Proxy) listHeld(ctx context.Context, c *call) ([]worker, error) {
 	caller, now := listingKey{c.name, api.CallerOf(ctx).Token, q.Agent}, n.NowMillis()
 	last := n.listings.get(caller)
 	held, incomplete := n.askEveryNode(ctx, q)
-	held, c.tool.revoked = splitRevoked(held)
+	held, revoked = splitRevoked(held)
 	agreedAt := last.agreedAt
 	if incomplete != nil || now >= agreedAt+entitledMillis || len(without(last.held, held)) > 0 {
 		leased, err := n.askEveryShard(ctx, c)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		unlisted := without(leased, held)
 		held = append(held, unlisted...)
@@ -85,19 +85,21 @@ func (n *Proxy) listHeld(ctx context.Context, c *call) ([]worker, error) {
 	}
 	if incomplete == nil {
 		n.listings.put(caller, listing{held: held, at: now, agreedAt: agreedAt})
-		return held, nil
+		return held, revoked, nil
 	}
-	logged, err := n.revokedInLog(ctx, c.soleAgent())
-	if err != nil {
-		return nil, err
+	if c.tool != nil {
+		logged, err := n.revokedInLog(ctx, c.soleAgent())
+		if err != nil {
+			return nil, nil, err
+		}
+		lost, err := n.describeRevoked(ctx, logged, n.agentsOf(q))
+		if err != nil {
+			return nil, nil, err
+		}
+		revoked = append(revoked, lost...)
 	}
-	revoked, err := n.describeRevoked(ctx, logged, n.agentsOf(q))
-	if err != nil {
-		return nil, err
-	}
-	c.tool.revoked = append(c.tool.revoked, revoked...)
 	if now >= last.at+recentMillis {
-		return held, nil
+		return held, revoked, nil
 	}
 	for _, w := range without(last.held, held) {
 		id, _ := ledger.ParseTaskID(w.Task) // it comes from a lease
@@ -105,12 +107,12 @@ func (n *Proxy) listHeld(ctx context.Context, c *call) ([]worker, error) {
 		case err == nil || errors.Is(err, errRequeued):
 			held = append(held, who)
 		case who.Revoked:
-			c.tool.revoked = append(c.tool.revoked, who)
+			revoked = append(revoked, who)
 		case !errors.Is(err, errNotHeld):
-			return nil, err
+			return nil, nil, err
 		}
 	}
-	return held, nil
+	return held, revoked, nil
 }
 
 var errNodeDown = errors.New("a node is down")
