@@ -23,6 +23,8 @@ var scenarios = map[string]func(*fixture){
 	},
 	"effect as a rollback": effectAsRollback,
 
+	"lost lease beside an action": lostLeaseBesideAnAction,
+
 	"replicas":       replicas,
 	"lost responses": lostResponses,
 	"nginx":          behindNginx,
