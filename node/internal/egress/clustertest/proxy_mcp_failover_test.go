@@ -93,10 +93,12 @@ func TestMCPWorkerCannotReturnACallInProgress(t *testing.T) {
 		session := m.connect(1, nil)
 		m.Go(func(ctx context.Context) {
 			call := m.awaitActions("pay", "running")[0]
-			verdicts, err := m.Nodes[0].Settle(ctx, "b1", []api.Settlement{{TaskID: call.TaskID, Epoch: call.Epoch,
-				Verdict: api.VerdictRelease, NotDone: true, RetryAfterSeconds: 0.001, Error: "the lease was not received"}})
-			if err != nil || verdicts[0].Error == nil {
-				t.Errorf("got %+v, error %v; want a refusal", verdicts, err)
+			for _, reason := range []string{"the lease was not received", "the handler was not started: the lease was not received"} {
+				verdicts, err := m.Nodes[0].Settle(ctx, "b1", []api.Settlement{{TaskID: call.TaskID, Epoch: call.Epoch,
+					Verdict: api.VerdictRelease, NotDone: true, RetryAfterSeconds: 0.001, Error: reason}})
+				if err != nil || verdicts[0].Error == nil {
+					t.Errorf("got %+v, error %v; want a refusal", verdicts, err)
+				}
 			}
 		})
 		m.expect(session, "pay", `{"seconds":5}`, "ran pay")

@@ -153,7 +153,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 	for i := range list {
 		if s := &list[i]; s.Unreadable {
 			verdicts[i].Error = problem.FromOrNil(n.releaseUnreadable(ctx, cmp.Or(s.AgentID, agentID), s))
-		} else if s.NotDone && s.Error == unreceivedReason {
+		} else if isUnreceived(s) {
 			verdicts[i].Error = problem.FromOrNil(checkUnreceived(ctx, n.tasks, s))
 		}
 	}
