@@ -109,6 +109,8 @@ func (a *actor) perform(ctx context.Context) {
 		case err != nil:
 		case v.Decision == api.DecisionDone, v.Error != nil && v.Error.Code == "action_ended":
 			return
+		case v.Decision == api.DecisionGo && v.Replayed && a.upgrading: // before format 6, its lease may be expiring
+			a.crash()
 		case v.Decision == api.DecisionGo && time.Since(sent) < leaseTrustedFor:
 			a.effect(ctx, v)
 			continue
@@ -208,10 +210,10 @@ func (l *load) hook(ctx context.Context, action string) {
 // effects checks that no effect happened twice. If an action completed, its effect must have happened. If
 // it was rolled back, the effect must have been undone. Any other finished action must have had no effect.
 func (c *checker) effects() {
-	done, undone := map[string]int{}, map[string]int{}
+	done, undone := map[string][]uint64{}, map[string]int{}
 	for _, e := range c.h.Effects {
 		if e.Undo {
-			undone[e.Key]++
+			undone[e.Key] = append(done[e.Key], e.Epoch)
 		} else {
 			done[e.Key]++
 		}
@@ -224,9 +226,9 @@ func (c *checker) effects() {
 		}
 		key, state := l.submissions[0].Key, l.sights[0].State
 		found[key] = true
-		switch n := done[key]; {
+		switch n := len(done[key]); {
 		case n > 1:
-			c.report(RuleEffect, id, "the effect of %s happened %d times", key, n)
+			c.report(RuleEffect, id, "the effect of %s happened %d times, in epochs %v", key, n, done[key])
 		case state == "completed" && n == 0:
 			c.report(RuleEffect, id, "%s is completed, but its effect never happened", key)
 		case state == "rolled_back" && undone[key] == 0:

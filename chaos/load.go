@@ -44,6 +44,7 @@ type load struct {
 	slowdown      int          // multiplies the pauses between requests; the default is 1
 	faultsOver    atomic.Bool  // faults are over: workers complete every task and actors stop crashing
 	actorCrashes  atomic.Int64 // actor crashes
+	upgrading     bool         // some nodes may run an earlier release
 	lyingVerifier bool         // for tests: verify tasks always report no effect
 }
 

@@ -389,7 +389,7 @@ func (r *run) underFaults(ctx context.Context, nem *nemesis, rep *RunReport) err
 	defer stopWork()
 	submit, stopSubmit := context.WithCancel(work)
 	defer stopSubmit()
-	l := &load{h: r.h, nodes: r.nodes, seed: r.cfg.Seed, slowdown: r.cfg.slowdown(), lyingVerifier: r.cfg.lyingVerifier}
+	l := &load{h: r.h, nodes: r.nodes, seed: r.cfg.Seed, slowdown: r.cfg.slowdown(), upgrading: r.cfg.From != "", lyingVerifier: r.cfg.lyingVerifier}
 	var submitterGroup, workerGroup sync.WaitGroup
 	for n := range workers {
 		workerGroup.Go(func() { l.worker(work, n) })

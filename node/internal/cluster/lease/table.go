@@ -141,6 +141,8 @@ type lease struct {
 	wrote     bool  // see Table.Wrote
 	// unproven marks a reported lease that an unwritten release may have ended. Until it is renewed, it uses no attempt.
 	unproven bool
+	// expiring marks a lease whose expiry has been proposed. The log knows no renewals, so a later one could not stop it.
+	expiring bool
 }
 
 // Lease table timings, in milliseconds.
@@ -417,7 +419,7 @@ func (d *Table) Applied(events []task.Event) {
 			continue
 		}
 		var was lease
-		keeps := e.Handoff != nil || s.lease.Delegated()
+		keeps := e.Handoff != nil || s.lease.Delegated() || s.lease.expiring
 		if keeps {
 			was = s.lease
 		}

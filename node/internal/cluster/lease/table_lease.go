@@ -168,6 +168,9 @@ func (d *Table) Renew(q *RenewRequest, nowMillis int64) (held, ClaimVerdict) {
 		return held{}, v
 	}
 	s := d.mu.slots[i]
+	if s.lease.expiring {
+		return held{}, ClaimStale
+	}
 	if s.lease.unproven {
 		s.lease.unproven = false
 		s.lease.pinAt = nowMillis

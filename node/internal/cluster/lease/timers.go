@@ -96,6 +96,7 @@ func (d *Table) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed)
 		case l.unproven && !s.ending && l.Expires+leaseSlackMs <= nowMillis:
 			back = d.expireUnproven(i, nowMillis, back)
 		case l.Agent != "" && l.Expires+leaseSlackMs <= nowMillis:
+			l.expiring = true
 			propose(&task.Expire{ID: b.ID, Agent: l.Agent, Epoch: l.Epoch, Reason: task.ReasonLeaseExpired})
 		case passed(s.attemptDeadline(offset), nowMillis):
 			propose(&task.Expire{ID: b.ID, Agent: l.Agent, Epoch: l.Epoch, Reason: task.ReasonAttemptTimeout})

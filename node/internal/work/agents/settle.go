@@ -105,6 +105,9 @@ func (n *Agents) renewHere(ctx context.Context, q lease.RenewRequest) (api.Renew
 	case lease.ClaimNotLeader:
 		return r, problem.ErrNotLeader
 	}
+	if l, _, held := d.Overlay(q.ID); held && l.Agent == q.Agent && l.Epoch == q.Epoch {
+		return r, problem.ErrNotLeader // its expiry is committing; the retry finds the task's next state
+	}
 	t, err := n.tasks.TaskHere(ctx, q.ID) // the error depends on the task's current state
 	if err != nil {
 		return r, err

@@ -142,17 +142,16 @@ func (n *Tasks) actionVerdict(ctx context.Context, c *task.Declare, a route.Comm
 	}
 	switch o.State {
 	case ledger.StateRunning:
-		v.Decision, v.Epoch, v.LeaseSeconds = api.DecisionGo, o.Epoch, float64(c.Spec.LeaseMillis)/1000
-		v.Guarantee, v.AttemptTimeoutSeconds = c.Spec.Guarantee.String(), float64(c.Terms.AttemptMillis)/1000
-		if o.Replayed { // the original guarantee applies, even if the rules have changed
-			t, err := n.readTask(ctx, o.ID)
+		guarantee := c.Spec.Guarantee.String()
+		if o.Replayed {
+			t, err := n.renewRepeated(ctx, c.Agent, o)
 			if err != nil {
 				return refuse(api.DecisionRefused, problem.From(err))
 			}
-			v.Guarantee = t.Guarantee
-			// A repeated declaration by the holder renews the lease.
-			_, _ = n.RenewActionLease(ctx, v.TaskID, api.Claim{AgentID: c.Agent, Epoch: o.Epoch})
+			guarantee = t.Guarantee // even if the rules have changed
 		}
+		v.Decision, v.Epoch, v.LeaseSeconds = api.DecisionGo, o.Epoch, float64(c.Spec.LeaseMillis)/1000
+		v.Guarantee, v.AttemptTimeoutSeconds = guarantee, float64(c.Terms.AttemptMillis)/1000
 	case ledger.StateCompleted:
 		t, err := n.readStored(ctx, o.ID)
 		if err == nil {
@@ -174,6 +173,19 @@ func (n *Tasks) actionVerdict(ctx context.Context, c *task.Declare, a route.Comm
 			WithHint("run `quorate task get %s` for the reason, and `quorate task retry` to allow another attempt; use a new key for a different effect", o.ID))
 	}
 	return v
+}
+
+// renewRepeated renews the lease of a holder that has repeated its declaration, because "go" promises a full lease.
+func (n *Tasks) renewRepeated(ctx context.Context, agent string, o ledger.Outcome) (api.Task, error) {
+	t, err := n.readTask(ctx, o.ID)
+	if err != nil {
+		return t, err
+	}
+	if _, err := n.RenewActionLease(ctx, t.TaskID, api.Claim{AgentID: agent, Epoch: o.Epoch}); err != nil {
+		return t, problem.NotThereYet.Errorf("the action's lease could not be renewed: %s", problem.From(err).Detail).
+			WithHint("do not perform the action yet; declare it again with the same key")
+	}
+	return t, nil
 }
 
 // awaitAction repeats the declaration each time the task changes state, until the verdict is
