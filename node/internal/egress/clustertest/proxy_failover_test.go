@@ -103,7 +103,10 @@ func TestCallIsRetryableUntilAVanishedLeaseIsRenewed(t *testing.T) {
 			held = append(held, f.hold(0, "public"))
 		}
 		f.Nodes[0].Kill()
-		for _, l := range held {
+		for i, l := range held {
+			if i == len(held)/2 {
+				f.Nodes[0].Restart()
+			}
 			if status, body := f.call("any", l.TaskID); status != http.StatusOK && status != http.StatusServiceUnavailable {
 				t.Errorf("got %d %s, want success or a retryable error", status, body)
 			}
@@ -121,5 +124,20 @@ func TestTaskBudgetIsNotGuessedWhileANodeIsDown(t *testing.T) {
 		f.loseNode()
 		f.expect("any", "", http.StatusServiceUnavailable, "X-Quorate-Task")
 		f.expect("any", second.TaskID, http.StatusOK, "")
+		f.expect("public", "", http.StatusOK, "") // it has no budget
+	})
+}
+
+func TestRequeuedTaskOnlyDelaysCallsWhileANodeIsDown(t *testing.T) {
+	runFailover(t, func(t *testing.T, f failover) {
+		f.hold(1, "public")
+		personal := f.hold(0, "personal")
+		f.expect("public", "", http.StatusForbidden, "has the class personal")
+		f.loseNode()
+		f.Nodes[1].MustSettle("w", personal, api.VerdictRelease)
+		f.AwaitState(personal.TaskID, "ready")
+		f.expect("public", "", http.StatusServiceUnavailable, personal.TaskID)
+		f.Advance(time.Minute)
+		f.expect("public", "", http.StatusOK, "")
 	})
 }

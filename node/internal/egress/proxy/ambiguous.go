@@ -21,11 +21,6 @@ func (n *Proxy) disambiguate(ctx context.Context, c *call) error {
 	if c.tasks.Task != "" || c.who.Task == "" || c.quote.Free || !n.budgets.LimitsTasks() {
 		return nil
 	}
-	accounts := func(w worker) []control.AccountID {
-		x := control.Call{Credential: c.name}
-		w.attribute(&x)
-		return n.budgets.TaskAccounts(&x)
-	}
 	q := c.tasks
 	q.All = true
 	_, node, ok := n.findHeldTask(ctx, c.tasks)
@@ -35,10 +30,10 @@ func (n *Proxy) disambiguate(ctx context.Context, c *call) error {
 			break
 		}
 		c.who = held[0]
-		own := accounts(c.who)
+		own := n.taskAccounts(c, c.who)
 		i := slices.IndexFunc(held, func(w worker) bool {
 			mayRun := w.Started || w.Agent != c.who.Agent || waited < w.StartKnownIn
-			return mayRun && !slices.Equal(accounts(w), own)
+			return mayRun && !slices.Equal(n.taskAccounts(c, w), own)
 		})
 		if i < 0 {
 			break
@@ -50,6 +45,13 @@ func (n *Proxy) disambiguate(ctx context.Context, c *call) error {
 		route.Sleep(ctx, ambiguityPoll)
 	}
 	return ctx.Err()
+}
+
+// taskAccounts returns the per-task accounts that a call would be charged to if it belonged to w's task.
+func (n *Proxy) taskAccounts(c *call, w worker) []control.AccountID {
+	x := control.Call{Credential: c.name}
+	w.attribute(&x)
+	return n.budgets.TaskAccounts(&x)
 }
 
 // startKnownIn returns how long a call must wait to learn whether an agent has started a task that it got at the given time.

@@ -20,24 +20,32 @@ func (n *Proxy) identify(r *http.Request, c *call) (worker, error) {
 	needsTask := refusal == nil && who.Task == "" && len(c.of.DataClasses) > 0
 	if e := problem.FromOrNil(refusal); e != nil && e.Code == "credential_not_yours" {
 		needsTask = true
-		refusal = e.WithHint("%s; if a node has just failed, call again shortly", e.Hint)
+		if n.hasNodeDown() {
+			refusal = e.WithHint("%s; if the agent's node has just failed, renew the lease and call again", e.Hint)
+		}
 	}
 	if !needsTask {
 		return who, refusal
 	}
 	c.tasks = callerTasks(r, c)
 	held, err := n.heldAtShards(r.Context(), c)
+	if errors.Is(err, errRequeued) && task != "" {
+		return worker{}, errUnconfirmed(task)
+	}
 	if err != nil {
 		return worker{}, errUndetermined(err)
 	}
 	held = slices.DeleteFunc(held, func(w worker) bool {
 		return agent != "" && agent != w.Agent || c.of.Fleet != "" && c.of.Fleet != w.Fleet
 	})
-	switch {
-	case len(held) == 0:
+	if len(held) == 0 {
 		return who, refusal
-	case len(held) > 1 && c.tool == nil && n.budgets.LimitsTasks(): // only the agent's node knows which task it has started
-		return worker{}, errUnconfirmed(held[0].Task)
+	}
+	for _, other := range held[1:] { // only the agent's node knows which task it has started
+		if c.tool == nil && !slices.Equal(n.taskAccounts(c, other), n.taskAccounts(c, held[0])) {
+			return worker{}, problem.NotThereYet.Errorf("a budget has a limit per task, and this call could belong to task %s or %s", held[0].Task, other.Task).
+				WithHint("name the task in the %s header, or call again shortly", taskHeader)
+		}
 	}
 	return held[0], nil
 }
@@ -46,7 +54,7 @@ func (n *Proxy) identify(r *http.Request, c *call) (worker, error) {
 // caller's tasks.
 func (n *Proxy) heldAtShards(ctx context.Context, c *call) ([]worker, error) {
 	if c.tasks.Task == "" {
-		return n.askEveryShard(ctx, c)
+		return n.askShardsUnlessIdle(ctx, c)
 	}
 	t, err := n.tasks.Task(ctx, c.tasks.Task, 0)
 	switch {
@@ -54,7 +62,7 @@ func (n *Proxy) heldAtShards(ctx context.Context, c *call) ([]worker, error) {
 		return nil, nil
 	case err != nil:
 		return nil, err
-	case t.State == "ready" && n.isVisible(ctx, &t) && n.hasNodeDown(): // a renewal may restore an unreplicated lease
+	case t.State == "ready" && n.isVisible(ctx, &t): // a renewal may restore an unreplicated lease
 		return nil, errRequeued
 	case t.State != "assigned" && t.State != "running":
 		return nil, nil
@@ -64,6 +72,19 @@ func (n *Proxy) heldAtShards(ctx context.Context, c *call) ([]worker, error) {
 		return nil, nil
 	}
 	return []worker{who}, err
+}
+
+// askShardsUnlessIdle limits the refused calls of an idle caller to one search a second while all nodes are up.
+func (n *Proxy) askShardsUnlessIdle(ctx context.Context, c *call) ([]worker, error) {
+	caller, now := listingKey{c.name, api.CallerOf(ctx).Token, c.namedAgent()}, n.NowMillis()
+	if now < n.idle.get(caller).at+entitledMillis && !n.hasNodeDown() {
+		return nil, nil
+	}
+	held, err := n.askEveryShard(ctx, c)
+	if err == nil && len(held) == 0 {
+		n.idle.put(caller, listing{at: now})
+	}
+	return held, err
 }
 
 // isVisible reports whether the caller may learn a task's state.

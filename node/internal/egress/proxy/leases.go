@@ -63,7 +63,7 @@ func without(list, others []worker) []worker {
 func (n *Proxy) listHeld(ctx context.Context, c *call) (held, revoked []worker, _ error) {
 	q := c.tasks
 	q.All = true
-	q.Strict = true
+	q.Strict = c.tool != nil
 	q.Fleet = ""
 	q.Agent = c.namedAgent()
 	caller, now := listingKey{c.name, api.CallerOf(ctx).Token, q.Agent}, n.NowMillis()

@@ -84,14 +84,18 @@ func (n *Proxy) checkClasses(ctx context.Context, c *call) error {
 		if err != nil {
 			return err
 		}
-		if len(classes) == 0 {
+		unlisted := slices.IndexFunc(classes, func(class string) bool {
+			return !slices.ContainsFunc(c.of.DataClasses, func(allowed string) bool { return pattern.Normal(allowed) == pattern.Normal(class) })
+		})
+		switch {
+		case len(classes) > 0 && unlisted < 0:
+		case w.Requeued:
+			return errUnconfirmed(w.Task)
+		case len(classes) == 0:
 			return refuse("task "+w.Task+" has none", "submit the task with --data-class, or give its fleet a --default-data-class")
-		}
-		for _, class := range classes {
-			if !slices.ContainsFunc(c.of.DataClasses, func(allowed string) bool { return pattern.Normal(allowed) == pattern.Normal(class) }) {
-				return refuse("task "+w.Task+" has the class "+class,
-					"use a credential that allows this class; if the call is for another task, name that in the "+taskHeader+" header")
-			}
+		default:
+			return refuse("task "+w.Task+" has the class "+classes[unlisted],
+				"use a credential that allows this class; if the call is for another task, name that in the "+taskHeader+" header")
 		}
 	}
 	return nil

@@ -82,6 +82,7 @@ type Proxy struct {
 
 	unsettled atomic.Int64 // tool calls whose actions are running
 	listings  listings
+	idle      listings        // when the shards last had no lease of a caller
 	revoked   confirmedLeases // see describeRevoked
 
 	started   time.Time
