@@ -181,6 +181,7 @@ func (w *worker) hello() *wire.SessionRequest {
 		m.Version = w.cfg.Version()
 		h.Manifest, _ = json.Marshal(m) // newWorker has encoded the other fields
 	}
+	h.Held = claimsOf(w.mu.returned) // the node would expire them otherwise, which uses an attempt
 	waiting := 0
 	for _, x := range w.mu.held {
 		h.Held = append(h.Held, &pb.Claim{TaskId: x.id, Epoch: x.epoch})

@@ -29,11 +29,12 @@ type session struct {
 	log      *slog.Logger
 	jobs     contain.Group
 	workers  *workers
-	settling sync.WaitGroup   // batches in flight
-	lasting  context.Context  // of settlements; cancelled settleGrace after ctx
-	pushed   chan struct{}    // closed when no further task will be sent
-	draining bool             // the agent asked to drain; only the reader goroutine uses this field
-	oneClaim [1]api.HeldClaim // likewise; saves an allocation
+	settling sync.WaitGroup     // batches in flight
+	lasting  context.Context    // of settlements; cancelled settleGrace after ctx
+	pushed   chan struct{}      // closed when no further task will be sent
+	endPush  context.CancelFunc // ends a waiting lease call
+	draining bool               // the agent asked to drain; only the reader goroutine uses this field
+	oneClaim [1]api.HeldClaim   // likewise; saves an allocation
 
 	mu struct {
 		sync.Mutex
@@ -124,7 +125,9 @@ func (s *server) serveSession(ctx context.Context, st duplex, c interrupter) err
 		return fail(ops.Denied(ctx, "work", err))
 	}
 	x.pushed = make(chan struct{})
-	x.spawn(x.push)
+	var pushing context.Context
+	pushing, x.endPush = context.WithCancel(x.ctx)
+	x.spawn(func() { x.push(pushing) })
 	x.jobs.Go(func() {
 		if err := contain.Run(x.log, "stream", func() { x.watch(c) }); err != nil {
 			x.cancel(err)
@@ -229,6 +232,7 @@ func (x *session) message(m *wire.SessionRequest, answered func()) error {
 	}
 	if m.Drain {
 		x.draining = true
+		x.endPush()
 		x.mu.Lock()
 		x.mu.credit = 0
 		x.mu.Unlock()
@@ -318,7 +322,7 @@ func (x *session) settled(m *wire.SessionRequest) {
 }
 
 // push leases tasks and sends them while the agent has credit. It gives back tasks that it cannot send.
-func (x *session) push() {
+func (x *session) push(ctx context.Context) {
 	defer close(x.pushed)
 	var poll poll
 	defer poll.stop()
@@ -328,22 +332,19 @@ func (x *session) push() {
 			select {
 			case <-x.mu.more:
 				continue
-			case <-x.ctx.Done():
+			case <-ctx.Done():
 				return
 			case <-x.w.Leaving():
 				return
 			}
 		}
-		got, err := x.w.Take(poll.context(x.ctx), int(min(credit, api.MaxBatch)))
+		got, err := x.w.Take(poll.context(ctx), int(min(credit, api.MaxBatch)))
+		if len(got) == 0 && ctx.Err() != nil {
+			return
+		}
 		if err != nil {
 			x.cancel(err)
 			return
-		}
-		if len(got) == 0 {
-			if x.ctx.Err() != nil {
-				return
-			}
-			continue
 		}
 		x.spend(len(got))
 		for len(got) > 0 {
