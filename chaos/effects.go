@@ -47,6 +47,17 @@ func (h *History) hasEffect(key string) bool {
 	return slices.ContainsFunc(h.Effects, func(e Effect) bool { return e.Key == key && !e.Undo })
 }
 
+// performBefore records an effect unless the deadline has passed. A verifier cannot read between the check and the effect.
+func (h *History) performBefore(deadline time.Time, e Effect) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if time.Now().After(deadline) {
+		return false
+	}
+	h.Effects = append(h.Effects, e)
+	return true
+}
+
 // actor performs one action. It simulates an agent process that restarts after each crash.
 type actor struct {
 	*load
@@ -112,7 +123,7 @@ func (a *actor) perform(ctx context.Context) {
 		case v.Decision == api.DecisionGo && v.Replayed && a.upgrading: // before format 6, its lease may be expiring
 			a.crash()
 		case v.Decision == api.DecisionGo && time.Since(sent) < leaseTrustedFor:
-			a.effect(ctx, v)
+			a.effect(ctx, v, sent.Add(leaseTrustedFor))
 			continue
 		case v.Decision == api.DecisionUnknown && resolutionOf(a.key) == "human":
 			a.human(ctx, v.TaskID)
@@ -146,7 +157,7 @@ const (
 )
 
 // effect performs and confirms the effect, or simulates a crash partway.
-func (a *actor) effect(ctx context.Context, v api.ActionVerdict) {
+func (a *actor) effect(ctx context.Context, v api.ActionVerdict, trustedUntil time.Time) {
 	draw := a.rng.IntN(100)
 	if a.faultsOver.Load() {
 		draw = 100
@@ -155,7 +166,9 @@ func (a *actor) effect(ctx context.Context, v api.ActionVerdict) {
 		a.crash()
 		return
 	}
-	record(a.h, &a.h.Effects, Effect{Key: a.key, Epoch: v.Epoch})
+	if !a.h.performBefore(trustedUntil, Effect{Key: a.key, Epoch: v.Epoch}) {
+		return
+	}
 	if draw -= crashBefore; draw < crashAfter {
 		a.crash()
 		return
@@ -213,9 +226,9 @@ func (c *checker) effects() {
 	done, undone := map[string][]uint64{}, map[string]int{}
 	for _, e := range c.h.Effects {
 		if e.Undo {
-			undone[e.Key] = append(done[e.Key], e.Epoch)
+			undone[e.Key]++
 		} else {
-			done[e.Key]++
+			done[e.Key] = append(done[e.Key], e.Epoch)
 		}
 	}
 	found := map[string]bool{} // keys whose task exists on a node
