@@ -115,6 +115,7 @@ const (
 	ClaimStale                  // the epoch has ended or been superseded
 	claimUnknown                // the table has no such lease; the ledger decides
 	ClaimNotLeader              // this node is not the leader
+	ClaimExpiring               // too late for a renewal; the lease ends unless this leader is deposed
 )
 
 // claim validates a claim to a lease. Call with the lock held.
@@ -169,7 +170,7 @@ func (d *Table) Renew(q *RenewRequest, nowMillis int64) (held, ClaimVerdict) {
 	}
 	s := d.mu.slots[i]
 	if s.lease.expiring {
-		return held{}, ClaimStale
+		return held{}, ClaimExpiring
 	}
 	if s.lease.unproven {
 		s.lease.unproven = false

@@ -430,7 +430,7 @@ func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
 		}
 	}
 	switch v {
-	case lease.ClaimNotLeader:
+	case lease.ClaimNotLeader, lease.ClaimExpiring: // the retry finds the lease's next state
 		return problem.ErrNotLeader
 	case lease.ClaimStale:
 		return n.rejectStale(d, task.Refused{ID: id, Agent: agent, Epoch: epoch, Verb: verb, Code: ledger.StaleLease})

@@ -146,7 +146,7 @@ func (n *Agents) renewManyHere(ctx context.Context, list []lease.RenewRequest) (
 		case lease.ClaimNotLeader:
 			return nil, problem.ErrNotLeader
 		default:
-			if !confirmed && d.Predates(q.Epoch) {
+			if !confirmed && (v == lease.ClaimExpiring || d.Predates(q.Epoch)) {
 				if err := n.Barrier(ctx, q.ID.Shard()); err != nil {
 					return nil, err
 				}

@@ -102,11 +102,8 @@ func (n *Agents) renewHere(ctx context.Context, q lease.RenewRequest) (api.Renew
 			r.State = ledger.StateRunning.String()
 		}
 		return r, nil
-	case lease.ClaimNotLeader:
+	case lease.ClaimNotLeader, lease.ClaimExpiring: // the retry finds the lease's next state
 		return r, problem.ErrNotLeader
-	}
-	if l, _, held := d.Overlay(q.ID); held && l.Agent == q.Agent && l.Epoch == q.Epoch {
-		return r, problem.ErrNotLeader // its expiry is committing; the retry finds the task's next state
 	}
 	t, err := n.tasks.TaskHere(ctx, q.ID) // the error depends on the task's current state
 	if err != nil {

@@ -81,6 +81,11 @@ func (n *Handoffs) Accept(ctx context.Context, id string, r api.HandoffReply) (a
 	case l.TaskID == "": // the task finished or was reassigned concurrently
 		return none, problem.RefusedHandoff(ledger.Outcome{Code: ledger.HandoffOver}, x.Task, id)
 	}
+	if !h.Open() { // the response to a repeated accept promises a full lease too
+		if _, err := n.agents.Renew(ctx, l.TaskID, api.Claim{AgentID: me, Epoch: l.Epoch}); err != nil {
+			return none, err
+		}
+	}
 	kept := n.reservations.Follow(ctx, &task.PassReservations{Task: x.Task, From: h.From, To: me, Millis: c.HeldMillis})
 	return api.HandoffTaken{HandoffID: x.String(), State: api.HandoffAccepted, Task: &l, Reservations: kept}, nil
 }

@@ -51,7 +51,7 @@ func (s *Service) delegateHere(ctx context.Context, list []lease.RenewRequest) (
 	now := s.r.NowMillis()
 	for i := range list {
 		switch _, verdict := table.Renew(&list[i], now); verdict {
-		case lease.ClaimNotLeader:
+		case lease.ClaimNotLeader, lease.ClaimExpiring: // the retry finds the lease's next state
 			return done, problem.ErrNotLeader
 		case lease.ClaimValid:
 			if pin := table.PinForRenewal(list[i].ID, list[i].Agent, now); pin != nil {

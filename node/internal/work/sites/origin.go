@@ -69,6 +69,9 @@ func (e *end) fetch(ctx context.Context, ids []string) []api.LinkResult {
 		t, err := e.read(ctx, *id)
 		if err == nil && e.runs(t) && !t.AwaitsLink { // the node that leased it has failed
 			err = e.delegate(ctx, []api.Held{{TaskID: t.TaskID, Epoch: t.Epoch}}, nil)
+			if err == nil { // the lease may have expired first
+				t, err = e.read(ctx, *id)
+			}
 		}
 		if err == nil && t.FleetID != e.fleet && t.AgentID != e.agent { // a pool sees only its own tasks
 			err = problem.NoTask(*id)

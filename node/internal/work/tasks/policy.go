@@ -96,6 +96,9 @@ func (n *Tasks) resumed(ctx context.Context, c *task.Declare, o ledger.Outcome) 
 		}
 		undo = append(undo, &task.Hold{ID: o.ID, Approvers: 1, Rule: c.Terms.Rule, Pack: c.Terms.Pack})
 	}
+	if refusal != nil && problem.From(refusal).Retry != api.RetryNo { // a repeated declaration may have got "go" meanwhile
+		undo = []ledger.Command{&task.Expire{ID: o.ID, Agent: c.Agent, Epoch: o.Epoch, Reason: task.ReasonAgentLost}}
+	}
 	a := n.Do(ctx, o.ID.Shard(), undo)[len(undo)-1]
 	if refusal != nil {
 		return o, refusal
