@@ -32,7 +32,7 @@ type session struct {
 	settling sync.WaitGroup     // batches in flight
 	lasting  context.Context    // of settlements; cancelled settleGrace after ctx
 	pushed   chan struct{}      // closed when no further task will be sent
-	endPush  context.CancelFunc // ends a waiting lease call
+	endPush  context.CancelFunc // ends a waiting lease call; nil until push starts
 	draining bool               // the agent asked to drain; only the reader goroutine uses this field
 	oneClaim [1]api.HeldClaim   // likewise; saves an allocation
 
@@ -232,7 +232,9 @@ func (x *session) message(m *wire.SessionRequest, answered func()) error {
 	}
 	if m.Drain {
 		x.draining = true
-		x.endPush()
+		if x.endPush != nil {
+			x.endPush()
+		}
 		x.mu.Lock()
 		x.mu.credit = 0
 		x.mu.Unlock()
