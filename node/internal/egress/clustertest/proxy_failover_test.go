@@ -73,6 +73,9 @@ func TestHolderKeepsItsCredentialsWhileItsNodeIsDown(t *testing.T) {
 
 		f.Nodes[1].MustSettle("w", held, api.VerdictComplete)
 		expectAll(http.StatusForbidden)
+
+		declared := f.Nodes[1].ExpectDecision(api.ActionRequest{AgentID: "w", TaskSpec: api.TaskSpec{Action: "do", Target: "it"}}, api.DecisionGo)
+		f.expect("any", declared.TaskID, http.StatusForbidden, "credential_not_yours")
 	})
 }
 

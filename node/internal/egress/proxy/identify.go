@@ -64,7 +64,7 @@ func (n *Proxy) heldAtShards(ctx context.Context, c *call) ([]worker, error) {
 		return nil, err
 	case t.State == "ready" && n.isVisible(ctx, &t): // a renewal may restore an unreplicated lease
 		return nil, errRequeued
-	case t.State != "assigned" && t.State != "running":
+	case t.SelfLeased, t.State != "assigned" && t.State != "running":
 		return nil, nil
 	}
 	who, err := n.confirmOwn(ctx, c, &t)
