@@ -2,17 +2,13 @@ package agents
 
 import (
 	"context"
-	"slices"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/control"
-	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/liveness"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/dispatch"
 )
 
@@ -31,22 +27,17 @@ func (n *Agents) AgentsChanged(events []control.AgentEvent) {
 		} else if e.State != control.AgentHealthy {
 			n.Dispatcher.DrainLanes(e.ID)
 		}
-		switch e.State {
-		case control.AgentUnresponsive, control.AgentOffline, control.AgentGone:
-			if e.State == control.AgentUnresponsive && e.Reason != directory.MissedHeartbeats { // the agent keeps its leases until they expire
-				continue
-			}
-			pool := n.fleets.LastHome(e.ID).Pool()
-			n.Dispatcher.RemoveSlot(e.ID)
-			n.Holds.DropAgent(e.ID)
-			if e.State == control.AgentGone {
-				n.tracker.Forget(e.ID)
-				n.scores.Deregistered(e.ID)
-				n.fleets.Forget(e.ID)
-				n.Holds.Limit(e.ID, lease.Limits{}, nil)
-				n.Background(func() { n.dismiss(e.ID) })
-			}
-			n.Background(func() { n.expireAgent(e.ID, pool) })
+		if !endsLeases(e.State, e.Reason) {
+			continue
+		}
+		n.Dispatcher.RemoveSlot(e.ID)
+		handleLoss(n, e.ID)
+		if e.State == control.AgentGone {
+			n.tracker.Forget(e.ID)
+			n.scores.Deregistered(e.ID)
+			n.fleets.Forget(e.ID)
+			n.Holds.Limit(e.ID, lease.Limits{}, nil)
+			n.Background(func() { n.dismiss(e.ID) })
 		}
 	}
 }
@@ -79,22 +70,6 @@ func (n *Agents) AgentsReloaded(before []control.Agent) {
 
 // registeredAgain is the event reason for a replaced manifest.
 const registeredAgain = "registered"
-
-// expireAgent proposes the expiry of an agent's leases in the shards that this node leads. If the agent
-// is dedicated to a pool, it skips the actions that another fleet declared under the same name.
-func (n *Agents) expireAgent(id, pool string) {
-	for shard, r := range *n.Replicas.Of.Load() {
-		d := r.LeaseTable
-		cmds := slices.DeleteFunc(d.Lost(id), func(c ledger.Command) bool {
-			b, _ := d.BriefOf(c.(*task.Expire).ID)
-			return pool != "" && b.Self && !n.eligibility.Serves(pool, b.Fleet)
-		})
-		if len(cmds) > 0 {
-			n.Cfg.Logger.Info("agent lost; expiring its leases", "layer", "L5", "agent", id, "shard", shard, "tasks", len(cmds))
-			n.DoLocal(n.Ctx, shard, cmds)
-		}
-	}
-}
 
 // Session keeps an agent connected and notifies it of revoked leases. The agent counts as alive while the
 // session lasts, and as lost when the connection breaks. in.Held lists the agent's existing
