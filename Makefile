@@ -62,7 +62,7 @@ E2E = ./bench ./chaos ./chaos/e2e/applications ./chaos/e2e/backlog ./chaos/e2e/i
 PARALLEL ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
 
 # `make lint` runs vet. Property tests get a fixed seed, as other tests do from chaos/testseed.
-TEST = RAPID_SEED=$${RAPID_SEED:-1} $(GOTEST) $(TOOLS) -timeout 15m -parallel 8 -vet=off
+TEST = RAPID_SEED=$${RAPID_SEED:-1} $(GOTEST) $(TOOLS) -timeout 15m -parallel 8 -vet=off -tags integration,e2e
 
 # Tests of volume, without the prefix Test. Each takes several seconds, for its many seeds, cases, tasks or bytes.
 VOLUME = Chaos CostsPerTask SiteSimulation Sim MonthOfAFleet NeverTwoClusters LostHistoryAtRandomCuts Mutations WakeupSweep [A-Za-z]*Exhaustive \

@@ -1,4 +1,4 @@
-//go:build unix
+//go:build e2e && unix
 
 // TestTutorials runs each tutorial and compares the output with the page. A tutorial starts at a
 // heading "Tutorial: TITLE", and ends at the next tutorial or heading of the same or a higher level.

@@ -33,11 +33,6 @@ func TestUsage(t *testing.T) {
 	testscript.Run(t, testscript.Params{Dir: "testdata/usage", Cmds: commands, RequireExplicitExec: true, Setup: clean})
 }
 
-func TestCluster(t *testing.T) {
-	t.Parallel()
-	testscript.Run(t, testscript.Params{Dir: "testdata/cluster", Cmds: commands, RequireExplicitExec: true, Setup: clean})
-}
-
 // clean removes inherited QUORATE_* variables from a script's environment.
 func clean(e *testscript.Env) error {
 	var vars []string

@@ -1,3 +1,5 @@
+//go:build integration
+
 package clustertest_test
 
 // Runs the programs of failure_programs_test.go on a cluster in virtual time, and in the test runner.

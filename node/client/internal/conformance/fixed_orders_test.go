@@ -1,3 +1,5 @@
+//go:build e2e
+
 package conformance_test
 
 // A fixedOrder is a combination of code and faults that is easy to get wrong, and that few seeds generate.

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package workertest_test
 
 // Both programs call the bank at the URL in a task's input. The task's action selects how

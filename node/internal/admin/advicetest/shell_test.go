@@ -1,3 +1,5 @@
+//go:build e2e
+
 package advicetest_test
 
 // The command is a real process, but the cluster runs in a bubble, whose time stops while one of its goroutines waits
