@@ -692,6 +692,9 @@ const Format5 = shard.Format5
 // Format6 is [shard.Format6].
 const Format6 = shard.Format6
 
+// Format7 is [shard.Format7].
+const Format7 = shard.Format7
+
 // FormatNow is [shard.FormatNow].
 const FormatNow = shard.FormatNow
 

@@ -21,7 +21,8 @@ const (
 	Format4   = 4       // lost history is reconciled across shards; keys outlive pruned tasks
 	Format5   = 5       // undo steps and dead letters; a retry acts on the workflow
 	Format6   = 6       // a workflow outlasts an outage
-	FormatNow = Format6 // the newest format that this package supports
+	Format7   = 7       // the format of version 0.4.0
+	FormatNow = Format7 // the newest format that this package supports
 )
 
 // Format sets the ledger format for the shard's subsequent commands. It applies to task shards and
