@@ -19,7 +19,7 @@ var (
 	// ErrTooLarge means that the command exceeds Config.MaxCommandBytes.
 	ErrTooLarge = errors.New("command too large")
 	// ErrStopped means that the store is closed, has not started or has failed.
-	ErrStopped = errors.New("store stopped")
+	ErrStopped error = stoppedError{}
 	// ErrNoShard means that this process has no replica of the shard.
 	ErrNoShard = errors.New("no local replica of the shard")
 	// ErrCorrupt means that data on disk or on the wire is damaged.
@@ -31,6 +31,13 @@ var (
 	// ErrMalformed means that a message or stream violates the protocol.
 	ErrMalformed = errors.New("malformed")
 )
+
+// stoppedError is the type of ErrStopped. Its StoreStopped method lets a package recognize the error
+// without importing this one, which would link Pebble. ErrCorrupt has StoreCorrupt for the same reason.
+type stoppedError struct{}
+
+func (stoppedError) Error() string { return "store stopped" }
+func (stoppedError) StoreStopped() {}
 
 // NotLeaderError means that this replica is not the leader and the command was not applied. Leader
 // is the current leader, or 0 if unknown.

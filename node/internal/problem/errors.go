@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/raftstore"
 )
 
 // ErrShort reports a truncated or malformed frame from a peer.
@@ -17,12 +16,19 @@ const notLeaderMsg = "this node does not lead the shard"
 // ErrNotLeader is returned by a local handler after leadership has moved. The caller should retry.
 var ErrNotLeader = errors.New(notLeaderMsg)
 
+// These interfaces match raftstore.ErrStopped and raftstore.ErrCorrupt. Importing raftstore would link
+// Pebble into every program and test that uses the catalogue.
+type (
+	storeStopped interface{ StoreStopped() }
+	storeCorrupt interface{ StoreCorrupt() }
+)
+
 // From converts any error to an API error.
 func From(err error) *api.Error {
 	if e, ok := errors.AsType[*api.Error](err); ok {
 		return e
 	}
-	if errors.Is(err, raftstore.ErrStopped) {
+	if errors.As(err, new(storeStopped)) {
 		return nodeStopping.Errorf("this node is stopping")
 	}
 	return Internal(err)
@@ -31,7 +37,7 @@ func From(err error) *api.Error {
 // Internal reports an unexpected error. If damaged data caused it, the hint gives the remedy.
 func Internal(err error) *api.Error {
 	e := internal.Errorf("%v", err)
-	if errors.Is(err, raftstore.ErrCorrupt) {
+	if errors.As(err, new(storeCorrupt)) {
 		return e.WithHint("the node's data is damaged. With peers, it repairs itself; on a single node, %s", RescueNode)
 	}
 	return e

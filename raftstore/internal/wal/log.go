@@ -20,11 +20,18 @@ const (
 
 var (
 	// ErrCorrupt means that durable data cannot be read.
-	ErrCorrupt = errors.New("corrupt")
+	ErrCorrupt error = corruptError{}
 	// ErrClosed is returned after Close.
 	ErrClosed  = errors.New("the log is closed")
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 )
+
+// corruptError is the type of ErrCorrupt. Its StoreCorrupt method lets a package recognize the error
+// without importing raftstore.
+type corruptError struct{}
+
+func (corruptError) Error() string { return "corrupt" }
+func (corruptError) StoreCorrupt() {}
 
 // Config configures a Log. Dir is required.
 type Config struct {
