@@ -64,7 +64,7 @@ func (m limitMachine) Apply(e raftstore.Entry) [][]byte {
 	return m.tasks.Apply(e)
 }
 
-func shardOf(r *replica) *task.Tasks { return r.machine.Machine.(limitMachine).Tasks }
+func shardOf(r *replica) *task.Tasks { return r.machine.taskShard() }
 
 // limitCommand generates the n-th command for the replica's shard, from the replica's own state.
 func (s *sim) limitCommand(r *replica, n int) []byte {
@@ -119,7 +119,7 @@ func (s *sim) limitedWork(r *replica, n int) ledger.Command {
 
 // checkLimit checks, when an entry is first applied, that the shards together respect the limit.
 func (c *checker) checkLimit(w *checkedMachine, e raftstore.Entry, outcomes [][]byte) {
-	h, t := &c.limit, w.Machine.(limitMachine).Tasks
+	h, t := &c.limit, w.taskShard()
 	keyOf := func(id ledger.TaskID) string {
 		task, _, _ := t.Peek(id) // it has just changed, so it is in memory
 		return task.Txn.Terms.Limit.Key

@@ -156,24 +156,38 @@ func (l *registerMachine) Digest() uint64 {
 	return sum
 }
 
-// tasks is the ledger's task shard.
+// tasks is the ledger's task shard. It does not embed task.Tasks, because the compiler would generate
+// hundreds of wrapper methods for it and for each type that embeds it.
 type tasks struct {
-	*task.Tasks
 	ignoresLeader
+	shard *task.Tasks
+}
+
+// taskMachine is implemented by tasks and by the types that embed it.
+type taskMachine interface{ taskShard() *task.Tasks }
+
+func (t tasks) taskShard() *task.Tasks { return t.shard }
+
+// taskShard returns the task shard that w wraps, or nil if the run simulates another state machine.
+func (w *checkedMachine) taskShard() *task.Tasks {
+	if m, ok := w.Machine.(taskMachine); ok {
+		return m.taskShard()
+	}
+	return nil
 }
 
 // Restore implements raftstore.Machine.
-func (t tasks) Restore(_ raftstore.Reader, meta []byte) error { return t.Tasks.Restore(meta) }
+func (t tasks) Restore(_ raftstore.Reader, meta []byte) error { return t.shard.Restore(meta) }
 
 // Apply implements raftstore.Machine.
 func (t tasks) Apply(e raftstore.Entry) [][]byte {
 	out := make([][]byte, len(e.Commands))
 	at := ledger.At{Index: e.Index, Term: e.Term, TimeMillis: e.TimeMillis}
-	if t.Format() < ledger.FormatNow { // every replica initializes on the first entry
-		t.Tasks.Apply(at, (&ledger.Format{Version: ledger.FormatNow}).Append(nil), nil)
+	if t.shard.Format() < ledger.FormatNow { // every replica initializes on the first entry
+		t.shard.Apply(at, (&ledger.Format{Version: ledger.FormatNow}).Append(nil), nil)
 	}
 	for i, c := range e.Commands {
-		o, _ := t.Tasks.Apply(at, c, nil)
+		o, _ := t.shard.Apply(at, c, nil)
 		out[i] = o.Append(nil)
 	}
 	return out
@@ -181,13 +195,16 @@ func (t tasks) Apply(e raftstore.Entry) [][]byte {
 
 // Freeze implements raftstore.Machine.
 func (t tasks) Freeze() raftstore.Changes {
-	return raftstore.Changes{Meta: t.BeginFreeze(), More: t.more, Durable: func() bool { return t.ThawSome(2) }}
+	return raftstore.Changes{Meta: t.shard.BeginFreeze(), More: t.more, Durable: func() bool { return t.shard.ThawSome(2) }}
 }
 
-func (t tasks) more() ([]raftstore.KV, [][]byte, bool) { return t.FreezeSome(2) }
+func (t tasks) more() ([]raftstore.KV, [][]byte, bool) { return t.shard.FreezeSome(2) }
 
 // Thaw implements raftstore.Machine.
 func (tasks) Thaw() {} // already done by Changes.Durable
+
+// Digest implements raftstore.Machine.
+func (t tasks) Digest() uint64 { return t.shard.Digest() }
 
 // command generates the n-th command of a run. Every command is unique.
 func (s *sim) command(n int) []byte {

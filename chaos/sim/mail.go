@@ -9,11 +9,6 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// messageStore is a state machine that stores messages.
-type messageStore interface {
-	Messages(to string, fn func(*task.Message) bool)
-}
-
 // messageCommand generates a command that sends or reads a message for one of three agents.
 func (s *sim) messageCommand(n int) []byte {
 	to := fmt.Sprint("w", s.rng.IntN(3))
@@ -52,7 +47,7 @@ func (c *checker) checkMessages(w *checkedMachine, e raftstore.Entry, outcomes [
 	t.messages = slices.DeleteFunc(t.messages, func(l pendingMessage) bool { return l.end <= t.now })
 	shown := 0
 	for _, to := range []string{"w0", "w1", "w2"} {
-		w.Machine.(messageStore).Messages(to, func(m *task.Message) bool {
+		w.taskShard().Messages(to, func(m *task.Message) bool {
 			if shown++; !slices.ContainsFunc(t.messages, func(l pendingMessage) bool { return l.to == to && l.id == m.ID }) {
 				c.s.failf("shard %d index %d: message %s is delivered to %s after it was read or expired", w.shard, e.Index, m.ID, to)
 			}

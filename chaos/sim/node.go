@@ -149,8 +149,8 @@ func (n *node) newMachine(shard uint32, write func([]byte)) raftstore.Machine {
 	if n.sim.control {
 		return &controlMachine{Control: control.NewControl(rows, write), expiresEarly: plant == PlantLeaderHurried}
 	}
-	m := tasks{Tasks: task.NewTasks(shard, rows, write)}
-	m.SetCacheBytes([]int64{0, 1, 4 << 10}[n.id%3]) // replicas must agree whether they page out no, all or some waiting tasks
+	m := tasks{shard: task.NewTasks(shard, rows, write)}
+	m.shard.SetCacheBytes([]int64{0, 1, 4 << 10}[n.id%3]) // replicas must agree whether they page out no, all or some waiting tasks
 	if n.sim.limits {
 		return limitMachine{m, plant == PlantSlotFreedEarly}
 	}

@@ -82,17 +82,12 @@ func (t *shardHistory) recordContent(cmd ledger.Command, n int, index uint64) {
 	}
 }
 
-// taskReader is the part of a task shard that checkContent uses.
-type taskReader interface {
-	Task(ledger.TaskID) (task.Task, bool, error)
-	Live(func(task.Brief) bool)
-}
-
 // checkContent checks that a replica returns the input, result and affinity of every task that it
 // has applied, and that it would give the affinity to the scheduler if it became the leader.
 func (c *checker) checkContent(w *checkedMachine) {
-	shard, ok := w.Machine.(taskReader)
-	if w.reloaded = false; !ok {
+	w.reloaded = false
+	shard := w.taskShard()
+	if shard == nil {
 		return
 	}
 	c.checkSteps(w, w.applied)

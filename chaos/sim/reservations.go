@@ -10,11 +10,6 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// reservationStore is a state machine that stores reservations.
-type reservationStore interface {
-	Reservations(after ledger.TaskID, limit int, fn func(*task.Reservation) bool) ([]task.Reservation, bool)
-}
-
 // reserved records the reservations granted on a shard.
 type reserved struct {
 	held   map[ledger.TaskID]task.Reservation // currently granted
@@ -58,7 +53,7 @@ func (c *checker) reserved(w *checkedMachine, e raftstore.Entry) {
 			passed[x.From] = true
 		}
 	}
-	list, _ := w.Machine.(reservationStore).Reservations(ledger.TaskID{}, task.MaxReservations, (*task.Reservation).Held)
+	list, _ := w.taskShard().Reservations(ledger.TaskID{}, task.MaxReservations, (*task.Reservation).Held)
 	now, holder, before := map[ledger.TaskID]task.Reservation{}, map[string]string{}, maps.Clone(t.epochs)
 	for _, x := range list {
 		name := x.Things[0].Name

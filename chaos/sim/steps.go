@@ -10,11 +10,6 @@ import (
 	"github.com/quorate/quorate/raftstore"
 )
 
-// stepStore is a state machine that stores steps.
-type stepStore interface {
-	Steps(task.StepQuery) (task.StepPage, error)
-}
-
 // savedStep is a step whose value was acknowledged at a log index.
 type savedStep struct {
 	task  ledger.TaskID
@@ -83,9 +78,9 @@ func (c *checker) recordSteps(w *checkedMachine, e raftstore.Entry, outcomes [][
 
 // checkSteps checks that a replica has the first value of every step that was saved up to an index.
 func (c *checker) checkSteps(w *checkedMachine, index uint64) {
-	store, ok := w.Machine.(stepStore)
+	store := w.taskShard()
 	for _, want := range c.shards[w.shard].steps {
-		if !ok || want.index > index {
+		if store == nil || want.index > index {
 			break
 		}
 		p, err := store.Steps(task.StepQuery{ID: want.task, Names: []string{want.name}})
