@@ -7,14 +7,12 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
-	"crypto/x509"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"strings"
 
-	"github.com/quorate/quorate/node/api/authority"
 	"github.com/quorate/quorate/node/api/textfile"
 )
 
@@ -90,13 +88,4 @@ func (k Key) authority() *ecdsa.PrivateKey {
 			return p
 		}
 	}
-}
-
-// Authority returns the CA fingerprint that clients pin: the hash of the CA's public key.
-func (k Key) Authority() string {
-	der, err := x509.MarshalPKIXPublicKey(k.authority().Public())
-	if err != nil {
-		panic("secure: " + err.Error()) // a P-256 key always marshals
-	}
-	return authority.Of(&x509.Certificate{RawSubjectPublicKeyInfo: der})
 }
