@@ -53,7 +53,9 @@ func TestClosedConnectionIsNotARejection(t *testing.T) {
 
 // An address's error is logged on a single line.
 func TestSeedErrorIsLoggedOnOneLine(t *testing.T) {
-	list, err := memberlist.Create(memberlist.DefaultLocalConfig())
+	cfg := memberlist.DefaultLocalConfig()
+	cfg.BindAddr, cfg.BindPort = "127.0.0.1", 0
+	list, err := memberlist.Create(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
