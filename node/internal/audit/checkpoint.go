@@ -357,7 +357,7 @@ func (n *Audit) ProveConsistency(ctx context.Context, shard uint32, from uint64)
 	p, err := n.Consistency(ctx, shard, from, c.Text())
 	if err != nil {
 		if f, ferr := n.floorOf(ctx, shard); ferr == nil && from < f.Pruned {
-			return p, problem.Archived(shard, &f.Floor)
+			return p, errArchived(shard, &f.Floor)
 		}
 		return p, problem.NoProof.Errorf("%v", err)
 	}

@@ -43,7 +43,7 @@ func (n *Audit) Export(ctx context.Context, sizes map[uint32]uint64, w io.Writer
 			return err
 		}
 		if size < f.Records {
-			return problem.Archived(shard, &f.Floor)
+			return errArchived(shard, &f.Floor)
 		}
 		if starts[shard] = f; f.Records > 0 {
 			before[shard] = f.tree

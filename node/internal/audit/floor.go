@@ -89,5 +89,10 @@ func (n *Audit) errTrimmed(shard uint32) error {
 	if f.Records == 0 {
 		return problem.Internal(fmt.Errorf("shard %d: %w", shard, raftstore.ErrTrimmed))
 	}
-	return problem.Archived(shard, &f.Floor)
+	return errArchived(shard, &f.Floor)
+}
+
+// errArchived returns the error for a request for records below the floor f.
+func errArchived(shard uint32, f *merkle.Floor) *api.Error {
+	return problem.Archived(shard, problem.Trimmed{Records: f.Records, Pruned: f.Pruned, Archive: f.Archive, Node: f.Node})
 }

@@ -42,7 +42,7 @@ func (n *Audit) HeadAt(ctx context.Context, shard uint32, size uint64) (proof.He
 		return proof.Head{}, err
 	}
 	if size < from.Records {
-		return proof.Head{}, problem.Archived(shard, &from.Floor)
+		return proof.Head{}, errArchived(shard, &from.Floor)
 	}
 	tree := from.tree.Clone()
 	if size > tree.Size {

@@ -191,7 +191,7 @@ func (n *Audit) LeafHere(ctx context.Context, q route.ShardRequest) (leaf, error
 	if f, err := n.FloorHere(q.Shard); err != nil {
 		return leaf{}, err
 	} else if q.From <= f.Records {
-		return leaf{}, problem.Archived(q.Shard, &f.Floor)
+		return leaf{}, errArchived(q.Shard, &f.Floor)
 	}
 	body, _, err := n.recordAt(ctx, q.Shard, q.From)
 	if err != nil {

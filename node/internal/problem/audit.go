@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/merkle"
 )
 
 var (
@@ -60,8 +59,16 @@ var (
 	})
 )
 
+// Trimmed describes the records that retention removed from the start of a journal.
+type Trimmed struct {
+	Records uint64
+	Pruned  uint64 // number of records whose hashes are deleted too
+	Archive string // file that holds the last trimmed record; "" if the records were dropped
+	Node    string // node that holds the archive
+}
+
 // Archived reports that retention removed the requested records from the journal.
-func Archived(shard uint32, f *merkle.Floor) *api.Error {
+func Archived(shard uint32, f Trimmed) *api.Error {
 	hint := "they were deleted without archiving, according to their fleets' retention settings (quorate ledger retention)"
 	if f.Pruned == f.Records {
 		hint = "they and their hashes were pruned (--disk-policy prune); later records still verify, and `quorate ledger archive --list --json` shows the signed checkpoint that covers the pruned ones"
