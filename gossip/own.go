@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"os"
 	"slices"
-	"sort"
 	"strings"
 	"sync"
 	"time"
@@ -100,7 +99,7 @@ func hostIPs() (out []hostIP) {
 			}
 		}
 	}
-	sort.SliceStable(out, func(i, j int) bool { return out[i].ip.BitLen() < out[j].ip.BitLen() })
+	slices.SortStableFunc(out, func(a, b hostIP) int { return a.ip.BitLen() - b.ip.BitLen() })
 	return out
 }
 
@@ -150,7 +149,7 @@ func resolveAll(ctx context.Context, seeds []string) (out []netip.Addr) {
 	for _, ip := range slices.Concat(found...) {
 		out = append(out, ip.Unmap())
 	}
-	sort.SliceStable(out, func(i, j int) bool { return loopbackRank(out[i]) < loopbackRank(out[j]) })
+	slices.SortStableFunc(out, func(a, b netip.Addr) int { return loopbackRank(a) - loopbackRank(b) })
 	return out
 }
 

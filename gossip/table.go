@@ -1,9 +1,10 @@
 package gossip
 
 import (
+	"cmp"
 	"errors"
 	"net"
-	"sort"
+	"slices"
 	"strconv"
 	"sync"
 
@@ -174,6 +175,6 @@ func (t *table) list() []Member {
 	for _, m := range t.mu.members {
 		out = append(out, m)
 	}
-	sort.Slice(out, func(i, j int) bool { return out[i].NodeID < out[j].NodeID })
+	slices.SortFunc(out, func(a, b Member) int { return cmp.Compare(a.NodeID, b.NodeID) })
 	return out
 }

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -171,7 +172,7 @@ func (d *stateDB) shadowingTables() (list []pebble.SSTableInfo, err error) {
 		}
 	}
 	puts := func(t pebble.SSTableInfo) uint64 { return t.Properties.NumEntries - t.Properties.NumDeletions }
-	sort.SliceStable(list, func(i, j int) bool { return puts(list[i]) < puts(list[j]) })
+	slices.SortStableFunc(list, func(a, b pebble.SSTableInfo) int { return cmp.Compare(puts(a), puts(b)) })
 	return list, nil
 }
 

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"sort"
 	"strings"
 	"time"
 
@@ -172,7 +171,7 @@ func firstOverlap(tables []pebble.SSTableInfo, r KeyRange, upTo pebble.SeqNum) (
 	tables = slices.DeleteFunc(tables, func(t pebble.SSTableInfo) bool {
 		return t.SmallestSeqNum > upTo || before(&t, r.First) || bytes.Compare(t.Smallest.UserKey, r.Last) > 0
 	})
-	sort.Slice(tables, func(i, j int) bool { return bytes.Compare(tables[i].Smallest.UserKey, tables[j].Smallest.UserKey) < 0 })
+	slices.SortFunc(tables, func(a, b pebble.SSTableInfo) int { return bytes.Compare(a.Smallest.UserKey, b.Smallest.UserKey) })
 	for i := 1; i < len(tables); i++ {
 		if a, b := &tables[i-1], &tables[i]; !before(a, b.Smallest.UserKey) {
 			return KeyRange{slices.MaxFunc([][]byte{r.First, b.Smallest.UserKey}, bytes.Compare),

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sort"
 	"sync"
 	"time"
 
@@ -45,7 +44,7 @@ func (j *purgeJob) add(other purgeJob) {
 
 // mergeRanges returns at most maxPurgeRanges sorted, disjoint ranges that cover the given ones.
 func mergeRanges(list []KeyRange) (merged []KeyRange) {
-	sort.Slice(list, func(i, j int) bool { return bytes.Compare(list[i].First, list[j].First) < 0 })
+	slices.SortFunc(list, func(a, b KeyRange) int { return bytes.Compare(a.First, b.First) })
 	group := (len(list) + maxPurgeRanges - 1) / maxPurgeRanges
 	for i, r := range list {
 		last := len(merged) - 1

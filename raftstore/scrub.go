@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sort"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -54,7 +54,7 @@ func (d *stateDB) tables() (list []tableInfo) {
 		info.vital = shardOfKey(first) == 0 || bytes.Compare(first, checkpointKey(shardOfKey(last))) <= 0
 		list = append(list, info)
 	}
-	sort.Slice(list, func(i, j int) bool { return list[i].name < list[j].name })
+	slices.SortFunc(list, func(a, b tableInfo) int { return strings.Compare(a.name, b.name) })
 	return slices.Compact(list)
 }
 

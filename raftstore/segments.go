@@ -1,11 +1,11 @@
 package raftstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
-	"sort"
 	"strconv"
 	"strings"
 
@@ -77,7 +77,7 @@ func listSegments(fs vfs.FS, dir string, shard uint32) ([]*segment, error) {
 		s.bytes = st.Size()
 		all = append(all, s)
 	}
-	sort.Slice(all, func(i, j int) bool { return all[i].start < all[j].start })
+	slices.SortFunc(all, func(a, b *segment) int { return cmp.Compare(a.start, b.start) })
 	return all, nil
 }
 
@@ -138,7 +138,7 @@ func openSegments(fs vfs.FS, dir string, shard uint32, e extent) (used, left []*
 	has := slices.ContainsFunc(all, func(s *segment) bool { return s.start == e.floor.bytes && s.sum == e.floor.sum })
 	if !has && e.size == e.floor.bytes {
 		all = append(all, &segment{path: fs.PathJoin(dir, segmentName(shard, e.floor)), start: e.floor.bytes, sum: e.floor.sum})
-		sort.Slice(all, func(i, j int) bool { return all[i].start < all[j].start })
+		slices.SortFunc(all, func(a, b *segment) int { return cmp.Compare(a.start, b.start) })
 	}
 	used, left, err = chain(all, e)
 	for _, s := range used {

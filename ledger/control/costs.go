@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger/internal/lists"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
@@ -520,7 +519,7 @@ func (v *CostView) Top(q CostQuery, limit int) (top []CostRow, err error) {
 			return nil, err
 		}
 		top = append(top, rows...)
-		lists.SortStable(top, func(a, b CostRow) int {
+		slices.SortStableFunc(top, func(a, b CostRow) int {
 			if c := cmp.Or(cmp.Compare(b.Nano, a.Nano), cmp.Compare(b.In+b.Out, a.In+a.Out)); c != 0 {
 				return c
 			}

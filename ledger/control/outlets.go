@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger/internal/lists"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
@@ -315,7 +314,7 @@ func (c *Control) trimDeadLetters(outlet string) uint64 {
 	if excess <= 0 {
 		return 0
 	}
-	lists.SortStable(dead, func(a, b *Undelivered) int { return cmp.Compare(a.Millis, b.Millis) })
+	slices.SortStableFunc(dead, func(a, b *Undelivered) int { return cmp.Compare(a.Millis, b.Millis) })
 	for _, e := range dead[:excess] {
 		c.undelivered.remove(e.key())
 	}

@@ -6,7 +6,6 @@ import (
 	"math/bits"
 	"slices"
 
-	"github.com/quorate/quorate/ledger/internal/lists"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
@@ -165,7 +164,7 @@ func (p *Pitfall) countFix(text, by string) {
 		p.Fixes = append(p.Fixes, Fix{Text: text, By: by})
 	}
 	p.Fixes[i].Reports++
-	lists.SortStable(p.Fixes, func(a, b Fix) int { return cmp.Compare(b.Reports, a.Reports) })
+	slices.SortStableFunc(p.Fixes, func(a, b Fix) int { return cmp.Compare(b.Reports, a.Reports) })
 }
 
 // evictPitfalls evicts pitfalls until one of the given size fits. It evicts the lowest-scoring

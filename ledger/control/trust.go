@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger/internal/lists"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
@@ -380,7 +379,7 @@ func (c *Control) forgetDeparted() {
 		return min(t.Failed+t.Lost+t.Wrong, 1)
 	}
 	departed := slices.DeleteFunc(slices.Clone(c.tallies.rows), func(t *Tally) bool { return c.agents.get(t.Agent) != nil })
-	lists.SortStable(departed, func(a, b *Tally) int {
+	slices.SortStableFunc(departed, func(a, b *Tally) int {
 		return cmp.Or(cmp.Compare(worth(a), worth(b)), cmp.Compare(a.LeftMillis, b.LeftMillis))
 	})
 	gone := map[string]bool{}
@@ -684,7 +683,7 @@ func makeRoom(list []Evidence, version string, now int64) []Evidence {
 		list[to].FirstMillis = min(list[to].FirstMillis, e.FirstMillis)
 		list[to].LiveMillis = cmp.Or(min(list[to].LiveMillis, e.LiveMillis), list[to].LiveMillis, e.LiveMillis)
 		recent := append(list[to].Recent, e.Recent...)
-		lists.SortStable(recent, func(a, b RecentResult) int { return cmp.Compare(a.Millis, b.Millis) })
+		slices.SortStableFunc(recent, func(a, b RecentResult) int { return cmp.Compare(a.Millis, b.Millis) })
 		list[to].Recent = slices.Delete(recent, 0, max(0, len(recent)-MaxRecentResults))
 		list = slices.Delete(list, from, from+1)
 	}

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/quorate/quorate/ledger/internal/lists"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
@@ -32,8 +31,7 @@ func (c *Fence) InFormat(format uint8) []shard.Command {
 
 // Fence returns the shard's generations, and the doubts that a new owner of its keys must inherit.
 func (t *Tasks) Fence() Fence {
-	marks := slices.Collect(maps.Keys(t.lostKeys))
-	lists.SortStable(marks, func(a, b [16]byte) int { return bytes.Compare(a[:], b[:]) })
+	marks := slices.SortedFunc(maps.Keys(t.lostKeys), func(a, b [16]byte) int { return bytes.Compare(a[:], b[:]) })
 	return Fence{t.generations, t.restoredAt, marks}
 }
 

@@ -177,7 +177,7 @@ func (t *Tasks) returnMessage(k *keyHead, e *entry, s *Step) {
 }
 
 func (k *keyHead) sortMailbox() {
-	lists.SortStable(k.mailbox, func(a, b unreadMessage) int { return cmp.Compare(a.number, b.number) })
+	slices.SortStableFunc(k.mailbox, func(a, b unreadMessage) int { return cmp.Compare(a.number, b.number) })
 }
 
 // settleMessages deletes the rows of the messages that a run keeps. Its steps have their values.

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/ledger/internal/lists"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
@@ -198,7 +197,7 @@ func (s *scan) readPaged() error {
 			s.entry(e)
 		}
 	}
-	lists.SortStable(s.page.Tasks, func(a, b Task) int { return a.ID.Compare(b.ID) })
+	slices.SortStableFunc(s.page.Tasks, func(a, b Task) int { return a.ID.Compare(b.ID) })
 	if s.mem.descending {
 		slices.Reverse(s.page.Tasks)
 	}

@@ -1,7 +1,8 @@
 package task
 
 import (
-	"github.com/quorate/quorate/ledger/internal/lists"
+	"slices"
+
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
@@ -76,7 +77,7 @@ func (t *Tasks) Reservations(after shard.TaskID, limit int, fn func(*Reservation
 			list = append(list, b.Reservation)
 		}
 	}
-	lists.SortStable(list, func(a, b Reservation) int { return a.ID.Compare(b.ID) })
+	slices.SortStableFunc(list, func(a, b Reservation) int { return a.ID.Compare(b.ID) })
 	if len(list) > limit {
 		return list[:limit:limit], true
 	}

@@ -1,7 +1,8 @@
 package task
 
 import (
-	"github.com/quorate/quorate/ledger/internal/lists"
+	"slices"
+
 	"github.com/quorate/quorate/ledger/shard"
 )
 
@@ -22,7 +23,7 @@ func (t *Tasks) CoveredChildren(id shard.TaskID) (children []shard.TaskID, err e
 	for k, s := range steps { // binding marks the steps, and this is a read
 		steps[k] = new(*s)
 	}
-	lists.SortStable(steps, compareOrder)
+	slices.SortStableFunc(steps, compareOrder)
 	binding := bindUndos(steps, e.state == shard.StateCompleted || e.ended == endFailed)
 	for _, s := range steps {
 		if s.hasChild() && s.hidden() && s.Undone { // a retry has replaced it

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sort"
 	"strings"
 
 	"github.com/quorate/quorate/node/api/text"
@@ -44,7 +43,7 @@ func Paths(list []string) ([]Path, error) {
 			out = append(out, x)
 		}
 	}
-	sort.Slice(out, func(i, j int) bool { return out[i].Key < out[j].Key })
+	slices.SortFunc(out, func(a, b Path) int { return strings.Compare(a.Key, b.Key) })
 	return slices.CompactFunc(out, func(a, b Path) bool { return a.Key == b.Key }), nil
 }
 

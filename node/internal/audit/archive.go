@@ -24,7 +24,6 @@ import (
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/merkle"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Every node archives its own journals, and deletes records only after its own archive has them (but see prune.go). A
@@ -144,7 +143,7 @@ func (n *Audit) Archive(ctx context.Context) (api.ArchivePage, error) {
 		})
 	}
 	wg.Wait()
-	sorting.Func(out.Runs, func(a, b api.ArchiveRun) int {
+	slices.SortFunc(out.Runs, func(a, b api.ArchiveRun) int {
 		return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.First, b.First))
 	})
 	if err := errors.Join(errs...); err != nil {

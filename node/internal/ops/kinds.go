@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/node/api/text"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Values for [Kind.Order]. A kind must come after the kinds that its objects refer to.
@@ -137,7 +136,7 @@ func (t *Table) Kinds() (kinds []*Managed) {
 	for _, g := range t.groups {
 		kinds = append(kinds, g.kinds...)
 	}
-	sorting.Func(kinds, func(a, b *Managed) int { return cmp.Or(cmp.Compare(a.Order, b.Order), cmp.Compare(a.Name, b.Name)) })
+	slices.SortFunc(kinds, func(a, b *Managed) int { return cmp.Or(cmp.Compare(a.Order, b.Order), cmp.Compare(a.Name, b.Name)) })
 	return kinds
 }
 

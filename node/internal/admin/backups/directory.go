@@ -10,11 +10,11 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/quorate/quorate/node/backup"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // directory holds the scheduled backups of one cluster, among any other files.
@@ -58,7 +58,7 @@ func (d *directory) list() (list []file, err error) {
 			list = append(list, file{e.Name(), seq, m[2] != ""})
 		}
 	}
-	sorting.Func(list, func(a, b file) int { return cmp.Or(cmp.Compare(b.seq, a.seq), cmp.Compare(b.name, a.name)) })
+	slices.SortFunc(list, func(a, b file) int { return cmp.Or(cmp.Compare(b.seq, a.seq), cmp.Compare(b.name, a.name)) })
 	return list, err
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/cluster/streak"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/directory"
 )
@@ -221,7 +220,7 @@ func (n *Health) deadLetterCauses(ctx context.Context, s survey) map[string]stri
 	ctx, cancel := n.WithPeerTimeout(ctx, diagnosisTimeout)
 	defer cancel()
 	fleets := slices.DeleteFunc(slices.Sorted(maps.Keys(s)), func(fleet string) bool { return fleet == "" || s[fleet].DeadLetters == 0 })
-	sorting.Stable(fleets, func(a, b string) int { return s[b].DeadLetters - s[a].DeadLetters })
+	slices.SortStableFunc(fleets, func(a, b string) int { return s[b].DeadLetters - s[a].DeadLetters })
 	causes := map[string]string{}
 	for _, fleet := range fleets[:min(len(fleets), maxDiagnosedFleets)] {
 		filter := api.TaskFilter{FleetID: fleet, DeadLetters: true, Partial: true}

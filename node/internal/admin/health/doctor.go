@@ -14,7 +14,6 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/streak"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/work/schedule/cron"
 )
 
@@ -27,7 +26,7 @@ func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 		d.Healthy = d.Healthy && r.Status != "fail"
 		d.Checks = append(d.Checks, r.DoctorCheck)
 	}
-	sorting.Stable(d.Checks, func(a, b api.DoctorCheck) int { return a.Layer - b.Layer })
+	slices.SortStableFunc(d.Checks, func(a, b api.DoctorCheck) int { return a.Layer - b.Layer })
 	return d, err
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/sites"
 )
@@ -111,7 +110,7 @@ func (g *siteGroup) tasks() string {
 
 // checkSites warns if a site is offline, or if tasks wait for one that has never connected.
 func (n *Health) checkSites(all []sites.Link, add route.AddCheck) {
-	sorting.Stable(all, func(a, b sites.Link) int { return a.OfflineSince.Compare(b.OfflineSince) })
+	slices.SortStableFunc(all, func(a, b sites.Link) int { return a.OfflineSince.Compare(b.OfflineSince) })
 	var offline, unconnected siteGroup
 	var longest time.Duration
 	for i := range all {

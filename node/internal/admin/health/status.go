@@ -5,8 +5,8 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
-	"sort"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -310,7 +310,7 @@ func (n *Health) clusterQueue(c *api.Cluster, queue map[string]queueStats, calle
 		}
 		c.Queue = append(c.Queue, s)
 	}
-	sort.Slice(c.Queue, func(i, j int) bool { return c.Queue[i].Capability < c.Queue[j].Capability })
+	slices.SortFunc(c.Queue, func(a, b api.QueueStatus) int { return strings.Compare(a.Capability, b.Capability) })
 }
 
 // Ready returns nil if this node can serve requests: it knows a leader for every shard and, in a

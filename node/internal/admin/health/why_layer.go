@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/schedule"
 )
@@ -73,7 +72,7 @@ func (n *Health) handoffProblems(t *api.Task) (p handoffProblems) {
 	for _, f := range n.handoffs.Rejections(t.TaskID) {
 		p.list = append(p.list, handoffProblem{spec.TimeOf(f.Millis), f.Cause})
 	}
-	sorting.Stable(p.list, func(a, b handoffProblem) int { return a.at.Compare(b.at) })
+	slices.SortStableFunc(p.list, func(a, b handoffProblem) int { return a.at.Compare(b.at) })
 	if k := len(p.list); k > 0 {
 		p.unresolved = p.list[k-1].at.After(accepted) && !p.list[k-1].at.Before(opened)
 	}

@@ -18,7 +18,6 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/address"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -320,7 +319,7 @@ func (n *Members) listNodes(nodeID string) []api.ClusterNode {
 			out = append(out, api.ClusterNode{NodeID: v.NodeID, RaftID: fmt.Sprintf("%016x", v.RaftID), State: "removed", Shards: []uint32{}})
 		}
 	})
-	sorting.Stable(out, func(a, b api.ClusterNode) int {
+	slices.SortStableFunc(out, func(a, b api.ClusterNode) int {
 		return cmp.Or(cmp.Compare(listOrder(a.State), listOrder(b.State)), strings.Compare(a.NodeID, b.NodeID))
 	})
 	if nodeID != "" {

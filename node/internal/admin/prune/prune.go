@@ -14,7 +14,6 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 	"github.com/quorate/quorate/raftstore"
@@ -287,7 +286,7 @@ func (s *Service) pruneAgents() {
 
 // surplusAgents returns the absent agents to deregister.
 func surplusAgents(absent []control.Agent, nowMillis int64) []control.Agent {
-	sorting.Func(absent, func(a, b control.Agent) int { return cmp.Compare(a.UpdatedMillis, b.UpdatedMillis) })
+	slices.SortFunc(absent, func(a, b control.Agent) int { return cmp.Compare(a.UpdatedMillis, b.UpdatedMillis) })
 	return slices.DeleteFunc(absent[:max(len(absent)-maxAbsentAgents, 0)], func(a control.Agent) bool {
 		return a.UpdatedMillis > nowMillis-minAbsence.Milliseconds()
 	})

@@ -15,7 +15,6 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -234,7 +233,7 @@ func (n *Service) listHere(ctx context.Context, _ usesRequest) (api.TokenList, e
 
 // Describe sorts tokens, oldest first, and returns their API form.
 func Describe(list []control.Token) api.TokenList {
-	sorting.Func(list, func(a, b control.Token) int { return cmp.Compare(a.Millis, b.Millis) })
+	slices.SortFunc(list, func(a, b control.Token) int { return cmp.Compare(a.Millis, b.Millis) })
 	out := api.TokenList{Tokens: make([]api.Token, len(list))}
 	for i := range list {
 		out.Tokens[i] = toAPI(&list[i])

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 const (
@@ -224,7 +222,7 @@ func (c *core) view(all []Candidate) []Candidate {
 			out = append(out, v)
 		}
 	}
-	sorting.Func(out, func(a, b Candidate) int { return cmp.Compare(a.RaftID, b.RaftID) })
+	slices.SortFunc(out, func(a, b Candidate) int { return cmp.Compare(a.RaftID, b.RaftID) })
 	seen := map[string]bool{}
 	raft := uint64(0)
 	return slices.DeleteFunc(out, func(v Candidate) bool {

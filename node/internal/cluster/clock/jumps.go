@@ -3,8 +3,6 @@ package clock
 import (
 	"cmp"
 	"slices"
-
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 const maxJumps = 64 // jumps retained; a new one replaces the shortest
@@ -28,7 +26,7 @@ func significant(list []jump) []jump {
 		shortest := slices.Index(list, slices.MinFunc(list, func(a, b jump) int { return cmp.Compare(a.millis(), b.millis()) }))
 		list = slices.Delete(list, shortest, shortest+1)
 	}
-	sorting.Func(list, func(a, b jump) int { return cmp.Compare(a.to, b.to) })
+	slices.SortFunc(list, func(a, b jump) int { return cmp.Compare(a.to, b.to) })
 	return list
 }
 

@@ -1,15 +1,16 @@
 package lease
 
 import (
+	"slices"
+
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/task"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Overlays returns the leases, and optionally the releases that are not in the log, sorted by task.
 func (d *Table) Overlays(withReleases bool) []task.Overlay {
 	list := d.unsortedOverlays(withReleases)
-	sorting.Func(list, func(a, b task.Overlay) int { return a.ID.Compare(b.ID) })
+	slices.SortFunc(list, func(a, b task.Overlay) int { return a.ID.Compare(b.ID) })
 	return list
 }
 

@@ -2,10 +2,10 @@ package lease
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -80,7 +80,7 @@ func (h *Holdings) Recall(agent string, caps []string, limit int, nowMillis int6
 			list = append(list, old{Grant{ID: id, Epoch: x.epoch}, x.since})
 		}
 	}
-	sorting.Func(list, func(a, b old) int {
+	slices.SortFunc(list, func(a, b old) int {
 		return cmp.Or(cmp.Compare(a.since, b.since), cmp.Compare(a.ID.Millis(), b.ID.Millis()), strings.Compare(string(a.ID[:]), string(b.ID[:])))
 	})
 	out := make([]Grant, min(limit, len(list)))

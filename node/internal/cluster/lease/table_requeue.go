@@ -2,9 +2,9 @@ package lease
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/sched"
 )
 
@@ -114,7 +114,7 @@ func (d *Table) backlog(match func(*slot) bool) (out []Ready) {
 		}
 	}
 	prepare := func() {
-		sorting.Func(places, backlogPlace.compare)
+		slices.SortFunc(places, backlogPlace.compare)
 		out = make([]Ready, 0, len(places))
 	}
 	if len(places) < stepSlots {

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"time"
-
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Limits of streaks.
@@ -90,7 +88,7 @@ func Merge(reports []Streak) (failing []Streak) {
 			failing = append(failing, *s)
 		}
 	}
-	sorting.Func(failing, func(a, b Streak) int {
+	slices.SortFunc(failing, func(a, b Streak) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), len(b.Failures)-len(a.Failures), cmp.Compare(a.Fleet, b.Fleet), cmp.Compare(a.Subject, b.Subject))
 	})
 	return failing

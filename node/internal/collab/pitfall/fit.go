@@ -7,7 +7,6 @@ import (
 
 	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -91,7 +90,7 @@ func indexOf(list []*control.Pitfall, old *index) *index {
 
 func keepMostReported[K comparable](lists map[K][]*item) {
 	for k, l := range lists {
-		sorting.Func(l, (*item).before)
+		slices.SortFunc(l, (*item).before)
 		lists[k] = slices.Clone(l[:min(len(l), perKey)])
 	}
 }
@@ -153,7 +152,7 @@ func (f *fleetIndex) fit(l *api.Lease) (out []api.Pitfall) {
 	if len(best) == 0 {
 		return nil
 	}
-	sorting.Func(best, func(a, b scored) int { return cmp.Or(cmp.Compare(b.points, a.points), a.before(b.item)) })
+	slices.SortFunc(best, func(a, b scored) int { return cmp.Or(cmp.Compare(b.points, a.points), a.before(b.item)) })
 	out = make([]api.Pitfall, 0, perLease)
 	for _, s := range best[:min(len(best), perLease)] {
 		out = append(out, s.shown)

@@ -16,7 +16,6 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -190,7 +189,7 @@ func (n *Pitfalls) findHere(ctx context.Context, q findRequest) (list []api.Pitf
 		}
 		hits = append(hits, h)
 	}
-	sorting.Func(hits, func(a, b hit) int {
+	slices.SortFunc(hits, func(a, b hit) int {
 		return cmp.Or(cmp.Compare(b.words, a.words), cmp.Compare(b.LastMillis, a.LastMillis), strings.Compare(a.Fleet, b.Fleet), cmp.Compare(a.ID, b.ID))
 	})
 	for _, h := range hits[:min(len(hits), q.Limit+1)] {

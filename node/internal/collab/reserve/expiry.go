@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Intervals and timeouts for automatic release.
@@ -254,7 +253,7 @@ func (n *Reserve) holdersOf(ctx context.Context, ids []ledger.TaskID, claimants 
 // queryHolders is holdersOf with the options of q.
 func (n *Reserve) queryHolders(ctx context.Context, ids []ledger.TaskID, q holdersRequest) map[ledger.TaskID]holder {
 	out := map[ledger.TaskID]holder{}
-	sorting.Func(ids, ledger.TaskID.Compare)
+	slices.SortFunc(ids, ledger.TaskID.Compare)
 	ids = slices.Compact(ids)
 	for len(ids) > 0 {
 		k := 1

@@ -13,7 +13,6 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -218,7 +217,7 @@ func (n *Reserve) listHere(ctx context.Context, q listRequest) (a listResponse, 
 
 // first sorts reservations by ID and keeps at most limit of them. It also reports whether more exist.
 func first(list []task.Reservation, limit int, more bool) ([]task.Reservation, bool) {
-	sorting.Func(list, func(a, b task.Reservation) int { return a.ID.Compare(b.ID) })
+	slices.SortFunc(list, func(a, b task.Reservation) int { return a.ID.Compare(b.ID) })
 	if len(list) > limit {
 		return list[:limit:limit], true
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -162,7 +161,7 @@ func (n *Reserve) end(ctx context.Context, asOf cutoff.Cutoff, ids []ledger.Task
 	if epoch != 0 && asOf == nil {
 		return 0, problem.UpgradeNotFinished("release by epoch")
 	}
-	sorting.Func(ids, ledger.TaskID.Compare)
+	slices.SortFunc(ids, ledger.TaskID.Compare)
 	for len(ids) > 0 {
 		shard, k := ids[0].Shard(), 1
 		for k < len(ids) && k < maxReleased && ids[k].Shard() == shard {

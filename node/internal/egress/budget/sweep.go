@@ -3,11 +3,11 @@ package budget
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/control"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Retention of accounts. A finished task keeps its account for a while, because it can be retried and
@@ -33,7 +33,7 @@ func (k *Keeper) Sweep(ctx context.Context, finished func(ctx context.Context, t
 	})
 	examined := 0
 	for _, accounts := range budgets {
-		sorting.Func(accounts, func(a, b *control.Account) int { return cmp.Compare(a.Millis, b.Millis) })
+		slices.SortFunc(accounts, func(a, b *control.Account) int { return cmp.Compare(a.Millis, b.Millis) })
 		excess := len(accounts) - crowdedAccounts
 		for _, a := range accounts {
 			if a.Millis > command.IdleSince || len(command.Accounts) == control.MaxShareUpdates {

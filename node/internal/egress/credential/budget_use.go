@@ -13,7 +13,6 @@ import (
 	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -59,7 +58,7 @@ func (n *Credentials) budgetsHere(ctx context.Context, _ none) (api.BudgetList, 
 				v.Use = append(v.Use, u)
 			}
 		}
-		sorting.Stable(tasks, func(a, b api.BudgetUse) int {
+		slices.SortStableFunc(tasks, func(a, b api.BudgetUse) int {
 			return cmp.Or(cmp.Compare(b.Percent, a.Percent), cmp.Compare(b.Spent, a.Spent))
 		})
 		v.Use = append(v.Use, tasks[:min(len(tasks), maxListedTasks)]...)

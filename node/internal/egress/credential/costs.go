@@ -16,7 +16,6 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -194,7 +193,7 @@ func (f *costRequest) page(view *control.CostView, q control.CostQuery, after *c
 		if rows, more, err = view.Page(q, after, cmp.Or(f.Limit, api.MaxPage)); more {
 			out.NextCursor = cursorAt(q.By, &rows[len(rows)-1].CostKey)
 		}
-		sorting.Stable(rows, func(a, b control.CostRow) int {
+		slices.SortStableFunc(rows, func(a, b control.CostRow) int {
 			return cmp.Or(cmp.Compare(b.Day, a.Day), cmp.Compare(b.Nano, a.Nano), cmp.Compare(b.In+b.Out, a.In+a.Out))
 		})
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/keyring"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -164,7 +163,7 @@ func (n *Credentials) listHere(ctx context.Context, _ none) (api.CredentialList,
 		}
 		out.Credentials = append(out.Credentials, v)
 	}
-	sorting.Func(out.Credentials, func(a, b api.Credential) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(out.Credentials, func(a, b api.Credential) int { return strings.Compare(a.Name, b.Name) })
 	return out, nil
 }
 

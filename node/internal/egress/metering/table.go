@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // The origin of the built-in table.
@@ -32,7 +30,7 @@ type table struct {
 func newTable(text string, source Source, own func(provider string) bool) *table {
 	t := &table{exact: map[string][]*Price{}, other: map[string]string{}}
 	prices := parseRules(strings.Split(text, "\n"), source)
-	sorting.Stable(prices, func(a, b *Price) int { return cmp.Compare(b.from, a.from) })
+	slices.SortStableFunc(prices, func(a, b *Price) int { return cmp.Compare(b.from, a.from) })
 	for _, p := range prices {
 		name := strings.ToLower(p.Model)
 		t.exact[name] = append(t.exact[name], p)

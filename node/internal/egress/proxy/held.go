@@ -13,7 +13,6 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -141,7 +140,7 @@ func (n *Proxy) workingHere(ctx context.Context, q heldTasksRequest) ([]worker, 
 // The list must be in the order of [lease.Holdings.HeldByAgent].
 func sortByActivity(held []lease.ActiveTask, prefetches bool) {
 	slices.Reverse(held) // a batch is worked on in the order in which it was granted
-	sorting.Stable(held, func(a, b lease.ActiveTask) int {
+	slices.SortStableFunc(held, func(a, b lease.ActiveTask) int {
 		switch {
 		case a.Begun && !b.Begun:
 			return -1

@@ -2,12 +2,12 @@ package proxy
 
 import (
 	"cmp"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -174,7 +174,7 @@ func (t *holdTable) describe(credential string, version, now int64) (list []api.
 			list = append(list, api.CredentialHold{Model: h.Model, Status: h.Status, Since: spec.TimeOf(h.Since), Until: spec.TimeOf(h.Until), Probe: spec.TimeOf(h.Probe)})
 		}
 	}
-	sorting.Func(list, func(a, b api.CredentialHold) int { return cmp.Compare(a.Model, b.Model) })
+	slices.SortFunc(list, func(a, b api.CredentialHold) int { return cmp.Compare(a.Model, b.Model) })
 	return list
 }
 

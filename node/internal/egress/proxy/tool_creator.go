@@ -9,7 +9,6 @@ import (
 	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 const nameTaskHint = "configure the MCP client to name its task in the " + taskHeader + " header, or run one task at a time with this token"
@@ -92,6 +91,6 @@ func (n *Proxy) everyHeldTask(ctx context.Context, c *call) ([]worker, error) {
 	if c.who.Task != "" {
 		held = append(held, c.who)
 	}
-	sorting.Func(held, func(a, b worker) int { return strings.Compare(a.Task, b.Task) })
+	slices.SortFunc(held, func(a, b worker) int { return strings.Compare(a.Task, b.Task) })
 	return slices.CompactFunc(held, func(a, b worker) bool { return a.Task == b.Task }), nil
 }

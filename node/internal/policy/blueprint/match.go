@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 const maxSuggestions = 3 // maximum number of upgrades, and of downgrades, to suggest
@@ -30,7 +29,7 @@ func Match(list api.BlueprintList, s api.BlueprintSystem) api.BlueprintMatch {
 			out.Suggestions.Downgrades = suggest(out.Suggestions.Downgrades, &b, func(size float64) bool { return size < b.ModelSizeB && s.RAM >= max(2*size, 8) })
 		}
 	}
-	sorting.Stable(out.Matches, func(a, b api.BlueprintFit) int {
+	slices.SortStableFunc(out.Matches, func(a, b api.BlueprintFit) int {
 		return cmp.Or(cmp.Compare(slices.Index(fits, a.Fit), slices.Index(fits, b.Fit)), cmp.Compare(b.ModelSizeB, a.ModelSizeB))
 	})
 	out.Count = len(out.Matches)

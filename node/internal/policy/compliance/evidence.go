@@ -9,8 +9,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // The states of a piece of evidence. A reference's state is its text, or "withheld".
@@ -210,7 +208,7 @@ func (d *Decision) MissingEvidence() []string {
 func encodeEvidence(supplied map[string]string) string {
 	rank := map[string]int{Missing: -2, Required: -1}
 	names := slices.Sorted(maps.Keys(supplied))
-	sorting.Stable(names, func(a, b string) int { return rank[supplied[a]] - rank[supplied[b]] })
+	slices.SortStableFunc(names, func(a, b string) int { return rank[supplied[a]] - rank[supplied[b]] })
 	var b strings.Builder
 	for _, name := range names {
 		pair := evidencePrefix + name + " " + supplied[name] + " "

@@ -2,8 +2,7 @@ package compliance
 
 import (
 	"cmp"
-
-	"github.com/quorate/quorate/node/internal/sorting"
+	"slices"
 )
 
 // Difference is a group of past decisions that share both their recorded outcome and the outcome that they
@@ -55,7 +54,7 @@ func (t *Tally) List() []Difference {
 		}
 		return 0
 	}
-	sorting.Func(out, func(a, b Difference) int {
+	slices.SortFunc(out, func(a, b Difference) int {
 		return cmp.Or(cmp.Compare(order(&a), order(&b)), cmp.Compare(b.Count, a.Count), cmp.Compare(a.Then+a.Now+a.Rule+a.Unknown, b.Then+b.Now+b.Rule+b.Unknown))
 	})
 	return out

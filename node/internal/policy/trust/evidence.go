@@ -3,10 +3,10 @@ package trust
 import (
 	"cmp"
 	"math"
+	"slices"
 
 	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -113,7 +113,7 @@ func (l *resultLogs) finish() []control.ResultLog {
 	for i := range l.list {
 		l.list[i].Results = compact(l.list[i].Results)
 	}
-	sorting.Stable(l.list, func(a, b control.ResultLog) int { return cmp.Compare(a.Agent, b.Agent) })
+	slices.SortStableFunc(l.list, func(a, b control.ResultLog) int { return cmp.Compare(a.Agent, b.Agent) })
 	return l.list
 }
 
@@ -176,7 +176,7 @@ func (s *Service) Evidence(agent, version string) []api.Evidence {
 		}
 		return "+" + e.Version
 	}
-	sorting.Func(out, func(a, b api.Evidence) int {
+	slices.SortFunc(out, func(a, b api.Evidence) int {
 		return cmp.Or(cmp.Compare(order(&a), order(&b)), cmp.Compare(a.Capability, b.Capability))
 	})
 	return out

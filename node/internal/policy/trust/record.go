@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger/control"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Weights are the faded numbers of good and bad results.
@@ -30,7 +29,7 @@ func faultsOf(e *control.Evidence) Weights {
 
 // byTime sorts results in place, and returns the latest.
 func byTime(list []control.RecentResult) []control.RecentResult {
-	sorting.Stable(list, func(x, y control.RecentResult) int { return cmp.Compare(x.Millis, y.Millis) })
+	slices.SortStableFunc(list, func(x, y control.RecentResult) int { return cmp.Compare(x.Millis, y.Millis) })
 	return list[max(0, len(list)-control.MaxRecentResults):]
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Limits on a shard's pending attempts. Consecutive attempts by one agent, with the same outcome and in the
@@ -459,7 +458,7 @@ func (t *Tallies) Checkers() []api.Checker {
 		}
 	}
 	t.mu.Unlock()
-	sorting.Func(list, func(a, b api.Checker) int {
+	slices.SortFunc(list, func(a, b api.Checker) int {
 		return cmp.Or(cmp.Compare(b.Rate, a.Rate), cmp.Compare(b.Passed, a.Passed), cmp.Compare(a.AgentID, b.AgentID))
 	})
 	return list[:min(len(list), api.MaxPage)]

@@ -13,7 +13,6 @@ import (
 	"github.com/quorate/quorate/node/internal/a2awire"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -190,7 +189,7 @@ func (s *server) listBatch(ctx context.Context, in *listParams, before int64) (f
 	found = slices.DeleteFunc(found, func(t api.Task) bool {
 		return in.Status != "" && statusOf(&t).State != in.Status || !in.After.IsZero() && t.UpdatedAt.Before(in.After)
 	})
-	sorting.Func(found, func(a, b api.Task) int { return byUpdateDesc(&a, &b) })
+	slices.SortFunc(found, func(a, b api.Task) int { return byUpdateDesc(&a, &b) })
 	return found, next, nil
 }
 

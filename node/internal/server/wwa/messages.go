@@ -3,6 +3,7 @@ package wwa
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strconv"
 	"time"
 
@@ -10,7 +11,6 @@ import (
 	"github.com/quorate/quorate/node/internal/collab/message"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/work/handoff"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
@@ -58,7 +58,7 @@ func (f *adapter) withOffers(ctx context.Context, list []api.Envelope, q api.Mes
 			Sender: api.Correspondent{AgentID: h.From}, Recipient: api.Correspondent{AgentID: h.To, Channel: "handoff"},
 			Message: api.MessageBody{Type: "request", Intent: "handoff", Payload: encoded(request)}})
 	}
-	sorting.Stable(list, func(a, b api.Envelope) int { return a.Timestamp.Compare(*b.Timestamp) })
+	slices.SortStableFunc(list, func(a, b api.Envelope) int { return a.Timestamp.Compare(*b.Timestamp) })
 	return list[:min(len(list), cmp.Or(q.Limit, api.DefaultPage))], nil
 }
 

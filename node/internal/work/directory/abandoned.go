@@ -13,7 +13,6 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // A worker reports the handlers that ignore their stop signal, and repeats that while it has any. The node
@@ -115,7 +114,7 @@ func (n *Directory) Check(_ context.Context, add route.AddCheck) {
 	}
 	for _, fleet := range slices.Sorted(maps.Keys(byFleet)) {
 		reports := byFleet[fleet]
-		sorting.Stable(reports, func(a, b api.AbandonedHandlers) int { return (a.Limit - a.Count) - (b.Limit - b.Count) })
+		slices.SortStableFunc(reports, func(a, b api.AbandonedHandlers) int { return (a.Limit - a.Count) - (b.Limit - b.Count) })
 		var named []string
 		for _, report := range reports[:min(len(reports), maxAbandonedNamed)] {
 			named = append(named, fmt.Sprintf("%s (%s)", report.AgentID, abandonedSummary(report)))

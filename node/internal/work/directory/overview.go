@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Limits that keep an overview small enough for a model's context.
@@ -76,12 +75,12 @@ func fleetsOf(stored []control.Agent) []api.FleetOverview {
 		for c := range f.can {
 			x.Capabilities = append(x.Capabilities, c)
 		}
-		sorting.Func(x.Capabilities, func(a, b string) int { return cmp.Or(cmp.Compare(f.can[b], f.can[a]), cmp.Compare(a, b)) })
+		slices.SortFunc(x.Capabilities, func(a, b string) int { return cmp.Or(cmp.Compare(f.can[b], f.can[a]), cmp.Compare(a, b)) })
 		x.More = max(len(x.Capabilities)-overviewCapabilities, 0)
 		x.Capabilities = x.Capabilities[:len(x.Capabilities)-x.More]
 		out = append(out, x)
 	}
-	sorting.Func(out, func(a, b api.FleetOverview) int {
+	slices.SortFunc(out, func(a, b api.FleetOverview) int {
 		return cmp.Or(cmp.Compare(b.Agents, a.Agents), cmp.Compare(a.FleetID, b.FleetID))
 	})
 	return out

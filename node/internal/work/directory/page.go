@@ -19,7 +19,6 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/policy/trust"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -129,7 +128,7 @@ func (n *Directory) agentPageHere(ctx context.Context, q agentPageRequest) (agen
 func best(all []outline, n int) []outline {
 	order := func(a, b outline) int { return cmp.Or(cmp.Compare(b.score, a.score), cmp.Compare(a.at, b.at)) }
 	if n > bestAtOnce || n >= len(all) {
-		sorting.Func(all, order)
+		slices.SortFunc(all, order)
 		return all
 	}
 	top := make([]outline, 0, n+1) // stays small, so insertion is cheap
@@ -321,7 +320,7 @@ func (q *agentPageRequest) cut(all []api.Agent, w *lease.RankWeights) agentPageR
 	}
 	p := agentPageResponse{Count: len(all)}
 	if q.Filter.Action != "" {
-		sorting.Stable(all, func(a, b api.Agent) int { return cmp.Compare(scoreOf(&b, w), scoreOf(&a, w)) })
+		slices.SortStableFunc(all, func(a, b api.Agent) int { return cmp.Compare(scoreOf(&b, w), scoreOf(&a, w)) })
 		if len(all) > 0 && all[0].State == api.AgentHealthy {
 			p.Recommended = all[0].AgentID
 		}

@@ -14,7 +14,6 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/policy/rules"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/sched"
 )
@@ -272,7 +271,7 @@ func (d *Dispatcher) reroute(s *search) (passed bool) {
 	if len(better) <= s.queued { // the queued tasks will keep them busy
 		return false
 	}
-	sorting.Stable(better, func(a, b idleAt) int { return cmp.Compare(scores[b.agent], scores[a.agent]) })
+	slices.SortStableFunc(better, func(a, b idleAt) int { return cmp.Compare(scores[b.agent], scores[a.agent]) })
 	return slices.ContainsFunc(better, func(a idleAt) bool { return d.searches.claim(s, a.agent) && d.passTo(s, a) })
 }
 

@@ -2,12 +2,12 @@ package dispatch
 
 import (
 	"cmp"
+	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // stealCounts counts the steals that this node has committed as a shard leader since it started.
@@ -98,8 +98,8 @@ func AddSteals(a, b api.Steals) api.Steals {
 }
 
 func sortSteals(s api.Steals) api.Steals {
-	sorting.Func(s.Nodes, func(a, b api.NodeSteals) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
-	sorting.Func(s.Agents, func(a, b api.AgentSteals) int {
+	slices.SortFunc(s.Nodes, func(a, b api.NodeSteals) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
+	slices.SortFunc(s.Agents, func(a, b api.AgentSteals) int {
 		return cmp.Or(cmp.Compare(b.Stole+b.StolenFrom, a.Stole+a.StolenFrom), cmp.Compare(a.AgentID, b.AgentID))
 	})
 	if len(s.Agents) > stealAgentsShown {

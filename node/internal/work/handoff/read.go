@@ -20,7 +20,6 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -164,7 +163,7 @@ func (n *Handoffs) gather(ctx context.Context, q listRequest) (list []api.Handof
 			return nil, n.NoLeader(left[0])
 		}
 	}
-	sorting.Func(list, func(a, b api.Handoff) int {
+	slices.SortFunc(list, func(a, b api.Handoff) int {
 		return cmp.Or(a.OfferedAt.Compare(b.OfferedAt), strings.Compare(a.HandoffID, b.HandoffID))
 	})
 	return list, nil
@@ -289,7 +288,7 @@ func inboxOf(offers []api.Handoff, list []api.Message) api.Inbox {
 		h := &offers[i]
 		list = append(list, api.Message{MessageID: h.HandoffID, Kind: api.MessageHandoff, From: h.From, SentAt: h.OfferedAt, Handoff: h})
 	}
-	sorting.Stable(list, func(a, b api.Message) int { return a.SentAt.Compare(b.SentAt) })
+	slices.SortStableFunc(list, func(a, b api.Message) int { return a.SentAt.Compare(b.SentAt) })
 	box := api.Inbox{Messages: append([]api.Message{}, list[:min(len(list), MaxMessages)]...), More: len(list) > MaxMessages}
 	sum := fnv.New64a()
 	for i := range box.Messages {

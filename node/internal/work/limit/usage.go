@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -73,7 +72,7 @@ func (s *Service) usageHere(ctx context.Context, q usageRequest) (usageResponse,
 		return usageResponse{[]usage{u}}, nil
 	}
 	list, missing := usageIn(m, q.Fleet), 0
-	sorting.Func(list, func(a, b usage) int {
+	slices.SortFunc(list, func(a, b usage) int {
 		return cmp.Or(cmp.Compare(b.All.Waiting, a.All.Waiting), cmp.Compare(a.Name.Name, b.Name.Name))
 	})
 	return usageResponse{slices.DeleteFunc(list, func(u usage) bool {
@@ -137,7 +136,7 @@ func (s *Service) List(ctx context.Context, f api.LimitFilter) (api.LimitList, e
 			}
 		}
 	}
-	sorting.Func(list, func(a, b api.Limit) int {
+	slices.SortFunc(list, func(a, b api.Limit) int {
 		return cmp.Or(cmp.Compare(a.FleetID, b.FleetID), cmp.Compare(a.Name, b.Name))
 	})
 	return api.LimitList{Limits: list}, nil

@@ -10,7 +10,6 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/pattern"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // changedDeclarations returns the options that this cluster's handlers have declared for the link's inbound capabilities,
@@ -19,7 +18,7 @@ func (e *end) changedDeclarations(known string) *api.LinkDeclarations {
 	byCapability := map[string]api.Declaration{}
 	for _, fleet := range append(slices.Clip(e.pools()), e.fleet) {
 		declared := e.tasks.Declarations.Of(fleet)
-		sorting.Func(declared, func(a, b *api.Declaration) int { return specificity(a) - specificity(b) })
+		slices.SortFunc(declared, func(a, b *api.Declaration) int { return specificity(a) - specificity(b) })
 		for _, d := range declared {
 			for _, p := range e.Inbound {
 				if shared := intersect(p, d.Action+":"+d.Target); shared != "" && !d.Keyed {

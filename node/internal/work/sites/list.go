@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -70,7 +69,7 @@ func (s *Service) linksHere(ctx context.Context, _ struct{}) ([]Link, error) {
 	for i := range all {
 		links[i] = s.linkOf(&all[i])
 	}
-	sorting.Func(links, func(a, b Link) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(links, func(a, b Link) int { return strings.Compare(a.Name, b.Name) })
 	return links, err
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Attempts ends the attempts of tasks.
@@ -54,7 +53,7 @@ func (s *Service) failForItem(ctx context.Context, c *task.SaveSteps, item *api.
 		return err
 	}
 	keepValues(c)
-	sorting.Func(saved, func(a, b api.Step) int { return cmp.Compare(a.Seq, b.Seq) })
+	slices.SortFunc(saved, func(a, b api.Step) int { return cmp.Compare(a.Seq, b.Seq) })
 	for _, n := range c.Steps {
 		saved = append(saved, api.Step{Name: n.Name, Kind: api.StepValue, State: api.StepDone})
 	}

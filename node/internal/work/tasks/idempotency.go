@@ -14,7 +14,6 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -191,7 +190,7 @@ func ifBothSet(had, asked int64) int64 {
 func sameTasks(a, b []ledger.TaskID) bool {
 	sorted := func(list []ledger.TaskID) []ledger.TaskID {
 		list = slices.Clone(list)
-		sorting.Func(list, ledger.TaskID.Compare)
+		slices.SortFunc(list, ledger.TaskID.Compare)
 		return slices.Compact(list)
 	}
 	return len(a) == 0 && len(b) == 0 || slices.Equal(sorted(a), sorted(b))

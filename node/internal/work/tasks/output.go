@@ -10,7 +10,6 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Limits of the task logs that a node keeps in memory. Each task keeps its last api.MaxLogBytes.
@@ -149,7 +148,7 @@ func (x *output) add(p *api.LogPiece) int64 {
 			return 0
 		}
 		x.attempts = append(x.attempts, api.AttemptLog{AgentID: p.AgentID, Epoch: p.Epoch, Offset: p.Offset})
-		sorting.Func(x.attempts, func(a, b api.AttemptLog) int { return cmp.Compare(a.Epoch, b.Epoch) })
+		slices.SortFunc(x.attempts, func(a, b api.AttemptLog) int { return cmp.Compare(a.Epoch, b.Epoch) })
 		a = x.of(p.Epoch)
 	}
 	end := a.Offset + int64(len(a.Text))

@@ -19,7 +19,6 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Intervals and timeouts for task logs.
@@ -266,7 +265,7 @@ func (n *Tasks) gatherOutput(ctx context.Context, q outputFrom) []api.AttemptLog
 	}
 	wg.Wait()
 	out := slices.Collect(maps.Values(best))
-	sorting.Func(out, func(a, b api.AttemptLog) int { return cmp.Compare(a.Epoch, b.Epoch) })
+	slices.SortFunc(out, func(a, b api.AttemptLog) int { return cmp.Compare(a.Epoch, b.Epoch) })
 	return out
 }
 

@@ -23,13 +23,13 @@ package tasks
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // placement is the state of one submit call.
@@ -82,7 +82,7 @@ func (p *placement) relocate(ctx context.Context, round []unplacedTask) (next []
 	for full, rejected := range leaving {
 		next = append(next, p.overflow(ctx, full, rejected)...)
 	}
-	sorting.Func(next, func(a, b unplacedTask) int { return cmp.Compare(a.index, b.index) })
+	slices.SortFunc(next, func(a, b unplacedTask) int { return cmp.Compare(a.index, b.index) })
 	return next
 }
 

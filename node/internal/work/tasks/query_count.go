@@ -3,12 +3,12 @@ package tasks
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // Count counts the tasks that a filter selects, except in the fleets that are hidden from the caller.
@@ -91,7 +91,7 @@ func (t *taskGroups) add(g api.TaskGroup) {
 
 // largest returns the groups of a response. Nothing may be added afterwards.
 func (t *taskGroups) largest() []api.TaskGroup {
-	sorting.Stable(t.list, func(a, b api.TaskGroup) int { return cmp.Compare(b.Count, a.Count) })
+	slices.SortStableFunc(t.list, func(a, b api.TaskGroup) int { return cmp.Compare(b.Count, a.Count) })
 	return t.list[:min(len(t.list), api.MaxTaskGroups)]
 }
 

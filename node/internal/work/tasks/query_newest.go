@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // last returns the most recent tasks in one page, newest first. It returns fewer than the filter's Last if
@@ -21,7 +20,7 @@ func (q *query) last(ctx context.Context) (api.TaskPage, error) {
 		return api.TaskPage{Tasks: []api.Task{}}, err
 	}
 	page, _, err := q.gather(ctx, listRequest{Filter: q.filter, Hidden: q.hidden})
-	sorting.Stable(page.Tasks, func(a, b api.Task) int {
+	slices.SortStableFunc(page.Tasks, func(a, b api.Task) int {
 		return cmp.Or(b.CreatedAt.Compare(a.CreatedAt), cmp.Compare(b.TaskID, a.TaskID))
 	})
 	page.Tasks = page.Tasks[:fitting(page.Tasks, q.filter.Last)]
@@ -41,7 +40,7 @@ func (q *query) newest(ctx context.Context, limit int) (api.TaskPage, error) {
 		return page, err
 	}
 	page.Tasks = slices.DeleteFunc(page.Tasks, func(t api.Task) bool { return compareAge(idOf(t.TaskID), reached) < 0 })
-	sorting.Stable(page.Tasks, func(a, b api.Task) int { return compareAge(idOf(b.TaskID), idOf(a.TaskID)) })
+	slices.SortStableFunc(page.Tasks, func(a, b api.Task) int { return compareAge(idOf(b.TaskID), idOf(a.TaskID)) })
 	if fit := fitting(page.Tasks, limit); fit < len(page.Tasks) {
 		page.Tasks = page.Tasks[:fit]
 		reached = idOf(page.Tasks[fit-1].TaskID)

@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/pattern"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // history follows the rules through the records of the control shard, which come first in an export.
@@ -314,7 +313,7 @@ func (h *history) reportedGaps() []*gap {
 			}
 		}
 	}
-	sorting.Func(list, func(a, b *gap) int {
+	slices.SortFunc(list, func(a, b *gap) int {
 		return cmp.Or(a.From.Compare(b.From), cmp.Compare(a.Fleet, b.Fleet), a.To.Compare(b.To))
 	})
 	return list

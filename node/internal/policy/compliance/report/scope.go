@@ -9,7 +9,6 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // scope decides which packs and records belong to the regulation that a report is about.
@@ -172,7 +171,7 @@ func (s *scope) title() (string, error) {
 	if cited := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return strings.Contains(name, "@") }); len(cited) > 0 {
 		names = cited
 	}
-	sorting.Stable(names, func(a, b string) int { return len(a) - len(b) })
+	slices.SortStableFunc(names, func(a, b string) int { return len(a) - len(b) })
 	var general []string
 	for _, name := range names {
 		if slices.ContainsFunc(general, func(wider string) bool { return compliance.Covers(name, wider) }) {

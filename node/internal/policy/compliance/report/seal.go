@@ -9,11 +9,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/proof"
-	"github.com/quorate/quorate/node/internal/sorting"
 )
 
 // A seal is the base64 of a record proof, after the proof's SHA-256. That checksum makes a damaged signature an
@@ -220,6 +220,6 @@ func hashMembers(d *json.Decoder, value func(name string) (sum [32]byte, skip bo
 		}
 	}
 	_, err := d.Token()
-	sorting.Func(members, bytes.Compare)
+	slices.SortFunc(members, bytes.Compare)
 	return sha256.Sum256(append([]byte("{"), bytes.Join(members, nil)...)), err
 }
