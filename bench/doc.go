@@ -123,9 +123,8 @@
 //
 // # Method: size, failover and affinity
 //
-//   - Edge. The measured program is "bench/minimal", built for linux/amd64 with "go build -tags quorate_slim
-//     -trimpath -ldflags='-s -w'". ".ci/run slim" fails if it exceeds 44 MB. The run is too short to include a state
-//     checkpoint, which follows about 512 KiB of log.
+//   - Edge. The measured program is "bench/minimal". The run is too short to include a state checkpoint, which
+//     follows about 512 KiB of log.
 //   - Failover time is measured from the leader's SIGKILL to the next completion on the slowest of its shards. A
 //     killed process closes its connections; a silent failure also takes an election timeout.
 //   - Affinity. Steps and think times are exponentially distributed with a mean of 200 ms, and a cold start adds 200

@@ -5,10 +5,16 @@
 //   - libraries do not exit the process or handle signals;
 //   - logs use consistent layer and error attributes, and CLI output is escaped;
 //   - API errors come from the error catalogue;
-//   - files, functions and doc.go files stay within size limits;
-//   - the methods of Agents and Router, the types that embed Router, and unrelated assignments in the
-//     head of an if statement stay within the counts in testdata/structure.txt;
+//   - files, functions and the pages of the guide stay within size limits;
+//   - the methods of Agents and Router, and the types that embed Router, stay within the counts in
+//     testdata/structure.txt;
+//   - a slim build links none of the dependencies that it omits;
 //   - there are no debt markers, machine paths, unexplained skips or vague names.
+//
+// One rule applies only to changed lines: the head of an if statement may not assign a value that its condition
+// does not read. Its test needs git and the build tag integration. It compares the working tree, including untracked
+// files, with the commit in CI_BASE, or else with the upstream branch, or else with the parent of the last commit.
+// A statement that has only moved, even to another file, does not count as changed.
 //
 // testdata/ratchet.txt lists exceptions to the size limits. An exception may only shrink, and must
 // be removed once it fits.

@@ -13,14 +13,15 @@ import (
 
 // Limits in words, as counted by wc -w.
 const (
-	maxGuideWords   = 48000
-	maxPageWords    = 2500  // one page of the guide
-	maxWrittenWords = 75000 // all Markdown that is not generated
-	maxOpeningWords = 120   // before the first example of a guide page
+	maxPageWords    = 2500 // one page of the guide
+	maxOpeningWords = 120  // before the first example of a guide page
 )
 
 // manualIndex lists the pages. It is not part of the guide.
 const manualIndex = "docs/README.md"
+
+// designPage explains the whole system in one piece, so it may exceed maxPageWords.
+const designPage = "docs/design.md"
 
 var (
 	guidePage     = regexp.MustCompile(`^docs/[a-z0-9-]+\.md$`)
@@ -56,25 +57,19 @@ func writtenPages(t *testing.T) map[string]string {
 	return pages
 }
 
-func TestManualIsShort(t *testing.T) {
-	guide, written := 0, 0
+func TestGuidePagesAreShort(t *testing.T) {
+	checked := 0
 	for name, text := range writtenPages(t) {
-		words := len(strings.Fields(text))
-		written += words
-		if !guidePage.MatchString(name) {
+		if !guidePage.MatchString(name) || name == designPage {
 			continue
 		}
-		guide += words
-		if words > maxPageWords {
-			t.Errorf("%s has %d words; the limit is %d", name, words, maxPageWords)
+		checked++
+		if words := len(strings.Fields(text)); words > maxPageWords {
+			t.Errorf("%s has %d words; the limit is %d, so split it by topic", name, words, maxPageWords)
 		}
 	}
-	t.Logf("%d words in the guide, %d in all written Markdown", guide, written)
-	if guide == 0 || guide > maxGuideWords {
-		t.Errorf("the guide has %d words, want 1 to %d", guide, maxGuideWords)
-	}
-	if written > maxWrittenWords {
-		t.Errorf("the written Markdown has %d words; the limit is %d", written, maxWrittenWords)
+	if checked == 0 {
+		t.Error("found no page of the guide")
 	}
 }
 

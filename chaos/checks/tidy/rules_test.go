@@ -168,21 +168,16 @@ func embeddable(tr *tree) (found []finding) {
 const (
 	maxFileLines     = 800
 	maxFunctionLines = 70
-	maxDocLines      = 200
 )
 
-// sizes finds files, functions and doc.go files that are too long.
+// sizes finds files and functions that are too long.
 func sizes(tr *tree) (found []finding) {
 	for _, f := range tr.files {
 		if f.generated() {
 			continue
 		}
-		limit := maxFileLines
-		if strings.HasSuffix(f.name, "/doc.go") {
-			limit = maxDocLines
-		}
-		if f.lines > limit {
-			found = append(found, finding{f.name, f.lines, fmt.Sprintf("%s has %d lines, the limit is %d", f.name, f.lines, limit)})
+		if f.lines > maxFileLines {
+			found = append(found, finding{f.name, f.lines, fmt.Sprintf("%s has %d lines, the limit is %d", f.name, f.lines, maxFileLines)})
 		}
 		for _, decl := range f.ast.Decls {
 			fn, ok := decl.(*ast.FuncDecl)

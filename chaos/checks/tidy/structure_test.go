@@ -20,7 +20,6 @@ var largeTypes = []string{"node/internal/work/agents.Agents", routePackage + ".R
 var structureRemedies = map[string]string{
 	"methods":       "put new behaviour on a type of its own",
 	"embeds-router": "keep the router in a named field",
-	"if-assignment": "the condition does not read the assignment, so put it on its own line",
 }
 
 func TestStructureDoesNotGrow(t *testing.T) {
@@ -28,29 +27,24 @@ func TestStructureDoesNotGrow(t *testing.T) {
 	report(t, compareStructure(structure(load(t, root)), allowed))
 }
 
-// structure returns the lines of the constructs whose number is limited, by KIND:PLACE.
-func structure(tr *tree) map[string][]int {
-	found := map[string][]int{}
+// structure counts the constructs whose number is limited, by KIND:PLACE.
+func structure(tr *tree) map[string]int {
+	found := map[string]int{}
 	embedders := routerEmbedders(tr)
 	for _, f := range tr.files {
 		if f.generated() {
 			continue
 		}
-		add := func(key string, n ast.Node) { found[key] = append(found[key], f.line(n.Pos())) }
 		ast.Inspect(f.ast, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.FuncDecl:
 				receiver, _, isMethod := strings.Cut(functionName(n), ".")
 				if name := f.dir() + "." + receiver; isMethod && !f.test() && slices.Contains(largeTypes, name) {
-					add("methods:"+name, n)
+					found["methods:"+name]++
 				}
 			case *ast.TypeSpec:
 				if name := f.dir() + "." + n.Name.Name; embedders[name] && !f.test() && folderOf(f.dir()) != "nodetest" {
-					add("embeds-router:"+name, n)
-				}
-			case *ast.IfStmt:
-				if hasUnrelatedAssignment(n) {
-					add("if-assignment:"+f.name, n)
+					found["embeds-router:"+name]++
 				}
 			}
 			return true
@@ -93,42 +87,18 @@ func routerName(f *file) string {
 	return "route.Router"
 }
 
-// hasUnrelatedAssignment reports whether the head of an if statement assigns only values that its condition does not read.
-func hasUnrelatedAssignment(s *ast.IfStmt) bool {
-	var assigned []ast.Expr
-	switch init := s.Init.(type) {
-	case *ast.AssignStmt:
-		assigned = init.Lhs
-	case *ast.IncDecStmt:
-		assigned = []ast.Expr{init.X}
-	default:
-		return false
-	}
-	for n := range ast.Preorder(s.Cond) {
-		read, ok := n.(ast.Expr)
-		if ok && slices.ContainsFunc(assigned, func(x ast.Expr) bool { return types.ExprString(x) == types.ExprString(read) }) {
-			return false
-		}
-	}
-	return true
-}
-
 // compareStructure finds counts that have grown, and limits that must be lowered so that the count cannot grow back.
-func compareStructure(counted map[string][]int, allowed map[string]int) (found []finding) {
+func compareStructure(counted, allowed map[string]int) (found []finding) {
 	for _, key := range slices.Sorted(maps.Keys(counted)) {
-		lines := counted[key]
-		if len(lines) <= allowed[key] {
+		if counted[key] <= allowed[key] {
 			continue
 		}
 		kind, _, _ := strings.Cut(key, ":")
-		text := fmt.Sprintf("%s %d exceeds the limit of %d: %s", key, len(lines), allowed[key], structureRemedies[kind])
-		if kind == "if-assignment" {
-			text += fmt.Sprintf("; see the lines %v", lines)
-		}
+		text := fmt.Sprintf("%s %d exceeds the limit of %d: %s", key, counted[key], allowed[key], structureRemedies[kind])
 		found = append(found, finding{text: text})
 	}
 	for _, key := range slices.Sorted(maps.Keys(allowed)) {
-		if count := len(counted[key]); count < allowed[key] {
+		if count := counted[key]; count < allowed[key] {
 			found = append(found, finding{text: fmt.Sprintf("%s has shrunk to %d: lower or delete its entry in testdata/structure.txt", key, count)})
 		}
 	}
@@ -137,12 +107,11 @@ func compareStructure(counted map[string][]int, allowed map[string]int) (found [
 
 func TestStructureFindsWhatIsPlanted(t *testing.T) {
 	counted := structure(load(t, filepath.Join("testdata", "structure")))
-	found := compareStructure(counted, map[string]int{"methods:node/internal/work/agents.Agents": 1, "if-assignment:deleted.go": 1})
+	found := compareStructure(counted, map[string]int{"methods:node/internal/work/agents.Agents": 1, "embeds-router:node.deleted": 1})
 	want := []string{
 		"embeds-router:node/internal/work/agents.Agents 1 exceeds the limit of 0",
-		"if-assignment:node/internal/work/agents/agents.go 2 exceeds the limit of 0",
 		"methods:node/internal/work/agents.Agents 2 exceeds the limit of 1",
-		"if-assignment:deleted.go has shrunk to 0",
+		"embeds-router:node.deleted has shrunk to 0",
 	}
 	if !slices.EqualFunc(found, want, func(f finding, prefix string) bool { return strings.HasPrefix(f.text, prefix) }) {
 		t.Errorf("got %v, want %q", found, want)

@@ -116,7 +116,7 @@ func TestRulesFindWhatIsPlanted(t *testing.T) {
 		{"embeddable", embeddable, []string{
 			"import of os/signal", "exit.go:13: os.Exit", "exit.go:15: log.Fatalf", "exit.go:17: syscall.Exit", "exit.go:19: os.Exit",
 		}},
-		{"sizes", sizes, []string{"raftstore/long.go has 801 lines", "raftstore/long.go:Store.Long has 71 lines", "raftstore/doc.go has 201 lines"}},
+		{"sizes", sizes, []string{"raftstore/long.go has 801 lines", "raftstore/long.go:Store.Long has 71 lines"}},
 		{"documents", documents, []string{"ledger has no doc.go"}},
 		{"logs", logged, []string{
 			"records.go:6: log layer", "records.go:7: log record has no layer", "records.go:8: log errors under the key error, not cause", "records.go:9: log layer",

@@ -24,6 +24,15 @@ type file struct {
 	ast    *ast.File
 }
 
+func parse(name string, source []byte) (*file, error) {
+	fset := token.NewFileSet()
+	parsed, err := parser.ParseFile(fset, name, source, parser.ParseComments)
+	if err != nil {
+		return nil, err
+	}
+	return &file{name: name, source: source, lines: bytes.Count(source, []byte("\n")), fset: fset, ast: parsed}, nil
+}
+
 // dir returns the package directory, or "" for the root.
 func (f *file) dir() string {
 	if d := path.Dir(f.name); d != "." {
@@ -67,14 +76,11 @@ func load(t *testing.T, root string) *tree {
 		if err != nil {
 			return err
 		}
-		fset := token.NewFileSet()
-		parsed, err := parser.ParseFile(fset, rel, source, parser.ParseComments)
+		f, err := parse(filepath.ToSlash(rel), source)
 		if err != nil {
 			return err
 		}
-		tr.files = append(tr.files, &file{
-			name: filepath.ToSlash(rel), source: source, lines: bytes.Count(source, []byte("\n")), fset: fset, ast: parsed,
-		})
+		tr.files = append(tr.files, f)
 		return nil
 	})
 	if err != nil {

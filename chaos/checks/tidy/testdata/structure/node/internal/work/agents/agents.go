@@ -6,16 +6,6 @@ type Agents struct{ *routing.Router }
 
 type named struct{ router *routing.Router }
 
-func (a *Agents) unrelated() {
-	if a.required = true; a.control == "line" {
-	}
-	if a.count++; a.required {
-	}
-}
+func (a *Agents) byPointer() {}
 
-func (a Agents) related() {
-	if _, err := a.read(); err != nil {
-	}
-	if a.count++; a.count > 1 {
-	}
-}
+func (a Agents) byValue() {}
