@@ -24,6 +24,8 @@
 // This is not a deterministic simulation. A seed fixes the fault schedule but not OS scheduling, so
 // a replay may interleave differently.
 //
+// Several faults need Linux; docs/reference/limits.md#chaos-runs lists them.
+//
 // # Goroutines
 //
 //	name       owner  state                      stops on
@@ -138,16 +140,6 @@
 //   - payload: An input, a result or an affinity key differs from the one that was sent.
 //   - operation, coverage: A valid request fails permanently, a kind of work never ran, or no task was stolen from a
 //     lane.
-//
-// # Limits of fault injection
-//
-//   - The proxy identifies a connection's process through Linux's /proc. On other systems, partitions between
-//     processes are incomplete.
-//   - Without "sh", the run omits the "agent run" workers and says so.
-//   - Power cuts need Linux, mkfs.ext4 and the right to mount; otherwise the run omits them and says so. They tear
-//     no sectors, and ext4 hides most missing syncs of directories. A run that is killed with SIGKILL leaves its
-//     volumes mounted.
-//   - Full disks need Linux. Throttling limits TCP bandwidth and adds no delay.
 //
 // # Tests
 //

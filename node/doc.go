@@ -175,12 +175,13 @@
 //
 // # Limits of scale
 //
-// The following limits are calculated, not measured. They assume 100 nodes and a million agents, each with one task a
-// minute and one proxied call every 10 s. The task shards are not the first bottleneck:
+// docs/reference/limits.md#limits-of-scale has figures for the largest cluster, of 48 nodes. Adding task shards does not
+// relieve three costs:
 //
-//   - Proxied calls are recorded in the control shard, which is on every node. Each node would store 1 TB a day, and
-//     the leader's 1 Gbit/s link would be full at about 110,000 agents.
-//   - Every node knows every agent, at about 1 KB each. Trust scores cover at most 100,000 agents.
+//   - Proxied calls are recorded in the control shard, which is on every node. A record has about 115 bytes, and the
+//     leader sends it to 47 followers. Its 1 Gbit/s link is therefore full at about 23,000 calls a second, which is
+//     230,000 agents with one call every 10 s.
+//   - Every node knows every agent.
 //   - Dispatch involves all nodes. Notices of queue depths grow with the square of the nodes, and an agent that
 //     reconnects queries every shard.
 package node

@@ -122,7 +122,7 @@
 //
 // # Log retention
 //
-//   - Raft log kept for lagging replicas: 512 entries and 128 MiB per shard, or 1/32 of the disk budget in all; 4,096
-//     entries and four times the bytes for a replica that responds; an eighth of the bytes for other replicas while
-//     space is tight.
+// A shard keeps some of its Raft log, so that a lagging replica can catch up without a snapshot: 512 entries and
+// 128 MiB, or 1/32 of the disk budget for all shards together. For a replica that responds, it keeps 4,096 entries
+// and four times the bytes. While space is tight, other replicas get an eighth of the bytes.
 package raftstore

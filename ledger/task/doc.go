@@ -65,8 +65,8 @@
 //
 // Descriptions, hook inputs, snapshots, task checkpoints and handoff contexts are part of the task's row.
 //
-//   - Payloads that a shard holds in memory until its next state checkpoint: 128 MiB, or a quarter of the memory
-//     budget; new tasks then wait.
+// A shard holds new payloads in memory until its next state checkpoint. Once they reach 128 MiB, or a quarter of
+// the memory budget, new tasks wait.
 //
 // # Waiting tasks
 //

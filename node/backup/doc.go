@@ -1,5 +1,7 @@
 // Package backup writes and reads the files of `quorate backup`.
 //
+// Backups are not encrypted. To restore one, use node.Restore.
+//
 // # File format
 //
 //	magic "QBKP", version u8 (1)
@@ -28,10 +30,6 @@
 // copied one after another. [Manifest.Consistent] is then false, and "quorate backup" and "quorate backup verify" warn.
 //
 // Each shard's audit hash chain is recomputed, in constant memory, both when writing and when reading.
-//
-// # Limitations
-//
-// Backups are not encrypted. To restore one, use node.Restore.
 //
 // # Temporary files and missing data
 //

@@ -16,38 +16,6 @@
 //     node/client/python/pyproject.toml, and package.json and package-lock.json in node/client/typescript/quorate.
 //     "go test ./chaos/e2e/install -run Version" fails until they agree and exceed the release's.
 //
-// # Minor changes in format 5
-//
-// docs/reference/upgrade-format-5.md has the changes that need an action. These need none:
-//
-//   - A list with rollback_failed also applies its state, capability, agent and parent filters.
-//   - Gemini's search fees are charged.
-//   - A workflow that sleeps between a step's tries has that step's error.
-//   - Python and TypeScript add an unexpected error's traceback to "task logs". Their logs() omits it.
-//   - "token revoke --end" spares the caller's objects.
-//   - With --rejoin, a replaced data directory rejoins once its replacement is down.
-//   - After a fatal error, /healthz and AwaitReady fail.
-//   - Verdicts count on tasks that an agent's own token submitted.
-//   - An A2A history includes replies.
-//
-// # Minor limits before format 4
-//
-//   - The quota max_stored_bytes needs format 4. Until then, a node reads all stored tasks at startup to count their
-//     bytes.
-//   - Before format 4, evidence does not tell wrong answers from failures, so results revoke no certificate.
-//
-// # Minor limits before format 3
-//
-// docs/reference/upgrade-format-3.md has the limits that can cost work or money while versions are mixed. These also
-// apply until every node is upgraded:
-//
-//   - Trust: Each node counts in agents.json, and uptime and history pause.
-//   - Messages: The inboxes of one name share their IDs and limits.
-//   - Payloads: Large ones stay in memory, and count towards the memory budget.
-//   - Networks: An older node counts as lan. Pacing needs both ends of a link upgraded, and leader placement all
-//     replicas of a shard.
-//   - Slim nodes: Older nodes cannot evaluate rules or gates for them.
-//
 // # Tests
 //
 // "go test ./chaos -run RollingUpgrade" upgrades clusters of released builds under load.

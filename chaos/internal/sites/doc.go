@@ -8,9 +8,8 @@
 //
 // A seed fixes the faults of the case "faults", but not their interleaving, nor the site that gets a case.
 //
-// # Limits
+// # Faults that other tests cover
 //
-//   - The week's outage is a step of the nodes' clocks, which extends their retention. The case "silence" and the
-//     simulation in package nodetest cover retention.
-//   - Kills are SIGKILL. The simulation has power cuts.
+// The week's outage is a step of the nodes' clocks, which extends their retention. The case "silence" and the
+// simulation in package nodetest therefore cover retention. Kills are SIGKILL; the simulation also has power cuts.
 package sites

@@ -159,19 +159,9 @@
 //
 // # Values and errors in all SDKs
 //
-//   - A step is acknowledged after a quorum has synced it, and its first value stays. If the cluster is
-//     unreachable, the SDK repeats the request while the lease lasts, but not the function.
-//   - A value passes through JSON the first time too, so every run sees the same value. One that exceeds 1 MiB or
-//     is not JSON is saved as the step's error.
-//   - A wrapped StepError counts as uncaught. Running functions finish before the attempt ends.
-//   - A backoff of more than a second is the sleep NAME/!tryN, except in an effect.
-//   - A saved value that does not fit the code's type ends the attempt; see docs/workers.md. A signal or answer
-//     that does not fit is a StepError with the code invalid_value, so deploy its reader before you send a new
-//     form. Outside strict mode, so is a child's result (in TypeScript, only in a map), except an effect's. In
-//     strict mode, one that an earlier run has accepted ends the attempt.
-//   - A stop, a cancellation, a lost lease, ReleaseError and NotDoneError are never saved as a step's error.
-//   - In Python and TypeScript, an invalid argument, such as the duration "soon", fails the task without further
-//     attempts.
+// A value passes through JSON the first time too, so every run sees the same value.
+// docs/reference/step-rules.md#values-and-errors says which errors are saved, and what happens to a value that does
+// not fit its type.
 //
 // # Generators in Python and TypeScript
 //

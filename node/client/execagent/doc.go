@@ -9,6 +9,8 @@
 // stops the rest and releases their tasks without using an attempt. With a StateDir,
 // unacknowledged outcomes survive a restart (spool.go).
 //
+// docs/reference/outcomes.md says when a command is killed because its lease was not renewed.
+//
 // # The command
 //
 // Standard input is the lease as one line of JSON, including task_id, epoch and input.
@@ -56,16 +58,6 @@
 //	spool sync      Run      Run returns
 //	renewer         Perform  the command exits
 //	waiter, copies  command  the process exits and its output pipes are closed
-//
-// # Limits of saved outcomes
-//
-//   - Delay before "agent run" syncs an unacknowledged outcome to disk: 50 ms; none for exactly_once.
-//   - Lifetime of a saved outcome that is damaged, or gets 401, 403 or 404: 30 days, checked at the agent's start.
-//
-// # A frozen agent
-//
-// A command is killed by the time 90 % of its lease has passed, even if "quorate agent run" itself is frozen.
-// SIGTERM precedes the kill by --grace or by a fifth of the lease, whichever is shorter.
 //
 // # Tests
 //

@@ -14,12 +14,6 @@
 //   - Each record is its own Merkle leaf. One leaf per log entry would save little CPU time and would change the
 //     proof format.
 //
-// # Deletion of records
-//
-// The journal deletes audit records by whole files, oldest first, so a record may be kept for twice its retention.
-//
-// Each record's 64 bytes of hashes and the archives are deleted only by "--disk-policy prune".
-//
 // # Tests
 //
 //   - Audit records contain no secrets. Run "go test ./node/internal/audit/clustertest -run NoSecret".

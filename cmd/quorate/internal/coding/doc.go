@@ -4,14 +4,6 @@
 // Each agent's settings are defined by one entry in Agents. The package only parses and generates
 // text. It does not read or write agents' files or contact the cluster.
 //
-// # Limits of searches
-//
-//   - End of a Claude Code transcript that is searched for a usage limit: 256 KiB.
-//   - Recent commits that the hook searches for a session's files: 200.
-//   - Dead sessions that one session start ends: 4.
-//   - Possible values of a variable, after which the rest count as one unknown value: 32.
-//   - Directory entries read for a line's wildcards, after which a wildcard covers its directory: 20,000.
-//
 // # Tests
 //
 //   - An approval passes one exact command once, also with parallel calls and lost responses. Only an observed

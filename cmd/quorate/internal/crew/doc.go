@@ -84,33 +84,6 @@
 //   - The target is checked out, being rebased or deleted, or signing fails: The run stops with the reason. Start it
 //     again after the correction.
 //
-// # Limits
-//
-//   - Output of failed tests that an agent gets: an excerpt of about 8 KiB.
-//   - An agent's message: 8 KiB.
-//   - A question: 12 KiB.
-//   - Stored output of failed tests: 2 MiB, excerpted from the last 32 MiB.
-//   - Stored output of a hook: 64 KiB of stderr.
-//   - Pauses for a failing target before one change is sent back: 3.
-//   - Conflicts of one change before a person is asked: 10.
-//   - Waiting changes whose slots start new tasks: 2 for each slot, and 16 in all.
-//   - Trailers from an agent: 10.
-//   - Listed flags of a change: 50.
-//   - Wait for a change's quality gates: 1 hour.
-//   - An agent's output in the task's log: The last 32 KiB of each half second.
-//   - Diff in a review's prompt: 100 KiB.
-//   - Conflicting files of one merge that are listed and checked: 500.
-//   - Search for a squashed change: 5 branches; in each, the tip and the first 20 commits that touch its files; 200
-//     tasks in one squash.
-//   - Merged commits that a clone keeps: the newest 10,000.
-//   - Time between SIGTERM and SIGKILL: 5 s.
-//
-// # Flaky tests
-//
-// When the tests fail, the queue tests the change again, then the target alone, then the change once more, before
-// it pays for a turn. A change that passes is merged and marked flaky in the report and the commit. The report
-// names the command that prints the whole output.
-//
 // # Tests
 //
 // This package's tests use real git and a scripted driver.

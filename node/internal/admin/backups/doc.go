@@ -36,13 +36,6 @@
 //     verify (it logs a warning), or backups of other clusters, including the one that this cluster was
 //     restored from.
 //
-// # Limits
-//
-//   - Restore history, which keeps the IDs of undelivered events stable: 32 restores: the first and the latest 31.
-//   - Losses of history that a shard remembers outside its audit log: The latest 32.
-//   - Cuts (cut.go) in which a node takes part at a time: 64. A cut expires two minutes after its last renewal.
-//   - Shard backups that a node sends to other nodes at a time; likewise audit log verifications: 16.
-//
 // # Tests
 //
 //   - Scheduled backups follow their interval, and retention deletes only complete backups of the cluster. Run

@@ -10,6 +10,8 @@
 // It never deletes an unfinished task, a task that one still needs, or an idempotency key. If those fill
 // the disk, the node rejects new tasks.
 //
+// docs/reference/disk-limits.md lists the levels at which requests are rejected.
+//
 // # Reclaiming
 //
 // Space is tight when less than a third of the usable space, and less than 1 GiB, is left before new tasks
@@ -56,23 +58,6 @@
 // contexts and step values of 256 bytes or more, until the headroom is back. This happens under either policy. Such a
 // task has pruned set, and early_deletion counts it. It keeps its result, files, answers and key, and its input if it
 // declares a rollback. Failed and cancelled tasks keep everything for a retry.
-//
-// # Limits
-//
-//   - Steps and reservations after the disk headroom is used up: 4 KiB each, up to 9/8 of the budget and while 4 MiB
-//     are free.
-//   - Smallest input or step value that a completed task loses on a full disk: 256 bytes.
-//
-// # Headroom
-//
-// docs/reference/disk-limits.md lists the levels at which requests are rejected.
-//
-// Beyond 15/16 of the budget or half of the reserve, or once followers lack space, a shard requeues only 1,024
-// tasks after written releases, failures or sleeps, by priority. Each finished task adds 16, and every 30 s adds
-// one. Below 12 MiB free, that interval doubles up to an hour.
-//
-// A backlog is small below 1/16 of the waiting tasks (memory) or 1/64 of the data directory (disk). Other fleets
-// fill a budget if their backlogs take a quarter of what is used. Quotas set exact limits per fleet.
 //
 // # Tests
 //

@@ -76,12 +76,4 @@
 //     request each effect with its earlier input, which "task get" of that child shows.
 //   - Effects that must be verified after a rescue stay unknown until one lease period after it (a minute by
 //     default), because an agent may still be acting.
-//
-// # Limits
-//
-//   - Replacements of damaged replicas: 3 per node in 24 hours; the damaged data stays for 1 minute after the repair;
-//     a closed store is retried after 30 s, doubling up to 16 minutes.
-//   - Rescues: 3 in 24 hours, each with free space for state/ and 16 MiB; 16 reports are kept; the damaged files of the
-//     latest stay for 24 hours, unless space is short.
-//   - Scrub: 8 MiB/s, from 5 s after a start; a pause lasts 100 times as long as a pass, from 1 minute to 24 hours.
 package repair

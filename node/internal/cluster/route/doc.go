@@ -12,8 +12,4 @@
 //     latency.
 //   - best_effort completions are acknowledged only when they are durable. If a completion were lost, the next leader
 //     would run the task a second time.
-//
-// # Limits
-//
-//   - Early expiry of a timeout that concurrent calls share: 1 %.
 package route

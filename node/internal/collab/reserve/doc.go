@@ -20,10 +20,6 @@
 //     timer, a signal or another child, it keeps the lock. An effect does not lend, and a detached or submitted task
 //     does not borrow.
 //
-// # Limits
-//
-//   - Conflicting reservations listed in a response: 16.
-//
 // # Tests
 //
 //   - Conflicting reservations are never granted together. Run "go test ./chaos/sim".

@@ -78,10 +78,6 @@
 //     would spend a share of a limit that has been lowered.
 //   - A task whose own budget is spent fails. That limit never resets, so a deferred task would wait forever.
 //
-// # Limits
-//
-//   - Tasks that a budget lists: 100.
-//
 // # Tests
 //
 //   - A call is charged to the task that its agent holds. Run

@@ -50,11 +50,4 @@
 // If a credential declares no model API, a call is charged if it names a model at a known endpoint, or if its response
 // reports usage. Other endpoints pass a spent budget unless the credential was charged in the last 31 days. "quorate
 // doctor" asks for a declaration after the first charge.
-//
-// # Limits
-//
-//   - Model requests that a node holds for their quote: In memory, 4 MiB each and 64 MiB in all, or a sixteenth of
-//     the memory budget; in files, 4 GiB in all, while 64 MiB of the disk stay free.
-//   - A stored result that settles a charge: 32 MiB.
-//   - Model name in a charge: 128 bytes.
 package metering

@@ -58,9 +58,7 @@
 // the probe within 5 s. Holds are kept in memory. A node that has restarted learns of one from its next call or another
 // node's probe.
 //
-// After a 429 or 5xx response with a delay, such as Retry-After, all nodes hold back that credential's calls for
-// the same model. For a delay of up to a minute, calls wait and then continue in order of task priority. For a
-// longer one, up to a day, they fail at once with upstream_busy, and their tasks are deferred.
+// docs/reference/outcomes.md#budgets-and-rate-limits says how a hold affects calls and their tasks.
 //
 // # Outages and timeouts
 //
@@ -83,15 +81,6 @@
 // During the drain the node keeps its leases and shards, fails /readyz, and rejects new calls with 503 draining before
 // they reach the origin. "quorate local" and gateways send such a call to another node if its body has a known size of
 // at most 4 MiB.
-//
-// # Bounds on state
-//
-//   - Models of a credential that are held back: 256.
-//   - Running tasks that one rejected proxy call can defer: 1,024 per node.
-//   - Label combinations of the proxy's metrics: 500, and 50 for one credential. Further calls are counted under "*".
-//   - Content encodings of a proxied body: 2.
-//   - Zstd window: 8 MiB.
-//   - Method, path and model in a call's record: 256 bytes each; the rest is cut off.
 //
 // # Tests
 //

@@ -8,32 +8,7 @@
 // A batch is retried as the OTLP specification describes, and the queue is flushed at shutdown. The queue
 // is bounded, and nothing waits for it: spans that do not fit are dropped and counted in quorate_l2_spans_total.
 //
-// # Spans
-//
-// Trace context follows W3C Trace Context.
-//
-//   - "task ACTION" is a child of the submitter's span, or of the parent task's for a child that a step
-//     creates.
-//   - "attempt ACTION" is a child of the task's span.
-//   - A model call, such as "chat MODEL", is a child of the call's traceparent header, or else of the
-//     attempt's span. The node that proxied the call exports it.
-//
-// A task without traceparent gets its own trace, whose ID consists of the task ID's bytes. A lease's
-// traceparent names the attempt's span. A node that exports no spans passes on the submitter's value
-// instead.
-//
-// # Export
-//
-//   - After a connection error or status 429, 502, 503 or 504, a node retries a batch for five minutes,
-//     with exponential backoff or as Retry-After says. Any other error drops the batch, and spans rejected
-//     in a partial success are not resent.
-//   - New spans are dropped while the queue is full. "quorate doctor" reports a failing export.
-//   - On SIGTERM, a node spends up to 5 s on sending its remaining spans.
-//
-// # Limits
-//
-// At most 16,384 spans wait for the collector. A batch is retried for 5 minutes, and the flush at shutdown may take 5
-// s.
+// docs/reference/otel-variables.md has the spans, and the rules for retrying an export.
 //
 // # Tests
 //

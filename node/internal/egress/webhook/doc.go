@@ -12,13 +12,8 @@
 // Destination hosts are subject to an allowlist; see [Service.AllowHost]. IP addresses are checked
 // at connection time, after DNS resolution.
 //
-// # Bounds
-//
-//   - A node sends up to 32 requests to a webhook at a time. The 15 s timeout starts when it is the request's turn.
-//   - Retries and dead letters are replicated, so they survive restarts and failovers. They refer to audit
-//     records and hold no copy of the event.
-//   - A webhook retries up to 512 events per shard. During an outage, later events wait in the audit log. If the
-//     receiver accepts other events, the oldest failing one becomes a dead letter early, to make room.
+// Retries and dead letters are replicated, so they survive restarts and failovers. They refer to audit records and
+// hold no copy of the event.
 //
 // # Concurrency
 //

@@ -59,12 +59,6 @@
 // A published rule's evidence of type X is the field X or X_ref, in the task's context or input or in their
 // compliance sections. The pairs take at most 850 bytes; "evidence.others omitted" marks a longer list.
 //
-// # Spelling in expressions
-//
-// In a "cel" expression, the checks for wrong types and misspelt keys apply to the fields that it names with
-// constant keys, but not to the elements of a list. An empty or null value does not satisfy has(). An expression
-// that fails or exceeds its cost limit is a violation.
-//
 // # Misspelled keys
 //
 // These also violate the rule that reads the field:

@@ -78,11 +78,6 @@
 //   - A failure once five tasks of the fleet and action have failed in a row, at several deployments: Nothing.
 //   - A failure during a suspension of a version with a certificate or eight good results: Nothing.
 //
-// # Limits
-//
-//   - Agents with evidence, including deregistered ones: 131,072; then half of the deregistered ones are forgotten,
-//     those without failures first.
-//
 // # Tests
 //
 //   - A wrong answer counts once, through a leader kill, deregistration and a restore. Autonomy can require evidence

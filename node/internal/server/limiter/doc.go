@@ -10,9 +10,4 @@
 //
 // A Listener owns one goroutine per rejected connection, which sends the error response. It exits
 // after responding, after 2 s, or on Close.
-//
-// # What counts
-//
-// For an NDJSON stream, the bytes read of its current batch count. The identity is the header X-Quorate-Actor. A
-// settlement whose "next" field waits counts as a long poll.
 package limiter

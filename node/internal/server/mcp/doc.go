@@ -7,38 +7,14 @@
 //
 // MCP agents send no heartbeats while they work, so each call extends the lease by 15 minutes.
 //
+// docs/reference/mcp-rules.md has the rules of the tools.
+//
 // # Outcomes and verifiers
 //
 // finish_task rejects a missing or unrecognized outcome. Its response's "next" tells the model what happens next,
 // because quality gates and the retry policy still apply.
 //
 // A verifier in "verify" or "verify_by" makes a submitted task exactly_once. "verify" may omit the target.
-//
-// # Limits
-//
-//   - Queued tasks of the same capability that claim_task skips to reach a task_id: 256.
-//
-// # Reserving files
-//
-// reserve_files reserves files in the caller's working tree, so that agents in other trees are not blocked. The
-// repository and the tree come from the coding agent's hook, or else from the directory in which "quorate local
-// --mcp" runs.
-//
-// A path may be absolute if it is in that tree. "quorate local --mcp" resolves symbolic links; a client that
-// connects over HTTP must name the target itself.
-//
-// Other clients pass "repo" and "tree". If the tree is unknown, the reservation covers every tree.
-//
-// # Claiming a task
-//
-// claim_task returns the first of these:
-//
-//  1. a handoff offered to the agent, which the call accepts;
-//  2. a task that the agent was given but has not started, in case the response was lost;
-//  3. a queued task. A coding agent gets unfinished work only from its own repository.
-//
-// With task_id, it returns only that task, provided that it is queued, offered to the agent or held by it. An
-// unregistered agent or a coding agent's session needs no "can" for that.
 //
 // # The creator of a task
 //

@@ -9,20 +9,8 @@
 // queueing: the sender blocks, the reader stops once maxSettling responses are pending, and the
 // session is aborted after sendTimeout.
 //
-// # Limits
-//
-//	message size                 MaxMessageBytes, or Config.MaxMessageBytes
-//	total bytes in flight        limiter.MaxInFlightBytes, or Config.Bytes: too_many_bytes
-//	time to read a large message largeMessageTimeout: message_timeout
-//	task bytes per message       maxPushBytes, but at least one task
-//	credit                       api.MaxCredit
-//	settlements, claims, tasks   api.MaxBatch per message
-//	open streams                 package limiter: in total, per host, per identity
-//	unread revocations           api.MaxCredit: slow_reader closes the session
-//	time until hello             helloTimeout
-//
-// A violation closes only the offending stream, with an error that gives the layer, the code and a
-// fix.
+// A stream that exceeds a limit (stream.go, package limiter) is closed with an error that gives the layer, the
+// code and a fix. Other streams are not affected.
 //
 // # Goroutines
 //

@@ -7,28 +7,7 @@
 //
 // Where the specifications and the published clients disagree, the package follows the clients.
 //
-// # Rules of the adapter
-//
-//   - Replacing or revoking a key requires a signature from that key, or an administrator. An unsigned request gets
-//     status 403.
-//   - If the cluster requires tokens, the registry's "suspend" and "revoke" operations need the role "admin".
-//   - A token of one fleet can use all of these APIs, within that fleet.
-//   - distribute-work accepts data_classification for the request or for each task.
-//   - A task_assign message creates a task that prefers to_agent. Its task_id is the default idempotency key.
-//   - Without fleet_id, a task_assign message, a transaction and an external task belong to their sender's fleet.
-//   - In a work_steal message, from_agent is the idle agent. The cluster chooses the tasks.
-//   - A handoff names a task that the sender holds, by its ID or idempotency key. Any other task_id starts an
-//     external task, for which neither agent needs to be registered, although a fleet's token reads only its own inbox
-//     and those of registered agents. Its offer lasts for an hour. If the receiver
-//     fails, the task waits for another offer.
-//   - The response contains the cluster's own handoff_id. The ID that the client chose also works.
-//   - "GET /wwa/v1/messages" lists open offers with the intent "handoff", and a receiver's queries with "query".
-//   - After accepting a handoff, an agent keeps the task for 15 minutes after each request.
-//
-// "POST /wwa/v1/handoff/SENDER/complete" requires a "status": "completed", "failed", not_done (a failure without
-// effect) or "released". The values "unknown", "partial", "timeout", timed_out, "aborted" and "cancelled" report an
-// unknown outcome. The task's result is read from "results" or "result"; a request in which they differ is
-// rejected. It also accepts not_done and retry_after_seconds, and returns the resulting task_state.
+// docs/reference/wwa.md has the rules that clients see.
 //
 // # Actions
 //

@@ -6,15 +6,6 @@
 // package eligibility which tasks they may take, and package lease holds the lease state. This package changes tasks
 // only through commands in the log.
 //
-// # Unreadable tasks
-//
-// A task that one worker reports as unreadable waits for the other capable workers.
-//
-//   - Every 30 seconds, a worker that has tried gets the task again. If it still cannot read it, and none of the
-//     remaining workers holds a task or has completed one in that time, a task without steps fails.
-//   - A best_effort task, or an exactly_once task without a verifier, goes to another worker only if the failure
-//     also has not_done.
-//
 // # Settling and leasing in one request
 //
 // complete, fail and release accept the field "next", which leases further tasks.

@@ -6,9 +6,4 @@
 // absent agent (contact.go).
 //
 // The package knows no task or lease. Package agents tells it which agents are connected or hold a lease.
-//
-// # Limits
-//
-//   - Age of the last heartbeat shown for a connected agent: 1 s; up to a third of the heartbeat interval if its node
-//     has 256 or more sessions.
 package directory

@@ -16,21 +16,28 @@
 //
 // A task that prefers an agent waits in that agent's lane (affinity.go, lanes.go), which local takes and credits read
 // like any other queue. During an upgrade from ledger format 3 or earlier, a request replaces the credit
-// (remote_lease.go).
+// (remote_lease.go). docs/reference/affinity-rules.md has the rules of lanes as users see them.
 //
-// # What each path gains
+// Within a fleet and priority, a task on the agent's own node can overtake one that is up to 100 ms older.
 //
-// Single runs on three nodes with one path switched off. Each pair of figures is for one task shard and for four.
+// # Why each path exists
 //
-//   - Search. "bench routing --tasks 1500" falls from 0.94 of the oracle's success to 0.65 and 0.74.
-//   - Lanes. Warm starts in "bench affinity" with 24 agents fall to 3 % in both layouts, as without affinity.
-//   - Standing credits save a round trip per task: 0.4 ms of 3.5 on loopback, in "bench fleet --rate 300 --agents 30".
-//     They do not change throughput. Nodes of e3ee4be also send them.
-//   - Credits for one queue keep the order across leaders, and steals keep a prefetched task from waiting behind a
-//     slow one. These benchmarks show no gain from either.
+//   - A local take needs no message, so it is the cheapest path. It cannot serve an agent on another node.
+//   - A credit lets an agent connect to any node. The slot waits at the leader, which can then grant a task as soon
+//     as it arrives. That saves the round trip of announcing the task and being asked for it, so it lowers latency,
+//     but does not raise throughput.
+//   - With several leaders, a slot cannot wait at all of them, because it must not be promised twice. The agent's node
+//     lends it to the best announced queue instead, which keeps priorities and fleet shares across leaders.
+//   - Takes and credits give a task to the agent that asks first, however often that agent fails. A search lets
+//     the task reach the agent that is most likely to succeed. "bench routing" measures the effect.
+//   - A shared queue sends the tasks of one conversation to arbitrary agents, each of which must load its state. A
+//     lane keeps them for the agent that has the state. "bench affinity" measures the effect.
+//   - Prefetching hides the round trip between two tasks, but a prefetched task can be stuck behind a slow one. A
+//     steal moves it to an idle agent.
 //
-// No path changes the throughput of "bench fleet" by more than the 25 % between two runs. Without searches, lanes or
-// steals, the median latency at 300 tasks a second is no lower.
+// Searches, lanes and steals improve the choice of the agent, and not the speed of dispatch: switching them off
+// changes neither throughput nor median latency measurably in "bench fleet". Nodes of e3ee4be send standing
+// credits, so a leader must accept them.
 //
 // # Choice of the agent
 //
@@ -58,42 +65,4 @@
 //     what has arrived, so it batches without a delay, and one slow request holds up no other.
 //
 // The tests with whole clusters are in node/internal/work/agents/clustertest.
-//
-// # Affinity
-//
-//  1. The first task with a key goes to an idle agent, which becomes the key's preferred agent.
-//  2. If the preferred agent is waiting for work, it gets the task: a lane hit. Otherwise the task waits in that
-//     agent's lane, without a lease.
-//  3. When the wait has passed, any idle agent on any node may take the task, and becomes the key's preferred
-//     agent: a lane steal. Agents whose own keys are out of use go first.
-//
-// Priorities, fleet shares, tenancy and policy still apply.
-//
-//   - Within a priority, an agent takes the tasks in its own lane first, unless another task is more than 10 s
-//     older.
-//   - A lane opens to other agents within about two seconds if its agent disconnects, starts a graceful shutdown,
-//     or loses its node and does not reconnect. An agent that polls over HTTP keeps its lane until it counts as
-//     unresponsive.
-//   - A task does not wait for an agent that lacks its capability, and a retry after a failure waits for nobody.
-//     Verify, rollback and check tasks have no preferred agent.
-//   - The recipient of a handoff inherits the key.
-//
-// # Concurrency limits during a failover
-//
-// An agent's concurrency limits hold even when a node crashes. This costs availability:
-//
-//   - A lease counts until it ends, is returned or expires.
-//   - When a shard loses its leader, agents with concurrency limits get no new tasks for up to 5 s. An agent that
-//     moves to another node without listing its leases in a session waits until the shard has a leader.
-//   - After a node becomes unreachable, limited agents that it served get no new tasks for up to 6 s.
-//   - A node assigns no tasks to limited agents during its first 6 s.
-//
-// # Queue order
-//
-// Within a fleet and priority, a task on the agent's own node can overtake one that is up to 100 ms older.
-//
-// # Memory of affinity keys
-//
-// Each node keeps the preferred agents of at least the 50,000 most recently used keys, in memory only. A node that
-// restarts has to learn them again.
 package dispatch

@@ -35,15 +35,6 @@
 // Verify, rollback and check tasks have no limit. A declared action with a limit is rejected, because only its own
 // agent could use the slot.
 //
-// # Limits
-//
-//   - Missing limits in a list: the 100 with the most waiting tasks, per shard.
-//
-// # Order within a request
-//
-// The waiting tasks of one request keep their order. A slot that is already free goes to the first task that asks,
-// which with several shards may be any task of the request.
-//
 // # Tests
 //
 //   - A limit is never exceeded and leaks no slot, through lost and reordered messages, restarts and restores. Run

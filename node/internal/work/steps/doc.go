@@ -5,43 +5,7 @@
 // (adopt.go), validates requests, applies policy to children through package tasks, checks who answers a question, and
 // lets readers wait for changes.
 //
-// # Protocol
-//
-// The task's holder sends up to 256 steps. All are saved, or none, and the request is safe to repeat. A former
-// holder gets stale_lease.
-//
-//	POST /v1/tasks/ID/steps
-//	{"agent_id":"a1","epoch":1048577,"steps":[{"name":"plan","value":["x","y"]},{"name":"read","error":"not found"}]}
-//
-//	{"steps":[{"seq":1,"name":"plan","kind":"value","state":"done","value":["x","y"],…},…]}
-//
-// A step is open, done or failed. Its error_code is the SDKs' StepError code. Besides value and file, there are
-// four kinds:
-//
-//   - child: {"name":"read/0","task":{"action":"research","target":"read","input":"x"}}
-//   - sleep: {"name":"pause","due_in_seconds":3600}; due_at takes a time instead
-//   - signal: {"name":"paid#1","signal":true}
-//   - question: {"name":"angle","question":{"text":"Which angle?","to":"editor","schema":{"enum":["a","b"]}}}
-//
-// A due time on a signal or a question is its timeout. A duration ends at its announced time after downtime, and
-// survives a correction of the clock. If a child exceeds the fleet's quota, the other steps are saved and the
-// task is deferred.
-//
-//   - A lease over HTTP has the first page of the task's steps in kept_steps. While a page has "more", read GET
-//     /v1/tasks/ID/steps?after=NEXT. A lease from the streaming API or MCP has none, so its holder lists them.
-//   - Each change gives a step a new seq. With &wait=30s, the request waits for the next change or for the
-//     task's end.
-//   - POST /v1/steps saves the steps of several tasks, and returns one verdict for each.
-//   - POST /v1/tasks/ID/suspend with {"agent_id":…,"epoch":…,"names":["angle"],"need":1} leaves the task
-//     submitted and suspended until "need" of the named steps have finished.
-//   - If a lease or listing has "step_protocol": 2, a request may name the saved children that the run has not
-//     reached (unreached) or has passed since (reached), and the waits that it has given up (withdrawn). Request
-//     a child that is listed as unreached again before using it. POST /v1/tasks/ID/continue takes agent_id,
-//     epoch and input.
-//   - If it has a "ledger_format" of 6 or more, a request may report outages and record the handler's submissions
-//     (docs/reference/outages.md). "outage": true in a fail request, or in a step with an error, says that the attempt
-//     or the step ended in an outage. outage_wait_seconds in a step with a task retries that child for this long.
-//     "requests" beside the steps has up to 1,024 texts of 128 bytes to record, which listings of the steps return.
+// docs/reference/step-api.md has the HTTP protocol, and docs/reference/step-rules.md the rules of a replay.
 //
 // # Matching effects
 //
@@ -77,15 +41,6 @@
 //     input changes, rename it after a fork has called it or, in strict mode, after a checkpoint.
 //   - If an effect did not happen, its next attempt repeats its own failed steps.
 //   - After a restore, the items of a map of tasks are recognized by their inputs, and other calls by their names.
-//
-// # Limits
-//
-//   - One page of steps: it ends after 512 changes, or after the step that reaches 1 MiB.
-//
-// # Matching questions
-//
-// A question may vary in the current time, a link's signature and, unless its name repeats, a link's access token.
-// A deploy may correct common words' spelling. Otherwise, compute the text in a step, or pass "identity".
 //
 // # Tests
 //

@@ -13,24 +13,6 @@
 // (admission.go), commits it to a shard and answers with a verdict. If the shard is full or has passed the task's key
 // on, one loop places the task elsewhere (placement.go).
 //
-// # States in the ledger
-//
-// The ledger has no "assigned" state, so its states can differ from those in the API:
-//
-//   - If the lease was granted through the log, as for exactly_once tasks, the ledger's state is "running".
-//   - If the shard's leader granted the lease from memory, the ledger's state stays "ready" until the attempt ends.
-//     This holds even after the lease is replicated.
-//   - If a task with such a lease is cancelled or reaches its deadline, its audit records show "running", with the
-//     lease's agent and epoch.
-//
-// # Repeated idempotency keys
-//
-// A request with a known key is compared with the first request.
-//
-// The comparison ignores the order of JSON object members, and compares delays and deadlines as durations. It also
-// ignores a queued task's retries, lease, attempt timeout and priority, and every other handler option if the
-// capability has a declaration.
-//
 // # Tests
 //
 //   - An exactly_once effect is not repeated. Run "go test ./chaos -run TestEffectsHappenOnce".

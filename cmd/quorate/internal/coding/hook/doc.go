@@ -181,12 +181,4 @@
 //     usage limit: released.
 //   - Its session task, with all changes committed. On session end: completed. At the usage limit: released.
 //   - Its session task, with discarded changes or none. On session end: cancelled. At the usage limit: released.
-//
-// # Limits
-//
-//   - End of a Codex transcript that is searched for its exit status: 16 MiB.
-//   - Excerpt of a prompt in a reservation reason or task description: 200 characters.
-//   - Files that one event compares with reserved wildcards: 1,000, and the rest count as reserved.
-//   - Message that the coding agent hook shows: 4 KiB.
-//   - All messages of one event: 8 KiB.
 package hook

@@ -42,12 +42,4 @@
 // Forms that keep the files, such as "git reset --soft", "git clean -n" and "git restore --staged", are
 // harmless. A file list from find or "grep -l" counts as every file of that name below the searched
 // directory.
-//
-// # Limits
-//
-//   - A line's words and nested scripts after expansion: 16 MiB, or about 60,000 words.
-//   - Commands of a line: 10,000.
-//   - Levels of nesting: 200.
-//   - SQL files read for one command: 1,000. The rest are not examined.
-//   - Patch files read for one command; SQL files read for one line: 4 MiB each. The rest is not examined.
 package shell

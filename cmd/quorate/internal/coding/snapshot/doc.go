@@ -24,11 +24,4 @@
 //   - Saving leaves the index, HEAD and the stash alone. If nothing changed, it writes nothing.
 //   - After "git submodule deinit", initialize the submodule again before you restore its files.
 //   - The snapshots of a removed worktree return if you add a worktree with the same directory name.
-//
-// # Retention
-//
-//   - Snapshots per working tree: The newest 50, and the newest 50 that preceded a loss or a restore.
-//   - Lost files per working tree: 10,000, for 30 days.
-//   - An ignored file that is no longer reserved: Saved until 30 days after its last change.
-//   - Snapshots of a removed worktree: 30 days.
 package snapshot

@@ -120,41 +120,7 @@
 // message. A program that writes nothing for --silence is stopped. Before a run, the crew checks the
 // line's syntax and that its first program exists, without running it.
 //
-// The exit code of a --command program decides the turn:
-//
-//   - 0: The turn is finished, even if the program did not read stdin.
-//   - 75: A usage limit. The task uses no attempt.
-//   - Any other: The turn has failed. With retry_after_seconds, it is a usage limit.
-//
-// The last line of stdout may be a JSON object:
-//
-//	{"cost_usd": 0.12, "retry_after_seconds": 7200, "message": "The quota is used up."}
-//
-// Its fields are:
-//
-//   - cost_usd or total_cost_usd: The cost of this turn. If it is missing or invalid, the cost is unknown.
-//   - retry_after_seconds: The time until a usage limit ends, up to 365 days.
-//   - "outcome": "done", "partial" or "blocked".
-//   - "message" or "result": Replaces the last message.
-//
-// Under a cost cap, QUORATE_CREW_MAX_USD has the amount that the turn may spend.
-//
-// # Limits
-//
-//   - An agent's login check: 10 s; after that it counts as passed.
-//   - A string in the stream of Claude Code or Codex: A long one keeps its first 8 KiB and at least its last 64 KiB.
-//   - A line of that stream, after its strings were shortened: 8 MiB; a longer line is ignored.
-//   - Reset time of a usage limit: 40 days ahead; a later one counts as unknown.
-//   - A message from an ACP agent: 16 MiB; a longer update is skipped, and any other fails the turn.
-//   - The last line of JSON from --command: 256 KiB; with a longer one the cost is unknown.
-//   - An agent's last message: the last 8 KiB.
-//   - Denied tool calls of a turn: 20.
-//   - Time for an ACP agent to open a session in its login check: 2 min.
-//   - Time for an ACP agent to stop after a cancellation: 3 s.
-//   - Messages that an ACP agent has not read: 1,024.
-//   - Unfinished tool calls that are remembered: 256.
-//   - Codex subagents in one turn: 1,024. Beyond that the cost is unknown.
-//   - Models without a price in one turn: 64. Beyond that the cost is unknown.
+// "quorate crew run --help" specifies the exit codes and the line of JSON that may end stdout.
 //
 // # Tests
 //
