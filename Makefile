@@ -5,7 +5,6 @@ GO          ?= go
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOTEST      ?= $(GO) test
 PACKAGES    ?=
-LIMIT       ?= 0
 ARGS        ?=
 
 export CGO_ENABLED = 0
@@ -199,9 +198,9 @@ apidiff:
 	$(TEST) -count=1 ./chaos/released
 	cd chaos/checks/apicheck && QUORATE_TEST_HISTORY=1 $(GO) test -vet=all -count=1 .
 
-# make demo LIMIT=20 processes 20 packages. The default, 0, runs for about a minute.
+# Runs for about 30 seconds. LIMIT=20 checks 20 packages of any size, and LIMIT=0 checks 72 in up to two minutes.
 demo: build
-	bin/quorate chaos demo --limit $(LIMIT) $(ARGS)
+	bin/quorate chaos demo $(if $(LIMIT),--limit $(LIMIT),--quick) $(ARGS)
 
 # Three scripted coding agents share one repository. Needs git, but no model.
 demo-agents: build

@@ -23,8 +23,11 @@ type DemoConfig struct {
 	// Binary is the quorate executable for nodes and agents. The default is the current executable.
 	Binary string
 	// Limit is how many standard library packages to check, sampled evenly. The default is 72, which takes
-	// about a minute on two cores.
+	// up to two minutes on two cores.
 	Limit int
+	// Quick starts with small packages instead of sampling evenly, and by default checks only those. That
+	// takes about a third of the time.
+	Quick bool
 	// Keep leaves the cluster and its agents running at the end.
 	Keep bool
 	// JSON prints the report as one JSON object and no progress.
@@ -34,7 +37,6 @@ type DemoConfig struct {
 }
 
 const (
-	defaultDemoLimit = 72
 	submitBatch      = 16 // tasks per request
 	submitBelow      = 12 // submit more tasks when fewer than this are unfinished
 	demoPoll         = 200 * time.Millisecond
@@ -42,6 +44,9 @@ const (
 	demoDown         = 5 * time.Second // minimum time between kill and restart
 	demoAgentLease   = 20              // seconds; agents renew automatically
 )
+
+// demoChecks lists the capabilities of the tasks that check one package.
+var demoChecks = []string{"vet:go", "lint:gofmt"}
 
 // demoAgents lists each agent's capabilities and preferred node.
 var demoAgents = []struct {
@@ -86,7 +91,7 @@ type DemoReport struct {
 // Demo runs the failover demo. It returns an error if a task was lost, the ledgers differ or the
 // demo could not run.
 func Demo(ctx context.Context, cfg DemoConfig) (DemoReport, error) {
-	cfg.Limit, cfg.Out = cmp.Or(cfg.Limit, defaultDemoLimit), cmp.Or(cfg.Out, io.Discard)
+	cfg.Out = cmp.Or(cfg.Out, io.Discard)
 	if cfg.Limit < 0 {
 		return DemoReport{}, fmt.Errorf("chaos: limit %d: want at least 1", cfg.Limit)
 	}
@@ -123,7 +128,7 @@ func (d *demo) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	chosen := spread(all, d.cfg.Limit)
+	chosen := d.cfg.choose(all)
 	d.rep.Packages = len(chosen)
 	d.view.logf("checking %d of %d standard library packages in %s", len(chosen), len(all), root)
 	if d.cluster, err = proc.Start(ctx, proc.Config{Binary: d.cfg.Binary, Keep: d.cfg.Keep, Detach: d.cfg.Keep, Args: []string{"--auto-approve", "deploy:prod"}}); err != nil {
@@ -140,6 +145,9 @@ func (d *demo) run(ctx context.Context) (err error) {
 		return err
 	}
 	d.plan(root, chosen)
+	if d.cfg.Quick {
+		d.view.logf("the first %d packages run one at a time, to fill the cache of go vet", min(len(warmUpPackages), len(chosen)))
+	}
 	tasks, err := d.watch(ctx)
 	if err != nil {
 		return err
@@ -205,7 +213,7 @@ func (d *demo) request(ctx context.Context, call func(context.Context, wire.Clie
 func (d *demo) plan(root string, chosen []string) {
 	for _, pkg := range chosen {
 		input, _ := json.Marshal(workInput{Root: root, Package: pkg}) // strings always marshal
-		for _, can := range []string{"vet:go", "lint:gofmt"} {
+		for _, can := range demoChecks {
 			action, target, _ := api.SplitCapability(can)
 			d.specs = append(d.specs, api.TaskSpec{
 				Action: action, Target: target, Description: can + " " + pkg, Input: input,
@@ -215,12 +223,26 @@ func (d *demo) plan(root string, chosen []string) {
 	}
 }
 
-// submit sends the next batch when few tasks are unfinished.
-func (d *demo) submit(ctx context.Context, prog *progress) error {
-	if len(d.ids) == len(d.specs) || len(d.ids)-prog.ended >= submitBelow {
+// nextBatch returns the tasks to submit now, given the number of tasks that have finished. It returns
+// none while the agents have enough to do.
+func (d *demo) nextBatch(ended int) []api.TaskSpec {
+	submitted := len(d.ids)
+	size, below := submitBatch, submitBelow
+	if d.cfg.Quick && ended < len(warmUpPackages)*len(demoChecks) {
+		size, below = len(demoChecks), 1 // one package at a time
+	}
+	if submitted-ended >= below {
 		return nil
 	}
-	batch := d.specs[len(d.ids):min(len(d.ids)+submitBatch, len(d.specs))]
+	return d.specs[submitted:min(submitted+size, len(d.specs))]
+}
+
+// submit sends the next batch, if one is due.
+func (d *demo) submit(ctx context.Context, prog *progress) error {
+	batch := d.nextBatch(prog.ended)
+	if len(batch) == 0 {
+		return nil
+	}
 	var verdicts []api.SubmitVerdict
 	err := d.request(ctx, func(ctx context.Context, c wire.Client) (err error) {
 		verdicts, err = c.Submit(ctx, batch)
@@ -307,7 +329,8 @@ func (d *demo) killBusyLeader(ctx context.Context, prog *progress) (err error) {
 		return fmt.Errorf("chaos: %w", err)
 	}
 	d.rep.Killed, d.rep.KilledShards, d.rep.LedAgain = d.kill.Node.ID, d.kill.Shards, d.kill.Took.Seconds()
-	d.view.logf("SIGKILL to %s, leader of busy shard %d (it led %v)", d.rep.Killed, busy, d.kill.Shards)
+	d.view.logf("SIGKILL to %s, leader of busy shard %d (it led %v), with %d/%d tasks done and %d running",
+		d.rep.Killed, busy, d.kill.Shards, prog.ended, prog.total, prog.running)
 	d.view.logf("failover completed in %v", d.kill.Took.Round(time.Millisecond))
 	return nil
 }

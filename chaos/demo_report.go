@@ -71,7 +71,7 @@ func (p *progress) update(tasks []api.Task, agents []api.Agent) bool {
 // Progress display settings.
 const (
 	barCells     = 40
-	lineInterval = 3 * time.Second // time between progress lines when the output is not a terminal
+	lineInterval = 2 * time.Second // time between progress lines when the output is not a terminal
 )
 
 // view displays progress. It redraws in place on a terminal, prints periodic lines otherwise, and
@@ -250,6 +250,7 @@ func printDemo(out io.Writer, r DemoReport, passed bool) {
 	line("release after certification", "%s: %s", r.Certificate, r.Accepted)
 	line("ledger", "%d records, verified on all nodes: %s, heads equal: %s", r.Records, yes(r.Verified), yes(r.EqualHeads))
 	if passed {
+		fmt.Fprintf(out, "\nPASSED: %d of %d tasks completed although leader %s was killed, and all ledgers agree\n", r.Completed, r.Submitted, r.Killed)
 		fmt.Fprintln(out, "nothing was lost")
 	}
 	if len(r.PIDs) == 0 {

@@ -6,69 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 )
-
-// goroot returns the GOROOT of the installed go command.
-func goroot(ctx context.Context) (string, error) {
-	out, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output()
-	if err != nil {
-		return "", fmt.Errorf("chaos: the demo requires the go command: %w", err)
-	}
-	return strings.TrimSpace(string(out)), nil
-}
-
-// packages returns the sorted package directories under root/src, excluding testdata, vendor and
-// cmd.
-func packages(root string) ([]string, error) {
-	src := filepath.Join(root, "src")
-	found := map[string]bool{}
-	err := filepath.WalkDir(src, func(p string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		rel, err := filepath.Rel(src, p)
-		if err != nil {
-			return err
-		}
-		if d.IsDir() {
-			if n := d.Name(); n == "testdata" || n == "vendor" || rel == "cmd" || rel != "." && strings.HasPrefix(n, ".") {
-				return filepath.SkipDir
-			}
-			return nil
-		}
-		if dir := filepath.ToSlash(filepath.Dir(rel)); strings.HasSuffix(p, ".go") && dir != "." {
-			found[dir] = true
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, fmt.Errorf("chaos: standard library: %w", err)
-	}
-	if len(found) == 0 {
-		return nil, fmt.Errorf("chaos: no packages under %s", src)
-	}
-	return slices.Sorted(maps.Keys(found)), nil
-}
-
-// spread returns n evenly spaced elements of list.
-func spread(list []string, n int) []string {
-	if n >= len(list) {
-		return list
-	}
-	out := make([]string, n)
-	for i := range out {
-		out[i] = list[i*len(list)/n]
-	}
-	return out
-}
 
 // workInput is the input of a demo task.
 type workInput struct {

@@ -124,3 +124,17 @@ func TestDemo(t *testing.T) {
 		t.Errorf("report %+v", rep)
 	}
 }
+
+// TestQuickDemo runs the warm-up and one batch, and checks that the output ends with the result.
+func TestQuickDemo(t *testing.T) {
+	t.Parallel()
+	var out bytes.Buffer
+	rep, err := Demo(t.Context(), DemoConfig{Binary: binary(t), Quick: true, Limit: 10, Out: &out})
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out.String())
+	}
+	want := "PASSED: 20 of 20 tasks completed although leader " + rep.Killed + " was killed, and all ledgers agree\nnothing was lost\n"
+	if rep.Killed == "" || !bytes.HasSuffix(out.Bytes(), []byte(want)) {
+		t.Errorf("the output does not end with %q:\n%s", want, out.String())
+	}
+}

@@ -19,13 +19,14 @@ type chaosCmd struct {
 }
 
 type chaosDemoCmd struct {
-	Limit int  `help:"Number of Go packages to process; 0 runs for about a minute."`
+	Limit int  `help:"Number of Go packages to process; 0 means 72 (up to two minutes on two cores), or 48 with --quick."`
+	Quick bool `help:"Start with small packages, which shortens the run to about a third."`
 	Keep  bool `help:"Leave the cluster running."`
 	JSON  bool `name:"json" help:"Print JSON."`
 }
 
 func (c *chaosDemoCmd) Run(ctx context.Context, con console) error {
-	_, err := chaos.Demo(ctx, chaos.DemoConfig{Limit: c.Limit, Keep: c.Keep, JSON: c.JSON, Out: con.out})
+	_, err := chaos.Demo(ctx, chaos.DemoConfig{Limit: c.Limit, Quick: c.Quick, Keep: c.Keep, JSON: c.JSON, Out: con.out})
 	return err
 }
 

@@ -283,7 +283,7 @@ var examples = map[string][]string{
 	"bench suite":        {"quorate bench suite --workloads levels,failover --out results"},
 	"bench compare":      {"quorate bench compare before/results.jsonl after/results.jsonl"},
 	"bench sched":        {"quorate bench sched --rounds 3"},
-	"chaos demo":         {"quorate chaos demo"},
+	"chaos demo":         {"quorate chaos demo --quick", "quorate chaos demo"},
 	"chaos agents":       {"quorate chaos agents"},
 	"chaos run":          {"quorate chaos run --seed 1 --duration 10m", "quorate chaos run --binary ./quorate-previous", "quorate chaos run --sites 3"},
 	"chaos sim":          {"quorate chaos sim --seed 1 --seeds 100"},
