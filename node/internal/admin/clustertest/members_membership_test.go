@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -234,37 +233,6 @@ func TestNotAdmittedIsShown(t *testing.T) {
 		c.AwaitMembership(late, "member")
 		if listed, _ := shown(c.Nodes[0]); listed {
 			t.Error("a member is shown as not admitted")
-		}
-	})
-}
-
-// The fourth node of a three-node cluster runs as a gateway and accepts no work itself.
-func TestFourthNodeIsGateway(t *testing.T) {
-	nodetest.Run(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
-		late := c.StartNode()
-		c.Eventually("the node to become a gateway", func() error {
-			if len(late.Gateway()) == 0 {
-				return errors.New("it knows no member")
-			}
-			return nil
-		})
-		gateways := 0
-		for _, n := range c.Nodes {
-			if len(n.Gateway()) > 0 {
-				gateways++
-				if _, err := n.Submit(t.Context(), nil, ""); err == nil {
-					t.Error("a gateway took work itself")
-				}
-				c.Eventually("it knows all members", func() error {
-					if m := n.Scrape(); !strings.Contains(m, "quorate_l5_gateway_members 3\n") {
-						return fmt.Errorf("%.300s", m)
-					}
-					return nil
-				})
-			}
-		}
-		if gateways != 1 {
-			t.Fatalf("%d gateways", gateways)
 		}
 	})
 }

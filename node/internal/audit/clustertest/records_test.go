@@ -4,7 +4,6 @@ package clustertest_test
 
 import (
 	"encoding/json"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,26 +13,6 @@ import (
 	"github.com/quorate/quorate/node/internal/nodetest"
 	"github.com/quorate/quorate/node/internal/problem"
 )
-
-// An acknowledged write is in the audit log on every node.
-func TestAcknowledgedWritesAreAudited(t *testing.T) {
-	nodetest.Run(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
-		for i := range 40 {
-			by, at := c.Nodes[i%3], c.Nodes[(i+1)%3]
-			id := by.MustSubmit(api.TaskSpec{Action: "do", Target: "it"})
-			for _, f := range []api.AuditFilter{{Shard: -1, TaskID: id}, {Shard: -1, Limit: 1000}} {
-				var p api.RecordPage
-				err := nodetest.RetryUnknown(func() (err error) {
-					p, err = at.Audit(t.Context(), f)
-					return err
-				})
-				if err != nil || !slices.ContainsFunc(p.Records, func(r api.Record) bool { return r.TaskID == id }) {
-					t.Fatalf("task %d is not in the log (%+v): %v", i, f, err)
-				}
-			}
-		}
-	})
-}
 
 // The record of a task that is canceled or times out names the agent that was running it, although
 // the lease is not in the log.

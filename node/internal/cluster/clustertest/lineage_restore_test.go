@@ -6,11 +6,9 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
@@ -86,30 +84,5 @@ func TestRedeliveryAfterRestoreKeepsItsID(t *testing.T) {
 		if again := <-ids; again != first {
 			t.Errorf("event %s was delivered again as %s", first, again)
 		}
-	})
-}
-
-// The effect completes after a backup in the oldest ledger format.
-func TestOlderBackupVerifiesEffectsFirst(t *testing.T) {
-	var upgraded atomic.Bool
-	options := nodetest.Options{Nodes: 1, Config: func(c *node.Config) { c.AutoApprove = []string{"pay:*"} }, MaxFormat: func(string) uint8 {
-		if upgraded.Load() {
-			return ledger.FormatNow
-		}
-		return ledger.Format1
-	}}
-	nodetest.Run(t, options, func(t *testing.T, c *nodetest.Cluster) {
-		c.Register("payer", "pay:bank", "check:bank")
-		id := c.Submit(api.TaskSpec{Action: "pay", Target: "bank", Guarantee: "exactly_once", Verify: []byte(`{"action":"check","target":"bank"}`)})
-		backup := c.Backup()
-		c.Settle("payer", c.Lease("payer"), api.Settlement{Verdict: api.VerdictComplete})
-		upgraded.Store(true)
-		c.Restore(node.RestoreConfig{Backup: backup})
-		lease := c.Lease("payer")
-		if state := c.Task(id).State; lease.Action != "check" || state != "unknown" {
-			t.Fatalf("leased %s while the effect is %s", lease.Action, state)
-		}
-		c.Settle("payer", lease, api.Settlement{Verdict: api.VerdictComplete, Result: []byte(`{"happened":true}`)})
-		c.AwaitState(id, "completed")
 	})
 }

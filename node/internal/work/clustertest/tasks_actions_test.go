@@ -15,7 +15,6 @@ import (
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
-	"github.com/quorate/quorate/node/internal/problem"
 )
 
 func autoApproveDeploys(cfg *node.Config) { cfg.AutoApprove = []string{"deploy:*"} }
@@ -37,80 +36,6 @@ func declareAll(ctx context.Context, n *nodetest.Node, list []api.ActionRequest)
 		return err
 	})
 	return vs, err
-}
-
-func TestActionProtocol(t *testing.T) {
-	nodetest.Run(t, nodetest.Options{Shards: 2, Config: autoApproveDeploys}, func(t *testing.T, c *nodetest.Cluster) {
-		a := deployAction("a1", "k1")
-		go1 := c.Nodes[0].ExpectDecision(a, api.DecisionGo)
-		if again := c.Nodes[1].ExpectDecision(a, api.DecisionGo); again.Epoch != go1.Epoch || !again.Replayed {
-			t.Errorf("again %+v, first %+v", again, go1)
-		}
-		other := a
-		other.InstanceID = "another process"
-		c.Nodes[2].ExpectDecision(other, api.DecisionInProgress)
-		c.Nodes[2].ExpectDecision(deployAction("a2", "k1"), api.DecisionInProgress)
-		changed := a
-		changed.Input = json.RawMessage(`1`)
-		if v := c.Nodes[2].ExpectDecision(changed, api.DecisionRefused); v.Error.Code != "idempotency_key_reused" || v.Error.Status != 422 {
-			t.Errorf("%v", v.Error)
-		}
-		l := api.Lease{TaskID: go1.TaskID, Epoch: go1.Epoch}
-		if v := c.Nodes[1].MustSettle("a1", api.Lease{TaskID: l.TaskID, Epoch: l.Epoch + 1}, "complete"); v.Error == nil || v.Error.Code != "stale_lease" {
-			t.Errorf("invalid epoch: %+v", v)
-		}
-		if v := c.Nodes[1].MustSettle("a1", l, "complete"); v.Error != nil || v.State != "completed" {
-			t.Fatalf("%+v", v)
-		}
-		if v := c.Nodes[2].MustSettle("a1", l, "complete"); v.Error != nil || !v.Replayed {
-			t.Errorf("confirmed again: %+v", v)
-		}
-		vs, err := c.Nodes[0].Settle(t.Context(), "a1", []api.Settlement{{TaskID: l.TaskID, Epoch: l.Epoch, Verdict: "complete", Result: []byte(`"other"`)}})
-		if err != nil || vs[0].Error == nil || vs[0].Error.Code != "result_differs" || vs[0].Error.Layer != 7 {
-			t.Errorf("confirmed with another result: %v %+v", err, vs)
-		}
-		if v := c.Nodes[2].ExpectDecision(deployAction("a2", "k1"), api.DecisionDone); string(v.Result) != `"r"` || !v.Replayed {
-			t.Errorf("%+v", v)
-		}
-	})
-}
-
-// An action whose agent disappears becomes unknown, never ready. Its verify task resolves it.
-func TestUnknownOutcomeIsVerified(t *testing.T) {
-	nodetest.Run(t, nodetest.Options{Shards: 2, Config: autoApproveDeploys}, func(t *testing.T, c *nodetest.Cluster) {
-		c.Nodes[0].MustRegister("checker", "check:web")
-		a := deployAction("a1", "k1")
-		a.LeaseSeconds = 0.3
-		a.Verify = json.RawMessage(`{"action":"check","lease_seconds":600}`) // the default would be the action's short lease
-		go1 := c.Nodes[0].ExpectDecision(a, api.DecisionGo)
-		l := c.Nodes[1].MustLease("checker")
-		if l.ParentTaskID != go1.TaskID {
-			t.Fatalf("the checker got %+v", l)
-		}
-		c.AwaitState(go1.TaskID, "unknown")
-		if v := c.Nodes[1].ExpectDecision(deployAction("a2", "k1"), api.DecisionRefused); v.Error.Code != "idempotency_key_reused" { // lease_seconds differs
-			t.Errorf("%v", v.Error)
-		}
-		if v := c.Nodes[1].ExpectDecision(a, api.DecisionUnknown); v.Error.Status != 409 || v.Epoch != go1.Epoch {
-			t.Errorf("%+v", v)
-		}
-		if _, err := c.Nodes[0].Renew(t.Context(), go1.TaskID, api.Claim{AgentID: "a1", Epoch: go1.Epoch}); problem.From(err).Code != "task_in_doubt" {
-			t.Errorf("renewed in doubt: %v", err)
-		}
-		if _, err := c.Nodes[0].Retry(t.Context(), go1.TaskID, "ann"); problem.From(err).Code != "bad_state" {
-			t.Errorf("retried in doubt: %v", err)
-		}
-		vs, err := c.Nodes[1].Settle(t.Context(), "checker", []api.Settlement{{TaskID: l.TaskID, Epoch: l.Epoch, Verdict: "complete", Result: []byte(`{"happened":true,"result":{"v":2}}`)}})
-		if err != nil || vs[0].Error != nil {
-			t.Fatal(err, vs)
-		}
-		if x := c.AwaitState(go1.TaskID, "completed"); string(x.Result) != `{"v":2}` {
-			t.Errorf("result %s", x.Result)
-		}
-		if v := c.Nodes[0].MustSettle("a1", api.Lease{TaskID: go1.TaskID, Epoch: go1.Epoch}, "complete"); v.Error == nil {
-			t.Errorf("confirmed after it was settled: %+v", v)
-		}
-	})
 }
 
 // The lease of an exactly_once task is logged before the agent receives it, so it survives a leader

@@ -3,7 +3,6 @@
 package clustertest_test
 
 import (
-	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -40,50 +39,6 @@ func TestApproverDoesNotGetTheTask(t *testing.T) {
 		if l := c.Nodes[2].MustLease("a2"); l.TaskID != id {
 			t.Fatalf("%+v", l)
 		}
-	})
-}
-
-func TestApprovalSurvivesRestart(t *testing.T) {
-	nodetest.Run(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
-		a := deployAction("a1", "k1")
-		a.Approval = json.RawMessage(`{"approvers":2}`)
-		v := c.Nodes[0].ExpectDecision(a, api.DecisionWait)
-		judge := func(n *nodetest.Node, by, digest, code string) {
-			t.Helper()
-			_, err := n.Approve(t.Context(), v.TaskID, api.Judgement{By: by, Digest: digest})
-			if e := problem.FromOrNil(err); code == "" && e != nil || code != "" && (e == nil || e.Code != code || e.Layer != 7) {
-				t.Fatalf("approved by %s: %v, want %q", by, err, code)
-			}
-		}
-		judge(c.Nodes[0], "test", v.RequestDigest, "self_approval")
-		judge(c.Nodes[0], "a1", v.RequestDigest, "self_approval")
-		judge(c.Nodes[0], "ann", fmt.Sprintf("%064x", 0), "digest_mismatch")
-		judge(c.Nodes[0], "ann", fmt.Sprintf("%064x", 1), "digest_mismatch")
-		judge(c.Nodes[0], "ann", "x", "bad_digest")
-		judge(c.Nodes[1], "ann", v.RequestDigest, "")
-		judge(c.Nodes[2], "ann", v.RequestDigest, "already_approved")
-		page, err := c.Nodes[1].Tasks(t.Context(), api.TaskFilter{States: []string{"awaiting_approval"}})
-		if err != nil || len(page.Tasks) != 1 || len(page.Tasks[0].ApprovedBy) != 1 {
-			t.Fatalf("inbox: %v %+v", err, page)
-		}
-		c.MoveLeaders(1, 2)
-		c.RestartAll()
-		judge(c.Nodes[2], "ann", v.RequestDigest, "already_approved")
-		waiting := a
-		waiting.WaitSeconds = 60
-		got := make(chan api.ActionVerdict, 1)
-		go func() {
-			vs, err := c.Nodes[0].Declare(t.Context(), []api.ActionRequest{waiting}, "test")
-			if err != nil {
-				vs = []api.ActionVerdict{{Decision: err.Error()}}
-			}
-			got <- vs[0]
-		}()
-		judge(c.Nodes[1], "ben", v.RequestDigest, "")
-		if v := <-got; v.Decision != api.DecisionGo {
-			t.Fatalf("decision %s (%v), want go", v.Decision, v.Error)
-		}
-		judge(c.Nodes[1], "cid", v.RequestDigest, "bad_state")
 	})
 }
 

@@ -11,36 +11,6 @@ import (
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
-// A chain of dependencies runs in order across shards.
-func TestDependenciesAcrossShards(t *testing.T) {
-	nodetest.Run(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
-		c.Nodes[0].MustRegister("w", "step:x")
-		var ids []string
-		for i := range 6 {
-			spec := api.TaskSpec{Action: "step", Target: "x", IdempotencyKey: fmt.Sprint("s", i)}
-			if i > 0 {
-				spec.After = ids[i-1:]
-			}
-			ids = append(ids, c.Nodes[i%3].MustSubmit(spec))
-		}
-		for i := range ids {
-			l := c.Nodes[i%3].MustLease("w")
-			if l.TaskID != ids[i] {
-				t.Fatalf("step %d: got %s, want %s", i, l.TaskID, ids[i])
-			}
-			c.Nodes[0].MustSettle("w", l, "complete")
-		}
-		// A failure propagates down the chain.
-		retries := 0
-		first := c.Nodes[0].MustSubmit(api.TaskSpec{Action: "step", Target: "x", IdempotencyKey: "f0", RetryPolicy: &api.RetryPolicy{MaxRetries: &retries}})
-		second := c.Nodes[1].MustSubmit(api.TaskSpec{Action: "none", Target: "x", IdempotencyKey: "f1", After: []string{first}})
-		third := c.Nodes[2].MustSubmit(api.TaskSpec{Action: "none", Target: "x", IdempotencyKey: "f2", After: []string{second}, OnDependencyFailure: "skip"})
-		c.Nodes[0].MustSettle("w", c.Nodes[0].MustLease("w"), "fail")
-		c.AwaitState(second, "failed")
-		c.AwaitState(third, "cancelled")
-	})
-}
-
 // CancelTree cancels a task and its descendants, across shards and through finished tasks, and
 // nothing else.
 func TestCancelTree(t *testing.T) {

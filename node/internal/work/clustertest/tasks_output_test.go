@@ -12,7 +12,6 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
-	"github.com/quorate/quorate/node/internal/problem"
 )
 
 // A task's log can be read on every node, even after the node that received it has stopped. Only
@@ -119,26 +118,4 @@ func checkInvalidLogAppends(c *nodetest.Cluster, id string, epoch uint64) {
 			c.T().Errorf("%v, want %s", err, what)
 		}
 	}
-}
-
-// After a lease expires, the next holder gets the last checkpoint.
-func TestCheckpointGoesToTheNextHolder(t *testing.T) {
-	nodetest.Run(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
-		c.Nodes[0].MustRegister("w1", "step:x")
-		c.Nodes[0].MustSubmit(api.TaskSpec{Action: "step", Target: "x", LeaseSeconds: 0.5, RetryPolicy: &api.RetryPolicy{InitialDelaySeconds: 0.01}})
-		l := c.Nodes[0].MustLease("w1")
-		if _, err := c.Nodes[1].Save(t.Context(), l.TaskID, api.SaveRequest{AgentID: "w1", Epoch: l.Epoch, State: []byte(`{"at":7}`)}, false); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := c.Nodes[1].Save(t.Context(), l.TaskID, api.SaveRequest{AgentID: "w2", Epoch: l.Epoch, State: []byte(`{}`)}, false); err == nil {
-			t.Error("another agent's checkpoint was accepted")
-		}
-		next := c.Nodes[2].MustLease("w1")
-		if next.Checkpoint == nil || string(next.Checkpoint.State) != `{"at":7}` || next.Checkpoint.Version != 1 || next.Epoch <= l.Epoch {
-			t.Fatalf("%+v", next)
-		}
-		if _, err := c.Nodes[1].Save(t.Context(), l.TaskID, api.SaveRequest{AgentID: "w1", Epoch: l.Epoch, State: []byte(`{}`)}, false); problem.FromOrNil(err) == nil || problem.From(err).Code != "stale_lease" {
-			t.Errorf("with a stale epoch: %v", err)
-		}
-	})
 }

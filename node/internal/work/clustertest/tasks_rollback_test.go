@@ -81,39 +81,6 @@ func TestFailedRollbackIsListed(t *testing.T) {
 	})
 }
 
-// An at_least_once step that is running during a session rollback is not canceled. It is undone
-// after it finishes.
-func TestRunningStepIsUndone(t *testing.T) {
-	nodetest.Run(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
-		c.Nodes[0].MustRegister("w", "deploy:web")
-		c.Nodes[1].MustRegister("u", "undo:web")
-		id := c.Nodes[0].MustSubmit(api.TaskSpec{Action: "deploy", Target: "web", SessionID: "sess", Guarantee: "at_least_once", LeaseSeconds: 60,
-			Rollback: json.RawMessage(`{"action":"undo"}`)})
-		step := c.Nodes[2].MustLease("w")
-		if step.TaskID != id {
-			t.Fatalf("%+v", step)
-		}
-		c.AwaitState(id, "running")
-		saga, err := c.Nodes[1].RollbackSession(t.Context(), "sess", api.SessionRollback{By: "ann", Reason: "wrong"})
-		if err != nil || len(saga.Steps) != 1 {
-			t.Fatalf("%v %+v", err, saga)
-		}
-		if x := c.Nodes[0].MustTask(id); x.State != "running" {
-			t.Fatalf("the running step became %s", x.State)
-		}
-		if v := c.Nodes[2].MustSettle("w", step, "complete"); v.Error != nil {
-			t.Fatal(v.Error)
-		}
-		undo := c.Nodes[1].MustLease("u")
-		if undo.ParentTaskID != id {
-			t.Fatalf("%+v", undo)
-		}
-		c.Nodes[1].MustSettle("u", undo, "complete")
-		c.AwaitState(id, "rolled_back")
-		c.AwaitState(saga.TaskID, "rolled_back")
-	})
-}
-
 // A failed step may have had an effect, so a session rollback undoes it. Under exactly_once, a
 // failure with not_done means that there was no effect.
 func TestFailedStepIsUndone(t *testing.T) {

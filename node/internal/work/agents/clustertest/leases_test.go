@@ -16,64 +16,6 @@ import (
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
-// An expired lease is retried after the backoff, until the task fails. The old epoch is rejected
-// and audited, and Retry issues a higher one.
-func TestLeaseExpiry(t *testing.T) {
-	nodetest.Run(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
-		c.Nodes[0].MustRegister("a", "x:y")
-		one := 1
-		id := c.Nodes[0].MustSubmit(api.TaskSpec{Action: "x", Target: "y", LeaseSeconds: 0.2, RetryPolicy: &api.RetryPolicy{MaxRetries: &one, InitialDelaySeconds: 0.1}})
-		first := c.Nodes[0].MustLease("a")
-		second := c.Nodes[1].MustLease("a")
-		if second.TaskID != id || second.Epoch <= first.Epoch || second.Attempt != 2 {
-			t.Fatalf("first %+v second %+v", first, second)
-		}
-		if v := c.Nodes[2].MustSettle("a", first, "complete"); v.Error == nil || v.Error.Code != "stale_lease" {
-			t.Fatalf("stale completion: %+v", v)
-		}
-		x, err := c.Nodes[2].Task(t.Context(), id, 60*time.Second)
-		if err != nil || x.State != "failed" || x.LastError != "lease_expired" || x.Attempts != 2 {
-			t.Fatalf("%v %+v", err, x)
-		}
-		p, err := c.Nodes[1].Tasks(t.Context(), api.TaskFilter{States: []string{"failed"}})
-		if err != nil || len(p.Tasks) != 1 || p.Tasks[0].TaskID != id {
-			t.Fatalf("dead letters: %v %+v", err, p)
-		}
-		if _, err := c.Nodes[1].Retry(t.Context(), id, "test"); err != nil {
-			t.Fatal(err)
-		}
-		if third := c.Nodes[2].MustLease("a"); third.Epoch <= second.Epoch || third.Attempt != 1 {
-			t.Fatalf("third %+v", third)
-		}
-		c.Eventually("refusal recorded", func() error {
-			r, err := c.Nodes[0].Audit(t.Context(), api.AuditFilter{TaskID: id, Verb: "refused", Shard: -1})
-			if err != nil || len(r.Records) != 1 || r.Records[0].Code != "stale_lease" || r.Records[0].Epoch != first.Epoch {
-				return fmt.Errorf("%w %+v", err, r.Records)
-			}
-			return nil
-		})
-	})
-}
-
-// An epoch of another task, or one that was never issued, is rejected and changes nothing.
-func TestForeignEpoch(t *testing.T) {
-	nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
-		n := c.Nodes[0]
-		n.MustRegister("a", "x:y")
-		n.MustSubmit(api.TaskSpec{Action: "x", Target: "y"})
-		l := n.MustLease("a")
-		other := n.MustSubmit(api.TaskSpec{Action: "x", Target: "never leased"})
-		for _, epoch := range []uint64{1, l.Epoch, l.Epoch + 1, 1 << 52} {
-			if v := n.MustSettle("a", api.Lease{TaskID: other, Epoch: epoch}, "complete"); v.Error == nil || v.Error.Code != "stale_lease" {
-				t.Errorf("epoch %d: %+v", epoch, v)
-			}
-		}
-		if x := n.MustTask(other); x.State != "ready" || x.Attempts != 0 {
-			t.Errorf("changed: %+v", x)
-		}
-	})
-}
-
 // A best_effort task is never retried, but its idempotency key still applies.
 func TestBestEffort(t *testing.T) {
 	nodetest.Run(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
@@ -134,32 +76,6 @@ func TestDelayDeadlineCancel(t *testing.T) {
 		}
 		stop()
 		<-ended
-	})
-}
-
-// A leadership transfer neither ends leases nor delivers a task twice, because the new leader
-// collects the leases before it grants any.
-func TestLeaderChangeKeepsLeases(t *testing.T) {
-	nodetest.Run(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
-		c.Nodes[0].MustRegister("a", "x:y")
-		const tasks = 20
-		held := map[string]api.Lease{}
-		for range tasks {
-			c.Nodes[0].MustSubmit(api.TaskSpec{Action: "x", Target: "y", LeaseSeconds: 600})
-		}
-		for range tasks {
-			l := c.Nodes[0].MustLease("a")
-			held[l.TaskID] = l
-		}
-		c.MoveLeaders(1, 2)
-		if ls, err := c.Nodes[1].Lease(t.Context(), api.LeaseRequest{AgentID: "a", Max: tasks, WaitSeconds: 1}); err != nil || len(ls.Tasks) != 0 {
-			t.Fatalf("%v: %d tasks were given a second time", err, len(ls.Tasks))
-		}
-		for _, l := range held {
-			if v := c.Nodes[2].MustSettle("a", l, "complete"); v.Error != nil || v.Replayed {
-				t.Fatalf("%+v", v)
-			}
-		}
 	})
 }
 

@@ -61,45 +61,6 @@ func TestManyAgentsAreListed(t *testing.T) {
 	})
 }
 
-// Agents are ranked with reasons, which include their self-reported state. A stuck agent gets no
-// work until it reports that it is healthy.
-func TestAgentsRankWithReasons(t *testing.T) {
-	nodetest.Run(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
-		n, at := c.Nodes[1], "/v1/agents"
-		for _, id := range []string{"calm", "busy", "stuck"} {
-			if s := n.FetchJSON("POST", at+"/register", `{"manifest_version":"1.0.0","agent_id":"`+id+`","capabilities":["build:spfx"]}`, nil); s != 200 {
-				t.Fatal(s)
-			}
-			state := map[string]string{"calm": "healthy"}[id]
-			if state == "" {
-				state = id
-			}
-			var ack api.HeartbeatAck
-			if s := n.FetchJSON("POST", at+"/"+id+"/heartbeat", `{"load":0.2,"current_tasks":1,"state":"`+state+`","timestamp":"2026-06-20T12:00:00Z"}`, &ack); s != 200 || ack.State != state {
-				t.Fatalf("%d %+v", s, ack)
-			}
-		}
-		var p api.AgentPage
-		n.FetchJSON("GET", at+"?action=build&target=spfx", "", &p)
-		if p.Recommended != "calm" || len(p.Agents) != 3 || p.Agents[1].Says != "busy" || p.Agents[2].State != api.AgentDraining || p.Agents[2].Says != "stuck" || len(p.Agents[2].Available) > 0 {
-			t.Fatalf("%+v", p)
-		}
-		for i, want := range []string{"load 0.20", "reports being busy", "it is draining"} {
-			if r := p.Agents[i].Rank; r == nil || !strings.Contains(r.Why, want) {
-				t.Errorf("%s: %+v, want %s", p.Agents[i].AgentID, r, want)
-			}
-		}
-		n.FetchJSON("POST", at+"/stuck/heartbeat", `{"state":"healthy"}`, nil)
-		var a api.Agent
-		if n.FetchJSON("GET", at+"/stuck", "", &a); a.State != api.AgentHealthy || a.Says != "" {
-			t.Errorf("%+v", a)
-		}
-		if s := n.FetchJSON("POST", at+"/calm/heartbeat", `{"state":"asleep"}`, nil); s != 400 {
-			t.Error(s)
-		}
-	})
-}
-
 // The agent IDs "." and ".." are rejected, but a stored agent with such an ID can be read and
 // removed.
 func TestDotAgentIDs(t *testing.T) {

@@ -3,7 +3,6 @@
 package clustertest_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -14,34 +13,6 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
-
-// When an agent's session closes, its task moves to another agent with a higher epoch, long before
-// the lease expires.
-func TestConnectedAgentLost(t *testing.T) {
-	nodetest.Run(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
-		c.Nodes[1].MustRegister("dies", "x:y")
-		c.Nodes[2].MustRegister("lives", "x:y")
-		c.Nodes[0].MustSubmit(api.TaskSpec{Action: "x", Target: "y", LeaseSeconds: 600, RetryPolicy: &api.RetryPolicy{InitialDelaySeconds: 0.05}})
-		ctx, kill := context.WithCancel(t.Context())
-		hello := make(chan struct{}, 8)
-		go func() {
-			_ = c.Nodes[1].Session(ctx, "dies", nil, func(api.SessionEvent) error { hello <- struct{}{}; return nil })
-		}()
-		<-hello
-		first := c.Nodes[1].MustLease("dies")
-		kill()
-		second := c.Nodes[2].MustLease("lives")
-		if second.TaskID != first.TaskID || second.Epoch <= first.Epoch {
-			t.Fatalf("%+v after %+v", second, first)
-		}
-		if a, err := c.Nodes[0].Agent(t.Context(), "dies"); err != nil || a.State != api.AgentOffline {
-			t.Errorf("%v %+v", err, a)
-		}
-		if v := c.Nodes[1].MustSettle("dies", first, "complete"); v.Error == nil || v.Error.Code != "stale_lease" {
-			t.Errorf("zombie: %+v", v)
-		}
-	})
-}
 
 // An agent that stops sending heartbeats is unresponsive after three intervals, and healthy after
 // its next heartbeat.

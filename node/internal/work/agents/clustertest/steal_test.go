@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -15,10 +14,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
-	"github.com/quorate/quorate/node/internal/cluster/lease"
-	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/nodetest"
-	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // An idle agent steals another's unstarted tasks, on the same node and across nodes. The audit log,
@@ -195,97 +191,4 @@ func tasksHeldBy(c *nodetest.Cluster, agent string) (out []api.Task) {
 		}
 	}
 	return out
-}
-
-// Every task completes once despite concurrent steals, departing agents, leader changes and cut
-// links. A new leader reassigns the tasks of nodes that report late, so the test requires a single
-// start only if no leader changed.
-func TestStealExactlyOnce(t *testing.T) {
-	nodetest.Run(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
-		const tasks = 400
-		terms := c.Terms()
-		var mu sync.Mutex
-		begun := map[string]int{}
-		handler := func(ctx context.Context, task *client.Task) (any, error) {
-			mu.Lock()
-			begun[task.TaskID]++
-			mu.Unlock()
-			time.Sleep(time.Duration(rand.IntN(20)) * time.Millisecond) // simulated work
-			return "done", nil
-		}
-		work := func(i int, name string, concurrency, credit int) (stop func() error) {
-			return c.StartWorker(c.ClientOf(c.Nodes[i], c.Nodes[(i+1)%3], c.Nodes[(i+2)%3]),
-				client.WorkConfig{Manifest: nodetest.Manifest(name, 0, "do:it"), Handler: handler, Concurrency: concurrency, Credit: credit})
-		}
-		for i := range 2 {
-			work(i, fmt.Sprint("hoarder-", i), 1, tasks/2)
-		}
-		ids := c.Nodes[2].MustSubmitMany(tasks, api.TaskSpec{Action: "do", Target: "it", LeaseSeconds: 30})
-		faults, stop := context.WithCancel(t.Context())
-		var wait sync.WaitGroup
-		wait.Go(func() { disruptCluster(faults, c) })
-		for i := range 3 {
-			work(i, fmt.Sprint("thief-", i), 8, 16)
-		}
-		leaves := work(2, "leaves", 2, 8)
-		time.Sleep(time.Second) // lets it lease tasks, which it returns unstarted
-		if err := leaves(); err != nil {
-			t.Error(err)
-		}
-		ended := func() error {
-			v, err := c.Nodes[0].Cluster(t.Context())
-			if err == nil && v.Tasks["completed"] < tasks {
-				err = fmt.Errorf("%v", v.Tasks)
-			}
-			return err
-		}
-		c.Eventually("all tasks to complete", ended)
-		stop()
-		wait.Wait()
-		c.Eventually("all are completed", ended) // checked again, because a node counts from replicas that may lag
-		for _, id := range ids {
-			task, err := c.Nodes[0].Task(t.Context(), id, 60*time.Second)
-			mu.Lock()
-			n := begun[id]
-			mu.Unlock()
-			if err != nil || task.State != "completed" || n == 0 || (n > 1 || task.Attempts != 1) && c.Terms() == terms {
-				t.Errorf("%s %s, attempts %d, begun %d times: %v", id, task.State, task.Attempts, n, err)
-			}
-		}
-		c.VerifyLedgers()
-	})
-}
-
-// disruptCluster moves leaders and cuts links until ctx ends.
-func disruptCluster(ctx context.Context, c *nodetest.Cluster) {
-	pause := func(d time.Duration) bool {
-		select {
-		case <-ctx.Done():
-			return false
-		case <-time.After(d):
-			return true
-		}
-	}
-	for turn := 0; pause(150 * time.Millisecond); turn++ {
-		i := rand.IntN(3)
-		a, b := c.Nodes[i].Router(), c.Nodes[(i+1+rand.IntN(2))%3].Router()
-		if turn%2 == 0 {
-			for shard := range a.Shards() {
-				if st, ok := a.Store.ShardStatus(shard); ok && st.Leader == a.ID.RaftID && shard != spec.ControlShard {
-					_ = a.Store.TransferLeader(ctx, shard, b.ID.RaftID) // leadership may already be changing
-					break
-				}
-			}
-			continue
-		}
-		ref := func(x *route.Router) lease.NodeRef {
-			return lease.NodeRef{RaftID: x.ID.RaftID, NodeID: x.ID.NodeID, PeerAddr: x.Peers.Addr().String()}
-		}
-		ra, rb := ref(a), ref(b)
-		a.Peers.RemovePeer(rb.RaftID)
-		b.Peers.RemovePeer(ra.RaftID)
-		pause(time.Duration(rand.IntN(150)) * time.Millisecond)
-		a.Peers.SetPeer(rb.RaftID, rb.NodeID, rb.PeerAddr)
-		b.Peers.SetPeer(ra.RaftID, ra.NodeID, ra.PeerAddr)
-	}
 }

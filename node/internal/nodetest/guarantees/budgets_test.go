@@ -1,6 +1,4 @@
-//go:build integration
-
-package clustertest_test
+package guarantees_test
 
 import (
 	"fmt"
@@ -85,3 +83,6 @@ func TestBudgets(t *testing.T) {
 		}
 	})
 }
+
+// upstreamSecret must not appear in any response.
+const upstreamSecret = "s3cr3t-of-the-upstream-0123456789"

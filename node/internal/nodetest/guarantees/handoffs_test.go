@@ -1,6 +1,4 @@
-//go:build integration
-
-package clustertest_test
+package guarantees_test
 
 import (
 	"encoding/json"
