@@ -42,14 +42,20 @@ make_tests() {
   sed -nE 's/.*"Action":"skip".*"Test":"([^"]+)".*/skipped in '"$stage"': \1/p' "$events" >>"$scratch/skipped"
 }
 
-record_stage() { printf '%-10s %5d s  %s\n' "$stage" $((SECONDS - stage_start)) "$1" >>"$scratch/times"; }
+# e2e_packages prints the packages that have real-time tests.
+e2e_packages() { git grep -l '^//go:build e2e' -- '*_test.go' ':!*/testdata/*' | sed -E 's|(.*)/.*|./\1|' | sort -u; }
+
+# e2e_test ARGUMENT... runs real-time tests that need flags of their own.
+e2e_test() { go test -tags e2e -vet=off -count=1 -timeout 30m "$@"; }
+
+record_stage() { printf '%-13s %5d s  %s\n' "$stage" $((SECONDS - stage_start)) "$1" >>"$scratch/times"; }
 
 summary() {
   local code=$?
   [ $code = 0 ] || record_stage "FAILED (exit $code)"
   printf '\n=== summary (%d s)\n' $SECONDS
   for stage in "${stages[@]}"; do
-    grep -s "^$stage " "$scratch/times" || printf '%-19s not run\n' "$stage"
+    grep -s "^$stage " "$scratch/times" || printf '%-22s not run\n' "$stage"
   done
   [ ! -e "$scratch/skipped" ] || cat "$scratch/skipped"
   rm -rf "$scratch"
@@ -82,7 +88,7 @@ changed_packages() {
 # selected STAGE succeeds if a stage belongs to this run.
 selected() {
   $full && return
-  [ "$1" != release ] && { [ -z "${stage_paths[$1]:-}" ] || grep -qE "${stage_paths[$1]}" "$scratch/changed"; }
+  [[ " ${full_only[*]} " != *" $1 "* ]] && { [ -z "${stage_paths[$1]:-}" ] || grep -qE "${stage_paths[$1]}" "$scratch/changed"; }
 }
 
 # run_stages [full] [STAGE...] runs the given stages, or all that are selected.

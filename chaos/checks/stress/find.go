@@ -20,6 +20,9 @@ type test struct {
 	siblings int // selected tests in the package, including this one
 }
 
+// allTiers is the flag that makes the go command include the integration and real-time tests.
+const allTiers = "-tags=integration,e2e"
+
 var testName = regexp.MustCompile(`(?m)^(Test|Example)\S*$`)
 
 // findTests compiles one package after the other into the directory binaries, and queues the selected tests.
@@ -39,7 +42,7 @@ func findTests(ctx context.Context, cfg config, binaries string, queue chan<- te
 	found := 0
 	for i, dir := range dirs {
 		binary := filepath.Join(binaries, fmt.Sprint(i, ".test"))
-		if _, err := output(ctx, ".", "go", "test", "-c", "-vet=off", "-o", binary, dir); err != nil {
+		if _, err := output(ctx, ".", "go", "test", "-c", "-vet=off", allTiers, "-o", binary, dir); err != nil {
 			return err
 		}
 		list, err := output(ctx, dir, binary, "-test.list="+cfg.run)
@@ -63,7 +66,7 @@ func findTests(ctx context.Context, cfg config, binaries string, queue chan<- te
 
 // packageDirs returns the directories of the matching packages that have tests, as ./PATH.
 func packageDirs(ctx context.Context, patterns []string) (dirs []string, err error) {
-	args := append([]string{"list", "-f", "{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}"}, patterns...)
+	args := append([]string{"list", allTiers, "-f", "{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}"}, patterns...)
 	list, err := output(ctx, ".", "go", args...)
 	if err != nil {
 		return nil, err

@@ -108,5 +108,5 @@ func (b batch) run(ctx context.Context, timeout time.Duration) (log []byte, err 
 
 // replay returns a shell command that repeats the batch. Goroutines may still run in another order.
 func (b batch) replay() string {
-	return fmt.Sprintf("%s go test %s -run '^%s$' -cpu %d -count %d", strings.Join(b.environment(), " "), b.dir, b.name, b.processors, b.count)
+	return fmt.Sprintf("%s go test %s %s -run '^%s$' -cpu %d -count %d", strings.Join(b.environment(), " "), allTiers, b.dir, b.name, b.processors, b.count)
 }

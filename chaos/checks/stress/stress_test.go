@@ -11,6 +11,9 @@ import (
 )
 
 func TestReportsRatesAndLogs(t *testing.T) {
+	if testing.Short() {
+		t.Skip("compiles a package, and runs its tests 90 times")
+	}
 	t.Setenv("PLANTED_COUNTERS", t.TempDir())
 	cfg := config{packages: []string{"./testdata/planted"}, run: ".", runs: 30, duration: time.Hour, timeout: time.Minute, jobs: 2, logs: t.TempDir()}
 	var out strings.Builder
