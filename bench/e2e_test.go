@@ -24,6 +24,9 @@ var (
 // executable builds quorate from this source tree once and returns its path.
 func executable(t *testing.T) string {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("runs a benchmark for several seconds")
+	}
 	path, err := buildOnce()
 	if err != nil {
 		t.Fatal(err)

@@ -54,6 +54,9 @@ func TestSpread(t *testing.T) {
 
 // TestWork runs the agents' command on a package with one finding of each kind.
 func TestWork(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs go vet on a real package")
+	}
 	root := writeTree(t, map[string]string{
 		"src/go.mod":       "module m\n\ngo 1.26\n",
 		"src/bad/bad.go":   "package bad\n\nimport \"fmt\"\n\nfunc  F() { fmt.Printf(\"%d\\n\", \"x\") }\n",

@@ -25,6 +25,9 @@ func TestRollingUpgrade(t *testing.T) {
 	})
 	// The first release, the last one of format 2 and this build briefly run side by side.
 	t.Run("older", func(t *testing.T) {
+		if testing.Short() {
+			t.Skip("builds two older releases")
+		}
 		t.Parallel()
 		first, later := releases.All[0], releases.All[2]
 		checkUpgrade(t, RunConfig{From: first.Binary(t), later: release{binary: later.Binary(t), format: later.Format}})

@@ -146,6 +146,9 @@ func (b hintBug) take(s *hintState, x *hintProc) {
 // TestHintExhaustive checks that a non-empty queue has a hint once all processes finish, and that
 // an observer that saw no hint can detect the change.
 func TestHintExhaustive(t *testing.T) {
+	if testing.Short() {
+		t.Skip("explores a large model")
+	}
 	judge := func(s hintState) error {
 		switch {
 		case s.queued > 0 && !s.hint:

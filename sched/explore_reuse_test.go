@@ -225,6 +225,9 @@ func (s reuseState) check() error {
 
 // TestReuseExhaustive explores every interleaving, without bugs and with each injected bug.
 func TestReuseExhaustive(t *testing.T) {
+	if testing.Short() {
+		t.Skip("explores a large model")
+	}
 	var start reuseState
 	start.grow()
 	run := func(b reuseBug) (int, error) {

@@ -19,6 +19,10 @@ var (
 
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(800) // the heap is small and almost all garbage
+	flag.Parse()
+	if testing.Short() {
+		*seeds = min(*seeds, 20)
+	}
 	m.Run()
 }
 

@@ -13,6 +13,9 @@ import (
 // TestHealthExitCodes checks the exit codes for an unformed cluster, a leaderless shard, a broken
 // layer, dead letters and a missing node.
 func TestHealthExitCodes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits several seconds for real timeouts")
+	}
 	t.Parallel()
 	for _, c := range []struct {
 		command string

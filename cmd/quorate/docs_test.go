@@ -49,6 +49,9 @@ var (
 
 // TestCommandsInDocs parses every quorate command in the docs.
 func TestCommandsInDocs(t *testing.T) {
+	if testing.Short() {
+		t.Skip("parses hundreds of command lines")
+	}
 	pages, err := filepath.Glob("../../docs/*.md")
 	if err != nil {
 		t.Fatal(err)

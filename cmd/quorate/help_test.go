@@ -27,6 +27,9 @@ var quorateCommand = regexp.MustCompile(`quorate [^|)]*`)
 // TestExamples checks that every visible command's help ends with examples of that command, and
 // that all examples parse.
 func TestExamples(t *testing.T) {
+	if testing.Short() {
+		t.Skip("parses hundreds of command lines")
+	}
 	app := newGrammar(t, nil).Model.Node
 	var walk func(*kong.Node)
 	walk = func(n *kong.Node) {
@@ -64,6 +67,9 @@ func TestExamples(t *testing.T) {
 // TestOverview checks that the top-level help fits one screen and names every visible command,
 // and that a command group's help lists its subcommands.
 func TestOverview(t *testing.T) {
+	if testing.Short() {
+		t.Skip("parses hundreds of command lines")
+	}
 	const maxRows, maxColumns = 48, 80
 	help := helpOf(t, "")
 	if rows := strings.Count(help, "\n"); rows > maxRows {
@@ -92,6 +98,9 @@ func TestOverview(t *testing.T) {
 }
 
 func TestCommandHelpIsShort(t *testing.T) {
+	if testing.Short() {
+		t.Skip("parses hundreds of command lines")
+	}
 	const maxRows = 80
 	unwanted := regexp.MustCompile(`=(U?INT|FLOAT)\b|--patience=|--config=`)
 	for _, c := range newGrammar(t, nil).Model.Leaves(true) {

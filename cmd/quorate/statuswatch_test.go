@@ -58,6 +58,9 @@ func TestSnapshotFitsTheScreen(t *testing.T) {
 
 // Without a terminal, each change is printed once, even across a failover.
 func TestStatusWatchFailsOver(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits several seconds for real timeouts")
+	}
 	t.Parallel()
 	var ready atomic.Int64
 	node := func(id string) *httptest.Server {

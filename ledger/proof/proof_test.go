@@ -257,7 +257,11 @@ func TestMutations(t *testing.T) {
 	c, logs := twoShardLogs(t)
 	good := export(c, logs...)
 	rnd := rand.New(rand.NewPCG(1, 2))
-	for range *mutations {
+	count := *mutations
+	if testing.Short() {
+		count /= 10
+	}
+	for range count {
 		at, bit := rnd.IntN(len(good)), byte(1)<<rnd.IntN(8)
 		good[at] ^= bit
 		if _, err := Verify(bytes.NewReader(good), c); err == nil {

@@ -32,7 +32,11 @@ func newLossRun(t *testing.T, seed uint64) *lossRun {
 
 func TestLostHistoryAtRandomCuts(t *testing.T) {
 	sent := map[wire.Kind]bool{}
-	for seed := range uint64(60 * *seedsFlag) {
+	seeds := uint64(60 * *seedsFlag)
+	if testing.Short() {
+		seeds /= 3
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			c := newLossRun(t, seed)
 			c.sent = sent

@@ -2,6 +2,7 @@ package task
 
 import (
 	"bytes"
+	"flag"
 	"fmt"
 	"os"
 	"reflect"
@@ -114,8 +115,13 @@ func TestKeepCommands(t *testing.T) {
 	checkInvariants(t, s)
 }
 
-// TestMain shortens eras to 16 records so that every test spans many eras.
+// TestMain shortens eras to 16 records so that every test spans many eras. Under -short, randomized tests use
+// half of their default seeds.
 func TestMain(m *testing.M) {
+	flag.Parse()
+	if testing.Short() {
+		*seedsFlag = 1
+	}
 	eraRecordsBits = 4
 	debug.SetGCPercent(400) // the heap is small, so the default would collect constantly
 	os.Exit(m.Run())

@@ -84,6 +84,9 @@ func TestTableAndOrder(t *testing.T) {
 
 // TestBloom checks for no false negatives and few false positives.
 func TestBloom(t *testing.T) {
+	if testing.Short() {
+		t.Skip("measures the error rate of many keys")
+	}
 	t.Run("keys", func(t *testing.T) { testBloom(t, bloom{}) })
 	t.Run("ids", func(t *testing.T) { testBloom(t, bloom{ids: true}) })
 }

@@ -256,8 +256,8 @@ var words = []struct {
 	{regexp.MustCompile(`(?i)\bas requested\b|\bissue #?[0-9]+ (says|asks|wants)`), "describe the code, not the request for it"},
 }
 
-// skips matches test skips. They are only for missing external programs, which a comment on the
-// same or the previous line must name.
+// skips matches test skips. They are only for slow tests under -short, and for missing external programs,
+// which a comment on the same or the previous line must name.
 var skips = regexp.MustCompile(`\bt\.Skip(Now|f)?\(`)
 
 // sleeps matches sleeps. In tests, they need a comment on the same or the previous line.
@@ -283,10 +283,12 @@ func wording(tr *tree) (found []finding) {
 				}
 			}
 			above := i > 0 && strings.HasPrefix(strings.TrimSpace(lines[i-1]), "//")
-			if skips.MatchString(line) && !strings.Contains(line, "//") && !above {
-				found = append(found, finding{text: fmt.Sprintf("%s:%d: unexplained skip; name the missing program in a comment, or use a flag for long tests", f.name, i+1)})
+			short := i > 0 && strings.Contains(lines[i-1], "testing.Short()")
+			explained := above || strings.Contains(line, "//")
+			if skips.MatchString(line) && !explained && !short {
+				found = append(found, finding{text: fmt.Sprintf("%s:%d: unexplained skip; name the missing program in a comment, or check testing.Short for a slow test", f.name, i+1)})
 			}
-			if f.test() && sleeps.MatchString(line) && !strings.Contains(line, "//") && !above {
+			if f.test() && sleeps.MatchString(line) && !explained {
 				found = append(found, finding{text: fmt.Sprintf("%s:%d: a test sleeps; wait for an event, or explain the sleep in a comment", f.name, i+1)})
 			}
 		}

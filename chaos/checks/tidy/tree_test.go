@@ -10,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -54,9 +55,28 @@ type tree struct {
 	files []*file
 }
 
-// load parses every Go file under root, skipping other modules, testdata and hidden directories.
-func load(t *testing.T, root string) *tree {
+// moduleTree is the main module's source, which all rules share.
+var moduleTree = sync.OnceValues(func() (*tree, error) { return parseTree(root) })
+
+// load returns the source tree in dir. Under -short, it skips a test that needs the whole module.
+func load(t *testing.T, dir string) *tree {
 	t.Helper()
+	parse := func() (*tree, error) { return parseTree(dir) }
+	if dir == root {
+		if testing.Short() {
+			t.Skip("checks the whole source; run make tidy")
+		}
+		parse = moduleTree
+	}
+	tr, err := parse()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return tr
+}
+
+// parseTree parses every Go file under root, skipping other modules, testdata and hidden directories.
+func parseTree(root string) (*tree, error) {
 	tr := &tree{root: root}
 	err := filepath.WalkDir(root, func(p string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -83,10 +103,7 @@ func load(t *testing.T, root string) *tree {
 		tr.files = append(tr.files, f)
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return tr
+	return tr, err
 }
 
 func enter(root, p, name string) error {

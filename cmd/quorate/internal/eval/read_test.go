@@ -281,6 +281,9 @@ func TestUnsupportedPromptfooIsSkippedAndCounted(t *testing.T) {
 }
 
 func TestLargeYAML(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reads a large file")
+	}
 	const test = "  - vars:\n      question: What is the capital of Norway?\n    assert:\n      - type: equals\n        value: Oslo\n"
 	if set := mustRead(t, Options{}, "c.yaml", "tests:\n"+strings.Repeat(test, MaxCases)); len(set.Cases) != MaxCases {
 		t.Error(len(set.Cases))

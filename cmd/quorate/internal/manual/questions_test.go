@@ -22,6 +22,9 @@ func listedTopics(all []*hit, query string) (topics []string) {
 // Each line of the file has a question and the topics that answer it. Both are model-written. The ranking and the
 // keywords were written with these questions in view, so the test detects regressions but does not measure quality.
 func TestPlainQuestionsListTheirAnswers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("searches the whole manual many times")
+	}
 	const maxMissed = 2 // an edit to the manual can reorder close results
 	all := index(docs.Pages)
 	text, err := os.ReadFile("testdata/questions.txt")

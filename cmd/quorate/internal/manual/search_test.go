@@ -10,6 +10,9 @@ import (
 )
 
 func TestSearchShowsTheAnswer(t *testing.T) {
+	if testing.Short() {
+		t.Skip("searches the whole manual many times")
+	}
 	const maxWords = 300
 	suggestion := regexp.MustCompile(`(?m)quorate help (\S+)$`)
 	for query, want := range map[string]string{

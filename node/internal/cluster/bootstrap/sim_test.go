@@ -233,6 +233,9 @@ func (s *sim) final() error {
 
 func TestNeverTwoClusters(t *testing.T) {
 	from, to := uint64(1), *seedsFlag
+	if testing.Short() {
+		to = min(to, 1000)
+	}
 	if *seedFlag != 0 {
 		from, to = *seedFlag, *seedFlag
 	}

@@ -23,6 +23,9 @@ func TestCostlySchemasAreRefused(t *testing.T) {
 
 // Every keyword is charged: ordinary results fit, and no schema can do much more work than the limit allows.
 func TestSchemaWork(t *testing.T) {
+	if testing.Short() {
+		t.Skip("validates schemas up to their work limit")
+	}
 	list := func(n int, item func(i int) string) string {
 		items := make([]string, n)
 		for i := range items {

@@ -30,6 +30,9 @@ func heap() int64 {
 
 // A bulk submit of 100,000 lines (57 MB) and an export of the same length use constant memory.
 func TestConstantMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("streams a large body")
+	}
 	f := &fake{}
 	most, calls := int64(0), 0
 	before := heap()

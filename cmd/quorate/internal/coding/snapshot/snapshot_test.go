@@ -210,6 +210,9 @@ func TestRestoreDoesNotFollowLinks(t *testing.T) {
 }
 
 func TestLinkedWorktreesHaveOwnSnapshots(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs git many times")
+	}
 	x := newTree(t, committed)
 	linked := tree{t, filepath.Join(t.TempDir(), "a tree")}
 	x.then("git worktree add -q --detach '" + linked.root + "'; echo main > src/a")
@@ -232,6 +235,9 @@ func TestLinkedWorktreesHaveOwnSnapshots(t *testing.T) {
 }
 
 func TestHistoryIsBoundedAndKeepsLostFiles(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs git many times")
+	}
 	x := newTree(t, committed)
 	good := x.then("echo good > src/a")
 	x.then("git reset -q --hard")
@@ -248,6 +254,9 @@ func TestHistoryIsBoundedAndKeepsLostFiles(t *testing.T) {
 }
 
 func TestConcurrentSaves(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs git many times")
+	}
 	x := newTree(t, committed)
 	x.then(":")
 	x.sh("cd .git/quorate-snapshots; mkdir -p refs/quorate/snapshots/main; touch refs/quorate/snapshots/main/1.lock")
@@ -271,6 +280,9 @@ func TestConcurrentSaves(t *testing.T) {
 }
 
 func TestLimitsSkipGeneratedFilesFirst(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs git many times")
+	}
 	x := newTree(t, committed+"echo 1 > src/a; echo 1 > z; mkdir -p deps/x")
 	for i := range MaxFiles {
 		if err := os.WriteFile(filepath.Join(x.root, "deps", "x", fmt.Sprint(i)), nil, 0o600); err != nil {

@@ -35,6 +35,9 @@ func TestOnlyReservedIgnoredFilesAreSaved(t *testing.T) {
 }
 
 func TestSubmoduleFiles(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs git many times")
+	}
 	x := newTree(t, committed+"git -c protocol.file.allow=always submodule -q add \"$PWD\" 'a lib'; git commit -qm lib")
 	x.then("echo 1 > 'a lib/src/b'", "cd 'a lib'; echo 2 > src/b; git commit -qam x")
 	if res := x.restore(RestoreOptions{}); len(res.Files) > 0 {
