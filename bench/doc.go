@@ -76,7 +76,7 @@
 // fsync them in groups, but none waits for another's fsync.
 //
 // The counts per lifecycle rise on a busy machine, because background work is spread over fewer tasks. The gate
-// therefore limits them in virtual time: "go test ./node/internal/nodetest -run CostsPerTask -v".
+// therefore limits them in virtual time: "go test -tags integration ./node/internal/nodetest -run CostsPerTask -v".
 //
 // # Method: routing
 //
@@ -193,6 +193,7 @@
 //     It speeds up the http workload, but not fleet, and recompiles every dependency, so no make target uses it.
 //   - Compare two builds on the working and http fleets: make bench-peers WORKLOAD=baseline ARGS="-baseline PATH".
 //   - Compare Quorate with other systems: "make bench-peers".
-//   - Measure embedding, MCP, A2A, handoffs or webhooks: "go test ./node ./node/internal/*/e2etest -run xxx -bench NAME";
+//   - Measure embedding, MCP, A2A, handoffs or webhooks: "go test -tags e2e ./node ./node/internal/*/e2etest -run xxx -bench
+//     NAME";
 //     "-list Benchmark" prints the names.
 package bench

@@ -143,9 +143,9 @@
 //
 // # Tests
 //
-//	go test ./node/internal/nodetest -run TestChaos -seed 7   # virtual time: this run without disk faults, and the simulation
-//	make sim-cluster SEEDS=200                                # the simulation: package orders under overlapping faults
-//	go test ./chaos -run NothingIsLost                        # processes, with the Python and TypeScript workers
-//	go test ./chaos -run Sites                                # a hub and three sites, with shortened cases
-//	go test ./chaos -run MissingFsync                         # nodes whose fsync does nothing must fail the run
+//	go test -tags integration ./node/internal/nodetest -run TestChaos -seed 7  # virtual time: this run without disk faults, and the simulation
+//	make sim-cluster SEEDS=200                                                 # the simulation: package orders under overlapping faults
+//	go test -tags e2e ./chaos -run NothingIsLost                               # processes, with the Python and TypeScript workers
+//	go test -tags e2e ./chaos -run Sites                                       # a hub and three sites, with shortened cases
+//	go test -tags e2e ./chaos -run MissingFsync                                # nodes whose fsync does nothing must fail the run
 package chaos

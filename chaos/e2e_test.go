@@ -16,7 +16,7 @@ import (
 // load, injects kills, pauses, restarts, log corruption, a power cut and a stale data directory, and checks the
 // full history. For a longer, repeatable run:
 //
-//	go test ./chaos -run NothingIsLost -seed 42 -duration 5m
+//	go test -tags e2e ./chaos -run NothingIsLost -seed 42 -duration 5m
 //	quorate chaos run --seed 42 --duration 5m
 func TestNothingIsLostUnderFaults(t *testing.T) {
 	t.Parallel()

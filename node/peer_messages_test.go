@@ -61,7 +61,7 @@ var methodNames = map[route.Method]string{
 var noticeNames = map[uint8]string{route.NotifyHold: "hold", route.NotifyKeyOwners: "key_owners", route.NotifyDepths: "depths", route.NotifyLoad: "load", route.NotifyLoads: "loads", route.NotifyRemoteAssignment: "gift", route.NotifyInbox: "mail", route.NotifyBusy: "busy", route.NotifyWitness: "witness", route.NotifyThrottled: "throttled", route.NotifyQuotaUsed: "quota_used"}
 
 // Nodes of different releases exchange JSON, so no field in testdata/released/messages.txt may be
-// renamed, retyped or removed. `go test ./node -run BodiesKeep -golden` adds new fields.
+// renamed, retyped or removed. `go test -tags e2e ./node -run BodiesKeep -golden` adds new fields.
 func TestBodiesKeepTheirFields(t *testing.T) {
 	var now []string
 	k := realtime.CoreOf(realtime.Start(t, 1, realtime.Single).Nodes[0])

@@ -87,7 +87,7 @@
 // # Performance
 //
 // To compare the scheduler with other queues, run
-// go test -run xxx -bench . ./sched. The lane type documents the alternative lane designs.
+// "go test -run xxx -bench . ./sched". The lane type documents the alternative lane designs.
 //
 // # Design decisions
 //

@@ -3,7 +3,7 @@
 // testdata, and [Check] reports the lines that have disappeared. Lists only grow. To add new items
 // at a release, run:
 //
-//	go test ./chaos/released ./cmd/quorate -run Released -golden
+//	go test -tags integration ./chaos/released ./cmd/quorate -run Released -golden
 //
 // The fields of messages between nodes are listed separately, in node/testdata/released.
 package released

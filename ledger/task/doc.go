@@ -115,5 +115,5 @@
 //   - The documented state transitions match the ledger. Run "go test ./ledger/task -run TransitionsTable".
 //   - Replicas decide alike whichever waiting tasks they have in memory. Run "go test ./ledger/task -run Paging".
 //   - Waiting tasks keep large payloads on disk, and every reader gets the submitted bytes. Run
-//     "go test ./ledger/task ./node/internal/work/clustertest -run Payloads".
+//     "go test -tags integration ./ledger/task ./node/internal/work/clustertest -run Payloads".
 package task

@@ -11,7 +11,7 @@
 //
 // # Tests
 //
-// "go test ./chaos/e2e/backlog" tests "quorate crew" from outside, on a secure three-node cluster, with stand-ins for
+// "go test -tags e2e ./chaos/e2e/backlog" tests "quorate crew" from outside, on a secure three-node cluster, with stand-ins for
 // the agents. After you change a driver or a hook, run "make crew-agents", which uses the real agents from npm.
 // AGENTS=DIR selects an npm project with other versions, and ARGS=-keep keeps the logs.
 //

@@ -10,5 +10,5 @@
 //
 // To run one case:
 //
-//	go test ./chaos/e2e/thresholds -run TestThresholds/edge/signal
+//	go test -tags e2e ./chaos/e2e/thresholds -run TestThresholds/edge/signal
 package thresholds

@@ -7,26 +7,26 @@
 //
 //  1. Add its commit and format to chaos/internal/releases and to the table of releases in docs/upgrades.md.
 //  2. In a checkout of that commit, update the golden lists, and copy them back:
-//     "go test ./chaos/released ./cmd/quorate ./node ./ledger -run 'Released|BodiesKeep' -golden". This also writes the
+//     "go test -tags integration,e2e ./chaos/released ./cmd/quorate ./node ./ledger -run 'Released|BodiesKeep' -golden". This also writes the
 //     description that freezes the release's ledger format, so define the next format only afterwards.
 //  3. Continue the previous release's archive with that build, use its new features, save its API responses and kill
 //     it. Commit data and responses as node/testdata/released/COMMIT.tar.zst, with a test that opens them. Commit the
 //     lists no later than the archive: "make apidiff" reads them from that commit.
 //  4. Raise the version in node/version.go, package.json, package-lock.json in bench/durable and bench/sdk,
 //     node/client/python/pyproject.toml, and package.json and package-lock.json in node/client/typescript/quorate.
-//     "go test ./chaos/e2e/install -run Version" fails until they agree and exceed the release's.
+//     "go test -tags e2e ./chaos/e2e/install -run Version" fails until they agree and exceed the release's.
 //
 // # Tests
 //
-// "go test ./chaos -run RollingUpgrade" upgrades clusters of released builds under load.
-// "go test ./node/internal/admin/e2etest -run Released" opens the data of each. "go test ./chaos/e2e/applications -run 'Released|Upgrade'"
+// "go test -tags e2e ./chaos -run RollingUpgrade" upgrades clusters of released builds under load.
+// "go test -tags e2e ./node/internal/admin/e2etest -run Released" opens the data of each. "go test -tags e2e ./chaos/e2e/applications -run 'Released|Upgrade'"
 // runs the latest release's SDKs and examples, and replays their steps.
 //
-// "go test ./chaos/e2e/applications -run 'TestReleasedSuites|TestReleasedExamples'" runs the SDK tests and examples
+// "go test -tags e2e ./chaos/e2e/applications -run 'TestReleasedSuites|TestReleasedExamples'" runs the SDK tests and examples
 // of each release since 554ff1b against the current SDKs and server. The gate omits all but the latest release;
 // ".ci/run full" runs them all.
 //
-// "go test ./chaos/e2e/install" checks the versions, the module zip, pip and npm. With "-args -go-install", it also
+// "go test -tags e2e ./chaos/e2e/install" checks the versions, the module zip, pip and npm. With "-args -go-install", it also
 // tries both forms of "go install".
 //
 // "make apidiff" compares the Go API, the SDKs and the golden lists with the released commits. It rejects every

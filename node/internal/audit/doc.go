@@ -16,5 +16,5 @@
 //
 // # Tests
 //
-//   - Audit records contain no secrets. Run "go test ./node/internal/audit/clustertest -run NoSecret".
+//   - Audit records contain no secrets. Run "go test -tags integration ./node/internal/audit/clustertest -run NoSecret".
 package audit

@@ -59,7 +59,8 @@
 //     needs an idempotency key.
 //   - MCP, A2A, /wwa and the console call an operation as "tasks.GetOp.Call(ctx, table, input)", which checks the
 //     role and the rule.
-//   - "go test ./node/internal/server/catalog" runs every operation with its own and another fleet's tokens. Add a
+//   - "go test -tags integration ./node/internal/server/catalog" runs every operation with its own and another fleet's
+//     tokens. Add a
 //     new kind of object or a new required field to the fixture in fixture_test.go there.
 //
 // # Add a kind to apply and export

@@ -67,5 +67,5 @@
 //   - Errors, broken judges and unanswered cases are not wrong answers. Run
 //     "go test ./cmd/quorate/internal/eval -run 'Errors|Judge|Partial'".
 //   - A good, a poor and a useless agent each get the score, certificate and work that they deserve. Run
-//     "go test ./docs -run Tutorials/quality -args -quorate PATH".
+//     "go test -tags e2e ./docs -run Tutorials/quality -args -quorate PATH".
 package eval

@@ -13,5 +13,5 @@
 // # Tests
 //
 //   - An invalid file changes nothing, and applying an export writes nothing. Run
-//     "go test ./node/internal/admin/clustertest" (test files apply*).
+//     "go test -tags integration ./node/internal/admin/clustertest" (test files apply*).
 package apply

@@ -39,5 +39,5 @@
 // # Tests
 //
 //   - Scheduled backups follow their interval, and retention deletes only complete backups of the cluster. Run
-//     "go test ./node/internal/admin/clustertest" (test files backups*).
+//     "go test -tags integration ./node/internal/admin/clustertest" (test files backups*).
 package backups

@@ -149,7 +149,7 @@ func TestReplaceDeadNode(t *testing.T) {
 
 // No submission fails while leadership is transferred. The test logs the longest wait:
 //
-//	go test ./node/internal/admin/e2etest -run TransferRefusesNothing -v
+//	go test -tags e2e ./node/internal/admin/e2etest -run TransferRefusesNothing -v
 func TestTransferRefusesNothing(t *testing.T) {
 	c := realtime.Start(t, 3, realtime.QuickHealth)
 	c.Eventually("placement", c.Placed)

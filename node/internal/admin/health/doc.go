@@ -20,7 +20,7 @@
 //   - Each layer's failure is named to its own fleet, until its cause ends: TestDiagnosisNamesTheFailingLayer in
 //     ../clustertest.
 //   - Alert rules and dashboard queries match real metrics. They are also evaluated if promtool is installed. Run
-//     "go test ./node/internal/admin/e2etest -run AlertsAndDashboard".
+//     "go test -tags e2e ./node/internal/admin/e2etest -run AlertsAndDashboard".
 //   - One cluster hides no alert of another: TestAlertsOfTwoClusters in chaos/e2e/interop, with a real Prometheus.
 //   - Task counts are exact or marked as partial: TestCountsAreExactOrPartial in ../clustertest.
 //   - A recommended command runs as printed and cures its cause: package ../advicetest.

@@ -76,13 +76,15 @@
 // # Tests
 //
 //   - A key keeps its one task while the cluster adds shards. Run
-//     "go test ./node/internal/admin/clustertest -run Growth".
-//   - Replicas move away from a dead node. Run "go test ./node/internal/admin/clustertest -run TwoOfFive".
+//     "go test -tags integration ./node/internal/admin/clustertest -run Growth".
+//   - Replicas move away from a dead node. Run "go test -tags integration ./node/internal/admin/clustertest -run TwoOfFive".
 //   - With replication factor 5, five nodes survive any two failures, and a change survives one. Run
-//     "go test ./node/internal/admin/clustertest -run 'FiveReplicas|Replication'".
+//     "go test -tags integration ./node/internal/admin/clustertest -run 'FiveReplicas|Replication'".
 //   - A node that lost its disk rejoins, but never replaces a live node or forms a second cluster. Run
-//     "go test ./node/internal/admin/clustertest -run 'Rejoin|LostMajority'".
+//     "go test -tags integration ./node/internal/admin/clustertest -run 'Rejoin|LostMajority'".
 //   - The Kubernetes manifest is valid, and its pods recover. Run ".ci/run kubernetes".
-//   - Node removals can run concurrently. Run "go test ./node/internal/admin/e2etest ./node/internal/admin/clustertest -run Removal".
-//   - A new ledger format is used only after every node supports it. Run "go test ./node/internal/cluster/e2etest -run UpgradeWaitsForAll".
+//   - Node removals can run concurrently. Run
+//     "go test -tags integration,e2e ./node/internal/admin/e2etest ./node/internal/admin/clustertest -run Removal".
+//   - A new ledger format is used only after every node supports it. Run
+//     "go test -tags e2e ./node/internal/cluster/e2etest -run UpgradeWaitsForAll".
 package members

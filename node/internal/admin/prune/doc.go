@@ -62,8 +62,8 @@
 // # Tests
 //
 //   - Disk usage stays within the budget, a pruned audit log verifies, and a backlog leaves headroom. Run
-//     "go test ./node/internal/admin/prune ./node/internal/admin/clustertest" (test files prune*).
+//     "go test -tags integration ./node/internal/admin/prune ./node/internal/admin/clustertest" (test files prune*).
 //   - One node's shortage deletes and blocks nothing, keys outlive pruned tasks, and steps continue on a full disk.
-//     Run "go test ./node/internal/admin/clustertest -run 'Minority|Outlive|StepsDrains'".
-//   - The cluster survives a full or lost disk under load. Run "go test ./chaos -run 'DiskFull|LostDisk'".
+//     Run "go test -tags integration ./node/internal/admin/clustertest -run 'Minority|Outlive|StepsDrains'".
+//   - The cluster survives a full or lost disk under load. Run "go test -tags e2e ./chaos -run 'DiskFull|LostDisk'".
 package prune

@@ -26,7 +26,7 @@
 // # Tests
 //
 //   - An incorrect clock does not affect leases or deadlines. Run
-//     "go test ./node/internal/work/agents/clustertest -run Clock".
+//     "go test -tags integration ./node/internal/work/agents/clustertest -run Clock".
 //   - A wrong boot clock or a correction stops no duration and ends no ownership. Run
-//     "go test ./node/internal/cluster/clock ./node/internal/cluster/clustertest" (test files clock*).
+//     "go test -tags integration ./node/internal/cluster/clock ./node/internal/cluster/clustertest" (test files clock*).
 package clock

@@ -49,5 +49,5 @@
 // # Tests
 //
 //   - A large task on a thin link causes no election, leaders stay near the quorum, and mixed network profiles are
-//     stable. Run "go test ./node/internal/cluster/clustertest" (test files timing*).
+//     stable. Run "go test -tags integration ./node/internal/cluster/clustertest" (test files timing*).
 package timing

@@ -23,7 +23,8 @@
 // # Tests
 //
 //   - Conflicting reservations are never granted together. Run "go test ./chaos/sim".
-//   - Reservation limits are enforced. Run "go test ./node/internal/collab/clustertest -run Reservation".
+//   - Reservation limits are enforced. Run
+//     "go test -tags integration ./node/internal/collab/clustertest ./node/internal/nodetest/guarantees -run Reservation".
 //   - A task's reservation survives an immediate restart of a single node. Run
-//     "go test ./node/internal/collab/clustertest -run ImmediateRestart".
+//     "go test -tags integration ./node/internal/collab/clustertest -run ImmediateRestart".
 package reserve

@@ -81,13 +81,13 @@
 // # Tests
 //
 //   - A call is charged to the task that its agent holds. Run
-//     "go test ./node/internal/egress/clustertest -run Charged".
+//     "go test -tags integration ./node/internal/egress/clustertest -run Charged".
 //   - Costs are exact, a call without usage is estimated, and metering uses bounded memory. Run
 //     "go test ./node/internal/egress/metering".
 //   - With the OpenAI, Anthropic, Google, Bedrock and Ollama SDKs, costs equal the bill of mock providers and of a
 //     mock gateway. Run npm ci --prefix chaos/e2e/interop/testdata/models && go test ./chaos/e2e/interop -run
 //     ModelSDKs -args -quorate "$PWD/bin/quorate".
 //   - A budget keeps its overdraft bound, and a killed node's calls are recorded once. Run
-//     "go test ./node/internal/egress/budget ./node/internal/egress/clustertest" (test files proxy*).
+//     "go test -tags integration ./node/internal/egress/budget ./node/internal/egress/clustertest" (test files proxy*).
 //   - The chaos checker reports a planted overdraft. Run "go test ./chaos/internal/workload -run PlantedOverdraft".
 package budget

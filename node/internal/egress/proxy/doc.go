@@ -85,14 +85,15 @@
 // # Tests
 //
 //   - A 429 holds back one model until a probe succeeds. A stopping node finishes and records its calls. Run
-//     "go test ./node/internal/egress/clustertest -run 'RateLimit|StopLets'".
+//     "go test -tags integration ./node/internal/egress/clustertest -run 'RateLimit|StopLets'".
 //   - An egress proxy does not weaken the address check. A redirect's target gets no secret. Run
-//     "go test ./node/internal/egress/dial ./node/internal/egress/clustertest -run 'EgressProxy|Redirects'".
+//     "go test -tags integration ./node/internal/egress/dial ./node/internal/egress/clustertest -run
+//     'EgressProxy|Redirects'".
 //   - An MCP server receives only the tool calls that the rules allow, and one call for each approval. Run
-//     "go test ./node/internal/egress/clustertest -run MCP".
+//     "go test -tags integration ./node/internal/egress/clustertest -run MCP".
 //   - Octokit, git and standardwebhooks work unchanged. Run ".ci/run interop".
 //   - Agents never see a credential's secret. Run
-//     "go test ./node/internal/egress/e2etest ./node/internal/egress/clustertest -run Credentials".
+//     "go test -tags integration,e2e ./node/internal/egress/e2etest ./node/internal/egress/clustertest -run Credentials".
 //   - A compressed response is redacted and charged, or rejected. Run
-//     "go test ./node/internal/egress/clustertest -run EncodedResponses".
+//     "go test -tags integration ./node/internal/egress/clustertest -run EncodedResponses".
 package proxy

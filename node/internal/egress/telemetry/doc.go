@@ -13,7 +13,7 @@
 // # Tests
 //
 //   - Trace context and progress cross A2A, remote agents and MCP. Run
-//     "go test ./node/internal/server/clustertest -run Cross".
+//     "go test -tags integration ./node/internal/server/clustertest -run Cross".
 //   - Span export retries, and flushes at shutdown. Run
-//     "go test ./node/internal/egress/telemetry ./node/internal/egress/clustertest -run 'Retries|Span'".
+//     "go test -tags integration ./node/internal/egress/telemetry ./node/internal/egress/clustertest -run 'Retries|Span'".
 package telemetry

@@ -25,8 +25,9 @@
 //
 // # Tests
 //
-//   - Webhooks are signed and respect the allowlist. Run "go test ./node/internal/egress/webhook
-//     ./node/internal/egress/clustertest -run 'Webhook|Address|Signature'".
+//   - Webhooks are signed and respect the allowlist. Run "go test -tags integration ./node/internal/egress/webhook
+//     ./node/internal/egress/clustertest ./node/internal/nodetest/guarantees -run 'Webhook|Address|Signature'".
 //   - A failing webhook event holds up no other task's events. Dead letters survive kills and can be redelivered. Run
-//     "go test ./ledger/control ./node/internal/egress/clustertest -run 'Undelivered|Failing|DeadLetters|Pending|Retr'".
+//     "go test -tags integration ./ledger/control ./node/internal/egress/clustertest -run
+//     'Undelivered|Failing|DeadLetters|Pending|Retr'".
 package webhook

@@ -10,7 +10,6 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
 	"github.com/quorate/quorate/node/internal/problem"
-	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // A task is submitted on one node, leased by a waiting agent on another and settled on the third,

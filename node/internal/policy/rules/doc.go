@@ -20,11 +20,11 @@
 // # Tests
 //
 //   - Any edit of a compliance report fails verification. A report shows rule changes and periods without a pack. Run
-//     "go test ./node/internal/policy/clustertest" (test files reporting*),
-//     "go test ./cmd/quorate -run Cluster/report".
+//     "go test -tags integration ./node/internal/policy/clustertest" (test files reporting*),
+//     "go test -tags e2e ./cmd/quorate -run Cluster/report".
 //   - No expression, pattern or schema exceeds its cost limit. A check without a verdict passes no result. Run "go
 //     test ./node/internal/policy/expr ./node/internal/policy/regex ./node/internal/policy/quality
 //     ./node/internal/policy/clustertest" (test files quality*).
 //   - No way to start or finish a task bypasses a rule, approval, certificate, trust tier or gate. Run
-//     "go test ./node/internal/policy/clustertest -run Every".
+//     "go test -tags integration ./node/internal/policy/clustertest -run Every".
 package rules

@@ -81,7 +81,8 @@
 // # Tests
 //
 //   - A wrong answer counts once, through a leader kill, deregistration and a restore. Autonomy can require evidence
-//     for the capability. Run "go test ./node/internal/policy/trust ./node/internal/policy/clustertest" (test files
+//     for the capability. Run "go test -tags integration ./node/internal/policy/trust ./node/internal/policy/clustertest"
+//     (test files
 //     trust*).
 //   - Standing survives a month of outages and restarts, and a bad release is stopped. Run
 //     "go test ./node/internal/policy/trust -run MonthOfAFleet -v".

@@ -223,11 +223,10 @@ func (m *month) run(deployments, replicas, tasksPerDay int) {
 }
 
 func TestMonthOfAFleet(t *testing.T) {
-	const seeds = 200
-	tasksPerDay := 300
 	if testing.Short() {
-		tasksPerDay = 50
+		t.Skip("simulates 200 months")
 	}
+	const seeds, tasksPerDay = 200, 300
 	honest, revoked, stopped, stall := 0, 0, 0, int64(0)
 	for seed := range uint64(seeds) {
 		rng := rand.New(rand.NewPCG(seed, 0))

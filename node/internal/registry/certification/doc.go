@@ -27,7 +27,7 @@
 // # Tests
 //
 //   - A certificate covers one version and the cases that it passed, and only wrong answers revoke it. Run
-//     "go test ./node/internal/registry/clustertest" (test files certification*, standing*).
+//     "go test -tags integration ./node/internal/registry/clustertest" (test files certification*, standing*).
 //   - A blueprint's commands run only after the host's owner has allowed exactly those. Run
-//     "go test ./cmd/quorate -run 'Cluster.*/competence'".
+//     "go test -tags e2e ./cmd/quorate -run 'Cluster.*/competence'".
 package certification

@@ -10,5 +10,5 @@
 // # Tests
 //
 //   - A plain A2A message starts a task. Tasks and push notifications survive a node failure. Run
-//     "go test ./node/internal/server/clustertest -run 'Skill|A2ATask|PushNotifications'".
+//     "go test -tags integration ./node/internal/server/clustertest -run 'Skill|A2ATask|PushNotifications'".
 package a2a

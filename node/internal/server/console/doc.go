@@ -36,10 +36,10 @@
 // # Tests
 //
 //   - The console shows a backlog only to its fleet, and escapes the agents' text. Run
-//     "go test ./node/internal/server/clustertest -run Crew".
+//     "go test -tags integration ./node/internal/server/clustertest -run Crew".
 //   - The console shows user text as text, and offers each role only the forms that it may send. Run
-//     "go test ./node/internal/server/console"; "go test ./node/internal/server/e2etest -run Browser".
+//     "go test ./node/internal/server/console"; "go test -tags e2e ./node/internal/server/e2etest -run Browser".
 //   - An operator retries one cause's workflows in Chromium while a node is killed. Run
-//     "go test ./node/internal/server/e2etest -run IncidentInABrowser -orders 100000".
+//     "go test -tags e2e ./node/internal/server/e2etest -run IncidentInABrowser -orders 100000".
 //   - Single sign-on maps groups to roles. Run "go test ./node/internal/server/console -run OIDC".
 package console

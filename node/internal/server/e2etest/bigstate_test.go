@@ -292,7 +292,7 @@ func (b *bigState) checkLeasedTasks() {
 // BenchmarkBigState measures throughput, checkpoint stalls, memory and restart time of one node on
 // a real disk as its state grows.
 //
-//	go test ./node/internal/server/e2etest -run xxx -bench BigState -benchtime 1x -timeout 30m -live 1000000 -ended 10000000 -span 10s
+//	go test -tags e2e ./node/internal/server/e2etest -run xxx -bench BigState -benchtime 1x -timeout 30m -live 1000000 -ended 10000000 -span 10s
 func BenchmarkBigState(b *testing.B) {
 	s := &bigState{tb: b, dir: b.TempDir()}
 	s.open()

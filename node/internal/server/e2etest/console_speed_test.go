@@ -26,7 +26,7 @@ var speedPages = []string{"tasks", "tasks?state=all", "tasks?state=ready&can=nob
 // It takes three minutes plus ten seconds per round (-benchtime), because it waits for the cache to
 // expire.
 //
-//	go test ./node/internal/server/e2etest -run xxx -bench Console -benchtime 20x -timeout 30m -live 1000000
+//	go test -tags e2e ./node/internal/server/e2etest -run xxx -bench Console -benchtime 20x -timeout 30m -live 1000000
 func BenchmarkConsole(b *testing.B) {
 	if b.N == 1 {
 		return // skip the calibration run

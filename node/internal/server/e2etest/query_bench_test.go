@@ -21,7 +21,7 @@ var queryTasksFlag = flag.Int("query-tasks", 30_000, "N of BenchmarkQuery, which
 // BenchmarkQuery prints the median and longest time of reads over HTTP among N and 10 N tasks. Half of the tasks have completed
 // and half wait. Each has its own key and session.
 //
-//	go test ./node/internal/server/e2etest -run xxx -bench Query -benchtime 1x -query-tasks 300000
+//	go test -tags e2e ./node/internal/server/e2etest -run xxx -bench Query -benchtime 1x -query-tasks 300000
 func BenchmarkQuery(b *testing.B) {
 	q := queryBench{b, realtime.BenchNodes(b, 1)[0], 0}
 	for _, agent := range []string{"common", "rare"} {

@@ -30,7 +30,8 @@
 //
 // # Tests
 //
-//   - MCP tools and the MCP tasks extension work. Run "go test ./node/internal/server/clustertest -run TestMCP".
+//   - MCP tools and the MCP tasks extension work. Run
+//     "go test -tags integration ./node/internal/server/clustertest ./node/internal/nodetest/guarantees -run TestMCP".
 //   - claim_task returns offers first through any node, and no session task of another repository. Run
-//     "go test ./node/internal/server/clustertest -run TestClaim".
+//     "go test -tags integration ./node/internal/server/clustertest -run TestClaim".
 package mcp

@@ -34,7 +34,7 @@
 //
 // # Tests
 //
-//   - Connection and stream limits hold. Run "go test ./node -run ThousandIdle".
+//   - Connection and stream limits hold. Run "go test -tags e2e ./node -run ThousandIdle".
 //   - The limit on buffered request bytes is enforced. Run
 //     "go test ./node/internal/server/streaming ./node/internal/server/web -run Arriving".
 package streaming

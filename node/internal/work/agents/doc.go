@@ -18,17 +18,18 @@
 //
 // # Tests
 //
-//   - The two example agents survive a leader failure before every request. Run "go test ./chaos -run TwoAgents".
-//   - An agent keeps its task across a node restart. Run "go test ./node/internal/work/e2etest -run HolderKeeps".
+//   - The two example agents survive a leader failure before every request. Run "go test -tags e2e ./chaos -run TwoAgents".
+//   - An agent keeps its task across a node restart. Run "go test -tags e2e ./node/internal/work/e2etest -run HolderKeeps".
 //   - Routing learns each agent's success per capability, tries newcomers and drops a degraded agent. Run
-//     "go test ./node/internal/work/agents/clustertest -run 'RoutingLearns|ByCapability|PoorAgent'".
+//     "go test -tags integration ./node/internal/work/agents/clustertest -run 'RoutingLearns|ByCapability|PoorAgent'".
 //   - The best-ranked agent gets the task, and a retry prefers a different agent. Run
-//     "go test ./node/internal/work/agents/clustertest -run 'RemoteAssignment|Retry'".
+//     "go test -tags integration ./node/internal/work/agents/clustertest -run 'RemoteAssignment|Retry'".
 //   - An agent's concurrency limits hold when nodes fail, and ended leases stop counting. Run
-//     "go test ./node/internal/work/e2etest ./node/internal/work/agents/clustertest -run 'ConcurrencyLimit|EndedLease'".
+//     "go test -tags integration,e2e ./node/internal/work/e2etest ./node/internal/work/agents/clustertest -run
+//     'ConcurrencyLimit|EndedLease'".
 //   - A task that names an agent reaches it, even during a backoff. Run
-//     "go test ./node/internal/work/agents/clustertest -run NamesTheAgent".
+//     "go test -tags integration ./node/internal/work/agents/clustertest -run NamesTheAgent".
 //   - An agent receives only the work of the fleets that it serves. Run
-//     "go test ./node/internal/work/agents/clustertest -run Fleet".
-//   - Hot paths stay within their allocation limits. Run "go test ./node ./ledger/task -run Allocations".
+//     "go test -tags integration ./node/internal/work/agents/clustertest -run Fleet".
+//   - Hot paths stay within their allocation limits. Run "go test -tags e2e ./node ./ledger/task -run Allocations".
 package agents

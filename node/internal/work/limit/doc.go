@@ -38,6 +38,7 @@
 // # Tests
 //
 //   - A limit is never exceeded and leaks no slot, through lost and reordered messages, restarts and restores. Run
-//     "go test ./ledger/task -run 'Limit|Slot'", "go test ./node/internal/work/clustertest ./chaos/sim" (test files
+//     "go test ./ledger/task -run 'Limit|Slot'", "go test -tags integration ./node/internal/work/clustertest ./chaos/sim"
+//     (test files
 //     limit*).
 package limit

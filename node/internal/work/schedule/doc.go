@@ -29,6 +29,7 @@
 // # Tests
 //
 //   - A scheduled time fires at most once and has a recorded outcome, through leader changes, partitions, retention,
-//     restores and wrong clocks. Run "go test ./node/internal/work/schedule/... ./node/internal/work/clustertest"
+//     restores and wrong clocks. Run "go test -tags integration ./node/internal/work/schedule/...
+//     ./node/internal/work/clustertest"
 //     (test files schedule*).
 package schedule

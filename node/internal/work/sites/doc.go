@@ -25,5 +25,5 @@
 //
 // # Tests
 //
-// Run "go test ./node/internal/work/clustertest -run Link".
+// Run "go test -tags integration ./node/internal/work/clustertest -run Link".
 package sites

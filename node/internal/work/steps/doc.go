@@ -45,17 +45,18 @@
 // # Tests
 //
 //   - A saved step keeps its value through crashes, leader changes, snapshots and reordered cross-shard messages. Run
-//     "go test ./ledger/task ./chaos/sim ./node/internal/work/clustertest" (test files steps*).
+//     "go test -tags integration ./ledger/task ./chaos/sim ./node/internal/work/clustertest" (test files steps*).
 //   - Every task ends and no effect repeats, wherever each shard's history is cut. Run
-//     "go test ./ledger/task ./node/internal/work/clustertest -run History".
+//     "go test -tags integration ./ledger/task ./node/internal/work/clustertest -run History".
 //   - An effect is not repeated by a retry or a restore of its parent. Run
-//     "go test ./node/internal/work/clustertest -run Effect".
+//     "go test -tags integration ./node/internal/work/clustertest -run Effect".
 //   - A signal before its wait is kept, and only the addressee answers a question. Run
-//     "go test ./node/internal/work/clustertest -run 'Signals|Questions'".
+//     "go test -tags integration ./node/internal/work/clustertest -run 'Signals|Questions'".
 //   - A Go handler that ignores a suspension or changed code cannot complete its task, and an outage repeats no
-//     step's function. Run "go test ./node/client/durable/clustertest -run 'Suspension|FatalErrors|Outage'".
+//     step's function. Run "go test -tags integration ./node/client/durable/clustertest -run
+//     'Suspension|FatalErrors|Outage'".
 //   - "quorate step" replays output byte for byte after a SIGKILL, and saves no failed command. Run
-//     "go test ./cmd/quorate -run 'Cluster/step'".
+//     "go test -tags e2e ./cmd/quorate -run 'Cluster/step'".
 //   - Backups, erase, retention, the disk budget and quotas cover step values and files. Run
-//     "go test ./node/internal/work/clustertest -run StepsAndFiles".
+//     "go test -tags integration ./node/internal/work/clustertest -run StepsAndFiles".
 package steps

@@ -14,7 +14,8 @@
 // # Tests
 //
 //   - A token stream loses and repeats nothing through node kills, and resets a step that runs again. Run
-//     "go test ./node/internal/work/clustertest -run 'Survives|Reset'".
+//     "go test -tags integration ./node/internal/work/clustertest ./node/internal/nodetest/guarantees -run
+//     'Survives|Reset'".
 //   - A ticket reads one task, from one origin, until it expires or its token is revoked. Run
-//     "go test ./node/internal/work/clustertest -run 'Ticket|AccessEnds'".
+//     "go test -tags integration ./node/internal/work/clustertest -run 'Ticket|AccessEnds'".
 package streams

@@ -11,5 +11,5 @@
 // # Tests
 //
 //   - An interrupted upload leaves no file, and a download resumes at another node. Run
-//     "go test ./node/internal/work/clustertest -run Interrupted".
+//     "go test -tags integration ./node/internal/work/clustertest -run Interrupted".
 package taskfile

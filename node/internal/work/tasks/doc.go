@@ -15,16 +15,17 @@
 //
 // # Tests
 //
-//   - An exactly_once effect is not repeated. Run "go test ./chaos -run TestEffectsHappenOnce".
+//   - An exactly_once effect is not repeated. Run "go test -tags e2e ./chaos -run TestEffectsHappenOnce".
 //   - Steps are rolled back in reverse dependency order. Run "go test ./node/internal/work/tasks -run UndoOrder".
 //   - A session rollback includes running and failed steps. Run
-//     "go test ./node/internal/work/clustertest -run 'SessionRollback|StepIsUndone'".
-//   - An approval covers one command, and rules are evaluated again on each declaration. Run "go test
+//     "go test -tags integration ./node/internal/work/clustertest ./node/internal/nodetest/guarantees -run
+//     'SessionRollback|StepIsUndone'".
+//   - An approval covers one command, and rules are evaluated again on each declaration. Run "go test -tags integration
 //     ./node/internal/work/clustertest ./node/internal/policy/clustertest -run
 //     'ApprovalCovers|RulesAreReevaluated|GuaranteeRaised'".
 //   - Erased text leaves every file and API, also through kills and snapshots. Records hold no guessable digest of
-//     personal data. Run "go test ./node/internal/work/clustertest -run 'Erase|Guessable'".
+//     personal data. Run "go test -tags integration ./node/internal/work/clustertest -run 'Erase|Guessable'".
 //   - Event streams, lists and limit order hold across shards and nodes. Six nodes survive the loss of a zone, and
 //     work beside a leaderless shard. Run
-//     "go test ./ledger/control ./node/internal/work/clustertest -run 'Placement|TestShards'".
+//     "go test -tags integration ./ledger/control ./node/internal/work/clustertest -run 'Placement|TestShards'".
 package tasks
