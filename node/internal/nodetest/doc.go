@@ -25,7 +25,8 @@
 // Rules for tests:
 //
 //   - Use the clustertest package of the feature's folder, such as work/clustertest,
-//     and start the file's name with the feature's package.
+//     and start the file's name with the feature's package. The file needs the build tag
+//     integration; only package guarantees has none.
 //   - Do not call t.Parallel. Call t.Run around [Run], not inside it.
 //   - Use no real socket and no subprocess. OIDC and node.Enrol
 //     always use the real network.
@@ -43,7 +44,7 @@
 // Each clustertest package links a whole node, which takes longer than most of its tests.
 //
 // Package realtime runs a cluster in real time, for tests that need real sockets, disks or subprocesses. Use real
-// processes (chaos/proc) for signals, real file systems and upgrades.
+// processes (chaos/proc) for signals, real file systems and upgrades. Both need the build tag e2e.
 //
 // # Panics
 //
