@@ -27,9 +27,9 @@ PARALLEL ?= $(shell echo $$((2 * $(CORES))))
 REAL_TIME = QUORATE_TEST_BINARY='$(CURDIR)/bin/quorate' $(TEST) -p 2 -parallel $(PARALLEL)
 ALL_TIERS = -tags integration,e2e
 
-# $(call packages_with,PATTERN) lists the packages that have a matching line in a test file.
-packages_with = $$(grep -rlE '$(1)' --include='*_test.go' --exclude-dir=testdata --exclude-dir=node_modules . \
-	| sed 's|/[^/]*$$||' | sort -u)
+# $(call packages_with,PATTERN,TAGS) lists the packages that have tests under TAGS, and a matching line in a test file.
+packages_with = $$($(GO) list -e $(2) -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' \
+	$$(grep -rlE '$(1)' --include='*_test.go' --exclude-dir=testdata . | sed 's|/[^/]*$$||' | sort -u))
 
 .PHONY: all build bin/quorate demo demo-agents test test-integration test-volume e2e e2e-short test-all lint reference clean
 
@@ -55,11 +55,11 @@ test:
 
 # Clusters in virtual time, and the cases that -short omits.
 test-integration:
-	@$(TEST) -tags integration $(ARGS) $(or $(PACKAGES),$(call packages_with,^//go:build integration|testing\.Short))
+	@$(TEST) -tags integration $(ARGS) $(or $(PACKAGES),$(call packages_with,^//go:build integration|testing\.Short,-tags integration))
 
 # Nodes and workers in real time, on real sockets and disks.
 e2e: build
-	@$(REAL_TIME) -tags e2e $(ARGS) $(or $(PACKAGES),$(call packages_with,^//go:build e2e))
+	@$(REAL_TIME) -tags e2e $(ARGS) $(or $(PACKAGES),$(call packages_with,^//go:build e2e,-tags e2e))
 
 test-all: test test-integration e2e
 
@@ -77,7 +77,7 @@ lint:
 
 # Regenerates the pages of docs/reference that are marked DO NOT EDIT.
 reference:
-	$(TEST) $(ALL_TIERS) -count=1 -run '^TestReference' $(call packages_with,^func TestReference) -args -golden
+	$(TEST) $(ALL_TIERS) -count=1 -run '^TestReference' $(call packages_with,^func TestReference,$(ALL_TIERS)) -args -golden
 
 clean:
 	rm -rf bin dist

@@ -78,7 +78,7 @@ crew-agents: build
 # `make test` runs only the seed corpora.
 FUZZTIME ?= 50000x
 fuzz:
-	@set -e; for pkg in $(call packages_with,^func Fuzz); do \
+	@set -e; for pkg in $(call packages_with,^func Fuzz,$(ALL_TIERS)); do \
 		for target in $$($(GO) test $(ALL_TIERS) -list '^Fuzz' $$pkg | grep '^Fuzz' || true); do \
 			echo "== $$pkg $$target"; \
 			$(GO) test $(ALL_TIERS) -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) $$pkg; \

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -72,7 +73,7 @@ func load(t *testing.T, dir string) *tree {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return tr
+	return &tree{root: tr.root, files: slices.Clone(tr.files)} // a rule may filter its copy
 }
 
 // parseTree parses every Go file under root, skipping other modules, testdata and hidden directories.

@@ -23,7 +23,7 @@
 //     "go test -tags integration ./node/internal/registry/clustertest ./node/internal/registry/identity -run
 //     'AgentIdentity|Sign'".
 //   - Only nodes with the cluster key can join. Run "go test -tags e2e ./node ./node/internal/cluster/pki
-//     ./node/internal/cluster/peer -run 'ClusterKey|JoinWithKey|ListenerSecurity|Nodes|Guard|MutualAuthentication'".
+//     ./node/internal/cluster/peer -run 'ClusterKey|JoinWithKey|ListenerSecurity|Guard|MutualAuthentication'".
 //   - Client certificates identify callers, and certificate files are reloaded. Run
 //     "go test -tags e2e ./node/internal/auth/e2etest ./node/internal/cluster/pki -run 'Certificate|Files'".
 //   - curl, nginx, Python, Node.js and Prometheus keep working through key rotations. Agents and event streams work
