@@ -41,6 +41,7 @@ func TestReleasedBackupContinuesDurableWork(t *testing.T) {
 	t.Run("e3ee4be", func(t *testing.T) { checkFormat4WorkContinues(restoreReleasedBackup(t, "e3ee4be", false)) })
 	t.Run("e3ee4be-grown", func(t *testing.T) { checkGrownWorkContinues(restoreReleasedBackup(t, "e3ee4be-grown", true)) })
 	t.Run("b5ab321a", func(t *testing.T) { checkFormat5WorkContinues(restoreReleasedBackup(t, "b5ab321a", false)) })
+	t.Run("7b2c5663", func(t *testing.T) { checkFormat6WorkContinues(restoreReleasedBackup(t, "7b2c5663", false)) })
 }
 
 func restoreReleasedBackup(t *testing.T, release string, paused bool) *realtime.SecureCluster {

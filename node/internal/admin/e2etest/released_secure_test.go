@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/socket"
@@ -33,6 +34,7 @@ func TestReleasedSecureDataOpens(t *testing.T) {
 	t.Run("e3ee4be", func(t *testing.T) { checkFormat4WorkContinues(openSecureData(t, "e3ee4be", 3)) })
 	t.Run("e3ee4be-grown", func(t *testing.T) { checkGrownWorkContinues(openSecureData(t, "e3ee4be-grown", 5)) })
 	t.Run("b5ab321a", func(t *testing.T) { checkFormat5WorkContinues(openSecureData(t, "b5ab321a", 3)) })
+	t.Run("7b2c5663", func(t *testing.T) { checkFormat6WorkContinues(openSecureData(t, "7b2c5663", 3)) })
 }
 
 // openSecureData opens a release's archive. Only one may be open at a time: all have the same cluster
@@ -136,7 +138,10 @@ func lacks(at string, was, is any) error {
 	case map[string]any:
 		is, _ := is.(map[string]any)
 		for name, x := range was {
-			if name == "step_protocol" { // it rises with the ledger format
+			switch name {
+			case "ledger_format":
+				x = float64(ledger.FormatNow)
+			case "step_protocol": // it rises with the ledger format
 				x = float64(api.StepProtocol3)
 			}
 			if err := lacks(at+" ."+name, x, is[name]); err != nil {
