@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -22,22 +23,30 @@ import (
 const module = releases.Module
 
 // TestReleasedAPIIsCompatible compares the Go API with the source of each
-// release commit, so no file in the working tree can hide a break.
+// release commit, so no file in the working tree can hide a break. Each release is compared in its own layout.
 func TestReleasedAPIIsCompatible(t *testing.T) {
 	_, deps := releases.Compiled(t, "../../..")
-	now := loadAPI(t, "../../..", deps)
-	var history []*apidiff.Module
+	var sources []string
 	for _, r := range releases.All {
-		source := r.Source(t)
-		if _, err := os.Stat(filepath.Join(source, ledgerParts[0])); err == nil {
-			t.Fatalf("release %s has the ledger's parts: compare them with it as packages, without ledgerParts and their releasedPaths", r.Commit)
-		}
-		history = append(history, loadAPI(t, source, deps))
+		sources = append(sources, r.Source(t))
 	}
-	checkDeclarationsAreListed(t, history[len(history)-1])
-	for i, r := range releases.All {
-		for _, message := range breaks(history[i], now, history[i+1:]) {
-			t.Errorf("incompatible with release %s: %s", r.Commit, message)
+	for _, view := range []layout{mergedLedger, splitLedger} {
+		now := loadAPI(t, "../../..", deps, view)
+		first := slices.IndexFunc(sources, func(source string) bool { return layoutOf(source) == view })
+		var history []*apidiff.Module
+		for _, source := range sources[first:] {
+			history = append(history, loadAPI(t, source, deps, view))
+		}
+		for i, r := range releases.All[first:] {
+			if layoutOf(sources[first+i]) != view {
+				break
+			}
+			for _, message := range breaks(history[i], now, history[i+1:]) {
+				t.Errorf("incompatible with release %s: %s", r.Commit, message)
+			}
+		}
+		if view == splitLedger {
+			checkDeclarationsAreListed(t, history[len(history)-1])
 		}
 	}
 }
@@ -52,10 +61,12 @@ func breaks(old, now *apidiff.Module, later []*apidiff.Module) (messages []strin
 		}
 	}
 	return slices.DeleteFunc(incompatible(old, now), func(message string) bool {
-		// FormatNow is defined as the newest ledger format, so it grows by design.
-		return forced[message] || strings.HasPrefix(message, "./ledger.FormatNow: value changed ")
+		return forced[message] || newFormat.MatchString(message)
 	})
 }
+
+// FormatNow is defined as the newest ledger format, so it grows by design.
+var newFormat = regexp.MustCompile(`^\./ledger(/shard)?\.FormatNow: value changed `)
 
 func incompatible(old, now *apidiff.Module) (messages []string) {
 	for _, c := range slices.Concat(apidiff.ModuleChanges(old, now).Changes, movedChanges(old, now)) {
@@ -93,7 +104,7 @@ func TestOnlyConflictsBetweenReleasesAreExcused(t *testing.T) {
 		if err := os.CopyFS(root, fstest.MapFS{"p/p.go": {Data: []byte("package p; " + source)}}); err != nil {
 			t.Fatal(err)
 		}
-		return loadAPI(t, root, nil)
+		return loadAPI(t, root, nil, splitLedger)
 	}
 	for _, tc := range []struct {
 		old, now string
@@ -118,9 +129,9 @@ func TestOnlyConflictsBetweenReleasesAreExcused(t *testing.T) {
 
 // loadAPI type-checks the declarations of the public packages below root. It
 // skips function bodies, which is far cheaper than compiling a release.
-func loadAPI(t *testing.T, root string, deps types.Importer) *apidiff.Module {
+func loadAPI(t *testing.T, root string, deps types.Importer, view layout) *apidiff.Module {
 	t.Helper()
-	imp := &sourceImporter{root: root, deps: deps, files: token.NewFileSet(), loaded: map[string]*types.Package{}}
+	imp := &sourceImporter{root: root, deps: deps, view: view, files: token.NewFileSet(), loaded: map[string]*types.Package{}}
 	m := &apidiff.Module{Path: module}
 	tree := os.DirFS(root)
 	err := fs.WalkDir(tree, ".", func(dir string, d fs.DirEntry, err error) error {
@@ -136,7 +147,7 @@ func loadAPI(t *testing.T, root string, deps types.Importer) *apidiff.Module {
 			return nil
 		}
 		// A package of tests exports nothing, so no program depends on its path.
-		if err == nil && slices.ContainsFunc(p.Scope().Names(), token.IsExported) && !slices.Contains(ledgerParts, dir) {
+		if err == nil && slices.ContainsFunc(p.Scope().Names(), token.IsExported) && !view.merges(dir) {
 			m.Packages = append(m.Packages, p)
 		}
 		return err
@@ -147,16 +158,16 @@ func loadAPI(t *testing.T, root string, deps types.Importer) *apidiff.Module {
 	return m
 }
 
-// releasedPaths maps moved packages to their paths in the releases. Released programs reach
-// their types through aliases in the packages node and ledger, so the move does not affect them.
-var releasedPaths = strings.NewReplacer("/ledger/control", "/ledger", "/ledger/shard", "/ledger", "/ledger/task", "/ledger",
-	"/internal/admin/restore", "", "/internal/work/dispatch", "/internal/agents",
+// releasedPaths maps moved internal packages to their first released paths. Released programs reach
+// their types through aliases in package node, so the move does not affect them.
+var releasedPaths = strings.NewReplacer("/internal/admin/restore", "", "/internal/work/dispatch", "/internal/agents",
 	"/internal/policy/", "/internal/", "/internal/work/", "/internal/", "/internal/audit/merkle", "/internal/merkle")
 
 // sourceImporter loads this module's packages from source and others from deps.
 type sourceImporter struct {
 	root   string
 	deps   types.Importer
+	view   layout
 	files  *token.FileSet
 	loaded map[string]*types.Package
 }
@@ -186,6 +197,10 @@ func (s *sourceImporter) Import(path string) (*types.Package, error) {
 		}
 		files = append(files, f)
 	}
-	s.loaded[path], err = (&types.Config{Importer: s, IgnoreFuncBodies: true}).Check(releasedPaths.Replace(path), s.files, files, nil)
+	releasedPath := releasedPaths.Replace(path)
+	if s.view.merges(dir) {
+		releasedPath = module + "/ledger"
+	}
+	s.loaded[path], err = (&types.Config{Importer: s, IgnoreFuncBodies: true}).Check(releasedPath, s.files, files, nil)
 	return s.loaded[path], err
 }

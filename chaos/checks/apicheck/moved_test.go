@@ -5,6 +5,7 @@ import (
 	"go/token"
 	"go/types"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,10 +16,31 @@ import (
 )
 
 // Package apidiff compares an alias of another package's type only by its name and path. A moved type is therefore loaded
-// under its old path (see releasedPaths), and its fields and methods are compared at their new place.
+// under its old path (see releasedPaths and layout), and its fields and methods are compared at their new place.
 
 // ledgerParts lists the public directories that package ledger's types have moved to.
 var ledgerParts = []string{"ledger/control", "ledger/shard", "ledger/task"}
+
+// A layout determines how the ledger's parts are loaded.
+type layout int
+
+const (
+	mergedLedger layout = iota // under the path of package ledger, as until b5ab321a
+	splitLedger                // as public packages, whose own names are released too
+)
+
+// layoutOf returns the layout of a source tree.
+func layoutOf(source string) layout {
+	if _, err := os.Stat(filepath.Join(source, ledgerParts[0])); err != nil {
+		return mergedLedger
+	}
+	return splitLedger
+}
+
+// merges reports whether the package in dir is loaded as a part of package ledger.
+func (l layout) merges(dir string) bool {
+	return l == mergedLedger && slices.Contains(ledgerParts, dir)
+}
 
 // movedChanges compares each old package with the packages that its declarations have moved to.
 func movedChanges(old, now *apidiff.Module) (changes []apidiff.Change) {
@@ -80,18 +102,21 @@ func withoutOwnPath(message string) (_ string, differs bool) {
 	return message, match == nil || match[1] != match[2]
 }
 
-func TestBreaksOfMovedTypesAreFound(t *testing.T) {
-	api := func(ledger, task string) *apidiff.Module {
-		root := t.TempDir()
-		files := fstest.MapFS{
-			"ledger/l.go":      {Data: []byte("package ledger; " + ledger)},
-			"ledger/task/t.go": {Data: []byte("package task; " + task)},
-		}
-		if err := os.CopyFS(root, files); err != nil {
-			t.Fatal(err)
-		}
-		return loadAPI(t, root, nil)
+// loadLedger loads a module that has these declarations in the packages ledger and ledger/task.
+func loadLedger(t *testing.T, ledger, task string, view layout) *apidiff.Module {
+	root := t.TempDir()
+	files := fstest.MapFS{
+		"ledger/l.go":      {Data: []byte("package ledger; " + ledger)},
+		"ledger/task/t.go": {Data: []byte("package task; " + task)},
 	}
+	if err := os.CopyFS(root, files); err != nil {
+		t.Fatal(err)
+	}
+	return loadAPI(t, root, nil, view)
+}
+
+func TestBreaksOfMovedTypesAreFound(t *testing.T) {
+	api := func(ledger, task string) *apidiff.Module { return loadLedger(t, ledger, task, mergedLedger) }
 	const (
 		source  = "type T struct{ A, B int }; func (*T) M() {}; func (T) V() {}; type U int; const C U = 1"
 		imports = `import "` + module + `/ledger/task"; `
@@ -111,6 +136,23 @@ func TestBreaksOfMovedTypesAreFound(t *testing.T) {
 		got := strings.Join(breaks(old, api(tc.ledger, tc.task), nil), "\n")
 		if !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
 			t.Errorf("%+v: got %q", tc, got)
+		}
+	}
+}
+
+func TestBreaksOfReleasedLedgerPartsAreFound(t *testing.T) {
+	const (
+		aliases = `import "` + module + `/ledger/task"; type T = task.T`
+		source  = "type T struct{ A, B int }; func F() {}"
+	)
+	old := loadLedger(t, aliases, source, splitLedger)
+	for task, want := range map[string]string{
+		source:                                  "",
+		"type T struct{ A, B int }":             "./ledger/task.F: removed", // it has no alias
+		strings.Replace(source, "A, B", "A", 1): "./ledger/task.T.B: removed",
+	} {
+		if got := strings.Join(breaks(old, loadLedger(t, aliases, task, splitLedger), nil), "\n"); got != want {
+			t.Errorf("package task with %q: got %q, want %q", task, got, want)
 		}
 	}
 }

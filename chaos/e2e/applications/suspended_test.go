@@ -170,8 +170,8 @@ func (s *suspendedRuns) checkNotes(t *testing.T, beforeUpgrade map[string]int) {
 	notes := s.notes(t)
 	equal(t, "submissions with a key", notes["keyed"], 1)
 	equal(t, "submissions after the signal", notes["after"], 1)
-	// A release that does not record submissions leaves nothing by which the replay could recognize this one.
-	if was := beforeUpgrade["before"]; was == 0 || notes["before"] > was+1 {
-		t.Errorf("submissions before the signal: got %d before the upgrade and %d after it, want some, and at most one more", was, notes["before"])
+	// The released SDK has recorded this one, so the current SDK's replay must recognize it.
+	if was := beforeUpgrade["before"]; was == 0 || notes["before"] != was {
+		t.Errorf("submissions before the signal: got %d before the upgrade and %d after it, want some, and no more", was, notes["before"])
 	}
 }

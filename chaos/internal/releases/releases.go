@@ -26,6 +26,7 @@ var All = []Release{
 	{"554ff1b", ledger.Format3},
 	{"e3ee4be", ledger.Format4},
 	{"b5ab321a", ledger.Format5},
+	{"7b2c5663", ledger.Format6},
 }
 
 // git runs a git command at the top of the repository. If the release's commit

@@ -19,7 +19,14 @@ var releasedTopics = strings.Fields(`
 	monitoring networks operations outbound platforms policy prices quality rate-limits reservations retries
 	reverse-proxy sagas schedules sdk-steps sdks security steps streams testing threat-model troubleshooting
 	trust tutorial-cluster tutorial-coding-agents tutorial-embedding tutorial-go tutorial-python tutorial-quality
-	tutorial-teams tutorial-typescript upgrades webhooks coordination integrations tasks`)
+	tutorial-teams tutorial-typescript upgrades webhooks coordination integrations tasks
+	a2a-mapping agent-api agent-tests alert-rules apply-kinds attempts backlog-file case-files children
+	clock-changes coding-sessions commands consistency console crew-failures disk-limits effects erased-data
+	evidence expressions fleet-tokens incidents install keyed leases mcp-rules mcp-servers mcp-tools memory metrics
+	model-calls offboarding otel-variables outages outcomes pausing price-rules provenance proxy-variables quotas
+	reports rule-packs scaling schedule-fields scorers scripts sdk-options shard-outages signals signing-keys sites
+	sso step-api step-rules stored-kinds task-query task-states timeouts tls tutorial-sites unit-tests
+	upgrade-format-3 upgrade-format-4 upgrade-format-5 upgrade-format-6 wildcards workers wwa`)
 
 func TestReleasedTopicsResolve(t *testing.T) {
 	for _, name := range releasedTopics {
