@@ -174,7 +174,7 @@ func TestFindEqualsScan(t *testing.T) {
 		setBlockTasks(t, 1+int(seed%3))
 		r := testseed.Rand(seed, 2)
 		log, at := randomLog(r, 1500)
-		log[0] = (&shard.Format{Version: shard.FormatNow - uint8(seed%2)}).Append(nil)
+		log[0] = (&shard.Format{Version: []uint8{shard.FormatNow, shard.Format5}[seed%2]}).Append(nil)
 		p := newReplica(t)
 		for i := 0; i < len(log); i = p.disturb(t, r, i+1) {
 			p.s.Apply(at[i], log[i], nil)

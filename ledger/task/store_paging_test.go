@@ -76,7 +76,7 @@ func TestPagingChangesNoDecision(t *testing.T) {
 		log, at := randomLog(r, 600)
 		s, _ := newTestTasks(t, 1, ledgertest.NewMemCold())
 		p := newPagedTwin(t, 1, ledgertest.NewMemCold(), nil)
-		p.applyBeside(t, s, shard.At{}, (&shard.Format{Version: shard.FormatNow - uint8(seed%2)}).Append(nil))
+		p.applyBeside(t, s, shard.At{}, (&shard.Format{Version: []uint8{shard.FormatNow, shard.Format5}[seed%2]}).Append(nil))
 		for i := range log {
 			switch r.IntN(60) {
 			case 0:
