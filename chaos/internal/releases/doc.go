@@ -5,7 +5,8 @@
 //
 // Before a release, update the time zone data on Debian: "go generate ./node/internal/work/schedule/cron".
 //
-//  1. Add its commit and format to chaos/internal/releases and to the table of releases in docs/upgrades.md.
+//  1. Add its commit and format to chaos/internal/releases and to the table of releases in docs/upgrades.md. Add its
+//     new manual pages to releasedTopics in cmd/quorate/internal/manual.
 //  2. In a checkout of that commit, update the golden lists, and copy them back:
 //     "go test -tags integration,e2e ./chaos/released ./cmd/quorate ./node ./ledger -run 'Released|BodiesKeep' -golden". This also writes the
 //     description that freezes the release's ledger format, so define the next format only afterwards.
