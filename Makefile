@@ -30,6 +30,8 @@ ALL_TIERS = -tags integration,e2e
 # $(call packages_with,PATTERN,TAGS) lists the packages that have tests under TAGS, and a matching line in a test file.
 packages_with = $$($(GO) list -e $(2) -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' \
 	$$(grep -rlE '$(1)' --include='*_test.go' --exclude-dir=testdata . | sed 's|/[^/]*$$||' | sort -u))
+INTEGRATION_PACKAGES = $(call packages_with,^//go:build integration|testing\.Short,-tags integration)
+E2E_PACKAGES         = $(call packages_with,^//go:build e2e,-tags e2e)
 
 .PHONY: all build bin/quorate demo demo-agents test test-integration test-volume e2e e2e-short test-all lint reference clean
 
@@ -55,11 +57,11 @@ test:
 
 # Clusters in virtual time, and the cases that -short omits.
 test-integration:
-	@$(TEST) -tags integration $(ARGS) $(or $(PACKAGES),$(call packages_with,^//go:build integration|testing\.Short,-tags integration))
+	@$(TEST) -tags integration $(ARGS) $(or $(PACKAGES),$(INTEGRATION_PACKAGES))
 
 # Nodes and workers in real time, on real sockets and disks.
 e2e: build
-	@$(REAL_TIME) -tags e2e $(ARGS) $(or $(PACKAGES),$(call packages_with,^//go:build e2e,-tags e2e))
+	@$(REAL_TIME) -tags e2e $(ARGS) $(or $(PACKAGES),$(E2E_PACKAGES))
 
 test-all: test test-integration e2e
 

@@ -42,9 +42,6 @@ make_tests() {
   sed -nE 's/.*"Action":"skip".*"Test":"([^"]+)".*/skipped in '"$stage"': \1/p' "$events" >>"$scratch/skipped"
 }
 
-# e2e_packages prints the packages that have real-time tests.
-e2e_packages() { git grep -l '^//go:build e2e' -- '*_test.go' ':!*/testdata/*' | sed -E 's|(.*)/.*|./\1|' | sort -u; }
-
 # e2e_test ARGUMENT... runs real-time tests that need flags of their own.
 e2e_test() { go test -tags e2e -vet=off -count=1 -timeout 30m "$@"; }
 

@@ -1,6 +1,7 @@
 # Checks beyond the three tiers of tests. The top-level Makefile includes this file.
 
-.PHONY: tidy apidiff stress race race-virtual race-real race-list chaos sim sim-cluster kills crew-agents fuzz
+.PHONY: tidy apidiff stress race race-virtual race-real chaos sim sim-cluster kills crew-agents fuzz
+.PHONY: integration-list e2e-list race-list
 
 # Source checks: import graph, ledger purity, size limits and banned words.
 tidy:
@@ -31,9 +32,6 @@ RACE          = CGO_ENABLED=1 QUORATE_TEST_BINARY='$(CURDIR)/bin/quorate' $(TEST
 	$(if $(RACE_SHORT),-short) $(ARGS)
 VIRTUAL_TIME  = $(GO) list $(ALL_TIERS) -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(RACE_PACKAGES) | awk '/testing\/synctest|\/nodetest( |\])/ {print $$1}'
 race: race-virtual race-real
-
-race-list:
-	@$(GO) list $(ALL_TIERS) $(RACE_PACKAGES) | sed "s|^$$($(GO) list -m)|.|"
 
 # The race detector crashes if two threads fire timers of one synctest bubble at once
 # (golang/go#78156), so packages with virtual-time tests run on one thread. It still
@@ -84,3 +82,12 @@ fuzz:
 			$(GO) test $(ALL_TIERS) -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) $$pkg; \
 		done; \
 	done
+
+# These targets print packages as ./PATH, so that .ci/run can divide them among its stages.
+list_packages = $(GO) list $(ALL_TIERS) $(1) | sed "s|^$$($(GO) list -m)|.|"
+integration-list:
+	@$(call list_packages,$(INTEGRATION_PACKAGES))
+e2e-list:
+	@$(call list_packages,$(E2E_PACKAGES))
+race-list:
+	@$(call list_packages,$(RACE_PACKAGES))

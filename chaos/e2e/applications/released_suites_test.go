@@ -15,6 +15,9 @@ import (
 
 // TestReleasedSuites runs each release's own SDK tests against the current SDKs and server.
 func TestReleasedSuites(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds the SDKs of earlier releases")
+	}
 	t.Parallel()
 	binary := currentBinary(t)
 	for _, release := range sdkReleases {

@@ -16,7 +16,7 @@ var latestRelease = releases.All[len(releases.All)-1]
 // sdkReleases are the releases that have SDKs.
 var sdkReleases = releases.All[slices.IndexFunc(releases.All, func(r releases.Release) bool { return r.Commit == "554ff1b" }):]
 
-// subtestName marks the older releases, so that "make e2e-short" can omit them.
+// subtestName marks the older releases, so that the gate can omit them.
 func subtestName(release releases.Release) string {
 	if release == latestRelease {
 		return "latest-" + release.Commit
@@ -27,6 +27,9 @@ func subtestName(release releases.Release) string {
 // TestReleasedExamples runs the examples of each release against this build: with that release's
 // SDK, with the current SDK, and with the current SDK replaying the steps that the released one saved.
 func TestReleasedExamples(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds the SDKs of earlier releases")
+	}
 	t.Parallel()
 	c := startCluster(t)
 	for _, release := range sdkReleases {
@@ -54,6 +57,9 @@ func (c cluster) runReleasedExamples(t *testing.T, release releases.Release) {
 // Other workflows wait through the whole upgrade: after a handled failure, after a submission, or in a
 // backoff. The current SDKs must then finish them on the branches that the released ones took.
 func TestRollingUpgradeWithSteps(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds the SDKs of earlier releases")
+	}
 	t.Parallel()
 	released := buildWorkers(t, latestRelease.Source(t), "worker", "suspended")
 	current := buildWorkers(t, checkout, "worker", "suspended")

@@ -26,6 +26,9 @@ var (
 )
 
 func TestChaos(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	t.Run("sequential", runSequentialFaults)
 	t.Run("simulation", func(t *testing.T) { simulate(t, cmp.Or(*seed, uint64(rand.Uint32()))) })
 }

@@ -27,6 +27,9 @@ type costs struct{ allocations, writes, fsyncs float64 }
 // work per task. In virtual time and on one thread, allocations and writes vary by about 3 % with the seed, and
 // fsyncs by 15 %. Lower a limit when a change saves work.
 func TestCostsPerTask(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	for shards, limit := range map[int]costs{
 		1: {allocations: 160, writes: 4.4, fsyncs: 0.5},

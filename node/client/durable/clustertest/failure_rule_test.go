@@ -158,6 +158,9 @@ func quietApp(t *testing.T, cfg durable.Config, c *client.Client) *durable.App {
 }
 
 func TestFailureRuleInTheRunner(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	for _, p := range failurePrograms() {
 		if p.only == "cluster" {
 			continue

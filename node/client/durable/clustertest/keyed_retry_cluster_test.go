@@ -153,6 +153,9 @@ func biller(app *durable.App, route string, paid *events) *durable.Declared[stri
 }
 
 func TestKeyedRetryAfterAnEffectNeedsAChoice(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	for route, want := range paymentRoutes {
 		t.Run(route, func(t *testing.T) {
 			nodetest.Run(t, fourShards, func(t *testing.T, c *nodetest.Cluster) {

@@ -128,6 +128,9 @@ func submitOutsider(c *nodetest.Cluster) string {
 }
 
 func TestChildBorrowsTheLockOfItsWaitingAncestor(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	for name, x := range lendingCases {
 		t.Run(name, func(t *testing.T) {
 			nodetest.Run(t, nodetest.Options{Nodes: 3, Shards: 4, Latency: 2 * time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {

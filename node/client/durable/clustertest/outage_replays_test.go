@@ -76,6 +76,9 @@ func TestReplayedSubmissionOfAnEvictedTask(t *testing.T) {
 }
 
 func TestMapWaitsOnlyForCallsThroughTheProxy(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	off := options(durable.OutageWait(0))
 	for i, x := range []struct {
 		caller      string
@@ -129,6 +132,9 @@ func TestResumedChildGoesOnNumberingItsAttempts(t *testing.T) {
 }
 
 func TestRunnerMakesAsManyCallsAsACluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	programs := map[string]func(*world) anyHandler{
 		"child": func(w *world) anyHandler {
 			return orSmall(call("child", w.task("child", step("call", w.down(lasting)))))

@@ -135,6 +135,9 @@ func TestScheduleAndRetention(t *testing.T) {
 }
 
 func TestFailureIsVisibleAndRetried(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	parent := filepath.Join(t.TempDir(), "mount")
 	must(t, os.WriteFile(parent, nil, 0o600))
 	dir := filepath.Join(parent, "backups")
@@ -194,6 +197,9 @@ func TestBackupFromTheFuture(t *testing.T) {
 
 // Every node serves a whole backup and every member's verification, also without a replica of each shard.
 func TestThroughOneNode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	nodetest.Run(t, nodetest.Options{Nodes: 5, Shards: 3, Latency: time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {
 		c.AwaitPlacement()
 		var id string
@@ -234,6 +240,9 @@ func TestThroughOneNode(t *testing.T) {
 
 // Verification names the cause, wherever a file is cut or changed.
 func TestVerifyNamesTheCause(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	var whole []byte
 	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
 		var err error

@@ -182,6 +182,9 @@ func (s pausedSource) Backup(ctx context.Context, shard uint32) (io.ReadCloser, 
 // The backup starts again when shards are announced. It then copies the old shard before its fence, and the new ones
 // after they have keys.
 func TestGrowthDuringABackup(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
 		book := keyBook{}
 		c.ExpectCode("", book.submit(t, c.Admin, keyedSpecs("old", 20)))
@@ -211,6 +214,9 @@ func TestGrowthDuringABackup(t *testing.T) {
 }
 
 func TestGrowthBetweenRestores(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	nodetest.Run(t, nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
 		book := keyBook{}
 		c.ExpectCode("", book.submit(t, c.Admin, keyedSpecs("old", 20)))

@@ -29,6 +29,9 @@ func killMajority(c *nodetest.Cluster, shard uint32) {
 }
 
 func TestGrownClusterAvoidsFullShards(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	o := nodetest.Options{Config: func(cfg *node.Config) { cfg.MemoryBudgetBytes = 16 << 20 }}
 	nodetest.Run(t, o, func(t *testing.T, c *nodetest.Cluster) {
 		growToSix(c)
@@ -90,6 +93,9 @@ func expectGeneratedKeysAccepted(t *testing.T, c *nodetest.Cluster) {
 }
 
 func TestGrownClusterIsKnownToALaterMember(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	nodetest.Run(t, nodetest.Options{Latency: 5 * time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {
 		growToSix(c)
 		id := c.Submit(anyTask)
@@ -161,6 +167,9 @@ func TestGrownClusterKeepsContinuationsAndQuotas(t *testing.T) {
 }
 
 func TestGrownClusterServesPoolsBesideALeaderlessShard(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	nodetest.Run(t, nodetest.Options{Secure: true}, func(t *testing.T, c *nodetest.Cluster) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -186,6 +195,9 @@ func TestGrownClusterServesPoolsBesideALeaderlessShard(t *testing.T) {
 }
 
 func TestGrownClusterListsTasksInTheConsole(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
 		id := c.Submit(anyTask)
 		growToSix(c)
@@ -213,6 +225,9 @@ func shardApartFromFirst(c *nodetest.Cluster) uint32 {
 }
 
 func TestGrowthWithoutMostFoundersEndsByARestore(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
 		joinNodes(c, 3)
 		awaitGrowth(c, 8, ledger.GrowthPlace)

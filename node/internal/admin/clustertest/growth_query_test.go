@@ -72,6 +72,9 @@ func (b keyBook) checkQueries(t *testing.T, n *nodetest.Node, keys ...string) {
 
 // Lists begin in every step of two generations, and continue through other nodes in the later steps.
 func TestQueriesDuringGrowth(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	nodetest.Run(t, nodetest.Options{Latency: time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {
 		c.ExpectCode("", limitGrowth(c, 2))
 		book := keyBook{}

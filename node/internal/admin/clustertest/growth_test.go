@@ -136,6 +136,9 @@ func expectGrowthCheck(c *nodetest.Cluster, name, text string) {
 }
 
 func TestGrowthDoublesCapacity(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	o := nodetest.Options{Config: func(cfg *node.Config) { cfg.MemoryBudgetBytes = 16 << 20 }}
 	var onThree int
 	nodetest.Run(t, o, func(t *testing.T, c *nodetest.Cluster) {
@@ -207,6 +210,9 @@ func TestGrowthFailsNoRequest(t *testing.T) {
 }
 
 func TestGrowthSurvivesKillsAndShrinking(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	nodetest.Run(t, nodetest.Options{Secure: true, Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
 		book := keyBook{}
 		if f := joinNodes(c, 3).Growth; f == nil || *f != (api.GrowthForecast{TaskShards: 4, OfTaskShards: 8, AfterSeconds: 15}) {

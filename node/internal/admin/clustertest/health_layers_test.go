@@ -306,6 +306,9 @@ func TestOrdinaryUseRaisesNoDiagnosis(t *testing.T) {
 }
 
 func TestDiagnosisOutlastsANodeAndEndsByItself(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	inShop(t, func(t *testing.T, s *shop) {
 		s.failEach(shopJob, slices.Repeat([]string{"connection refused"}, streak.MaxFailures+1)...)
 		for _, n := range s.Nodes {

@@ -98,6 +98,9 @@ func TestRejoinAfterLostDisk(t *testing.T) {
 
 // A member that was down during a replacement must accept the new node as its leader.
 func TestRejoinWhileAnotherNodeIsDown(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	nodetest.Run(t, pods(5, nil), func(t *testing.T, c *nodetest.Cluster) {
 		c.AwaitPlacement()
 		mustSetFactor(c, 5)

@@ -19,6 +19,9 @@ import (
 )
 
 func TestLargestCluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
 		joinNodes(c, members.MaxMembers-len(c.Nodes))
 		awaitGrowth(c, ledger.MaxTaskShards, ledger.GrowthOpen)

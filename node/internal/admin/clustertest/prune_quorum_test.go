@@ -49,6 +49,9 @@ func fourShards(o nodetest.Options) nodetest.Options {
 
 // One node's shortage deletes no task and rejects no work, although that node was a leader.
 func TestShortMinorityStandsAside(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	for _, trouble := range []string{"volume", "budget", "foreign file", "memory"} {
 		t.Run(trouble, func(t *testing.T) {
 			var full atomic.Bool

@@ -36,6 +36,9 @@ func fill(c *nodetest.Cluster, n *nodetest.Node, size int, code string, each fun
 // A full node that gets no writes accepts tasks again within 30 s of their retention, also if it restarts in between.
 // It deletes no audit record.
 func TestWorkResumesAfterRetention(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	for name, size := range map[string]int{"stored payloads": inputBytes, "payloads in rows": 1900} {
 		t.Run(name, func(t *testing.T) {
 			o := small(1, node.DiskRefuse, func(c *node.Config) { c.TaskRetention = 2 * time.Minute })
@@ -66,6 +69,9 @@ func TestWorkResumesAfterRetention(t *testing.T) {
 
 // While one fleet's backlog fills a budget, workers can still drain it, and another fleet has a limited share.
 func TestHeadroom(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	memory := func(c *node.Config) { c.DiskBudgetBytes, c.MemoryBudgetBytes = 0, node.MinMemoryBudget }
 	smallHost := small(1, node.DiskRefuse, func(c *node.Config) { c.DiskBudgetBytes, c.MemoryBudgetBytes = 0, 0 })
 	smallHost.HostMemory = 4 * node.MinMemoryBudget

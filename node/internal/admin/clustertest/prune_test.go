@@ -41,6 +41,9 @@ func write(c *nodetest.Cluster, n *nodetest.Node, total, size int) (last string)
 // A cluster takes ten times its budget, faster than it may prune. It keeps unfinished tasks and the keys of effects.
 // The remaining audit log verifies on a node that was away, after a restart and after a restore.
 func TestTenBudgets(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	nodetest.Run(t, small(3, node.DiskPrune), func(t *testing.T, c *nodetest.Cluster) {
 		away := c.Follower(1)
 		n := c.Running(away)[0]
@@ -79,6 +82,9 @@ func TestTenBudgets(t *testing.T) {
 // With small tasks, audit records and their hashes take most of the space. The oldest records reach an archive outside
 // the data directory before they are pruned.
 func TestSmallTasksAndArchive(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	const tinyBudget = 8 << 20
 	o := small(1, node.DiskPrune, func(c *node.Config) { c.DiskBudgetBytes, c.ArchiveDir = tinyBudget, "/archive" })
 	nodetest.Run(t, o, func(t *testing.T, c *nodetest.Cluster) {

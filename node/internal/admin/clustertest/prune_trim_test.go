@@ -39,6 +39,9 @@ func saveStep(t *testing.T, cl *client.Client, l api.Lease, step api.StepRequest
 // Under the default policy, a backlog that fills the disk drains, although its steps need many times the headroom.
 // Results, files and keys stay.
 func TestBacklogWithStepsDrains(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	const size = 4 * inputBytes
 	for name, o := range map[string]nodetest.Options{
 		"budget": fourShards(small(3, node.DiskRefuse)),

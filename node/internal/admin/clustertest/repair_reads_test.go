@@ -118,6 +118,9 @@ func (f *failingRead) run(t *testing.T) (reads int) {
 }
 
 func TestEachFailedReadIsRepaired(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	cases := testseed.Rand(3, 0).Perm(2 * new(failingRead).run(t))
 	if !*everyCase {
 		cases = cases[:4]

@@ -104,6 +104,9 @@ func expectDamageCheck(t *testing.T, n *nodetest.Node, text string) {
 }
 
 func TestRepairOfAnyFile(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	for _, how := range []string{"flip", "truncate", "delete"} {
 		t.Run(how, func(t *testing.T) {
 			nodetest.Run(t, nodetest.Options{Secure: true, Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
@@ -132,6 +135,9 @@ func TestRepairOfAnyFile(t *testing.T) {
 }
 
 func TestRepairOfTwoRunningNodes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	nodetest.Run(t, nodetest.Options{Shards: 4, LogRetain: 1}, func(t *testing.T, c *nodetest.Cluster) {
 		c.AwaitPlacement()
 		ids := submitLarge(c, 12)
@@ -211,6 +217,9 @@ func TestRepairWaitsForQuorumAndIsBounded(t *testing.T) {
 }
 
 func TestDamagedPayloadFailsOnlyItsTask(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
 		n, ids := c.Nodes[0], submitLarge(c, 9)
 		n.Stop()

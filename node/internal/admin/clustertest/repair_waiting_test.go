@@ -85,6 +85,9 @@ func TestDamagedNodeGetsNoLeadership(t *testing.T) {
 }
 
 func TestDamagedNodeKeepsLastIntactBackup(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	dir := t.TempDir()
 	o := scheduled(dir, 1)
 	o.Shards = 1
@@ -107,6 +110,9 @@ func TestDamagedNodeKeepsLastIntactBackup(t *testing.T) {
 }
 
 func TestDamagedNodeReclaimsAndPostponesPurge(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
 		n, ids := c.Nodes[0], submitLarge(c, 9)
 		n.Stop()

@@ -25,6 +25,9 @@ func (s *site) expectLosslessRescue() {
 
 // The node may write checkpoints between the damage and its rescue. They must not truncate the log.
 func TestRescueReplaysCompleteLog(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	for _, pattern := range []string{"state/*.sst", "state/MANIFEST-*", "journal/0001*"} {
 		t.Run(pattern, func(t *testing.T) {
 			enabled := false

@@ -183,6 +183,9 @@ func (s *site) supervise(scrub time.Duration) {
 }
 
 func TestRescueAfterBitFlips(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	kinds := strings.Fields("state/*.sst state/*.sst state/*.sst log/* log/* journal/* audit/* state/MANIFEST-* state/* * */* */*/*")
 	for i := range *flips {
 		when := []string{"stopped", "killed", "running"}[i%3]
@@ -267,6 +270,9 @@ func TestSpareCopiesPreventLoss(t *testing.T) {
 }
 
 func TestRescueSurvivesPowerCuts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	nodetest.Run(t, edgeNode(), func(t *testing.T, c *nodetest.Cluster) {
 		s, n, rng := newSite(c), c.Nodes[0], testseed.Rand(2, 0)
 		n.Stop()

@@ -104,6 +104,9 @@ func TestSurvivorsCombineOneLogWithOtherTables(t *testing.T) {
 
 // Whichever file of the only survivor is damaged, a restore names each loss and keeps the rest.
 func TestDamagedSurvivorLosesOnlyWhatItNames(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	nodetest.Run(t, nodetest.Options{Nodes: 1, LogRetain: 16}, func(t *testing.T, c *nodetest.Cluster) {
 		tasks := keyedTasks{}
 		for _, batch := range [][2]int{{12, 20_000}, {100, 300}, {1, 10}} {

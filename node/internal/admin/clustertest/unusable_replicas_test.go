@@ -13,6 +13,9 @@ import (
 )
 
 func TestRejoinWhenTheVolumeReturns(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	nodetest.Run(t, pods(3, nil), func(t *testing.T, c *nodetest.Cluster) {
 		c.AwaitPlacement()
 		ids, n := writeEveryShard(c), c.Nodes[2]

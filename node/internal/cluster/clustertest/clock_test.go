@@ -98,6 +98,9 @@ func checkDurations(c *nodetest.Cluster) {
 }
 
 func TestBootBehind(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	for _, off := range []time.Duration{-2 * day, -29 * year} {
 		t.Run(off.String(), func(t *testing.T) {
 			run(t, 0, func(t *testing.T, c *nodetest.Cluster, k *clocks) {
@@ -121,6 +124,9 @@ func TestBootBehind(t *testing.T) {
 }
 
 func TestBootAheadOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	for _, off := range []time.Duration{3 * time.Hour, year} {
 		t.Run(off.String(), func(t *testing.T) {
 			run(t, off, func(t *testing.T, c *nodetest.Cluster, k *clocks) {

@@ -66,6 +66,9 @@ func TestWaitsEndOnTimeAfterDaysWithoutPower(t *testing.T) {
 }
 
 func TestWaitsOnADeviceWithoutABatteryClock(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	for _, boot := range []time.Duration{-20 * year, 0} { // some devices continue from the time of their shutdown
 		run(t, 0, func(t *testing.T, c *nodetest.Cluster, k *clocks) {
 			early := beginWaits(c)

@@ -99,6 +99,9 @@ func smallRequests(t *testing.T, c *nodetest.Cluster) (stop func()) {
 }
 
 func TestLargeTaskOnAThinLink(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	for _, name := range []string{node.NetworkLAN, node.NetworkWAN} {
 		for copies, via := range map[int]string{2: "leader", 3: "follower"} {
 			t.Run(name+"/"+via, func(t *testing.T) {

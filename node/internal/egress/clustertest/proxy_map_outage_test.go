@@ -65,6 +65,9 @@ func TestFailedItemsThatDeferTheirTask(t *testing.T) {
 }
 
 func TestItemThatAlwaysMeetsAnOutageFailsItsTask(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	runTable(t, 1, func(t *testing.T, m metered) {
 		task := m.Task(m.Submit(api.TaskSpec{Action: "do", Target: "it"}))
 		began := time.Now()
@@ -111,6 +114,9 @@ func TestFailuresInsideItemsAreRepeated(t *testing.T) {
 }
 
 func TestMapOutlastsAnOutage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	for name, item := range map[string]func(context.Context, int) (int, error){
 		"plain":      func(ctx context.Context, _ int) (int, error) { return callModel(ctx) },
 		"with steps": func(ctx context.Context, _ int) (int, error) { return durable.Do(ctx, "ask", callModel) },

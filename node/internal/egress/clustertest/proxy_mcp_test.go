@@ -139,6 +139,9 @@ func TestMCPCallContinuesAfterInput(t *testing.T) {
 }
 
 func TestMCPLongCallStreamsProgressAndKeepsItsLease(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	inBothEras(t, func(t *testing.T, m *crm) {
 		progress := make(chan time.Time, 1)
 		session := m.connect(1, &mcp.ClientOptions{ProgressNotificationHandler: func(context.Context, *mcp.ProgressNotificationClientRequest) { progress <- time.Now() }})

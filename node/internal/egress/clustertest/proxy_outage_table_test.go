@@ -185,6 +185,9 @@ func TestOwnErrorsAreMarked(t *testing.T) {
 }
 
 func TestLimitsWithoutAResetBackOff(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	for _, fault := range []string{"openai_spend_cap", "anthropic_spend_cap", "bedrock_throttling"} {
 		t.Run(fault, func(t *testing.T) {
 			runTable(t, 1, func(t *testing.T, m metered) {
@@ -204,6 +207,9 @@ func TestLimitsWithoutAResetBackOff(t *testing.T) {
 }
 
 func TestCallMayTakeAnHour(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	var calls atomic.Int32
 	provider := tableProvider(nil)
 	runMetered(t, 1, func(w http.ResponseWriter, r *http.Request) {
@@ -231,6 +237,9 @@ func TestCallMayTakeAnHour(t *testing.T) {
 }
 
 func TestPaidCallUsesAttempts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	for _, fault := range []string{"response_timeout", "late_reset", "truncated_body"} {
 		t.Run(fault, func(t *testing.T) {
 			runTable(t, 3, func(t *testing.T, m metered) {
@@ -249,6 +258,9 @@ func TestPaidCallUsesAttempts(t *testing.T) {
 }
 
 func TestOutageIsWaitedForOnlyOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	runTable(t, 1, func(t *testing.T, m metered) {
 		task := m.Task(m.Submit(api.TaskSpec{Action: "do", Target: "it"}))
 		began := time.Now()

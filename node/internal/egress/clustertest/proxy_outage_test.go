@@ -75,6 +75,9 @@ func (m metered) saveSteps(l api.Lease, r api.StepsRequest) {
 var failedModelStep = api.StepsRequest{Steps: []api.StepRequest{{Name: "model", Error: "no answer", Retryable: true}}}
 
 func TestWorkflowOutlastsAnOutage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	runOutage(t, 3, func(t *testing.T, m metered) {
 		id := m.Submit(api.TaskSpec{Action: "do", Target: "it"})
 		faults := []string{"500", "502", "503", "504", "529", "reset", "event"}

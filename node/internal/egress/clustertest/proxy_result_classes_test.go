@@ -238,6 +238,9 @@ var waysToReadNothing = map[string]func(*clinic, holder){
 }
 
 func TestReaderTakesOnSensitiveClasses(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	for want, ways := range map[bool]map[string]func(*clinic, holder){true: waysToRead, false: waysToReadNothing} {
 		for name, read := range ways {
 			t.Run(name, func(t *testing.T) {

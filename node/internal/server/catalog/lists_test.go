@@ -58,6 +58,9 @@ func (d *openAPI) lists(s *schema, depth int) (formats []string) {
 }
 
 func TestEveryListIsCountedBeforeItIsDecoded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("sends a large list to every operation")
+	}
 	const memoryCap = 32 << 20 // of all allocations, so the peak is lower
 	items := strings.Repeat("{},", 300_000) + "{}"
 	onSite(t, func(t *testing.T, s *site) {

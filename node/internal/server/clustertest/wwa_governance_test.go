@@ -290,6 +290,9 @@ func TestMandatoryRegulationWithoutAPackIsReported(t *testing.T) {
 }
 
 func TestAuditQueryListsActions(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	onWard(t, func(w *ward) {
 		w.bind(carePack)
 		w.Register("builder", "deploy:rota")
@@ -346,6 +349,9 @@ func TestAuditQueryListsActions(t *testing.T) {
 }
 
 func TestTransactionClient(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	onWard(t, func(w *ward) {
 		const route = "POST /wwa/v1/transaction/"
 		const create = route + "create-transaction"

@@ -159,6 +159,9 @@ func handoffResponse(handoff, status, receiver string) string {
 }
 
 func TestHandoffMessagesWithOwnIDs(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	for _, registered := range []bool{false, true} {
 		t.Run(fmt.Sprint("registered=", registered), func(t *testing.T) {
 			inEverySetting(t, func(s *speaker) {

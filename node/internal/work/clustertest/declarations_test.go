@@ -263,6 +263,9 @@ func TestDeclarationIsValidated(t *testing.T) {
 }
 
 func TestDeclarationsAreLimitedInNumber(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
 		var many []api.Declaration
 		for i := range declaration.MaxPerFleet + 1 {

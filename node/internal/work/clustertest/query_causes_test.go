@@ -85,6 +85,9 @@ func TestQueryByCauseFollowsEveryChange(t *testing.T) {
 }
 
 func TestQueryBoundsLargeCounts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	const tasks = 34_000 // three ranges of the index
 	onDisk := func(cfg *node.Config) { cfg.TaskCacheBytes = 1 << 20 }
 	nodetest.Run(t, nodetest.Options{Nodes: 1, LogRetain: 8, Config: onDisk}, func(t *testing.T, c *nodetest.Cluster) {

@@ -392,6 +392,9 @@ func TestNoCarrierKeepsAResult(t *testing.T) {
 }
 
 func TestRetryOutlastsTheReceiversRetention(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	eachWay(t, func(t *testing.T, w way) {
 		w.check(nodetest.Err(w.receiver.Admin.SetRetention(t.Context(), api.Retention{FleetID: w.receiverFleet, TasksMillis: 60_000, KeysMillis: 60_000, DeadLettersMillis: new(int64(120_000))})))
 		for _, action := range []string{w.plain, w.effect} {

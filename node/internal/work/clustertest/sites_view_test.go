@@ -213,6 +213,9 @@ func (l *linked) addSilentSite(name string) (effect string) {
 }
 
 func TestLinkOutagesAreOneWarning(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	const sites = 100
 	runLinked(t, nodetest.Options{Nodes: 1, Shards: 2}, func(t *testing.T, l *linked) {
 		l.keepClerks()
@@ -250,6 +253,9 @@ func TestLinkOutagesAreOneWarning(t *testing.T) {
 }
 
 func TestLinkOutageIsOneWarningAtTheSite(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	runLinked(t, nodetest.Options{Nodes: 1}, func(t *testing.T, l *linked) {
 		l.keepClerks()
 		up := l.up()
@@ -310,6 +316,9 @@ func TestLinkExplainsWhyItTakesNoTask(t *testing.T) {
 }
 
 func TestLinkExplainsAFullReceiverAndAStalledCopy(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	runLinked(t, nodetest.Options{Nodes: 1}, func(t *testing.T, l *linked) {
 		up := l.up()
 		fleet, err := l.hub.Admin.Fleet(t.Context(), shop)

@@ -195,6 +195,9 @@ func TestInterruptedTransfers(t *testing.T) {
 }
 
 func TestLargestFile(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
 		h, content := hold(c), make([]byte, api.MaxFileBytes+1)
 		if got := h.putChunked(c.Nodes[0], "large", bytes.NewReader(content)); !strings.Contains(got, "step_too_large") {

@@ -64,6 +64,9 @@ func TestPooledExactlyOnce(t *testing.T) {
 
 // Of 10,000 agents that declare one key concurrently on three nodes, exactly one may proceed.
 func TestOneKeyTenThousandTimes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	nodetest.Run(t, nodetest.Options{Shards: 2, Config: autoApproveDeploys}, func(t *testing.T, c *nodetest.Cluster) {
 		const count, batch = 10_000, 50
 		var effects, done atomic.Int64

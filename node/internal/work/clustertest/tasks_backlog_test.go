@@ -54,6 +54,9 @@ func TestBacklogOnDiskSurvivesFailover(t *testing.T) {
 
 // Submitters that outrun the checkpoints wait for them.
 func TestFloodOfWaitingTasksGoesToDisk(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
 		n, spec := c.Nodes[0], api.TaskSpec{Action: "read", Target: "text", Input: fmt.Appendf(nil, `"%01900d"`, 0)}
 		for range 40 {
@@ -67,6 +70,9 @@ func TestFloodOfWaitingTasksGoesToDisk(t *testing.T) {
 
 // Neither the caches nor the unwritten changes of many shards may use up the default budget.
 func TestManyShardsShareSmallHost(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 32, HostMemory: 128 << 20}, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Nodes[0]
 		for range 40 {

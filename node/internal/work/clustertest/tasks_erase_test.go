@@ -118,6 +118,9 @@ func markersInAPI(t *testing.T, n *nodetest.Node, ids []string) []string {
 }
 
 func TestErasedTextLeavesEveryFileAndAPI(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	for name, during := range map[string]func(c *nodetest.Cluster, erase func()){
 		"running": func(_ *nodetest.Cluster, erase func()) { erase() },
 		"killed before the purge": func(c *nodetest.Cluster, erase func()) {
@@ -207,6 +210,9 @@ func TestReasonsOutliveRetentionUntilErased(t *testing.T) {
 }
 
 func TestEraseFindsTheTreeAfterRetention(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	for name, laterTasks := range map[string]int{"in the journal's tail": 0, "in the index": 6 * merkle.BlockRecords} {
 		t.Run(name, func(t *testing.T) {
 			nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 4, Secure: true}, func(t *testing.T, c *nodetest.Cluster) { eraseDeletedTree(t, c, laterTasks) })

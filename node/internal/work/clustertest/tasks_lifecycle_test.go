@@ -19,6 +19,9 @@ import (
 // Any node can accept, return and complete a task of the maximum size. Large batches are split for
 // forwarding, and list pages end before the size limit.
 func TestLargeAcrossNodes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	const maxPayloadLimit = 4 << 20
 	nodetest.Run(t, nodetest.Options{Config: func(cfg *node.Config) { cfg.MaxPayloadBytes = maxPayloadLimit }}, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := t.Context()

@@ -35,6 +35,9 @@ func startSuspects(c *nodetest.Cluster, w crashingWorker, tasks, crashes int) (i
 }
 
 func TestHigherPriorityStartsBesideATaskThatRunsAlone(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	for name, sdk := range map[string]bool{"stream": false, "SDK": true} {
 		t.Run(name, func(t *testing.T) {
 			nodetest.Run(t, nodetest.Options{Shards: 4, Latency: time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {

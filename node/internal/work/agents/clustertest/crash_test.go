@@ -132,6 +132,9 @@ func expectCulprit(t *testing.T, c *nodetest.Cluster, id string) {
 }
 
 func TestOnlyThePoisonTaskFails(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	const quick, usual = 500 * time.Millisecond, 3 * time.Second
 	for name, x := range map[string]struct {
 		crashingWorker

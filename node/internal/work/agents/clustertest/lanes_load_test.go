@@ -18,6 +18,9 @@ import (
 // Conversations arrive at 95 % of the rate that the agents could serve if every step started cold. With a wait of
 // one cold start, nearly every step but the first starts warm.
 func TestConversationsStayWarm(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	const agents, steps, conversations, step = 30, 20, 60, 200 * time.Millisecond
 	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
 		c.AwaitPlacement()

@@ -20,6 +20,9 @@ import (
 // Every node can page through agents and their trust, even if the manifests together exceed the
 // size limit of a peer response.
 func TestManyAgentsAreListed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
 	const count = 280
 	nodetest.Run(t, nodetest.Options{Shards: 2, Config: func(cfg *node.Config) { cfg.AgentInterval = time.Hour }}, func(t *testing.T, c *nodetest.Cluster) { // an agent that times out between pages would change its position
 		ctx, about := t.Context(), json.RawMessage(`"`+strings.Repeat("x", 60<<10)+`"`)

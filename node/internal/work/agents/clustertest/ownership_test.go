@@ -172,6 +172,9 @@ func TestYoungLeaseThatIsLostIsRevokedAtOnce(t *testing.T) {
 }
 
 func TestSilentLinkDoesNotEndALease(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	for _, seconds := range []int{11, 30} {
 		for _, oneWay := range []bool{false, true} {
 			eachTransport(t, fmt.Sprintf("%ds one-way=%t", seconds, oneWay), func(t *testing.T, c *nodetest.Cluster, lines bool) {

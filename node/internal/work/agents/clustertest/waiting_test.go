@@ -346,6 +346,9 @@ func TestReleaseThroughAnotherNodeFreesTheSlot(t *testing.T) {
 }
 
 func TestIdleAgentsAddLittleTraffic(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow variation of another test")
+	}
 	var u uplink
 	nodetest.Run(t, nodetest.Options{Secure: true, Latency: 25 * time.Millisecond, Config: u.config}, func(t *testing.T, c *nodetest.Cluster) {
 		c.AwaitPlacement()
