@@ -47,8 +47,11 @@ func (c *Client) RunAttempt(ctx context.Context, a Attempt) (s api.Settlement, s
 		k.limit = time.Since(k.origin) + limit
 		defer time.AfterFunc(limit, k.check).Stop()
 	}
-	if r.start = false; k.usable > 0 {
-		renewing.Go(func() { k.keep(detached, c.renewals.origin, c.renewFunc(r)) })
+	r.start = false
+	if k.usable > 0 {
+		renew := c.renewFunc(r)
+		k.renewer = renew
+		renewing.Go(func() { k.keep(detached, c.renewals.origin, renew) })
 	}
 	s = api.Settlement{Verdict: api.VerdictUnknown, Error: "the function panicked or ended its goroutine"}
 	defer func() {

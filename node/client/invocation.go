@@ -14,6 +14,7 @@ import (
 // the shortest lease and the shortest time limit of its tasks.
 type invocation struct {
 	leaseClock
+	w       *worker
 	tasks   []Task
 	first   *holding      // of the first task, which the handler may modify
 	one     [1]Task       // backs tasks outside a batch, to save an allocation
@@ -60,7 +61,7 @@ func (w *worker) next() *invocation {
 		w.freeSlot()
 		return nil
 	}
-	v, now := new(invocation), time.Since(w.origin)
+	v, now := &invocation{w: w}, time.Since(w.origin)
 	if w.cfg.Batch != nil {
 		v.tasks, w.mu.queue = w.mu.queue, nil
 	} else {
@@ -90,7 +91,10 @@ func (w *worker) next() *invocation {
 		v.every = min(v.every, polledRenewal)
 	}
 	v.renewed.Store(int64(received))
-	v.unsure = v.usable > 0 && (once || mayBeLate || now-received > v.every)
+	v.skipped.Store(int64(v.first.skipped))
+	v.renewer = v
+	age := now - received + v.skippedSinceRenewal()
+	v.unsure = v.usable > 0 && (once || mayBeLate || age > v.every)
 	if !v.unsure {
 		w.watch(v, now)
 	}
@@ -134,6 +138,19 @@ func (w *worker) confirm(v *invocation) bool {
 	w.cfg.Logger.Warn("lease not confirmed; the handler was not started", "layer", "L5", "task", held[0].id, "error", err)
 	w.settle(v.settleAll(notStarted(err)))
 	return false
+}
+
+// renewLease implements leaseRenewer. It does not read v.tasks, which the handler may modify.
+func (v *invocation) renewLease(ctx context.Context) (time.Time, error) {
+	var held []*holding
+	v.w.mu.Lock()
+	for _, h := range v.w.mu.held {
+		if h.call == v {
+			held = append(held, h)
+		}
+	}
+	v.w.mu.Unlock()
+	return v.w.renewAll(held, v.every, false)(ctx)
 }
 
 // settleAll returns a copy of s for each of v's tasks.

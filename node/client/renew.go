@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client/internal/hostclock"
 )
 
 // Renewer confirms and renews leases. An embedded node implements it.
@@ -174,5 +175,6 @@ func (c *Client) renewFunc(r renewal) renewFunc {
 // hold the task.
 func (c *Client) KeepLease(ctx context.Context, id string, claim api.Claim, lasts time.Duration, sure time.Time, stop context.CancelCauseFunc) {
 	k := &leaseClock{cancel: stop, origin: sure.Add(-lasts), usable: lasts, every: max(lasts/renewDivisor, minRenewal)}
+	k.skipped.Store(int64(hostclock.Skipped()))
 	k.keep(ctx, c.renewals.origin, c.renewFunc(renewal{task: id, claim: claim, every: k.every}))
 }

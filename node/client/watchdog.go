@@ -69,10 +69,10 @@ func (w *worker) sweep() {
 		w.watchStop(v)
 		switch {
 		case !v.watched:
-		case now-v.lastRenewal() >= v.every*3/4: // early, so that one sweep serves many tasks
+		case now-v.lastRenewal() >= v.every*3/4, v.InDoubt(): // early, so that one sweep serves many tasks
 			due[v] = append(due[v], h)
 		default:
-			w.sweepBy(v.lastRenewal() + v.every)
+			w.sweepBy(min(v.lastRenewal()+v.every, now+doubtPoll))
 		}
 	}
 	for v, held := range due {

@@ -23,8 +23,10 @@ type Task struct {
 }
 
 // Revoked reports whether the agent no longer holds the task. It is for [WorkConfig.Batch],
-// whose context ends only when all its tasks are revoked.
+// whose context ends only when all its tasks are revoked. After a suspend of the host, it may wait
+// for a renewal; see [Handler].
 func (t *Task) Revoked() bool {
+	t.held.call.confirmAfterSuspend() // call was set before the handler started
 	t.w.mu.Lock()
 	defer t.w.mu.Unlock()
 	return !t.w.holds(t.held)
@@ -51,6 +53,9 @@ func (t *Task) Progress(v any) error {
 // ([ErrRevoked]), its time limit passes ([ErrAttemptTimeout]) or the agent stops
 // ([ErrStopped]). From then on, a handler that has used ctx cannot complete the task. One that
 // still runs a second later, plus [WorkConfig.Grace], loses its slot; see [ErrHungHandlers].
+//
+// Call ctx.Err immediately before a side effect, on ctx itself. Unlike ctx.Done and derived contexts, it
+// reads the clock. If the host was suspended for so long that the lease may have ended, it waits for a renewal.
 //
 // An error fails the attempt; see [Permanent], [Outage], [NotDone], [InDoubt] and [Release]. A result
 // that is too large or not JSON fails the task permanently, except that an exactly_once

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client/internal/abandon"
+	"github.com/quorate/quorate/node/client/internal/hostclock"
 	"github.com/quorate/quorate/node/internal/inproc/host"
 )
 
@@ -87,6 +88,7 @@ type holding struct {
 	offered        bool          // offered to another agent
 	pause          time.Duration // backoff for resending its settlement
 	received       time.Duration // when the lease arrived
+	skipped        time.Duration // hostclock.Skipped at that time
 	call           *invocation   // nil while it is queued
 }
 
@@ -195,6 +197,7 @@ func (w *worker) take(list []api.Lease) {
 	defer w.mu.Unlock()
 	w.mu.queue = slices.Grow(w.mu.queue, len(list)) // Batch takes the whole slice, so it often starts empty
 	var room []holding
+	skipped := hostclock.Skipped()
 	now := time.Since(w.origin)
 	for i := range list {
 		l := &list[i]
@@ -212,7 +215,7 @@ func (w *worker) take(list []api.Lease) {
 		if len(room) == 0 {
 			room = make([]holding, min(holdingChunk, len(list)-i))
 		}
-		room[0] = holding{id: l.TaskID, action: l.Action, target: l.Target, epoch: l.Epoch, once: api.ExactlyOnce(l.Guarantee), received: now}
+		room[0] = holding{id: l.TaskID, action: l.Action, target: l.Target, epoch: l.Epoch, once: api.ExactlyOnce(l.Guarantee), received: now, skipped: skipped}
 		w.mu.queue = append(w.mu.queue, Task{Lease: *l, w: w, held: &room[0]})
 		w.mu.held[l.TaskID], room = &room[0], room[1:]
 	}

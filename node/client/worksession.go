@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	pb "github.com/quorate/quorate/node/api/quoratev1"
 	"github.com/quorate/quorate/node/api/wire"
+	"github.com/quorate/quorate/node/client/internal/hostclock"
 )
 
 // errNodeLeaves ends a session when its node shuts down.
@@ -183,11 +184,12 @@ func (w *worker) hello() *wire.SessionRequest {
 	}
 	h.Held = claimsOf(w.mu.returned) // the node would expire them otherwise, which uses an attempt
 	waiting := 0
+	now := time.Since(w.origin) + hostclock.Skipped()
 	for _, x := range w.mu.held {
 		h.Held = append(h.Held, &pb.Claim{TaskId: x.id, Epoch: x.epoch})
 		if !x.ended && !x.credited {
 			waiting++
-		} else if x.ended && time.Since(w.origin)-x.received >= mayExpireAfter {
+		} else if x.ended && now-x.received-x.skipped >= mayExpireAfter {
 			w.mu.resending = true
 		}
 	}

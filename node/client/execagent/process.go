@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/client/internal/hostclock"
 )
 
 // process is a running command and its children, in a new session without a terminal. A password
@@ -82,6 +83,7 @@ func (p *process) signal(s syscall.Signal) {
 const (
 	firstDeadlineCheck = 20 * time.Millisecond // a command that finishes sooner needs no timer process in the guard
 	minDeadlineCheck   = 2 * time.Millisecond
+	maxDeadlineCheck   = 50 * time.Millisecond // the longest that a command runs on a doubtful lease after the host wakes
 )
 
 // supervise waits for the process to end, and reports whether it had to be stopped. The
@@ -102,7 +104,7 @@ func (p *process) supervise(ctx context.Context, grace time.Duration) (stopped b
 		case <-graceOver:
 			p.signal(syscall.SIGKILL)
 		case <-check.C:
-			deadline, ok := client.StopDeadline(ctx)
+			deadline, ok := p.stopDeadline(ctx)
 			if left := time.Until(deadline); ok && left <= 0 {
 				p.signal(syscall.SIGKILL)
 			} else if ok {
@@ -110,10 +112,24 @@ func (p *process) supervise(ctx context.Context, grace time.Duration) (stopped b
 					guarded = deadline
 					p.guard.killAfter(left)
 				}
-				check.Reset(max(left/4, minDeadlineCheck))
+				check.Reset(min(max(left/4, minDeadlineCheck), maxDeadlineCheck))
 			}
 		}
 	}
+}
+
+// stopDeadline returns [client.StopDeadline]. A command cannot check its lease, so if that may have ended during a
+// suspend of the host, the command is paused until the cluster has responded. Past the deadline it stays paused.
+func (p *process) stopDeadline(ctx context.Context) (deadline time.Time, ok bool) {
+	if !hostclock.LeaseInDoubt(ctx) {
+		return client.StopDeadline(ctx)
+	}
+	p.signal(pauseSignal)
+	deadline, ok = client.StopDeadline(ctx)
+	if time.Until(deadline) > 0 {
+		p.signal(resumeSignal)
+	}
+	return deadline, ok
 }
 
 // exited reports whether the command has already ended, so that its exit code is its own decision.

@@ -4,6 +4,8 @@ package execagent
 
 import "syscall"
 
+const pauseSignal, resumeSignal = syscall.SIGSTOP, syscall.SIGCONT
+
 // checkPlatform returns an error if this platform cannot run commands.
 func checkPlatform() error { return nil }
 

@@ -9,6 +9,8 @@ import (
 
 var errWindows = fmt.Errorf("%w: stopping a command when its lease ends needs Unix process groups; on Windows, use WSL or write the worker with an SDK", errors.ErrUnsupported)
 
+const pauseSignal, resumeSignal syscall.Signal = 0, 0
+
 // checkPlatform makes New and Perform fail, so the unexported functions below are never called.
 func checkPlatform() error { return errWindows }
 

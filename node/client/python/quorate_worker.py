@@ -36,6 +36,7 @@ import math
 import os
 import queue
 import signal
+import sys
 import threading
 import time
 import urllib.error
@@ -99,6 +100,18 @@ class Cancelled(BaseException):
     """The handler must stop. Like asyncio's, it passes through "except Exception"."""
 
 
+def _clock_offsets() -> "tuple[float, float]":
+    """Return how far the system clock and the uptime are ahead of the monotonic clock, which stops during a suspend."""
+    now = time.monotonic()
+    if sys.platform == "linux":
+        uptime = time.clock_gettime(time.CLOCK_BOOTTIME)
+    elif sys.platform == "darwin":
+        uptime = time.clock_gettime(time.CLOCK_MONOTONIC_RAW)
+    else:
+        uptime = now
+    return time.time() - now, uptime - now
+
+
 class Task(dict):
     """A lease's fields. A handler that has been told to stop cannot complete its task."""
 
@@ -107,14 +120,20 @@ class Task(dict):
         self.reason = None  # why the handler must stop
         self._lease, self._renewed, self._limit = lease["lease_seconds"], time.monotonic(), math.inf
         self._stop, self._noticed, self._ended, self._on_stop = threading.Event(), False, False, lambda: None
+        self._offsets = _clock_offsets()  # from before the last acknowledged renewal
+        self._renew_now = None  # blocks until the lease is renewed or the task is cancelled
 
     def __reduce__(self):  # copies and pickles are plain data
         return dict, (dict(self),)
 
     @property
     def cancelled(self):
-        """True after cancellation, loss of the lease, the time limit, or the worker's drain."""
-        self._seconds_left()
+        """True after cancellation, loss of the lease, the time limit, or the worker's drain.
+
+        If the host was suspended for so long that the lease may have ended, it first waits for a renewal."""
+        renew_now = self._renew_now
+        while self._is_in_doubt() and self.reason is None and renew_now:
+            renew_now()
         self._noticed = self.reason is not None
         return self._noticed
 
@@ -133,6 +152,11 @@ class Task(dict):
             self.reason = reason
             self._stop.set()
             self._on_stop()
+
+    def _is_in_doubt(self) -> bool:
+        """Return whether the task's time is up if the time that the monotonic clock has skipped counts."""
+        skipped = max(now - earlier for now, earlier in zip(_clock_offsets(), self._offsets))
+        return skipped >= min(self._seconds_left(), self._limit - time.monotonic())
 
     def _seconds_left(self):
         """Return the usable rest of the lease, and cancel the task if its time is up."""
@@ -314,6 +338,7 @@ class Worker:
     def perform(self, task):
         path, claim = "/v1/tasks/" + task["task_id"] + "/", {"agent_id": self.agent_id, "epoch": task["epoch"]}
         task = self._task = Task(task)
+        task._renew_now = lambda: self._renew(task, path + "renew", claim, self.url, task._seconds_left(), task._stop)
         if self.stopped.is_set() or (once(task) and not self._confirm(task, path, claim)):
             return self.settle(task, path, claim, "release", {"error": "the handler was not started", "not_done": True})
         settled, leaving = threading.Event(), None
@@ -331,6 +356,7 @@ class Worker:
                 self.settle(task, path, claim, *outcome)
         finally:
             settled.set()
+            task._renew_now = None
             self.handed_over = self._task = None
         if leaving is not None:
             raise leaving
@@ -353,6 +379,7 @@ class Worker:
         """Return the node that acknowledged within `seconds`; otherwise cancel the task.
         A slow request stays open while the next node is tried."""
         responses, until = queue.SimpleQueue(), time.monotonic() + seconds
+        offsets = _clock_offsets()
 
         def send(to):
             sent = time.monotonic()
@@ -375,6 +402,7 @@ class Worker:
             if refusal:
                 return task._cancel(str(refusal))
             task._renewed = sent
+            task._offsets = offsets
             return url
         return task._cancel("no node acknowledged a renewal of the lease")
 

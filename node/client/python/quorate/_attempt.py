@@ -15,6 +15,7 @@ from ._cluster import Cluster, Node, handler_task
 from ._config import log
 from ._errors import Cancelled, QuorateError, ReleaseError, StepError, Suspended
 from ._frames import enclosing, expiries
+from ._host_clock import Offsets, read_offsets, skipped_since
 from ._link import io_loop, start
 from ._requests import Requests
 from ._threads import calling_attempt
@@ -91,6 +92,9 @@ class Attempt:
         self.locks: Locks | None = None
         self.time_limit = math.inf
         self.renewed = time.monotonic()  # when the last acknowledged renewal was sent
+        self.renew_now: Callable[[], None] | None = None  # set while the lease is kept; runs on the I/O loop
+        self._offsets = read_offsets()  # from before that renewal
+        self._next_renewal: concurrent.futures.Future[None] | None = None  # set while a check waits for it
         self._lock = threading.Lock()
         self._deadline = datetime.fromisoformat(lease["deadline"]).timestamp() if lease.get("deadline") else math.inf
         left = self._deadline - cluster.time()
@@ -100,6 +104,7 @@ class Attempt:
 
     def obstacle(self) -> str | None:
         """Returns why the handler must not start. It may have waited for a blocked event loop since the lease arrived."""
+        self.confirm_after_suspend()
         return self.reason() or ("its deadline has passed" if self.cluster.time() >= self._deadline else None)
 
     def stop(self, reason: str) -> None:
@@ -110,13 +115,48 @@ class Attempt:
             return
 
     def reason(self) -> str | None:
-        """Reads the clock itself, so it is accurate even directly after the process was suspended."""
+        """Reads the clock itself, so it is accurate even directly after the process was stopped and continued."""
         now = time.monotonic()
         if now >= self.time_limit:
             self.stop(TIMED_OUT)
         elif now >= self.usable_until():
             self.stop(LEASE_LOST)
         return self.stopped.result() if self.stopped.done() else None
+
+    def confirm_after_suspend(self) -> None:
+        """Blocks while the lease is in doubt: until a renewal is acknowledged, or the handler must stop.
+
+        The lease may still be valid, because the node may have been suspended too, or the system clock may only have been
+        set. Call it without the step store's lock, which the I/O loop takes.
+        """
+        while self._is_in_doubt() and not self.reason() and running_loop() is not io_loop():
+            with self._lock:
+                renewal = self._next_renewal = self._next_renewal or concurrent.futures.Future()
+            if renew_now := self.renew_now:
+                io_loop().call_soon_threadsafe(renew_now)
+            either: list[concurrent.futures.Future[Any]] = [renewal, self.stopped, *expiries()]
+            if self._is_in_doubt():  # a renewal may have been acknowledged before the future existed
+                timeout = min(self._seconds_left(), threading.TIMEOUT_MAX)
+                concurrent.futures.wait(either, timeout, concurrent.futures.FIRST_COMPLETED)
+            if (frame := enclosing.get()) and frame.has_expired():
+                return
+
+    def _is_in_doubt(self) -> bool:
+        """Returns whether the lease or the time limit has run out, if the time that the monotonic clock has skipped counts."""
+        return skipped_since(self._offsets) >= self._seconds_left()
+
+    def _seconds_left(self) -> float:
+        return min(self.usable_until(), self.time_limit) - time.monotonic()
+
+    def note_renewal(self, sent: float, offsets: Offsets) -> None:
+        """Restarts the lease clock at the time when an acknowledged request was sent."""
+        self.renewed = sent
+        self._offsets = offsets
+        with self._lock:
+            renewal = self._next_renewal
+            self._next_renewal = None
+        if renewal:
+            renewal.set_result(None)
 
     def notice(self) -> str | None:
         """Returns the reason to user code, whose result then cannot be trusted to be complete."""

@@ -97,12 +97,17 @@ class _BaseContext:
     @property
     def cancelled(self) -> str | None:
         """The reason why the handler must stop, or None. A handler that has seen a reason cannot complete its task."""
+        self._attempt.confirm_after_suspend()
         reason = self._attempt.notice()
         self._attempt.noticed_outside_steps |= reason is not None and enclosing.get() is None
         return reason
 
     def check(self) -> None:
-        """Raises Cancelled if the handler must stop. Call it immediately before a side effect."""
+        """Raises Cancelled if the handler must stop. Call it immediately before a side effect.
+
+        If the host was suspended for so long that the lease may have ended, it first waits for a renewal.
+        """
+        self._attempt.confirm_after_suspend()
         self._attempt.check()
 
     def proxy(self, credential: str) -> Proxy:

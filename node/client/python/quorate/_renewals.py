@@ -11,6 +11,7 @@ import time
 from ._attempt import LEASE_LOST, Attempt
 from ._cluster import Cluster, Node
 from ._errors import QuorateError
+from ._host_clock import Offsets, read_offsets
 from ._pacing import Background, wait_for_node
 
 RENEW_SECONDS = 1.0  # at most between renewals
@@ -64,11 +65,13 @@ class Renewals:
     def keep(self, attempt: Attempt) -> Lease:
         """Renews the lease until it is lost or dropped. A short task needs no start report, but an effect waits for it."""
         lease = Lease(attempt)
+        attempt.renew_now = lambda: self._renew_now(lease)
         self._schedule(lease, time.monotonic() + (0 if attempt.needs_confirmation else lease.interval / 10))
         return lease
 
     def drop(self, lease: Lease) -> None:
         self._due.pop(lease, None)
+        lease.attempt.renew_now = None  # breaks the reference cycle
         lease.leave_round()
         if not lease.started.done():
             lease.started.set_result(False)
@@ -78,6 +81,10 @@ class Renewals:
     def close(self) -> None:
         self._due.clear()
         self._background.cancel()
+
+    def _renew_now(self, lease: Lease) -> None:
+        if lease in self._due:  # otherwise it is in a round, or has ended
+            self._schedule(lease, time.monotonic())
 
     def _schedule(self, lease: Lease, due: float) -> None:
         self._due[lease] = due
@@ -136,6 +143,7 @@ class Renewals:
         await asyncio.gather(self._ask_for_all(node, round, list(round.pending - short)), self._ask_singly(node, round, [*short]))
 
     async def _ask_for_all(self, node: Node, round: _Round, leases: list[Lease]) -> None:
+        offsets = read_offsets()
         sent = time.monotonic()
         if len(leases) < 2 or sent < self._refused_at.get(node, -math.inf) + RECHECK_SECONDS:
             await self._ask_singly(node, round, leases)
@@ -155,7 +163,7 @@ class Renewals:
             if problem := verdict.get("error"):
                 self._reject(round, lease, QuorateError(problem))
             else:
-                self._acknowledge(round, lease, node, sent)
+                self._acknowledge(round, lease, node, sent, offsets)
 
     async def _ask_singly(self, node: Node, round: _Round, leases: list[Lease]) -> None:
         requests: list[asyncio.Task[None]] = []
@@ -168,6 +176,7 @@ class Renewals:
     async def _ask_for_one(self, node: Node, round: _Round, lease: Lease) -> None:
         if lease.round is not round:
             return
+        offsets = read_offsets()
         sent = time.monotonic()
         verb = "renew" if lease.started.done() else "start"
         try:
@@ -175,14 +184,14 @@ class Renewals:
         except QuorateError as error:
             self._reject(round, lease, error)
         else:
-            self._acknowledge(round, lease, node, sent)
+            self._acknowledge(round, lease, node, sent, offsets)
 
-    def _acknowledge(self, round: _Round, lease: Lease, node: Node, sent: float) -> None:
+    def _acknowledge(self, round: _Round, lease: Lease, node: Node, sent: float, offsets: Offsets) -> None:
         if lease.round is not round:  # another node was faster, or the attempt has ended
             return
         self._cluster.current = node
         round.renewed += 1
-        lease.attempt.renewed = sent
+        lease.attempt.note_renewal(sent, offsets)
         lease.leave_round()
         if not lease.started.done():
             lease.started.set_result(True)

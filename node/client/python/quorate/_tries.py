@@ -83,6 +83,7 @@ class Tries:
             uncounted = self._backoffs(frame, policy).saved_waits(frame)
             await self._backoffs(frame, policy).resume(frame, earlier)
         await operations.await_records()
+        self._attempt.confirm_after_suspend()
         operations.check()
         if self._must_yield(frame):
             await operations.defer(ReleaseError("the worker has stopped between two steps"))
@@ -110,6 +111,7 @@ class Tries:
                 await self._backoffs(frame, policy).wait(frame, text, wait)
             else:
                 await self._backoffs(frame, policy).back_off(frame, text, policy.delay_after(tries - uncounted))
+            self._attempt.confirm_after_suspend()
             operations.check()
         if uncounted:
             self._backoffs(frame, policy).note_recovery()

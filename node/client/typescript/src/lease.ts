@@ -1,5 +1,7 @@
 // Keeps a task's lease, and aborts its handler by the local monotonic clock before the lease can expire.
+// That clock stops while the host is suspended, so a lease that a suspend may have outlasted is in doubt until it is renewed.
 
+import { type Skipped, skipped } from "./host-clock.js";
 import type { Interruption } from "./outcome.js";
 
 const usableFraction = 0.9; // the rest of a lease is a margin for clock drift
@@ -8,6 +10,7 @@ const responseMs = 15_000;
 const abandonMs = 500; // past the time limit, a handler loses its slot
 const maxTimerMs = 2 ** 31 - 1;
 const tickMs = 250;
+const doubtPollMs = 1000; // no timer fires when the host wakes
 
 type Verb = "start" | "renew";
 
@@ -101,6 +104,7 @@ export class Lease {
   private readonly ms: number;
   private exposed?: AbortSignal;
   private limit = Infinity;
+  private skippedBefore = skipped(); // from before the last acknowledged renewal
   private closed = false;
   private renewal?: AbortController;
   private renewTimer?: NodeJS.Timeout;
@@ -112,11 +116,11 @@ export class Lease {
 
   /** The handler's signal. Reading it checks the clock, because no timer fires during synchronous code. */
   get signal(): AbortSignal {
-    this.check();
+    this.checkAfterSuspend();
     const signal = this.handler.signal;
     const checked = (name: keyof AbortSignal): PropertyDescriptor => ({
       get: (): unknown => {
-        this.check();
+        this.checkAfterSuspend();
         return Reflect.get(AbortSignal.prototype, name, signal);
       },
     });
@@ -136,14 +140,14 @@ export class Lease {
 
   /** Whether the cluster must acknowledge the lease before the handler starts. */
   needsConfirmation(exactlyOnce: boolean): boolean {
-    return this.ms !== Infinity && (exactlyOnce || performance.now() - this.renewed > this.ms / 3);
+    return this.ms !== Infinity && (exactlyOnce || performance.now() + this.skippedMs("possibleMs") - this.renewed > this.ms / 3);
   }
 
   /** Returns whether the handler may start. */
   async confirm(): Promise<boolean> {
     const until = performance.now() + Math.max(this.ms, responseMs);
     while (await this.renew("start", until)) {
-      if (performance.now() < this.deadline()) return !this.interruption;
+      if (performance.now() < this.deadline() && !this.isUsedUpBy("possibleMs")) return !this.interruption;
     }
     return false;
   }
@@ -183,23 +187,42 @@ export class Lease {
     else if (now >= this.deadline()) this.expire();
   }
 
+  /** The handler cannot wait for a renewal here, so a lease that a suspend has outlasted is released. A step of the system clock has no such effect. */
+  private checkAfterSuspend(): void {
+    this.check();
+    if (this.isUsedUpBy("certainMs")) this.abort("stopped", "the host was suspended, and the lease may have ended");
+  }
+
+  private skippedMs(part: keyof Skipped): number {
+    return skipped()[part] - this.skippedBefore[part];
+  }
+
+  /** Whether the lease or the time limit has run out, if the time that the monotonic clock has skipped counts. */
+  private isUsedUpBy(part: keyof Skipped): boolean {
+    const ms = this.skippedMs(part);
+    return this.ms !== Infinity && ms > 0 && performance.now() + ms >= Math.min(this.deadline(), this.limit);
+  }
+
   private expire(): void {
     this.abort("lease", "no node acknowledged a renewal of the lease");
   }
 
   private scheduleRenewal(): void {
+    const dueInMs = (): number => (this.isUsedUpBy("possibleMs") ? 0 : Math.max(this.renewed + this.ms / 3 - performance.now(), 0));
     this.renewTimer = setTimeout(async () => {
-      if (await this.renew("renew", this.deadline())) this.scheduleRenewal();
+      if (dueInMs() > 0 || await this.renew("renew", this.deadline())) this.scheduleRenewal();
       else if (!this.closed) this.expire();
-    }, Math.max(this.renewed + this.ms / 3 - performance.now(), 0)).unref();
+    }, Math.min(dueInMs(), doubtPollMs)).unref();
   }
 
   private async renew(verb: Verb, until: number): Promise<boolean> {
     if (this.closed || performance.now() >= until) return false;
     const renewal = (this.renewal = new AbortController());
     const late = setTimeout(() => renewal.abort(), until - performance.now());
+    const skippedBefore = skipped();
     try {
       this.renewed = await this.renewer.renew(this.task, verb, renewal.signal);
+      this.skippedBefore = skippedBefore;
       return !this.closed;
     } catch (e) {
       if (e instanceof Refused) this.refused(e.message);

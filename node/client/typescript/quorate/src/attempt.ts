@@ -2,13 +2,14 @@
 
 import type { Cluster, Node } from "./cluster.js";
 import { CancelledError } from "./errors.js";
+import { type Skipped, skipped } from "./host-clock.js";
 import type { Journal, StepPage } from "./journal.js";
 import type { Locks } from "./locks.js";
 import { TaskLog } from "./log.js";
 import { type Circumstances, type Fault, faultOf, isClientError } from "./outage.js";
 import type { Settlement } from "./outcome.js";
 import type { Step } from "./step-types.js";
-import { Scope, type Signal } from "./timers.js";
+import { pause, Scope, type Signal } from "./timers.js";
 import type { Context } from "./types.js";
 
 export const outageFormat = 6; // the first ledger format that accepts outages and recorded requests
@@ -19,8 +20,12 @@ export const reasons = {
   stopped: "the agent was stopped",
   timedOut: "attempt_timeout: the attempt exceeded its time limit",
   leaseLost: "no node acknowledged a renewal of the lease",
+  hostSuspended: "the host was suspended, and the lease may have ended",
   handedOff: "the task was handed off",
 };
+
+/** Returns whether the worker has stopped the handler although its lease may be valid. The task is then released. */
+export const isRelease = (reason: string | undefined): boolean => reason === reasons.stopped || reason === reasons.hostSuspended;
 
 const endedError = new CancelledError("the attempt has ended"); // shared, because a stack trace is expensive
 
@@ -103,14 +108,18 @@ export class Attempt {
   /** Open waits for other tasks, during which the handler needs no slot. */
   waits = 0;
   timeLimit = Infinity;
+  /** Brings the next renewal forward. */
+  renewNow?: () => void;
   /** The task's deadline may have passed. */
   readonly mayBeLate: boolean;
   private readonly startBy: number;
+  /** Aborts at the next acknowledged renewal. It exists only while the handler waits for one. */
+  private nextRenewal?: Scope;
 
-  /** `renewed` is the earliest time at which the lease can have been granted. */
+  /** `renewed` is the earliest time at which the lease can have been granted, and `skippedBefore` is from that time. */
   constructor(
     readonly cluster: Cluster, agentId: string, readonly lease: Lease, private renewed: number,
-    readonly slotsChanged: () => void, workerEnded: Signal,
+    readonly slotsChanged: () => void, workerEnded: Signal, private skippedBefore = skipped(),
   ) {
     this.claim = { agent_id: agentId, epoch: lease.epoch };
     this.path = `/v1/tasks/${lease.task_id}`;
@@ -135,7 +144,7 @@ export class Attempt {
   /** The first reason counts. */
   stop(reason: string): void {
     if (!this.stopping.aborted) this.stopping.abort(new CancelledError(reason));
-    if (reason !== reasons.stopped && reason !== reasons.timedOut) this.held.abort(this.stopping.reason);
+    if (!isRelease(reason) && reason !== reasons.timedOut) this.held.abort(this.stopping.reason);
   }
 
   /** Ends everything that the handler has left running. */
@@ -151,6 +160,34 @@ export class Attempt {
     return (this.stopping.reason as Error | undefined)?.message;
   }
 
+  /** Like reason, for a check by user code. It cannot wait for a renewal, so it gives up a lease that a suspend has outlasted.
+   * A step of the system clock has no such effect. */
+  reasonAfterSuspend(): string | undefined {
+    const reason = this.reason();
+    if (reason || !this.isUsedUpBy("certainMs")) return reason;
+    this.stop(reasons.hostSuspended);
+    return reasons.hostSuspended;
+  }
+
+  /** Returns whether the lease or the time limit has run out, if the time that the monotonic clock has skipped counts.
+   * The lease may still be valid, because the node may have been suspended too, or the system clock may only have been set. */
+  isInDoubt(): boolean {
+    return this.isUsedUpBy("possibleMs");
+  }
+
+  /** Waits while the lease is in doubt: until a renewal is acknowledged, or the handler must stop. */
+  async confirmAfterSuspend(): Promise<void> {
+    while (this.isInDoubt() && !this.reason()) {
+      this.renewNow?.();
+      await pause(this.leftMs(), (this.nextRenewal ??= new Scope(this.stopping)));
+    }
+  }
+
+  private isUsedUpBy(part: keyof Skipped): boolean {
+    const ms = skipped()[part] - this.skippedBefore[part];
+    return ms > 0 && ms >= Math.min(this.leftMs(), this.timeLimit - performance.now());
+  }
+
   /** Returns whether so much of the lease may have passed that it must be renewed before the handler starts. */
   stale(): boolean {
     return this.leftMs() < this.lease.lease_seconds * 500;
@@ -162,8 +199,11 @@ export class Attempt {
   }
 
   /** Restarts the lease clock at the time when an acknowledged request was sent. */
-  renewedAt(sent: number): void {
+  renewedAt(sent: number, skippedBefore = this.skippedBefore): void {
     this.renewed = Math.max(this.renewed, sent);
+    this.skippedBefore = skippedBefore;
+    this.nextRenewal?.close();
+    this.nextRenewal = undefined;
   }
 
   /** Whether a rate limit in a step defers the task before the handler can catch it. */

@@ -70,7 +70,7 @@ export function contextOf(root: Frame): Context {
     affinity: lease.affinity ?? "", traceparent: lease.traceparent ?? "", pitfalls: lease.pitfalls ?? [],
     handoff: lease.handoff && { writtenBy: lease.handoff.written_by, context: lease.handoff.context ?? {} },
     check() {
-      if (attempt.reason()) watch(root).throwIfAborted();
+      if (attempt.reasonAfterSuspend()) watch(root).throwIfAborted();
       frameOf(root).expiry?.throwIfAborted();
     },
     continueWith: (input) => continueWith(frameOf(root), input),
@@ -101,7 +101,7 @@ function watch(root: Frame): AbortSignal {
   const { attempt } = root;
   attempt.watching = true;
   attempt.signalRead = true;
-  attempt.reason();
+  attempt.reasonAfterSuspend();
   const frame = frameOf(root).expiry ? frameOf(root) : root;
   return (frame.abortSignal ??= abortSignalOf(frame));
 }
@@ -110,7 +110,7 @@ function watch(root: Frame): AbortSignal {
 function abortSignalOf({ attempt, expiry }: Frame): AbortSignal {
   const { signal } = expiry ? new Scope(attempt.stopping, expiry) : attempt.stopping;
   const aborted = (): boolean => {
-    attempt.reason();
+    attempt.reasonAfterSuspend();
     return Reflect.get(AbortSignal.prototype, "aborted", signal);
   };
   return Object.defineProperties(signal, {

@@ -76,6 +76,7 @@ async function runHandler<In>(attempt: Attempt, handler: Handler<In, unknown>, i
   let settle: () => Settlement;
   let threw = false;
   try {
+    if (attempt.isInDoubt()) await attempt.confirmAfterSuspend();
     const reason = attempt.obstacle();
     if (reason) throw new ReleaseError(`the handler was not started: ${reason}`, { notDone: true });
     if (attempt.lease.kept_steps) await root.journal.load();

@@ -124,6 +124,7 @@ export class Journal {
 
   /** Resolves when the handler may continue. After a suspension, it stays pending. */
   async ready(): Promise<void> {
+    if (this.attempt.isInDoubt()) await this.attempt.confirmAfterSuspend();
     if (this.waits.suspended) return new Promise(() => {});
     this.check();
   }

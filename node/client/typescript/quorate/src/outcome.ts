@@ -1,6 +1,6 @@
 // Translates how a handler ended into a settlement. The cluster decides what happens next.
 
-import { type Attempt, reasons } from "./attempt.js";
+import { type Attempt, isRelease } from "./attempt.js";
 import { describe, describeFully, timedOutMark, uncaughtMark } from "./error-text.js";
 import { NotDoneError, PermanentError, ReleaseError, StepError } from "./errors.js";
 import { toJSON, typeName, UnfinishedError } from "./options.js";
@@ -48,7 +48,7 @@ export function failure(attempt: Attempt, thrown: unknown): Settlement {
   const error = reason && (thrown as Error | undefined)?.name === "AbortError" ? reason : describe(thrown);
   if (thrown instanceof ReleaseError) return { ...release(error, thrown.afterMs), not_done: thrown.notDone };
   const notDone = thrown instanceof NotDoneError;
-  if (reason === reasons.stopped) return { verdict: "release", error, not_done: notDone };
+  if (isRelease(reason)) return { verdict: "release", error, not_done: notDone };
   const outage = outageOf(attempt, thrown);
   if (!reason) {
     const unexpected = thrown instanceof Error && !notDone && !(thrown instanceof PermanentError);

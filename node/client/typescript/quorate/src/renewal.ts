@@ -3,6 +3,7 @@
 import { type Attempt, reasons } from "./attempt.js";
 import type { Cluster, Node } from "./cluster.js";
 import { type Problem, QuorateError } from "./errors.js";
+import { type Skipped, skipped } from "./host-clock.js";
 import { pause, Scope, type Signal } from "./timers.js";
 
 const hedgeMs = { min: 50, max: 500 }; // before the next node is tried
@@ -13,6 +14,14 @@ const shortLeaseSeconds = 3; // a shorter lease cannot afford the second that a 
 interface Verdict {
   error?: Problem;
 }
+
+/** The clocks when a request was sent. */
+interface Sent {
+  at: number;
+  skipped: Skipped;
+}
+
+const sentNow = (): Sent => ({ skipped: skipped(), at: performance.now() });
 
 export class Renewal {
   /** The undecided attempts, with the nodes that have an open request for each. */
@@ -73,9 +82,9 @@ export class Renewal {
   }
 
   private async send(node: Node, attempts: Attempt[]): Promise<void> {
-    const sent = performance.now();
+    const sent = sentNow();
     if (attempts.length === 0) return;
-    if (sent < node.renewsSinglyUntil) return this.sendPaced(node, attempts);
+    if (sent.at < node.renewsSinglyUntil) return this.sendPaced(node, attempts);
     if (attempts.length === 1) return this.sendAlone(node, attempts[0]);
     for (const attempt of attempts) {
       if (attempt.lease.lease_seconds >= shortLeaseSeconds) this.pending.get(attempt)?.add(node); // a short lease is retried alone, also at this node
@@ -109,7 +118,7 @@ export class Renewal {
     const open = this.pending.get(attempt);
     if (!open) return;
     open.add(node);
-    const sent = performance.now();
+    const sent = sentNow();
     try {
       await this.cluster.send(node, "POST", `${attempt.path}/${attempt.started ? "renew" : "start"}`, { body: attempt.claim, signal: this.workerEnded });
       this.record(node, attempt, sent, {});
@@ -118,12 +127,12 @@ export class Renewal {
     }
   }
 
-  private record(node: Node, attempt: Attempt, sent: number, verdict: Verdict | undefined): void {
+  private record(node: Node, attempt: Attempt, sent: Sent, verdict: Verdict | undefined): void {
     this.pending.get(attempt)?.delete(node);
     if (!verdict || !this.pending.has(attempt)) return;
     if (!verdict.error) {
       attempt.started = true;
-      attempt.renewedAt(sent);
+      attempt.renewedAt(sent.at, sent.skipped);
       this.cluster.current = node;
       return this.decide(attempt, true);
     }

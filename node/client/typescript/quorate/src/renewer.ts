@@ -29,9 +29,10 @@ export class Renewer {
   keep(attempt: Attempt): void {
     const interval = Math.min(renewMs, attempt.leftMs() / 3);
     const delay = attempt.started ? interval : interval / 10; // a short task needs no start report
-    const now = performance.now();
-    this.waiting.set(attempt, { earliest: now + delay / 2, due: now + delay });
-    this.wakeAt(now + delay);
+    attempt.renewNow ??= () => {
+      if (this.waiting.has(attempt)) this.schedule(attempt, 0); // otherwise it is in a Renewal, or has ended
+    };
+    this.schedule(attempt, attempt.isInDoubt() ? 0 : delay);
   }
 
   /** Like keep, but reports the start at once, and returns whether the cluster acknowledged the lease. */
@@ -44,6 +45,12 @@ export class Renewer {
   /** The attempt has ended. */
   forget(attempt: Attempt): void {
     this.waiting.delete(attempt);
+  }
+
+  private schedule(attempt: Attempt, delay: number): void {
+    const now = performance.now();
+    this.waiting.set(attempt, { earliest: now + delay / 2, due: now + delay });
+    this.wakeAt(now + delay);
   }
 
   private wakeAt(due: number): void {

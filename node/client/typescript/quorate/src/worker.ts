@@ -2,13 +2,14 @@
 // It uses only HTTP/1.1 requests, which any reverse proxy passes.
 
 import { Abandoned } from "./abandoned.js";
-import { Attempt, type Lease, reasons } from "./attempt.js";
+import { Attempt, isRelease, type Lease, reasons } from "./attempt.js";
 import { Batcher } from "./batch.js";
 import type { Cluster } from "./cluster.js";
 import { declareHandlers } from "./declare.js";
 import { describe } from "./error-text.js";
 import { QuorateError, ReleaseError } from "./errors.js";
 import { type Performer, performerFor } from "./handlers.js";
+import { skipped } from "./host-clock.js";
 import { failure, minDelaySeconds, type Settlement, withoutResult } from "./outcome.js";
 import { Renewer } from "./renewer.js";
 import { after, pause, Scope, settles, type Signal } from "./timers.js";
@@ -148,6 +149,7 @@ export class Worker {
         continue;
       }
       let lostResponse = false;
+      const skippedBefore = skipped();
       const asked = performance.now(); // the response may wait in the socket while a handler blocks the event loop
       try {
         const { tasks } = await this.cluster.call<{ tasks: Lease[] }>("POST", "/v1/leases", {
@@ -155,7 +157,7 @@ export class Worker {
           waitMs: pollMs, patienceMs: Infinity, signal, onDoubt: () => { lostResponse = true; },
         });
         for (const lease of tasks) {
-          const attempt = new Attempt(this.cluster, this.o.agentId, lease, asked, () => this.slotsChanged(), signal);
+          const attempt = new Attempt(this.cluster, this.o.agentId, lease, asked, () => this.slotsChanged(), signal, skippedBefore);
           attempt.version = this.o.version;
           attempt.code = this.o.code;
           this.held.set(attempt, Promise.resolve(attempt).then((a) => this.perform(a)));
@@ -233,7 +235,7 @@ export class Worker {
     const reason = attempt.reason();
     this.cluster.warn(`the handler of task ${id} has not returned after its stop signal: ${reason}`);
     this.abandoned.add(outcome);
-    if (reason === reasons.stopped && !attempt.isEffect) return failure(attempt, attempt.stopping.reason);
+    if (isRelease(reason) && !attempt.isEffect) return failure(attempt, attempt.stopping.reason);
     // A report would tell the cluster that the effect can no longer happen.
     attempt.abandoned = true;
     this.slotsChanged();
