@@ -25,13 +25,10 @@ var (
 
 	// smallPackages have tests that import little besides package testing.
 	smallPackages = []string{
-		"cmp", "compress/bzip2", "compress/lzw", "container/heap", "container/ring", "database/sql/driver",
-		"debug/plan9obj", "encoding/ascii85", "encoding/asn1", "encoding/base32", "encoding/base64", "encoding/binary",
-		"encoding/csv", "encoding/hex", "encoding/xml", "errors", "go/build/constraint", "go/constant", "go/scanner",
-		"go/version", "hash/adler32", "hash/crc32", "hash/crc64", "hash/fnv", "html", "image/color", "index/suffixarray",
-		"io/ioutil", "iter", "maps", "math/cmplx", "mime", "mime/quotedprintable", "os/user", "path", "regexp/syntax",
-		"slices", "testing/iotest", "testing/quick", "text/scanner", "text/tabwriter", "text/template/parse",
-		"unicode/utf16", "unicode/utf8",
+		"cmp", "compress/bzip2", "compress/lzw", "container/heap", "container/ring", "encoding/ascii85", "encoding/base32",
+		"encoding/base64", "encoding/csv", "encoding/hex", "errors", "go/build/constraint", "go/version", "hash/adler32",
+		"hash/crc32", "hash/crc64", "html", "image/color", "iter", "maps", "math/cmplx", "path", "regexp/syntax",
+		"testing/iotest", "text/scanner", "text/tabwriter", "unicode/utf16", "unicode/utf8",
 	}
 )
 

@@ -14,7 +14,7 @@ func TestChoosePackages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const quick = 48 // as the help of --limit says
+	const quick = 32 // as the help of --limit says
 	withoutMaps := slices.DeleteFunc(slices.Clone(all), func(p string) bool { return p == "maps" })
 	for name, c := range map[string]struct {
 		cfg  DemoConfig

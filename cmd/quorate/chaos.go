@@ -19,7 +19,7 @@ type chaosCmd struct {
 }
 
 type chaosDemoCmd struct {
-	Limit int  `help:"Number of Go packages to process; 0 means 72 (up to two minutes on two cores), or 48 with --quick."`
+	Limit int  `help:"Number of Go packages to process; 0 means 72 (up to two minutes on two cores), or 32 with --quick."`
 	Quick bool `help:"Start with small packages, which shortens the run to about a third."`
 	Keep  bool `help:"Leave the cluster running."`
 	JSON  bool `name:"json" help:"Print JSON."`
