@@ -36,6 +36,9 @@ func TestRequestKeepsTheFirstAndNewestPrompts(t *testing.T) {
 
 // The diff applies to a clean checkout, whatever the file names and the user's git settings.
 func TestDiffAppliesAndHasNoSecrets(t *testing.T) {
+	if _, err := exec.LookPath("git"); err != nil {
+		t.Skip("needs git") // optional tool
+	}
 	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
 	t.Setenv("GIT_CONFIG_NOSYSTEM", "1")
 	root, clone := t.TempDir(), t.TempDir()

@@ -3,6 +3,7 @@ package worktree
 import (
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -39,6 +40,9 @@ func TestResolveFollowsEveryKindOfLink(t *testing.T) {
 }
 
 func TestStatusAndCommits(t *testing.T) {
+	if _, err := exec.LookPath("git"); err != nil {
+		t.Skip("needs git") // optional tool
+	}
 	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
 	t.Setenv("GIT_CONFIG_NOSYSTEM", "1")
 	ctx, root, began := t.Context(), Resolve("", t.TempDir()), time.Now().Add(-time.Minute)
