@@ -14,7 +14,8 @@ COMPILE = -trimpath -gcflags=all=-dwarf=false -ldflags=-s
 export GOFLAGS := $(COMPILE) $(filter-out $(COMPILE),$(shell $(GO) env GOFLAGS))
 
 # The compiler and the linker trade memory for less garbage collection.
-TOOLS = -toolexec 'env GOGC=off GOMEMLIMIT=768MiB'
+TOOLS_GC = GOGC=off GOMEMLIMIT=768MiB
+TOOLS    = -toolexec 'env $(TOOLS_GC)'
 # Skip VCS stamping if git rejects the checkout, for example one owned by another user.
 VCS   = $(shell git rev-parse HEAD >/dev/null 2>&1 || echo -buildvcs=false)
 BUILD = $(GO) build $(TOOLS) $(VCS)
@@ -52,8 +53,13 @@ demo-agents: build
 	bin/quorate chaos agents $(ARGS)
 
 # Unit tests, simulations and a cluster test for each guarantee. With PACKAGES, all tiers of those packages.
+# Most of the time goes into building many small binaries, which is cheapest with one thread for each.
 test:
-	$(TEST) $(ARGS) $(if $(PACKAGES),$(ALL_TIERS) $(PACKAGES),-short -p $$(($(CORES) + 1)) ./...)
+ifeq ($(PACKAGES),)
+	GOGC=400 $(TEST) -toolexec 'env GOMAXPROCS=1 $(TOOLS_GC)' -p $$(($(CORES) + 1)) $(ARGS) -short ./...
+else
+	$(TEST) $(ALL_TIERS) $(ARGS) $(PACKAGES)
+endif
 
 # Clusters in virtual time, and the cases that -short omits.
 test-integration:

@@ -25,9 +25,8 @@ stress: build
 		-run '$(value RUN)' -since '$(SINCE)' $(ARGS) $(or $(PACKAGES),./...)
 
 # The race detector, on the concurrency-critical packages. It needs a C compiler, and cannot see nodes that run as
-# separate processes. Slow tests take minutes with it; RACE_SHORT= runs them too.
+# separate processes. RACE_SHORT=1 omits the slow tests.
 RACE_PACKAGES = ./ledger/... ./raftstore/... ./sched/... ./gossip/... ./node/... ./cmd/quorate/internal/crew/...
-RACE_SHORT   ?= 1
 RACE          = CGO_ENABLED=1 QUORATE_TEST_BINARY='$(CURDIR)/bin/quorate' $(TEST) $(ALL_TIERS) -race -timeout 60m -parallel 4 \
 	$(if $(RACE_SHORT),-short) $(ARGS)
 VIRTUAL_TIME  = $(GO) list $(ALL_TIERS) -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(RACE_PACKAGES) | awk '/testing\/synctest|\/nodetest( |\])/ {print $$1}'

@@ -102,9 +102,6 @@ func TestNodesFindEachOtherAndTheirMeta(t *testing.T) {
 
 // A node finds a seed that starts late, and one that restarts at a new address under the same name.
 func TestSeedsAreRetried(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits several seconds for a real retry")
-	}
 	spare := start(t, "spare", nil)
 	addr := spare.Addr()
 	_ = spare.Close()

@@ -83,6 +83,9 @@ func (s pendingState) ordered() pendingState {
 
 // TestPendingReadsExhaustive checks that every handle is taken once, however late reads are reported.
 func TestPendingReadsExhaustive(t *testing.T) {
+	if testing.Short() {
+		t.Skip("explores a large model")
+	}
 	var start pendingState
 	start.grow()
 	for start.pushers[1].pushed < reuseSlots { // starting with a full block keeps the state space small

@@ -21,7 +21,7 @@ func TestMain(m *testing.M) {
 	debug.SetGCPercent(800) // the heap is small and almost all garbage
 	flag.Parse()
 	if testing.Short() {
-		*seeds = min(*seeds, 20)
+		*seeds = min(*seeds, 10)
 	}
 	m.Run()
 }
@@ -161,7 +161,11 @@ func TestGrowth(t *testing.T) {
 			t.Fatal(p)
 		}
 	}()
-	for seed := range uint64(40) {
+	count := uint64(40)
+	if testing.Short() {
+		count = 10
+	}
+	for seed := range count {
 		newSim(Config{Seed: seed}).runGrowth()
 	}
 }

@@ -97,6 +97,9 @@ var (
 
 // TestHelpTopicsInSourceResolve checks every "quorate help TOPIC" in the repository.
 func TestHelpTopicsInSourceResolve(t *testing.T) {
+	if testing.Short() {
+		t.Skip("checks the help of every command")
+	}
 	commands := newGrammar(t, nil).Model.Node
 	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
 		switch {

@@ -125,6 +125,9 @@ func TestCommandHelpIsShort(t *testing.T) {
 }
 
 func TestCommandHelpNamesItsPage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("checks the help of every command")
+	}
 	for _, c := range newGrammar(t, nil).Model.Children {
 		_, isPage := manual.Topic(docs.Pages, c.Name+".md", 80)
 		if isPage && !strings.Contains(helpOf(t, c.Name), " help "+c.Name+".md\n") {

@@ -248,6 +248,9 @@ func TestKeyKeepsTheControlsOfAMessage(t *testing.T) {
 }
 
 func TestKeyBoundsTheReceiptsOfAnEndlessRun(t *testing.T) {
+	if testing.Short() {
+		t.Skip("applies a long history")
+	}
 	w := newKeyWorld(t, 1)
 	for n := range runReceipts + 2 {
 		w.send(fmt.Sprint(n))

@@ -418,6 +418,9 @@ func (c *lossRun) finish(id shard.TaskID) {
 
 // Wherever each shard's history is cut, a loop of keyed, detached children reaches its last task.
 func TestLostHistoryKeepsALoopRunning(t *testing.T) {
+	if testing.Short() {
+		t.Skip("applies a long history")
+	}
 	const generations = 30
 	for seed := range uint64(40) {
 		c := newLossRun(t, seed)

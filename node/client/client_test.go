@@ -202,9 +202,6 @@ func TestRetryTimeout(t *testing.T) {
 
 // If a node accepts a request and never responds, the client fails over to another.
 func TestSilentNode(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits several seconds for a real timeout")
-	}
 	silent, _ := node(t, func(_ int, _ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	url, _ := node(t, func(_ int, w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"cluster":"c"}`) })
 	var v api.Cluster

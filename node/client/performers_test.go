@@ -285,9 +285,6 @@ func TestPerformersRecalledThenRevoked(t *testing.T) {
 
 // A stopping agent exits even if no node responds.
 func TestPerformersStopWithoutNode(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits several seconds for a real timeout")
-	}
 	t.Parallel()
 	var stops sync.WaitGroup // concurrently, because each takes its drain time plus ten seconds
 	for _, p := range performers {

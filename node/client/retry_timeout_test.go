@@ -14,9 +14,6 @@ import (
 // A node without a quorum waits for a leader until the caller's timeout. The caller then gives up
 // without retrying.
 func TestTimeoutIsHonoured(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits several seconds for a real timeout")
-	}
 	t.Parallel()
 	var asked atomic.Int32
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

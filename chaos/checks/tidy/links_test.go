@@ -18,6 +18,9 @@ var (
 )
 
 func TestLinksLeadSomewhere(t *testing.T) {
+	if testing.Short() {
+		t.Skip("checks the whole source; run make tidy")
+	}
 	report(t, links(t, root))
 	report(t, namedPages(load(t, root)))
 }

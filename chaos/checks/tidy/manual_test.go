@@ -107,6 +107,9 @@ var (
 // TestSourceNamesExistingSections checks each reference to the manual in strings, comments and
 // configuration files. Go tests are exempt, because they use such paths as sample data.
 func TestSourceNamesExistingSections(t *testing.T) {
+	if testing.Short() {
+		t.Skip("checks the whole source; run make tidy")
+	}
 	err := filepath.WalkDir(root, func(p string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:

@@ -15,6 +15,9 @@ var slimOmits = []string{
 }
 
 func TestSlimBuildOmitsOptionalPackages(t *testing.T) {
+	if testing.Short() {
+		t.Skip("checks the whole source; run make tidy")
+	}
 	list := listPackages(t, nil, "-tags=quorate_slim", "./node", "./node/client")
 	if len(list) == 0 {
 		t.Fatal("go list found no packages")

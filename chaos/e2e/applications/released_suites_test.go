@@ -89,5 +89,5 @@ func runGoSuite(t *testing.T, released string, flags []string) {
 	}
 	overlay := filepath.Join(t.TempDir(), "overlay.json")
 	must(t, os.WriteFile(overlay, encode(map[string]any{"Replace": replace}), 0o600))
-	run(t, current, nil, slices.Concat([]string{"go", "test", "-vet=off", "-overlay", overlay}, flags, []string{"./..."})...)
+	run(t, current, nil, slices.Concat([]string{"go", "test", "-tags=integration", "-vet=off", "-overlay", overlay}, flags, []string{"./..."})...)
 }

@@ -29,6 +29,7 @@ func TestChaos(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs many seeds, cases, tasks or bytes")
 	}
+	nodetest.SkipUnderRace(t)
 	t.Run("sequential", runSequentialFaults)
 	t.Run("simulation", func(t *testing.T) { simulate(t, cmp.Or(*seed, uint64(rand.Uint32()))) })
 }

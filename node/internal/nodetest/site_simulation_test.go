@@ -61,6 +61,7 @@ func TestSiteSimulation(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs many seeds, cases, tasks or bytes")
 	}
+	nodetest.SkipUnderRace(t)
 	seed := cmp.Or(*seed, uint64(rand.Uint32()))
 	s := &siteSimulation{simulation: &simulation{rng: rand.New(rand.NewPCG(seed, 1))}}
 	options := nodetest.Options{Secure: true, Shards: 1 + s.rng.IntN(3), LogRetain: pick[uint64](s.rng, 0, 64), Latency: 10 * time.Millisecond, DiskFaults: true,

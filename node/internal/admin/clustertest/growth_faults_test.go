@@ -32,6 +32,7 @@ func TestGrownClusterAvoidsFullShards(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs many seeds, cases, tasks or bytes")
 	}
+	nodetest.SkipUnderRace(t)
 	o := nodetest.Options{Config: func(cfg *node.Config) { cfg.MemoryBudgetBytes = 16 << 20 }}
 	nodetest.Run(t, o, func(t *testing.T, c *nodetest.Cluster) {
 		growToSix(c)

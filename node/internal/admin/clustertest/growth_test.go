@@ -139,6 +139,7 @@ func TestGrowthDoublesCapacity(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs many seeds, cases, tasks or bytes")
 	}
+	nodetest.SkipUnderRace(t)
 	o := nodetest.Options{Config: func(cfg *node.Config) { cfg.MemoryBudgetBytes = 16 << 20 }}
 	var onThree int
 	nodetest.Run(t, o, func(t *testing.T, c *nodetest.Cluster) {

@@ -22,6 +22,7 @@ func TestLargestCluster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs many seeds, cases, tasks or bytes")
 	}
+	nodetest.SkipUnderRace(t)
 	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
 		joinNodes(c, members.MaxMembers-len(c.Nodes))
 		awaitGrowth(c, ledger.MaxTaskShards, ledger.GrowthOpen)

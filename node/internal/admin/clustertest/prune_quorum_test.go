@@ -52,6 +52,7 @@ func TestShortMinorityStandsAside(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs many seeds, cases, tasks or bytes")
 	}
+	nodetest.SkipUnderRace(t)
 	for _, trouble := range []string{"volume", "budget", "foreign file", "memory"} {
 		t.Run(trouble, func(t *testing.T) {
 			var full atomic.Bool

@@ -72,6 +72,7 @@ func TestHeadroom(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs many seeds, cases, tasks or bytes")
 	}
+	nodetest.SkipUnderRace(t)
 	memory := func(c *node.Config) { c.DiskBudgetBytes, c.MemoryBudgetBytes = 0, node.MinMemoryBudget }
 	smallHost := small(1, node.DiskRefuse, func(c *node.Config) { c.DiskBudgetBytes, c.MemoryBudgetBytes = 0, 0 })
 	smallHost.HostMemory = 4 * node.MinMemoryBudget

@@ -44,6 +44,7 @@ func TestTenBudgets(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs many seeds, cases, tasks or bytes")
 	}
+	nodetest.SkipUnderRace(t)
 	nodetest.Run(t, small(3, node.DiskPrune), func(t *testing.T, c *nodetest.Cluster) {
 		away := c.Follower(1)
 		n := c.Running(away)[0]
@@ -85,6 +86,7 @@ func TestSmallTasksAndArchive(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs many seeds, cases, tasks or bytes")
 	}
+	nodetest.SkipUnderRace(t)
 	const tinyBudget = 8 << 20
 	o := small(1, node.DiskPrune, func(c *node.Config) { c.DiskBudgetBytes, c.ArchiveDir = tinyBudget, "/archive" })
 	nodetest.Run(t, o, func(t *testing.T, c *nodetest.Cluster) {

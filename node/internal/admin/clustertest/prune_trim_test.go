@@ -42,6 +42,7 @@ func TestBacklogWithStepsDrains(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs many seeds, cases, tasks or bytes")
 	}
+	nodetest.SkipUnderRace(t)
 	const size = 4 * inputBytes
 	for name, o := range map[string]nodetest.Options{
 		"budget": fourShards(small(3, node.DiskRefuse)),

@@ -85,8 +85,8 @@
 //   - Costs are exact, a call without usage is estimated, and metering uses bounded memory. Run
 //     "go test ./node/internal/egress/metering".
 //   - With the OpenAI, Anthropic, Google, Bedrock and Ollama SDKs, costs equal the bill of mock providers and of a
-//     mock gateway. Run npm ci --prefix chaos/e2e/interop/testdata/models && go test ./chaos/e2e/interop -run
-//     ModelSDKs -args -quorate "$PWD/bin/quorate".
+//     mock gateway. Run "npm ci --prefix chaos/e2e/interop/testdata/models", and then
+//     "go test -tags e2e ./chaos/e2e/interop -run ModelSDKs -args -quorate $PWD/bin/quorate".
 //   - A budget keeps its overdraft bound, and a killed node's calls are recorded once. Run
 //     "go test -tags integration ./node/internal/egress/budget ./node/internal/egress/clustertest" (test files proxy*).
 //   - The chaos checker reports a planted overdraft. Run "go test ./chaos/internal/workload -run PlantedOverdraft".

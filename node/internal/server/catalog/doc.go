@@ -2,4 +2,4 @@
 // for isolation between fleets, and generate the plain methods of package client.
 package catalog
 
-//go:generate go test . -run TestGeneratedClientIsCurrent -update
+//go:generate go test -tags integration . -run TestGeneratedClientIsCurrent -update

@@ -8,6 +8,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
 // schema is the part of an OpenAPI schema that leads to its lists.
@@ -58,9 +60,7 @@ func (d *openAPI) lists(s *schema, depth int) (formats []string) {
 }
 
 func TestEveryListIsCountedBeforeItIsDecoded(t *testing.T) {
-	if testing.Short() {
-		t.Skip("sends a large list to every operation")
-	}
+	nodetest.SkipUnderRace(t)
 	const memoryCap = 32 << 20 // of all allocations, so the peak is lower
 	items := strings.Repeat("{},", 300_000) + "{}"
 	onSite(t, func(t *testing.T, s *site) {

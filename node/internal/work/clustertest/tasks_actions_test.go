@@ -67,6 +67,7 @@ func TestOneKeyTenThousandTimes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs many seeds, cases, tasks or bytes")
 	}
+	nodetest.SkipUnderRace(t)
 	nodetest.Run(t, nodetest.Options{Shards: 2, Config: autoApproveDeploys}, func(t *testing.T, c *nodetest.Cluster) {
 		const count, batch = 10_000, 50
 		var effects, done atomic.Int64

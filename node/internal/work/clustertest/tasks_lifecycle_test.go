@@ -22,6 +22,7 @@ func TestLargeAcrossNodes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs many seeds, cases, tasks or bytes")
 	}
+	nodetest.SkipUnderRace(t)
 	const maxPayloadLimit = 4 << 20
 	nodetest.Run(t, nodetest.Options{Config: func(cfg *node.Config) { cfg.MaxPayloadBytes = maxPayloadLimit }}, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := t.Context()

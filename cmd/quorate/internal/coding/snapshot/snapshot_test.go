@@ -79,6 +79,9 @@ func (x tree) want(script, want string) {
 }
 
 func TestSaveChangesOnlyTheStore(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs git many times")
+	}
 	x := newTree(t, committed+"echo staged > src/a; git add src/a; echo edited > src/a; rm src/b; echo new > new; echo x > x.log; touch .git/index.lock")
 	x.sh("printf '#!/bin/sh\\nexit 1\\n' > .git/hooks/reference-transaction; chmod +x .git/hooks/*")
 	const state = "cksum .git/index; git rev-parse HEAD; git stash list; git --no-optional-locks status -s; git for-each-ref"

@@ -8,6 +8,9 @@ import (
 const inStore = "git --git-dir=.git/quorate-snapshots "
 
 func TestEarlierReleasesSnapshotsMoveToTheStore(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs git many times")
+	}
 	x := newTree(t, committed)
 	x.then("echo old > src/a", "git checkout -q .")
 	x.sh("git fetch -q .git/quorate-snapshots 'refs/*:refs/*'; mv .git/quorate-snapshots .git/first")

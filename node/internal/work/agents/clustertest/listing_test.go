@@ -23,6 +23,7 @@ func TestManyAgentsAreListed(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs many seeds, cases, tasks or bytes")
 	}
+	nodetest.SkipUnderRace(t)
 	const count = 280
 	nodetest.Run(t, nodetest.Options{Shards: 2, Config: func(cfg *node.Config) { cfg.AgentInterval = time.Hour }}, func(t *testing.T, c *nodetest.Cluster) { // an agent that times out between pages would change its position
 		ctx, about := t.Context(), json.RawMessage(`"`+strings.Repeat("x", 60<<10)+`"`)
