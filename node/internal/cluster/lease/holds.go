@@ -30,6 +30,7 @@ type Holdings struct {
 		byCap      map[string]map[string]int // lease counts by agent and capability; "": unknown capability
 		promised   map[promiseTo]time.Time   // when each promise made to a peer expires; see Limits
 		word       denials
+		dropped    droppedLeases
 		isolations map[string]*isolation // by agent; see holds_isolation.go
 		revoked    []revokedLease        // oldest first; see holds_revoked.go
 		// witnessed holds copies of leases that a new leader might otherwise miss (witness.go).
@@ -333,7 +334,7 @@ func (h *Holdings) DropAgent(agent string) {
 	delete(h.mu.isolations, agent)
 	for id, x := range h.leasesOf(agent) {
 		h.noteRevoked(x)
-		h.forget(id, x)
+		h.dropUnended(id, x)
 	}
 }
 

@@ -66,12 +66,12 @@ func (h *Holdings) HasLease(id ledger.TaskID, epoch uint64) bool {
 	return x != nil && x.epoch == epoch
 }
 
-// ConfirmOrDeny reports whether a lease is held through this node. If not, [Holdings.Admit] rejects the
+// ConfirmOrDeny reports whether this process may have delivered a lease. If not, [Holdings.Admit] rejects the
 // lease from now on.
 func (h *Holdings) ConfirmOrDeny(id ledger.TaskID, epoch uint64, nowMillis int64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if x := h.of(id); x != nil && x.epoch == epoch {
+	if x := h.of(id); x != nil && x.epoch == epoch || h.mu.dropped.has(id, epoch) {
 		return true
 	}
 	w := &h.mu.word

@@ -26,10 +26,11 @@ type NodeRef struct {
 
 // Unconfirmed is a lease whose receipt the agent's node has not confirmed.
 type Unconfirmed struct {
-	ID    ledger.TaskID
-	Node  uint64
-	Epoch uint64
-	Early bool // the lease may still be in transit, so a "not held" response does not end it
+	ID            ledger.TaskID
+	Node          uint64
+	Epoch         uint64
+	GrantedMillis int64 // local time
+	Early         bool  // the lease may still be in transit, so a "not held" response does not end it
 }
 
 // RenewRequest carries a start, renewal or progress report to the shard leader.

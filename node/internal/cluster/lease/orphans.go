@@ -23,7 +23,7 @@ func (h *Holdings) Orphans(agent string, list []api.Held) []ledger.Command {
 	for id, x := range h.leasesOf(agent) {
 		if epoch, ok := said[id.String()]; !ok || epoch != x.epoch {
 			cmds = append(cmds, &task.Expire{ID: id, Agent: agent, Epoch: x.epoch, Reason: task.ReasonAgentLost})
-			h.forget(id, x)
+			h.dropUnended(id, x)
 		}
 	}
 	return cmds

@@ -205,6 +205,14 @@ func (d *Table) Confirm(id ledger.TaskID, epoch uint64) {
 	}
 }
 
+// Confirmed reports whether a lease is known to have reached its agent's node.
+func (d *Table) Confirmed(id ledger.TaskID, epoch uint64) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	i, ok := d.find(id)
+	return ok && d.mu.slots[i].lease.Epoch == epoch && d.mu.slots[i].lease.confirmed
+}
+
 // Unconfirm records that a committed lease is in transit to a node.
 func (d *Table) Unconfirm(id ledger.TaskID, epoch, node uint64, nowMillis int64) {
 	d.mu.Lock()

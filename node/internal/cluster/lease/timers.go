@@ -101,12 +101,12 @@ func (d *Table) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed)
 		case passed(s.attemptDeadline(offset), nowMillis):
 			propose(&task.Expire{ID: b.ID, Agent: l.Agent, Epoch: l.Epoch, Reason: task.ReasonAttemptTimeout})
 		case l.Agent != "" && !l.confirmed && l.confirmBy <= nowMillis && !s.ending:
-			asks = append(asks, Unconfirmed{ID: b.ID, Node: l.node, Epoch: l.Epoch})
+			asks = append(asks, Unconfirmed{ID: b.ID, Node: l.node, Epoch: l.Epoch, GrantedMillis: l.Assigned})
 			l.confirmBy = nowMillis + confirmMillis
 		case passed(l.pinAt, nowMillis) && !d.CanPin.Load():
 			l.pinAt = nowMillis + confirmMillis
 		case passed(l.pinAt, nowMillis) && !l.confirmed:
-			asks = append(asks, Unconfirmed{ID: b.ID, Node: l.node, Epoch: l.Epoch, Early: true})
+			asks = append(asks, Unconfirmed{ID: b.ID, Node: l.node, Epoch: l.Epoch, GrantedMillis: l.Assigned, Early: true})
 			l.pinAt = nowMillis + min(max(nowMillis-l.Assigned, pinAfterMillis), confirmMillis)
 		case passed(l.pinAt, nowMillis):
 			cmds = append(cmds, d.pin(s, nowMillis))

@@ -24,7 +24,8 @@ type remote struct {
 		nodeID, addr          string    // addr is the element of addrs to dial next
 		addrs                 [2]string // indexed by source
 		dialing               bool
-		incarnation           uint64 // highest incarnation seen from this peer
+		incarnation           uint64    // highest incarnation seen from this peer
+		incarnationSince      time.Time // when that incarnation first connected
 		since                 time.Time
 		sent, received        uint64 // totals of closed connections
 		lastRefusal, lastFail string
@@ -103,6 +104,9 @@ func (r *remote) recordConnected(h *hello) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.nodeID = h.nodeID
+	if h.incarnation == 0 || h.incarnation > r.mu.incarnation {
+		r.mu.incarnationSince = time.Now()
+	}
 	r.mu.incarnation = max(r.mu.incarnation, h.incarnation)
 	r.mu.since = time.Now()
 	r.mu.lastRefusal, r.mu.lastFail = "", ""
@@ -134,4 +138,19 @@ func (r *remote) status() PeerStatus {
 		}
 	}
 	return s
+}
+
+// Uptime returns a lower bound on the age of a peer's process: the time since that process first connected. It
+// returns 0 for a peer that has never connected.
+func (t *Transport) Uptime(id uint64) time.Duration {
+	r, _ := t.conn(id)
+	if r == nil {
+		return 0
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.incarnationSince.IsZero() {
+		return 0
+	}
+	return time.Since(r.mu.incarnationSince)
 }

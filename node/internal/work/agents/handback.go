@@ -3,8 +3,11 @@ package agents
 import (
 	"context"
 
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/clock"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/problem"
 )
 
 // These rules keep leases consistent across lost messages, node failures and failovers:
@@ -15,6 +18,8 @@ import (
 //   - After confirmMillis, the leader asks the node whether an open lease arrived
 //     ([Agents.askHeld]). Only a negative response ends the lease early, and the node then rejects
 //     that lease. If the node is unreachable, the lease lasts until it expires.
+//   - A node knows only what its current process has delivered. If it has restarted since the grant, the lease
+//     counts as delivered.
 //   - Returning a lease is retried against the current shard leader ([dispatch.Dispatcher.ReturnGrants]). It does
 //     not count as an attempt.
 
@@ -34,44 +39,76 @@ func (n *Agents) grantsConfirmed(body []byte) {
 
 // askHeld asks the agents' nodes whether unconfirmed leases arrived.
 func (n *Agents) askHeld(list []lease.Unconfirmed) {
-	byNode := map[uint64][]heldReport{}
+	byNode := map[uint64][]lease.Unconfirmed{}
 	for _, u := range list {
-		byNode[u.Node] = append(byNode[u.Node], heldReport{ID: u.ID, Epoch: u.Epoch, Early: u.Early})
+		byNode[u.Node] = append(byNode[u.Node], u)
 	}
-	for id, asked := range byNode {
-		n.Background(func() {
-			var holds []bool
-			var err error
-			if id == n.ID.RaftID {
-				holds, err = n.holdingHere(n.Ctx, asked)
-			} else {
-				holds, err = route.CallPeer[[]heldReport, []bool](n.Ctx, n.Router, id, route.MethodHolding, asked)
-			}
-			if err != nil || len(holds) != len(asked) {
-				return // the timer retries the query
-			}
-			for i, x := range asked {
-				if d := n.LeaseTable(x.ID.Shard()); d != nil && holds[i] {
-					d.Confirm(x.ID, x.Epoch)
-				} else if !x.Early {
-					n.Dispatcher.ReturnGrants([]lease.Grant{{ID: x.ID, Epoch: x.Epoch}})
-				}
-			}
-		})
+	for node, leases := range byNode {
+		n.Background(func() { askNode(n, node, leases) })
 	}
 }
 
-// holdingHere reports which of the listed leases are held through this node. If a lease is missing and its
+// askNode confirms the leases that a node may have delivered, and takes back those that it denies.
+func askNode(n *Agents, node uint64, leases []lease.Unconfirmed) {
+	asked := make([]heldReport, len(leases))
+	for i, u := range leases {
+		asked[i] = heldReport{ID: u.ID, Epoch: u.Epoch, Early: u.Early, ChecksUptime: true}
+	}
+	var holds []bool
+	var err error
+	if node == n.ID.RaftID {
+		holds, err = n.holdingHere(n.Ctx, asked)
+	} else {
+		holds, err = route.CallPeer[[]heldReport, []bool](n.Ctx, n.Router, node, route.MethodHolding, asked)
+	}
+	if err != nil || len(holds) != len(asked) {
+		return // the timer retries the query
+	}
+	uptime := n.Peers.Uptime(node) // read after the response, so that it covers the process that responded
+	now := n.NowMillis()
+	for i, u := range leases {
+		d := n.LeaseTable(u.ID.Shard())
+		restarted := node != n.ID.RaftID && uptime.Milliseconds() <= now-u.GrantedMillis
+		switch {
+		case d != nil && (holds[i] || restarted):
+			d.Confirm(u.ID, u.Epoch)
+		case d != nil && !u.Early && !d.Confirmed(u.ID, u.Epoch): // its holder may have renewed it meanwhile
+			n.Dispatcher.ReturnGrants([]lease.Grant{{ID: u.ID, Epoch: u.Epoch}})
+		}
+	}
+}
+
+// holdingHere reports which of the listed leases this node may have delivered. If a lease is missing and its
 // entry is not marked Early, this node also rejects the lease should it arrive later.
-func (n *Agents) holdingHere(_ context.Context, list []heldReport) ([]bool, error) {
+func (n *Agents) holdingHere(ctx context.Context, list []heldReport) ([]bool, error) {
 	out := make([]bool, len(list))
 	now := n.NowMillis()
 	for i, x := range list {
 		if x.Early {
 			out[i] = n.Holds.HasLease(x.ID, x.Epoch)
-		} else {
-			out[i] = n.Holds.ConfirmOrDeny(x.ID, x.Epoch, now)
+			continue
+		}
+		out[i] = n.Holds.ConfirmOrDeny(x.ID, x.Epoch, now)
+		if !out[i] && !x.ChecksUptime {
+			var err error
+			if out[i], err = predatesProcess(ctx, n, x); err != nil {
+				return nil, err
+			}
 		}
 	}
 	return out, nil
+}
+
+// predatesProcess reports whether a current lease may have been granted before this process started. It compares the
+// clocks of two nodes, so it serves only leaders of earlier releases, which do not check that themselves.
+func predatesProcess(ctx context.Context, n *Agents, x heldReport) (bool, error) {
+	t, err := n.tasks.Task(ctx, x.ID.String(), 0)
+	if err != nil && problem.From(err).Retry != api.RetryNo {
+		return false, err
+	}
+	if err != nil || t.Epoch != x.Epoch || t.AssignedAt == nil {
+		return false, nil
+	}
+	started := n.LedgerMillis() - n.Holds.Uptime().Milliseconds()
+	return t.AssignedAt.UnixMilli() < started+clock.Tolerance, nil
 }

@@ -113,7 +113,7 @@ func (n *Agents) claims(ctx context.Context, shard uint32, list []lease.RenewReq
 			continue
 		}
 		n.Holds.NoteRevoked(q.ID, q.Epoch)
-		n.Holds.Drop(q.ID, q.Epoch)
+		n.Holds.DropRejected(q.ID, q.Epoch)
 		gone = append(gone, lease.Revoked{ID: q.ID, Agent: q.Agent, Epoch: q.Epoch, Reason: a.Code})
 	}
 	n.Sessions.tell(gone)

@@ -63,7 +63,7 @@ func (n *Agents) renewAs(ctx context.Context, verb, id string, c api.Claim) (api
 	if err != nil {
 		if problem.From(err).Code == "stale_lease" {
 			n.Holds.NoteRevoked(tid, c.Epoch)
-			n.Holds.Drop(tid, c.Epoch)
+			n.Holds.DropRejected(tid, c.Epoch)
 		}
 		return r, err
 	}
@@ -259,9 +259,12 @@ func (n *Agents) settleVerdict(v *api.SettleVerdict, s *api.Settlement, id ledge
 	if a.Err != nil {
 		v.Error = problem.From(a.Err)
 		if v.Error.Code == "stale_lease" {
-			n.Holds.Drop(id, s.Epoch)
+			n.Holds.DropRejected(id, s.Epoch)
 		}
 		return
+	}
+	if a.Outcome.Code != ledger.OK {
+		n.Holds.DropRejected(id, s.Epoch)
 	}
 	heldElsewhere := s.RetryAfterSeconds > 0 && !n.Holds.Yield(id, s.AgentID, s.Epoch) // only delayed releases may be unwritten
 	n.Holds.Drop(id, s.Epoch)
