@@ -97,7 +97,8 @@ type pendingBatches struct {
 
 type pendingBatch struct {
 	index, term, seq uint64
-	proposals        []Proposal // without the commands
+	proposals        []Proposal    // without the commands
+	waiters          []func(error) // see awaitAll
 }
 
 func (p *pendingBatches) len() int { return len(p.batches) - p.start }
@@ -168,6 +169,16 @@ func (p *pendingBatches) take(index, term uint64, lost func() *NotLeaderError) (
 	return nil, false
 }
 
+// awaitAll calls done once the current batches are applied, possibly before returning, or once the last of them fails.
+func (p *pendingBatches) awaitAll(done func(error)) {
+	if p.len() == 0 {
+		done(nil)
+		return
+	}
+	last := p.batches[len(p.batches)-1]
+	last.waiters = append(last.waiters, done)
+}
+
 func (p *pendingBatches) recycle(b *pendingBatch) {
 	clear(b.proposals)
 	p.applying = nil
@@ -212,6 +223,14 @@ func (b *pendingBatch) fail(err error) {
 			p.answer(Result{Index: b.index, Err: err})
 		}
 	}
+	b.wake(err)
+}
+
+func (b *pendingBatch) wake(err error) {
+	for _, done := range b.waiters {
+		done(err)
+	}
+	b.waiters = nil
 }
 
 func (b *pendingBatch) answer(index uint64, outcomes [][]byte) {
@@ -228,6 +247,7 @@ func (b *pendingBatch) answer(index uint64, outcomes [][]byte) {
 		}
 		p.answer(res)
 	}
+	b.wake(nil)
 }
 
 // failUnlogged runs when this replica becomes leader. It fails earlier proposals that another

@@ -331,6 +331,26 @@ func (s *Store) ReadIndex(ctx context.Context, shard uint32) (index uint64, err 
 	return callOnShard(ctx, sh, func(answer func(uint64, error)) { sh.replica.Read(answer) })
 }
 
+// Drain is like [Store.ReadIndex], but also waits for the entries that this replica has proposed and that have not
+// committed yet. Any entry that is applied after it succeeds has therefore got its timestamp after the call began.
+func (s *Store) Drain(ctx context.Context, shard uint32) error {
+	sh, err := s.running(shard)
+	if err != nil {
+		return err
+	}
+	_, err = callOnShard(ctx, sh, func(answer func(struct{}, error)) {
+		done := func(err error) { answer(struct{}{}, err) }
+		sh.replica.Read(func(_ uint64, err error) {
+			if err != nil {
+				done(err)
+				return
+			}
+			sh.replica.pending.awaitAll(done)
+		})
+	})
+	return err
+}
+
 // WaitApplied returns when this replica has applied index.
 func (s *Store) WaitApplied(ctx context.Context, shard uint32, index uint64) error {
 	sh, err := s.running(shard)

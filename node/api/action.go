@@ -145,6 +145,8 @@ type ActionVerdict struct {
 
 	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"With go: the lease is revoked when the attempt has run this long"`
 
+	LeaseExpiresAt time.Time `json:"lease_expires_at,omitzero" doc:"With go: when the lease ends unless it is renewed, by the cluster's clock"`
+
 	Evicted bool `json:"evicted,omitempty" doc:"With done: true if retention or pruning has deleted the result"`
 }
 

@@ -143,6 +143,9 @@ type Lease struct {
 	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"The lease is revoked when the attempt has run this long"`
 	Affinity              string  `json:"affinity,omitempty" doc:"The task's affinity key, which identifies the state that the agent should load or reuse"`
 
+	// ExpiresAt is zero for a task from a work stream, whose node renews the lease.
+	ExpiresAt time.Time `json:"lease_expires_at,omitzero" doc:"When the lease ends unless it is renewed, by the cluster's clock"`
+
 	KeptSteps    *StepPage `json:"kept_steps,omitempty" doc:"The first page of the task's steps; absent if it has none"`
 	StepProtocol int       `json:"step_protocol,omitempty" doc:"The version of the step protocol; absent before version 2"`
 	LedgerFormat int       `json:"ledger_format,omitempty" doc:"The cluster's ledger format; absent before format 6"`

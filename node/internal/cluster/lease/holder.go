@@ -57,6 +57,14 @@ func (d *Table) Held(most int) (ids []ledger.TaskID, ok bool) {
 	return ids, true
 }
 
+// Holds reports whether a claim names a task's current lease.
+func (d *Table) Holds(id ledger.TaskID, agent string, epoch uint64) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	_, v := d.claim(id, agent, epoch)
+	return v == ClaimValid
+}
+
 // MayHold reports whether a claim names a task's lease, or one that a renewal would restore. The result leads is
 // false if this node is not the leader.
 func (d *Table) MayHold(id ledger.TaskID, agent string, epoch uint64) (ok, leads bool) {

@@ -21,9 +21,11 @@ type Grant struct {
 	HasSteps       bool // the task must be read from the leader, because a replica may lack its latest steps
 	Repeated       bool // the task keeps being released; set only on the leader
 	Handed         bool // a handoff has ended the sender's lease, so it is too late to refuse the task for an isolation
+	Redelivered    bool // an earlier request may have delivered the lease, so it must not be returned
 	Isolation      task.Isolation
 	Priority       task.Priority // set by the holder's node
 	Parent         ledger.TaskID // set by the holder's node; zero: none
+	TransitMillis  int64         // how long the grant took to reach the holder's node, if known
 	DelayMillis    int64         // once the lease is returned, how long its task stays out of the queue
 }
 
@@ -151,6 +153,7 @@ type held struct {
 	Expires     int64
 	LeaseMillis int64
 	Started     bool
+	ExactlyOnce bool
 }
 
 // Renew extends a lease. If the request q asks for it, Renew also marks the task as started and stores its
@@ -191,7 +194,7 @@ func (d *Table) Renew(q *RenewRequest, nowMillis int64) (held, ClaimVerdict) {
 		s.lease.Progress = q.Progress
 	}
 	d.rearm(i)
-	return held{Expires: s.lease.Expires + d.Offset(), LeaseMillis: lasts, Started: s.lease.Started != 0}, v
+	return held{Expires: s.lease.Expires + d.Offset(), LeaseMillis: lasts, Started: s.lease.Started != 0, ExactlyOnce: s.brief.Guarantee == ledger.ExactlyOnce}, v
 }
 
 // Confirm records that a lease reached the agent's node.

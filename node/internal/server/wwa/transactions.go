@@ -66,6 +66,9 @@ func (f *adapter) createTransaction(ctx context.Context, _ *ops.Request, body []
 	}
 	status["decision"] = v.Decision
 	status["epoch"] = v.Epoch
+	if v.Decision == api.DecisionGo {
+		status["lease_expires_at"] = v.LeaseExpiresAt
+	}
 	switch {
 	case v.Decision == api.DecisionWait:
 		return ops.StatusResponse{Status: http.StatusAccepted, Body: status}, nil

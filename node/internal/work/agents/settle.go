@@ -90,20 +90,9 @@ func (n *Agents) renewHere(ctx context.Context, q lease.RenewRequest) (api.Renew
 			return api.Renewal{}, err
 		}
 	}
-	h, v := d.Renew(&q, n.NowMillis())
-	r := api.Renewal{TaskID: q.ID.String(), Epoch: q.Epoch}
-	switch v {
-	case lease.ClaimValid:
-		if err := n.commitRenewal(ctx, d, &q); err != nil {
-			return r, err
-		}
-		r.State, r.ExpiresAt = ledger.StateAssigned.String(), spec.TimeOf(h.Expires)
-		if h.Started {
-			r.State = ledger.StateRunning.String()
-		}
-		return r, nil
-	case lease.ClaimNotLeader, lease.ClaimExpiring: // the retry finds the lease's next state
-		return r, problem.ErrNotLeader
+	r, valid, err := promise(ctx, n.Router, d, &q)
+	if valid || err != nil {
+		return r, err
 	}
 	t, err := n.tasks.TaskHere(ctx, q.ID) // the error depends on the task's current state
 	if err != nil {
@@ -126,20 +115,6 @@ func applyDeadline(ctx context.Context, r *route.Router, d *lease.Table, id ledg
 		return nil
 	}
 	return r.DoLocal(ctx, id.Shard(), []ledger.Command{r.Interrupting(id.Shard(), &task.Timeout{ID: id})})[0].Err
-}
-
-// commitRenewal returns only when any future leader is certain to honour the renewal. A deposed leader must
-// not acknowledge a renewal, because the worker extends its own deadline when it gets the response.
-func (n *Agents) commitRenewal(ctx context.Context, d *lease.Table, q *lease.RenewRequest) error {
-	if pin := d.PinForRenewal(q.ID, q.Agent, n.NowMillis()); pin != nil {
-		ended, err := n.CommitPins(ctx, q.ID.Shard(), []ledger.Command{pin})
-		if err != nil || ended > 0 {
-			return problem.ErrNotLeader // the retry finds the lease's current state
-		}
-		return nil
-	}
-	_, err := n.Store.ReadIndex(ctx, q.ID.Shard())
-	return err
 }
 
 // Settle reports the outcomes of held tasks and returns one verdict per settlement, in order. A

@@ -202,6 +202,7 @@ func (d *Dispatcher) redeem(from, id uint64, grants []lease.Grant, left lease.De
 			l.end(c, nil)
 			return false
 		}
+		grants[i].TransitMillis = max(delayMillis, 0)
 	}
 	l.end(c, grants)
 	return true

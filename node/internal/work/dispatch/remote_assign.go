@@ -62,6 +62,9 @@ func (d *Dispatcher) onRemoteAssignment(_ uint64, g remoteAssignment) {
 	s := d.slots.Of[g.Agent]
 	d.slots.Unlock()
 	got := grantsOf(g.Tasks)
+	if g.SentMillis != 0 {
+		setTransit(got, d.router.LedgerMillis()-g.SentMillis)
+	}
 	if s != nil {
 		if call, ok := s.Parked(); ok && call.lentTo == 0 && call.maxTasks >= len(got) && sched.Matches(call.caps, g.Capability) && !d.outdated(&g, &call) {
 			s.incoming.Add(1)

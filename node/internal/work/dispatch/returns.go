@@ -35,6 +35,9 @@ func (d *Dispatcher) awaitReturns(gs []lease.Grant) {
 func (d *Dispatcher) startReturns(gs []lease.Grant) (pending []<-chan struct{}) {
 	byShard := map[uint32][]lease.WireGrant{}
 	for _, g := range gs {
+		if g.Redelivered {
+			continue
+		}
 		shard, back := g.ID.Shard(), lease.WireGrant{ID: g.ID, Epoch: g.Epoch, DelayMillis: g.DelayMillis}
 		if table := d.router.LeaseTable(shard); table != nil {
 			if c, done := d.giveBack(table, &back); done && c == nil {

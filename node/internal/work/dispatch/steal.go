@@ -175,7 +175,9 @@ func (d *Dispatcher) stealFrom(s *agentSlot, victims uint64, call parkedCall) (s
 		d.ReturnGrants(grantsOf(got))
 		return false
 	}
-	d.pass(s, grantsOf(got))
+	grants := grantsOf(got)
+	setTransit(grants, waited)
+	d.pass(s, grants)
 	return true
 }
 

@@ -29,6 +29,7 @@ const replicaWait = 100 * time.Millisecond
 // ready or cannot be read.
 func (d *Dispatcher) fetchBodies(ctx context.Context, got []lease.Grant) []api.Lease {
 	out := make([]api.Lease, len(got))
+	arrived := d.router.LedgerMillis()
 	d.offered(got, out)
 	for i := range out {
 		if out[i].TaskID == "" {
@@ -39,6 +40,9 @@ func (d *Dispatcher) fetchBodies(ctx context.Context, got []lease.Grant) []api.L
 	protocol, format := steps.VersionsOf(d.router.FormatOf(spec.ControlShard))
 	for i := range out {
 		out[i].StepProtocol, out[i].LedgerFormat = protocol, format
+		if g := &got[i]; !g.Logged { // otherwise the log has the time of the grant
+			out[i].ExpiresAt = spec.TimeOf(arrived - g.TransitMillis + g.LeaseMillis)
+		}
 	}
 	if s := d.router.Cfg.Sampler; s != nil {
 		for i, g := range got {
@@ -182,7 +186,10 @@ func (d *Dispatcher) failIfDamaged(ctx context.Context, agent string, g lease.Gr
 
 // leasable reports whether a task is still in the state in which it was granted.
 func leasable(t *task.Task, g lease.Grant) bool {
-	return t.State == ledger.StateReady || g.Logged && t.State == ledger.StateRunning
+	if g.Logged {
+		return t.State == ledger.StateRunning && t.Epoch == g.Epoch
+	}
+	return t.State == ledger.StateReady
 }
 
 // unlease cancels a pending lease that was not committed.

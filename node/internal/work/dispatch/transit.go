@@ -28,3 +28,10 @@ func (d *Dispatcher) lapsedInTransit(g *lease.Grant, l *api.Lease) bool {
 	}
 	return d.fleets.PauseOf(task.Brief(g.ID)) != nil
 }
+
+// setTransit records how long grants took to arrive.
+func setTransit(grants []lease.Grant, millis int64) {
+	for i := range grants {
+		grants[i].TransitMillis = max(millis, 0)
+	}
+}

@@ -81,20 +81,17 @@ func (n *Handoffs) Accept(ctx context.Context, id string, r api.HandoffReply) (a
 	case l.TaskID == "": // the task finished or was reassigned concurrently
 		return none, problem.RefusedHandoff(ledger.Outcome{Code: ledger.HandoffOver}, x.Task, id)
 	}
-	if !h.Open() { // the response to a repeated accept promises a full lease too
-		if _, err := n.agents.Renew(ctx, l.TaskID, api.Claim{AgentID: me, Epoch: l.Epoch}); err != nil {
-			return none, err
-		}
-	}
 	kept := n.reservations.Follow(ctx, &task.PassReservations{Task: x.Task, From: h.From, To: me, Millis: c.HeldMillis})
 	return api.HandoffTaken{HandoffID: x.String(), State: api.HandoffAccepted, Task: &l, Reservations: kept}, nil
 }
 
 // receive transfers the lease in the log and returns it for the new holder.
 func (n *Handoffs) receive(ctx context.Context, h *api.Handoff, c *task.HandoffAccept) (l api.Lease, busy bool, err error) {
+	repeated := false
 	move := func() (lease.Grant, error) {
 		out, err := n.do(ctx, c.ID, h.HandoffID, c)
-		g := lease.Grant{ID: c.ID, Epoch: out.Epoch, LeaseMillis: int64(h.Lease * 1000), Attempt: uint32(h.Attempt), Logged: true}
+		repeated = out.Replayed
+		g := lease.Grant{ID: c.ID, Epoch: out.Epoch, LeaseMillis: int64(h.Lease * 1000), Attempt: uint32(h.Attempt), Logged: true, Redelivered: repeated}
 		if c.HeldMillis > 0 {
 			g.LeaseMillis = c.HeldMillis
 		}
@@ -106,12 +103,19 @@ func (n *Handoffs) receive(ctx context.Context, h *api.Handoff, c *task.HandoffA
 		scheduled = !notFound(err)
 	}
 	if scheduled {
-		return n.agents.Dispatcher.Receive(ctx, c.Agent, h.Capability, move)
+		l, busy, err = n.agents.Dispatcher.Receive(ctx, c.Agent, h.Capability, move)
+	} else {
+		var g lease.Grant
+		if g, err = move(); err == nil {
+			l = n.agents.Dispatcher.Show(ctx, g)
+		}
 	}
-	g, err := move()
-	if err == nil {
-		l = n.agents.Dispatcher.Show(ctx, g)
+	if err != nil || !repeated || l.TaskID == "" {
+		return l, busy, err
 	}
+	// The response to a repeated accept promises a full lease too.
+	renewal, err := n.agents.Renew(ctx, l.TaskID, api.Claim{AgentID: c.Agent, Epoch: l.Epoch})
+	l.ExpiresAt = renewal.ExpiresAt
 	return l, false, err
 }
 

@@ -63,7 +63,7 @@ func (n *Tasks) declareOnce(ctx context.Context, list []api.ActionRequest, mayWa
 		if i == 0 {
 			first = d
 		}
-		verdicts[i] = n.actionVerdict(ctx, d, a)
+		verdicts[i] = n.actionVerdict(ctx, d, b.now, a)
 		return api.SubmitVerdict{Replayed: verdicts[i].Replayed, Error: verdicts[i].Error}
 	}
 	results := n.admit(ctx, admission{
@@ -113,8 +113,9 @@ func (n *Tasks) declareCommand(ctx context.Context, b *builder, a *api.ActionReq
 	return c, ruled, err
 }
 
-// actionVerdict converts the ledger's outcome for an intent into the agent's verdict.
-func (n *Tasks) actionVerdict(ctx context.Context, c *task.Declare, a route.CommandResult) api.ActionVerdict {
+// actionVerdict converts the ledger's outcome for an intent into the agent's verdict. The intent was proposed no
+// earlier than sentMillis, in ledger time.
+func (n *Tasks) actionVerdict(ctx context.Context, c *task.Declare, sentMillis int64, a route.CommandResult) api.ActionVerdict {
 	if o := a.Outcome; a.Err == nil && o.Code == ledger.OK && o.State == ledger.StateRunning && !o.Replayed && o.ID != c.ID {
 		a.Outcome, a.Err = n.resumed(ctx, c, o)
 	}
@@ -142,15 +143,18 @@ func (n *Tasks) actionVerdict(ctx context.Context, c *task.Declare, a route.Comm
 	}
 	switch o.State {
 	case ledger.StateRunning:
-		guarantee := c.Spec.Guarantee.String()
+		guarantee, seconds := c.Spec.Guarantee.String(), float64(c.Spec.LeaseMillis)/1000
+		expires := spec.TimeOf(sentMillis + c.Spec.LeaseMillis)
 		if o.Replayed {
-			t, err := n.renewRepeated(ctx, c.Agent, o)
+			t, renewal, err := n.renewRepeated(ctx, c.Agent, o)
 			if err != nil {
 				return refuse(api.DecisionRefused, problem.From(err))
 			}
-			guarantee = t.Guarantee // even if the rules have changed
+			guarantee, seconds = t.Guarantee, t.LeaseSeconds // even if the rules have changed
+			expires = renewal.ExpiresAt
 		}
-		v.Decision, v.Epoch, v.LeaseSeconds = api.DecisionGo, o.Epoch, float64(c.Spec.LeaseMillis)/1000
+		v.Decision, v.Epoch = api.DecisionGo, o.Epoch
+		v.LeaseSeconds, v.LeaseExpiresAt = seconds, expires
 		v.Guarantee, v.AttemptTimeoutSeconds = guarantee, float64(c.Terms.AttemptMillis)/1000
 	case ledger.StateCompleted:
 		t, err := n.readStored(ctx, o.ID)
@@ -176,16 +180,17 @@ func (n *Tasks) actionVerdict(ctx context.Context, c *task.Declare, a route.Comm
 }
 
 // renewRepeated renews the lease of a holder that has repeated its declaration, because "go" promises a full lease.
-func (n *Tasks) renewRepeated(ctx context.Context, agent string, o ledger.Outcome) (api.Task, error) {
+func (n *Tasks) renewRepeated(ctx context.Context, agent string, o ledger.Outcome) (api.Task, api.Renewal, error) {
 	t, err := n.readTask(ctx, o.ID)
 	if err != nil {
-		return t, err
+		return t, api.Renewal{}, err
 	}
-	if _, err := n.RenewActionLease(ctx, t.TaskID, api.Claim{AgentID: agent, Epoch: o.Epoch}); err != nil {
-		return t, problem.NotThereYet.Errorf("the action's lease could not be renewed: %s", problem.From(err).Detail).
+	renewal, err := n.RenewActionLease(ctx, t.TaskID, api.Claim{AgentID: agent, Epoch: o.Epoch})
+	if err != nil {
+		return t, renewal, problem.NotThereYet.Errorf("the action's lease could not be renewed: %s", problem.From(err).Detail).
 			WithHint("do not perform the action yet; declare it again with the same key")
 	}
-	return t, nil
+	return t, renewal, nil
 }
 
 // awaitAction repeats the declaration each time the task changes state, until the verdict is
@@ -198,7 +203,8 @@ func (n *Tasks) awaitAction(ctx context.Context, c *task.Declare, v api.ActionVe
 		if err != nil || !n.awaitStateChange(ctx, id, v.State) {
 			return v
 		}
-		again := n.actionVerdict(context.WithoutCancel(ctx), c, n.Do(context.WithoutCancel(ctx), id.Shard(), []ledger.Command{c})[0])
+		sent := n.LedgerMillis()
+		again := n.actionVerdict(context.WithoutCancel(ctx), c, sent, n.Do(context.WithoutCancel(ctx), id.Shard(), []ledger.Command{c})[0])
 		if again.TaskID == "" { // the command failed; keep the previous verdict
 			return v
 		}

@@ -140,6 +140,9 @@ func RenderLease(t *task.Task, g lease.Grant) api.Lease {
 		l.Checkpoint, l.Handoff = renderCheckpoint(&t.Txn.Saved), handoffContext(t)
 		l.Pitfalls, l.AttemptTimeoutSeconds = gatePitfalls(t), float64(t.Txn.Terms.AttemptMillis)/1000
 	}
+	if g.Logged && t.Txn != nil {
+		l.ExpiresAt = spec.TimeOf(t.Txn.Leased + g.LeaseMillis)
+	}
 	if l.IdempotencyKey == "" {
 		l.IdempotencyKey = l.TaskID // default to the task ID, so that the target system can deduplicate
 	}
