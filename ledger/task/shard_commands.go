@@ -34,5 +34,8 @@ func (t *Tasks) raiseFormat(c *shard.Format) shard.Outcome {
 	if was < shard.Format4 && t.journal.Rules >= shard.Format4 && t.restoredAt != 0 {
 		t.adoptEarlierLoss()
 	}
+	if was < shard.Format7 && t.journal.Rules >= shard.Format7 {
+		t.adoptPromises()
+	}
 	return o
 }

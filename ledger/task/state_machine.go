@@ -95,6 +95,8 @@ type Tasks struct {
 
 	generations shard.Generations // see Fence
 
+	promises promises
+
 	previous int64 // now, before the current log entry
 
 	payloads payloadStore
@@ -143,6 +145,7 @@ func (t *Tasks) reset() {
 	t.stepChanges, t.restoredAt, t.losses, t.notes = nil, 0, nil, noteCount{}
 	t.lostKeys, t.generations = nil, nil
 	t.keyChanges = nil
+	t.promises = promises{}
 	t.stubs, t.cache, t.writing, t.lazyFloor = stubIndex{}, taskCache{}, false, lazyFloor{}
 	t.generation++
 	t.stored.reset()
@@ -157,7 +160,11 @@ func (t *Tasks) Apply(at shard.At, cmd []byte, events []Event) (shard.Outcome, [
 	if at.Index != t.index {
 		t.previous = t.now
 	}
+	before := t.now
 	t.now, t.index, t.term, t.events = max(t.now, at.TimeMillis), at.Index, at.Term, events
+	if t.promises.untilMillis > before && t.promises.term != t.term {
+		t.postponePromises(shard.SkippedTime{FromMillis: before, ToMillis: t.now})
+	}
 	r := wire.Reader{Data: cmd, Alias: true, Names: &t.names.Interner}
 	o := t.decide(&r)
 	for len(t.todo) > 0 {

@@ -475,7 +475,7 @@ func (e *entry) task(s Spec) Task {
 
 // appendMeta appends a task shard's checkpoint metadata: versions (see ledger/shard/format.go), shard, ledger
 // time, record count, chain hash (32 bytes), number of states, task count per state, endedSum (8
-// bytes), coldMillis, the rowCounts and the totals of storedIndex.
+// bytes), coldMillis, the promises, the rowCounts and the totals of storedIndex.
 func (t *Tasks) appendMeta(dst []byte) []byte {
 	dst = wire.AppendUint(t.journal.AppendMetaVersion(dst), uint64(t.shard))
 	dst = wire.AppendInt(dst, t.now)
@@ -486,7 +486,8 @@ func (t *Tasks) appendMeta(dst []byte) []byte {
 		dst = wire.AppendUint(dst, c)
 	}
 	dst = binary.BigEndian.AppendUint64(dst, t.endedSum)
-	return t.appendStored(t.appendRowCounts(wire.AppendInt(dst, t.coldMillis)))
+	dst = t.appendPromises(wire.AppendInt(dst, t.coldMillis))
+	return t.appendStored(t.appendRowCounts(dst))
 }
 
 func (t *Tasks) readMeta(meta []byte) error {
@@ -509,6 +510,7 @@ func (t *Tasks) readMeta(meta []byte) error {
 	r.Fixed(sum[:])
 	t.endedSum, t.coldMillis = binary.BigEndian.Uint64(sum[:]), r.Int()
 	t.journal.Restore(formats, h)
+	t.readPromises(&r)
 	t.readRowCounts(&r)
 	t.readStored(&r)
 	return r.End()

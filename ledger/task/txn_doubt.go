@@ -418,7 +418,8 @@ func (q *Inquiry) read(r *wire.Reader) {
 }
 
 // mayStillAct records that a lease ends early, possibly without its holder knowing. Renewals are
-// not in the log, so it assumes that the lease was just renewed.
+// not in the log, so it assumes that the lease was just renewed. The leader acknowledges no later renewal; see
+// node/internal/work/agents/promise.go.
 func (t *Tasks) mayStillAct(e *entry) {
 	if t.journal.Rules < shard.Format3 {
 		return
@@ -429,6 +430,7 @@ func (t *Tasks) mayStillAct(e *entry) {
 		hold = 0
 	}
 	e.x.Inquiry.ActiveMillis = t.now + min(max(e.leaseMs, e.x.HeldMillis, hold), maxDelayMillis)
+	t.notePromise(e)
 }
 
 // knownToHaveHappened stops the verification of an effect that is known to have happened, although

@@ -13,11 +13,13 @@ import (
 
 // timerLoop fires the lease table timers and proposes the resulting commands.
 func (n *Agents) timerLoop() {
+	ticks := ticker{}
 	n.Every(lease.TimerInterval, func() {
 		now := n.NowMillis()
 		paused := fleet.ClusterPaused(n.Router)
 		for shard, r := range *n.Replicas.Of.Load() {
 			r.LeaseTable.SetHeadroom(route.Headroom(n.Store, shard))
+			ticks.tick(n.Router, shard, r.Machine)
 			if paused {
 				r.LeaseTable.Pack()
 				continue

@@ -11,6 +11,7 @@ package agents
 //   - A promise lasts no longer than the log knows. A longer duration than the task's own is pinned first.
 //   - An expiry allows for no further time. The table proposes it after the last promise has ended, and makes no other
 //     ([lease.ClaimExpiring]). A new leader starts every lease anew, so that it outlasts the promises of earlier terms.
+//   - A wrong clock after a restart shortens no promise; see ledger/task/promises.go.
 //
 // A session's renewals (renewals.go) and saved steps keep a lease from expiring, but promise nothing to the agent.
 
@@ -18,6 +19,7 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -56,4 +58,24 @@ func promise(ctx context.Context, r *route.Router, d *lease.Table, q *lease.Rene
 		renewal.State = ledger.StateRunning.String()
 	}
 	return renewal, true, nil
+}
+
+// ticker proposes the entries that an idle shard needs while it waits for a former holder; see [task.Tasks.NeedsTick].
+// It holds, by shard, the local time before which it does not look again.
+type ticker map[uint32]int64
+
+// tickIntervalMillis limits how often a shard is locked for the check, and how often a stalled one gets another tick.
+const tickIntervalMillis = 500
+
+func (t ticker) tick(r *route.Router, shard uint32, m *route.TaskMachine) {
+	term, now := m.LeaseTable.LeaderTerm(), r.NowMillis()
+	if term == 0 || now < t[shard] {
+		return
+	}
+	t[shard] = now + tickIntervalMillis
+	timestamp, needed := r.Timestamp(shard), false
+	m.View(func(tasks *task.Tasks) { needed = tasks.NeedsTick(term, timestamp) })
+	if needed {
+		r.Propose(shard, []ledger.Command{new(task.ClockStepSince)}) // a step into the past changes nothing else
+	}
 }

@@ -1,0 +1,120 @@
+package task
+
+import (
+	"testing"
+
+	"github.com/quorate/quorate/ledger/internal/ledgertest"
+	"github.com/quorate/quorate/ledger/shard"
+)
+
+const (
+	effectLeaseMillis = 60_000
+	hourMillis        = 3_600_000
+)
+
+// effectShard holds one declared effect, which is granted at time 1,000 in term 1. It restarts after every command.
+type effectShard struct {
+	*pagedTwin
+	t       *testing.T
+	at      shard.At
+	declare *Declare
+}
+
+func newEffectShard(t *testing.T, format uint8) *effectShard {
+	spec := testSpec()
+	spec.Guarantee, spec.Key = shard.ExactlyOnce, "payment"
+	terms := Terms{Self: true, Verify: Hook{Action: "check", Target: "bank", MaxRetries: 3}, Rollback: Hook{Action: "refund", Target: "bank"}}
+	s := &effectShard{pagedTwin: newPagedTwin(t, 1, ledgertest.NewMemCold(), nil), t: t, at: shard.At{Term: 1, TimeMillis: 1000},
+		declare: &Declare{ID: shard.NewTaskID(1, 1, 1), RequestHash: DeclareHash(&spec, &terms), Spec: spec, Terms: terms, Agent: "payer"}}
+	s.apply(&shard.Format{Version: format})
+	s.apply(s.declare)
+	return s
+}
+
+func (s *effectShard) apply(c shard.Command) shard.Outcome {
+	s.t.Helper()
+	s.at.Index++
+	o, _ := s.Apply(s.at, c.Append(nil), nil)
+	if o.Code != shard.OK {
+		s.t.Fatalf("%T: %+v", c, o)
+	}
+	s.pagedTwin = newPagedTwin(s.t, 1, s.rows, s.checkpoint())
+	return o
+}
+
+// tick applies an entry that has no other effect.
+func (s *effectShard) tick(term uint64, afterMillis int64) {
+	s.t.Helper()
+	s.at.Term = term
+	s.at.TimeMillis += afterMillis
+	s.apply(new(ClockStepSince))
+}
+
+func (s *effectShard) task(id shard.TaskID) Task {
+	s.t.Helper()
+	x, ok, err := s.Task(id)
+	if !ok || err != nil {
+		s.t.Fatalf("task %s: found %v, error %v", id, ok, err)
+	}
+	return x
+}
+
+func (s *effectShard) effect() Task { return s.task(s.declare.ID) }
+
+func TestGapBetweenTermsDoesNotCountTowardsAPromise(t *testing.T) {
+	const elapsed = 10_000
+	waits := map[string]func(*effectShard) (end func() int64){
+		"inquiry": func(s *effectShard) func() int64 {
+			return func() int64 { return s.effect().Txn.Inquiry.ActiveMillis }
+		},
+		"second verification": func(s *effectShard) func() int64 {
+			s.apply(&Complete{ID: s.effect().Txn.Verify, Agent: "verifier", Epoch: 1, Result: []byte(`false`)})
+			return func() int64 { return s.task(s.effect().Txn.Verify).NotBeforeMillis }
+		},
+		"rollback": func(s *effectShard) func() int64 {
+			s.apply(&Rollback{ID: s.declare.ID, By: "ann"})
+			return func() int64 { return s.task(s.effect().Txn.Rollback).NotBeforeMillis }
+		},
+	}
+	for name, x := range map[string]struct {
+		first, then uint8
+		postponed   int64
+	}{
+		"format 7":       {shard.Format7, shard.Format7, 3 * hourMillis},
+		"format 6":       {shard.Format6, shard.Format6, hourMillis},
+		"upgraded later": {shard.Format6, shard.Format7, 3 * hourMillis},
+	} {
+		for wait, begin := range waits {
+			s := newEffectShard(t, x.first)
+			s.apply(&Cancel{ID: s.declare.ID})
+			end := begin(s)
+			s.apply(&shard.Format{Version: x.then})
+			s.tick(1, elapsed)
+			s.apply(&ClockStepSince{ToMillis: s.at.TimeMillis + hourMillis})
+			s.at.TimeMillis += hourMillis
+			s.tick(2, hourMillis)
+			s.tick(2, elapsed)
+			s.tick(3, hourMillis)
+			if got := end() - (1000 + effectLeaseMillis); got != x.postponed {
+				t.Errorf("%s, %s: postponed by %d ms, want %d", name, wait, got, x.postponed)
+			}
+		}
+	}
+}
+
+func TestOnlyAnOpenPromiseNeedsTicks(t *testing.T) {
+	s := newEffectShard(t, shard.Format7)
+	expect := func(when string, term uint64, idleMillis int64, want bool) {
+		t.Helper()
+		if got := s.NeedsTick(term, s.at.TimeMillis+idleMillis); got != want {
+			t.Errorf("%s: NeedsTick is %v, want %v", when, got, want)
+		}
+	}
+	expect("while the effect runs", 2, hourMillis, false)
+	s.apply(&Cancel{ID: s.declare.ID})
+	expect("just after an entry", 1, minTickMillis, false)
+	expect("in a new term", 2, 0, true)
+	expect("on an idle shard", 1, effectLeaseMillis/tickParts, true)
+	s.tick(1, effectLeaseMillis)
+	expect("after the promise", 2, hourMillis, false)
+}
