@@ -46,5 +46,8 @@ func (t *Tasks) reopenIfLate(e *entry, c *Complete) {
 	if e.attempts > 0 && t.acceptsLate(e, c.Agent, c.Epoch) {
 		e.attempts--
 		e.ended = endNone
+		if t.journal.Rules >= shard.Format7 && e.x != nil && e.x.Role == RoleVerify {
+			e.ready = e.created // the answer is from before the retry, and perhaps from before the effect
+		}
 	}
 }

@@ -23,6 +23,7 @@ type effectShard struct {
 func newEffectShard(t *testing.T, format uint8) *effectShard {
 	spec := testSpec()
 	spec.Guarantee, spec.Key = shard.ExactlyOnce, "payment"
+	spec.Action, spec.Target = "handoff", "external" // the only declared task that can be handed off
 	terms := Terms{Self: true, Verify: Hook{Action: "check", Target: "bank", MaxRetries: 3}, Rollback: Hook{Action: "refund", Target: "bank"}}
 	s := &effectShard{pagedTwin: newPagedTwin(t, 1, ledgertest.NewMemCold(), nil), t: t, at: shard.At{Term: 1, TimeMillis: 1000},
 		declare: &Declare{ID: shard.NewTaskID(1, 1, 1), RequestHash: DeclareHash(&spec, &terms), Spec: spec, Terms: terms, Agent: "payer"}}
@@ -117,4 +118,54 @@ func TestOnlyAnOpenPromiseNeedsTicks(t *testing.T) {
 	expect("on an idle shard", 1, effectLeaseMillis/tickParts, true)
 	s.tick(1, effectLeaseMillis)
 	expect("after the promise", 2, hourMillis, false)
+}
+
+func TestReleaseOfARedeliveredEffectNeedsVerification(t *testing.T) {
+	declareAgain := func(s *effectShard) { s.apply(s.declare) }
+	acceptTwice := func(s *effectShard) {
+		id := s.declare.ID
+		s.apply(&HandoffOffer{ID: id, Agent: "payer", Epoch: s.effect().Epoch, Key: "offer", To: "receiver"})
+		for range 2 {
+			s.apply(&HandoffAccept{ID: id, Number: 1, Agent: "receiver"})
+		}
+	}
+	grantAnew := func(s *effectShard) {
+		s.apply(s.declare)
+		s.apply(&EndAttempt{Fail: Fail{ID: s.declare.ID, Agent: "payer", Epoch: s.effect().Epoch, Retryable: true}, Observed: ObservedRelease, NotDone: true})
+		s.apply(s.declare)
+	}
+	for name, x := range map[string]struct {
+		format uint8
+		before func(*effectShard)
+		want   shard.State
+	}{
+		"repeated declaration":    {shard.Format7, declareAgain, shard.StateUnknown},
+		"repeated accept":         {shard.Format7, acceptTwice, shard.StateUnknown},
+		"an earlier lease's only": {shard.Format7, grantAnew, shard.StateReady},
+		"format 6":                {shard.Format6, declareAgain, shard.StateReady},
+	} {
+		s := newEffectShard(t, x.format)
+		x.before(s)
+		held := s.effect()
+		if o := s.apply(&Release{ID: held.ID, Agent: held.Agent, Epoch: held.Epoch}); o.State != x.want {
+			t.Errorf("%s: the released effect is %s, want %s", name, o.State, x.want)
+		}
+	}
+}
+
+// The verifier looks while the holder may act, and reports only after both their leases have expired.
+func TestLateNoOfAVerifierDoesNotCount(t *testing.T) {
+	for format, want := range map[uint8]shard.State{shard.Format6: shard.StateCancelled, shard.Format7: shard.StateUnknown} {
+		s := newEffectShard(t, format)
+		s.apply(&Cancel{ID: s.declare.ID})
+		verify := s.effect().Txn.Verify
+		s.tick(1, effectLeaseMillis)
+		s.apply(&Expire{ID: verify, Agent: "verifier", Epoch: 1})
+		s.tick(1, effectLeaseMillis)
+		s.Apply(s.at, (&Due{ID: verify}).Append(nil), nil) // the retry may have been ready at once
+		s.apply(&Complete{ID: verify, Agent: "verifier", Epoch: 1, Result: []byte(`false`)})
+		if got := s.effect().State; got != want {
+			t.Errorf("format %d: the effect is %s, want %s", format, got, want)
+		}
+	}
 }

@@ -199,6 +199,7 @@ type Txn struct {
 	Cancel           bool   // cancelled while running; do not retry if the effect did not happen
 	Undo             bool   // roll back on completion
 	Stuck            bool   // the rollback failed and awaits manual resolution
+	Redelivered      bool   // a repeated request was answered with the current lease; since format 7
 	Slot             Slot   // zero unless Terms.Limit is set
 	Saved            Saved
 	Snapshot         []byte // attached by the holder; overrides Terms.Snapshot
@@ -217,6 +218,7 @@ const (
 	txnStuck
 	txnInquiry  // an Inquiry follows the snapshot
 	txnCreators // the ApproverCreators follow that
+	txnRedelivered
 	txnFlagsEnd
 )
 
@@ -227,7 +229,7 @@ const (
 // the check (16 bytes), the remaining checks and any handoffs.
 func (x *Txn) append(dst []byte) []byte {
 	var flags uint8
-	for i, on := range []bool{x.Asked, x.Cancel, x.Undo, x.Stuck, x.Inquiry != Inquiry{}, len(x.ApproverCreators) > 0} {
+	for i, on := range []bool{x.Asked, x.Cancel, x.Undo, x.Stuck, x.Inquiry != Inquiry{}, len(x.ApproverCreators) > 0, x.Redelivered} {
 		if on {
 			flags |= 1 << i
 		}
@@ -285,6 +287,7 @@ func decodeTxn(b []byte) (*Txn, error) {
 		r.Fail("unknown role or flags of a transaction")
 	}
 	x.Asked, x.Cancel, x.Undo, x.Stuck = flags&txnAsked != 0, flags&txnCancel != 0, flags&txnUndo != 0, flags&txnStuck != 0
+	x.Redelivered = flags&txnRedelivered != 0
 	if x.Terms.read(&r); x.Terms.Limit != nil {
 		x.Slot = readSlot(&r)
 	}

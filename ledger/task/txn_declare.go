@@ -67,7 +67,7 @@ type Lease struct {
 }
 
 // Release revokes a replicated lease that is known not to have reached its agent. It does not count
-// as an attempt.
+// as an attempt. Since format 7, it makes an effect unknown if a repeated request has got the same lease.
 type Release struct {
 	ID    shard.TaskID
 	Agent string
@@ -261,7 +261,17 @@ func (t *Tasks) replayDeclaration(id shard.TaskID, c *Declare) shard.Outcome {
 	case e.state == shard.StateRunning && (e.agent != c.Agent || e.x.Instance != c.Instance):
 		return e.outcome(shard.InProgress, false)
 	}
+	t.noteRedelivered(i, e)
 	return e.outcome(shard.OK, true)
+}
+
+// noteRedelivered records that a repeated request gets the lease of a running effect. The node that serves the first
+// request can then no longer vouch that the lease was not delivered; see [Release].
+func (t *Tasks) noteRedelivered(i uint32, e *entry) {
+	if t.journal.Rules >= shard.Format7 && e.state == shard.StateRunning && e.guarantee == shard.ExactlyOnce {
+		e.x.Redelivered = true
+		t.touch(i, e)
+	}
 }
 
 // waitingState returns the next state of a task without a lease: submitted, awaiting approval or ready.
@@ -309,6 +319,7 @@ func (t *Tasks) grant(e *entry, agent, node, instance string) {
 	e.epoch = max(e.epoch+1, t.term<<EpochTermShift|1)
 	e.agent, e.ended, e.err = agent, endNone, ""
 	e.x.Node, e.x.Instance, e.x.Leased, e.x.HeldMillis = node, instance, t.now, 0
+	e.x.Redelivered = false
 }
 
 // leaseTo leases a ready task to an agent.
@@ -356,6 +367,8 @@ func (t *Tasks) release(c *Release) shard.Outcome {
 		return shard.Outcome{Code: shard.NotFound, ID: c.ID}
 	case !e.open() || e.state != shard.StateRunning || e.epoch != c.Epoch || e.agent != c.Agent:
 		return e.outcome(shard.NotDue, false)
+	case e.x.Redelivered:
+		return t.expireLogged(i, e, &Expire{ID: c.ID, Agent: c.Agent, Epoch: c.Epoch, Reason: ReasonAgentLost})
 	}
 	e.ended, e.ready = endSettled, t.now
 	t.rec = shard.Record{Verb: shard.VerbRelease, Agent: c.Agent, Epoch: c.Epoch}

@@ -286,6 +286,7 @@ func (t *Tasks) accept(c *HandoffAccept) shard.Outcome {
 	case h == nil:
 		return e.outcome(shard.NotFound, false)
 	case h.State == HandoffAccepted && h.To == c.Agent && e.open() && e.agent == c.Agent && e.epoch == h.Epoch:
+		t.noteRedelivered(i, e)
 		return e.outcome(shard.OK, true)
 	case !h.State.Open() || h.AnswerByMillis > 0 && h.AnswerByMillis <= t.now && h.State == HandoffOffered:
 		return e.outcome(shard.HandoffOver, false)
