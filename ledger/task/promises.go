@@ -71,10 +71,12 @@ func (t *Tasks) postponePromises(gap shard.SkippedTime) {
 	}
 }
 
-// An idle shard needs a tick after 1/tickParts of the remaining time of its promises, but at most every minTickMillis.
+// An idle shard needs a tick after 1/tickParts of the remaining time of its promises, within these bounds. The
+// upper bound limits the time that a new term discards.
 const (
 	tickParts     = 4
 	minTickMillis = 2_000
+	maxTickMillis = 30_000
 )
 
 // NeedsTick reports whether the leader of the given term should propose an entry, so that the time until nowMillis
@@ -84,7 +86,7 @@ func (t *Tasks) NeedsTick(term uint64, nowMillis int64) bool {
 	if remaining <= 0 || t.counts[shard.StateUnknown]+t.counts[shard.StateRollingBack] == 0 {
 		return false
 	}
-	return term != t.promises.term || nowMillis-t.now >= max(remaining/tickParts, minTickMillis)
+	return term != t.promises.term || nowMillis-t.now >= min(max(remaining/tickParts, minTickMillis), maxTickMillis)
 }
 
 func (t *Tasks) appendPromises(meta []byte) []byte {

@@ -120,6 +120,16 @@ func TestOnlyAnOpenPromiseNeedsTicks(t *testing.T) {
 	expect("after the promise", 2, hourMillis, false)
 }
 
+// Otherwise a long promise would never end on a host that runs for a few hours at a time.
+func TestLongPromiseNeedsFrequentTicks(t *testing.T) {
+	s := newEffectShard(t, shard.Format7)
+	s.apply(&Cancel{ID: s.declare.ID})
+	s.promises.untilMillis += 24 * hourMillis
+	if !s.NeedsTick(1, s.at.TimeMillis+60_000) {
+		t.Error("a shard with a promise of 24 hours needs no tick after an idle minute")
+	}
+}
+
 func TestReleaseOfARedeliveredEffectNeedsVerification(t *testing.T) {
 	declareAgain := func(s *effectShard) { s.apply(s.declare) }
 	acceptTwice := func(s *effectShard) {
