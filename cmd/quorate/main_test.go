@@ -29,6 +29,9 @@ var commands = map[string]func(*testscript.TestScript, bool, []string){
 }
 
 func TestUsage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs the command in many processes")
+	}
 	t.Parallel()
 	testscript.Run(t, testscript.Params{Dir: "testdata/usage", Cmds: commands, RequireExplicitExec: true, Setup: clean})
 }

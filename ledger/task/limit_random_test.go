@@ -22,6 +22,9 @@ type limitRun struct {
 }
 
 func TestLimitUnderRandomFaults(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many random histories")
+	}
 	leases := 0
 	for seed := range uint64(20 * *seedsFlag) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -34,7 +34,7 @@ func TestLostHistoryAtRandomCuts(t *testing.T) {
 	sent := map[wire.Kind]bool{}
 	seeds := uint64(60 * *seedsFlag)
 	if testing.Short() {
-		seeds /= 3
+		seeds /= 4
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -39,6 +39,9 @@ func (w sharingWorld) startSaga(steps ...shard.TaskID) shard.TaskID {
 }
 
 func TestSessionRollbackSparesWhatOthersRelyOn(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many random histories")
+	}
 	// Each returns the shared child, and the session's tasks below its first caller.
 	shapes := map[string]func(w sharingWorld, a shard.TaskID) (shard.TaskID, []shard.TaskID){
 		"undo steps": func(w sharingWorld, a shard.TaskID) (shard.TaskID, []shard.TaskID) {

@@ -45,6 +45,9 @@ func loseRows(t *testing.T, r *rand.Rand, s *Tasks, cold *ledgertest.MemCold) {
 
 // After a repair, the rest of the log and the restore apply without a panic, whichever rows were lost.
 func TestRepairedCheckpointContinues(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many random histories")
+	}
 	for seed := range uint64(20) {
 		r := testseed.Rand(seed, 1)
 		log, at := randomLog(r, 2000)

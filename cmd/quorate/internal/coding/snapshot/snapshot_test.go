@@ -136,6 +136,9 @@ func TestRestoreWithoutArguments(t *testing.T) {
 }
 
 func TestOverwriteAfterLossIsReported(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs git many times")
+	}
 	x := newTree(t, committed)
 	good := x.then("echo 1 > tmp", "rm tmp; echo 1 > src/a")
 	x.then("echo junk > src/a")
@@ -160,6 +163,9 @@ func TestRelativePath(t *testing.T) {
 }
 
 func TestRestoreLosesNothing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs git many times")
+	}
 	x := newTree(t, committed)
 	first := x.then("echo 1 > src/a; echo 1 > src/b; echo 1 > f")
 	x.sh("echo 2 > src/a; echo 2 > src/b; echo ignored > f; echo f >> .gitignore")

@@ -26,6 +26,9 @@ func TestEarlierReleasesSnapshotsMoveToTheStore(t *testing.T) {
 }
 
 func TestOnlyReservedIgnoredFilesAreSaved(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs git many times")
+	}
 	x := newTree(t, committed+"echo deps >> .git/info/exclude; mkdir deps; echo 1 > 'deps/[a]'; echo 1 > deps/a")
 	root, _ := filepath.EvalSymlinks(x.root)
 	s, err := Save(t.Context(), root, "test", filepath.Join(root, "deps/[a]"), filepath.Join(root, "src/a"), filepath.Join(root, ".git/config"))
