@@ -38,7 +38,7 @@ func stallSyncs(c *nodetest.Cluster, d time.Duration) {
 	for _, n := range c.Nodes {
 		n.InjectErrors(func(op errorfs.Op) error {
 			if op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData {
-				time.Sleep(time.Until(end))
+				time.Sleep(time.Until(end)) // in virtual time
 			}
 			return nil
 		})
