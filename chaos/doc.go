@@ -11,6 +11,7 @@
 //   - an exactly_once task is retried only after confirmation that its effect did not happen;
 //   - that effect, on an external counter without deduplication, never happens twice, and happens
 //     once if the task completes;
+//   - the lease of an exactly_once task lasts as long as a grant, a "go" or a renewal has promised;
 //   - two agents never hold the same reservation at once, and its epochs increase;
 //   - the ledgers of all nodes verify and are prefixes of one another.
 //
@@ -34,6 +35,7 @@
 //	actor      Run    one action, its restarts   the action finishing, or the context
 //	holder     Run    one reservation at a time  the last fault
 //	hook       Run    verify and rollback tasks  the context, after the last task
+//	payments   Run    see package payments       the context, after the last task
 //	nemesis    Run    the fault schedule         the context
 //	sampler    Run    the spared node's metrics  the last fault
 //	watcher    Demo   counts per agent and node  the context, after the last task
@@ -58,6 +60,10 @@
 // Polling, streaming, "agent run", MCP and remote A2A workers perform tasks. The work includes approved exactly_once
 // effects, gates, long tasks with reservations, keyed limits, handoffs and fleet elections. The target ignores
 // idempotency keys, so it sees every repeat.
+//
+// The workers of package payments use plain HTTP. They renew around the expiry, pause, and act at the last moment of
+// a lease, and their requests are delayed and duplicated. They begin once the cluster has the ledger format that keeps
+// its promises, so with --from they begin after the upgrade.
 //
 // Conversations use affinity keys, waits and child tasks. Their inputs and results have 64 KiB, both compressible and
 // random, and are compared at the worker, at the submitter, on every node and after the restore. After the last
@@ -110,6 +116,8 @@
 // # Rules and their violations
 //
 //   - effect, once, key, after_end: An effect or a task is repeated, or the final state contradicts the target.
+//   - promise, revoked, incomplete: A lease ends before its promised end, or a valid payment does not complete; see
+//     package promise.
 //   - restarted: A task starts again within its lease, although it owns a reservation or its shard has kept its
 //     leader.
 //   - reserved, leader: Two agents hold one exclusive reservation, or lead one fleet.

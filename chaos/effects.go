@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/promise"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -126,7 +127,7 @@ func (a *actor) perform(ctx context.Context) {
 			a.effect(ctx, v, sent.Add(leaseTrustedFor))
 			continue
 		case v.Decision == api.DecisionUnknown && resolutionOf(a.key) == "human":
-			a.human(ctx, v.TaskID)
+			a.human(ctx, v)
 		}
 		pause(ctx, retryPause)
 	}
@@ -134,6 +135,7 @@ func (a *actor) perform(ctx context.Context) {
 
 func (a *actor) declare(ctx context.Context) (v api.ActionVerdict, err error) {
 	began := a.h.tick()
+	sent := time.Now()
 	rctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	list, err := a.any(a.rng).Declare(rctx, []api.ActionRequest{a.request()})
@@ -146,6 +148,9 @@ func (a *actor) declare(ctx context.Context) (v api.ActionVerdict, err error) {
 		}
 	}
 	record(a.h, &a.h.Submissions, s)
+	if v.Decision == api.DecisionGo {
+		a.promises.Record(promise.Event{Kind: promise.Go, Key: a.key, TaskID: v.TaskID, Agent: a.id, Epoch: v.Epoch, Sent: sent, Until: sent.Add(actionLease)})
+	}
 	return v, err
 }
 
@@ -173,6 +178,7 @@ func (a *actor) effect(ctx context.Context, v api.ActionVerdict, trustedUntil ti
 		a.crash()
 		return
 	}
+	a.promises.Record(promise.Event{Kind: promise.Report, Key: a.key, Agent: a.id, Epoch: v.Epoch})
 	list := []api.Settlement{completion(v.TaskID, a.id, v.Epoch)}
 	if draw -= crashAfter; draw < crashConfirming {
 		short, cancel := context.WithTimeout(ctx, time.Duration(a.rng.Int64N(int64(confirmCrashDelay))))
@@ -187,14 +193,18 @@ func (a *actor) effect(ctx context.Context, v api.ActionVerdict, trustedUntil ti
 func (a *actor) crash() { a.instance++; a.actorCrashes.Add(1) }
 
 // human resolves an in-doubt action by inspecting the counter.
-func (a *actor) human(ctx context.Context, task string) {
+func (a *actor) human(ctx context.Context, v api.ActionVerdict) {
 	r := api.Resolution{As: "not-done", By: "human", Evidence: "the counter"}
 	if a.h.hasEffect(a.key) {
 		r.As = "completed"
 	}
+	if !a.upgrading { // the first releases have no such field
+		r.Epoch = v.Epoch
+	}
+	a.promises.Record(promise.Event{Kind: promise.Verification, Key: a.key, Agent: r.By, Epoch: v.Epoch, NotDone: r.As == "not-done"})
 	rctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	_ = a.any(a.rng).Resolve(rctx, task, r) // retried while the outcome is unknown; the verify task may resolve it first
+	_ = a.any(a.rng).Resolve(rctx, v.TaskID, r) // retried while the outcome is unknown; the verify task may resolve it first
 }
 
 // hook runs verify and rollback tasks until ctx is done.
@@ -205,15 +215,20 @@ func (l *load) hook(ctx context.Context, action string) {
 		var list []api.Settlement
 		for _, t := range tasks {
 			var subject struct {
-				Key string `json:"idempotency_key"`
+				Key   string `json:"idempotency_key"`
+				Epoch uint64 `json:"epoch"`
 			}
 			_ = json.Unmarshal(t.Context, &subject) // an empty key matches no effect; the checker reports any wrong outcome
 			s := api.Settlement{TaskID: t.TaskID, Epoch: t.Epoch, Verdict: "complete", Result: json.RawMessage("null")}
+			event := promise.Event{Kind: promise.Verification, Key: subject.Key, Agent: w.id, Epoch: subject.Epoch}
 			if action == "undo" {
+				event.Kind = promise.Rollback
 				record(l.h, &l.h.Effects, Effect{Key: subject.Key, Undo: true})
 			} else if resolutionOf(subject.Key) != "human" {
-				s.Result = json.RawMessage(fmt.Sprintf(`{"happened":%v}`, l.h.hasEffect(subject.Key) && !l.lyingVerifier))
+				event.NotDone = !l.h.hasEffect(subject.Key) || l.lyingVerifier
+				s.Result = json.RawMessage(fmt.Sprintf(`{"happened":%v}`, !event.NotDone))
 			}
+			l.promises.Record(event)
 			list = append(list, s)
 		}
 		l.settle(ctx, rng, w.id, list)

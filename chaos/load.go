@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/promise"
 	"github.com/quorate/quorate/chaos/wire"
 	"github.com/quorate/quorate/node/api"
 )
@@ -39,6 +40,7 @@ var capabilities = []string{"count:up", "count:down"}
 // load runs submitters and workers against a cluster and records their history.
 type load struct {
 	h             *History
+	promises      *promise.History // of the actors
 	nodes         []wire.Client
 	seed          uint64
 	slowdown      int          // multiplies the pauses between requests; the default is 1

@@ -18,6 +18,7 @@ import (
 
 	"github.com/quorate/quorate/chaos/internal/driver"
 	"github.com/quorate/quorate/chaos/internal/oracle"
+	"github.com/quorate/quorate/chaos/internal/promise"
 	"github.com/quorate/quorate/chaos/internal/workload"
 	"github.com/quorate/quorate/chaos/proc"
 	"github.com/quorate/quorate/chaos/wire"
@@ -225,6 +226,7 @@ type run struct {
 	target    Cluster
 	nodes     []wire.Client
 	h         *History           // history of the polling load
+	promises  promise.History    // of the actors and the payments
 	converged bool               // all ledgers had equal heads at the end
 	workload  *workload.Workload // nil if cfg.pollingOnly is set
 	affinity  *workload.Affinity
@@ -389,7 +391,7 @@ func (r *run) underFaults(ctx context.Context, nem *nemesis, rep *RunReport) err
 	defer stopWork()
 	submit, stopSubmit := context.WithCancel(work)
 	defer stopSubmit()
-	l := &load{h: r.h, nodes: r.nodes, seed: r.cfg.Seed, slowdown: r.cfg.slowdown(), upgrading: r.cfg.From != "", lyingVerifier: r.cfg.lyingVerifier}
+	l := &load{h: r.h, promises: &r.promises, nodes: r.nodes, seed: r.cfg.Seed, slowdown: r.cfg.slowdown(), upgrading: r.cfg.From != "", lyingVerifier: r.cfg.lyingVerifier}
 	var submitterGroup, workerGroup sync.WaitGroup
 	for n := range workers {
 		workerGroup.Go(func() { l.worker(work, n) })
@@ -410,6 +412,8 @@ func (r *run) underFaults(ctx context.Context, nem *nemesis, rep *RunReport) err
 	if r.cfg.Spare {
 		submitterGroup.Go(func() { rep.Spared = r.watchSpared(submit) })
 	}
+	payments := r.startPayments(work)
+	defer payments.Close()
 	shop, err := r.startOrders(ctx)
 	if shop != nil {
 		defer shop.Close()
@@ -428,6 +432,7 @@ func (r *run) underFaults(ctx context.Context, nem *nemesis, rep *RunReport) err
 		r.progress.Printf("faults are over; waiting for all tasks to finish")
 		var draining sync.WaitGroup
 		draining.Go(r.affinity.Drain)
+		draining.Go(func() { r.finishPayments(payments) })
 		if shop != nil {
 			r.finishOrders(ctx, shop)
 		}

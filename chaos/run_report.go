@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/chaos/internal/oracle"
+	"github.com/quorate/quorate/chaos/internal/promise"
 	"github.com/quorate/quorate/ledger"
 )
 
@@ -75,14 +76,25 @@ func (r *run) addFindings(rep *RunReport, finished bool) {
 			rep.Violations = append(rep.Violations, Violation{Rule: v.Rule, Task: v.Task, Detail: v.Detail})
 		}
 	}
+	promises := r.promises.Check()
+	for _, v := range promises.Violations {
+		if finished || v.Rule != promise.RuleIncomplete {
+			rep.Violations = append(rep.Violations, Violation{Rule: v.Rule, Task: v.TaskID, Detail: v.Detail})
+		}
+	}
 	for i, v := range rep.Violations {
 		rep.Violations[i].Guarantee = guarantee(v.Rule)
 	}
 }
 
-// guarantee returns the name of the guarantee that a rule checks, for rules of this package or of the oracle.
+// guarantee returns the name of the guarantee that a rule checks, for rules of this package, of package promise or of
+// the oracle.
 func guarantee(rule string) string {
 	switch rule {
+	case promise.RulePromise, promise.RuleRevoked:
+		return "a promised lease is kept"
+	case promise.RuleIncomplete:
+		return "a valid task completes"
 	case RuleOnce, RuleKey, RuleAfterEnd:
 		rule = oracle.RuleEffect
 	case RuleEpoch, RuleStale:
@@ -149,8 +161,9 @@ func (r *run) save() error {
 	}
 	b, err := json.Marshal(struct {
 		*History
-		Observed *oracle.Log `json:"observed"`
-	}{r.h, r.log})
+		Observed *oracle.Log     `json:"observed"`
+		Promises []promise.Event `json:"promises"`
+	}{r.h, r.log, r.promises.Events()})
 	if err != nil {
 		return fmt.Errorf("chaos: history: %w", err)
 	}

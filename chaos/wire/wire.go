@@ -65,7 +65,7 @@ func (c Client) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitV
 	var out struct {
 		Tasks []api.SubmitVerdict `json:"tasks"`
 	}
-	err := c.do(ctx, http.MethodPost, "/v1/tasks", specs, &out)
+	err := c.Do(ctx, http.MethodPost, "/v1/tasks", specs, &out)
 	return verdicts(out.Tasks, len(specs), err)
 }
 
@@ -74,13 +74,13 @@ func (c Client) Declare(ctx context.Context, list []api.ActionRequest) ([]api.Ac
 	var out struct {
 		Actions []api.ActionVerdict `json:"actions"`
 	}
-	err := c.do(ctx, http.MethodPost, "/v1/actions", list, &out)
+	err := c.Do(ctx, http.MethodPost, "/v1/actions", list, &out)
 	return verdicts(out.Actions, len(list), err)
 }
 
 // Resolve settles a task whose outcome is unknown.
 func (c Client) Resolve(ctx context.Context, task string, r api.Resolution) error {
-	return c.do(ctx, http.MethodPost, "/v1/tasks/"+url.PathEscape(task)+"/resolve", r, nil)
+	return c.Do(ctx, http.MethodPost, "/v1/tasks/"+url.PathEscape(task)+"/resolve", r, nil)
 }
 
 // Lease requests up to max tasks, waiting at most wait for the first.
@@ -98,7 +98,7 @@ func (c Client) Settle(ctx context.Context, agent string, list []api.Settlement)
 	var out struct {
 		Outcomes []api.SettleVerdict `json:"outcomes"`
 	}
-	err := c.do(ctx, http.MethodPost, "/v1/leases/settle", in, &out)
+	err := c.Do(ctx, http.MethodPost, "/v1/leases/settle", in, &out)
 	return verdicts(out.Outcomes, len(list), err)
 }
 
@@ -119,7 +119,7 @@ func (c Client) Reserve(ctx context.Context, r api.NewReservation, wait time.Dur
 
 // Release releases a reservation.
 func (c Client) Release(ctx context.Context, id string) error {
-	return c.do(ctx, http.MethodDelete, "/v1/reservations/"+url.PathEscape(id), nil, nil)
+	return c.Do(ctx, http.MethodDelete, "/v1/reservations/"+url.PathEscape(id), nil, nil)
 }
 
 // Register registers an agent with its capabilities.
@@ -128,7 +128,7 @@ func (c Client) Register(ctx context.Context, agent string, capabilities ...stri
 		AgentID      string   `json:"agent_id"`
 		Capabilities []string `json:"capabilities"`
 	}{agent, capabilities}
-	return c.do(ctx, http.MethodPost, "/v1/agents/register", in, nil)
+	return c.Do(ctx, http.MethodPost, "/v1/agents/register", in, nil)
 }
 
 // Tasks reads the whole task list, page by page.
@@ -200,14 +200,14 @@ func (c Client) Export(ctx context.Context) ([]api.Record, error) {
 	}
 }
 
-// fetch calls Client.do and returns the decoded response.
+// fetch calls Client.Do and returns the decoded response.
 func fetch[T any](ctx context.Context, c Client, method, path string, in any) (out T, err error) {
-	err = c.do(ctx, method, path, in, &out)
+	err = c.Do(ctx, method, path, in, &out)
 	return out, err
 }
 
-// do sends a request with the JSON body in, and decodes the response into out. Both in and out may be nil.
-func (c Client) do(ctx context.Context, method, path string, in, out any) error {
+// Do sends a request with the JSON body in, and decodes the response into out. Both in and out may be nil.
+func (c Client) Do(ctx context.Context, method, path string, in, out any) error {
 	resp, err := c.send(ctx, method, path, in)
 	if err != nil {
 		return err

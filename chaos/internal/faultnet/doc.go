@@ -8,4 +8,5 @@
 //
 // A [Duplicator] is an HTTP proxy that keeps copies of requests and delivers
 // them again later, as TCP does after a client has retried at another node.
+// [Unreliable] is a client's transport that delays and duplicates requests at random.
 package faultnet

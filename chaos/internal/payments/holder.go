@@ -1,0 +1,164 @@
+package payments
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/quorate/quorate/chaos/internal/promise"
+	"github.com/quorate/quorate/node/api"
+)
+
+const (
+	// hostileAttempts is how many attempts of a task follow a plan. After more expiries, the task would run alone.
+	hostileAttempts = 2
+	lastMoment      = 30 * time.Millisecond // before the promised end
+
+	// A late renewal is sent in this interval around the promised end. A leader expires a lease a little after that end.
+	earliestLateRenewal = -200 * time.Millisecond
+	latestLateRenewal   = 500 * time.Millisecond
+	maxLateRenewals     = 3
+
+	steadyInterval = 400 * time.Millisecond
+	maxSteadyTime  = 8 * time.Second
+	maxPause       = 3 * time.Second // beyond the promised end
+)
+
+// holder is one attempt of a payment. It belongs to one goroutine.
+type holder struct {
+	load        *Load
+	grant       promise.Event
+	declaration *api.ActionRequest // nil for a queued task
+	lease       time.Duration
+	until       time.Time // the latest promised end
+}
+
+func (h *holder) event(kind promise.Kind) promise.Event {
+	return promise.Event{Kind: kind, Key: h.grant.Key, TaskID: h.grant.TaskID, Agent: h.grant.Agent, Epoch: h.grant.Epoch}
+}
+
+func (h *holder) run(ctx context.Context, attempt int) {
+	l := h.load
+	hostile := func() bool { return attempt <= hostileAttempts && l.hostile.Err() == nil }
+	if hostile() {
+		h.followPlan(ctx)
+		h.sleepUntil(h.until.Add(-lastMoment))
+	}
+	declines := hostile() && l.oneIn(3)
+	paid := !declines && l.payBefore(h.until, h.event(promise.Effect))
+	outcome := api.Settlement{Verdict: api.VerdictComplete}
+	if !paid {
+		outcome = api.Settlement{Verdict: api.VerdictFail, NotDone: true, Error: "the payment was not sent"}
+	}
+	if hostile() {
+		switch l.draw(6) {
+		case 0, 1:
+			return // it has crashed
+		case 2:
+			h.pause()
+		case 3:
+			outcome = api.Settlement{Verdict: api.VerdictUnknown, Error: "the target did not respond"}
+		}
+	}
+	h.report(ctx, outcome)
+}
+
+// followPlan passes the time before the effect in one of the ways that the package documentation lists.
+func (h *holder) followPlan(ctx context.Context) {
+	l := h.load
+	plan := l.draw(6)
+	switch {
+	case plan == 0, h.lease == longLease && plan < 5: // silent
+	case plan <= 2:
+		h.renewLate(ctx)
+	case plan <= 4:
+		h.renewSteadily(ctx)
+	default:
+		h.pause()
+		h.renew(ctx)
+	}
+}
+
+func (h *holder) renewLate(ctx context.Context) {
+	for range 1 + h.load.draw(maxLateRenewals) {
+		offset := earliestLateRenewal + h.load.upTo(latestLateRenewal-earliestLateRenewal)
+		if !h.sleepUntil(h.until.Add(offset)) || !h.renew(ctx) {
+			return
+		}
+	}
+}
+
+func (h *holder) renewSteadily(ctx context.Context) {
+	for end := time.Now().Add(h.load.upTo(maxSteadyTime)); time.Now().Before(end); {
+		if !sleep(h.load.hostile, steadyInterval) || !h.renew(ctx) {
+			return
+		}
+	}
+}
+
+// pause stops the holder until after its lease, as SIGSTOP or a suspend would.
+func (h *holder) pause() {
+	l := h.load
+	if h.sleepUntil(h.until.Add(l.upTo(maxPause))) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.pauses++
+	}
+}
+
+// sleepUntil returns false, and earlier, once the faults are over.
+func (h *holder) sleepUntil(t time.Time) bool { return sleep(h.load.hostile, time.Until(t)) }
+
+// renew sends one of the requests that extend a lease. It returns false if the lease has certainly ended.
+func (h *holder) renew(ctx context.Context) bool {
+	l := h.load
+	if h.declaration != nil && l.oneIn(2) {
+		h.extend(l.declare(ctx, h.declaration))
+		return true
+	}
+	claim := api.Claim{AgentID: h.grant.Agent, Epoch: h.grant.Epoch}
+	if l.oneIn(12) {
+		claim.LeaseSeconds = (h.lease + shortLease).Seconds()
+	}
+	verbs := []string{"renew", "renew", "progress", "start"}
+	var renewal api.Renewal
+	sent := time.Now()
+	err := l.call(ctx, http.MethodPost, "/v1/tasks/"+h.grant.TaskID+"/"+verbs[l.draw(len(verbs))], claim, &renewal)
+	if code := codeOf(err); code == "stale_lease" || code == "task_in_doubt" {
+		l.history.Record(h.event(promise.Rejection))
+		return false
+	}
+	if err == nil {
+		renewed := terms{TaskID: h.grant.TaskID, Key: h.grant.Key, Epoch: claim.Epoch, LeaseSeconds: max(h.lease.Seconds(), claim.LeaseSeconds), ExpiresAt: renewal.ExpiresAt}
+		h.extend(l.recordPromise(promise.Renewal, claim.AgentID, sent, renewed))
+	}
+	return true
+}
+
+// extend accepts a promise, unless it is for another epoch. A repeated declaration can get the task's next lease.
+func (h *holder) extend(e promise.Event) {
+	if e.Epoch == h.grant.Epoch && e.Until.After(h.until) {
+		h.until = e.Until
+	}
+}
+
+// report sends the attempt's outcome until the cluster has accepted or rejected it.
+func (h *holder) report(ctx context.Context, outcome api.Settlement) {
+	e := h.event(promise.Report)
+	e.NotDone = outcome.NotDone
+	h.load.history.Record(e)
+	outcome.TaskID = e.TaskID
+	outcome.Epoch = e.Epoch
+	request := map[string]any{"agent_id": e.Agent, "outcomes": []api.Settlement{outcome}}
+	for more := true; more; more = sleep(ctx, retryPause) {
+		var response struct {
+			Outcomes []api.SettleVerdict `json:"outcomes"`
+		}
+		if err := h.load.call(ctx, http.MethodPost, "/v1/leases/settle", request, &response); err != nil || len(response.Outcomes) != 1 {
+			continue
+		}
+		if problem := response.Outcomes[0].Error; problem == nil || problem.Retry == api.RetryNo {
+			return
+		}
+	}
+}
