@@ -67,6 +67,8 @@ type RunConfig struct {
 	Keep bool
 	// JSON prints the report as one JSON object and no progress.
 	JSON bool
+	// Verbose adds the counts of each kind of work to the printed summary.
+	Verbose bool
 	// Out receives progress and the report. Nil discards them.
 	Out io.Writer
 
@@ -122,6 +124,8 @@ type RunReport struct {
 	Replay     string         `json:"replay"`
 	// Exercised counts how often the application workload did each kind of work.
 	Exercised map[string]int `json:"exercised,omitempty"`
+	// Checks counts the tasks, leases or other cases in which each guarantee was checked.
+	Checks map[string]int `json:"checks,omitempty"`
 	// Spared is the resource use of the node that [RunConfig.Spare] keeps alive.
 	Spared []Usage `json:"spared,omitempty"`
 	// Cases has the verdicts of a run with [RunConfig.Sites].
@@ -201,7 +205,7 @@ func execute(cfg RunConfig, do func(*run, *RunReport) error) (RunReport, error) 
 	r.addFindings(&rep, err == nil)
 	err = errors.Join(err, r.save())
 	rep.Seconds = time.Since(r.progress.Began).Seconds()
-	return rep, cfg.conclude(rep, err, r.print)
+	return rep, cfg.conclude(rep, err, cfg.printSummary)
 }
 
 // conclude prints the report, and returns the run's error.

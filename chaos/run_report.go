@@ -3,15 +3,12 @@ package chaos
 import (
 	"encoding/json"
 	"fmt"
-	"io"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"github.com/quorate/quorate/chaos/internal/oracle"
 	"github.com/quorate/quorate/chaos/internal/promise"
+	"github.com/quorate/quorate/chaos/internal/workload"
 	"github.com/quorate/quorate/ledger"
 )
 
@@ -82,9 +79,37 @@ func (r *run) addFindings(rep *RunReport, finished bool) {
 			rep.Violations = append(rep.Violations, Violation{Rule: v.Rule, Task: v.TaskID, Detail: v.Detail})
 		}
 	}
+	rep.Checks = r.countChecks(rep, promises)
 	for i, v := range rep.Violations {
 		rep.Violations[i].Guarantee = guarantee(v.Rule)
 	}
+}
+
+// countChecks returns the number of checked cases by guarantee. It omits the guarantees that the run did not check.
+func (r *run) countChecks(rep *RunReport, promises promise.Result) map[string]int {
+	history := map[string]int{oracle.RuleOperation: rep.Submitted, oracle.RuleLeak: len(rep.Spared)}
+	for _, kind := range []faultKind{flipBit, truncateFile} {
+		history[oracle.RuleRepair] += rep.Faults[string(kind)]
+	}
+	for _, kind := range []faultKind{wrongClock, wrongClocks} {
+		history[oracle.RuleClock] += rep.Faults[string(kind)]
+	}
+	if len(r.h.Books) > 0 { // otherwise the run was aborted before Check
+		history[RuleEffect] = rep.Effects
+		history[RuleLost] = rep.Tasks
+		history[oracle.RuleUnfinished] = rep.Tasks
+		history[RuleEpoch] = rep.Grants
+		history[RuleReserved] = rep.Stays
+	}
+	checks := map[string]int{}
+	for _, byRule := range []map[string]int{history, promises.Checks, r.log.Checks(), workload.Checks(r.log.Counts)} {
+		for rule, n := range byRule {
+			if n > 0 {
+				checks[guarantee(rule)] += n
+			}
+		}
+	}
+	return checks
 }
 
 // guarantee returns the name of the guarantee that a rule checks, for rules of this package, of package promise or of
@@ -168,62 +193,4 @@ func (r *run) save() error {
 		return fmt.Errorf("chaos: history: %w", err)
 	}
 	return os.WriteFile(filepath.Join(r.cluster.Dir(), "history.json"), b, 0o644)
-}
-
-func (r *run) print(rep RunReport, passed bool) {
-	out := r.cfg.Out
-	fmt.Fprintf(out, "\nseed %d, %.0f s, faults: %v\n", rep.Seed, rep.Seconds, rep.Faults)
-	fmt.Fprintf(out, "%d tasks, %d submissions acknowledged (%d retried after an unknown outcome), %d leases, %d handoffs, %d completions, %d stale epochs rejected\n",
-		rep.Tasks, rep.Submitted, rep.Unknown, rep.Grants, rep.Handoffs, rep.Completed, rep.Stale)
-	fmt.Fprintf(out, "external effects: %d, %d undone; %d agent crashes during actions, %d actions in doubt\n", rep.Effects, rep.Undone, rep.Deaths, rep.Doubts)
-	fmt.Fprintf(out, "reservations: %d exclusive holds checked\n", rep.Stays)
-	fmt.Fprintf(out, "affinity: %d lane hits, %d lane steals\n", rep.LaneHits, rep.LaneSteals)
-	fmt.Fprintf(out, "ledger: %d records on each of %d nodes\n", rep.Records, len(r.h.Books))
-	printExercised(out, rep.Exercised)
-	for _, u := range rep.Spared {
-		fmt.Fprintf(out, "spared node, %s by quarter: %.0f\n", u.Resource, u.Quarters)
-	}
-	printViolations(out, rep.Violations)
-	if passed {
-		fmt.Fprintln(out, "every rule holds")
-	}
-	if rep.Dir != "" {
-		fmt.Fprintln(out, "data, logs and history.json are in", rep.Dir)
-	}
-}
-
-// printExercised prints the count of each kind of work. Kinds named GROUP/NAME share one line per group.
-func printExercised(out io.Writer, counts map[string]int) {
-	groups := map[string][]string{}
-	for _, kind := range slices.Sorted(maps.Keys(counts)) {
-		group, name, _ := strings.Cut(kind, "/")
-		groups[group] = append(groups[group], strings.TrimSpace(fmt.Sprint(counts[kind], " ", name)))
-	}
-	if len(groups) > 0 {
-		fmt.Fprintln(out, "exercised:")
-	}
-	for _, group := range slices.Sorted(maps.Keys(groups)) {
-		fmt.Fprintf(out, "  %-31s %s\n", group, strings.Join(groups[group], ", "))
-	}
-}
-
-// printViolations prints examples of every violated rule, so that a frequent
-// violation cannot hide a rare one.
-func printViolations(out io.Writer, all []Violation) {
-	groups := map[string][]Violation{}
-	for _, v := range all {
-		heading := fmt.Sprintf("%q, rule %s", v.Guarantee, v.Rule)
-		groups[heading] = append(groups[heading], v)
-	}
-	for _, heading := range slices.Sorted(maps.Keys(groups)) {
-		list := groups[heading]
-		shown := min(len(list), maxPrintedPerRule)
-		fmt.Fprintf(out, "\nviolations of %s: %d\n", heading, len(list))
-		for i := range shown {
-			fmt.Fprintf(out, "VIOLATION %s\n", list[i*len(list)/shown])
-		}
-		if shown < len(list) {
-			fmt.Fprintf(out, "… and %d more; --json lists all\n", len(list)-shown)
-		}
-	}
 }

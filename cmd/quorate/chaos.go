@@ -53,6 +53,7 @@ type chaosRunCmd struct {
 	Secure   bool          `help:"With --from: use TLS and tokens, as all other runs do."`
 	Spare    bool          `help:"Never kill one node, and report its memory, goroutines and descriptors. From 20m on, growth is a violation."`
 	Keep     bool          `help:"Keep data and logs."`
+	Verbose  bool          `help:"Also print how often each kind of work ran."`
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
@@ -86,7 +87,7 @@ A --duration below 1m shortens the cases, and omits prune.`
 // Run injects faults into a cluster and checks its guarantees.
 func (c *chaosRunCmd) Run(ctx context.Context, con console) error {
 	_, err := chaos.Run(ctx, chaos.RunConfig{Seed: c.Seed, Duration: c.Duration, Binary: c.Binary, From: c.From, Edge: c.Preset == "edge",
-		Shards: c.Shards, Faults: c.Faults, LowLoad: c.Load == "low", Grow: c.Grow, Sites: c.Sites, Secure: c.Secure, Spare: c.Spare, Keep: c.Keep, JSON: c.JSON, Out: con.out})
+		Shards: c.Shards, Faults: c.Faults, LowLoad: c.Load == "low", Grow: c.Grow, Sites: c.Sites, Secure: c.Secure, Spare: c.Spare, Keep: c.Keep, Verbose: c.Verbose, JSON: c.JSON, Out: con.out})
 	return err
 }
 

@@ -54,7 +54,7 @@ func Guarantee(rule string) string {
 		return "approvals and gates are enforced"
 	case RuleRestarted, RuleReserved, RuleLeader:
 		return "one owner at a time"
-	case RuleCrash, RuleStalled:
+	case RuleCrash, RuleStalled, RulePoison, RuleHung:
 		return "no input ends a node or stalls a queue"
 	case RuleRestoreEffect, RuleRestoreOpen, RuleRestoreKey, RuleEventID:
 		return "restore is safe"
@@ -64,6 +64,8 @@ func Guarantee(rule string) string {
 		return "an idle, capable agent gets a ready task"
 	case RuleRepair:
 		return "a damaged node repairs itself"
+	case RuleClock:
+		return "a wrong clock stops no timer"
 	case RuleLimit:
 		return "a limit is never exceeded"
 	case RuleLeak:
@@ -108,6 +110,22 @@ func (l *Log) Check(required []string) []Violation {
 		}
 	}
 	return found
+}
+
+// Checks returns the number of observations that Check examines, by rule.
+func (l *Log) Checks() map[string]int {
+	checks := map[string]int{RuleResult: len(l.Tasks), RuleUnfinished: len(l.Tasks), RuleReserved: len(l.Holds), RuleLimit: len(l.Slots),
+		RuleEventID: len(l.Events), RuleOverdraft: len(l.Bills)}
+	for _, t := range l.Tasks {
+		if len(t.Acts) > 0 {
+			checks[RuleEffect]++
+			checks[RuleApproval]++
+		}
+		if t.Gated {
+			checks[RuleGate]++
+		}
+	}
+	return checks
 }
 
 type reporter func(rule, format string, args ...any)

@@ -241,6 +241,20 @@ func (w *Workload) Required() []string {
 	return kinds
 }
 
+// Checks returns, by rule, how many of the counted cases the workload has checked itself instead of leaving them to
+// the oracle.
+func Checks(counts map[string]int) map[string]int {
+	return map[string]int{
+		oracle.RuleStep:          counts[countSteps],
+		oracle.RuleSchedule:      counts[countFiring],
+		oracle.RuleIdle:          counts[countIdle],
+		oracle.RulePoison:        counts[countPoison],
+		oracle.RuleHung:          counts[countHung],
+		oracle.RulePrunedKey:     counts[countPruned],
+		oracle.RuleRestoreEffect: counts[countRestored] + counts[countWorkflow] + counts[countRetried],
+	}
+}
+
 // Drain stops submitting and waits for unfinished tasks. Call it after the last fault.
 func (w *Workload) Drain() {
 	w.draining.Store(true)
