@@ -309,6 +309,7 @@ func (s *simulation) restore(completeUntil time.Time, source func() node.Restore
 	for _, n := range s.c.Nodes {
 		n.Kill()
 	}
+	s.payments.Restoring()
 	s.endEra()
 	s.beginEra()
 	s.heldFormat = 0 // a restored ledger has the newest format

@@ -29,7 +29,7 @@ import (
 // operation every few seconds, schedules its end, and restarts failed nodes as a service manager would. A seed fixes
 // the configuration and the operations, but not the interleaving.
 //
-// Beside the rules of package orders:
+// Beside the rules of package orders, and those of package promise for the plain HTTP workers of package payments:
 //
 //   - crash: A node stops only for a repair or its removal, and always starts again.
 //   - unsettled: At the end, replicas are equal, outboxes are empty, and no repair, move or growth is open.
@@ -48,10 +48,11 @@ const (
 
 // simulation belongs to the loop's goroutine, except for its atomics.
 type simulation struct {
-	t    *testing.T
-	c    *nodetest.Cluster
-	load *chaos.Orders
-	rng  *rand.Rand
+	t        *testing.T
+	c        *nodetest.Cluster
+	load     *chaos.Orders
+	payments *chaos.Payments
+	rng      *rand.Rand
 
 	ticks      atomic.Int64 // iterations of the loop
 	heldFormat uint8        // the nodes' setting
@@ -108,6 +109,8 @@ func simulate(t *testing.T, seed uint64) {
 		}
 		defer s.load.Close()
 		s.load.StartMistakes(t.Context())
+		s.payments = chaos.StartPayments(t.Context(), seed, c.URLs()[:founders], c.HTTP(c.AdminToken).Transport)
+		defer s.checkPromises()
 		s.pass(8 * time.Second)
 		for range *duration / (2 * time.Second) {
 			s.pass(s.upTo(4 * time.Second))
@@ -126,7 +129,7 @@ func (s *simulation) drawOptions() nodetest.Options {
 		Latency: 10 * time.Millisecond, DiskFaults: true,
 		MaxFormat: func(string) uint8 { return ledger.FormatNow }, // so that AwaitReady accepts a held format
 		Config: func(cfg *node.Config) {
-			cfg.AutoApprove = []string{"pay:bank", "debit:bank", "wire:bank"}
+			cfg.AutoApprove = []string{"pay:bank", "debit:bank", "wire:bank", "pay:counter"}
 			cfg.TaskCacheBytes = []int64{1, 8 << 10, 0}[cfg.NodeID[1]%3]
 			cfg.HoldFormat = int(s.heldFormat)
 		}}
@@ -247,6 +250,9 @@ func (s *simulation) finish() {
 	var finished atomic.Bool
 	s.era.requests.Go(func() {
 		defer finished.Store(true)
+		var payments sync.WaitGroup
+		defer payments.Wait()
+		payments.Go(s.payments.Finish)
 		tasks, err := s.load.Finish(s.era.ctx)
 		logf("tasks: %v", tasks)
 		if err != nil && s.era.ctx.Err() == nil {
@@ -266,6 +272,19 @@ func (s *simulation) finish() {
 		s.pass(s.upTo(3 * time.Second))
 	}
 	s.c.VerifyLedgers()
+}
+
+// checkPromises stops the payments and checks their history.
+func (s *simulation) checkPromises() {
+	s.payments.Close()
+	result := s.payments.Check()
+	logf("promise checks: %v, faults: %v", result.Checks, s.payments.Faults())
+	aborted := s.t.Failed()
+	for _, v := range result.Violations {
+		if !aborted || v.Rule != "incomplete" {
+			s.report(v.Rule, "task %s: %s", v.TaskID, v.Detail)
+		}
+	}
 }
 
 // settled returns the reason why the cluster is not at rest, or nil.
