@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
@@ -22,8 +23,9 @@ var badSectorMark = []byte("\xbaD\x5eC\x70R\xe1\x05")
 
 // diskFaults holds the faults that outlast a node's restarts. The node's goroutines read them.
 type diskFaults struct {
-	injector   atomic.Pointer[errorfs.InjectorFunc]
-	badSectors atomic.Bool // reads must look for badSectorMark
+	injector     atomic.Pointer[errorfs.InjectorFunc]
+	badSectors   atomic.Bool  // reads must look for badSectorMark
+	stalledUntil atomic.Int64 // Unix nanoseconds; see StallLog
 }
 
 func (c *Cluster) newDisk() vfs.FS {
@@ -47,6 +49,9 @@ func (n *Node) mount() vfs.FS {
 		return n.FS
 	}
 	return errorfs.Wrap(sectorFS{n.FS, &n.faults}, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpFileSyncData && path.Ext(op.Path) == ".wal" {
+			time.Sleep(time.Until(time.Unix(0, n.faults.stalledUntil.Load())))
+		}
 		if inject := n.faults.injector.Load(); inject != nil && *inject != nil {
 			return (*inject)(op)
 		}
@@ -79,6 +84,14 @@ func (n *Node) InjectErrors(inject errorfs.InjectorFunc) {
 	n.c.t.Helper()
 	n.requireDiskFaults()
 	n.faults.injector.Store(&inject)
+}
+
+// StallLog blocks every fsync of the node's raft log for the next d. Other files do not stall: their writers hold
+// mutexes, which would stop virtual time. It needs Options.DiskFaults.
+func (n *Node) StallLog(d time.Duration) {
+	n.c.t.Helper()
+	n.requireDiskFaults()
+	n.faults.stalledUntil.Store(time.Now().Add(d).UnixNano())
 }
 
 // Files returns the sorted paths of the non-empty files that match a pattern, such as "state/*.sst".

@@ -24,6 +24,7 @@ import (
 const (
 	maxRestores = 2
 	maxDamages  = 2 // a node may repair itself three times a day
+	maxJitter   = 400 * time.Millisecond
 	// emptyTableBytes covers a table's metadata and a checkpoint key. They fill most of a small table, but not of a real one.
 	emptyTableBytes = 1400
 )
@@ -32,12 +33,15 @@ const (
 // if it does not apply.
 var operations = map[string]func(*simulation, *nodetest.Node, time.Duration){
 	"kill":      (*simulation).kill,
+	"crash":     func(s *simulation, n *nodetest.Node, d time.Duration) { s.kill(n, d/16) }, // back before its leases expire
 	"stop":      (*simulation).stop,
 	"power":     (*simulation).cutPower,
 	"blackout":  (*simulation).blackout,
 	"unplug":    (*simulation).unplug,
 	"partition": (*simulation).partition,
 	"oneway":    (*simulation).cutOneWay,
+	"stall":     (*simulation).stallLogs,
+	"jitter":    (*simulation).varyDelay,
 	"flip":      func(s *simulation, _ *nodetest.Node, d time.Duration) { s.damage(d, (*nodetest.Node).FlipBit) },
 	"sector":    func(s *simulation, _ *nodetest.Node, d time.Duration) { s.damage(d, (*nodetest.Node).BadSector) },
 	"grow":      (*simulation).grow,
@@ -127,6 +131,25 @@ func (s *simulation) cut(from, to *nodetest.Node, d time.Duration) {
 		s.c.CutOneWay(from.Host, to.Host)
 		s.after(d, func() { s.c.Net.Uncut(from.Host.Host, to.Host.Host) })
 	}
+}
+
+// stallLogs stalls the fsyncs of n, and usually of all nodes, so that heartbeats pass while nothing commits.
+func (s *simulation) stallLogs(n *nodetest.Node, d time.Duration) {
+	all := s.rng.IntN(4) > 0
+	for _, other := range s.era.members {
+		if all || other == n {
+			other.StallLog(d / 2)
+		}
+	}
+}
+
+// varyDelay changes the delay of a node's TCP traffic at every iteration of the loop.
+func (s *simulation) varyDelay(n *nodetest.Node, d time.Duration) {
+	for start := time.Duration(0); start < d; start += loopInterval {
+		delay := s.upTo(maxJitter)
+		s.after(start, func() { n.Host.SetDelay(delay) })
+	}
+	s.after(d, func() { n.Host.SetDelay(0) })
 }
 
 // damage spoils files of one kind, on a running or a stopped node.
@@ -308,6 +331,7 @@ func (s *simulation) restore(completeUntil time.Time, source func() node.Restore
 	s.restores++
 	for _, n := range s.c.Nodes {
 		n.Kill()
+		n.Host.SetDelay(0)
 	}
 	s.payments.Restoring()
 	s.endEra()
