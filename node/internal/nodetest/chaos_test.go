@@ -41,10 +41,7 @@ func runSequentialFaults(t *testing.T) {
 		Config: func(cfg *node.Config) {
 			cfg.TaskCacheBytes = 1
 			cfg.AutoApprove = []string{"pay:counter"}
-			cfg.Now = func() time.Time {
-				offset, _ := clocks.LoadOrStore(cfg.NodeID, time.Duration(0))
-				return time.Now().Add(offset.(time.Duration))
-			}
+			cfg.Now = offsetClock(clocks, cfg.NodeID)
 		}}
 	nodetest.Run(t, options, func(t *testing.T, c *nodetest.Cluster) {
 		var out bytes.Buffer
@@ -57,6 +54,15 @@ func runSequentialFaults(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
+}
+
+// offsetClock returns a clock that adds the node's entry in offsets, if there is one.
+func offsetClock(offsets *sync.Map, id string) func() time.Time {
+	return func() time.Time {
+		entry, _ := offsets.Load(id)
+		offset, _ := entry.(time.Duration)
+		return time.Now().Add(offset)
+	}
 }
 
 // virtualCluster implements chaos.Cluster.

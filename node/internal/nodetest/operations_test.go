@@ -42,6 +42,8 @@ var operations = map[string]func(*simulation, *nodetest.Node, time.Duration){
 	"oneway":    (*simulation).cutOneWay,
 	"stall":     (*simulation).stallLogs,
 	"jitter":    (*simulation).varyDelay,
+	"clock":     (*simulation).restartWithWrongClock,
+	"clocks":    (*simulation).restartAllWithWrongClocks,
 	"flip":      func(s *simulation, _ *nodetest.Node, d time.Duration) { s.damage(d, (*nodetest.Node).FlipBit) },
 	"sector":    func(s *simulation, _ *nodetest.Node, d time.Duration) { s.damage(d, (*nodetest.Node).BadSector) },
 	"grow":      (*simulation).grow,
@@ -150,6 +152,29 @@ func (s *simulation) varyDelay(n *nodetest.Node, d time.Duration) {
 		s.after(start, func() { n.Host.SetDelay(delay) })
 	}
 	s.after(d, func() { n.Host.SetDelay(0) })
+}
+
+// restartWithWrongClock kills a node and starts it with a wrong clock, which is corrected later.
+func (s *simulation) restartWithWrongClock(n *nodetest.Node, d time.Duration) {
+	s.setClock(n, pick(s.rng, clockOffsets...), d)
+	s.kill(n, d/4)
+}
+
+func (s *simulation) restartAllWithWrongClocks(_ *nodetest.Node, d time.Duration) {
+	offset := pick(s.rng, clockOffsets...)
+	for _, n := range s.c.Running() {
+		s.setClock(n, offset, d)
+		s.kill(n, s.upTo(d)/4)
+	}
+}
+
+// clockOffsets are far longer than a lease. A clock that is further ahead would only fire more of the orders' schedule.
+var clockOffsets = []time.Duration{-48 * time.Hour, -5 * time.Minute, 2 * time.Minute, 5 * time.Minute}
+
+func (s *simulation) setClock(n *nodetest.Node, offset, d time.Duration) {
+	logf("the clock of %s is off by %v", n.ID, offset)
+	s.clocks.Store(n.ID, offset)
+	s.after(d, func() { s.clocks.Delete(n.ID) })
 }
 
 // damage spoils files of one kind, on a running or a stopped node.
@@ -333,6 +358,7 @@ func (s *simulation) restore(completeUntil time.Time, source func() node.Restore
 		n.Kill()
 		n.Host.SetDelay(0)
 	}
+	s.clocks.Clear()
 	s.payments.Restoring()
 	s.endEra()
 	s.beginEra()

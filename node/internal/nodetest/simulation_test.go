@@ -46,7 +46,7 @@ const (
 	maxFaultTime = 12 * time.Second
 )
 
-// simulation belongs to the loop's goroutine, except for its atomics.
+// simulation belongs to the loop's goroutine, except for its atomics and clocks.
 type simulation struct {
 	t        *testing.T
 	c        *nodetest.Cluster
@@ -54,6 +54,7 @@ type simulation struct {
 	payments *chaos.Payments
 	rng      *rand.Rand
 
+	clocks     sync.Map     // offset by node ID
 	ticks      atomic.Int64 // iterations of the loop
 	heldFormat uint8        // the nodes' setting
 	held       atomic.Bool  // the format may still be held
@@ -132,6 +133,7 @@ func (s *simulation) drawOptions() nodetest.Options {
 			cfg.AutoApprove = []string{"pay:bank", "debit:bank", "wire:bank", "pay:counter"}
 			cfg.TaskCacheBytes = []int64{1, 8 << 10, 0}[cfg.NodeID[1]%3]
 			cfg.HoldFormat = int(s.heldFormat)
+			cfg.Now = offsetClock(&s.clocks, cfg.NodeID)
 		}}
 }
 
