@@ -10,6 +10,7 @@
 // [Load.StartMistakes] adds scenarios of users' mistakes, once the cluster has ledger format 6:
 //
 //   - duplicate: Several workflows share an effect or a child workflow. Any of them fails, is cancelled or is rolled back.
+//   - reorder: A purchase is cancelled during its payment, and submitted again. Only [Load.StartReorders] adds it.
 //   - erasure: A completed child with undo steps is erased, and its parent is cancelled.
 //   - wire: A worker without an SDK reports a plain failure after the bank has charged.
 //   - bill: A keyed run fails after its payment, and is retried after the key's state has changed.
@@ -26,6 +27,7 @@
 //   - message: A key processes each acknowledged message once and in order, and its reply comes from that run.
 //   - lost: An acknowledged task exists, unless it is newer than the data that was restored.
 //   - unfinished, completion: Every task finishes. Every workflow that nobody cancelled completes, also after a restore.
+//     A valid purchase completes when its duplicate fails or is rolled back.
 //   - paused, limit: Nothing starts during a pause or beyond a limit, and the limits end empty.
 //   - books: A payment is charged at most once, and a charge is refunded at most once. It stands if and only if one of
 //     its callers has completed.

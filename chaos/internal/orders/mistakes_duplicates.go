@@ -3,6 +3,7 @@ package orders
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -51,7 +52,48 @@ func (s *scenario) submitDuplicates(ctx context.Context) error {
 			return err
 		}
 	}
+	cancels := slices.Contains(endings, cancelledEarly) || slices.Contains(endings, cancelledLate)
+	for i, id := range ids {
+		if endings[i] == completes && (!cancels || s.all.reorders) {
+			if err := s.requireCompleted(ctx, id); err != nil {
+				return err
+			}
+		}
+	}
 	return s.settlePurchases(ctx, ids...)
+}
+
+// reorder cancels a purchase during its payment, and submits it again under a new key.
+func (s *scenario) reorder(ctx context.Context) error {
+	p := purchase{Payment: payment{Account: s.name, Slow: true}, Wait: time.Second}
+	first, err := s.submit(ctx, p.spec(s.name+".0"))
+	if err != nil {
+		return err
+	}
+	s.hesitate(ctx, slowPayment)
+	if err := s.cancel(ctx, first); err != nil {
+		return err
+	}
+	if _, err := s.await(ctx, first); err != nil {
+		return err
+	}
+	second, err := s.submit(ctx, p.spec(s.name+".1"))
+	if err != nil {
+		return err
+	}
+	if err := s.requireCompleted(ctx, second); err != nil {
+		return err
+	}
+	return s.settlePurchases(ctx, first, second)
+}
+
+// requireCompleted waits for a purchase that its user has left alone. Balanced books do not excuse its failure.
+func (s *scenario) requireCompleted(ctx context.Context, id string) error {
+	t, err := s.await(ctx, id)
+	if err == nil && t.State != "completed" {
+		s.main.violation("completion", fmt.Sprintf("has the valid purchase %s, which is %s", id, t.State))
+	}
+	return err
 }
 
 func (s *scenario) end(ctx context.Context, id string, how ending) error {

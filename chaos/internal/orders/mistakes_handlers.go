@@ -16,7 +16,10 @@ type payment struct {
 	Account  string `json:"account"`
 	Invoice  int    `json:"invoice,omitempty"`
 	TimesOut bool   `json:"times_out,omitempty"` // the bank charges, and the handler returns an error
+	Slow     bool   `json:"slow,omitempty"`      // the handler prepares for slowPayment before it charges
 }
+
+const slowPayment = 3 * time.Second
 
 var errBankTimeout = errors.New("the bank did not respond in time")
 
@@ -42,7 +45,11 @@ func (m *mistakes) declare(app *durable.App, options []durable.Option) {
 }
 
 func (t *till) charge(ctx context.Context, p payment) (receipt string, err error) {
-	if !sleep(ctx, bankLatency) {
+	delay := bankLatency
+	if p.Slow {
+		delay = slowPayment
+	}
+	if !sleep(ctx, delay) {
 		return "", client.NotDone(ctx.Err())
 	}
 	receipt = durable.Current(ctx).Key
