@@ -37,6 +37,6 @@
 //
 // # Running it
 //
-// "make sim-cluster SEED=1 SEEDS=200" runs this workload. A seed takes about 7 CPU seconds, and fixes the operations
+// "make sim-cluster SEED=1 SEEDS=200" runs this workload. A seed takes 10 to 20 CPU seconds, and fixes the operations
 // but not their interleaving. Failed seeds leave logs in bin/sim-cluster.
 package orders
