@@ -21,7 +21,7 @@ const (
 	Format4   = 4       // lost history is reconciled across shards; keys outlive pruned tasks
 	Format5   = 5       // undo steps and dead letters; a retry acts on the workflow
 	Format6   = 6       // a workflow outlasts an outage
-	Format7   = 7       // the format of version 0.4.0
+	Format7   = 7       // a wrong clock or a repeated request shortens no promised lease
 	FormatNow = Format7 // the newest format that this package supports
 )
 

@@ -143,7 +143,7 @@ type Lease struct {
 	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"The lease is revoked when the attempt has run this long"`
 	Affinity              string  `json:"affinity,omitempty" doc:"The task's affinity key, which identifies the state that the agent should load or reuse"`
 
-	// ExpiresAt is zero for a task from a work stream, whose node renews the lease.
+	// On a work stream, the node renews the lease, so the task usually lasts beyond ExpiresAt.
 	ExpiresAt time.Time `json:"lease_expires_at,omitzero" doc:"When the lease ends unless it is renewed, by the cluster's clock"`
 
 	KeptSteps    *StepPage `json:"kept_steps,omitempty" doc:"The first page of the task's steps; absent if it has none"`

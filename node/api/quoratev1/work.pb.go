@@ -557,33 +557,34 @@ func (x *Welcome) GetNodes() []string {
 }
 
 type Task struct {
-	state                 protoimpl.MessageState `protogen:"open.v1"`
-	TaskId                string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
-	Epoch                 uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"` // the fencing token
-	FleetId               string                 `protobuf:"bytes,3,opt,name=fleet_id,json=fleetId,proto3" json:"fleet_id,omitempty"`
-	Action                string                 `protobuf:"bytes,4,opt,name=action,proto3" json:"action,omitempty"`
-	Target                string                 `protobuf:"bytes,5,opt,name=target,proto3" json:"target,omitempty"`
-	Description           string                 `protobuf:"bytes,6,opt,name=description,proto3" json:"description,omitempty"`
-	Input                 []byte                 `protobuf:"bytes,7,opt,name=input,proto3" json:"input,omitempty"`     // JSON
-	Context               []byte                 `protobuf:"bytes,8,opt,name=context,proto3" json:"context,omitempty"` // JSON
-	Priority              string                 `protobuf:"bytes,9,opt,name=priority,proto3" json:"priority,omitempty"`
-	Guarantee             string                 `protobuf:"bytes,10,opt,name=guarantee,proto3" json:"guarantee,omitempty"`
-	Attempt               int32                  `protobuf:"varint,11,opt,name=attempt,proto3" json:"attempt,omitempty"` // starts at 1
-	LeaseSeconds          float64                `protobuf:"fixed64,12,opt,name=lease_seconds,json=leaseSeconds,proto3" json:"lease_seconds,omitempty"`
-	IdempotencyKey        string                 `protobuf:"bytes,13,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	Deadline              *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=deadline,proto3" json:"deadline,omitempty"`
-	SessionId             string                 `protobuf:"bytes,15,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
-	ParentTaskId          string                 `protobuf:"bytes,16,opt,name=parent_task_id,json=parentTaskId,proto3" json:"parent_task_id,omitempty"`
-	Checkpoint            *Checkpoint            `protobuf:"bytes,17,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`                                                        // progress saved by a previous holder, if any
-	Handoff               *Told                  `protobuf:"bytes,18,opt,name=handoff,proto3" json:"handoff,omitempty"`                                                              // handoff context from a previous holder, if any
-	Pitfalls              []*Pitfall             `protobuf:"bytes,19,rep,name=pitfalls,proto3" json:"pitfalls,omitempty"`                                                            // problems that other agents reported for similar tasks
-	Traceparent           string                 `protobuf:"bytes,20,opt,name=traceparent,proto3" json:"traceparent,omitempty"`                                                      // W3C Trace Context
-	AttemptTimeoutSeconds float64                `protobuf:"fixed64,21,opt,name=attempt_timeout_seconds,json=attemptTimeoutSeconds,proto3" json:"attempt_timeout_seconds,omitempty"` // the lease is revoked when the attempt has run this long
-	Affinity              string                 `protobuf:"bytes,22,opt,name=affinity,proto3" json:"affinity,omitempty"`                                                            // the task's affinity key
-	Tracestate            string                 `protobuf:"bytes,23,opt,name=tracestate,proto3" json:"tracestate,omitempty"`                                                        // W3C Trace Context
-	LedgerFormat          int32                  `protobuf:"varint,24,opt,name=ledger_format,json=ledgerFormat,proto3" json:"ledger_format,omitempty"`                               // the cluster's; absent before format 6
-	unknownFields         protoimpl.UnknownFields
-	sizeCache             protoimpl.SizeCache
+	state                  protoimpl.MessageState `protogen:"open.v1"`
+	TaskId                 string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	Epoch                  uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"` // the fencing token
+	FleetId                string                 `protobuf:"bytes,3,opt,name=fleet_id,json=fleetId,proto3" json:"fleet_id,omitempty"`
+	Action                 string                 `protobuf:"bytes,4,opt,name=action,proto3" json:"action,omitempty"`
+	Target                 string                 `protobuf:"bytes,5,opt,name=target,proto3" json:"target,omitempty"`
+	Description            string                 `protobuf:"bytes,6,opt,name=description,proto3" json:"description,omitempty"`
+	Input                  []byte                 `protobuf:"bytes,7,opt,name=input,proto3" json:"input,omitempty"`     // JSON
+	Context                []byte                 `protobuf:"bytes,8,opt,name=context,proto3" json:"context,omitempty"` // JSON
+	Priority               string                 `protobuf:"bytes,9,opt,name=priority,proto3" json:"priority,omitempty"`
+	Guarantee              string                 `protobuf:"bytes,10,opt,name=guarantee,proto3" json:"guarantee,omitempty"`
+	Attempt                int32                  `protobuf:"varint,11,opt,name=attempt,proto3" json:"attempt,omitempty"` // starts at 1
+	LeaseSeconds           float64                `protobuf:"fixed64,12,opt,name=lease_seconds,json=leaseSeconds,proto3" json:"lease_seconds,omitempty"`
+	IdempotencyKey         string                 `protobuf:"bytes,13,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	Deadline               *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=deadline,proto3" json:"deadline,omitempty"`
+	SessionId              string                 `protobuf:"bytes,15,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	ParentTaskId           string                 `protobuf:"bytes,16,opt,name=parent_task_id,json=parentTaskId,proto3" json:"parent_task_id,omitempty"`
+	Checkpoint             *Checkpoint            `protobuf:"bytes,17,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`                                                            // progress saved by a previous holder, if any
+	Handoff                *Told                  `protobuf:"bytes,18,opt,name=handoff,proto3" json:"handoff,omitempty"`                                                                  // handoff context from a previous holder, if any
+	Pitfalls               []*Pitfall             `protobuf:"bytes,19,rep,name=pitfalls,proto3" json:"pitfalls,omitempty"`                                                                // problems that other agents reported for similar tasks
+	Traceparent            string                 `protobuf:"bytes,20,opt,name=traceparent,proto3" json:"traceparent,omitempty"`                                                          // W3C Trace Context
+	AttemptTimeoutSeconds  float64                `protobuf:"fixed64,21,opt,name=attempt_timeout_seconds,json=attemptTimeoutSeconds,proto3" json:"attempt_timeout_seconds,omitempty"`     // the lease is revoked when the attempt has run this long
+	Affinity               string                 `protobuf:"bytes,22,opt,name=affinity,proto3" json:"affinity,omitempty"`                                                                // the task's affinity key
+	Tracestate             string                 `protobuf:"bytes,23,opt,name=tracestate,proto3" json:"tracestate,omitempty"`                                                            // W3C Trace Context
+	LedgerFormat           int32                  `protobuf:"varint,24,opt,name=ledger_format,json=ledgerFormat,proto3" json:"ledger_format,omitempty"`                                   // the cluster's; absent before format 6
+	LeaseExpiresUnixMicros int64                  `protobuf:"varint,25,opt,name=lease_expires_unix_micros,json=leaseExpiresUnixMicros,proto3" json:"lease_expires_unix_micros,omitempty"` // when the lease ends unless it is renewed, by the cluster's clock
+	unknownFields          protoimpl.UnknownFields
+	sizeCache              protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -780,6 +781,13 @@ func (x *Task) GetTracestate() string {
 func (x *Task) GetLedgerFormat() int32 {
 	if x != nil {
 		return x.LedgerFormat
+	}
+	return 0
+}
+
+func (x *Task) GetLeaseExpiresUnixMicros() int64 {
+	if x != nil {
+		return x.LeaseExpiresUnixMicros
 	}
 	return 0
 }
@@ -1976,7 +1984,7 @@ const file_work_proto_rawDesc = "" +
 	"\n" +
 	"max_credit\x18\x03 \x01(\x03R\tmaxCredit\x12'\n" +
 	"\x0fmanifest_digest\x18\x04 \x01(\tR\x0emanifestDigest\x12\x14\n" +
-	"\x05nodes\x18\x05 \x03(\tR\x05nodes\"\xc1\x06\n" +
+	"\x05nodes\x18\x05 \x03(\tR\x05nodes\"\xfc\x06\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x19\n" +
@@ -2007,7 +2015,8 @@ const file_work_proto_rawDesc = "" +
 	"\n" +
 	"tracestate\x18\x17 \x01(\tR\n" +
 	"tracestate\x12#\n" +
-	"\rledger_format\x18\x18 \x01(\x05R\fledgerFormat\"\xb4\x01\n" +
+	"\rledger_format\x18\x18 \x01(\x05R\fledgerFormat\x129\n" +
+	"\x19lease_expires_unix_micros\x18\x19 \x01(\x03R\x16leaseExpiresUnixMicros\"\xb4\x01\n" +
 	"\aPitfall\x12\x1d\n" +
 	"\n" +
 	"pitfall_id\x18\x01 \x01(\tR\tpitfallId\x12\x12\n" +

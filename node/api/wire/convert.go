@@ -118,12 +118,28 @@ func (m *SessionResponse) message() *pb.SessionResponse {
 	return x
 }
 
+// unixMicros encodes a time that every task has, without the allocation of a nested message. The zero time is 0.
+func unixMicros(t time.Time) int64 {
+	if t.IsZero() {
+		return 0
+	}
+	return t.UnixMicro()
+}
+
+func timeOfMicros(micros int64) time.Time {
+	if micros == 0 {
+		return time.Time{}
+	}
+	return time.UnixMicro(micros).UTC()
+}
+
 // taskOf converts a lease to the generated type. leaseOf is its inverse.
 func taskOf(l *api.Lease) *pb.Task {
 	t := &pb.Task{TaskId: l.TaskID, Epoch: l.Epoch, FleetId: validUTF8(l.FleetID), Action: validUTF8(l.Action), Target: validUTF8(l.Target), Description: validUTF8(l.Description),
 		Input: l.Input, Context: l.Context, Priority: l.Priority, Guarantee: l.Guarantee, Attempt: int32(l.Attempt), LeaseSeconds: l.LeaseSeconds,
 		SessionId: validUTF8(l.SessionID), ParentTaskId: l.ParentTaskID, IdempotencyKey: validUTF8(l.IdempotencyKey), Deadline: stamp(l.Deadline), Traceparent: l.Traceparent, Tracestate: l.Tracestate,
-		AttemptTimeoutSeconds: l.AttemptTimeoutSeconds, Affinity: validUTF8(l.Affinity), LedgerFormat: int32(l.LedgerFormat)}
+		AttemptTimeoutSeconds: l.AttemptTimeoutSeconds, Affinity: validUTF8(l.Affinity), LedgerFormat: int32(l.LedgerFormat),
+		LeaseExpiresUnixMicros: unixMicros(l.ExpiresAt)}
 	if c := l.Checkpoint; c != nil {
 		t.Checkpoint = &pb.Checkpoint{Version: c.Version, State: c.State, AgentId: validUTF8(c.AgentID), Epoch: c.Epoch, SavedAt: stamp(c.SavedAt)}
 	}
@@ -141,7 +157,8 @@ func leaseOf(t *pb.Task) api.Lease {
 	l := api.Lease{TaskID: t.TaskId, Epoch: t.Epoch, FleetID: t.FleetId, Action: t.Action, Target: t.Target, Description: t.Description,
 		Input: t.Input, Context: t.Context, Priority: t.Priority, Guarantee: t.Guarantee, Attempt: int(t.Attempt), LeaseSeconds: t.LeaseSeconds,
 		IdempotencyKey: t.IdempotencyKey, SessionID: t.SessionId, ParentTaskID: t.ParentTaskId, Deadline: timeOf(t.Deadline), Traceparent: t.Traceparent, Tracestate: t.Tracestate,
-		AttemptTimeoutSeconds: t.AttemptTimeoutSeconds, Affinity: t.Affinity, LedgerFormat: int(t.LedgerFormat)}
+		AttemptTimeoutSeconds: t.AttemptTimeoutSeconds, Affinity: t.Affinity, LedgerFormat: int(t.LedgerFormat),
+		ExpiresAt: timeOfMicros(t.LeaseExpiresUnixMicros)}
 	if c := t.Checkpoint; c != nil {
 		l.Checkpoint = &api.Checkpoint{Version: c.Version, State: c.State, AgentID: c.AgentId, Epoch: c.Epoch, SavedAt: timeOf(c.SavedAt)}
 	}

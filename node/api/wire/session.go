@@ -175,6 +175,7 @@ func (w *writer) lease(l *api.Lease) {
 	w.text(22, l.Affinity)
 	w.text(23, l.Tracestate)
 	w.number(24, uint64(int32(l.LedgerFormat)))
+	w.number(25, uint64(unixMicros(l.ExpiresAt)))
 }
 
 func (m *SessionResponse) read(b []byte) error {
@@ -239,6 +240,8 @@ func readLease(l *api.Lease, b []byte) error {
 			l.Tracestate = f.text()
 		case 24<<3 | number:
 			l.LedgerFormat = int(int32(f.num))
+		case 25<<3 | number:
+			l.ExpiresAt = timeOfMicros(int64(f.num))
 		case 14<<3 | lengthDelimited, 17<<3 | lengthDelimited, 18<<3 | lengthDelimited, 19<<3 | lengthDelimited: // nested messages
 			var t pb.Task
 			err := proto.Unmarshal(b, &t)
