@@ -114,6 +114,9 @@ func TestNoTerminal(t *testing.T) {
 // Orphans in their own sessions are reaped when they exit. The reaper does not consume the exit
 // status of commands.
 func TestReapOrphans(t *testing.T) {
+	if _, err := exec.LookPath("setsid"); err != nil {
+		t.Skip("needs setsid") // from util-linux
+	}
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil { // adopt orphans like PID 1
 		t.Fatal(err)
 	}

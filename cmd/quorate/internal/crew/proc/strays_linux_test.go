@@ -21,6 +21,13 @@ setsid sh -c 'env -i sleep 1000 & echo $$ $! >ready; wait' &
 echo $a $(cat ready)
 `
 
+func needSetsid(t *testing.T) {
+	t.Helper()
+	if _, err := exec.LookPath("setsid"); err != nil {
+		t.Skip("needs setsid") // from util-linux
+	}
+}
+
 func alive(pid string) bool {
 	stat, err := os.ReadFile("/proc/" + pid + "/stat")
 	return err == nil && !bytes.Contains(stat, []byte(") Z ")) && !bytes.Contains(stat, []byte(") X "))
@@ -43,6 +50,7 @@ func awaitExit(t *testing.T, pids string) {
 }
 
 func TestLeftoversDieWithTheCommand(t *testing.T) {
+	needSetsid(t)
 	var out bytes.Buffer
 	if err := Run(t.Context(), Spec{Args: Shell(leftovers), Dir: t.TempDir(), Stdout: &out}); err != nil {
 		t.Fatal(err)
@@ -51,6 +59,7 @@ func TestLeftoversDieWithTheCommand(t *testing.T) {
 }
 
 func TestEscapedProcessDoesNotHoldRun(t *testing.T) {
+	needSetsid(t)
 	var out bytes.Buffer
 	script := `mkfifo ready; env -i setsid sh -c 'echo $$ >ready; exec sleep 1000' & cat ready`
 	if err := Run(t.Context(), Spec{Args: Shell(script), Dir: t.TempDir(), Stdout: &out}); err != nil {
@@ -64,6 +73,7 @@ func TestEscapedProcessDoesNotHoldRun(t *testing.T) {
 }
 
 func TestEverythingDiesWithTheRunner(t *testing.T) {
+	needSetsid(t)
 	if dir := os.Getenv("PROC_TEST_RUNNER"); dir != "" {
 		t.Fatal(Run(t.Context(), Spec{Args: Shell(leftovers + "wait"), Dir: dir, Stdout: os.Stdout}))
 	}
@@ -83,6 +93,7 @@ func TestEverythingDiesWithTheRunner(t *testing.T) {
 }
 
 func TestKillStraysSparesOtherDirectories(t *testing.T) {
+	needSetsid(t)
 	root := t.TempDir()
 	start := func(name string) string {
 		dir := filepath.Join(root, name)
