@@ -14,8 +14,7 @@ COMPILE = -trimpath -gcflags=all=-dwarf=false -ldflags=-s
 export GOFLAGS := $(COMPILE) $(filter-out $(COMPILE),$(shell $(GO) env GOFLAGS))
 
 # The compiler and the linker trade memory for less garbage collection.
-TOOLS_GC = GOGC=off GOMEMLIMIT=768MiB
-TOOLS    = -toolexec 'env $(TOOLS_GC)'
+TOOLS = -toolexec 'env GOGC=off GOMEMLIMIT=768MiB$(if $(TOOL_THREADS), GOMAXPROCS=$(TOOL_THREADS))'
 # Skip VCS stamping if git rejects the checkout, for example one owned by another user.
 VCS   = $(shell git rev-parse HEAD >/dev/null 2>&1 || echo -buildvcs=false)
 BUILD = $(GO) build $(TOOLS) $(VCS)
@@ -44,7 +43,7 @@ build: bin/quorate
 bin/quorate:
 	$(BUILD) -o $@ ./cmd/quorate
 
-# Runs for about 30 seconds. LIMIT=20 checks 20 packages of any size, and LIMIT=0 checks 72 in up to two minutes.
+# Runs for about 25 seconds. LIMIT=20 checks 20 packages of any size, and LIMIT=0 checks 72 in up to two minutes.
 demo: build
 	bin/quorate chaos demo $(if $(LIMIT),--limit $(LIMIT),--quick) $(ARGS)
 
@@ -54,10 +53,12 @@ demo-agents: build
 
 # Unit tests, simulations and a cluster test for each guarantee. With PACKAGES, all tiers of those packages.
 # Most of the time goes into building many small binaries, which is cheapest with one thread for each.
-test:
 ifeq ($(PACKAGES),)
-	GOGC=400 $(TEST) -toolexec 'env GOMAXPROCS=1 $(TOOLS_GC)' -p $$(($(CORES) + 1)) $(ARGS) -short ./...
+test: TOOL_THREADS = 1
+test:
+	GOGC=400 $(TEST) -p $$(($(CORES) + 1)) $(ARGS) -short ./...
 else
+test:
 	$(TEST) $(ALL_TIERS) $(ARGS) $(PACKAGES)
 endif
 

@@ -49,7 +49,7 @@ const (
 
 func TestTutorials(t *testing.T) {
 	if *binary == "" {
-		t.Skip("needs -quorate") // the release stage of .ci/run builds the binary and passes it
+		t.Skip("needs -quorate") // the stage tutorials of .ci/run builds the binary and passes it
 	}
 	for name, steps := range tutorials(t) {
 		t.Run(name, func(t *testing.T) {
