@@ -59,7 +59,11 @@ func TestNoLostWakeup(t *testing.T) {
 // TestWakeupSweep times a push to hit every point between a worker's Take and its next park. The
 // pusher spins slightly longer each round.
 func TestWakeupSweep(t *testing.T) {
-	const rounds, longest = 30_000, 1000
+	const longest = 1000
+	rounds := 30 * longest
+	if testing.Short() {
+		rounds = 2 * longest // with the race detector and one thread, a round takes milliseconds
+	}
 	s := New(Config{NowMillis: func() int64 { return 1 }})
 	s.maxSpinners = 0 // park without spinning
 	c := s.Class("a:x")
