@@ -167,7 +167,7 @@ func (l *Load) call(ctx context.Context, method, path string, in, out any) error
 	return l.nodes[l.draw(len(l.nodes))].Do(ctx, method, path, in, out)
 }
 
-// post repeats a request until it succeeds or is rejected for good, or ctx ends.
+// post repeats a request until it succeeds or is permanently rejected, or ctx ends.
 func (l *Load) post(ctx context.Context, path string, in any) {
 	for {
 		err := l.call(ctx, http.MethodPost, path, in, nil)

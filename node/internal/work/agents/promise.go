@@ -10,7 +10,7 @@ package agents
 //     the function promise, which first waits for the entries that have their timestamps already.
 //   - A promise lasts no longer than the log knows. A longer duration than the task's own is pinned first.
 //   - An expiry allows for no further time. The table proposes it after the last promise has ended, and makes no other
-//     ([lease.ClaimExpiring]). A new leader starts every lease anew, so that it outlasts the promises of earlier terms.
+//     ([lease.ClaimExpiring]). A new leader restarts every lease, so that it outlasts the promises of earlier terms.
 //   - A wrong clock after a restart shortens no promise; see ledger/task/promises.go.
 //
 // A session's renewals (renewals.go) and saved steps keep a lease from expiring, but promise nothing to the agent.
