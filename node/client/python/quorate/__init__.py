@@ -1,6 +1,6 @@
 """Submit and perform tasks on a Quorate cluster.
 
-    app = quorate.App()  # uses QUORATE_* or the saved login
+    app = quorate.App(outage_wait="10m")  # uses QUORATE_* or the saved login
 
     @app.task("greet:person")
     def greet(t: quorate.Context, name: str) -> str:
@@ -55,7 +55,7 @@ Steps
   used it. To see branches, the SDK wraps the event loop's task factory; it sees a thread from its first step.
 - A durable timeout is `timeout=` or `t.first`. `asyncio.timeout` and `asyncio.wait_for` start again on every
   replay. While one is pending, the task keeps its lease; on another event loop than asyncio's own, such as
-  uvloop, it is suspended and the timeout is lost.
+  uvloop, it is suspended and the timeout is lost. A cancelled `t.signal` leaves its signal to the next wait.
 - The small data that a function has captured, as in `lambda: read(url)`, tells repeated calls apart, but may
   differ in a replay. Pass data as arguments to have strict mode compare it. Objects other than dataclasses,
   Pydantic models and flat records without methods are ignored. If only such arguments, or functions that
@@ -70,8 +70,9 @@ Steps
   the saved order relies on a short head start; `t.first` is exact.
 - `StepError` has the original's `error_type`, `cause` and `traceback`, as text. `except KeyError` does not
   catch it; test `error.matches(KeyError)`, which also accepts a base class.
-- Outages are recognized in the errors of urllib, requests, httpx, aiohttp, OpenAI and Anthropic, also as the
-  cause of another error. For another client, `raise ConnectionError from error`.
+- Outages are recognized in the errors of urllib, requests, httpx, aiohttp, OpenAI, Anthropic, psycopg, psycopg2,
+  asyncpg, SQLAlchemy, PyMySQL, mysql-connector, redis, grpcio, boto3 and mcp, also as the cause of another error.
+  For another client, pass `App(is_outage=…)`.
 - `stream` takes a function that returns an iterator of `str`, plain or async. `file` also takes text, bytes,
   a `Path` or an open file.
 - An iterator cannot be restarted, so its error fails the attempt. Pass a function to have it retried like a
@@ -119,6 +120,7 @@ from ._errors import (
     WaitTimeoutError,
 )
 from ._keyed import KeyHandle, Message
+from ._middleware import AttemptInfo, Middleware, StepInfo
 from ._options import CallOptions, Duration, MapOptions, StepOptions, SubmitManyOptions, SubmitOptions, TaskOptions
 from ._query import BulkResult
 from ._records import Event, File, Step, Ticket
@@ -128,6 +130,7 @@ from ._task import Handle, Task
 __all__ = [
     "App",
     "AsyncContext",
+    "AttemptInfo",
     "BulkResult",
     "CallOptions",
     "Cancelled",
@@ -144,6 +147,7 @@ __all__ = [
     "Limit",
     "MapOptions",
     "Message",
+    "Middleware",
     "NotDoneError",
     "OutcomeUnknownError",
     "PermanentError",
@@ -153,6 +157,7 @@ __all__ = [
     "Reservation",
     "Step",
     "StepError",
+    "StepInfo",
     "StepOptions",
     "StepTimeoutError",
     "SubmitManyOptions",

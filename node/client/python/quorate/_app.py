@@ -21,9 +21,11 @@ from ._effects import EffectHandler, RollbackHandler, Verdict, VerifyHandler
 from ._errors import HungHandlersError
 from ._handler import Handler, KeyedHandler
 from ._link import Link, io_loop, start
+from ._middleware import Middleware
 from ._options import Duration, TaskOptions, seconds
 from ._query import Bulk, BulkResult, BulkVerb, FilterValue, count_tasks, list_tasks
 from ._rules import Limit, put_rule
+from ._runners import is_async
 from ._task import Handle, Task
 from ._worker import MAX_HELD, Worker, WorkerOptions
 
@@ -77,6 +79,9 @@ class App:
         discover: Whether to fail over to nodes that the cluster lists.
         strict: Whether a replay stops if the same code calls a saved step with other arguments. Default: QUORATE_STRICT=1.
         outage_wait: How long steps and children wait out an outage before they raise. A task, step, map or call overrides it.
+        is_outage: Returns whether an error is an outage. After None it gets the error's cause, and then the built-in rules
+            apply. It may be called repeatedly. A PermanentError, or a stream's failure after its first text, is never one.
+        middleware: Hooks around attempts and steps. The first is the outermost.
     """
 
     def __init__(
@@ -91,7 +96,15 @@ class App:
         discover: bool = True,
         strict: bool | None = None,
         outage_wait: Duration = 0,
+        is_outage: Callable[[Exception], bool | None] | None = None,
+        middleware: Sequence[Middleware] = (),
     ) -> None:
+        if is_outage is not None and (not callable(is_outage) or isinstance(is_outage, type) or is_async(is_outage)):
+            raise TypeError(f"is_outage is {is_outage!r}; use a plain function of the error that returns True, False or None")
+        if not isinstance(middleware, Sequence) or not all(isinstance(each, Middleware) for each in middleware):
+            raise TypeError(f"middleware is {middleware!r}; use a list of instances of quorate.Middleware")
+        self._is_outage = is_outage
+        self._middleware = tuple(middleware)
         if patience is None:
             text = os.environ.get("QUORATE_PATIENCE") or "30s"
             patience = 0 if text == "0" else text
@@ -414,6 +427,8 @@ class App:
             name,
             code=code_digest(version, [handler.module for handler in self._handlers.values()]),
             declarations=[task._declaration() for task in self._tasks],
+            is_outage=self._is_outage,
+            middleware=self._middleware,
         )
         worker = Worker(self._link.cluster, dict(self._handlers), options, asyncio.get_running_loop())
         self._workers.add(worker)

@@ -6,7 +6,7 @@ import contextvars
 import math
 import threading
 import time
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
@@ -17,12 +17,14 @@ from ._errors import Cancelled, QuorateError, ReleaseError, StepError, Suspended
 from ._frames import enclosing, expiries
 from ._host_clock import Offsets, read_offsets, skipped_since
 from ._link import io_loop, start
+from ._outages import Classifier, Outage, ask_classifier, outage_of, rate_limit
 from ._requests import Requests
 from ._threads import calling_attempt
 from ._threads import current as current
 
 if TYPE_CHECKING:
     from ._locks import Locks
+    from ._middleware import Middleware
     from ._steps import Steps
 
 T = TypeVar("T")
@@ -73,7 +75,10 @@ class Attempt:
         self.protocol: int = lease.get("step_protocol") or (lease.get("kept_steps") or {}).get("step_protocol", 1)
         self.knows_outages: bool = lease.get("ledger_format", 0) >= OUTAGE_FORMAT  # an older node rejects their fields
         self.outage_wait: float | None = None  # of the task or the app
-        self.requests = Requests((lease.get("checkpoint") or {}).get("state"))
+        self.requests = Requests()
+        self.is_outage: Classifier | None = None
+        self.middleware: Sequence[Middleware] = ()
+        self.raised: list[str] | None = None  # set if the handler itself has failed: the tasks whose errors it has raised
         self.strict = False
         self.version: str | None = None
         self.code = ""  # see code_digest
@@ -168,6 +173,13 @@ class Attempt:
             while frame:
                 frame.interrupted, frame = True, frame.parent
         return reason
+
+    def outage_of(self, error: BaseException) -> Outage | None:
+        return outage_of(error, self.proxy_node is not None, self.is_outage)
+
+    def rate_limit(self, error: BaseException) -> ReleaseError | None:
+        release = rate_limit(error)
+        return release if release and ask_classifier(self.is_outage, error) is not False else None
 
     def defers_at_once(self) -> bool:
         """Returns whether a rate limit in a step defers the task before the handler can catch it."""

@@ -13,6 +13,7 @@ from urllib.parse import quote
 
 from . import _codec, _round_trip
 from ._attempt import HANDED_OFF, Attempt, block, bridge
+from ._checkpoints import Checkpoints
 from ._cluster import LONG_POLL_SECONDS
 from ._errors import PermanentError, QuorateError, ReleaseError, UnavailableError
 from ._frames import Frame, enclosing, expiries
@@ -87,12 +88,27 @@ class _BaseContext:
         self.affinity: str = lease.get("affinity", "")
         self.traceparent: str = lease.get("traceparent", "")
         self.pitfalls: list[dict[str, Any]] = lease.get("pitfalls", [])
-        self.checkpoint: Any = lease.get("checkpoint", {}).get("state")
-        """The last saved state, or None."""
-        self._version: int = lease.get("checkpoint", {}).get("version", 0)
+        attempt.requests.load((lease.get("kept_steps") or {}).get("requests") or ())
+        self._checkpoints = Checkpoints(lease, attempt.requests)
         self._saving = asyncio.Lock()
         handoff = lease.get("handoff")
         self.handoff = Handoff(handoff["written_by"], handoff.get("context") or {}) if handoff else None
+
+    @property
+    def checkpoint(self) -> Any:
+        """The last saved state, or None. A step starts from the handler's state, and never sees that of a sibling step."""
+        return self._checkpoints.read(self._caller())
+
+    @checkpoint.setter
+    def checkpoint(self, state: Any) -> None:
+        self._checkpoints.states = self._checkpoints.with_state(self._caller(), state, self._is_done)
+
+    def _caller(self) -> str:
+        caller = origin()
+        return caller.name if isinstance(caller, Frame) else ""
+
+    def _is_done(self, step: str) -> bool:
+        return self._attempt.open_steps().is_done(step)
 
     @property
     def cancelled(self) -> str | None:
@@ -115,8 +131,7 @@ class _BaseContext:
         cluster = self._attempt.cluster
         token = cluster.headers.get("Authorization", "").removeprefix("Bearer ")
         node = self._attempt.proxy_node = cluster.current
-        caller = origin()
-        self._attempt.proxy_callers.add(caller.name if isinstance(caller, Frame) else "")
+        self._attempt.proxy_callers.add(self._caller())
         return Proxy(
             f"{node.url}/v1/proxy/{quote(credential, safe='')}",
             token or "quorate-no-token",  # model clients require a key
@@ -132,15 +147,17 @@ class _BaseContext:
                 self._attempt.stop(f"the lease was lost: {error}")
             raise
 
-    async def _save(self, state: Any) -> None:
+    async def _save(self, owner: str, state: Any) -> None:
         if any(expiry.done() for expiry in expiries()):  # another try may have saved a newer state
             return
         async with self._saving:
-            self._version += 1  # explicit, so that a delayed duplicate cannot replace a newer checkpoint
-            body = {**self._attempt.claim, "version": self._version, "state": state}
+            states = self._checkpoints.with_state(owner, state, self._is_done)
+            stored, record = self._checkpoints.next_version(states)
+            if record and self._attempt.knows_outages:
+                await asyncio.wrap_future(self._attempt.open_steps().save_record(record))
+            body = {**self._attempt.claim, "version": self._checkpoints.version, "state": stored}
             await self._call("POST", f"/v1/tasks/{self.id}/checkpoint", body)
-            self.checkpoint = state
-            self._attempt.requests.note_checkpoint(state)
+            self._checkpoints.replace(states)
 
     def _claim_block(self, steps: Steps | None, name: str, repository: str, paths: Sequence[str], shared: bool) -> Block:
         resource = {"name": name, "repository": repository, "paths": paths, "mode": "shared" if shared else "exclusive"}
@@ -204,8 +221,8 @@ class Context(_BaseContext, BlockingSteps):
         self.check()
 
     def save(self, state: object) -> None:
-        """Stores a checkpoint on a quorum. Later attempts find it in `checkpoint`."""
-        block(self._save(_round_trip.encode(Any, state, "the checkpoint", self._attempt.strict)))
+        """Stores a checkpoint on a quorum. Later attempts find it in `checkpoint`. Each step has its own."""
+        block(self._save(self._caller(), _round_trip.encode(Any, state, "the checkpoint", self._attempt.strict)))
 
     @contextmanager
     def reserve(
@@ -260,7 +277,7 @@ class AsyncContext(_BaseContext, AsyncSteps):
 
     async def save(self, state: object) -> None:
         """See Context.save."""
-        await bridge(self._save(_round_trip.encode(Any, state, "the checkpoint", self._attempt.strict)))
+        await bridge(self._save(self._caller(), _round_trip.encode(Any, state, "the checkpoint", self._attempt.strict)))
 
     @asynccontextmanager
     async def reserve(

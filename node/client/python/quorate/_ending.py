@@ -30,7 +30,24 @@ class Ending:
         if verdict == "fail" and self._has_undo():  # the settlement may start the rollback
             self._attempt.stop("the handler has failed")
             await self._await_functions()
+        with self._store.lock:
+            self._record_ending(verdict)
         await self._store.close(lease_ended, self._uncaught)
+
+    def _record_ending(self, verdict: str) -> None:
+        attempt = self._attempt
+        waits = self._operations.signal_waits
+        if not attempt.knows_outages:
+            return
+        if verdict == "complete":
+            waits.withdraw_rest()
+        elif attempt.raised is None:
+            waits.save()
+        elif attempt.uncaught:
+            self._store.save_records(attempt.requests.failure_records(attempt.lease["epoch"], ()))
+        else:
+            records = attempt.requests.failure_records(attempt.lease["epoch"], attempt.raised)
+            self._store.save_records(records + waits.failure_records())
 
     def explain(self, error: BaseException) -> None:
         """Any thread may call it."""

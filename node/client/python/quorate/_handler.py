@@ -11,7 +11,7 @@ from functools import cached_property
 from typing import Any
 
 from . import _codec, _round_trip
-from ._attempt import HANDED_OFF, STOPPED, Attempt, current
+from ._attempt import HANDED_OFF, STOPPED, TIMED_OUT, Attempt, current
 from ._cluster import handler_task
 from ._config import log
 from ._context import AsyncContext, Context
@@ -23,11 +23,14 @@ from ._errors import (
     PermanentError,
     ReleaseError,
     StepError,
+    TaskFailedError,
+    causes,
     describe,
     describe_in_full,
 )
 from ._link import test_cluster
-from ._outages import MAX_RESET_SECONDS, rate_limit
+from ._middleware import around_attempt
+from ._outages import MAX_RESET_SECONDS
 from ._runners import is_async
 from ._threads import track_threads
 from ._uncaught import Uncaught
@@ -131,16 +134,18 @@ class Handler:
 
     def _run(self, attempt: Attempt, input: Any, loop: asyncio.AbstractEventLoop) -> Settlement:
         try:
-            result = self._call(attempt, Context(attempt), input)
-            if inspect.isawaitable(result):  # a lambda around an async function
-                result = asyncio.run_coroutine_threadsafe(_until_stopped(attempt, result), loop).result()
+            with around_attempt(attempt):
+                result = self._call(attempt, Context(attempt), input)
+                if inspect.isawaitable(result):  # a lambda around an async function
+                    result = asyncio.run_coroutine_threadsafe(_until_stopped(attempt, result), loop).result()
         except BaseException as error:
             return self.settle(attempt, None, error)
         return self.settle(attempt, result, None)
 
     async def _run_async(self, attempt: Attempt, input: Any) -> Settlement:
         try:
-            result = await _until_stopped(attempt, self._call(attempt, AsyncContext(attempt), input))
+            with around_attempt(attempt):
+                result = await _until_stopped(attempt, self._call(attempt, AsyncContext(attempt), input))
         except BaseException as error:
             return self.settle(attempt, None, error)
         return self.settle(attempt, result, None)
@@ -198,6 +203,8 @@ def failure(attempt: Attempt, error: BaseException) -> Settlement:
     """Only NotDoneError and ReleaseError(not_done=True) state that an effect did not happen."""
     reason = attempt.reason()
     uncaught = Uncaught(error)
+    if reason in (None, TIMED_OUT) and not attempt.unreadable:
+        attempt.raised = [cause.task_id for cause in causes(error) if isinstance(cause, TaskFailedError)]
     if attempt.steps:
         attempt.steps.explain(error)
     if attempt.fatal:
@@ -221,7 +228,7 @@ def failure(attempt: Attempt, error: BaseException) -> Settlement:
         return {**settlement, "verdict": "release", "retry_after_seconds": min(max(error.after, MIN_DELAY), MAX_DELAY)}
     if reason == STOPPED:
         return {**settlement, "verdict": "release"}
-    outage = uncaught.outage(attempt.proxy_node is not None)
+    outage = uncaught.outage(attempt)
     if not reason:
         expected = isinstance(error, PermanentError | NotDoneError)
         line = " ".join(text.split()) if outage else text
@@ -248,7 +255,7 @@ def _begin_ending(attempt: Attempt, error: BaseException, uncaught: Uncaught) ->
         return attempt.ending
     release = None
     if attempt.repeatable and not isinstance(error, ReleaseError):
-        release = uncaught.deferral() or rate_limit(error)
+        release = uncaught.deferral() or attempt.rate_limit(error)
     attempt.ending = release or (ReleaseError("the handler has ended") if attempt.uncaught else None)
     return release or error
 

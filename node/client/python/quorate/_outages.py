@@ -5,21 +5,29 @@ The HTTP and model clients are not dependencies, so their errors are recognized 
 
 import dis
 import errno
+import json
 import math
 import re
 import ssl
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
+from types import SimpleNamespace
 from typing import Any
 
-from ._errors import NotDoneError, PermanentError, ReleaseError, TryTimeoutError, WaitTimeoutError, causes, describe
+from ._client_errors import is_client_outage
+from ._config import log
+from ._errors import InDoubtError, NotDoneError, PermanentError, ReleaseError, TryTimeoutError, WaitTimeoutError, causes, describe
 
 MAX_RESET_SECONDS = 60  # the longest Retry-After that a step or a task waits for by default, except an uncaught 429's
 BODY_BYTES = 4 << 10
 
+Classifier = Callable[[Exception], bool | None]
+
+_PAID = "_quorate_paid"
+_OVERSIZED_CODES = ("context_length_exceeded", "string_above_max_length")
 _TOO_LARGE = re.compile(r"(request|prompt|input)( is)?[ _]too[ _](large|long)|long context", re.IGNORECASE)
 _UNREACHABLE = (errno.ENETDOWN, errno.ENETUNREACH, errno.EHOSTDOWN, errno.EHOSTUNREACH)
 _TIMEOUTS = {"TimeoutError", "Timeout", "TimeoutException", "APITimeoutError"}
@@ -58,19 +66,59 @@ class _Response:
         return 0
 
 
-def outage_of(error: BaseException, through_proxy: bool = False) -> Outage | None:
+def outage_of(error: BaseException, through_proxy: bool = False, classifier: Classifier | None = None) -> Outage | None:
     """through_proxy is set if any request may have been a paid model call."""
+    if is_paid_stream(error) or (stated := ask_classifier(classifier, error)) is False:
+        return None
     cause = _decisive_cause(error)
+    if stated:
+        return outage_of(error) or Outage()
     if isinstance(cause, BaseExceptionGroup):
-        members = [outage_of(member, through_proxy) for member in cause.exceptions]
-        return longest(members)
+        return longest([outage_of(member, through_proxy, classifier) for member in cause.exceptions])
     if cause is None:
         return None
     if response := _response_of(cause):
-        return Outage(response.reset()) if response.is_outage() else None
+        return Outage(response.reset()) if response.is_outage() or is_client_outage(cause) else None
     if any(map(_is_misconfiguration, causes(cause))) or is_paid_timeout(error, through_proxy):
         return None
     return Outage()
+
+
+def ask_classifier(classifier: Classifier | None, error: BaseException) -> bool | None:
+    """Returns the application's first decision about the error or one of its causes. A group's members are asked singly."""
+    if classifier is None:
+        return None
+    for cause in causes(error):
+        if _is_final(cause) or isinstance(cause, BaseExceptionGroup):
+            break
+        try:
+            is_own = isinstance(cause, NotDoneError | InDoubtError)
+            if isinstance(cause, Exception) and not is_own and (stated := classifier(cause)) is not None:
+                return bool(stated)
+        except Exception:
+            log.exception("is_outage has failed for %s", describe(cause))
+    return None
+
+
+def mark_paid(error: BaseException) -> None:
+    """Notes that the error has ended a stream after its first text."""
+    vars(error)[_PAID] = True
+
+
+def is_paid_stream(error: BaseException) -> bool:
+    return any(_PAID in vars(cause) for cause in causes(error))
+
+
+def is_rejected_request(error: BaseException) -> bool:
+    """Returns whether the request is too large or malformed, so that sending it again is useless."""
+    cause: Any = _decisive_cause(error)
+    response = None if cause is None else _response_of(cause)
+    if response is None or response.status != 400:
+        return response is not None and response.status == 413
+    with suppress(Exception):  # the body may be anything
+        body = json.loads(_received_body(getattr(cause, "response", cause)))["error"]
+        return bool(body["code"] in _OVERSIZED_CODES if body.get("code") else body["type"] == "invalid_request_error")
+    return False
 
 
 def is_client_error(error: BaseException) -> bool:
@@ -98,7 +146,7 @@ def is_paid_timeout(error: BaseException, through_proxy: bool) -> bool:
 
 def rate_limit(error: BaseException) -> ReleaseError | None:
     """Returns the release that a 429 response with a reset time of more than a second asks for."""
-    if isinstance(error, PermanentError | ReleaseError | NotDoneError):  # the handler has decided
+    if isinstance(error, PermanentError | ReleaseError | NotDoneError) or is_paid_stream(error):
         return None
     for cause in causes(error):
         response = _response_of(cause)
@@ -110,12 +158,15 @@ def rate_limit(error: BaseException) -> ReleaseError | None:
 def _decisive_cause(error: BaseException) -> BaseException | None:
     """Returns the outermost response, connection error or group, unless the program's own decision encloses it."""
     for cause in causes(error):
-        is_final = isinstance(cause, PermanentError | ReleaseError) or (isinstance(cause, NotDoneError) and not cause.retry)
-        if is_final or _is_own_timeout(cause):
+        if _is_final(cause) or _is_own_timeout(cause) or is_client_outage(cause) is False:
             return None
         if isinstance(cause, BaseExceptionGroup) or _response_of(cause) or _is_connection_error(cause):
             return cause
     return None
+
+
+def _is_final(error: BaseException) -> bool:
+    return isinstance(error, PermanentError | ReleaseError) or (isinstance(error, NotDoneError) and not error.retry)
 
 
 def _class_names(error: BaseException) -> set[str]:
@@ -123,7 +174,8 @@ def _class_names(error: BaseException) -> set[str]:
 
 
 def _is_connection_error(error: BaseException) -> bool:
-    return bool(_class_names(error) & _CONNECTION_ERRORS) or (isinstance(error, OSError) and error.errno in _UNREACHABLE)
+    is_unreachable = isinstance(error, OSError) and error.errno in _UNREACHABLE
+    return bool(is_unreachable or _class_names(error) & _CONNECTION_ERRORS or is_client_outage(error))
 
 
 def _is_misconfiguration(error: BaseException) -> bool:
@@ -153,7 +205,9 @@ def _is_raised_by_network(error: BaseException) -> bool:
 def _response_of(error: BaseException) -> _Response | None:
     with suppress(Exception):  # an attribute may be any property
         response: Any = getattr(error, "response", None)
-        source = error if response is None else response
+        source: Any = error if response is None else response
+        if isinstance(response, dict) and (metadata := response.get("ResponseMetadata")):  # botocore
+            source = SimpleNamespace(status=metadata["HTTPStatusCode"], headers=metadata.get("HTTPHeaders"))
         status = getattr(source, "status_code", None) or getattr(source, "status", None)
         if isinstance(status, int) and 400 <= status < 600:
             headers: Mapping[str, str] = getattr(source, "headers", None) or {}

@@ -1,5 +1,6 @@
 """The step operations of a handler, for both kinds of runner."""
 
+import asyncio
 import copy
 import hashlib
 import inspect
@@ -33,6 +34,7 @@ from ._history import PUBLISH, UNDO, DiffersError, Json, question_identity
 from ._identity import Identity
 from ._keyed import Send, new_message_id
 from ._lineage import clock
+from ._middleware import around_step
 from ._operations import MAX_STEPS, Operations
 from ._options import CallOptions, Duration, MapOptions, StepOptions, check_options, seconds
 from ._outages import Outage
@@ -55,12 +57,11 @@ class Steps:
         self._runner = BlockingRunner(attempt, owner) if blocking else AsyncRunner(attempt, owner, self._store)
         self.is_blocking = blocking
         self._runs: Counter[str] = Counter()  # of each streamed step
-        self._unreceived: set[str] = set()  # signals that this run has awaited without getting their values
-        self._withdrawn: set[str] = set()  # signals that are unread again, whatever `known` says
         self._effects: set[str] = set()  # the steps that call effects, which must not look failed once they have happened
         self._displaced: dict[tuple[str, str], Json] = {}  # undos that met another saved one, by name and its fingerprint
         self._waiting_calls: set[str] = set()  # the names, as the handler wrote them, of the calls with an outage_wait
         self.operations = Operations(attempt, self._store, self._runner)
+        self._signals = self.operations.signal_waits
         self._check = self.operations.check
         self._tries = Tries(attempt, self._store, self._runner, self.operations)
         attempt.steps = Ending(attempt, self._store, self.operations)
@@ -115,6 +116,20 @@ class Steps:
 
         if not await self._kept(frame.name, "value"):
             await self._tries.perform(frame, lambda: function(*args), not is_async(function), save, retry)
+        else:
+            self._report_replay(frame)
+
+    def _report_replay(self, frame: Frame) -> None:
+        if self._attempt.middleware:
+            with suppress(StepError), around_step(self._attempt, frame.name, frame.kind or "value", 0):
+                if error := self._error(frame.name):
+                    raise error
+
+    def is_done(self, name: str) -> bool:
+        return self._store.known.get(name, {}).get("state") == "done"
+
+    def save_record(self, record: str) -> Future:
+        return self._store.save_records([record])[0]
 
     def _contains_effect(self, frame: Frame) -> bool:
         with self._store.lock:
@@ -122,6 +137,7 @@ class Steps:
 
     async def stream(self, name: str, source: Any, args: tuple[Any, ...], options: StepOptions) -> str:
         retry, runs = self._retry(name, options, callable(source)), list[TextStream]()
+        retry.has_streamed = lambda: bool(runs and runs[0].text())
 
         def work() -> Any:
             if runs:
@@ -140,6 +156,7 @@ class Steps:
                 self._require_distinct(frame, source, args, options)
             if await self._kept(frame.name, "value"):
                 _discard(source)
+                self._report_replay(frame)
             else:
                 await self._tries.perform(frame, work, _blocks(source), save, retry)
             await self._turn(frame)
@@ -160,6 +177,7 @@ class Steps:
         with self.operations.open(name, "file") as frame:
             if await self._kept(frame.name, "file"):
                 _discard(source)
+                self._report_replay(frame)
             else:
                 await self._tries.perform(frame, work, _blocks(source), lambda *_: contents[0].finish(), retry)
             await self._turn(frame)
@@ -405,16 +423,34 @@ class Steps:
         if (branch := racing.get()) and not branch.frames:
             branch.signal_due = due
         with self.operations.open(name, "signal") as frame:
-            kept = await self._kept(frame.name, "signal")
-            with self._store.lock:
-                self._check()
-                self._unreceived.add(frame.name)
-            if not kept or kept.get("unread") or frame.name in self._withdrawn:
-                await self.operations.save(self.operations.request(frame, signal=True, **due))
-            await self._finished(frame)
-            with self._store.lock:
-                self._unreceived.discard(frame.name)
+            try:
+                await self._receive(frame, due)
+            except asyncio.CancelledError:
+                with self._store.lock:
+                    if not frame.ended:  # otherwise `first` has ended it
+                        self._signals.abandon(frame)
+                        frame.signal = ""
+                raise
             return self._value(frame.name, hint or Any)
+
+    async def _receive(self, frame: Frame, due: Json) -> None:
+        kept = await self._kept(frame.name, "signal")
+        with self._store.lock:
+            self._check()
+            self._signals.unreceived.add(frame.name)
+            has_won = frame.branch is not None and frame.branch.saved_winner == frame.name
+            must_park = self._signals.must_park(frame.name) and not has_won
+        if must_park:
+            with self._store.park(frame) as released, self._store.watch(frame, frame.steps if kept else [], False, False):
+                await self.operations.join(released)
+            with self._store.lock:
+                self._signals.unpark(frame.name)
+            self.operations.reorder(frame)
+        if not kept or kept.get("unread") or frame.name in self._signals.withdrawn:
+            await self.operations.save(self.operations.request(frame, signal=True, **due))
+        await self._finished(frame)
+        with self._store.lock:
+            self._signals.unreceived.discard(frame.name)
 
     async def signals(self, name: str, hint: Any, quiet: Duration, limit: int, timeout: Duration | None) -> list[Any]:
         """The wait that times out is saved too, so every replay ends the batch at the same signal."""
@@ -543,7 +579,13 @@ class Steps:
 
     async def _decide(self, frame: Frame, branches: list[Branch], began: float) -> str:
         """Saves the winner, and withdraws the signals and questions that have lost."""
-        await self._runner.wait(*(branch.outcome for branch in branches))
+        try:
+            await self._runner.wait(*(branch.outcome for branch in branches))
+        except asyncio.CancelledError:
+            with self._store.lock:
+                for wait in [wait for branch in branches for wait in branch.frames if wait.signal and not wait.ended]:
+                    self._signals.abandon(wait)
+            raise
         winner = min(branches, key=self._finishing_order)
         if self._message_number(winner):
             winner = await self._oldest_message(branches)
@@ -557,7 +599,7 @@ class Steps:
             request["took_seconds"] = time.monotonic() - began
         await self.operations.save(request, withdrawn=withdrawn)
         with self._store.lock:
-            self._withdrawn.update(withdrawn)
+            self._signals.withdrawn.update(withdrawn)
         return winner.frames[0].name
 
     async def _oldest_message(self, branches: list[Branch]) -> Branch:
@@ -584,7 +626,9 @@ class Steps:
                 self._store.end(frame)
                 if unread and frame.signal:  # the next wait gets this signal
                     frame.names.signals[frame.signal] -= 1
-                    (self._unreceived.add if frame.name in self._store.known else self._unreceived.discard)(frame.name)
+                    (self._signals.unreceived.add if frame.name in self._store.known else self._signals.unreceived.discard)(
+                        frame.name
+                    )
 
     def continue_with(self, input: object) -> NoReturn:
         attempt = self._attempt
@@ -600,7 +644,7 @@ class Steps:
             if attempt.protocol < 2:
                 attempt.ending = ReleaseError("continue_with needs step protocol 2; finish the cluster's upgrade", after="1m")
             elif not attempt.ending:
-                attempt.ending = {"verdict": "continue", "input": encoded, "withdrawn": sorted(self._unreceived)}
+                attempt.ending = {"verdict": "continue", "input": encoded, "withdrawn": sorted(self._signals.unreceived)}
             attempt.stop(YIELDED)
         self._check()
         raise AssertionError("the attempt has not stopped")

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from . import _codec
-from ._attempt import STOPPED, SUSPENDED, YIELDED, Attempt
+from ._attempt import STOPPED, SUSPENDED, YIELDED, Attempt, running_loop
 from ._cluster import LONG_POLL_SECONDS, Node
 from ._errors import PermanentError, QuorateError, ReleaseError, ThrottledError
 from ._frames import Frame, expiries, promise
@@ -20,7 +20,7 @@ from ._history import History, Json, Names
 from ._lineage import clock
 from ._link import start
 from ._order import Order
-from ._timeouts import has_pending_timeout
+from ._timeouts import expire_own_timeout, has_pending_timeout
 
 MAX_BATCH = 256
 MAX_RECORDS = 1024  # of submissions and signals in one request
@@ -75,6 +75,7 @@ class StepStore:
         self._waits: dict[Frame, _Wait] = {}
         self._awaited: dict[str, _Wait] = {}
         self._busy: set[object] = set()  # operations that do not wait, and unfinished background work
+        self._parked: dict[Frame, tuple[Future, asyncio.Task[Any] | None]] = {}
         self._idle = False
         self._changes = 0  # invalidates the suspension timer
         self._requests: set[Future] = set()
@@ -84,7 +85,6 @@ class StepStore:
         self._learn_page(kept)
         self.order.replayed = self._cursor
         self._began_in_outage = bool(kept.get("outage"))
-        attempt.requests.load(kept.get("requests") or ())
         self._has_new_code = attempt.protocol >= 3 and attempt.code != kept.get("code", "")
         self.history.code_since = self._cursor if self._has_new_code else kept.get("code_since", 0)
         self._has_expired_try = False
@@ -246,8 +246,12 @@ class StepStore:
             groups[-1].size += size
         return self._enqueue(groups)
 
-    def save_records(self, records: list[str]) -> list[Future]:
-        return self._enqueue([_Group(records=records[i : i + MAX_RECORDS]) for i in range(0, len(records), MAX_RECORDS)])
+    def save_records(self, records: list[str], withdrawn: Sequence[str] = ()) -> list[Future]:
+        parts = [records[i : i + MAX_RECORDS] for i in range(0, len(records), MAX_RECORDS)]
+        return self._enqueue([_Group(records=part, withdrawn=withdrawn) for part in parts])
+
+    def withdraw(self, names: list[str]) -> None:
+        self._enqueue([_Group(withdrawn=names)])
 
     def _enqueue(self, groups: list[_Group]) -> list[Future]:
         with self.lock:
@@ -270,6 +274,8 @@ class StepStore:
                     if batch and (count > MAX_BATCH or size > BATCH_BYTES or must_lead):
                         break
                     batch.append(self._queue.popleft())
+                    if batch[0].withdrawn:  # and before the request that opens it again
+                        break
                 if not batch:
                     self._sending = False
                     return
@@ -433,6 +439,21 @@ class StepStore:
                 self._block(frame, -1)
                 self._changed()
 
+    @contextmanager
+    def park(self, frame: Frame) -> Iterator[Future]:
+        """Withholds the outcome of a wait that an earlier run has abandoned. The future is done in place of a suspension."""
+        released = promise()
+        with self.lock:
+            self._parked[frame] = released, asyncio.current_task() if running_loop() else None
+            self.order.leave(frame, self._attempt.handler_loop)
+        try:
+            with self.blocked(frame):
+                yield released
+        finally:
+            with self.lock:
+                self._parked.pop(frame, None)
+                self._changed()
+
     def _unwatch(self, frame: Frame) -> None:
         if wait := self._waits.pop(frame, None):
             for name in wait.open:
@@ -449,14 +470,15 @@ class StepStore:
         self._changes += 1
         if isinstance(self._attempt.ending, ReleaseError) and not self._busy:
             self._attempt.stop(YIELDED)
-        idle = bool(self._waits) and not self._busy
-        if idle != self._idle:
-            self._idle = idle
-            self._attempt.count_wait(1 if idle else -1)
+        idle = bool(self._waits or self._parked) and not self._busy
+        frees_slot = idle and not (self._parked and self._attempt.cluster.in_memory)  # the test runner would stop waiting
+        if frees_slot != self._idle:
+            self._idle = frees_slot
+            self._attempt.count_wait(1 if frees_slot else -1)
         loop = self._attempt.handler_loop
         if idle and loop and not self._attempt.is_effect:  # an effect's lease must not end while it may happen
             patience = TEST_IDLE_SECONDS if self._attempt.cluster.in_memory else IDLE_SECONDS
-            delay = 0 if all(wait.is_long_sleep for wait in self._waits.values()) else patience
+            delay = 0 if not self._parked and all(wait.is_long_sleep for wait in self._waits.values()) else patience
             with suppress(RuntimeError):  # the worker has stopped
                 loop.call_soon_threadsafe(loop.call_later, delay, self._prepare_suspension, loop, self._changes)
 
@@ -465,13 +487,22 @@ class StepStore:
             return
         awaits_lock = self._attempt.locks and self._attempt.locks.waiting  # a grant would not wake the task
         if awaits_lock or has_pending_timeout(self._attempt, loop):
+            with self.lock:
+                for frame, (_, task) in self._parked.items():
+                    if task and self.known.get(frame.name, {}).get("state") == "done":  # a later wait can have it now
+                        expire_own_timeout(self._attempt, loop, task)
             loop.call_later(IDLE_SECONDS, self._prepare_suspension, loop, changes)
         else:
             loop.call_later(SETTLE_SECONDS, self._suspend, changes)
 
     def _suspend(self, changes: int) -> None:
         with self.lock:
-            if changes == self._changes and not self._attempt.reason():
+            if changes != self._changes or self._attempt.reason():
+                return
+            if self._parked:
+                released, _ = self._parked.pop(next(iter(self._parked)))
+                released.set_result(None)
+            else:
                 need = len(self._awaited) if all(wait.is_map for wait in self._waits.values()) else 1
                 self._attempt.ending = {"verdict": "suspend", "names": list(self._awaited), "need": need}
                 self._attempt.stop(SUSPENDED)

@@ -1,12 +1,27 @@
 """Submits many tasks in few requests. Every task has an idempotency key, so any request may be repeated."""
 
+import asyncio
 import json
 from typing import Any
 
 from . import _batches, _codec, _keys
 from ._cluster import Cluster, Node, Raw
 from ._errors import QuorateError, UnavailableError
-from ._requests import Request
+from ._requests import UNSUCCESSFUL_STATES, Request
+
+MAX_LOOKUPS = 16  # concurrent reads of recorded tasks
+
+
+async def must_replace(cluster: Cluster, request: Request) -> bool:
+    """Returns whether a recorded submission is made again."""
+    if not request.is_replaceable:
+        return False
+    try:
+        return (await cluster.call("GET", f"/v1/tasks/{request.outcome}"))["state"] in UNSUCCESSFUL_STATES
+    except QuorateError as error:
+        if error.retry != "no":
+            raise
+        return False  # it may have completed
 
 
 class Submissions:
@@ -22,14 +37,25 @@ class Submissions:
 
     def add(self, spec: dict[str, Any], request: Request) -> None:
         index = len(self.outcomes)
+        self._requests[index] = request
         if request.outcome:
             self.replayed[index] = request.outcome, spec
-            self.outcomes.append(request.outcome)
-            return
-        self._requests[index] = request
+        else:
+            self._queue(index, spec)
+        self.outcomes.append(request.outcome)
+
+    def _queue(self, index: int, spec: dict[str, Any]) -> None:
         self.pending[index] = _codec.dump(spec)
         self._key_fields[index] = {"idempotency_key": spec["idempotency_key"]}
-        self.outcomes.append("")
+
+    async def replace_unsuccessful(self, cluster: Cluster) -> None:
+        indexes = [index for index in self.replayed if self._requests[index].is_replaceable]
+        for first in range(0, len(indexes), MAX_LOOKUPS):
+            batch = indexes[first : first + MAX_LOOKUPS]
+            decisions = await asyncio.gather(*(must_replace(cluster, self._requests[index]) for index in batch))
+            for index, is_replaced in zip(batch, decisions, strict=True):
+                if is_replaced:
+                    self._queue(index, self.replayed.pop(index)[1])
 
     async def send(self, cluster: Cluster) -> None:
         """Raises UnavailableError once no item has been decided for the cluster's patience."""

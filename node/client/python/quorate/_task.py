@@ -19,9 +19,9 @@ from ._long_poll import LongPoll
 from ._options import Duration, SubmitManyOptions, SubmitOptions, TaskOptions, seconds, spec_fields
 from ._query import list_tasks
 from ._records import Event, Step, Ticket
-from ._requests import UNRECORDED, Request
+from ._requests import UNRECORDED, UNSUCCESSFUL_STATES, Request
 from ._rules import Limit, put_rule
-from ._submissions import Submissions
+from ._submissions import Submissions, must_replace
 from ._threads import calling_attempt, origin
 from ._values import PublishedValues
 
@@ -69,10 +69,10 @@ class Handle(PublishedValues, Generic[Out]):
 
     def cancel(self, reason: str = "") -> str:
         """Cancels the task and returns its state, which is "unknown" for an effect that was running."""
-        return block(self._cancel(reason), interruptible=False)
+        return self._observe(block(self._cancel(reason), interruptible=False), has_cancelled=True)
 
     async def cancel_async(self, reason: str = "") -> str:
-        return await bridge(self._cancel(reason))
+        return self._observe(await bridge(self._cancel(reason)), has_cancelled=True)
 
     def retry(self, from_step: str = "", *, force: bool = False) -> None:
         """Runs a failed task again, or wakes a suspended one. from_step also repeats that step and all later ones.
@@ -100,10 +100,14 @@ class Handle(PublishedValues, Generic[Out]):
 
     def status(self) -> dict[str, Any]:
         """Returns the task as the HTTP API describes it, with "state", "attempts" and "error"."""
-        return block(self._read(""))
+        task = block(self._read(""))
+        self._observe(task.get("state", ""))
+        return task
 
     async def status_async(self) -> dict[str, Any]:
-        return await bridge(self._read(""))
+        task = await bridge(self._read(""))
+        self._observe(task.get("state", ""))
+        return task
 
     def logs(self) -> str:
         """Returns the retained log text of the task's attempts."""
@@ -289,8 +293,14 @@ class Handle(PublishedValues, Generic[Out]):
         cause = f"; its last error: {task['error']}" if task.get("error") else ""
         return WaitTimeoutError(f"task {self.id} {state}; see `quorate task why {self.id}`{cause}")
 
+    def _observe(self, state: str, has_cancelled: bool = False) -> str:
+        """Returns a state that the caller is about to see. Is called on the caller's thread."""
+        if state in UNSUCCESSFUL_STATES and (attempt := calling_attempt()):
+            attempt.requests.note_unsuccessful(self.id, has_cancelled and origin() is attempt)
+        return state
+
     def _decode(self, task: dict[str, Any]) -> Out:
-        if task["state"] != "completed":
+        if self._observe(task["state"]) != "completed":
             raise TaskFailedError(self.id, task["state"], task.get("error", ""))
         try:
             if task.get("evicted"):
@@ -368,7 +378,8 @@ class Task(Generic[In, Out]):
     def submit(self, input: In | None = None, /, **options: Unpack[SubmitOptions]) -> Handle[Out]:
         """Returns once a quorum has stored the task. With the same key and input, it returns the existing task.
 
-        In a handler, a replay returns the same handle once a later step has started.
+        In a handler, a replay returns the same handle once a later step has started. After a failed attempt, a task
+        that has failed or was cancelled is submitted again, unless the handler has caught its error and gone on.
         """
         spec = self._submission(input, options)
         if calling_attempt() or self._lacks_limit(spec.get("fleet_id")):
@@ -488,6 +499,7 @@ class Task(Generic[In, Out]):
         return submissions
 
     async def _submit_many(self, submissions: Submissions, fleet: str | None) -> list[Handle[Out] | Exception]:
+        await submissions.replace_unsuccessful(self._link.cluster)
         try:
             if submissions.pending:
                 await self._put_limit(fleet)
@@ -514,7 +526,7 @@ class Task(Generic[In, Out]):
             self._limited_fleets.add(fleet)
 
     async def _submit(self, spec: dict[str, Any], request: Request) -> Handle[Out]:
-        if request.outcome:
+        if request.outcome and not await must_replace(self._link.cluster, request):
             return self._replayed_handle(request.outcome, spec)
         try:
             await self._put_limit(spec.get("fleet_id"))

@@ -4,6 +4,7 @@ asyncio has no public API for this, so it reads the timers of the standard event
 """
 
 import asyncio
+from typing import Any
 
 from ._attempt import Attempt, current
 
@@ -13,7 +14,25 @@ _CALLBACKS = ("Timeout._on_timeout", "_release_waiter")
 
 def has_pending_timeout(attempt: Attempt, loop: asyncio.AbstractEventLoop) -> bool:
     """Must be called on the loop."""
-    return any(
-        getattr(timer._callback, "__qualname__", "") in _CALLBACKS and timer._context.get(current) is attempt
+    return bool(_timers(attempt, loop))
+
+
+def expire_own_timeout(attempt: Attempt, loop: asyncio.AbstractEventLoop, task: asyncio.Task[Any]) -> None:
+    """Ends the handler's only timeout now, if it limits the task. Must be called on the loop."""
+    timer, *others = _timers(attempt, loop) or [None]
+    if timer is None or others:
+        return
+    cancels_task = getattr(getattr(timer._callback, "__self__", None), "_task", None) is task
+    callbacks = getattr(task, "_callbacks", None) or ()
+    awaits_task = timer._args and any(getattr(callback, "args", ()) == timer._args for callback, _ in callbacks)
+    if cancels_task or awaits_task:
+        timer._callback(*timer._args)
+        timer.cancel()
+
+
+def _timers(attempt: Attempt, loop: asyncio.AbstractEventLoop) -> list[Any]:
+    return [
+        timer
         for timer in getattr(loop, "_scheduled", ())  # a cancelled timer has no callback
-    )
+        if getattr(timer._callback, "__qualname__", "") in _CALLBACKS and timer._context.get(current) is attempt
+    ]

@@ -25,8 +25,9 @@ from ._errors import (
 from ._frames import Frame, promise
 from ._history import Json
 from ._link import start
+from ._middleware import around_step
 from ._operations import Operations
-from ._outages import Outage, is_client_error, is_paid_timeout, outage_of, rate_limit
+from ._outages import Outage, is_client_error, is_paid_stream, is_paid_timeout, is_rejected_request, mark_paid
 from ._plain_values import explain_missing_attribute
 from ._runners import AsyncRunner, BlockingRunner
 from ._store import Future, StepStore
@@ -48,6 +49,7 @@ class Policy:
     outage_wait: float | None
     sets_outage_wait: bool  # the option is its own, so the operations inside it inherit that
     backoffs: Backoffs | None = None  # set by the first failure
+    has_streamed: Callable[[], bool] | None = None  # whether the latest try has produced text
 
     def delay_after(self, tries: int) -> float:
         return min(self.delay * 2.0 ** min(tries - 1, MAX_DOUBLINGS), max(MAX_RETRY_SECONDS, self.delay))
@@ -91,16 +93,18 @@ class Tries:
             frame.tries = tries
             try_began = time.monotonic()
             try:
-                with operations.running(frame):
+                with operations.running(frame), around_step(self._attempt, frame.name, frame.kind or "value", tries):
                     if policy.timeout is None:
                         saved = await self._runner.call(work, blocks, accept)
                     else:
                         saved = await self._call_within(policy.timeout, frame, work, blocks, accept)
                 break
             except Exception as error:
+                if policy.has_streamed and policy.has_streamed():
+                    mark_paid(error)
                 await self._check_error(frame, error, policy)
                 text = describe(error)
-                outage = outage_of(error, self._attempt.proxy_node is not None)
+                outage = self._attempt.outage_of(error)
                 has_retries = self._has_retries(error, outage, tries - uncounted, policy)
                 wait = self._plan_wait(frame, outage, policy, time.monotonic() - try_began, has_retries) if outage else None
                 if not (wait or has_retries):
@@ -132,7 +136,8 @@ class Tries:
         if outage:
             return not self._store.is_probing()
         is_repeated = attempt.knows_outages and attempt.lease["attempt"] > 1
-        return not (is_repeated and is_paid_timeout(error, attempt.proxy_node is not None))
+        is_paid = is_paid_stream(error) or is_paid_timeout(error, attempt.proxy_node is not None)
+        return not ((is_repeated and is_paid) or is_rejected_request(error))
 
     def _plan_wait(self, frame: Frame, outage: Outage, policy: Policy, took: float, has_retries: bool) -> Wait | None:
         """Returns the wait in an outage that uses no retry, if there is one."""
@@ -207,7 +212,7 @@ class Tries:
         """Logs a try's error. It does not return if the error ends the attempt."""
         attempt = self._attempt
         self._operations.check()
-        if attempt.defers_at_once() and (release := rate_limit(error)):
+        if attempt.defers_at_once() and (release := attempt.rate_limit(error)):
             await self._operations.defer(release)
         final = isinstance(error, PermanentError)
         if isinstance(error, ReleaseError | NotDoneError | RestartError) or not (final or policy.repeatable):
@@ -216,7 +221,7 @@ class Tries:
         with self._store.lock:
             explain_missing_attribute(error, self._store.known)
         message = "step %r of task %s failed in try %d: %s"
-        if not Uncaught(error).outage(attempt.proxy_node is not None):
+        if not Uncaught(error).outage(attempt):
             trace = None if final or isinstance(error, TryTimeoutError) else error
             log.warning(message, frame.name, attempt.id, frame.tries, describe(error), exc_info=trace)
         elif frame.tries == 1 and not self._store.is_probing():  # every waiting task repeats this error
@@ -233,18 +238,18 @@ class Tries:
             await self._defer_if_proxy_is_down(error)
         flags: Json = {"permanent": isinstance(error, PermanentError) and attempt.protocol >= 2}
         inner = Uncaught(error)
-        if outage := inner.outage(attempt.proxy_node is not None):
+        if outage := inner.outage(attempt):
             self.outages[frame.name] = outage
             flags["outage"] = attempt.knows_outages
         if attempt.protocol >= 3 and not attempt.is_effect:
             flags["retryable"] = inner.is_retryable() and bool(inner.errors or policy.uses_attempts)
-            if attempt.repeatable and (release := inner.deferral() if inner.errors else rate_limit(error)):
+            if attempt.repeatable and (release := inner.deferral() if inner.errors else attempt.rate_limit(error)):
                 self.rate_limits[frame.name] = release
                 flags["retryable"] = True
             # Without this flag, the cluster would defer the task before the handler can catch the rate limit.
             is_limited = self.rate_limits or (flags["retryable"] and re.search(r"\b429\b", describe(error)))
             flags["permanent"] |= bool(is_limited) and not attempt.defers_at_once()
-            flags["permanent"] |= not inner.errors and is_client_error(error)  # another call's outage does not explain it
+            flags["permanent"] |= not (inner.errors or outage) and is_client_error(error)  # no other call's outage explains it
             if flags["retryable"] and isinstance(attempt.ending, ReleaseError) and not frame.names.prefix:
                 await self._operations.defer(attempt.ending)  # this run can no longer handle it, so the next one tries again
         request = self._operations.request(frame, error=describe_in_full(error), took_seconds=took)

@@ -1,7 +1,8 @@
 """Finds the failed steps behind an error that has ended a handler or a step's function."""
 
+from ._attempt import Attempt
 from ._errors import NotDoneError, PermanentError, ReleaseError, StepError
-from ._outages import Outage, longest, outage_of
+from ._outages import Outage, longest
 
 
 class Uncaught:
@@ -29,10 +30,10 @@ class Uncaught:
     def is_retryable(self) -> bool:
         return not self._is_permanent and all(error.retryable for error in self.errors)
 
-    def outage(self, through_proxy: bool) -> Outage | None:
+    def outage(self, attempt: Attempt) -> Outage | None:
         """Like outage_of, for an error that may stand for failed steps."""
         if not self.errors:
-            return outage_of(self._error, through_proxy)
+            return attempt.outage_of(self._error)
         return None if self._is_permanent else longest([error._outage for error in self.errors])
 
     def deferral(self) -> ReleaseError | None:

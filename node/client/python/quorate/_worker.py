@@ -21,6 +21,8 @@ from ._config import log
 from ._dial import NETWORK_ERRORS
 from ._errors import Cancelled, HungHandlersError, QuorateError, ReleaseError
 from ._handler import MIN_DELAY, Handler, Settlement, failure, without_result
+from ._middleware import Middleware
+from ._outages import Classifier
 from ._renewals import Renewals
 from ._rules import declare
 
@@ -49,6 +51,8 @@ class WorkerOptions:
     name: str | None = None
     code: str = ""
     declarations: Sequence[Mapping[str, Any]] = ()
+    is_outage: Classifier | None = None
+    middleware: tuple[Middleware, ...] = ()
 
 
 class Worker:
@@ -191,6 +195,8 @@ class Worker:
 
     def accept(self, lease: dict[str, Any], slots_changed: Callable[[], None]) -> tuple[Attempt, asyncio.Task[None]]:
         attempt = Attempt(self._cluster, self._id, lease, slots_changed)
+        attempt.is_outage = self._options.is_outage
+        attempt.middleware = self._options.middleware
         attempt.strict, attempt.version = self._options.strict, self._options.version
         attempt.code = self._options.code
         self._held[attempt] = asyncio.create_task(self._perform(attempt))
