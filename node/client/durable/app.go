@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -32,8 +33,13 @@ type Config struct {
 	// Strict stops a task if the code that saved a step replays it with another input, or if a value loses data in JSON.
 	// Otherwise these are warnings. QUORATE_STRICT=1 sets it too, also under [client.Client.Work].
 	Strict bool
-	// OutageWait is the default of the option [OutageWait] for the app's handlers.
+	// OutageWait is the default of the option [OutageWait] for the app's handlers. Set it in every new application.
 	OutageWait time.Duration
+	// IsOutage classifies the error of a handler or of a step's function. If it has not decided, or panics, the built-in
+	// rules apply. It never gets a [*StepError] or a [client.Permanent] error, and must be safe for concurrent use.
+	IsOutage func(err error) (outage, decided bool)
+	// Middleware surrounds the app's attempts and steps. The first is the outermost.
+	Middleware []Middleware
 }
 
 func strictByDefault() bool { return os.Getenv("QUORATE_STRICT") == "1" }
@@ -44,6 +50,8 @@ type App struct {
 	fleet      string
 	strict     bool
 	outageWait time.Duration
+	isOutage   func(error) (outage, decided bool)
+	middleware []Middleware
 	*reporter
 
 	testVersion string // makes each app other code for the test runner
@@ -63,6 +71,8 @@ func New(cfg Config) (app *App, err error) {
 		return nil, fmt.Errorf("durable: %w", err)
 	}
 	app = &App{client: cfg.Client, fleet: cfg.Fleet, outageWait: cfg.OutageWait, reporter: newReporter(cmp.Or(cfg.Logger, slog.Default()))}
+	app.isOutage = cfg.IsOutage
+	app.middleware = slices.Clone(cfg.Middleware)
 	app.strict = cfg.Strict || strictByDefault()
 	app.mu.performers = map[string]performer{}
 	app.mu.options = map[string]func() api.Declaration{}

@@ -46,6 +46,7 @@ type Attempt struct {
 	app          *App
 	lease        api.Lease
 	log          taskLog
+	handler      context.Context
 	stop         context.CancelCauseFunc // ends the handler's context
 	slotsChanged func()
 	tracker      *abandon.Tracker // nil in the test runner
@@ -60,10 +61,12 @@ type Attempt struct {
 	steps        atomic.Pointer[run] // set once the handler uses steps
 	verifyAfter  atomic.Int64        // see VerifyAfter
 	locks        locks
+	callers      callers
 
 	mu struct {
-		sync.Mutex // held while a checkpoint is saved
-		checkpoint api.Checkpoint
+		sync.Mutex              // held while a checkpoint is saved
+		version    uint64       // of the checkpoint
+		states     []ownedState // nil until this attempt has saved one
 	}
 }
 
@@ -78,7 +81,7 @@ func newAttempt(app *App, agent string, l api.Lease, slotsChanged func()) *Attem
 		a.RunKey = l.KeptSteps.Key
 	}
 	if l.Checkpoint != nil {
-		a.mu.checkpoint = *l.Checkpoint
+		a.mu.version = l.Checkpoint.Version
 	}
 	return a
 }
@@ -87,6 +90,18 @@ type attemptKey struct{}
 
 // Current returns the attempt of a handler's context, or nil.
 func Current(ctx context.Context) *Attempt {
+	a := attemptOf(ctx)
+	if a == nil {
+		return nil
+	}
+	a.callers.enabled.Store(true)
+	if s, ok := ctx.Value(scopeKey{}).(*scope); ok {
+		a.callers.enter(s)
+	}
+	return a
+}
+
+func attemptOf(ctx context.Context) *Attempt {
 	a, _ := ctx.Value(attemptKey{}).(*Attempt)
 	return a
 }
@@ -112,33 +127,6 @@ func (a *Attempt) countWait(change int32) {
 // Logf appends a line to the task's log. It does not wait for the upload. A replay does not repeat the lines
 // before its saved steps.
 func (a *Attempt) Logf(format string, args ...any) { a.log.write(fmt.Sprintf(format, args...) + "\n") }
-
-// Checkpoint decodes the last saved state into v. It leaves v unchanged if there is none.
-func (a *Attempt) Checkpoint(v any) error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if len(a.mu.checkpoint.State) == 0 {
-		return nil
-	}
-	return json.Unmarshal(a.mu.checkpoint.State, v)
-}
-
-// Save stores a checkpoint on a quorum, for later attempts.
-func (a *Attempt) Save(ctx context.Context, state any) error {
-	b, err := json.Marshal(state)
-	if err != nil {
-		return fmt.Errorf("durable: the checkpoint is not JSON: %w", err)
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.mu.checkpoint.Version++ // explicit, so that a delayed duplicate cannot replace a newer checkpoint
-	request := api.SaveRequest{AgentID: a.AgentID, Epoch: a.Epoch, Version: a.mu.checkpoint.Version, State: b}
-	_, err = persist(ctx, a.app, func(ctx context.Context) (api.Task, error) { return a.app.client.SaveCheckpoint(ctx, a.ID, request) })
-	if err == nil {
-		a.mu.checkpoint.State = b
-	}
-	return err
-}
 
 // HandOff offers the task and waits. After true, another holder has the task and the handler must
 // return. It sets the offer's task, agent, epoch and key. For an exactly_once task, it returns a

@@ -45,7 +45,7 @@ func (app *App) testHandler(action, target string) bridge.Attempt {
 		return nil
 	}
 	return func(ctx context.Context, c *client.Client, l api.Lease, idle func(uint64), now func() time.Time) {
-		a := newAttempt(&App{client: c, reporter: app.reporter, strict: true}, "test", l, func() {})
+		a := newAttempt(&App{client: c, reporter: app.reporter, strict: true, isOutage: app.isOutage, middleware: app.middleware}, "test", l, func() {})
 		a.reportIdle = idle
 		a.clock = now
 		a.version = app.testVersion
@@ -58,7 +58,7 @@ func (a *Attempt) inTest() bool { return a != nil && a.reportIdle != nil }
 
 // clientFor keeps the requests of a handler under test away from a real cluster.
 func (app *App) clientFor(ctx context.Context) *client.Client {
-	if a := Current(ctx); a.inTest() {
+	if a := attemptOf(ctx); a.inTest() {
 		return a.app.client
 	}
 	return app.client

@@ -1,7 +1,7 @@
 // Package durable declares typed tasks and effects, submits them and runs their handlers. It has the
 // same features as the Python and TypeScript packages named quorate.
 //
-//	app, err := durable.New(durable.Config{}) // uses QUORATE_* or the saved login
+//	app, err := durable.New(durable.Config{OutageWait: 10 * time.Minute}) // uses QUORATE_* or the saved login
 //	greet := durable.Task(app, "greet:person", func(ctx context.Context, name string) (string, error) {
 //		return "Hello, " + name + "!", nil
 //	})
@@ -35,15 +35,19 @@
 //   - If a replay does not match its steps, the task goes to the other workers, and then waits for one that fits.
 //   - A replay matches steps by name and input, and returns concurrent outcomes in their saved order.
 //
-// Package durabletest runs a handler without a cluster.
+// Package durabletest runs a handler without a cluster. [Middleware] surrounds attempts and steps.
 //
 // # Outages
 //
+// With [Config.OutageWait], a step waits out an outage before it returns an error. For an immediate fallback, give the
+// step Retries(0).
+//
 // An outage is a failed or timed-out connection, or the HTTP status 408, 424, 429 or 5xx except 501. Package net/http
-// returns no error for a status, so call [client.CheckResponse]. [client.Outage] marks any other error.
+// returns no error for a status, so call [client.CheckResponse]. The codes of PostgreSQL, MySQL, Redis, gRPC, AWS and MCP
+// clients count too. [client.Outage] marks any other error, and [Config.IsOutage] classifies them for a whole app.
 //
 // If the handler returns such an error, its task is retried for 30 minutes, unless it has [Retries] or a [RetryDelay]. If
-// the handler goes on or starts another step, even a deferred one, the failure is final. Set [OutageWait] there.
+// the handler goes on or starts another step, even a deferred one, the failure is final.
 //
 //   - A step waits out a Retry-After of up to a minute. While no step succeeds, it waits for at most a minute, and at most
 //     once for each of its retries. The items of a map have only the first limit.

@@ -38,6 +38,7 @@ func File[In any](ctx context.Context, name string, write func(context.Context, 
 func (s *scope) storeFile(ctx context.Context, set *settings, write func(context.Context, io.Writer) error) (api.File, error) {
 	r := s.run
 	if s.replays() {
+		s.reportReplay(ctx, set)
 		return outcome[api.File](r, s.name, api.StepFile)
 	}
 	began := time.Now()

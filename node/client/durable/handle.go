@@ -41,7 +41,7 @@ func (e *FailedError) Error() string {
 //
 // A handler that waits here needs no slot, so the awaited task can run on the same worker.
 func (h *Handle[Out]) Result(ctx context.Context) (out Out, err error) {
-	if a := Current(ctx); a != nil {
+	if a := attemptOf(ctx); a != nil {
 		a.countWait(1)
 		defer a.countWait(-1)
 	}
@@ -80,7 +80,9 @@ func (h *Handle[Out]) await(ctx context.Context) (t api.Task, err error) {
 }
 
 func (h *Handle[Out]) task(ctx context.Context, wait time.Duration) (api.Task, error) {
-	return request(ctx, h, func(id string) (api.Task, error) { return h.app.clientFor(ctx).Task(ctx, id, wait) })
+	t, err := request(ctx, h, func(id string) (api.Task, error) { return h.app.clientFor(ctx).Task(ctx, id, wait) })
+	noteSeen(ctx, &t, false)
+	return t, err
 }
 
 // explain adds the task's state to the error of a wait that timed out.
@@ -108,6 +110,7 @@ func (h *Handle[Out]) Cancel(ctx context.Context, reason string) (state string, 
 	if e := rejection(err); e != nil && e.Status == http.StatusConflict { // it has already ended
 		t, err = h.Status(ctx)
 	}
+	noteSeen(ctx, &t, err == nil)
 	return t.State, err
 }
 

@@ -90,7 +90,7 @@ func (r *run) readKept() (err error) {
 }
 
 func (r *run) noteKept(page api.StepPage) {
-	r.requestLog.load(page.Requests)
+	r.requestLog.add(page.Requests, true)
 	r.notePage(page)
 }
 

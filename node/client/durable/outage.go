@@ -5,20 +5,21 @@ package durable
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/client/internal/causes"
 )
 
 // startedChildWait is how long a child of [Start] outlasts an outage, because no parent resumes it.
 const startedChildWait = 30 * time.Minute
 
-// OutageWait makes steps and children wait out an outage for at least d before they return a [*StepError]. Set it if
-// the handler goes on after such an error: in a deferred step, in a step before it returns the error, or after a [Map].
+// OutageWait makes steps and children wait out an outage for at least d before they return a [*StepError].
 // The wait holds no slot, survives a restart and ends before the task's deadline. Other errors do not wait.
 //
 // It applies to a handler's declaration, a step, a map or a call; see also [Config.OutageWait]. The nearest one wins,
@@ -68,25 +69,50 @@ func (s *scope) childOutageWait(w *Wait) float64 {
 	return s.outageWait.Seconds()
 }
 
-// classOf classifies the error of a handler or of a step's function. r may be nil. A model client's error does not
-// always show what was called, so every timeout counts as paid once the handler has used the proxy.
+// classOf classifies the error of a handler or of a step's function. A model client's error does not always show what was
+// called, so every timeout counts as paid once the handler has used the proxy.
 func (r *run) classOf(err error) causes.Class {
 	c := causes.Classify(err)
 	timedOut := c.TimedOut || !c.Outage && causes.Is(err, context.DeadlineExceeded)
-	if timedOut && r != nil && r.proxy.Load() != nil {
-		return causes.Class{TimedOut: true, Paid: true}
+	if timedOut && r.proxy.Load() != nil {
+		c = causes.Class{TimedOut: true, Paid: true}
 	}
-	return c
+	return r.attempt.reclassify(err, c)
+}
+
+// reclassify lets [Config.IsOutage] override the built-in class of an error. a may be nil.
+func (a *Attempt) reclassify(err error, builtIn causes.Class) (c causes.Class) {
+	if a == nil || a.app.isOutage == nil {
+		return builtIn
+	}
+	_, stopped := errors.AsType[interrupted](err)
+	fromSDK := stopped || errors.Is(err, causes.ErrSaved) || errors.Is(err, errTryTimedOut)
+	if fromSDK || client.Failure(err, nil).NoRetry {
+		return builtIn
+	}
+	defer func() {
+		if p := recover(); p != nil {
+			a.app.log.Warn("IsOutage has panicked, so the built-in rules apply", "layer", "L1", "task", a.ID, "error", p)
+			c = builtIn
+		}
+	}()
+	switch outage, decided := a.app.isOutage(err); {
+	case !decided:
+		return builtIn
+	case outage:
+		return causes.Class{Outage: true, Reset: builtIn.Reset, RateLimited: builtIn.RateLimited}
+	}
+	return causes.Class{Paid: builtIn.Paid, Rejected: builtIn.Rejected}
 }
 
 // skipsRetries reports whether a step leaves its further tries to the task's next attempt. That keeps the workflows
-// that wait for a service out of the slots, and limits the repetitions of a paid call.
+// that wait for a service out of the slots, and limits the repetitions of a paid or rejected call.
 func (r *run) skipsRetries(set *settings, c causes.Class) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	stillDown := c.Outage && r.afterOutage && r.mu.lastSuccess <= r.replayed
 	paidAgain := c.Paid && r.Lease.Attempt > 1
-	return r.reportsOutages && !set.hasRetries() && (stillDown || paidAgain)
+	return r.reportsOutages && !set.hasRetries() && (stillDown || paidAgain || c.Rejected)
 }
 
 // allOutages reports whether each of the named steps has failed in an outage, and returns their longest reset time.

@@ -31,13 +31,14 @@ func (a *Attempt) withoutResult(flaw string, err error) api.Settlement {
 
 // failure translates a handler's error. cause is why its context ended, or nil.
 func (a *Attempt) failure(err, cause error) api.Settlement {
-	if reason := deferral(err); reason != nil && repeatable(a.lease.Guarantee) {
+	class := a.reclassify(err, causes.Classify(err))
+	if reason := deferral(err, class); reason != nil && repeatable(a.lease.Guarantee) {
 		err = reason
 	}
 	s := client.Failure(err, cause)
 	s.Unreadable = s.NoRetry && causes.Is(err, errInvalidInput) && a.lease.StepProtocol >= 2
 	if cause == nil && s.Verdict != api.VerdictRelease {
-		causes.Classify(err).Report(&s, &a.lease)
+		class.Report(&s, &a.lease)
 		a.app.log.Warn("the attempt failed", "layer", "L1", "task", a.ID, "attempt", a.Number, "error", err)
 	}
 	if !a.isEffect() || s.NotDone {

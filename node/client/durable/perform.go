@@ -75,6 +75,7 @@ func (a *Attempt) supervise(lease, draining context.Context, p performer) api.Se
 		return notStarted("the agent was stopped")
 	}
 	ctx, stop := context.WithCancelCause(context.WithValue(api.WithCreator(lease, a.lease.TaskID), attemptKey{}, a))
+	a.handler = ctx
 	a.stop = stop
 	defer context.AfterFunc(draining, func() { stop(client.ErrStopped) })()
 	uploading, stopUpload := context.WithCancel(context.WithoutCancel(ctx))
@@ -125,7 +126,7 @@ func (a *Attempt) run(ctx *handlerContext, p performer, outcome chan<- api.Settl
 		}
 		outcome <- s
 	}()
-	result, err := p(ctx, a)
+	result, err := a.callHandler(ctx, p)
 	if r := a.steps.Load(); r != nil && err != nil {
 		r.HandlerFailed(ctx.Context, err)
 	}

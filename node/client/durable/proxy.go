@@ -105,9 +105,8 @@ func (t *proxyTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// deferral returns a [client.Release] if err is a rate limit with a reset time, and otherwise nil.
-func deferral(err error) error {
-	c := causes.Classify(err)
+// deferral returns a [client.Release] if err, of class c, is a rate limit with a reset time, and otherwise nil.
+func deferral(err error, c causes.Class) error {
 	if !c.RateLimited {
 		return nil
 	}

@@ -3,6 +3,8 @@ package durable
 // The submissions and signals that a handler makes outside its steps are recorded when it begins its next operation, so
 // that a replay does not repeat them. They are not steps: they have no order, are no progress, and do not make a failure
 // final. Those after the last operation are made again by the next attempt, like all other code there.
+//
+// A record is KEY=VALUE. A key that starts with "!" is no digest; see resubmit.go, signal_waits.go and checkpoint.go.
 
 import (
 	"bytes"
@@ -11,6 +13,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -29,6 +32,8 @@ type requestLog struct {
 	mu      sync.Mutex
 	saved   map[string][]string // by digest, the outcomes that this run has not replayed
 	unsaved []string            // DIGEST=OUTCOME
+
+	submissions submissions
 }
 
 // requestLogOf returns the log of a handler's context, or nil if its requests are not recorded. A step's function is
@@ -70,9 +75,7 @@ func canonicalCheckpoint(ctx context.Context) []byte {
 	}
 	var state json.RawMessage
 	if a := r.attempt; a != nil {
-		a.mu.Lock()
-		state = a.mu.checkpoint.State
-		a.mu.Unlock()
+		state = a.stateFor("")
 	} else if r.Lease.Checkpoint != nil {
 		state = r.Lease.Checkpoint.State
 	}
@@ -86,17 +89,27 @@ func canonicalCheckpoint(ctx context.Context) []byte {
 	return canonical
 }
 
-// load adds the records of earlier runs.
-func (l *requestLog) load(records []string) {
+// add takes saved records. Only the requests of earlier runs can be replayed.
+func (l *requestLog) add(records []string, ofEarlierRuns bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, record := range records {
 		if l.saved == nil {
 			l.saved = map[string][]string{}
 		}
-		digest, outcome, _ := strings.Cut(record, "=")
-		l.saved[digest] = append(l.saved[digest], outcome)
+		key, value, _ := strings.Cut(record, "=")
+		l.submissions.apply(key, value)
+		if ofEarlierRuns || strings.HasPrefix(key, "!") {
+			l.saved[key] = append(l.saved[key], value)
+		}
 	}
+}
+
+// values returns those of the saved records with this key, oldest first.
+func (l *requestLog) values(key string) []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.saved[key]
 }
 
 // replay returns the outcome of an equal request of an earlier run, or "". Each is returned once.
@@ -121,7 +134,13 @@ func (l *requestLog) note(digest, outcome string) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.unsaved = append(l.unsaved, digest+"="+outcome)
+	l.submissions.add(outcome)
+	l.appendUnsaved(digest + "=" + outcome)
+}
+
+// appendUnsaved queues a record for the next operation. Call with the lock held.
+func (l *requestLog) appendUnsaved(record string) {
+	l.unsaved = append(l.unsaved, record)
 	l.hasUnsaved.Store(true)
 }
 
@@ -136,6 +155,21 @@ func (r *run) saveRequests() error {
 	l.mu.Lock()
 	records := slices.Clip(l.unsaved)
 	l.mu.Unlock()
+	if err := r.saveRecords(records); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.unsaved = l.unsaved[len(records):]
+	l.hasUnsaved.Store(len(l.unsaved) > 0)
+	return nil
+}
+
+// saveRecords does nothing if the cluster cannot store records. After an error, the handler is stopped.
+func (r *run) saveRecords(records []string) error {
+	if r.Lease.LedgerFormat < api.OutageFormat {
+		return nil
+	}
 	for chunk := range slices.Chunk(records, api.MaxRecordedRequests) {
 		_, err := r.saveSteps(api.StepsRequest{AgentID: r.AgentID, Epoch: r.Lease.Epoch, Steps: []api.StepRequest{}, Requests: chunk})
 		if e := rejection(err); e != nil && !leaseLost(e) {
@@ -146,10 +180,22 @@ func (r *run) saveRequests() error {
 		if err != nil {
 			return r.refused("!requests", err)
 		}
+		r.requestLog.add(chunk, false)
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.unsaved = l.unsaved[len(records):]
-	l.hasUnsaved.Store(len(l.unsaved) > 0)
 	return nil
+}
+
+// recordEnd saves the consequences of the handler's own outcome for its submissions and its waits for signals.
+func (r *run) recordEnd(completed bool) error {
+	r.mu.Lock()
+	err, unreceived := r.mu.handlerErr, slices.Sorted(maps.Keys(r.mu.unreceived))
+	r.mu.Unlock()
+	if completed {
+		return r.withdraw(unreceived)
+	}
+	records := r.requestLog.failureRecords(err, r.Lease.Epoch)
+	if len(stepErrors(err)) == 0 {
+		records = append(records, r.unparkRecords(unreceived)...)
+	}
+	return r.saveRecords(records)
 }

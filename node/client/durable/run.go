@@ -57,7 +57,8 @@ type run struct {
 	functions   atomic.Int32 // of steps, that are running
 	timed       atomic.Int32 // tries with a timeout that are running, including abandoned ones
 
-	requestLog requestLog
+	requestLog  requestLog
+	signalWaits signalWaits
 
 	proxy atomic.Pointer[client.Proxy] // the last one that the handler got
 
@@ -122,7 +123,7 @@ func runOf(ctx context.Context) (*run, error) {
 
 // extend returns the run of a handler's context, which may not be loaded yet.
 func extend(ctx context.Context) (*run, error) {
-	e, err := client.Extend(ctx, func(h client.Holder) client.Extension { return newRun(h, Current(ctx)) })
+	e, err := client.Extend(ctx, func(h client.Holder) client.Extension { return newRun(h, attemptOf(ctx)) })
 	if err != nil {
 		return nil, fmt.Errorf("durable: steps run only in a handler: %w", err)
 	}
@@ -280,6 +281,7 @@ func (r *run) Finish(s *api.Settlement) (report bool) {
 	r.mu.Lock()
 	r.mu.finished = true
 	r.reconsider()
+	endedItself := r.Context.Err() == nil && r.mu.release == nil && r.mu.suspending == nil
 	r.noteUncaught(s)
 	r.noteOutage(s)
 	r.warnOfFinalOutage(s)
@@ -289,6 +291,9 @@ func (r *run) Finish(s *api.Settlement) (report bool) {
 	r.mu.Unlock()
 	late := time.AfterFunc(lastSave, r.endRequests)
 	r.writers.Wait()
+	if endedItself {
+		_ = r.recordEnd(s.Verdict == api.VerdictComplete) // the outcome is reported either way
+	}
 	r.sendFindings()
 	continued := r.sendContinuation()
 	late.Stop()

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode"
 	"unicode/utf8"
@@ -50,6 +50,9 @@ type scope struct {
 	backoffs      backoffs
 	rounds        *rounds // of a map of a Func
 
+	tokens    atomic.Pointer[tokens] // of a stream's current try
+	triesOver atomic.Bool            // its function is not called again
+
 	begun  int            // operations that have started directly inside it
 	blocks map[string]int // calls of Reserve inside it, by digest
 }
@@ -72,7 +75,7 @@ func begin(ctx context.Context, claim func(*scope) error) (*scope, error) {
 		return nil, err
 	}
 	if s.parent.parent == nil {
-		if err := r.saveRequests(); err != nil {
+		if err := cmp.Or(r.saveRequests(), r.saveAbandoned(ctx)); err != nil {
 			s.end()
 			return nil, err
 		}
@@ -192,7 +195,7 @@ func (s *scope) claim(op operation) (full string, err error) {
 	case signal && in.parent != nil:
 		return "", r.failLocked(fmt.Errorf("step %q waits for the signal %q, which a replay could not count; wait for it outside the step's function", in.name, op.name))
 	case signal:
-		full = op.name + "#" + strconv.Itoa(r.mu.signals[op.name]+1)
+		full = r.nextSignalStep(op.name)
 		r.mu.unreceived[full] = true
 	default:
 		if full, err = s.match(op); err != nil {

@@ -22,7 +22,7 @@ func Signals[T any](ctx context.Context, name string, options ...Option) (batch 
 	w := OnSignal(name)
 	w.request.DueInSeconds = set.timeout
 	for len(batch) < cmp.Or(set.maxSignals, defaultMaxSignals) {
-		value, err := awaitOne[T](ctx, w)
+		value, err := awaitSignal[T](ctx, w)
 		if e, ok := errors.AsType[*StepError](err); ok && e.Code == timedOutCode && len(batch) > 0 {
 			break // the timeout is saved, so every replay ends the batch here
 		}

@@ -18,7 +18,8 @@ import (
 // read for that, so no other goroutine may modify it. Concurrent goroutines must use different names.
 //
 // A failing fn is tried three times (see [Retries], [RetryDelay], [Timeout] and [OutageWait]), or once if its error is
-// [client.Permanent]. A Retry-After of up to a minute is waited out. The error is then saved and returned as a [*StepError].
+// [client.Permanent] or a service has rejected its request as too large.
+// A Retry-After of up to a minute is waited out. The error is then saved and returned as a [*StepError].
 // Any other error means that the handler must return: its context has ended, or fn has returned [client.Release]. If fn has
 // used its context and that was cancelled, its result is not saved, because it may be incomplete.
 //
@@ -70,6 +71,7 @@ func (s *scope) replays() bool {
 func compute[Out any](ctx context.Context, s *scope, set *settings, streamed bool, fn func(context.Context) (Out, error)) (out Out, err error) {
 	r := s.run
 	if s.replays() {
+		s.reportReplay(ctx, set)
 		return outcome[Out](r, s.name, api.StepValue)
 	}
 	began := time.Now()

@@ -32,7 +32,8 @@ const (
 // [client.Permanent], the step has its own [Retries], or it is any other child or a wait.
 //
 // [errors.Is] matches the errors that the function's error has wrapped, by their messages. [errors.As] finds none of them,
-// because their types are not saved.
+// because their types are not saved. It does not match [context.DeadlineExceeded] or [context.Canceled], which tell a
+// handler that its own context has ended. To recognize a function's timeout, wrap an error of your own in the function.
 type StepError struct {
 	Name string // the step's full name
 	// Code is empty for a function's error. It is "timed_out" after a [Timeout], the final state
@@ -58,7 +59,17 @@ func (e *StepError) Is(target error) bool {
 		return true
 	}
 	message := fmt.Sprint(target) // survives the panic of a zero value's Error method
+	if isStopMessage(message) {   // only release 0.3.0 has saved these, and its runs must keep their branches
+		return e.Code == "" && slices.Contains(strings.Split(e.wrapped, wrappedPrefix), message)
+	}
 	return e.Code == "" && message != "" && slices.Contains(e.messages(), message)
+}
+
+// stopErrors tell a handler to return, whereas it may go on after a [StepError].
+var stopErrors = []error{context.Canceled, context.DeadlineExceeded, client.ErrSuspended, client.ErrStopped, client.ErrRevoked}
+
+func isStopMessage(message string) bool {
+	return slices.ContainsFunc(stopErrors, func(stop error) bool { return stop.Error() == message })
 }
 
 func (e *StepError) messages() []string {
@@ -116,7 +127,7 @@ func errorWithCauses(failure error) string {
 }
 
 // indirectSentinels are matched through the Is methods of errors with other messages, such as [syscall.Errno].
-var indirectSentinels = []error{fs.ErrNotExist, fs.ErrExist, fs.ErrPermission, errors.ErrUnsupported, context.Canceled, context.DeadlineExceeded}
+var indirectSentinels = []error{fs.ErrNotExist, fs.ErrExist, fs.ErrPermission, errors.ErrUnsupported}
 
 // wrappedMessages returns the messages of the errors in failure that a program may compare it with, outermost first.
 func wrappedMessages(failure error) (messages []string) {
@@ -136,5 +147,5 @@ func wrappedMessages(failure error) (messages []string) {
 			messages = append(messages, sentinel.Error())
 		}
 	}
-	return messages
+	return slices.DeleteFunc(messages, isStopMessage)
 }

@@ -17,6 +17,9 @@ const lastTokens = 2 * time.Second
 // Stream is a [Step] whose value is the text that write writes. Readers of [Handle.Stream] get each
 // write at once. If write runs again, they are told to discard its earlier text. Bytes that are not
 // UTF-8 become U+FFFD.
+//
+// A failure after the first text is no outage, because the call may have been charged. By default, write then runs at
+// most six times.
 func Stream[In any](ctx context.Context, name string, write func(context.Context, In, io.Writer) error, in In, options ...Option) (string, error) {
 	set, err := stepSettings(name, forStep, options)
 	if err != nil {
@@ -29,6 +32,7 @@ func Stream[In any](ctx context.Context, name string, write func(context.Context
 	defer s.end()
 	text, err := compute(ctx, s, &set, true, func(ctx context.Context) (string, error) {
 		w := &tokens{written: make(chan struct{}, 1)}
+		s.tokens.Store(w)
 		sending, stop := context.WithCancel(s.run.requests)
 		var sender sync.WaitGroup
 		defer sender.Wait()
@@ -119,6 +123,16 @@ func (w *tokens) Write(p []byte) (int, error) {
 	w.partial = append(w.partial[:0], rest...)
 	w.notify()
 	return len(p), nil
+}
+
+// hasText is false if w is nil.
+func (w *tokens) hasText() bool {
+	if w == nil {
+		return false
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.text) > 0
 }
 
 func (w *tokens) notify() {

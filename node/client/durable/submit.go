@@ -20,21 +20,27 @@ const maxBatchBytes = 4 << 20
 // In a handler, a submission is not repeated once a later step has started. A replay with the same input then gets the
 // same handle. This also holds for SubmitMany and [Handle.Signal], but not in an [Effect]. If retention has deleted the
 // task's result by then, the handle's first request submits it again.
+//
+// After a failed attempt, a task that has failed or was cancelled is submitted again, unless the handler has seen that and
+// gone on to another step.
 func (d *Declared[In, Out]) Submit(ctx context.Context, in In, options ...Option) (*Handle[Out], error) {
 	spec, err := d.taskSpec(ctx, in, options)
 	if err != nil {
 		return nil, err
 	}
 	log := requestLogOf(ctx)
-	digest := log.submissionDigest(ctx, &spec)
-	if id := log.replay(digest); id != "" {
-		return d.replayedHandle(id, spec), nil
+	match := log.matchSubmission(ctx, &spec)
+	if err := match.check(ctx, d.app); err != nil {
+		return nil, err
+	}
+	if match.id != "" {
+		return d.replayedHandle(match.id, spec), nil
 	}
 	id, err := d.submit(ctx, spec)
 	if err != nil {
 		return nil, err
 	}
-	log.note(digest, id)
+	log.note(match.key, id)
 	return d.handle(id), nil
 }
 
@@ -55,7 +61,7 @@ func (d *Declared[In, Out]) taskSpec(ctx context.Context, in In, options []Optio
 		err = checkPayload("input", in)
 	}
 	s.spec.FleetID = cmp.Or(s.spec.FleetID, d.fleet(ctx))
-	if a := Current(ctx); a != nil && a.lease.StepProtocol >= 2 {
+	if a := attemptOf(ctx); a != nil && a.lease.StepProtocol >= 2 {
 		s.spec.CreatorTaskID = a.ID
 	}
 	return s.spec, err
@@ -79,7 +85,8 @@ type Submission[Out any] struct {
 func (d *Declared[In, Out]) SubmitMany(ctx context.Context, inputs []In, options ...Option) []Submission[Out] {
 	out := make([]Submission[Out], len(inputs))
 	batch := submitBatch[In, Out]{declared: d}
-	log, digests := requestLogOf(ctx), make([]string, len(inputs))
+	log, matches := requestLogOf(ctx), make([]submissionMatch, len(inputs))
+	replayed := map[int]*api.TaskSpec{}
 	var shared settings
 	if shared.set(forSubmit, options) == nil && shared.spec.IdempotencyKey != "" {
 		batch.err = errors.New("durable: a key identifies one task; pass KeyBy to SubmitMany instead of Key")
@@ -90,18 +97,28 @@ func (d *Declared[In, Out]) SubmitMany(ctx context.Context, inputs []In, options
 			out[i].Err = err
 			continue
 		}
-		digest := log.submissionDigest(ctx, &spec)
-		if id := log.replay(digest); id != "" {
-			out[i].Handle = d.replayedHandle(id, spec)
-			continue
+		matches[i] = log.matchSubmission(ctx, &spec)
+		if matches[i].id == "" {
+			batch.add(ctx, spec, &out[i])
+		} else {
+			replayed[i] = new(spec)
 		}
-		digests[i] = digest
-		batch.add(ctx, spec, &out[i])
+	}
+	for i, err := range checkMatches(ctx, d.app, matches) {
+		switch spec := replayed[i]; {
+		case spec == nil:
+		case err != nil:
+			out[i].Err = err
+		case matches[i].id == "":
+			batch.add(ctx, *spec, &out[i])
+		default:
+			out[i].Handle = d.replayedHandle(matches[i].id, *spec)
+		}
 	}
 	batch.flush(ctx)
 	for i, s := range out {
 		if s.Handle != nil {
-			log.note(digests[i], s.Handle.ID)
+			log.note(matches[i].key, s.Handle.ID)
 		}
 	}
 	return out

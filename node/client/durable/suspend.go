@@ -26,6 +26,8 @@ type wait struct {
 	need  int // how many more
 	over  chan struct{}
 	timed bool // its context has a deadline, which a suspension would lose
+
+	parked bool // it has no steps; see [run.park]
 }
 
 // lockUnlessSuspended takes the run's lock. Once a suspension is decided, the handler makes no
@@ -58,7 +60,11 @@ func (r *run) lockUnlessSuspended(ctx context.Context) error {
 
 // await blocks the current operation until need of the named steps have finished.
 func (r *run) await(ctx context.Context, need int, names ...string) error {
-	w := &wait{need: need, over: make(chan struct{})}
+	return r.block(ctx, &wait{need: need}, names)
+}
+
+func (r *run) block(ctx context.Context, w *wait, names []string) error {
+	w.over = make(chan struct{})
 	_, w.timed = ctx.Deadline()
 	if err := r.lockUnlessSuspended(ctx); err != nil {
 		return err
@@ -165,6 +171,10 @@ func (r *run) reconsider() {
 			if r.mu.idle != timer || r.mu.suspending != nil || r.Context.Err() != nil {
 				return
 			}
+			if r.unpark() {
+				timer.Reset(r.patience())
+				return
+			}
 			if r.attempt.awaitsLock() { // a grant would not wake the task
 				timer.Reset(r.patience())
 				return
@@ -208,6 +218,11 @@ func (r *run) waitUntil(ctx context.Context, holds func() bool) bool {
 
 // patience returns how long the handler waits before it is suspended. Call with the lock held.
 func (r *run) patience() time.Duration {
+	for w := range r.mu.waits {
+		if w.parked { // its canceller may be waiting for its turn
+			return suspendAfter
+		}
+	}
 	if r.attempt.inTest() {
 		return suspendInTest
 	}

@@ -41,6 +41,9 @@ func (s *scope) try(ctx context.Context, set *settings, fn stepFunction) (last t
 	}
 	r.functions.Add(1)
 	defer r.functions.Add(-1)
+	if r.attempt != nil {
+		defer r.attempt.callers.leave(s)
+	}
 	s.overrideOutageWait(set.outageWait)
 	inside, cancel := context.WithCancelCause(s.context(ctx))
 	defer cancel(nil)
@@ -51,7 +54,7 @@ func (s *scope) try(ctx context.Context, set *settings, fn stepFunction) (last t
 	}
 	for {
 		tries++
-		last = s.invokeWithin(inside, set.timeout, fn)
+		last = s.invokeTry(inside, set, tries, fn)
 		if tries > 1 && r.protocol3 {
 			last.tries = uint32(tries)
 		}
@@ -66,7 +69,10 @@ func (s *scope) try(ctx context.Context, set *settings, fn stepFunction) (last t
 			return last, last.failure
 		}
 		last.class = r.classOf(last.failure)
-		if reason := deferral(last.failure); reason != nil && r.defersAtOnce() {
+		if s.tokens.Swap(nil).hasText() {
+			last.class = causes.Class{Paid: true}
+		}
+		if reason := deferral(last.failure, last.class); reason != nil && r.defersAtOnce() {
 			return last, s.release(reason)
 		}
 		final := marks.NoRetry || !effect && len(stepErrors(last.failure)) > 0 // another try would replay the inner failure
@@ -144,6 +150,9 @@ func (s *scope) outageLimit(set *settings) time.Duration {
 
 // invoke calls fn once. inBranch looks for its name in a stack.
 func (s *scope) invoke(ctx context.Context, fn stepFunction) tryResult {
+	if a := s.run.attempt; a != nil {
+		a.callers.enter(s)
+	}
 	watched := &handlerContext{Context: ctx, lease: s.run.Context}
 	value, failure := fn(watched)
 	return tryResult{value: value, failure: failure, observed: watched.observed.Load()}

@@ -44,7 +44,7 @@ func (r *run) classify(q *api.StepRequest, set *settings, last *tryResult) {
 		return
 	}
 	var inner []string
-	release := deferral(failure)
+	release := deferral(failure, last.class)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, e := range stepErrors(failure) {
@@ -65,7 +65,7 @@ func (r *run) classify(q *api.StepRequest, set *settings, last *tryResult) {
 	}
 	q.Retryable = limited || len(inner) > 0 || !set.hasRetries()
 	q.Permanent = len(r.mu.rateLimits) > 0 // the cluster must not defer the task for a limit that the handler sees
-	if len(inner) == 0 && causes.IsClientError(failure) {
+	if len(inner) == 0 && !last.class.Outage && causes.IsClientError(failure) {
 		q.Permanent = true // another call's outage does not explain it
 	}
 }

@@ -24,6 +24,7 @@ type Wait struct {
 	keyWarning *sync.Once                                    // of a child's declaration
 	outageWait *time.Duration                                // of a call
 	started    bool                                          // nothing waits for the child
+	parked     bool                                          // an earlier run has abandoned this wait for a signal
 	err        error
 
 	undo        func(name string) Wait // see UndoWith
@@ -52,9 +53,10 @@ func OnSleep(name string, d time.Duration) Wait {
 }
 
 // Signal returns the value of the next signal with this name, which may have been sent earlier.
-// After a [Timeout], it returns a [*StepError] with the code "timed_out".
+// After a [Timeout], it returns a [*StepError] with the code "timed_out". If ctx ends first, the next wait gets the
+// signal. Prefer Timeout, because every replay waits for the end of ctx again.
 func Signal[T any](ctx context.Context, name string, options ...Option) (T, error) {
-	return awaitOne[T](ctx, OnSignal(name, options...))
+	return awaitSignal[T](ctx, OnSignal(name, options...))
 }
 
 // OnSignal is [Signal] for [First]. If it does not win, the next wait for this name gets its signal.
@@ -140,13 +142,20 @@ func awaitOne[T any](ctx context.Context, w Wait) (out T, err error) {
 	}
 	s, err := begin(ctx, func(s *scope) error {
 		err := s.claimWaits(w)
-		s.enter(s.taken...)
+		if !w.parked {
+			s.enter(s.taken...)
+		}
 		return err
 	})
 	if err != nil {
 		return out, err
 	}
 	defer s.end()
+	if w.parked {
+		if err := s.run.park(ctx, s.taken[0]); err != nil {
+			return out, err
+		}
+	}
 	s.overrideOutageWait(w.outageWait)
 	return receive[T](ctx, s, s.taken[0], w)
 }

@@ -44,9 +44,8 @@ func (c *cluster) serve() (err error) {
 			return near, nil
 		}})
 	context.AfterFunc(c.ctx, func() { server.SetKeepAlivesEnabled(false) }) // stopped handlers still report
-	route(c, "/", func(_ *task, r *http.Request, _ []byte) any {
-		return reject(http.StatusBadRequest, "bad_parameter", "the test runner does not support "+r.Method+" "+r.URL.Path)
-	})
+	route(c, "/", unsupported)
+	route(c, "GET /v1/tasks/{id}", readTask)
 	route(c, "POST /v1/tasks", c.submit)
 	route(c, "POST /v1/tasks/{id}/signals", sendSignal)
 	route(c, "POST /v1/keyed/send", c.send)
@@ -99,6 +98,18 @@ func route[In any](c *cluster, pattern string, handle func(*task, *http.Request,
 		}
 		_ = json.NewEncoder(w).Encode(out) // the client has left
 	})
+}
+
+func unsupported(_ *task, r *http.Request, _ []byte) any {
+	return reject(http.StatusBadRequest, "bad_parameter", "the test runner does not support "+r.Method+" "+r.URL.Path)
+}
+
+// readTask cannot wait, because the runner would take the waiting handler for a busy one.
+func readTask(t *task, r *http.Request, _ []byte) any {
+	if r.FormValue("wait") != "" {
+		return unsupported(t, r, nil)
+	}
+	return t.Task
 }
 
 func listSteps(t *task, r *http.Request, _ []byte) any {

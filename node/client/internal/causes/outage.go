@@ -1,6 +1,7 @@
 package causes
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -36,6 +37,8 @@ type Class struct {
 	TimedOut bool
 	// Paid is true for such a timeout of a model call. It is no outage, because each repetition may be charged.
 	Paid bool
+	// Rejected is true if the service has refused the request as too large or invalid, so that another try is futile.
+	Rejected bool
 }
 
 // modelPath matches the endpoints that generate text or embeddings. The Go clients of OpenAI and Anthropic have no error
@@ -45,20 +48,23 @@ var modelPath = regexp.MustCompile(`(/completions|/v1/(responses|messages|embedd
 // Classify returns the class of an error. It does not consider the marks Permanent, Release and InDoubt.
 func Classify(err error) (c Class) {
 	_, marked := errors.AsType[Marked](err)
+	fault := clientFault(err)
 	for e := range All(err) {
 		if resp := responseOf(e); resp != nil {
 			c = classifyResponse(resp, e)
-			c.Outage = c.Outage || marked
+			c.Outage = c.Outage || marked || fault == outage.ConnectionFailed // AWS throttles with status 400
+			c.Rejected = !c.Outage && isRejected(resp.StatusCode, e)
 			return c
 		}
 	}
-	if marked || errors.Is(err, ErrSaved) {
+	if marked || errors.Is(err, ErrSaved) || isWrongLogin(err) {
 		return Class{Outage: marked}
 	}
-	fault := outage.OfError(err)
+	fault = cmp.Or(outage.OfError(err), fault)
 	request, isRequest := errors.AsType[*url.Error](err)
 	c.TimedOut = fault == outage.ResponseTimeout
-	c.Paid = c.TimedOut && isRequest && modelPath.MatchString(request.URL)
+	isModelCall := isRequest && modelPath.MatchString(request.URL) || isBedrockCall(err)
+	c.Paid = c.TimedOut && isModelCall
 	c.Outage = fault != outage.NoFault && !c.Paid
 	return c
 }

@@ -1,0 +1,48 @@
+package durabletest_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/node/client/durable"
+)
+
+// replyWithinAnHour races a signal against a sleep, and does not wait for the goroutine of the loser.
+func replyWithinAnHour(ctx context.Context) (string, error) {
+	round, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		defer cancel()
+		_ = durable.Sleep(round, "patience", time.Hour)
+	}()
+	reply, _ := durable.Signal[string](round, "reply")
+	return reply, ctx.Err()
+}
+
+func remindUntilReply(ctx context.Context) (any, error) {
+	for n := 0; ; n++ {
+		if reply, err := replyWithinAnHour(ctx); reply != "" || err != nil {
+			return fmt.Sprint(reply, " after ", n), err
+		}
+		if _, err := durable.Step(ctx, "remind", echo[int], n); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func TestNextWaitGetsTheSignalOfAnAbandonedOne(t *testing.T) {
+	run := start(t, newApp(t), remindUntilReply)
+	equal(t, run.Advance(150*time.Minute), nil)
+	completes(t, run.Signal("reply", "yes"), "yes after 2")
+	equal(t, len(run.UnreadSignals()), 0)
+}
+
+func TestChangedCodeNoLongerAbandonsItsWait(t *testing.T) {
+	run := start(t, newApp(t), remindUntilReply)
+	equal(t, run.Advance(90*time.Minute), nil)
+	patient := newApp(t)
+	durable.Task(patient, "flow:x", func(ctx context.Context, _ any) (any, error) { return durable.Signal[string](ctx, "reply") })
+	completes(t, run.Deploy(patient).Signal("reply", "yes"), "yes")
+}
