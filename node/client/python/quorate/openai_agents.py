@@ -4,240 +4,265 @@
     async def support(t: quorate.AsyncContext, text: str) -> str:
         return (await openai_agents.run(t, agent, text)).final_output
 
-Model calls are the steps model, model~2 and so on. Function and MCP tools are the steps tool/CALL_ID.
-This module needs the package openai-agents.
+Model calls are the steps model, model~2 and so on. Function, MCP and agent tools are the steps tool/CALL_ID.
+Runs may be concurrent. This module needs the package openai-agents.
 
-- A question `manager` inside a tool is the step `tool/CALL_ID/manager`. Each value may have up to 1 MiB.
+- A question `manager` inside a tool is the step `tool/CALL_ID/manager`. Each value may have up to 1 MiB, and so may a
+  session's history and one tool's changes to the context.
 - A model call is tried three times, and a tool once. An error that ends the run uses an attempt of the task,
   and the next attempt makes that call again. An outage is retried like that of any step, but in `quorate.testing`
   a model's outage uses the task's ordinary retries, so that a mock can end the run with twelve errors.
-- A tool calls `t.undo` to say what undoes it. A list of its own would be empty in a replay, which skips the tool.
+- With outage_wait, a tool waits out an outage before the model gets its error. A tool's PermanentError ends the run.
+- A tool's changes to the run's context are saved, and a replay restores them. That covers containers, dataclasses,
+  Pydantic models and the application's own classes. Clients are left alone. If a tool stores any other value, the
+  worker warns, and the handler's use of it in a replay fails the task. A tool may fill an empty place again, as a cache.
+- A tool calls `t.undo` to say what undoes it.
+- Guardrails, hooks and on_handoff run again in a replay. A guardrail's own Runner.run saves the steps guardrail/model.
 - `run_streamed` replaces `Runner.run_streamed`. To send its text to the task's readers, iterate over it in a
-  generator for `t.stream`. A stream that breaks midway fails the attempt.
-- A finished tool's changes to the run's context are not replayed, and a `session` fails the task.
+  generator for `t.stream`. A stream that breaks after its first text is a paid call, and uses an attempt.
 """
 
-import asyncio
+import contextvars
 import copy
 import dataclasses
 import functools
-from collections.abc import AsyncIterator, Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any
 
-from agents import (
-    Agent,
-    FunctionTool,
-    Handoff,
-    Model,
-    ModelProvider,
-    ModelResponse,
-    RunConfig,
-    Runner,
-    RunResult,
-    RunResultStreaming,
-)
-from agents.tool import (
-    ApplyPatchTool,
-    ComputerTool,
-    LocalShellTool,
-    ToolOutputFileContent,
-    ToolOutputImage,
-    ToolOutputText,
-    invoke_function_tool,
-    resolve_function_tool_failure_error_function,
-    set_function_tool_failure_error_function,
-)
+from agents import Agent, FunctionTool, Handoff, Model, RunConfig, RunContextWrapper, Runner, RunResult, RunResultStreaming, RunState
+from agents.run import get_default_agent_runner, set_default_agent_runner
+from agents.tool import ApplyPatchTool, ComputerTool, LocalShellTool
 from agents.tool_context import ToolContext
-from agents.usage import deserialize_usage, serialize_usage
-from openai.types.responses import Response, ResponseCompletedEvent, ResponseTextDeltaEvent
 
-from . import _codec
-from ._context import AsyncContext
-from ._errors import PermanentError, RestartError, StepError, describe
-from ._outages import rate_limit
+from . import _identity
+from ._agents_journal import Journal
+from ._agents_model import DurableModel, DurableProvider, user_messages
+from ._agents_session import DurableSession
+from ._agents_snapshot import application_packages
+from ._agents_steps import RunSteps
+from ._agents_tool import ToolCall
+from ._context import AsyncContext, Context
+from ._errors import PermanentError
+from ._frames import Frame
+from ._runners import drive
+from ._steps import Steps
 
-__all__ = ["run", "run_streamed"]
+__all__ = ["run", "run_sync", "run_streamed"]  # noqa: RUF022
 
 
 async def run(
     t: AsyncContext, agent: Agent[Any], input: Any, *, run_config: RunConfig | None = None, **options: Any
 ) -> RunResult:
     """Like Runner.run. The agent is not modified."""
-    adapter = _Adapter(t, options)
-    return await Runner.run(adapter.agent(agent), input, run_config=adapter.config(run_config), **options)
+    return await Runner.run(**_Adapter(_async_steps(t), agent, input, options | {"run_config": run_config}).arguments)
+
+
+def run_sync(t: Context, agent: Agent[Any], input: Any, *, run_config: RunConfig | None = None, **options: Any) -> RunResult:
+    """Like Runner.run_sync, in a plain handler. A tool that uses t must be a plain function."""
+    if not isinstance(t, Context):
+        raise TypeError("the first argument must be the context of a plain handler; in an async handler, await run")
+    arguments = _Adapter(t._steps, agent, input, options | {"run_config": run_config}).arguments
+    result: RunResult = drive(t._steps._runner.call(lambda: Runner.run(**arguments), False, lambda value: value))
+    return result
 
 
 def run_streamed(
     t: AsyncContext, agent: Agent[Any], input: Any, *, run_config: RunConfig | None = None, **options: Any
 ) -> RunResultStreaming:
     """Like Runner.run_streamed. A saved model call yields only its text and its completed response."""
-    adapter = _Adapter(t, options)
-    return Runner.run_streamed(adapter.agent(agent), input, run_config=adapter.config(run_config), **options)
+    return Runner.run_streamed(**_Adapter(_async_steps(t), agent, input, options | {"run_config": run_config}).arguments)
+
+
+def _async_steps(t: AsyncContext) -> Steps:
+    if not isinstance(t, AsyncContext):
+        raise TypeError("the first argument must be the context of an async handler; in a plain handler, call run_sync")
+    return t._steps
+
+
+@dataclasses.dataclass(frozen=True)
+class _Host:
+    """An agent tool or a guardrail, which calls the framework's Runner itself."""
+
+    steps: Steps
+    frame: Frame | None
+    is_guardrail: bool
+
+
+_host: contextvars.ContextVar[_Host | None] = contextvars.ContextVar("quorate_agent_host", default=None)
+
+
+class _NestedRunner:
+    """Wraps the framework's default runner, and adapts only the runs that a _Host starts outside any further step."""
+
+    def __init__(self, inner: Any) -> None:
+        self._inner = inner
+
+    def __getattr__(self, name: str) -> Any:
+        member = getattr(self._inner, name)
+        host = _host.get()
+        if name not in ("run", "run_streamed") or not host or host.steps.operations.parent() is not host.frame:
+            return member
+
+        def start(agent: Agent[Any], input: Any, **options: Any) -> Any:
+            if "_quorate_original" in vars(agent):  # the host has called this module
+                return member(agent, input, **options)
+            return member(**_Adapter(host.steps, agent, input, options, host).arguments)
+
+        return start
+
+
+class _Proxy:
+    """Stands for hooks or a guardrail, and passes some of their methods through a wrapper."""
+
+    def __init__(self, target: Any, is_wrapped: Callable[[str], bool], wrapper: Callable[..., Any]) -> None:
+        self._quorate_original = _original(target)
+        self._is_wrapped = is_wrapped
+        self._wrapper = wrapper
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:  # the framework checks the class of hooks
+        return type(self._quorate_original)
+
+    def __getattr__(self, name: str) -> Any:
+        member = getattr(object.__getattribute__(self, "_quorate_original"), name)
+        return functools.partial(self._wrapper, member) if self._is_wrapped(name) else member
+
+
+def _original(part: Any) -> Any:
+    """A result's last agent and its state consist of an earlier run's copies."""
+    return getattr(part, "__dict__", {}).get("_quorate_original", part)
+
+
+def _copy(part: Any) -> Any:
+    duplicate = copy.copy(part)
+    duplicate._quorate_original = _original(part)
+    return duplicate
 
 
 class _Adapter:
-    def __init__(self, t: AsyncContext, options: dict[str, Any]) -> None:
-        if not isinstance(t, AsyncContext):
-            raise TypeError("the first argument must be the context of an async handler")
-        if options.get("session") is not None:
-            raise PermanentError(
-                "a replay would add the same items to the session again; load the history in a step and pass it as input"
-            )
-        self._t = t
-        self._copies: dict[int, tuple[Agent[Any], Agent[Any]]] = {}  # holds each original, so that its ID stays unique
+    """Builds the arguments of one run from copies whose calls are steps."""
 
-    def config(self, config: RunConfig | None) -> RunConfig:
-        config = config or RunConfig()
+    def __init__(self, steps: Steps, agent: Agent[Any], input: Any, options: dict[str, Any], host: _Host | None = None) -> None:
+        self._host = host
+        self._copies: dict[int, tuple[Agent[Any], Agent[Any]]] = {}  # holds each original, so that its ID stays unique
+        messages = user_messages(input=input._original_input if isinstance(input, RunState) else input)
+        instructions = agent.instructions if isinstance(agent.instructions, str) else None
+        model = agent.model if isinstance(agent.model, str) else None
+        context = options.get("context")
+        if context is None and isinstance(input, RunState):
+            context = input._context
+        if isinstance(context, RunContextWrapper):
+            context = context.context
+        details = [agent.name, instructions, model, None if host else _identity.of_value(context)]
+        self._steps = RunSteps(steps, messages, details, bool(host and host.is_guardrail))
+        if id(context) not in steps.journals:
+            steps.journals[id(context)] = Journal(steps, context, application_packages(context))
+        self._journal: Journal = steps.journals[id(context)]
+        self.arguments = options | {
+            "starting_agent": self._agent(agent),
+            "input": input,
+            "run_config": self._config(options.get("run_config") or RunConfig()),
+            "hooks": self._hooks(options.get("hooks")),
+        }
+        if options.get("session") is not None:
+            self.arguments["session"] = DurableSession(self._steps, options["session"])
+        if isinstance(input, RunState):
+            self._resume(input)
+
+    def _resume(self, state: RunState[Any]) -> None:
+        """A state has its own agent and pending calls. An older SDK has not adapted those that were read from JSON."""
+        agent = state._current_agent
+        if not agent or (agent is _original(agent) and self._steps.has_untagged("model")):
+            return
+        state._current_agent = self._agent(agent)
+        if pending := state._last_processed_response:
+            for call in pending.functions:
+                call.function_tool = self._tool(call.function_tool, agent)
+            for transfer in pending.handoffs:
+                transfer.handoff = self._handoff(transfer.handoff)
+
+    def _config(self, config: RunConfig) -> RunConfig:
         return dataclasses.replace(
-            config, model=self._model(config.model), model_provider=_Provider(self._t, config.model_provider)
+            config,
+            model=self._model(config.model),
+            model_provider=DurableProvider(self._steps, config.model_provider),
+            input_guardrails=self._guardrails(config.input_guardrails),
+            output_guardrails=self._guardrails(config.output_guardrails),
         )
 
     def _model(self, model: Any) -> Any:
-        return _Model(self._t, model) if isinstance(model, Model) else model  # the provider resolves a name
+        return DurableModel(self._steps, model) if isinstance(model, Model) else model  # the provider resolves a name
 
-    def agent(self, original: Agent[Any]) -> Agent[Any]:
+    def _agent(self, given: Agent[Any]) -> Agent[Any]:
+        original = _original(given)
+
         async def tools(context: Any) -> list[Any]:
-            return [self._tool(tool) for tool in await original.get_all_tools(context)]
+            return [self._tool(tool, original) for tool in await original.get_all_tools(context)]
 
-        if id(original) not in self._copies:  # handoffs can form a cycle
-            agent: Any = copy.copy(original)
-            self._copies[id(original)] = original, agent
-            agent.model, agent.get_all_tools = self._model(original.model), tools
-            agent.handoffs = [self._handoff(h) if isinstance(h, Handoff) else self.agent(h) for h in original.handoffs]
-        return self._copies[id(original)][1]
+        if id(given) not in self._copies:  # handoffs can form a cycle
+            agent = _copy(given)
+            self._copies[id(given)] = given, agent
+            agent.model = self._model(given.model)
+            agent.get_all_tools = tools
+            agent.hooks = self._hooks(given.hooks)
+            agent.input_guardrails = self._guardrails(given.input_guardrails)
+            agent.output_guardrails = self._guardrails(given.output_guardrails)
+            agent.handoffs = [self._handoff(h) if isinstance(h, Handoff) else self._agent(h) for h in given.handoffs]
+        return self._copies[id(given)][1]
 
-    def _handoff(self, original: Handoff[Any, Any]) -> Handoff[Any, Any]:
+    def _handoff(self, given: Handoff[Any, Any]) -> Any:
         async def invoke(context: Any, arguments: str) -> Agent[Any]:
-            return self.agent(await original.on_invoke_handoff(context, arguments))
+            return self._agent(await self._callback(_original(given).on_invoke_handoff, context, arguments))
 
-        handoff = copy.copy(original)
+        handoff = _copy(given)
         handoff.on_invoke_handoff = invoke
         return handoff
 
-    def _tool(self, original: Any) -> Any:
-        if isinstance(original, ApplyPatchTool | ComputerTool | LocalShellTool) or getattr(original, "executor", None):
+    def _tool(self, given: Any, agent: Agent[Any]) -> Any:
+        original = _original(given)
+        is_local = isinstance(original, ApplyPatchTool | ComputerTool | LocalShellTool) or getattr(original, "executor", None)
+        if is_local and not self._host:  # in an agent tool, it is part of that step
             raise PermanentError(f"a replay would repeat the actions of the local tool {original.name}; use a function tool")
         if not isinstance(original, FunctionTool):  # the provider runs it within the model call
             return original
-
-        async def call(context: ToolContext[Any], arguments: str) -> Any:
-            tool = _deferrable(original, self._t)
-            return _tool_output(await invoke_function_tool(function_tool=tool, context=context, arguments=arguments))
+        if self._host and self._host.is_guardrail:  # it runs again, like the rest of the guardrail
+            return original
+        is_mcp = bool(agent.mcp_servers) and not any(tool is original for tool in agent.tools)
 
         async def invoke(context: ToolContext[Any], arguments: str) -> Any:
-            work = functools.partial(call, context, arguments)
-            return await self._t._steps.framework_step(f"tool/{context.tool_call_id}", work, arguments, retry_at_once=False)
+            return await ToolCall(self._steps, self._journal, original, context, arguments, self._hosting, is_mcp).run()
 
-        tool = copy.copy(original)
-        tool.on_invoke_tool, tool.timeout_seconds = invoke, None  # the timeout applies inside the step, which saves it
+        tool = _copy(original)
+        tool.on_invoke_tool = invoke
+        tool.timeout_seconds = None  # the timeout applies inside the step, which saves it
+        tool.tool_input_guardrails = self._guardrails(original.tool_input_guardrails)
+        tool.tool_output_guardrails = self._guardrails(original.tool_output_guardrails)
         return tool
 
+    def _hooks(self, hooks: Any) -> Any:
+        return hooks and _Proxy(hooks, lambda name: name.startswith("on_"), self._callback)
 
-def _deferrable(tool: FunctionTool, t: AsyncContext) -> FunctionTool:
-    """Returns a copy that raises a rate limit if that defers the task, instead of reporting it to the model."""
-    explain = resolve_function_tool_failure_error_function(tool)
+    def _guardrails(self, guardrails: list[Any] | None) -> Any:
+        return guardrails and [_Proxy(guardrail, lambda name: name == "run", self._guard) for guardrail in guardrails]
 
-    def on_error(context: Any, error: Exception) -> Any:
-        defers = t._attempt.defers_at_once() and rate_limit(error)
-        return explain(context, error) if explain and not defers else None
+    async def _callback(self, function: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
+        """A replay calls it again, so its changes to the context must not be saved with a tool that runs beside it."""
+        return await self._journal.watch(function(*args, **options))
 
-    return set_function_tool_failure_error_function(copy.copy(tool), on_error)
+    async def _guard(self, function: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
+        with self._hosting(is_guardrail=True):
+            return await self._callback(function, *args, **options)
 
-
-def _tool_output(output: Any) -> Any:
-    """Returns JSON that gives the model the same input as the output would."""
-    structured = ToolOutputText | ToolOutputImage | ToolOutputFileContent
-    if isinstance(output, structured):
-        return output.model_dump(mode="json", exclude_none=True)
-    if isinstance(output, list | tuple) and any(isinstance(item, structured) for item in output):
-        return [_tool_output(item) for item in output]
-    try:
-        return output if _codec.encode(output) == output else str(output)
-    except (TypeError, ValueError):
-        return str(output)
-
-
-class _Provider(ModelProvider):
-    def __init__(self, t: AsyncContext, inner: ModelProvider) -> None:
-        self._t, self._inner = t, inner
-
-    def get_model(self, model_name: str | None) -> Model:
-        return _Model(self._t, self._inner.get_model(model_name))
-
-
-class _Model(Model):
-    def __init__(self, t: AsyncContext, inner: Model) -> None:
-        self._t, self._inner = t, inner
-
-    async def _step(self, call: Callable[[], Any], conversation: list[Any]) -> Any:
+    @contextmanager
+    def _hosting(self, is_guardrail: bool = False) -> Iterator[None]:
+        runner: Any = get_default_agent_runner()
+        if not isinstance(runner, _NestedRunner):
+            runner = _NestedRunner(runner)
+            set_default_agent_runner(runner)
+        outer = _host.get()
+        _host.set(_Host(self._steps.core, self._steps.core.operations.parent(), is_guardrail))
         try:
-            return await self._t._steps.framework_step("model", call, conversation)
-        except StepError as error:
-            if self._t._attempt.cluster.in_memory:  # existing unit tests count a model's calls and the task's attempts
-                error._outage = None
-            raise
-
-    async def get_response(self, *args: Any, **options: Any) -> ModelResponse:
-        async def call() -> dict[str, Any]:
-            response = await self._inner.get_response(*args, **options)
-            return {
-                "id": response.response_id,
-                "output": list(map(_dump, response.output)),
-                "usage": serialize_usage(response.usage),
-            }
-
-        saved = await self._step(call, _conversation(*args, **options))
-        return ModelResponse(
-            Response.model_construct(output=saved["output"]).output, deserialize_usage(saved["usage"]), saved["id"]
-        )
-
-    async def stream_response(self, *args: Any, **options: Any) -> AsyncIterator[Any]:
-        events: asyncio.Queue[Any] = asyncio.Queue()
-        relay = functools.partial(self._relay, args, options, events.put_nowait)
-        step = asyncio.create_task(self._step(relay, _conversation(*args, **options)))
-        step.add_done_callback(lambda _: events.put_nowait(None))
-        live = False
-        try:
-            while (event := await events.get()) is not None:
-                live = True
-                yield event
+            yield
         finally:
-            step.cancel()
-        response = Response.model_construct(**step.result())
-        for index, item in enumerate([] if live else response.output):
-            for position, part in enumerate(item.content if item.type == "message" else []):
-                if part.type == "output_text":
-                    place: dict[str, Any] = {"item_id": item.id, "output_index": index, "content_index": position}
-                    yield ResponseTextDeltaEvent(
-                        type="response.output_text.delta", delta=part.text, logprobs=[], sequence_number=0, **place
-                    )
-        yield ResponseCompletedEvent.model_construct(type="response.completed", response=response, sequence_number=0)
-
-    async def _relay(self, args: Any, options: Any, send: Callable[[Any], None]) -> dict[str, Any]:
-        """Passes on all events but the last, which must wait until the response is saved."""
-        response, sent = None, False
-        try:
-            async for event in self._inner.stream_response(*args, **options):
-                if event.type in ("response.completed", "response.incomplete"):
-                    response = event.response
-                else:
-                    send(event)
-                    sent = True
-            if response is None:
-                raise ConnectionError("the model's stream ended without a response")
-        except Exception as error:
-            if sent:  # another try would append its events to those already sent
-                raise RestartError(describe(error)) from error
-            raise
-        return _dump(response)
-
-
-def _conversation(system_instructions: object = None, input: Any = (), *_: object, **__: object) -> list[Any]:
-    """Identifies a model call by the user's messages. A deploy may change the instructions, the tools and the model."""
-    if isinstance(input, str):
-        return [input]
-    return [item.get("content") for item in input if isinstance(item, dict) and item.get("role") == "user"]
-
-
-def _dump(model: Any) -> dict[str, Any]:
-    return dict(model.model_dump(mode="json", by_alias=True, exclude_unset=True, warnings=False))
+            _host.set(outer)

@@ -1,0 +1,267 @@
+"""Records which tool has made which change to an agent run's context. _agents_replay describes the records.
+
+Parallel tools share the context, and an unfinished one runs again from its start, so its changes must not be saved with
+a sibling. The journal therefore compares snapshots whenever a tool's coroutine resumes or pauses. A change between those
+moments comes from a thread or a subtask, and belongs to all running tools that have read the context. If one of several
+such owners runs again and may have repeated the change, the value becomes Lost.
+"""
+
+import contextvars
+import secrets
+import threading
+import time
+import types
+from collections.abc import Awaitable, Generator, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import Any
+
+from . import _codec
+from ._agents_patch import describe, marks, read, write
+from ._agents_replay import RECORD, Replay, record_names, variables_of
+from ._agents_snapshot import Difference, Snapshot
+from ._config import log
+from ._content import MAX_STEP_BYTES
+from ._frames import Frame
+from ._history import Json, scope_of
+from ._steps import Steps
+
+MAX_WATCHED_MEMBERS = 20_000  # a larger context is compared only when a tool starts, first reads it, or ends
+REPEATED = "parallel tools have changed it on threads, and one of them ran again; declare them with async def"
+TOO_LARGE = f"one tool's changes exceed {MAX_STEP_BYTES} bytes; store large content with t.file"
+
+
+@dataclass(eq=False)
+class Call:
+    """One try of a tool."""
+
+    frame: Frame
+    parent: "Call | None"  # the tool that has started this one's run
+    is_threaded: bool
+    first: int  # its position in Replay.order
+    began: float = field(default_factory=time.monotonic)
+    has_read: bool = False
+    changes: dict[str, Json] = field(default_factory=dict)
+
+    def add(self, change: Json) -> None:
+        self.changes[change["id"]] = change
+        if self.parent:
+            self.parent.add(change)
+
+
+_callers: contextvars.ContextVar[tuple[Call, ...]] = contextvars.ContextVar("quorate_tool_calls", default=())
+
+
+class Journal:
+    """Serves all runs of an attempt that share a context. Tools read it on threads, so the lock guards the fields."""
+
+    def __init__(self, steps: Steps, context: object, packages: frozenset[str]) -> None:
+        self._steps = steps
+        self._context = context
+        self._packages = packages
+        self._lock = threading.RLock()
+        self._replay = Replay(steps._store)
+        self._snapshot = Snapshot(None, packages)  # current only while a tool runs
+        self._running: list[Call] = []
+        self._resumed: list[Call | None] = []  # the coroutines that are executing; None is a callback outside any tool
+
+    def _caller(self) -> Call | None:
+        return next((call for call in reversed(_callers.get()) if call in self._running), None)
+
+    def load(self, tool: str) -> list[Json]:
+        """Returns the changes of a finished tool."""
+        store = self._steps._store
+        with store.lock:
+            names = record_names(store.history, tool) if tool in store.known else []
+        if not names:
+            return []
+        record = store.known[names[-1]]["value"]
+        with self._lock:
+            self._replay.load(record, [([], self._context)])
+        return list(record["changes"])
+
+    def restore(self, tool: str) -> None:
+        if changes := self.load(tool):
+            with self._unobserved():
+                self._replay.apply(change["id"] for change in changes)
+                if caller := self._caller():
+                    for change in changes:
+                        caller.add(change)
+
+    @contextmanager
+    def _unobserved(self) -> Iterator[None]:
+        """Encloses the journal's own changes. Tools see an empty place instead of Lost, so that they can fill a cache again."""
+        with self._lock:
+            self._observe()
+            yield
+            for target, key, empty, lost in self._replay.caches:
+                if read(target, key) is (lost if self._running else empty):
+                    write(target, key, empty if self._running else lost)
+            if self._running:
+                self._snapshot = Snapshot(self._context, self._packages)
+
+    @contextmanager
+    def call(self, frame: Frame, is_threaded: bool) -> Iterator[Call]:
+        with self._unobserved():
+            call = Call(frame, self._caller(), is_threaded, len(self._replay.order))
+            self._replay.apply(key for key, change in self._replay.unapplied.items() if frame.name not in change["beside"])
+            self._running.append(call)
+        callers = _callers.get()
+        _callers.set((*callers, call))
+        try:
+            yield call
+        finally:
+            _callers.set(callers)
+            with self._unobserved():
+                self._running.remove(call)
+
+    def note_read(self, call: Call) -> None:
+        with self._lock:
+            if not call.has_read and len(self._running) > 1:
+                self._observe()
+            call.has_read = True
+
+    @types.coroutine
+    def watch(self, awaitable: Awaitable[Any]) -> Generator[Any, Any, Any]:
+        """Awaits a tool, or a callback that every replay runs again, and attributes the changes of its own code."""
+        caller = self._caller()
+        generator = awaitable.__await__()
+        resume: Any = generator.send
+        value = None
+        while True:
+            try:
+                with self._executing(caller):
+                    awaited = resume(value)
+            except StopIteration as stop:
+                return stop.value
+            try:
+                value = yield awaited
+                resume = generator.send
+            except BaseException as error:
+                value = error
+                resume = generator.throw
+
+    @contextmanager
+    def _executing(self, caller: Call | None) -> Iterator[None]:
+        with self._lock:
+            if self._must_compare(caller):
+                self._observe()
+            self._resumed.append(caller)
+        try:
+            yield
+        finally:
+            with self._lock:
+                if self._must_compare(caller):
+                    self._observe()
+                self._resumed.pop()
+
+    def _must_compare(self, caller: Call | None) -> bool:
+        return caller is None or self._snapshot.size <= MAX_WATCHED_MEMBERS
+
+    def _owners(self) -> tuple[list[Call], bool]:
+        """Returns the tools that may have made the latest change, and whether no other code can have."""
+        parents = {call.parent for call in self._running}
+        innermost = [call for call in self._running if call not in parents]
+        readers = [call for call in innermost if call.has_read]
+        if not (self._resumed and self._must_compare(self._resumed[-1])):
+            return readers or innermost, False
+        caller = self._resumed[-1]
+        threads = [call for call in readers if call.is_threaded and call is not caller]
+        return [caller, *threads] if caller else threads, not threads
+
+    def _observe(self) -> None:
+        if not self._running or self._snapshot.is_current():
+            return
+        old = self._snapshot
+        self._snapshot = Snapshot(self._context, self._packages)
+        owners, is_exact = self._owners()
+        if owners and (difference := Difference(old, self._snapshot)).edits:
+            marks.add(difference.targets, self._add(difference.edits, owners, is_exact)["id"])
+
+    def _add(self, edits: list[Json], owners: list[Call], is_exact: bool) -> Json:
+        change: Json = {"id": secrets.token_hex(6), "edits": edits, "is_exact": is_exact}
+        change["owners"] = [call.frame.name for call in owners]
+        change["beside"] = [call.frame.name for call in self._running] if len(self._running) > 1 else []
+        self._replay.changes[change["id"]] = change
+        self._replay.order.append(change["id"])
+        for call in owners:
+            call.add(change)
+        return change
+
+    def _check_repeats(self, call: Call) -> None:
+        """A sibling may have saved a change of this tool's earlier try. Without any added items, nothing shows whether it has."""
+        shared = [c for key, c in self._replay.changes.items() if call.frame.name in c["owners"] and key not in call.changes]
+        earlier = [edit for change in shared if len(change["owners"]) > 1 for edit in change["edits"]]
+        own = [edit for change in call.changes.values() for edit in change["edits"]]
+        pairs = [(old, new) for old in earlier for new in own if describe(old) == describe(new)]
+        sums = [new for _, new in pairs if "old" in new]
+        lists = [new for old, new in pairs if new["op"] == "splice" and any(value in old["values"] for value in new["values"])]
+        if lists or (sums and not any(edit["op"] == "splice" for edit in own)):
+            self._replay.apply(change["id"] for change in shared)
+            change = self._add([_lost(edit, REPEATED) for edit in (*lists, *sums)], [call], is_exact=True)
+            self._replay.patch(change, [([], self._context)])
+        elif sums:
+            log.warning("%s may count a change twice: %s", describe(sums[0]), REPEATED)
+
+    def save(self, call: Call) -> None:
+        """Queues the record of a try that has ended. The tool's outcome follows it."""
+        store = self._steps._store
+        frame = call.frame
+        with store.lock:
+            earlier = record_names(store.history, frame.name)
+        if not (call.changes or earlier):
+            return
+        with self._unobserved():
+            self._check_repeats(call)
+            record = {"changes": [*call.changes.values()], "order": self._replay.order[call.first :]}
+            value = _within_limit(record | {"variables": self._variables(frame)})
+        for edit in (edit for change in value["changes"] for edit in change["edits"]):
+            for reason in {item[1] for item in edit["values"] if isinstance(item, list) and item[0] in ("lost", "client")}:
+                log.warning("a replay cannot restore the change of step %r to %s: %s", frame.name, describe(edit), reason)
+        names = (f"{frame.name}{RECORD}~{number}".removesuffix("~1") for number in range(1, len(earlier) + 2))
+        fields = {"name": next(name for name in names if name not in earlier), "took_seconds": time.monotonic() - call.began}
+        request = self._steps.operations.request(frame, value=value, **fields)
+        if request.pop("fingerprint", None):
+            request["scope"] = scope_of((*frame.names.enclosing, frame.fingerprint))
+        store.save([request])
+
+    def _variables(self, tool: Frame) -> Json:
+        found = {}
+        frame = tool.parent
+        while frame:
+            variables = variables_of(*frame.call) if frame.call else {}
+            paths = {name: self._snapshot.paths[id(v)] for name, v in variables.items() if id(v) in self._snapshot.objects}
+            plain = {name: path for name, path in paths.items() if all(type(key) in (str, int) for key in path)}
+            if outermost := {name: path for name, path in plain.items() if name.rpartition(".")[0] not in plain}:
+                found[frame.name] = outermost
+            frame = frame.parent
+        return found
+
+
+def _lost(edit: Json, reason: str) -> Json:
+    """Returns an edit that replaces the edited value with Lost."""
+    values = [["lost", reason]]
+    if "key" in edit or not edit["path"]:
+        return edit | {"values": values, "remove": []}
+    return {"op": "set", "path": edit["path"][:-1], "key": edit["path"][-1], "type": "", "values": values}
+
+
+def _within_limit(record: Json) -> Json:
+    """Gives up the largest values first, and then the objects with the most edits."""
+    if (excess := len(_codec.dump(record)) - MAX_STEP_BYTES) <= 0:
+        return record
+    changes = [change | {"edits": list(change["edits"])} for change in record["changes"]]
+    for depth in (None, 1):
+        places: dict[str, list[Json]] = {}
+        for edit in (edit for change in changes for edit in change["edits"]):
+            places.setdefault(describe({"path": edit["path"][:depth]} if depth and edit["path"] else edit), []).append(edit)
+        for size, place in sorted(((len(_codec.dump(edits)), place) for place, edits in places.items()), reverse=True):
+            if excess <= 0 or size < MAX_STEP_BYTES // 64:
+                break
+            last = places[place][-1]
+            lost = _lost({"path": last["path"][:depth]} if depth and last["path"] else last, TOO_LARGE)
+            dropped = set(map(id, places[place][:-1]))
+            for change in changes:
+                change["edits"] = [lost if edit is last else edit for edit in change["edits"] if id(edit) not in dropped]
+            excess = len(_codec.dump(record | {"changes": changes})) - MAX_STEP_BYTES
+    return record | {"changes": changes}

@@ -1,0 +1,249 @@
+"""Applies the edits of _agents_snapshot in a replay. It imports no module, and calls no constructor of a plain class."""
+
+import enum
+import sys
+import threading
+from collections import defaultdict, deque
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from datetime import datetime
+from pathlib import PurePath
+from typing import Any, NoReturn
+from zoneinfo import ZoneInfo
+
+from . import _codec
+from ._agents_snapshot import ABSENT, SEQUENCES, SETS, digest_of, is_data_class, is_number, package_of
+from ._history import Json
+
+MAX_MARKED_OBJECTS = 4096
+MAX_MARKS = 10_000  # of one object
+
+
+class Lost:
+    """Replaces a value that a replay cannot restore. Any use fails the task, so a program that ignores it still completes."""
+
+    def __init__(self, error: Callable[[], Exception]) -> None:
+        self.__error = error
+
+    def __getattr__(self, name: str) -> NoReturn:
+        raise self.__error()
+
+
+_OPERATORS = "add sub mul truediv floordiv mod and or"
+_USES = "bool str repr format len iter next contains getitem setitem call eq lt le gt ge int float index round neg abs"
+for _name in f"{_USES} {_OPERATORS} r{_OPERATORS.replace(' ', ' r')}".split():
+    setattr(Lost, f"__{_name}__", lambda self, *_, **__: self.value)
+
+
+class Marks:
+    """Remembers the changes that objects already have. One that outlives its handler, as a global does, must get each once."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._objects: dict[int, tuple[object, deque[str]]] = {}  # least recently changed first
+        self._sweep_at = 0
+
+    def has(self, target: object, change: str) -> bool:
+        with self._lock:
+            return change in self._objects.get(id(target), (None, ()))[1]
+
+    def add(self, targets: Iterable[object], change: str) -> None:
+        with self._lock:
+            for target in targets:
+                entry = self._objects[id(target)] = self._objects.pop(id(target), None) or (target, deque(maxlen=MAX_MARKS))
+                entry[1].append(change)
+            if len(self._objects) > self._sweep_at:  # lists and dicts have no weak references
+                used = [item for item in self._objects.items() if sys.getrefcount(item[1][0]) > 2]
+                self._objects = dict(used[-MAX_MARKED_OBJECTS:])
+                self._sweep_at = 2 * len(self._objects)
+
+
+marks = Marks()
+
+
+def read(target: Any, key: Any) -> Any:
+    if isinstance(target, dict):
+        return target.get(key, ABSENT)
+    if isinstance(target, SEQUENCES):
+        return target[key] if isinstance(key, int) and key < len(target) else ABSENT
+    return getattr(target, key, ABSENT) if isinstance(key, str) else ABSENT
+
+
+def write(target: Any, key: Any, value: object) -> None:
+    """Bypasses validators and frozen classes, because the value is their result."""
+    if value is not ABSENT:
+        (type(target).__setitem__ if isinstance(target, dict | list) else object.__setattr__)(target, key, value)
+    elif isinstance(target, dict):
+        target.pop(key, None)
+    else:
+        with suppress(AttributeError):
+            object.__delattr__(target, key)
+
+
+def describe(edit: Json) -> str:
+    return ".".join(map(str, ["context", *edit["path"], *([edit["key"]] if "key" in edit else [])]))
+
+
+class Patch:
+    """Applies one change. roots has objects with their paths, and edits outside them are skipped."""
+
+    def __init__(self, change: Json, roots: list[tuple[list[Any], Any]], lose: Callable[[str, str], Lost]) -> None:
+        self._change = change
+        self._roots = roots
+        self._lose = lose
+        self._place = ""
+        self._created: dict[int, object] = {}
+        self.caches: list[tuple[object, object, object, Lost]] = []  # object, key, empty value and its replacement
+
+    def apply(self) -> None:
+        """Raises LookupError if the context has another shape. Paths refer to the state before the first edit."""
+        prepared = []
+        for edit in self._change["edits"]:
+            self._place = describe(edit)
+            values = [self._decode(value) for value in edit["values"]]
+            if any(edit["path"][: len(path)] == path for path, _ in self._roots):
+                prepared.append((edit, self._target(edit), values))
+        prepared = [item for item in prepared if type(item[1]) is not Lost and not marks.has(item[1], self._change["id"])]
+        for edit, target, values in prepared:
+            try:
+                self._edit(edit, target, values)
+            except (AttributeError, TypeError) as error:
+                raise LookupError(describe(edit)) from error
+        marks.add({id(target): target for _, target, _ in prepared}.values(), self._change["id"])
+
+    def _edit(self, edit: Json, target: Any, values: list[Any]) -> None:
+        if edit["op"] == "splice":
+            self._splice(edit, target, values)
+        elif edit["op"] == "update":
+            target.difference_update(map(self._decode, edit["remove"]))
+            target.update(values)
+        elif edit["op"] == "set":
+            self._set(edit, target, values[0])
+        else:
+            write(target, self._decode(edit["key"]), ABSENT)
+
+    def _resolve(self, path: list[Any]) -> Any:
+        for prefix, value in self._roots:
+            if path[: len(prefix)] == prefix:
+                for key in path[len(prefix) :]:
+                    value = value if type(value) is Lost else read(value, self._decode(key))
+                return value
+        return ABSENT
+
+    def _target(self, edit: Json) -> Any:
+        target = self._resolve(edit["path"])
+        if target is not ABSENT and target is not None:
+            return target
+        parent = self._resolve(edit["path"][:-1])  # an unfinished tool may have created the container
+        empty = {"list": list, "dict": dict, "set": set}.get(edit["type"])
+        if not (empty and edit["path"]) or not (target is None or isinstance(parent, dict)):
+            raise LookupError(self._place)
+        write(parent, self._decode(edit["path"][-1]), target := empty())
+        return target
+
+    def _set(self, edit: Json, target: Any, value: Any) -> None:
+        key = self._decode(edit["key"])
+        current = read(target, key)
+        if type(value) is Lost and edit["values"][0][0] == "client":  # the code that needs it connects again
+            return
+        if type(value) is Lost and (current is None or current is ABSENT):
+            self.caches.append((target, key, current, value))
+        is_sum = "old" in edit and is_number(current) and is_number(value)
+        if is_sum and self._change["beside"]:  # it may include the part of a tool that runs again
+            old = self._decode(edit["old"])
+            if current != old and (self._change["is_exact"] or current != value):
+                value = current + (value - old)
+        write(target, key, value)
+
+    def _splice(self, edit: Json, target: Any, values: list[Any]) -> None:
+        items = list(target)
+        at = edit["at"]
+        if len(items) == edit["length"]:
+            del items[at : at + len(edit["remove"])]
+        elif edit["remove"]:
+            digests = list(map(digest_of, items))
+            for digest in filter(digests.__contains__, edit["remove"]):
+                at = digests.index(digest)
+                del items[at], digests[at]
+        elif not self._change["is_exact"] and digest_of(items[at : at + len(values)]) == digest_of(values):
+            return  # another branch of the handler has made this change, and has made it again
+        elif at == edit["length"] and not self._change["beside"]:
+            at = len(items)
+        items[at:at] = values
+        target.clear()
+        target.extend(items)
+
+    def _decode(self, value: Any) -> Any:
+        try:
+            return self._decode_tagged(*value) if isinstance(value, list) else value
+        except (LookupError, ValueError, TypeError, AttributeError) as error:
+            return self._lose(self._place, f"{error}; deploy code that has the same classes and fields")
+
+    def _decode_tagged(self, tag: str, first: Any, *rest: Any) -> Any:
+        if tag in ("lost", "client"):
+            return self._lose(self._place, first)
+        if tag == "path":
+            if (found := self._resolve(first)) is ABSENT:
+                raise LookupError(f"{describe({'path': first})} is missing")
+            return found
+        if tag == "same":
+            return self._created[first]
+        if tag == "text":
+            return first.encode().decode("unicode_escape")
+        if tag == "zoned":
+            return datetime.fromisoformat(first).astimezone(ZoneInfo(rest[0]))
+        cls = _find_class(first)
+        if tag == "class":
+            return cls
+        if tag == "json" and issubclass(cls, _codec.TEXT_TYPES):
+            return _codec.decode(cls, rest[0], self._place)
+        if tag == "parse" and (issubclass(cls, enum.Enum | PurePath | float) or package_of(cls) in ("fractions", "ipaddress")):
+            return cls(self._decode(rest[0]))
+        if not is_data_class(cls, frozenset([package_of(cls)])):
+            raise TypeError(f"{first} is not a class of data")
+        return self._create(cls, *rest)
+
+    def _create(self, cls: Any, number: int, members: list[Any], option: Any) -> Any:
+        base: Any = next(base for base in (*SEQUENCES, *SETS, object) if issubclass(cls, base))
+        if base in (tuple, frozenset):
+            return base.__new__(cls, map(self._decode, members))
+        value: Any = cls.__new__(cls)
+        self._created[number] = value
+        if base is not object:
+            base.__init__(value, map(self._decode, members), *([option] if base is deque else []))
+            return value
+        for key, member in members:
+            write(value, self._decode(key), self._decode(member))
+        if isinstance(value, defaultdict):
+            value.default_factory = self._decode(option)
+        _add_defaults(value)
+        return value
+
+
+def _add_defaults(value: Any) -> None:
+    """Sets the fields that a deploy has added."""
+    for name, field in getattr(type(value), "__dataclass_fields__", {}).items():
+        if not hasattr(value, name) and callable(field.default_factory):
+            write(value, name, field.default_factory())
+    for name, field in getattr(type(value), "model_fields", {}).items():
+        if name not in vars(value) and not field.is_required():
+            write(value, name, field.get_default(call_default_factory=True))
+
+
+def _find_class(name: str) -> Any:
+    """Also finds a class that a function defines, or that a deploy has moved to another module."""
+    module, _, qualified = name.partition(":")
+    found: Any = sys.modules.get(module)
+    for part in qualified.split("."):
+        found = getattr(found, "__dict__", {}).get(part)
+    if isinstance(found, type):
+        return found
+    by_module: dict[str, type] = {}
+    pending: list[type] = [object]
+    for cls in pending:
+        pending += (child for child in type.__subclasses__(cls) if child.__base__ is cls)
+        if cls.__qualname__ == qualified:
+            by_module[cls.__module__] = cls
+    if module not in by_module and len(by_module) != 1:
+        raise LookupError(f"the class {name} is not imported")
+    return by_module.get(module) or by_module.popitem()[1]

@@ -1,0 +1,205 @@
+"""Snapshots of the objects that an agent run's context reaches, and the JSON edits between two snapshots.
+
+An edit addresses its object by a path of attribute names, keys and indexes. A value is a JSON scalar or [TAG, ...].
+A value that the earlier snapshot contains is a reference to its path, so aliases and clients keep their identity.
+"""
+
+import dataclasses
+import enum
+import functools
+import math
+import operator
+import re
+import sys
+import traceback
+import types
+from collections import Counter, OrderedDict, defaultdict, deque
+from collections.abc import Iterator
+from datetime import datetime
+from pathlib import PurePath
+from typing import Any
+
+from . import _codec, _identity
+from ._history import Json
+
+MAX_DEPTH = 64  # of a saved value
+
+Path = tuple[Any, ...]
+SEQUENCES = (list, deque, tuple, bytearray)
+SETS = (set, frozenset)
+ABSENT = object()
+
+_SCALARS = frozenset({str, int, float, bool, type(None)})
+_CONTAINERS = (dict, *SEQUENCES, *SETS)
+_LIBRARY_CONTAINERS = (*_CONTAINERS, Counter, OrderedDict, defaultdict, types.SimpleNamespace)
+_CLIENT_METHODS = ("__enter__", "__aenter__", "aclose", "connect")
+
+
+def package_of(cls: type) -> str:
+    return cls.__module__.partition(".")[0]
+
+
+def application_packages(context: object) -> frozenset[str]:
+    """Returns the packages of the SDK's caller and of the context's class, which may be installed like any library."""
+    callers = (frame.f_globals.get("__name__", "").partition(".")[0] for frame, _ in traceback.walk_stack(sys._getframe()))
+    packages = {next((package for package in callers if package != "quorate"), "")}
+    if not any(hasattr(type(context), name) for name in _CLIENT_METHODS):
+        packages.add(package_of(type(context)))
+    return frozenset(packages - sys.stdlib_module_names - {"quorate", "agents"})
+
+
+@functools.lru_cache(maxsize=1024)
+def is_data_class(cls: Any, packages: frozenset[str]) -> bool:
+    """Data are containers, dataclasses, Pydantic models and the application's plain classes. packages are the application's."""
+    package = package_of(cls)
+    if cls in _LIBRARY_CONTAINERS:
+        return True
+    if package in ("quorate", "agents") or issubclass(cls, (enum.Enum, type, BaseException, *_SCALARS, *_codec.TEXT_TYPES)):
+        return False
+    if dataclasses.is_dataclass(cls) or hasattr(cls, "model_fields"):
+        return True
+    file = getattr(sys.modules.get(package), "__file__", None) or ""
+    is_installed = package not in packages and re.search(r"(site|dist)-packages", file)
+    return not (package in sys.stdlib_module_names or is_installed or any(hasattr(cls, name) for name in _CLIENT_METHODS))
+
+
+def members_of(value: Any) -> Any:
+    """Returns a shallow copy: a list, a set, or a dict of items or attributes."""
+    if isinstance(value, _CONTAINERS):
+        return dict(value) if isinstance(value, dict) else set(value) if isinstance(value, SETS) else list(value)
+    members = dict(getattr(value, "__dict__", ()))
+    for name in _slots(value.__class__):
+        if (member := getattr(value, name, ABSENT)) is not ABSENT:
+            members[name] = member
+    return members
+
+
+@functools.lru_cache(maxsize=1024)
+def _slots(cls: Any) -> list[str]:
+    members = (item for base in cls.__mro__ for item in vars(base).items())
+    return [name for name, member in members if isinstance(member, types.MemberDescriptorType) and name != "__dict__"]
+
+
+def digest_of(value: object) -> str:
+    return _identity.of_value(value)[-8:]
+
+
+class Snapshot:
+    def __init__(self, root: object, packages: frozenset[str]) -> None:
+        self.packages = packages
+        self.paths: dict[int, Path] = {id(root): ()}
+        self.objects: dict[int, tuple[Any, Any]] = {}  # the data, each with its members
+        self.size = 0
+        pending = deque([root] if is_data_class(root.__class__, packages) or self._is_own_client(root) else [])
+        while pending:
+            value = pending.popleft()
+            members = members_of(value)
+            self.objects[id(value)] = value, members
+            self.size += len(members)
+            keyed = members.items() if isinstance(members, dict) else enumerate(members) if isinstance(members, list) else ()
+            for key, member in keyed:
+                cls: Any = type(member)
+                if cls not in _SCALARS and id(member) not in self.paths:
+                    self.paths[id(member)] = (*self.paths[id(value)], key)
+                    if is_data_class(cls, packages):
+                        pending.append(member)
+
+    def _is_own_client(self, root: object) -> bool:
+        return package_of(type(root)) in self.packages and hasattr(root, "__dict__")
+
+    def is_current(self) -> bool:
+        return all(_have_same_members(members, members_of(value)) for value, members in self.objects.values())
+
+
+def _have_same_members(old: Any, new: Any) -> bool:
+    if len(old) != len(new) or isinstance(old, set):
+        return len(old) == len(new) and bool(old == new)
+    return all(map(operator.is_, old, new)) and (isinstance(old, list) or all(map(operator.is_, old.values(), new.values())))
+
+
+def _is_same(old: object, new: object) -> bool:
+    return old is new or (type(old) is type(new) and type(old) in _SCALARS and old == new)
+
+
+class Difference:
+    def __init__(self, old: Snapshot, new: Snapshot) -> None:
+        self._old = old
+        self._new = new
+        self._created: dict[int, int] = {}  # numbers the new objects, which several edits may share
+        self.targets: list[object] = []
+        self.edits: list[Json] = []
+        for key, (value, members) in old.objects.items():
+            if key in new.objects and not _have_same_members(members, new.objects[key][1]):
+                self.targets.append(value)
+                place = {"path": [self._encode(part, by_value=True) for part in old.paths[key]], "type": type(value).__name__}
+                self.edits += [place | edit for edit in self._compare(value, members, new.objects[key][1])]
+
+    def _compare(self, value: object, old: Any, new: Any) -> Iterator[Json]:
+        if isinstance(old, set):
+            removed = [self._encode(item, by_value=True) for item in old - new]
+            yield {"op": "update", "remove": removed, "values": [self._encode(item) for item in new - old]}
+        elif isinstance(old, list):
+            start = _common_length(old, new)
+            end = _common_length(old[start:][::-1], new[start:][::-1])
+            removed = [digest_of(item) for item in old[start : len(old) - end]]
+            values = [self._encode(item) for item in new[start : len(new) - end]]
+            yield {"op": "splice", "at": start, "length": len(old), "remove": removed, "values": values}
+        else:
+            yield from self._compare_keys(old, new, is_ordered=isinstance(value, dict))
+
+    def _compare_keys(self, old: dict[Any, Any], new: dict[Any, Any], is_ordered: bool) -> Iterator[Json]:
+        kept = set(new)
+        if is_ordered:  # a key that has moved is deleted and set again
+            remaining = iter(old)
+            kept = {key for key in new if key in remaining}
+        for key in old:
+            if key not in kept:
+                yield {"op": "delete", "key": self._encode(key, by_value=True), "values": []}
+        for key, value in new.items():
+            before = old.get(key, ABSENT) if key in kept else ABSENT
+            if not _is_same(before, value):
+                edit = {"op": "set", "key": self._encode(key, by_value=True), "values": [self._encode(value)]}
+                yield edit | ({"old": self._encode(before)} if is_number(before) and is_number(value) else {})
+
+    def _encode(self, value: Any, depth: int = 0, by_value: bool = False) -> Any:
+        cls = type(value)
+        name = f"{cls.__module__}:{cls.__qualname__}"
+        if cls is str and not value.isascii() and re.search("[\ud800-\udfff]", value):
+            return ["text", value.encode("unicode_escape").decode()]
+        if cls in _SCALARS:
+            return ["parse", name, repr(value)] if cls is float and not math.isfinite(value) else value
+        if issubclass(cls, PurePath) or package_of(cls) in ("fractions", "ipaddress"):
+            return ["parse", name, str(value)]
+        if issubclass(cls, enum.Enum):
+            return ["parse", name, self._encode(value.value, by_value=True)]
+        if cls is datetime and (zone := getattr(value.tzinfo, "key", None)):
+            return ["zoned", value.isoformat(), zone]
+        if issubclass(cls, _codec.TEXT_TYPES) and cls is not bytearray:
+            return ["json", name, _codec.as_json(value)]
+        if id(value) in self._old.paths and not by_value:
+            return ["path", [self._encode(part, by_value=True) for part in self._old.paths[id(value)]]]
+        if id(value) in self._created and not by_value:
+            return ["same", self._created[id(value)]]
+        if issubclass(cls, type):
+            return ["class", f"{value.__module__}:{value.__qualname__}"]
+        if depth < MAX_DEPTH and is_data_class(cls, self._new.packages):
+            return ["new", name, *self._encode_members(value, depth + 1, by_value)]
+        is_client = any(hasattr(cls, method) for method in (*_CLIENT_METHODS, "close"))
+        return ["client" if is_client else "lost", f"{cls.__name__} is not data; store a dataclass, a dict or an ID instead"]
+
+    def _encode_members(self, value: Any, depth: int, by_value: bool) -> list[Any]:
+        is_shared = not (by_value or isinstance(value, tuple | frozenset))
+        number = self._created.setdefault(id(value), len(self._created)) if is_shared else -1
+        members = self._new.objects[id(value)][1] if id(value) in self._new.objects else members_of(value)
+        if not isinstance(members, dict):
+            return [number, [self._encode(item, depth, by_value) for item in members], getattr(value, "maxlen", None)]
+        items = [[self._encode(key, depth, True), self._encode(item, depth, by_value)] for key, item in members.items()]
+        return [number, items, self._encode(value.default_factory) if isinstance(value, defaultdict) else None]
+
+
+def is_number(value: object) -> bool:
+    return type(value).__name__ in ("int", "float", "Decimal")
+
+
+def _common_length(old: list[Any], new: list[Any]) -> int:
+    return next((i for i, same in enumerate(map(_is_same, old, new)) if not same), min(len(old), len(new)))

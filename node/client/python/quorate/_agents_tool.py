@@ -1,0 +1,182 @@
+"""Runs one call of a function tool, an MCP tool or an agent tool of the OpenAI Agents SDK as a step."""
+
+import copy
+import functools
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from typing import Any
+
+from agents import FunctionTool
+from agents.agent_tool_state import get_agent_tool_state_scope, peek_agent_tool_run_result
+from agents.tool import (
+    ToolOutputFileContent,
+    ToolOutputImage,
+    ToolOutputText,
+    invoke_function_tool,
+    resolve_function_tool_failure_error_function,
+    set_function_tool_failure_error_function,
+)
+from agents.tool_context import ToolContext
+
+from . import _codec
+from ._agents_journal import Call, Journal
+from ._agents_steps import RunSteps, Unsaved, is_tagged
+from ._config import log
+from ._errors import PermanentError, RestartError, StepError, causes, describe
+from ._frames import Frame
+from ._runners import resolve
+from ._uncaught import Uncaught
+
+
+class _WatchedContext(ToolContext[Any]):
+    _on_read: Callable[[], None] | None = None
+
+    def __getattribute__(self, name: str) -> Any:
+        if name == "context" and self._on_read:
+            self._on_read()
+        return super().__getattribute__(name)
+
+
+class ToolCall:
+    """nested encloses an agent tool, and makes its run durable."""
+
+    def __init__(
+        self,
+        steps: RunSteps,
+        journal: Journal,
+        tool: FunctionTool,
+        context: ToolContext[Any],
+        arguments: str,
+        nested: Callable[[], AbstractContextManager[None]],
+        is_mcp: bool,
+    ) -> None:
+        self._steps = steps
+        self._journal = journal
+        self._tool = tool
+        self._context = context
+        self._arguments = arguments
+        self._nested = nested
+        self._is_mcp = is_mcp
+        self._name = f"tool/{context.tool_call_id}"
+        self._waits = bool(steps.core._outage_wait(self._name, {}))
+        is_handled = hasattr(tool.on_invoke_tool, "__agents_bind_function_tool__")  # a custom FunctionTool's error ends the run
+        self._explain = resolve_function_tool_failure_error_function(tool) if is_handled else None
+        self._failed: Call | None = None  # the latest try, if an outage has ended it
+        self._outage: Exception | None = None
+
+    async def run(self) -> Any:
+        try:
+            return await self._step(self._name, self._try)
+        except Unsaved as unsaved:
+            return unsaved.outcome
+        except StepError as error:
+            has_waited = self._waits and error._outage and not self._steps.core._store.is_probing()
+            if not (has_waited and self._explain):
+                raise
+            return await self._step(f"{self._name}!error", functools.partial(self._report, self._outage or error))
+
+    async def _step(self, name: str, function: Callable[[], Any]) -> Any:
+        full_name = ""
+
+        def load(opened: str) -> None:
+            nonlocal full_name
+            full_name = opened
+            self._journal.load(opened)
+
+        try:
+            return await self._steps.step(name, function, self._arguments, retry_at_once=False, opened=load)
+        finally:
+            self._journal.restore(full_name)
+
+    def _frame(self) -> Frame:
+        frame = self._steps.core.operations.parent()
+        assert frame
+        return frame
+
+    async def _try(self) -> Any:
+        frame = self._frame()
+        is_stale = self._failed and (self._failed.changes or self._is_mcp)
+        if is_stale and self._steps.attempt.repeatable:  # only the handler can create the context and the connections again
+            await self._steps.restart(f"the tool {self._tool.name} is tried again after an outage")
+        is_current = is_tagged(frame.fingerprint)  # an older SDK has named the steps inside differently
+        if not is_current and self._steps.core._store.history.has(f"{frame.name}/{self._name}"):
+            return await self._step(self._name, self._try)  # it has wrapped the tools of result.last_agent twice
+        is_threaded = getattr(self._tool.on_invoke_tool, "__agents_sync_function_tool__", False)
+        nested = self._nested() if self._tool._is_agent_tool and is_current else nullcontext()
+        try:
+            with self._journal.call(frame, is_threaded) as call, nested:
+                output = _tool_output(await self._invoke(call))
+        except Exception as error:
+            if self._waits and self._steps.attempt.outage_of(error):
+                self._failed = call
+                self._outage = error
+            elif not any(inner.retryable for inner in Uncaught(error).errors):  # a later step would make that failure final
+                self._journal.save(call)
+            raise
+        if self._awaits_approval():
+            raise Unsaved(output)
+        self._journal.save(call)
+        return output
+
+    async def _invoke(self, call: Call) -> Any:
+        context: Any = copy.copy(self._context)
+        context.__class__ = _WatchedContext
+        context._on_read = functools.partial(self._journal.note_read, call)
+        tool = set_function_tool_failure_error_function(copy.copy(self._tool), self._on_error)
+        invoke = tool.on_invoke_tool
+
+        async def watched(*args: Any) -> Any:
+            return await self._journal.watch(invoke(*args))
+
+        tool.on_invoke_tool = watched
+        return await invoke_function_tool(function_tool=tool, context=context, arguments=self._arguments)
+
+    def _awaits_approval(self) -> bool:
+        """The framework keeps an agent tool's interrupted run only in memory."""
+        if not (self._tool._is_agent_tool and self._context.tool_call):
+            return False
+        result = peek_agent_tool_run_result(self._context.tool_call, scope_id=get_agent_tool_state_scope(self._context))
+        return bool(result and result.interruptions)
+
+    def _on_error(self, context: Any, error: Exception) -> Any:
+        """Returns the text for the model, or None to raise the error in the step."""
+        attempt = self._steps.attempt
+        defers = attempt.defers_at_once() and attempt.rate_limit(error)
+        waits = self._waits and attempt.outage_of(error)
+        if defers or waits or self._ends_run(error):
+            return None
+        if self._explain and not self._waits and Uncaught(error).outage(attempt):
+            self._warn(error, 'to wait instead, set outage_wait="10m"')
+        return self._explain(context, error) if self._explain else None
+
+    def _ends_run(self, error: Exception) -> bool:
+        if not self._tool._is_agent_tool:
+            return isinstance(error, PermanentError) and not isinstance(error, StepError)
+        is_cut = any(isinstance(cause, RestartError) for cause in causes(error))
+        return is_cut or any(inner.matches(PermanentError) for inner in Uncaught(error).errors)
+
+    async def _report(self, error: Exception) -> Any:
+        assert self._explain
+        self._warn(error, "it has outlasted outage_wait")
+        with self._journal.call(self._frame(), is_threaded=False) as call:
+            call.changes |= self._failed.changes if self._failed else {}
+            output = _tool_output(await resolve(self._explain(self._context, error)))
+        self._journal.save(call)
+        return output
+
+    def _warn(self, error: Exception, advice: str) -> None:
+        message = "the model of task %s gets an outage as the result of the tool %s; %s: %s"
+        log.warning(message, self._steps.attempt.id, self._tool.name, advice, " ".join(describe(error).split()))
+
+
+def _tool_output(output: Any) -> Any:
+    """Returns JSON that gives the model the same input as the output would."""
+    structured = ToolOutputText | ToolOutputImage | ToolOutputFileContent
+    if isinstance(output, structured):
+        return output.model_dump(mode="json", exclude_none=True)
+    if isinstance(output, list | tuple) and any(isinstance(item, structured) for item in output):
+        return [_tool_output(item) for item in output]
+    try:
+        return output if _codec.encode(output) == output else str(output)
+    except (TypeError, ValueError):
+        return str(output)
