@@ -2,7 +2,7 @@
 
 import { App, StepError } from "quorate";
 
-const app = new App({ strict: true });
+const app = new App({ strict: true, outageWait: "10m" });
 
 interface Job {
   customer: string;

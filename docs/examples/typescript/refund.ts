@@ -2,7 +2,7 @@
 
 import { App, type Verdict } from "quorate";
 
-const app = new App({ strict: true });
+const app = new App({ strict: true, outageWait: "10m" });
 
 interface Order {
   id: string;

@@ -2,7 +2,7 @@
 
 import { App } from "quorate";
 
-const app = new App({ strict: true });
+const app = new App({ strict: true, outageWait: "10m" });
 
 async function prompt(route: string, text: string): Promise<Response> {
   const body = JSON.stringify({ prompt: text });
