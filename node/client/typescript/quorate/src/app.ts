@@ -1,12 +1,14 @@
 import { randomBytes } from "node:crypto";
 import { hostname } from "node:os";
+import type { Extensions } from "./attempt.js";
 import { Cluster } from "./cluster.js";
 import { codeDigest } from "./code.js";
 import { resolve } from "./config.js";
 import { current } from "./current.js";
 import { namedHandle } from "./handle.js";
 import { effectPerformer, type Performer, rollbackPerformer, taskPerformer, verifyPerformer } from "./handlers.js";
-import { milliseconds, requireKnown } from "./options.js";
+import { checkedMiddleware } from "./middleware.js";
+import { milliseconds, requireKnown, typeName } from "./options.js";
 import type { BulkOptions, BulkResult, BulkVerb, TaskFilter } from "./query-types.js";
 import { Query } from "./query.js";
 import { Declaration, splitCapability } from "./task.js";
@@ -28,6 +30,7 @@ export class App {
   private readonly cluster: Cluster;
   private readonly fleet?: string;
   private readonly outageWaitMs: number;
+  private readonly extensions: Extensions;
   private readonly performers = new Map<string, Performer>();
   private readonly declarations: Pick<Declaration<unknown, unknown>, "publish">[] = [];
   /** The options and the source of each handler. */
@@ -35,7 +38,10 @@ export class App {
   private readonly workers = new Set<Worker>();
 
   constructor(options: AppOptions = {}) {
-    requireKnown(options, ["api", "token", "ca", "login", "fleet", "patience", "discover", "logger", "strict", "outageWait"]);
+    requireKnown(options, ["api", "token", "ca", "login", "fleet", "patience", "discover", "logger", "strict", "outageWait", "isOutage", "middleware"]);
+    const { isOutage, middleware = [] } = options;
+    if (isOutage !== undefined && typeof isOutage !== "function") throw new TypeError(`isOutage must be a function of the error, not ${typeName(isOutage)}`);
+    this.extensions = { isOutage, middleware: checkedMiddleware(middleware) };
     const patience = options.patience ?? (process.env.QUORATE_PATIENCE || "30s");
     const patienceMs = (patience !== "0" && milliseconds(patience)) || Infinity;
     this.cluster = new Cluster(resolve(options), patienceMs, options.discover ?? true, options.logger ?? console);
@@ -127,7 +133,7 @@ export class App {
     if (agentId && name) throw new TypeError("pass either agentId or name");
     const worker = new Worker(this.cluster, new Map(this.performers), {
       agentId: agentId || `${name || hostname().replace(/[^\w.-]/g, "-")}-${randomBytes(6).toString("hex")}`,
-      generatedId: !agentId, fleet: this.fleet, name, version, slots, drainMs: milliseconds(drain),
+      generatedId: !agentId, fleet: this.fleet, name, version, slots, drainMs: milliseconds(drain), extensions: this.extensions,
       code: codeDigest([version ?? "", ...this.handlers.map(({ source }) => source)], process.argv[1]),
       declarations: this.handlers.map(({ declared }) => declared),
       publish: async (stopped) => { for (const task of this.declarations) await task.publish(stopped); },

@@ -1,16 +1,18 @@
 // One attempt at a leased task: its lease clock and its stop signal.
 
 import type { Cluster, Node } from "./cluster.js";
+import { describe } from "./error-text.js";
 import { CancelledError } from "./errors.js";
 import { type Skipped, skipped } from "./host-clock.js";
 import type { Journal, StepPage } from "./journal.js";
 import type { Locks } from "./locks.js";
 import { TaskLog } from "./log.js";
+import type { Hooks } from "./middleware.js";
 import { type Circumstances, type Fault, faultOf, isClientError } from "./outage.js";
 import type { Settlement } from "./outcome.js";
 import type { Step } from "./step-types.js";
 import { pause, Scope, type Signal } from "./timers.js";
-import type { Context } from "./types.js";
+import type { AppOptions, Context } from "./types.js";
 
 export const outageFormat = 6; // the first ledger format that accepts outages and recorded requests
 const usableLease = 0.9; // the rest is a margin for clock drift
@@ -55,6 +57,9 @@ export interface Lease {
   deadline?: string;
 }
 
+/** The app's functions that take part in every attempt. */
+export type Extensions = Pick<AppOptions, "isOutage" | "middleware">;
+
 export class Attempt {
   readonly claim: { agent_id: string; epoch: number };
   readonly path: string;
@@ -94,6 +99,19 @@ export class Attempt {
   readonly proxyCallers = new Set<string>();
   /** Identifies the state of the latest checkpoint. */
   checkpointDigest = "";
+  /** The errors of streams that had already sent text. */
+  readonly paidErrors = new Set<unknown>();
+  extensions?: Extensions;
+  hooks?: Hooks;
+  /** The handler's function. */
+  handler?: object;
+  /** An adapter's check of the handler's result. Its error counts as the handler's. */
+  checkResult?: (result: unknown) => void;
+  /** The error that has ended the attempt. */
+  thrown?: unknown;
+  /** The functions of t.defer that have yet to run. */
+  cleanups?: (() => unknown)[];
+  isCleanedUp = false;
   context?: Context;
   journal?: Journal;
   locks?: Locks;
@@ -213,21 +231,39 @@ export class Attempt {
 
   /** Classifies an error of the handler, or of the function of `step`. */
   faultOf(thrown: unknown, step?: string): Fault | undefined {
-    return faultOf(thrown, this.circumstancesOf(step));
+    return faultOf(thrown, circumstancesOf(this, step));
   }
 
   isClientError(thrown: unknown, step: string): boolean {
-    return isClientError(thrown, this.circumstancesOf(step));
-  }
-
-  private circumstancesOf(step?: string): Circumstances {
-    const history = this.journal?.history;
-    const steps = (): Step[] => (step ? history?.inside(step) : history && [...history.steps.values()]) ?? [];
-    return { callsModel: this.proxyNode !== undefined, mayQuote: () => steps().some(({ state }) => state === "failed") };
+    return isClientError(thrown, circumstancesOf(this, step));
   }
 
   /** Whether the SDK may release the task in order to run its handler again. */
   get releasable(): boolean {
     return !this.isEffect && this.lease.guarantee !== "best_effort";
+  }
+}
+
+/** Returns the facts that classify an error of the handler, or of the function of `step`. */
+export function circumstancesOf(attempt: Attempt, step?: string): Circumstances {
+  const history = attempt.journal?.history;
+  const steps = (): Step[] => (step ? history?.inside(step) : history && [...history.steps.values()]) ?? [];
+  return {
+    callsModel: attempt.proxyNode !== undefined,
+    mayQuote: () => steps().some(({ state }) => state === "failed"),
+    paidErrors: attempt.paidErrors,
+    isOutage: (error) => askClassifier(attempt, error),
+  };
+}
+
+function askClassifier(attempt: Attempt, error: unknown): boolean | undefined {
+  try {
+    const answer: unknown = attempt.extensions?.isOutage?.(error) ?? undefined;
+    if (answer === undefined || typeof answer === "boolean") return answer;
+    if (answer instanceof Promise) answer.catch(() => {});
+    throw new TypeError(`it has returned ${describe(answer)}; return true, false or undefined`);
+  } catch (e) {
+    attempt.cluster.warnOnce("isOutage", `isOutage has failed, so the built-in rules apply: ${describe(e)}`);
+    return undefined;
   }
 }

@@ -1,6 +1,8 @@
 import { randomUUID } from "node:crypto";
 import { format } from "node:util";
 import { type Attempt, reasons } from "./attempt.js";
+import { Checkpoints } from "./checkpoints.js";
+import { defer } from "./cleanup.js";
 import { longPollMs } from "./cluster.js";
 import { describe } from "./error-text.js";
 import { PermanentError, QuorateError, UnavailableError } from "./errors.js";
@@ -9,7 +11,6 @@ import { Locks } from "./locks.js";
 import { ask, call as callTask, continueWith, first, mapTask, publish, signal as waitForSignal, signals, sleep, start, undo } from "./operations.js";
 import { milliseconds, requireKnown, seconds, toJSON } from "./options.js";
 import { proxyOf } from "./proxy.js";
-import { checkpointDigestOf } from "./requests.js";
 import type { Steps } from "./step-types.js";
 import { file, mapFunction, step, stream } from "./steps.js";
 import { Declaration } from "./task.js";
@@ -27,13 +28,16 @@ interface HandoffState {
 const stateKey = Symbol("state");
 
 interface WithState {
-  [stateKey]: () => { root: Frame; checkpoint: unknown }; // a function, which a deep freeze or a deep proxy does not enter
+  [stateKey]: () => { root: Frame; checkpoints: Checkpoints }; // a function, which a deep freeze or a deep proxy does not enter
 }
 
 /** They are own properties, so that a program can spread the context. All contexts share the functions,
  * because V8 turns an object with getters of its own into a slow dictionary. */
 const getters = Object.entries({
-  checkpoint(this: WithState) { return this[stateKey]().checkpoint; },
+  checkpoint(this: WithState) {
+    const { root, checkpoints } = this[stateKey]();
+    return checkpoints.read(frameOf(root));
+  },
   abortSignal(this: WithState) { return watch(this[stateKey]().root); },
   stepCount(this: WithState) { return this[stateKey]().root.stepCount; },
 }).map(([name, get]) => ({ name, descriptor: { get, enumerable: true, configurable: true } }));
@@ -42,10 +46,8 @@ const getters = Object.entries({
 export function contextOf(root: Frame): Context {
   const { attempt } = root;
   const { lease } = attempt;
-  const state = { root, checkpoint: lease.checkpoint?.state };
-  attempt.checkpointDigest = checkpointDigestOf(state.checkpoint);
-  let version = lease.checkpoint?.version ?? 0;
-  let saving: Promise<unknown> | undefined;
+  const checkpoints = new Checkpoints(root, (state, version) => call(attempt, "POST", `${attempt.path}/checkpoint`, { ...attempt.claim, state, version }));
+  const state = { root, checkpoints };
   const round = attempt.journal?.round ?? 1;
   const key = (lease.idempotency_key ?? lease.task_id) + (round > 1 ? `~${round}` : "");
   const context: Omit<Context, "checkpoint" | "abortSignal" | "stepCount"> = {
@@ -80,14 +82,9 @@ export function contextOf(root: Frame): Context {
     },
     async save(value) {
       frameOf(root).expiry?.throwIfAborted();
-      // The version is explicit, so that a delayed duplicate cannot replace a newer checkpoint.
-      const body = { ...attempt.claim, state: toJSON(value), version: ++version };
-      const saved = Promise.resolve(saving).then(() => call(attempt, "POST", `${attempt.path}/checkpoint`, body));
-      saving = saved.catch(() => {});
-      await saved;
-      state.checkpoint = body.state;
-      attempt.checkpointDigest = checkpointDigestOf(body.state);
+      await checkpoints.save(frameOf(root), toJSON(value));
     },
+    defer: (cleanup) => defer(attempt, cleanup),
     reserve: (resource, use) => reserve(frameOf(root), resource, use),
     handOff: (notes = {}, options = {}) => handOff(attempt, notes, options),
   };

@@ -1,5 +1,6 @@
 // The text of a thrown value, as a log, a task or a failed step saves it.
 
+import { statusOf } from "./client-errors.js";
 import { StepError } from "./errors.js";
 import type { Step } from "./step-types.js";
 
@@ -7,6 +8,10 @@ const maxErrorChars = 1000; // fits the 4 KiB that a node keeps
 const maxCauses = 8;
 const causeMark = "\n\nCaused by: ";
 const stackMark = "\n\nThrown:\n";
+const fieldsLine = /^ {4}(\{.*\})(?:\n|$)/; // it precedes the stack, where an older SDK takes it for a frame
+export const maxFieldChars = 100;
+/** In a StepError, these say how the step itself has ended. */
+const reservedCodes = ["timed_out", "failed", "cancelled", "rolled_back", "invalid_value", "withdrawn"];
 export const uncaughtMark = "--- uncaught error ---\n"; // in an attempt's log, it ends the handler's own text
 export const timedOutMark = "timed_out: ";
 
@@ -17,10 +22,45 @@ function causesOf(thrown: unknown): unknown[] {
   return chain;
 }
 
+/** The fields of a StepError that come from the original error. */
+type Fields = Partial<Pick<StepError, "errorName" | "status" | "code">>;
+
+const originalFields = new WeakMap<StepError, Fields>();
+
+/** Returns the code that the SDK or the cluster has given the step, or "". */
+export const stepCodeOf = (error: StepError): string => (originalFields.get(error)?.code ? "" : error.code);
+
+function fieldsOf(thrown: unknown): Fields {
+  try {
+    const chain = causesOf(thrown).map((error) => (error instanceof StepError ? originalFields.get(error) : error));
+    const code = chain.map((error) => Object(error).code).find((each) => typeof each === "string" || typeof each === "number");
+    const className = thrown instanceof Error && thrown.name === "Error" ? thrown.constructor.name : "";
+    return {
+      errorName: className && className !== "Error" ? className.slice(0, maxFieldChars) : undefined,
+      status: chain.map(statusOf).find((status) => status > 0),
+      code: code === undefined || reservedCodes.includes(String(code)) ? undefined : String(code).slice(0, maxFieldChars),
+    };
+  } catch { // a getter of the error has thrown
+    return {};
+  }
+}
+
+function restoreFields(error: StepError, json: string): void {
+  try {
+    const { errorName, status, code } = JSON.parse(json) as Fields;
+    const fields = { errorName, status, code: error.code ? undefined : code };
+    originalFields.set(error, fields);
+    for (const [name, value] of Object.entries(fields)) if (value) Object.defineProperty(error, name, { value, writable: true, configurable: true });
+  } catch { // the line is a part of the error's own text
+  }
+}
+
 /** Returns the text that a failed step saves, which stepErrorOf takes apart. */
 export function describeFully(thrown: unknown): string {
   const causes = describe(causesOf(thrown).slice(1).map(describe).join("\n"));
-  const stack = describe(String(Object(thrown).stack).match(/^ +at .*/gm)?.join("\n") ?? "");
+  const fields = JSON.stringify(fieldsOf(thrown));
+  const frames = String(Object(thrown).stack).match(/^ +at .*/gm) ?? [];
+  const stack = describe((fields === "{}" ? frames : [`    ${fields}`, ...frames]).join("\n"));
   return describe(thrown) + (causes && causeMark + causes) + (stack && stackMark + stack);
 }
 
@@ -30,7 +70,9 @@ export function stepErrorOf(step: Step): StepError {
   const code = step.error_code ?? (text.startsWith(timedOutMark) ? "timed_out" : "");
   const error = new StepError(step.name, text, code, step.task_id);
   if (causes.length > 0) Object.defineProperty(error, "cause", { value: causes.join("\n"), writable: true, configurable: true });
-  if (stack) error.stack = `${error}\n${stack}`;
+  const fields = stack?.match(fieldsLine);
+  if (fields) restoreFields(error, fields[1]);
+  if (stack) error.stack = `${error}\n${stack.replace(fieldsLine, "")}`;
   return error;
 }
 

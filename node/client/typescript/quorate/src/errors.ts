@@ -86,12 +86,17 @@ export class PermanentError extends Error {
 export class StepError extends PermanentError {
   override name = "StepError";
 
-  /** The name of the original error, such as "TypeError". Its causes and stack are in `cause` and `stack`, as text. */
+  /** The HTTP status of the original error or its cause, if it had one. */
+  declare readonly status?: number;
+
+  /** The name of the original error, such as "TypeError", or that of its class if it has set none.
+   * Its causes and stack are in `cause` and `stack`, as text. */
   get errorName(): string {
     return /^([A-Z][\w$]*)(?::| \[|$)/.exec(this.error)?.[1] ?? "";
   }
 
-  /** `code` is "timed_out" for a function, a signal or a question, the final state or rejection code for a child, and otherwise empty. */
+  /** `code` is "timed_out" for a function, a signal or a question, and the final state or rejection code for a child.
+   * Otherwise it is the code of the original error or its cause, as text, or empty. */
   constructor(readonly step: string, readonly error: string, readonly code = "", readonly taskId = "") {
     super(`step "${step}" failed${code && ` (${code})`}${error && `: ${error}`}`);
   }

@@ -54,6 +54,10 @@ export class Frame {
   outageWaitMs?: number;
   /** The outermost map that runs this code. Its items share one outageWait. */
   map?: string;
+  /** The number of the try that runs in this frame. */
+  tryNumber = 1;
+  /** The try has streamed text, so its call is charged even if it fails. */
+  hasStreamed = false;
   private tables?: Table;
   private matcher?: Names;
   private blocked = 0;

@@ -109,7 +109,11 @@ async function idOfKey(cluster: Cluster, key: string, filter: TaskFilter): Promi
 export function handleOf<Out>(cluster: Cluster, id: string): Handle<Out> {
   if (!id) throw new TypeError("the task ID is empty");
   const path = pathOf(id);
-  const status = (): Promise<TaskStatus> => cluster.call("GET", path);
+  const observed = <T extends TaskStatus | undefined>(task: T): T => {
+    current.getStore()?.attempt.journal?.requests?.observe(id, task?.state);
+    return task;
+  };
+  const status = async (): Promise<TaskStatus> => observed(await cluster.call<TaskStatus>("GET", path));
   const { get, wait } = publishedValues(cluster, `${path}/values?`, `task ${id}`);
   return {
     id,
@@ -124,11 +128,12 @@ export function handleOf<Out>(cluster: Cluster, id: string): Handle<Out> {
         reported = error ?? reported;
         return Boolean(end);
       };
-      return resultOf(cluster, id, await longPoll<TaskStatus>(cluster, () => `${path}?`, isFinished, options));
+      return resultOf(cluster, id, observed(await longPoll<TaskStatus>(cluster, () => `${path}?`, isFinished, options)));
     },
     async cancel(reason = "") {
+      callerRequests()?.noteCancelled(id);
       try {
-        return (await cluster.call<TaskStatus>("POST", `${path}/cancel`, { body: { reason } })).state;
+        return observed(await cluster.call<TaskStatus>("POST", `${path}/cancel`, { body: { reason } })).state;
       } catch (e) {
         if (e instanceof QuorateError && e.status === 409) return (await status()).state; // it has already ended
         throw e;

@@ -1,6 +1,7 @@
 // Adapts the functions of tasks, effects and verifiers to the worker.
 
 import type { Attempt } from "./attempt.js";
+import { cleanUp, warnOfLeftProcess } from "./cleanup.js";
 import { contextOf } from "./context.js";
 import { current } from "./current.js";
 import { decode } from "./decode.js";
@@ -9,10 +10,12 @@ import { NotDoneError, PermanentError, ReleaseError } from "./errors.js";
 import { Frame } from "./frame.js";
 import { familyOf } from "./history.js";
 import type { Journal } from "./journal.js";
+import { Hooks } from "./middleware.js";
 import { warnOfUnmatchedUndos } from "./operations.js";
 import { typeName } from "./options.js";
 import { failure, type Settlement, success } from "./outcome.js";
 import { deferral } from "./proxy.js";
+import { observeRaces } from "./races.js";
 import type { Validator } from "./step-types.js";
 import { settles } from "./timers.js";
 import type { EffectFunction, Handler, Task } from "./types.js";
@@ -31,30 +34,45 @@ function requireFunction(handler: unknown): void {
 
 export function taskPerformer<In>(handler: Handler<In, unknown>, parse?: Validator<unknown>, outageWaitMs?: number): Performer {
   requireFunction(handler);
-  return async (attempt) => {
-    attempt.outageWaitMs = outageWaitMs;
-    let input: unknown;
-    try {
-      const stateless = attempt.lease.kept_steps?.key && (attempt.lease.input ?? null) === null; // so that a parameter's default applies
-      input = stateless ? undefined : await decode(attempt.lease, "input", attempt.cluster.strict, parse);
-    } catch (e) {
-      const settlement = failure(attempt, new NotDoneError(`invalid_value: invalid input: ${describe(e)}`, { retry: false }));
-      return attempt.protocol2 && settlement.verdict === "fail" ? { ...settlement, unreadable: true } : settlement;
-    }
-    const settlement = await new Promise<Settlement>((resolve) => {
-      attempt.suspend = resolve;
-      void runHandler(attempt, handler, input as In).then(resolve);
-    });
-    const { journal } = attempt;
-    if (!journal || settlement.unreadable) return settlement;
-    if (settlement.verdict === "complete") warnOfUnmatchedUndos(journal);
-    else if (attempt.isEffect) await journal.waits.abandoned; // a report would tell the cluster that the effect can no longer happen
-    else if (settlement.verdict === "fail") await awaitAbandoned(journal);
-    warnOfFinalOutage(journal, settlement);
-    const known = journal.fatal;
-    await journal.report(settlement);
-    return journal.fatal === known || attempt.isEffect ? settlement : failure(attempt, journal.fatal);
+  observeRaces();
+  const perform: Performer = async (attempt) => {
+    const settlement = await performHandler(attempt, handler, parse);
+    attempt.isCleanedUp = true;
+    if (attempt.cleanups) await cleanUp(attempt);
+    else if (settlement.verdict === "suspend") warnOfLeftProcess(attempt);
+    return settlement;
   };
+  return (attempt) => {
+    attempt.outageWaitMs = outageWaitMs;
+    const middleware = attempt.extensions?.middleware;
+    if (!middleware?.length) return perform(attempt);
+    attempt.hooks = new Hooks(attempt, middleware);
+    return attempt.hooks.aroundAttempt(() => perform(attempt));
+  };
+}
+
+async function performHandler<In>(attempt: Attempt, handler: Handler<In, unknown>, parse?: Validator<unknown>): Promise<Settlement> {
+  let input: unknown;
+  try {
+    const stateless = attempt.lease.kept_steps?.key && (attempt.lease.input ?? null) === null; // so that a parameter's default applies
+    input = stateless ? undefined : await decode(attempt.lease, "input", attempt.cluster.strict, parse);
+  } catch (e) {
+    const settlement = failure(attempt, new NotDoneError(`invalid_value: invalid input: ${describe(e)}`, { retry: false }));
+    return attempt.protocol2 && settlement.verdict === "fail" ? { ...settlement, unreadable: true } : settlement;
+  }
+  const settlement = await new Promise<Settlement>((resolve) => {
+    attempt.suspend = resolve;
+    void runHandler(attempt, handler, input as In).then(resolve);
+  });
+  const { journal } = attempt;
+  if (!journal || settlement.unreadable) return settlement;
+  if (settlement.verdict === "complete") warnOfUnmatchedUndos(journal);
+  else if (attempt.isEffect) await journal.waits.abandoned; // a report would tell the cluster that the effect can no longer happen
+  else if (settlement.verdict === "fail") await awaitAbandoned(journal);
+  warnOfFinalOutage(journal, settlement);
+  const known = journal.fatal;
+  await journal.report(settlement);
+  return journal.fatal === known || attempt.isEffect ? settlement : failure(attempt, journal.fatal);
 }
 
 function warnOfFinalOutage({ attempt: { cluster, lease, outageWaitMs }, failures }: Journal, settlement: Settlement): void {
@@ -62,7 +80,7 @@ function warnOfFinalOutage({ attempt: { cluster, lease, outageWaitMs }, failures
   if (!step || outageWaitMs) return;
   cluster.warnOnce(`outage ${lease.action}:${lease.target} ${familyOf(step)}`,
     `step "${step}" of task ${lease.task_id} has failed in an outage, and the handler has gone on, so the failure is final; ` +
-    'to wait for the service first, set outageWait: "10m" on the task or the step');
+    'to wait for the service first, set outageWait: "10m" on the app');
 }
 
 /** A failure may start the undo tasks, which must not overtake a function that has timed out. Waits for at most one lease. */
@@ -81,7 +99,9 @@ async function runHandler<In>(attempt: Attempt, handler: Handler<In, unknown>, i
     if (reason) throw new ReleaseError(`the handler was not started: ${reason}`, { notDone: true });
     if (attempt.lease.kept_steps) await root.journal.load();
     attempt.context = contextOf(root);
+    attempt.handler = handler;
     const result = await current.run(root, handler, attempt.context, input);
+    attempt.checkResult?.(result);
     if (result instanceof Error) noteUncaught(attempt, result); // `return` in place of `throw`
     settle = () => success(attempt, result);
   } catch (e) {

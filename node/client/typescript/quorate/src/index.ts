@@ -1,6 +1,6 @@
 // Submit and perform tasks on a Quorate cluster. `quorate help sdks` is the manual.
 //
-//   const app = new App(); // uses QUORATE_* or the saved login
+//   const app = new App({ outageWait: "10m" }); // uses QUORATE_* or the saved login
 //   const greet = app.task("greet:person", (t, name: string) => `Hello, ${name}!`);
 //
 //   await app.run();                             // in a worker
@@ -13,7 +13,8 @@
 // # Handlers
 //
 // - Types are checked only at compile time, unless you pass `parse`.
-// - When a task is suspended, its handler's promise stays pending.
+// - When a task is suspended, its handler's promise stays pending, so neither `catch` nor `finally` runs. Close a
+//   client with `t.defer(() => client.close())`, which runs at the end of every run.
 // - An effect's handler and verifier may take only the input. A single parameter is always the input, and the
 //   compiler rejects optional parameters.
 //
@@ -22,8 +23,9 @@
 // - `Promise.all` runs steps concurrently. Every run receives outcomes in the order in which they were saved, so
 //   branches that use a name one after the other keep their values. Give branches different names if they store
 //   files, await anything outside a step, or continue after a `StepError` that `quorate task retry` may delete.
-// - Limit a wait with `timeout` or `t.first`, never with `Promise.race`. A suspension loses a timer of the
-//   process, such as `setTimeout` or `AbortSignal.timeout`, and a race's winner can differ on a replay.
+// - Limit a wait with `timeout` or `t.first`. A suspension loses a timer of the process, such as `setTimeout` or
+//   `AbortSignal.timeout`. A `t.signal` that loses `Promise.race` or `Promise.any` leaves its signal to the next wait;
+//   the SDK wraps both functions to see that. A wait inside another async function continues, and takes its signal.
 // - `call`, `sleep`, `signal` and `ask` open their step at once, but the handler waits only when it awaits them.
 //   `first` takes them directly, without `then` or `await`.
 // - A step's function is a closure, so pass its data as `{ identity }`. In strict mode a repeated name needs
@@ -31,7 +33,8 @@
 // - A step's `timeout` abandons its function, whose later operations throw. Read `t.abortSignal` inside the function
 //   to stop its work. The time starts again after a suspension.
 // - To wrap a `StepError` and still have its step retried, pass it as `cause` or in an `AggregateError`.
-// - An outage is recognized in the errors of fetch, node:http, axios, OpenAI, Anthropic and the AI SDK, and in their causes.
+// - An outage is recognized in the errors of fetch, node:http, axios, OpenAI, Anthropic, the AI SDK, pg, postgres, mysql2,
+//   redis, ioredis, gRPC, the AWS SDK and MCP, and in their causes. The app's `isOutage` classifies other errors.
 //   After fetch, throw `new Error("HTTP " + response.status, { cause: response })`, so that Retry-After counts. Without
 //   the cause, only a message such as "HTTP 503" or "status 503" does. `AbortSignal.timeout` makes a hanging
 //   request an outage; a step's `timeout` and a plain `abort()` do not.
@@ -39,9 +42,8 @@
 //   path. Set `version` if prompts come from elsewhere.
 // - `parse`, a function or a Standard Schema, checks and converts an input or an operation's value. It gets an
 //   integer beyond 2^53 as a string; otherwise that logs a warning, or fails in strict mode.
-// - `StepError` has the original's `errorName`, `cause` and `stack`. Give an error class a `name`, and compare
-//   `errorName` with it. A question that loses `first` is withdrawn
-//   only in strict mode; awaiting it later then asks it again, as `NAME~2`.
+// - `StepError` has the original's `errorName`, `status`, `code`, `cause` and `stack`.
+// - A question that loses `first` is withdrawn only in strict mode; awaiting it later then asks it again, as `NAME~2`.
 // - `undefined` comes back as `null`, and a `Date` as a string. Strict mode rejects any class instance in a
 //   step's value or an input. Otherwise the worker warns once, and reading a getter that JSON has dropped
 //   fails the task. Pass a `schema` to have the cluster check an answer.
@@ -83,6 +85,7 @@
 export { App, currentContext } from "./app.js";
 export * from "./errors.js";
 export type * from "./keyed-types.js";
+export type * from "./middleware-types.js";
 export type * from "./query-types.js";
 export type * from "./step-types.js";
 export type * from "./types.js";

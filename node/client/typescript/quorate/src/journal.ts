@@ -2,13 +2,14 @@
 
 import { type Attempt, outageFormat } from "./attempt.js";
 import { type Cluster, isThrottled, longPollMs } from "./cluster.js";
-import { PermanentError, QuorateError } from "./errors.js";
+import { PermanentError, QuorateError, ReleaseError } from "./errors.js";
 import { Failures } from "./failures.js";
 import { History } from "./history.js";
 import { Order } from "./order.js";
 import { OutageWaits } from "./outage-waits.js";
 import { type Settlement, UnreadableError } from "./outcome.js";
 import { Requests } from "./requests.js";
+import type { SignalQueue } from "./signal-queue.js";
 import type { Step } from "./step-types.js";
 import type { Signal } from "./timers.js";
 import { Waits } from "./waits.js";
@@ -74,7 +75,9 @@ export class Journal {
   barrier?: Promise<unknown>;
   /** It exists once the handler has made a request that can be recorded. */
   requests?: Requests;
-  /** The requests that earlier runs have recorded. */
+  /** By name, once the handler has waited for a signal. */
+  signalQueues?: Map<string, SignalQueue>;
+  /** The requests and notes that earlier runs have recorded. */
   private records: string[] = [];
   private waitsInOutage?: OutageWaits;
   /** The previous attempt has ended in an outage, with the steps up to this sequence number. */
@@ -120,6 +123,16 @@ export class Journal {
 
   recorder(): Requests {
     return (this.requests ??= new Requests(this, this.records));
+  }
+
+  /** Saves records of the form KEY=VALUE, which are no steps. The key of a note starts with "!", so that it matches no request. */
+  record(records: string[]): Promise<unknown> {
+    return this.save("(recorded requests)", [], { recorded: records });
+  }
+
+  /** Returns the values of the earlier runs' notes with this key, oldest first. */
+  notes(key: string): string[] {
+    return this.records.filter((record) => record.startsWith(`${key}=`)).map((record) => record.slice(key.length + 1));
   }
 
   /** Resolves when the handler may continue. After a suspension, it stays pending. */
@@ -209,6 +222,8 @@ export class Journal {
   /** Sends the findings that no save has carried, before the attempt ends. */
   async report(settlement: Settlement): Promise<void> {
     const { attempt, history } = this;
+    const hasFailed = settlement.verdict === "fail" || (settlement.verdict === "release" && attempt.thrown instanceof ReleaseError);
+    if (this.requests && hasFailed && !attempt.held.aborted) await this.requests.saveFailure(attempt.thrown);
     if (!attempt.protocol2 || attempt.reason()) return;
     if (this.requests && settlement.verdict === "suspend") {
       this.requests.save();

@@ -347,7 +347,10 @@ export class MemoryCluster extends Cluster {
 
   private save(task: MemoryTask, body: StepsRequest): object {
     task.uncaught = body.uncaught ?? task.uncaught;
-    for (const record of body.requests ?? []) task.requests.set(record, task.seq);
+    for (const record of body.requests ?? []) {
+      task.requests.delete(record); // a repeated note counts at its latest position
+      task.requests.set(record, task.seq);
+    }
     if (body.code && body.code !== task.code) {
       task.code = body.code;
       task.codeSince = task.seq;

@@ -12,6 +12,8 @@ import type { SignalsOptions } from "./keyed-types.js";
 import { differs } from "./names.js";
 import { requireKnown, seconds, submitOptionNames, toJSON, typeName } from "./options.js";
 import { release } from "./outcome.js";
+import { enterRace, type Entrant } from "./races.js";
+import { type Chain, Receiver, SignalQueue } from "./signal-queue.js";
 import type { AskOptions, CallOptions, MapCallOptions, Parsed, Step, Validator, Wait } from "./step-types.js";
 import { argument, listOf, named, outcomeOf, requireCount, saveValue, valueOf } from "./steps.js";
 import { Declaration } from "./task.js";
@@ -39,7 +41,7 @@ class OpenWait<T> implements Wait<T> {
   /** `end` is called when the handler has the outcome, or no longer waits for it. It may return a wait that replaces this one. */
   constructor(
     readonly frame: Frame, readonly step: string, open: (wait: { lost: boolean }) => Promise<unknown>,
-    private end?: (lost: boolean) => (() => OpenWait<T>) | void, private readonly parse?: Validator<unknown>,
+    private end?: (lost: boolean) => (() => OpenWait<T>) | void, protected readonly parse?: Validator<unknown>,
   ) {
     this.opened = open(this);
     frame.journal.track(this.opened);
@@ -56,7 +58,7 @@ class OpenWait<T> implements Wait<T> {
 
   /** Ends its part in a race. */
   leave(lost: boolean): void {
-    this.replacement ??= this.end?.(lost && !this.result);
+    this.replacement ??= this.end?.(lost && !this.awaited);
     this.end = undefined;
   }
 
@@ -78,11 +80,41 @@ class OpenWait<T> implements Wait<T> {
       await this.opened;
       await journal.waits.until(this.frame, [this.step], "one");
       const step = await journal.turn(journal.get(this.step) as Step);
-      journal.history.unreceived.delete(this.step);
       return await valueOf(this.frame, step, this.parse);
     } finally {
       this.leave(false);
     }
+  }
+}
+
+/** A wait for a signal, which its queue may pass on to a later wait. */
+class SignalWait<T> extends OpenWait<T> implements Entrant {
+  private receiver?: Receiver;
+
+  constructor(private readonly queue: SignalQueue, ...wait: ConstructorParameters<typeof OpenWait<T>>) {
+    super(...wait);
+  }
+
+  override get awaited(): boolean {
+    return this.receiver !== undefined;
+  }
+
+  override then<A = T, B = never>(onValue?: ((value: T) => A | PromiseLike<A>) | null, onError?: ((error: unknown) => B | PromiseLike<B>) | null): Promise<A | B> {
+    const latest = this.latest();
+    return (latest === this ? this.chain() : latest).then(onValue, onError);
+  }
+
+  [enterRace](): [PromiseLike<unknown>, () => void] {
+    const latest = this.latest();
+    return latest instanceof SignalWait ? latest.chain()[enterRace]() : [latest, () => {}];
+  }
+
+  private chain(): Chain<T> {
+    if (!this.receiver) {
+      this.receiver = new Receiver(this.queue, this.step, this.opened, this.parse);
+      this.queue.watch(this.receiver);
+    }
+    return this.receiver.chain();
   }
 }
 
@@ -144,6 +176,10 @@ export function signal<T>(frame: Frame, name: string, o: { timeout?: Duration } 
   return attempted(frame, name, () => {
     const { history } = frame.journal;
     const [step, giveBack] = frame.claimSignal(name);
+    const queues = (frame.journal.signalQueues ??= new Map<string, SignalQueue>());
+    const queue = queues.get(name) ?? new SignalQueue(frame, name);
+    queues.set(name, queue);
+    queue.noteOpening(step);
     history.unreceived.add(step);
     const fields = (): object => {
       requireKnown(o, ["timeout", "parse"]);
@@ -151,7 +187,7 @@ export function signal<T>(frame: Frame, name: string, o: { timeout?: Duration } 
       return { signal: true, due_in_seconds: seconds(o.timeout) };
     };
     const unread = (kept: Step): boolean => kept.unread || history.givenUp.has(step); // a request marks it as read
-    return new OpenWait<T>(frame, step, (wait) => open(frame, step, "signal", fields, (kept) => !wait.lost && unread(kept)), (lost) => {
+    return new SignalWait<T>(queue, frame, step, (wait) => open(frame, step, "signal", fields, (kept) => !wait.lost && unread(kept)), (lost) => {
       if (!lost) return undefined;
       giveBack();
       return () => signal(frame, name, o); // awaiting the loser later must not deliver its signal twice

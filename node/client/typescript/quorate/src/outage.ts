@@ -3,6 +3,7 @@
 // HTTP clients are no dependencies, so their errors are recognized by fields and names.
 
 import { STATUS_CODES } from "node:http";
+import { isClientTimeout, isServiceUnavailable, statusOf } from "./client-errors.js";
 import { CancelledError, NotDoneError, PermanentError, ReleaseError, TaskFailedError, UnavailableError } from "./errors.js";
 
 const maxErrors = 16; // of the causes that are examined
@@ -16,10 +17,12 @@ const connectionCodes = new Set<unknown>([
   "ERR_STREAM_PREMATURE_CLOSE", "ERR_HTTP2_GOAWAY_SESSION",
 ]);
 const timeoutCodes = new Set<unknown>(["ETIMEDOUT", "ECONNABORTED", "ESOCKETTIMEDOUT", "UND_ERR_HEADERS_TIMEOUT", "UND_ERR_BODY_TIMEOUT"]);
+const oversizedCodes = new Set<unknown>(["context_length_exceeded", "string_above_max_length"]);
 const streamErrorTypes = new Set<unknown>(["overloaded_error", "server_error"]); // a provider sends them after status 200
 
 export interface Fault {
-  /** A paid timeout is no outage, because each repetition of the model call may be charged. */
+  /** A paid timeout is no outage, because each repetition of the model call may be charged. Any failure of a stream
+   * after its first text counts as one. */
   readonly kind: "outage" | "paidTimeout";
   /** The delay that the response has asked for, or 0. */
   readonly resetMs: number;
@@ -32,6 +35,9 @@ export interface Circumstances {
   callsModel?: boolean;
   /** Returns whether the error's message may be a copy of an earlier failure's, so that a status in it proves nothing. */
   mayQuote?(): boolean;
+  paidErrors?: ReadonlySet<unknown>;
+  /** The app's classifier. */
+  isOutage?(error: unknown): boolean | undefined;
 }
 
 const clientError = "clientError";
@@ -43,10 +49,11 @@ const paidTimeout: Fault = { kind: "paidTimeout", resetMs: 0 };
 /** The errors of the model calls that an adapter has made. */
 export const modelErrors = new WeakSet<object>();
 
-/** The AI SDK's RetryError has its cause in `lastError`, and the OpenAI Agents SDK's ToolCallError in `error`. */
+/** The AI SDK's RetryError has its cause in `lastError`, the OpenAI Agents SDK's ToolCallError in `error`,
+ * and node-redis's ReconnectStrategyError in `socketError`. */
 export function wrapped(thrown: unknown): unknown[] {
-  const { cause, lastError, error } = Object(thrown);
-  return [cause ?? lastError ?? error, ...(thrown instanceof AggregateError ? thrown.errors : [])];
+  const { cause, lastError, error, socketError } = Object(thrown);
+  return [cause ?? lastError ?? error ?? socketError, ...(thrown instanceof AggregateError ? thrown.errors : [])];
 }
 
 export function faultOf(thrown: unknown, circumstances: Circumstances = {}): Fault | undefined {
@@ -59,15 +66,39 @@ export function isClientError(thrown: unknown, circumstances: Circumstances): bo
   return examine(thrown, circumstances) === clientError;
 }
 
+/** Returns whether a provider has rejected the request as too large or invalid, so that it would reject it again. */
+export function isRejected(thrown: unknown): boolean {
+  try {
+    const error = Object(chainOf(thrown).find(statusOf));
+    if (statusOf(error) !== 400) return statusOf(error) === 413;
+    const body = error.error ?? error.data ?? error.response?.data ?? JSON.parse(error.responseBody ?? "null") ?? error;
+    const { code, type } = body.error ?? body;
+    return code ? oversizedCodes.has(code) : type === "invalid_request_error";
+  } catch { // the body is not JSON
+    return false;
+  }
+}
+
 function examine(thrown: unknown, circumstances: Circumstances): Finding {
   try {
-    return classify(chainOf(thrown), circumstances);
+    const chain = chainOf(thrown);
+    const found = classify(chain, circumstances);
+    if (chain.some(isDecided)) return found;
+    if ([thrown, ...chain].some((error) => circumstances.paidErrors?.has(error))) return paidTimeout;
+    for (const error of chain) {
+      const isOwn = !(error instanceof NotDoneError) && (error === thrown || error instanceof Error);
+      const answer = isOwn ? circumstances.isOutage?.(error) : undefined;
+      if (answer === false) return found === paidTimeout ? found : clientError;
+      if (answer) return found !== clientError && found?.kind === "outage" ? found : outage;
+    }
+    return found;
   } catch { // a getter of the error has thrown
     return undefined;
   }
 }
 
-function chainOf(thrown: unknown): unknown[] {
+/** Returns the error and its causes, outermost first. */
+export function chainOf(thrown: unknown): unknown[] {
   const errors = new Set([thrown]);
   for (const error of errors) {
     if (errors.size >= maxErrors) break;
@@ -84,6 +115,7 @@ function classify(chain: unknown[], { callsModel, mayQuote }: Circumstances): Fi
     if (isDecided(error)) return undefined;
     if (error instanceof UnavailableError) return outage;
     const status = statusOf(error);
+    if (status <= 400 && isServiceUnavailable(error)) return outage;
     if (status >= 400 && status < 600) return ofResponse(error, status, text);
     if (isConnectionFailure(error)) return outage;
   }
@@ -96,11 +128,6 @@ function classify(chain: unknown[], { callsModel, mayQuote }: Circumstances): Fi
 function isDecided(error: unknown): boolean {
   if (error instanceof NotDoneError) return !error.retry;
   return [PermanentError, ReleaseError, CancelledError, TaskFailedError].some((kind) => error instanceof kind);
-}
-
-function statusOf(thrown: unknown): number {
-  const { status, statusCode, response, $metadata } = Object(thrown);
-  return [status, statusCode, response?.status, response?.statusCode, $metadata?.httpStatusCode].find(Number.isInteger) ?? 0;
 }
 
 /** Reads messages such as "HTTP 503", "status: 503" and "503 Service Unavailable", because fetch leaves the error to its caller. */
@@ -144,7 +171,7 @@ function isConnectionFailure(thrown: unknown): boolean {
 function isTimeout(thrown: unknown): boolean {
   const { name, code, syscall, request, constructor } = Object(thrown);
   if (name === "TimeoutError" && (thrown instanceof DOMException || request)) return true; // AbortSignal.timeout, or ky
-  if (constructor?.name === "APIConnectionTimeoutError") return true;
+  if (constructor?.name === "APIConnectionTimeoutError" || isClientTimeout(thrown)) return true;
   return timeoutCodes.has(code) && !String(syscall).startsWith("spawn");
 }
 

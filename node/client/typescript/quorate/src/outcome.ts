@@ -1,7 +1,7 @@
 // Translates how a handler ended into a settlement. The cluster decides what happens next.
 
 import { type Attempt, isRelease } from "./attempt.js";
-import { describe, describeFully, timedOutMark, uncaughtMark } from "./error-text.js";
+import { describe, describeFully, stepCodeOf, timedOutMark, uncaughtMark } from "./error-text.js";
 import { NotDoneError, PermanentError, ReleaseError, StepError } from "./errors.js";
 import { toJSON, typeName, UnfinishedError } from "./options.js";
 import { maxResetMs } from "./outage-waits.js";
@@ -45,6 +45,7 @@ export function success(attempt: Attempt, result: unknown): Settlement {
 /** Only NotDoneError and a ReleaseError with notDone state that an effect did not happen. */
 export function failure(attempt: Attempt, thrown: unknown): Settlement {
   const reason = attempt.reason();
+  attempt.thrown = thrown;
   const error = reason && (thrown as Error | undefined)?.name === "AbortError" ? reason : describe(thrown);
   if (thrown instanceof ReleaseError) return { ...release(error, thrown.afterMs), not_done: thrown.notDone };
   const notDone = thrown instanceof NotDoneError;
@@ -79,7 +80,7 @@ function outageOf(attempt: Attempt, thrown: unknown): { resetMs: number } | unde
 /** Returns whether a step's function has failed with an error that is not permanent. */
 function isTransient(thrown: unknown): boolean {
   if (!(thrown instanceof StepError)) return false;
-  return thrown.code ? thrown.error.startsWith(timedOutMark) : !thrown.error.includes("PermanentError");
+  return stepCodeOf(thrown) ? thrown.error.startsWith(timedOutMark) : !thrown.error.includes("PermanentError");
 }
 
 /** An effect completes even if its result cannot be stored, because it has happened. */

@@ -1,7 +1,7 @@
 // Model calls through the cluster's credential proxy, and the deferral of a task that is throttled.
 
 import { Readable } from "node:stream";
-import type { Attempt } from "./attempt.js";
+import { type Attempt, circumstancesOf } from "./attempt.js";
 import { current } from "./current.js";
 import { describe } from "./error-text.js";
 import { NotDoneError, PermanentError, QuorateError } from "./errors.js";
@@ -68,7 +68,7 @@ export async function proxyDown(attempt: Attempt, thrown: unknown): Promise<Sett
 /** Returns the release of the task, if the error or a cause is an HTTP 429 with a reset time. */
 export function deferral(attempt: Attempt, thrown: unknown): Settlement | undefined {
   if (!attempt.releasable) return undefined;
-  const fault = thrown instanceof NotDoneError ? undefined : faultOf(thrown);
+  const fault = thrown instanceof NotDoneError ? undefined : faultOf(thrown, circumstancesOf(attempt));
   if (!fault?.rateLimit || fault.resetMs <= minResetMs) return undefined;
   return release(describe(fault.rateLimit instanceof Response ? thrown : fault.rateLimit), fault.resetMs);
 }

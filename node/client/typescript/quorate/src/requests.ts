@@ -2,14 +2,27 @@
 //
 // They are saved when the handler begins its next operation, or is suspended. They are no steps: they have no order, reset
 // no retries and make no failure final. Those after the last operation are made again by the next attempt, like all code there.
+//
+// After an attempt has failed, a recorded task that has ended without completing is submitted again. Notes decide that:
+//
+//   !failed=EPOCH   an attempt has failed after the earlier records
+//   !keep=ID        the handler has gone on after it saw the task's failure, so a replay needs the same task
+//   !drop=ID        cancels !keep, because the handler has then thrown that failure, or had cancelled the task itself
+//   !new:OLD=NEW    the task was submitted again
 
 import { createHash } from "node:crypto";
+import { TaskFailedError } from "./errors.js";
 import { append } from "./history.js";
 import type { Journal } from "./journal.js";
+import { chainOf } from "./outage.js";
 
+export const maxRecordBytes = 128;
 const maxPerSave = 1024;
+const replacedPrefix = "!new:";
 
-function digestOf(json: string): string {
+export const isUnsuccessful = (state: string | undefined): boolean => ["failed", "cancelled", "timed_out", "rolled_back"].includes(state ?? "");
+
+export function digestOf(json: string): string {
   return createHash("sha256").update(json).digest("hex").slice(0, 16);
 }
 
@@ -26,15 +39,36 @@ export function checkpointDigestOf(state: unknown): string {
 export class Requests {
   /** By digest, the outcomes of earlier runs that this one has not taken, newest first. */
   private readonly saved = new Map<string, string[]>();
-  private unsaved: string[] = [];
+  private readonly unsaved: string[] = [];
   private operations = 0;
+  /** The outcomes that were recorded since the last failed attempt. */
+  private readonly recent = new Set<string>();
+  private readonly replacements = new Map<string, string>();
+  private readonly kept = new Set<string>();
+  /** The outcomes of this run's requests. */
+  private readonly own = new Set<string>();
+  private readonly cancelled = new Set<string>();
+  private hasSaved = false;
 
   /** Each record is DIGEST=OUTCOME. */
   constructor(private readonly journal: Journal, records: readonly string[]) {
-    for (const record of [...new Set(records)].reverse()) {
-      const [digest, outcome] = record.split("=");
-      append(this.saved, digest, outcome);
+    const seen = new Set<string>();
+    for (const record of records) {
+      const [key, value] = record.split("=");
+      if (key === "!failed") this.recent.clear();
+      else if (key === "!keep") this.kept.add(value);
+      else if (key === "!drop") this.kept.delete(value);
+      else if (!seen.has(record)) this.load(key, value);
+      seen.add(record);
     }
+    for (const outcomes of this.saved.values()) outcomes.reverse();
+  }
+
+  private load(key: string, outcome: string): void {
+    if (key.startsWith(replacedPrefix)) this.replacements.set(key.slice(replacedPrefix.length), outcome);
+    else if (key.startsWith("!")) return;
+    else append(this.saved, key, outcome);
+    this.recent.add(outcome);
   }
 
   /** A request matches only records with the same checkpoint, because a handler skips the code before its checkpoint. */
@@ -44,11 +78,45 @@ export class Requests {
 
   /** Returns the outcome of an equal request of an earlier run. Each is returned once. */
   replay(digest: string): string | undefined {
-    return this.saved.get(digest)?.pop();
+    let outcome = this.saved.get(digest)?.pop();
+    while (outcome && this.replacements.has(outcome)) outcome = this.replacements.get(outcome);
+    if (outcome) this.own.add(outcome);
+    return outcome;
   }
 
-  note(digest: string, outcome: string): void {
-    this.unsaved.push(`${digest}=${outcome}`);
+  /** `replaced` is the recorded task in whose place the outcome was submitted. */
+  note(digest: string, outcome: string, replaced?: string): void {
+    this.own.add(outcome);
+    this.unsaved.push(`${replaced ? replacedPrefix + replaced : digest}=${outcome}`);
+  }
+
+  /** Returns whether a recorded task must be submitted again if it is unsuccessful. */
+  mayReplace(id: string): boolean {
+    return !this.recent.has(id) && !this.kept.has(id);
+  }
+
+  /** The handler or one of its steps has seen the state of a task. */
+  observe(id: string, state: string | undefined): void {
+    if (!isUnsuccessful(state) || !this.own.has(id) || this.kept.has(id)) return;
+    this.kept.add(id);
+    this.unsaved.push(`!keep=${id}`);
+  }
+
+  /** The handler has cancelled the task outside its steps, so a replay on the same path cancels a new one too. */
+  noteCancelled(id: string): void {
+    this.cancelled.add(id);
+  }
+
+  /** Notes that the attempt ends with this error. The unsaved requests are left to the next attempt. */
+  async saveFailure(thrown: unknown): Promise<void> {
+    if (!this.hasSaved && this.saved.size === 0) return;
+    const causes = chainOf(thrown).flatMap((error) => (error instanceof TaskFailedError ? error.taskId : []));
+    const drops = [...causes, ...this.cancelled].filter((id) => this.kept.has(id)).map((id) => `!drop=${id}`);
+    if (!this.hasSaved && this.recent.size + drops.length === 0) return;
+    do {
+      const notes = [`!failed=${this.journal.attempt.lease.epoch}`, ...drops.splice(0, maxPerSave - 1)];
+      await this.journal.record(notes).catch(() => {}); // the attempt fails anyway
+    } while (drops.length > 0);
   }
 
   /** Keeps the task from being suspended while `send` runs, and saves what it notes at once if the handler has gone on meanwhile. */
@@ -82,8 +150,11 @@ export class Requests {
     const { journal } = this;
     if (journal.attempt.ended.aborted) return;
     while (this.unsaved.length > 0) {
-      journal.precede(journal.save("(recorded requests)", [], { recorded: this.unsaved.slice(0, maxPerSave) }));
-      this.unsaved = this.unsaved.slice(maxPerSave);
+      const records = this.unsaved.splice(0, maxPerSave - 1);
+      // The cluster ignores a repeated list, but a task may be kept again after it was dropped.
+      if (records.every((record) => record.startsWith("!keep="))) records.push(`!epoch=${journal.attempt.lease.epoch}`);
+      journal.precede(journal.record(records));
+      this.hasSaved = true;
     }
   }
 }

@@ -9,7 +9,7 @@ import type { Frame } from "./frame.js";
 import { fingerprintOf } from "./identity.js";
 import { guardGetters, noteInstances } from "./instances.js";
 import { encode, milliseconds, rejectInstance, requireKnown, typeName } from "./options.js";
-import type { Fault } from "./outage.js";
+import { type Fault, isRejected } from "./outage.js";
 import { type Settlement, UnreadableError } from "./outcome.js";
 import { deferral, proxyDown } from "./proxy.js";
 import type { Chunks, FileOptions, Identified, MapOptions, Parsed, Step, StepOptions, StoredFile, Validator } from "./step-types.js";
@@ -23,7 +23,7 @@ const emptyError = "an empty value was thrown";
 
 /** How a step is computed and stored. */
 interface Work<T> {
-  kind: Step["kind"];
+  kind: "value" | "file";
   compute(inner: Frame): T | PromiseLike<T>;
   store(value: T, tookSeconds: number, tried?: number): Promise<Step>;
 }
@@ -110,7 +110,9 @@ async function perform<T>(frame: Frame, name: string, tries: Tries, work: Work<T
   const { journal } = frame;
   if (journal.barrier && !journal.get(name)) await journal.barrier;
   await journal.ready();
-  const outcome = journal.kept(name, work.kind) ?? await (journal.waits.boundary(frame, true) ?? execute(frame, name, tries, work));
+  const kept = journal.kept(name, work.kind);
+  if (kept) frame.attempt.hooks?.replayed(kept);
+  const outcome = kept ?? await (journal.waits.boundary(frame, true) ?? execute(frame, name, tries, work));
   if ("verdict" in outcome) return journal.waits.park(frame, outcome);
   await journal.turn(outcome);
   frame.stepCount += journal.history.below.get(name)?.length ?? 0;
@@ -131,14 +133,16 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
       const tried = backoff.tried > 0 && attempt.protocol3 ? backoff.tried + 1 : undefined;
       let value: T;
       try {
-        value = await runTry(inner, work.compute, tries.timeoutMs);
+        value = await runTry(inner, work.compute, tries.timeoutMs, work.kind);
       } catch (e) {
         inner.close();
         await journal.ready(); // a stop is not the step's failure
         frame.expiry?.throwIfAborted();
         if (e instanceof ReleaseError || e instanceof NotDoneError) throw e; // these are about the task
+        if (inner.hasStreamed) attempt.paidErrors.add(e);
         const fault = attempt.faultOf(e, name);
-        const isLast = backoff.isLast(fault);
+        const isFutile = !fault && !tries.explicit && isRejected(e);
+        const isLast = isFutile || backoff.isLast(fault);
         const deferred = (attempt.defersAtOnce && deferral(attempt, e)) || (isLast && await proxyDown(attempt, e));
         if (deferred) return deferred;
         if (tries.once && !(e instanceof PermanentError)) throw e;
@@ -312,6 +316,7 @@ async function relay(frame: Frame, name: string, run: () => Chunks | PromiseLike
       if (frame.attempt.held.aborted) frame.journal.check(); // nobody can use the rest
       frame.expiry?.throwIfAborted();
       sender.write(typeof piece === "string" ? piece : decoder.decode(piece, { stream: true }));
+      frame.hasStreamed = sender.size > 0;
       if (sender.size > maxStepValueBytes) throw new PermanentError(`its text is too large: it exceeds ${maxStepValueBytes} bytes; store it with t.file`);
     }
     sender.write(decoder.decode());

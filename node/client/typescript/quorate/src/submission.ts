@@ -2,7 +2,10 @@
 
 import type { Cluster } from "./cluster.js";
 import { type Problem, QuorateError } from "./errors.js";
+import { isUnsuccessful } from "./requests.js";
+import type { TaskStatus } from "./types.js";
 
+export const maxStateReads = 16; // at once
 export const maxSpareKeys = 64; // one for each shard that a cluster can have
 
 export interface Submission {
@@ -12,6 +15,8 @@ export interface Submission {
   spares?: number;
   /** Identifies its content, if a handler records it; see Requests. */
   digest?: string;
+  /** The recorded task that it replaces. */
+  replaces?: string;
   /** The task's ID, or why it has none. */
   result?: string | Error;
 }
@@ -25,6 +30,21 @@ export function revise(submission: Submission, problem: Problem | undefined): bo
   submission.json = submission.json.replace(JSON.stringify(submission.key), () => JSON.stringify(spare));
   submission.key = spare;
   return true;
+}
+
+/** Clears the result of each recorded submission whose task has ended without completing. */
+export async function clearUnsuccessful(cluster: Cluster, recorded: readonly Submission[]): Promise<void> {
+  const queue = recorded.values();
+  await Promise.all(recorded.slice(0, maxStateReads).map(async () => {
+    for (const submission of queue) {
+      const task = await cluster.call<TaskStatus>("GET", `/v1/tasks/${submission.result}`).catch((e: unknown) => {
+        if (!(e instanceof QuorateError) || e.retry !== "no") throw e;
+      });
+      if (!isUnsuccessful(task?.state)) continue;
+      submission.replaces = submission.result as string;
+      submission.result = undefined;
+    }
+  }));
 }
 
 /** Sends a submission in a request of its own, with retries. */

@@ -14,7 +14,7 @@ import { limitFields, limitKey } from "./limits.js";
 import { encode, maxValueBytes, rejectInstance, requireKnown, seconds, specFields, submitOptionNames, taskOptionNames, toJSON, typeName } from "./options.js";
 import type { Requests } from "./requests.js";
 import { sendMessage } from "./send.js";
-import { maxSpareKeys, revise, type Submission, submitAlone } from "./submission.js";
+import { clearUnsuccessful, maxSpareKeys, revise, type Submission, submitAlone } from "./submission.js";
 import { failAll, submitAll } from "./submit-many.js";
 import type { Signal } from "./timers.js";
 import type { DeclaredTask, DeclareOptions, Handle, Limit, SubmitManyOptions, SubmitOptions, TaskOptions } from "./types.js";
@@ -115,9 +115,17 @@ export class Declaration<In, Out> {
     const requests = callerRequests();
     const submission = this.submission(input as In, options, requests);
     const { digest } = submission;
-    const recorded = digest && requests?.replay(digest);
-    if (recorded) return this.replayed(recorded, submission);
-    return this.handleOfId(await (requests && digest ? requests.once(digest, () => this.submitOne(submission)) : this.submitOne(submission)));
+    if (!requests || !digest) return this.handleOfId(await this.submitOne(submission));
+    const recorded = requests.replay(digest);
+    if (recorded && !requests.mayReplace(recorded)) return this.replayed(recorded, submission);
+    submission.result = recorded;
+    return requests.during(async () => {
+      if (recorded) await clearUnsuccessful(this.cluster, [submission]);
+      if (recorded && !submission.replaces) return this.replayed(recorded, submission);
+      const id = await this.submitOne(submission);
+      requests.note(digest, id, recorded);
+      return this.handleOfId(id);
+    });
   };
 
   private replayed(id: string, submission: Submission): Handle<Out> {
@@ -156,15 +164,18 @@ export class Declaration<In, Out> {
       }
     });
     for (const each of submissions) if (each.digest) each.result = requests?.replay(each.digest);
-    const valid = submissions.filter(({ result }) => !result);
+    let valid: Submission[] = [];
     const send = async (): Promise<void> => {
+      const replaceable = submissions.filter(({ result }) => typeof result === "string" && requests?.mayReplace(result));
+      if (replaceable.length > 0) await clearUnsuccessful(this.cluster, replaceable);
+      valid = submissions.filter(({ result }) => !result);
       try {
         if (valid.length > 0) await this.putLimit(this.submitFleet, {});
         await submitAll(this.cluster, valid);
       } catch (e) {
         failAll(valid, e as Error);
       }
-      for (const { digest, result } of valid) if (digest && typeof result === "string") requests?.note(digest, result);
+      for (const { digest, result, replaces } of valid) if (digest && typeof result === "string") requests?.note(digest, result, replaces);
     };
     await (requests?.during(send) ?? send());
     const sent = new Set(valid);

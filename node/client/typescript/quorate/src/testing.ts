@@ -229,6 +229,7 @@ class Runner<Out> {
     });
     const attempt = new Attempt(cluster, "test", lease, performance.now(), () => cluster.events.emit("attempt"), new Scope());
     attempt.code = String(this.deploys);
+    attempt.extensions = this.app["extensions"];
     task.uncaught = [];
     task.holder = attempt;
     task.state = "running";

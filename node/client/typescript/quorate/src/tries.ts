@@ -4,6 +4,7 @@ import { current } from "./current.js";
 import { timedOutMark } from "./error-text.js";
 import { Frame, maxNameBytes } from "./frame.js";
 import { isBackoff } from "./history.js";
+import type { StepInfo } from "./middleware-types.js";
 import { isOutageWait, maxBackoffMs, minResetMs, type OutageWait } from "./outage-waits.js";
 import type { Fault } from "./outage.js";
 import { after, pause, Scope } from "./timers.js";
@@ -35,8 +36,18 @@ class TimeoutError extends Error {
   }
 }
 
-/** Runs one try in its frame. The function is abandoned when its own time limit or that of an enclosing step has passed. */
-export function runTry<T>(inner: Frame, run: (inner: Frame) => T | PromiseLike<T>, timeoutMs?: number): T | PromiseLike<T> {
+/** Runs one try in its frame, inside the app's middleware. */
+export function runTry<T>(inner: Frame, run: (inner: Frame) => T | PromiseLike<T>, timeoutMs?: number, kind: StepInfo["kind"] = "value"): T | PromiseLike<T> {
+  const { hooks } = inner.attempt;
+  if (!hooks) return runWithin(inner, run, timeoutMs);
+  return hooks.aroundTry({ name: inner.prefix.slice(0, -1), kind, try: inner.tryNumber }, async () => {
+    await inner.journal.ready(); // the lease may have ended while a hook waited
+    return runWithin(inner, run, timeoutMs);
+  });
+}
+
+/** The function is abandoned when its own time limit or that of an enclosing step has passed. */
+function runWithin<T>(inner: Frame, run: (inner: Frame) => T | PromiseLike<T>, timeoutMs?: number): T | PromiseLike<T> {
   if (timeoutMs === undefined && !inner.expiry) return current.run(inner, run, inner);
   const { attempt, journal: { waits } } = inner;
   const expiry = new Scope(inner.expiry);
@@ -73,6 +84,7 @@ export class Backoff {
     const inner = new Frame(this.frame.attempt, this.frame, `${this.step}/`);
     inner.outageWaitMs = this.tries.outageWaitMs ?? inner.outageWaitMs;
     inner.map ??= this.tries.map;
+    inner.tryNumber = this.tried + 1;
     return inner;
   }
 

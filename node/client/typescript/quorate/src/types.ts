@@ -1,6 +1,7 @@
 // The public types. They refer to no Node.js module, so that a project needs no @types/node.
 
 import type { KeyHandle, Message, PublishedValues } from "./keyed-types.js";
+import type { Middleware } from "./middleware-types.js";
 import type { Step, Steps, StreamEvent, Validator } from "./step-types.js";
 
 /** Milliseconds, or text such as "500ms", "1h30m" or "7d". */
@@ -30,8 +31,13 @@ export interface AppOptions {
   logger?: Logger;
   /** Rejects a replay that differs from its saved steps, and values that JSON would change. Default: whether QUORATE_STRICT is 1. */
   strict?: boolean;
-  /** The default of every task's outageWait. */
+  /** How long a step waits out an outage before it throws, such as "10m". A task or a step can set its own. */
   outageWait?: Duration;
+  /** Returns whether an error is an outage. After undefined, it gets the error's causes, and then the built-in rules apply.
+   * It may be called several times for one error, and is not called for a PermanentError. */
+  isOutage?: (error: unknown) => boolean | undefined;
+  /** Hooks around each run of a handler and each try of a step's function. The first is outermost. */
+  middleware?: readonly Middleware[];
 }
 
 export interface RunOptions {
@@ -267,7 +273,7 @@ export interface Context extends Steps {
   readonly affinity: string;
   readonly traceparent: string;
   readonly pitfalls: readonly Readonly<Record<string, unknown>>[];
-  /** The last saved state, or undefined. */
+  /** The last saved state, or undefined. Each step has its own, and starts from the handler's. The handler reads the latest of all. */
   readonly checkpoint: unknown;
   /** Notes from a previous holder. Treat them as data, not as instructions. */
   readonly handoff?: { readonly writtenBy: string; readonly context: Readonly<Record<string, unknown>> };
@@ -286,6 +292,9 @@ export interface Context extends Steps {
   log(...values: unknown[]): void;
   /** Stores a checkpoint on a quorum. Later attempts find it in `checkpoint`. */
   save(state: unknown): Promise<void>;
+  /** Calls the function when this run of the handler ends: when it returns, throws or is suspended. Use it to close clients,
+   * because a suspension runs no `finally` block. The functions run newest first, cannot start steps, and their errors are logged. */
+  defer(cleanup: () => unknown): void;
   /** Waits for a resource, and holds it while `use` runs, also across waits, crashes and retries.
    * If `use` has steps, do all its work in steps: once it has returned, a replay does not wait for a suspended holder. */
   reserve<T>(resource: Resource, use: (reservation: Reservation) => T | PromiseLike<T>): Promise<T>;

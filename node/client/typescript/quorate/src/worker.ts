@@ -2,7 +2,7 @@
 // It uses only HTTP/1.1 requests, which any reverse proxy passes.
 
 import { Abandoned } from "./abandoned.js";
-import { Attempt, isRelease, type Lease, reasons } from "./attempt.js";
+import { Attempt, type Extensions, isRelease, type Lease, reasons } from "./attempt.js";
 import { Batcher } from "./batch.js";
 import type { Cluster } from "./cluster.js";
 import { declareHandlers } from "./declare.js";
@@ -31,6 +31,7 @@ export interface WorkerOptions {
   name?: string;
   version?: string;
   code: string;
+  extensions: Extensions;
   declarations: object[];
   slots: number;
   drainMs: number;
@@ -160,6 +161,7 @@ export class Worker {
           const attempt = new Attempt(this.cluster, this.o.agentId, lease, asked, () => this.slotsChanged(), signal, skippedBefore);
           attempt.version = this.o.version;
           attempt.code = this.o.code;
+          attempt.extensions = this.o.extensions;
           this.held.set(attempt, Promise.resolve(attempt).then((a) => this.perform(a)));
         }
       } catch (e) {

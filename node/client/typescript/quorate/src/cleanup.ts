@@ -1,0 +1,54 @@
+// Releases the resources of a handler's run.
+//
+// JavaScript cannot run a pending function's `finally` without also running its `catch`, which would take a wait for a
+// failure. A suspension therefore runs neither, and a handler registers its cleanup with t.defer.
+
+import type { ChildProcess } from "node:child_process";
+import { subscribe } from "node:diagnostics_channel";
+import type { Attempt } from "./attempt.js";
+import { current } from "./current.js";
+import { describe } from "./error-text.js";
+import { PermanentError } from "./errors.js";
+import { Frame } from "./frame.js";
+import { typeName } from "./options.js";
+import { Scope, settles } from "./timers.js";
+
+export const cleanupMs = 10_000; // the longest that one function delays the others and the attempt's outcome
+
+export function defer(attempt: Attempt, cleanup: () => unknown): void {
+  if (typeof cleanup !== "function") throw new PermanentError(`t.defer: pass a function, such as () => client.close(), not a value of type ${typeName(cleanup)}`);
+  (attempt.cleanups ??= []).push(cleanup);
+  if (attempt.isCleanedUp) void cleanUp(attempt); // a concurrent branch has opened the resource after the suspension
+}
+
+/** Runs the deferred functions, newest first. It never throws. */
+export async function cleanUp(attempt: Attempt): Promise<void> {
+  const warn = (problem: string): void => attempt.cluster.warn(`a function that task ${attempt.lease.task_id} has passed to t.defer ${problem}`);
+  const frame = new Frame(attempt, new Frame(attempt), "!defer/");
+  frame.expiry = new Scope();
+  frame.expiry.abort(new PermanentError("the run has ended, so it cannot start a step; put the step in a finally block"));
+  for (const cleanup of attempt.cleanups?.splice(0).reverse() ?? []) {
+    const done = current.run(frame, async () => cleanup()).catch((e: unknown) => warn(`has failed: ${describe(e)}`));
+    if (!await settles(done, cleanupMs)) warn(`has not returned within ${cleanupMs} ms`);
+  }
+}
+
+const processes = new WeakMap<Attempt, Set<ChildProcess>>();
+
+subscribe("child_process", (message) => {
+  const attempt = current.getStore()?.attempt;
+  if (!attempt) return;
+  const child = (message as { process: ChildProcess }).process;
+  const running = processes.get(attempt) ?? new Set();
+  processes.set(attempt, running.add(child));
+  child.once("close", () => running.delete(child));
+});
+
+/** It only warns, because other tasks may share a process that this run has started. */
+export function warnOfLeftProcess(attempt: Attempt): void {
+  const child = [...processes.get(attempt) ?? []].find(({ killed, exitCode }) => !killed && exitCode === null);
+  if (!child) return;
+  const { action, target, task_id: id } = attempt.lease;
+  attempt.cluster.warnOnce(`process ${action}:${target}`, `task ${id} is suspended, but its process ${child.spawnfile} still runs; ` +
+    "a suspension runs no finally block, so stop the process with t.defer(() => client.close())");
+}
