@@ -14,4 +14,4 @@ cd ../../..
 "$tools/node_modules/.bin/eslint" --config "$tools/eslint.config.mjs" node/client/typescript/src node/client/typescript/quorate/src node/client/typescript/quorate/test \
   node/client/internal/conformance/testdata/agent.ts docs/examples/typescript bench/durable/src bench/sdk/src \
   node/client/typescript/frameworks/examples node/client/typescript/frameworks/tests chaos/e2e/interop/testdata/models chaos/e2e/interop/testdata/clients/*.mjs \
-  chaos/checks/apicheck/testdata
+  node/client/typescript/clients/examples node/client/typescript/clients/tests chaos/checks/apicheck/testdata
