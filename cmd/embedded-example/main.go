@@ -51,7 +51,7 @@ func greet(ctx context.Context, n *node.Node) (err error) {
 		return err
 	}
 	defer c.Close()
-	app, err := durable.New(durable.Config{Client: c})
+	app, err := durable.New(durable.Config{Client: c, OutageWait: 10 * time.Minute})
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,9 @@ package goclients
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"testing"
 	"time"
@@ -12,7 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws/ratelimit"
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
-	_ "github.com/go-sql-driver/mysql"
+	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5/pgconn"
 	_ "github.com/lib/pq"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
@@ -210,5 +212,14 @@ func TestStepWaitsOnlyForOutages(t *testing.T) {
 				t.Errorf("%T %q: got outage %v, want %v", failure, failure, waited, test.outage)
 			}
 		})
+	}
+}
+
+// The reference names these errors as the ones that need IsOutage.
+func TestClosedConnectionsWithoutATypeOrCode(t *testing.T) {
+	for want, call := range map[error]caller{mysql.ErrInvalidConn: callMySQL, io.EOF: callRedis} {
+		if err := call(t.Context(), closing(t)); !errors.Is(err, want) {
+			t.Errorf("got %T %q, want %q", err, err, want)
+		}
 	}
 }

@@ -28,7 +28,7 @@ type job struct {
 }
 
 func main() {
-	app, err := durable.New(durable.Config{Strict: true})
+	app, err := durable.New(durable.Config{Strict: true, OutageWait: 10 * time.Minute})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func main() {
 		if err != nil {
 			return 0, err
 		}
-		results, err := durable.Map(ctx, "export", export, jobs, durable.OutageWait(10*time.Minute))
+		results, err := durable.Map(ctx, "export", export, jobs)
 		for _, r := range results {
 			if r.Err == nil {
 				succeeded++

@@ -15,6 +15,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/client/durable"
@@ -26,7 +27,7 @@ type order struct {
 }
 
 func main() {
-	app, err := durable.New(durable.Config{Strict: true})
+	app, err := durable.New(durable.Config{Strict: true, OutageWait: 10 * time.Minute})
 	if err != nil {
 		log.Fatal(err)
 	}

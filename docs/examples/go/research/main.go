@@ -22,7 +22,7 @@ import (
 )
 
 func main() {
-	app, err := durable.New(durable.Config{Strict: true})
+	app, err := durable.New(durable.Config{Strict: true, OutageWait: 10 * time.Minute})
 	if err != nil {
 		log.Fatal(err)
 	}
