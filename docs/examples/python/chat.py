@@ -6,7 +6,7 @@ from research import write  # yields a model's tokens
 
 import quorate
 
-app = quorate.App(strict=True)
+app = quorate.App(strict=True, outage_wait="10m")
 
 
 @app.task("chat:user", keyed=True, state_ttl="30d")

@@ -4,7 +4,7 @@ import sys
 
 import quorate
 
-app = quorate.App(strict=True)
+app = quorate.App(strict=True, outage_wait="10m")
 
 
 def index(document: str, text: str) -> None:

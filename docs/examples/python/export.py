@@ -8,7 +8,7 @@ from urllib.request import urlopen
 
 import quorate
 
-app = quorate.App(strict=True)
+app = quorate.App(strict=True, outage_wait="10m")
 
 
 @dataclass
@@ -33,7 +33,7 @@ def export(t: quorate.Context, job: Job) -> quorate.File:
     return t.file("all.csv", rows(job))
 
 
-@app.task("export:all", cron="30 2 * * *", zone="Europe/Berlin", outage_wait="10m")
+@app.task("export:all", cron="30 2 * * *", zone="Europe/Berlin")
 def night(t: quorate.Context) -> int:
     files = t.map("export", export, t.step("list", jobs))
     return sum(isinstance(file, quorate.File) for file in files)

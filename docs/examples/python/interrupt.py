@@ -4,7 +4,7 @@ import sys
 
 import quorate
 
-app = quorate.App(strict=True)
+app = quorate.App(strict=True, outage_wait="10m")
 Turn = tuple[str, str]  # the role and the text
 THINKING = "3s"  # stands for a model call
 

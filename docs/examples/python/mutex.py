@@ -4,7 +4,7 @@ from pathlib import Path
 
 import quorate
 
-app = quorate.App(strict=True)
+app = quorate.App(strict=True, outage_wait="10m")
 
 
 @app.task("increment:file")

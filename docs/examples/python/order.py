@@ -7,7 +7,7 @@ from urllib.request import Request, urlopen
 
 import quorate
 
-app = quorate.App(strict=True)
+app = quorate.App(strict=True, outage_wait="10m")
 
 
 @dataclass
@@ -35,12 +35,12 @@ def recall(t: quorate.Context, order: Order) -> str:
     return post("recall", t.context["idempotency_key"], order)
 
 
-@app.task("place:order", retries=1)  # by default, an order waits out an outage for 30 minutes before it is refunded
+@app.task("place:order", retries=1)
 def place(t: quorate.Context, order: Order) -> str:
     t.undo("charge", refund, order)
     t.step("charge", post, "charge", t.key, order)  # the retry of a rollback has a new t.key
     t.undo("ship", recall, order)  # a request that fails may still have arrived
-    return t.step("ship", post, "ship", t.key, order, timeout="30s")
+    return t.step("ship", post, "ship", t.key, order, timeout="30s", outage_wait="3s")  # short, to show the refund
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ from urllib.request import Request, urlopen
 
 import quorate
 
-app = quorate.App(strict=True)
+app = quorate.App(strict=True, outage_wait="10m")
 
 
 def prompt(route: str, text: str) -> HTTPResponse:
