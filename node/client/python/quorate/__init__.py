@@ -68,8 +68,8 @@ Steps
 - A thread belongs to the step that started it; the SDK wraps `Thread.start` and `ThreadPoolExecutor.submit`
   to see that. Work that reaches a thread through a queue needs `contextvars.copy_context()`. Between threads,
   the saved order relies on a short head start; `t.first` is exact.
-- `StepError` has the original's `error_type`, `cause` and `traceback`, as text. `except KeyError` does not
-  catch it; test `error.matches(KeyError)`, which also accepts a base class.
+- `StepError` has the original's `error_type`, `cause` and `traceback` as text, and its HTTP `status` and `error_code`.
+  `except KeyError` does not catch it; test `error.matches(KeyError)`, which also accepts a base class.
 - Outages are recognized in the errors of urllib, requests, httpx, aiohttp, OpenAI, Anthropic, psycopg, psycopg2,
   asyncpg, SQLAlchemy, PyMySQL, mysql-connector, redis, grpcio, boto3 and mcp, also as the cause of another error.
   For another client, pass `App(is_outage=…)`.

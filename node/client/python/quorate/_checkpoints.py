@@ -28,6 +28,7 @@ class Checkpoints:
         saved = lease.get("checkpoint") or {}
         self.version: int = saved.get("version", 0)
         self._epoch = lease["epoch"]
+        self._is_keyed = bool((lease.get("kept_steps") or {}).get("key"))  # its retry takes any record for a submission
         self._requests = requests
         self._recorded = (0, "")  # the version and the owner in the last record
         owner = ""
@@ -66,5 +67,7 @@ class Checkpoints:
             return {SEVERAL: states}, ""
         if self._recorded[0] <= self.version and self._recorded[1] == owner:
             return state, ""
+        if self._is_keyed:
+            return {SEVERAL: states}, ""
         self._recorded = self.version, owner
         return state, record

@@ -1,5 +1,6 @@
 """Recognizes the outages of database, RPC, AWS and MCP clients by their errors' types and codes, without importing them."""
 
+import traceback
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
@@ -28,6 +29,21 @@ def is_client_outage(error: BaseException) -> bool | None:
             with suppress(Exception):  # another version may lack an attribute
                 return rule(error, {base.__name__ for base in type(error).__mro__})
     return None
+
+
+def code_of(error: Any) -> str:
+    with suppress(Exception):  # an attribute may be any property
+        error = getattr(error, "orig", error)  # SQLAlchemy's own code names a page of its manual
+        for name in "sqlstate", "pgcode", "code":
+            if isinstance(code := getattr(error, name, None), str):
+                return code
+        return str(error.response["Error"]["Code"])
+    return ""
+
+
+def was_raised_in(error: BaseException, module: str, function: str) -> bool:
+    frames = (frame for frame, _ in traceback.walk_tb(error.__traceback__))
+    return any((frame.f_globals.get("__name__"), frame.f_code.co_name) == (module, function) for frame in frames)
 
 
 def _postgres(error: Any, classes: set[str]) -> bool | None:
@@ -62,7 +78,8 @@ def _mcp(error: Any, classes: set[str]) -> bool | None:
 
 def _anyio(error: Any, classes: set[str]) -> bool | None:
     """The MCP client passes on the error of a stream whose other end has gone."""
-    return "BrokenResourceError" in classes or None
+    is_closed = "ClosedResourceError" in classes and was_raised_in(error, "mcp.shared.session", "send_request")
+    return is_closed or "BrokenResourceError" in classes or None
 
 
 def _model(error: Any, classes: set[str]) -> bool | None:

@@ -5,6 +5,7 @@ import re
 import traceback
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
+from urllib.parse import quote, unquote
 
 from ._options import Duration, seconds
 
@@ -15,6 +16,7 @@ MAX_ERROR_CHARS = 1000  # fits the 4 KiB that a node keeps
 MAX_STEP_ERROR_BYTES = 4000
 MAX_CAUSES = 16
 MAX_BASES_CHARS = 300
+MAX_CODE_CHARS = 100
 TIMED_OUT_PREFIX = "timed_out: "
 UNCAUGHT_MARK = "--- uncaught error ---\n"  # in an attempt's log, it ends the handler's own text
 _TRACEBACK = "\nTraceback (most recent call last):\n"
@@ -93,6 +95,10 @@ class StepError(PermanentError):
         self.error_type = match[1] if (match := re.match(r"(\w+):", message)) else ""
         """The class name of the original exception, such as "KeyError"."""
         self._classes = [self.error_type, *bases.split()]
+        self.status = int(match[1]) if (match := re.search(r"@http_(\d+)", bases)) else None
+        """The HTTP status of the original exception or of its cause, if it had one."""
+        self.error_code = unquote(match[1]) if (match := re.search(r"@code_(\S+)", bases)) else ""
+        """Their `code`, SQLSTATE or AWS error code, such as "context_length_exceeded"."""
         self.cause = summary.partition(_CAUSE)[2]
         """The type and message of the original exception's root cause, if it had one."""
         self.traceback = heading.lstrip() + frames
@@ -182,24 +188,28 @@ def describe(error: BaseException) -> str:
         return type(error).__name__
 
 
-def describe_in_full(error: BaseException) -> str:
+def describe_in_full(error: BaseException, status: int = 0, code: str = "") -> str:
     """Returns the text that a failed step saves, and that StepError parses."""
     *_, root = causes(error)
     text = describe(error) + ("" if root is error else _CAUSE + describe(root)) + _TRACEBACK
     frames = [f for f in traceback.extract_tb(error.__traceback__) if os.path.dirname(f.filename) != os.path.dirname(__file__)]
     stack = "".join(traceback.format_list(frames)).rstrip().encode(errors="replace")
-    bases = _base_classes(error)
+    bases = _base_classes(error, status, quote(code, errors="replace"))
     room = MAX_STEP_ERROR_BYTES - len((text + bases).encode())
     return text + stack[-room:].decode(errors="ignore") + bases if (stack or bases) and room > 0 else describe(error)
 
 
-def _base_classes(error: BaseException) -> str:
-    """Returns the last line of a step's error, which StepError.matches reads."""
+def _base_classes(error: BaseException, status: int, code: str) -> str:
+    """Returns the last line of a step's error, which StepError reads. Older SDKs take the status and the code for classes."""
     if isinstance(error, TryTimeoutError):  # its text has a code, and no traceback
         return ""
     names = [kind.__name__ for kind in type(error).__mro__[1:] if kind not in Exception.__mro__]
     if isinstance(error, StepError):
         names = [name for name in error._classes if name]
+    if 0 < len(code) <= MAX_CODE_CHARS:
+        names.insert(0, f"@code_{code}")
+    if status:
+        names.insert(0, f"@http_{status}")
     return _BASES + " ".join(names)[:MAX_BASES_CHARS] if names else ""
 
 

@@ -5,6 +5,7 @@ The HTTP and model clients are not dependencies, so their errors are recognized 
 
 import dis
 import errno
+import itertools
 import json
 import math
 import re
@@ -17,9 +18,19 @@ from email.utils import parsedate_to_datetime
 from types import SimpleNamespace
 from typing import Any
 
-from ._client_errors import is_client_outage
+from ._client_errors import code_of, is_client_outage, was_raised_in
 from ._config import log
-from ._errors import InDoubtError, NotDoneError, PermanentError, ReleaseError, TryTimeoutError, WaitTimeoutError, causes, describe
+from ._errors import (
+    InDoubtError,
+    NotDoneError,
+    PermanentError,
+    ReleaseError,
+    StepError,
+    TryTimeoutError,
+    WaitTimeoutError,
+    causes,
+    describe,
+)
 
 MAX_RESET_SECONDS = 60  # the longest Retry-After that a step or a task waits for by default, except an uncaught 429's
 BODY_BYTES = 4 << 10
@@ -121,6 +132,13 @@ def is_rejected_request(error: BaseException) -> bool:
     return False
 
 
+def status_and_code(error: BaseException) -> tuple[int, str]:
+    """Returns the first HTTP status and the first error code among the causes, or 0 and ""."""
+    chain = list(itertools.takewhile(lambda cause: not isinstance(cause, StepError), causes(error)))
+    statuses = (response.status for response in map(_response_of, chain) if response)
+    return next(statuses, 0), next(filter(None, map(code_of, chain)), "")
+
+
 def is_client_error(error: BaseException) -> bool:
     """Returns whether the request itself was at fault. The proxy refuses a call for its budget with status 429."""
     cause = _decisive_cause(error)
@@ -186,7 +204,7 @@ def _is_own_timeout(error: BaseException) -> bool:
     """Sockets, aiohttp, asyncio, futures and programs all raise a plain TimeoutError, so only its origin tells them apart."""
     if type(error) is not TimeoutError:
         return isinstance(error, TryTimeoutError | WaitTimeoutError)
-    return error.errno is None and not _is_raised_by_network(error)
+    return error.errno is None and not (_is_raised_by_network(error) or was_raised_in(error, "asyncpg.connection", "connect"))
 
 
 def _is_raised_by_network(error: BaseException) -> bool:
@@ -203,6 +221,8 @@ def _is_raised_by_network(error: BaseException) -> bool:
 
 
 def _response_of(error: BaseException) -> _Response | None:
+    if isinstance(error, StepError):  # its original was classified before it was saved
+        return None
     with suppress(Exception):  # an attribute may be any property
         response: Any = getattr(error, "response", None)
         source: Any = error if response is None else response

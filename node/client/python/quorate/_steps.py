@@ -17,6 +17,7 @@ from datetime import datetime
 from typing import Any, NoReturn
 
 from . import _codec, _identity, _round_trip
+from ._agents_replay import restore_inside
 from ._attempt import YIELDED, Attempt
 from ._content import MAX_STEP_BYTES, FileContent, TextStream, feed
 from ._ending import Ending
@@ -60,6 +61,7 @@ class Steps:
         self._effects: set[str] = set()  # the steps that call effects, which must not look failed once they have happened
         self._displaced: dict[tuple[str, str], Json] = {}  # undos that met another saved one, by name and its fingerprint
         self._waiting_calls: set[str] = set()  # the names, as the handler wrote them, of the calls with an outage_wait
+        self.journals: dict[int, Any] = {}  # of the contexts of agent runs, by their id
         self.operations = Operations(attempt, self._store, self._runner)
         self._signals = self.operations.signal_waits
         self._check = self.operations.check
@@ -74,14 +76,26 @@ class Steps:
         hint = hint or _codec.returned(function)
         with self._open_call(name, function, args, options) as frame:
             self._require_distinct(frame, function, args, options)
+            frame.call = function, args
             await self._step(frame, function, args, hint, retry)
             await self._turn(frame)
+            if not frame.tries and frame.name in self._store.history.below:
+                restore_inside(self._store, [(frame.name, function, args)])
             return self._value(frame.name, hint)
 
-    async def framework_step(self, name: str, function: Callable[[], Any], content: object, retry_at_once: bool = True) -> Any:
-        """Like step with default options, for an agent framework's call. content stands for its arguments."""
+    async def framework_step(
+        self,
+        name: str,
+        function: Callable[[], Any],
+        identity: Identity | str,
+        retry_at_once: bool,
+        opened: Callable[[str], object] | None,
+    ) -> Any:
+        """Like step with default options, for an agent framework's call. opened gets the step's full name."""
         retry = self._retry(name, {})
-        with self.operations.open(name, "value", _identity.of_value([content])) as frame:
+        with self.operations.open(name, "value", identity) as frame:
+            if opened:
+                opened(frame.name)
             await self._step(frame, function, (), Any, retry if retry_at_once else replace(retry, retries=0))
             await self._turn(frame)
             return self._value(frame.name, Any)
@@ -152,9 +166,11 @@ class Steps:
             )
 
         with self._open_call(name, source, args, options) as frame:
+            frame.call = source, args
             if callable(source):
                 self._require_distinct(frame, source, args, options)
             if await self._kept(frame.name, "value"):
+                restore_inside(self._store, [(frame.name, source, args)])
                 _discard(source)
                 self._report_replay(frame)
             else:
@@ -340,10 +356,13 @@ class Steps:
                         return
                 frame = Frame(parent, parent.names, parent.steps[i], "", parent.branch)
                 frame.fingerprint = identities[i].fingerprint()
+                frame.call = function, (items[i],)
                 with self.operations.inside(frame):
                     await self._step(frame, function, (items[i],), hint, retry)
 
         with self.operations.open(name, "value", items=identities) as parent, ExitStack() as lanes:
+            if parent.name in self._store.history.below:
+                restore_inside(self._store, [(step, function, (item,)) for step, item in zip(parent.steps, items, strict=True)])
             started = [self._runner.spawn(lane()) for _ in range(min(concurrency, len(items)))]
             for _, cancel in started:
                 lanes.callback(cancel)

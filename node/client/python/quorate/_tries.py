@@ -27,7 +27,7 @@ from ._history import Json
 from ._link import start
 from ._middleware import around_step
 from ._operations import Operations
-from ._outages import Outage, is_client_error, is_paid_stream, is_paid_timeout, is_rejected_request, mark_paid
+from ._outages import Outage, is_client_error, is_paid_stream, is_paid_timeout, is_rejected_request, mark_paid, status_and_code
 from ._plain_values import explain_missing_attribute
 from ._runners import AsyncRunner, BlockingRunner
 from ._store import Future, StepStore
@@ -252,5 +252,5 @@ class Tries:
             flags["permanent"] |= not (inner.errors or outage) and is_client_error(error)  # no other call's outage explains it
             if flags["retryable"] and isinstance(attempt.ending, ReleaseError) and not frame.names.prefix:
                 await self._operations.defer(attempt.ending)  # this run can no longer handle it, so the next one tries again
-        request = self._operations.request(frame, error=describe_in_full(error), took_seconds=took)
+        request = self._operations.request(frame, error=describe_in_full(error, *status_and_code(error)), took_seconds=took)
         await self._operations.save(request | {flag: True for flag, is_set in flags.items() if is_set})
