@@ -128,6 +128,8 @@ export class Attempt {
   timeLimit = Infinity;
   /** Brings the next renewal forward. */
   renewNow?: () => void;
+  /** Renews the lease or stops the attempt before it returns. The test runner has no lease to lose. */
+  renewBlocking?: (attempt: Attempt) => void;
   /** The task's deadline may have passed. */
   readonly mayBeLate: boolean;
   private readonly startBy: number;
@@ -178,13 +180,14 @@ export class Attempt {
     return (this.stopping.reason as Error | undefined)?.message;
   }
 
-  /** Like reason, for a check by user code. It cannot wait for a renewal, so it gives up a lease that a suspend has outlasted.
-   * A step of the system clock has no such effect. */
+  /** Like reason, for a synchronous check by user code. It gives up a lease that a suspend has outlasted,
+   * and asks the cluster if only the system clock has jumped. */
   reasonAfterSuspend(): string | undefined {
     const reason = this.reason();
-    if (reason || !this.isUsedUpBy("certainMs")) return reason;
-    this.stop(reasons.hostSuspended);
-    return reasons.hostSuspended;
+    if (reason || !this.isInDoubt()) return reason;
+    if (this.isUsedUpBy("certainMs")) this.stop(reasons.hostSuspended);
+    else if (!this.offering) this.renewBlocking?.(this);
+    return this.reason();
   }
 
   /** Returns whether the lease or the time limit has run out, if the time that the monotonic clock has skipped counts.

@@ -112,7 +112,7 @@ export class Cluster {
   private learned = "";
   private readonly warned = new Set<string>();
 
-  constructor(settings: Settings, private readonly patienceMs: number, private readonly discover: boolean, private readonly logger: Logger) {
+  constructor(private readonly settings: Settings, private readonly patienceMs: number, private readonly discover: boolean, private readonly logger: Logger) {
     this.dialer = new Dialer(new Trust(settings, logger));
     this.nodes = this.configured = settings.urls.map((url) => new Node(url, this.dialer));
     this.current = this.nodes[0];
@@ -120,6 +120,11 @@ export class Cluster {
     if (settings.token) this.headers.Authorization = `Bearer ${settings.token}`;
     const creator = process.env.QUORATE_TASK_ID ?? ""; // set if this program is the command of a task
     if (/^t[0-9a-v]{26}$/.test(creator)) this.headers["X-Quorate-Creator"] = creator;
+  }
+
+  /** Returns the settings with every known node, starting with the current one. */
+  currentSettings(): Settings {
+    return { ...this.settings, urls: [...new Set([this.current, ...this.nodes])].map(({ url }) => url) };
   }
 
   warn(message: string): void {

@@ -281,7 +281,8 @@ export interface Context extends Steps {
    * If it is read inside a step's function, it also aborts at the step's timeout. */
   readonly abortSignal: AbortSignal;
   /** Throws if the handler must stop. It is accurate even directly after synchronous code; call it before a side effect.
-   * It also throws if a suspend of the host has outlasted the lease and no renewal has been acknowledged since. The task is then released. */
+   * It also throws if a suspend of the host has outlasted the lease and no renewal has been acknowledged since. The task is then released.
+   * After such a jump of the system clock alone, it blocks until the cluster has confirmed the lease. */
   check(): void;
   /** How many steps the handler has reached, which is the same at this point of every replay. A task has at most 10,000. */
   readonly stepCount: number;

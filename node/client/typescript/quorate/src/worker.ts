@@ -4,6 +4,7 @@
 import { Abandoned } from "./abandoned.js";
 import { Attempt, type Extensions, isRelease, type Lease, reasons } from "./attempt.js";
 import { Batcher } from "./batch.js";
+import { renewBlocking } from "./blocking-renewal.js";
 import type { Cluster } from "./cluster.js";
 import { declareHandlers } from "./declare.js";
 import { describe } from "./error-text.js";
@@ -162,6 +163,7 @@ export class Worker {
           attempt.version = this.o.version;
           attempt.code = this.o.code;
           attempt.extensions = this.o.extensions;
+          attempt.renewBlocking = renewBlocking;
           this.held.set(attempt, Promise.resolve(attempt).then((a) => this.perform(a)));
         }
       } catch (e) {

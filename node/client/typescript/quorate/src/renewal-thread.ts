@@ -1,0 +1,14 @@
+// The thread that blocking-renewal.ts starts.
+
+import { workerData } from "node:worker_threads";
+import { answers, type RenewalRequest } from "./blocking-renewal.js";
+import { Cluster } from "./cluster.js";
+
+const { settings, path, claim, answer } = workerData as RenewalRequest;
+try {
+  await new Cluster(settings, Infinity, false, { warn() {} }).call("POST", `${path}/renew`, { body: claim });
+  Atomics.store(answer, 0, answers.renewed);
+} catch {
+  Atomics.store(answer, 0, answers.rejected);
+}
+Atomics.notify(answer, 0);
