@@ -4,7 +4,7 @@ import { App } from "quorate";
 import { durable } from "quorate/ai";
 import { z } from "zod";
 
-const app = new App({ strict: true });
+const app = new App({ strict: true, outageWait: "10m" });
 
 app.task("support:ticket", async (t, ticket: string) => {
   const tools = {

@@ -3,7 +3,7 @@ import OpenAI from "openai";
 import { App } from "quorate";
 import { QuorateSaver } from "quorate/langgraph";
 
-const app = new App({ strict: true });
+const app = new App({ strict: true, outageWait: "10m" });
 const openai = new OpenAI();
 
 const graph = new StateGraph(MessagesAnnotation)

@@ -3,7 +3,7 @@ import { App, type Context } from "quorate";
 import { durableRunner } from "quorate/openai-agents";
 import { z } from "zod";
 
-const app = new App({ strict: true });
+const app = new App({ strict: true, outageWait: "10m" });
 
 const pay = app.effect("pay:refund", async (id: string) => {
   const response = await fetch(`${process.env.SHOP_URL}/refunds/${encodeURIComponent(id)}`, { method: "POST" });

@@ -183,12 +183,12 @@ for (const [name, generate] of Object.entries({ generateText, streamText: stream
     expect(seen).not.toContain("tool-error");
   });
 
-  test("concurrent conversations need their own steps", async (c) => {
+  test("concurrent conversations have their own steps", async (c) => {
     const { model } = await openai(c, ({ body }) => ({ text: body.includes("left") ? "L" : "R" }));
     const ask = async (t: Context, prompt: string) => (await generate({ ...durable(t, { model }), prompt })).text;
     expect((await replayed(c, (t) => t.map("side", (prompt) => ask(t, prompt), ["left", "right"]))).replay).toEqual(["L", "R"]);
     const handle = await perform(c, (t) => Promise.all([ask(t, "left"), ask(t, "right")]));
-    await expect(handle.result()).rejects.toThrow('two concurrent operations are named "model"');
+    expect(await handle.result()).toEqual(["L", "R"]);
   });
 });
 

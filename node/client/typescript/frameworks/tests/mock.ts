@@ -23,7 +23,7 @@ export interface ModelCall {
   body: string;
 }
 
-/** `replies` answers the model calls in order, or is a function of the call. `shop` answers the other requests. */
+/** `replies` answers the model calls in order, or is a function of the call. `shop` answers the other requests, with a Response for an error. */
 export async function mock(test: TestContext, replies: Reply[] | ((call: ModelCall) => Reply), shop: (path: string) => unknown = () => ({})) {
   const calls: ModelCall[] = [];
   const requests: string[] = [];
@@ -31,7 +31,8 @@ export async function mock(test: TestContext, replies: Reply[] | ((call: ModelCa
     const body = await readText(request);
     if (request.url !== "/v1/responses") {
       requests.push(`${request.method} ${request.url}`);
-      response.end(JSON.stringify(await shop(request.url!)));
+      const reply = await shop(request.url!);
+      response.writeHead(reply instanceof Response ? reply.status : 200).end(JSON.stringify(reply));
       return;
     }
     const { input, instructions = "", stream } = JSON.parse(body);

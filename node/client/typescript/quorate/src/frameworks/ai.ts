@@ -10,7 +10,10 @@
 import { gateway, type LanguageModel, type LanguageModelMiddleware, type ToolSet, wrapLanguageModel } from "ai";
 import { type Frame, frameOf } from "../frame.js";
 import type { Context } from "../types.js";
-import { callCaughtTool, callModel, callSignal, type ModelRequest, rootOf, type StreamFormat, streamModel } from "./calls.js";
+import { asError, guardText, watchStream } from "./ai-streams.js";
+import { callSignal, rootOf } from "./calls.js";
+import { callModel, type ModelRequest, type StreamFormat, streamModel } from "./model-calls.js";
+import { callTool, endsRun } from "./tool-calls.js";
 
 type Model = ReturnType<typeof wrapLanguageModel>;
 type Params = Parameters<Model["doStream"]>[0];
@@ -24,14 +27,19 @@ export function durable<Settings extends { model: LanguageModel; tools?: ToolSet
   if (!model) throw new TypeError("pass the model in an object: durable(t, { model, tools })");
   const resolved = typeof model === "string" ? (globalThis.AI_SDK_DEFAULT_PROVIDER ?? gateway).languageModel(model) : model;
   return {
+    ...guardText(root),
     ...settings,
     model: wrapLanguageModel({ model: resolved, middleware: middleware(root, resolved) }),
-    ...(tools && { tools: Object.fromEntries(Object.entries(tools).map(([name, tool]) => [name, durableTool(root, name, tool)])) }),
+    ...(tools && { tools: Object.fromEntries(Object.keys(tools).map((name) => [name, durableTool(root, name, tools)])) }),
   };
 }
 
-function middleware(root: Frame, original: object): LanguageModelMiddleware {
-  const requestOf = (p: Params): ModelRequest => ({ model: original, content: [p.prompt, p.tools, p.responseFormat], signal: p.abortSignal });
+function middleware(root: Frame, original: { modelId: string }): LanguageModelMiddleware {
+  const requestOf = (p: Params): ModelRequest => {
+    const last = p.prompt.at(-1);
+    const continues = last?.role === "tool" ? last.content.flatMap((part) => (part.type === "tool-result" ? part.toolCallId : [])) : [];
+    return { model: original, content: [p.prompt, p.tools, p.responseFormat, original.modelId], continues, signal: p.abortSignal };
+  };
   return {
     // The request is not saved: it repeats the whole conversation in every step.
     wrapGenerate: ({ model, params }) => callModel(root, requestOf(params), async (abortSignal) => {
@@ -40,15 +48,22 @@ function middleware(root: Frame, original: object): LanguageModelMiddleware {
     }),
     async wrapStream({ model, params }) {
       const reported = new Set<unknown>();
+      const watch = watchStream(root, params.abortSignal);
       const record = (saved: Part[], part: Part): void => {
-        if (part.type === "error") reported.add(part.error);
-        format.record(saved, part);
+        watch.text += format.text(part);
+        if (part.type !== "error") return format.record(saved, part);
+        const error = saved.some(format.paid) ? asError(part.error) : part.error;
+        reported.add(error);
+        throw error;
       };
       const { head, parts } = await streamModel(root, requestOf(params), { ...format, record }, async (abortSignal) => {
         const { response, stream } = await model.doStream({ ...params, abortSignal });
         return { head: { response: withoutCookies(response) }, parts: stream };
+      }).catch((error: unknown) => {
+        watch.note(error);
+        throw error;
       });
-      return { ...head, stream: streamOf(parts, reported) };
+      return { ...head, stream: streamOf(parts, reported, watch.note) };
     },
   };
 }
@@ -59,9 +74,9 @@ function withoutCookies<R extends { headers?: Record<string, string> }>(response
 
 const format: StreamFormat<Part> = {
   text: (part) => (part.type === "text-delta" ? part.delta : ""),
+  paid: (part) => "delta" in part && part.delta !== "",
   decisive: (part) => part.type === "finish" || (part.type === "tool-call" && !part.providerExecuted),
   record(saved, part) {
-    if (part.type === "error") throw part.error;
     if (part.type === "raw") return;
     const last = saved.at(-1);
     if ("delta" in part && last?.type === part.type && last.id === part.id && !part.providerMetadata) {
@@ -73,7 +88,7 @@ const format: StreamFormat<Part> = {
 };
 
 /** Only an error that the provider `reported` as a part is one again, because the SDK returns the partial text after such a part. */
-function streamOf(parts: AsyncIterable<Part>, reported: ReadonlySet<unknown>): ReadableStream<Part> {
+function streamOf(parts: AsyncIterable<Part>, reported: ReadonlySet<unknown>, onReported: (error: unknown) => void): ReadableStream<Part> {
   const iterator = parts[Symbol.asyncIterator]();
   return new ReadableStream({
     async pull(controller) {
@@ -83,6 +98,7 @@ function streamOf(parts: AsyncIterable<Part>, reported: ReadonlySet<unknown>): R
         else controller.enqueue(next.value);
       } catch (error) {
         if (!reported.has(error)) throw error;
+        onReported(error);
         controller.enqueue({ type: "error", error });
       }
     },
@@ -92,16 +108,35 @@ function streamOf(parts: AsyncIterable<Part>, reported: ReadonlySet<unknown>): R
   });
 }
 
-function durableTool(root: Frame, name: string, tool: ToolSet[string]): ToolSet[string] {
+function durableTool(root: Frame, name: string, tools: ToolSet): ToolSet[string] {
+  const tool = tools[name];
   const { execute } = tool;
   if (!execute) return tool;
-  const durableExecute: typeof execute = (input: unknown, options: Parameters<typeof execute>[1]) => callCaughtTool(root, options.toolCallId, [name, input], async () => {
+  const run = async (input: unknown, options: Parameters<typeof execute>[1]): Promise<unknown> => {
     const abortSignal = callSignal(frameOf(root), options.abortSignal);
     const output: unknown = await Reflect.apply(execute, tool, [input, { ...options, abortSignal }]);
     if (!(Symbol.asyncIterator in Object(output))) return output;
     let last: unknown;
     for await (last of output as AsyncIterable<unknown>); // the earlier values are preliminary
     return last;
-  });
-  return { ...tool, execute: durableExecute } as ToolSet[string];
+  };
+  // The SDK hands every error of `execute` to the model. One that ends the run is therefore returned, and thrown by `toModelOutput`.
+  const fatal = new Set<unknown>();
+  const durableExecute: typeof run = async (input, options) => {
+    const data = { name, execute, owners: [tool, tools], context: options.context ?? Reflect.get(options, "experimental_context") };
+    try {
+      return await callTool(root, { id: options.toolCallId, input, tool: data, signal: options.abortSignal, caught: true }, () => run(input, options));
+    } catch (error) {
+      if (!endsRun(error)) throw error;
+      fatal.add(error);
+      return error;
+    }
+  };
+  const toModelOutput = (result: { output: unknown }): unknown => {
+    const { output } = result;
+    if (fatal.has(output)) throw output;
+    if (tool.toModelOutput) return Reflect.apply(tool.toModelOutput, tool, [result]);
+    return typeof output === "string" ? { type: "text", value: output } : { type: "json", value: JSON.parse(JSON.stringify(output) ?? "null") };
+  };
+  return { ...tool, execute: durableExecute, toModelOutput } as ToolSet[string];
 }

@@ -1,4 +1,4 @@
-// A LangGraph.js checkpointer that stores threads in a Quorate cluster. `quorate help frameworks` is the manual.
+// A LangGraph.js checkpointer that stores threads in a Quorate cluster. `quorate help langgraph` is the manual.
 //
 //   const graph = builder.compile({ checkpointer: new QuorateSaver(app) });
 //
@@ -43,6 +43,8 @@ import { App } from "../app.js";
 import { requireKnown } from "../options.js";
 import { findTasks, type Store } from "./segment.js";
 import { type Blob, Draft, type Found, Thread, threadAction } from "./thread.js";
+
+export { durableTools } from "./langgraph-tools.js";
 
 const cacheLimit = { threads: 1000, bytes: 64 << 20 };
 

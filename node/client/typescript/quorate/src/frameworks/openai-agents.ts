@@ -1,33 +1,43 @@
 // Makes the model and tool calls of the OpenAI Agents SDK durable steps. `quorate help frameworks` is the manual.
 //
-//   const result = await durableRunner(t).run(agent, input);
+//   const result = await run(agent, input); // or durableRunner(t, config).run(agent, input)
 //
 // - An agent that is used as a tool is one step. Use `durableAgent(t, agent).asTool(…)` to make each of its tool
 //   calls a step too. It must ask with `t.ask`, not with `needsApproval`.
 // - To handle `needsApproval` in other agents, ask with `t.ask`, call `result.state.approve`, and run the state
 //   again.
-// - A replay appends to a persistent `Session` again. Load the history in a step before the run, and store it in
-//   a step afterwards.
+// - Guardrails, hooks and `onHandoff` run again in a replay, like the rest of the handler.
 // - Sandbox agents fail the task.
 // - A replayed stream has the text and the final response, but not the provider's raw events.
 //
 // calls.ts lists the steps, and the rules that the adapters share.
 
 import {
-  type Agent, type FunctionTool, Handoff, invokeFunctionTool, type Model, type ModelRequest, type RunConfig, Runner, RunState,
-  type StreamEvent, type Tool, Usage,
+  type Agent, type FunctionTool, Handoff, type Model, type ModelRequest, type run as sdkRun, type RunConfig, Runner, RunState,
+  type Session, type StreamEvent, type Tool, Usage,
 } from "@openai/agents";
 import { getFunctionToolApprovalInput, hasDynamicFunctionToolApprovalPolicy, prepareFunctionToolInput } from "@openai/agents-core/utils/internal";
 import { PermanentError } from "../errors.js";
 import type { Frame } from "../frame.js";
 import type { Context } from "../types.js";
-import { callModel, callTool, rootOf, type StreamFormat, streamModel } from "./calls.js";
+import { callingRoot, rootOf } from "./calls.js";
+import { callModel, type StreamFormat, streamModel } from "./model-calls.js";
+import { durableSession } from "./openai-sessions.js";
+import { invokeTool, type Origin } from "./openai-tools.js";
+import { listTools } from "./tool-calls.js";
 
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- the SDK's own bound for agents of any context and output
 type AnyAgent = Agent<any, any>;
 
 /** For each attempt, the durable copy of each agent, tool and model. A copy is its own copy. */
 const copies = new WeakMap<Frame, WeakMap<object, object>>();
+
+/** Replaces the SDK's `run` in a handler, and in the tools and guardrails that it calls. */
+export const run = (async (...args: unknown[]) => {
+  const t = callingRoot()?.attempt.context;
+  if (!t) throw new TypeError('call this run inside a handler; elsewhere, use the one from "@openai/agents"');
+  return Reflect.apply(durableRunner(t).run, undefined, args);
+}) as typeof sdkRun;
 
 /** Returns a runner whose model calls are the steps `model`, `model~2`…, and whose function and MCP tool calls are the steps `tool/CALL_ID`.
  * This covers every agent that a run reaches through handoffs. */
@@ -39,12 +49,12 @@ export function durableRunner(t: Context, config: Partial<RunConfig> = {}): Runn
     model: typeof config.model === "object" ? modelOf(root, config.model) : config.model,
     modelProvider: { getModel: async (name) => modelOf(root, await modelProvider.getModel(name)) },
   });
-  const run = runner.run.bind(runner) as (agent: AnyAgent, input: unknown, options: unknown) => Promise<unknown>;
-  runner.run = (async (agent: AnyAgent, input: unknown, options: unknown) => {
+  const original = runner.run.bind(runner) as (agent: AnyAgent, input: unknown, options: unknown) => Promise<unknown>;
+  runner.run = (async (agent: AnyAgent, input: unknown, options?: { session?: Session }) => {
     if (input instanceof RunState && agentOf(root, input._currentAgent) !== input._currentAgent) {
       throw new PermanentError("the run state refers to agents that are not durable; restore it with RunState.fromString(durableAgent(t, agent), text)");
     }
-    return run(agentOf(root, agent), input, options);
+    return original(agentOf(root, agent), input, options?.session ? { ...options, session: durableSession(root, options.session) } : options);
   }) as Runner["run"];
   return runner;
 }
@@ -71,8 +81,8 @@ function agentOf<A extends AnyAgent>(root: Frame, agent: A): A {
   if ("capabilities" in agent) throw new PermanentError(`${agent.name} is a sandbox agent, whose commands a replay would repeat; run it inside one t.step`);
   return copyOf<A>(root, agent, () => Object.assign(Object.create(Object.getPrototypeOf(agent)), agent, {
     model: typeof agent.model === "object" ? modelOf(root, agent.model) : agent.model,
-    tools: agent.tools.map((tool) => toolOf(root, tool)),
-    getMcpTools: async (...args: Parameters<A["getMcpTools"]>) => (await Reflect.apply(agent.getMcpTools, agent, args) as Tool[]).map((tool) => toolOf(root, tool)),
+    tools: agent.tools.map((tool) => toolOf(root, tool, [tool, agent.tools, agent])),
+    getMcpTools: async (...args: Parameters<A["getMcpTools"]>) => (await listTools<Tool[]>(root, () => Reflect.apply(agent.getMcpTools, agent, args))).map((tool) => toolOf(root, tool)),
   }), (copy) => {
     copy.handoffs = agent.handoffs.map((target) => (target instanceof Handoff
       ? target.clone({ agent: agentOf(root, target.agent), agentName: target.agentName, onInvokeHandoff: async (...args) => agentOf(root, await target.onInvokeHandoff(...args)) })
@@ -80,17 +90,23 @@ function agentOf<A extends AnyAgent>(root: Frame, agent: A): A {
   });
 }
 
-function toolOf(root: Frame, tool: Tool): Tool {
+function toolOf(root: Frame, tool: Tool, owners?: unknown[]): Tool {
   if (tool.type === "computer" || tool.type === "apply_patch" || (tool.type === "shell" && tool.shell)) {
     throw new PermanentError(`a replay would repeat the actions of the ${tool.type} tool "${tool.name}"; use a function tool, or run the agent inside one t.step`);
   }
   if (tool.type !== "function") return tool; // the provider runs it as part of a model call
-  return copyOf<typeof tool>(root, tool, () => ({
+  return copyOf(root, tool, () => wrapTool(root, tool, { owners }));
+}
+
+function wrapTool(root: Frame, tool: Extract<Tool, { type: "function" }>, origin: Origin): typeof tool {
+  const isDurable = (inner: Tool): boolean => copies.get(root)?.get(inner) === inner;
+  const wrapNested = (inner: Tool): Tool => (inner.type !== "function" || isDurable(inner) ? inner : wrapTool(root, inner, { owners: [inner], nested: true }));
+  return {
     ...tool,
     timeoutMs: undefined, // it is enforced inside the step, so that a replay sees the same timeout
     needsApproval: approvalOf(tool),
-    invoke: (runContext, input, details) => callTool(root, details?.toolCall?.callId ?? tool.name, [tool.name, input], () => invokeFunctionTool({ tool, runContext, input, details })),
-  }));
+    invoke: (runContext, input, details) => invokeTool(root, { tool, runContext, input, details }, origin, wrapNested),
+  };
 }
 
 /** The SDK parses the arguments for an approval policy only if `invoke` is the original, and a policy must see what the tool will get. */
@@ -102,8 +118,19 @@ function approvalOf(tool: Extract<Tool, { type: "function" }>): FunctionTool["ne
   };
 }
 
+function lastResults(input: ModelRequest["input"]): string[] {
+  const ids: string[] = [];
+  for (const item of typeof input === "string" ? [] : input) {
+    if (item.type === "function_call_result") ids.push(item.callId);
+    else ids.length = 0;
+  }
+  return ids;
+}
+
 function modelOf(root: Frame, model: Model): Model {
-  const identify = (r: ModelRequest) => ({ model, content: [r.input, r.systemInstructions, r.tools, r.outputType], signal: r.signal });
+  const identify = (r: ModelRequest) => ({
+    model, content: [r.input, r.systemInstructions, r.tools, r.outputType, String(Reflect.get(model, "_model"))], continues: lastResults(r.input), signal: r.signal,
+  });
   return copyOf<Model>(root, model, () => ({
     supportsPromptModelSelection: model.supportsPromptModelSelection,
     getRetryAdvice: model.getRetryAdvice?.bind(model),
@@ -121,6 +148,7 @@ function modelOf(root: Frame, model: Model): Model {
 /** The provider's raw events are passed on but not saved. */
 const format: StreamFormat<StreamEvent> = {
   text: (event) => (event.type === "output_text_delta" ? event.delta : ""),
+  paid: (event) => event.type === "output_text_delta" || (event.type === "model" && typeof event.event?.delta === "string"),
   decisive: (event) => event.type === "response_done",
   record(saved, event) {
     const last = saved.at(-1);

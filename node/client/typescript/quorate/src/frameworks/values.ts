@@ -1,5 +1,7 @@
 // Converts the values of agent frameworks to JSON and back. They contain dates, bytes and errors, which JSON alone would lose.
 
+import { PermanentError, StepError } from "../errors.js";
+
 const tag = "$type";
 const errorClasses = [TypeError, RangeError, SyntaxError, ReferenceError, URIError];
 /** Fields in which HTTP clients attach the request to an error. It is large and may contain credentials. */
@@ -51,6 +53,7 @@ interface PackedError {
   fields: Fields;
   /** The AI SDK recognizes its errors by registered symbols. */
   markers: string[];
+  permanent?: true;
 }
 
 function packError(error: Error, inner: (value: unknown) => unknown): PackedError {
@@ -64,7 +67,8 @@ function packError(error: Error, inner: (value: unknown) => unknown): PackedErro
     }
   });
   const markers = Object.getOwnPropertySymbols(error).filter((s) => Reflect.get(error, s) === true).flatMap((s) => Symbol.keyFor(s) ?? []);
-  return { name: String(error.name), message: inner(String(error.message)), fields: Object.fromEntries(fields), markers };
+  const permanent = (error instanceof PermanentError && !(error instanceof StepError)) || undefined;
+  return { name: String(error.name), message: inner(String(error.message)), fields: Object.fromEntries(fields), markers, permanent };
 }
 
 export function unpack(json: unknown): unknown {
@@ -90,8 +94,8 @@ export function unpack(json: unknown): unknown {
   }
 }
 
-function unpackError({ name, message, fields, markers }: PackedError): Error {
-  const error = new (errorClasses.find((c) => c.name === name) ?? Error)(unpack(message) as string);
+function unpackError({ name, message, fields, markers, permanent }: PackedError): Error {
+  const error = new (permanent ? PermanentError : errorClasses.find((c) => c.name === name) ?? Error)(unpack(message) as string);
   const define = (key: string | symbol, value: unknown, enumerable: boolean): unknown =>
     Object.defineProperty(error, key, { value, enumerable, writable: true, configurable: true });
   define("name", name, false);

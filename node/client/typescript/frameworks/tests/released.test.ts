@@ -1,0 +1,100 @@
+// Programs that got a right result from a released SDK get it from this one, also if the released one has suspended them.
+
+import { execFileSync } from "node:child_process";
+import { EventEmitter } from "node:events";
+import { globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { resolve } from "node:path";
+import { createOpenAI } from "@ai-sdk/openai";
+import { streamText } from "ai";
+import type { Context } from "quorate";
+import ts from "typescript";
+import { describe, expect, test, type TestContext } from "vitest";
+import { runnersOf, script, textOf, unavailable } from "./agents.ts";
+import { perform, quiet, suspendedOn, unique, work } from "./helpers.ts";
+import { mock } from "./mock.ts";
+
+/** Returns the directory of the release's compiled SDK. */
+function compile(commit: string): string {
+  const dir = resolve(`build/node_modules/quorate-${commit}`);
+  mkdirSync(dir, { recursive: true });
+  const input = execFileSync("git", ["archive", `${commit}:node/client/typescript/quorate`, "src", "package.json"], { cwd: "../../../..", maxBuffer: Infinity });
+  execFileSync("tar", ["-x", "-C", dir], { input });
+  for (const file of globSync(`${dir}/src/**/*.ts`)) writeFileSync(file.replace(/ts$/, "js"), ts.transpile(readFileSync(file, "utf8"), { target: "es2022", module: "es2022" }));
+  return `${dir}/src`;
+}
+
+async function load(dir: string) {
+  return Object.assign({}, ...await Promise.all(["index", "frameworks/ai", "frameworks/openai-agents"].map((name) => import(`${dir}/${name}.js`))));
+}
+
+const current = await load(resolve("node_modules/quorate/dist"));
+const sdks = { b5ab321a: await load(compile("b5ab321a")), "7b2c5663": await load(compile("7b2c5663")), current };
+
+class LazyStore {
+  ready = false;
+  socket?: EventEmitter;
+  read() {
+    if (!this.ready) Object.assign(this, { socket: new EventEmitter(), ready: true });
+    return this.socket!.listenerCount("data");
+  }
+}
+
+for (const [version, sdk] of Object.entries(sdks)) describe.concurrent(version, () => {
+  const appOf = (from = sdk) => new from.App({ logger: quiet, strict: true });
+  const resultOf = async (c: TestContext, handler: (t: Context) => Promise<unknown>) => (await perform(c, handler, { retries: 1 }, appOf())).result();
+
+  for (const [i, [name, run]] of runnersOf(sdk).entries()) {
+    test(`${name} continues under the current SDK`, async (c) => {
+      const { calls, client } = await mock(c, script(["count"], ["ask"]));
+      const capability = `test:${unique()}`;
+      let counted = 0;
+      const declare = (app, ask: typeof run) => app.task(capability, async (t: Context) => {
+        const count = () => `count ${++counted}`;
+        return [await ask(t, client, { tools: { count, ask: () => "no" } }), await ask(t, client, { tools: { count, ask: () => t.ask("q", "Why?") } })];
+      });
+      const [before, after] = [appOf(), appOf(current)];
+      const handle = await declare(before, run).submit();
+      declare(after, runnersOf(current)[i][1]);
+      const stop = work(c, before);
+      await suspendedOn(handle, "tool/ask~2/q");
+      await stop();
+      work(c, after);
+      await handle.answer("tool/ask~2/q", "because");
+      expect([await handle.result(), calls.length]).toEqual([["count 1,no", "count 2,because"], 6]);
+    });
+
+    test(`${name} gives the model an outage and a failed step at once`, async (c) => {
+      const { client } = await mock(c, script(["down", "step"]));
+      let tries = 0;
+      const down = () => Promise.reject(Object.assign(unavailable(), { tries: ++tries, headers: { "retry-after": "30" } }));
+      const declined = () => Promise.reject(new sdk.PermanentError("declined"));
+      const text = await resultOf(c, (t) => run(t, client, { tools: { down, step: () => t.step("pay", declined) } }));
+      expect([text, tries]).toEqual([expect.stringMatching(/down.*declined|declined.*down|error occurred.*error occurred/), 1]);
+    });
+
+    test(`${name} replays with a reloaded list, a lazy client and a counter that is only logged`, async (c) => {
+      const { client } = await mock(c, script(["a"], ["b"]));
+      const database: string[] = [];
+      expect(await resultOf(c, async (t) => {
+        const context = { items: [...database], store: new LazyStore() };
+        let uses = 0;
+        const add = () => [context.items.push("tea"), database.push("tea"), context.store.read(), ++uses];
+        await run(t, client, { context, tools: { a: add, b: add } });
+        if (t.attempt === 1) throw new Error("replay");
+        await t.sleep("uses", 1);
+        t.log(`${uses} uses`);
+        return [context.items, context.store.read()];
+      })).toEqual([["tea", "tea"], 0]);
+    });
+  }
+
+  test("a handler falls back after a stream's error", async (c) => {
+    const { client } = await mock(c, () => ({ status: 503 }));
+    const settings = (t: Context) => sdk.durable(t, { model: createOpenAI(client)("mock"), prompt: "go", maxRetries: 0 });
+    expect(await Promise.all([
+      resultOf(c, async (t) => (await Array.fromAsync(streamText(settings(t)).fullStream)).some((part) => part.type === "error") && "cached"),
+      resultOf(c, async (t) => await textOf(streamText({ ...settings(t), onError() {} })) || "cached"),
+      resultOf(c, async (t) => await textOf(streamText({ onError() {}, ...settings(t) })) || "cached"),
+    ])).toEqual(["cached", "cached", "cached"]);
+  });
+});

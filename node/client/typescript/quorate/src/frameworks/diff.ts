@@ -1,0 +1,154 @@
+// Describes the difference between two snapshots as a patch, which patch.ts applies in a replay.
+
+import { fingerprintOf } from "../identity.js";
+import { hasPrivateFields, isAtom, isInstance, type Kind, shared, type Snapshot } from "./snapshot.js";
+import { pack } from "./values.js";
+
+/** Patches are stored in steps, so their format is frozen. */
+export type Patch = Assignment | { remove: true } | { up: number } | Edit;
+
+export interface Assignment {
+  set: unknown;
+  /** The previous number, or the length of the string that was extended. */
+  from?: number;
+  /** A tool had written the previous value. */
+  relative?: true;
+}
+
+export interface Edit {
+  kind: Kind;
+  /** The edit applies to an empty container or to a shallow copy, which replaces the previous value. */
+  base?: "empty" | "copy";
+  class?: { name: string; members: string[]; private?: true };
+  fields?: [key: unknown, patch: Patch][];
+  items?: [index: number, fingerprint: string, patch: Patch][];
+  splice?: { at: number; length: number; removed: string[]; added: Patch[] };
+}
+
+/** For each container, the keys that tools have written. A list has the key "length". */
+const written = new WeakMap<object, Set<unknown>>();
+
+export function wasWritten(container: unknown, key: unknown): boolean {
+  return written.get(Object(container))?.has(key) === true;
+}
+
+export function noteWritten(container: unknown, key: unknown): void {
+  written.set(Object(container), (written.get(Object(container)) ?? new Set()).add(key));
+}
+
+/** Identifies an item of a list, whose index a parallel tool may have changed. */
+export function itemFingerprint(item: Snapshot): string {
+  const data = ({ value, items, fields }: Snapshot): unknown =>
+    items?.map(data) ?? (fields ? [...fields].map(([key, field]) => [key, data(field)]) : isAtom(value) && value);
+  return fingerprintOf([data(item)]);
+}
+
+function membersOf(prototype: object): string[] {
+  const parent = Object.getPrototypeOf(prototype);
+  return parent ? [...Object.getOwnPropertyNames(prototype).filter((name) => name !== "constructor"), ...membersOf(parent)] : [];
+}
+
+function isPlain(node: Snapshot): boolean {
+  if (!node.kind) return isAtom(node.value);
+  return !isInstance(node.value) && (node.items ?? [...node.fields?.values() ?? []]).every(isPlain);
+}
+
+/** Returns whether the new container may be a changed copy, as in `[...items, item]`. */
+function mayBeCopy(before: Snapshot, after: Snapshot): boolean {
+  if (!after.kind || before.kind !== after.kind || isInstance(before.value) || isInstance(after.value)) return false;
+  const keys = [...after.fields?.keys() ?? []];
+  return [...before.fields?.keys() ?? []].every((key, i) => key === keys[i]);
+}
+
+export class Differ {
+  /** The paths of the changes that no patch can describe. */
+  readonly unsaved = new Set<string>();
+  /** Instances that have acquired a connection or a function, and are therefore clients. */
+  private readonly clients = new WeakSet<object>();
+
+  /** A replay cannot assign a variable. It can fill a container that started empty, and so has no other use. */
+  ofVariable(before: Snapshot, after: Snapshot, name: string): Patch | undefined {
+    const isOwn = (before.items?.length ?? before.fields?.size) === 0 || wasWritten(before.value, "length");
+    const isReplaced = !Object.is(before.value, after.value);
+    if (before.stamp !== after.stamp && !after.kind) return this.omit(name);
+    if (!isReplaced) return this.between(before, after, name);
+    if (!isOwn || !mayBeCopy(before, after)) return this.omit(name);
+    noteWritten(after.value, "length");
+    return this.edit(before, after, name);
+  }
+
+  private omit(path: string): undefined {
+    this.unsaved.add(path);
+    return undefined;
+  }
+
+  private between(before: Snapshot | undefined, after: Snapshot, path: string): Patch | undefined {
+    if (before && Object.is(before.value, after.value)) {
+      if (after.stamp === shared) return undefined;
+      if (before.kind && after.kind) return this.edit(before, after, path);
+      if (Object.is(before.stamp, after.stamp)) return undefined;
+    }
+    const base = before?.value === undefined ? { value: [], kind: after.kind } : before;
+    if (after.kind && mayBeCopy(base, after)) return { ...this.edit(base, after, path), kind: after.kind, base: "copy" };
+    return this.create(after, path);
+  }
+
+  private create(node: Snapshot, path: string): Patch | undefined {
+    const { value, kind, up } = node;
+    if (up) return { up };
+    if (isPlain(node)) return { set: pack(value) };
+    if (!kind) return this.omit(path);
+    const edit: Edit = { ...this.edit({ value: [] }, node, path), kind, base: "empty" };
+    if (!isInstance(value)) return edit;
+    if (this.clients.has(Object(value))) return undefined;
+    const prototype = Object.getPrototypeOf(value);
+    return { ...edit, class: { name: String(prototype.constructor?.name), members: membersOf(prototype), private: hasPrivateFields(Object(value)) || undefined } };
+  }
+
+  private edit(before: Snapshot, after: Snapshot, path: string): Edit | undefined {
+    if (after.items) return this.editList(before.items ?? [], after, path);
+    const fields: [unknown, Patch][] = [];
+    for (const key of before.fields?.keys() ?? []) if (!after.fields?.has(key) && isAtom(key)) fields.push([pack(key), { remove: true }]);
+    for (const [key, field] of after.fields ?? []) {
+      const previous = before.fields?.get(key);
+      const inner = `${path}.${isAtom(key) ? key : "?"}`;
+      const patch = this.between(previous, field, inner);
+      const isAcquired = !patch && !Object.is(previous?.value, field.value);
+      if (isAcquired && path !== "context" && isInstance(after.value)) this.clients.add(Object(after.value));
+      if (!patch) continue;
+      if (Object(key) === key) this.omit(inner);
+      else fields.push([pack(key), "set" in patch ? withOrigin(patch, previous?.value, wasWritten(before.value, key)) : patch]);
+      noteWritten(after.value, key);
+    }
+    if (fields.length === 0) return undefined;
+    return this.clients.has(Object(after.value)) ? this.omit(path) : { kind: after.kind as Kind, fields };
+  }
+
+  private editList(old: Snapshot[], { value, kind, items: now = [] }: Snapshot, path: string): Edit | undefined {
+    const isSame = (a: Snapshot, b: Snapshot): boolean => Object.is(a.value, b.value);
+    const common = Math.min(old.length, now.length);
+    let head = 0;
+    let tail = 0;
+    while (head < common && isSame(old[head], now[head])) head++;
+    while (head + tail < common && isSame(old[old.length - 1 - tail], now[now.length - 1 - tail])) tail++;
+    const edit: Edit = { kind: kind as Kind };
+    for (const [i, item] of old.entries()) {
+      if (i >= head && i < old.length - tail) continue;
+      const patch = this.between(item, now[i < head ? i : i + now.length - old.length], `${path}[]`);
+      if (patch) (edit.items ??= []).push([i, itemFingerprint(item), patch]);
+    }
+    const removed = old.slice(head, old.length - tail).map(itemFingerprint);
+    const added = now.slice(head, now.length - tail).flatMap((item) => this.create(item, `${path}[]`) ?? []);
+    if (removed.length + added.length === 0) return edit.items && edit;
+    noteWritten(value, "length");
+    return { ...edit, splice: { at: head, length: old.length, removed, added } };
+  }
+}
+
+function withOrigin(patch: Assignment, previous: unknown, relative: boolean): Assignment {
+  const { set } = patch;
+  const isSum = typeof set === "number" && Number.isFinite(previous);
+  const isExtension = typeof set === "string" && typeof previous === "string" && set.startsWith(previous);
+  if (!isSum && !isExtension) return patch;
+  return { set, from: isExtension ? previous.length : previous as number, relative: relative || undefined };
+}

@@ -1,0 +1,101 @@
+// Reads the variables of a closure and the private fields of an object, for which JavaScript has no reflection.
+//
+// It uses an inspector session within the process, which is synchronous, opens no port and does not enable the debugger.
+
+import type { Runtime, Session } from "node:inspector";
+import { runInThisContext } from "node:vm";
+
+export type Variables = Map<string, unknown>;
+
+export interface Scope {
+  /** It is the top level of a file. */
+  topLevel: boolean;
+  variables: Variables;
+}
+
+interface Properties {
+  internalProperties?: Runtime.InternalPropertyDescriptor[];
+  privateProperties?: Runtime.InternalPropertyDescriptor[];
+}
+
+const objectGroup = "quorate";
+const slotKey = "quorate.reflection";
+/** Values pass to and from the inspector through this global, which exists only during a call. */
+const slotExpression = `globalThis[Symbol.for("${slotKey}")]`;
+
+let session: Session | undefined;
+
+/** Resolves to whether the runtime has an inspector. Without it, the functions below find nothing. */
+export const canReflect: Promise<boolean> = import("node:inspector").then((inspector) => {
+  const opened = new inspector.Session();
+  opened.connect();
+  session = opened;
+  return scopesOf(post).length > 0;
+}).catch(() => {
+  session = undefined;
+  return false;
+});
+
+function post<Reply>(method: string, parameters: object): Reply | undefined {
+  let reply: unknown;
+  session?.post(method, parameters, (_, result) => { reply = result; });
+  return reply as Reply | undefined;
+}
+
+function withSlot<T>(slot: unknown[], use: () => T): T {
+  const main = runInThisContext("globalThis"); // a test framework may run this module in another context
+  main[Symbol.for(slotKey)] = slot;
+  try {
+    return use();
+  } finally {
+    delete main[Symbol.for(slotKey)];
+    post("Runtime.releaseObjectGroup", { objectGroup });
+  }
+}
+
+function read(target: object, select: (all: Properties) => Runtime.InternalPropertyDescriptor[] | undefined): Variables {
+  const slot: unknown[] = [target];
+  return withSlot(slot, () => {
+    const objectId = post<Runtime.EvaluateReturnType>("Runtime.evaluate", { expression: `${slotExpression}[0]`, objectGroup })?.result.objectId;
+    const all = post<Properties>("Runtime.getProperties", { objectId, ownProperties: true });
+    const selected = (select(all ?? {}) ?? []).filter(({ value }) => value);
+    const functionDeclaration = `function (...values) { ${slotExpression}.push(...values); }`;
+    post("Runtime.callFunctionOn", { objectId, functionDeclaration, arguments: selected.map(({ value }) => value) });
+    return new Map(selected.map(({ name }, i) => [name, slot[i + 1]]));
+  });
+}
+
+/** Returns the scopes around a function, innermost first and without the global one. */
+export function scopesOf(closure: object): Scope[] {
+  const [list = []] = read(closure, (all) => all.internalProperties?.filter(({ name }) => name === "[[Scopes]]")).values();
+  const scopes = Array.from(list as { description: string; object: object }[]).filter(({ description }) => description !== "Global");
+  const hasFileScope = scopes.some(({ description }) => description === "Module");
+  return scopes.map(({ description, object }, i) => {
+    const isCommonJS = !hasFileScope && description === "Closure" && i === scopes.length - 1;
+    return { topLevel: isCommonJS || description === "Module" || description === "Script", variables: variablesOf(object) };
+  });
+}
+
+function variablesOf(scope: object): Variables {
+  const variables: Variables = new Map();
+  for (const name of Object.getOwnPropertyNames(scope)) {
+    try {
+      variables.set(name, Reflect.get(scope, name));
+    } catch {
+      // its declaration has not run yet
+    }
+  }
+  return variables;
+}
+
+/** Returns the fields by their names, such as "#items". */
+export function privateFieldsOf(instance: object): Variables {
+  return read(instance, (all) => all.privateProperties);
+}
+
+/** Returns whether the field has the value now. */
+export function setPrivateField(instance: object, name: string, value: unknown): boolean {
+  if (!privateFieldsOf(instance).has(name)) return false; // so that only a declared name is evaluated
+  withSlot([instance, value], () => post("Runtime.evaluate", { expression: `void (${slotExpression}[0].${name} = ${slotExpression}[1])`, replMode: true }));
+  return Object.is(privateFieldsOf(instance).get(name), value);
+}

@@ -1,0 +1,66 @@
+// The value of a model's or a tool's step.
+
+import { createHash } from "node:crypto";
+import type { Frame } from "../frame.js";
+import { saveValue } from "../steps.js";
+import type { Label } from "./matching.js";
+import type { Change } from "./tool-state.js";
+import { pack, unpack } from "./values.js";
+
+const partBytes = 384 << 10; // a larger value is split, because a step holds at most 1 MiB and a proxy may pass less
+const maxResultBytes = 16 << 20;
+
+/** A failure is a value too, because a task's retry deletes failed steps, and later calls depend on it. */
+export type Outcome = ({ result: unknown } | { error: unknown }) & { changes?: Change[] };
+type Saved = Outcome | { parts: string[] };
+
+export function digest(data: string | Buffer): string {
+  return createHash("sha256").update(data).digest("hex").slice(0, 32);
+}
+
+/** Returns the outcome that is saved under the name, if any. */
+export function kept(frame: Frame, name: string): Outcome | undefined {
+  const step = frame.journal.kept(name, "value");
+  if (!step) return undefined;
+  let saved = Object(step.value) as Saved;
+  if ("parts" in saved) {
+    const parts = saved.parts.map((part) => Buffer.from(frame.journal.get(part)?.value as string, "base64"));
+    saved = JSON.parse(Buffer.concat(parts).toString()) as Saved;
+  }
+  if ("result" in saved) return { result: unpack(saved.result), changes: saved.changes };
+  if ("error" in saved) return { error: unpack(saved.error), changes: saved.changes };
+  throw frame.journal.mismatch(`step_differs: step "${name}" was not saved by a framework adapter; rename the handler's own step, or give the changed code a new target`);
+}
+
+/** A value that cannot be stored is saved as an error, so that the call does not run again. */
+export async function save(frame: Frame, name: string, outcome: Outcome, call: Label | undefined, took = 0): Promise<void> {
+  const [field, value] = "error" in outcome ? ["error", outcome.error] : ["result", outcome.result];
+  const changes = outcome.changes?.length ? outcome.changes : undefined;
+  if (changes && Buffer.byteLength(JSON.stringify(changes)) > maxResultBytes) {
+    frame.attempt.cluster.warn(`the changes of step "${name}" of task ${frame.attempt.lease.task_id} exceed ${maxResultBytes >> 20} MiB, so a replay cannot restore them; store the data with t.file`);
+    return save(frame, name, { ...outcome, changes: undefined }, call, took);
+  }
+  let saved: object;
+  let bytes: Buffer;
+  try {
+    saved = { [field]: pack(value) };
+    bytes = Buffer.from(JSON.stringify(saved));
+    if (bytes.length > maxResultBytes) throw new RangeError(`it exceeds ${maxResultBytes >> 20} MiB; store it with t.file`);
+  } catch (e) {
+    return save(frame, name, { error: new TypeError(`the ${field} of step "${name}" cannot be stored: ${(e as Error).message}`), changes }, call, took);
+  }
+  if (changes) {
+    saved = { ...saved, changes };
+    bytes = Buffer.from(JSON.stringify(saved));
+  }
+  if (bytes.length > partBytes) {
+    const parts = [];
+    for (let at = 0; at < bytes.length; at += partBytes) {
+      const part = bytes.subarray(at, at + partBytes);
+      parts.push(`part/${digest(part)}`); // by content, because an earlier attempt may have saved parts of another value
+      await saveValue(frame, parts[parts.length - 1], part.toString("base64"), 0);
+    }
+    saved = { parts };
+  }
+  await saveValue(frame, name, { ...saved, call }, took);
+}
