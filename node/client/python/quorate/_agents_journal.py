@@ -19,7 +19,7 @@ from typing import Any
 from . import _codec
 from ._agents_patch import describe, marks, read, write
 from ._agents_replay import RECORD, Replay, record_names, variables_of
-from ._agents_snapshot import Difference, Snapshot
+from ._agents_snapshot import CAPTURED, Difference, Snapshot, losses, members_of
 from ._config import log
 from ._content import MAX_STEP_BYTES
 from ._frames import Frame
@@ -27,6 +27,7 @@ from ._history import Json, scope_of
 from ._steps import Steps
 
 MAX_WATCHED_MEMBERS = 20_000  # a larger context is compared only when a tool starts, first reads it, or ends
+MAX_LATER = 256  # IDs in a record
 REPEATED = "parallel tools have changed it on threads, and one of them ran again; declare them with async def"
 TOO_LARGE = f"one tool's changes exceed {MAX_STEP_BYTES} bytes; store large content with t.file"
 
@@ -41,6 +42,7 @@ class Call:
     first: int  # its position in Replay.order
     began: float = field(default_factory=time.monotonic)
     has_read: bool = False
+    snapshot: Snapshot | None = None  # as of its end
     changes: dict[str, Json] = field(default_factory=dict)
 
     def add(self, change: Json) -> None:
@@ -53,22 +55,44 @@ _callers: contextvars.ContextVar[tuple[Call, ...]] = contextvars.ContextVar("quo
 
 
 class Journal:
-    """Serves all runs of an attempt that share a context. Tools read it on threads, so the lock guards the fields."""
+    """Serves all runs of an attempt that share a context. Tools read it on threads, so one lock guards all its journals."""
 
     def __init__(self, steps: Steps, context: object, packages: frozenset[str]) -> None:
         self._steps = steps
         self._context = context
-        self._packages = packages
-        self._lock = threading.RLock()
-        self._replay = Replay(steps._store)
-        self._snapshot = Snapshot(None, packages)  # current only while a tool runs
+        self.packages = packages
+        other: Journal | None = next(iter(steps.journals.values()), None)
+        self._lock: threading.RLock = other._lock if other else threading.RLock()
+        self._replay = Replay(steps._store, self._claim)
+        self._snapshot = Snapshot(None, packages, {})  # current only while a tool runs
+        self._open: dict[str, bool] = {}  # by step: whether it has overlapped with another tool
+        self._captures: dict[str, dict[str, types.CellType]] = {}  # by step, and then by variable
+        self._keys: dict[int, tuple[str, types.CellType]] = {}  # by the id of a cell: the first part of its paths
+        self._roots: list[tuple[list[Any], Any]] = [([], context)]
+        self._saved: dict[str, list[str]] = {}  # by the prefix of their tools: the IDs of the latest changes of earlier runs
         self._running: list[Call] = []
         self._resumed: list[Call | None] = []  # the coroutines that are executing; None is a callback outside any tool
+
+    def _take_snapshot(self) -> Snapshot:
+        cells = [cell for call in self._running for cell in self._captures.get(call.frame.name, {}).values()]
+        return Snapshot(self._context, self.packages, dict(self._keys[id(cell)] for cell in cells))
 
     def _caller(self) -> Call | None:
         return next((call for call in reversed(_callers.get()) if call in self._running), None)
 
-    def load(self, tool: str) -> list[Json]:
+    def open(self, tool: str, captures: dict[str, types.CellType]) -> None:
+        """Precedes a tool's step, whether that runs or is saved."""
+        with self._lock:
+            self._captures[tool] = captures
+            for name, cell in captures.items():
+                if id(cell) not in self._keys:
+                    self._keys[id(cell)] = f"{CAPTURED}{secrets.token_hex(4)}.{name}", cell
+                    self._roots.append(([self._keys[id(cell)][0]], cell))
+            siblings = [other for other in self._open if not tool.startswith(f"{other}/")]
+            self._open |= dict.fromkeys(siblings, True) | {tool: bool(siblings)}
+        self._load(tool)
+
+    def _load(self, tool: str) -> list[Json]:
         """Returns the changes of a finished tool."""
         store = self._steps._store
         with store.lock:
@@ -77,11 +101,19 @@ class Journal:
             return []
         record = store.known[names[-1]]["value"]
         with self._lock:
-            self._replay.load(record, [([], self._context)])
+            for name, key in record["captured"]:
+                if name not in self._captures[tool]:
+                    log.warning("a replay cannot restore the changes of step %r to the variable %s", tool, name)
+                elif not any(path == [key] for path, _ in self._roots):
+                    self._roots.append(([key], self._captures[tool][name]))
+            self._replay.load(record, self._roots)
         return list(record["changes"])
 
-    def restore(self, tool: str) -> None:
-        if changes := self.load(tool):
+    def close(self, tool: str) -> None:
+        """Follows a tool's step, and restores its changes if it has not run."""
+        with self._lock:
+            self._open.pop(tool, None)
+        if changes := self._load(tool):
             with self._unobserved():
                 self._replay.apply(change["id"] for change in changes)
                 if caller := self._caller():
@@ -93,18 +125,23 @@ class Journal:
         """Encloses the journal's own changes. Tools see an empty place instead of Lost, so that they can fill a cache again."""
         with self._lock:
             self._observe()
+            caches = self._replay.caches
+            caches[:] = [cache for cache in caches if read(*cache[:2]) is cache[2 if self._running else 3]]
+            for target, key, _, incomplete in caches:
+                write(target, key, incomplete)
             yield
-            for target, key, empty, lost in self._replay.caches:
-                if read(target, key) is (lost if self._running else empty):
-                    write(target, key, empty if self._running else lost)
             if self._running:
-                self._snapshot = Snapshot(self._context, self._packages)
+                for target, key, empty, incomplete in caches:
+                    if read(target, key) is incomplete:
+                        write(target, key, empty)
+                self._snapshot = self._take_snapshot()
 
     @contextmanager
     def call(self, frame: Frame, is_threaded: bool) -> Iterator[Call]:
         with self._unobserved():
             call = Call(frame, self._caller(), is_threaded, len(self._replay.order))
             self._replay.apply(key for key, change in self._replay.unapplied.items() if frame.name not in change["beside"])
+            call.has_read = bool(self._captures[frame.name])
             self._running.append(call)
         callers = _callers.get()
         _callers.set((*callers, call))
@@ -113,6 +150,7 @@ class Journal:
         finally:
             _callers.set(callers)
             with self._unobserved():
+                call.snapshot = self._snapshot
                 self._running.remove(call)
 
     def note_read(self, call: Call) -> None:
@@ -173,15 +211,29 @@ class Journal:
         if not self._running or self._snapshot.is_current():
             return
         old = self._snapshot
-        self._snapshot = Snapshot(self._context, self._packages)
+        self._snapshot = self._take_snapshot()
         owners, is_exact = self._owners()
         if owners and (difference := Difference(old, self._snapshot)).edits:
-            marks.add(difference.targets, self._add(difference.edits, owners, is_exact)["id"])
+            change = self._add(difference.edits, owners, is_exact)
+            change["is_parallel"] |= self._claim(difference.targets, self._snapshot)
+            marks.add(difference.targets, change["id"])
+
+    def _claim(self, targets: list[object], seen: Snapshot | None = None) -> bool:
+        """Hides a change from concurrent runs whose contexts share the changed objects. Returns whether there are any."""
+        is_shared = False
+        for other in list(self._steps.journals.values()):
+            if other is not self and other._running and not other._caller():
+                for target in targets:
+                    if id(target) in other._snapshot.objects:
+                        other._snapshot.objects[id(target)] = seen.objects[id(target)] if seen else (target, members_of(target))
+                        is_shared = True
+        return is_shared
 
     def _add(self, edits: list[Json], owners: list[Call], is_exact: bool) -> Json:
         change: Json = {"id": secrets.token_hex(6), "edits": edits, "is_exact": is_exact}
         change["owners"] = [call.frame.name for call in owners]
-        change["beside"] = [call.frame.name for call in self._running] if len(self._running) > 1 else []
+        change["beside"] = [call.frame.name for call in self._running]
+        change["is_parallel"] = any(map(self._open.get, change["owners"]))
         self._replay.changes[change["id"]] = change
         self._replay.order.append(change["id"])
         for call in owners:
@@ -199,7 +251,7 @@ class Journal:
         if lists or (sums and not any(edit["op"] == "splice" for edit in own)):
             self._replay.apply(change["id"] for change in shared)
             change = self._add([_lost(edit, REPEATED) for edit in (*lists, *sums)], [call], is_exact=True)
-            self._replay.patch(change, [([], self._context)])
+            self._replay.patch(change, self._roots)
         elif sums:
             log.warning("%s may count a change twice: %s", describe(sums[0]), REPEATED)
 
@@ -213,10 +265,13 @@ class Journal:
             return
         with self._unobserved():
             self._check_repeats(call)
-            record = {"changes": [*call.changes.values()], "order": self._replay.order[call.first :]}
-            value = _within_limit(record | {"variables": self._variables(frame)})
+            order = self._replay.order[call.first :]
+            record = {"changes": [*call.changes.values()], "order": order, "later": self._later(frame.names.prefix)}
+            cells = self._captures[frame.name].items()
+            captured = [[name, path[0]] for name, cell in cells for path, root in self._roots if root is cell]
+            value = _within_limit(record | {"variables": self._variables(call), "captured": captured})
         for edit in (edit for change in value["changes"] for edit in change["edits"]):
-            for reason in {item[1] for item in edit["values"] if isinstance(item, list) and item[0] in ("lost", "client")}:
+            for reason in set(losses(edit["values"])):
                 log.warning("a replay cannot restore the change of step %r to %s: %s", frame.name, describe(edit), reason)
         names = (f"{frame.name}{RECORD}~{number}".removesuffix("~1") for number in range(1, len(earlier) + 2))
         fields = {"name": next(name for name in names if name not in earlier), "took_seconds": time.monotonic() - call.began}
@@ -225,12 +280,24 @@ class Journal:
             request["scope"] = scope_of((*frame.names.enclosing, frame.fingerprint))
         store.save([request])
 
-    def _variables(self, tool: Frame) -> Json:
+    def _later(self, prefix: str) -> list[str]:
+        store = self._steps._store
+        if prefix not in self._saved:
+            with store.lock:
+                names = store.history.below.get(f"{prefix}tool", ())
+                steps = [
+                    store.known[name] for name in names if RECORD in name and store.known[name]["seq"] <= store.order.replayed
+                ]
+            self._saved[prefix] = [change["id"] for step in steps for change in step["value"]["changes"]][-MAX_LATER:]
+        return [key for key in self._saved[prefix] if key in self._replay.unapplied or key not in self._replay.changes]
+
+    def _variables(self, call: Call) -> Json:
         found = {}
-        frame = tool.parent
+        frame = call.frame.parent
+        snapshot = call.snapshot or self._snapshot
         while frame:
             variables = variables_of(*frame.call) if frame.call else {}
-            paths = {name: self._snapshot.paths[id(v)] for name, v in variables.items() if id(v) in self._snapshot.objects}
+            paths = {name: snapshot.paths[id(v)] for name, v in variables.items() if id(v) in snapshot.objects}
             plain = {name: path for name, path in paths.items() if all(type(key) in (str, int) for key in path)}
             if outermost := {name: path for name, path in plain.items() if name.rpartition(".")[0] not in plain}:
                 found[frame.name] = outermost

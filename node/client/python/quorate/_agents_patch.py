@@ -4,19 +4,34 @@ import enum
 import sys
 import threading
 from collections import defaultdict, deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from datetime import datetime
-from pathlib import PurePath
 from typing import Any, NoReturn
 from zoneinfo import ZoneInfo
 
 from . import _codec
-from ._agents_snapshot import ABSENT, SEQUENCES, SETS, digest_of, is_data_class, is_number, package_of
+from ._agents_snapshot import (
+    ABSENT,
+    CAPTURED,
+    SEQUENCES,
+    SETS,
+    digest_of,
+    is_data_class,
+    is_number,
+    is_parsed,
+    losses,
+    package_of,
+)
 from ._history import Json
 
 MAX_MARKED_OBJECTS = 4096
 MAX_MARKS = 10_000  # of one object
+
+
+class _Closed:
+    def __await__(self) -> Iterator[None]:
+        return iter(())
 
 
 class Lost:
@@ -24,6 +39,12 @@ class Lost:
 
     def __init__(self, error: Callable[[], Exception]) -> None:
         self.__error = error
+
+    def close(self) -> _Closed:
+        """A client of an earlier run has nothing to close. The result may be awaited."""
+        return _Closed()
+
+    aclose = close
 
     def __getattr__(self, name: str) -> NoReturn:
         raise self.__error()
@@ -50,7 +71,7 @@ class Marks:
     def add(self, targets: Iterable[object], change: str) -> None:
         with self._lock:
             for target in targets:
-                entry = self._objects[id(target)] = self._objects.pop(id(target), None) or (target, deque(maxlen=MAX_MARKS))
+                entry = self._objects[id(target)] = self._objects.pop(id(target), (target, deque(maxlen=MAX_MARKS)))
                 entry[1].append(change)
             if len(self._objects) > self._sweep_at:  # lists and dicts have no weak references
                 used = [item for item in self._objects.items() if sys.getrefcount(item[1][0]) > 2]
@@ -81,7 +102,12 @@ def write(target: Any, key: Any, value: object) -> None:
 
 
 def describe(edit: Json) -> str:
-    return ".".join(map(str, ["context", *edit["path"], *([edit["key"]] if "key" in edit else [])]))
+    path = [*edit["path"], *([edit["key"]] if "key" in edit else [])]
+    return ".".join(map(str, ["context", *path] if _contains([], path) else [path[0].rpartition(".")[2], *path[2:]]))
+
+
+def _contains(prefix: list[Any], path: list[Any]) -> bool:
+    return path[: len(prefix)] == prefix if prefix or not path else not str(path[0]).startswith(CAPTURED)
 
 
 class Patch:
@@ -93,7 +119,8 @@ class Patch:
         self._lose = lose
         self._place = ""
         self._created: dict[int, object] = {}
-        self.caches: list[tuple[object, object, object, Lost]] = []  # object, key, empty value and its replacement
+        self.targets: list[object] = []  # the objects that it has changed
+        self.caches: list[tuple[object, object, object, object]] = []  # object, key, empty value and its replacement
 
     def apply(self) -> None:
         """Raises LookupError if the context has another shape. Paths refer to the state before the first edit."""
@@ -101,7 +128,7 @@ class Patch:
         for edit in self._change["edits"]:
             self._place = describe(edit)
             values = [self._decode(value) for value in edit["values"]]
-            if any(edit["path"][: len(path)] == path for path, _ in self._roots):
+            if any(_contains(path, edit["path"]) for path, _ in self._roots):
                 prepared.append((edit, self._target(edit), values))
         prepared = [item for item in prepared if type(item[1]) is not Lost and not marks.has(item[1], self._change["id"])]
         for edit, target, values in prepared:
@@ -109,7 +136,8 @@ class Patch:
                 self._edit(edit, target, values)
             except (AttributeError, TypeError) as error:
                 raise LookupError(describe(edit)) from error
-        marks.add({id(target): target for _, target, _ in prepared}.values(), self._change["id"])
+        self.targets = list({id(target): target for _, target, _ in prepared}.values())
+        marks.add(self.targets, self._change["id"])
 
     def _edit(self, edit: Json, target: Any, values: list[Any]) -> None:
         if edit["op"] == "splice":
@@ -124,7 +152,7 @@ class Patch:
 
     def _resolve(self, path: list[Any]) -> Any:
         for prefix, value in self._roots:
-            if path[: len(prefix)] == prefix:
+            if _contains(prefix, path):
                 for key in path[len(prefix) :]:
                     value = value if type(value) is Lost else read(value, self._decode(key))
                 return value
@@ -146,10 +174,10 @@ class Patch:
         current = read(target, key)
         if type(value) is Lost and edit["values"][0][0] == "client":  # the code that needs it connects again
             return
-        if type(value) is Lost and (current is None or current is ABSENT):
+        if (current is None or current is ABSENT) and any(losses(edit["values"])):
             self.caches.append((target, key, current, value))
         is_sum = "old" in edit and is_number(current) and is_number(value)
-        if is_sum and self._change["beside"]:  # it may include the part of a tool that runs again
+        if is_sum and self._change["is_parallel"]:  # it may include the part of a tool that runs again
             old = self._decode(edit["old"])
             if current != old and (self._change["is_exact"] or current != value):
                 value = current + (value - old)
@@ -167,7 +195,7 @@ class Patch:
                 del items[at], digests[at]
         elif not self._change["is_exact"] and digest_of(items[at : at + len(values)]) == digest_of(values):
             return  # another branch of the handler has made this change, and has made it again
-        elif at == edit["length"] and not self._change["beside"]:
+        elif at == edit["length"] and not self._change["is_parallel"]:
             at = len(items)
         items[at:at] = values
         target.clear()
@@ -197,13 +225,15 @@ class Patch:
             return cls
         if tag == "json" and issubclass(cls, _codec.TEXT_TYPES):
             return _codec.decode(cls, rest[0], self._place)
-        if tag == "parse" and (issubclass(cls, enum.Enum | PurePath | float) or package_of(cls) in ("fractions", "ipaddress")):
+        if tag == "parse" and (issubclass(cls, enum.Enum | float) or is_parsed(cls)):
             return cls(self._decode(rest[0]))
         if not is_data_class(cls, frozenset([package_of(cls)])):
             raise TypeError(f"{first} is not a class of data")
         return self._create(cls, *rest)
 
-    def _create(self, cls: Any, number: int, members: list[Any], option: Any) -> Any:
+    def _create(self, cls: Any, number: int, content: Json) -> Any:
+        members = content["values"]
+        option = content.get("option")
         base: Any = next(base for base in (*SEQUENCES, *SETS, object) if issubclass(cls, base))
         if base in (tuple, frozenset):
             return base.__new__(cls, map(self._decode, members))
@@ -212,7 +242,7 @@ class Patch:
         if base is not object:
             base.__init__(value, map(self._decode, members), *([option] if base is deque else []))
             return value
-        for key, member in members:
+        for key, member in zip(content["keys"], members, strict=True):
             write(value, self._decode(key), self._decode(member))
         if isinstance(value, defaultdict):
             value.default_factory = self._decode(option)

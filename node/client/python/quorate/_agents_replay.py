@@ -4,12 +4,14 @@ The record of a tool is the step TOOL/!context, which is saved before the tool's
 
     changes    the tool's changes, each with an ID
     order      the IDs of all changes that the context received while the tool ran
+    later      the IDs of saved changes that the replay had not reached by then
+    captured   the first part of the path of each variable that the tool has captured
     variables  for each step around the run, the variables of its function that are part of the context, with their paths
 """
 
 import functools
 import inspect
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any
 
@@ -31,14 +33,15 @@ def record_names(history: History, tool: str) -> list[str]:
 class Replay:
     """Applies each saved change once, in the original order even if the tools finished in another."""
 
-    def __init__(self, store: StepStore) -> None:
+    def __init__(self, store: StepStore, changed: Callable[[list[object]], object] = lambda targets: None) -> None:
+        self._changed = changed
         self._store = store
         self._roots: dict[str, list[tuple[list[Any], Any]]] = {}
         self._orders: dict[str, list[list[str]]] = {}  # by ID: the orders that have it
         self.changes: dict[str, Json] = {}
         self.unapplied: dict[str, Json] = {}
         self.order: list[str] = []
-        self.caches: list[tuple[object, object, object, Lost]] = []  # see Patch
+        self.caches: list[tuple[object, object, object, object]] = []  # see Patch
 
     def load(self, record: Json, roots: list[tuple[list[Any], Any]]) -> None:
         for change in record["changes"]:
@@ -47,6 +50,8 @@ class Replay:
                 self._roots[change["id"]] = roots
         for change_id in record["order"]:
             self._orders.setdefault(change_id, []).append(record["order"])
+        for change_id in record["later"]:
+            self._orders.setdefault(change_id, []).append([*record["order"], change_id])
 
     def apply(self, ids: Iterable[str]) -> None:
         for change_id in list(ids):
@@ -66,6 +71,7 @@ class Replay:
                 "keep that field until the task ends, or use a new target"
             ) from None
         self.caches += patch.caches
+        self._changed(patch.targets)
 
     def _lose(self, place: str, reason: str) -> Lost:
         message = f"a replay cannot restore a tool's change to {place}: {reason}"

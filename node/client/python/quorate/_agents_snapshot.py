@@ -13,8 +13,9 @@ import re
 import sys
 import traceback
 import types
-from collections import Counter, OrderedDict, defaultdict, deque
+from collections import ChainMap, Counter, OrderedDict, UserDict, UserList, defaultdict, deque
 from collections.abc import Iterator
+from contextlib import suppress
 from datetime import datetime
 from pathlib import PurePath
 from typing import Any
@@ -28,10 +29,11 @@ Path = tuple[Any, ...]
 SEQUENCES = (list, deque, tuple, bytearray)
 SETS = (set, frozenset)
 ABSENT = object()
+CAPTURED = "!captured:"  # starts the path of a captured variable
 
 _SCALARS = frozenset({str, int, float, bool, type(None)})
 _CONTAINERS = (dict, *SEQUENCES, *SETS)
-_LIBRARY_CONTAINERS = (*_CONTAINERS, Counter, OrderedDict, defaultdict, types.SimpleNamespace)
+_LIBRARY_CONTAINERS = (*_CONTAINERS, ChainMap, Counter, OrderedDict, UserDict, UserList, defaultdict, types.SimpleNamespace)
 _CLIENT_METHODS = ("__enter__", "__aenter__", "aclose", "connect")
 
 
@@ -63,19 +65,26 @@ def is_data_class(cls: Any, packages: frozenset[str]) -> bool:
     return not (package in sys.stdlib_module_names or is_installed or any(hasattr(cls, name) for name in _CLIENT_METHODS))
 
 
+def is_parsed(cls: type) -> bool:
+    """Returns whether cls(str(value)) restores a value."""
+    return issubclass(cls, PurePath) or cls.__module__ in ("fractions", "ipaddress", "pydantic.networks")
+
+
 def members_of(value: Any) -> Any:
     """Returns a shallow copy: a list, a set, or a dict of items or attributes."""
     if isinstance(value, _CONTAINERS):
         return dict(value) if isinstance(value, dict) else set(value) if isinstance(value, SETS) else list(value)
     members = dict(getattr(value, "__dict__", ()))
     for name in _slots(value.__class__):
-        if (member := getattr(value, name, ABSENT)) is not ABSENT:
-            members[name] = member
+        with suppress(AttributeError, ValueError):  # it is empty
+            members[name] = getattr(value, name)
     return members
 
 
 @functools.lru_cache(maxsize=1024)
 def _slots(cls: Any) -> list[str]:
+    if cls is types.CellType:
+        return ["cell_contents"]
     members = (item for base in cls.__mro__ for item in vars(base).items())
     return [name for name, member in members if isinstance(member, types.MemberDescriptorType) and name != "__dict__"]
 
@@ -85,12 +94,17 @@ def digest_of(value: object) -> str:
 
 
 class Snapshot:
-    def __init__(self, root: object, packages: frozenset[str]) -> None:
+    def __init__(self, root: Any, packages: frozenset[str], cells: dict[str, types.CellType]) -> None:
         self.packages = packages
         self.paths: dict[int, Path] = {id(root): ()}
         self.objects: dict[int, tuple[Any, Any]] = {}  # the data, each with its members
         self.size = 0
         pending = deque([root] if is_data_class(root.__class__, packages) or self._is_own_client(root) else [])
+        self._walk(pending)
+        self.paths |= {id(cell): (key,) for key, cell in cells.items()}
+        self._walk(deque(cells.values()))
+
+    def _walk(self, pending: deque[Any]) -> None:
         while pending:
             value = pending.popleft()
             members = members_of(value)
@@ -101,7 +115,7 @@ class Snapshot:
                 cls: Any = type(member)
                 if cls not in _SCALARS and id(member) not in self.paths:
                     self.paths[id(member)] = (*self.paths[id(value)], key)
-                    if is_data_class(cls, packages):
+                    if is_data_class(cls, self.packages):
                         pending.append(member)
 
     def _is_own_client(self, root: object) -> bool:
@@ -162,13 +176,13 @@ class Difference:
                 yield edit | ({"old": self._encode(before)} if is_number(before) and is_number(value) else {})
 
     def _encode(self, value: Any, depth: int = 0, by_value: bool = False) -> Any:
-        cls = type(value)
+        cls: Any = type(value)
         name = f"{cls.__module__}:{cls.__qualname__}"
         if cls is str and not value.isascii() and re.search("[\ud800-\udfff]", value):
             return ["text", value.encode("unicode_escape").decode()]
         if cls in _SCALARS:
             return ["parse", name, repr(value)] if cls is float and not math.isfinite(value) else value
-        if issubclass(cls, PurePath) or package_of(cls) in ("fractions", "ipaddress"):
+        if is_parsed(cls):
             return ["parse", name, str(value)]
         if issubclass(cls, enum.Enum):
             return ["parse", name, self._encode(value.value, by_value=True)]
@@ -191,10 +205,23 @@ class Difference:
         is_shared = not (by_value or isinstance(value, tuple | frozenset))
         number = self._created.setdefault(id(value), len(self._created)) if is_shared else -1
         members = self._new.objects[id(value)][1] if id(value) in self._new.objects else members_of(value)
-        if not isinstance(members, dict):
-            return [number, [self._encode(item, depth, by_value) for item in members], getattr(value, "maxlen", None)]
-        items = [[self._encode(key, depth, True), self._encode(item, depth, by_value)] for key, item in members.items()]
-        return [number, items, self._encode(value.default_factory) if isinstance(value, defaultdict) else None]
+        content: Json = {}
+        if isinstance(members, dict):
+            content["keys"] = [self._encode(key, depth, by_value=True) for key in members]
+            members = members.values()
+        content["values"] = [self._encode(item, depth, by_value) for item in members]
+        if isinstance(value, deque | defaultdict):
+            content["option"] = self._encode(value.maxlen if isinstance(value, deque) else value.default_factory)
+        return [number, content]
+
+
+def losses(values: list[Any]) -> Iterator[str]:
+    """Yields the reason for each part of the encoded values that a replay cannot restore."""
+    for value in values:
+        if isinstance(value, list) and value[0] in ("lost", "client"):
+            yield value[1]
+        elif isinstance(value, list) and value[0] == "new":
+            yield from losses(value[3]["values"])
 
 
 def is_number(value: object) -> bool:

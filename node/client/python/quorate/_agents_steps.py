@@ -137,6 +137,8 @@ class RunSteps:
             self._tag = _Tag(group, str(scope.counts[group]), scope.count(group, messages), scope.count(group, messages, details))
             if exact := scope.saved.get((group, self._tag.exact)):
                 self._take(exact)
+            elif similar := scope.saved.get((group, self._tag.messages)):
+                scope.is_reordered |= similar.position != self._tag.position
 
     def _take(self, tag: _Tag) -> None:
         scope = self._scope

@@ -4,10 +4,11 @@ import copy
 import functools
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
+from types import CellType
 from typing import Any
 
 from agents import FunctionTool
-from agents.agent_tool_state import get_agent_tool_state_scope, peek_agent_tool_run_result
+from agents.agent_tool_state import consume_agent_tool_run_result, get_agent_tool_state_scope, peek_agent_tool_run_result
 from agents.tool import (
     ToolOutputFileContent,
     ToolOutputImage,
@@ -49,6 +50,7 @@ class ToolCall:
         arguments: str,
         nested: Callable[[], AbstractContextManager[None]],
         is_mcp: bool,
+        captures: dict[str, CellType],
     ) -> None:
         self._steps = steps
         self._journal = journal
@@ -57,6 +59,7 @@ class ToolCall:
         self._arguments = arguments
         self._nested = nested
         self._is_mcp = is_mcp
+        self._captures = captures
         self._name = f"tool/{context.tool_call_id}"
         self._waits = bool(steps.core._outage_wait(self._name, {}))
         is_handled = hasattr(tool.on_invoke_tool, "__agents_bind_function_tool__")  # a custom FunctionTool's error ends the run
@@ -66,7 +69,7 @@ class ToolCall:
 
     async def run(self) -> Any:
         try:
-            return await self._step(self._name, self._try)
+            output = await self._step(self._name, self._try)
         except Unsaved as unsaved:
             return unsaved.outcome
         except StepError as error:
@@ -74,19 +77,21 @@ class ToolCall:
             if not (has_waited and self._explain):
                 raise
             return await self._step(f"{self._name}!error", functools.partial(self._report, self._outage or error))
+        self._interrupted_run(consume_agent_tool_run_result)  # a replay has skipped its resumption
+        return output
 
     async def _step(self, name: str, function: Callable[[], Any]) -> Any:
         full_name = ""
 
-        def load(opened: str) -> None:
+        def note_name(opened: str) -> None:
             nonlocal full_name
             full_name = opened
-            self._journal.load(opened)
+            self._journal.open(opened, self._captures)
 
         try:
-            return await self._steps.step(name, function, self._arguments, retry_at_once=False, opened=load)
+            return await self._steps.step(name, function, self._arguments, retry_at_once=False, opened=note_name)
         finally:
-            self._journal.restore(full_name)
+            self._journal.close(full_name)
 
     def _frame(self) -> Frame:
         frame = self._steps.core.operations.parent()
@@ -113,7 +118,7 @@ class ToolCall:
             elif not any(inner.retryable for inner in Uncaught(error).errors):  # a later step would make that failure final
                 self._journal.save(call)
             raise
-        if self._awaits_approval():
+        if self._interrupted_run(peek_agent_tool_run_result):
             raise Unsaved(output)
         self._journal.save(call)
         return output
@@ -131,11 +136,11 @@ class ToolCall:
         tool.on_invoke_tool = watched
         return await invoke_function_tool(function_tool=tool, context=context, arguments=self._arguments)
 
-    def _awaits_approval(self) -> bool:
-        """The framework keeps an agent tool's interrupted run only in memory."""
+    def _interrupted_run(self, get: Callable[..., Any]) -> bool:
+        """Returns whether an agent tool awaits approval. The framework keeps its run only in memory."""
         if not (self._tool._is_agent_tool and self._context.tool_call):
             return False
-        result = peek_agent_tool_run_result(self._context.tool_call, scope_id=get_agent_tool_state_scope(self._context))
+        result = get(self._context.tool_call, scope_id=get_agent_tool_state_scope(self._context))
         return bool(result and result.interruptions)
 
     def _on_error(self, context: Any, error: Exception) -> Any:

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import cached_property
 from typing import Any
 
-from . import _codec, _round_trip
+from . import _codec, _mcp_transport, _round_trip
 from ._attempt import HANDED_OFF, STOPPED, TIMED_OUT, Attempt, current
 from ._cluster import handler_task
 from ._config import log
@@ -178,6 +178,10 @@ async def _until_stopped(attempt: Attempt, awaitable: Any) -> Any:
     attempt.stopped.add_done_callback(lambda _: not running or loop.is_closed() or loop.call_soon_threadsafe(cancel))
     try:
         return await awaitable
+    except asyncio.CancelledError:
+        if not attempt.reason() and (error := _mcp_transport.latest_error(attempt.stopped)):
+            raise error from error.__cause__
+        raise
     finally:
         running = False
 

@@ -7,13 +7,17 @@ if all of the other's lineage that they do not share began after the first use h
 
 import asyncio
 import contextvars
+import functools
 import inspect
 import itertools
 import math
+import sys
 import threading
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
+
+from . import _mcp_transport
 
 clock = itertools.count()
 
@@ -83,7 +87,10 @@ class _TaskFactory:
         creator = latest.get()
         token = latest.set(Point(creator, creator.scope)) if creator else None  # the task copies the context
         try:
-            return self._inner(loop, coroutine, **options) if self._inner else asyncio.Task(coroutine, loop=loop, **options)
+            task = self._inner(loop, coroutine, **options) if self._inner else asyncio.Task(coroutine, loop=loop, **options)
+            if creator and "mcp" in sys.modules:
+                task.add_done_callback(functools.partial(_mcp_transport.note_end, creator.scope))
+            return task
         finally:
             if token:
                 latest.reset(token)

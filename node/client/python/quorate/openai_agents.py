@@ -13,9 +13,10 @@ Runs may be concurrent. This module needs the package openai-agents.
   and the next attempt makes that call again. An outage is retried like that of any step, but in `quorate.testing`
   a model's outage uses the task's ordinary retries, so that a mock can end the run with twelve errors.
 - With outage_wait, a tool waits out an outage before the model gets its error. A tool's PermanentError ends the run.
-- A tool's changes to the run's context are saved, and a replay restores them. That covers containers, dataclasses,
-  Pydantic models and the application's own classes. Clients are left alone. If a tool stores any other value, the
-  worker warns, and the handler's use of it in a replay fails the task. A tool may fill an empty place again, as a cache.
+- A replay restores a tool's changes to the run's context, and to the handler's variables that the tool captures.
+  That covers containers, dataclasses, Pydantic models and the application's own classes. Clients and other library
+  objects are left alone. If a tool stores one, the worker warns, and in a replay the handler's use of any but a client
+  fails the task. A tool may fill an empty place again, as a cache.
 - A tool calls `t.undo` to say what undoes it.
 - Guardrails, hooks and on_handoff run again in a replay. A guardrail's own Runner.run saves the steps guardrail/model.
 - `run_streamed` replaces `Runner.run_streamed`. To send its text to the task's readers, iterate over it in a
@@ -30,12 +31,24 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from agents import Agent, FunctionTool, Handoff, Model, RunConfig, RunContextWrapper, Runner, RunResult, RunResultStreaming, RunState
+from agents import (
+    Agent,
+    FunctionTool,
+    Handoff,
+    Model,
+    RunConfig,
+    RunContextWrapper,
+    Runner,
+    RunResult,
+    RunResultStreaming,
+    RunState,
+)
 from agents.run import get_default_agent_runner, set_default_agent_runner
 from agents.tool import ApplyPatchTool, ComputerTool, LocalShellTool
 from agents.tool_context import ToolContext
 
 from . import _identity
+from ._agents_captures import captures, handler_locals
 from ._agents_journal import Journal
 from ._agents_model import DurableModel, DurableProvider, user_messages
 from ._agents_session import DurableSession
@@ -145,6 +158,7 @@ class _Adapter:
 
     def __init__(self, steps: Steps, agent: Agent[Any], input: Any, options: dict[str, Any], host: _Host | None = None) -> None:
         self._host = host
+        self._locals = handler_locals(steps._runner._owner)
         self._copies: dict[int, tuple[Agent[Any], Agent[Any]]] = {}  # holds each original, so that its ID stays unique
         messages = user_messages(input=input._original_input if isinstance(input, RunState) else input)
         instructions = agent.instructions if isinstance(agent.instructions, str) else None
@@ -231,7 +245,8 @@ class _Adapter:
         is_mcp = bool(agent.mcp_servers) and not any(tool is original for tool in agent.tools)
 
         async def invoke(context: ToolContext[Any], arguments: str) -> Any:
-            return await ToolCall(self._steps, self._journal, original, context, arguments, self._hosting, is_mcp).run()
+            cells = captures(original, self._locals, self._journal.packages)
+            return await ToolCall(self._steps, self._journal, original, context, arguments, self._hosting, is_mcp, cells).run()
 
         tool = _copy(original)
         tool.on_invoke_tool = invoke
