@@ -1,0 +1,43 @@
+//go:build e2e
+
+package applications
+
+import (
+	"flag"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/ledger"
+)
+
+// conda-forge cannot install LangGraph beside openai-agents.
+var langGraphPython = flag.String("langgraph-python", "", "path of a Python that has the package langgraph")
+
+func TestPythonAgents(t *testing.T) {
+	if *frameworkPython == "" {
+		t.Skip("needs -python PATH") // the interop stage of CI installs the packages
+	}
+	t.Parallel()
+	var sdks []string
+	for _, release := range sdkReleases {
+		if release.Format >= ledger.Format5 {
+			sdks = append(sdks, filepath.Join(release.Source(t), "node/client/python"))
+		}
+	}
+	released := "QUORATE_RELEASED_SDKS=" + strings.Join(sdks, string(filepath.ListSeparator))
+	runAdapterTests(t, *frameworkPython, "test_agents_*.py", released)
+}
+
+func TestPythonLangGraph(t *testing.T) {
+	if *langGraphPython == "" {
+		t.Skip("needs -langgraph-python PATH") // the interop stage of CI installs the packages
+	}
+	t.Parallel()
+	runAdapterTests(t, *langGraphPython, "test_langgraph.py", "LANGSMITH_TRACING=false")
+}
+
+func runAdapterTests(t *testing.T, python, pattern, variable string) {
+	env := startClusterOf(t, currentBinary(t), "--auto-approve", "pay:*").environment(t, "default")
+	run(t, pythonTests+"/frameworks", append(env, variable), python, "-m", "unittest", "discover", "-p", pattern)
+}
