@@ -28,7 +28,7 @@ def write(notes: list[str]) -> Iterator[str]:
         yield from codecs.iterdecode(iter(response.read1, b""), "utf-8")
 
 
-@app.task("research:read")
+@app.task("research:read", outage_wait=0)  # its caller decides how long to wait for a source
 async def read(t: quorate.AsyncContext, url: str) -> str:
     return await t.step("read", complete, f"read: {url}")
 
