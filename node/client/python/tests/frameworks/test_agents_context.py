@@ -18,6 +18,7 @@ import scripted
 from agents import RunContextWrapper as Run
 
 from quorate import openai_agents
+from quorate._agents_journal import MAX_WATCHED_MEMBERS
 
 TIMEOUT = 60
 
@@ -303,6 +304,18 @@ class Context(scripted.Case):
                     self.assertEqual(self.shop(f"cache:{kind}|cache:{kind}", cache, create=lambda _: Cart()), [["tea", "tea"], 6])
                 with self.assertRaisesRegex(Exception, f"context.other.*{remedy}"):
                     self.shop(f"cache:{kind}", cache, create=lambda _: Cart(), read=lambda cart: [cart.other])
+
+    def test_a_large_context(self):
+        def fill(run: Run, input: str):
+            run.context.other.update(dict.fromkeys(run.context.other, input))
+            run.context.add(input)
+
+        def create(_):
+            return Cart(other=dict.fromkeys(range(MAX_WATCHED_MEMBERS + 1)))
+
+        self.assertEqual(self.shop("fill:tea|add:jam", fill, add, create=create), [["tea", "jam"], 6])
+        with self.assertRaisesRegex(Exception, "context.other.*t.file"):
+            self.shop("fill:tea", fill, create=create, read=lambda cart: cart.other[0])
 
     def test_a_deploy_that_drops_a_changed_field(self):
         contexts = [Cart]

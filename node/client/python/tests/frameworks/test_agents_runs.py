@@ -4,6 +4,7 @@ import asyncio
 import itertools
 import json
 import random
+import re
 import sys
 import tempfile
 from pathlib import Path
@@ -17,7 +18,7 @@ from agents import RunContextWrapper as Run
 from agents.mcp import MCPServerStdio, MCPServerStreamableHttp
 
 import quorate
-from quorate import openai_agents
+from quorate import openai_agents, testing
 
 
 class Outages(scripted.Case):
@@ -171,6 +172,15 @@ class Concurrency(scripted.Case):
 
 
 class Patterns(scripted.Case):
+    def test_the_example_of_the_guide(self):
+        page = (Path(__file__).parents[5] / "docs/frameworks.md").read_text()
+        example = {"__name__": __name__}
+        exec(re.search(r"```python\n(.*?)```", page, re.DOTALL)[1], example)
+        call = {"id": "c", "type": "function", "function": {"name": "ask_manager", "arguments": '{"question": "Refund?"}'}}
+        responses = [scripted.response({"tool_calls": [call]}, False)]
+        example["agent"].model = scripted.model(lambda _: responses and responses.pop())
+        self.assertEqual(testing.run(example["app"], example["support"], "help", answers={"tool/c/manager": "no"}).result(), "no")
+
     def test_a_handoff_and_its_last_agent(self):
         def note(run: Run, input: str):
             run.context.append(input)
