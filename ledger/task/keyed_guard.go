@@ -52,7 +52,7 @@ func (t *Tasks) guardRun(i uint32, e *entry) {
 		return
 	}
 	steps := mustRead(t.allSteps(e))
-	run.Guarded = effectsOf(steps).Named != ""
+	run.Guarded = t.effectsOf(steps).Named != ""
 	for _, s := range steps {
 		if s.State == StepDone && isSend(s.Name) {
 			t.markSend(i, e, s)

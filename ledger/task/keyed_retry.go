@@ -93,11 +93,13 @@ const RecordedRequests = "!requests"
 var mapItem = regexp.MustCompile(`/[0-9]+(/|$)`)
 
 // effectsOf returns the effects of a task's steps, which include the hidden ones.
-func effectsOf(steps []*Step) (x Effects) {
+func (t *Tasks) effectsOf(steps []*Step) (x Effects) {
 	for _, s := range steps {
 		switch {
 		case s.recordsRequests():
-			x.First = RecordedRequests
+			if t.journal.Rules < shard.Format7 || slices.ContainsFunc(s.requests(), isRequest) {
+				x.First = RecordedRequests
+			}
 		case s.sendsMessage() && s.State == StepDone:
 			x.Named = s.Name
 		case !s.hasChild(), s.didNotHappen(), s.Effect && s.Undone:
@@ -154,7 +156,7 @@ func (t *Tasks) chooseOnNewState(e *entry) OnNewState {
 	if t.onNewState != 0 {
 		return t.onNewState
 	}
-	if x := effectsOf(mustRead(t.allSteps(e))); x.First != "" || len(x.Children) > 0 {
+	if x := t.effectsOf(mustRead(t.allSteps(e))); x.First != "" || len(x.Children) > 0 {
 		return RefuseOnNewState
 	}
 	return RestartOnNewState

@@ -24,7 +24,7 @@ const (
 
 const requestsPrefix = hiddenPrefix + "requests:"
 
-// RecordRequests stores texts that identify requests of a task's handler. The ledger does not interpret them.
+// RecordRequests stores texts that identify requests of a task's handler. The ledger reads only their prefix.
 //
 //codec:text Requests
 type RecordRequests struct {
@@ -64,6 +64,9 @@ func (t *Tasks) recordRequests(c *RecordRequests) shard.Outcome {
 }
 
 func (s *Step) recordsRequests() bool { return strings.HasPrefix(s.Name, requestsPrefix) }
+
+// isRequest is false for an SDK's note to its own replays, which has had no effect outside the task.
+func isRequest(text string) bool { return !strings.HasPrefix(text, "!") }
 
 // requests returns the content of a record.
 func (s *Step) requests() []string { return wire.ReadStrings(new(wire.NewReader(s.Value))) }

@@ -50,7 +50,7 @@ func (t *Tasks) RetryPlan(id shard.TaskID) (p RetryPlan, err error) {
 	p.RollingBack = e.undoing() || e.undoFailed()
 	p.Final = e.state.Terminal() && e.trimmed() == nil && e.ended != endErased
 	if !e.recovery().Undone {
-		p.Effects = effectsOf(all)
+		p.Effects = t.effectsOf(all)
 	}
 	p.MayRepeat = e.stoppedByGuard() && p.Effects.Named != ""
 	if p.NewState, err = t.hasNewState(e, t.now); err != nil {
