@@ -215,6 +215,24 @@ func TestStepWaitsOnlyForOutages(t *testing.T) {
 	}
 }
 
+// A server that stops closes its connections, which has no code, and then refuses the next try.
+func TestRestartIsOutlasted(t *testing.T) {
+	for name, call := range map[string]caller{"mysql": callMySQL, "redis": callRedis} {
+		closed, refused := call(t.Context(), closing(t)), call(t.Context(), refusing(t))
+		outcomes := []error{closed, closed, refused, refused, refused, nil}
+		order := durable.Task(newApp(t, durable.Config{OutageWait: 10 * time.Minute}), "place:order", func(ctx context.Context, _ any) (any, error) {
+			return durable.Do(ctx, "store", func(context.Context) (any, error) {
+				err := outcomes[0]
+				outcomes = outcomes[1:]
+				return nil, err
+			})
+		}, durable.Retries(0))
+		if _, err := durabletest.New(t.Context(), order, nil).Result(); err != nil || len(outcomes) > 0 {
+			t.Errorf("%s: got %v with %d calls left, want a completed task", name, err, len(outcomes))
+		}
+	}
+}
+
 // The reference names these errors as the ones that need IsOutage.
 func TestClosedConnectionsWithoutATypeOrCode(t *testing.T) {
 	for want, call := range map[error]caller{mysql.ErrInvalidConn: callMySQL, io.EOF: callRedis} {

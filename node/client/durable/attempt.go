@@ -46,7 +46,6 @@ type Attempt struct {
 	app          *App
 	lease        api.Lease
 	log          taskLog
-	handler      context.Context
 	stop         context.CancelCauseFunc // ends the handler's context
 	slotsChanged func()
 	tracker      *abandon.Tracker // nil in the test runner
@@ -61,12 +60,11 @@ type Attempt struct {
 	steps        atomic.Pointer[run] // set once the handler uses steps
 	verifyAfter  atomic.Int64        // see VerifyAfter
 	locks        locks
-	callers      callers
 
 	mu struct {
-		sync.Mutex              // held while a checkpoint is saved
-		version    uint64       // of the checkpoint
-		states     []ownedState // nil until this attempt has saved one
+		sync.Mutex        // held while a checkpoint is saved
+		version    uint64 // of the checkpoint
+		states     checkpoints
 	}
 }
 
@@ -82,6 +80,7 @@ func newAttempt(app *App, agent string, l api.Lease, slotsChanged func()) *Attem
 	}
 	if l.Checkpoint != nil {
 		a.mu.version = l.Checkpoint.Version
+		a.mu.states = decodeCheckpoints(l.Checkpoint.State)
 	}
 	return a
 }
@@ -90,18 +89,6 @@ type attemptKey struct{}
 
 // Current returns the attempt of a handler's context, or nil.
 func Current(ctx context.Context) *Attempt {
-	a := attemptOf(ctx)
-	if a == nil {
-		return nil
-	}
-	a.callers.enabled.Store(true)
-	if s, ok := ctx.Value(scopeKey{}).(*scope); ok {
-		a.callers.enter(s)
-	}
-	return a
-}
-
-func attemptOf(ctx context.Context) *Attempt {
 	a, _ := ctx.Value(attemptKey{}).(*Attempt)
 	return a
 }

@@ -58,7 +58,7 @@ func (a *Attempt) inTest() bool { return a != nil && a.reportIdle != nil }
 
 // clientFor keeps the requests of a handler under test away from a real cluster.
 func (app *App) clientFor(ctx context.Context) *client.Client {
-	if a := attemptOf(ctx); a.inTest() {
+	if a := Current(ctx); a.inTest() {
 		return a.app.client
 	}
 	return app.client

@@ -1,126 +1,99 @@
 package durable
 
-// The cluster stores one checkpoint for a task. A single state is stored as it is, and a record names the step that owns
-// it. Several are stored as {"!checkpoints": [[OWNER, STATE], …]}, oldest first. The handler's owner is "".
+// The cluster stores one checkpoint for a task. While steps have their own, it is {"!checkpoints": {OWNER: STATE, …}}.
 
 import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
-	"strconv"
-	"strings"
+	"sync"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/node/api"
 )
 
-const (
-	ownerRecord        = "!checkpoint" // =VERSION:EPOCH:OWNER
-	maxRecordBytes     = 128
-	maxCheckpointBytes = 256 << 10
-)
+// checkpoints has the states by their owner: the full name of a step, or "" for the task.
+type checkpoints map[string]json.RawMessage
 
-type ownedState struct {
-	owner string
-	state json.RawMessage
+type storedCheckpoints struct {
+	States checkpoints `json:"!checkpoints"`
 }
 
-func (o ownedState) MarshalJSON() ([]byte, error) { return json.Marshal([]any{o.owner, o.state}) }
-
-func (o *ownedState) UnmarshalJSON(b []byte) error {
-	return json.Unmarshal(b, &[]any{&o.owner, &o.state})
+func decodeCheckpoints(state json.RawMessage) checkpoints {
+	var stored storedCheckpoints
+	if json.Unmarshal(state, &stored) == nil && len(stored.States) > 0 {
+		return stored.States
+	}
+	return checkpoints{"": state}
 }
 
-type storedStates struct {
-	States []ownedState `json:"!checkpoints"`
+func (c checkpoints) encode() (json.RawMessage, error) {
+	if state, ok := c[""]; ok && len(c) == 1 {
+		return state, nil
+	}
+	return json.Marshal(storedCheckpoints{c})
 }
 
-// Checkpoint decodes the last saved state into v. It leaves v unchanged if there is none.
-//
-// Each step has its own checkpoint, and starts from the handler's. The handler reads the latest one, whoever saved it. A
-// goroutine that a step's function has started must call [Current] with the step's context.
+// Checkpoint decodes the last state of [Attempt.Save] into v. It leaves v unchanged if there is none.
 func (a *Attempt) Checkpoint(v any) error {
-	state := a.stateFor(a.callers.step())
+	state := a.stateFor("")
+	if len(state) == 0 {
+		return nil
+	}
+	a.warnOfSharedCheckpoint()
+	return json.Unmarshal(state, v)
+}
+
+// Save stores a checkpoint on a quorum, for later attempts. The handler and all its steps share it.
+func (a *Attempt) Save(ctx context.Context, state any) error {
+	a.checkpointUse().saver.Store(enclosingStep(ctx))
+	return a.save(ctx, "", state)
+}
+
+// StepCheckpoint is like [Attempt.Checkpoint], for the state of [Attempt.SaveStepCheckpoint].
+func (a *Attempt) StepCheckpoint(ctx context.Context, v any) error {
+	state := a.stateFor(enclosingStep(ctx))
 	if len(state) == 0 {
 		return nil
 	}
 	return json.Unmarshal(state, v)
 }
 
-func (a *Attempt) stateFor(reader string) json.RawMessage {
+// SaveStepCheckpoint stores the progress of the step or map item of ctx, for its later tries. No other step reads it.
+// Outside a step, it stores the task's checkpoint.
+func (a *Attempt) SaveStepCheckpoint(ctx context.Context, state any) error {
+	return a.save(ctx, enclosingStep(ctx), state)
+}
+
+func enclosingStep(ctx context.Context) string {
+	if s, ok := ctx.Value(scopeKey{}).(*scope); ok {
+		return s.name
+	}
+	return ""
+}
+
+func (a *Attempt) stateFor(owner string) json.RawMessage {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, s := range slices.Backward(a.states()) {
-		if encloses(s.owner, reader) || encloses(reader, s.owner) {
-			return s.state
-		}
-	}
-	return nil
+	return a.mu.states[owner]
 }
 
-func encloses(outer, step string) bool {
-	return outer == "" || outer == step || strings.HasPrefix(step, outer+"/")
-}
-
-// states returns the content of the checkpoint. Call with the lock held.
-func (a *Attempt) states() []ownedState {
-	c := a.lease.Checkpoint
-	if a.mu.states != nil || c == nil {
-		return slices.Clone(a.mu.states)
-	}
-	var stored storedStates
-	if json.Unmarshal(c.State, &stored) == nil && len(stored.States) > 0 {
-		return stored.States
-	}
-	only := ownedState{state: c.State}
-	for _, record := range a.steps.Load().ownerRecords() {
-		if version, owner := parseOwner(record); version <= c.Version {
-			only.owner = owner
-		}
-	}
-	return []ownedState{only}
-}
-
-// ownerRecords returns the values of the saved records. r may be nil.
-func (r *run) ownerRecords() []string {
-	if r == nil {
-		return nil
-	}
-	return r.requestLog.values(ownerRecord)
-}
-
-func parseOwner(record string) (version uint64, owner string) {
-	number, rest, _ := strings.Cut(record, ":")
-	_, owner, _ = strings.Cut(rest, ":")
-	version, _ = strconv.ParseUint(number, 10, 64) // an SDK has formatted it
-	return version, owner
-}
-
-// Save stores a checkpoint on a quorum, for later tries and attempts. In a step's function, it belongs to that step.
-func (a *Attempt) Save(ctx context.Context, state any) error {
+func (a *Attempt) save(ctx context.Context, owner string, state any) error {
 	b, err := json.Marshal(state)
 	if err != nil {
 		return fmt.Errorf("durable: the checkpoint is not JSON: %w", err)
 	}
-	saver := ownedState{state: b}
-	if s, ok := ctx.Value(scopeKey{}).(*scope); ok {
-		saver.owner = s.name
-	} else {
-		saver.owner = a.callers.step()
-	}
-	r := a.steps.Load()
-	if r == nil && a.lease.KeptSteps != nil { // they may record another owner
-		if r, err = runOf(a.handler); err != nil {
-			return err
-		}
-	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	states := slices.DeleteFunc(a.states(), func(s ownedState) bool { return encloses(saver.owner, s.owner) || r.hasSucceeded(s.owner) })
-	states = append(states, saver)
+	states := checkpoints{owner: b}
+	for other, saved := range a.mu.states {
+		if other != owner && !a.hasCompleted(other) {
+			states[other] = saved
+		}
+	}
 	a.mu.version++ // explicit, so that a delayed duplicate cannot replace a newer checkpoint
 	request := api.SaveRequest{AgentID: a.AgentID, Epoch: a.Epoch, Version: a.mu.version}
-	if request.State, err = r.encodeStates(states, request.Version); err != nil {
+	if request.State, err = states.encode(); err != nil {
 		return err
 	}
 	_, err = persist(ctx, a.app, func(ctx context.Context) (api.Task, error) { return a.app.client.SaveCheckpoint(ctx, a.ID, request) })
@@ -130,34 +103,34 @@ func (a *Attempt) Save(ctx context.Context, state any) error {
 	return err
 }
 
-// hasSucceeded reports whether the step, or one that encloses it, is done.
-func (r *run) hasSucceeded(name string) bool {
-	for path := range paths(name) {
-		if step, _ := r.step(path); step.State == api.StepDone {
-			return true
-		}
+func (a *Attempt) hasCompleted(name string) bool {
+	r := a.steps.Load()
+	if r == nil {
+		return false
 	}
-	return false
+	step, _ := r.step(name)
+	return step.State == api.StepDone
 }
 
-// encodeStates returns the stored form of the newest states that fit, and records the owner of a single one. r may be nil
-// if that is the handler.
-func (r *run) encodeStates(states []ownedState, version uint64) (json.RawMessage, error) {
-	for ; len(states) > 1; states = states[1:] {
-		if b, err := json.Marshal(storedStates{states}); len(b) <= maxCheckpointBytes {
-			return b, err
-		}
+// checkpointUse belongs to a capability, so that it outlasts a suspension. It only decides a warning.
+type checkpointUse struct {
+	saver   atomic.Value // the name of the step that has last called Save
+	warning sync.Once
+}
+
+func (a *Attempt) checkpointUse() *checkpointUse {
+	use, _ := a.app.checkpointUses.LoadOrStore(a.Capability, new(checkpointUse))
+	return use.(*checkpointUse)
+}
+
+// warnOfSharedCheckpoint has no context that names the reader. If the saver has completed, a running step is another one.
+func (a *Attempt) warnOfSharedCheckpoint() {
+	use := a.checkpointUse()
+	saver, _ := use.saver.Load().(string)
+	if a.hasCompleted(saver) && a.steps.Load().functions.Load() > 0 {
+		use.warning.Do(func() {
+			a.app.log.Warn("a step reads the checkpoint of an earlier step, and may skip work", "layer", "L1", "task", a.ID, "step", saver,
+				"hint", "use StepCheckpoint and SaveStepCheckpoint for a step's own progress, or return a cursor from the step")
+		})
 	}
-	only, last := states[0], ""
-	if records := r.ownerRecords(); len(records) > 0 {
-		last = records[len(records)-1]
-	}
-	if since, owner := parseOwner(last); owner == only.owner && since <= version {
-		return only.state, nil
-	}
-	record := fmt.Sprintf("%s=%d:%d:%s", ownerRecord, version, r.Lease.Epoch, only.owner)
-	if len(record) > maxRecordBytes || r.attempt.RunKey != "" { // the retry of a keyed run takes any record for a submission
-		return json.Marshal(storedStates{states})
-	}
-	return only.state, r.saveRecords([]string{record})
 }

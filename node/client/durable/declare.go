@@ -115,7 +115,7 @@ func call[In, Out any](ctx context.Context, input json.RawMessage, handler func(
 		}
 	}
 	out, err := handler(ctx, in)
-	if a := attemptOf(ctx); err == nil && a.app.strict {
+	if a := Current(ctx); err == nil && a.app.strict {
 		if lost := checkPayload("result", out); lost != nil && a.isEffect() { // it has happened, so it must complete
 			a.app.log.Warn("the effect's result is stored incompletely", "layer", "L1", "task", a.ID, "error", lost)
 		} else if lost != nil {
@@ -157,7 +157,7 @@ func verifier[In, Out any](verify func(context.Context, In) (Out, bool, error)) 
 
 // fleet returns the fleet of a task that is submitted with ctx.
 func (d *Declared[In, Out]) fleet(ctx context.Context) string {
-	if a := attemptOf(ctx); a != nil {
+	if a := Current(ctx); a != nil {
 		return cmp.Or(d.app.fleet, a.Fleet)
 	}
 	return d.app.fleet

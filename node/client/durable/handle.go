@@ -41,7 +41,7 @@ func (e *FailedError) Error() string {
 //
 // A handler that waits here needs no slot, so the awaited task can run on the same worker.
 func (h *Handle[Out]) Result(ctx context.Context) (out Out, err error) {
-	if a := attemptOf(ctx); a != nil {
+	if a := Current(ctx); a != nil {
 		a.countWait(1)
 		defer a.countWait(-1)
 	}

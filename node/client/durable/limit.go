@@ -119,7 +119,7 @@ func (l *declaredLimit) of(input any, encoded json.RawMessage) (*api.TaskLimit, 
 
 // putLimit stores the declaration's limit in a fleet, unless it has done so.
 func (d *Declared[In, Out]) putLimit(ctx context.Context, fleet string) error {
-	if d.limit == nil || attemptOf(ctx).inTest() {
+	if d.limit == nil || Current(ctx).inTest() {
 		return nil
 	}
 	if _, stored := d.limit.stored.Load(fleet); stored {

@@ -18,8 +18,8 @@ type Message[State any] struct {
 // Run waits until a run has read the message, through any outage. If that run's wait loses in [First], the message
 // moves on to the next run.
 func (m *Message[State]) Run(ctx context.Context) (*Handle[State], error) {
-	attemptOf(ctx).countWait(1)
-	defer attemptOf(ctx).countWait(-1)
+	Current(ctx).countWait(1)
+	defer Current(ctx).countWait(-1)
 	app := m.key.app
 	for {
 		reply, err := persist(ctx, app, func(ctx context.Context) (api.KeyedReply, error) {

@@ -75,7 +75,6 @@ func (a *Attempt) supervise(lease, draining context.Context, p performer) api.Se
 		return notStarted("the agent was stopped")
 	}
 	ctx, stop := context.WithCancelCause(context.WithValue(api.WithCreator(lease, a.lease.TaskID), attemptKey{}, a))
-	a.handler = ctx
 	a.stop = stop
 	defer context.AfterFunc(draining, func() { stop(client.ErrStopped) })()
 	uploading, stopUpload := context.WithCancel(context.WithoutCancel(ctx))

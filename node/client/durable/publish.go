@@ -76,8 +76,8 @@ func Published[T any](ctx context.Context, from Publisher, name string) (none T,
 // WaitPublished returns the published value once it exists, and equals one of wanted if there are any. It waits through
 // any outage, but may miss a value that is soon replaced.
 func WaitPublished[T any](ctx context.Context, from Publisher, name string, wanted ...T) (none T, err error) {
-	attemptOf(ctx).countWait(1)
-	defer attemptOf(ctx).countWait(-1)
+	Current(ctx).countWait(1)
+	defer Current(ctx).countWait(-1)
 	var page api.PublishedValues
 	for !page.Finished {
 		page, err = persist(ctx, from.owner(), func(ctx context.Context) (api.PublishedValues, error) {

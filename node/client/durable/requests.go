@@ -4,7 +4,7 @@ package durable
 // that a replay does not repeat them. They are not steps: they have no order, are no progress, and do not make a failure
 // final. Those after the last operation are made again by the next attempt, like all other code there.
 //
-// A record is KEY=VALUE. A key that starts with "!" is no digest; see resubmit.go, signal_waits.go and checkpoint.go.
+// A record is KEY=VALUE. A key that starts with "!" is no digest; see resubmit.go and signal_waits.go.
 
 import (
 	"bytes"

@@ -160,6 +160,9 @@ func (l *requestLog) failureRecords(err error, epoch uint64) (records []string) 
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if !l.submissions.isNew && l.submissions.failures == 0 { // no request is recorded
+		return nil
+	}
 	for id, task := range l.submissions.byID {
 		if task.kept && (task.cancelled || returned[id]) {
 			records = append(records, dropRecord+"="+id)

@@ -29,6 +29,8 @@ type reporter struct {
 	log    *slog.Logger
 	mu     sync.Mutex
 	warned map[string]time.Time // by address, or "" for other failures
+
+	checkpointUses sync.Map // a *checkpointUse by capability
 }
 
 func newReporter(log *slog.Logger) *reporter {

@@ -123,7 +123,7 @@ func runOf(ctx context.Context) (*run, error) {
 
 // extend returns the run of a handler's context, which may not be loaded yet.
 func extend(ctx context.Context) (*run, error) {
-	e, err := client.Extend(ctx, func(h client.Holder) client.Extension { return newRun(h, attemptOf(ctx)) })
+	e, err := client.Extend(ctx, func(h client.Holder) client.Extension { return newRun(h, Current(ctx)) })
 	if err != nil {
 		return nil, fmt.Errorf("durable: steps run only in a handler: %w", err)
 	}

@@ -50,8 +50,7 @@ type scope struct {
 	backoffs      backoffs
 	rounds        *rounds // of a map of a Func
 
-	tokens    atomic.Pointer[tokens] // of a stream's current try
-	triesOver atomic.Bool            // its function is not called again
+	tokens atomic.Pointer[tokens] // of a stream's current try
 
 	begun  int            // operations that have started directly inside it
 	blocks map[string]int // calls of Reserve inside it, by digest

@@ -13,15 +13,21 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client/durable/internal/bridge"
 )
 
 const abandonedRecord = "!wait:" // DIGEST=COUNT:EPOCH
 
+// maxParked limits the time for which one replay waits for deadlines that have already passed in an earlier run.
+const maxParked = 15 * time.Second
+
 // signalWaits has the waits of a run that could be abandoned. The run's lock guards its maps, whose keys are full step names.
 type signalWaits struct {
-	inUse     atomic.Bool // spares the lock for other handlers
+	inUse     atomic.Bool  // spares the lock for other handlers
+	parked    atomic.Int64 // the used part of maxParked
 	open      map[string]*signalWait
 	abandoned map[string]int
 	unsaved   map[string]bool // the cluster does not know of the step's last abandoned wait
@@ -93,11 +99,23 @@ func (r *run) nextSignalStep(name string) string {
 	return name + "#" + strconv.Itoa(r.mu.signals[name]+1)
 }
 
-// park returns an error once ctx ends. If the task would be suspended first, the code has changed, and the wait becomes
-// an ordinary one.
+// park returns an error once ctx ends. The wait becomes an ordinary one after maxParked, or if the task would be
+// suspended first, because the code has then changed.
 func (r *run) park(ctx context.Context, step string) error {
-	if err := r.block(ctx, &wait{need: 1, parked: true}, nil); err != nil {
-		return err
+	limited := ctx
+	if _, timed := ctx.Deadline(); timed {
+		var cancel context.CancelFunc
+		limited, cancel = context.WithTimeout(ctx, maxParked-time.Duration(r.signalWaits.parked.Load()))
+		defer cancel()
+		began := time.Now()
+		defer func() { r.signalWaits.parked.Add(int64(time.Since(began))) }()
+	}
+	if err := r.block(limited, &wait{need: 1, parked: true}, nil); err != nil {
+		if limited.Err() == nil || r.stopped(ctx) != nil {
+			return err
+		}
+		r.log.Warn("a replay no longer waits for a context's deadline, so an earlier wait may get the signal", "layer", "L1",
+			"task", r.Lease.TaskID, "step", step, "hint", "limit the wait with the option Timeout")
 	}
 	r.mu.Lock()
 	earlier := r.signalWaits.abandoned[step]
@@ -151,6 +169,9 @@ func (r *run) saveAbandoned(ctx context.Context) error {
 	}
 	clear(waits.unsaved)
 	r.mu.Unlock()
+	if kept := r.Lease.KeptSteps; kept != nil && kept.Key != "" && r.Lease.LedgerFormat < bridge.NotesFormat {
+		records = nil
+	}
 	if err := r.saveRecords(records); err != nil {
 		return err
 	}

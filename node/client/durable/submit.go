@@ -61,7 +61,7 @@ func (d *Declared[In, Out]) taskSpec(ctx context.Context, in In, options []Optio
 		err = checkPayload("input", in)
 	}
 	s.spec.FleetID = cmp.Or(s.spec.FleetID, d.fleet(ctx))
-	if a := attemptOf(ctx); a != nil && a.lease.StepProtocol >= 2 {
+	if a := Current(ctx); a != nil && a.lease.StepProtocol >= 2 {
 		s.spec.CreatorTaskID = a.ID
 	}
 	return s.spec, err

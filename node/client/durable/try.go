@@ -41,9 +41,6 @@ func (s *scope) try(ctx context.Context, set *settings, fn stepFunction) (last t
 	}
 	r.functions.Add(1)
 	defer r.functions.Add(-1)
-	if r.attempt != nil {
-		defer r.attempt.callers.leave(s)
-	}
 	s.overrideOutageWait(set.outageWait)
 	inside, cancel := context.WithCancelCause(s.context(ctx))
 	defer cancel(nil)
@@ -150,9 +147,6 @@ func (s *scope) outageLimit(set *settings) time.Duration {
 
 // invoke calls fn once. inBranch looks for its name in a stack.
 func (s *scope) invoke(ctx context.Context, fn stepFunction) tryResult {
-	if a := s.run.attempt; a != nil {
-		a.callers.enter(s)
-	}
 	watched := &handlerContext{Context: ctx, lease: s.run.Context}
 	value, failure := fn(watched)
 	return tryResult{value: value, failure: failure, observed: watched.observed.Load()}

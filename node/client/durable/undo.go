@@ -165,7 +165,7 @@ func (r *run) hasUndos() bool {
 // TaskKey returns [Attempt.Key], also in a [client.Handler]. Use it there with [Undo], because the key in the lease
 // does not change when a rollback is retried.
 func TaskKey(ctx context.Context) (string, error) {
-	if a := attemptOf(ctx); a != nil {
+	if a := Current(ctx); a != nil {
 		return a.Key, nil
 	}
 	r, err := runOf(ctx)

@@ -54,7 +54,7 @@ func OnSleep(name string, d time.Duration) Wait {
 
 // Signal returns the value of the next signal with this name, which may have been sent earlier.
 // After a [Timeout], it returns a [*StepError] with the code "timed_out". If ctx ends first, the next wait gets the
-// signal. Prefer Timeout, because every replay waits for the end of ctx again.
+// signal. Prefer Timeout, because a replay waits for such deadlines again, and after 15 s gives the signal to an earlier wait.
 func Signal[T any](ctx context.Context, name string, options ...Option) (T, error) {
 	return awaitSignal[T](ctx, OnSignal(name, options...))
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -14,50 +14,39 @@ import (
 )
 
 func TestConcurrentStepsResumeTheirOwnCheckpoints(t *testing.T) {
-	for _, name := range []string{"copy", strings.Repeat("long", 40)} {
-		completes(t, start(t, newApp(t), func(ctx context.Context) (any, error) {
-			shared := durable.Current(ctx)
-			results, err := durable.Map(ctx, name, durable.Func(func(ctx context.Context, item int) (cursor int, err error) {
-				if err := shared.Checkpoint(&cursor); err != nil || cursor != 0 {
-					return cursor, err
-				}
-				return 0, errors.Join(shared.Save(ctx, item), durable.Sleep(ctx, "pause", time.Hour))
-			}), []int{1, 2, 3})
-			return fmt.Sprint(results), err
-		}), "[{1 <nil>} {2 <nil>} {3 <nil>}]")
+	completes(t, start(t, newApp(t), func(ctx context.Context) (any, error) {
+		a := durable.Current(ctx)
+		if _, err := durable.Do(ctx, "begin", func(ctx context.Context) (any, error) { return nil, a.Save(ctx, 9) }); err != nil {
+			return nil, err
+		}
+		results, err := durable.Map(ctx, "copy", durable.Func(func(ctx context.Context, item int) (cursor int, err error) {
+			if err := a.StepCheckpoint(ctx, &cursor); err != nil || cursor != 0 {
+				return cursor, err
+			}
+			return 0, errors.Join(a.SaveStepCheckpoint(ctx, item), durable.Sleep(ctx, "pause", time.Hour))
+		}), []int{1, 2, 3})
+		shared := 0
+		err = errors.Join(err, a.Checkpoint(&shared))
+		return fmt.Sprint(results, shared), err
+	}), "[{1 <nil>} {2 <nil>} {3 <nil>}] 9")
+}
+
+func TestSharedCheckpointWarnsOnce(t *testing.T) {
+	for steps, want := range map[string]int{"a": 0, "abc": 1} {
+		var log strings.Builder
+		connection := client.Connection{URLs: []string{"unix:" + t.TempDir() + "/absent"}, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+		app, err := durable.New(durable.Config{Connection: connection})
+		equal(t, err, nil)
+		completes(t, start(t, app, func(ctx context.Context) (cursor any, err error) {
+			a := durable.Current(ctx)
+			for _, name := range steps {
+				cursor, err = durable.Do(ctx, string(name), func(ctx context.Context) (n int, err error) {
+					err = a.Checkpoint(&n)
+					return n + 1, errors.Join(err, a.Save(ctx, n+1), a.Checkpoint(new(int)))
+				})
+			}
+			return cursor, err
+		}), len(steps))
+		equal(t, strings.Count(log.String(), "SaveStepCheckpoint"), want)
 	}
-}
-
-func TestHandlerTakesOverTheCheckpointOfAStep(t *testing.T) {
-	completes(t, start(t, newApp(t), func(ctx context.Context) (any, error) {
-		a := durable.Current(ctx)
-		switch a.Number {
-		case 1:
-			_, err := durable.Do(ctx, "write", func(ctx context.Context) (any, error) { return nil, a.Save(ctx, "step") })
-			return nil, errors.Join(io.EOF, err)
-		case 2:
-			return nil, errors.Join(io.EOF, a.Save(ctx, "handler"))
-		}
-		return durable.Do(ctx, "read", func(context.Context) (state string, err error) {
-			err = a.Checkpoint(&state)
-			return state, err
-		})
-	}), "handler")
-}
-
-func TestOldestCheckpointIsDroppedAtTheSizeLimit(t *testing.T) {
-	large := strings.Repeat("x", 200<<10)
-	completes(t, start(t, newApp(t), func(ctx context.Context) (any, error) {
-		a := durable.Current(ctx)
-		if a.Number == 1 {
-			saveErr := a.Save(ctx, large)
-			_, err := durable.Do(ctx, "write", func(ctx context.Context) (any, error) { return nil, client.Release(a.Save(ctx, large), 0) })
-			return nil, fmt.Errorf("interrupted: %v, %v", saveErr, err)
-		}
-		return durable.Do(ctx, "read", func(context.Context) (int, error) {
-			var state string
-			err := a.Checkpoint(&state)
-			return len(state), err
-		})
-	}), 0)
 }

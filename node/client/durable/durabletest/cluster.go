@@ -175,7 +175,7 @@ func (c *cluster) start(t *task, attempt bridge.Attempt) {
 	lease := t.AsLease()
 	lease.IdempotencyKey = t.key()
 	lease.KeptSteps, lease.StepProtocol = new(t.page(0)), api.StepProtocol3
-	lease.LedgerFormat = api.OutageFormat
+	lease.LedgerFormat = bridge.NotesFormat
 	ctx, stop := context.WithCancel(c.ctx)
 	t.stop = stop
 	go func() {

@@ -1,6 +1,9 @@
 package durabletest
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // record is the submissions and signals that a handler has made before one of its steps.
 type record struct {
@@ -24,4 +27,10 @@ func (t *task) recordedRequests() (requests []string) {
 // forgetRequests makes the handler repeat the requests that have followed the step s.
 func (t *task) forgetRequests(s *step) {
 	t.records = slices.DeleteFunc(t.records, func(r record) bool { return r.seq >= s.order })
+}
+
+// hasMadeRequests ignores the SDK's notes to its own replays.
+func (t *task) hasMadeRequests() bool {
+	isRequest := func(text string) bool { return !strings.HasPrefix(text, "!") }
+	return slices.ContainsFunc(t.records, func(r record) bool { return slices.ContainsFunc(r.requests, isRequest) })
 }

@@ -156,7 +156,7 @@ func (t *task) hasNewState() bool {
 
 // hasUnnamedEffect reports whether a run has had an effect that it could not recognize by its step name after a restart.
 func (t *task) hasUnnamedEffect() bool {
-	return len(t.records) > 0 || slices.ContainsFunc(t.inOrder(), func(s *step) bool {
+	return t.hasMadeRequests() || slices.ContainsFunc(t.inOrder(), func(s *step) bool {
 		child := t.c.byID[s.TaskID]
 		isNamed := child == nil || child.isEffect() && !insideMap.MatchString(s.Name)
 		return !isNamed && t.stands(s)
@@ -173,7 +173,7 @@ func (t *task) stands(s *step) bool {
 	case child.isEffect():
 		return child.State == completed && !s.Undone
 	default:
-		return !child.finished() || len(child.records) > 0 || slices.ContainsFunc(child.inOrder(), child.stands)
+		return !child.finished() || child.hasMadeRequests() || slices.ContainsFunc(child.inOrder(), child.stands)
 	}
 }
 

@@ -3,10 +3,12 @@ package durabletest_test
 import (
 	"context"
 	"fmt"
+	"io"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/node/client/durable"
+	"github.com/quorate/quorate/node/client/durable/durabletest"
 )
 
 // replyWithinAnHour races a signal against a sleep, and does not wait for the goroutine of the loser.
@@ -45,4 +47,23 @@ func TestChangedCodeNoLongerAbandonsItsWait(t *testing.T) {
 	patient := newApp(t)
 	durable.Task(patient, "flow:x", func(ctx context.Context, _ any) (any, error) { return durable.Signal[string](ctx, "reply") })
 	completes(t, run.Deploy(patient).Signal("reply", "yes"), "yes")
+}
+
+func TestKeyedRunWithAnAbandonedWaitIsRetriedOnANewState(t *testing.T) {
+	failures := map[string]error{"a": io.EOF}
+	chat := durable.Keyed(newApp(t), "chat:x", func(ctx context.Context, state string) (string, error) {
+		text, err := durable.Signal[string](ctx, "m")
+		if err != nil {
+			return "", err
+		}
+		if _, err := replyWithinAnHour(ctx); err != nil {
+			return "", err
+		}
+		return durable.Do(ctx, "store", func(context.Context) (string, error) { return state + text, failures[text] })
+	}, durable.Retries(0))
+	key := durabletest.NewKey(t.Context(), chat, "ann", "").Send("m", "a").Send("m", "b")
+	equal(t, key.Advance(24*time.Hour), nil)
+	clear(failures)
+	equal(t, key.RunOf(0).Retry(""), nil)
+	completes(t, key.RunOf(0), "ba")
 }

@@ -46,6 +46,8 @@ var workflows = map[string]func(*program, context.Context) (any, error){
 	"signal-next-attempt": (*program).signalInNextAttempt,
 	"two-checkpoints":     (*program).twoCheckpoints,
 	"handler-checkpoint":  (*program).handlerCheckpoint,
+	"passed-cursor":       (*program).passedCursor,
+	"long-reminder":       (*program).longReminder,
 	"plain-400":           func(p *program, ctx context.Context) (any, error) { return p.rejected(ctx, 400) },
 	"oversized":           func(p *program, ctx context.Context) (any, error) { return p.rejected(ctx, 413) },
 	"cut-stream":          (*program).cutStream,
@@ -180,6 +182,20 @@ func (p *program) reminder(ctx context.Context) (any, error) {
 	return "no reply", nil
 }
 
+// longReminder has a timeout of an hour. Only its first run is shortened.
+func (p *program) longReminder(ctx context.Context) (any, error) {
+	for {
+		timeout := time.Hour
+		p.calls++
+		if p.calls == 1 {
+			timeout = time.Second
+		}
+		if reply, err := replyOrRemind(ctx, timeout); reply != "" || err != nil {
+			return reply, errors.Join(err, suspend(ctx))
+		}
+	}
+}
+
 func (p *program) lateSignal(ctx context.Context) (any, error) {
 	_, err := replyOrRemind(ctx, time.Second)
 	return "no reply", err
@@ -209,6 +225,17 @@ func (p *program) twoCheckpoints(ctx context.Context) (any, error) {
 	}
 	_, err := durable.Do(ctx, "second", p.process)
 	return p.calls, err
+}
+
+func (p *program) passedCursor(ctx context.Context) (cursor any, err error) {
+	t := durable.Current(ctx)
+	for _, name := range []string{"page", "page", "last"} {
+		cursor, err = durable.Do(ctx, name, func(ctx context.Context) (n int, err error) {
+			err = t.Checkpoint(&n)
+			return n + 1, errors.Join(err, t.Save(ctx, n+1))
+		})
+	}
+	return cursor, err
 }
 
 func (p *program) handlerCheckpoint(ctx context.Context) (any, error) {
@@ -273,7 +300,7 @@ func main() {
 	results := map[string]string{}
 	for name, h := range handles {
 		result, err := h.Result(ctx)
-		task := must(h.Status(ctx))
+		task := must(h.Status(context.Background()))
 		if err != nil {
 			result = task.State
 		}

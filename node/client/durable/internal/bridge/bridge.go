@@ -23,3 +23,6 @@ var (
 	// Declaration takes a *durable.App. It returns the options of its handler for the capability, if there is one.
 	Declaration func(app any, capability string) api.Declaration
 )
+
+// NotesFormat is the first ledger format in which the retry of a keyed run takes no record that starts with "!" for an effect.
+const NotesFormat = 7
