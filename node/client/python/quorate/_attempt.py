@@ -30,6 +30,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 OUTAGE_FORMAT = 6  # the ledger format that has outages and recorded requests
+NOTES_FORMAT = 7  # the first in which the retry of a keyed run takes no record that starts with "!" for an effect
 PROBE_SECONDS = 2.0
 USABLE_LEASE = 0.9  # the rest is a margin for clock drift
 DEADLINE_SKEW_SECONDS = 5  # this close to its deadline by the local clock, a task starts only after the cluster has agreed

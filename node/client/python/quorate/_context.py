@@ -11,9 +11,8 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import quote
 
-from . import _codec, _round_trip
+from . import _checkpoints, _codec, _round_trip
 from ._attempt import HANDED_OFF, Attempt, block, bridge
-from ._checkpoints import Checkpoints
 from ._cluster import LONG_POLL_SECONDS
 from ._errors import PermanentError, QuorateError, ReleaseError, UnavailableError
 from ._frames import Frame, enclosing, expiries
@@ -89,26 +88,35 @@ class _BaseContext:
         self.traceparent: str = lease.get("traceparent", "")
         self.pitfalls: list[dict[str, Any]] = lease.get("pitfalls", [])
         attempt.requests.load((lease.get("kept_steps") or {}).get("requests") or ())
-        self._checkpoints = Checkpoints(lease, attempt.requests)
+        self._states = _checkpoints.decode(lease.get("checkpoint", {}).get("state"))
+        self._version: int = lease.get("checkpoint", {}).get("version", 0)
+        attempt.requests.note_checkpoint(self._states.get(""))
         self._saving = asyncio.Lock()
         handoff = lease.get("handoff")
         self.handoff = Handoff(handoff["written_by"], handoff.get("context") or {}) if handoff else None
 
     @property
     def checkpoint(self) -> Any:
-        """The last saved state, or None. A step starts from the handler's state, and never sees that of a sibling step."""
-        return self._checkpoints.read(self._caller())
+        """The last state of `save`, or None. The handler and all its steps share it."""
+        if (state := self._states.get("")) is not None:
+            _checkpoints.shared_use(self._attempt.lease).note_read(self.id, self._caller())
+        return state
 
     @checkpoint.setter
     def checkpoint(self, state: Any) -> None:
-        self._checkpoints.states = self._checkpoints.with_state(self._caller(), state, self._is_done)
+        self._states = {**self._states, "": state}
+
+    @property
+    def step_checkpoint(self) -> Any:
+        """The last state that the calling step or map item has passed to `save_step_checkpoint`, or None."""
+        return self._states.get(self._caller())
 
     def _caller(self) -> str:
         caller = origin()
         return caller.name if isinstance(caller, Frame) else ""
 
     def _is_done(self, step: str) -> bool:
-        return self._attempt.open_steps().is_done(step)
+        return bool(step) and self._attempt.open_steps().is_done(step)
 
     @property
     def cancelled(self) -> str | None:
@@ -151,13 +159,12 @@ class _BaseContext:
         if any(expiry.done() for expiry in expiries()):  # another try may have saved a newer state
             return
         async with self._saving:
-            states = self._checkpoints.with_state(owner, state, self._is_done)
-            stored, record = self._checkpoints.next_version(states)
-            if record and self._attempt.knows_outages:
-                await asyncio.wrap_future(self._attempt.open_steps().save_record(record))
-            body = {**self._attempt.claim, "version": self._checkpoints.version, "state": stored}
+            states = {name: saved for name, saved in self._states.items() if not self._is_done(name)} | {owner: state}
+            self._version += 1  # explicit, so that a delayed duplicate cannot replace a newer checkpoint
+            body = {**self._attempt.claim, "version": self._version, "state": _checkpoints.encode(states)}
             await self._call("POST", f"/v1/tasks/{self.id}/checkpoint", body)
-            self._checkpoints.replace(states)
+            self._states = states
+            self._attempt.requests.note_checkpoint(states.get(""))
 
     def _claim_block(self, steps: Steps | None, name: str, repository: str, paths: Sequence[str], shared: bool) -> Block:
         resource = {"name": name, "repository": repository, "paths": paths, "mode": "shared" if shared else "exclusive"}
@@ -221,7 +228,12 @@ class Context(_BaseContext, BlockingSteps):
         self.check()
 
     def save(self, state: object) -> None:
-        """Stores a checkpoint on a quorum. Later attempts find it in `checkpoint`. Each step has its own."""
+        """Stores a checkpoint on a quorum. Later attempts find it in `checkpoint`."""
+        _checkpoints.shared_use(self._attempt.lease).saver = self._caller()
+        block(self._save("", _round_trip.encode(Any, state, "the checkpoint", self._attempt.strict)))
+
+    def save_step_checkpoint(self, state: object) -> None:
+        """Stores the progress of the calling step or map item, for its later tries. Outside a step, it equals `save`."""
         block(self._save(self._caller(), _round_trip.encode(Any, state, "the checkpoint", self._attempt.strict)))
 
     @contextmanager
@@ -277,6 +289,11 @@ class AsyncContext(_BaseContext, AsyncSteps):
 
     async def save(self, state: object) -> None:
         """See Context.save."""
+        _checkpoints.shared_use(self._attempt.lease).saver = self._caller()
+        await bridge(self._save("", _round_trip.encode(Any, state, "the checkpoint", self._attempt.strict)))
+
+    async def save_step_checkpoint(self, state: object) -> None:
+        """See Context.save_step_checkpoint."""
         await bridge(self._save(self._caller(), _round_trip.encode(Any, state, "the checkpoint", self._attempt.strict)))
 
     @asynccontextmanager

@@ -545,7 +545,7 @@ class MemoryCluster(Cluster):
                 stands = child.state not in FINAL_STATES or self._has_had_effect(child)
             if stands and not (child and child.is_undone):
                 return True
-        return bool(task.requests)
+        return any(not record.startswith("!") for _, record in task.requests)
 
     def _later_steps(self, task: Record) -> list[str]:
         named = [child for child in self._children(task) if child.step in task.uncaught]

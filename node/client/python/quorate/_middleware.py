@@ -26,15 +26,15 @@ class AttemptInfo:
 
 @dataclass(frozen=True)
 class StepInfo:
-    """One try of a step's function, one wait, or the replay of either."""
+    """One try of a step's function, or the replay of its saved outcome."""
 
     task: AttemptInfo
     name: str
     """The full name, such as poll~2 or read/0."""
     kind: str
-    """value, file, child, sleep, signal or question."""
+    """value or file."""
     try_number: int
-    """Starts at 1. It is 0 for a replay."""
+    """Starts at 1. In a replay, it is the try whose outcome was saved."""
     replayed: bool
     """The outcome is already saved, so nothing runs."""
 
@@ -49,8 +49,8 @@ class Middleware:
                 print(info.name, "was replayed" if info.replayed else "has run")
 
     The work inherits the context variables that a hook sets. A hook sees the work's exception, which is Suspended if the
-    task only waits, but cannot suppress or replace it. If a hook raises before the work, that try or attempt fails. After
-    the work, or in a replayed step, its exception is only logged. In an async handler, hooks run on the event loop.
+    task only waits, but cannot suppress or replace it. A hook's own exception is logged, and the work runs regardless.
+    In an async handler, hooks run on the event loop.
     """
 
     def attempt(self, info: AttemptInfo) -> AbstractContextManager[object]:
@@ -63,14 +63,14 @@ class Middleware:
 def around_attempt(attempt: Attempt) -> AbstractContextManager[None]:
     if not attempt.middleware:
         return NO_HOOKS
-    return _around(attempt, [each.attempt for each in attempt.middleware], _info_of(attempt), is_replay=False)
+    return _around(attempt, [each.attempt for each in attempt.middleware], _info_of(attempt))
 
 
-def around_step(attempt: Attempt, name: str, kind: str, try_number: int) -> AbstractContextManager[None]:
+def around_step(attempt: Attempt, name: str, kind: str, try_number: int, replayed: bool = False) -> AbstractContextManager[None]:
     if not attempt.middleware:
         return NO_HOOKS
-    info = StepInfo(_info_of(attempt), name, kind, try_number, replayed=try_number == 0)
-    return _around(attempt, [each.step for each in attempt.middleware], info, info.replayed)
+    info = StepInfo(_info_of(attempt), name, kind, try_number, replayed)
+    return _around(attempt, [each.step for each in attempt.middleware], info)
 
 
 def _info_of(attempt: Attempt) -> AttemptInfo:
@@ -80,13 +80,13 @@ def _info_of(attempt: Attempt) -> AttemptInfo:
 
 
 @contextmanager
-def _around(attempt: Attempt, hooks: list[Callable[[Any], Any]], info: object, is_replay: bool) -> Iterator[None]:
+def _around(attempt: Attempt, hooks: list[Callable[[Any], Any]], info: object) -> Iterator[None]:
     entered: list[ExitStack] = []
     seen: BaseException | None = None
     try:
         for hook in hooks:
             entered.append(ExitStack())
-            with _logged(attempt) if is_replay else NO_HOOKS:
+            with _logged(attempt):
                 entered[-1].enter_context(hook(info))
         yield
     except BaseException as error:

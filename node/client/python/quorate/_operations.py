@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from datetime import datetime
 from typing import Any
 
@@ -13,7 +13,6 @@ from ._errors import Cancelled, PermanentError, ReleaseError, StepError, Throttl
 from ._frames import Frame, enclosing, promise, racing
 from ._history import DiffersError, Json, Names, scope_of
 from ._identity import Identity
-from ._middleware import NO_HOOKS, around_step
 from ._runners import AsyncRunner, BlockingRunner
 from ._signal_waits import SignalWaits
 from ._store import IDLE_SECONDS, Future, StepStore
@@ -107,20 +106,12 @@ class Operations:
             if self.raised_outage and kind not in ("undo", "publish") and self._follows(frame, self.raised_outage[1]):
                 self.note_handled_outage(is_replay=self._store.history.has(frame.name))
         try:
-            with self.inside(frame), self._around_wait(frame) if self._attempt.middleware else NO_HOOKS:
+            with self.inside(frame):
                 yield frame
         finally:
             if frame.is_ordered and not names.prefix:  # a replay skips inner steps, so they count when the outer one ends
                 with self._store.lock:
                     self.count += sum(len(self._store.history.below.get(step, ())) for step in frame.steps if kind == "value")
-
-    def _around_wait(self, frame: Frame) -> AbstractContextManager[None]:
-        """A step with a function gets its hooks for each try instead."""
-        if frame.kind not in ("child", "effect", "sleep", "signal", "question"):
-            return NO_HOOKS
-        steps = [self._store.known.get(name) for name in frame.steps]
-        is_replay = all(step and step["state"] != "open" and not step.get("unread") for step in steps)
-        return around_step(self._attempt, frame.name, "child" if frame.kind == "effect" else frame.kind, 0 if is_replay else 1)
 
     def _follows(self, frame: Frame, failed: Frame) -> bool:
         """Returns whether the operation shows that the handler has gone past a failure, unlike one of a concurrent branch."""

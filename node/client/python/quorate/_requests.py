@@ -10,7 +10,7 @@ After a failed attempt, a recorded task that has not succeeded is submitted agai
     !drop=ID        cancels that, because the handler has then raised the task's error, or has cancelled the task itself
     !new:OLD=NEW    a task has replaced another
 
-Older SDKs ignore the keys that start with "!". _signal_waits and _checkpoints have more of them.
+Older SDKs ignore the keys that start with "!". _signal_waits has more of them.
 """
 
 import hashlib
@@ -19,7 +19,6 @@ import threading
 from collections import defaultdict, deque
 from collections.abc import Iterable, Sequence
 
-MAX_RECORD_BYTES = 128
 UNSUCCESSFUL_STATES = ("failed", "cancelled", "timed_out", "rolled_back")
 
 

@@ -6,7 +6,7 @@ Several waits then share a step such as reply#1, and a replay must give its valu
 
 from collections import Counter
 
-from ._attempt import Attempt
+from ._attempt import NOTES_FORMAT, Attempt
 from ._frames import Frame
 from ._requests import digest_of
 from ._store import Future, StepStore
@@ -35,6 +35,9 @@ class SignalWaits:
 
     def abandon(self, frame: Frame) -> None:
         if self._attempt.reason() or not self._attempt.knows_outages:
+            return
+        lease = self._attempt.lease
+        if (lease.get("kept_steps") or {}).get("key") and lease.get("ledger_format", 0) < NOTES_FORMAT:
             return
         if not self.must_park(frame.name):
             known = self._store.known

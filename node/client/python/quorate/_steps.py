@@ -135,15 +135,13 @@ class Steps:
 
     def _report_replay(self, frame: Frame) -> None:
         if self._attempt.middleware:
-            with suppress(StepError), around_step(self._attempt, frame.name, frame.kind or "value", 0):
+            tries = self._store.known[frame.name].get("tries", 1)
+            with suppress(StepError), around_step(self._attempt, frame.name, frame.kind or "value", tries, replayed=True):
                 if error := self._error(frame.name):
                     raise error
 
     def is_done(self, name: str) -> bool:
         return self._store.known.get(name, {}).get("state") == "done"
-
-    def save_record(self, record: str) -> Future:
-        return self._store.save_records([record])[0]
 
     def _contains_effect(self, frame: Frame) -> bool:
         with self._store.lock:

@@ -30,7 +30,7 @@ from typing import Any, Generic, Self, TypeVar
 
 from . import _codec
 from ._app import App
-from ._attempt import OUTAGE_FORMAT, Attempt, block
+from ._attempt import NOTES_FORMAT, Attempt, block
 from ._errors import UNCAUGHT_MARK, TaskFailedError, describe
 from ._memory import MemoryCluster
 from ._memory_keys import Key
@@ -357,7 +357,7 @@ class Run(Generic[Out]):
             "attempt": task.attempts,
             "lease_seconds": 24 * 3600,  # outlasts a breakpoint
             "step_protocol": 3,
-            "ledger_format": OUTAGE_FORMAT,
+            "ledger_format": NOTES_FORMAT,
             "deadline": datetime.fromtimestamp(task.deadline, UTC).isoformat() if task.deadline < math.inf else None,
             "kept_steps": self._cluster.page(task),
         }

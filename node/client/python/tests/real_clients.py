@@ -249,5 +249,5 @@ class Tracing(Case):
         spans = [span for span in exporter.get_finished_spans() if span.context.trace_id == 7]
         names = {span.context.span_id: span.name for span in spans}
         steps = [(span.name, names[span.parent.span_id]) for span in spans if span.parent.span_id != 9]
-        self.assertEqual(steps, [("find shelf", "pack"), *((name, "ship:parcel") for name in ("pack", "pickup", "send"))])
+        self.assertEqual(steps, [("find shelf", "pack"), *((name, "ship:parcel") for name in ("pack", "send"))])
         self.assertEqual([span.name for span in spans if not span.status.is_ok], [])

@@ -6,6 +6,8 @@ from contextlib import suppress
 import harness
 from test_steps import TIMEOUT
 
+from quorate import testing
+
 
 class Scenarios:
     def check(self, wait):
@@ -37,7 +39,26 @@ class Scenarios:
 
 
 class InMemory(Scenarios, harness.InMemory):
-    pass
+    def test_a_keyed_run_is_retried_on_a_new_state(self):
+        broken = {"a"}
+
+        async def handler(t, state=""):
+            text = await t.signal("m")
+            stop = asyncio.create_task(t.signal("stop"))
+            await t.step("think", int)
+            stop.cancel()
+            await asyncio.wait([stop])
+            await t.step("reply", int)
+            if text in broken:
+                raise RuntimeError("down")
+            return state + text
+
+        chat = testing.Run(self.app, self.task("chat", handler, keyed=True, retries=0), key="ann")
+        chat.send("m", "a")
+        chat.send("m", "b")
+        chat.resume()
+        broken.clear()
+        self.assertEqual(chat.retry().resume().key_state, "ba")
 
 
 class OnCluster(Scenarios, harness.OnCluster):

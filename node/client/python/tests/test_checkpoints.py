@@ -1,30 +1,44 @@
-"""The stored form of the steps' checkpoints. test_compatibility has whole programs."""
+"""The shared checkpoint and those of steps. They need no cluster."""
 
-import unittest
+import test_runner
 
-from quorate._checkpoints import MAX_CHECKPOINT_BYTES, SEVERAL, Checkpoints
-from quorate._requests import MAX_RECORD_BYTES, Requests
-
-
-def load(*records, **lease):
-    requests = Requests()
-    requests.load(records)
-    return Checkpoints({"epoch": 7, **lease}, requests)
+from quorate import _checkpoints
 
 
-class StoredForm(unittest.TestCase):
-    def test_a_crash_between_the_record_and_the_state(self):
-        saved = load("!checkpoint=1:1:a", "!checkpoint=3:1:b", checkpoint={"version": 2, "state": 5})
-        self.assertEqual([saved.read(name) for name in ("", "a", "a/inner", "ab", "b")], [5, 5, 5, None, None])
-        self.assertEqual([saved.next_version([("a", n)]) for n in (6, 7)], [(6, "!checkpoint=3:7:a"), (7, "")])
+class Checkpoints(test_runner.Case):
+    def test_each_step_and_map_item_resumes_from_its_own(self):
+        copied = []
 
-    def test_a_step_resumes_from_the_state_of_an_older_sdk(self):
-        self.assertEqual(load(checkpoint={"version": 2, "state": 5}).read("a"), 5)
+        async def handler(t):
+            async def copy(table):
+                for page in range(t.step_checkpoint or 0, 2):
+                    copied.append(f"{table}{page}")
+                    await t.save_step_checkpoint(page + 1)
+                    await t.sleep(f"pause{page}", "1h")
 
-    def test_the_oldest_states_give_way_at_the_limit(self):
-        states = [(name, "x" * (MAX_CHECKPOINT_BYTES // 3)) for name in "abc"]
-        self.assertEqual(load().next_version(states), ({SEVERAL: states[1:]}, ""))
+            await t.step("begin", t.save, 9)
+            await t.step("first", copy, "a")
+            await t.map("rest", copy, "bc")
+            return t.checkpoint
 
-    def test_a_long_name_and_a_keyed_run_need_no_record(self):
-        for saved, name in (load(), "n" * MAX_RECORD_BYTES), (load(kept_steps={"key": "ann"}), "a"):
-            self.assertEqual(saved.next_version([(name, 1)]), ({SEVERAL: [(name, 1)]}, ""))
+        self.assertEqual(self.start(handler).result(), 9)
+        self.assertCountEqual(copied, ["a0", "a1", "b0", "b1", "c0", "c1"])
+
+    def test_a_completed_step_leaves_no_state(self):
+        def handler(t):
+            for name in "ab":
+                t.step(name, t.save_step_checkpoint, 1)
+            return list(t._states)
+
+        self.assertEqual(self.start(handler).result(), ["b"])
+
+    def test_sharing_warns_once(self):
+        def handler(t):
+            for name in "abc":
+                t.step(name, lambda: t.save((t.checkpoint or 0) + 1))
+            return t.checkpoint
+
+        _checkpoints._uses.clear()
+        with self.assertLogs("quorate", "WARNING") as logs:
+            self.assertEqual(self.start(handler).result(), 3)
+        self.assertEqual(sum("t.step_checkpoint" in line for line in logs.output), 1)

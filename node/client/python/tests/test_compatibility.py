@@ -307,25 +307,15 @@ def resumable_step(t: Context, name: str) -> int:
     return t.step("copy", copy_rows, t, name)
 
 
-@program([3, 3, 3], BOTH)
-def resumable_steps(t: Context, name: str) -> list[int]:
-    copied = [t.step("copy", copy_rows, t, f"{name}/{table}") for table in "ab"]
+@program([1, 2, 3])
+def passed_cursor(t: Context, name: str) -> list[int]:
+    def advance() -> int:
+        t.save((t.checkpoint or 0) + 1)
+        return t.checkpoint
+
+    pages = [t.step("page", advance), t.step("page", advance)]
     t.sleep("pause", SUSPENSION)
-    return [*copied, t.step("last", copy_rows, t, name)]
-
-
-@program(["a", "b"], BOTH)
-def resumable_items(t: Context, name: str) -> list[Any]:
-    both_saved = threading.Barrier(2, timeout=TIMEOUT)
-
-    def work(item: str) -> Any:
-        if count(f"{name}/{item}") > 1:
-            return t.checkpoint
-        t.save(item)
-        both_saved.wait()
-        raise quorate.ReleaseError
-
-    return t.map("copy", work, "ab")
+    return [*pages, t.step("last", advance)]
 
 
 @program(["handler", "step"])
@@ -340,6 +330,7 @@ def checkpoint_of_handler_and_step(t: Context, name: str) -> list[str]:
 
 @program({"row": 1})
 def checkpoint_in_the_api(t: Context, name: str) -> Any:
+    t.save({"row": 0})
     t.step("write", t.save, {"row": 1})
     return app.handle(t.id).status()["checkpoint"]["state"]
 

@@ -68,9 +68,9 @@ class Hooks(test_runner.Case):
         steps = [("read/0", "value"), ("say", "value"), ("copy", "file")]
         ran = [event for event in recorder.ended if event[0] != "attempt" and "replayed" not in event]
         failed = [("bad", "value", number, ValueError) for number in (1, 2)]
-        self.assertEqual(ran, [*failed, *((*step, 1) for step in steps), ("nap", "sleep", 1, quorate.Suspended)])
-        replayed = [("bad", "value", "replayed", quorate.StepError), *((*s, "replayed") for s in [*steps, ("nap", "sleep")])]
-        self.assertEqual(recorder.ended[-7:], [("attempt", 1, quorate.Suspended), *replayed, ("attempt", 1)])
+        self.assertEqual(ran, [*failed, *((*step, 1) for step in steps)])
+        replayed = [("bad", "value", "replayed", quorate.StepError), *((*s, "replayed") for s in steps)]
+        self.assertEqual(recorder.ended[-6:], [("attempt", 1, quorate.Suspended), *replayed, ("attempt", 1)])
         self.assertEqual(recorder.open, 0)
 
     def test_a_failing_hook_repeats_no_work(self):
@@ -86,14 +86,15 @@ class Hooks(test_runner.Case):
             self.assertEqual(self.start(lambda t: t.step("pay", self.echo, "paid")).result(), "paid")
         self.assertEqual(self.calls, {"paid": 1})
 
-    def test_a_hook_can_refuse_an_attempt(self):
+    def test_a_hook_cannot_refuse_an_attempt(self):
         class Refusing(quorate.Middleware):
             def attempt(self, info):
                 raise quorate.PermanentError
 
         self.use(recorder := Recorder(), Refusing())
-        self.assertEqual((self.start(lambda t: self.echo("ran")).state, self.calls), ("failed", {}))
-        self.assertEqual(recorder.ended, [("attempt", 1, quorate.PermanentError)])
+        with self.assertLogs("quorate", "ERROR"):
+            self.assertEqual(self.start(lambda t: self.echo("ran")).result(), "ran")
+        self.assertEqual(recorder.ended, [("attempt", 1)])
 
     def test_a_class_is_not_a_middleware(self):
         self.assertRaisesRegex(TypeError, "instances", self.use, Recorder)
