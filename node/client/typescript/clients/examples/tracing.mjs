@@ -18,8 +18,8 @@ function inSpan(name, attributes, parent, next) {
 
 /** @type {import("quorate").Middleware} */
 export const tracing = {
-  attempt({ taskId, capability, attempt, traceparent }, next) {
-    const parent = propagation.extract(ROOT_CONTEXT, { traceparent });
+  attempt({ taskId, capability, attempt, traceparent, tracestate }, next) {
+    const parent = propagation.extract(ROOT_CONTEXT, { traceparent, tracestate });
     return inSpan(capability, { "quorate.task_id": taskId, "quorate.attempt": attempt }, parent, next);
   },
   step(step, next) {

@@ -15,6 +15,7 @@ import { pause, Scope, type Signal } from "./timers.js";
 import type { AppOptions, Context } from "./types.js";
 
 export const outageFormat = 6; // the first ledger format that accepts outages and recorded requests
+export const notesFormat = 7; // the first in which the retry of a keyed run takes no note for an effect
 const usableLease = 0.9; // the rest is a margin for clock drift
 const deadlineSkewMs = 5000; // this close to its deadline by the local clock, a task starts only after the cluster has agreed
 
@@ -47,6 +48,7 @@ export interface Lease {
   parent_task_id?: string;
   affinity?: string;
   traceparent?: string;
+  tracestate?: string;
   attempt_timeout_seconds?: number;
   pitfalls?: Record<string, unknown>[];
   checkpoint?: { version: number; state: unknown };

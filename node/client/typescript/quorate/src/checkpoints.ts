@@ -1,85 +1,75 @@
-// The checkpoints of a handler and its steps, which share the task's one stored checkpoint.
+// The checkpoints of a task and of its steps.
 //
-// Each has an owner: the full name of the step that has saved it, or "" for the handler. Code reads the latest one of
-// itself, of the code around it or of a step inside it, but never that of a sibling.
-//
-// A single checkpoint is stored as it is, for the API's readers and older SDKs, and the note !checkpoint=VERSION:EPOCH:OWNER
-// names the owner from that version on. Several are stored as {"!checkpoints": [[OWNER, STATE], …]}.
+// The cluster stores one checkpoint for a task. While steps have their own, it is {"!checkpoints": {OWNER: STATE, …}}.
+// An owner is the full name of a step, or "" for the task.
 
+import type { Attempt } from "./attempt.js";
 import type { Frame } from "./frame.js";
-import { checkpointDigestOf, maxRecordBytes } from "./requests.js";
+import { checkpointDigestOf } from "./requests.js";
 
-export const maxCheckpointBytes = 256 << 10;
-const listKey = "!checkpoints";
-const ownerKey = "!checkpoint";
+const severalKey = "!checkpoints";
 
-type Entry = [owner: string, state: unknown];
+/** By capability, so that it outlasts a suspension, the prefix of the step that has last called t.save. It only decides a warning. */
+const savers = new Map<string, string>();
 
 const ownerOf = (frame: Frame): string => frame.prefix.slice(0, -1);
-const encloses = (outer: string, inner: string): boolean => outer === "" || `${inner}/`.startsWith(`${outer}/`);
 
 export class Checkpoints {
-  /** Oldest first. */
-  private entries: Entry[] = [];
+  private states?: Map<string, unknown>;
   private version: number;
-  /** The latest note. */
-  private noted = { version: 0, owner: "" };
   private saving?: Promise<unknown>;
 
-  constructor(private readonly root: Frame, private readonly store: (state: unknown, version: number) => Promise<unknown>) {
-    const { lease: { checkpoint }, journal } = root.attempt;
+  constructor(private readonly attempt: Attempt, private readonly store: (state: unknown, version: number) => Promise<unknown>) {
+    const { checkpoint } = attempt.lease;
     this.version = checkpoint?.version ?? 0;
-    let owner = "";
-    for (const note of journal?.notes(ownerKey) ?? []) {
-      const [version, , ...name] = note.split(":");
-      this.noted = { version: Number(version), owner: name.join(":") };
-      if (this.noted.version <= this.version) owner = this.noted.owner;
+    if (checkpoint) this.replace(new Map(Object.entries(Object(checkpoint.state)[severalKey] ?? { "": checkpoint.state })));
+  }
+
+  readShared(frame: Frame): unknown {
+    const state = this.states?.get("");
+    const saver = savers.get(this.capability) ?? "";
+    const isRelated = frame.prefix.startsWith(saver) || saver.startsWith(frame.prefix);
+    if (state !== undefined && !isRelated) {
+      this.attempt.cluster.warnOnce(`checkpoint ${this.capability}`,
+        `step "${ownerOf(frame)}" of task ${this.attempt.lease.task_id} shares t.checkpoint with step "${saver.slice(0, -1)}", and may skip work; ` +
+        "use t.stepCheckpoint and t.saveStepCheckpoint for a step's own progress, or return a cursor from the step");
     }
-    if (!checkpoint) return;
-    const list: unknown = Object(checkpoint.state)[listKey];
-    this.replace(Array.isArray(list) && list.every(Array.isArray) ? list as Entry[] : [[owner, checkpoint.state]]);
+    return state;
   }
 
-  read(frame: Frame): unknown {
-    const reader = ownerOf(frame);
-    return this.entries.filter(([owner]) => encloses(owner, reader) || encloses(reader, owner)).at(-1)?.[1];
+  saveShared(frame: Frame, state: unknown): Promise<void> {
+    savers.set(this.capability, frame.prefix);
+    return this.save("", state);
   }
 
-  save(frame: Frame, state: unknown): Promise<void> {
-    const saved = Promise.resolve(this.saving).then(() => this.write(ownerOf(frame), state));
+  readOwn(frame: Frame): unknown {
+    return this.states?.get(ownerOf(frame));
+  }
+
+  saveOwn(frame: Frame, state: unknown): Promise<void> {
+    return this.save(ownerOf(frame), state);
+  }
+
+  private get capability(): string {
+    return `${this.attempt.lease.action}:${this.attempt.lease.target}`;
+  }
+
+  private save(owner: string, state: unknown): Promise<void> {
+    const saved = Promise.resolve(this.saving).then(() => this.write(owner, state));
     this.saving = saved.catch(() => {});
     return saved;
   }
 
-  private async write(saver: string, state: unknown): Promise<void> {
-    const isNeeded = ([owner]: Entry): boolean => !encloses(saver, owner) && this.root.attempt.journal?.get(owner)?.state !== "done";
-    const entries: Entry[] = [...this.entries.filter(isNeeded), [saver, state]];
-    const list = { [listKey]: entries };
-    while (entries.length > 1 && Buffer.byteLength(JSON.stringify(list)) > maxCheckpointBytes) {
-      const { cluster, lease } = this.root.attempt;
-      cluster.warnOnce(`checkpoints ${lease.action}:${lease.target}`, `the checkpoints of task ${lease.task_id} exceed ${maxCheckpointBytes} bytes together, so the oldest is dropped; save less`);
-      entries.shift();
-    }
+  private async write(owner: string, state: unknown): Promise<void> {
+    const needed = [...this.states ?? []].filter(([name]) => this.attempt.journal?.get(name)?.state !== "done");
+    const states = new Map(needed).set(owner, state);
     const version = ++this.version; // explicit, so that a delayed duplicate cannot replace a newer checkpoint
-    const isPlain = entries.length === 1 && await this.noteOwner(saver, version);
-    await this.store(isPlain ? state : list, version);
-    this.replace(entries);
+    await this.store(owner === "" && states.size === 1 ? state : { [severalKey]: Object.fromEntries(states) }, version);
+    this.replace(states);
   }
 
-  /** Returns false if no note can name the owner. The retry of a keyed run would take a note for a submission. */
-  private async noteOwner(owner: string, version: number): Promise<boolean> {
-    const { attempt } = this.root;
-    const isNoted = this.noted.owner === owner && this.noted.version <= version;
-    if (isNoted || !attempt.format6) return true;
-    const note = `${ownerKey}=${version}:${attempt.lease.epoch}:${owner}`;
-    if (Buffer.byteLength(note) > maxRecordBytes || attempt.journal?.runKey) return false;
-    await this.root.journal.record([note]);
-    this.noted = { version, owner };
-    return true;
-  }
-
-  private replace(entries: Entry[]): void {
-    this.entries = entries;
-    this.root.attempt.checkpointDigest = checkpointDigestOf(entries.at(-1)?.[1]);
+  private replace(states: Map<string, unknown>): void {
+    this.states = states;
+    this.attempt.checkpointDigest = checkpointDigestOf(states.get(""));
   }
 }

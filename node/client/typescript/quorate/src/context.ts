@@ -36,7 +36,11 @@ interface WithState {
 const getters = Object.entries({
   checkpoint(this: WithState) {
     const { root, checkpoints } = this[stateKey]();
-    return checkpoints.read(frameOf(root));
+    return checkpoints.readShared(frameOf(root));
+  },
+  stepCheckpoint(this: WithState) {
+    const { root, checkpoints } = this[stateKey]();
+    return checkpoints.readOwn(frameOf(root));
   },
   abortSignal(this: WithState) { return watch(this[stateKey]().root); },
   stepCount(this: WithState) { return this[stateKey]().root.stepCount; },
@@ -46,11 +50,11 @@ const getters = Object.entries({
 export function contextOf(root: Frame): Context {
   const { attempt } = root;
   const { lease } = attempt;
-  const checkpoints = new Checkpoints(root, (state, version) => call(attempt, "POST", `${attempt.path}/checkpoint`, { ...attempt.claim, state, version }));
+  const checkpoints = new Checkpoints(attempt, (state, version) => call(attempt, "POST", `${attempt.path}/checkpoint`, { ...attempt.claim, state, version }));
   const state = { root, checkpoints };
   const round = attempt.journal?.round ?? 1;
   const key = (lease.idempotency_key ?? lease.task_id) + (round > 1 ? `~${round}` : "");
-  const context: Omit<Context, "checkpoint" | "abortSignal" | "stepCount"> = {
+  const context: Omit<Context, "checkpoint" | "stepCheckpoint" | "abortSignal" | "stepCount"> = {
     step: (name, run, options) => step(frameOf(root), name, run, options),
     map: ((name: string, each: unknown, items: Iterable<unknown>, options?: object) => (each instanceof Declaration
       ? mapTask(frameOf(root), name, each, items, options)
@@ -82,7 +86,11 @@ export function contextOf(root: Frame): Context {
     },
     async save(value) {
       frameOf(root).expiry?.throwIfAborted();
-      await checkpoints.save(frameOf(root), toJSON(value));
+      await checkpoints.saveShared(frameOf(root), toJSON(value));
+    },
+    async saveStepCheckpoint(value) {
+      frameOf(root).expiry?.throwIfAborted();
+      await checkpoints.saveOwn(frameOf(root), toJSON(value));
     },
     defer: (cleanup) => defer(attempt, cleanup),
     reserve: (resource, use) => reserve(frameOf(root), resource, use),

@@ -33,8 +33,11 @@ export const stepCodeOf = (error: StepError): string => (originalFields.get(erro
 function fieldsOf(thrown: unknown): Fields {
   try {
     const chain = causesOf(thrown).map((error) => (error instanceof StepError ? originalFields.get(error) : error));
-    const code = chain.map((error) => Object(error).code).find((each) => typeof each === "string" || typeof each === "number");
-    const className = thrown instanceof Error && thrown.name === "Error" ? thrown.constructor.name : "";
+    const { code: own } = Object(chain[0]);
+    const isCode = typeof own === "string" || (typeof own === "number" && !(thrown instanceof DOMException)); // whose number only repeats its name
+    const code = isCode ? own : undefined;
+    const isUnnamed = thrown instanceof Error && thrown.name === "Error" && thrown.toString === Error.prototype.toString;
+    const className = isUnnamed ? thrown.constructor.name : "";
     return {
       errorName: className && className !== "Error" ? className.slice(0, maxFieldChars) : undefined,
       status: chain.map(statusOf).find((status) => status > 0),

@@ -96,7 +96,7 @@ export class StepError extends PermanentError {
   }
 
   /** `code` is "timed_out" for a function, a signal or a question, and the final state or rejection code for a child.
-   * Otherwise it is the code of the original error or its cause, as text, or empty. */
+   * Otherwise it is the original error's own code, as text, or empty. */
   constructor(readonly step: string, readonly error: string, readonly code = "", readonly taskId = "") {
     super(`step "${step}" failed${code && ` (${code})`}${error && `: ${error}`}`);
   }

@@ -39,7 +39,7 @@ export function taskPerformer<In>(handler: Handler<In, unknown>, parse?: Validat
     const settlement = await performHandler(attempt, handler, parse);
     attempt.isCleanedUp = true;
     if (attempt.cleanups) await cleanUp(attempt);
-    else if (settlement.verdict === "suspend") warnOfLeftProcess(attempt);
+    else if (settlement.verdict === "suspend") attempt.ended.addEventListener("abort", () => warnOfLeftProcess(attempt)); // after t.abortSignal
     return settlement;
   };
   return (attempt) => {

@@ -83,7 +83,7 @@ function hasHadEffect(task: MemoryTask, unnamed = false): boolean {
     if (child.undone) return false;
     return child.isEffect ? child.state === "completed" && !step.undone : !child.finished || hasHadEffect(child);
   };
-  return task.requests.size > 0 || task.ordered.some(stands);
+  return [...task.requests.keys()].some((record) => !record.startsWith("!")) || task.ordered.some(stands);
 }
 
 /** Decides what a keyed run's retry does if its key has another state. Throws if that needs a choice now. */

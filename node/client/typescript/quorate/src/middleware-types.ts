@@ -7,6 +7,7 @@ export interface AttemptInfo {
   readonly attempt: number;
   /** The task's W3C trace context, or "". */
   readonly traceparent: string;
+  readonly tracestate: string;
 }
 
 /** One try of a step's function, or the replay of its saved outcome. */

@@ -30,8 +30,8 @@ export class Hooks {
   private readonly openTries = new Set<(outcome: Outcome) => void>();
 
   constructor(private readonly attempt: Attempt, private readonly middleware: readonly Middleware[]) {
-    const { task_id: taskId, action, target, attempt: number, traceparent = "" } = attempt.lease;
-    this.info = Object.freeze({ taskId, capability: `${action}:${target}`, attempt: number, traceparent });
+    const { task_id: taskId, action, target, attempt: number, traceparent = "", tracestate = "" } = attempt.lease;
+    this.info = Object.freeze({ taskId, capability: `${action}:${target}`, attempt: number, traceparent, tracestate });
   }
 
   async aroundAttempt(perform: () => Promise<Settlement>): Promise<Settlement> {

@@ -12,6 +12,18 @@ export interface Entrant {
   [enterRace](): [promise: PromiseLike<unknown>, leave: () => void];
 }
 
+const arrowHead = /^(?:async\s*)?(?:[\w$]+|\([^()=]*\))\s*=>[\s(]*/;
+const comparison = /[=!]==?/g;
+const untaggedTemplate = /(?<=^|[:,[?]\s*)`([^`]*)`/g;
+const mayAct = /[(=`]|\+\+|--|\b(?:await|delete|new|throw)\b/;
+
+/** Returns whether a callback only prepares a value for its race, as `(reply) => ({ reply })` does: it is an arrow
+ * function that calls and assigns nothing. Its result cannot show that, and after its call it is too late. */
+export function isLabel(callback: object): boolean {
+  const source = Function.prototype.toString.call(callback);
+  return arrowHead.test(source) && !mayAct.test(source.replace(arrowHead, "").replace(comparison, " ").replace(untaggedTemplate, " $1 "));
+}
+
 let isObserving = false;
 
 export function observeRaces(): void {

@@ -16,7 +16,6 @@ import { append } from "./history.js";
 import type { Journal } from "./journal.js";
 import { chainOf } from "./outage.js";
 
-export const maxRecordBytes = 128;
 const maxPerSave = 1024;
 const replacedPrefix = "!new:";
 

@@ -6,8 +6,9 @@
 //
 // The note !raced:DIGEST=N names the first wait that may swap. The waits that an older SDK has opened keep their outcomes.
 
+import { notesFormat } from "./attempt.js";
 import type { Frame } from "./frame.js";
-import { enterRace, type Entrant } from "./races.js";
+import { enterRace, type Entrant, isLabel } from "./races.js";
 import { digestOf } from "./requests.js";
 import type { Step, Validator } from "./step-types.js";
 import { valueOf } from "./steps.js";
@@ -44,7 +45,8 @@ export class SignalQueue {
     const isReplayed = journal.get(step) && !journal.get(step)?.unread;
     if (isReplayed || this.firstToSwap < Infinity || !attempt.format6) return;
     const earlier = [...this.receivers.values()];
-    if (earlier.some(({ hasRaced }) => hasRaced)) {
+    const mayNote = !journal.runKey || (attempt.lease.ledger_format ?? 0) >= notesFormat;
+    if (mayNote && earlier.some(({ hasRaced }) => hasRaced)) {
       this.firstToSwap = numberOf(step);
       journal.precede(journal.record([`${this.noteKey}=${this.firstToSwap}`]));
     } else if (earlier.some((receiver) => journal.get(receiver.step)?.state === "open" && !journal.get(receiver.step)?.unread)) {
@@ -76,7 +78,7 @@ export class SignalQueue {
   }
 
   /** The handler has got the outcome of the receiver's step. */
-  take(receiver: Receiver): void {
+  private take(receiver: Receiver): void {
     this.spare.delete(receiver);
     this.receivers.delete(receiver.step);
     this.frame.journal.history.unreceived.delete(receiver.step);
@@ -129,10 +131,10 @@ export class SignalQueue {
 
 /** The receiving end of one t.signal. */
 export class Receiver {
-  /** Undecided races, and chains of callbacks that have not entered one. */
+  /** Undecided races, labels that have not entered one, and other callbacks. */
   listeners = 0;
   hasRaced = false;
-  private result!: Promise<unknown>;
+  result!: Promise<unknown>;
   private settle?: (outcome: Promise<unknown>) => void;
 
   constructor(private readonly queue: SignalQueue, public step: string, readonly opened: Promise<unknown>, readonly parse?: Validator<unknown>) {
@@ -145,16 +147,11 @@ export class Receiver {
 
   /** Returns the start of a chain of callbacks. */
   chain<T>(): Chain<T> {
-    return new Chain(this, this.result as Promise<T>, false);
+    return new Chain(this, () => this.result as Promise<T>, false);
   }
 
   listen(): void {
     if (++this.listeners === 1) this.queue.offer(this);
-  }
-
-  /** A callback has acted on the outcome. */
-  consume(): void {
-    if (!this.settle) this.queue.take(this);
   }
 
   resolve(outcome: () => Promise<unknown>): void {
@@ -170,26 +167,33 @@ export class Receiver {
   }
 }
 
-/** Returns whether a callback has only prepared the value for its race, as `(value) => ({ reply: value })` does. */
-function isLabel(result: unknown): boolean {
-  return typeof result === "string" || (typeof result === "object" && result !== null && !("then" in result));
-}
-
 /** A promise that follows from a signal's wait. Unlike a native one, it shows when it is awaited. */
 export class Chain<T> implements Promise<T>, Entrant {
   readonly [Symbol.toStringTag] = "Promise";
+  private source: Promise<unknown>;
+  private derived: Promise<T>;
 
-  constructor(private readonly receiver: Receiver, private readonly promise: Promise<T>, private listens: boolean) {
+  constructor(private readonly receiver: Receiver, private readonly derive: () => Promise<T>, private listens: boolean) {
+    this.source = receiver.result;
+    this.derived = derive();
     if (listens) receiver.listen();
   }
 
+  /** It is derived again if its signal has gone to another wait. */
+  private get promise(): Promise<T> {
+    if (this.source !== this.receiver.result) {
+      this.source = this.receiver.result;
+      this.derived = this.derive();
+    }
+    return this.derived;
+  }
+
   then<A = T, B = never>(onValue?: Callback<T, A>, onError?: Callback<unknown, B>): Promise<A | B> {
-    if (typeof onValue !== "function") return this.extend(this.promise.then<A, B>(undefined, onError), this.listens);
-    return this.extend(this.promise.then((value) => {
-      const result = onValue(value);
-      if (!isLabel(result)) this.receiver.consume();
-      return result;
-    }, onError), true);
+    const derive = (): Promise<A | B> => this.promise.then(onValue, onError);
+    if (typeof onValue !== "function") return this.extend(derive, this.listens);
+    if (isLabel(onValue)) return this.extend(derive, true);
+    this.receiver.listen(); // the callback may act on the signal, even after a lost race
+    return derive();
   }
 
   catch<B = never>(onError?: Callback<unknown, B>): Promise<T | B> {
@@ -197,18 +201,18 @@ export class Chain<T> implements Promise<T>, Entrant {
   }
 
   finally(always?: (() => void) | null): Promise<T> {
-    return this.extend(this.promise.finally(always), this.listens);
+    return this.extend(() => this.promise.finally(always), this.listens);
   }
 
   [enterRace](): [Promise<T>, () => void] {
     this.receiver.hasRaced = true;
-    const inRace = this.extend(this.promise, true);
+    const inRace = this.extend(() => this.promise, true);
     return [this.promise, () => inRace.stopListening()];
   }
 
   /** Only the end of a chain counts as a listener. */
-  private extend<Next>(promise: Promise<Next>, listens: boolean): Chain<Next> {
-    const next = new Chain(this.receiver, promise, listens);
+  private extend<Next>(derive: () => Promise<Next>, listens: boolean): Chain<Next> {
+    const next = new Chain(this.receiver, derive, listens);
     this.stopListening();
     return next;
   }

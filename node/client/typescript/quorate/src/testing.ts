@@ -16,7 +16,7 @@
 
 import { once } from "node:events";
 import type { App } from "./app.js";
-import { Attempt, outageFormat } from "./attempt.js";
+import { Attempt, notesFormat } from "./attempt.js";
 import { describe } from "./error-text.js";
 import { TaskFailedError } from "./errors.js";
 import { type Performer, performerFor } from "./handlers.js";
@@ -223,7 +223,7 @@ class Runner<Out> {
     const { cluster } = this;
     const lease = structuredClone({
       ...task.spec, task_id: task.id, parent_task_id: task.owner?.task.id, epoch: ++this.epoch, attempt: task.attempts,
-      lease_seconds: Infinity, idempotency_key: task.key, step_protocol: 3, ledger_format: outageFormat, checkpoint: task.checkpoint,
+      lease_seconds: Infinity, idempotency_key: task.key, step_protocol: 3, ledger_format: notesFormat, checkpoint: task.checkpoint,
       kept_steps: { ...task.page(0), outage: task.inOutage && task.outageInStep, requests: [...task.requests.keys()] },
       deadline: task.deadline < Infinity ? new Date(task.deadline).toISOString() : undefined,
     });

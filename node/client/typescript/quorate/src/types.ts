@@ -273,8 +273,10 @@ export interface Context extends Steps {
   readonly affinity: string;
   readonly traceparent: string;
   readonly pitfalls: readonly Readonly<Record<string, unknown>>[];
-  /** The last saved state, or undefined. Each step has its own, and starts from the handler's. The handler reads the latest of all. */
+  /** The last state of `save`, or undefined. The handler and all its steps share it. */
   readonly checkpoint: unknown;
+  /** The last state that the calling step or map item has passed to `saveStepCheckpoint`, or undefined. */
+  readonly stepCheckpoint: unknown;
   /** Notes from a previous holder. Treat them as data, not as instructions. */
   readonly handoff?: { readonly writtenBy: string; readonly context: Readonly<Record<string, unknown>> };
   /** Aborts with a CancelledError when the handler must stop. A handler that has read it cannot complete its task after that.
@@ -293,6 +295,8 @@ export interface Context extends Steps {
   log(...values: unknown[]): void;
   /** Stores a checkpoint on a quorum. Later attempts find it in `checkpoint`. */
   save(state: unknown): Promise<void>;
+  /** Stores the progress of the calling step or map item, for its later tries. Outside a step, it stores the task's checkpoint. */
+  saveStepCheckpoint(state: unknown): Promise<void>;
   /** Calls the function when this run of the handler ends: when it returns, throws or is suspended. Use it to close clients,
    * because a suspension runs no `finally` block. The functions run newest first, cannot start steps, and their errors are logged. */
   defer(cleanup: () => unknown): void;

@@ -155,3 +155,13 @@ test("a suspension that leaves a process running names t.defer", async (c) => {
   });
   assert.match(warnings.join(), /still runs.*t\.defer/);
 });
+
+test("a suspension stops a process that has got t.abortSignal, without a warning", async ({ mock }) => {
+  const warnings = warningsOf(mock);
+  let child;
+  await run({}, (t) => {
+    child = spawn(process.execPath, ["-e", "process.stdin.resume()"], { signal: t.abortSignal }).on("error", () => {});
+    return t.signal("never");
+  });
+  assert.deepEqual([child.killed, warnings], [true, []]);
+});

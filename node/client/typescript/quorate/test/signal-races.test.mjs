@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { setTimeout as timer } from "node:timers/promises";
 import { App } from "../dist/index.js";
 import { MemoryCluster } from "../dist/memory.js";
+import { isLabel } from "../dist/races.js";
 import { runTask } from "../dist/testing.js";
 
 function run(handler, options, declared) {
@@ -85,4 +86,24 @@ test("other races are unchanged", async () => {
     return [await Promise.race(new Set([null, 2])), await Promise.race(1).catch((e) => e.name), await Promise.any([]).catch((e) => e.name)];
   }, { signals: { go: [1] } });
   assert.deepEqual(done.result(), [null, "TypeError", "AggregateError"]);
+});
+
+test("a keyed run with a lost race is retried on its key's new state", async () => {
+  let isBroken = true;
+  const chat = await run(async (t, state = "") => {
+    const text = await t.signal("m");
+    if (text === "a") {
+      for (let round = 0; round < 2; round++) await Promise.race([t.signal("stop"), t.sleep("pause", "1h")]);
+      if (isBroken) throw new Error("down");
+    }
+    return state + text;
+  }, { signals: { m: ["a", "b"] } }, { keyed: true, retries: 0 });
+  isBroken = false;
+  assert.equal((await chat.retry()).keyState, "ba");
+});
+
+test("only a callback that cannot act is a label", () => {
+  const labels = [() => true, (v) => ({ v }), async (v) => ["reply", v.text], ({ ok }) => ok === 1, (v) => `got ${v}`, (v) => { return { v }; }];
+  const others = [String, (v) => v.f(), (v) => (v.n = 1), (v) => v.n++, (v) => delete v.n, (v) => v`x`, (v) => `${v()}`, (v, w = v()) => w];
+  assert.deepEqual([...labels, ...others].filter(isLabel), labels);
 });

@@ -1,11 +1,9 @@
-// The limits on a stream's paid calls, an error's fields, checkpoints and reads of recorded tasks.
+// The limits on a stream's paid calls, an error's fields and reads of recorded tasks.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { maxCheckpointBytes } from "../dist/checkpoints.js";
 import { maxFieldChars } from "../dist/error-text.js";
 import { App } from "../dist/index.js";
-import { maxRecordBytes } from "../dist/requests.js";
 import { clearUnsuccessful, maxStateReads } from "../dist/submission.js";
 import { runTask } from "../dist/testing.js";
 import { failing, http, refused } from "./outage-programs.mjs";
@@ -36,26 +34,10 @@ test("a stream waits out an outage before its first text", async () => {
 });
 
 test("an enclosing step passes on the status and a shortened code", async () => {
-  const fail = () => Promise.reject(new Error("no", { cause: { status: 404, code: "c".repeat(5000) } }));
+  const fail = () => Promise.reject(Object.assign(new Error("no", { cause: { status: 404 } }), { code: "c".repeat(5000) }));
   const done = await run((t) => t.step("outer", () => t.step("inner", fail)).catch((e) => [e.status, e.code.length]));
   assert.deepEqual(done.result(), [404, maxFieldChars]);
 });
-
-for (const [name, map, size, want] of [
-  ["each item of a map has its own checkpoint", "m", 1, ["a", "b"]],
-  ["a checkpoint's owner may have a long name", "m".repeat(maxRecordBytes), 1, ["a", "b"]],
-  ["the oldest checkpoint is dropped at the size limit", "m", maxCheckpointBytes / 2, [null, "b"]],
-]) {
-  test(name, async () => {
-    const unsaved = new Set("ab");
-    const done = await run((t) => t.map(map, async (item) => {
-      if (unsaved.delete(item)) await t.save(item.repeat(size));
-      await t.sleep("wait", "1h");
-      return t.checkpoint?.[0];
-    }, ["a", "b"]));
-    assert.deepEqual(done.result(), want);
-  });
-}
 
 test("the states of recorded tasks are read a few at a time", async () => {
   const reads = { open: 0, most: 0 };

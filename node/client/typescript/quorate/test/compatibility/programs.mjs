@@ -5,7 +5,7 @@ import { setTimeout as timer } from "node:timers/promises";
 export const releases = ["b5ab321a", "7b2c5663"];
 export const programs = [];
 
-/** `declare` gets `task`, which declares another task, and `send`, which signals the running one. It returns the handler. */
+/** `declare` gets `app`, `task`, which declares another task, and `send`, which signals the running one. It returns the handler. */
 const program = (name, want, wrongIn, declare) => programs.push({ name, want, wrongIn, declare });
 
 const quick = { retryDelay: 1 };
@@ -128,6 +128,28 @@ program("the callback of a loser gets its signal once", [true, [1], 2], [], ({ s
   return [stored instanceof Promise, inbox, await t.signal("n")];
 });
 
+for (const [name, callbackOf] of Object.entries({
+  "returns a label": (seen) => (word) => (seen.push(word), "stored"),
+  "assigns": (seen) => (word) => (seen[0] = word),
+})) {
+  for (const isEarly of [true, false]) {
+    program(`a loser whose callback ${name} keeps a signal that comes ${isEarly ? "before" : "during"} the next wait`, [["a"], "b"], [], ({ send }) => async (t) => {
+      const seen = [];
+      await Promise.race([t.signal("word").then(callbackOf(seen)), t.sleep("pause", 1)]);
+      const sent = t.step("send", () => send(t, "word", "a", "b"));
+      if (isEarly) await sent;
+      return Promise.all([seen, t.signal("word")]).finally(() => sent);
+    });
+  }
+}
+
+program("a labelled loser that is awaited last repeats no signal", [1, 2], [], ({ send }) => async (t) => {
+  const first = t.signal("n").then((n) => ({ n }));
+  await Promise.race([first, t.sleep("pause", 1)]);
+  await t.step("send", () => send(t, "n", 1, 2));
+  return [await t.signal("n"), (await first).n].sort();
+});
+
 // Suspensions.
 
 program("a suspension runs neither catch nor finally", ["work", "finally", "cleanup"], [], () => {
@@ -168,6 +190,19 @@ program("a caught database outage falls back at once without outageWait", 3, [],
 program("a StepError keeps its texts", ['step "call" failed: Error: too long', "Error: too long"], [], () => (t) => t.step("call", oversized, quick).catch((e) => [e.message, e.error]));
 program("only the step's own timeout has the code timed_out", "", [], () => (t) => t.step("call", () => raise({ code: "timed_out" }), quick).catch((e) => e.code));
 
+class Declined extends Error {
+  toString = () => "CardError: declined";
+}
+
+for (const [name, error, want] of [
+  ["a plain error", new Error("no"), ["Error", ""]],
+  ["an error with its own text", new Declined(), ["CardError", ""]],
+  ["a failed fetch", new TypeError("fetch failed", { cause: { code: "ECONNREFUSED" } }), ["TypeError", ""]],
+  ["an aborted request", new DOMException("late", "TimeoutError"), ["TimeoutError", ""]],
+]) {
+  program(`errorName and code of ${name}`, want, [], () => (t) => t.step("call", () => Promise.reject(error), quick).catch((e) => [e.errorName, e.code]));
+}
+
 program("a replayed StepError has the original's fields", ["BadRequestError", 400, "context_length_exceeded"], releases, () => async (t) => {
   const { errorName, status, code } = await t.step("call", oversized, quick).catch((e) => e);
   await replay(t);
@@ -192,26 +227,23 @@ const resumable = (t, name, done) => t.step(name, async () => {
     await t.save(i + 1);
   }
 }, quick);
-const items = ["a0", "a1", "a2", "b0", "b1", "b2"];
 
-program("a step resumes, and the handler reads its checkpoint", [items.slice(0, 3), 3], [], () => {
+program("a step resumes, and the handler reads its checkpoint", [["a0", "a1", "a2"], 3], [], () => {
   const done = [];
   return (t) => resumable(t, "a", done).then(() => [done, t.checkpoint]);
 });
 
 program("a step reads the handler's checkpoint", "cursor", [], () => (t) => t.save("cursor").then(() => t.step("read", () => t.checkpoint)));
 
-program("a second step has its own checkpoint after a wait", items, releases, () => {
-  const done = [];
-  return async (t) => {
-    await resumable(t, "a", done);
-    await replay(t);
-    await resumable(t, "b", done);
-    return done;
-  };
+program("steps pass a cursor on", [1, 2, 3], [], () => async (t) => {
+  const advance = (name) => t.step(name, () => t.save((t.checkpoint ?? 0) + 1).then(() => t.checkpoint));
+  const pages = [await advance("page"), await advance("page")];
+  await replay(t);
+  return [...pages, await advance("last")];
 });
 
-program("concurrent steps resume", items, [], () => {
-  const done = [];
-  return (t) => Promise.all([resumable(t, "a", done), resumable(t, "b", done)]).then(() => done.sort());
+program("the stored checkpoint is the last state", 2, [], ({ app }) => async (t) => {
+  await t.save(1);
+  await t.step("write", () => t.save(2));
+  return (await app.handle(t.id).status()).checkpoint.state;
 });

@@ -58,7 +58,7 @@ describe("released programs", { skip: !binary && "needs QUORATE_BINARY", timeout
       test(`${sdk}: ${name}`, async () => {
         const app = newApp(sdk);
         const task = (handler, options) => app.task(`run:p${++capabilities}`, handler, { retryDelay: 1, ...options });
-        const handle = await task(declare({ task, send: senderOf(app) })).submit();
+        const handle = await task(declare({ app, task, send: senderOf(app) })).submit();
         const stop = work(app);
         assert.deepEqual(await handle.result({ timeout: "1m" }).finally(() => void stop()), want);
       });
