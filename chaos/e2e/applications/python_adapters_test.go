@@ -26,7 +26,13 @@ func TestPythonAgents(t *testing.T) {
 		}
 	}
 	released := "QUORATE_RELEASED_SDKS=" + strings.Join(sdks, string(filepath.ListSeparator))
-	runAdapterTests(t, *frameworkPython, "test_agents_*.py", released)
+	// The tests with worker processes mostly wait, so the others run beside them.
+	for name, pattern := range map[string]string{"workers": "test_agents_w*.py", "memory": "test_agents_[!w]*.py"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			runAdapterTests(t, *frameworkPython, pattern, released)
+		})
+	}
 }
 
 func TestPythonLangGraph(t *testing.T) {

@@ -1,5 +1,6 @@
 """Finds the handler's variables that a tool's function has captured. A replay restores them like the run's context."""
 
+import functools
 import inspect
 import sys
 import traceback
@@ -7,28 +8,52 @@ from contextlib import suppress
 from types import CellType, FrameType
 from typing import Any
 
-from ._agents_snapshot import is_data_class
+from ._agents_shared import shared_objects
+from ._agents_snapshot import is_data_class, is_library_value, is_resource
+from ._agents_unsaved import SHARED, Watched
 from ._identity import _writes
 
 
-def handler_locals(owner: Any) -> dict[int, Any]:
-    """Returns the values of the local variables of the caller's stack and of the handler's asyncio task, by their id.
+class Variables:
+    """The variables of the caller's stack and of the handler's asyncio task."""
 
-    The code of each function that they define maps to the variables that it may assign with nonlocal.
-    """
+    def __init__(self, owner: Any) -> None:
+        frames, handler = _frames(owner)
+        self.shared = shared_objects(frames, handler)
+        self._names = {name for frame in frames for name in frame.f_code.co_names}
+        # By id: each local value, and for the code of each inner function the variables that it may assign with nonlocal.
+        self.local: dict[int, Any] = {}
+        for frame in frames:
+            code = frame.f_code
+            self.local |= {id(inner): code.co_cellvars for inner in code.co_consts if inspect.iscode(inner)}
+            self.local |= {id(value): value for name, value in frame.f_locals.items() if name not in code.co_freevars}
+
+    def globals_of(self, tool: Any) -> list[Watched]:
+        """Returns the globals that both the tool and the handler name."""
+        function = inspect.unwrap(_function(tool))
+        if not inspect.isfunction(function):
+            return []
+        variables = function.__globals__
+        names = sorted(self._names.intersection(function.__code__.co_names) & variables.keys())
+        names = [name for name in names if not is_resource(variables[name])]
+        return [(name, SHARED, functools.partial(variables.get, name)) for name in names]
+
+
+def _frames(owner: Any) -> tuple[list[FrameType], FrameType | None]:
+    """Returns the application's running functions, and the handler among them if it is async."""
     frames: list[FrameType] = []
     for frame, _ in traceback.walk_stack(sys._getframe()):
         if frame.f_globals.get("__name__") in ("asyncio.events", "quorate._handler"):
             break
         frames.append(frame)
+    of_task = []
     coroutine = owner.get_coro() if hasattr(owner, "get_coro") else None
     while inspect.iscoroutine(coroutine) and coroutine.cr_frame:
-        frames.append(coroutine.cr_frame)
+        of_task.append(coroutine.cr_frame)
         coroutine = coroutine.cr_await
-    frames = [frame for frame in frames if frame.f_code.co_flags & inspect.CO_OPTIMIZED]
+    frames = [frame for frame in (*frames, *of_task) if frame.f_code.co_flags & inspect.CO_OPTIMIZED]
     frames = [frame for frame in frames if frame.f_globals.get("__package__") != __package__]
-    inner = {id(code): f.f_code.co_cellvars for f in frames for code in f.f_code.co_consts if inspect.iscode(code)}
-    return inner | {id(value): value for f in frames for name, value in f.f_locals.items() if name not in f.f_code.co_freevars}
+    return frames, next((frame for frame in of_task if frame in frames), None)
 
 
 def captures(tool: Any, local: dict[int, Any], packages: frozenset[str]) -> dict[str, CellType]:
@@ -38,17 +63,21 @@ def captures(tool: Any, local: dict[int, Any], packages: frozenset[str]) -> dict
     for member in tools:
         inner = getattr(getattr(member, "_agent_instance", None), "tools", ())
         tools += [other for other in inner if not any(other is seen for seen in tools)]
-        invoke = getattr(member, "on_invoke_tool", None)
-        decorated = _cells(getattr(invoke, "_invoke_tool_impl", None)).get("the_func")
-        function: Any = decorated.cell_contents if decorated else invoke
+        function = _function(member)
         for name, cell in _cells(function).items():
             with suppress(ValueError):  # it has no value yet
                 value: Any = cell.cell_contents
                 code = inspect.unwrap(function).__code__
                 is_assigned = id(code) in local and name in _writes(code)[0] and name in local[id(code)]
-                if is_assigned or (id(value) in local and is_data_class(value.__class__, packages)):
+                if is_assigned or (id(value) in local and (is_data_class(value.__class__, packages) or is_library_value(value))):
                     found[f"{member.name}.{name}"] = cell
     return found
+
+
+def _function(tool: Any) -> Any:
+    invoke = getattr(tool, "on_invoke_tool", None)
+    decorated = _cells(getattr(invoke, "_invoke_tool_impl", None)).get("the_func")
+    return decorated.cell_contents if decorated else invoke
 
 
 def _cells(function: Any) -> dict[str, CellType]:

@@ -6,7 +6,11 @@ moments comes from a thread or a subtask, and belongs to all running tools that 
 such owners runs again and may have repeated the change, the value becomes Lost.
 """
 
+import base64
 import contextvars
+import functools
+import hashlib
+import itertools
 import secrets
 import threading
 import time
@@ -18,10 +22,10 @@ from typing import Any
 
 from . import _codec
 from ._agents_patch import describe, marks, read, write
-from ._agents_replay import RECORD, Replay, record_names, variables_of
-from ._agents_snapshot import CAPTURED, Difference, Snapshot, losses, members_of
+from ._agents_replay import RECORD, Replay, read_record, record_names, variables_of
+from ._agents_snapshot import CAPTURED, Difference, Snapshot, is_library_value, losses, members_of
+from ._agents_unsaved import MAX_WATCHED, SHARED, Watched
 from ._config import log
-from ._content import MAX_STEP_BYTES
 from ._frames import Frame
 from ._history import Json, scope_of
 from ._steps import Steps
@@ -29,7 +33,10 @@ from ._steps import Steps
 MAX_WATCHED_MEMBERS = 20_000  # a larger context is compared only when a tool starts, first reads it, or ends
 MAX_LATER = 256  # IDs in a record
 REPEATED = "parallel tools have changed it on threads, and one of them ran again; declare them with async def"
-TOO_LARGE = f"one tool's changes exceed {MAX_STEP_BYTES} bytes; store large content with t.file"
+MAX_SAVED_BYTES = 16 << 20  # of all records of a task, so that they leave room for its other steps
+SMALL_BYTES = 16 << 10  # a smaller change is always saved
+PART_BYTES = 384 << 10
+TOO_LARGE = f"the changes of the task's tools exceed {MAX_SAVED_BYTES >> 20} MiB; store large content with t.file"
 
 
 @dataclass(eq=False)
@@ -61,6 +68,7 @@ class Journal:
         self._steps = steps
         self._context = context
         self.packages = packages
+        self.shared: dict[int, object] = {}  # see _agents_shared
         other: Journal | None = next(iter(steps.journals.values()), None)
         self._lock: threading.RLock = other._lock if other else threading.RLock()
         self._replay = Replay(steps._store, self._claim)
@@ -75,7 +83,18 @@ class Journal:
 
     def _take_snapshot(self) -> Snapshot:
         cells = [cell for call in self._running for cell in self._captures.get(call.frame.name, {}).values()]
-        return Snapshot(self._context, self.packages, dict(self._keys[id(cell)] for cell in cells))
+        return Snapshot(self._context, self.packages, dict(self._keys[id(cell)] for cell in cells), self.shared)
+
+    def unsaved(self) -> list[Watched]:
+        """Returns the objects of the running tools whose changes are not recorded."""
+        snapshot = self._snapshot
+        watched: list[Watched] = []
+        if id(self._context) in self.shared:
+            watched.append(("context", SHARED, lambda: self._context))
+        for value in itertools.islice(filter(is_library_value, snapshot.opaque), MAX_WATCHED):
+            reason = f"{type(value).__name__} is not data; if the handler needs it, use a list, a dict or a dataclass"
+            watched.append((describe({"path": snapshot.paths[id(value)]}), reason, functools.partial(lambda v: v, value)))
+        return watched
 
     def _caller(self) -> Call | None:
         return next((call for call in reversed(_callers.get()) if call in self._running), None)
@@ -99,7 +118,7 @@ class Journal:
             names = record_names(store.history, tool) if tool in store.known else []
         if not names:
             return []
-        record = store.known[names[-1]]["value"]
+        record = read_record(store.history, names[-1])
         with self._lock:
             for name, key in record["captured"]:
                 if name not in self._captures[tool]:
@@ -269,26 +288,35 @@ class Journal:
             record = {"changes": [*call.changes.values()], "order": order, "later": self._later(frame.names.prefix)}
             cells = self._captures[frame.name].items()
             captured = [[name, path[0]] for name, cell in cells for path, root in self._roots if root is cell]
-            value = _within_limit(record | {"variables": self._variables(call), "captured": captured})
+            value: Json = record | {"variables": self._variables(call), "captured": captured}
+        if len(_codec.dump(value)) > SMALL_BYTES:
+            with store.lock:
+                used = sum(step["value"]["size"] for name, step in store.known.items() if RECORD in name)
+            value = _within_limit(value, MAX_SAVED_BYTES - used)
         for edit in (edit for change in value["changes"] for edit in change["edits"]):
             for reason in set(losses(edit["values"])):
                 log.warning("a replay cannot restore the change of step %r to %s: %s", frame.name, describe(edit), reason)
         names = (f"{frame.name}{RECORD}~{number}".removesuffix("~1") for number in range(1, len(earlier) + 2))
-        fields = {"name": next(name for name in names if name not in earlier), "took_seconds": time.monotonic() - call.began}
-        request = self._steps.operations.request(frame, value=value, **fields)
+        data = _codec.dump(value)
+        values: Json = {}
+        if len(data) > PART_BYTES:
+            parts = [data[at : at + PART_BYTES] for at in range(0, len(data), PART_BYTES)]
+            value = {"parts": [f"{frame.name}/!part/{hashlib.sha256(part).hexdigest()[:24]}" for part in parts]}
+            values = {name: base64.b64encode(part).decode() for name, part in zip(value["parts"], parts, strict=True)}
+        values[next(name for name in names if name not in earlier)] = value | {"size": len(data)}
+        request = self._steps.operations.request(frame, took_seconds=time.monotonic() - call.began)
         if request.pop("fingerprint", None):
             request["scope"] = scope_of((*frame.names.enclosing, frame.fingerprint))
-        store.save([request])
+        store.save([request | {"name": name, "value": value} for name, value in values.items() if name not in store.known])
 
     def _later(self, prefix: str) -> list[str]:
         store = self._steps._store
         if prefix not in self._saved:
             with store.lock:
                 names = store.history.below.get(f"{prefix}tool", ())
-                steps = [
-                    store.known[name] for name in names if RECORD in name and store.known[name]["seq"] <= store.order.replayed
-                ]
-            self._saved[prefix] = [change["id"] for step in steps for change in step["value"]["changes"]][-MAX_LATER:]
+                names = [name for name in names if RECORD in name and store.known[name]["seq"] <= store.order.replayed]
+            records = [read_record(store.history, name) for name in names]
+            self._saved[prefix] = [change["id"] for record in records for change in record["changes"]][-MAX_LATER:]
         return [key for key in self._saved[prefix] if key in self._replay.unapplied or key not in self._replay.changes]
 
     def _variables(self, call: Call) -> Json:
@@ -313,9 +341,9 @@ def _lost(edit: Json, reason: str) -> Json:
     return {"op": "set", "path": edit["path"][:-1], "key": edit["path"][-1], "type": "", "values": values}
 
 
-def _within_limit(record: Json) -> Json:
+def _within_limit(record: Json, limit: int) -> Json:
     """Gives up the largest values first, and then the objects with the most edits."""
-    if (excess := len(_codec.dump(record)) - MAX_STEP_BYTES) <= 0:
+    if (excess := len(_codec.dump(record)) - limit) <= 0:
         return record
     changes = [change | {"edits": list(change["edits"])} for change in record["changes"]]
     for depth in (None, 1):
@@ -323,12 +351,12 @@ def _within_limit(record: Json) -> Json:
         for edit in (edit for change in changes for edit in change["edits"]):
             places.setdefault(describe({"path": edit["path"][:depth]} if depth and edit["path"] else edit), []).append(edit)
         for size, place in sorted(((len(_codec.dump(edits)), place) for place, edits in places.items()), reverse=True):
-            if excess <= 0 or size < MAX_STEP_BYTES // 64:
+            if excess <= 0 or size < SMALL_BYTES:
                 break
             last = places[place][-1]
             lost = _lost({"path": last["path"][:depth]} if depth and last["path"] else last, TOO_LARGE)
             dropped = set(map(id, places[place][:-1]))
             for change in changes:
                 change["edits"] = [lost if edit is last else edit for edit in change["edits"] if id(edit) not in dropped]
-            excess = len(_codec.dump(record | {"changes": changes})) - MAX_STEP_BYTES
+            excess = len(_codec.dump(record | {"changes": changes})) - limit
     return record | {"changes": changes}

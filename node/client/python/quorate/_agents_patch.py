@@ -1,6 +1,7 @@
 """Applies the edits of _agents_snapshot in a replay. It imports no module, and calls no constructor of a plain class."""
 
 import enum
+import functools
 import sys
 import threading
 from collections import defaultdict, deque
@@ -46,12 +47,16 @@ class Lost:
 
     aclose = close
 
+    def __repr__(self) -> str:
+        """A handler may log its context."""
+        return "<a value that the replay has not restored>"
+
     def __getattr__(self, name: str) -> NoReturn:
         raise self.__error()
 
 
 _OPERATORS = "add sub mul truediv floordiv mod and or"
-_USES = "bool str repr format len iter next contains getitem setitem call eq lt le gt ge int float index round neg abs"
+_USES = "bool str format len iter next contains getitem setitem call eq lt le gt ge int float index round neg abs"
 for _name in f"{_USES} {_OPERATORS} r{_OPERATORS.replace(' ', ' r')}".split():
     setattr(Lost, f"__{_name}__", lambda self, *_, **__: self.value)
 
@@ -67,6 +72,10 @@ class Marks:
     def has(self, target: object, change: str) -> bool:
         with self._lock:
             return change in self._objects.get(id(target), (None, ()))[1]
+
+    def is_changed(self, target: object) -> bool:
+        with self._lock:
+            return id(target) in self._objects
 
     def add(self, targets: Iterable[object], change: str) -> None:
         with self._lock:
@@ -110,6 +119,19 @@ def _contains(prefix: list[Any], path: list[Any]) -> bool:
     return path[: len(prefix)] == prefix if prefix or not path else not str(path[0]).startswith(CAPTURED)
 
 
+def _is_cached(target: object, key: Any) -> bool:
+    return isinstance(getattr(type(target), str(key), None), functools.cached_property)
+
+
+def _is_reloaded(edit: Json, target: Any, values: list[Any]) -> bool:
+    """The handler may load a list from a store to which the tool has written too."""
+    if edit["op"] != "splice" or not isinstance(target, list) or len(target) == edit["length"]:
+        return False
+    present = target[edit["at"] : edit["at"] + len(values)]
+    is_comparable = bool(values) and not (marks.is_changed(target) or any(losses(edit["values"])))
+    return is_comparable and digest_of(present) == digest_of(values)
+
+
 class Patch:
     """Applies one change. roots has objects with their paths, and edits outside them are skipped."""
 
@@ -131,6 +153,7 @@ class Patch:
             if any(_contains(path, edit["path"]) for path, _ in self._roots):
                 prepared.append((edit, self._target(edit), values))
         prepared = [item for item in prepared if type(item[1]) is not Lost and not marks.has(item[1], self._change["id"])]
+        prepared = [item for item in prepared if not _is_reloaded(*item)]
         for edit, target, values in prepared:
             try:
                 self._edit(edit, target, values)
@@ -171,10 +194,12 @@ class Patch:
 
     def _set(self, edit: Json, target: Any, value: Any) -> None:
         key = self._decode(edit["key"])
-        current = read(target, key)
+        current = ABSENT if _is_cached(target, key) else read(target, key)
         if type(value) is Lost and edit["values"][0][0] == "client":  # the code that needs it connects again
             return
         if (current is None or current is ABSENT) and any(losses(edit["values"])):
+            if str(key).startswith("_") or _is_cached(target, key):  # its class fills it on demand
+                return
             self.caches.append((target, key, current, value))
         is_sum = "old" in edit and is_number(current) and is_number(value)
         if is_sum and self._change["is_parallel"]:  # it may include the part of a tool that runs again

@@ -7,10 +7,14 @@ The record of a tool is the step TOOL/!context, which is saved before the tool's
     later      the IDs of saved changes that the replay had not reached by then
     captured   the first part of the path of each variable that the tool has captured
     variables  for each step around the run, the variables of its function that are part of the context, with their paths
+
+A large record has only its size and the names of its parts, which are the steps TOOL/!part/HASH.
 """
 
+import base64
 import functools
 import inspect
+import json
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any
@@ -28,6 +32,13 @@ def record_names(history: History, tool: str) -> list[str]:
     """A try that is interrupted after its record leaves that behind, so only the last one counts."""
     names = [name for name in history.below.get(tool, ()) if name.startswith(tool + RECORD)]
     return sorted(names, key=lambda name: history.known[name]["seq"])
+
+
+def read_record(history: History, name: str) -> Json:
+    record: Json = history.known[name]["value"]
+    if "parts" in record:
+        record = json.loads(b"".join(base64.b64decode(history.known[part]["value"]) for part in record["parts"]))
+    return record
 
 
 class Replay:
@@ -115,9 +126,10 @@ def restore_inside(store: StepStore, calls: Iterable[tuple[str, Any, tuple[Any, 
             found += [(history.known[record_names(history, tool)[-1]], step, variables_of(function, args)) for tool in tools]
     replay = Replay(store)
     for record, step, variables in sorted(found, key=lambda item: item[0]["seq"]):
-        paths = record["value"]["variables"].get(step, {})
+        value = read_record(history, record["name"])
+        paths = value["variables"].get(step, {})
         if missing := paths.keys() - variables.keys():
             log.warning("step %r no longer has the variable %r, so it lacks the changes of finished tools", step, min(missing))
         if roots := [(path, variables[name]) for name, path in paths.items() if name in variables]:
-            replay.load(record["value"], roots)
+            replay.load(value, roots)
     replay.apply(replay.unapplied)

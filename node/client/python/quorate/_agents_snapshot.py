@@ -7,6 +7,7 @@ A value that the earlier snapshot contains is a reference to its path, so aliase
 import dataclasses
 import enum
 import functools
+import io
 import math
 import operator
 import re
@@ -14,7 +15,7 @@ import sys
 import traceback
 import types
 from collections import ChainMap, Counter, OrderedDict, UserDict, UserList, defaultdict, deque
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from contextlib import suppress
 from datetime import datetime
 from pathlib import PurePath
@@ -60,9 +61,28 @@ def is_data_class(cls: Any, packages: frozenset[str]) -> bool:
         return False
     if dataclasses.is_dataclass(cls) or hasattr(cls, "model_fields"):
         return True
+    return not (is_library(package, packages) or any(hasattr(cls, name) for name in _CLIENT_METHODS))
+
+
+def is_library(package: str, packages: frozenset[str]) -> bool:
     file = getattr(sys.modules.get(package), "__file__", None) or ""
     is_installed = package not in packages and re.search(r"(site|dist)-packages", file)
-    return not (package in sys.stdlib_module_names or is_installed or any(hasattr(cls, name) for name in _CLIENT_METHODS))
+    return bool(package == "quorate" or package in sys.stdlib_module_names or is_installed)
+
+
+def _is_client(value: object) -> bool:
+    cls = type(value)
+    return cls not in (io.StringIO, io.BytesIO) and any(hasattr(cls, method) for method in (*_CLIENT_METHODS, "close"))
+
+
+def is_resource(value: object) -> bool:
+    """Returns whether the value is code or a client, which has no state of the task."""
+    return callable(value) or _is_client(value) or package_of(type(value)) in ("quorate", "agents")
+
+
+def is_library_value(value: object) -> bool:
+    """Returns whether a value that is not data may have state of the task, as a DataFrame does."""
+    return not (issubclass(type(value), (enum.Enum, *_SCALARS, *_codec.TEXT_TYPES)) or is_resource(value))
 
 
 def is_parsed(cls: type) -> bool:
@@ -94,13 +114,18 @@ def digest_of(value: object) -> str:
 
 
 class Snapshot:
-    def __init__(self, root: Any, packages: frozenset[str], cells: dict[str, types.CellType]) -> None:
+    def __init__(
+        self, root: Any, packages: frozenset[str], cells: dict[str, types.CellType], shared: Container[int] = ()
+    ) -> None:
+        self._shared = shared
+        self.opaque: list[object] = []  # the objects that are not data
         self.packages = packages
         self.paths: dict[int, Path] = {id(root): ()}
         self.objects: dict[int, tuple[Any, Any]] = {}  # the data, each with its members
         self.size = 0
         pending = deque([root] if is_data_class(root.__class__, packages) or self._is_own_client(root) else [])
-        self._walk(pending)
+        if id(root) not in shared:
+            self._walk(pending)
         self.paths |= {id(cell): (key,) for key, cell in cells.items()}
         self._walk(deque(cells.values()))
 
@@ -115,8 +140,8 @@ class Snapshot:
                 cls: Any = type(member)
                 if cls not in _SCALARS and id(member) not in self.paths:
                     self.paths[id(member)] = (*self.paths[id(value)], key)
-                    if is_data_class(cls, self.packages):
-                        pending.append(member)
+                    if id(member) not in self._shared:
+                        (pending if is_data_class(cls, self.packages) else self.opaque).append(member)
 
     def _is_own_client(self, root: object) -> bool:
         return package_of(type(root)) in self.packages and hasattr(root, "__dict__")
@@ -172,7 +197,9 @@ class Difference:
         for key, value in new.items():
             before = old.get(key, ABSENT) if key in kept else ABSENT
             if not _is_same(before, value):
-                edit = {"op": "set", "key": self._encode(key, by_value=True), "values": [self._encode(value)]}
+                is_client = (before is None or before is ABSENT) and self._wraps_client(value)
+                encoded = _unsaved("client", value) if is_client else self._encode(value)
+                edit = {"op": "set", "key": self._encode(key, by_value=True), "values": [encoded]}
                 yield edit | ({"old": self._encode(before)} if is_number(before) and is_number(value) else {})
 
     def _encode(self, value: Any, depth: int = 0, by_value: bool = False) -> Any:
@@ -198,8 +225,14 @@ class Difference:
             return ["class", f"{value.__module__}:{value.__qualname__}"]
         if depth < MAX_DEPTH and is_data_class(cls, self._new.packages):
             return ["new", name, *self._encode_members(value, depth + 1, by_value)]
-        is_client = any(hasattr(cls, method) for method in (*_CLIENT_METHODS, "close"))
-        return ["client" if is_client else "lost", f"{cls.__name__} is not data; store a dataclass, a dict or an ID instead"]
+        return _unsaved("client" if _is_client(value) else "lost", value)
+
+    def _wraps_client(self, value: object) -> bool:
+        """An object that has opened a client is one too, and its other attributes may be credentials."""
+        if isinstance(value, _CONTAINERS) or id(value) not in self._new.objects:
+            return False
+        new = [member for member in members_of(value).values() if id(member) not in self._old.paths]
+        return any(_is_client(member) and not is_data_class(member.__class__, self._new.packages) for member in new)
 
     def _encode_members(self, value: Any, depth: int, by_value: bool) -> list[Any]:
         is_shared = not (by_value or isinstance(value, tuple | frozenset))
@@ -213,6 +246,10 @@ class Difference:
         if isinstance(value, deque | defaultdict):
             content["option"] = self._encode(value.maxlen if isinstance(value, deque) else value.default_factory)
         return [number, content]
+
+
+def _unsaved(tag: str, value: object) -> list[str]:
+    return [tag, f"{type(value).__name__} is not data; store a dataclass, a dict or an ID instead"]
 
 
 def losses(values: list[Any]) -> Iterator[str]:

@@ -179,6 +179,13 @@ class RunSteps:
         with self._store.lock:
             return None in self._family(base).saved
 
+    def was_abandoned(self) -> bool:
+        """Returns whether this is the replay of a run that has saved no model call, as after a guardrail's tripwire."""
+        with self._store.lock:
+            saved = self._family(f"{self._prefix}model").saved
+            has_calls = None in saved or (self._tag if self._is_matched else self._similar()) in saved
+        return not has_calls and self.core.operations.is_replaying()
+
     def _choose(self, base: str, digest: str) -> tuple[str, Identity | str]:
         names = self._names
         if self.core.operations.current_names() is not names:  # a tool has passed the run's configuration to Runner.run

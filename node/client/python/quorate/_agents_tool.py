@@ -4,7 +4,6 @@ import copy
 import functools
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
-from types import CellType
 from typing import Any
 
 from agents import FunctionTool
@@ -20,8 +19,11 @@ from agents.tool import (
 from agents.tool_context import ToolContext
 
 from . import _codec
+from ._agents_captures import Variables, captures
 from ._agents_journal import Call, Journal
+from ._agents_questions import adopt_questions, pass_questions
 from ._agents_steps import RunSteps, Unsaved, is_tagged
+from ._agents_unsaved import warning_of_changes
 from ._config import log
 from ._errors import PermanentError, RestartError, StepError, causes, describe
 from ._frames import Frame
@@ -39,7 +41,7 @@ class _WatchedContext(ToolContext[Any]):
 
 
 class ToolCall:
-    """nested encloses an agent tool, and makes its run durable."""
+    """nested encloses an agent tool, and makes its run durable. agent_tool is the outermost one around this call."""
 
     def __init__(
         self,
@@ -50,7 +52,8 @@ class ToolCall:
         arguments: str,
         nested: Callable[[], AbstractContextManager[None]],
         is_mcp: bool,
-        captures: dict[str, CellType],
+        variables: Variables,
+        agent_tool: Frame | None,
     ) -> None:
         self._steps = steps
         self._journal = journal
@@ -59,7 +62,9 @@ class ToolCall:
         self._arguments = arguments
         self._nested = nested
         self._is_mcp = is_mcp
-        self._captures = captures
+        self._captures = captures(tool, variables.local, journal.packages)
+        self._globals = variables.globals_of(tool)
+        self._agent_tool = agent_tool
         self._name = f"tool/{context.tool_call_id}"
         self._waits = bool(steps.core._outage_wait(self._name, {}))
         is_handled = hasattr(tool.on_invoke_tool, "__agents_bind_function_tool__")  # a custom FunctionTool's error ends the run
@@ -87,6 +92,9 @@ class ToolCall:
             nonlocal full_name
             full_name = opened
             self._journal.open(opened, self._captures)
+            if self._agent_tool:
+                pass_questions(self._steps.core, self._frame())
+                adopt_questions(self._steps.core, self._frame(), self._agent_tool)
 
         try:
             return await self._steps.step(name, function, self._arguments, retry_at_once=False, opened=note_name)
@@ -134,7 +142,8 @@ class ToolCall:
             return await self._journal.watch(invoke(*args))
 
         tool.on_invoke_tool = watched
-        return await invoke_function_tool(function_tool=tool, context=context, arguments=self._arguments)
+        with warning_of_changes(tool.name, self._globals + self._journal.unsaved()):
+            return await invoke_function_tool(function_tool=tool, context=context, arguments=self._arguments)
 
     def _interrupted_run(self, get: Callable[..., Any]) -> bool:
         """Returns whether an agent tool awaits approval. The framework keeps its run only in memory."""

@@ -44,6 +44,7 @@ class Frame:
         self.is_ordered = False
         self.is_stray: bool = bool(parent and parent.is_stray)  # it runs on a thread of unknown origin
         self.outage_wait: float | None = parent.outage_wait if parent else None  # of the nearest step that has the option
+        self.rename_question: Callable[[Frame], str] | None = parent.rename_question if parent else None
         self.has_inner = False
         self.call: tuple[Any, tuple[Any, ...]] | None = None  # its function and arguments
         self.tries = 0  # calls of its function

@@ -174,6 +174,8 @@ class Operations:
                 frame.name = names.claim_signal(frame.signal)
             elif items is None:
                 frame.name = names.claim(frame.written, frame.kind, identity, in_race)
+                if frame.rename_question and frame.kind == "question":
+                    frame.name = frame.rename_question(frame)
             else:
                 frame.name = names.claim_map(frame.written, items, in_race)
             frame.steps = [frame.name] if items is None else names.claim_items(frame.written, frame.name, frame.kind, items)

@@ -26,7 +26,7 @@ from langgraph.checkpoint.base import (
 from langgraph.checkpoint.serde.base import SerializerProtocol
 
 from ._app import App
-from ._attempt import bridge
+from ._attempt import bridge, current
 from ._cluster import Cluster
 from ._history import Json
 from ._langgraph_segment import Store
@@ -120,6 +120,8 @@ class QuorateSaver(BaseCheckpointSaver[int]):
         self, config: RunnableConfig, checkpoint: Checkpoint, metadata: CheckpointMetadata, new_versions: ChannelVersions
     ) -> RunnableConfig:
         _wait(self._threads.append(config, _dump_checkpoint(self.serde, config, checkpoint, metadata)))
+        if attempt := current.get():
+            attempt.check()  # nothing else keeps the graph of a cancelled task from starting its next node
         return _config(_fields(config)["thread_id"], _namespace(config), checkpoint["id"])
 
     async def aput(

@@ -8,15 +8,15 @@ Model calls are the steps model, model~2 and so on. Function, MCP and agent tool
 Runs may be concurrent. This module needs the package openai-agents.
 
 - A question `manager` inside a tool is the step `tool/CALL_ID/manager`. Each value may have up to 1 MiB, and so may a
-  session's history and one tool's changes to the context.
+  session's history. The saved changes of a task's tools may have 16 MiB.
 - A model call is tried three times, and a tool once. An error that ends the run uses an attempt of the task,
   and the next attempt makes that call again. An outage is retried like that of any step, but in `quorate.testing`
   a model's outage uses the task's ordinary retries, so that a mock can end the run with twelve errors.
 - With outage_wait, a tool waits out an outage before the model gets its error. A tool's PermanentError ends the run.
 - A replay restores a tool's changes to the run's context, and to the handler's variables that the tool captures.
-  That covers containers, dataclasses, Pydantic models and the application's own classes. Clients and other library
-  objects are left alone. If a tool stores one, the worker warns, and in a replay the handler's use of any but a client
-  fails the task. A tool may fill an empty place again, as a cache.
+  That covers containers, dataclasses, Pydantic models and the application's own classes. Globals, clients and other
+  library objects are left alone. If a tool stores a library object, the worker warns. A replay leaves the place of a
+  client, a private attribute or a cached property empty; the handler's use of any other such object fails the task.
 - A tool calls `t.undo` to say what undoes it.
 - Guardrails, hooks and on_handoff run again in a replay. A guardrail's own Runner.run saves the steps guardrail/model.
 - `run_streamed` replaces `Runner.run_streamed`. To send its text to the task's readers, iterate over it in a
@@ -48,7 +48,7 @@ from agents.tool import ApplyPatchTool, ComputerTool, LocalShellTool
 from agents.tool_context import ToolContext
 
 from . import _identity
-from ._agents_captures import captures, handler_locals
+from ._agents_captures import Variables
 from ._agents_journal import Journal
 from ._agents_model import DurableModel, DurableProvider, user_messages
 from ._agents_session import DurableSession
@@ -100,6 +100,7 @@ class _Host:
     steps: Steps
     frame: Frame | None
     is_guardrail: bool
+    outermost: Frame | None  # of directly nested agent tools
 
 
 _host: contextvars.ContextVar[_Host | None] = contextvars.ContextVar("quorate_agent_host", default=None)
@@ -158,7 +159,8 @@ class _Adapter:
 
     def __init__(self, steps: Steps, agent: Agent[Any], input: Any, options: dict[str, Any], host: _Host | None = None) -> None:
         self._host = host
-        self._locals = handler_locals(steps._runner._owner)
+        self._agent_tool = host.outermost if host else None
+        self._variables = Variables(steps._runner._owner)
         self._copies: dict[int, tuple[Agent[Any], Agent[Any]]] = {}  # holds each original, so that its ID stays unique
         messages = user_messages(input=input._original_input if isinstance(input, RunState) else input)
         instructions = agent.instructions if isinstance(agent.instructions, str) else None
@@ -173,6 +175,7 @@ class _Adapter:
         if id(context) not in steps.journals:
             steps.journals[id(context)] = Journal(steps, context, application_packages(context))
         self._journal: Journal = steps.journals[id(context)]
+        self._journal.shared |= self._variables.shared
         self.arguments = options | {
             "starting_agent": self._agent(agent),
             "input": input,
@@ -201,7 +204,7 @@ class _Adapter:
             config,
             model=self._model(config.model),
             model_provider=DurableProvider(self._steps, config.model_provider),
-            input_guardrails=self._guardrails(config.input_guardrails),
+            input_guardrails=self._input_guardrails(config.input_guardrails),
             output_guardrails=self._guardrails(config.output_guardrails),
         )
 
@@ -220,7 +223,7 @@ class _Adapter:
             agent.model = self._model(given.model)
             agent.get_all_tools = tools
             agent.hooks = self._hooks(given.hooks)
-            agent.input_guardrails = self._guardrails(given.input_guardrails)
+            agent.input_guardrails = self._input_guardrails(given.input_guardrails)
             agent.output_guardrails = self._guardrails(given.output_guardrails)
             agent.handoffs = [self._handoff(h) if isinstance(h, Handoff) else self._agent(h) for h in given.handoffs]
         return self._copies[id(given)][1]
@@ -245,8 +248,8 @@ class _Adapter:
         is_mcp = bool(agent.mcp_servers) and not any(tool is original for tool in agent.tools)
 
         async def invoke(context: ToolContext[Any], arguments: str) -> Any:
-            cells = captures(original, self._locals, self._journal.packages)
-            return await ToolCall(self._steps, self._journal, original, context, arguments, self._hosting, is_mcp, cells).run()
+            call = (self._steps, self._journal, original, context, arguments)
+            return await ToolCall(*call, self._hosting, is_mcp, self._variables, self._agent_tool).run()
 
         tool = _copy(original)
         tool.on_invoke_tool = invoke
@@ -260,6 +263,14 @@ class _Adapter:
 
     def _guardrails(self, guardrails: list[Any] | None) -> Any:
         return guardrails and [_Proxy(guardrail, lambda name: name == "run", self._guard) for guardrail in guardrails]
+
+    def _input_guardrails(self, guardrails: list[Any] | None) -> Any:
+        """They precede the model call in a replay, if that could send a blocked input again."""
+        proxies = self._guardrails(guardrails)
+        if proxies and self._steps.was_abandoned():
+            for proxy in proxies:
+                proxy.run_in_parallel = False
+        return proxies
 
     async def _callback(self, function: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
         """A replay calls it again, so its changes to the context must not be saved with a tool that runs beside it."""
@@ -276,7 +287,8 @@ class _Adapter:
             runner = _NestedRunner(runner)
             set_default_agent_runner(runner)
         outer = _host.get()
-        _host.set(_Host(self._steps.core, self._steps.core.operations.parent(), is_guardrail))
+        frame = self._steps.core.operations.parent()
+        _host.set(_Host(self._steps.core, frame, is_guardrail, self._agent_tool or frame))
         try:
             yield
         finally:

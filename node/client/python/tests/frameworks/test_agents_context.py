@@ -2,6 +2,8 @@
 
 import asyncio
 import enum
+import functools
+import io
 import re
 import threading
 from collections import Counter, defaultdict, deque
@@ -10,6 +12,7 @@ from datetime import date
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import agents
 import httpx
@@ -61,6 +64,15 @@ class Plain:
 
 def add(run: Run, input: str):
     run.context.add(input)
+
+
+SERVICES = Plain()
+NOTES = []
+
+
+@functools.cache
+def pool():
+    return []
 
 
 class Context(scripted.Case):
@@ -293,6 +305,83 @@ class Context(scripted.Case):
         cart = Cart()
         self.assertEqual(self.shop("add:tea|add:jam", add, create=lambda _: cart), [["tea", "jam"], 6])
 
+    def test_objects_that_tasks_share_are_not_saved(self):
+        async def handler(t):
+            connections = pool()
+
+            def put(run: Run, input: str):
+                connections.append("secret")
+                run.context.other.append("secret")
+                run.context.add(input)
+
+            cart = Cart(other=SERVICES.items)
+            await openai_agents.run(t, self.agent(put), "put:tea", context=cart)
+            await t.sleep("wait", "1h")
+            return cart.items
+
+        run = self.start(handler)
+        self.assertEqual(run.result(), ["tea"])
+        self.assertNotIn("secret", str(run.steps))
+
+    def test_a_change_to_a_global_or_a_library_object_gets_a_warning(self):
+        def note(run: Run, input: str):
+            NOTES.append(input)
+            run.context.other.write(input)
+
+        async def handler(t):
+            await openai_agents.run(t, self.agent(note), "note:tea", context=Cart(other=io.StringIO()))
+            return NOTES
+
+        with self.assertLogs("quorate", "WARNING") as logs:
+            self.result(handler)
+        self.assertRegex(str(logs.output), "NOTES.*all tasks.*context.other.*StringIO")
+
+    def test_lazy_helpers_are_created_again(self):
+        class Helpers:
+            api = _word = None
+
+            @functools.cached_property
+            def digit(self):
+                return re.compile("1")
+
+            def use(self):
+                self._word = self._word or re.compile("a")
+                self.api = self.api or Api()
+                return self._word.pattern + self.digit.pattern + str(self.api.lock.locked())
+
+        class Api:
+            def __init__(self):
+                self.key = "secret"
+                self.lock = threading.Lock()
+
+        def use(run: Run, input: str):
+            return run.context.use()
+
+        async def handler(t):
+            await openai_agents.run(t, self.agent(use), "use:", context=(helpers := Helpers()))
+            await t.sleep("wait", "1h")
+            return helpers.use()
+
+        run = self.start(handler)
+        self.assertEqual(run.result(), "a1False")
+        self.assertNotIn("secret", str(run.steps))
+
+    def test_a_reloaded_list_gets_no_item_twice(self):
+        database = []
+
+        async def put(run: Run, input: str):
+            database.append(input)
+            run.context.items.append(input)
+
+        self.assertEqual(self.shop("put:a put:b|put:a", put, create=lambda _: Cart([*database])), [list("aba"), 0])
+
+    def test_a_change_may_be_larger_than_a_step(self):
+        def load(run: Run, input: str):
+            run.context.other = input * (2 << 20)
+
+        self.assertEqual(self.shop("load:x", load, read=lambda cart: len(cart.other)), 2 << 20)
+
+    @mock.patch("quorate._agents_journal.MAX_SAVED_BYTES", 1 << 20)
     def test_a_value_that_cannot_be_saved_fails_only_its_use(self):
         def cache(run: Run, input: str):
             run.context.other = run.context.other or (re.compile("a") if input == "pattern" else "x" * (2 << 20))
@@ -305,6 +394,7 @@ class Context(scripted.Case):
                 with self.assertRaisesRegex(Exception, f"context.other.*{remedy}"):
                     self.shop(f"cache:{kind}", cache, create=lambda _: Cart(), read=lambda cart: [cart.other])
 
+    @mock.patch("quorate._agents_journal.MAX_SAVED_BYTES", 1 << 20)
     def test_a_large_context(self):
         def fill(run: Run, input: str):
             run.context.other.update(dict.fromkeys(run.context.other, input))

@@ -170,6 +170,26 @@ class Concurrency(scripted.Case):
 
         self.assertEqual(self.result(handler), ["kind", 4, "rude", "sorry"])
 
+    def test_a_replay_does_not_send_a_blocked_input(self):
+        async def stall(request):
+            self.calls["model"] += 1
+            await asyncio.Event().wait()
+
+        @agents.input_guardrail
+        async def block(run, agent, input):
+            while not self.calls["model"]:
+                await asyncio.sleep(0)
+            await asyncio.sleep(0.1)  # a slow check, which the model's request overtakes
+            return agents.GuardrailFunctionOutput(None, True)
+
+        async def handler(t):
+            with self.assertRaises(agents.InputGuardrailTripwireTriggered):
+                await openai_agents.run(t, self.agent(model=scripted.model(stall), input_guardrails=[block]), "rude")
+            await t.ask("ok", "Ban the user?")
+
+        self.result(handler)
+        self.assertEqual(self.calls["model"], 1)
+
 
 class Patterns(scripted.Case):
     def test_the_example_of_the_guide(self):
@@ -180,6 +200,18 @@ class Patterns(scripted.Case):
         responses = [scripted.response({"tool_calls": [call]}, False)]
         example["agent"].model = scripted.model(lambda _: responses and responses.pop())
         self.assertEqual(testing.run(example["app"], example["support"], "help", answers={"tool/c/manager": "no"}).result(), "no")
+
+    def test_questions_in_an_agent_tool_are_named_after_that_tool(self):
+        async def confirm(run: Run, input: str):
+            answer = await run.context.ask("ok", "Go on?")
+            return self.fetch(input, failures=1) + answer
+
+        async def handler(t):
+            agent = self.agent(self.agent(confirm).as_tool("inner", ""))
+            return (await openai_agents.run(t, agent, "inner:confirm:a>confirm:b", context=t)).final_output
+
+        run = testing.run(*self.declare(handler), answers={"tool/c00/ok": "1", "tool/c00/ok~2": "2"})
+        self.assertEqual((run.result(), self.calls["a"]), ("a1 b2", 2))
 
     def test_a_handoff_and_its_last_agent(self):
         def note(run: Run, input: str):

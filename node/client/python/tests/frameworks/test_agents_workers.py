@@ -24,11 +24,6 @@ class Workers(checkout.Case):
         self.check_checkout("checkout_agents.py")
 
     def test_released_programs_resume_on_this_sdk(self):
-        for sdk in [*os.environ["QUORATE_RELEASED_SDKS"].split(os.pathsep), os.environ["PYTHONPATH"]]:
-            with self.subTest(sdk):
-                self.check_upgrade(sdk, os.environ["PYTHONPATH"])
-
-    def check_upgrade(self, old_sdk, new_sdk):
         def start(sdk):
             env = os.environ | {"PYTHONPATH": sdk}
             return self.start_worker("released_agents.py", target, env=env, stdout=subprocess.PIPE, text=True)
@@ -39,15 +34,21 @@ class Workers(checkout.Case):
 
         target = uuid.uuid4().hex
         task = quorate.App().remote(f"released:{target}")
-        handles = {program: task.submit(program) for program in RELEASED_RESULTS}
-        worker = start(old_sdk)
-        questions = [(handle, self.question(handle)) for handle in handles.values()]
-        notes = stop(worker)
-        worker = start(new_sdk)
-        for handle, question in questions:
+        sdks = [*os.environ["QUORATE_RELEASED_SDKS"].split(os.pathsep), os.environ["PYTHONPATH"]]
+        runs = []
+        notes = []
+        for sdk in sdks:
+            handles = {program: task.submit(program) for program in RELEASED_RESULTS}
+            worker = start(sdk)
+            runs += [(sdk, program, handle, self.question(handle)) for program, handle in handles.items()]
+            self.assertEqual(self.question(handles["agent_tool"]).name, "tool/c00/ok", sdk)
+            notes += stop(worker)
+        worker = start(sdks[-1])
+        for _, _, handle, question in runs:
             handle.answer(question.name, "yes")
-        for program, handle in handles.items():
-            self.assertEqual(self.question(handle).name, "end", program)
+        for sdk, program, handle, _ in runs:
+            self.assertEqual(self.question(handle).name, "end", (sdk, program))
             handle.answer("end", "yes")
-        self.assertEqual({program: handle.result(checkout.TIMEOUT) for program, handle in handles.items()}, RELEASED_RESULTS)
-        self.assertEqual("".join(sorted(notes + stop(worker))), "abcdefghi")
+        for sdk, program, handle, _ in runs:
+            self.assertEqual(handle.result(checkout.TIMEOUT), RELEASED_RESULTS[program], (sdk, program))
+        self.assertEqual(sorted(notes + stop(worker)), sorted("abcdefghi" * len(sdks)))

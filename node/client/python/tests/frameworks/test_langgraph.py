@@ -4,6 +4,7 @@ import asyncio
 import operator
 import os
 import re
+import threading
 import unittest
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -135,6 +136,25 @@ class Saver(unittest.TestCase):
 class Applications(checkout.Case):
     def test_checkout(self):
         self.check_checkout("checkout_langgraph.py")
+
+    def test_a_graph_stops_with_its_task(self):
+        app = quorate.App("https://node.invalid")
+        visited = []
+        ended = threading.Event()
+
+        @app.task("test:graph")
+        def handler(t):
+            def first(state):
+                t._attempt.stop("the task was cancelled")
+
+            nodes = [first, ("second", visited.append)]
+            graph = StateGraph(State).add_sequence(nodes).add_edge(START, "first").compile(checkpointer=QuorateSaver(app))
+            if not ended.is_set():
+                ended.set()
+                graph.invoke({"log": []}, CONFIG, durability="sync")
+
+        testing.run(app, handler)
+        self.assertEqual((ended.is_set(), visited), (True, []))
 
     def test_the_example_of_the_guide(self):
         page = (Path(__file__).parents[5] / "docs/langgraph.md").read_text()
