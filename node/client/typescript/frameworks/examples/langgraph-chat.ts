@@ -19,7 +19,8 @@ app.task("chat:user", async (t) => {
   const message = { id: t.id, role: "user", content: await t.signal<string>("message") };
   const config = { configurable: { thread_id: t.runKey }, durability: "sync" as const };
   return t.step("reply", async () => {
-    const { messages } = await graph.invoke({ messages: [message] }, config);
+    const saved: { id: string }[] = (await graph.getState(config)).values.messages ?? [];
+    const { messages } = await graph.invoke(saved.some(({ id }) => id === t.id) ? null : { messages: [message] }, config);
     return messages.at(-1)?.text;
   });
 }, { keyed: true });

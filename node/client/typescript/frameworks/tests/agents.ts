@@ -65,8 +65,8 @@ export function inRunner<Out>(handler: (t: Context) => Promise<Out>, options: Ap
   return runTask(app, app.task("test:agent", handler), undefined, supplied);
 }
 
-/** Returns an app that keeps its warnings. */
+/** Returns an app that keeps its warnings about tools. */
 export function warningApp() {
   const warnings: string[] = [];
-  return { warnings, app: new App({ strict: true, logger: { warn: (text: string) => void warnings.push(text) } }) };
+  return { warnings, app: new App({ strict: true, logger: { warn: (text: string) => void (text.includes("tool") && warnings.push(text)) } }) };
 }

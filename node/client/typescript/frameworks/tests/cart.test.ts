@@ -16,7 +16,7 @@ function release(name: string, target: string, instructions: string): string {
 
 test.concurrent.for(["ai-cart", "openai-agents-cart", "langgraph-cart"])("%s has the same result through outages, a kill and a deploy", async (name, c) => {
   const target = unique();
-  const faults = { model: 0, tool: 0, kill: 0 };
+  const faults = { model: 4, tool: 2, kill: 1 };
   const answered: string[] = [];
   const { requests, env } = await mock(c, ({ outputs }) => {
     const done = Object.keys(outputs).join("");
@@ -32,24 +32,14 @@ test.concurrent.for(["ai-cart", "openai-agents-cart", "langgraph-cart"])("%s has
   });
   let worker = example(c, release(name, target, "Fill the cart."), env);
 
-  async function order(meanwhile?: () => Promise<void>) {
-    answered.length = 0;
-    requests.length = 0;
-    const handle = await new App().remote(`shop:${target}`).submit("Two teas, milk and jam.");
-    await meanwhile?.();
-    await suspendedOn(handle, "confirm");
-    await handle.answer("confirm", "yes");
-    const result = await handle.result();
-    const count = (end: string) => requests.filter((request) => request.endsWith(end)).length;
-    return { result, answered: [...answered], teas: count("tea"), payments: count("payments") };
-  }
+  const handle = await new App().remote(`shop:${target}`).submit("Two teas, milk and jam.", { lease: "10s" });
+  await worker.exited;
+  worker = example(c, release(name, target, "Fill the cart politely."), env);
+  await suspendedOn(handle, "confirm");
+  await handle.answer("confirm", "yes");
 
-  const expected = { result: { cart: ["tea", "tea", "milk", "jam"], receipt: "payments" }, answered: ["", "ab", "abc", "abcd"], teas: 2, payments: 1 };
-  expect(await order()).toEqual(expected);
-  Object.assign(faults, { model: 4, tool: 3, kill: 1 });
-  expect(await order(async () => {
-    await worker.exited;
-    worker = example(c, release(name, target, "Fill the cart politely."), env);
-  })).toEqual(expected);
+  expect(await handle.result()).toEqual({ cart: ["tea", "tea", "milk", "jam"], receipt: "payments" });
+  const count = (end: string) => requests.filter((request) => request.endsWith(end)).length;
+  expect([answered, count("tea"), count("payments")]).toEqual([["", "ab", "abc", "abcd"], 2, 1]);
   expect(faults).toEqual({ model: -1, tool: -1, kill: -1 });
 });

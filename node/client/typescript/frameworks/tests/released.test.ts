@@ -39,6 +39,11 @@ class LazyStore {
   }
 }
 
+class Tax {
+  #factor = 5;
+  get factor() { return this.#factor; }
+}
+
 for (const [version, sdk] of Object.entries(sdks)) describe.concurrent(version, () => {
   const appOf = (from = sdk) => new from.App({ logger: quiet, strict: true });
   const resultOf = async (c: TestContext, handler: (t: Context) => Promise<unknown>) => (await perform(c, handler, { retries: 1 }, appOf())).result();
@@ -88,6 +93,19 @@ for (const [version, sdk] of Object.entries(sdks)) describe.concurrent(version, 
     });
   }
 
+  test("a replay creates a tool's lazy helpers again", async (c) => {
+    const { client } = await mock(c, script(["a"]));
+    const [[, run]] = runnersOf(sdk);
+    expect(await resultOf(c, async (t) => {
+      const helpers = {};
+      let rate: number | undefined;
+      const price = () => (rate ??= 2) * (helpers.api ??= { key: "k", get: () => 3 }).get() * (helpers.tax ??= new Tax()).factor;
+      await run(t, client, { tools: { a: price } });
+      if (t.attempt === 1) throw new Error("replay");
+      return [price(), rate];
+    })).toEqual([30, 2]);
+  });
+
   test("a handler falls back after a stream's error", async (c) => {
     const { client } = await mock(c, () => ({ status: 503 }));
     const settings = (t: Context) => sdk.durable(t, { model: createOpenAI(client)("mock"), prompt: "go", maxRetries: 0 });
@@ -95,6 +113,7 @@ for (const [version, sdk] of Object.entries(sdks)) describe.concurrent(version, 
       resultOf(c, async (t) => (await Array.fromAsync(streamText(settings(t)).fullStream)).some((part) => part.type === "error") && "cached"),
       resultOf(c, async (t) => await textOf(streamText({ ...settings(t), onError() {} })) || "cached"),
       resultOf(c, async (t) => await textOf(streamText({ onError() {}, ...settings(t) })) || "cached"),
-    ])).toEqual(["cached", "cached", "cached"]);
+      resultOf(c, async (t) => await textOf(streamText(settings(t))) || "cached"),
+    ])).toEqual(["cached", "cached", "cached", "cached"]);
   });
 });

@@ -17,14 +17,15 @@ for (const [name, run] of runners.filter(([name]) => /stream/.test(name))) descr
 });
 
 const readers = {
-  textStream: async (settings) => `${await textOf(streamText({ ...settings, prompt: "go" }))}!`,
+  textStream: (settings) => textOf(streamText({ ...settings, prompt: "go" })),
   text: async (settings) => `${await streamText({ ...settings, prompt: "go" }).text}!`,
-  "an agent's textStream": async (settings) => `${await textOf(await new ToolLoopAgent(settings).stream({ prompt: "go" }))}!`,
+  "an agent's textStream": async (settings) => textOf(await new ToolLoopAgent(settings).stream({ prompt: "go" })),
+  "textStream in t.stream": async (settings, t) => `${await t.stream("answer", () => streamText({ ...settings, prompt: "go" }).textStream)}!`,
   "textStream with an onError that ignores the error": (settings) => textOf(streamText({ ...settings, prompt: "go", onError() {} })),
 };
 
 test.concurrent.for(Object.entries(readers))("%s is not empty after an outage", async ([, read], c) => {
   const { client } = await mock(c, [...Array(6).fill({ status: 503 }), { text: "ok" }]);
-  const done = await inRunner((t) => read(durable(t, { model: createOpenAI(client)("mock"), maxRetries: 0 })));
+  const done = await inRunner((t) => read(durable(t, { model: createOpenAI(client)("mock"), maxRetries: 0 }), t));
   expect(done.result()).toMatch(/^ok!?$/);
 });

@@ -57,10 +57,10 @@ for (const [name, run] of runners) describe.concurrent(name, () => {
   });
 
   test("captured objects keep their changes, and those of the process are left alone", async (c) => {
-    const { client } = await mock(c, script(["direct"], ["helper"], ["made"], ["copy"], ["filter"]));
+    const { client } = await mock(c, script(["direct", "helper", "made", "copy"], ["filter"]));
     const ofProcess: string[] = [];
     let latest: string[] = [];
-    const done = await inRunner(async (t) => {
+    const { replay, handle } = await replayed(c, async (t) => {
       const cart: string[] = [];
       latest = cart;
       let copies: number[] = [];
@@ -74,8 +74,8 @@ for (const [name, run] of runners) describe.concurrent(name, () => {
       } });
       return [latest, copies];
     });
-    expect([done.result(), ofProcess.length]).toEqual([[["direct", "helper", "made"], [2]], 1]);
-    expect(JSON.stringify(done.steps)).not.toContain("not the task's");
+    expect([replay, ofProcess.length]).toEqual([[["direct", "helper", "made"], [2]], 1]);
+    expect(JSON.stringify(await handle.steps())).not.toContain("not the task's");
   });
 
   test("parallel tools keep the order of their changes, not of their ends", async (c) => {
@@ -168,20 +168,19 @@ for (const [name, run] of runners) describe.concurrent(name, () => {
 
 const [[, generate]] = runners;
 
-test("changes that cannot be saved get a warning with the remedy", async (c) => {
+test.concurrent("changes that cannot be saved get a warning with the remedy", async (c) => {
   const { client } = await mock(c, script(["a"]));
   const { app, warnings } = warningApp();
   const handle = await perform(c, async (t) => {
-    let total = 0;
     const cleanups: unknown[] = [];
-    await generate(t, client, { context: { large: Array(100_000).fill(0) }, tools: { a: () => (total += cleanups.push(() => {})) } });
-    return total;
+    await generate(t, client, { context: { large: Array(100_000).fill(0) }, tools: { a: () => cleanups.push(() => {}) } });
+    return cleanups.length;
   }, {}, app);
   expect(await handle.result()).toBe(1);
-  expect(warnings.join()).toMatch(/"context.large", which exceeds 100000 values.*changed "total".*state.total \+= price.*changed "cleanups\[\]"/);
+  expect(warnings.join()).toMatch(/"context.large", which exceeds 100000 values.*changed "cleanups\[\]"/);
 });
 
-test("an instance that cannot be created again fails the task when it is used", async (c) => {
+test.concurrent("an instance that cannot be created again fails the task when it is used", async (c) => {
   const { client } = await mock(c, script(["a"]));
   const done = await inRunner(async (t) => {
     const carts: Cart[] = [];
@@ -191,13 +190,88 @@ test("an instance that cannot be created again fails the task when it is used", 
   expect(done.error).toContain("instance of Cart, which cannot be created again; store plain data");
 });
 
-test.for(runners)("%s fails instead of paying a total that the replay has lost", async ([, run], c) => {
-  const { client } = await mock(c, script(["a"]));
-  const done = await inRunner(async (t) => {
+test.concurrent.for(runners)("%s restores the variables that tools have assigned", async ([, run], c) => {
+  const { client } = await mock(c, script(["a", "b"], ["c"]));
+  const { replay } = await replayed(c, (t) => Promise.all([3, 4].map(async (price) => {
     let total = 0;
-    await run(t, client, { tools: { a: () => (total += 3) } });
-    await t.sleep("night", "8h");
-    await t.step("pay", () => total);
+    let chosen: object | undefined;
+    const add = () => (total += price);
+    await run(t, client, { prompt: `at ${price}`, tools: { a: add, b: add, c: () => (chosen = { price }) } });
+    return [total, chosen];
+  })));
+  expect(replay).toEqual([[6, { price: 3 }], [8, { price: 4 }]]);
+});
+
+test.concurrent.for(runners)("%s keeps its tools' changes inside a step that is retried or skipped", async ([, run], c) => {
+  const { client } = await mock(c, script(["captured"], ["context"]));
+  let tries = 0;
+  const { first, replay } = await replayed(c, async (t) => {
+    const state = { log: [] as string[], cart: [] as string[] };
+    let total = 0;
+    const tools = { captured: () => state.log.push(`call ${++total}`), context: (_, { context }) => context.cart.push("tea") };
+    await t.step("one", async () => {
+      await run(t, client, { tools, context: { cart: state.cart } });
+      if (++tries === 1) throw new Error("again");
+    }, { retryDelay: 1 });
+    const orders = [{ id: 1, cart: [] }, { id: 2, cart: [] }];
+    await t.map("rest", (context) => run(t, client, { tools, context }), orders);
+    return [state, orders.map(({ cart }) => cart), total];
   });
-  expect(done.error).toMatch(/assigns the variable "total".*state.total/);
+  expect(first).toEqual([{ log: ["call 1", "call 2", "call 3"], cart: ["tea"] }, [["tea"], ["tea"]], 3]);
+  expect(replay).toEqual(first);
+});
+
+test.concurrent("objects that tasks share are neither saved nor restored", async (c) => {
+  const { client } = await mock(c, script(["a"]));
+  const services = { tokens: new Map<string, string>(), catalog: [{ name: "tea" }] };
+  const { getPool, shop } = (() => {
+    let pool: string[];
+    let calls = "";
+    const shop = (t, context) => generate(t, client, { context, tools: { a() {
+      context.cart.push(context.catalog[0]);
+      return [context.tokens.set("shop", "secret"), context.pool.push("secret"), (calls += "secret")].length;
+    } } });
+    return { shop, getPool: () => (pool ??= []) };
+  })();
+  const { replay, handle } = await replayed(c, async (t) => {
+    const context = { ...services, pool: getPool(), cart: [] };
+    await shop(t, context);
+    return context.cart;
+  });
+  expect(replay).toEqual([{ name: "tea" }]);
+  expect(JSON.stringify(await handle.steps())).not.toContain("secret");
+});
+
+test.concurrent("a cart outside the handler gets a warning", async (c) => {
+  const { client } = await mock(c, script(["a"]));
+  const { app, warnings } = warningApp();
+  const cart: string[] = [];
+  const tools = { a: () => cart.push("tea") };
+  await (await perform(c, (t) => generate(t, client, { tools }).then(() => cart), {}, app)).result();
+  expect(warnings).toEqual([expect.stringMatching(/"cart", which all tasks of the process share/)]);
+});
+
+test.concurrent("a large object is compared a limited number of times", async (c) => {
+  const { client } = await mock(c, script(["a", "b"]));
+  let reads = 0;
+  const { replay } = await replayed(c, async (t) => {
+    const catalog = new Proxy({ prices: Array(90_000).fill(1) }, { ownKeys: (target) => (reads++, Reflect.ownKeys(target)) });
+    const cart: number[] = [];
+    const add = async () => {
+      for (let i = 0; i < 200; i++) await tick();
+      cart.push(catalog.prices[0]);
+    };
+    await generate(t, client, { tools: { a: add, b: add } });
+    return cart;
+  });
+  expect(replay).toEqual([1, 1]);
+  expect(reads).toBeLessThan(150);
+});
+
+test.concurrent("saved changes leave room for the task's other steps", async (c) => {
+  const { client } = await mock(c, script(["a"], ["b"]));
+  const { app, warnings } = warningApp();
+  const load = (_, { context }) => context.pages.push("x".repeat(context.pages.length > 0 ? 15 << 20 : 1 << 20));
+  await (await perform(c, (t) => generate(t, client, { context: { pages: [] }, tools: { a: load, b: load } }), {}, app)).result();
+  expect(warnings).toEqual([expect.stringMatching(/16 MiB.*"tool\/b".*t.file/)]);
 });

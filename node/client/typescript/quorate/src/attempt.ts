@@ -107,8 +107,6 @@ export class Attempt {
   hooks?: Hooks;
   /** The handler's function. */
   handler?: object;
-  /** An adapter's check of the handler's result. Its error counts as the handler's. */
-  checkResult?: (result: unknown) => void;
   /** The error that has ended the attempt. */
   thrown?: unknown;
   /** The functions of t.defer that have yet to run. */

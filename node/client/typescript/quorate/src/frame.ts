@@ -30,6 +30,12 @@ export function callerRequests(): Requests | undefined {
   return frameOf(caller).parent ? undefined : caller.journal.recorder();
 }
 
+/** The application's function for a step, and its argument in a map. */
+export interface StepCode {
+  run: object;
+  item?: unknown;
+}
+
 interface Table {
   /** Those of the claimed steps that have one. */
   fingerprints: Map<string, string>;
@@ -50,6 +56,11 @@ export class Frame {
   abortSignal?: AbortSignal;
   /** Tells a framework's adapter that the code has started an operation of its own. */
   onOperation?: () => void;
+  code?: StepCode;
+  /** An adapter's check of the function's result. Its error counts as the function's. */
+  checkResult?: (result: unknown) => void;
+  /** Lets an adapter add the cause that a framework has left out of the function's error. */
+  addCause?: (error: unknown) => void;
   /** The nearest outageWait. */
   outageWaitMs?: number;
   /** The outermost map that runs this code. Its items share one outageWait. */

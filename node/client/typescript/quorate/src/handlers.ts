@@ -1,5 +1,6 @@
 // Adapts the functions of tasks, effects and verifiers to the worker.
 
+import { adapterHooks } from "./adapter-hooks.js";
 import type { Attempt } from "./attempt.js";
 import { cleanUp, warnOfLeftProcess } from "./cleanup.js";
 import { contextOf } from "./context.js";
@@ -100,11 +101,13 @@ async function runHandler<In>(attempt: Attempt, handler: Handler<In, unknown>, i
     if (attempt.lease.kept_steps) await root.journal.load();
     attempt.context = contextOf(root);
     attempt.handler = handler;
+    adapterHooks.beforeHandler?.(handler);
     const result = await current.run(root, handler, attempt.context, input);
-    attempt.checkResult?.(result);
+    root.checkResult?.(result);
     if (result instanceof Error) noteUncaught(attempt, result); // `return` in place of `throw`
     settle = () => success(attempt, result);
   } catch (e) {
+    root.addCause?.(e);
     const deferred = noteUncaught(attempt, e) ?? deferral(attempt, e);
     if (deferred) return root.journal.waits.park(root, deferred);
     threw = true;

@@ -1,11 +1,12 @@
 // Steps whose values the handler computes: step, stream, file, and map over a function.
 
+import { adapterHooks } from "./adapter-hooks.js";
 import { withoutAddedFields } from "./added-fields.js";
 import { decode, requireValidator, validate } from "./decode.js";
 import { describe, describeFully, stepErrorOf } from "./error-text.js";
 import { NotDoneError, PermanentError, ReleaseError, StepError } from "./errors.js";
 import { contentTypeOf, pieces, readFile, upload } from "./files.js";
-import type { Frame } from "./frame.js";
+import type { Frame, StepCode } from "./frame.js";
 import { fingerprintOf } from "./identity.js";
 import { guardGetters, noteInstances } from "./instances.js";
 import { encode, milliseconds, rejectInstance, requireKnown, typeName } from "./options.js";
@@ -24,6 +25,7 @@ const emptyError = "an empty value was thrown";
 /** How a step is computed and stored. */
 interface Work<T> {
   kind: "value" | "file";
+  code?: StepCode;
   compute(inner: Frame): T | PromiseLike<T>;
   store(value: T, tookSeconds: number, tried?: number): Promise<Step>;
 }
@@ -108,6 +110,7 @@ function triesOf(frame: Frame, o: StepOptions & Parsed<unknown>, ...more: string
 /** Returns the finished step, which it computes and saves unless it is kept. */
 async function perform<T>(frame: Frame, name: string, tries: Tries, work: Work<T>): Promise<Step> {
   const { journal } = frame;
+  const restore = adapterHooks.beforeSkip && work.code && journal.get(name) && adapterHooks.beforeSkip(frame, name, work.code);
   if (journal.barrier && !journal.get(name)) await journal.barrier;
   await journal.ready();
   const kept = journal.kept(name, work.kind);
@@ -115,6 +118,7 @@ async function perform<T>(frame: Frame, name: string, tries: Tries, work: Work<T
   const outcome = kept ?? await (journal.waits.boundary(frame, true) ?? execute(frame, name, tries, work));
   if ("verdict" in outcome) return journal.waits.park(frame, outcome);
   await journal.turn(outcome);
+  restore?.();
   frame.stepCount += journal.history.below.get(name)?.length ?? 0;
   return outcome;
 }
@@ -130,15 +134,18 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
     if (journal.history.below.has(name)) await backoff.resume();
     for (;;) {
       const inner = backoff.nextFrame();
+      inner.code = work.code;
       const tried = backoff.tried > 0 && attempt.protocol3 ? backoff.tried + 1 : undefined;
       let value: T;
       try {
         value = await runTry(inner, work.compute, tries.timeoutMs, work.kind);
+        inner.checkResult?.(value);
       } catch (e) {
         inner.close();
         await journal.ready(); // a stop is not the step's failure
         frame.expiry?.throwIfAborted();
         if (e instanceof ReleaseError || e instanceof NotDoneError) throw e; // these are about the task
+        inner.addCause?.(e);
         if (inner.hasStreamed) attempt.paidErrors.add(e);
         const fault = attempt.faultOf(e, name);
         const isFutile = !fault && !tries.explicit && isRejected(e);
@@ -233,8 +240,8 @@ export async function saveValue(frame: Frame, name: string, value: unknown, took
   return (await frame.journal.save(name, requests, { withdrawn }))[requests.length - 1];
 }
 
-function compute(frame: Frame, name: string, tries: Tries, run: () => unknown, parse?: Validator<unknown>): Promise<Step> {
-  return perform(frame, name, tries, { kind: "value", compute: () => run(), store: (value, took, tried) => saveValue(frame, name, value, took, { parse, tried }) });
+function compute(frame: Frame, name: string, tries: Tries, run: () => unknown, code: StepCode, parse?: Validator<unknown>): Promise<Step> {
+  return perform(frame, name, tries, { kind: "value", code, compute: () => run(), store: (value, took, tried) => saveValue(frame, name, value, took, { parse, tried }) });
 }
 
 /** A closure has no arguments to compare, so only its identity tells the uses of one name apart. */
@@ -250,7 +257,7 @@ export function step<T>(frame: Frame, name: string, run: () => T | PromiseLike<T
   return named(frame, name, async () => {
     const full = claimValue(frame, name, options?.identity);
     const tries = argument(frame, full, () => (requireFunction(run), triesOf(frame, options, "identity", "parse")));
-    return valueOf(frame, await compute(frame, full, tries, run, options.parse), options.parse);
+    return valueOf(frame, await compute(frame, full, tries, run, { run }, options.parse), options.parse);
   });
 }
 
@@ -270,7 +277,7 @@ export function mapFunction<In>(frame: Frame, name: string, run: (item: In) => u
     const work = async (): Promise<void> => {
       try {
         for (let i = next++; i < list.length; i = next++) {
-          outcomes[i] = await outcomeOf(frame, await compute(frame, names[i], tries, () => run(list[i]), parse), parse);
+          outcomes[i] = await outcomeOf(frame, await compute(frame, names[i], tries, () => run(list[i]), { run, item: list[i] }, parse), parse);
         }
       } catch (e) {
         next = list.length;
@@ -301,6 +308,7 @@ export function stream(frame: Frame, name: string, run: () => Chunks | PromiseLi
     const tries = argument(frame, full, () => (requireFunction(run), triesOf(frame, options, "identity")));
     return valueOf(frame, await perform(frame, full, tries, {
       kind: "value",
+      code: { run },
       compute: (inner) => relay(inner, full, run),
       store: (text, took, tried) => saveValue(frame, full, text, took, { streamed: true, tried }),
     }));

@@ -10,9 +10,10 @@
 import { gateway, type LanguageModel, type LanguageModelMiddleware, type ToolSet, wrapLanguageModel } from "ai";
 import { type Frame, frameOf } from "../frame.js";
 import type { Context } from "../types.js";
-import { asError, guardText, watchStream } from "./ai-streams.js";
+import { asError, watchStream } from "./ai-streams.js";
 import { callSignal, rootOf } from "./calls.js";
 import { callModel, type ModelRequest, type StreamFormat, streamModel } from "./model-calls.js";
+import { prepareReplay } from "./restore.js";
 import { callTool, endsRun } from "./tool-calls.js";
 
 type Model = ReturnType<typeof wrapLanguageModel>;
@@ -25,9 +26,9 @@ export function durable<Settings extends { model: LanguageModel; tools?: ToolSet
   const root = rootOf(t);
   const { model, tools } = settings;
   if (!model) throw new TypeError("pass the model in an object: durable(t, { model, tools })");
+  prepareReplay(root);
   const resolved = typeof model === "string" ? (globalThis.AI_SDK_DEFAULT_PROVIDER ?? gateway).languageModel(model) : model;
   return {
-    ...guardText(root),
     ...settings,
     model: wrapLanguageModel({ model: resolved, middleware: middleware(root, resolved) }),
     ...(tools && { tools: Object.fromEntries(Object.keys(tools).map((name) => [name, durableTool(root, name, tools)])) }),
@@ -50,7 +51,6 @@ function middleware(root: Frame, original: { modelId: string }): LanguageModelMi
       const reported = new Set<unknown>();
       const watch = watchStream(root, params.abortSignal);
       const record = (saved: Part[], part: Part): void => {
-        watch.text += format.text(part);
         if (part.type !== "error") return format.record(saved, part);
         const error = saved.some(format.paid) ? asError(part.error) : part.error;
         reported.add(error);
@@ -63,7 +63,7 @@ function middleware(root: Frame, original: { modelId: string }): LanguageModelMi
         watch.note(error);
         throw error;
       });
-      return { ...head, stream: streamOf(parts, reported, watch.note) };
+      return { ...head, stream: streamOf(parts, reported, watch) };
     },
   };
 }
@@ -88,17 +88,18 @@ const format: StreamFormat<Part> = {
 };
 
 /** Only an error that the provider `reported` as a part is one again, because the SDK returns the partial text after such a part. */
-function streamOf(parts: AsyncIterable<Part>, reported: ReadonlySet<unknown>, onReported: (error: unknown) => void): ReadableStream<Part> {
+function streamOf(parts: AsyncIterable<Part>, reported: ReadonlySet<unknown>, watch: ReturnType<typeof watchStream>): ReadableStream<Part> {
   const iterator = parts[Symbol.asyncIterator]();
   return new ReadableStream({
     async pull(controller) {
       try {
         const next = await iterator.next();
-        if (next.done) controller.close();
-        else controller.enqueue(next.value);
+        if (next.done) return controller.close();
+        watch.text += format.text(next.value);
+        controller.enqueue(next.value);
       } catch (error) {
         if (!reported.has(error)) throw error;
-        onReported(error);
+        watch.note(error);
         controller.enqueue({ type: "error", error });
       }
     },

@@ -3,7 +3,8 @@
 // A replay creates these variables again. Those at the top level of a file or around the handler belong to the process,
 // which other tasks share, so they are neither saved nor restored.
 
-import { type Scope, scopesOf, type Variables } from "./reflection.js";
+import { entriesOf, factoryScopes, isShared } from "./ownership.js";
+import { namesIn, type Scope, scopesOf, sourceOf, type Variables } from "./reflection.js";
 
 export interface ToolCode {
   execute?: unknown;
@@ -11,30 +12,21 @@ export interface ToolCode {
   owners: unknown[];
 }
 
-const sourceOf = (code: unknown): string => (typeof code === "function" ? Function.prototype.toString.call(code) : "");
-const identifiers = /(?<![\p{ID_Continue}$]|[^.]\.)[\p{ID_Start}$_][\p{ID_Continue}$]*/gu;
+const maxStampedMembers = 64;
 const assigned = /([\p{ID_Continue}$]+)\s*(?:[\]}]?\s*[-+*/%&|^?]{0,2}=(?![=>])|\+\+|--)|(?:\+\+|--)\s*([\p{ID_Continue}$]+)/gu;
-const waitCall = /\.(?:ask|sleep|signals?|first)\(/g;
-const loggedOrQuoted = /\.(?:log|debug|info|warn|error)\([^;\n]*|"[^"\n]*"|'[^'\n]*'|\/\/.*|[{,]\s*\w+\s*:/g;
 
 export class Captured {
   private readonly values: Variables = new Map();
   /** The variables that each function may assign, which must be read again each time. */
   private readonly assignable = new Map<object, string[]>();
   private readonly outer: Scope[];
-  /** The objects in the variables around the handler, unless the handler has put them there. */
-  private readonly ofProcess = new Set<unknown>();
   private readonly scopes: Scope[] = [];
 
-  constructor(private readonly handler: object | undefined, { execute, owners }: ToolCode) {
-    this.outer = handler ? scopesOf(handler) : [];
+  constructor(private readonly handler: object | undefined, private readonly tool: ToolCode) {
+    const { execute, owners } = tool;
+    this.outer = handler ? [...scopesOf(handler), ...factoryScopes(handler)] : [];
     if (typeof execute !== "function") return;
-    const targets = targetsOf(sourceOf(handler));
-    for (const [name, value] of this.outer.flatMap(({ variables }) => [...variables])) {
-      if (Object(value) === value && !targets.has(name)) this.ofProcess.add(value);
-    }
-    const members = [...this.ofProcess].flatMap(membersOfAgent);
-    if ([execute, ...owners].some((each) => this.ofProcess.has(each) || members.includes(each))) this.scopes = scopesOf(execute);
+    if ([execute, ...owners].some(isShared)) this.scopes = scopesOf(execute);
     else this.follow(execute);
   }
 
@@ -46,18 +38,12 @@ export class Captured {
     return this.values;
   }
 
-  /** Returns whether the handler evidently uses the variable after its last wait, or in its result.
-   * Other uses may be harmless, such as a log line or a step that has been saved. */
-  isReadLater(name: string): boolean {
-    const handler = sourceOf(this.handler);
-    const [tool] = [...this.assignable].filter(([, names]) => names.includes(name)).map(([closure]) => sourceOf(closure));
-    if (!tool || !handler.includes(tool)) return false;
-    const rest = handler.slice(handler.indexOf(tool) + tool.length).replace(loggedOrQuoted, " ");
-    const afterRun = rest.slice(Math.max(rest.indexOf("await "), 0));
-    if (targetsOf(afterRun).has(name)) return false; // it may compute the value again
-    const from = [...rest.matchAll(waitCall)].at(-1)?.index ?? rest.lastIndexOf("return ");
-    const code = rest.slice(from).replace(/`[^`]*`/g, (template) => String(template.match(/\$\{[^}]*/g)));
-    return from >= 0 && new Set(code.match(identifiers)).has(name);
+  /** Returns a summary of each variable of the process that both the handler and the tool use. */
+  sharedStamps(context: unknown): Map<string, string> {
+    const ofHandler = namesIn(this.handler);
+    const ofTool = namesIn(this.tool.execute);
+    const variables = [...variablesAround(this.handler)].filter(([name, value]) => ofHandler.has(name) && (ofTool.has(name) || (context && value === context)));
+    return new Map(variables.filter(([name]) => !this.values.has(name)).map(([name, value]) => [name, stampOf(value)]));
   }
 
   /** Returns every value that the tool or the handler can name. */
@@ -72,11 +58,11 @@ export class Captured {
     const names: string[] = [];
     this.assignable.set(closure, names);
     this.scopes.push(...scopes);
-    for (const name of new Set(source.match(identifiers))) {
+    for (const name of namesIn(closure)) {
       const scope = scopes.find(({ variables }) => variables.has(name));
       if (!scope || scope.topLevel || this.outer.some((each) => isSame(each, scope))) continue;
       const value = scope.variables.get(name);
-      if (this.ofProcess.has(value)) continue;
+      if (isShared(value) && !targets.has(name)) continue;
       for (const inner of functionsOf(value)) this.followOwn(inner, scopes);
       if (typeof value === "function" || this.values.has(name)) continue;
       this.values.set(name, value);
@@ -96,8 +82,21 @@ function targetsOf(source: string): Set<string> {
   return new Set([...source.matchAll(assigned)].map((match) => match[1] ?? match[2]));
 }
 
-function membersOfAgent(agent: unknown): unknown[] {
-  return ["tools", "handoffs"].flatMap((name) => Object.getOwnPropertyDescriptor(agent, name)?.value ?? []);
+/** Returns all variables that a function can name. With `isLocal`, it leaves out the top level of the file. */
+export function variablesAround(closure: object | undefined, isLocal = false): Variables {
+  const scopes = closure ? scopesOf(closure).filter(({ topLevel }) => !(isLocal && topLevel)) : [];
+  return new Map(scopes.reverse().flatMap(({ variables }) => [...variables]));
+}
+
+function stampOf(value: unknown): string {
+  const summary = (each: unknown): string => {
+    if (each instanceof Map || each instanceof Set) return String(each.size);
+    return Array.isArray(each) ? String(each.length) : Object(each) === each ? "" : String(each);
+  };
+  const parts = [summary(value)];
+  const isLiteral = Object.getPrototypeOf(value ?? 0) === Object.prototype;
+  for (const [, member] of isLiteral ? entriesOf(value) : []) if (parts.push(summary(member)) > maxStampedMembers) break;
+  return parts.join();
 }
 
 /** Returns the function itself, or the methods of an object literal. */

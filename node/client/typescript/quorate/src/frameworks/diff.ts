@@ -1,7 +1,7 @@
 // Describes the difference between two snapshots as a patch, which patch.ts applies in a replay.
 
 import { fingerprintOf } from "../identity.js";
-import { hasPrivateFields, isAtom, isInstance, type Kind, shared, type Snapshot } from "./snapshot.js";
+import { hasPrivateFields, isAtom, isInstance, type Kind, shared, sizeOf, type Snapshot } from "./snapshot.js";
 import { pack } from "./values.js";
 
 /** Patches are stored in steps, so their format is frozen. */
@@ -20,6 +20,10 @@ export interface Edit {
   /** The edit applies to an empty container or to a shallow copy, which replaces the previous value. */
   base?: "empty" | "copy";
   class?: { name: string; members: string[]; private?: true };
+  /** The edit applies to the holder of a variable that the tool has assigned. */
+  assigns?: true;
+  /** The edit only leads to another one. */
+  isPath?: true;
   fields?: [key: unknown, patch: Patch][];
   items?: [index: number, fingerprint: string, patch: Patch][];
   splice?: { at: number; length: number; removed: string[]; added: Patch[] };
@@ -49,8 +53,20 @@ function membersOf(prototype: object): string[] {
 }
 
 function isPlain(node: Snapshot): boolean {
-  if (!node.kind) return isAtom(node.value);
+  if (sizeOf(node) === undefined) return isAtom(node.value);
   return !isInstance(node.value) && (node.items ?? [...node.fields?.values() ?? []]).every(isPlain);
+}
+
+function isComplete(node: Snapshot): boolean {
+  if (sizeOf(node) === undefined) return isAtom(node.value) || node.up !== undefined;
+  return (node.items ?? [...node.fields?.values() ?? []]).every(isComplete);
+}
+
+/** Returns an object that stands for a variable, so that an assignment is the edit of a field. */
+export function holderOf(value: unknown, isWritten: boolean): { value: unknown } {
+  const holder = { value };
+  if (isWritten) noteWritten(holder, "value");
+  return holder;
 }
 
 /** Returns whether the new container may be a changed copy, as in `[...items, item]`. */
@@ -66,15 +82,19 @@ export class Differ {
   /** Instances that have acquired a connection or a function, and are therefore clients. */
   private readonly clients = new WeakSet<object>();
 
-  /** A replay cannot assign a variable. It can fill a container that started empty, and so has no other use. */
-  ofVariable(before: Snapshot, after: Snapshot, name: string): Patch | undefined {
-    const isOwn = (before.items?.length ?? before.fields?.size) === 0 || wasWritten(before.value, "length");
-    const isReplaced = !Object.is(before.value, after.value);
-    if (before.stamp !== after.stamp && !after.kind) return this.omit(name);
-    if (!isReplaced) return this.between(before, after, name);
-    if (!isOwn || !mayBeCopy(before, after)) return this.omit(name);
-    noteWritten(after.value, "length");
-    return this.edit(before, after, name);
+  /** Assigning a variable in a replay is slow, so it fills a container that started empty, and so has no other use. */
+  ofVariable(before: Snapshot, after: Snapshot, name: string, isWritten: boolean): Edit | undefined {
+    if (Object.is(before.value, after.value)) {
+      if (after.kind) return before.kind && this.between(before, after, name) as Edit | undefined;
+      return before.kind || Object.is(before.stamp, after.stamp) ? undefined : this.omit(name);
+    }
+    const isOwn = before.stamp !== shared && (sizeOf(before) === 0 || wasWritten(before.value, "length"));
+    if (isOwn && mayBeCopy(before, after)) {
+      noteWritten(after.value, "length");
+      return this.edit(before, after, name);
+    }
+    const patch = this.between(before, after, name);
+    return patch && { kind: "object", assigns: true, fields: [["value", "set" in patch ? withOrigin(patch, before.value, isWritten) : patch]] };
   }
 
   private omit(path: string): undefined {
@@ -84,10 +104,11 @@ export class Differ {
 
   private between(before: Snapshot | undefined, after: Snapshot, path: string): Patch | undefined {
     if (before && Object.is(before.value, after.value)) {
-      if (after.stamp === shared) return undefined;
+      if (before === after || after.stamp === shared) return undefined;
       if (before.kind && after.kind) return this.edit(before, after, path);
       if (Object.is(before.stamp, after.stamp)) return undefined;
     }
+    if (!before?.value && !isComplete(after)) return this.omit(path); // code that finds the place empty may fill it again
     const base = before?.value === undefined ? { value: [], kind: after.kind } : before;
     if (after.kind && mayBeCopy(base, after)) return { ...this.edit(base, after, path), kind: after.kind, base: "copy" };
     return this.create(after, path);
@@ -97,7 +118,7 @@ export class Differ {
     const { value, kind, up } = node;
     if (up) return { up };
     if (isPlain(node)) return { set: pack(value) };
-    if (!kind) return this.omit(path);
+    if (!kind || sizeOf(node) === undefined) return this.omit(path);
     const edit: Edit = { ...this.edit({ value: [] }, node, path), kind, base: "empty" };
     if (!isInstance(value)) return edit;
     if (this.clients.has(Object(value))) return undefined;

@@ -12,11 +12,13 @@
 //
 // calls.ts lists the steps, and the rules that the adapters share.
 
+import { Readable } from "node:stream";
 import {
   type Agent, type FunctionTool, Handoff, type Model, type ModelRequest, type run as sdkRun, type RunConfig, Runner, RunState,
-  type Session, type StreamEvent, type Tool, Usage,
+  type Session, StreamedRunResult, type StreamEvent, type Tool, Usage,
 } from "@openai/agents";
 import { getFunctionToolApprovalInput, hasDynamicFunctionToolApprovalPolicy, prepareFunctionToolInput } from "@openai/agents-core/utils/internal";
+import { describe } from "../error-text.js";
 import { PermanentError } from "../errors.js";
 import type { Frame } from "../frame.js";
 import type { Context } from "../types.js";
@@ -24,6 +26,7 @@ import { callingRoot, rootOf } from "./calls.js";
 import { callModel, type StreamFormat, streamModel } from "./model-calls.js";
 import { durableSession } from "./openai-sessions.js";
 import { invokeTool, type Origin } from "./openai-tools.js";
+import { prepareReplay } from "./restore.js";
 import { listTools } from "./tool-calls.js";
 
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- the SDK's own bound for agents of any context and output
@@ -33,10 +36,14 @@ type AnyAgent = Agent<any, any>;
 const copies = new WeakMap<Frame, WeakMap<object, object>>();
 
 /** Replaces the SDK's `run` in a handler, and in the tools and guardrails that it calls. */
-export const run = (async (...args: unknown[]) => {
+export const run = (async (agent: AnyAgent, input: unknown, options?: unknown) => {
   const t = callingRoot()?.attempt.context;
   if (!t) throw new TypeError('call this run inside a handler; elsewhere, use the one from "@openai/agents"');
-  return Reflect.apply(durableRunner(t).run, undefined, args);
+  if (input instanceof RunState && durableAgent(t, input._currentAgent) !== input._currentAgent) {
+    prepareReplay(rootOf(t));
+    input = await RunState.fromStringWithContext(durableAgent(t, agent), input.toString(), input._context);
+  }
+  return Reflect.apply(durableRunner(t).run, undefined, [agent, input, options]);
 }) as typeof sdkRun;
 
 /** Returns a runner whose model calls are the steps `model`, `model~2`…, and whose function and MCP tool calls are the steps `tool/CALL_ID`.
@@ -54,9 +61,24 @@ export function durableRunner(t: Context, config: Partial<RunConfig> = {}): Runn
     if (input instanceof RunState && agentOf(root, input._currentAgent) !== input._currentAgent) {
       throw new PermanentError("the run state refers to agents that are not durable; restore it with RunState.fromString(durableAgent(t, agent), text)");
     }
-    return original(agentOf(root, agent), input, options?.session ? { ...options, session: durableSession(root, options.session) } : options);
+    prepareReplay(root);
+    const result = await original(agentOf(root, agent), input, options?.session ? { ...options, session: durableSession(root, options.session) } : options);
+    if (result instanceof StreamedRunResult) guardPipes(root, result);
+    return result;
   }) as Runner["run"];
   return runner;
+}
+
+/** `pipe` does not listen for errors, so one task's cancellation would end the process. `completed` still has the error. */
+function guardPipes({ attempt }: Frame, result: { toTextStream(...args: never[]): unknown }): void {
+  const original = result.toTextStream.bind(result);
+  result.toTextStream = (...args) => {
+    const stream = original(...args);
+    if (!(stream instanceof Readable)) return stream;
+    return stream.on("error", (error) => {
+      if (stream.listenerCount("error") === 1 && !attempt.reason()) attempt.cluster.warn(`a text stream of task ${attempt.lease.task_id} has failed: ${describe(error)}`);
+    });
+  };
 }
 
 /** Returns the copy of an agent that a durable runner uses. Call `asTool` on it to make the calls of a nested agent steps too. */

@@ -5,20 +5,20 @@
 
 import { type Assignment, type Edit, itemFingerprint, noteWritten, type Patch, wasWritten } from "./diff.js";
 import { privateFieldsOf, scopesOf, setPrivateField } from "./reflection.js";
-import { hasPrivateFields, isInstance, type Kind, kindOf, Snapshots } from "./snapshot.js";
+import { hasPrivateFields, isInstance, type Kind, kindOf, snapshotOf } from "./snapshot.js";
 import { unpack } from "./values.js";
 
 export interface Surroundings {
-  /** Returns whether the container has outlived an earlier run, and so has the changes already. */
+  /** Returns whether the container is shared, or has outlived an earlier run and so has the changes already. */
   isRetained(container: object): boolean;
   /** Returns the values among which a class may be found. */
   visible(): unknown[];
+  warn(problem: string): void;
   /** Fails the task, and returns the error to throw. */
   fail(problem: string): Error;
 }
 
-const snapshots = new Snapshots({ isShared: () => false, onTooLarge() {} });
-const fingerprint = (item: unknown): string => itemFingerprint(snapshots.of("", item));
+const fingerprint = (item: unknown): string => itemFingerprint(snapshotOf(item));
 
 function copyOf(kind: Kind, original?: unknown): object {
   const items = (kindOf(original) === kind ? original : []) as [];
@@ -42,8 +42,8 @@ export class Patcher {
     const isNew = patch.base !== undefined || value === undefined || value === null;
     const target = isNew ? copyOf(patch.kind, patch.base === "copy" ? value : undefined) : value as object;
     if (kindOf(target) !== patch.kind) throw this.surroundings.fail(`its changes belong to a value of type ${patch.kind}; give the changed code a new target`);
-    if (this.edited.has(target) || this.surroundings.isRetained(target)) return target;
-    this.edited.add(target);
+    if ((this.edited.has(target) && !patch.isPath) || this.surroundings.isRetained(target)) return target;
+    if (!patch.isPath) this.edited.add(target);
     if (patch.base === "copy" && wasWritten(value, "length")) noteWritten(target, "length");
     const inner = [...path, target];
     for (const [key, field] of patch.fields ?? []) this.editField(target, unpack(key), field, inner);
@@ -57,6 +57,9 @@ export class Patcher {
     const isPrivate = !(target instanceof Map) && name.startsWith("#") && hasPrivateFields(target);
     const holder = isPrivate ? privateFieldsOf(target) : target;
     const old: unknown = holder instanceof Map ? holder.get(name) : Object.getOwnPropertyDescriptor(target, name)?.value;
+    if (!old && "class" in patch && patch.class && !this.findPrototype(patch.class, path)) { // the code may create it on demand
+      return this.surroundings.warn(`has stored an instance of ${patch.class.name}, which a replay cannot create again; if the handler needs it, store plain data instead`);
+    }
     const value = "set" in patch ? assign(old, patch, wasWritten(target, key)) : this.apply(old, patch, path);
     if (Object.is(value, old) && old !== undefined) return;
     noteWritten(target, key);
@@ -93,16 +96,19 @@ export class Patcher {
     }
   }
 
-  /** Without its class, an instance keeps its fields, and the use of a method or a getter fails the task. */
-  private prototypeOf(wanted: NonNullable<Edit["class"]>, neighbours: unknown[]): object {
+  private findPrototype(wanted: NonNullable<Edit["class"]>, neighbours: unknown[]): object | undefined {
     const find = (values: unknown[]): object | undefined => Object(values.find((each) => typeof each === "function" && each.name === wanted.name)).prototype;
     const classes = neighbours.filter((each) => each && isInstance(each)).map((each) => Object(each).constructor);
     const aroundClasses = (): unknown[] => classes.flatMap(scopesOf).flatMap(({ variables }) => [...variables.values()]);
-    const found = !wanted.private && (find([...classes, ...this.surroundings.visible()]) ?? find(aroundClasses()));
+    return wanted.private ? undefined : find([...classes, ...this.surroundings.visible()]) ?? find(aroundClasses());
+  }
+
+  /** Without its class, an instance keeps its fields, and the use of a method or a getter fails the task. */
+  private prototypeOf(wanted: NonNullable<Edit["class"]>, neighbours: unknown[]): object {
     const get = (): never => {
       throw this.surroundings.fail(`it has stored an instance of ${wanted.name}, which cannot be created again; store plain data instead`);
     };
-    return found || Object.create(Object.prototype, Object.fromEntries(wanted.members.map((name) => [name, { get }])));
+    return this.findPrototype(wanted, neighbours) ?? Object.create(Object.prototype, Object.fromEntries(wanted.members.map((name) => [name, { get }])));
   }
 }
 

@@ -1,8 +1,8 @@
 // Reads the variables of a closure and the private fields of an object, for which JavaScript has no reflection.
 //
-// It uses an inspector session within the process, which is synchronous, opens no port and does not enable the debugger.
+// It uses an inspector session within the process, which is synchronous and opens no port.
 
-import type { Runtime, Session } from "node:inspector";
+import type { Debugger, Runtime, Session } from "node:inspector";
 import { runInThisContext } from "node:vm";
 
 export type Variables = Map<string, unknown>;
@@ -18,12 +18,22 @@ interface Properties {
   privateProperties?: Runtime.InternalPropertyDescriptor[];
 }
 
+export interface Accessor {
+  name: string;
+  get(): unknown;
+  set(value: unknown): void;
+}
+
+const maxCallers = 12;
+const debuggerIdleMs = 100; // enabling it lists every script, so the runs of one replay share that cost
+const identifiers = /(?<![\p{ID_Continue}$]|[^.]\.)[\p{ID_Start}$_][\p{ID_Continue}$]*/gu;
 const objectGroup = "quorate";
 const slotKey = "quorate.reflection";
 /** Values pass to and from the inspector through this global, which exists only during a call. */
 const slotExpression = `globalThis[Symbol.for("${slotKey}")]`;
 
 let session: Session | undefined;
+let disabling: NodeJS.Timeout | undefined;
 
 /** Resolves to whether the runtime has an inspector. Without it, the functions below find nothing. */
 export const canReflect: Promise<boolean> = import("node:inspector").then((inspector) => {
@@ -54,6 +64,7 @@ function withSlot<T>(slot: unknown[], use: () => T): T {
 }
 
 function read(target: object, select: (all: Properties) => Runtime.InternalPropertyDescriptor[] | undefined): Variables {
+  if (!session) return new Map();
   const slot: unknown[] = [target];
   return withSlot(slot, () => {
     const objectId = post<Runtime.EvaluateReturnType>("Runtime.evaluate", { expression: `${slotExpression}[0]`, objectGroup })?.result.objectId;
@@ -86,6 +97,39 @@ function variablesOf(scope: object): Variables {
     }
   }
   return variables;
+}
+
+export function sourceOf(code: unknown): string {
+  return typeof code === "function" ? Function.prototype.toString.call(code) : "";
+}
+
+/** Returns the words in a function that may be variables. */
+export function namesIn(code: unknown): Set<string> {
+  return new Set(sourceOf(code).match(identifiers));
+}
+
+/** Returns an accessor for each name in each calling function. It throws if that function has no such variable.
+ * Only the debugger can reach a variable, so this pauses and resumes the thread within the call. */
+export function accessorsOfCallers(names: string[]): Accessor[] {
+  const valid = names.filter((name) => name.match(identifiers)?.[0] === name); // they come from saved steps
+  if (!session || valid.length === 0) return [];
+  const literals = valid.map((name) => `{ name: "${name}", get: () => ${name}, set() { ${name} = arguments[0]; } }`);
+  const expression = `void ${slotExpression}.push(${literals})`;
+  const onPause = ({ params: { callFrames } }: { params: Debugger.PausedEventDataType }): void => {
+    const own = callFrames.findIndex(({ functionName }) => functionName === accessorsOfCallers.name);
+    for (const { callFrameId } of callFrames.slice(own + 1).slice(0, maxCallers)) post("Debugger.evaluateOnCallFrame", { callFrameId, expression, objectGroup, silent: true });
+    post("Debugger.resume", {});
+  };
+  const accessors: Accessor[] = [];
+  clearTimeout(disabling);
+  session.once("Debugger.paused", onPause);
+  post("Debugger.enable", { maxScriptsCacheSize: 0 });
+  post("Debugger.setSkipAllPauses", { skip: false });
+  withSlot(accessors, () => post("Runtime.evaluate", { expression: "debugger" }));
+  post("Debugger.setSkipAllPauses", { skip: true });
+  session.off("Debugger.paused", onPause);
+  disabling = setTimeout(post, debuggerIdleMs, "Debugger.disable", {}).unref();
+  return accessors;
 }
 
 /** Returns the fields by their names, such as "#items". */

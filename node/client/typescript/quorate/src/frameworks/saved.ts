@@ -9,6 +9,8 @@ import { pack, unpack } from "./values.js";
 
 const partBytes = 384 << 10; // a larger value is split, because a step holds at most 1 MiB and a proxy may pass less
 const maxResultBytes = 16 << 20;
+const maxChangeBytes = 16 << 20; // of one task, so that they leave room for its other steps
+const uncountedBytes = 1 << 10; // smaller changes are always saved
 
 /** A failure is a value too, because a task's retry deletes failed steps, and later calls depend on it. */
 export type Outcome = ({ result: unknown } | { error: unknown }) & { changes?: Change[] };
@@ -36,8 +38,10 @@ export function kept(frame: Frame, name: string): Outcome | undefined {
 export async function save(frame: Frame, name: string, outcome: Outcome, call: Label | undefined, took = 0): Promise<void> {
   const [field, value] = "error" in outcome ? ["error", outcome.error] : ["result", outcome.result];
   const changes = outcome.changes?.length ? outcome.changes : undefined;
-  if (changes && Buffer.byteLength(JSON.stringify(changes)) > maxResultBytes) {
-    frame.attempt.cluster.warn(`the changes of step "${name}" of task ${frame.attempt.lease.task_id} exceed ${maxResultBytes >> 20} MiB, so a replay cannot restore them; store the data with t.file`);
+  const size = changes ? Buffer.byteLength(JSON.stringify(changes)) : 0;
+  const changeBytes = size > uncountedBytes ? size : undefined;
+  if (changeBytes && [...frame.journal.history.steps.values()].reduce((sum, { value }) => sum + (Object(value).changeBytes ?? 0), size) > maxChangeBytes) {
+    frame.attempt.cluster.warn(`the tools' changes in task ${frame.attempt.lease.task_id} exceed ${maxChangeBytes >> 20} MiB, so a replay cannot restore those of step "${name}"; store the data with t.file`);
     return save(frame, name, { ...outcome, changes: undefined }, call, took);
   }
   let saved: object;
@@ -62,5 +66,5 @@ export async function save(frame: Frame, name: string, outcome: Outcome, call: L
     }
     saved = { parts };
   }
-  await saveValue(frame, name, { ...saved, call }, took);
+  await saveValue(frame, name, { ...saved, call, changeBytes }, took);
 }

@@ -5,6 +5,10 @@ import { privateFieldsOf } from "./reflection.js";
 
 /** In one variable, or in one member of a context. */
 export const maxValues = 100_000;
+/** Once a tool call has compared this many values, it watches only small variables. */
+const maxCompared = 5_000_000;
+const maxSmallValues = 2_000;
+const bytesPerValue = 256; // of a buffer
 const maxDepth = 200;
 const clientMethods = ["emit", "dispatchEvent", "connect", "disconnect", "destroy", "fetch", "request", "query"];
 
@@ -62,7 +66,7 @@ export function hasPrivateFields(value: object): boolean {
   return declaresPrivate.get(prototype) === true;
 }
 
-function publicFieldsOf(value: object): [string, unknown][] {
+export function publicFieldsOf(value: object): [string, unknown][] {
   return Object.keys(value).map((key) => [key, Object.getOwnPropertyDescriptor(value, key)?.value]);
 }
 
@@ -82,12 +86,14 @@ function stampOf(value: object): unknown {
 export interface Rules {
   /** Returns whether the container belongs to other tasks too. */
   isShared(container: object): boolean;
-  onTooLarge(name: string): void;
+  onTooLarge(name: string, limit: number): void;
 }
 
 export class Snapshots {
   private readonly tooLarge = new WeakSet<object>();
+  private readonly latest = new Map<string, Snapshot>();
   private left = 0;
+  private compared = 0;
 
   constructor(private readonly rules: Rules) {}
 
@@ -100,28 +106,64 @@ export class Snapshots {
 
   of(name: string, value: unknown, path: unknown[] = []): Snapshot {
     if (this.tooLarge.has(Object(value))) return { value };
-    this.left = maxValues;
+    const limit = this.compared < maxCompared ? maxValues : maxSmallValues;
+    this.left = limit;
     try {
-      return this.copy(value, path);
+      const snapshot = this.copy(value, [...path], this.latest.get(name));
+      this.latest.set(name, snapshot);
+      this.compared += limit - this.left;
+      return snapshot;
     } catch (e) {
       if (!(e instanceof TooLargeError)) return { value }; // a proxy has thrown
       this.tooLarge.add(Object(value));
-      this.rules.onTooLarge(name);
+      this.rules.onTooLarge(name, limit);
       return { value };
     }
   }
 
-  private copy(value: unknown, path: unknown[]): Snapshot {
-    if (--this.left < 0 || path.length > maxDepth) throw new TooLargeError();
-    if (typeof value !== "object" || value === null) return { value };
+  /** Returns the parts of `old` that are unchanged, so that a comparison skips them. */
+  private copy(value: unknown, path: unknown[], old?: Snapshot): Snapshot {
+    this.left -= ArrayBuffer.isView(value) ? 1 + value.byteLength / bytesPerValue : 1;
+    if (this.left < 0 || path.length > maxDepth) throw new TooLargeError();
+    if (!Object.is(old?.value, value)) old = undefined;
+    if (typeof value !== "object" || value === null) return old ?? { value };
     if (path.includes(value)) return { value, up: path.length - path.indexOf(value) };
-    const kind = kindOf(value);
-    if (!kind || isClient(value)) return { value, stamp: stampOf(value) };
-    const inner = [...path, value];
-    const stamp = this.rules.isShared(value) ? shared : undefined;
-    if (kind === "array" || kind === "set") return { value, kind, stamp, items: Array.from(value as unknown[], (item) => this.copy(item, inner)) };
-    return { value, kind, stamp, fields: new Map(Array.from(fieldsOf(value), ([key, field]) => [key, this.copy(field, inner)])) };
+    const kind = old?.kind ?? kindOf(value);
+    if (!kind || (!old?.kind && isClient(value))) return { value, stamp: stampOf(value) };
+    if (this.rules.isShared(value)) return old?.stamp === shared ? old : sharedSnapshot(value, kind);
+    path.push(value);
+    let isSame = true;
+    const copyMember = (member: unknown, previous?: Snapshot): Snapshot => {
+      const snapshot = this.copy(member, path, previous);
+      isSame &&= snapshot === previous;
+      return snapshot;
+    };
+    const node: Snapshot = { value, kind };
+    if (kind === "array" || kind === "set") {
+      node.items = Array.from(value as unknown[], (item, i) => copyMember(item, old?.items?.[i]));
+    } else {
+      node.fields = new Map();
+      for (const [key, field] of fieldsOf(value)) node.fields.set(key, copyMember(field, old?.fields?.get(key)));
+    }
+    path.pop();
+    return old && isSame && sizeOf(old) === sizeOf(node) ? old : node;
   }
+}
+
+export function sizeOf({ items, fields }: Snapshot): number | undefined {
+  return items?.length ?? fields?.size;
+}
+
+/** Returns a snapshot that also enters shared containers. */
+export function snapshotOf(value: unknown): Snapshot {
+  return new Snapshots({ isShared: () => false, onTooLarge() {} }).of("", value);
+}
+
+/** Its members are copied only if a tool stores the container. */
+function sharedSnapshot(value: object, kind: Kind): Snapshot {
+  let copy: Snapshot | undefined;
+  const copied = (): Snapshot => (copy ??= snapshotOf(value));
+  return { value, kind, stamp: shared, get items() { return copied().items; }, get fields() { return copied().fields; } };
 }
 
 /** The stamp of a shared container. Its changes are not the task's, but a tool may add it to the task's data. */

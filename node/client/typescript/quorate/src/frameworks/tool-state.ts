@@ -5,45 +5,59 @@
 // data is compared at those points. The hook is enabled only while a tool with such data runs.
 
 import { AsyncResource, createHook, executionAsyncResource } from "node:async_hooks";
+import { randomBytes } from "node:crypto";
 import { types } from "node:util";
 import type { Attempt } from "../attempt.js";
 import { current } from "../current.js";
 import { describe } from "../error-text.js";
-import type { Frame } from "../frame.js";
+import type { Frame, StepCode } from "../frame.js";
 import { Captured, type ToolCode } from "./captured.js";
-import { Differ, type Patch } from "./diff.js";
+import { Differ, type Edit, holderOf } from "./diff.js";
+import { EnclosingStep, type Patches, variablesOfStep } from "./enclosing.js";
+import { seenAt, tick } from "./ownership.js";
 import { Patcher } from "./patch.js";
-import { isAtom, maxValues, type Snapshot, Snapshots } from "./snapshot.js";
+import type { Accessor } from "./reflection.js";
+import { type Snapshot, Snapshots } from "./snapshot.js";
 
 export interface ToolData extends ToolCode {
   name: string;
   context?: unknown;
+  /** The step around the tool, if a replay skips it. */
+  skipped?: StepCode;
 }
 
 /** The changes of one tool between two switches of control. */
 export interface Change {
+  id: string;
+  tool: string;
   /** Orders the changes of parallel tools. */
   at: number;
   /** For every variable, so that a renamed one can be recognized. */
-  patches: [variable: string, patch: Patch | null][];
-  /** A variable that the tool has assigned, which a replay cannot do, and on which the handler depends. */
-  lost?: string;
+  patches: Patches;
+  /** The same for the variables of each step around the run. */
+  enclosing?: [step: string, patches: Patches][];
 }
 
 const contextName = ""; // no variable has it
-const isData = (node?: Snapshot): boolean => node?.kind !== undefined || isAtom(node?.value);
 
 /** The changes of one attempt, in the order in which every replay applies them. */
 class Timeline {
   readonly recording = new Set<ToolState>();
+  readonly startedAt = tick();
+  /** When each change was made or restored, by its ID. The next try of an enclosing step meets it again. */
+  readonly appliedAt = new Map<string, number>();
+  /** The names of the variables that tools have assigned. */
+  readonly assigned = new Set<string>();
+  readonly accessors: Accessor[] = [];
   private readonly pending: { at: number; apply(): void }[] = [];
   private restoredAt = 0;
   /** Those that tools have made since the last restored one. */
   private recent: Change[] = [];
 
-  add(content: Omit<Change, "at">): Change {
-    const change = { at: (this.recent.at(-1)?.at ?? this.restoredAt) + 1, ...content };
+  add(content: Omit<Change, "at" | "id">): Change {
+    const change = { id: randomBytes(6).toString("hex"), at: (this.recent.at(-1)?.at ?? this.restoredAt) + 1, ...content };
     this.recent.push(change);
+    this.appliedAt.set(change.id, tick());
     return change;
   }
 
@@ -65,9 +79,11 @@ class Timeline {
 }
 
 const timelines = new WeakMap<Attempt, Timeline>();
-/** The run in which each container was first seen. `task` is empty once another task has used it. */
-const origins = new WeakMap<object, { task: string; run: symbol }>();
-const runs = new WeakMap<Attempt, symbol>();
+
+export function timelineOf(attempt: Attempt): Timeline {
+  if (!timelines.has(attempt)) timelines.set(attempt, new Timeline());
+  return timelines.get(attempt) as Timeline;
+}
 
 let recordings = 0;
 let switching = false; // the inspector's callbacks run the hook too
@@ -89,6 +105,11 @@ function onSwitch(isCallback = false): void {
   });
 }
 
+/** Returns the innermost step that has been tried before. */
+export function retriedFrame(frame: Frame | undefined): Frame | undefined {
+  return !frame || frame.tryNumber > 1 ? frame : retriedFrame(frame.parent);
+}
+
 function exclusively(run: () => void): void {
   switching = true;
   try {
@@ -105,18 +126,16 @@ export class ToolState {
   private readonly timeline: Timeline;
   private readonly differ = new Differ();
   private readonly snapshots = new Snapshots({
-    isShared: (container) => this.originOf(container).task === "",
-    onTooLarge: (name) => this.warn(name, `can change "${name}", which exceeds ${maxValues} values, so a replay would lose the changes; keep the data that tools change in a smaller object`),
+    isShared: (container) => seenAt(this.caller.attempt, container) < 0,
+    onTooLarge: (name, limit) => this.warn(name, `can change "${name}", which exceeds ${limit} values, so a replay would lose the changes; keep the data that tools change in a smaller object`),
   });
   private found?: Captured;
+  private enclosing?: EnclosingStep[];
   private frame?: Frame;
   private before?: Map<string, Snapshot>;
 
   constructor(private readonly caller: Frame, private readonly tool: ToolData) {
-    const { attempt } = caller;
-    this.timeline = timelines.get(attempt) ?? new Timeline();
-    timelines.set(attempt, this.timeline);
-    if (!runs.has(attempt)) runs.set(attempt, Symbol());
+    this.timeline = timelineOf(caller.attempt);
   }
 
   get active(): boolean {
@@ -129,6 +148,15 @@ export class ToolState {
 
   /** Runs one try of the tool. It must be called in the try's frame. */
   async record<T>(run: () => PromiseLike<T>): Promise<T> {
+    const before = this.captured.sharedStamps(this.tool.context);
+    const result = await this.watch(run);
+    for (const [name, stamp] of before.size > 0 ? this.captured.sharedStamps(this.tool.context) : []) {
+      if (stamp !== before.get(name)) this.warn(name, `has changed "${name}", which all tasks of the process share, so a restart loses the change; if it is the task's own state, create it in the handler`);
+    }
+    return result;
+  }
+
+  private async watch<T>(run: () => PromiseLike<T>): Promise<T> {
     const { attempt } = this.caller;
     this.changes = [];
     if ([...this.variables()].every(([name, value]) => value === attempt.context || (name === contextName && !value))) return run();
@@ -147,9 +175,19 @@ export class ToolState {
       stop();
       attempt.ended.removeEventListener("abort", stop);
       this.timeline.restore(Infinity); // which fixes the order of this tool's changes before they are saved
+      // A flag such as `connected` must not be restored without the client beside it.
+      if ([...this.variables().keys()].some((name) => this.differ.unsaved.has(name))) this.dropFlags();
       for (const path of this.differ.unsaved) {
-        this.warn(path, `has changed "${path}", which a replay cannot restore; keep plain data in the fields of an object, as in state.total += price, and use t.undo for a cleanup`);
+        this.warn(path, `has changed "${path}", which a replay cannot restore; if the handler needs it, store plain data, and use t.undo for a cleanup`);
       }
+    }
+  }
+
+  private dropFlags(): void {
+    for (const entry of this.changes.flatMap(({ patches, enclosing = [] }) => [...patches, ...enclosing.flatMap(([, each]) => each)])) {
+      if (!entry[1]?.assigns || Object(entry[1].fields?.[0][1]).set !== true) continue;
+      entry[1] = null;
+      this.differ.unsaved.add(entry[0]);
     }
   }
 
@@ -168,12 +206,16 @@ export class ToolState {
     this.before = undefined;
     try {
       const take = (name: string, value: unknown): Snapshot => (name === contextName ? this.snapshots.ofContext(value) : this.snapshots.of(name, value));
-      const now = new Map([...this.variables()].map(([name, value]) => [name, take(name, value)]));
+      const variables = this.variables();
+      const now = new Map([...variables].map(([name, value]) => [name, take(name, value)]));
       if (active) this.before = now;
-      const patches: Change["patches"] = [...before ?? []].map(([name, old]) => [name, this.differ.ofVariable(old, now.get(name) ?? old, name || "context") ?? null]);
-      const isAssigned = (name: string): boolean => this.differ.unsaved.has(name) && isData(now.get(name)) && before?.get(name)?.value !== now.get(name)?.value;
-      const lost = patches.map(([name]) => name).find((name) => isAssigned(name) && this.captured.isReadLater(name));
-      if (lost || patches.some(([, patch]) => patch)) this.changes.push(this.timeline.add({ patches, lost }));
+      const { assigned } = this.timeline;
+      const patches: Patches = [...before ?? []].map(([name, old]) => [name, this.differ.ofVariable(old, now.get(name) ?? old, name || "context", assigned.has(name)) ?? null]);
+      if (!patches.some(([, patch]) => patch)) return;
+      for (const [name, patch] of patches) if (patch?.assigns) assigned.add(name);
+      this.enclosing ??= EnclosingStep.around(this.caller);
+      const enclosing: Change["enclosing"] = this.enclosing.map((step) => [step.name, step.translate(patches, variables)]);
+      this.changes.push(this.timeline.add({ tool: this.tool.name, patches, enclosing: enclosing.length > 0 ? enclosing : undefined }));
     } catch {
       this.differ.unsaved.add("context");
     }
@@ -194,24 +236,58 @@ export class ToolState {
     };
   }
 
-  private apply({ patches, lost }: Change): void {
+  private apply({ id, patches, enclosing }: Change): void {
     const { attempt, journal } = this.caller;
     const fail = (problem: string): Error => journal.fail(`invalid_value: a replay cannot restore the changes of the tool "${this.tool.name}": ${problem}`);
-    if (lost) throw fail(`it assigns the variable "${lost}", which the handler reads later; use a field of an object, such as state.${lost}`);
-    const patcher = new Patcher({ fail, visible: () => this.captured.visible(), isRetained: (container) => this.originOf(container).run !== runs.get(attempt) });
+    const { appliedAt, startedAt } = this.timeline;
+    const { captured } = this;
+    const patcher = new Patcher({
+      fail,
+      warn: (problem) => this.warn(problem, problem),
+      visible: () => captured.visible(),
+      isRetained: (container) => seenAt(attempt, container) < (appliedAt.get(id) ?? startedAt),
+    });
+    const retried = appliedAt.has(id) ? enclosing?.find(([step]) => `${step}/` === retriedFrame(this.caller)?.prefix)?.[1] : undefined;
     const variables = this.variables();
     const added = [...variables.keys()].filter((name) => !patches.some(([saved]) => saved === name));
     const missing = patches.map(([name]) => name).filter((name) => !variables.has(name));
     for (const [name, patch] of patches) {
-      if (!patch) continue;
-      const isRenamed = missing.includes(name) && added.length === missing.length;
+      if (!patch || (patch.assigns && retried?.some(([outer]) => outer === name))) continue;
+      const isRenamed = !this.tool.skipped && missing.includes(name) && added.length === missing.length;
       const value = variables.get(isRenamed ? added[missing.indexOf(name)] : name);
       try {
-        if (value) patcher.apply(value, patch);
+        if (patch.assigns) this.assign(name, patch, patcher);
+        else if (value) patcher.apply(value, patch);
         else this.warn(name, `no longer uses "${name || "context"}", so its saved changes are not restored; if the handler needs them, give the changed code a new target`);
       } catch (e) {
         throw fail(describe(e));
       }
+    }
+    appliedAt.set(id, tick());
+  }
+
+  private assign(name: string, patch: Edit, patcher: Patcher): void {
+    const { accessors, assigned } = this.timeline;
+    const accessor = accessors.find((each) => each.name === name && this.uses(each));
+    if (!accessor) return this.warn(name, `has assigned "${name}", which a replay cannot reach; use a field of an object, such as state.${name}`);
+    const holder = holderOf(accessor.get(), assigned.has(name));
+    patcher.apply(holder, patch);
+    accessor.set(holder.value);
+    assigned.add(name);
+  }
+
+  /** Returns whether the accessor's variable is the tool's, and not another one of that name. */
+  private uses({ name, get, set }: Accessor): boolean {
+    try {
+      const value = get();
+      set(this);
+      try {
+        return this.variables().get(name) === this;
+      } finally {
+        set(value);
+      }
+    } catch {
+      return false; // it is undeclared there, or a constant
     }
   }
 
@@ -220,15 +296,8 @@ export class ToolState {
   }
 
   private variables(): Map<string, unknown> {
+    if (this.tool.skipped) return variablesOfStep(this.tool.skipped);
     return new Map([[contextName, this.tool.context], ...this.captured.read()]);
-  }
-
-  private originOf(container: object): { task: string; run: symbol } {
-    const { attempt } = this.caller;
-    const origin = origins.get(container) ?? { task: attempt.lease.task_id, run: runs.get(attempt) as symbol };
-    if (origin.task !== attempt.lease.task_id) origin.task = "";
-    origins.set(container, origin);
-    return origin;
   }
 
   private warn(subject: string, problem: string): void {
