@@ -2,20 +2,12 @@ package agents
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
-)
-
-// A shard without a leader must not delay the response until the leases in the other shards expire. A batch therefore
-// gives up on its open renewals once none has succeeded for a while. On a slow link or host, it waits longer.
-const (
-	minRenewalWait    = 250 * time.Millisecond // on a LAN
-	renewalWaitFactor = 3                      // times the duration of the first successful renewal
 )
 
 // RenewBody lists leases of one agent.
@@ -56,15 +48,12 @@ func renewBatch(t *ops.Table, ctx context.Context, in RenewBody) (RenewResponse,
 	if err != nil {
 		return RenewResponse{}, err
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	slow := time.AfterFunc(ops.MaxWait, cancel)
-	defer slow.Stop()
-	began := time.Now()
-	wait := sync.OnceValue(func() time.Duration { return max(n.PeerTimeout(minRenewalWait), renewalWaitFactor*time.Since(began)) })
+	cutoff := newRenewalCutoff(ctx, n.Router)
+	defer cutoff.stop()
 	verdicts := make([]RenewVerdict, len(in.Leases))
 	var renewals contain.Group
 	for i, claim := range in.Leases {
+		ctx := cutoff.contextFor(claim.TaskID)
 		renewals.Go(func() {
 			op := RenewOp
 			if claim.Start {
@@ -74,12 +63,12 @@ func renewBatch(t *ops.Table, ctx context.Context, in RenewBody) (RenewResponse,
 			if err != nil {
 				verdicts[i] = RenewVerdict{TaskID: claim.TaskID, Error: problem.From(problem.OfRequest(ctx, err))}
 				if verdicts[i].Error.Code == "stale_lease" { // a leader has responded
-					slow.Reset(wait())
+					cutoff.answered(time.Time{})
 				}
 				return
 			}
 			verdicts[i] = RenewVerdict{TaskID: claim.TaskID, State: r.State, ExpiresAt: r.ExpiresAt}
-			slow.Reset(wait())
+			cutoff.answered(r.ExpiresAt)
 		})
 	}
 	renewals.Wait()

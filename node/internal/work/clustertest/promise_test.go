@@ -4,6 +4,7 @@ package clustertest_test
 
 import (
 	"context"
+	"net/http"
 	"sync"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
+	"github.com/quorate/quorate/node/internal/work/agents"
 )
 
 // denyEveryPayment runs a verifier that always answers "no".
@@ -133,4 +135,36 @@ func TestGrantsAndGoSayWhenTheirLeasesEnd(t *testing.T) {
 		ordinary := follower.MustLease("worker")
 		check("the grant of an ordinary task", ordinary.TaskID, ordinary.ExpiresAt)
 	})
+}
+
+// The renewal of an effect waits for the log, and that of an ordinary task does not.
+func TestBatchRenewalWaitsForASlowDisk(t *testing.T) {
+	for stall, want := range map[time.Duration]bool{2 * time.Second: true, 30 * time.Second: false} {
+		nodetest.Run(t, nodetest.Options{DiskFaults: true}, func(t *testing.T, c *nodetest.Cluster) {
+			c.AwaitPlacement()
+			autoApprovePayments(c)
+			must(c.Admin.Register(t.Context(), nodetest.Manifest("a", 2, "do:it", "pay:bank")))(t)
+			var claims []agents.LeaseClaim
+			for _, spec := range []api.TaskSpec{{Action: "do", Target: "it", LeaseSeconds: 12}, verifiedPayment(1, 60).TaskSpec} {
+				c.Submit(spec)
+				l := c.Lease("a")
+				claims = append(claims, agents.LeaseClaim{TaskID: l.TaskID, Epoch: l.Epoch})
+			}
+			follower := c.Follower(1)
+			renewLeases(t, follower, "", claims, http.StatusOK)
+			for _, n := range c.Nodes {
+				n.StallLog(stall)
+			}
+			c.Go(func(ctx context.Context) { _, _ = c.Admin.Submit(ctx, api.TaskSpec{Action: "log", Target: "it"}) }) // any entry will do
+			c.Advance(100 * time.Millisecond)
+			got := renewLeases(t, follower, "", claims, http.StatusOK)
+			if left := time.Until(got[0].ExpiresAt); left < 8*time.Second {
+				t.Errorf("stall of %v: the ordinary lease has %v left (error %v), want most of its 12 s", stall, left, got[0].Error)
+			}
+			if renewed := got[1].Error == nil; renewed != want {
+				t.Errorf("stall of %v: the effect's renewal has the error %v, want success: %v", stall, got[1].Error, want)
+			}
+			c.Advance(stall)
+		})
+	}
 }
