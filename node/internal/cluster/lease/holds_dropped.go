@@ -56,5 +56,14 @@ func (h *Holdings) DropRejected(id ledger.TaskID, epoch uint64) {
 	}
 }
 
+// Abandon is [Holdings.Yield] for a lease that has not ended, and is left to expire.
+func (h *Holdings) Abandon(id ledger.TaskID, agent string, epoch uint64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if x := h.of(id); x != nil && x.agent == agent && x.epoch == epoch {
+		h.dropUnended(id, x)
+	}
+}
+
 // Uptime returns how long this process has recorded leases.
 func (h *Holdings) Uptime() time.Duration { return h.clock().Sub(h.began) }

@@ -81,7 +81,7 @@ func (n *Agents) stopRenewing(agent string, h api.Held, e *api.Error) bool {
 		return false
 	}
 	if id, err := n.tasks.ValidateClaim(h.TaskID, agent, h.Epoch); err == nil {
-		n.Holds.Yield(id, agent, h.Epoch)
+		n.Holds.Abandon(id, agent, h.Epoch)
 	}
 	return true
 }
