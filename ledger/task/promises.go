@@ -19,6 +19,18 @@ type promises struct {
 	term        uint64 // of the latest entry before untilMillis
 }
 
+// unrecordedJumpMillis is how far a leader's ledger time can jump ahead without a [shard.ClockStep]. It is the
+// Tolerance of the nodes' clocks.
+const unrecordedJumpMillis = 2000
+
+// clockAllowance returns the time that is added to a promise, so that such a jump does not shorten it.
+func (t *Tasks) clockAllowance() int64 {
+	if t.journal.Rules < shard.Format7 {
+		return 0
+	}
+	return unrecordedJumpMillis
+}
+
 // notePromise records the promise of a task's inquiry.
 func (t *Tasks) notePromise(e *entry) {
 	if t.journal.Rules >= shard.Format7 && e.x.Inquiry.ActiveMillis > t.now {

@@ -9,6 +9,7 @@ import (
 
 const (
 	effectLeaseMillis = 60_000
+	promisedMillis    = effectLeaseMillis + unrecordedJumpMillis
 	hourMillis        = 3_600_000
 )
 
@@ -81,7 +82,7 @@ func TestGapBetweenTermsDoesNotCountTowardsAPromise(t *testing.T) {
 		first, then uint8
 		postponed   int64
 	}{
-		"format 7":       {shard.Format7, shard.Format7, 3 * hourMillis},
+		"format 7":       {shard.Format7, shard.Format7, 3*hourMillis + unrecordedJumpMillis},
 		"format 6":       {shard.Format6, shard.Format6, hourMillis},
 		"upgraded later": {shard.Format6, shard.Format7, 3 * hourMillis},
 	} {
@@ -115,8 +116,8 @@ func TestOnlyAnOpenPromiseNeedsTicks(t *testing.T) {
 	s.apply(&Cancel{ID: s.declare.ID})
 	expect("just after an entry", 1, minTickMillis, false)
 	expect("in a new term", 2, 0, true)
-	expect("on an idle shard", 1, effectLeaseMillis/tickParts, true)
-	s.tick(1, effectLeaseMillis)
+	expect("on an idle shard", 1, promisedMillis/tickParts, true)
+	s.tick(1, promisedMillis)
 	expect("after the promise", 2, hourMillis, false)
 }
 
@@ -169,13 +170,48 @@ func TestLateNoOfAVerifierDoesNotCount(t *testing.T) {
 		s := newEffectShard(t, format)
 		s.apply(&Cancel{ID: s.declare.ID})
 		verify := s.effect().Txn.Verify
-		s.tick(1, effectLeaseMillis)
+		s.tick(1, promisedMillis)
 		s.apply(&Expire{ID: verify, Agent: "verifier", Epoch: 1})
-		s.tick(1, effectLeaseMillis)
+		s.tick(1, promisedMillis)
 		s.Apply(s.at, (&Due{ID: verify}).Append(nil), nil) // the retry may have been ready at once
 		s.apply(&Complete{ID: verify, Agent: "verifier", Epoch: 1, Result: []byte(`false`)})
 		if got := s.effect().State; got != want {
 			t.Errorf("format %d: the effect is %s, want %s", format, got, want)
+		}
+	}
+}
+
+// The verifier saves what it has seen while the holder may act, and its next attempt reports that.
+func TestSavedNoOfAVerifierDoesNotCount(t *testing.T) {
+	saves := map[string]func(shard.TaskID) shard.Command{
+		"step": func(id shard.TaskID) shard.Command {
+			return &SaveSteps{Claim: Claim{ID: id, Agent: "verifier", Epoch: 1}, Steps: []NewStep{{Name: "look", Kind: StepValue, Value: []byte(`false`)}}}
+		},
+		"checkpoint": func(id shard.TaskID) shard.Command {
+			return &Attach{ID: id, Agent: "verifier", Epoch: 1, State: []byte(`false`)}
+		},
+	}
+	for name, save := range saves {
+		for format, want := range map[uint8]shard.State{shard.Format6: shard.StateCancelled, shard.Format7: shard.StateUnknown} {
+			s := newEffectShard(t, format)
+			s.apply(&Cancel{ID: s.declare.ID})
+			verify := s.effect().Txn.Verify
+			s.apply(save(verify))
+			s.tick(1, promisedMillis)
+			s.apply(&EndAttempt{Fail: Fail{ID: verify, Agent: "verifier", Epoch: 1, Retryable: true}, Observed: ObservedRelease})
+			s.apply(&Complete{ID: verify, Agent: "verifier", Epoch: 2, Result: []byte(`false`)})
+			if got := s.effect().State; got != want {
+				t.Fatalf("%s, format %d: the effect is %s, want %s", name, format, got, want)
+			}
+			if want != shard.StateUnknown {
+				continue
+			}
+			verify = s.effect().Txn.Verify
+			s.apply(save(verify))
+			s.apply(&Complete{ID: verify, Agent: "verifier", Epoch: 1, Result: []byte(`false`)})
+			if got := s.effect().State; got != shard.StateCancelled {
+				t.Errorf("%s: after a new verification, the effect is %s, want cancelled", name, got)
+			}
 		}
 	}
 }

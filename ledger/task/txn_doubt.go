@@ -304,7 +304,7 @@ func (t *Tasks) verifyFinished(v *entry) {
 	case verdictYes:
 		t.happened(i, e, result)
 	case verdictNo:
-		if v.ready < e.x.Inquiry.ActiveMillis {
+		if t.earliestObservation(v) < e.x.Inquiry.ActiveMillis {
 			t.verifyAfterLease(i, e)
 			return
 		}
@@ -323,6 +323,15 @@ func (t *Tasks) verifyFinished(v *entry) {
 		t.record(e, e.state, e.state)
 		t.inquire(i, e)
 	}
+}
+
+// earliestObservation returns the earliest time at which a verify task can have read its target. A saved step or
+// checkpoint may hold what an earlier attempt has read.
+func (t *Tasks) earliestObservation(v *entry) int64 {
+	if t.journal.Rules >= shard.Format7 && (v.hasSteps() || v.x.Saved.Version > 0) {
+		return v.created
+	}
+	return v.ready
 }
 
 // Resolve is a person's ruling on a task whose outcome is unknown or whose rollback failed.
@@ -429,7 +438,7 @@ func (t *Tasks) mayStillAct(e *entry) {
 		e.x.Inquiry.Delegated = true
 		hold = 0
 	}
-	e.x.Inquiry.ActiveMillis = t.now + min(max(e.leaseMs, e.x.HeldMillis, hold), maxDelayMillis)
+	e.x.Inquiry.ActiveMillis = t.now + min(max(e.leaseMs, e.x.HeldMillis, hold), maxDelayMillis) + t.clockAllowance()
 	t.notePromise(e)
 }
 

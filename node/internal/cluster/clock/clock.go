@@ -29,6 +29,7 @@ type Clock struct {
 
 	newest  atomic.Int64 // the latest time of any local replica
 	gap     atomic.Int64 // see Gap; in ms
+	lead    atomic.Int64 // see Earliest; in ms
 	jumpEnd atomic.Int64 // end of the latest jump
 
 	mu struct {
@@ -166,6 +167,7 @@ func (c *Clock) updateOffset() (news Changes) {
 	}
 	c.Ahead.Store(next)
 	c.updateGap(next)
+	c.updateLead(next)
 	apart := next - c.mu.own
 	if near(apart, 0) {
 		apart = 0

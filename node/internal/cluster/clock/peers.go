@@ -83,3 +83,19 @@ func (c *Clock) Offsets() (own time.Duration, peers map[uint64]time.Duration) {
 	}
 	return time.Duration(c.mu.shows-ahead) * time.Millisecond, peers
 }
+
+// Earliest returns the ledger time by the slowest node's clock, in ms. Nodes do not correct a skew below [Tolerance], so
+// an entry that this node sends to a leader can get a timestamp before [Clock.Now].
+func (c *Clock) Earliest() int64 { return c.Now().UnixMilli() - c.lead.Load() }
+
+// updateLead records how far the given offset is ahead of the peers that follow their own clocks. The others follow the
+// median, which is one of those. The caller must hold mu.
+func (c *Clock) updateLead(ahead int64) {
+	var lead int64
+	for _, p := range c.mu.peers {
+		if behind := ahead - p.offset(); behind < 2*Tolerance { // both can be that close to the median
+			lead = max(lead, behind)
+		}
+	}
+	c.lead.Store(lead)
+}

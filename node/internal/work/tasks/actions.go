@@ -55,6 +55,7 @@ func (n *Tasks) declareOnce(ctx context.Context, list []api.ActionRequest, mayWa
 		return nil, err
 	}
 	b.now = n.LedgerMillis() // the wait can last an election
+	sent := n.Cfg.Clock.Earliest()
 	b.keyless = n.anyShard()
 	verdicts := make([]api.ActionVerdict, len(list))
 	var first *task.Declare // of list[0], if the ledger has decided it
@@ -63,7 +64,7 @@ func (n *Tasks) declareOnce(ctx context.Context, list []api.ActionRequest, mayWa
 		if i == 0 {
 			first = d
 		}
-		verdicts[i] = n.actionVerdict(ctx, d, b.now, a)
+		verdicts[i] = n.actionVerdict(ctx, d, sent, a)
 		return api.SubmitVerdict{Replayed: verdicts[i].Replayed, Error: verdicts[i].Error}
 	}
 	results := n.admit(ctx, admission{
@@ -113,8 +114,8 @@ func (n *Tasks) declareCommand(ctx context.Context, b *builder, a *api.ActionReq
 	return c, ruled, err
 }
 
-// actionVerdict converts the ledger's outcome for an intent into the agent's verdict. The intent was proposed no
-// earlier than sentMillis, in ledger time.
+// actionVerdict converts the ledger's outcome for an intent into the agent's verdict. The intent's entry has no
+// earlier timestamp than sentMillis.
 func (n *Tasks) actionVerdict(ctx context.Context, c *task.Declare, sentMillis int64, a route.CommandResult) api.ActionVerdict {
 	if o := a.Outcome; a.Err == nil && o.Code == ledger.OK && o.State == ledger.StateRunning && !o.Replayed && o.ID != c.ID {
 		a.Outcome, a.Err = n.resumed(ctx, c, o)
@@ -203,7 +204,7 @@ func (n *Tasks) awaitAction(ctx context.Context, c *task.Declare, v api.ActionVe
 		if err != nil || !n.awaitStateChange(ctx, id, v.State) {
 			return v
 		}
-		sent := n.LedgerMillis()
+		sent := n.Cfg.Clock.Earliest()
 		again := n.actionVerdict(context.WithoutCancel(ctx), c, sent, n.Do(context.WithoutCancel(ctx), id.Shard(), []ledger.Command{c})[0])
 		if again.TaskID == "" { // the command failed; keep the previous verdict
 			return v
