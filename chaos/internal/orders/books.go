@@ -15,6 +15,9 @@ type account struct {
 	report func(rule, format string, args ...any)
 	jammed atomic.Bool // its keyed run fails after the payment
 
+	booked      atomic.Bool   // see [till.book]
+	bookingSent chan struct{} // closed when booked is set
+
 	mu      sync.Mutex // guards the fields below
 	charges []*charge
 	refunds []string // the keys of the undo tasks that have run

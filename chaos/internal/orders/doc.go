@@ -12,6 +12,7 @@
 //   - duplicate: Several workflows share an effect or a child workflow. Any of them fails, is cancelled or is rolled back.
 //   - reorder: A purchase is cancelled during its payment, and submitted again. Only [Load.StartReorders] adds it.
 //   - erasure: A completed child with undo steps is erased, and its parent is cancelled.
+//   - booking: A workflow is cancelled while the request of a step with an undo is in flight.
 //   - wire: A worker without an SDK reports a plain failure after the bank has charged.
 //   - bill: A keyed run fails after its payment, and is retried after the key's state has changed.
 //   - tenant: A fleet with a key's state, unread messages and an open workflow is purged and created again.

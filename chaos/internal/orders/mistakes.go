@@ -34,6 +34,7 @@ var scripts = []struct {
 	{"duplicate", (*scenario).submitDuplicates},
 	{"duplicate", (*scenario).submitDuplicates},
 	{"erasure", (*scenario).eraseChild},
+	{"booking", (*scenario).cancelBooking},
 	{"wire", (*scenario).sendWire},
 	{"bill", (*scenario).retryBill},
 	{"bill", (*scenario).retryBill},
@@ -169,7 +170,7 @@ func (m *mistakes) account(name string) *account {
 }
 
 func (s *scenario) openAccount(name string) *account {
-	a := &account{name: name, report: s.all.report}
+	a := &account{name: name, report: s.all.report, bookingSent: make(chan struct{})}
 	s.accounts = append(s.accounts, a)
 	s.all.mu.Lock()
 	defer s.all.mu.Unlock()

@@ -39,6 +39,7 @@ func (m *mistakes) declare(app *durable.App, options []durable.Option) {
 		return durable.Call(ctx, "pay", t.debit, p)
 	}, options...)
 	durable.Task(app, "shop:purchase", t.purchase)
+	durable.Task(app, "shop:booking", t.book)
 	durable.Task(app, "shop:trace", t.traceWire)
 	durable.Keyed(app, billCapability, t.bill)
 	durable.Keyed(app, guestbookCapability, signGuestbook)

@@ -129,7 +129,8 @@ func (l *Load) declareUntilDone(ctx context.Context, p payment, declared chan<- 
 			}
 		}
 		if granted.Kind == promise.Go {
-			h := &holder{load: l, grant: granted, until: granted.Until, lease: p.lease, declaration: request}
+			h := &holder{load: l, grant: granted, until: granted.Until, lease: p.lease, declared: true, endsEarly: p.cancelled || p.attemptTimeout > 0}
+			h.repeat = func(ctx context.Context) promise.Event { return l.declare(ctx, request) }
 			h.run(ctx, attempt)
 			attempt++
 		}

@@ -22,15 +22,19 @@ const (
 	steadyInterval = 400 * time.Millisecond
 	maxSteadyTime  = 8 * time.Second
 	maxPause       = 3 * time.Second // beyond the promised end
+
+	maxReleaseDelay = 8 * time.Second
 )
 
 // holder is one attempt of a payment. It belongs to one goroutine.
 type holder struct {
-	load        *Load
-	grant       promise.Event
-	declaration *api.ActionRequest // nil for a queued task
-	lease       time.Duration
-	until       time.Time // the latest promised end
+	load      *Load
+	grant     promise.Event
+	declared  bool
+	repeat    func(context.Context) promise.Event // sends the declaration or the accept again; nil after a poll
+	endsEarly bool                                // a cancellation or an attempt timeout will race with its renewals
+	lease     time.Duration
+	until     time.Time // the latest promised end
 }
 
 func (h *holder) event(kind promise.Kind) promise.Event {
@@ -41,6 +45,9 @@ func (h *holder) run(ctx context.Context, attempt int) {
 	l := h.load
 	hostile := func() bool { return attempt <= hostileAttempts && l.hostile.Err() == nil }
 	if hostile() {
+		if !h.begin(ctx) {
+			return
+		}
 		h.followPlan(ctx)
 		h.sleepUntil(h.until.Add(-lastMoment))
 	}
@@ -63,11 +70,29 @@ func (h *holder) run(ctx context.Context, attempt int) {
 	h.report(ctx, outcome)
 }
 
+// begin may pass the payment on before the plan starts, and reports whether the holder still has a lease.
+func (h *holder) begin(ctx context.Context) bool {
+	l := h.load
+	switch {
+	case h.declared && l.oneIn(6): // as SDKs before version 0.3.0 do for all tasks of their agent after a lost poll
+		unreceived := api.Settlement{TaskID: h.grant.TaskID, Epoch: h.grant.Epoch, Verdict: api.VerdictRelease, NotDone: true, Error: "the lease was not received"}
+		l.post(ctx, "/v1/leases/settle", map[string]any{"agent_id": h.grant.Agent, "outcomes": []api.Settlement{unreceived}})
+	case !h.declared && l.oneIn(4):
+		h.report(ctx, api.Settlement{Verdict: api.VerdictRelease, NotDone: true, RetryAfterSeconds: l.upTo(maxReleaseDelay).Seconds()})
+		return false
+	case !h.declared && h.lease == shortLease && l.oneIn(3):
+		return h.handOff(ctx)
+	}
+	return true
+}
+
 // followPlan passes the time before the effect in one of the ways that the package documentation lists.
 func (h *holder) followPlan(ctx context.Context) {
 	l := h.load
 	plan := l.draw(6)
 	switch {
+	case h.endsEarly && plan > 1:
+		h.renewSteadily(ctx)
 	case plan == 0, h.lease == longLease && plan < 5: // silent
 	case plan <= 2:
 		h.renewLate(ctx)
@@ -112,8 +137,8 @@ func (h *holder) sleepUntil(t time.Time) bool { return sleep(h.load.hostile, tim
 // renew sends one of the requests that extend a lease. It returns false if the lease has certainly ended.
 func (h *holder) renew(ctx context.Context) bool {
 	l := h.load
-	if h.declaration != nil && l.oneIn(2) {
-		h.extend(l.declare(ctx, h.declaration))
+	if h.repeat != nil && l.oneIn(2) {
+		h.extend(h.repeat(ctx))
 		return true
 	}
 	claim := api.Claim{AgentID: h.grant.Agent, Epoch: h.grant.Epoch}
@@ -122,14 +147,15 @@ func (h *holder) renew(ctx context.Context) bool {
 	}
 	verbs := []string{"renew", "renew", "progress", "start"}
 	var renewal api.Renewal
+	node := l.anyNode()
 	sent := time.Now()
-	err := l.call(ctx, http.MethodPost, "/v1/tasks/"+h.grant.TaskID+"/"+verbs[l.draw(len(verbs))], claim, &renewal)
+	err := callNode(ctx, node, http.MethodPost, "/v1/tasks/"+h.grant.TaskID+"/"+verbs[l.draw(len(verbs))], claim, &renewal)
 	if code := codeOf(err); code == "stale_lease" || code == "task_in_doubt" {
 		l.history.Record(h.event(promise.Rejection))
 		return false
 	}
 	if err == nil {
-		renewed := terms{TaskID: h.grant.TaskID, Key: h.grant.Key, Epoch: claim.Epoch, LeaseSeconds: max(h.lease.Seconds(), claim.LeaseSeconds), ExpiresAt: renewal.ExpiresAt}
+		renewed := terms{TaskID: h.grant.TaskID, Key: h.grant.Key, Epoch: claim.Epoch, LeaseSeconds: max(h.lease.Seconds(), claim.LeaseSeconds), ExpiresAt: renewal.ExpiresAt, node: node.Base}
 		h.extend(l.recordPromise(promise.Renewal, claim.AgentID, sent, renewed))
 	}
 	return true

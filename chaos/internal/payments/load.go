@@ -132,6 +132,11 @@ func (l *Load) Restoring() {
 	}
 }
 
+// WasIsolated records that the node at a URL has reached no other node since the given time.
+func (l *Load) WasIsolated(url string, since time.Time) {
+	l.history.Record(promise.Event{Kind: promise.Isolation, Node: url, Sent: since})
+}
+
 // Finish ends the workload's own faults, and waits for the open payments. The workers keep running. Call it after the
 // last fault. The history shows which payments have not ended in time.
 func (l *Load) Finish() {
@@ -162,9 +167,15 @@ func (l *Load) Faults() map[string]int {
 
 // call sends one request to a random node.
 func (l *Load) call(ctx context.Context, method, path string, in, out any) error {
+	return callNode(ctx, l.anyNode(), method, path, in, out)
+}
+
+func (l *Load) anyNode() wire.Client { return l.nodes[l.draw(len(l.nodes))] }
+
+func callNode(ctx context.Context, node wire.Client, method, path string, in, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return l.nodes[l.draw(len(l.nodes))].Do(ctx, method, path, in, out)
+	return node.Do(ctx, method, path, in, out)
 }
 
 // post repeats a request until it succeeds or is permanently rejected, or ctx ends.

@@ -12,18 +12,20 @@ import (
 )
 
 const (
-	payers    = 2
 	maxLeases = 4 // of one poll
 	pollWait  = time.Second
 )
 
-// terms are the fields that a grant and a "go" share.
+var payers = [2]string{"payer-0", "payer-1"}
+
+// terms are the fields that a grant, a "go" and an accept share.
 type terms struct {
 	TaskID       string    `json:"task_id"`
 	Key          string    `json:"idempotency_key"`
 	Epoch        uint64    `json:"epoch"`
 	LeaseSeconds float64   `json:"lease_seconds"`
 	ExpiresAt    time.Time `json:"lease_expires_at"`
+	node         string    // of a renewal: the URL that answered
 }
 
 // leased is a task in the response to a poll.
@@ -40,15 +42,15 @@ type leased struct {
 
 // recordPromise records a response that has just arrived, and returns its event.
 func (l *Load) recordPromise(kind promise.Kind, agent string, sent time.Time, t terms) promise.Event {
-	e := promise.Event{Kind: kind, Key: t.Key, TaskID: t.TaskID, Agent: agent, Epoch: t.Epoch, Sent: sent, At: time.Now()}
+	e := promise.Event{Kind: kind, Key: t.Key, TaskID: t.TaskID, Agent: agent, Epoch: t.Epoch, Node: t.node, Sent: sent, At: time.Now()}
 	e.Until = promise.PromisedEnd(sent, e.At, seconds(t.LeaseSeconds), t.ExpiresAt)
 	l.history.Record(e)
 	return e
 }
 
 func (l *Load) startWorkers(ctx context.Context) {
-	for i := range payers {
-		l.workers.Go(func() { l.poll(ctx, fmt.Sprint("payer-", i), payAction) })
+	for _, payer := range payers {
+		l.workers.Go(func() { l.poll(ctx, payer, payAction) })
 	}
 	l.workers.Go(func() { l.poll(ctx, "auditor", verifyAction, rollbackAction) })
 }

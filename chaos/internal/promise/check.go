@@ -29,9 +29,11 @@ type Result struct {
 // Check compares the history of each task with the model. The clients must have stopped.
 func (h *History) Check() Result {
 	result := Result{Checks: map[string]int{}}
-	byKey, interrupted := checkedEvents(h.Events())
+	events := h.Events()
+	byKey, interrupted := checkedEvents(events)
+	isolations := slices.DeleteFunc(events, func(e Event) bool { return e.Kind != Isolation })
 	for _, key := range slices.Sorted(maps.Keys(byKey)) {
-		t := &task{checks: result.Checks}
+		t := &task{checks: result.Checks, isolations: isolations}
 		t.replay(byKey[key])
 		if !interrupted[key] {
 			t.finish()
@@ -43,7 +45,7 @@ func (h *History) Check() Result {
 	return result
 }
 
-// checkedEvents returns the events that the model applies to, by key, and the keys whose events end at a restore.
+// checkedEvents returns the events that the model applies to, by key, and the keys that a restore has interrupted.
 func checkedEvents(events []Event) (byKey map[string][]Event, interrupted map[string]bool) {
 	byKey = map[string][]Event{}
 	interrupted = map[string]bool{}
@@ -51,16 +53,18 @@ func checkedEvents(events []Event) (byKey map[string][]Event, interrupted map[st
 	var began time.Time
 	for _, e := range events {
 		switch {
+		case e.Kind == Isolation:
 		case e.Kind == Begin:
 			began = e.At
 		case e.Kind == Restore:
 			for key := range byKey {
 				interrupted[key] = true
+				byKey[key] = append(byKey[key], e)
 			}
 		case began.IsZero(), e.isPromise() && e.Sent.Before(began):
 			tooEarly[e.Key] = true
 			delete(byKey, e.Key)
-		case !tooEarly[e.Key] && !interrupted[e.Key]:
+		case !tooEarly[e.Key] && (!interrupted[e.Key] || e.Kind == Effect):
 			byKey[e.Key] = append(byKey[e.Key], e)
 		}
 	}

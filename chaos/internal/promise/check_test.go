@@ -106,6 +106,9 @@ func TestRules(t *testing.T) {
 
 		{"a restore excuses what follows it", "", []Event{submit, first, seen(Restore, 0, 2), promised(Grant, 2, 3, 3)}},
 		{"a restore excuses nothing before it", "once promise", []Event{submit, first, promised(Grant, 2, 3, 3), seen(Restore, 0, 4)}},
+		{"a restore excuses no repeated effect", "effect", []Event{submit, first, seen(Effect, 1, 1), seen(Restore, 0, 2), seen(Effect, 2, 3)}},
+		{"a restore loses a cancellation", "", []Event{submit, cancel, ended("cancelled", 3), seen(Restore, 0, 4), seen(Effect, 1, 5)}},
+		{"an accept while the sender may act", "once promise", []Event{first, promised(Accept, 2, 3, 3)}},
 		{"a restore excuses no later task", "incomplete", []Event{seen(Restore, 0, 0), submit}},
 	} {
 		result := check(append([]Event{begin}, c.events...)...)
@@ -153,6 +156,26 @@ func TestPromisedEnd(t *testing.T) {
 	} {
 		if got := PromisedEnd(origin, second(3), 10*time.Second, c.expires); !got.Equal(c.want) {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestIsolatedNodeRenewsNoLease(t *testing.T) {
+	cut := promised(Isolation, 0, 2, 6)
+	cut.Node = "a"
+	for _, c := range []struct {
+		node    string
+		renewal Event
+		want    string
+	}{
+		{"a", promised(Renewal, 1, 3, 4), "stale"},
+		{"b", promised(Renewal, 1, 3, 4), ""},
+		{"a", promised(Renewal, 1, 1, 4), ""},
+		{"a", promised(Renewal, 1, 3, 7), ""},
+	} {
+		c.renewal.Node = c.node
+		if got := rulesOf(check(seen(Begin, 0, 0), c.renewal, cut)); got != c.want {
+			t.Errorf("%v at %s: got the violations %q, want %q", c.renewal, c.node, got, c.want)
 		}
 	}
 }

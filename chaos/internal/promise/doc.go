@@ -1,8 +1,8 @@
 // Package promise checks that a cluster keeps the leases of exactly_once tasks for as long as it has promised.
 //
 // A repeated effect needs a broken promise and a holder that acts in the gap, so counting effects finds few faults.
-// A [History] therefore records the responses themselves: every grant, "go" and renewal with its sending time and its
-// promised end. [History.Check] replays each task's events on a sequential model of that task.
+// A [History] therefore records the responses themselves: every grant, "go", accept and renewal with its sending time and
+// its promised end. [History.Check] replays each task's events on a sequential model of that task.
 //
 // # Order of events
 //
@@ -21,7 +21,8 @@
 //     reported, or the task is cancelled or has an attempt timeout.
 //   - once: A later epoch needs evidence that the earlier holders did nothing: their report, or a verifier's "no"
 //     that was read after their promised end.
-//   - stale: No lease is granted or renewed after a later epoch was granted, or after the task has ended.
-//   - effect: An effect happens at most once, and the task's final state agrees with the target.
+//   - stale: No lease is granted or renewed after a later epoch was granted, or after the task has ended. A node
+//     without a quorum cannot rule that out, so it renews no lease.
+//   - effect: An effect happens at most once, even across a restore, and the task's final state agrees with the target.
 //   - incomplete: A task ends. It completes, unless it was cancelled or its only hook is a rollback.
 package promise

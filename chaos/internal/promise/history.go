@@ -10,11 +10,12 @@ import (
 // Kind is the type of an [Event].
 type Kind string
 
-// Events of the whole cluster. The model skips the tasks that began before Begin, and stops at a Restore for the tasks
-// that began before it.
+// Events of the whole cluster. The model skips the tasks that began before Begin, and after a Restore it only counts the
+// effects of the tasks that began before it.
 const (
-	Begin   Kind = "begin"   // the cluster has a ledger format that keeps the promises
-	Restore Kind = "restore" // the cluster is about to lose a part of its history
+	Begin     Kind = "begin"     // the cluster has a ledger format that keeps the promises
+	Restore   Kind = "restore"   // the cluster is about to lose a part of its history
+	Isolation Kind = "isolation" // Node could reach no other node from Sent until At
 )
 
 // Events of one task.
@@ -22,6 +23,7 @@ const (
 	Submit       Kind = "submit"       // its customer will record its End, and its holders their Effect
 	Grant        Kind = "grant"        // a response to POST /v1/leases
 	Go           Kind = "go"           // a response to POST /v1/actions, also a repeated one
+	Accept       Kind = "accept"       // a response to the accept of a handoff, also a repeated one
 	Renewal      Kind = "renewal"      // an acknowledged start, renewal or progress report
 	Rejection    Kind = "rejection"    // a renewal was rejected because the lease has ended
 	Report       Kind = "report"       // the holder has stopped, and is about to send its outcome
@@ -39,6 +41,7 @@ type Event struct {
 	TaskID string `json:"task_id,omitempty"`
 	Agent  string `json:"agent_id,omitempty"`
 	Epoch  uint64 `json:"epoch,omitempty"`
+	Node   string `json:"node,omitempty"` // of a Renewal or an Isolation: its URL
 
 	At    time.Time `json:"at"`             // when the client recorded it; for a response, when that arrived
 	Sent  time.Time `json:"sent,omitzero"`  // of a promise: when its request was sent
@@ -51,7 +54,7 @@ type Event struct {
 }
 
 // isPromise reports whether the event promises time to a holder.
-func (e Event) isPromise() bool { return e.Kind == Grant || e.Kind == Go || e.Kind == Renewal }
+func (e Event) isPromise() bool { return slices.Contains([]Kind{Grant, Go, Accept, Renewal}, e.Kind) }
 
 const timeFormat = "15:04:05.000"
 

@@ -26,8 +26,9 @@ type task struct {
 	undone    bool
 	state     string // empty until the task has ended
 
-	checks map[string]int // by rule; shared between tasks
-	broken []Violation    // the first of each rule
+	isolations []Event        // shared between tasks
+	checks     map[string]int // by rule; shared between tasks
+	broken     []Violation    // the first of each rule
 }
 
 // lease is what the cluster has promised to the holder of one epoch.
@@ -70,6 +71,10 @@ func (t *task) promise(e Event) {
 	if t.state != "" {
 		t.violate(RuleStale, "epoch %d got a %s after the task was %s", e.Epoch, e.Kind, t.state)
 	}
+	during := func(cut Event) bool { return cut.Node == e.Node && cut.Sent.Before(e.Sent) && e.At.Before(cut.At) }
+	if slices.ContainsFunc(t.isolations, during) {
+		t.violate(RuleStale, "epoch %d got a %s from %s, which had no quorum", e.Epoch, e.Kind, e.Node)
+	}
 	l := t.lease(e.Epoch)
 	if l.until.IsZero() {
 		l.agent = e.Agent
@@ -86,7 +91,7 @@ func (t *task) observe(e Event) {
 	switch e.Kind {
 	case Submit:
 		t.submit = e
-	case Grant, Go, Renewal:
+	case Grant, Go, Accept, Renewal:
 		t.grant(e)
 	case Rejection:
 		t.revoke(e, "a renewal was rejected")
@@ -105,6 +110,9 @@ func (t *task) observe(e Event) {
 		t.undone = true
 	case End:
 		t.end(e)
+	case Restore: // it may lose a cancellation or a rollback
+		t.state = ""
+		t.undone = false
 	}
 }
 

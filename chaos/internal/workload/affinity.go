@@ -45,7 +45,8 @@ const (
 	conversations = 2
 	chatWork      = 50 * time.Millisecond
 	affinityWait  = 200 * time.Millisecond
-	stealAttempts = 5 // a leader change can lose a key's preferred agent, so one attempt is not enough
+	stealBurst    = 20 // tasks at once; their lane must grow several times
+	stealAttempts = 5  // a leader change can lose a key's preferred agent, so one attempt is not enough
 	// After allLargeRounds rounds, only one round in largeRoundEvery has large payloads, because the
 	// final check reads all tasks into memory.
 	allLargeRounds  = 40
@@ -226,8 +227,8 @@ func (a *Affinity) Drain() {
 	}
 }
 
-// forceSteal keeps a key's preferred agent busy until another task with that key has finished. Only a
-// steal lets that task finish.
+// forceSteal keeps a key's preferred agent busy until a burst of tasks with that key has finished. Only
+// steals let those tasks finish.
 func (a *Affinity) forceSteal(ctx context.Context, key string) {
 	held, release := context.WithCancel(ctx)
 	defer release()
@@ -247,7 +248,11 @@ func (a *Affinity) forceSteal(ctx context.Context, key string) {
 		})
 		return err
 	})
-	a.run(ctx, poolSteal, modeSmall, withKey(key, affinityWait))
+	var burst sync.WaitGroup
+	for range stealBurst {
+		burst.Go(func() { a.run(ctx, poolSteal, modeSmall, withKey(key, affinityWait)) })
+	}
+	burst.Wait()
 	release()
 	a.finish(ctx, busy)
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs a range of seeds of both simulations, with and without a site, one process each, and keeps the logs of those
+# Runs a range of seeds of the cluster, lease and site simulations, one process each, and keeps the logs of those
 # that fail. `make sim-cluster` calls it. JOBS processes run at once, by default one per core.
 #
 #   simulate.sh TEST_BINARY LOG_DIR FIRST_SEED COUNT [TEST_FLAG...]
@@ -11,7 +11,7 @@ shift 4
 run_seed() {
   local seed=$1 log=$logs/$1.log
   shift
-  if GOMAXPROCS=1 NODETEST_LOG=1 QUORATE_TEST_SEED=$seed "$binary" -test.run '^TestChaos$/^simulation$|^TestSiteSimulation$' -seed "$seed" "$@" >"$log" 2>&1; then
+  if GOMAXPROCS=1 NODETEST_LOG=1 QUORATE_TEST_SEED=$seed "$binary" -test.run '^TestChaos$/^simulation$|^Test(Lease|Site)Simulation$' -seed "$seed" "$@" >"$log" 2>&1; then
     rm "$log"
     echo "seed $seed: ok"
   else

@@ -26,7 +26,8 @@ import (
 )
 
 // The site simulation links a single node to the simulation's cluster. Tasks and effects cross in both directions
-// under the faults of the hub, the site and the link. In the middle, the uplink is down for 30 days.
+// under the faults of the hub, the site and the link. In the middle, the uplink is down for 30 days. At the end,
+// the device is replaced.
 //
 // Most of those days pass while the nodes are stopped, because running nodes have timers. In between, both clusters
 // run, accept tasks, finish copies and apply their retention. The rules are those of package crossing and of the
@@ -84,6 +85,7 @@ func TestSiteSimulation(t *testing.T) {
 		s.outage()
 		s.underFaults(*duration / 3)
 		s.checkEnd()
+		s.replaceDevice()
 	})
 }
 
@@ -320,4 +322,31 @@ func (s *siteSimulation) checkLoads() {
 	for _, v := range append(s.steady.Check(), s.delayed.Check()...) {
 		s.report(v.Rule, "task %s: %s", v.Task, v.Detail)
 	}
+}
+
+// replaceDevice loses the site's disk with effects that it has not reported. Half of them have run.
+func (s *siteSimulation) replaceDevice() {
+	ctx := s.t.Context()
+	s.stopWorkers()
+	s.steady = chaos.NewSiteLoad("ran", s.hub, s.site)
+	s.delayed = chaos.NewSiteLoad("waiting", s.hub, s.site)
+	for _, load := range []*chaos.SiteLoad{s.steady, s.delayed} {
+		s.must(nodetest.Err(load.Submit(ctx, chaos.SiteBatch{Effects: 3, Lease: 5 * time.Second})))
+		s.await("the copies", load.Copied)
+	}
+	s.stopLink()
+	s.stopWorkers = s.steady.Work(ctx)
+	s.await("the effects", s.steady.CopiesEnded)
+	s.stopWorkers()
+	logf("the device is replaced")
+	s.device.Nodes[0].Kill()
+	s.device = nodetest.Start(s.t, nodetest.Options{Nodes: 1, Latency: time.Millisecond, Config: func(cfg *node.Config) { cfg.AutoApprove = []string{"dose:*"} }})
+	s.site.Client = s.device.Admin
+	replaced, err := s.c.Admin.ReplaceSite(ctx, siteName)
+	s.must(err)
+	s.file.Token = replaced.Token
+	s.startLink()
+	s.stopWorkers = s.steady.Work(ctx)
+	defer s.delayed.Work(ctx)()
+	s.checkEnd()
 }

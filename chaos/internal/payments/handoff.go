@@ -1,0 +1,44 @@
+package payments
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/quorate/quorate/chaos/internal/promise"
+	"github.com/quorate/quorate/node/api"
+)
+
+// handOff offers the payment to the other payer before its effect, and continues as that receiver. It returns false
+// if the receiver has not got a lease, which leaves the task to expire.
+func (h *holder) handOff(ctx context.Context) bool {
+	l := h.load
+	stopped := h.event(promise.Report)
+	stopped.NotDone = true
+	l.history.Record(stopped)
+	receiver := payers[0]
+	if receiver == h.grant.Agent {
+		receiver = payers[1]
+	}
+	offer := api.Offer{TaskID: h.grant.TaskID, AgentID: h.grant.Agent, Epoch: h.grant.Epoch, ToAgent: receiver, Context: api.Pack{Description: "not paid yet"}}
+	var handoff api.Handoff
+	if l.call(ctx, http.MethodPost, "/v1/handoff", offer, &handoff) != nil {
+		return false
+	}
+	h.repeat = func(ctx context.Context) promise.Event { return l.accept(ctx, handoff.HandoffID, receiver) }
+	h.grant = h.repeat(ctx)
+	h.until = h.grant.Until
+	return h.grant.Kind == promise.Accept
+}
+
+// accept accepts a handoff, and returns the recorded promise. It returns the zero value if there is none.
+func (l *Load) accept(ctx context.Context, handoff, agent string) promise.Event {
+	var response struct {
+		Task *terms `json:"task"`
+	}
+	sent := time.Now()
+	if err := l.call(ctx, http.MethodPost, "/v1/handoff/"+handoff+"/accept", api.HandoffReply{AgentID: agent}, &response); err != nil || response.Task == nil {
+		return promise.Event{}
+	}
+	return l.recordPromise(promise.Accept, agent, sent, *response.Task)
+}

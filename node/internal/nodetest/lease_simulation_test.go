@@ -1,0 +1,108 @@
+//go:build integration
+
+package nodetest_test
+
+import (
+	"cmp"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/chaos"
+	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/node/internal/nodetest"
+)
+
+// A broken promise needs a fault at the right node while the cluster is otherwise well enough to make promises.
+// Overlapping faults at random nodes rarely give that. The lease simulation runs only the payments, on one shard, and
+// injects each of these faults once, in random order, at the leader or a follower.
+var leaseFaults = map[string]func(s *simulation, leader, follower *nodetest.Node){
+	"leader crash":   func(s *simulation, leader, _ *nodetest.Node) { s.kill(leader, s.upTo(3*time.Second)) },
+	"follower crash": func(s *simulation, _, follower *nodetest.Node) { s.kill(follower, s.upTo(time.Second)) },
+	"clocks":         func(s *simulation, leader, _ *nodetest.Node) { s.restartAllWithWrongClocks(leader, 2*time.Second) },
+	"stalls":         (*simulation).stallRepeatedly,
+	"isolation":      (*simulation).isolateLeader,
+	"bare quorum":    (*simulation).loseBareQuorum,
+	"restore":        (*simulation).restoreLater,
+}
+
+func TestLeaseSimulation(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes")
+	}
+	nodetest.SkipUnderRace(t)
+	seed := cmp.Or(*seed, uint64(rand.Uint32()))
+	s := &simulation{rng: rand.New(rand.NewPCG(seed, 2))}
+	options := nodetest.Options{Shards: 1, Latency: 10 * time.Millisecond, DiskFaults: true, Config: func(cfg *node.Config) {
+		cfg.AutoApprove = []string{"pay:counter"}
+		cfg.Now = offsetClock(&s.clocks, cfg.NodeID)
+	}}
+	defer watchProgress(&s.ticks)()
+	nodetest.Run(t, options, func(t *testing.T, c *nodetest.Cluster) {
+		s.t = t
+		s.c = c
+		s.beginEra()
+		defer s.endEra()
+		s.payments = chaos.StartPayments(t.Context(), seed, c.URLs(), c.HTTP("").Transport)
+		defer s.checkPromises()
+		names := slices.Sorted(maps.Keys(leaseFaults))
+		for _, i := range s.rng.Perm(len(names)) {
+			s.pass(6*time.Second + s.upTo(4*time.Second))
+			leader := c.Leader(1)
+			logf("seed %d: %s, with the leader %s", seed, names[i], leader.ID)
+			leaseFaults[names[i]](s, leader, pick(s.rng, c.Running(leader)...))
+			for len(s.era.timers) > 0 {
+				s.pass(loopInterval)
+			}
+		}
+		s.pass(15 * time.Second)
+		s.payments.Finish()
+		c.VerifyLedgers()
+	})
+}
+
+// stallRepeatedly stalls all logs for a few seconds at a time, so that renewals meet entries that are committing.
+func (s *simulation) stallRepeatedly(_, _ *nodetest.Node) {
+	for range 6 {
+		stall := 2*time.Second + s.upTo(4*time.Second)
+		for _, n := range s.c.Nodes {
+			n.StallLog(stall)
+		}
+		s.pass(stall + 2*time.Second + s.upTo(3*time.Second))
+	}
+}
+
+// isolateLeader cuts the leader off from its peers, but not from the workers.
+func (s *simulation) isolateLeader(leader, _ *nodetest.Node) {
+	began := time.Now()
+	s.c.Partition(leader)
+	s.pass(time.Second + s.upTo(4*time.Second))
+	s.payments.WasIsolated(leader.URL, began)
+	s.c.Heal()
+}
+
+// loseBareQuorum cuts the power of the leader and of its only follower, whose disk is slow. The leader returns last.
+func (s *simulation) loseBareQuorum(leader, follower *nodetest.Node) {
+	third := s.c.Running(leader, follower)[0]
+	third.Stop()
+	follower.StallLog(3 * time.Second)
+	s.pass(2 * time.Second)
+	s.cutPower(leader, 6*time.Second)
+	s.cutPower(follower, 0)
+	s.startAfter(third, 0)
+}
+
+// restoreLater lets the workers continue after a backup, and then restores it.
+func (s *simulation) restoreLater(_, _ *nodetest.Node) {
+	backup := s.c.Backup()
+	s.pass(15 * time.Second)
+	for _, n := range s.c.Nodes {
+		n.Kill()
+	}
+	s.payments.Restoring()
+	s.pass(15 * time.Second)
+	s.c.Restore(node.RestoreConfig{Backup: backup})
+	s.pass(10 * time.Second)
+}
