@@ -1,6 +1,6 @@
 # Checks beyond the three tiers of tests. The top-level Makefile includes this file.
 
-.PHONY: tidy apidiff stress race race-virtual race-real chaos sim sim-cluster kills crew-agents fuzz
+.PHONY: tidy apidiff stress race race-virtual race-real chaos sim sim-cluster mutants kills crew-agents fuzz
 .PHONY: integration-list e2e-list race-list
 
 # Source checks: import graph, ledger purity, size limits and banned words.
@@ -56,6 +56,10 @@ sim-cluster: SEEDS = 8
 sim-cluster:
 	$(GO) test $(TOOLS) -vet=off -tags integration -c -o bin/nodetest.test ./node/internal/nodetest
 	node/internal/nodetest/simulate.sh bin/nodetest.test bin/sim-cluster $(SEED) $(SEEDS) $(ARGS)
+
+# Plants small faults in the product, one at a time, and reports which chaos test finds each: make mutants RUN=lease-
+mutants:
+	@$(GO) run $(VCS) ./chaos/checks/mutants -run '$(value RUN)' -seed $(SEED) $(ARGS)
 
 # Kills SDK workers and nodes under load. No saved step, payment or scheduled time may be repeated.
 KILLS ?= 100
