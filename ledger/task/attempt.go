@@ -145,7 +145,7 @@ func (t *Tasks) attemptEnded(c *EndAttempt) shard.Outcome {
 	first := len(t.events)
 	if t.needsEvidence(e, c) {
 		e.x.Inquiry = q
-		t.notePromise(e)
+		t.notePromise(q.ActiveMillis)
 		if e.failedUnverifiably() && !c.NotDone {
 			e.err = wire.Cut(e.err, wire.MaxErrorBytes-len(notDoneAdvice)) + notDoneAdvice
 		}

@@ -10,7 +10,7 @@ import (
 // different processes. It may be downtime, or a clock that is wrong after a restart, and no node can tell which.
 //
 // Since format 7, that interval does not count: the first entry of a term postpones the end of every such promise, and
-// the verify and rollback hooks that wait for it. Ending a promise late is safe. To keep the delay short, the leader of
+// the verify, rollback and undo tasks that wait for it. Ending a promise late is safe. To keep the delay short, the leader of
 // an idle shard proposes an entry now and then; see [Tasks.NeedsTick].
 
 // promises summarizes a shard's open promises. It is part of the checkpoint's metadata, and zero before format 7.
@@ -31,10 +31,10 @@ func (t *Tasks) clockAllowance() int64 {
 	return unrecordedJumpMillis
 }
 
-// notePromise records the promise of a task's inquiry.
-func (t *Tasks) notePromise(e *entry) {
-	if t.journal.Rules >= shard.Format7 && e.x.Inquiry.ActiveMillis > t.now {
-		t.promises = promises{max(t.promises.untilMillis, e.x.Inquiry.ActiveMillis), t.term}
+// notePromise records that a former holder may act until the given time.
+func (t *Tasks) notePromise(untilMillis int64) {
+	if t.journal.Rules >= shard.Format7 && untilMillis > t.now {
+		t.promises = promises{max(t.promises.untilMillis, untilMillis), t.term}
 	}
 }
 

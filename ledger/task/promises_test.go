@@ -215,3 +215,21 @@ func TestSavedNoOfAVerifierDoesNotCount(t *testing.T) {
 		}
 	}
 }
+
+func TestUndoWaitsForItsStepAcrossTerms(t *testing.T) {
+	s := newEffectShard(t, shard.Format7)
+	id := shard.NewTaskID(1, 1, 2)
+	holder := Claim{ID: id, Agent: "worker", Epoch: 1}
+	s.apply(submitOf(id, testSpec()))
+	s.apply(&SaveSteps{Claim: holder, Steps: []NewStep{{Name: "book" + undoSuffix, Kind: StepUndo, Value: submitOf(id, testSpec()).Append(nil)}}})
+	s.apply(&Cancel{ID: id})
+	undo := s.task(id).Txn.Rollback
+	s.tick(2, hourMillis)
+	if wait := s.task(undo).NotBeforeMillis - s.at.TimeMillis; wait != effectLeaseMillis {
+		t.Errorf("after a restart with a clock that is ahead, the undo waits %d ms, want %d", wait, effectLeaseMillis)
+	}
+	s.Apply(s.at, (&Suspend{Claim: holder, Names: []string{"book"}, Need: 1}).Append(nil), nil) // it is refused
+	if got := s.task(undo).State; got != shard.StateReady {
+		t.Errorf("after its holder has stopped, the undo is %s, want ready", got)
+	}
+}

@@ -295,6 +295,7 @@ func (t *Tasks) createUndoTask(e *entry, step *Step, c *Declare) shard.TaskID {
 	e.x.Rounds++
 	x := &Txn{Role: RoleRollback, Of: e.id, Terms: c.Terms, Rollback: e.x.Rollback}
 	i, u := t.createHook(t.hookID(e.id, e.x.Rounds), s, x, r.undo.activeMillis)
+	t.notePromise(r.undo.activeMillis)
 	if u.guarantee == shard.ExactlyOnce && u.state != shard.StateUnknown && t.inLostHistory(e) {
 		t.mayHaveRun(i, u)
 	}
@@ -311,7 +312,12 @@ func (t *Tasks) holderStopped(id shard.TaskID) {
 	until := u.activeMillis
 	u.activeMillis = 0
 	t.touch(i, e)
-	if k, hook := t.find(e.x.Rollback); hook != nil && until > t.now && hook.notBefore == until {
+	k, hook := t.find(e.x.Rollback)
+	unstarted := hook != nil && hook.epoch == 0 && hook.state == shard.StateSubmitted
+	if unstarted && until != 0 && t.journal.Rules >= shard.Format7 {
+		until = hook.notBefore // a new term or a clock step may have postponed it
+	}
+	if hook != nil && until > t.now && hook.notBefore == until {
 		hook.notBefore = 0
 		t.rec = shard.Record{Verb: shard.VerbDue}
 		t.move(k, hook, t.waitingState(hook), false)

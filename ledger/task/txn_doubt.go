@@ -439,7 +439,7 @@ func (t *Tasks) mayStillAct(e *entry) {
 		hold = 0
 	}
 	e.x.Inquiry.ActiveMillis = t.now + min(max(e.leaseMs, e.x.HeldMillis, hold), maxDelayMillis) + t.clockAllowance()
-	t.notePromise(e)
+	t.notePromise(e.x.Inquiry.ActiveMillis)
 }
 
 // knownToHaveHappened stops the verification of an effect that is known to have happened, although
