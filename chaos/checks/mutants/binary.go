@@ -11,7 +11,11 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"time"
 )
+
+// hangTimeout ends a test that hangs, which does not count as finding its mutant.
+const hangTimeout = 15 * time.Minute
 
 var (
 	violationLine = regexp.MustCompile(`(?:VIOLATION|violations, the first:) (.*)`)
@@ -54,7 +58,7 @@ func (b binary) run(ctx context.Context, t trial) (outcome, error) {
 		return outcome{}, err
 	}
 	defer os.RemoveAll(scratch)
-	running, stop := context.WithCancel(ctx)
+	running, stop := context.WithTimeout(ctx, hangTimeout)
 	defer stop()
 	test := exec.CommandContext(running, b.path, "-test.run", t.check.pattern, "-seed", fmt.Sprint(t.seed))
 	test.Env = append(os.Environ(), "GOMAXPROCS=1", "TMPDIR="+scratch, switchVariable+"="+t.mutant, fmt.Sprint("QUORATE_TEST_SEED=", t.seed))

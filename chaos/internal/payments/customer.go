@@ -41,6 +41,7 @@ func (l *Load) newPayment(key string) payment {
 	case 0, 1, 2:
 		p.lease = longLease
 		p.declared = false
+		p.cancelled = l.oneIn(3)
 	case 3:
 		p.cancelled = true
 	case 4:

@@ -45,8 +45,7 @@ const (
 	conversations = 2
 	chatWork      = 50 * time.Millisecond
 	affinityWait  = 200 * time.Millisecond
-	stealBurst    = 20 // tasks at once; their lane must grow several times
-	stealAttempts = 5  // a leader change can lose a key's preferred agent, so one attempt is not enough
+	stealAttempts = 5 // a leader change can lose a key's preferred agent, so one attempt is not enough
 	// After allLargeRounds rounds, only one round in largeRoundEvery has large payloads, because the
 	// final check reads all tasks into memory.
 	allLargeRounds  = 40
@@ -227,7 +226,7 @@ func (a *Affinity) Drain() {
 	}
 }
 
-// forceSteal keeps a key's preferred agent busy until a burst of tasks with that key has finished. Only
+// forceSteal keeps a key's preferred agent busy until bursts of tasks with that key have finished. Only
 // steals let those tasks finish.
 func (a *Affinity) forceSteal(ctx context.Context, key string) {
 	held, release := context.WithCancel(ctx)
@@ -248,11 +247,13 @@ func (a *Affinity) forceSteal(ctx context.Context, key string) {
 		})
 		return err
 	})
-	var burst sync.WaitGroup
-	for range stealBurst {
-		burst.Go(func() { a.run(ctx, poolSteal, modeSmall, withKey(key, affinityWait)) })
+	for _, size := range []int{3, 12, 40} { // the ring of their lane wraps around, and grows
+		var burst sync.WaitGroup
+		for range size {
+			burst.Go(func() { a.run(ctx, poolSteal, modeSmall, withKey(key, affinityWait)) })
+		}
+		burst.Wait()
 	}
-	burst.Wait()
 	release()
 	a.finish(ctx, busy)
 }

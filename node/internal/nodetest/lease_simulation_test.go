@@ -102,7 +102,7 @@ func (s *simulation) restoreLater(_, _ *nodetest.Node) {
 		n.Kill()
 	}
 	s.payments.Restoring()
-	s.pass(15 * time.Second)
+	s.pass(6 * time.Second) // longer than a duplicate is delayed, but shorter than some leases
 	s.c.Restore(node.RestoreConfig{Backup: backup})
 	s.pass(10 * time.Second)
 }
