@@ -50,8 +50,10 @@ func (l *Load) newPayment(key string) payment {
 	return p
 }
 
+func (p payment) endsEarly() bool { return p.cancelled || p.attemptTimeout > 0 }
+
 func (p payment) spec() api.TaskSpec {
-	spec := api.TaskSpec{Action: payAction, Target: target, Guarantee: "exactly_once", IdempotencyKey: p.key,
+	spec := api.TaskSpec{Action: payAction, Target: target, Guarantee: "exactly_once", IdempotencyKey: p.key, Input: fmt.Append(nil, p.endsEarly()),
 		LeaseSeconds: p.lease.Seconds(), AttemptTimeoutSeconds: p.attemptTimeout.Seconds(),
 		RetryPolicy: &api.RetryPolicy{MaxRetries: new(retries), Backoff: "fixed", InitialDelaySeconds: 0.05}}
 	if p.undoable {
@@ -130,7 +132,7 @@ func (l *Load) declareUntilDone(ctx context.Context, p payment, declared chan<- 
 			}
 		}
 		if granted.Kind == promise.Go {
-			h := &holder{load: l, grant: granted, until: granted.Until, lease: p.lease, declared: true, endsEarly: p.cancelled || p.attemptTimeout > 0}
+			h := &holder{load: l, grant: granted, until: granted.Until, lease: p.lease, declared: true, endsEarly: p.endsEarly()}
 			h.repeat = func(ctx context.Context) promise.Event { return l.declare(ctx, request) }
 			h.run(ctx, attempt)
 			attempt++

@@ -92,12 +92,13 @@ func (h *holder) followPlan(ctx context.Context) {
 	plan := l.draw(6)
 	switch {
 	case h.endsEarly && plan > 1:
-		h.renewSteadily(ctx)
+		h.repeat = nil // it needs a log entry, so it cannot overtake one
+		h.renewSteadily(ctx, h.lease+maxSteadyTime)
 	case plan == 0, h.lease == longLease && plan < 5: // silent
 	case plan <= 2:
 		h.renewLate(ctx)
 	case plan <= 4:
-		h.renewSteadily(ctx)
+		h.renewSteadily(ctx, l.upTo(maxSteadyTime))
 	default:
 		h.pause()
 		h.renew(ctx)
@@ -113,8 +114,8 @@ func (h *holder) renewLate(ctx context.Context) {
 	}
 }
 
-func (h *holder) renewSteadily(ctx context.Context) {
-	for end := time.Now().Add(h.load.upTo(maxSteadyTime)); time.Now().Before(end); {
+func (h *holder) renewSteadily(ctx context.Context, d time.Duration) {
+	for end := time.Now().Add(d); time.Now().Before(end); {
 		if !sleep(h.load.hostile, steadyInterval) || !h.renew(ctx) {
 			return
 		}

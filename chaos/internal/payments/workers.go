@@ -31,8 +31,9 @@ type terms struct {
 // leased is a task in the response to a poll.
 type leased struct {
 	terms
-	Action  string `json:"action"`
-	Attempt int    `json:"attempt"`
+	Action    string `json:"action"`
+	Attempt   int    `json:"attempt"`
+	EndsEarly bool   `json:"input"`
 	// Subject is the attempt that a hook verifies or rolls back.
 	Subject struct {
 		Key   string `json:"idempotency_key"`
@@ -83,7 +84,7 @@ func (l *Load) poll(ctx context.Context, agent string, actions ...string) {
 func (l *Load) perform(ctx context.Context, agent string, sent time.Time, task leased) {
 	if task.Action == payAction {
 		granted := l.recordPromise(promise.Grant, agent, sent, task.terms)
-		h := &holder{load: l, grant: granted, until: granted.Until, lease: seconds(task.LeaseSeconds)}
+		h := &holder{load: l, grant: granted, until: granted.Until, lease: seconds(task.LeaseSeconds), endsEarly: task.EndsEarly}
 		h.run(ctx, task.Attempt)
 		return
 	}

@@ -62,6 +62,7 @@ type simulation struct {
 	badDisk    int          // index of the only node that gets damaged, so that every shard keeps an intact quorum
 	grown      bool
 	restores   int
+	ledgerTime time.Time // the latest on any node
 	era        *era
 }
 
