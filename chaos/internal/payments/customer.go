@@ -104,6 +104,10 @@ func (l *Load) submit(ctx context.Context, p payment) string {
 func (l *Load) cancelSoon(ctx context.Context, p payment, id string) {
 	if sleep(ctx, l.upTo(p.lease)) {
 		l.history.Record(promise.Event{Kind: promise.Cancel, Key: p.key, TaskID: id})
+		select {
+		case l.cancelling <- struct{}{}:
+		default:
+		}
 		l.post(ctx, "/v1/tasks/"+id+"/cancel", struct{}{})
 	}
 }

@@ -42,6 +42,8 @@ type Load struct {
 	network *faultnet.Unreliable
 	nodes   []wire.Client
 
+	cancelling chan struct{} // see AwaitCancellation
+
 	hostile    context.Context // ends with the faults: no payment begins, and holders finish at once
 	endHostile context.CancelFunc
 	stop       context.CancelFunc
@@ -58,6 +60,7 @@ type Load struct {
 // Start starts the workload. Call Close to stop it.
 func Start(ctx context.Context, cfg Config) *Load {
 	l := &Load{cfg: cfg, history: cfg.History, rng: rand.New(rand.NewPCG(cfg.Seed, 0)), paid: map[string]bool{}, waiting: map[string]context.CancelFunc{}}
+	l.cancelling = make(chan struct{})
 	if l.history == nil {
 		l.history = new(promise.History)
 	}
@@ -129,6 +132,14 @@ func (l *Load) Restoring() {
 	l.history.Record(promise.Event{Kind: promise.Restore})
 	for _, stop := range l.waiting {
 		stop()
+	}
+}
+
+// AwaitCancellation returns when a customer is about to cancel a payment, or after the timeout.
+func (l *Load) AwaitCancellation(timeout time.Duration) {
+	select {
+	case <-l.cancelling:
+	case <-time.After(timeout):
 	}
 }
 

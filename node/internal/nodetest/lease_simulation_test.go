@@ -65,8 +65,9 @@ func TestLeaseSimulation(t *testing.T) {
 
 // stallRepeatedly stalls all logs for a few seconds at a time, so that renewals meet entries that are committing.
 func (s *simulation) stallRepeatedly(_, _ *nodetest.Node) {
-	for range 6 {
-		stall := 2*time.Second + s.upTo(4*time.Second)
+	for range 5 {
+		s.payments.AwaitCancellation(5 * time.Second) // a stalled leader proposes only its next two entries
+		stall := 3*time.Second + s.upTo(3*time.Second)
 		for _, n := range s.c.Nodes {
 			n.StallLog(stall)
 		}
