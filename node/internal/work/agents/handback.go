@@ -2,6 +2,7 @@ package agents
 
 import (
 	"context"
+	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/clock"
@@ -48,11 +49,15 @@ func (n *Agents) askHeld(list []lease.Unconfirmed) {
 	}
 }
 
+// denialTimeout is how long a leader on a LAN accepts a denial after its question.
+const denialTimeout = 500 * time.Millisecond
+
 // askNode confirms the leases that a node may have delivered, and takes back those that it denies.
 func askNode(n *Agents, node uint64, leases []lease.Unconfirmed) {
+	deadline := n.NowMillis() + n.PeerTimeout(denialTimeout).Milliseconds()
 	asked := make([]heldReport, len(leases))
 	for i, u := range leases {
-		asked[i] = heldReport{ID: u.ID, Epoch: u.Epoch, Early: u.Early, ChecksUptime: true}
+		asked[i] = heldReport{ID: u.ID, Epoch: u.Epoch, Early: u.Early, MaxAgeMillis: deadline - u.GrantedMillis}
 	}
 	var holds []bool
 	var err error
@@ -64,7 +69,8 @@ func askNode(n *Agents, node uint64, leases []lease.Unconfirmed) {
 	if err != nil || len(holds) != len(asked) {
 		return // the timer retries the query
 	}
-	uptime := n.Peers.Uptime(node) // read after the response, so that it covers the process that responded
+	// Nodes of earlier releases ignore MaxAgeMillis. Their uptime is read now, so that it covers the process that responded.
+	uptime := n.Peers.Uptime(node)
 	now := n.NowMillis()
 	for i, u := range leases {
 		d := n.LeaseTable(u.ID.Shard())
@@ -72,6 +78,7 @@ func askNode(n *Agents, node uint64, leases []lease.Unconfirmed) {
 		switch {
 		case d != nil && (holds[i] || restarted):
 			d.Confirm(u.ID, u.Epoch)
+		case now > deadline: // the timer retries the query
 		case d != nil && !u.Early && !d.Confirmed(u.ID, u.Epoch): // its holder may have renewed it meanwhile
 			n.Dispatcher.ReturnGrants([]lease.Grant{{ID: u.ID, Epoch: u.Epoch}})
 		}
@@ -89,7 +96,7 @@ func (n *Agents) holdingHere(ctx context.Context, list []heldReport) ([]bool, er
 			continue
 		}
 		out[i] = n.Holds.ConfirmOrDeny(x.ID, x.Epoch, now)
-		if !out[i] && !x.ChecksUptime {
+		if !out[i] {
 			var err error
 			if out[i], err = predatesProcess(ctx, n, x); err != nil {
 				return nil, err
@@ -99,9 +106,12 @@ func (n *Agents) holdingHere(ctx context.Context, list []heldReport) ([]bool, er
 	return out, nil
 }
 
-// predatesProcess reports whether a current lease may have been granted before this process started. It compares the
-// clocks of two nodes, so it serves only leaders of earlier releases, which do not check that themselves.
+// predatesProcess reports whether a current lease may have been granted before this process started. Leaders of
+// earlier releases send no age, so it then compares the clocks of two nodes.
 func predatesProcess(ctx context.Context, n *Agents, x heldReport) (bool, error) {
+	if x.MaxAgeMillis > 0 {
+		return n.Holds.Uptime().Milliseconds() <= x.MaxAgeMillis, nil
+	}
 	t, err := n.tasks.Task(ctx, x.ID.String(), 0)
 	if err != nil && problem.From(err).Retry != api.RetryNo {
 		return false, err

@@ -55,8 +55,8 @@ type heldReport struct {
 	Theft *lease.StealInfo `json:"theft,omitempty"`
 	Hold  int64            `json:"hold_ms,omitempty"`
 	Early bool             `json:"early,omitempty"` // see lease.Unconfirmed
-	// ChecksUptime means that the leader ignores the denial of a grant that is older than the node's process.
-	ChecksUptime bool `json:"checks_uptime,omitempty"`
+	// MaxAgeMillis bounds the grant's age when the node responds. The leader ignores a denial that arrives later.
+	MaxAgeMillis int64 `json:"max_age_ms,omitempty"`
 }
 
 // returnGrace is how long a new leader lets the agents of a failed node reconnect and report their

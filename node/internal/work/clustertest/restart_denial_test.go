@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/nodetest"
@@ -95,4 +97,23 @@ func TestNodeDoesNotDenyALeaseThatItHasDropped(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Both processes have the same incarnation, so the leader cannot tell the restart from a new connection.
+func TestNodeOnAnOlderDiskKeepsTheLeasesThatItDelivered(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Latency: time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitPlacement()
+		follower, older := c.Follower(1), vfs.NewMem()
+		follower.Stop()
+		must(vfs.Clone(follower.FS, older, nodetest.DataDir, nodetest.DataDir))(t)
+		follower.Restart()
+		c.AwaitReady()
+		c.Advance(5 * time.Second)
+		payment := leasePaymentAt(c, follower, 1)
+		follower.Kill()
+		follower.FS = older
+		follower.Restart()
+		c.Advance(15 * time.Second)
+		expect(t, "the payment's state within its lease", c.Task(payment.TaskID).State, "running")
+	})
 }
