@@ -112,7 +112,7 @@ func TestNodeOnAnOlderDiskKeepsTheLeasesThatItDelivered(t *testing.T) {
 		payment := leasePaymentAt(c, follower, 1)
 		follower.Kill()
 		follower.FS = older
-		c.Advance(4500 * time.Millisecond) // the leader asks before the lost entries cause an election
+		c.Advance(4980 * time.Millisecond) // the leader asks before the lost entries cause an election
 		follower.Restart()
 		c.Advance(15 * time.Second)
 		expect(t, "the payment's state within its lease", c.Task(payment.TaskID).State, "running")
