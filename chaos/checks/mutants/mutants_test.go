@@ -13,7 +13,7 @@ import (
 
 func TestPatchesApplyTogether(t *testing.T) {
 	if _, err := exec.LookPath("git"); err != nil {
-		t.Skip("needs git")
+		t.Skip("needs git") // git applies the patches
 	}
 	root, _ := filepath.Abs("../../..")
 	mutants, err := readMutants(root)

@@ -94,7 +94,8 @@ func TestCallsOfAFailingModel(t *testing.T) {
 	} {
 		var calls atomic.Int32
 		write := func(ctx context.Context, text string, w io.Writer) error {
-			if _, err := io.WriteString(w, text); calls.Add(1) == recovered {
+			_, err := io.WriteString(w, text)
+			if calls.Add(1) == recovered {
 				return err
 			}
 			if test.failure == nil {

@@ -15,7 +15,8 @@ func TestMiddlewareSeesEveryTry(t *testing.T) {
 	var seen []string
 	var replayedErr error
 	outer := durable.Middleware{Step: func(ctx context.Context, step durable.StepInfo, next durable.Next) {
-		if outcome := next(ctx); !step.Replayed {
+		outcome := next(ctx)
+		if !step.Replayed {
 			seen = append(seen, fmt.Sprint(step.Name, " ", step.Kind, " ", step.Try, outcome))
 		} else if step.Name == "bad" {
 			replayedErr = outcome.Err
