@@ -32,7 +32,7 @@ SETS = (set, frozenset)
 ABSENT = object()
 CAPTURED = "!captured:"  # starts the path of a captured variable
 
-_SCALARS = frozenset({str, int, float, bool, type(None)})
+_SCALARS: frozenset[type] = frozenset({str, int, float, bool, type(None)})
 _CONTAINERS = (dict, *SEQUENCES, *SETS)
 _LIBRARY_CONTAINERS = (*_CONTAINERS, ChainMap, Counter, OrderedDict, UserDict, UserList, defaultdict, types.SimpleNamespace)
 _CLIENT_METHODS = ("__enter__", "__aenter__", "aclose", "connect")
