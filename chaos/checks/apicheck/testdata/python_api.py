@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-OPTIONAL_DEPENDENCIES = ("agents", "openai")
+OPTIONAL_DEPENDENCIES = ("agents", "openai", "langchain_core", "langgraph")
 PROTOCOLS = ("__call__", "__enter__", "__exit__", "__aenter__", "__aexit__", "__iter__", "__aiter__", "__await__")
 
 api: dict[str, dict[str, Any]] = {}
