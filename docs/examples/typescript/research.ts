@@ -15,7 +15,8 @@ async function complete(text: string): Promise<string> {
   return ((await (await prompt("/complete", text)).json()) as { text: string }).text;
 }
 
-const read = app.task("research:read", (t, url: string) => t.step("read", () => complete(`read: ${url}`)));
+// Its caller decides how long to wait for a source.
+const read = app.task("research:read", (t, url: string) => t.step("read", () => complete(`read: ${url}`)), { outageWait: 0 });
 
 app.task("research:topic", async (t, topic: string) => {
   const plan = await t.step("plan", () => complete(`plan: ${topic}`));

@@ -29,6 +29,7 @@ BOTH = FORMAT_5 + FORMAT_6
 TIMEOUT = 90
 SUSPENSION = "2s"  # long enough for a replay
 ROUND_SECONDS = 1.5
+REPLY_SECONDS = 15  # for a signal that was sent, on a busy machine
 
 app = quorate.App()
 target = uuid.uuid4().hex
@@ -190,7 +191,7 @@ async def reminders(t: AsyncContext, name: str) -> list[str | None]:
     rounds = []
     for value in "abc":
         try:
-            rounds.append(await asyncio.wait_for(t.signal("reply"), ROUND_SECONDS))
+            rounds.append(await asyncio.wait_for(t.signal("reply"), REPLY_SECONDS if rounds else ROUND_SECONDS))
         except TimeoutError:
             rounds.append(None)
         await t.step("remind", reply, t.id, value)
@@ -213,7 +214,7 @@ async def race_with_a_sleep(t: AsyncContext, name: str) -> list[str]:
 @program("a", retries=1)
 async def timeout_that_fails_the_attempt(t: AsyncContext, name: str) -> str:
     try:
-        return await asyncio.wait_for(t.signal("reply"), ROUND_SECONDS)
+        return await asyncio.wait_for(t.signal("reply"), ROUND_SECONDS if t.attempt == 1 else REPLY_SECONDS)
     except TimeoutError:
         await t.step("remind", reply, t.id, "a")
         raise
