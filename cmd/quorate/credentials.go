@@ -42,7 +42,7 @@ type credentialPutCmd struct {
 	Allow    []string `placeholder:"RULE" help:"Allowed method (or *) and path, such as 'GET /repos/**'; repeatable. * matches within one path segment and ** matches the rest. Write %2F to allow an encoded slash. 'REDIRECT https://HOST' follows redirects to that origin without the secret."`
 	Fleet    string   `help:"Restrict the credential to this fleet's tasks or registered agents. Default: the token's fleet."`
 	Agent    []string `placeholder:"ID" help:"Agents allowed to use the credential; * is a wildcard. Default: all."`
-	While    string   `enum:",task,registered" default:"" help:"When an agent may use the credential: task (default) while it holds a task, or registered at any time, as model providers require. The latter works before registration if the token is restricted to an agent with the token's own name."`
+	While    string   `enum:",task,registered,lease" default:"" help:"When an agent may use the credential: lease, only in calls that name a current lease; task (default), while it holds a task; or registered, at any time, as interactive agents require. registered works before registration if the token is restricted to an agent with the token's own name."`
 	Price    []string `placeholder:"RULE" help:"Model price per million tokens, for budgets and costs: MODEL=IN/OUT or MODEL=IN/OUT/CACHED/WRITTEN. MODEL may contain * wildcards. API field: prices."`
 	Prices   string   `placeholder:"FILE" help:"Model prices in the format of LiteLLM's model_prices_and_context_window.json. --price wins over them, and they win over the preset's. API field: price_table."`
 	CA       string   `name:"ca" placeholder:"FILE" help:"CA certificates (PEM) for verifying the origin. Default: the nodes' system roots."`
@@ -54,6 +54,9 @@ type credentialPutCmd struct {
 	DataClass []string `env:"-" placeholder:"CLASS" help:"Allowed data class of the calling task; repeatable. Default: all. API field: data_classes."`
 
 	MCP bool `name:"mcp" env:"-" help:"The origin is an MCP server. Each tool call is admitted as the action NAME:TOOL. Only --replace removes this setting."`
+
+	ResultClass  string   `env:"-" placeholder:"CLASS" help:"Data class of the origin's responses, which the calling task takes on. Only --replace removes this setting."`
+	MaskArgument []string `env:"-" placeholder:"NAME" help:"Tool argument whose value is sent to the MCP server but not stored; repeatable. Matches at any depth and in any case. API field: masked_arguments."`
 
 	FleetManaged bool `help:"Let the fleet's administrators change and delete the credential."`
 }
@@ -84,7 +87,7 @@ Some origins read %2F as a path separator, which could bypass a rule. A path seg
 
 func (c *credentialPutCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	in := api.NewCredential{Name: c.Name, Origin: c.Origin, Header: c.Header, Allow: c.Allow, FleetID: c.Fleet, Agents: c.Agent, While: c.While, Prices: c.Price, Preset: c.Preset, ModelAPI: c.ModelAPI, Replace: c.Replace, FleetManaged: c.FleetManaged,
-		Models: c.Model, DataClasses: c.DataClass, MCP: c.MCP}
+		Models: c.Model, DataClasses: c.DataClass, MCP: c.MCP, ResultClass: c.ResultClass, MaskedArguments: c.MaskArgument}
 	if in.Header != "" && strings.Count(in.Header, api.SecretMark) != 1 {
 		return usageError{errors.New("--header must contain @- once, in place of the secret; pass the secret on standard input, because other users can read command lines")}
 	}
@@ -119,6 +122,9 @@ func (c *credentialPutCmd) Run(ctx context.Context, con console, cl *client.Clie
 	}
 	if v.Warning != "" {
 		say(con.err, "warning: %s\n", v.Warning)
+	}
+	if v.Advice != "" {
+		say(con.err, "note: %s\n", v.Advice)
 	}
 	return say(con.out, "stored credential %s: agents call /v1/proxy/%s/… on any node instead of %s\n", v.Name, v.Name, v.Origin)
 }
@@ -190,6 +196,12 @@ func (c *credentialGetCmd) Run(ctx context.Context, con console, cl *client.Clie
 		{"managed by", managedBy(v.FleetManaged)}}
 	if v.MCP {
 		rows = append(rows, []string{"MCP server", "tool calls are the actions " + v.Name + ":TOOL"})
+	}
+	if v.ResultClass != "" {
+		rows = append(rows, []string{"result class", v.ResultClass})
+	}
+	if len(v.MaskedArguments) > 0 {
+		rows = append(rows, []string{"masked arguments", strings.Join(v.MaskedArguments, ", ")})
 	}
 	if len(v.Models)+len(v.DataClasses) > 0 {
 		rows = append(rows, []string{"models", cmp.Or(strings.Join(v.Models, ", "), "all")}, []string{"data classes", cmp.Or(strings.Join(v.DataClasses, ", "), "all")})

@@ -49,6 +49,11 @@ type Credential struct {
 	// Since Format5. An empty list allows all.
 	Models      []string // patterns of the allowed models
 	DataClasses []string // allowed data classes of the calling task
+
+	// Since Format7.
+	NeedsLease      bool     // a call must name a current lease
+	ResultClass     string   // data class of the origin's responses, which the calling task takes on
+	MaskedArguments []string // names of the tool arguments whose values are not stored
 }
 
 // CredentialPut creates or replaces a credential. The ledger sets Millis.
@@ -89,8 +94,8 @@ func (c *Control) Credentials() []*Credential { return slices.Clone(c.credential
 func CredentialDigest(x *Credential) [32]byte { return sha256.Sum256(x.append(nil)) }
 
 func (x *Credential) bad() string {
-	long, many := max(len(x.Name), len(x.Origin), len(x.Header), len(x.Fleet), len(x.Key), len(x.By)), 0
-	for _, list := range [][]string{x.Allow, x.Agents, x.Prices, x.Models, x.DataClasses} {
+	long, many := max(len(x.Name), len(x.Origin), len(x.Header), len(x.Fleet), len(x.Key), len(x.By), len(x.ResultClass)), 0
+	for _, list := range [][]string{x.Allow, x.Agents, x.Prices, x.Models, x.DataClasses, x.MaskedArguments} {
 		many = max(many, len(list))
 		for _, s := range list {
 			long = max(long, len(s))
@@ -160,6 +165,9 @@ func (x *Credential) detail() string {
 	if x.Registered {
 		who = "who are registered"
 	}
+	if x.NeedsLease {
+		who = "who name their lease"
+	}
 	return wire.Cut(fmt.Sprintf("%s for %s, %s, by agents %s", x.Name, x.Origin, strings.Join(x.Allow, ", "), who), wire.MaxDetailBytes)
 }
 
@@ -205,12 +213,21 @@ const (
 // Restricted reports whether the credential limits its models or data classes.
 func (x *Credential) Restricted() bool { return len(x.Models)+len(x.DataClasses) > 0 }
 
-// appendPricing appends the fields that formats 3 to 5 added. It appends nothing if they are empty, so that
+// NeedsFormat7 reports whether the credential has a setting that format 7 added.
+func (x *Credential) NeedsFormat7() bool {
+	return x.NeedsLease || x.ResultClass != "" || len(x.MaskedArguments) > 0
+}
+
+// appendPricing appends the fields that formats 3 to 7 added. It appends nothing if they are empty, so that
 // such a credential keeps its earlier encoding. They must be the end of a command or row.
 func (x *Credential) appendPricing(dst []byte) []byte {
-	if x.Restricted() {
+	if x.Restricted() || x.NeedsFormat7() {
 		dst = wire.AppendString(wire.AppendString(wire.AppendString(dst, x.Preset), x.PriceTable), x.ModelAPI)
-		return wire.AppendStrings(wire.AppendStrings(dst, x.Models), x.DataClasses)
+		dst = wire.AppendStrings(wire.AppendStrings(dst, x.Models), x.DataClasses)
+		if x.NeedsFormat7() {
+			dst = wire.AppendStrings(wire.AppendString(wire.AppendBool(dst, x.NeedsLease), x.ResultClass), x.MaskedArguments)
+		}
+		return dst
 	}
 	if x.Preset != "" || x.PriceTable != "" || x.ModelAPI != "" {
 		dst = wire.AppendString(wire.AppendString(dst, x.Preset), x.PriceTable)
@@ -229,15 +246,24 @@ func (x *Credential) readPricing(r *wire.Reader) {
 	if r.At < len(r.Data) {
 		x.ModelAPI = r.Str()
 		if r.At < len(r.Data) {
-			x.Models, x.DataClasses = wire.ReadStrings(r), wire.ReadStrings(r)
-			if !x.Restricted() {
-				r.Fail("empty restrictions")
-			}
+			x.readRestrictions(r)
 		} else if x.ModelAPI == "" {
 			r.Fail("empty model API")
 		}
 	} else if x.Preset == "" && x.PriceTable == "" {
 		r.Fail("empty price settings")
+	}
+}
+
+func (x *Credential) readRestrictions(r *wire.Reader) {
+	x.Models, x.DataClasses = wire.ReadStrings(r), wire.ReadStrings(r)
+	present := x.Restricted()
+	if r.At < len(r.Data) {
+		x.NeedsLease, x.ResultClass, x.MaskedArguments = r.Bool(), r.Str(), wire.ReadStrings(r)
+		present = x.NeedsFormat7()
+	}
+	if !present {
+		r.Fail("empty restrictions")
 	}
 }
 
@@ -251,6 +277,9 @@ func (c *Control) badPricing(x *Credential) string {
 	}
 	if x.Restricted() && c.journal.Rules < shard.Format5 {
 		return "allowed models and data classes need ledger format 5"
+	}
+	if x.NeedsFormat7() && c.journal.Rules < shard.Format7 {
+		return "a required lease, a result class and masked arguments need ledger format 7"
 	}
 	total := len(x.PriceTable)
 	for _, other := range c.credentials.rows {

@@ -95,6 +95,9 @@ func (c *Control) describe(o Object) description {
 		if x.Restricted() {
 			fields = append(fields, "models", x.Models, "data_classes", x.DataClasses)
 		}
+		if x.NeedsFormat7() {
+			fields = append(fields, "while_lease", x.NeedsLease, "result_class", x.ResultClass, "masked_arguments", x.MaskedArguments)
+		}
 		return description{x.Fleet, x.Name, x.By, jsonObject(fields...)}
 	case rowBudget:
 		x := c.budgets.get(o.key)

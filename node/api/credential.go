@@ -16,6 +16,7 @@ const NotSentHeader = "X-Quorate-Not-Sent"
 const (
 	WhileTask       = "task"       // while it holds a task
 	WhileRegistered = "registered" // while it is registered
+	WhileLease      = "lease"      // only in calls that name one of its current leases
 )
 
 // NewCredential is a request to store a secret that agents can use through the proxy but cannot
@@ -28,7 +29,7 @@ type NewCredential struct {
 	Allow   []string `json:"allow,omitempty" doc:"Required for a new credential. Allowed requests, each a method and a path pattern such as GET /repos/**; * matches one segment and ** matches the rest. A segment with an encoded slash matches only a pattern with %2F. REDIRECT https://HOST follows redirects to that origin without the secret"`
 	FleetID string   `json:"fleet_id,omitempty" doc:"Restricts use to this fleet's tasks, or to agents registered in it"`
 	Agents  []string `json:"agents,omitempty" doc:"IDs of the agents that may use it, which may contain * wildcards; default all agents"`
-	While   string   `json:"while,omitempty" enum:"task,registered" doc:"task (default): usable while the agent holds a task; registered: usable while it is registered"`
+	While   string   `json:"while,omitempty" enum:"task,registered,lease" doc:"task (default): usable while the agent holds a task; registered: usable while it is registered; lease: usable only in calls that name a current lease, with a task key or X-Quorate-Task"`
 	Prices  []string `json:"prices,omitempty" doc:"Model prices per million tokens, for budgets and cost reports, as MODEL=IN/OUT/CACHED/WRITTEN; MODEL may contain * wildcards, and the last two prices are optional. The first match wins. docs/reference/price-rules.md lists further options"`
 	CA      string   `json:"ca,omitempty" doc:"PEM CA certificates for verifying the origin; defaults to each node's system roots"`
 	Replace bool     `json:"replace,omitempty" doc:"Reset omitted settings to their defaults. Otherwise an existing credential keeps them"`
@@ -44,6 +45,9 @@ type NewCredential struct {
 	DataClasses []string `json:"data_classes,omitempty" doc:"Allowed data classes of the calling task; default all. A call without a task or a class is refused"`
 
 	MCP bool `json:"mcp,omitempty" doc:"The origin is an MCP server. The proxy admits each tool call as the action CREDENTIAL:TOOL, and refuses messages that it cannot classify. Only replace removes this setting"`
+
+	ResultClass     string   `json:"result_class,omitempty" doc:"Data class of the origin's responses, which the calling task takes on. Only replace removes this setting"`
+	MaskedArguments []string `json:"masked_arguments,omitempty" doc:"Names of tool arguments whose values are sent to the MCP server but not stored. Requires mcp"`
 }
 
 // Credential is a stored credential without its secret.
@@ -63,6 +67,7 @@ type Credential struct {
 
 	Holds   []CredentialHold `json:"holds,omitempty" doc:"Models whose calls are held back because the origin asked clients to back off"`
 	Warning string           `json:"warning,omitempty" doc:"A likely mistake in the request, in the response to a put"`
+	Advice  string           `json:"advice,omitempty" doc:"A recommended stricter setting, in the response to a put"`
 
 	FleetManaged bool `json:"fleet_managed,omitempty" doc:"The fleet's administrators may change and delete it"`
 
@@ -77,6 +82,9 @@ type Credential struct {
 	DataClasses []string `json:"data_classes,omitempty"`
 
 	MCP bool `json:"mcp,omitempty" doc:"The origin is an MCP server, whose tool calls are admitted as actions"`
+
+	ResultClass     string   `json:"result_class,omitempty"`
+	MaskedArguments []string `json:"masked_arguments,omitempty"`
 }
 
 // CredentialHold describes calls that are held back because their origin asked clients to back off.

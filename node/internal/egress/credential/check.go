@@ -34,8 +34,8 @@ func check(in *api.NewCredential) error {
 		return err
 	}
 	switch {
-	case in.While != "" && in.While != api.WhileTask && in.While != api.WhileRegistered:
-		return problem.InvalidCredential.Errorf("while is %.64q; must be task or registered", in.While)
+	case !slices.Contains([]string{"", api.WhileLease, api.WhileTask, api.WhileRegistered}, in.While):
+		return problem.InvalidCredential.Errorf("while is %.64q; must be lease, task or registered", in.While)
 	case len(in.Allow) == 0 || len(in.Allow) > maxRules:
 		return problem.InvalidCredential.Errorf("allow has %d rules; must have 1 to %d, such as GET /repos/**", len(in.Allow), maxRules)
 	case len(in.Agents) > maxAgents:
@@ -59,7 +59,8 @@ func check(in *api.NewCredential) error {
 	if e := spec.CheckBy(in.By); e != nil {
 		return e
 	}
-	for field, names := range map[string][]string{"fleet_id": {in.FleetID}, "agents": in.Agents, "allow": in.Allow, "prices": in.Prices, "models": in.Models, "data_classes": in.DataClasses, "header": {in.Header}} {
+	for field, names := range map[string][]string{"fleet_id": {in.FleetID}, "agents": in.Agents, "allow": in.Allow, "prices": in.Prices, "models": in.Models, "data_classes": in.DataClasses, "header": {in.Header},
+		"result_class": {in.ResultClass}, "masked_arguments": in.MaskedArguments} {
 		if e := cmp.Or(spec.CheckNames(field, names...), spec.CheckText(field, names...)); e != nil {
 			return e
 		}
@@ -76,6 +77,14 @@ func checkRestrictions(in *api.NewCredential) error {
 		return problem.InvalidCredential.Errorf("a model or data class is empty, or has spaces around it; to remove a restriction, use --replace")
 	case slices.ContainsFunc(in.DataClasses, pattern.Has):
 		return problem.InvalidCredential.Errorf("data_classes does not support wildcards; name each class")
+	case in.ResultClass != strings.TrimSpace(in.ResultClass) || strings.ContainsAny(in.ResultClass, "*,"):
+		return problem.InvalidCredential.Errorf("result_class is %.64q; name one data class, without wildcards or spaces around it", in.ResultClass)
+	case len(in.MaskedArguments) > maxRules:
+		return problem.InvalidCredential.Errorf("the credential has %d masked arguments; the limit is %d", len(in.MaskedArguments), maxRules)
+	case slices.ContainsFunc(in.MaskedArguments, malformed) || slices.ContainsFunc(in.MaskedArguments, pattern.Has):
+		return problem.InvalidCredential.Errorf("a masked argument is empty, or has a wildcard or spaces around it; name each argument")
+	case len(in.MaskedArguments) > 0 && !in.MCP:
+		return problem.InvalidCredential.Errorf("masked_arguments requires mcp, because only the arguments of tool calls are stored")
 	case len(in.Models) > 0 && in.ModelAPI == metering.NoAPI:
 		return problem.InvalidCredential.Errorf("models cannot be checked if model_api is none; declare the origin's API")
 	}

@@ -16,7 +16,7 @@ type credentialObject struct {
 
 var (
 	_ = ops.Manage(Ops, ops.Kind[credentialObject]{
-		Name: "credential", Order: ops.OrderMiddle, Key: []string{"name"}, ReadOnly: []string{"put_by", "put_at", "problem", "holds", "warning", "built_in_prices", "unpriced_models", "price_warning"},
+		Name: "credential", Order: ops.OrderMiddle, Key: []string{"name"}, ReadOnly: []string{"put_by", "put_at", "problem", "holds", "warning", "advice", "built_in_prices", "unpriced_models", "price_warning"},
 		List: ops.Listed("list_credentials", func(l api.CredentialList) (all []credentialObject) {
 			for _, c := range l.Credentials {
 				all = append(all, credentialObject{Credential: c})

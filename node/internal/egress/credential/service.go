@@ -182,13 +182,17 @@ func (n *Credentials) Get(ctx context.Context, name string) (api.Credential, err
 
 func credentialToAPI(x *control.Credential, fleetManaged bool) api.Credential {
 	v := api.Credential{Name: x.Name, Origin: x.Origin, Header: x.Header, Allow: x.Allow, FleetID: x.Fleet, Agents: x.Agents, While: api.WhileTask, Prices: x.Prices, CA: x.CA,
-		PutBy: x.By, PutAt: time.UnixMilli(x.Millis).UTC(), FleetManaged: fleetManaged, ModelAPI: x.ModelAPI, Models: x.Models, DataClasses: x.DataClasses}
+		PutBy: x.By, PutAt: time.UnixMilli(x.Millis).UTC(), FleetManaged: fleetManaged, ModelAPI: x.ModelAPI, Models: x.Models, DataClasses: x.DataClasses,
+		ResultClass: x.ResultClass, MaskedArguments: x.MaskedArguments}
 	if isMCP(x) {
 		v.MCP = true
 		v.ModelAPI = ""
 	}
 	if x.Registered {
 		v.While = api.WhileRegistered
+	}
+	if x.NeedsLease {
+		v.While = api.WhileLease
 	}
 	if v.Preset = presetOf(x); hasBuiltInPrices(v.Preset) {
 		v.BuiltInPrices = builtInPrices

@@ -59,23 +59,8 @@ func (n *Credentials) tryPut(ctx context.Context, in api.NewCredential) (api.Cre
 	if err := n.admit(ctx, x.Fleet); err != nil {
 		return api.Credential{}, err
 	}
-	if err := n.requirePricingFormat(ctx, &x); err != nil {
+	if err := n.requireFormats(ctx, &x); err != nil {
 		return api.Credential{}, err
-	}
-	if slices.ContainsFunc(x.Allow, needsFormat3) {
-		if err := n.RequireFormat(ctx, ledger.Format3, "rules for redirects and encoded slashes"); err != nil {
-			return api.Credential{}, err
-		}
-	}
-	if x.Restricted() {
-		if err := n.RequireFormat(ctx, ledger.Format5, "a credential's models and data classes"); err != nil {
-			return api.Credential{}, err
-		}
-	}
-	if isMCP(&x) {
-		if err := n.RequireFormat(ctx, ledger.Format6, "a credential for an MCP server"); err != nil {
-			return api.Credential{}, err
-		}
 	}
 	update := &control.CredentialUpdate{Credential: x}
 	if old != nil {
@@ -101,6 +86,32 @@ func (n *Credentials) tryPut(ctx context.Context, in api.NewCredential) (api.Cre
 		n.reprice(ctx, x.Name)
 	}
 	return out, nil
+}
+
+// requireFormats rejects the settings that the cluster's ledger format cannot store.
+func (n *Credentials) requireFormats(ctx context.Context, x *control.Credential) error {
+	if err := n.requirePricingFormat(ctx, x); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(x.Allow, needsFormat3) {
+		if err := n.RequireFormat(ctx, ledger.Format3, "rules for redirects and encoded slashes"); err != nil {
+			return err
+		}
+	}
+	if x.Restricted() {
+		if err := n.RequireFormat(ctx, ledger.Format5, "a credential's models and data classes"); err != nil {
+			return err
+		}
+	}
+	if isMCP(x) {
+		if err := n.RequireFormat(ctx, ledger.Format6, "a credential for an MCP server"); err != nil {
+			return err
+		}
+	}
+	if x.NeedsFormat7() {
+		return n.RequireFormat(ctx, ledger.Format7, "a credential with while lease, a result class or masked arguments")
+	}
+	return nil
 }
 
 // standardClasses are the data classes of the Agent Transaction Protocol and of the built-in rule packs.
@@ -135,6 +146,10 @@ func removalWarning(old, next *control.Credential) string {
 	note("price", old.Prices, next.Prices)
 	note("model", old.Models, next.Models)
 	note("data-class", old.DataClasses, next.DataClasses)
+	note("mask-argument", old.MaskedArguments, next.MaskedArguments)
+	if old.ResultClass != "" && next.ResultClass == "" {
+		removed = append(removed, flagText("result-class", old.ResultClass))
+	}
 	if isMCP(old) && !isMCP(next) {
 		removed = append(removed, "--mcp")
 	}
@@ -168,7 +183,8 @@ func (n *Credentials) merge(in *api.NewCredential, old *Parsed) (x control.Crede
 		return x, err
 	}
 	x = control.Credential{Name: in.Name, Origin: in.Origin, Header: in.Header, Allow: in.Allow, Fleet: in.FleetID,
-		Agents: in.Agents, Registered: in.While == api.WhileRegistered, CA: in.CA, ModelAPI: in.ModelAPI, Models: in.Models, DataClasses: in.DataClasses, By: in.By}
+		Agents: in.Agents, Registered: in.While == api.WhileRegistered, CA: in.CA, ModelAPI: in.ModelAPI, Models: in.Models, DataClasses: in.DataClasses, By: in.By,
+		NeedsLease: in.While == api.WhileLease, ResultClass: in.ResultClass, MaskedArguments: in.MaskedArguments}
 	if in.MCP {
 		x.ModelAPI = mcpAPI
 	}
@@ -212,6 +228,10 @@ func inherit(in *api.NewCredential, old api.Credential) {
 	if in.PriceTable == nil {
 		in.PriceTable = old.PriceTable
 	}
+	if in.MaskedArguments == nil {
+		in.MaskedArguments = old.MaskedArguments
+	}
+	in.ResultClass = cmp.Or(in.ResultClass, old.ResultClass)
 	in.MCP = in.MCP || old.MCP
 	if in.MCP && old.ModelAPI == metering.NoAPI { // MCP implies it
 		old.ModelAPI = ""
