@@ -290,6 +290,7 @@ func fullOutageCommands(id TaskID) []Command {
 		&control.PurgeControlRows{Fleet: "pay", Revision: 7, By: "ann", LastRecords: []uint64{5, 9}},
 		&task.UndoClaim{Stage: 5, Workflow: id, Round: 1, Item: 2, Caller: id, CallerSeq: 3, Child: id, Whole: true, ChildRound: 4, Rival: id, Asked: id, AskedSeq: 5, At: id, Via: id, Hops: 6, Work: true,
 			Below: string(slices.Concat(id[:], id[:], []byte{0, 0, 1, 44, 1}))},
+		&task.NoteToolRequest{ID: id, Request: NewTaskID(1, 2, 3), Decided: true},
 	}
 }
 

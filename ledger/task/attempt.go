@@ -151,6 +151,8 @@ func (t *Tasks) attemptEnded(c *EndAttempt) shard.Outcome {
 		}
 		t.move(i, e, shard.StateUnknown, e.state != shard.StateUnknown)
 		t.inquire(i, e)
+	} else if t.waitForToolRequests(i, e, q, true) {
+		return e.outcome(shard.OK, false)
 	} else {
 		t.nextAttempt(i, e, q, true)
 	}
@@ -211,15 +213,20 @@ func (t *Tasks) nextAttempt(i uint32, e *entry, q Inquiry, settled bool) {
 			to, e.notBefore = shard.StateSubmitted, q.RetryMillis
 		}
 	}
+	t.endAttemptAs(i, e, to, plan, settled)
+	if q.Restored {
+		t.awaitAgain(e)
+	}
+}
+
+// endAttemptAs moves a task to its state after an attempt without a result, and rewinds its steps. plan may be nil.
+func (t *Tasks) endAttemptAs(i uint32, e *entry, to shard.State, plan *rewind, settled bool) {
 	t.failed(i, e, to, settled)
 	if plan != nil && !e.state.Terminal() && e.state != shard.StateRollingBack {
 		t.applyRewind(i, e, plan)
 	}
 	if e.guarantee == shard.ExactlyOnce && e.hasSteps() && !e.state.Terminal() && t.journal.Rules >= shard.Format4 {
 		t.applyRewind(i, e, t.planRewind(e, 0)) // the effect did not happen, and its saved error would end every attempt
-	}
-	if q.Restored {
-		t.awaitAgain(e)
 	}
 }
 

@@ -114,6 +114,9 @@ var commands = [256]commandInfo{
 	// Shared children
 	243: onTxn[UndoClaim](shard.Format6),
 
+	// Tool calls
+	244: onTxn[NoteToolRequest](shard.Format7),
+
 	// Keyed workflows
 	154: onTxn[KeySend](shard.Format5),
 	155: onTxn[KeyDelete](shard.Format5),

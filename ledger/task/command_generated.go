@@ -1108,6 +1108,25 @@ const kindUndoClaim wire.Kind = 243
 
 func (*UndoClaim) CommandKind() wire.Kind { return kindUndoClaim }
 
+const kindNoteToolRequest wire.Kind = 244
+
+func (*NoteToolRequest) CommandKind() wire.Kind { return kindNoteToolRequest }
+
+// Append implements Command.
+func (c *NoteToolRequest) Append(dst []byte) []byte {
+	dst = wire.AppendHead(dst, c.CommandKind())
+	dst = append(dst, c.ID[:]...)
+	dst = append(dst, c.Request[:]...)
+	dst = wire.AppendBool(dst, c.Decided)
+	return dst
+}
+
+func (c *NoteToolRequest) read(r *wire.Reader) {
+	r.Fixed(c.ID[:])
+	r.Fixed(c.Request[:])
+	c.Decided = r.Bool()
+}
+
 const kindKeySend wire.Kind = 154
 
 func (*KeySend) CommandKind() wire.Kind { return kindKeySend }

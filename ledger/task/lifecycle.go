@@ -493,6 +493,9 @@ func (t *Tasks) retry(c *Retry, fromStep uint32) shard.Outcome {
 	switch {
 	case e == nil:
 		return shard.Outcome{Code: shard.NotFound, ID: c.ID}
+	case e.state == shard.StateSubmitted && e.x.WaitsForToolApproval() && fromStep == 0:
+		t.rec = shard.Record{Verb: shard.VerbRetry, Actor: c.By}
+		return t.endToolWait(i, e)
 	case e.suspended() && t.journal.Rules >= shard.Format4, e.waitsForCode() && t.journal.Rules >= shard.Format5:
 		return t.wake(i, e, c.By, fromStep)
 	case e.recovery().forChild && fromStep == 0 && (e.state == shard.StateCompleted || !e.state.Terminal() && !e.undoing()):

@@ -447,6 +447,9 @@ func (t *Tasks) setState(i uint32, e *entry, to shard.State) (from shard.State) 
 		}
 	}
 	e.state, e.updated, e.completed = to, t.now, 0
+	if e.x != nil {
+		e.forgetToolRequests()
+	}
 	t.counts[to]++
 	t.waiting.update(e)
 	if from != 0 && len(t.pins.byTask) > 0 {
@@ -672,6 +675,8 @@ func (t *Tasks) decideAuxiliary(c shard.Command) shard.Outcome {
 		return t.keyCancel(c)
 	case *LoseLock:
 		return t.loseLock(c)
+	case *NoteToolRequest:
+		return t.noteToolRequest(c)
 	case *MarkBlock:
 		return t.markBlock(c)
 	case *KeysDue:

@@ -180,6 +180,16 @@ func (e *entry) hasReplayError() bool {
 // planNextAttempt returns the rewind that lets the next attempt repeat the uncaught failures, or nil. If other steps
 // ran after them, it changes q so that no attempt follows.
 func (t *Tasks) planNextAttempt(e *entry, q *Inquiry) *rewind {
+	w := t.planUncaught(e, false)
+	if w != nil && len(w.later) > 0 {
+		q.NoRetry = true
+		q.Uncounted = false
+	}
+	return w
+}
+
+// planUncaught returns the rewind of the uncaught failures, or nil. See rewind for renewsTries.
+func (t *Tasks) planUncaught(e *entry, renewsTries bool) *rewind {
 	if t.journal.Rules < shard.Format5 || !e.hasSteps() || e.guarantee == shard.ExactlyOnce {
 		return nil
 	}
@@ -189,14 +199,11 @@ func (t *Tasks) planNextAttempt(e *entry, q *Inquiry) *rewind {
 	all := mustRead(t.allSteps(e))
 	w := newRewind(slices.DeleteFunc(slices.Clone(all), (*Step).hidden), e, rewindUncaught)
 	w.cause = e.err
+	w.renewsTries = renewsTries
 	w.sweep("")
 	w.addRewoundWork(all)
 	for _, s := range w.failures {
 		w.resumed[s] = s.Kind == StepChild // only a child's outage is retryable
-	}
-	if len(w.later) > 0 {
-		q.NoRetry = true
-		q.Uncounted = false
 	}
 	return w
 }

@@ -37,6 +37,7 @@ type rewind struct {
 	uncaught    map[string]bool    // see StepNotes; by mapOf
 	from        uint32             // see dropFrom
 	interrupted bool               // the handler did not end the task, and may have been handling its last failure
+	renewsTries bool               // a function whose own tries are over also runs again
 
 	dropped  map[*Step]bool
 	resumed  map[*Step]bool // see Step.Resume
@@ -206,7 +207,8 @@ func (w *rewind) failuresToRepeat(function string, seen map[string]uint32) []*St
 		}
 		if w.rules == rewindUncaught {
 			mayBeCaught := function == "" && s.Kind != StepChild // a concurrent child may fail after the handler has ended
-			return !s.Retryable || !w.names(function, s) && (passed || mayBeCaught)
+			retryable := s.Retryable || w.renewsTries && s.Kind == StepValue
+			return !retryable || !w.names(function, s) && (passed || mayBeCaught)
 		}
 		if w.interrupted {
 			return passed || !s.stoppedByParent()

@@ -57,6 +57,8 @@ type Terms struct {
 
 	Limit *LimitRef // the concurrency or rate limit; nil: none; since format 3
 	Salt  [16]byte  // random; makes the digests in the task's records unguessable; zero: none; since format 3
+
+	ToolCall ToolCall // since format 7
 }
 
 const (
@@ -65,9 +67,9 @@ const (
 	termsOnUnknown
 	termsOnFailure
 	termsOnFailureAll
-	termsLimit // a LimitRef follows
-	termsSalt  // the salt follows
-	termsFlagsEnd
+	termsLimit    // a LimitRef follows
+	termsSalt     // the salt follows
+	termsToolCall // its kind follows; the last free bit
 )
 
 const (
@@ -81,9 +83,10 @@ const (
 // text, input: byte string, max_retries, lease_ms), snapshot (byte string),
 // regulations (as allowed), classification (text), and in version 2 the gate
 // (byte string). Version 3 has the gate, the verifier (text), attempt_ms and, if flagged, the limit and the salt.
+// The kind of a tool call (u8) follows in any version, if flagged.
 func (m *Terms) Append(dst []byte) []byte {
 	var flags uint8
-	for i, on := range []bool{m.Self, m.SkipDependents, m.OnUnknown, m.OnFailure, m.OnFailureAll, m.Limit != nil, m.Salt != [16]byte{}} {
+	for i, on := range []bool{m.Self, m.SkipDependents, m.OnUnknown, m.OnFailure, m.OnFailureAll, m.Limit != nil, m.Salt != [16]byte{}, m.ToolCall != NoToolCall} {
 		if on {
 			flags |= 1 << i
 		}
@@ -107,6 +110,9 @@ func (m *Terms) Append(dst []byte) []byte {
 	if flags&termsSalt != 0 {
 		dst = append(dst, m.Salt[:]...)
 	}
+	if flags&termsToolCall != 0 {
+		dst = append(dst, uint8(m.ToolCall))
+	}
 	return dst
 }
 
@@ -116,9 +122,6 @@ func (m *Terms) read(r *wire.Reader) {
 		r.Fail(fmt.Sprintf("terms version %d is not known", version))
 	}
 	flags := r.U8()
-	if flags >= termsFlagsEnd {
-		r.Fail("unknown flags in terms")
-	}
 	m.Self, m.SkipDependents = flags&termsSelf != 0, flags&termsSkip != 0
 	m.OnUnknown, m.OnFailure, m.OnFailureAll = flags&termsOnUnknown != 0, flags&termsOnFailure != 0, flags&termsOnFailureAll != 0
 	m.Approvers, m.Allowed = r.Uint32(), wire.ReadStrings(r)
@@ -139,6 +142,12 @@ func (m *Terms) read(r *wire.Reader) {
 	if flags&termsSalt != 0 {
 		if r.Fixed(m.Salt[:]); r.Err == nil && m.Salt == ([16]byte{}) {
 			r.Fail("the salt is empty")
+		}
+	}
+	if flags&termsToolCall != 0 {
+		m.ToolCall = ToolCall(r.U8())
+		if m.ToolCall != ToolCallWithoutTask && m.ToolCall != ToolCallOfTask {
+			r.Fail("unknown kind of tool call")
 		}
 	}
 	if r.Err == nil && m.Format() != version {
@@ -207,6 +216,8 @@ type Txn struct {
 	Handoffs   []Handoff // oldest first
 	HeldMillis int64     // lease duration for a person; 0: the task's own
 	Inquiry    Inquiry   // set while the outcome is unknown
+
+	ToolRequests []shard.TaskID // see [NoteToolRequest]; read-only; since format 7
 }
 
 const txnVersion = 1
@@ -219,7 +230,7 @@ const (
 	txnInquiry  // an Inquiry follows the snapshot
 	txnCreators // the ApproverCreators follow that
 	txnRedelivered
-	txnFlagsEnd
+	txnToolRequests // they follow the creators; the last free bit
 )
 
 // append appends the row encoding: version u8, role u8, flags u8, terms, the slot if they have a limit, approvals (count, then
@@ -229,7 +240,7 @@ const (
 // the check (16 bytes), the remaining checks and any handoffs.
 func (x *Txn) append(dst []byte) []byte {
 	var flags uint8
-	for i, on := range []bool{x.Asked, x.Cancel, x.Undo, x.Stuck, x.Inquiry != Inquiry{}, len(x.ApproverCreators) > 0, x.Redelivered} {
+	for i, on := range []bool{x.Asked, x.Cancel, x.Undo, x.Stuck, x.Inquiry != Inquiry{}, len(x.ApproverCreators) > 0, x.Redelivered, len(x.ToolRequests) > 0} {
 		if on {
 			flags |= 1 << i
 		}
@@ -264,6 +275,9 @@ func (x *Txn) append(dst []byte) []byte {
 	if flags&txnCreators != 0 {
 		dst = wire.AppendStrings(dst, x.ApproverCreators)
 	}
+	if flags&txnToolRequests != 0 {
+		dst = wire.AppendIDs(dst, x.ToolRequests)
+	}
 	if version == txnVersionCheck {
 		dst = wire.AppendBool(appendHooks(append(dst, x.Check[:]...), x.Checks), len(x.Handoffs) > 0)
 	}
@@ -283,8 +297,8 @@ func decodeTxn(b []byte) (*Txn, error) {
 	}
 	x.Role = Role(r.U8())
 	flags := r.U8()
-	if x.Role >= roleEnd || flags >= txnFlagsEnd {
-		r.Fail("unknown role or flags of a transaction")
+	if x.Role >= roleEnd {
+		r.Fail("unknown role of a transaction")
 	}
 	x.Asked, x.Cancel, x.Undo, x.Stuck = flags&txnAsked != 0, flags&txnCancel != 0, flags&txnUndo != 0, flags&txnStuck != 0
 	x.Redelivered = flags&txnRedelivered != 0
@@ -311,6 +325,12 @@ func decodeTxn(b []byte) (*Txn, error) {
 	if flags&txnCreators != 0 {
 		if x.ApproverCreators = wire.ReadStrings(&r); len(x.ApproverCreators) == 0 {
 			r.Fail("no creators")
+		}
+	}
+	if flags&txnToolRequests != 0 {
+		x.ToolRequests = wire.ReadIDs[shard.TaskID](&r)
+		if len(x.ToolRequests) == 0 {
+			r.Fail("no tool requests")
 		}
 	}
 	handed := version == txnVersionHandoffs

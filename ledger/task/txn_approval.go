@@ -67,6 +67,7 @@ func (t *Tasks) applyDecision(c *Decide) shard.Outcome {
 	}
 	t.addApproval(e.x, c.By)
 	t.move(i, e, t.waitingState(e), false)
+	t.notifyCaller(e)
 	return e.outcome(shard.OK, false)
 }
 

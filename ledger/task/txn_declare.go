@@ -220,6 +220,8 @@ func (t *Tasks) validateTerms(c *Declare, v *specView) shard.Outcome {
 		bad = "the verifier's name is too long, or the attempt time limit is out of range"
 	case m.Limit.flawed(v.fleet) || m.Limit != nil && m.Self:
 		bad = "the limit's name is missing, a name or its key is too long, or the declaring agent performs the task"
+	case m.ToolCall != NoToolCall && (!m.Self || t.journal.Rules < shard.Format7):
+		bad = "a tool call must be a declared action, and needs ledger format 7"
 	case len(m.Snapshot) > MaxSnapshotBytes:
 		bad = "the snapshot is too large"
 	case len(m.Gate) > MaxGateBytes:

@@ -153,7 +153,9 @@ func (t *Tasks) happened(i uint32, e *entry, result []byte) {
 
 // notDone retries or fails an unknown task whose effect did not happen. The caller sets t.rec.
 func (t *Tasks) notDone(i uint32, e *entry) {
-	t.nextAttempt(i, e, e.x.Inquiry, false)
+	if !t.waitForToolRequests(i, e, e.x.Inquiry, false) {
+		t.nextAttempt(i, e, e.x.Inquiry, false)
+	}
 }
 
 // resolve applies a person's ruling.

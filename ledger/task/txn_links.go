@@ -61,13 +61,14 @@ func tooManyDependentsDetail(id shard.TaskID) string {
 }
 
 // watchLocal registers a dependent on a task in this shard. over is true if the task has finished,
-// does not exist (state 0), or already has maxWatchers dependents (a non-terminal state).
+// does not exist (state 0), or already has maxWatchers dependents (a non-terminal state). For the task that has
+// requested a tool call, it is true once the call is approved.
 func (t *Tasks) watchLocal(id, dependent shard.TaskID) (state shard.State, over bool) {
 	i, e := t.findPruned(id)
 	switch {
 	case e == nil:
 		return 0, true
-	case e.state.Terminal():
+	case e.state.Terminal(), !dependent.IsZero() && t.decidedFor(e) == dependent:
 		return e.state, true
 	}
 	if e.x == nil {
@@ -111,6 +112,9 @@ func (t *Tasks) dependency(id, on shard.TaskID, state shard.State) shard.Outcome
 		return e.outcome(shard.NotDue, false)
 	}
 	t.rec = shard.Record{Verb: shard.VerbDependency, Detail: fmt.Sprintf("%s is %s", on, state)}
+	if e.x.WaitsForToolApproval() {
+		return t.endToolWait(i, e)
+	}
 	if state == shard.StateCompleted {
 		at := slices.Index(e.x.Waits, on)
 		e.x.Waits = slices.Delete(slices.Clone(e.x.Waits), at, at+1)

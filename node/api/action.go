@@ -82,6 +82,9 @@ type TaskTxn struct {
 	Checkpoint      *Checkpoint `json:"checkpoint,omitempty"`
 	Handoffs        []Handoff   `json:"handoffs,omitempty" doc:"Handoffs of this task, oldest first"`
 
+	ToolCall     bool     `json:"tool_call,omitempty" doc:"The action stands for an MCP tool call through the credential proxy"`
+	ToolRequests []string `json:"tool_requests,omitempty" doc:"The tool calls of its latest attempt that await approval. If that attempt fails, the task waits for a decision on one of them"`
+
 	StepCount     int  `json:"step_count,omitempty" doc:"Number of durable steps; GET /v1/tasks/{id}/steps lists them"`
 	Suspended     bool `json:"suspended,omitempty" doc:"The task is submitted because it waits for steps. not_before is then the next due time among them"`
 	CreatedByStep bool `json:"created_by_step,omitempty" doc:"A step of the parent created this task, so the parent's submitter cannot approve it"`

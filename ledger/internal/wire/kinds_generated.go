@@ -202,6 +202,7 @@ var Kinds = [256]KindInfo{
 	241: {"LimitHolders", OwnerTask, 3},
 	242: {"TakeClasses", OwnerTask, 6},
 	243: {"UndoClaim", OwnerTask, 6},
+	244: {"NoteToolRequest", OwnerTask, 7},
 	245: {"AgentOwner", OwnerControl, 3},
 	246: {"ScheduleAdvance", OwnerTask, 3},
 	248: {"PurgeTaskRows", OwnerTask, 6},

@@ -362,6 +362,10 @@ func renderTxn(out *api.Task, t *task.Task) {
 	for _, id := range x.Waits {
 		out.WaitsFor = append(out.WaitsFor, id.String())
 	}
+	out.ToolCall = x.Terms.ToolCall != task.NoToolCall
+	for _, id := range x.ToolRequests {
+		out.ToolRequests = append(out.ToolRequests, id.String())
+	}
 	for _, id := range x.Steps {
 		out.Steps = append(out.Steps, id.String())
 	}
