@@ -5,13 +5,15 @@ import inspect
 import sys
 import traceback
 from contextlib import suppress
-from types import CellType, FrameType
+from types import CellType, CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 
 from ._agents_shared import shared_objects
-from ._agents_snapshot import is_data_class, is_library_value, is_resource
+from ._agents_snapshot import application_packages, is_data_class, is_library, is_library_value, is_resource
 from ._agents_unsaved import SHARED, Watched
 from ._identity import _writes
+
+MAX_FUNCTIONS = 256  # that are searched for globals
 
 
 class Variables:
@@ -20,7 +22,8 @@ class Variables:
     def __init__(self, owner: Any) -> None:
         frames, handler = _frames(owner)
         self.shared = shared_objects(frames, handler)
-        self._names = {name for frame in frames for name in frame.f_code.co_names}
+        self._packages = application_packages(None)
+        self._globals = _named_globals([(frame.f_globals, frame.f_code) for frame in frames], self._packages)
         # By id: each local value, and for the code of each inner function the variables that it may assign with nonlocal.
         self.local: dict[int, Any] = {}
         for frame in frames:
@@ -29,14 +32,32 @@ class Variables:
             self.local |= {id(value): value for name, value in frame.f_locals.items() if name not in code.co_freevars}
 
     def globals_of(self, tool: Any) -> list[Watched]:
-        """Returns the globals that both the tool and the handler name."""
+        """Returns the globals that both the tool and the handler name, also in the functions that they call."""
         function = inspect.unwrap(_function(tool))
         if not inspect.isfunction(function):
             return []
-        variables = function.__globals__
-        names = sorted(self._names.intersection(function.__code__.co_names) & variables.keys())
-        names = [name for name in names if not is_resource(variables[name])]
-        return [(name, SHARED, functools.partial(variables.get, name)) for name in names]
+        named = _named_globals([(function.__globals__, function.__code__)], self._packages)
+        return [watched for name, watched in named.items() if name in self._globals]
+
+
+def _named_globals(pending: list[tuple[dict[str, Any], CodeType]], packages: frozenset[str]) -> dict[str, Watched]:
+    """Follows the application's functions and modules that the code names."""
+    found: dict[str, Watched] = {}
+    seen: set[tuple[int, int]] = set()
+    for variables, code in pending:
+        key = id(variables), id(code)
+        if key in seen or len(seen) == MAX_FUNCTIONS or is_library(str(variables.get("__name__")).partition(".")[0], packages):
+            continue
+        seen.add(key)
+        for name in filter(variables.__contains__, code.co_names):
+            value = variables[name]
+            if type(value) is FunctionType:
+                pending.append((value.__globals__, value.__code__))
+            elif type(value) is ModuleType:
+                pending.append((vars(value), code))
+            elif not is_resource(value):
+                found.setdefault(name, (name, SHARED, functools.partial(variables.get, name)))
+    return found
 
 
 def _frames(owner: Any) -> tuple[list[FrameType], FrameType | None]:

@@ -234,6 +234,7 @@ class Journal:
         owners, is_exact = self._owners()
         if owners and (difference := Difference(old, self._snapshot)).edits:
             change = self._add(difference.edits, owners, is_exact)
+            change["fields"] = difference.fields()
             change["is_parallel"] |= self._claim(difference.targets, self._snapshot)
             marks.add(difference.targets, change["id"])
 
@@ -294,7 +295,7 @@ class Journal:
                 used = sum(step["value"]["size"] for name, step in store.known.items() if RECORD in name)
             value = _within_limit(value, MAX_SAVED_BYTES - used)
         for edit in (edit for change in value["changes"] for edit in change["edits"]):
-            for reason in set(losses(edit["values"])):
+            for reason in set(losses([edit.get("key"), *edit["values"]])):
                 log.warning("a replay cannot restore the change of step %r to %s: %s", frame.name, describe(edit), reason)
         names = (f"{frame.name}{RECORD}~{number}".removesuffix("~1") for number in range(1, len(earlier) + 2))
         data = _codec.dump(value)

@@ -2,10 +2,11 @@
 
 import enum
 import functools
+import re
 import sys
 import threading
 from collections import defaultdict, deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import suppress
 from datetime import datetime
 from typing import Any, NoReturn
@@ -17,13 +18,17 @@ from ._agents_snapshot import (
     CAPTURED,
     SEQUENCES,
     SETS,
+    create_error,
+    declared_fields,
     digest_of,
+    fields_of,
     is_data_class,
     is_number,
     is_parsed,
     losses,
     package_of,
 )
+from ._config import log
 from ._history import Json
 
 MAX_MARKED_OBJECTS = 4096
@@ -47,6 +52,12 @@ class Lost:
 
     aclose = close
 
+    def __deepcopy__(self, memo: object) -> "Lost":
+        return self
+
+    def __hash__(self) -> int:
+        return id(self)
+
     def __repr__(self) -> str:
         """A handler may log its context."""
         return "<a value that the replay has not restored>"
@@ -59,6 +70,26 @@ _OPERATORS = "add sub mul truediv floordiv mod and or"
 _USES = "bool str format len iter next contains getitem setitem call eq lt le gt ge int float index round neg abs"
 for _name in f"{_USES} {_OPERATORS} r{_OPERATORS.replace(' ', ' r')}".split():
     setattr(Lost, f"__{_name}__", lambda self, *_, **__: self.value)
+
+
+class _LostFuture:
+    """A tool's background task, which the handler may await or cancel without using its result."""
+
+    def __init__(self, result: Lost) -> None:
+        self._result = result
+
+    def __await__(self) -> Generator[None, None, Lost]:
+        yield from ()
+        return self._result
+
+    def done(self) -> bool:
+        return True
+
+    def cancel(self, msg: object = None) -> bool:
+        return False
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._result, name)
 
 
 class Marks:
@@ -120,7 +151,7 @@ def _contains(prefix: list[Any], path: list[Any]) -> bool:
 
 
 def _is_cached(target: object, key: Any) -> bool:
-    return isinstance(getattr(type(target), str(key), None), functools.cached_property)
+    return isinstance(key, str) and isinstance(getattr(type(target), key, None), functools.cached_property)
 
 
 def _is_reloaded(edit: Json, target: Any, values: list[Any]) -> bool:
@@ -150,7 +181,7 @@ class Patch:
         for edit in self._change["edits"]:
             self._place = describe(edit)
             values = [self._decode(value) for value in edit["values"]]
-            if any(_contains(path, edit["path"]) for path, _ in self._roots):
+            if any(_contains(path, edit["path"]) for path, _ in self._roots) and not self._is_dropped(edit):
                 prepared.append((edit, self._target(edit), values))
         prepared = [item for item in prepared if type(item[1]) is not Lost and not marks.has(item[1], self._change["id"])]
         prepared = [item for item in prepared if not _is_reloaded(*item)]
@@ -161,6 +192,25 @@ class Patch:
                 raise LookupError(describe(edit)) from error
         self.targets = list({id(target): target for _, target, _ in prepared}.values())
         marks.add(self.targets, self._change["id"])
+
+    def _is_dropped(self, edit: Json) -> bool:
+        """Returns whether a deploy has removed the edited field. Raises LookupError if a new field may have replaced it."""
+        path = [*edit["path"], *([edit["key"]] if "key" in edit else [])]
+        for length, name in enumerate(path):
+            saved = self._change.get("fields", {}).get(str(path[:length]), ())
+            owner = self._resolve(path[:length]) if name in saved else None
+            if owner is None or owner is ABSENT or type(owner) is Lost:
+                continue
+            fields = fields_of(owner)
+            if isinstance(owner, dict) or name in fields or hasattr(type(owner), name):
+                continue
+            if not declared_fields(owner) and (length == len(edit["path"]) or self._change["is_parallel"]):
+                return False  # a tool that runs again may have created the attribute
+            if set(fields).difference(saved):
+                raise LookupError(self._place)
+            log.warning("a replay skips a tool's change to %s, because that field no longer exists", self._place)
+            return True
+        return False
 
     def _edit(self, edit: Json, target: Any, values: list[Any]) -> None:
         if edit["op"] == "splice":
@@ -176,8 +226,9 @@ class Patch:
     def _resolve(self, path: list[Any]) -> Any:
         for prefix, value in self._roots:
             if _contains(prefix, path):
-                for key in path[len(prefix) :]:
-                    value = value if type(value) is Lost else read(value, self._decode(key))
+                for key in map(self._decode, path[len(prefix) :]):
+                    if type(value) is not Lost:
+                        value = key if type(key) is Lost else read(value, key)
                 return value
         return ABSENT
 
@@ -198,7 +249,7 @@ class Patch:
         if type(value) is Lost and edit["values"][0][0] == "client":  # the code that needs it connects again
             return
         if (current is None or current is ABSENT) and any(losses(edit["values"])):
-            if str(key).startswith("_") or _is_cached(target, key):  # its class fills it on demand
+            if (isinstance(key, str) and key.startswith("_")) or _is_cached(target, key):  # its class fills it on demand
                 return
             self.caches.append((target, key, current, value))
         is_sum = "old" in edit and is_number(current) and is_number(value)
@@ -235,6 +286,8 @@ class Patch:
     def _decode_tagged(self, tag: str, first: Any, *rest: Any) -> Any:
         if tag in ("lost", "client"):
             return self._lose(self._place, first)
+        if tag == "future":
+            return _LostFuture(self._lose(self._place, first))
         if tag == "path":
             if (found := self._resolve(first)) is ABSENT:
                 raise LookupError(f"{describe({'path': first})} is missing")
@@ -245,7 +298,11 @@ class Patch:
             return first.encode().decode("unicode_escape")
         if tag == "zoned":
             return datetime.fromisoformat(first).astimezone(ZoneInfo(rest[0]))
+        if tag == "pattern":
+            return re.compile(self._decode(first), rest[0])
         cls = _find_class(first)
+        if tag == "error" and issubclass(cls, Exception):
+            return create_error(cls, *map(self._decode, rest))
         if tag == "class":
             return cls
         if tag == "json" and issubclass(cls, _codec.TEXT_TYPES):

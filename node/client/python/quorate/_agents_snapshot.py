@@ -4,6 +4,7 @@ An edit addresses its object by a path of attribute names, keys and indexes. A v
 A value that the earlier snapshot contains is a reference to its path, so aliases and clients keep their identity.
 """
 
+import asyncio
 import dataclasses
 import enum
 import functools
@@ -25,6 +26,8 @@ from . import _codec, _identity
 from ._history import Json
 
 MAX_DEPTH = 64  # of a saved value
+MAX_FIELDS = 256  # of an object whose field names are saved
+MAX_DESCRIBED = 16  # objects of one change whose field names are saved, outermost first
 
 Path = tuple[Any, ...]
 SEQUENCES = (list, deque, tuple, bytearray)
@@ -109,6 +112,33 @@ def _slots(cls: Any) -> list[str]:
     return [name for name, member in members if isinstance(member, types.MemberDescriptorType) and name != "__dict__"]
 
 
+def fields_of(value: object) -> list[str]:
+    """Returns the names of an object's fields, and those of its dataclasses and Pydantic models as OUTER.INNER."""
+    names = []
+    declared = declared_fields(value)
+    for name, member in ({} if isinstance(value, _CONTAINERS) else members_of(value)).items():
+        if not declared or name in declared:
+            names += [name, *(f"{name}.{inner}" for inner in declared_fields(member))]
+    return names
+
+
+def declared_fields(value: object) -> Any:
+    return getattr(type(value), "__dataclass_fields__", None) or getattr(type(value), "model_fields", ())
+
+
+def create_error(cls: type[BaseException], args: tuple[Any, ...], attributes: dict[str, Any]) -> BaseException:
+    error = cls.__new__(cls, *args)
+    vars(error).update(attributes)
+    return error
+
+
+def _is_plain_error(value: object) -> bool:
+    """Some exceptions have state outside their arguments and attributes."""
+    with suppress(Exception):
+        return isinstance(value, Exception) and str(create_error(type(value), value.args, vars(value))) == str(value)
+    return False
+
+
 def digest_of(value: object) -> str:
     return _identity.of_value(value)[-8:]
 
@@ -173,6 +203,18 @@ class Difference:
                 place = {"path": [self._encode(part, by_value=True) for part in old.paths[key]], "type": type(value).__name__}
                 self.edits += [place | edit for edit in self._compare(value, members, new.objects[key][1])]
 
+    def fields(self) -> dict[str, list[str]]:
+        """Returns the field names of the edited objects and of those that contain them, by str(path)."""
+        paths = [self._old.paths[id(target)] for target in self.targets]
+        prefixes = {path[:length] for path in paths for length in range(len(path) + 1)}
+        found: dict[str, list[str]] = {}
+        for key, (value, members) in self._old.objects.items():
+            if self._old.paths[key] in prefixes and not isinstance(value, types.CellType):
+                names = [name for name in fields_of(value) if name.partition(".")[0] in members]
+                if 0 < len(names) <= MAX_FIELDS and len(found) < MAX_DESCRIBED:
+                    found[str(list(self._old.paths[key]))] = names
+        return found
+
     def _compare(self, value: object, old: Any, new: Any) -> Iterator[Json]:
         if isinstance(old, set):
             removed = [self._encode(item, by_value=True) for item in old - new]
@@ -223,8 +265,14 @@ class Difference:
             return ["same", self._created[id(value)]]
         if issubclass(cls, type):
             return ["class", f"{value.__module__}:{value.__qualname__}"]
+        if cls is re.Pattern:
+            return ["pattern", self._encode(value.pattern), value.flags]
+        if depth < MAX_DEPTH and _is_plain_error(value):
+            return ["error", name, self._encode(value.args, depth + 1, by_value), self._encode(vars(value), depth + 1, by_value)]
         if depth < MAX_DEPTH and is_data_class(cls, self._new.packages):
             return ["new", name, *self._encode_members(value, depth + 1, by_value)]
+        if issubclass(cls, asyncio.Future):
+            return _unsaved("future", value)
         return _unsaved("client" if _is_client(value) else "lost", value)
 
     def _wraps_client(self, value: object) -> bool:
@@ -255,10 +303,10 @@ def _unsaved(tag: str, value: object) -> list[str]:
 def losses(values: list[Any]) -> Iterator[str]:
     """Yields the reason for each part of the encoded values that a replay cannot restore."""
     for value in values:
-        if isinstance(value, list) and value[0] in ("lost", "client"):
+        if isinstance(value, list) and value[0] in ("lost", "client", "future"):
             yield value[1]
         elif isinstance(value, list) and value[0] == "new":
-            yield from losses(value[3]["values"])
+            yield from losses([*value[3].get("keys", ()), *value[3]["values"]])
 
 
 def is_number(value: object) -> bool:

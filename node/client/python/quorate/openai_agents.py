@@ -17,6 +17,7 @@ Runs may be concurrent. This module needs the package openai-agents.
   That covers containers, dataclasses, Pydantic models and the application's own classes. Globals, clients and other
   library objects are left alone. If a tool stores a library object, the worker warns. A replay leaves the place of a
   client, a private attribute or a cached property empty; the handler's use of any other such object fails the task.
+- A deploy may remove a field that a tool has changed. If it also adds a field, which may be a renaming, the task fails.
 - A tool calls `t.undo` to say what undoes it.
 - Guardrails, hooks and on_handoff run again in a replay. A guardrail's own Runner.run saves the steps guardrail/model.
 - `run_streamed` replaces `Runner.run_streamed`. To send its text to the task's readers, iterate over it in a

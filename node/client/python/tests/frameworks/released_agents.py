@@ -1,6 +1,7 @@
 """Programs that get a right result with the released SDKs. The argument is the target. It prints each call of note."""
 
 import asyncio
+import os
 import sys
 import threading
 import uuid
@@ -30,6 +31,12 @@ async def confirm(run: Run, input: str):
     return await run.context.t.ask("ok", "Go on?")
 
 
+@agents.function_tool
+async def note_in_step(run: Run, input: str):
+    await run.context.t.step("note", os.write, 1, f"{input}\n".encode())
+    return input
+
+
 class Api:
     def __init__(self):
         self.lock = threading.Lock()
@@ -53,7 +60,7 @@ async def lenient(run, agent, input):
         return agents.GuardrailFunctionOutput(None, False)
 
 
-clerk = agents.Agent(name="clerk", model=scripted.model(), tools=[note, confirm, connect])
+clerk = agents.Agent(name="clerk", model=scripted.model(), tools=[note, note_in_step, confirm, connect])
 
 
 @app.task(f"released:{sys.argv[1]}")
@@ -74,6 +81,9 @@ async def released(t, program):
             output = await run("note:h|confirm:", (await openai_agents.run(t, clerk, "hi")).last_agent)
         case "agent_tool":
             output = await run("inner:confirm:", clerk.clone(tools=[clerk.as_tool("inner", "")]))
+        case "agent_tool_steps":
+            script = "inner:note_in_step:j>note_in_step:k>confirm:>note_in_step:l"
+            output = await run(script, clerk.clone(tools=[clerk.as_tool("inner", "")]))
         case "guardrail":
             output = await run("note:i|confirm:", clerk.clone(input_guardrails=[lenient]))
         case "client":

@@ -1,13 +1,15 @@
 """A replay restores the changes that tools have made to the run's context."""
 
 import asyncio
+import copy
 import enum
 import functools
 import io
+import random
 import re
 import threading
 from collections import Counter, defaultdict, deque
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, make_dataclass
 from datetime import date
 from decimal import Decimal
 from pathlib import Path
@@ -68,6 +70,15 @@ def add(run: Run, input: str):
 
 SERVICES = Plain()
 NOTES = []
+BASKET = []
+
+
+def fill_basket(item):
+    BASKET.append(item)
+
+
+def read_basket():
+    return list(BASKET)
 
 
 @functools.cache
@@ -336,18 +347,66 @@ class Context(scripted.Case):
             self.result(handler)
         self.assertRegex(str(logs.output), "NOTES.*all tasks.*context.other.*StringIO")
 
+    def test_a_change_to_a_global_through_functions_gets_a_warning(self):
+        def put(input: str):
+            fill_basket(input)
+
+        async def handler(t):
+            await openai_agents.run(t, self.agent(put), "put:tea")
+            return read_basket()
+
+        with self.assertLogs("quorate", "WARNING") as logs:
+            self.result(handler)
+        self.assertRegex(str(logs.output), "BASKET.*all tasks")
+
+    def test_patterns_and_exceptions_are_restored(self):
+        def check(run: Run, input: str):
+            run.context.other = re.compile("a", re.IGNORECASE)
+            run.context.items += [KeyError("tea"), OSError(2, "gone"), httpx.ConnectError("down")]
+
+        result = self.shop("check:", check, read=lambda cart: [cart.other.findall("A"), *map(str, cart.items)])
+        self.assertEqual(result, [["A"], "'tea'", "[Errno 2] gone", "down"])
+
+    def test_an_unsaved_value_may_be_a_key_and_may_be_copied(self):
+        key = object()
+
+        def note(run: Run, input: str):
+            run.context.other.setdefault(key, Cart(other={object()})).add(input)
+            run.context.add(input)
+
+        items = self.shop("note:a|note:b", note, create=lambda _: Cart(other={}), read=lambda cart: copy.deepcopy(cart).items)
+        self.assertEqual(items, ["a", "b"])
+
+    def test_a_background_task_fails_only_the_use_of_its_result(self):
+        async def start(run: Run, input: str):
+            run.context.items.append(asyncio.create_task(asyncio.sleep(0, "sent")))
+
+        def handler_with(read):
+            async def handler(t):
+                await openai_agents.run(t, self.agent(start), "start:", context=(cart := Cart()))
+                results = await asyncio.gather(*cart.items)
+                cart.items[0].cancel()
+                await t.sleep("wait", "1h")
+                return read(results)
+
+            return handler
+
+        self.assertEqual(self.result(handler_with(len)), 1)
+        with self.assertRaisesRegex(Exception, "context.items.*Task is not data"):
+            self.result(handler_with(lambda results: results[0]))
+
     def test_lazy_helpers_are_created_again(self):
         class Helpers:
             api = _word = None
 
             @functools.cached_property
             def digit(self):
-                return re.compile("1")
+                return random.Random()
 
             def use(self):
-                self._word = self._word or re.compile("a")
+                self._word = self._word or random.Random()
                 self.api = self.api or Api()
-                return self._word.pattern + self.digit.pattern + str(self.api.lock.locked())
+                return self._word.choice("a") + self.digit.choice("1") + str(self.api.lock.locked())
 
         class Api:
             def __init__(self):
@@ -384,10 +443,10 @@ class Context(scripted.Case):
     @mock.patch("quorate._agents_journal.MAX_SAVED_BYTES", 1 << 20)
     def test_a_value_that_cannot_be_saved_fails_only_its_use(self):
         def cache(run: Run, input: str):
-            run.context.other = run.context.other or (re.compile("a") if input == "pattern" else "x" * (2 << 20))
+            run.context.other = run.context.other or (object() if input == "object" else "x" * (2 << 20))
             run.context.add("tea")
 
-        for kind, remedy in ("pattern", "store a dataclass"), ("large", "t.file"):
+        for kind, remedy in ("object", "store a dataclass"), ("large", "t.file"):
             with self.subTest(kind):
                 with self.assertLogs("quorate", "WARNING"):
                     self.assertEqual(self.shop(f"cache:{kind}|cache:{kind}", cache, create=lambda _: Cart()), [["tea", "tea"], 6])
@@ -407,13 +466,24 @@ class Context(scripted.Case):
         with self.assertRaisesRegex(Exception, "context.other.*t.file"):
             self.shop("fill:tea", fill, create=create, read=lambda cart: cart.other[0])
 
-    def test_a_deploy_that_drops_a_changed_field(self):
+    def deploy(self, **fields):
+        """Resumes a run with a context that has these fields instead of those of Cart."""
         contexts = [Cart]
 
         async def handler(t):
-            await openai_agents.run(t, self.agent(add), "add:tea", context=contexts[-1]())
+            await openai_agents.run(t, self.agent(add), "add:tea", context=(context := contexts[-1]()))
             await t.signal("go")
+            return context
 
         run = self.start(handler)
-        contexts.append(lambda: Line("x"))
-        self.assertRegex(run.signal("go").resume(self.declare(handler)[0]).error, "step_differs.*context.*keep that field")
+        contexts.append(lambda: make_dataclass("Cart", fields, slots="other" not in fields)(**copy.deepcopy(fields)))
+        return run.signal("go").resume(self.declare(handler)[0])
+
+    def test_a_deploy_may_drop_a_changed_field(self):
+        self.assertEqual(self.deploy(total=0).result(), {"total": 3})
+        self.assertEqual(self.deploy(items=[]).result(), {"items": ["tea"]})
+
+    def test_a_deploy_that_renames_or_moves_a_changed_field_fails(self):
+        for fields in {"lines": [], "total": 0}, {"items": [], "sum": 0, "other": None}, {"total": 0, "other": Order()}:
+            with self.subTest(fields):
+                self.assertRegex(str(self.deploy(**fields).error), "step_differs.*context.*keep that field")

@@ -14,6 +14,7 @@ RELEASED_RESULTS = {
     "varying": "g yes",
     "last_agent": "h yes",
     "agent_tool": "yes",
+    "agent_tool_steps": "j k yes l",
     "guardrail": "i yes",
     "client": "connected yes connected",
 }
@@ -51,4 +52,4 @@ class Workers(checkout.Case):
             handle.answer("end", "yes")
         for sdk, program, handle, _ in runs:
             self.assertEqual(handle.result(checkout.TIMEOUT), RELEASED_RESULTS[program], (sdk, program))
-        self.assertEqual(sorted(notes + stop(worker)), sorted("abcdefghi" * len(sdks)))
+        self.assertEqual(sorted(notes + stop(worker)), sorted("abcdefghijkl" * len(sdks)))
