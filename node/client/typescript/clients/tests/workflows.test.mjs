@@ -76,6 +76,21 @@ describe("workflows", { skip: !binary && "needs QUORATE_BINARY", timeout: 300_00
     for (const pid of pids) assert.throws(() => process.kill(pid, 0), { code: "ESRCH" });
   });
 
+  test("closing an MCP client in finally also stops the servers of suspended runs", async () => {
+    const closed = [];
+    await run(async (t) => {
+      const client = new Client({ name: "test", version: "1" });
+      closed.push(new Promise((resolve) => { client.onclose = resolve; }));
+      await client.connect(new StdioClientTransport({ command: process.execPath, args: ["--input-type=module", "-e", mcpServer] }));
+      try {
+        for (const pause of "abc") await t.sleep(pause, "3s");
+      } finally {
+        await client.close();
+      }
+    });
+    assert.ok((await Promise.all(closed)).length > 1);
+  });
+
   test("a model's stream that is cut midway is paid for six times", async (c) => {
     let calls = 0;
     let cut;

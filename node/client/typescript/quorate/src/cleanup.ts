@@ -3,8 +3,6 @@
 // JavaScript cannot run a pending function's `finally` without also running its `catch`, which would take a wait for a
 // failure. A suspension therefore runs neither, and a handler registers its cleanup with t.defer.
 
-import type { ChildProcess } from "node:child_process";
-import { subscribe } from "node:diagnostics_channel";
 import type { Attempt } from "./attempt.js";
 import { current } from "./current.js";
 import { describe } from "./error-text.js";
@@ -31,24 +29,4 @@ export async function cleanUp(attempt: Attempt): Promise<void> {
     const done = current.run(frame, async () => cleanup()).catch((e: unknown) => warn(`has failed: ${describe(e)}`));
     if (!await settles(done, cleanupMs)) warn(`has not returned within ${cleanupMs} ms`);
   }
-}
-
-const processes = new WeakMap<Attempt, Set<ChildProcess>>();
-
-subscribe("child_process", (message) => {
-  const attempt = current.getStore()?.attempt;
-  if (!attempt) return;
-  const child = (message as { process: ChildProcess }).process;
-  const running = processes.get(attempt) ?? new Set();
-  processes.set(attempt, running.add(child));
-  child.once("close", () => running.delete(child));
-});
-
-/** It only warns, because other tasks may share a process that this run has started. */
-export function warnOfLeftProcess(attempt: Attempt): void {
-  const child = [...processes.get(attempt) ?? []].find(({ killed, exitCode }) => !killed && exitCode === null);
-  if (!child) return;
-  const { action, target, task_id: id } = attempt.lease;
-  attempt.cluster.warnOnce(`process ${action}:${target}`, `task ${id} is suspended, but its process ${child.spawnfile} still runs; ` +
-    "a suspension runs no finally block, so stop the process with t.defer(() => client.close())");
 }

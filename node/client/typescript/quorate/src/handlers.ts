@@ -2,7 +2,8 @@
 
 import { adapterHooks } from "./adapter-hooks.js";
 import type { Attempt } from "./attempt.js";
-import { cleanUp, warnOfLeftProcess } from "./cleanup.js";
+import { stopEarlierProcesses, warnOfLeftProcess } from "./child-processes.js";
+import { cleanUp } from "./cleanup.js";
 import { contextOf } from "./context.js";
 import { current } from "./current.js";
 import { decode } from "./decode.js";
@@ -41,6 +42,7 @@ export function taskPerformer<In>(handler: Handler<In, unknown>, parse?: Validat
     attempt.isCleanedUp = true;
     if (attempt.cleanups) await cleanUp(attempt);
     else if (settlement.verdict === "suspend") attempt.ended.addEventListener("abort", () => warnOfLeftProcess(attempt)); // after t.abortSignal
+    stopEarlierProcesses(attempt);
     return settlement;
   };
   return (attempt) => {
