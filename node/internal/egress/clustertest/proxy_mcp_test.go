@@ -26,8 +26,8 @@ func TestMCPToolsAreAllowedDeniedOrApproved(t *testing.T) {
 		creator := m.hold(0, "personal")
 		first, second := m.connect(1, nil), m.connect(2, nil)
 		list, err := first.ListTools(t.Context(), nil)
-		if m.ok(nil, err); len(list.Tools) != 8 || !strings.Contains(fmt.Sprint(list.Tools[0].InputSchema), "of the server") {
-			t.Errorf("got the tools %+v, want the server's 8", list.Tools)
+		if m.ok(nil, err); len(list.Tools) != 7 || !strings.Contains(fmt.Sprint(list.Tools[0].InputSchema), "of the server") {
+			t.Errorf("got the tools %+v, want the server's 8 without delete_customer", list.Tools)
 		}
 		for _, tool := range []string{"search", "search", "Files.read/v2", "send"} {
 			m.expect(first, tool, `{"q":"Jo Doe"}`, "ran "+tool)
@@ -226,8 +226,8 @@ func TestMCPIdleClientsUseNoSlot(t *testing.T) {
 			m.connect(0, &mcp.ClientOptions{ToolListChangedHandler: func(context.Context, *mcp.ToolListChangedRequest) {}})
 		}
 		m.Advance(time.Second)
-		if got := m.receivedWith("subscriptions/listen"); m.era == newEra && got != 4 || m.receivedWith("GET") > 0 {
-			t.Errorf("the server has %d subscriptions and %d GET requests, want 4 in the new era and 0", got, m.receivedWith("GET"))
+		if got := m.receivedWith("subscriptions/listen"); m.era == newEra && got != 4 || m.era == oldEra && m.receivedWith("GET") != 4 {
+			t.Errorf("the server has %d subscriptions and %d GET requests, want 4 of the kind that the era has", got, m.receivedWith("GET"))
 		}
 		if status, body := model.post("/v1/messages", `{"model":"m"}`); status != http.StatusOK {
 			t.Errorf("a model call: got %d %s, want 200", status, body)

@@ -6,5 +6,5 @@
 // members, and with a known method. [Message.CheckHeaders] does the same for the headers that describe the body.
 //
 // A [Watcher] finds the outcome of a tool call in the server's response, in constant memory. [ToolError] and [RPCError]
-// encode the proxy's own responses.
+// encode the proxy's own responses. An [EventReader] splits a stream, so that the proxy can edit and resume it.
 package mcpwire

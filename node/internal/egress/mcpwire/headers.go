@@ -9,6 +9,12 @@ import (
 	"strings"
 )
 
+// ErrHeaderMismatch is the error for a header that disagrees with the body.
+var ErrHeaderMismatch = errors.New("a header disagrees with the body")
+
+// IsStateless reports whether a request follows revision 2026-07-28 or a later one, which have no sessions.
+func IsStateless(h http.Header) bool { return h.Get("Mcp-Protocol-Version") >= "2026-07-28" }
+
 // CheckHeaders rejects the headers with which a server or its gateway could read the message differently.
 func (m *Message) CheckHeaders(h http.Header) error {
 	if !isPlainJSON(h.Values("Content-Type")) {
@@ -27,7 +33,7 @@ func (m *Message) CheckHeaders(h http.Header) error {
 			continue
 		}
 		if len(values) != 1 || decodeHeader(values[0]) != want {
-			return fmt.Errorf("its header %s must be %.64q, or absent", name, want)
+			return fmt.Errorf("%w: %s must be %.64q, or absent", ErrHeaderMismatch, name, want)
 		}
 	}
 	return nil

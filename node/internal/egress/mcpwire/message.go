@@ -70,6 +70,7 @@ type Message struct {
 
 	Name      string          // of the tool, prompt, resource or task that a request is about
 	Arguments json.RawMessage // of a tool call; always an object
+	WantsJob  bool            // the client accepts only a task handle as the result
 }
 
 type object map[string]json.RawMessage
@@ -116,7 +117,10 @@ func Parse(body []byte) (m Message, err error) {
 	if kind == ToolCall {
 		return m, m.readToolCall(params)
 	}
-	for _, key := range []string{"taskId", "uri", "name"} {
+	if strings.HasPrefix(m.Method, "tasks/") {
+		return m, m.readJobRequest(params)
+	}
+	for _, key := range []string{"uri", "name"} {
 		if name, ok := stringOf(params[key]); ok {
 			m.Name = name
 		}
@@ -137,6 +141,7 @@ func (m *Message) readToolCall(params object) error {
 	}
 	m.Name, _ = stringOf(params["name"])
 	m.Arguments = params["arguments"]
+	_, m.WantsJob = objectOf(params["task"])
 	switch {
 	case m.Name == "":
 		return errors.New("its tool call has no name")
@@ -145,6 +150,17 @@ func (m *Message) readToolCall(params object) error {
 	case m.Arguments[0] != '{':
 		return errors.New("the arguments of its tool call are not an object")
 	}
+	return nil
+}
+
+// readJobRequest makes sure that the server reads the same job, because its response settles that job's action.
+func (m *Message) readJobRequest(params object) error {
+	for key := range params {
+		if key != "taskId" && strings.EqualFold(strings.ReplaceAll(key, "_", ""), "taskId") {
+			return fmt.Errorf("it has the member %.64q, which must be spelt taskId", key)
+		}
+	}
+	m.Name, _ = stringOf(params["taskId"])
 	return nil
 }
 

@@ -7,9 +7,17 @@ import (
 
 // The codes of JSON-RPC errors.
 const (
-	codeInvalidRequest = -32600
-	codeMethodNotFound = -32601
-	codeServerError    = -32000
+	CodeInvalidParams = -32602
+	CodeInternalError = -32603
+
+	codeParseError         = -32700
+	codeInvalidRequest     = -32600
+	codeMethodNotFound     = -32601
+	codeServerError        = -32000
+	codeHeaderMismatch     = -32020
+	codeMissingCapability  = -32021
+	codeUnsupportedVersion = -32022
+	codeURLElicitation     = -32042
 )
 
 // detailsKey holds the details of a refusal in a result's _meta. Clients would check structuredContent against the
@@ -31,9 +39,12 @@ func ToolError(id json.RawMessage, message string, details any) any {
 // could not be classified, or nil.
 func RPCError(id json.RawMessage, malformed error, message string, details any) any {
 	code := codeServerError
-	if errors.Is(malformed, ErrUnknownMethod) {
+	switch {
+	case errors.Is(malformed, ErrUnknownMethod):
 		code = codeMethodNotFound
-	} else if malformed != nil {
+	case errors.Is(malformed, ErrHeaderMismatch):
+		code = codeHeaderMismatch
+	case malformed != nil:
 		code = codeInvalidRequest
 	}
 	return map[string]any{"jsonrpc": "2.0", "id": id, "error": map[string]any{"code": code, "message": message, "data": details}}

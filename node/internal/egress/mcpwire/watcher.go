@@ -10,9 +10,39 @@ const (
 	ToolFailed                   // the result has isError
 	RPCFailed                    // the response is a JSON-RPC error
 	InputRequired                // the server needs input, with which the client repeats the call
+	JobStarted                   // the result is a task handle
+	JobNotice                    // the message is no response, but a notification of a job's status
 )
 
-// Watcher finds the response in the body that answers one request. The body is a JSON object, or a stream of
+// Statuses of a job, which MCP calls a task.
+const (
+	JobWorking   = "working"
+	JobCompleted = "completed"
+	JobFailed    = "failed"
+	JobCancelled = "cancelled"
+)
+
+// Report describes a server's message.
+type Report struct {
+	Outcome Outcome
+	IsRPC   bool // it has the member jsonrpc, which the errors of a gateway lack
+	Code    int  // of a JSON-RPC error
+
+	JobID     string
+	JobStatus string // JobFailed also if the job has completed with a tool error
+}
+
+// NotStarted reports whether the message is an error that precedes execution. [CodeInvalidParams] is not, because the
+// TypeScript SDK also returns it for a tool's invalid result.
+func (r Report) NotStarted() bool {
+	switch r.Code {
+	case codeParseError, codeInvalidRequest, codeMethodNotFound, codeHeaderMismatch, codeMissingCapability, codeUnsupportedVersion, codeURLElicitation:
+		return true
+	}
+	return false
+}
+
+// Watcher finds the first response or notification of a job in a body. The body is a JSON object, or a stream of
 // server-sent events (SSE), which may first carry the server's notifications and requests.
 type Watcher struct {
 	Stream bool // the body is a stream of events
@@ -40,6 +70,9 @@ func (w *Watcher) Feed(p []byte) Outcome {
 	return w.outcome
 }
 
+// Report describes the message whose outcome Feed has returned.
+func (w *Watcher) Report() Report { return w.message.report(w.outcome) }
+
 // isData follows the lines of a stream, and reports whether b belongs to an event's data.
 func (w *Watcher) isData(b byte) bool {
 	endsCRLF := w.afterCR && b == '\n'
@@ -59,84 +92,4 @@ func (w *Watcher) isData(b byte) bool {
 		return !w.ignored
 	}
 	return false
-}
-
-// scanner reads the members of one JSON-RPC message that decide the outcome. It does not validate the message.
-type scanner struct {
-	depth    int
-	inString bool
-	escaped  bool
-
-	text     [16]byte // the start of the last string; longer than any that matters
-	textSize int
-
-	member  string // the current key of the message
-	field   string // the current key of its result
-	outcome Outcome
-}
-
-// next reads one byte, and returns the outcome if that ends a response.
-func (s *scanner) next(b byte) Outcome {
-	if s.inString {
-		s.nextInString(b)
-		return Unanswered
-	}
-	switch b {
-	case '"':
-		s.inString = true
-		s.textSize = 0
-	case ':':
-		s.enterKey()
-	case ',':
-		s.field = ""
-	case 't':
-		if s.inResult() && s.field == "isError" {
-			s.outcome = ToolFailed
-		}
-	case '{', '[':
-		s.open()
-	case '}', ']':
-		s.depth--
-		if s.depth == 0 {
-			return s.outcome
-		}
-	}
-	return Unanswered
-}
-
-func (s *scanner) inResult() bool { return s.depth == 2 && s.member == "result" }
-
-func (s *scanner) lastString() string { return string(s.text[:s.textSize]) }
-
-func (s *scanner) nextInString(b byte) {
-	if b == '"' && !s.escaped {
-		s.inString = false
-		if s.inResult() && s.field == "resultType" && s.lastString() == "input_required" {
-			s.outcome = InputRequired
-		}
-		return
-	}
-	s.escaped = b == '\\' && !s.escaped
-	if s.textSize < len(s.text) {
-		s.text[s.textSize] = b
-		s.textSize++
-	}
-}
-
-func (s *scanner) enterKey() {
-	if s.depth == 1 {
-		s.member = s.lastString()
-	} else if s.inResult() {
-		s.field = s.lastString()
-	}
-}
-
-func (s *scanner) open() {
-	s.depth++
-	switch {
-	case s.inResult():
-		s.outcome = Completed
-	case s.depth == 2 && s.member == "error":
-		s.outcome = RPCFailed
-	}
 }

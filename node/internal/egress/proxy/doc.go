@@ -23,6 +23,9 @@
 // sent before its action has a lease. A call that names no task also takes the sensitive classes of the tasks that its
 // agent has recently lost (tool_revoked.go, tool_revoked_log.go).
 //
+// mcp_response.go finds the outcome in the server's response, and mcp_stream.go resumes a stream that the server closes.
+// If the outcome arrives in a later request, any node can settle the action (tool_detach.go).
+//
 // # Headers and bodies
 //
 // The proxy removes every header and query parameter that contains the token. It forwards other parameters, and headers

@@ -30,6 +30,26 @@ type Drain struct {
 type trackedCall struct {
 	cancel context.CancelCauseFunc
 	w      http.ResponseWriter
+	drain  *Drain
+
+	endless bool // guarded by drain.mu
+}
+
+type trackedKey struct{}
+
+// endOnDrain marks a call that would never finish, such as a subscription. A drain ends it at once, so that its caller
+// reconnects to another node.
+func endOnDrain(ctx context.Context) {
+	c, ok := ctx.Value(trackedKey{}).(*trackedCall)
+	if !ok {
+		return
+	}
+	c.drain.mu.Lock()
+	defer c.drain.mu.Unlock()
+	c.endless = true
+	if c.drain.idle != nil {
+		c.cancel(problem.Draining())
+	}
 }
 
 // Track returns a handler that counts the proxied calls of next, and rejects new ones once Wait was called.
@@ -41,13 +61,13 @@ func (d *Drain) Track(next http.Handler) http.Handler {
 		}
 		ctx, cancel := context.WithCancelCause(r.Context())
 		defer cancel(nil)
-		c := &trackedCall{cancel, w}
+		c := &trackedCall{cancel: cancel, w: w, drain: d}
 		if !d.enter(c) {
 			rejectUnsent(w, r)
 			return
 		}
 		defer d.leave(c)
-		next.ServeHTTP(w, r.WithContext(ctx))
+		next.ServeHTTP(w, r.WithContext(context.WithValue(ctx, trackedKey{}, c)))
 	})
 }
 
@@ -101,6 +121,11 @@ func (d *Drain) Wait(limit time.Duration, waiting func(calls int)) (aborted int)
 	d.mu.Lock()
 	d.idle = make(chan struct{})
 	calls := len(d.calls)
+	for c := range d.calls {
+		if c.endless {
+			c.cancel(problem.Draining())
+		}
+	}
 	d.mu.Unlock()
 	if calls == 0 {
 		return 0

@@ -23,11 +23,15 @@ import (
 // end their session after an error in any other form.
 func (n *Proxy) serveMCP(c *call, w http.ResponseWriter, r *http.Request) error {
 	c.message = new(mcpwire.Message)
+	acceptsEvents := has(r.Header.Values("Accept"), eventStreamType)
+	if r.Method == http.MethodGet && r.ContentLength == 0 && acceptsEvents {
+		return n.serveStream(c, w, r)
+	}
 	endsSession := r.Method == http.MethodDelete && r.ContentLength == 0
-	if r.Method != http.MethodPost && !endsSession { // a client that gets 405 for GET does without that stream
-		w.Header().Set("Allow", "POST, DELETE")
+	if r.Method != http.MethodPost && !endsSession {
+		w.Header().Set("Allow", "GET, POST, DELETE")
 		return problem.MethodNotAllowed.Errorf("credential %s is for an MCP server, and does not forward this %.16s request", c.name, r.Method).
-			WithHint("use POST for a message, or DELETE without a body to end a session")
+			WithHint("use POST for a message, GET with Accept: text/event-stream for a stream, or DELETE without a body to end a session")
 	}
 	defer c.held.close()
 	if !endsSession {
@@ -57,8 +61,15 @@ func (n *Proxy) serveMCP(c *call, w http.ResponseWriter, r *http.Request) error 
 		return nil
 	case c.tool != nil:
 		return c.tool.forward(w, r)
+	case c.message.Method == "subscriptions/listen":
+		endOnDrain(r.Context())
 	}
 	return n.forward(c, w, r)
+}
+
+// errNoStream refuses GET with the status after which a client continues without the stream.
+func (c *call) errNoStream(reason string) *api.Error {
+	return problem.MethodNotAllowed.Errorf("credential %s does not forward this GET request: %s", c.name, reason).WithHint("use the URL of the server's MCP endpoint")
 }
 
 // readMessage holds the whole request body, and returns it.
@@ -123,19 +134,33 @@ func (n *Proxy) refuseMessage(c *call, w http.ResponseWriter, e *api.Error, malf
 	if e.Hint != "" {
 		message += " Remedy: " + strings.TrimSuffix(e.Hint, ".") + "."
 	}
-	status, response := e.Status, mcpwire.RPCError(c.message.ID, malformed, message, e)
 	if c.tool != nil {
 		if _, lost := c.tool.revokedClasses(); lost != "" {
 			message += " The agent has lost task " + lost + ", whose data classes still apply to calls without the " + taskHeader + " header."
 		}
-		status, response = http.StatusOK, mcpwire.ToolError(c.message.ID, message, e)
-	} else if errors.Is(malformed, mcpwire.ErrUnknownMethod) && c.message.ID != nil {
-		status = http.StatusOK // a client may try an extension, and continue without it
+	}
+	response := mcpwire.RPCError(c.message.ID, malformed, message, e)
+	if c.tool != nil && !c.message.WantsJob {
+		response = mcpwire.ToolError(c.message.ID, message, e)
 	}
 	markError(w.Header(), nil, e)
 	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
+	w.WriteHeader(c.refusalStatus(e, malformed))
 	_ = json.NewEncoder(w).Encode(response) // fails only if the caller disconnected
+}
+
+// refusalStatus returns the HTTP status with which a server would refuse the message.
+func (c *call) refusalStatus(e *api.Error, malformed error) int {
+	unknownRequest := errors.Is(malformed, mcpwire.ErrUnknownMethod) && c.message.ID != nil
+	switch {
+	case unknownRequest && mcpwire.IsStateless(c.in.Header):
+		return http.StatusNotFound
+	case unknownRequest, c.tool != nil: // a client may try an extension, and continue without it
+		return http.StatusOK
+	case errors.Is(malformed, mcpwire.ErrHeaderMismatch):
+		return http.StatusBadRequest
+	}
+	return e.Status
 }
 
 // recordRefusal adds a refused message to the audit log, and frees its share of the budgets.

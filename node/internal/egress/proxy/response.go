@@ -27,22 +27,13 @@ func (c *call) relayBody(r *http.Response) error {
 		c.meter.Feed(nil, true)
 		return nil
 	}
-	// The proxy asks for no encoding, but an origin may ignore that.
-	list, err := codingsOf(r.Header)
+	body, err := c.decodeBody(r)
+	stream := isEventStream(r)
+	if err == nil && c.message != nil {
+		body, err = c.relayMCP(r, body, stream)
+	}
 	if err != nil {
-		return problem.UpstreamUnreadable.Errorf("%s sent a response that cannot be checked for the secret: %v", c.origin.Host, redactError(err, c.secret))
-	}
-	if len(list) > 0 {
-		r.Header.Del("Content-Encoding")
-		forgetLength(r)
-	}
-	var body io.Reader = &download{from: list.decode(r.Body), c: c, length: r.ContentLength, veil: redactor{secret: []byte(c.secret)}}
-	if len(c.secret) > chunkBytes/2 { // the redactor needs reads that are longer than the secret
-		body = bufio.NewReaderSize(body, 2*len(c.secret))
-	}
-	stream := strings.HasPrefix(r.Header.Get("Content-Type"), "text/event-stream")
-	if c.tool != nil {
-		body = c.tool.watch(body, r.StatusCode, stream)
+		return err
 	}
 	if c.askedUsage && stream {
 		body = metering.HideUsage(body)
@@ -67,6 +58,28 @@ func (c *call) relayBody(r *http.Response) error {
 	_ = r.Body.Close() // fully read
 	r.Body = io.NopCloser(bytes.NewReader(b))
 	return nil
+}
+
+// decodeBody returns a response's body, decoded, metered and without the secret.
+func (c *call) decodeBody(r *http.Response) (io.Reader, error) {
+	// The proxy asks for no encoding, but an origin may ignore that.
+	list, err := codingsOf(r.Header)
+	if err != nil {
+		return nil, problem.UpstreamUnreadable.Errorf("%s sent a response that cannot be checked for the secret: %v", c.origin.Host, redactError(err, c.secret))
+	}
+	if len(list) > 0 {
+		r.Header.Del("Content-Encoding")
+		forgetLength(r)
+	}
+	var body io.Reader = &download{from: list.decode(r.Body), c: c, length: r.ContentLength, veil: redactor{secret: []byte(c.secret)}}
+	if len(c.secret) > chunkBytes/2 { // the redactor needs reads that are longer than the secret
+		body = bufio.NewReaderSize(body, 2*len(c.secret))
+	}
+	return body, nil
+}
+
+func isEventStream(r *http.Response) bool {
+	return strings.HasPrefix(r.Header.Get("Content-Type"), eventStreamType)
 }
 
 func forgetLength(r *http.Response) {

@@ -64,6 +64,7 @@ type call struct {
 
 	message *mcpwire.Message // nil unless the origin is an MCP server
 	tool    *toolCall        // nil unless the message is a tool call
+	resumed *toolCall        // nil unless the request resumes the response of a tool call
 }
 
 type callKey struct{}

@@ -85,6 +85,8 @@ type Proxy struct {
 	idle      listings        // when the shards last had no lease of a caller
 	revoked   confirmedLeases // see describeRevoked
 
+	renewedJobs listings // when this node last renewed the action of a job
+
 	started   time.Time
 	forgotten atomic.Pointer[forgottenLeases]
 }
@@ -115,6 +117,7 @@ func (n *Proxy) Run() {
 	n.Loop(n.sweepAccounts)
 	n.Loop(n.pollCharges)
 	n.Loop(n.expireHolds)
+	n.Loop(n.sweepAbandoned)
 	n.Loop(n.sweepToolRequests)
 }
 

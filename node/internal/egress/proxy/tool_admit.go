@@ -28,6 +28,8 @@ type toolCall struct {
 	task  string
 	keyed bool // the action belongs to a series; see tool_approval.go
 
+	resumable bool // the caller has an event ID with which it can resume the response
+
 	endOnce sync.Once
 	ending  chan toolEnding // capacity 1
 	settled chan struct{}   // closed once the ending is stored

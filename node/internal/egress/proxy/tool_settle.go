@@ -1,11 +1,13 @@
 package proxy
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"slices"
 	"time"
@@ -35,11 +37,22 @@ type toolEnding struct {
 	unknown bool // the tool may have run
 	notDone bool // the tool has certainly not finished, so an action in a series keeps its approval
 	final   bool // with notDone: the action ends all the same
+
+	detached bool   // the action stays open; see tool_detach.go
+	job      string // with detached: the ID of the server's job, if it has started one
+}
+
+func completedEnding(resultType string) toolEnding {
+	return toolEnding{result: json.RawMessage(`{` + resultTypeKey + `:"` + resultType + `"}`)}
+}
+
+func unknownEnding(cause string) toolEnding {
+	return toolEnding{unknown: true, reason: "the outcome is unknown, because " + cause}
 }
 
 // turnedAway holds the HTTP statuses with which a server or its gateway rejects a request before any tool runs.
-var turnedAway = []int{http.StatusTemporaryRedirect, http.StatusPermanentRedirect, http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound,
-	http.StatusMethodNotAllowed, http.StatusNotAcceptable, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests}
+var turnedAway = []int{http.StatusTemporaryRedirect, http.StatusPermanentRedirect, http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden,
+	http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusNotAcceptable, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests}
 
 // forward relays an admitted tool call, and settles its action.
 func (t *toolCall) forward(w http.ResponseWriter, r *http.Request) error {
@@ -58,63 +71,65 @@ func (t *toolCall) forward(w http.ResponseWriter, r *http.Request) error {
 	return n.forward(t.call, w, r.WithContext(ctx))
 }
 
-// watch returns a body that ends the action just before the caller can read the end of the response.
-func (t *toolCall) watch(body io.Reader, status int, stream bool) io.Reader {
-	if slices.Contains(turnedAway, status) {
-		t.end(t.endingWithoutResponse())
-		return body
+func (c *call) wasTurnedAway() bool { return c.err == nil && slices.Contains(turnedAway, c.status) }
+
+// endRejected ends the action of a call that the server has turned away, and returns the unread body.
+func (t *toolCall) endRejected(body io.Reader) io.Reader {
+	buffered := bufio.NewReaderSize(body, chunkBytes)
+	_, _ = buffered.Peek(1) // the next read repeats an error
+	head, _ := buffered.Peek(buffered.Buffered())
+	ending := t.endingWithoutResponse()
+	var watcher mcpwire.Watcher
+	if watcher.Feed(head) == mcpwire.RPCFailed && watcher.Report().IsRPC {
+		ending.reason += fmt.Sprintf(" and JSON-RPC error %d", watcher.Report().Code)
 	}
-	return &watchedBody{Reader: body, tool: t, watcher: mcpwire.Watcher{Stream: stream}}
+	t.end(ending)
+	return buffered
 }
 
-type watchedBody struct {
-	io.Reader
-	tool    *toolCall
-	watcher mcpwire.Watcher
-}
-
-func (b *watchedBody) Read(p []byte) (int, error) {
-	size, err := b.Reader.Read(p)
-	if outcome := b.watcher.Feed(p[:size]); outcome != mcpwire.Unanswered {
-		b.tool.end(b.tool.endingOf(outcome))
-	}
-	return size, err
-}
-
-func (t *toolCall) endingOf(outcome mcpwire.Outcome) toolEnding {
-	switch {
+func (t *toolCall) endingOf(report mcpwire.Report) toolEnding {
+	switch outcome := report.Outcome; {
 	case outcome == mcpwire.ToolFailed:
 		return toolEnding{reason: "the tool returned an error"}
+	case report.NotStarted():
+		return toolEnding{notDone: true, reason: fmt.Sprintf("the server rejected the request with JSON-RPC error %d", report.Code)}
 	case outcome == mcpwire.RPCFailed:
 		return toolEnding{reason: "the server returned a JSON-RPC error"}
+	case outcome == mcpwire.JobStarted:
+		return endingOfJob(report.JobID, report.JobStatus)
 	case outcome == mcpwire.InputRequired && t.keyed: // the next round has the same arguments, and takes the lease again
 		return toolEnding{notDone: true, reason: "the server asked the client for input"}
 	case outcome == mcpwire.InputRequired:
-		return toolEnding{result: json.RawMessage(`{` + resultTypeKey + `:"input_required"}`)}
+		return completedEnding("input_required")
 	}
-	return toolEnding{result: json.RawMessage(`{` + resultTypeKey + `:"complete"}`)}
+	return completedEnding("complete")
 }
 
 func (t *toolCall) endingWithoutResponse() toolEnding {
 	switch c := t.call; {
+	case t.resumable, t == c.resumed: // a failed GET says nothing about the tool
+		return toolEnding{detached: true}
 	case !c.wasSent():
 		return toolEnding{notDone: true, reason: "the call was not sent"}
-	case c.err == nil && slices.Contains(turnedAway, c.status):
+	case c.wasTurnedAway():
 		return toolEnding{notDone: true, reason: fmt.Sprintf("the server rejected the request with HTTP status %d", c.status)}
 	}
-	return toolEnding{unknown: true, reason: "the outcome is unknown, because the call ended without the server's response"}
+	return unknownEnding("the call ended without the server's response")
 }
 
 // end passes the first ending to keepLease.
 func (t *toolCall) end(ending toolEnding) {
 	t.endOnce.Do(func() {
 		t.ending <- ending
-		if !t.keyed {
+		wait := settleWait
+		if ending.job != "" { // the caller's first poll must find the action
+			wait = admitTimeout
+		} else if !t.keyed && t != t.call.resumed {
 			return
 		}
 		select {
 		case <-t.settled:
-		case <-time.After(settleWait):
+		case <-time.After(wait):
 		}
 	})
 }
@@ -132,7 +147,7 @@ func (t *toolCall) keepLease(ctx context.Context, abort context.CancelCauseFunc)
 		case <-ctx.Done():
 			return
 		case ending := <-t.ending:
-			t.settleWithRetries(ctx, ending)
+			n.storeWithRetries(ctx, slog.String("task", t.task), func(ctx context.Context) error { return t.settle(ctx, ending) })
 			return
 		case <-renewal.C:
 			e := problem.FromOrNil(t.renew(ctx))
@@ -151,17 +166,17 @@ func (t *toolCall) renew(ctx context.Context) error {
 	return err
 }
 
-func (t *toolCall) settleWithRetries(ctx context.Context, ending toolEnding) {
+func (n *Proxy) storeWithRetries(ctx context.Context, subject slog.Attr, store func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(ctx, toolLease)
 	defer cancel()
 	for {
-		e := problem.FromOrNil(t.settle(ctx, ending))
+		e := problem.FromOrNil(store(ctx))
 		if e == nil || e.Retry == api.RetryNo { // the lease has ended otherwise, and the task says how
 			return
 		}
 		route.Sleep(ctx, settlePause)
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			t.call.n.Cfg.Logger.Warn("cannot store the outcome of a tool call", "layer", "L7", "task", t.task, "error", e)
+			n.Cfg.Logger.Warn("cannot store the outcome of a tool call", "layer", "L7", subject, "error", e)
 		}
 		if ctx.Err() != nil {
 			return
@@ -172,6 +187,9 @@ func (t *toolCall) settleWithRetries(ctx context.Context, ending toolEnding) {
 // settle stores the action's outcome. It is safe to repeat.
 func (t *toolCall) settle(ctx context.Context, ending toolEnding) error {
 	n := t.call.n
+	if ending.detached {
+		return t.detach(ctx, ending.job)
+	}
 	if ending.result != nil {
 		verdicts, err := n.agents.Settle(ctx, t.lease.AgentID, []api.Settlement{{TaskID: t.task, Epoch: t.lease.Epoch, Verdict: api.VerdictComplete, Result: ending.result}})
 		if err == nil && verdicts[0].Error != nil {

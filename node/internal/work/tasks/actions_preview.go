@@ -32,3 +32,14 @@ func (n *Tasks) ApprovalsFor(ctx context.Context, a *api.ActionRequest) (int, *a
 	}
 	return int(c.(*task.Declare).Terms.Approvers), nil
 }
+
+// AlwaysRefused reports whether a fleet's rule packs refuse an action whatever its input. Its result permits nothing.
+func (n *Tasks) AlwaysRefused(fleet, action, target string) bool {
+	packs, _ := n.rules.PacksOf(fleet) // a declaration reports an unreadable pack
+	for _, pack := range packs {
+		if pack.AlwaysRefuses(fleet, action, target) {
+			return true
+		}
+	}
+	return false
+}
