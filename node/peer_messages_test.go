@@ -49,6 +49,7 @@ var methodNames = map[route.Method]string{
 	route.MethodActivities: "activities", route.MethodLeasesOf: "leases_of", route.MethodTrustDays: "trust_days", route.MethodAutonomy: "autonomy",
 	route.MethodPendingAttempts: "pending_attempts",
 	route.MethodLeaseIsolated:   "lease_isolated",
+	route.MethodLeaseEpoch:      "lease_epoch",
 	route.MethodLastLoss:        "last_loss",
 	route.MethodScheduleCursors: "schedule_cursors",
 

@@ -3,7 +3,12 @@ package client
 import (
 	"cmp"
 	"net/http"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/taskkey"
 )
+
+const noToken = "quorate-no-token"
 
 // Proxy has the settings for calls through the credential proxy, in the form that model clients take.
 type Proxy struct {
@@ -18,8 +23,15 @@ type Proxy struct {
 func (c *Client) Proxy(credential string) Proxy {
 	return Proxy{
 		BaseURL:    c.nodes.current().url + "/v1/proxy/" + segment(credential),
-		Token:      cmp.Or(c.token, "quorate-no-token"),
+		Token:      cmp.Or(c.token, noToken),
 		Header:     http.Header{},
 		HTTPClient: &http.Client{Transport: c.http.Transport},
 	}
+}
+
+// TaskKey returns an API key for the credential proxy whose calls belong to a lease, and are refused once it has ended.
+// The key contains the client's token, so keep it secret. Before ledger format 7, TaskKey returns the plain token.
+func (c *Client) TaskKey(l api.Lease) string {
+	token := cmp.Or(taskkey.Parse(c.token).Token, noToken)
+	return taskkey.Key{Token: token, Task: l.TaskID, Epoch: l.Epoch}.Text(l.LedgerFormat)
 }

@@ -88,6 +88,12 @@ func (m *Relay) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
+// CloseIdleConnections closes the connections that no request uses.
+func (m *Relay) CloseIdleConnections() {
+	m.next.CloseIdleConnections()
+	m.streams.CloseIdleConnections()
+}
+
 // tryNodes tries each node at most once.
 func (m *Relay) tryNodes(r *http.Request, body *resendable) (*http.Response, error) {
 	repeatable := (r.Method == http.MethodGet || r.Method == http.MethodHead) && r.ContentLength == 0

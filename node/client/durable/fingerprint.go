@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/quorate/quorate/node/internal/taskkey"
 )
 
 const (
@@ -78,6 +80,8 @@ func (d *digester) value(v reflect.Value, depth int) (sum uint64) {
 	switch kind := v.Kind(); {
 	case kind == reflect.String && d.noCredentials && credentialText.MatchString(v.String()):
 		return 0
+	case kind == reflect.String && strings.HasPrefix(strings.TrimPrefix(v.String(), "Bearer "), "qrt_"): // each attempt has another task key
+		return digestText(taskkey.Parse(v.String()).Token)
 	case kind == reflect.String:
 		return digestText(v.String())
 	case kind == reflect.Bool && v.Bool():

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"strings"
 	"time"
@@ -14,12 +13,12 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/client/internal/causes"
-	"github.com/quorate/quorate/node/internal/outage"
+	"github.com/quorate/quorate/node/internal/taskkey"
 )
 
 // Proxy returns the settings for calls through the credential proxy that are charged to the handler's
-// task. Their HTTPClient adds the token and the headers. Call it inside the step, so that a retry can use
-// another node:
+// task. Their Token is the attempt's task key, which their HTTPClient adds. For a client that is created once, use
+// [SharedProxy]. Call Proxy inside the step, so that a retry can use another node:
 //
 //	p, err := durable.Proxy(ctx, "openai")
 //	model := openai.NewClient(option.WithBaseURL(p.BaseURL+"/v1"), option.WithAPIKey(p.Token), option.WithHTTPClient(p.HTTPClient))
@@ -30,21 +29,53 @@ func Proxy(ctx context.Context, credential string) (client.Proxy, error) {
 	if err != nil {
 		return client.Proxy{}, err
 	}
-	c, ok := r.Cluster.(*client.Client)
+	caller := r.scopeOf(ctx)
+	plain, err := caller.useProxy(credential)
+	if err != nil {
+		return client.Proxy{}, err
+	}
+	p := r.nameLease(plain, true)
+	p.HTTPClient = &http.Client{Transport: &proxyTransport{proxy: plain, credential: credential, creator: caller}}
+	return p, nil
+}
+
+// SharedProxy returns the settings for a model or MCP client that is created once and serves all tasks. Their HTTPClient
+// adds the task key of the handler whose context a request has, and moves on to another node if one is down. A request
+// with any other context names no task.
+//
+// If a tool call needs a person's approval, the request returns an error. The step is then not saved, and the task waits
+// for the decision without a worker. If the MCP server is unavailable, the error is a [client.Outage].
+func SharedProxy(c *client.Client, credential string) client.Proxy {
+	p := c.Proxy(credential)
+	p.HTTPClient = &http.Client{Transport: &proxyTransport{proxy: p, credential: credential, relay: c.Relay()}}
+	return p
+}
+
+// scopeOf returns the operation that was given ctx, or the handler.
+func (r *run) scopeOf(ctx context.Context) *scope {
+	if s, _ := ctx.Value(scopeKey{}).(*scope); s != nil && s.run == r {
+		return s
+	}
+	return &r.mu.root
+}
+
+// useProxy notes that s calls through the proxy, and returns the settings of the worker's client.
+func (s *scope) useProxy(credential string) (client.Proxy, error) {
+	c, ok := s.run.Cluster.(*client.Client)
 	if !ok {
 		return client.Proxy{}, client.Permanent(errors.New("durable: the credential proxy needs a client; use App.Run or Client.Work"))
 	}
 	p := c.Proxy(credential)
-	p.Header.Set("X-Quorate-Task", r.Lease.TaskID)
-	p.Header.Set("X-Quorate-Agent", r.AgentID)
-	p.HTTPClient.Transport = &proxyTransport{next: p.HTTPClient.Transport, proxy: p, defers: !r.isEffect()}
-	r.proxy.Store(&p)
-	caller := ""
-	if s, _ := ctx.Value(scopeKey{}).(*scope); s != nil && s.run == r {
-		caller = s.name
-	}
-	r.proxyCallers.Store(caller, true)
+	s.run.proxy.Store(&p)
+	s.run.proxyCallers.Store(s.name, true)
 	return p, nil
+}
+
+// nameLease returns p with the run's task key, and with the headers that an older cluster needs instead.
+func (r *run) nameLease(p client.Proxy, reusable bool) client.Proxy {
+	p.Token = taskkey.Key{Token: taskkey.Parse(p.Token).Token, Task: r.Lease.TaskID, Epoch: r.Lease.Epoch, Reusable: reusable}.Text(r.Lease.LedgerFormat)
+	p.Header = http.Header{"X-Quorate-Task": {r.Lease.TaskID}, "X-Quorate-Agent": {r.AgentID}}
+	return p
 }
 
 // usesProxy reports whether the step's function, or the code around it, has called [Proxy].
@@ -81,28 +112,6 @@ func (r *run) proxyDown() bool {
 	}
 	defer resp.Body.Close()
 	return resp.StatusCode >= http.StatusInternalServerError
-}
-
-type proxyTransport struct {
-	next   http.RoundTripper
-	proxy  client.Proxy
-	defers bool
-}
-
-func (t *proxyTransport) RoundTrip(req *http.Request) (*http.Response, error) {
-	if strings.HasPrefix(req.URL.String(), t.proxy.BaseURL) { // no other host may get the token
-		req = req.Clone(req.Context())
-		maps.Copy(req.Header, t.proxy.Header)
-		req.Header.Set("Authorization", "Bearer "+t.proxy.Token)
-	}
-	resp, err := t.next.RoundTrip(req)
-	if err != nil || !t.defers || resp.StatusCode != http.StatusTooManyRequests {
-		return resp, err
-	}
-	if reset, _ := outage.RetryAfter(resp.Header, time.Now()); reset > causes.MinReset {
-		resp.Header.Set("X-Should-Retry", "false") // a model client would wait while it holds a slot
-	}
-	return resp, nil
 }
 
 // deferral returns a [client.Release] if err, of class c, is a rate limit with a reset time, and otherwise nil.

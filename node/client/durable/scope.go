@@ -44,6 +44,8 @@ type scope struct {
 	inner    int                // operations in progress directly inside it
 	ended    bool
 
+	awaitsApproval bool // of one of its tool calls
+
 	// Only the operation's own goroutine sets these, while nothing runs inside it.
 	outageWait    time.Duration // the nearest [OutageWait]
 	hasOutageWait bool          // there is one, even if it is 0

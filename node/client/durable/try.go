@@ -52,6 +52,9 @@ func (s *scope) try(ctx context.Context, set *settings, fn stepFunction) (last t
 	for {
 		tries++
 		last = s.invokeTry(inside, set, tries, fn)
+		if s.isAwaitingApproval() || causes.Is(last.failure, errAwaitsApproval) {
+			return last, s.release(errAwaitsApproval)
+		}
 		if tries > 1 && r.protocol3 {
 			last.tries = uint32(tries)
 		}

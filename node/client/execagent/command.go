@@ -55,6 +55,9 @@ func (a *Agent) command(ctx context.Context, t api.Lease) api.Settlement {
 		"QUORATE_ACTION="+t.Action, "QUORATE_TARGET="+t.Target, "QUORATE_ATTEMPT="+strconv.Itoa(t.Attempt),
 		"QUORATE_IDEMPOTENCY_KEY="+t.IdempotencyKey, "QUORATE_AGENT_ID="+a.cfg.Manifest.AgentID, "QUORATE_FLEET_ID="+t.FleetID,
 		"QUORATE_AFFINITY="+t.Affinity)
+	if a.cfg.Client != nil {
+		cmd.Env = append(cmd.Env, "QUORATE_TASK_KEY="+a.cfg.Client.TaskKey(t))
+	}
 	if a.cfg.Env != nil {
 		cmd.Env = append(cmd.Env, a.cfg.Env(t)...)
 	}

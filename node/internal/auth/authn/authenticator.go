@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/taskkey"
 )
 
 // Authenticator validates a request's token and role.
@@ -85,13 +86,13 @@ func (d *Authenticator) Welcome(r *http.Request, o *ops.Operation, keyed bool) (
 	return ops.WithDenials(r.Context(), n.denials), func() {}, nil
 }
 
-// bearer returns the request's bearer token, or "".
+// bearer returns the request's bearer token, or "". Outside the proxy, a task key stands for its token.
 func bearer(r *http.Request) string {
 	scheme, text, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") {
 		return ""
 	}
-	return strings.TrimSpace(text)
+	return taskkey.Parse(strings.TrimSpace(text)).Token
 }
 
 // find looks up and validates a token.

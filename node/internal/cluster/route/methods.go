@@ -100,6 +100,7 @@ const (
 	MethodCosts       Method = 187 // costs of proxied calls
 	MethodHeldTasks   Method = 185 // tasks leased by a node's agents, for access checks
 	MethodLastLoss    Method = 213 // end of a shard's latest lost history; needs ledger format 6
+	MethodLeaseEpoch  Method = 212 // epoch of a task's current lease; needs ledger format 7
 	MethodLogPosition Method = 184 // position of a shard's last record
 
 	MethodGates      Method = 188 // quality gates

@@ -100,6 +100,7 @@ var (
 
 		MethodAutoApprove: 215,
 		MethodBarAgent:    216,
+		MethodLeaseEpoch:  212,
 		MethodLastLoss:    213,
 		MethodApprovers:   214,
 		MethodQuota:       220,

@@ -85,6 +85,9 @@ func (n *Credentials) tryPut(ctx context.Context, in api.NewCredential) (api.Cre
 		out.Warning = strings.Trim(out.Warning+"; "+removalWarning(old.Credential, &x), "; ")
 		n.reprice(ctx, x.Name)
 	}
+	if reason, remedy := n.leaseAdvice(&x); reason != "" {
+		out.Advice = reason + "; " + remedy
+	}
 	return out, nil
 }
 

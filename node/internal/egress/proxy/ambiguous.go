@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -40,7 +41,7 @@ func (n *Proxy) disambiguate(ctx context.Context, c *call) error {
 		}
 		if waited >= reportDelay {
 			return problem.CallNotAllowed.Errorf("a budget has a limit per task, and this call could belong to task %s or %s", c.who.Task, held[i].Task).
-				WithHint("name the task in the %s header, as the proxy settings of the SDKs do, or run one task at a time", taskHeader)
+				WithHint("%s", taskKeyHint)
 		}
 		route.Sleep(ctx, ambiguityPoll)
 	}
@@ -63,4 +64,10 @@ func (n *Proxy) startKnownIn(agent string, sinceMillis int64) time.Duration {
 		return reportDelay
 	}
 	return 0
+}
+
+// isQueuedBehind reports whether the agent that runs first would by now have reported the start of h, and has not.
+func (n *Proxy) isQueuedBehind(h lease.ActiveTask, first *worker) bool {
+	reportsStarts := h.Agent == first.Agent && (first.Started || n.agents.Prefetches(h.Agent))
+	return reportsStarts && !h.Begun && n.NowMillis()-h.Since >= n.startKnownIn(h.Agent, h.Since).Milliseconds()
 }

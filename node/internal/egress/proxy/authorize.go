@@ -35,6 +35,9 @@ type worker struct {
 	Trace     string          `json:"trace,omitempty"`     // traceparent of the attempt, if spans are exported
 	State     string          `json:"state,omitempty"`     // its tracestate
 	Classes   []string        `json:"classes,omitempty"`   // see classesOf
+	Epoch     uint64          `json:"epoch,omitempty"`
+
+	declared bool // the task is an action that its agent has declared
 
 	// Set only in the response to a request for all tasks.
 	Started      bool          `json:"started,omitempty"`
@@ -57,7 +60,7 @@ func (w *worker) attribute(x *control.Call) {
 }
 
 // authKey is the authorization cache key within one credential.
-type authKey struct{ token, agent, task string }
+type authKey struct{ token, agent string }
 
 type authEntry struct {
 	of    *control.Credential // version of the credential that the check used
@@ -98,15 +101,10 @@ func (e *authCache) note(x *credential.Parsed, q authKey, who worker, node uint6
 	e.list[x.Name][q] = authEntry{x.Credential, who, node, now + long}
 }
 
-// authorize checks that the caller may use credential x and returns the agent that the call is
-// attributed to.
-func (n *Proxy) authorize(ctx context.Context, x *credential.Parsed, agent, task string) (worker, error) {
-	c := api.CallerOf(ctx)
-	if agent != "" && !c.SpeaksFor(agent) {
-		return worker{}, problem.AgentNotYours(c.Name, agent, c.Agents)
-	}
-	q, now := authKey{c.Token, agent, task}, n.NowMillis()
-	held := heldTasksRequest{Agent: agent, Mine: c.Agents, And: x.Agents, Fleet: x.Fleet, Task: task, Caller: tenancyOf(&c)}
+// authorize checks that an unnamed call may use credential x, and returns an agent and task that entitle it.
+func (n *Proxy) authorize(ctx context.Context, x *credential.Parsed, held heldTasksRequest) (worker, error) {
+	c, agent := api.CallerOf(ctx), held.Agent
+	q, now := authKey{c.Token, agent}, n.NowMillis()
 	if last, ok := n.authorized.find(x, q); ok && now < last.until {
 		same := held
 		same.Agent = last.who.Agent
@@ -117,9 +115,7 @@ func (n *Proxy) authorize(ctx context.Context, x *credential.Parsed, agent, task
 			return last.who, nil
 		}
 	}
-	mine := func(id string) bool {
-		return (agent == "" || agent == id) && c.SpeaksFor(id) && (len(x.Agents) == 0 || api.Caller{Agents: x.Agents}.SpeaksFor(id))
-	}
+	mine := held.matchesAgent
 	who, node, ok := n.findHeldTask(ctx, held)
 	fleet := cmp.Or(x.Fleet, c.Fleet)
 	registered := x.Registered && (x.Fleet == "" || c.Sees(x.Fleet)) // a pool agent must hold one of the fleet's tasks

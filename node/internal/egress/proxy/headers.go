@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/taskkey"
 )
 
 // Optional headers that identify a call's agent and task. They are not forwarded.
@@ -20,7 +21,10 @@ const (
 var keyHeaders = []string{"Authorization", "X-Api-Key", "Api-Key", "X-Goog-Api-Key", "Private-Token"}
 
 // TokenOf returns the caller's token, or "" if there is none.
-func TokenOf(r *http.Request) string {
+func TokenOf(r *http.Request) string { return taskkey.Parse(apiKeyOf(r)).Token }
+
+// apiKeyOf returns the caller's token or task key.
+func apiKeyOf(r *http.Request) string {
 	if user, password, ok := r.BasicAuth(); ok {
 		if password == "" || password == "x-oauth-basic" { // both mark a token that is sent as the user name
 			return user

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
@@ -28,11 +29,14 @@ type heldTasksRequest struct {
 	Mine  []string `json:"mine,omitempty"` // agent patterns; an agent must match both Mine and And
 	And   []string `json:"and,omitempty"`
 	Fleet string   `json:"fleet,omitempty"`
-	Task  string   `json:"task,omitempty"`
-	All   bool     `json:"all,omitempty"` // also list the less likely tasks
+	Task  string   `json:"task,omitempty"` // in a notice, or from a node before format 7
+	All   bool     `json:"all,omitempty"`  // also list the less likely tasks
 
 	// Strict also reports the leases that cannot be confirmed: as an error, or as a requeued or revoked task. Since format 6.
 	Strict bool `json:"strict,omitempty"`
+
+	// Running limits All to two tasks, and omits those that are known not to have started. Since format 7.
+	Running bool `json:"running,omitempty"`
 
 	Caller tenancy `json:"caller,omitzero"`
 }
@@ -108,6 +112,9 @@ func (n *Proxy) workingHere(ctx context.Context, q heldTasksRequest) ([]worker, 
 	}
 	list := []worker{}
 	for _, h := range held[:min(len(held), maxWorking)] {
+		if q.Running && len(list) > 0 && (len(list) > 1 || n.isQueuedBehind(h, &list[0])) {
+			continue
+		}
 		who, err := n.confirm(ctx, h)
 		switch {
 		case !q.Strict || err == nil:
@@ -189,9 +196,8 @@ var (
 
 // confirm describes a held task, unless the agent has lost it.
 func (n *Proxy) confirm(ctx context.Context, h lease.ActiveTask) (worker, error) {
-	now := n.NowMillis()
 	old, known := n.confirmed.get(h.ID)
-	if known && old.epoch == h.Epoch && old.who.Agent == h.Agent && now < old.until {
+	if known && old.epoch == h.Epoch && old.who.Agent == h.Agent && n.NowMillis() < old.until {
 		return old.who, nil
 	}
 	t, err := n.tasks.Task(ctx, h.ID.String(), 0)
@@ -205,22 +211,32 @@ func (n *Proxy) confirm(ctx context.Context, h lease.ActiveTask) (worker, error)
 	case t.State == "ready":
 		return worker{Agent: h.Agent, Task: t.TaskID, Fleet: t.FleetID, Requeued: true}, errRequeued
 	case t.AgentID != h.Agent || t.State != "running" && t.State != "assigned":
-		return worker{Task: t.TaskID, Classes: classesOf(&t), Revoked: t.State != "completed" && !t.Suspended}, errNotHeld
+		return worker{Task: t.TaskID, Epoch: h.Epoch, Classes: classesOf(&t), Revoked: t.State != "completed" && !t.Suspended}, errNotHeld
 	}
-	who := worker{Agent: h.Agent, Task: t.TaskID, Fleet: t.FleetID, Priority: t.Priority, Ancestors: old.who.Ancestors}
-	if owner, tested := n.fleets.Owner(t.FleetID); tested == h.Agent {
+	return n.describeHolder(ctx, &t)
+}
+
+// describeHolder describes and caches the lease of a task that was just read. It returns errNotHeld if there is none.
+func (n *Proxy) describeHolder(ctx context.Context, t *api.Task) (who worker, err error) {
+	if t.State != "running" && t.State != "assigned" || tasks.IsToolCall(t) {
+		return worker{}, errNotHeld
+	}
+	id, _ := ledger.ParseTaskID(t.TaskID) // a node has rendered it
+	old, known := n.confirmed.get(id)
+	who = worker{Agent: t.AgentID, Task: t.TaskID, Epoch: t.Epoch, Fleet: t.FleetID, Priority: t.Priority,
+		Ancestors: old.who.Ancestors, Classes: classesOf(t), declared: t.SelfLeased}
+	if owner, tested := n.fleets.Owner(t.FleetID); tested == t.AgentID {
 		who.Fleet = owner
 	}
-	who.Classes = classesOf(&t)
 	if n.Cfg.Sampler != nil {
-		who.Trace, who.State = n.Cfg.Sampler.Span(h.ID, t.Epoch, t.Traceparent), t.Tracestate
+		who.Trace, who.State = n.Cfg.Sampler.Span(id, t.Epoch, t.Traceparent), t.Tracestate
 	}
 	if !known {
-		if who.Ancestors, err = n.tasks.AncestorsInFleet(ctx, &t); err != nil {
+		if who.Ancestors, err = n.tasks.AncestorsInFleet(ctx, t); err != nil {
 			return worker{}, err // without its root, the call would escape that task's budget
 		}
 	}
-	n.confirmed.put(h.ID, confirmedLease{who, h.Epoch, now + entitledMillis})
+	n.confirmed.put(id, confirmedLease{who, t.Epoch, n.NowMillis() + entitledMillis})
 	return who, nil
 }
 

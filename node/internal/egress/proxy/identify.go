@@ -1,23 +1,98 @@
 package proxy
 
-// Nodes list the leases that they have granted or renewed. If an agent's node is down or has restarted, no node lists its
-// leases until it renews them. The shards' leaders are therefore asked before a call is refused for having no task.
-
 import (
 	"context"
-	"errors"
 	"net/http"
 	"slices"
 
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// identify returns the agent and task that a call is attributed to, or refuses the call.
-func (n *Proxy) identify(r *http.Request, c *call) (worker, error) {
-	agent, task := r.Header.Get(agentHeader), r.Header.Get(taskHeader)
-	who, refusal := n.authorize(r.Context(), c.of, agent, task)
-	needsTask := refusal == nil && who.Task == "" && len(c.of.DataClasses) > 0
+// identify sets the agent and task of a call, or refuses the call.
+func (n *Proxy) identify(ctx context.Context, c *call) error {
+	caller := api.CallerOf(ctx)
+	if agent := c.in.Header.Get(agentHeader); agent != "" && !caller.SpeaksFor(agent) {
+		return problem.AgentNotYours(caller.Name, agent, caller.Agents)
+	}
+	if name := c.leaseName(); name.Task != "" {
+		return n.identifyNamed(ctx, c, name)
+	}
+	return n.identifyUnnamed(ctx, c)
+}
+
+func (n *Proxy) identifyUnnamed(ctx context.Context, c *call) error {
+	if c.of.NeedsLease && c.isSessionMessage() {
+		return c.authorizeSession(new(api.CallerOf(ctx)))
+	}
+	if c.of.NeedsLease {
+		return problem.CredentialNotYours.Errorf("credential %s serves only calls that name their lease", c.name).WithHint("%s", taskKeyHint)
+	}
+	who, err := n.findWorker(ctx, c)
+	c.attributeTo(who)
+	return err
+}
+
+// sessionMethods are the MCP requests that do no task's work.
+var sessionMethods = []string{"initialize", "server/discover", "ping", "logging/setLevel", "tools/list", "prompts/list", "resources/list", "resources/templates/list"}
+
+// isSessionMessage reports whether a call only maintains an MCP session, which many tasks may share.
+func (c *call) isSessionMessage() bool {
+	if c.message == nil {
+		return false
+	}
+	return c.exempt() || c.in.Method == http.MethodDelete || slices.Contains(sessionMethods, c.message.Method)
+}
+
+// authorizeSession accepts a token that can act as one of the credential's agents. A shared MCP client connects before its
+// worker has registered.
+func (c *call) authorizeSession(caller *api.Caller) error {
+	allowed := api.Caller{Agents: c.of.Agents}
+	overlaps := slices.ContainsFunc(allowed.Agents, caller.SpeaksFor) || slices.ContainsFunc(caller.Agents, allowed.SpeaksFor)
+	if len(allowed.Agents) > 0 && !overlaps {
+		return problem.CredentialNotYours.Errorf("%s may not use credential %s", caller.Name, c.name).WithHint("use the token of an agent that the credential lists")
+	}
+	c.attributeTo(worker{Agent: caller.Name, Fleet: caller.Fleet})
+	return nil
+}
+
+// agentQuery selects the leases of the caller's agents that may use the credential.
+func (c *call) agentQuery() heldTasksRequest {
+	caller := api.CallerOf(c.in.Context())
+	return heldTasksRequest{Agent: c.in.Header.Get(agentHeader), Mine: caller.Agents, And: c.of.Agents, Fleet: c.of.Fleet, Caller: tenancyOf(&caller)}
+}
+
+// attributeTo sets the worker of a call, and the query for all tasks that it may belong to.
+func (c *call) attributeTo(who worker) {
+	c.who = who
+	c.tasks = c.agentQuery()
+	if c.tasks.Caller.Own != "" {
+		c.tasks.Fleet = who.Fleet
+	}
+	if len(c.tasks.Mine) == 0 {
+		c.tasks.Agent = who.Agent
+	}
+}
+
+// namedAgent returns the agent that a call names, or "" if it is not registered. Such a name must not hide the tasks of
+// the token's agents.
+func (c *call) namedAgent() string {
+	id, known := c.in.Header.Get(agentHeader), false
+	c.n.Control.View(func(control *control.Control) { _, known = control.Agent(id) })
+	if !known {
+		return ""
+	}
+	return id
+}
+
+// findWorker authorizes an unnamed call. If an agent's node is down or has restarted, no node lists its leases until it
+// renews them. The shards' leaders are therefore asked before a call is refused for having no task.
+func (n *Proxy) findWorker(ctx context.Context, c *call) (worker, error) {
+	c.tasks = c.agentQuery()
+	agent := c.tasks.Agent
+	who, refusal := n.authorize(ctx, c.of, c.tasks)
+	needsTask := refusal == nil && who.Task == "" && (len(c.of.DataClasses) > 0 || c.leaseName().Epoch != 0)
 	if e := problem.FromOrNil(refusal); e != nil && e.Code == "credential_not_yours" {
 		needsTask = true
 		if n.hasNodeDown() {
@@ -27,11 +102,7 @@ func (n *Proxy) identify(r *http.Request, c *call) (worker, error) {
 	if !needsTask {
 		return who, refusal
 	}
-	c.tasks = callerTasks(r, c)
-	held, err := n.heldAtShards(r.Context(), c)
-	if errors.Is(err, errRequeued) && task != "" {
-		return worker{}, errUnconfirmed(task)
-	}
+	held, err := n.askShardsUnlessIdle(ctx, c)
 	if err != nil {
 		return worker{}, errUndetermined(err)
 	}
@@ -44,34 +115,10 @@ func (n *Proxy) identify(r *http.Request, c *call) (worker, error) {
 	for _, other := range held[1:] { // only the agent's node knows which task it has started
 		if c.tool == nil && !slices.Equal(n.taskAccounts(c, other), n.taskAccounts(c, held[0])) {
 			return worker{}, problem.NotThereYet.Errorf("a budget has a limit per task, and this call could belong to task %s or %s", held[0].Task, other.Task).
-				WithHint("name the task in the %s header, or call again shortly", taskHeader)
+				WithHint("call again shortly, or %s", taskKeyHint)
 		}
 	}
 	return held[0], nil
-}
-
-// heldAtShards returns the task that a call names if the caller holds it. If the call names none, it returns all of the
-// caller's tasks.
-func (n *Proxy) heldAtShards(ctx context.Context, c *call) ([]worker, error) {
-	if c.tasks.Task == "" {
-		return n.askShardsUnlessIdle(ctx, c)
-	}
-	t, err := n.tasks.Task(ctx, c.tasks.Task, 0)
-	switch {
-	case isGone(err):
-		return nil, nil
-	case err != nil:
-		return nil, err
-	case t.State == "ready" && n.isVisible(ctx, &t): // a renewal may restore an unreplicated lease
-		return nil, errRequeued
-	case t.SelfLeased, t.State != "assigned" && t.State != "running":
-		return nil, nil
-	}
-	who, err := n.confirmOwn(ctx, c, &t)
-	if errors.Is(err, errNotHeld) {
-		return nil, nil
-	}
-	return []worker{who}, err
 }
 
 // askShardsUnlessIdle limits the refused calls of an idle caller to one search a second while all nodes are up.

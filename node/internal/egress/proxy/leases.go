@@ -59,11 +59,11 @@ func without(list, others []worker) []worker {
 	})
 }
 
-// listHeld returns the tasks that the caller may hold, and for a tool call those that it has lost. held is read-only.
-func (n *Proxy) listHeld(ctx context.Context, c *call) (held, revoked []worker, _ error) {
+// listHeld returns the tasks that the caller may hold, and if withRevoked is set, those that it has lost. held is read-only.
+func (n *Proxy) listHeld(ctx context.Context, c *call, withRevoked bool) (held, revoked []worker, _ error) {
 	q := c.tasks
 	q.All = true
-	q.Strict = c.tool != nil
+	q.Strict = withRevoked
 	q.Fleet = ""
 	q.Agent = c.namedAgent()
 	caller, now := listingKey{c.name, api.CallerOf(ctx).Token, q.Agent}, n.NowMillis()
@@ -87,7 +87,7 @@ func (n *Proxy) listHeld(ctx context.Context, c *call) (held, revoked []worker, 
 		n.listings.put(caller, listing{held: held, at: now, agreedAt: agreedAt})
 		return held, revoked, nil
 	}
-	if c.tool != nil {
+	if withRevoked {
 		logged, err := n.revokedInLog(ctx, c.soleAgent())
 		if err != nil {
 			return nil, nil, err
@@ -147,6 +147,8 @@ func (c *call) soleAgent() string {
 // askEveryShard lists the caller's leases at the shards' leaders, without its declared actions. It reads all running
 // tasks, unless the call or its token names one agent.
 func (n *Proxy) askEveryShard(ctx context.Context, c *call) (held []worker, _ error) {
+	q := c.agentQuery()
+	q.Agent = c.namedAgent()
 	filter := api.TaskFilter{AgentID: c.soleAgent(), States: []string{"assigned", "running"}, Limit: api.MaxPage, Newest: true, Brief: true}
 	for {
 		page, err := n.tasks.Tasks(ctx, filter)
@@ -154,10 +156,12 @@ func (n *Proxy) askEveryShard(ctx context.Context, c *call) (held []worker, _ er
 			return nil, err
 		}
 		for i := range page.Tasks {
-			if page.Tasks[i].SelfLeased {
+			t := &page.Tasks[i]
+			if t.SelfLeased || !q.matchesAgent(t.AgentID) || !n.mayCharge(q.Caller, t.AgentID, t.FleetID) {
 				continue
 			}
-			who, err := n.confirmOwn(ctx, c, &page.Tasks[i])
+			id, _ := ledger.ParseTaskID(t.TaskID) // a node has rendered it
+			who, err := n.confirm(ctx, lease.ActiveTask{ID: id, Agent: t.AgentID, Epoch: t.Epoch})
 			switch {
 			case err == nil:
 				held = append(held, who)

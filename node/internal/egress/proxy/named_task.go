@@ -1,100 +1,208 @@
 package proxy
 
+// A call names its lease with a task key, or its task with a header. The shard's leader decides whether the caller holds
+// that lease, so it does not matter through which node the lease was granted or renewed.
+//
+// Invariants:
+//   - A call that names a current lease of its caller belongs to that lease, and no other task affects it.
+//   - A call that names a cancelled task or a revoked lease is refused.
+//   - A lease that its holder has ended is refused too, unless the name may come from a cached client; see ignoreName.
+
 import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/taskkey"
 )
 
-// confirmNamed asks the shard's leader about the task that a call names, and attributes the call to it if the caller
-// holds it. It returns errNotHeld if the task has ended or is not the caller's to see. fleet is empty if it is unknown.
-func (n *Proxy) confirmNamed(ctx context.Context, c *call) (fleet string, _ error) {
-	t, err := n.tasks.Task(ctx, c.tasks.Task, 0)
-	if isGone(err) {
-		return "", errNotHeld
+const taskKeyHint = "use the task key as the API key (see quorate help task-keys), or name the task in the " + taskHeader + " header"
+
+// leaseName returns the lease that a call names. Its epoch is 0 if the name comes from the header.
+func (c *call) leaseName() taskkey.Key {
+	key, header := taskkey.Parse(apiKeyOf(c.in)), c.in.Header.Get(taskHeader)
+	overridden := key.Reusable && header != "" && header != key.Task
+	if key.Task == "" || overridden {
+		return taskkey.Key{Task: header, Reusable: true}
 	}
-	if err != nil {
-		return "", err
-	}
-	state, _ := ledger.ParseState(t.State) // an unknown state is not terminal
-	if !n.isVisible(ctx, &t) || state.Terminal() {
-		return "", errNotHeld
-	}
-	who, err := n.confirmOwn(ctx, c, &t)
-	if err != nil || c.of.Fleet != "" && c.of.Fleet != t.FleetID {
-		return t.FleetID, errRequeued
-	}
-	c.attributeTo(who)
-	return t.FleetID, nil
+	return key
 }
 
-// confirmOwn is confirm for a task that was read from its shard, and that any agent may hold.
-func (n *Proxy) confirmOwn(ctx context.Context, c *call, t *api.Task) (worker, error) {
-	q := c.tasks
-	q.Agent = c.namedAgent()
-	if t.AgentID == "" || !q.matchesAgent(t.AgentID) || !n.mayCharge(q.Caller, t.AgentID, t.FleetID) {
-		return worker{}, errNotHeld
-	}
-	id, _ := ledger.ParseTaskID(t.TaskID) // a node has rendered it
-	return n.confirm(ctx, lease.ActiveTask{ID: id, Agent: t.AgentID, Epoch: t.Epoch})
-}
-
-// namedAgent returns the agent that a call names, or "" if it is not registered. Such a name must not hide the tasks of
-// the token's agents.
-func (c *call) namedAgent() string {
-	id, known := c.in.Header.Get(agentHeader), false
-	c.n.Control.View(func(control *control.Control) { _, known = control.Agent(id) })
-	if !known {
-		return ""
-	}
-	return id
-}
-
-func (c *call) attributeTo(who worker) {
-	c.who = who
-	c.tasks = callerTasks(c.in, c)
-}
-
-func errUnconfirmed(task string) *api.Error {
-	return problem.NotThereYet.Errorf("the caller's lease on task %.64q cannot be confirmed, and the controls of that task apply to the call", task).
-		WithHint("call again shortly; if the agent no longer holds that task, stop working on it, or correct the %s header", taskHeader)
-}
-
-// keepTaskBudget finds the task of a model call that names one but is attributed to none. It rejects the call if that
-// could otherwise escape a budget.
-func (n *Proxy) keepTaskBudget(ctx context.Context, c *call) error {
-	if c.tasks.Task == "" || c.who.Task != "" || c.quote.Free || !n.mayEscapeBudget(c, "") {
+// identifyNamed is identify for a call that names a lease.
+func (n *Proxy) identifyNamed(ctx context.Context, c *call, name taskkey.Key) error {
+	id, _ := ledger.ParseTaskID(name.Task) // an invalid ID matches nothing
+	cached, _ := n.confirmed.get(id)
+	if n.NowMillis() < cached.until && c.holds(cached.who, name) && n.isCurrent(ctx, id, cached.epoch) {
+		c.bind(cached.who)
 		return nil
 	}
-	fleet, err := n.confirmNamed(ctx, c)
+	t, err := n.readNamed(ctx, name)
+	if err != nil {
+		return errUndetermined(err)
+	}
+	holder, err := n.describeHolder(ctx, &t)
 	switch {
-	case errors.Is(err, errNotHeld): // a wrong name must not hide the task that the caller does hold
-		q := c.tasks
-		q.Task = ""
-		if who, _, ok := n.findHeldTask(ctx, q); ok {
-			c.who = who
-			c.tasks = q
+	case err != nil && !errors.Is(err, errNotHeld):
+		return errUndetermined(err)
+	case c.holds(holder, name):
+		c.bind(holder)
+		return nil
+	case c.isSessionMessage():
+		return n.identifyUnnamed(ctx, c)
+	case !n.isVisible(ctx, &t):
+		t = api.Task{}
+	}
+	switch {
+	case awaitsRenewal(&t, name):
+		return errUnconfirmed(name.Task)
+	case !name.Reusable, t.State == "cancelled", t.State == "timed_out":
+		return c.errNotHolder(name)
+	}
+	return n.ignoreName(ctx, c, name, &t, holder)
+}
+
+// holds reports whether a lease is the named one, and lets the caller use the credential.
+func (c *call) holds(w worker, name taskkey.Key) bool {
+	q := c.agentQuery()
+	isNamed := w.Task != "" && (name.Epoch == 0 || name.Epoch == w.Epoch)
+	if name.Epoch != 0 { // it determines the agent
+		q.Agent = ""
+	} else {
+		q.Agent = c.namedAgent()
+	}
+	isAssigned := !w.declared || c.of.Registered // an agent can declare an action at any time
+	isServed := isAssigned && (q.Fleet == "" || q.Fleet == w.Fleet)
+	isCallers := q.matchesAgent(w.Agent) && c.n.mayCharge(q.Caller, w.Agent, w.Fleet)
+	return isNamed && isServed && isCallers
+}
+
+// bind attributes a call to the lease that it names.
+func (c *call) bind(who worker) {
+	c.attributeTo(who)
+	c.tasks.Agent = who.Agent
+	c.tasks.Task = who.Task
+}
+
+// isCurrent reports whether the shard's leader still has a lease. It needs no quorum and reads no payload, so every call
+// can ask. A deposed leader's mistake lasts only until the cached confirmation expires.
+func (n *Proxy) isCurrent(ctx context.Context, id ledger.TaskID, epoch uint64) bool {
+	if n.FormatOf(spec.ControlShard) < ledger.Format7 {
+		return false
+	}
+	current, err := route.QueryLeader(ctx, n.Router, id.Shard(), route.MethodLeaseEpoch, id, n.leaseEpochHere)
+	return err == nil && current == epoch
+}
+
+// leaseEpochHere runs on a shard's leader. It returns the epoch of a task's lease, or 0 if there is none.
+func (n *Proxy) leaseEpochHere(_ context.Context, id ledger.TaskID) (_ uint64, err error) {
+	replica, table := n.TaskShard(id.Shard()), n.LeaseTable(id.Shard())
+	if replica == nil || table == nil {
+		return 0, nil
+	}
+	var stored task.Task
+	replica.View(func(s *task.Tasks) { stored, _, err = s.Peek(id) })
+	_, epoch, leased := table.Overlay(id)
+	if err != nil || !leased || stored.State.Terminal() {
+		return 0, err
+	}
+	return epoch, nil
+}
+
+// readNamed returns the named task or its tombstone, or a zero task. It waits briefly for a renewal after a failover.
+func (n *Proxy) readNamed(ctx context.Context, name taskkey.Key) (api.Task, error) {
+	for waited := time.Duration(0); ; waited += streamReportDelay {
+		t, err := n.tasks.Task(spec.WithTombstones(ctx), name.Task, 0)
+		if isGone(err) {
+			return api.Task{}, nil
 		}
-	case err != nil && n.mayEscapeBudget(c, fleet):
-		return errUnconfirmed(c.tasks.Task)
+		waits := waited < reportDelay && awaitsRenewal(&t, name) && n.isVisible(ctx, &t)
+		if err != nil || !waits {
+			return t, err
+		}
+		route.Sleep(ctx, streamReportDelay)
+	}
+}
+
+// awaitsRenewal reports whether the named lease may have vanished with a leader. Its next renewal restores it.
+func awaitsRenewal(t *api.Task, name taskkey.Key) bool {
+	return t.State == "ready" && t.Epoch < name.Epoch
+}
+
+// ignoreName treats a call as unnamed if its name may be left over from an earlier attempt, in a client that the program
+// has cached. Otherwise it refuses the call. t is zero if the caller cannot see it.
+func (n *Proxy) ignoreName(ctx context.Context, c *call, name taskkey.Key, t *api.Task, holder worker) error {
+	if err := n.checkNotRevoked(ctx, c, name, t); err != nil {
+		return err
+	}
+	isKey := name.Epoch != 0
+	needsTask := !c.of.Registered || len(c.of.DataClasses) > 0
+	switch {
+	case !isKey && needsTask && t.State == "ready", !isKey && c.tool != nil && c.of.Registered:
+		return errUnconfirmed(name.Task)
+	case c.of.NeedsLease, !isKey && needsTask && t.State != "completed":
+		return c.errNotHolder(name)
+	case c.in.Header.Get(taskHeader) != "" && c.holds(holder, taskkey.Key{}): // the task's next attempt
+		c.bind(holder)
+		return nil
+	}
+	if err := n.identifyUnnamed(ctx, c); err != nil {
+		return err
+	}
+	state, _ := ledger.ParseState(t.State) // an unknown state is not terminal
+	switch {
+	case isKey && c.who.Task == "":
+		return c.errNotHolder(name)
+	case isKey, t.TaskID == "", state.Terminal():
+		return nil
+	case n.mayEscapeBudget(c, t.FleetID):
+		return errUnconfirmed(name.Task)
+	}
+	c.who = worker{Agent: c.who.Agent, Fleet: c.who.Fleet} // without an epoch, the call may still be the named task's
+	return nil
+}
+
+// checkNotRevoked refuses a call whose lease was taken from a handler that has not yet reported an outcome.
+func (n *Proxy) checkNotRevoked(ctx context.Context, c *call, name taskkey.Key, t *api.Task) error {
+	completedByHolder := t.State == "completed" && (t.Epoch == name.Epoch || t.Attempts == 1)
+	if completedByHolder || t.TaskID == "" {
+		return nil
+	}
+	c.tasks = c.agentQuery()
+	_, revoked, err := n.listHeld(ctx, c, true)
+	if err != nil {
+		return errUndetermined(err)
+	}
+	if slices.ContainsFunc(revoked, func(w worker) bool { return w.Task == t.TaskID && (name.Epoch == 0 || name.Epoch == w.Epoch) }) {
+		return c.errNotHolder(name)
 	}
 	return nil
 }
 
-// mayEscapeBudget reports whether a budget would count a call only if it belonged to a task of a fleet. An empty fleet
-// stands for any.
+// mayEscapeBudget reports whether a budget would count a call only if it belonged to a task of a fleet.
 func (n *Proxy) mayEscapeBudget(c *call, fleet string) bool {
 	return slices.ContainsFunc(n.secrets.Budgets(), func(b *control.Budget) bool {
-		if b.Credential != "" && b.Credential != c.name || b.Fleet != "" && fleet != "" && b.Fleet != fleet {
+		if b.Credential != "" && b.Credential != c.name || b.Fleet != "" && b.Fleet != fleet {
 			return false
 		}
 		perTask := b.Limit(control.MeterTaskTokens) > 0 || b.Limit(control.MeterTaskNano) > 0
 		return perTask || b.Fleet != "" && b.Fleet != c.who.Fleet
 	})
+}
+
+func (c *call) errNotHolder(name taskkey.Key) error {
+	return problem.CredentialNotYours.Errorf("the caller's lease on task %.64q has ended, or credential %s does not serve that task's agent or fleet", name.Task, c.name).
+		WithHint("stop working on that task; a client that outlives a task must send each attempt's own key, see quorate help task-keys")
+}
+
+func errUnconfirmed(task string) *api.Error {
+	return problem.NotThereYet.Errorf("the caller's lease on task %.64q cannot be confirmed, and the controls of that task apply to the call", task).
+		WithHint("call again shortly; if the agent no longer holds that task, stop working on it, or correct the task key or the %s header", taskHeader)
 }

@@ -36,8 +36,8 @@ func (n *Proxy) observe(c *call, r *http.Request, charge *metering.Charge) {
 	if n.spans == nil || c.quote.Free || c.quote.Model == "" && charge.Tokens() == 0 {
 		return
 	}
-	x := telemetry.ModelCall{Parent: c.who.Trace, State: c.who.State, Took: n.Cfg.Now().Sub(c.began), Origin: c.origin, Path: c.place.escaped, Status: c.status,
-		Credential: c.name, Agent: c.who.Agent, Fleet: c.who.Fleet, Task: c.who.Task, RequestModel: c.quote.Model, Charge: *charge}
+	x := telemetry.ModelCall{Parent: c.payer.Trace, State: c.payer.State, Took: n.Cfg.Now().Sub(c.began), Origin: c.origin, Path: c.place.escaped, Status: c.status,
+		Credential: c.name, Agent: c.who.Agent, Fleet: c.who.Fleet, Task: c.payer.Task, RequestModel: c.quote.Model, Charge: *charge}
 	if own := r.Header.Get("Traceparent"); spec.IsTraceparent(own) {
 		x.Parent, x.State = own, spec.CleanTracestate(strings.Join(r.Header["Tracestate"], ","))
 	}

@@ -57,7 +57,7 @@ func (n *Proxy) currentClasses(ctx context.Context, w *worker) ([]string, error)
 
 // checkClasses refuses a call unless its credential lists the classes of every task that the call may belong to.
 func (n *Proxy) checkClasses(ctx context.Context, c *call) error {
-	if len(c.of.DataClasses) == 0 {
+	if len(c.of.DataClasses) == 0 || c.of.NeedsLease && c.who.Task == "" { // the latter is a session message
 		return nil
 	}
 	refuse := func(reason, hint string) *api.Error {
@@ -69,7 +69,7 @@ func (n *Proxy) checkClasses(ctx context.Context, c *call) error {
 		return errUndetermined(err)
 	}
 	if len(possible) == 0 {
-		return refuse("the task of this call is unknown", "call while the agent holds a task, and name it in the "+taskHeader+" header")
+		return refuse("the task of this call is unknown", "call while the agent holds a task, and "+taskKeyHint)
 	}
 	if c.tool != nil {
 		if classes, lost := c.tool.revokedClasses(); lost != "" {
@@ -95,7 +95,7 @@ func (n *Proxy) checkClasses(ctx context.Context, c *call) error {
 			return refuse("task "+w.Task+" has none", "submit the task with --data-class, or give its fleet a --default-data-class")
 		default:
 			return refuse("task "+w.Task+" has the class "+classes[unlisted],
-				"use a credential that allows this class; if the call is for another task, name that in the "+taskHeader+" header")
+				"use a credential that allows this class; if the call is for another task, "+taskKeyHint)
 		}
 	}
 	return nil
@@ -110,7 +110,7 @@ func (n *Proxy) possibleTasks(ctx context.Context, c *call) ([]worker, error) {
 	case c.tasks.Task != "":
 		return []worker{c.who}, nil
 	}
-	held, _, err := n.listHeld(ctx, c)
+	held, _, err := n.listHeld(ctx, c, c.tool != nil)
 	if err != nil || len(held) >= maxWorking {
 		return nil, err
 	}

@@ -37,6 +37,9 @@ type call struct {
 	secret string
 	token  string // the caller's token
 
+	payer       worker // named in the call's record; see payer.go
+	awaitsStart bool   // see reconsiderPayer
+
 	in      *http.Request // the caller's request
 	trusted bool          // the origin may have a private address
 	probeAt int64         // when the call became the probe of a hold; 0 if it is none
@@ -154,13 +157,12 @@ func (n *Proxy) begin(c *call, w http.ResponseWriter, r *http.Request) (err erro
 	if err = n.checkRequest(c, r); err != nil {
 		return err
 	}
-	if c.who, err = n.identify(r, c); err != nil {
+	if err = n.identify(r.Context(), c); err != nil {
 		return err
 	}
 	if err = c.openCredential(); err != nil {
 		return err
 	}
-	c.tasks = callerTasks(r, c)
 	if c.tool != nil {
 		if err = n.findCreator(r.Context(), c); err != nil {
 			return err
@@ -170,15 +172,13 @@ func (n *Proxy) begin(c *call, w http.ResponseWriter, r *http.Request) (err erro
 		return err
 	}
 	if err = n.readQuote(c, r); err == nil {
-		err = n.keepTaskBudget(r.Context(), c)
-	}
-	if err == nil {
 		err = n.disambiguate(r.Context(), c)
 	}
 	if err != nil {
 		c.held.close()
 		return err
 	}
+	n.choosePayer(r.Context(), c)
 	if !c.exempt() {
 		err = n.awaitOrigin(r.Context(), c)
 	}
@@ -229,6 +229,7 @@ func (n *Proxy) modifyResponse(r *http.Response) error {
 	if err := c.rewriteLinks(r); err != nil {
 		return err
 	}
+	n.reconsiderPayer(r.Request.Context(), c)
 	errorText := peekError(r)
 	n.backOffIfBusy(c, r, errorText)
 	c.classifyResponse(r, errorText)

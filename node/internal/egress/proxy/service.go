@@ -104,6 +104,7 @@ func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *a
 	}
 	n.metrics = newUsageMetrics(r.Counters.Registry)
 	route.Handle(r, route.MethodHeldTasks, n.workingHere)
+	route.Handle(r, route.MethodLeaseEpoch, n.leaseEpochHere)
 	route.Handle(r, route.MethodLastLoss, n.lastLossHere)
 	route.OnJSONNotice(r, route.NotifyBusy, n.onBusy)
 	route.OnJSONNotice(r, route.NotifyHold, n.onHold)

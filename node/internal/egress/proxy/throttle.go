@@ -3,7 +3,6 @@ package proxy
 import (
 	"errors"
 	"fmt"
-	"net/http"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/control"
@@ -29,20 +28,6 @@ type throttleNotice struct {
 
 	Unavailable string `json:"unavailable,omitempty"` // the provider's host; since format 5
 	Interrupted bool   `json:"interrupted,omitempty"` // and charged; since format 6
-}
-
-// callerTasks returns a query for the tasks that a call may have been made for. If several agents share the
-// caller's token, the query covers all of them, unless the request's headers name an agent or task.
-func callerTasks(r *http.Request, c *call) heldTasksRequest {
-	caller := api.CallerOf(r.Context())
-	q := heldTasksRequest{Agent: r.Header.Get(agentHeader), Task: r.Header.Get(taskHeader), Mine: caller.Agents, And: c.of.Agents, Fleet: c.of.Fleet, Caller: tenancyOf(&caller)}
-	if caller.Fleet != "" {
-		q.Fleet = c.who.Fleet
-	}
-	if len(q.Mine) == 0 {
-		q.Agent = c.who.Agent
-	}
-	return q
 }
 
 // refused marks the caller's tasks as throttled if err reports a spent or busy budget, or a busy origin.

@@ -11,13 +11,13 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-const nameTaskHint = "configure the MCP client to name its task in the " + taskHeader + " header, or run one task at a time with this token"
+const nameTaskHint = taskKeyHint + ", or run one task at a time with this token"
 
 // withOwnAgents restricts a tool call whose token may act as any agent. The agents that other tokens have registered
 // do not count, unless the call names an agent or a task.
 func (c *call) withOwnAgents(r *http.Request) (*http.Request, error) {
 	caller := api.CallerOf(r.Context())
-	named := c.namedAgent() != "" || r.Header.Get(taskHeader) != ""
+	named := c.namedAgent() != "" || c.leaseName().Task != ""
 	if c.tool == nil || named || len(caller.Agents) > 0 || slices.Contains(caller.Roles, api.RoleAdmin) {
 		return r, nil
 	}
@@ -43,11 +43,6 @@ func (c *call) withOwnAgents(r *http.Request) (*http.Request, error) {
 // findCreator sets the tasks that a tool call may be part of, or refuses the call.
 func (n *Proxy) findCreator(ctx context.Context, c *call) error {
 	if c.tasks.Task != "" {
-		if c.who.Task == "" {
-			if _, err := n.confirmNamed(ctx, c); err != nil {
-				return errUnconfirmed(c.tasks.Task)
-			}
-		}
 		c.tool.creators = []string{c.who.Task}
 		return nil
 	}
@@ -79,7 +74,7 @@ func (n *Proxy) findCreator(ctx context.Context, c *call) error {
 
 // everyHeldTask returns the tasks that the caller may hold, sorted by ID, and sets the call's revoked tasks.
 func (n *Proxy) everyHeldTask(ctx context.Context, c *call) ([]worker, error) {
-	held, revoked, err := n.listHeld(ctx, c)
+	held, revoked, err := n.listHeld(ctx, c, true)
 	if err != nil {
 		return nil, errUndetermined(err)
 	}

@@ -35,7 +35,7 @@ func (n *Proxy) describeRevoked(ctx context.Context, leases []lease.ActiveTask, 
 				return nil, err
 			}
 			completed := t.State == "completed" && t.Epoch == h.Epoch // its late result was accepted
-			x = confirmedLease{who: worker{Task: h.ID.String(), Classes: classesOf(&t), Revoked: !completed && !tasks.IsToolCall(&t)}, epoch: h.Epoch}
+			x = confirmedLease{who: worker{Task: h.ID.String(), Epoch: h.Epoch, Classes: classesOf(&t), Revoked: !completed && !tasks.IsToolCall(&t)}, epoch: h.Epoch}
 			if err != nil { // it has been deleted
 				last, _ := n.confirmed.get(h.ID)
 				x.who.Classes = last.who.Classes
