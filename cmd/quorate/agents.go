@@ -70,7 +70,9 @@ type agentRunCmd struct {
 }
 
 func (*agentRunCmd) Help() string {
-	return `The command's environment has QUORATE_TASK_ID, QUORATE_EPOCH, QUORATE_ATTEMPT, QUORATE_IDEMPOTENCY_KEY, QUORATE_ACTION, QUORATE_TARGET, QUORATE_AGENT_ID, QUORATE_FLEET_ID, QUORATE_AFFINITY (empty without a key), QUORATE_OUTCOME_FILE and QUORATE_STEP_SOCKET. A traced task adds TRACEPARENT and TRACESTATE. QUORATE_TASK_KEY is the API key for the credential proxy; see "quorate help task-keys".
+	return `The command's environment has QUORATE_TASK_ID, QUORATE_EPOCH, QUORATE_ATTEMPT, QUORATE_IDEMPOTENCY_KEY, QUORATE_ACTION, QUORATE_TARGET, QUORATE_AGENT_ID, QUORATE_FLEET_ID, QUORATE_AFFINITY (empty without a key), QUORATE_OUTCOME_FILE and QUORATE_STEP_SOCKET. A traced task adds TRACEPARENT and TRACESTATE.
+
+QUORATE_TASK_KEY is the API key for the credential proxy; see "quorate help task-keys". Under an administrator's login, it contains a token for this agent alone, which is created once the cluster has a credential and revoked at exit. After a kill, revoke it with "quorate token revoke".
 
 Output that is not JSON is stored as a JSON string, with invalid UTF-8 replaced by U+FFFD. It can be UTF-8 or UTF-16, with or without a byte-order mark; JSON in any other encoding fails the task.
 
@@ -106,9 +108,12 @@ func (c *agentRunCmd) Run(ctx context.Context, con console) error {
 	}
 	codes := c.exitCodes()
 	codes.Outage = c.OutageExit
+	headers := taskHeaderEnv()
+	keys := &taskKeys{flags: c.apiFlags, own: cl, manifest: &m, con: con}
+	defer keys.close(ctx)
 	a, err := c.newAgent(execagent.Config{Client: cl, Manifest: m, Command: c.Command, Max: c.Max, Timeout: c.Timeout,
 		Grace: c.Grace, Drain: c.Drain, Logger: c.logger(con.err), HideLog: !c.Logs, ExitCodes: codes, Sources: c.Source, Revision: c.Revision,
-		LastLine: c.LastLine, Env: taskHeaderEnv()})
+		LastLine: c.LastLine, Env: func(l api.Lease) []string { return append(headers(l), keys.env(ctx, l)...) }})
 	if err != nil {
 		return usageError{err}
 	}

@@ -64,3 +64,18 @@ func TestCredentialModelAPI(t *testing.T) {
 		t.Errorf("after a restart: %q", got)
 	}
 }
+
+func TestCredentialSettingsOfFormat7(t *testing.T) {
+	x := Credential{Name: "k", Origin: "o", Header: "h", Key: "key", Sealed: []byte{1}, NeedsLease: true, ResultClass: "personal", MaskedArguments: []string{"pin"}}
+	put, err := DecodeCommand((&CredentialUpdate{Credential: x}).Append(nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	newControlFixture(t, shard.Format6).want(shard.Invalid, put)
+	f := newControlFixture(t, shard.Format7)
+	f.want(shard.OK, put)
+	f.restart()
+	if got := f.Credentials()[0]; !got.NeedsLease || got.ResultClass != "personal" || len(got.MaskedArguments) != 1 {
+		t.Errorf("after a restart: got %+v, want %+v", got, x)
+	}
+}

@@ -34,7 +34,9 @@ func ExampleSharedProxy() {
 
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	provider := func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "charged to ", r.Header.Get("X-Quorate-Task")) }
+	provider := func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprint(w, "charged to ", r.Header.Get("X-Quorate-Task"))
+	}
 	fmt.Println(durabletest.New(ctx, ask, nil).Proxy("openai", http.HandlerFunc(provider)).Result())
 	// Output: charged to task-1 <nil>
 }

@@ -35,10 +35,9 @@
 // A call is charged to the fleet of the task that the agent holds, or otherwise to the agent's fleet. With a --while
 // registered credential, an agent without a task is charged alone. If it then leases a task through another node, that
 // can remain so for 0.1 s. A task's costs count towards its root and its 31 nearest ancestors; 256 ancestors are
-// followed. For exact costs per task, a worker must send X-Quorate-Task if its tasks call a model in their first
-// milliseconds, before the node has seen the previous task's outcome.
+// followed. For exact costs per task, a worker must name its lease; package proxy decides which task pays.
 //
-// Under a limit per task, a call without X-Quorate-Task is rejected with call_not_allowed if its caller runs several
+// Under a limit per task, a call that names no task is rejected with call_not_allowed if its caller runs several
 // tasks through one node that count against different limits. The call first waits up to 2 seconds for reports of
 // starts and outcomes. Prefetched tasks do not count, but delay it by 0.2 seconds.
 //

@@ -35,7 +35,7 @@ func askThrough(ctx context.Context, p client.Proxy) (int, error) {
 func TestSharedClientChargesEachLease(t *testing.T) {
 	runKeyCluster(t, func(t *testing.T, k keyCluster) {
 		k.put(api.NewCredential{While: api.WhileLease})
-		app, err := durable.New(durable.Config{Client: k.Nodes[0].ClientWith(k.token), AgentID: "b2"})
+		app, err := durable.New(durable.Config{Client: k.Nodes[0].ClientWith(k.token)})
 		k.ExpectCode("", err)
 		model := durable.SharedProxy(app.Client(), "models")
 		defer model.HTTPClient.CloseIdleConnections()
@@ -47,7 +47,8 @@ func TestSharedClientChargesEachLease(t *testing.T) {
 			}
 			return durable.Current(ctx).ID, nil
 		}
-		item, effect := durable.Task(app, "ask:item", ask), durable.Effect(app, "ask:effect", ask)
+		notDone := func(context.Context, int) (string, bool, error) { return "", false, nil }
+		item, effect := durable.Task(app, "ask:item", ask), durable.Effect(app, "ask:effect", ask, notDone)
 		calls := []int{9, 1, 1, 2}
 		started, killed := make(chan struct{}, 1), make(chan struct{})
 		durable.Task(app, "ask:all", func(ctx context.Context, _ any) ([]string, error) {
@@ -56,12 +57,16 @@ func TestSharedClientChargesEachLease(t *testing.T) {
 				<-killed
 				return ask(ctx, 1)
 			})
-			ids, err2 := durable.Map(ctx, "items", item, calls[:3])
+			items, err2 := durable.Map(ctx, "items", item, calls[:3])
+			var ids []string
+			for _, x := range items {
+				ids = append(ids, x.Value)
+			}
 			last, err3 := durable.Call(ctx, "effect", effect, calls[3])
 			return append(ids, last), errors.Join(err1, err2, err3)
 		})
 		k.ExpectCode("", nodetest.Err(k.Admin.PutFleet(t.Context(), api.Fleet{FleetID: api.DefaultFleet, AutoApprove: []string{"ask:effect"}})))
-		k.Go(func(ctx context.Context) { _ = app.Run(ctx) })
+		k.Go(func(ctx context.Context) { _ = app.Run(ctx, durable.RunConfig{AgentID: "b2"}) })
 		parent := k.Submit(api.TaskSpec{Action: "ask", Target: "all"})
 		<-started
 		k.Nodes[0].Kill()

@@ -15,6 +15,12 @@
 // Calls are recorded in the audit log in batches.
 // These audit records are written twice a second, and recovered after a crash.
 //
+// # Attribution
+//
+// A call belongs to the lease that its task key or X-Quorate-Task names (named_task.go). For a call that names none,
+// authorize.go and held.go find a task that entitles it, leases.go lists all tasks whose controls apply, ambiguous.go
+// refuses it if their limits differ, and payer.go decides which task its record names.
+//
 // # MCP servers
 //
 // If a credential declares an MCP server, the proxy reads each message whole, and package mcpwire classifies it
