@@ -182,6 +182,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) (err error) {
 	n.directory = directory.New(r, n.resources, n.fleets, n.trust, n.ids.Claim, weights)
 	n.eligibility = eligibility.New(r, n.fleets, n.trust, n.directory.Agent, cfg.AutoApprove)
 	n.rules = rules.New(r, n.fleets, n.eligibility, cfg.Policy)
+	n.rules.DeriveKey = n.directory.DeriveKey
 	n.rules.Streaks = &n.meter.Streaks
 	n.quality = quality.New(r, n.fleets, n.trust.Checkers)
 	n.tasks = tasks.New(r, n.rules, n.eligibility, n.quality, quota.New(r, n.fleets, n.meter), n.audit, n.directory.Tracker)

@@ -132,7 +132,7 @@ func (n *Health) layerOfTask(ctx context.Context, t *api.Task) int {
 		return layer
 	}
 	switch {
-	case t.State == "awaiting_approval":
+	case t.State == "awaiting_approval", waitsForToolApproval(t):
 		return layerGovernance
 	case t.State == "completed":
 		return 0

@@ -38,29 +38,7 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 	w := api.Why{TaskID: t.TaskID, State: t.State, Controls: n.tasks.Controls(ctx, id)}
 	switch t.State {
 	case "submitted":
-		if t.Suspended {
-			err = n.whySuspended(ctx, &w, id)
-			break
-		}
-		if t.WaitsForLimit {
-			w.Summary, w.Details = n.limits.Why(ctx, &t)
-			break
-		}
-		if t.CheckTaskID != "" && slices.Contains(t.WaitsFor, t.CheckTaskID) {
-			n.whyChecked(ctx, &w, &t)
-			break
-		}
-		if len(t.WaitsFor) > 0 {
-			w.Summary, w.Details = "waits for "+countOf(len(t.WaitsFor))+" to complete", t.WaitsFor
-			break
-		}
-		w.Summary = "waits until " + t.NotBefore.Format(time.RFC3339)
-		if t.Attempts > 0 {
-			w.Summary += fmt.Sprintf(" (backoff after attempt %d: %s)", t.Attempts, t.LastError)
-		} else if t.AgentID != "" && t.LastError != "" {
-			w.Summary += fmt.Sprintf(" (deferred by %s: %s)", t.AgentID, t.LastError)
-		}
-		n.whyPostponed(&w, id)
+		err = n.whySubmitted(ctx, &w, &t, id)
 	case "awaiting_approval":
 		whyUnapproved(&w, &t)
 	case "unknown":
@@ -97,6 +75,37 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 		n.whyLayer(ctx, &w, &t)
 	}
 	return w, err
+}
+
+// whySubmitted explains a task that is not ready yet.
+func (n *Health) whySubmitted(ctx context.Context, w *api.Why, t *api.Task, id ledger.TaskID) error {
+	if t.Suspended {
+		return n.whySuspended(ctx, w, id)
+	}
+	if waitsForToolApproval(t) {
+		n.whyToolUnapproved(ctx, w, t)
+		return nil
+	}
+	if t.WaitsForLimit {
+		w.Summary, w.Details = n.limits.Why(ctx, t)
+		return nil
+	}
+	if t.CheckTaskID != "" && slices.Contains(t.WaitsFor, t.CheckTaskID) {
+		n.whyChecked(ctx, w, t)
+		return nil
+	}
+	if len(t.WaitsFor) > 0 {
+		w.Summary, w.Details = "waits for "+countOf(len(t.WaitsFor))+" to complete", t.WaitsFor
+		return nil
+	}
+	w.Summary = "waits until " + t.NotBefore.Format(time.RFC3339)
+	if t.Attempts > 0 {
+		w.Summary += fmt.Sprintf(" (backoff after attempt %d: %s)", t.Attempts, t.LastError)
+	} else if t.AgentID != "" && t.LastError != "" {
+		w.Summary += fmt.Sprintf(" (deferred by %s: %s)", t.AgentID, t.LastError)
+	}
+	n.whyPostponed(w, id)
+	return nil
 }
 
 // whyPostponed explains a delay that lasts longer than its release asked for.

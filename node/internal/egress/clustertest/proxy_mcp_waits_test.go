@@ -62,6 +62,9 @@ var duringToolWait = map[string]func(m *crm, task string){
 		}
 	},
 	"a restore": func(m *crm, _ string) { m.Restore(node.RestoreConfig{Backup: m.Backup(), ClusterKey: m.Key()}) },
+	"a change of the masked arguments": func(m *crm, _ string) {
+		m.ok(m.Admin.PutCredential(m.t.Context(), api.NewCredential{Name: "crm", MaskedArguments: []string{"password"}}))
+	},
 	"a retry": func(m *crm, task string) {
 		m.ok(m.Admin.Retry(m.t.Context(), task))
 		held := m.resume(task)

@@ -24,14 +24,21 @@ const (
 // tool's output schema.
 const detailsKey = "dev.quorate/error"
 
+// waitKey repeats the header Quorate-Wait, for clients that cannot read it.
+const waitKey = "dev.quorate/wait"
+
 // ToolError returns the response to a tool call that tells the model why the call failed. It is valid in every
-// protocol revision.
-func ToolError(id json.RawMessage, message string, details any) any {
+// protocol revision. waitsFor may be empty.
+func ToolError(id json.RawMessage, message string, details any, waitsFor string) any {
+	meta := map[string]any{detailsKey: details}
+	if waitsFor != "" {
+		meta[waitKey] = waitsFor
+	}
 	return map[string]any{"jsonrpc": "2.0", "id": id, "result": map[string]any{
 		"resultType": "complete",
 		"isError":    true,
 		"content":    []any{map[string]string{"type": "text", "text": message}},
-		"_meta":      map[string]any{detailsKey: details},
+		"_meta":      meta,
 	}}
 }
 

@@ -74,6 +74,9 @@
 // A model call's provider is unavailable if package outage says so of its response or connection, or if an error event
 // arrives before any output. The caller gets the error, and a retryable failure of its task or of a map item is deferred.
 //
+// An MCP request counts like a model call if it has certainly run no tool. Its response then has the header Quorate-Wait,
+// as has that of a tool call for whose approval its task can wait; see ledger/task/tool_requests.go.
+//
 // A call that ends early and is charged is interrupted, which is no outage. Its attempt's failure counts even if the
 // worker reports an outage, unless another call of that attempt has met one.
 //

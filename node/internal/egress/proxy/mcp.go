@@ -141,9 +141,9 @@ func (n *Proxy) refuseMessage(c *call, w http.ResponseWriter, e *api.Error, malf
 	}
 	response := mcpwire.RPCError(c.message.ID, malformed, message, e)
 	if c.tool != nil && !c.message.WantsJob {
-		response = mcpwire.ToolError(c.message.ID, message, e)
+		response = mcpwire.ToolError(c.message.ID, message, e, c.waitsFor)
 	}
-	markError(w.Header(), nil, e)
+	markError(w.Header(), c, e)
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(c.refusalStatus(e, malformed))
 	_ = json.NewEncoder(w).Encode(response) // fails only if the caller disconnected

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// How long a failed model call explains the failure of an attempt. A task's other steps may finish first. A call that
+// How long a failed call explains the failure of an attempt. A task's other steps may finish first. A call that
 // names no task covers all tasks of its caller, and must not excuse their own errors for long.
 const (
 	namedOutageMillis   = 10 * 60_000
@@ -33,11 +33,15 @@ func (c *call) classifyResponse(r *http.Response, body []byte) {
 	if isOutage {
 		c.reportOutage()
 	}
+	c.markWait(r.Header)
 }
 
-// markError tells the caller whether an error of the proxy itself is an outage. c is nil if the call was not admitted.
+// markError tells the caller whether an error of the proxy itself is an outage. c is nil if the credential was not found.
 func markError(h http.Header, c *call, err error) {
 	isOutage := problem.From(err).Retry != api.RetryNo
+	if c != nil {
+		c.markWait(h)
+	}
 	if c != nil && (c.interrupted || c.lasting) {
 		isOutage = false
 	}
@@ -51,7 +55,11 @@ func (c *call) connectionFailed(ctx context.Context) {
 	}
 	c.meter.Disconnect()
 	c.noteInterruption()
-	if !c.lasting {
+	switch {
+	case c.lasting:
+	case c.message != nil:
+		c.reportOutage()
+	default:
 		c.checkAvailability()
 	}
 }
@@ -63,13 +71,17 @@ func (c *call) checkAvailability() {
 	}
 }
 
-// reportOutage tells all nodes, once, that a model call has found its provider unavailable. Call it before the caller can
-// see the error.
+// reportOutage tells all nodes, once, that a model call or an MCP request has found its origin unavailable. Call it
+// before the caller can see the error.
 func (c *call) reportOutage() {
-	if c.outageReported || !c.meter.IsModelCall() || c.n.FormatOf(spec.ControlShard) < ledger.Format5 {
+	repeatable := c.message == nil && c.meter.IsModelCall() || c.ranNoTool()
+	if c.outageReported || !repeatable || c.n.FormatOf(spec.ControlShard) < ledger.Format5 {
 		return
 	}
 	c.outageReported = true
+	if c.message != nil {
+		c.waitsFor = waitForOutage
+	}
 	c.notifyFailure(throttleNotice{Unavailable: c.origin.Host})
 }
 

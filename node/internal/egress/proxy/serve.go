@@ -61,6 +61,9 @@ type call struct {
 	journaled   metering.Charge // see noteProgress
 	awaitsUsage atomic.Bool     // see late_usage.go
 
+	receiver string // the task that takes on the class of the response, if any
+	waitsFor string // see waitHeader
+
 	outageReported bool
 	interrupted    bool // the call has ended early, and is charged
 	lasting        bool // the request has failed, but not for lack of a connection
@@ -106,7 +109,10 @@ func (n *Proxy) forward(c *call, w http.ResponseWriter, r *http.Request) (err er
 		defer c.timer.Stop()
 	}
 	_ = http.NewResponseController(w).EnableFullDuplex() // unnecessary for HTTP/2, unsupported by test recorders
-	if r, err = c.prepareBody(ctx, r); err != nil {
+	if r, err = c.prepareBody(ctx, r); err == nil {
+		err = n.passResultClass(ctx, c)
+	}
+	if err != nil {
 		failed(w, r, err)
 		return c.err
 	}
@@ -167,6 +173,9 @@ func (n *Proxy) begin(c *call, w http.ResponseWriter, r *http.Request) (err erro
 		if err = n.findCreator(r.Context(), c); err != nil {
 			return err
 		}
+	}
+	if err = n.findReceiver(r.Context(), c); err != nil {
+		return err
 	}
 	if err = n.checkClasses(r.Context(), c); err != nil {
 		return err
@@ -230,11 +239,11 @@ func (n *Proxy) modifyResponse(r *http.Response) error {
 		return err
 	}
 	n.reconsiderPayer(r.Request.Context(), c)
+	c.status = r.StatusCode
 	errorText := peekError(r)
 	n.backOffIfBusy(c, r, errorText)
 	c.classifyResponse(r, errorText)
 	cleanResponse(r.Header, c.secret)
-	c.status = r.StatusCode
 	c.limitSilence(n.cfg.ChunkTimeout)
 	r.Trailer = nil
 	return c.relayBody(r)

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/tasks"
@@ -63,6 +64,10 @@ func (t *toolCall) withCreators(ctx context.Context) context.Context {
 // needs approval or exactly_once gets a key.
 func (t *toolCall) declareAction(ctx context.Context) error {
 	n, action := t.call.n, t.action(ctx)
+	ctx, err := t.markAction(ctx, &action)
+	if err != nil {
+		return err
+	}
 	approvals, refusal := n.tasks.ApprovalsFor(ctx, &action)
 	if needsKey(refusal) && len(t.creators) > 1 { // a retry beside other tasks would start another series
 		return problem.CreatorAmbiguous.Errorf("the call must happen exactly once, and may be part of task %s or %s", t.creators[0], t.creators[1])
@@ -85,6 +90,23 @@ func (t *toolCall) declareAction(ctx context.Context) error {
 		return refusalOf(v)
 	}
 	return t.declareInSeries(ctx, action)
+}
+
+// markAction masks the action's input, and returns the context in which it is declared as a tool call.
+func (t *toolCall) markAction(ctx context.Context, action *api.ActionRequest) (context.Context, error) {
+	c, kind := t.call, task.ToolCallOfTask
+	if len(t.creators) == 0 {
+		kind = task.ToolCallWithoutTask
+	}
+	masked, err := maskArguments(c.message.Arguments, c.of.MaskedArguments)
+	if err != nil {
+		return nil, problem.Invalid("the arguments cannot be masked: " + err.Error())
+	}
+	if masked == nil {
+		return c.n.tasks.WithToolCall(ctx, kind, nil)
+	}
+	action.Input = masked
+	return c.n.tasks.WithToolCall(ctx, kind, c.message.Arguments)
 }
 
 func needsKey(refusal *api.Error) bool {

@@ -53,7 +53,7 @@ func seriesName(key []byte, parts ...string) string {
 // series returns the session ID of the calls that may use each other's approval.
 func (t *toolCall) series(ctx context.Context, key []byte, action *api.ActionRequest) string {
 	c := t.call
-	arguments := text.Digest(action.Input)
+	arguments := text.Digest(c.message.Arguments) // the input may be masked
 	parts := []string{action.FleetID, c.name, c.of.Origin, c.place.escaped, withoutToken(c.in.URL.RawQuery, c.token), action.Target, string(arguments[:])}
 	if len(t.creators) != 1 { // otherwise the task's next holder may use the approval
 		parts = append(parts, api.CallerOf(ctx).Name, c.in.Header.Get(agentHeader))
@@ -82,11 +82,11 @@ func (t *toolCall) declareInSeries(ctx context.Context, action api.ActionRequest
 	}
 	confirmed := "" // the action before, if a person has found that it had its effect
 	for range maxSeriesSteps {
-		v := t.declare(ctx, action)
+		v := t.declareKeyed(ctx, action)
 		if v.Decision == api.DecisionInProgress && approvals > 0 {
 			waiting := action
 			waiting.WaitSeconds = inUseWait.Seconds()
-			v = t.declare(ctx, waiting)
+			v = t.declareKeyed(ctx, waiting)
 		}
 		if confirmed != "" && (v.Decision == api.DecisionGo || v.Decision == api.DecisionWait) {
 			return t.reportConfirmed(ctx, confirmed, v)
@@ -103,6 +103,25 @@ func (t *toolCall) declareInSeries(ctx context.Context, action api.ActionRequest
 		action.IdempotencyKey = seriesName(key, action.SessionID, v.TaskID)
 	}
 	return problem.CallsFull.Errorf("more than %d identical calls are in progress", maxSeriesSteps).WithHint("call again shortly")
+}
+
+// declareKeyed is declare for an action of a series. A stored tool call with its key has the same arguments, but another
+// input if the credential's masked arguments have changed since.
+func (t *toolCall) declareKeyed(ctx context.Context, action api.ActionRequest) api.ActionVerdict {
+	v := t.declare(ctx, action)
+	if v.Error == nil || v.Error.Code != ledger.KeyReused.String() {
+		return v
+	}
+	stored, err := t.call.n.tasks.Task(ctx, v.TaskID, 0)
+	if err != nil && !isGone(err) {
+		return api.ActionVerdict{Decision: api.DecisionRefused, Error: problem.From(err)}
+	}
+	sameCall := stored.ToolCall || text.Digest(stored.Input) == text.Digest(t.call.message.Arguments) // older calls are not marked
+	if !sameCall || len(stored.Input) == 0 {
+		return v
+	}
+	action.Input = stored.Input
+	return t.declare(ctx, action)
 }
 
 // confirmedByPerson returns the ID of an action that a person has resolved as completed, or "" for any other.
@@ -143,6 +162,9 @@ func (t *toolCall) obstacle(ctx context.Context, v api.ActionVerdict, approvals 
 	state, _ := ledger.ParseState(v.State) // an unknown state is not terminal
 	switch {
 	case v.Decision == api.DecisionWait:
+		if err := t.noteRequest(ctx, v.TaskID); err != nil {
+			return err
+		}
 		return refuse(api.RetryLater,
 			fmt.Sprintf("%s:%s needs a person's approval, which task %s requests%s", t.call.name, t.call.message.Name, v.TaskID, t.describeApproval(ctx, v.TaskID)),
 			fmt.Sprintf("ask an approver who is not behind this work to run `quorate task approve %s`, then call again with exactly the same arguments; an approval permits one call", v.TaskID))
@@ -163,6 +185,9 @@ func (t *toolCall) obstacle(ctx context.Context, v api.ActionVerdict, approvals 
 	case state == ledger.StateCancelled:
 		stored, err := t.call.n.tasks.Task(ctx, v.TaskID, 0)
 		if err != nil && !isGone(err) {
+			return err
+		}
+		if err := t.noteDecision(ctx, v.TaskID); err != nil {
 			return err
 		}
 		if strings.HasPrefix(stored.LastError, "rejected by ") {
@@ -205,6 +230,9 @@ func (t *toolCall) checkLeased(ctx context.Context, approvals int) error {
 	maybeUsed := false
 	if err == nil {
 		maybeUsed, err = t.call.n.approvedBeforeRestore(ctx, &stored)
+	}
+	if err == nil && len(stored.ApprovedBy) > 0 {
+		err = t.noteDecision(ctx, t.task)
 	}
 	if err != nil {
 		_ = t.settle(ctx, toolEnding{notDone: true, reason: "the call was not sent"}) // or else its lease expires

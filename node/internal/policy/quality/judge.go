@@ -21,9 +21,10 @@ type Subject struct {
 	Fleet, Action, Target string
 	// Verdict is true for a verify or check task. Its result has a fixed format, so only a gate that
 	// names its action applies to it, and no further check is started.
-	Verdict bool
-	Gate    []byte // the encoded gate that is stored with the task
-	Input   []byte
+	Verdict  bool
+	Gate     []byte // the encoded gate that is stored with the task
+	Input    []byte
+	ToolCall bool // the task stands for a tool call, whose result the cluster does not see
 }
 
 func fits(g *api.NamedGate, fleet, action, target string) bool {

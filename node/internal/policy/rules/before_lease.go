@@ -35,7 +35,7 @@ func (n *Rules) decideStored(t *task.Task) (policy.Intent, decision, *api.Error)
 	if e != nil {
 		return in, decision{}, e
 	}
-	d, e := n.decide(in, packs)
+	d, e := n.decideUnmasked(in, toolCallOf(t), packs)
 	d.requireNamed(t.Txn.Consents())
 	return in, d, e
 }
@@ -84,7 +84,7 @@ func (n *Rules) BeforeLease(id ledger.TaskID, agent string) (cmds []ledger.Comma
 		if e := n.Fleets.CheckPaused(id, &t.Spec); e != nil {
 			return nil, true, e
 		}
-		if e := n.eligibility.CheckCertificate(t.Spec.Fleet, t.Spec.Action+":"+t.Spec.Target, agent); e != nil {
+		if e := n.eligibility.CheckCertificate(t.Spec.Fleet, t.Spec.Action+":"+t.Spec.Target, agent); e != nil && toolCallOf(&t) != task.ToolCallOfTask {
 			return nil, true, e
 		}
 		t.Agent = agent

@@ -11,7 +11,8 @@
 //   - [Rules.Explain] and [Rules.ValidateCompliance], which report the verdicts and change nothing.
 //
 // Certificates and autonomy depend on the agent. Package eligibility decides them; the scheduler
-// enforces that for queued tasks, and this package for declared actions. Package quality evaluates
+// enforces that for queued tasks, and this package for declared actions other than the tool calls
+// of a task. Package quality evaluates
 // results, and package compliance parses and evaluates the packs. All restrictions match capabilities
 // through pattern.Covers.
 //

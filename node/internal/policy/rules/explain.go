@@ -104,7 +104,7 @@ func (n *Rules) Explain(ctx context.Context, id ledger.TaskID) []api.Control {
 	if given := len(t.Txn.Consents()); given < in.Approvers && len(packs) > 0 { // a rule is met by approvals that were given, not just required
 		unmet := in
 		unmet.Approvers = given
-		if x, e := n.decide(unmet, packs); e == nil && !x.Refuse {
+		if x, e := n.decideUnmasked(unmet, m.ToolCall, packs); e == nil && !x.Refuse {
 			d.packs = x.packs
 		}
 	}
@@ -123,7 +123,12 @@ func (n *Rules) Explain(ctx context.Context, id ledger.TaskID) []api.Control {
 	if c := &controls[0]; c.Verdict == api.ControlRefuse {
 		c.Verdict, c.Detail = string(compliance.Warn), "not declared, so the fleet accepts no new tasks"
 	}
-	controls = append(controls, n.agentControls(&in, agent, have+need > 0)...)
+	for _, c := range n.agentControls(&in, agent, have+need > 0) {
+		if m.ToolCall == task.ToolCallOfTask {
+			c = api.Control{Control: c.Control, Verdict: api.ControlNotApplicable, Detail: "it applies to the task that calls the tool"}
+		}
+		controls = append(controls, c)
+	}
 	return append(controls, n.GateControls(&t)...)
 }
 

@@ -46,12 +46,14 @@ func (n *Rules) Rule(id ledger.TaskID, hash [32]byte, s *task.Spec, m *task.Term
 		}
 		return record, err
 	}
-	if m.Self {
+	judgesAgent := m.Self && m.ToolCall != task.ToolCallOfTask // otherwise it is judged when it gets a task
+	if judgesAgent {
 		if e := n.eligibility.CheckCertificate(s.Fleet, s.Action+":"+s.Target, agent); e != nil {
 			return record, e
 		}
 	}
-	if m.Self && !r.Approve && r.Approvers+int(m.Approvers) == 0 && n.eligibility.Distrusts(n.Ctx, s.Fleet, s.Action+":"+s.Target, agent) != "" {
+	unapproved := !r.Approve && r.Approvers+int(m.Approvers) == 0
+	if judgesAgent && unapproved && n.eligibility.Distrusts(n.Ctx, s.Fleet, s.Action+":"+s.Target, agent) != "" {
 		r.Approvers, r.Rule, r.Pack = 1, AutonomyRule, "fleet "+s.Fleet
 	}
 	raised := r.Guarantee > s.Guarantee
@@ -83,7 +85,7 @@ func (n *Rules) ruleNew(id ledger.TaskID, hash [32]byte, in policy.Intent, m *ta
 		return r, nil, e
 	}
 	hash = task.SaltedDigest(m.Salt, hash)
-	d, e := n.decide(in, packs)
+	d, e := n.decideUnmasked(in, m.ToolCall, packs)
 	if e != nil {
 		return r, nil, e
 	}

@@ -32,6 +32,8 @@ type Rules struct {
 	GateControls func(*task.Task) []api.Control
 	// Links is set by the node.
 	Links Links
+	// DeriveKey returns the cluster's secret key for a purpose. The node sets it.
+	DeriveKey func(ctx context.Context, purpose string) ([]byte, error)
 }
 
 // Links identifies the tasks of the links between sites and their hub.

@@ -1,6 +1,6 @@
 package agents
 
-// The proxy tells every node when a model call meets an unavailable provider. If the attempt then ends with a retryable
+// The proxy tells every node when a model provider or an MCP server is unavailable. If the attempt then ends with a retryable
 // failure, the node that gets the settlement turns it into a release. Steps are saved as usual, so a handler can still
 // catch the error. Package steps makes an exception for the items of a map.
 //

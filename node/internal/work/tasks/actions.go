@@ -107,6 +107,7 @@ func (n *Tasks) declareCommand(ctx context.Context, b *builder, a *api.ActionReq
 	if e := spec.CheckNames("agent_id", a.AgentID); e != nil {
 		return nil, nil, e
 	}
+	b.toolCall, _ = ctx.Value(toolCallKey{}).(toolCall)
 	c, ruled, err := n.checkedCommand(ctx, b, new(task.Submit), &a.TaskSpec, i, a)
 	if c != nil {
 		n.tracker.Seen(a.AgentID)

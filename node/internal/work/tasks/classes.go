@@ -50,6 +50,19 @@ func (n *Tasks) NoteRead(ctx context.Context, classes []string) error {
 	return n.giveClasses(ctx, id, classes)
 }
 
+// NoteResponse gives a task the sensitive class of a proxied response. The caller has checked who holds the task.
+func (n *Tasks) NoteResponse(ctx context.Context, receiver, class string) error {
+	id, err := n.TaskID(receiver)
+	if err != nil {
+		return err
+	}
+	o, err := n.recordedOrigin(ctx, id)
+	if err != nil || o.class == class || slices.Contains(o.Classes, class) {
+		return err
+	}
+	return n.giveClasses(ctx, id, []string{class})
+}
+
 // mayReadFor reports whether the caller may restrict a fleet's tasks, as it could by holding or signalling them.
 func (n *Tasks) mayReadFor(ctx context.Context, fleet string) bool {
 	c := api.CallerOf(ctx)

@@ -25,6 +25,7 @@ type builder struct {
 	child                   bool            // digests omit the parent and session, so that several parents can find a task by its key
 	salted                  bool            // digests are salted whatever the rules say
 	format                  affinityFormat
+	toolCall                toolCall
 
 	inherited inheritance // by the tasks with the creator and parent of the following task
 	like      *api.TaskSpec
@@ -141,6 +142,10 @@ func (n *Tasks) taskCommand(b *builder, plain *task.Submit, s *api.TaskSpec, i i
 	hash := task.DeclareHash(hashed, &terms) // hash the request before inheritance and rules modify it
 	if s.Priority == "" && b.inherited.priority != "" {
 		submitted.Priority, _ = task.ParsePriority(b.inherited.priority) // a node has rendered it
+	}
+	if b.toolCall.kind != task.NoToolCall {
+		terms.ToolCall = b.toolCall.kind
+		submitted.Context = b.toolCall.context
 	}
 	if err = n.addClusterGates(&terms, submitted); err != nil {
 		return nil, nil, err

@@ -15,9 +15,12 @@ import (
 )
 
 // currentGate returns a task's gate with the named gates that match it now. Tasks that test an agent
-// keep only their own gate, because named gates apply to production work. A link's carriers have no result.
+// keep only their own gate, because named gates apply to production work. A link's carriers and tool calls have no result.
 func (n *Tasks) currentGate(s quality.Subject) ([]byte, *api.Error) {
-	if !n.quality.Any() || n.eligibility.IsTestFleet(s.Fleet) || n.rules.Links.IsCarrier(s.Fleet, s.Action, s.Target) {
+	if s.ToolCall || !n.quality.Any() {
+		return s.Gate, nil
+	}
+	if n.eligibility.IsTestFleet(s.Fleet) || n.rules.Links.IsCarrier(s.Fleet, s.Action, s.Target) {
 		return s.Gate, nil
 	}
 	return n.quality.WithClusterGates(s)
@@ -25,7 +28,7 @@ func (n *Tasks) currentGate(s quality.Subject) ([]byte, *api.Error) {
 
 // addClusterGates adds the named gates to a new task's own gate. Call it after computing the request digest.
 func (n *Tasks) addClusterGates(m *task.Terms, s *task.Spec) (e *api.Error) {
-	m.Gate, e = n.currentGate(quality.Subject{Fleet: s.Fleet, Action: s.Action, Target: s.Target, Gate: m.Gate})
+	m.Gate, e = n.currentGate(quality.Subject{Fleet: s.Fleet, Action: s.Action, Target: s.Target, Gate: m.Gate, ToolCall: m.ToolCall != task.NoToolCall})
 	return e
 }
 
@@ -33,6 +36,7 @@ func storedSubject(t *task.Task) quality.Subject {
 	s := quality.Subject{Fleet: t.Spec.Fleet, Action: t.Spec.Action, Target: t.Spec.Target, Input: t.Spec.Input}
 	if x := t.Txn; x != nil {
 		s.Gate, s.Verdict = x.Terms.Gate, x.Role == task.RoleVerify || x.Role == task.RoleCheck
+		s.ToolCall = x.Terms.ToolCall != task.NoToolCall
 	}
 	return s
 }
@@ -81,7 +85,7 @@ func (n *Tasks) gatedSubject(ctx context.Context, id ledger.TaskID) (s quality.S
 		if err != nil {
 			return s, verifies, err
 		}
-		s = quality.Subject{Fleet: t.FleetID, Action: t.Action, Target: t.Target, Gate: t.Gate, Input: t.Input,
+		s = quality.Subject{Fleet: t.FleetID, Action: t.Action, Target: t.Target, Gate: t.Gate, Input: t.Input, ToolCall: t.ToolCall,
 			Verdict: !verifies.IsZero() || t.Role == task.RoleCheck.String()}
 	}
 	gate, e := n.currentGate(s)

@@ -66,6 +66,9 @@ func (n *Tasks) judge(ctx context.Context, id string, j api.Judgement, reject bo
 		if err == nil {
 			err = n.mayApprove(ctx, tid, &t, j.By)
 		}
+		if err == nil {
+			err = n.refuseUnusedToolRequest(ctx, tid, &t)
+		}
 		if err != nil {
 			return api.Task{}, err
 		}

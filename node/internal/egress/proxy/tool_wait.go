@@ -1,0 +1,54 @@
+package proxy
+
+import (
+	"context"
+	"net/http"
+	"slices"
+)
+
+// waitHeader tells an SDK that no tool has run, and that the caller's task waits if its attempt fails.
+const waitHeader = "Quorate-Wait"
+
+// The values of waitHeader.
+const (
+	waitForApproval = "approval"
+	waitForOutage   = "outage"
+)
+
+// markWait sets waitHeader, or removes an origin's.
+func (c *call) markWait(h http.Header) {
+	h.Del(waitHeader)
+	if c.waitsFor != "" {
+		h.Set(waitHeader, c.waitsFor)
+	}
+}
+
+// ranNoTool reports whether the call is an MCP request that has certainly run no tool. A client does not wait for its
+// other messages, so their failure explains nothing.
+func (c *call) ranNoTool() bool {
+	if c.message == nil || c.exempt() {
+		return false
+	}
+	return c.tool == nil || !c.wasSent() || slices.Contains(turnedAway, c.status)
+}
+
+// noteRequest lets the calling task wait for the approval of an action, if that task is known.
+func (t *toolCall) noteRequest(ctx context.Context, action string) error {
+	if len(t.creators) != 1 {
+		return nil
+	}
+	waits, err := t.call.n.tasks.NoteToolRequest(ctx, t.creators[0], action, false)
+	if waits {
+		t.call.waitsFor = waitForApproval
+	}
+	return err
+}
+
+// noteDecision reverses noteRequest for an attempt that has called again, and has met the decision.
+func (t *toolCall) noteDecision(ctx context.Context, action string) error {
+	if len(t.creators) != 1 {
+		return nil
+	}
+	_, err := t.call.n.tasks.NoteToolRequest(ctx, t.creators[0], action, true)
+	return err
+}
