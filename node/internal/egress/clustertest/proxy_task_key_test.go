@@ -135,8 +135,10 @@ func TestTaskKeyOfACachedClientServesLaterTasks(t *testing.T) {
 
 func TestTaskKeysSeparateConcurrentTasks(t *testing.T) {
 	runKeyCluster(t, func(t *testing.T, k keyCluster) {
+		if advice := k.put(api.NewCredential{DataClasses: []string{"internal"}}).Advice; !strings.Contains(advice, "--while lease") {
+			t.Errorf("the advice is %q, want --while lease", advice)
+		}
 		k.limitTasks(5)
-		k.put(api.NewCredential{DataClasses: []string{"internal"}})
 		personal := k.start(0, api.TaskSpec{Compliance: []byte(`{"data_classification":"personal"}`)})
 		var held []api.Lease
 		for i := range 12 {
@@ -232,9 +234,8 @@ func TestWhileLeaseRefusesUnnamedCalls(t *testing.T) {
 			}
 		}
 		expectAdvice(false, api.NewCredential{})
-		expectAdvice(true, api.NewCredential{DataClasses: []string{"public"}})
 		k.limitTasks(5)
-		expectAdvice(true, api.NewCredential{DataClasses: []string{}})
+		expectAdvice(true, api.NewCredential{})
 		expectAdvice(false, api.NewCredential{While: api.WhileLease})
 		k.put(api.NewCredential{Secret: upstreamSecret})
 		k.RestartAll()
@@ -254,7 +255,7 @@ func TestWhileLeaseAndItsSiblingSettingsAreValidated(t *testing.T) {
 	o := nodetest.Options{Nodes: 1, Secure: true, MaxFormat: func(string) uint8 { return ledger.Format6 }}
 	runMeteredWith(t, o, http.NotFound, func(t *testing.T, m metered) {
 		masking := func(names ...string) api.NewCredential {
-			return api.NewCredential{MCP: true, Prices: []string{}, MaskedArguments: names}
+			return api.NewCredential{MCP: true, MaskedArguments: names}
 		}
 		for code, updates := range map[string][]api.NewCredential{
 			"upgrade_not_finished": {{While: api.WhileLease}, {ResultClass: "personal"}, masking("pin")},
@@ -262,7 +263,11 @@ func TestWhileLeaseAndItsSiblingSettingsAreValidated(t *testing.T) {
 				masking(""), masking("pin*"), masking(slices.Repeat([]string{"pin"}, 65)...)},
 		} {
 			for _, update := range updates {
-				update.Name = "models"
+				update.Name = "new"
+				update.Origin = "https://example.org"
+				update.Header = "X-Key: @-"
+				update.Secret = upstreamSecret
+				update.Allow = []string{"* /**"}
 				m.ExpectCode(code, nodetest.Err(m.Admin.PutCredential(t.Context(), update)))
 			}
 		}
