@@ -23,6 +23,7 @@ var settingCases = []adviceCase{
 	{"tokens", secure, tokens},
 	{"webhooks", secure, webhooks},
 	{"credentials", secure, credentials},
+	{"unnamed calls", secure, unnamedCalls},
 	{"lost budget share", nodetest.Options{Secure: true}, lostBudgetShare},
 	{"rules", single, rules},
 	{"old certificate", single, oldCertificate},
@@ -176,6 +177,15 @@ func credentials(o *operator) {
 	o.warned("budgets") // the price also applies to the earlier calls
 	o.follow("budget list").shows("monthly")
 	o.follow("budget costs").shows("caller")
+}
+
+func unnamedCalls(o *operator) {
+	call := modelProvider(o, new(atomic.Bool))
+	o.run("quorate budget set each --credential llm --fleet web --money-per-task 1")
+	o.warned("unnamed calls of credential llm")
+	o.follow("credential put")
+	o.cured("unnamed calls of credential llm")
+	call(http.StatusForbidden)
 }
 
 func lostBudgetShare(o *operator) {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -42,6 +43,7 @@ func TestSharedClientChargesEachLease(t *testing.T) {
 		ask := func(ctx context.Context, calls int) (string, error) {
 			for range calls {
 				if _, err := askThrough(ctx, model); err != nil {
+					t.Log(err)
 					return "", err
 				}
 			}
@@ -50,10 +52,11 @@ func TestSharedClientChargesEachLease(t *testing.T) {
 		notDone := func(context.Context, int) (string, bool, error) { return "", false, nil }
 		item, effect := durable.Task(app, "ask:item", ask), durable.Effect(app, "ask:effect", ask, notDone)
 		calls := []int{9, 1, 1, 2}
-		started, killed := make(chan struct{}, 1), make(chan struct{})
+		started, killed := make(chan struct{}), make(chan struct{})
+		noteStart := sync.OnceFunc(func() { close(started) })
 		durable.Task(app, "ask:all", func(ctx context.Context, _ any) ([]string, error) {
 			_, err1 := durable.Do(ctx, "own", func(ctx context.Context) (string, error) {
-				started <- struct{}{}
+				noteStart()
 				<-killed
 				return ask(ctx, 1)
 			})

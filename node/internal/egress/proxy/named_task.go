@@ -60,10 +60,12 @@ func (n *Proxy) identifyNamed(ctx context.Context, c *call, name taskkey.Key) er
 	case !n.isVisible(ctx, &t):
 		t = api.Task{}
 	}
+	wasLeased := name.Epoch != 0 || t.AgentID != ""
+	wasStopped := t.State == "cancelled" || t.State == "timed_out"
 	switch {
 	case awaitsRenewal(&t, name):
 		return errUnconfirmed(name.Task)
-	case !name.Reusable, t.State == "cancelled", t.State == "timed_out":
+	case !name.Reusable, wasLeased && wasStopped:
 		return c.errNotHolder(name)
 	}
 	return n.ignoreName(ctx, c, name, &t, holder)

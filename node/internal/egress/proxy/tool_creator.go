@@ -17,7 +17,7 @@ const nameTaskHint = taskKeyHint + ", or run one task at a time with this token"
 // do not count, unless the call names an agent or a task.
 func (c *call) withOwnAgents(r *http.Request) (*http.Request, error) {
 	caller := api.CallerOf(r.Context())
-	named := c.namedAgent() != "" || c.leaseName().Task != ""
+	named := c.namedAgent() != "" || r.Header.Get(taskHeader) != "" || !c.leaseName().Reusable
 	if c.tool == nil || named || len(caller.Agents) > 0 || slices.Contains(caller.Roles, api.RoleAdmin) {
 		return r, nil
 	}
