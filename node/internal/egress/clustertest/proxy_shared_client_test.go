@@ -43,7 +43,6 @@ func TestSharedClientChargesEachLease(t *testing.T) {
 		ask := func(ctx context.Context, calls int) (string, error) {
 			for range calls {
 				if _, err := askThrough(ctx, model); err != nil {
-					t.Log(err)
 					return "", err
 				}
 			}

@@ -204,6 +204,28 @@ func TestTaskKeyFollowsItsLeaseToAnotherNode(t *testing.T) {
 	})
 }
 
+func TestTaskKeyCostsOneRoundTrip(t *testing.T) {
+	runKeyCluster(t, func(t *testing.T, k keyCluster) {
+		l := k.start(0, api.TaskSpec{})
+		timeWithLeader := func(node int) time.Duration {
+			k.TransferLeader(k.ShardOf(l.TaskID), k.Nodes[node])
+			k.Advance(2 * time.Second)
+			k.expect(http.StatusOK, k.key(l)) // confirms the lease for a second
+			began := time.Now()
+			k.expect(http.StatusOK, k.key(l))
+			return time.Since(began)
+		}
+		local, remote := timeWithLeader(2), timeWithLeader(1)
+		k.Nodes[0].MustSettle("b1", l, api.VerdictComplete)
+		k.expect(http.StatusOK, k.token)
+		began := time.Now()
+		k.expect(http.StatusOK, k.token)
+		if base := time.Since(began); local > base || remote > base+2*time.Millisecond {
+			t.Errorf("a call takes %v at the shard's leader and %v elsewhere, want %v and one round trip more", local, remote, base)
+		}
+	})
+}
+
 func TestUnnamedCallIsChargedOnlyToASoleTask(t *testing.T) {
 	runKeyCluster(t, func(t *testing.T, k keyCluster) {
 		root := k.start(0, api.TaskSpec{})
