@@ -100,7 +100,7 @@ Outside strict mode
 """
 
 from ._app import App
-from ._context import AsyncContext, Context, Handoff, Proxy, Reservation
+from ._context import AsyncContext, Context, Handoff, Reservation
 from ._effects import Verdict
 from ._errors import (
     Cancelled,
@@ -122,6 +122,7 @@ from ._errors import (
 from ._keyed import KeyHandle, Message
 from ._middleware import AttemptInfo, Middleware, StepInfo
 from ._options import CallOptions, Duration, MapOptions, StepOptions, SubmitManyOptions, SubmitOptions, TaskOptions
+from ._proxy import Proxy, SharedProxy
 from ._query import BulkResult
 from ._records import Event, File, Step, Ticket
 from ._rules import Limit
@@ -155,6 +156,7 @@ __all__ = [
     "QuorateError",
     "ReleaseError",
     "Reservation",
+    "SharedProxy",
     "Step",
     "StepError",
     "StepInfo",

@@ -18,7 +18,7 @@ from agents.tool import (
 )
 from agents.tool_context import ToolContext
 
-from . import _codec
+from . import _codec, _mcp_calls
 from ._agents_captures import Variables, captures
 from ._agents_journal import Call, Journal
 from ._agents_questions import adopt_questions, pass_questions
@@ -28,6 +28,7 @@ from ._config import log
 from ._errors import PermanentError, RestartError, StepError, causes, describe
 from ._frames import Frame
 from ._runners import resolve
+from ._tool_waits import in_adapter, is_tool_outage
 from ._uncaught import Uncaught
 
 
@@ -142,6 +143,8 @@ class ToolCall:
             return await self._journal.watch(invoke(*args))
 
         tool.on_invoke_tool = watched
+        _mcp_calls.track_callers()
+        in_adapter.set(True)  # the framework gives each call its own asyncio task
         with warning_of_changes(tool.name, self._globals + self._journal.unsaved()):
             return await invoke_function_tool(function_tool=tool, context=context, arguments=self._arguments)
 
@@ -157,7 +160,8 @@ class ToolCall:
         attempt = self._steps.attempt
         defers = attempt.defers_at_once() and attempt.rate_limit(error)
         waits = self._waits and attempt.outage_of(error)
-        if defers or waits or self._ends_run(error):
+        task_waits = attempt.repeatable and attempt.outage_wait is None and is_tool_outage(error)
+        if any((defers, waits, task_waits)) or self._ends_run(error):
             return None
         if self._explain and not self._waits and Uncaught(error).outage(attempt):
             self._warn(error, 'to wait instead, set outage_wait="10m"')

@@ -23,6 +23,7 @@ from ._handler import Handler, KeyedHandler
 from ._link import Link, io_loop, start
 from ._middleware import Middleware
 from ._options import Duration, TaskOptions, seconds
+from ._proxy import SharedProxy
 from ._query import Bulk, BulkResult, BulkVerb, FilterValue, count_tasks, list_tasks
 from ._rules import Limit, put_rule
 from ._runners import is_async
@@ -318,6 +319,10 @@ class App:
         while not pages.is_finished:
             progress(await bridge(pages.advance()))
         return pages.total
+
+    def proxy(self, credential: str) -> SharedProxy:
+        """Returns the settings for a model or MCP client that all tasks share. Its calls go through the credential proxy."""
+        return SharedProxy(self._link, credential)
 
     def request(self, method: str, path: str, body: object = None) -> Any:
         """Calls a JSON route with the app's TLS settings, token and failover. It may be repeated, so it must be idempotent."""

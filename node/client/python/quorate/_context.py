@@ -3,13 +3,11 @@
 import asyncio
 import concurrent.futures
 import math
-import ssl
 import uuid
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any
-from urllib.parse import quote
 
 from . import _checkpoints, _codec, _round_trip
 from ._attempt import HANDED_OFF, Attempt, block, bridge
@@ -18,6 +16,7 @@ from ._errors import PermanentError, QuorateError, ReleaseError, UnavailableErro
 from ._frames import Frame, enclosing, expiries
 from ._locks import REQUEUE_SECONDS, Block, inside, locks_of
 from ._options import Duration, seconds
+from ._proxy import Proxy, proxy_of
 from ._runners import drive
 from ._step_methods import AsyncSteps, BlockingSteps
 from ._steps import Steps
@@ -40,17 +39,6 @@ class Handoff:
 
     written_by: str
     context: dict[str, Any]
-
-
-@dataclass(frozen=True)
-class Proxy:
-    """Settings for an HTTP or model client whose calls use a stored credential and are charged to the task."""
-
-    base_url: str
-    """Stands for the credential's origin. OpenAI's client needs "/v1" after it, and Anthropic's nothing."""
-    token: str = field(repr=False)
-    headers: dict[str, str]
-    ssl_context: ssl.SSLContext
 
 
 def _seconds(duration: Duration) -> float:
@@ -136,16 +124,7 @@ class _BaseContext:
 
     def proxy(self, credential: str) -> Proxy:
         """Returns the settings for calls through the credential proxy. Call it inside the step, so that a retry can fail over."""
-        cluster = self._attempt.cluster
-        token = cluster.headers.get("Authorization", "").removeprefix("Bearer ")
-        node = self._attempt.proxy_node = cluster.current
-        self._attempt.proxy_callers.add(self._caller())
-        return Proxy(
-            f"{node.url}/v1/proxy/{quote(credential, safe='')}",
-            token or "quorate-no-token",  # model clients require a key
-            {"X-Quorate-Task": self.id, "X-Quorate-Agent": self.agent_id},
-            cluster.trust.for_clients(),
-        )
+        return proxy_of(self._attempt, credential)
 
     async def _call(self, method: str, path: str, body: object = None, wait: float = 0, patience: float = math.inf) -> Any:
         try:

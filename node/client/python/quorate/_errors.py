@@ -175,6 +175,10 @@ class ThrottledError(ReleaseError):
     """The cluster accepts no further children for now."""
 
 
+class ApprovalWait(ReleaseError):
+    """Ends the steps like a release, but is reported as a failure; see _tool_waits."""
+
+
 class RestartError(Exception):
     """Passes through steps without being saved, and fails the attempt. Part of a step's output was already used."""
 

@@ -47,6 +47,7 @@ class Frame:
         self.rename_question: Callable[[Frame], str] | None = parent.rename_question if parent else None
         self.has_inner = False
         self.call: tuple[Any, tuple[Any, ...]] | None = None  # its function and arguments
+        self.thread: concurrent.futures.Future[Any] | None = None  # runs its plain function for an async handler
         self.tries = 0  # calls of its function
         self.signal = ""  # the signal whose number it has taken
         self.ended = False

@@ -29,6 +29,7 @@ _SCALARS = (str, int, float, type(None))
 _MUTABLE = (dict, list, set, deque)
 _API_KEY_NAME = re.compile(r"(api_?key|(access|api|auth|bearer)_?token)$", re.IGNORECASE)
 _API_KEY_TEXT = re.compile(r"(sk[-_]|Bearer )\S{20,}$")
+_TASK_KEY_SUFFIX = re.compile(r"~(t[0-9a-v]{26}|task-\d+)~\d+~r")  # of t.proxy's token, which differs in each run
 _MUTATORS = {"add", "append", "clear", "discard", "extend", "insert", "pop", "popleft", "remove", "setdefault", "update"}
 
 Variables = dict[tuple[int, str], Any]  # by the position of their first use, and their name
@@ -215,9 +216,10 @@ _core_encoder = json.JSONEncoder(default=_data_without_defaults, sort_keys=True,
 
 def _canonical(value: object, defaults: bool = True) -> str:
     try:
-        return (_encoder if defaults else _core_encoder).encode(value)
+        text = (_encoder if defaults else _core_encoder).encode(value)
     except (TypeError, ValueError):  # keys that json cannot sort or write, or a cycle
-        return _encoder.encode(_flatten(value, {}))
+        text = _encoder.encode(_flatten(value, {}))
+    return _TASK_KEY_SUFFIX.sub("", text) if "~" in text else text
 
 
 def _flatten(value: Any, seen: dict[int, object]) -> Any:

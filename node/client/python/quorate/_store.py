@@ -15,7 +15,7 @@ from . import _codec
 from ._attempt import STOPPED, SUSPENDED, YIELDED, Attempt, running_loop
 from ._cluster import LONG_POLL_SECONDS, Node
 from ._errors import PermanentError, QuorateError, ReleaseError, ThrottledError
-from ._frames import Frame, expiries, promise
+from ._frames import Frame, enclosing, expiries, promise
 from ._history import History, Json, Names
 from ._lineage import clock
 from ._link import start
@@ -132,6 +132,17 @@ class StepStore:
                 frame = frame.parent
             self._changed()
 
+    def interrupt(self, frame: Frame | None, release: ReleaseError) -> None:
+        """Like defer, from inside a function. Its value is not saved, even if its own timeout lets it return."""
+        with self.lock:
+            outer = frame
+            while outer:
+                outer.interrupted = True
+                if outer.thread:
+                    self._busy.discard(outer.thread)
+                outer = outer.parent
+            self.defer(frame, release)
+
     def background(self, coroutine: Coroutine[Any, Any, Any]) -> Future:
         """Starts a coroutine that ends with the attempt at the latest."""
         return self._track(self._requests, start(coroutine))
@@ -142,7 +153,10 @@ class StepStore:
 
     def track_thread(self, future: Future) -> Future:
         """Like track_write, for a function that continues even if its caller was cancelled."""
-        self._track(self._threads, future, busy=True)
+        with self.lock:
+            if frame := enclosing.get():
+                frame.thread = future
+            self._track(self._threads, future, busy=not (frame and frame.interrupted))
         for expiry in expiries():
             expiry.add_done_callback(lambda _: self._ignore(future))
         return future

@@ -9,10 +9,11 @@ import { namedHandle } from "./handle.js";
 import { effectPerformer, type Performer, rollbackPerformer, taskPerformer, verifyPerformer } from "./handlers.js";
 import { checkedMiddleware } from "./middleware.js";
 import { milliseconds, requireKnown, typeName } from "./options.js";
+import { sharedProxyOf } from "./proxy-fetch.js";
 import type { BulkOptions, BulkResult, BulkVerb, TaskFilter } from "./query-types.js";
 import { Query } from "./query.js";
 import { Declaration, splitCapability } from "./task.js";
-import type { AppOptions, Context, DeclaredTask, DeclareOptions, EffectFunction, EffectInput, EffectOptions, Handle, Handler, RequestOptions, RunOptions, TaskStatus, Unambiguous } from "./types.js";
+import type { AppOptions, Context, DeclaredTask, DeclareOptions, EffectFunction, EffectInput, EffectOptions, Handle, Handler, RequestOptions, RunOptions, SharedProxy, TaskStatus, Unambiguous } from "./types.js";
 import { maxHeld, Worker } from "./worker.js";
 
 type NotInferred<T> = [T][T extends unknown ? 0 : never]; // NoInfer needs TypeScript 5.4
@@ -103,6 +104,11 @@ export class App {
   /** Cancels, retries, dismisses or purges the tasks that a filter selects, as in bulk("retry", { deadLetters: true, error: "503" }). */
   async bulk(verb: BulkVerb, filter: TaskFilter, options: BulkOptions = {}): Promise<BulkResult> {
     return new Query(this.cluster, this.fleet, filter).bulk(verb, options);
+  }
+
+  /** Returns the settings for a model or MCP client that all tasks share. Its calls go through the credential proxy. */
+  proxy(credential: string): SharedProxy {
+    return sharedProxyOf(this.cluster, credential);
   }
 
   /** Sends a request to the HTTP API, such as ("GET", "/v1/questions"), with the app's TLS, token and failover.

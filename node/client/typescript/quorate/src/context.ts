@@ -10,7 +10,7 @@ import { type Frame, frameOf } from "./frame.js";
 import { Locks } from "./locks.js";
 import { ask, call as callTask, continueWith, first, mapTask, publish, signal as waitForSignal, signals, sleep, start, undo } from "./operations.js";
 import { milliseconds, requireKnown, seconds, toJSON } from "./options.js";
-import { proxyOf } from "./proxy.js";
+import { proxyOf } from "./proxy-fetch.js";
 import type { Steps } from "./step-types.js";
 import { file, mapFunction, step, stream } from "./steps.js";
 import { Declaration } from "./task.js";
@@ -80,7 +80,7 @@ export function contextOf(root: Frame): Context {
       frameOf(root).expiry?.throwIfAborted();
     },
     continueWith: (input) => continueWith(frameOf(root), input),
-    proxy: (credential) => proxyOf(attempt, credential),
+    proxy: (credential) => proxyOf(root, credential),
     log(...values) {
       if (!attempt.journal || !frameOf(root).names.replaying) attempt.log.write(`${format(...values)}\n`);
     },

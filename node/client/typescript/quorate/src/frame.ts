@@ -69,6 +69,8 @@ export class Frame {
   tryNumber = 1;
   /** The try has streamed text, so its call is charged even if it fails. */
   hasStreamed = false;
+  /** Set if a call in this frame waits for a tool. It never settles, and replaces the outcome after a client's timeout. */
+  parked?: Promise<never>;
   private tables?: Table;
   private matcher?: Names;
   private blocked = 0;

@@ -3,6 +3,7 @@
 import { createHash } from "node:crypto";
 
 export const tag = "ts:";
+const taskKeySuffix = /~(t[0-9a-v]{26}|task-\d+)~\d+~r/g; // of t.proxy's token, which differs in each run
 const cycle = new Error("the value contains a cycle");
 
 /** Returns a digest that is the same in every process, or "" for null, undefined and a value with a cycle. */
@@ -17,7 +18,7 @@ export function fingerprintOf(identity: unknown): string {
 
 /** The order of keys and of a set's members does not count. Functions are constants. */
 function canonical(value: unknown, path: Set<unknown>): string {
-  if (typeof value === "string") return JSON.stringify(value);
+  if (typeof value === "string") return JSON.stringify(value.replace(taskKeySuffix, ""));
   if (typeof value === "function") return "?";
   if (path.has(value)) throw cycle; // walking every path of linked objects takes exponential time
   if (typeof value !== "object" || value === null) return String(value);

@@ -139,8 +139,10 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
       let value: T;
       try {
         value = await runTry(inner, work.compute, tries.timeoutMs, work.kind);
+        if (inner.parked) await inner.parked;
         inner.checkResult?.(value);
       } catch (e) {
+        if (inner.parked) await inner.parked;
         inner.close();
         await journal.ready(); // a stop is not the step's failure
         frame.expiry?.throwIfAborted();

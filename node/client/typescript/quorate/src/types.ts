@@ -230,10 +230,20 @@ export interface Handle<Out> extends PublishedValues {
 export interface ProxySettings {
   /** Stands for the credential's origin. OpenAI's client needs "/v1" after it. */
   readonly baseURL: string;
-  /** The client's API key. */
+  /** The client's API key. It names this attempt's lease, and is refused once the task is cancelled. */
   readonly token: string;
   readonly headers: Record<string, string>;
-  /** Trusts the cluster's CA, and adds the headers. */
+  /** Trusts the cluster's CA, adds the key and the headers, and lets the task wait for a tool's approval. */
+  readonly fetch: typeof fetch;
+}
+
+/** The settings for a client that is created once. Each call belongs to the task whose handler makes it. */
+export interface SharedProxy {
+  /** Stands for the credential's origin. OpenAI's client needs "/v1" after it. */
+  readonly baseURL: string;
+  /** A placeholder for the client's API key. `fetch` replaces it. */
+  readonly token: string;
+  /** Like that of ProxySettings, with the calling attempt's key. Outside a handler, it sends the app's token. */
   readonly fetch: typeof fetch;
 }
 

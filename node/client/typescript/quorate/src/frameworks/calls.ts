@@ -91,6 +91,7 @@ async function settle(frame: Frame, step: string, policy: Policy, call: () => Pr
   for (;;) {
     const inner = backoff.nextFrame();
     const [outcome] = await Promise.allSettled([runTry(inner, async () => call())]);
+    if (inner.parked) await inner.parked;
     inner.close();
     frame.expiry?.throwIfAborted();
     // A stop is not the call's outcome, even if the tool or its framework has caught it and returned a text.

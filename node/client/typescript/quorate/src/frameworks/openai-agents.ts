@@ -24,6 +24,7 @@ import type { Frame } from "../frame.js";
 import type { Context } from "../types.js";
 import { callingRoot, rootOf } from "./calls.js";
 import { callModel, type StreamFormat, streamModel } from "./model-calls.js";
+import { watchServer } from "./openai-mcp.js";
 import { durableSession } from "./openai-sessions.js";
 import { invokeTool, type Origin } from "./openai-tools.js";
 import { prepareReplay } from "./restore.js";
@@ -101,6 +102,7 @@ function copyOf<T extends object>(root: Frame, original: T, make: () => T, finis
 /** The copy is not made with `clone`, which drops event listeners and a subclass's methods. */
 function agentOf<A extends AnyAgent>(root: Frame, agent: A): A {
   if ("capabilities" in agent) throw new PermanentError(`${agent.name} is a sandbox agent, whose commands a replay would repeat; run it inside one t.step`);
+  agent.mcpServers.forEach(watchServer);
   return copyOf<A>(root, agent, () => Object.assign(Object.create(Object.getPrototypeOf(agent)), agent, {
     model: typeof agent.model === "object" ? modelOf(root, agent.model) : agent.model,
     tools: agent.tools.map((tool) => toolOf(root, tool, [tool, agent.tools, agent])),

@@ -4,6 +4,7 @@ import { describe } from "../error-text.js";
 import { PermanentError, ReleaseError, StepError } from "../errors.js";
 import { type Frame, frameOf } from "../frame.js";
 import { failure } from "../outcome.js";
+import { awaitingTool } from "../tool-waits.js";
 import { Backoff, type Tries } from "../tries.js";
 import { adapterTries, type Failed, keepFailure, noteFailure, perform, type Policy, replayFailedTry } from "./calls.js";
 import { matcherOf } from "./matching.js";
@@ -75,7 +76,7 @@ export async function callTool(root: Frame, call: ToolCall, run: () => PromiseLi
     step = await matcher.claim({ name: toolStep(call.id), identity, request: identity, stage: identity });
     if (!await canReflect) attempt.cluster.warnOnce("reflection", "this runtime has no node:inspector, so a replay loses a tool's changes to captured variables; keep them in the run's context");
     await replayFailedTry(frame, step, 1, state);
-    return await perform(frame, step, policyOf(frame, step, call, state), () => state.record(run));
+    return await perform(frame, step, policyOf(frame, step, call, state), () => awaitingTool(() => state.record(run)));
   } catch (error) {
     const isAboutTask = journal.fatal || attempt.reason() || error instanceof ReleaseError;
     if (isAboutTask && (call.caught || call.substitute?.())) return await endAttempt(frame, error);

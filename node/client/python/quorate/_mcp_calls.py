@@ -1,0 +1,145 @@
+"""Connects each request of the MCP client to its caller, so that tasks can share one session.
+
+The client sends all HTTP requests from a background task, whose context is that of the code that has connected. One
+failed request ends that task and the session, and a broken stream leaves its caller waiting forever. The client has
+no hook for this, so two of its methods are wrapped. For a request through the proxy's transport:
+
+- The transport sees the caller of `send_request`.
+- A failure is raised in that caller, and the session stays open.
+- The wait for an approval begins after the response, so the client's timeout does not apply to it.
+"""
+
+import contextvars
+import copy
+import functools
+import json
+import sys
+import threading
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any
+
+from ._errors import Cancelled
+from ._proxy_calls import Caller
+from ._threads import origin
+from ._tool_waits import WAIT_META, ToolUnavailableError, await_approval, in_adapter
+
+CONNECTION_CLOSED = -32000
+
+
+@dataclass
+class Call:
+    caller: Caller
+    is_proxied: bool = False
+    needs_approval: bool = False
+    error: BaseException | None = None
+
+
+sending: contextvars.ContextVar[Call | None] = contextvars.ContextVar("quorate_mcp_call", default=None)
+_wrapping = threading.Lock()
+
+
+def is_session_message(headers: Mapping[str, str], body: bytes) -> bool:
+    """Returns whether an MCP client sends anything but a request: a notification, a response, GET or DELETE."""
+    if "mcp-protocol-version" in headers:
+        with suppress(ValueError, TypeError):
+            return not {"id", "method"} <= set(json.loads(body or b"{}"))
+    return False
+
+
+def track_callers() -> None:
+    if hasattr(sys.modules.get("mcp.client.streamable_http"), "StreamableHTTPTransport"):
+        with _wrapping:
+            _wrap_client()
+
+
+@functools.cache
+def _wrap_client() -> None:
+    from mcp import ClientSession, types
+    from mcp.client.streamable_http import StreamableHTTPTransport
+    from mcp.shared.message import ClientMessageMetadata
+
+    if not isinstance(types.JSONRPCMessage, type):  # the wrappers are for the messages of mcp 1
+        return
+    plain_send = ClientSession.send_request
+    plain_post = StreamableHTTPTransport._handle_post_request
+
+    @functools.wraps(plain_send)
+    async def send_request(
+        session: Any,
+        request: Any,
+        result_type: Any,
+        request_read_timeout_seconds: Any = None,
+        metadata: Any = None,
+        *args: Any,
+        **options: Any,
+    ) -> Any:
+        call = Call(origin())
+        metadata = copy.copy(metadata) or ClientMessageMetadata()
+        metadata._quorate_call = call
+        pending = plain_send(session, request, result_type, request_read_timeout_seconds, metadata, *args, **options)
+        return await _receive(call, pending)
+
+    @functools.wraps(plain_post)
+    async def post(transport: Any, context: Any) -> None:
+        if call := getattr(context.metadata, "_quorate_call", None):
+            await _post(call, functools.partial(plain_post, transport), context)
+        else:
+            await plain_post(transport, context)
+
+    ClientSession.send_request = send_request
+    StreamableHTTPTransport._handle_post_request = post
+
+
+async def _receive(call: Call, pending: Any) -> Any:
+    """Runs in the caller's task."""
+    try:
+        result = await pending
+    except Exception:
+        if call.needs_approval:  # a request for a task handle is refused with a JSON-RPC error
+            await await_approval(call.caller)
+        if call.error:
+            raise call.error from call.error.__cause__
+        raise
+    wait = (result.meta or {}).get(WAIT_META) if in_adapter.get() and getattr(result, "isError", False) else None
+    if wait == "outage":
+        raise ToolUnavailableError("the proxy cannot run the tool now")
+    if call.needs_approval or wait == "approval":
+        await await_approval(call.caller)
+    return result
+
+
+async def _post(call: Call, plain_post: Any, context: Any) -> None:
+    """Runs in a background task that the client has started for this request."""
+    from mcp import types
+    from mcp.shared.message import SessionMessage
+
+    replies = context.read_stream_writer = _Replies(context.read_stream_writer)
+    sending.set(call)
+    try:
+        await plain_post(context)
+    except (Exception, Cancelled) as error:
+        if not call.is_proxied:
+            raise
+        call.error = error
+    if call.is_proxied and not replies.has_response:
+        closed = types.ErrorData(code=CONNECTION_CLOSED, message="the connection ended before the server's response")
+        response = types.JSONRPCError(jsonrpc="2.0", id=context.session_message.message.root.id, error=closed)
+        with suppress(Exception):  # the session has ended
+            await replies.send(SessionMessage(types.JSONRPCMessage(response)))
+
+
+class _Replies:
+    """Passes the server's messages on to the session."""
+
+    def __init__(self, stream: Any) -> None:
+        self._stream = stream
+        self.has_response = False
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._stream, name)
+
+    async def send(self, item: Any) -> None:
+        self.has_response |= not isinstance(item, Exception) and not hasattr(item.message.root, "method")
+        await self._stream.send(item)

@@ -1,0 +1,105 @@
+"""Sends one request through the credential proxy on the app's own connections, which can pin a CA and use a web proxy.
+
+A request goes to another node only if the origin has certainly not received it.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Mapping
+from contextlib import AsyncExitStack
+from dataclasses import dataclass
+
+from ._attempt import Attempt
+from ._cluster import Cluster, Node
+from ._dial import ConnectError
+from ._frames import Frame
+from ._http import Response
+from ._link import Link
+
+TASK_KEY_FORMAT = 7  # the first ledger format whose nodes all accept task keys
+
+Caller = Frame | Attempt | None
+
+
+@dataclass(frozen=True)
+class Route:
+    base_url: str
+    path: str  # of that URL, on any node
+    owner: Link | Attempt  # a call belongs to this attempt if its caller is unknown
+
+
+def attempt_of(caller: Caller) -> Attempt | None:
+    return caller.attempt if isinstance(caller, Frame) else caller
+
+
+def plain_token(cluster: Cluster) -> str:
+    return cluster.headers.get("Authorization", "").removeprefix("Bearer ") or "quorate-no-token"  # clients require a key
+
+
+def task_key(attempt: Attempt, is_reusable: bool = False) -> str:
+    """A reusable key counts as the plain token after the handler has ended the lease, because programs cache their clients."""
+    token = plain_token(attempt.cluster)
+    if attempt.lease.get("ledger_format", 0) < TASK_KEY_FORMAT:
+        return token
+    return f"{token}~{attempt.id}~{attempt.lease['epoch']}" + ("~r" if is_reusable else "")
+
+
+def task_headers(attempt: Attempt) -> dict[str, str]:
+    return {"X-Quorate-Task": attempt.id, "X-Quorate-Agent": attempt.claim["agent_id"]}
+
+
+def note_caller(attempt: Attempt, caller: Caller) -> None:
+    """Records that the caller's errors may come from the proxy."""
+    attempt.proxy_node = attempt.cluster.current
+    attempt.proxy_callers.add(caller.name if isinstance(caller, Frame) else "")
+
+
+class Exchange:
+    """One request and its response. The coroutines run on the I/O loop; timeout limits each of them."""
+
+    def __init__(self, cluster: Cluster, attempt: Attempt | None, timeout: float | None) -> None:
+        self._cluster = cluster
+        self._attempt = attempt
+        self._timeout = timeout
+        self._connection = AsyncExitStack()
+        self._chunks: AsyncIterator[bytes] | None = None
+
+    async def send(self, method: str, path: str, headers: Mapping[str, str], body: bytes) -> Response:
+        attempt = self._attempt
+        key = task_key(attempt) if attempt else plain_token(self._cluster)
+        headers = {**headers, "Authorization": f"Bearer {key}", **(task_headers(attempt) if attempt else {})}
+        async with asyncio.timeout(self._timeout):
+            response = await self._send_to_any(method, path, headers, body)
+        if method != "HEAD" and response.status != 304:
+            self._chunks = response.chunks()
+        return response
+
+    async def _send_to_any(self, method: str, path: str, headers: Mapping[str, str], body: bytes) -> Response:
+        cluster = self._cluster
+        tried: set[Node] = set()
+        while True:
+            node = cluster.current
+            tried.add(node)
+            if self._attempt:
+                self._attempt.proxy_node = node
+            try:
+                response = await self._connection.enter_async_context(node.request(method, path, headers, body))
+            except ConnectError as error:
+                cluster.unreachable(node, error)
+                cluster.leave(node)
+                if cluster.current in tried:
+                    raise
+                continue
+            if "x-quorate-not-sent" not in response.headers:
+                return response
+            cluster.leave(node)
+            if cluster.current in tried:
+                return response
+            await self.close()
+
+    async def read(self) -> bytes:
+        """Returns the next part of the body, or b"" at its end."""
+        async with asyncio.timeout(self._timeout):
+            return await anext(self._chunks, b"") if self._chunks else b""
+
+    async def close(self) -> None:
+        await self._connection.aclose()

@@ -1,0 +1,52 @@
+// Lets a task wait for a tool that the proxy has not run.
+//
+// The cluster has stored the request for approval with the calling task, and turns the attempt's failure into a wait.
+// The call stays pending, so neither the handler nor a model can take the proxy's response for the tool's result.
+
+import { current } from "./current.js";
+import { describe } from "./error-text.js";
+import { PermanentError, ReleaseError, UnavailableError } from "./errors.js";
+import { type Frame, frameOf } from "./frame.js";
+import type { Settlement } from "./outcome.js";
+
+export const waitHeader = "quorate-wait"; // "approval" or "outage"
+const waitMeta = "dev.quorate/wait"; // the same, in a tool's result
+
+/** The frames whose latest call has met an outage. */
+const unavailable = new WeakSet<Frame>();
+
+/** Acts on the proxy's reason for not running a tool, if it has given one. */
+export async function noteWait(frame: Frame, reason: unknown): Promise<void> {
+  if (!frame.attempt.releasable) return;
+  if (reason === "approval") await endAttempt(frame, { verdict: "fail", error: "a tool call needs approval" });
+  if (reason === "outage") unavailable.add(frame);
+  else unavailable.delete(frame);
+}
+
+/** Does the same for the result of an MCP client that lacks the SDK's fetch. */
+export async function checkToolResult<T>(result: T): Promise<T> {
+  const caller = current.getStore();
+  const reason: unknown = Object(result)._meta?.[waitMeta];
+  if (!caller || !reason) return result;
+  await noteWait(frameOf(caller), reason);
+  if (reason === "outage") throw new UnavailableError({ layer: 7, code: "no_answer", retry: "later", detail: "the proxy cannot run the tool now" });
+  return result;
+}
+
+/** Runs a tool for an adapter. Without outageWait, the task waits out the proxy's outage, as it does for a model. */
+export async function awaitingTool(run: () => PromiseLike<unknown>): Promise<unknown> {
+  const frame = current.getStore() as Frame;
+  try {
+    return await checkToolResult(await run());
+  } catch (error) {
+    const isDecided = error instanceof PermanentError || error instanceof ReleaseError;
+    if (isDecided || !unavailable.has(frame) || frame.outageWaitMs !== undefined) throw error;
+    return endAttempt(frame, { verdict: "fail", error: describe(error), outage: true });
+  }
+}
+
+function endAttempt(frame: Frame, settlement: Settlement): Promise<never> {
+  const parked = frame.journal.waits.park(frame, settlement);
+  for (let outer: Frame | undefined = frame; outer; outer = outer.parent) outer.parked = parked;
+  return parked;
+}
