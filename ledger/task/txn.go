@@ -69,7 +69,8 @@ const (
 	termsOnFailureAll
 	termsLimit    // a LimitRef follows
 	termsSalt     // the salt follows
-	termsToolCall // its kind follows; the last free bit
+	termsToolCall // its kind follows
+	termsFlagsEnd
 )
 
 const (
@@ -230,8 +231,12 @@ const (
 	txnInquiry  // an Inquiry follows the snapshot
 	txnCreators // the ApproverCreators follow that
 	txnRedelivered
-	txnToolRequests // they follow the creators; the last free bit
+	txnToolRequests // they follow the creators
+	txnFlagsEnd
 )
+
+// Each set of flags must fit in one byte. Both are full.
+const _, _ uint8 = termsFlagsEnd - 1, txnFlagsEnd - 1
 
 // append appends the row encoding: version u8, role u8, flags u8, terms, the slot if they have a limit, approvals (count, then
 // name and time), waits and watchers (count, then 16 bytes each), node, instance, leased at, of,
