@@ -122,9 +122,11 @@ func TestMCPJobSettlesItsActionAtAnyNode(t *testing.T) {
 			default:
 				s.exchange(i%3, jobRequest(x.method, job), 200, response)
 			}
-			s.expectLatest(x.method+" "+response, x.want)
+			state := strings.Replace(x.want, "failed", "unknown", 1) // a failure may follow the effect of an exactly_once call
+			if got := s.expectLatest(x.method+" "+response, state).LastError; strings.Contains(got, "task failed") != (x.want == "failed") {
+				t.Errorf("%s %s: got the error %q, want the outcome %s", x.method, response, got, x.want)
+			}
 		}
-		s.exchange(2, numberedCall("pay", 1), 200, rpcMessage(paidResult)) // its job has failed
 		if _, body := s.post(2, numberedCall("pay", 0)); !strings.Contains(body, "in progress") {
 			t.Errorf("repeating a running job: got %s, want a refusal", body)
 		}
@@ -162,6 +164,26 @@ func TestMCPJobOutlastsItsNodeWhileItIsPolled(t *testing.T) {
 	})
 }
 
+func TestMCPJobOutlastsItsCallingTask(t *testing.T) {
+	runScriptedCRM(t, func(t *testing.T, s *scriptedCRM) {
+		creator := s.hold(0, "personal")
+		for _, tool := range []string{"search", "send"} {
+			s.exchange(1, numberedCall(tool, 1), 200, rpcMessage(strings.ReplaceAll(oldHandle, "JOB", tool)))
+		}
+		s.Nodes[0].MustSettle("b1", creator, api.VerdictComplete)
+		s.ok(s.Admin.Cancel(t.Context(), s.awaitActions("send", "running")[0].TaskID, ""))
+		t.Log(s.Admin.Erase(t.Context(), creator.TaskID, "request 7"))
+		for tool, want := range map[string]string{"search": "failed", "send": "cancelled"} {
+			s.exchange(2, jobRequest("tasks/result", tool), 200, rpcMessage(`"result":{"isError":true}`))
+			s.awaitActions(tool, want)
+		}
+		s.ok(s.Admin.Erase(t.Context(), creator.TaskID, "request 7"))
+		if got := s.awaitActions("search", "failed")[0]; !got.Erased || len(got.Input) > 0 {
+			t.Errorf("got %+v, want an erased action", got)
+		}
+	})
+}
+
 func TestMCPErrorBeforeExecutionKeepsTheApproval(t *testing.T) {
 	runScriptedCRM(t, func(t *testing.T, s *scriptedCRM) {
 		_, refusal := s.post(0, rpcMessage(`"method":"tools/call","params":{"name":"refund","task":{}}`))
@@ -169,7 +191,8 @@ func TestMCPErrorBeforeExecutionKeepsTheApproval(t *testing.T) {
 			t.Errorf("a call that expects a task handle: got %s, want a JSON-RPC error", refusal)
 		}
 		s.approve(taskToApprove.FindStringSubmatch(refusal)[1])
-		for _, tool := range []string{"refund", "pay"} {
+		for _, x := range [][2]string{{"refund", "failed"}, {"pay", "unknown"}} {
+			tool, afterFailure := x[0], x[1]
 			s.exchange(0, rawCall(tool), 400, "no such session")
 			s.exchange(1, rawCall(tool), 400, "")
 			s.exchange(2, rawCall(tool), 400, rpcMessage(`"error":{"code":-32000}`))
@@ -178,11 +201,13 @@ func TestMCPErrorBeforeExecutionKeepsTheApproval(t *testing.T) {
 				s.expectLatest(tool+" "+code, "ready")
 			}
 			s.exchange(1, rawCall(tool), 200, rpcMessage(`"error":{"code":-32602}`))
-			s.expectLatest("an error that can follow execution", "failed")
+			s.expectLatest("an error that can follow execution", afterFailure)
 		}
 		s.answer(504, "application/json", `{"error":{"code":504}}`)
-		s.post(1, rawCall("pay"))
-		s.expectLatest("a gateway's timeout", "unknown")
+		s.post(1, numberedCall("pay", 2))
+		if got := s.expectLatest("a gateway's timeout", "unknown").LastError; !strings.Contains(got, "outcome is unknown") {
+			t.Errorf("a gateway's timeout: got the error %q, want an unknown outcome", got)
+		}
 	})
 }
 
