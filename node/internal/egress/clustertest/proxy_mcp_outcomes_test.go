@@ -16,6 +16,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
 const (
@@ -172,7 +173,7 @@ func TestMCPJobOutlastsItsCallingTask(t *testing.T) {
 		}
 		s.Nodes[0].MustSettle("b1", creator, api.VerdictComplete)
 		s.ok(s.Admin.Cancel(t.Context(), s.awaitActions("send", "running")[0].TaskID, ""))
-		t.Log(s.Admin.Erase(t.Context(), creator.TaskID, "request 7"))
+		s.ExpectCode("bad_state", nodetest.Err(s.Admin.Erase(t.Context(), creator.TaskID, "request 7")))
 		for tool, want := range map[string]string{"search": "failed", "send": "cancelled"} {
 			s.exchange(2, jobRequest("tasks/result", tool), 200, rpcMessage(`"result":{"isError":true}`))
 			s.awaitActions(tool, want)
