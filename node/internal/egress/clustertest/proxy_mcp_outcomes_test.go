@@ -185,6 +185,20 @@ func TestMCPJobOutlastsItsCallingTask(t *testing.T) {
 	})
 }
 
+func TestMCPFailedPollDoesNotClaimThatNoToolRan(t *testing.T) {
+	runScriptedCRM(t, func(t *testing.T, s *scriptedCRM) {
+		s.answer(503, "text/plain", "down")
+		for method, want := range map[string]string{"ping": "outage", "tasks/get": ""} {
+			response, err := s.HTTP(s.token).Post(s.Nodes[0].URL+"/v1/proxy/crm/mcp", "application/json", strings.NewReader(jobRequest(method, "a")))
+			s.ok(nil, err)
+			response.Body.Close()
+			if got := response.Header.Get("Quorate-Wait"); got != want {
+				t.Errorf("%s: Quorate-Wait is %q, want %q", method, got, want)
+			}
+		}
+	})
+}
+
 func TestMCPErrorBeforeExecutionKeepsTheApproval(t *testing.T) {
 	runScriptedCRM(t, func(t *testing.T, s *scriptedCRM) {
 		_, refusal := s.post(0, rpcMessage(`"method":"tools/call","params":{"name":"refund","task":{}}`))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strings"
 )
 
 // waitHeader tells an SDK that no tool has run, and that the caller's task waits if its attempt fails.
@@ -27,6 +28,9 @@ func (c *call) markWait(h http.Header) {
 // other messages, so their failure explains nothing.
 func (c *call) ranNoTool() bool {
 	if c.message == nil || c.exempt() {
+		return false
+	}
+	if strings.HasPrefix(c.message.Method, "tasks/") { // a tool is running, and another attempt would start it again
 		return false
 	}
 	return c.tool == nil || !c.wasSent() || slices.Contains(turnedAway, c.status)
