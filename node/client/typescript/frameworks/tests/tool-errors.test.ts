@@ -134,16 +134,16 @@ test.concurrent("an agent waits for an MCP server's list and for its tool", asyn
 });
 
 describe.concurrent.for([false, true])("an agent that is a tool; durable: %s", (isDurable) => {
-  async function nested(c: TestContext, a: () => unknown) {
+  async function nested(c: TestContext, a: (input: object, run: never) => unknown, onAdd = () => {}) {
     const { client } = await mock(c, (call) => {
       if (call.instructions === "inner") return script(["add"], ["a"])(call);
       return call.outputs.n ? { text: call.outputs.n } : { calls: [["n", "inner", { input: "help" }]] };
     });
-    const add = (_, { context }) => context.cart.push("milk");
+    const add = (_, { context }) => (onAdd(), context.cart.push("milk"));
     const tools = Object.entries({ add, a }).map(([name, execute]) => agentTool({ name, description: name, parameters: z.object({}), execute }));
     const inner = new Agent({ name: "inner", instructions: "inner", tools });
     return inRunner(async (t) => {
-      const context = { cart: [] };
+      const context = { cart: [], t };
       const outer = new Agent({ name: "outer", tools: [(isDurable ? durableAgent(t, inner) : inner).asTool({})] });
       return [(await durableRunner(t, { modelProvider: providerOf(client) }).run(outer, "go", { context })).finalOutput, context.cart];
     }, waiting);
@@ -151,6 +151,12 @@ describe.concurrent.for([false, true])("an agent that is a tool; durable: %s", (
 
   test("its tools wait out an outage, and keep their changes", async (c) => {
     expect((await nested(c, failing(3).tools.a)).result()).toEqual(["1,tea", ["milk"]]);
+  });
+
+  test("a wait repeats none of its finished tools", async (c) => {
+    let added = 0;
+    const run = await nested(c, (_, { context }) => context.t.sleep("wait", "1h").then(() => "tea"), () => void added++);
+    expect([run.result(), added]).toEqual([["1,tea", ["milk"]], 1]);
   });
 
   test("its tool's PermanentError ends the outer run", async (c) => {

@@ -1,7 +1,8 @@
 // Applies the rules for a tool's errors inside an agent that was made a tool without `durableAgent`.
 //
-// Such an agent is one step, and released programs depend on the names inside it. Its tools therefore wait in the process,
-// because a suspension would repeat those that have finished.
+// Such an agent is one step, and released programs depend on the names inside it. Its tools therefore run in that step's
+// frame, and wait in the process. A tool's result is saved as `!tool:HASH` unless the frame has started a step meanwhile,
+// because skipping such a tool would change the numbers of repeated names.
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { Agent, type Tool } from "@openai/agents";
@@ -9,10 +10,13 @@ import type { Frame } from "../frame.js";
 import { maxBackoffMs } from "../outage-waits.js";
 import { pause } from "../timers.js";
 import { adapterTries } from "./calls.js";
+import { digest, kept, save } from "./saved.js";
 import { type ToolCall, warnOfOutage } from "./tool-calls.js";
-import { ToolState } from "./tool-state.js";
+import { type Change, ToolState } from "./tool-state.js";
 
 const wrapping = new AsyncLocalStorage<(tool: Tool) => Tool>();
+/** The names of the calls so far, because a provider may repeat an ID. */
+const claimed = new WeakMap<Frame, Set<string>>();
 let isInstalled = false;
 
 /** Wraps the tools of the agents that `run` starts. `asTool` gives no access to its agent, so this extends the class. */
@@ -29,10 +33,36 @@ export function withNestedTools<T>(wrap: (tool: Tool) => Tool, run: () => T): T 
   return wrapping.run(wrap, run);
 }
 
+function claim(frame: Frame, call: ToolCall): string {
+  const names = claimed.get(frame) ?? new Set();
+  for (let n = 0; ; n++) {
+    const name = `${frame.prefix}!tool:${digest(JSON.stringify([call.id, call.tool.name, call.input, n]))}`;
+    if (names.has(name)) continue;
+    claimed.set(frame, names.add(name));
+    return name;
+  }
+}
+
 export async function callNestedTool(frame: Frame, call: ToolCall, run: () => Promise<unknown>): Promise<unknown> {
+  const name = claim(frame, call);
+  const state = new ToolState(frame, call.tool);
+  const earlier = kept(frame, name);
+  if (earlier && "result" in earlier) {
+    const { output, changes } = earlier.result as { output: unknown; changes: Change[] };
+    if (changes.length > 0) state.replay(changes)();
+    return output;
+  }
+  const { stepCount } = frame;
+  const output = await runThroughOutage(frame, call, state, run);
+  await frame.journal.ready(); // a stop is not the tool's result
+  // The changes are part of the value, because the finished agent's step restores them itself.
+  if (!earlier && frame.stepCount === stepCount) await save(frame, name, { result: { output, changes: state.changes } }, undefined);
+  return output;
+}
+
+async function runThroughOutage(frame: Frame, call: ToolCall, state: ToolState, run: () => Promise<unknown>): Promise<unknown> {
   const { attempt, journal, outageWaitMs = 0 } = frame;
   const step = frame.prefix.slice(0, -1);
-  const state = new ToolState(frame, call.tool);
   for (let waitedMs = 0; ;) {
     const started = performance.now();
     try {
@@ -41,7 +71,7 @@ export async function callNestedTool(frame: Frame, call: ToolCall, run: () => Pr
       return result;
     } catch (error) {
       const fault = attempt.faultOf(error, step);
-      const hasOwnSteps = journal.history.inside(step).some(({ name }) => !name.startsWith(`${step}/model`));
+      const hasOwnSteps = journal.history.inside(step).some(({ name }) => !name.startsWith(`${step}/model`) && !name.startsWith(`${step}/!`));
       const leavesNothing = state.changes.length === 0 && !hasOwnSteps; // a second try would make these again
       const mayRepeat = leavesNothing && !attempt.isEffect && !call.signal?.aborted;
       if (fault?.kind !== "outage" || !mayRepeat || waitedMs >= outageWaitMs) {
