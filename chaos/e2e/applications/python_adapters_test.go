@@ -40,7 +40,7 @@ func TestPythonLangGraph(t *testing.T) {
 		t.Skip("needs -langgraph-python PATH") // the interop stage of CI installs the packages
 	}
 	t.Parallel()
-	runAdapterTests(t, *langGraphPython, "test_langgraph.py", "LANGSMITH_TRACING=false")
+	runAdapterTests(t, *langGraphPython, "test_langgraph*.py", "LANGSMITH_TRACING=false")
 }
 
 func runAdapterTests(t *testing.T, python, pattern, variable string) {

@@ -1,6 +1,6 @@
 """A LangGraph checkpointer that stores threads in a Quorate cluster. `quorate help langgraph` is the manual.
 
-    graph = builder.compile(checkpointer=QuorateSaver(app))
+    graph = durable(builder.compile(checkpointer=QuorateSaver(app)))
 
 This module needs the package langgraph. In `quorate.testing`, each Run has its own threads, in memory.
 """
@@ -29,17 +29,34 @@ from ._app import App
 from ._attempt import bridge, current
 from ._cluster import Cluster
 from ._history import Json
+from ._langgraph_calls import CALL_LABEL, DurableGraph, context_of, running_call
 from ._langgraph_segment import Store
 from ._langgraph_thread import INLINE_BYTES, THREAD_ACTION, Blob, Draft, Entry, MemoryThread, Query, Thread
 from ._link import start
 
-__all__ = ["QuorateSaver"]
+__all__ = ["QuorateSaver", "durable"]
 
 _T = TypeVar("_T")
 
 _CACHED_THREADS = 1000
 _CACHED_BYTES = 64 << 20
+_INPUT_TASK = str(UUID(int=0))  # LangGraph stores a Command as the writes of this task
 _BASE64 = "base64:"  # before the type of a small binary value, which would otherwise need a step of its own
+
+
+def durable(graph: _T) -> _T:
+    """Returns a copy of a compiled graph or an entrypoint, whose checkpointer must be a QuorateSaver.
+
+    In a handler, invoke, stream, get_state, update_state and their async forms are steps, and an unfinished run continues
+    from its checkpoint. A stream yields its chunks when the run has ended. Elsewhere, the copy behaves like the original.
+    """
+    if not isinstance(getattr(graph, "checkpointer", None), QuorateSaver):
+        raise TypeError("the graph has no QuorateSaver; pass builder.compile(checkpointer=QuorateSaver(app))")
+    if isinstance(graph, DurableGraph):
+        return graph
+    copy: _T = object.__new__(type(type(graph).__name__, (DurableGraph, type(graph)), {}))
+    vars(copy).update(vars(graph))
+    return copy
 
 
 class QuorateSaver(BaseCheckpointSaver[int]):
@@ -131,7 +148,9 @@ class QuorateSaver(BaseCheckpointSaver[int]):
         return _config(_fields(config)["thread_id"], _namespace(config), checkpoint["id"])
 
     def put_writes(self, config: RunnableConfig, writes: Sequence[tuple[str, Any]], task_id: str, task_path: str = "") -> None:
-        _wait(self._threads.append(config, _dump_writes(self.serde, config, writes, task_id, task_path)))
+        context = context_of(_fields(config))
+        steps = context.run(_dump_writes, self.serde, config, writes, task_id, task_path)
+        context.run(_wait, self._threads.append(config, steps))
 
     async def aput_writes(
         self, config: RunnableConfig, writes: Sequence[tuple[str, Any]], task_id: str, task_path: str = ""
@@ -238,9 +257,10 @@ def _dump_checkpoint(
 ) -> list[Json]:
     """Every checkpoint lists all its values, so that forks with equal version numbers cannot share one."""
     draft = Draft()
+    label = {CALL_LABEL: running_call.get()} if running_call.get() else {}
     body = {
         "checkpoint": _dump(serde, draft, {name: value for name, value in checkpoint.items() if name != "channel_values"}),
-        "metadata": _dump(serde, draft, get_checkpoint_metadata(config, metadata)),
+        "metadata": _dump(serde, draft, {**get_checkpoint_metadata(config, metadata), **label}),
         "channels": [(name, _dump(serde, draft, value)) for name, value in checkpoint["channel_values"].items()],
     }
     if parent := _fields(config).get("checkpoint_id"):
@@ -255,7 +275,8 @@ def _dump_writes(
         raise ValueError("configurable.checkpoint_id is missing; writes belong to a checkpoint")
     draft = Draft()
     stored = [(WRITES_IDX_MAP.get(channel, i), channel, _dump(serde, draft, value)) for i, (channel, value) in enumerate(writes)]
-    return draft.finish("writes", _namespace(config), checkpoint_id, {"task": task, "path": path, "writes": stored})
+    body = {"task": task, "path": path, "writes": stored, "call": running_call.get()}
+    return draft.finish("writes", _namespace(config), checkpoint_id, body)
 
 
 def _load_checkpoint(serde: SerializerProtocol, thread_id: str, entries: list[Entry], filter: Json) -> CheckpointTuple | None:
@@ -278,7 +299,10 @@ def _load_writes(serde: SerializerProtocol, entries: list[Entry]) -> list[tuple[
     for entry in entries:
         if entry.fields["kind"] == "writes":
             body = entry.body()
+            is_own = running_call.get() and body.get("call") == running_call.get()
             for index, channel, value in body["writes"]:
+                if is_own and (channel == "__resume__" or body["task"] == _INPUT_TASK):
+                    continue  # the call passes its Command again
                 if index < 0 or (body["task"], index) not in kept:
                     kept[body["task"], index] = body["path"], body["task"], index, channel, _load(serde, entry, *value)
     return [(task, channel, value) for _, task, _, channel, value in sorted(kept.values())]

@@ -4,7 +4,7 @@ import { Annotation, Command, MessagesAnnotation, START, StateGraph } from "@lan
 import { ToolNode, toolsCondition } from "@langchain/langgraph/prebuilt";
 import { ChatOpenAI } from "@langchain/openai";
 import { App } from "quorate";
-import { durableTools, QuorateSaver } from "quorate/langgraph";
+import { durable, durableTools, QuorateSaver } from "quorate/langgraph";
 import { z } from "zod";
 
 const app = new App({ strict: true, outageWait: "10m" });
@@ -24,18 +24,14 @@ const add = tool(async ({ name }, { toolCallId }: ToolRuntime) => {
 
 const model = new ChatOpenAI({ model: "gpt-5", useResponsesApi: true, maxRetries: 0 }).bindTools([add]);
 const State = Annotation.Root({ ...MessagesAnnotation.spec, cart: Annotation<unknown[]>({ reducer: (a, b) => a.concat(b), default: () => [] }) });
-const graph = new StateGraph(State)
+const builder = new StateGraph(State)
   .addNode("model", async ({ messages }) => ({ messages: [await model.invoke([["system", "Fill the cart."], ...messages])] }))
   .addNode("tools", new ToolNode(durableTools([add])))
-  .addEdge(START, "model").addConditionalEdges("model", toolsCondition).addEdge("tools", "model")
-  .compile({ checkpointer: new QuorateSaver(app) });
+  .addEdge(START, "model").addConditionalEdges("model", toolsCondition).addEdge("tools", "model");
+const graph = durable(builder.compile({ checkpointer: new QuorateSaver(app) }));
 
 app.task("shop:cart", async (t, prompt: string) => {
-  const config = { configurable: { thread_id: t.key }, durability: "sync" as const };
-  const cart = await t.step("fill", async () => {
-    const started = (await graph.getState(config)).createdAt !== undefined;
-    return (await graph.invoke(started ? null : { messages: [prompt] }, config)).cart;
-  });
+  const { cart } = await graph.invoke({ messages: [prompt] }, { configurable: { thread_id: t.key } });
   if (await t.ask("confirm", `Order ${JSON.stringify(cart)}?`) !== "yes") return null;
   return { cart, receipt: await t.call("pay", pay, cart, { key: `pay-${t.key}` }) };
 });

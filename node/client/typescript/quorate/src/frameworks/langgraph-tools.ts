@@ -1,7 +1,9 @@
 // Makes LangChain tools durable steps. `ToolNode` would hand an outage to the model, and it checkpoints parallel tools only together.
 
 import { MemorySaver } from "@langchain/langgraph-checkpoint";
+import { type Frame, frameOf } from "../frame.js";
 import { callingRoot } from "./calls.js";
+import { digest, kept, save } from "./saved.js";
 import { callTool, endAttempt, endsRun } from "./tool-calls.js";
 
 interface Tool {
@@ -12,6 +14,43 @@ interface Tool {
 interface Config {
   signal?: AbortSignal;
   metadata?: { langgraph_step?: number };
+  configurable?: { checkpoint_ns?: string; __pregel_scratchpad?: { interruptCounter: number } };
+}
+
+/** LangGraph gives a node's answers to its `interrupt` calls by position. A tool must keep its positions when it is tried
+ * again, and when a replay skips it, or else another tool of the node would get its answers. */
+class InterruptPositions {
+  private readonly taken: number[] = [];
+
+  constructor(private readonly frame: Frame, private readonly callId: string, private readonly config?: Config) {}
+
+  configForTry(): Config | undefined {
+    const shared = this.config?.configurable?.__pregel_scratchpad;
+    if (!shared) return this.config;
+    let last = -1;
+    const scratchpad = new Proxy(shared, {
+      get: (_, key) => (key === "interruptCounter" ? this.taken[last] ?? -1 : Reflect.get(shared, key)),
+      set: (_, key, value) => {
+        if (key !== "interruptCounter") return Reflect.set(shared, key, value);
+        for (last++; this.taken.length <= last;) {
+          const owner = kept(this.frame, this.nameOf(++shared.interruptCounter));
+          if (!owner || Object(owner).result === this.callId) this.taken.push(shared.interruptCounter);
+        }
+        return true;
+      },
+    });
+    return { ...this.config, configurable: { ...this.config?.configurable, __pregel_scratchpad: scratchpad } };
+  }
+
+  async save(): Promise<void> {
+    for (const name of this.taken.map((position) => this.nameOf(position))) {
+      if (!kept(this.frame, name)) await save(this.frame, name, { result: this.callId }, undefined);
+    }
+  }
+
+  private nameOf(position: number): string {
+    return `${this.frame.prefix}!interrupt:${digest(`${this.config?.configurable?.checkpoint_ns} ${position}`)}`;
+  }
 }
 
 /** Returns copies of the tools. In a handler, each call by a model is the step `tool/CALL_ID@GRAPH_STEP`, and waits out an outage.
@@ -21,7 +60,7 @@ export function durableTools<T extends Tool>(tools: readonly T[]): T[] {
 }
 
 async function invoke(tool: Tool, input: unknown, config?: Config): Promise<unknown> {
-  const run = (): Promise<unknown> => Reflect.apply(tool.invoke, tool, [input, config]);
+  const run = (options = config): Promise<unknown> => Reflect.apply(tool.invoke, tool, [input, options]);
   const root = callingRoot();
   const { type, id, args } = Object(input);
   if (!root || type !== "tool_call" || !id) return run();
@@ -31,9 +70,10 @@ async function invoke(tool: Tool, input: unknown, config?: Config): Promise<unkn
     id: `${id}@${config?.metadata?.langgraph_step ?? 0}`, // a checkpoint skips earlier calls, and a provider may repeat an ID
     input: args, tool: { name: tool.name, owners: [] }, signal: config?.signal, caught: true, pauses: isGraphBubbleUp,
   };
+  const positions = new InterruptPositions(frameOf(root), id, config);
   try {
     const [format, bytes] = await callTool(root, call, async () => {
-      const output = await run();
+      const output = await run(positions.configForTry()).finally(() => positions.save());
       return serde.dumpsTyped(isCommand(output) ? { command: { ...output } } : { output });
     }) as [string, Uint8Array];
     const { command, output } = await serde.loadsTyped(format, bytes);

@@ -1,6 +1,6 @@
 // A LangGraph.js checkpointer that stores threads in a Quorate cluster. `quorate help langgraph` is the manual.
 //
-//   const graph = builder.compile({ checkpointer: new QuorateSaver(app) });
+//   const graph = durable(builder.compile({ checkpointer: new QuorateSaver(app) }));
 //
 // It passes LangGraph's validation suite for checkpointers.
 //
@@ -41,11 +41,13 @@ import {
 } from "@langchain/langgraph-checkpoint";
 import { App } from "../app.js";
 import { requireKnown } from "../options.js";
+import { callLabel, makeDurable, runningCall } from "./langgraph-calls.js";
 import { findTasks, type Store } from "./segment.js";
 import { type Blob, Draft, type Found, Thread, threadAction } from "./thread.js";
 
 export { durableTools } from "./langgraph-tools.js";
 
+const inputTask = "00000000-0000-0000-0000-000000000000"; // LangGraph stores a Command as the writes of this task
 const cacheLimit = { threads: 1000, bytes: 64 << 20 };
 
 type RunnableConfig = CheckpointTuple["config"];
@@ -63,6 +65,7 @@ interface StoredCheckpoint {
 interface StoredWrites {
   task: string;
   path: string;
+  call?: string;
   writes: [index: number, channel: string, value: Typed][];
 }
 
@@ -72,6 +75,16 @@ export interface QuorateSaverOptions {
   /** The agent ID that all processes with this name share, for a token that is restricted to agent names. Default: "langgraph". */
   agentId?: string;
   serde?: SerializerProtocol;
+}
+
+/** Returns a copy of a compiled graph or an entrypoint, whose checkpointer must be a QuorateSaver.
+ * In a handler, invoke, stream, getState and updateState are steps, and an unfinished run continues from its checkpoint.
+ * A stream yields its chunks when the run has ended. Elsewhere, the copy behaves like the original. */
+export function durable<Graph extends { checkpointer?: unknown; withConfig(config: object): object }>(graph: Graph): Graph {
+  if (!(graph.checkpointer instanceof QuorateSaver)) throw new TypeError("the graph has no QuorateSaver; pass builder.compile({ checkpointer: new QuorateSaver(app) })");
+  const copy = graph.withConfig({});
+  makeDurable(copy);
+  return copy as Graph;
 }
 
 /** Stores checkpoints on a quorum. It needs no worker, and any number of processes may use the same threads. */
@@ -133,7 +146,9 @@ export class QuorateSaver extends BaseCheckpointSaver {
     const first = parent === undefined && metadata.source === "input";
     const channels = Object.entries(values).filter(([name]) => !first || Object.hasOwn(newVersions, name));
     const draft = new Draft();
-    const [stored, storedMetadata, ...storedValues] = await this.#dump(draft, [rest, metadata, ...channels.map(([, value]) => value)]);
+    const call = runningCall.getStore();
+    const labelled = call ? { ...metadata, [callLabel]: call } : metadata;
+    const [stored, storedMetadata, ...storedValues] = await this.#dump(draft, [rest, labelled, ...channels.map(([, value]) => value)]);
     const body: StoredCheckpoint = { parent, checkpoint: stored, metadata: storedMetadata, channels: channels.map(([name], i) => [name, storedValues[i]]) };
     await thread.append(draft.finish("checkpoint", ns, checkpoint.id, body));
     return configOf(thread, ns, checkpoint.id);
@@ -146,7 +161,7 @@ export class QuorateSaver extends BaseCheckpointSaver {
     const draft = new Draft();
     const values = await this.#dump(draft, writes.map(([, value]) => value));
     const index = (channel: string, i: number): number => Object.hasOwn(WRITES_IDX_MAP, channel) ? WRITES_IDX_MAP[channel] : i;
-    const body: StoredWrites = { task: taskId, path: taskPath, writes: writes.map(([channel], i) => [index(channel, i), channel, values[i]]) };
+    const body: StoredWrites = { task: taskId, path: taskPath, call: runningCall.getStore(), writes: writes.map(([channel], i) => [index(channel, i), channel, values[i]]) };
     await thread.append(draft.finish("writes", ns, id, body));
   }
 
@@ -204,8 +219,10 @@ export class QuorateSaver extends BaseCheckpointSaver {
   #writes(entries: Found[]): Promise<CheckpointPendingWrite[]> {
     const kept = new Map<string, { entry: Found; task: string; path: string; index: number; channel: string; value: Typed }>();
     for (const entry of entries.filter((e) => e.kind === "writes")) {
-      const { task, path, writes } = JSON.parse(entry.body.toString()) as StoredWrites;
+      const { task, path, call, writes } = JSON.parse(entry.body.toString()) as StoredWrites;
+      const isOwn = call !== undefined && call === runningCall.getStore();
       for (const [index, channel, value] of writes) {
+        if (isOwn && (channel === "__resume__" || task === inputTask)) continue; // the call passes its Command again
         if (index < 0 || !kept.has(`${index},${task}`)) kept.set(`${index},${task}`, { entry, task, path, index, channel, value });
       }
     }
