@@ -20,7 +20,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
-from ._errors import Cancelled
+from ._config import log
+from ._errors import Cancelled, describe
 from ._proxy_calls import Caller
 from ._threads import origin
 from ._tool_waits import WAIT_META, ToolUnavailableError, await_approval, in_adapter
@@ -86,7 +87,7 @@ def _wrap_client() -> None:
         if call := getattr(context.metadata, "_quorate_call", None):
             await _post(call, functools.partial(plain_post, transport), context)
         else:
-            await plain_post(transport, context)
+            await _post_one_way(functools.partial(plain_post, transport), context)
 
     ClientSession.send_request = send_request
     StreamableHTTPTransport._handle_post_request = post
@@ -128,6 +129,20 @@ async def _post(call: Call, plain_post: Any, context: Any) -> None:
         response = types.JSONRPCError(jsonrpc="2.0", id=context.session_message.message.root.id, error=closed)
         with suppress(Exception):  # the session has ended
             await replies.send(SessionMessage(types.JSONRPCMessage(response)))
+
+
+async def _post_one_way(plain_post: Any, context: Any) -> None:
+    """Sends a notification or a response in the session's own task. No caller waits for its error."""
+    call = Call(origin())
+    token = sending.set(call)
+    try:
+        await plain_post(context)
+    except Exception as error:
+        if not call.is_proxied or getattr(context.session_message.message.root, "method", "") == "notifications/initialized":
+            raise
+        log.warning("cannot send a message to an MCP server: %s", describe(error))
+    finally:
+        sending.reset(token)
 
 
 class _Replies:

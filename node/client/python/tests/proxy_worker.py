@@ -82,6 +82,7 @@ app.task("tool:map")(lambda t, name: t.map("tools", lambda each: use(t, each), [
 
 @app.task("tool:step")
 async def in_step(t, name):
+    await server.session.send_roots_list_changed()  # its failure must not end the shared session
     return await t.step("tool", use, t, name)
 
 

@@ -23,11 +23,13 @@ import { durableTools } from "quorate/langgraph";
 import { durableRunner } from "quorate/openai-agents";
 import { describe, expect, test, type TestContext } from "vitest";
 import { z } from "zod";
-import { providerOf, script } from "./agents.ts";
+import { providerOf } from "./agents.ts";
 import { admin, eventually, perform, quiet, unique } from "./helpers.ts";
-import { mock } from "./mock.ts";
+import { mock, type ModelCall, type Reply } from "./mock.ts";
 
 type Run = (t: Context, client: { baseURL: string; apiKey: string }, server: { url: string; fetch: typeof fetch }) => Promise<unknown>;
+
+const model = ({ outputs }: ModelCall): Reply => (outputs.a ? { text: JSON.stringify(outputs.a) } : { calls: [["a", "refund", {}]] });
 
 const frameworks = Object.entries<Run>({
   async "the AI SDK"(t, client, server) {
@@ -91,8 +93,8 @@ async function appWithApprovals(name: string): Promise<App> {
 describe.concurrent.for(frameworks)("%s", ([framework, run]) => {
   const modelCalls = framework === "LangGraph" ? 0 : 2;
 
-  test.for(modelCalls ? ["the SDK's fetch", "another fetch"] : ["the SDK's fetch"])("waits for an approval with %s", async (kind, c) => {
-    const { client, calls } = await mock(c, script(["refund"]));
+  test.concurrent.for(modelCalls ? ["the SDK's fetch", "another fetch"] : ["the SDK's fetch"])("waits for an approval with %s", async (kind, c) => {
+    const { client, calls } = await mock(c, model);
     const server = await startServer(c, 0);
     const app = await appWithApprovals(server.name);
     const { baseURL, fetch } = app.proxy(server.name);
@@ -108,9 +110,9 @@ describe.concurrent.for(frameworks)("%s", ([framework, run]) => {
     expect([await handle.result(), server.refunds, calls.length]).toEqual([expect.stringContaining("refunded"), 1, modelCalls]);
   });
 
-  test.for([undefined, "1m"])("waits out an outage with outageWait %s", async (outageWait, c) => {
-    const { client, calls } = await mock(c, script(["refund"]));
-    const server = await startServer(c, 3);
+  test.concurrent.for([undefined, "1m"])("waits out an outage with outageWait %s", async (outageWait, c) => {
+    const { client, calls } = await mock(c, model);
+    const server = await startServer(c, 2);
     const app = new App({ logger: quiet, strict: true, outageWait });
     const handle = await perform(c, (t) => {
       const { baseURL, fetch } = t.proxy(server.name);
