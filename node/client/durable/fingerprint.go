@@ -63,6 +63,12 @@ func digestText[T string | []byte](text T) uint64 {
 	return sum
 }
 
+// startsWithToken also accepts the placeholder of a client that has no token.
+func startsWithToken(text string) bool {
+	text = strings.TrimPrefix(text, "Bearer ")
+	return strings.HasPrefix(text, "qrt_") || strings.HasPrefix(text, "quorate-no-token")
+}
+
 type digester struct {
 	values        int
 	noMaps        bool
@@ -80,7 +86,7 @@ func (d *digester) value(v reflect.Value, depth int) (sum uint64) {
 	switch kind := v.Kind(); {
 	case kind == reflect.String && d.noCredentials && credentialText.MatchString(v.String()):
 		return 0
-	case kind == reflect.String && strings.HasPrefix(strings.TrimPrefix(v.String(), "Bearer "), "qrt_"): // each attempt has another task key
+	case kind == reflect.String && startsWithToken(v.String()): // each attempt has another task key
 		return digestText(taskkey.Parse(v.String()).Token)
 	case kind == reflect.String:
 		return digestText(v.String())

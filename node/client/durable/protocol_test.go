@@ -94,3 +94,20 @@ func TestDrainWaitsForRunningSteps(t *testing.T) {
 		}
 	})
 }
+
+func TestFingerprintIgnoresTheLeaseOfATaskKey(t *testing.T) {
+	for _, x := range []struct {
+		plain, key string
+		same       bool
+	}{
+		{"qrt_a", "qrt_a~task~1~r", true},
+		{"Bearer qrt_a", "Bearer qrt_a~task~2", true},
+		{"quorate-no-token", "quorate-no-token~task~1~r", true},
+		{"qrt_a", "qrt_b~task~1~r", false},
+		{"file", "file~draft~1", false},
+	} {
+		if same := fingerprint(x.plain) == fingerprint(x.key); same != x.same {
+			t.Errorf("%q and %q have the same fingerprint: got %t, want %t", x.plain, x.key, same, x.same)
+		}
+	}
+}
