@@ -11,7 +11,15 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-const taskKeyTimeout = 5 * time.Second // for the requests that create or revoke the token
+const (
+	taskKeyTimeout = 5 * time.Second // for the requests that create or revoke tokens
+
+	// The token expires, because a killed agent cannot revoke it. A command's key lasts at least half of this time.
+	taskKeyTTL = 14 * 24 * time.Hour
+
+	// The agent's ID is often the name of a token that a user's script manages.
+	taskKeyTokenName = "task-keys"
+)
 
 // taskKeys keeps an administrator's token out of the environment of commands, which may print it. Once the cluster has a
 // credential, their task keys contain a token that can act only as their agent.
@@ -23,7 +31,8 @@ type taskKeys struct {
 
 	mu      sync.Mutex
 	source  *client.Client // has the token for the keys; nil until one is needed
-	tokenID string         // of the token that was created, if any
+	created []string       // IDs of the last two tokens; earlier ones have expired
+	renewAt time.Time
 }
 
 // env returns the variable that replaces the default task key, if any.
@@ -33,9 +42,9 @@ func (k *taskKeys) env(ctx context.Context, l api.Lease) []string {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.source == nil {
+	if k.source == nil || len(k.created) > 0 && time.Now().After(k.renewAt) {
 		if err := k.chooseToken(ctx); err != nil {
-			say(k.con.err, "warning: QUORATE_TASK_KEY is empty for task %s: %v\n", l.TaskID, err)
+			say(k.con.err, "warning: cannot create the token for QUORATE_TASK_KEY of task %s: %v\n", l.TaskID, err)
 		}
 	}
 	if k.source == nil {
@@ -52,7 +61,8 @@ func (k *taskKeys) chooseToken(ctx context.Context) error {
 	list, err := k.own.Credentials(ctx)
 	if err == nil && len(list.Credentials) > 0 {
 		m := k.manifest
-		token, err = k.own.CreateToken(ctx, api.NewToken{Name: m.AgentID, Roles: []string{api.RoleAgent}, FleetID: m.FleetID, Agents: []string{m.AgentID}})
+		token, err = k.own.CreateToken(ctx, api.NewToken{Name: taskKeyTokenName, TTLSeconds: int64(taskKeyTTL.Seconds()),
+			Roles: []string{api.RoleAgent}, FleetID: m.FleetID, Agents: []string{m.AgentID}})
 	}
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "role_missing" { // it is no administrator's
 		k.source = k.own
@@ -63,21 +73,21 @@ func (k *taskKeys) chooseToken(ctx context.Context) error {
 	}
 	restricted := k.flags
 	restricted.Token = token.Token
-	k.tokenID = token.ID
+	k.created = append(k.created[max(len(k.created)-1, 0):], token.ID)
+	k.renewAt = time.Now().Add(taskKeyTTL / 2).Round(0) // by the wall clock, which also counts a suspension
 	k.source, err = restricted.client()
 	return err
 }
 
-// close revokes the token that was created. Call it after the last command has ended.
+// close revokes the tokens that were created. Call it after the last command has ended.
 func (k *taskKeys) close(ctx context.Context) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.tokenID == "" {
-		return
-	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), taskKeyTimeout)
 	defer cancel()
-	if err := k.own.RevokeToken(ctx, k.tokenID); err != nil {
-		say(k.con.err, "warning: the token in the task keys is still valid; run `quorate token revoke %s`: %v\n", k.tokenID, err)
+	for _, id := range k.created {
+		if err := k.own.RevokeToken(ctx, id); err != nil {
+			say(k.con.err, "warning: the token in the task keys is still valid; run `quorate token revoke %s`: %v\n", id, err)
+		}
 	}
 }
