@@ -23,6 +23,9 @@ type Request struct {
 	Urgency int  // waiting calls with a higher value go first
 	Exempt  bool // the call is recorded, but no budget counts it
 
+	// TaskGuessed omits the task from the call's records until [Keeper.ConfirmTask]. The task's limits still apply.
+	TaskGuessed bool
+
 	Tokens, Nano uint64 // to reserve
 }
 
@@ -188,6 +191,9 @@ func (k *Keeper) start(t *Ticket) {
 // record adds the current record of a call to the journal, with what it costs each of the ticket's accounts.
 func (k *Keeper) record(kind byte, t *Ticket, c *control.Call, pending string) {
 	e := &entry{id: t.id, call: *c, pending: pending}
+	if t.TaskGuessed {
+		copyTask(&e.call, &control.Call{})
+	}
 	for _, h := range t.holds {
 		canRise := c.Estimated && h.format >= ledger.Format4
 		if amount := usageOf(c).on(h.Meter); metered(h.Meter) && (amount > 0 || canRise) {
@@ -204,6 +210,39 @@ func (k *Keeper) Progress(t *Ticket, c control.Call, pending string) {
 	defer k.mu.Unlock()
 	c.Status, c.Estimated = 0, true
 	k.record(recordStart, t, &c, pending)
+}
+
+func copyTask(to, from *control.Call) {
+	to.Task = from.Task
+	to.Root = from.Root
+	to.Ancestors = from.Ancestors
+}
+
+// ConfirmTask adds the guessed task to the records of a call that is not yet settled.
+func (k *Keeper) ConfirmTask(t *Ticket) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	t.TaskGuessed = false
+	e := k.inFlight[t.id]
+	copyTask(&e.call, &t.Call)
+	k.record(recordStart, t, &e.call, e.pending)
+}
+
+// Finish frees the slot of a call that has ended but will be settled later, and reserves exactly its usage.
+func (k *Keeper) Finish(t *Ticket, c control.Call, pending string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.record(recordStart, t, &c, pending)
+	for i := range t.holds {
+		h := &t.holds[i]
+		h.reserved -= h.amount
+		h.amount = 0
+		if metered(h.Meter) {
+			h.amount = usageOf(&c).on(h.Meter)
+		}
+		h.reserved += h.amount
+		k.changed(h.share, k.Cluster.Now())
+	}
 }
 
 // Settle replaces a call's reservations with the usage in its final record, and queues that record.

@@ -194,3 +194,25 @@ func TestMCPToolThatMayHaveRunIsNoReasonToWait(t *testing.T) {
 		m.expectWaitHeader(m.resume(held.TaskID).TaskID, `{"jsonrpc":"2.0","id":1,"method":"tools/list"}`, "outage")
 	})
 }
+
+func TestMCPTaskWaitsForAServerBehindAGateway(t *testing.T) {
+	runScriptedCRM(t, func(t *testing.T, s *scriptedCRM) {
+		held := s.hold(0, "public")
+		for _, status := range []int{http.StatusBadGateway, http.StatusServiceUnavailable} {
+			s.answer(status, "text/html", "no upstream")
+			s.expectWaitHeader(held.TaskID, rawCall("send"), "") // the tool may have run
+			s.raise(held)
+			s.expectWaiting(held.TaskID)
+			held = s.resume(held.TaskID)
+		}
+		s.serve(func(w http.ResponseWriter, _ *http.Request) {
+			s.answer(http.StatusOK, "application/json", rpcMessage(`"result":{}`))
+			w.WriteHeader(http.StatusBadGateway)
+		})
+		s.expectWaitHeader(held.TaskID, rawCall("send"), "")
+		s.raise(held)
+		if got := s.Task(held.TaskID).Attempts; got != 1 {
+			t.Errorf("only the tool call fails: got %d attempts, want 1", got)
+		}
+	})
+}

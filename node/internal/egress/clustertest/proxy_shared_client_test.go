@@ -110,7 +110,9 @@ func TestUnnamedCallsOfAPrefetchingWorker(t *testing.T) {
 			k.StartWorker(k.Nodes[0].ClientWith(k.token), client.WorkConfig{Manifest: nodetest.Manifest("b2", 0, "ask:model"), Concurrency: slots, Credit: 4,
 				Handler: func(context.Context, *client.Task) (any, error) {
 					k.Advance(20 * time.Millisecond) // the node learns of the previous outcome
-					k.expect(http.StatusOK, k.token)
+					if took := k.timeCall(k.token); took > 40*time.Millisecond {
+						t.Errorf("with %d slots, a call takes %v, want no wait for the report of a start", slots, took)
+					}
 					k.Advance(time.Second)
 					return nil, nil
 				}})

@@ -240,9 +240,58 @@ func TestUnnamedCallIsChargedOnlyToASoleTask(t *testing.T) {
 		k.limitTasks(0.009) // two calls
 		k.start(0, api.TaskSpec{ParentTaskID: root.TaskID})
 		k.expect(http.StatusOK, k.token)
-		k.expectCalls(map[string]uint64{root.TaskID: 2, "": 2})
+		k.expectCalls(map[string]uint64{root.TaskID: 1, "": 3})
 		k.call(k.token)
 		k.expect(http.StatusTooManyRequests, k.token)
+	})
+}
+
+func TestUnnamedCallDoesNotWaitForOtherNodes(t *testing.T) {
+	runKeyCluster(t, func(t *testing.T, k keyCluster) {
+		for shard := range uint32(5) {
+			k.TransferLeader(shard, k.Nodes[2])
+		}
+		k.ExpectCode("", nodetest.Err(k.Admin.PutBudget(t.Context(), api.Budget{Name: "serial", Open: 1})))
+		l := k.start(2, api.TaskSpec{})
+		k.timeCall(k.key(l))
+		limit := k.timeCall(k.key(l)) + 5*time.Millisecond
+		k.Partition(k.Nodes[1])
+		for _, state := range []string{"silent", "down"} {
+			k.timeCall(k.key(l))
+			for range 2 {
+				if took := k.timeCall(k.token); took > limit {
+					t.Errorf("with a node %s, a call takes %v, want at most %v", state, took, limit)
+				}
+			}
+			k.Advance(15 * time.Second)
+		}
+		k.expectCalls(map[string]uint64{l.TaskID: 8})
+	})
+}
+
+func (k keyCluster) timeCall(key string) time.Duration {
+	began := time.Now()
+	k.expect(http.StatusOK, key)
+	return time.Since(began)
+}
+
+func TestTaskKeyOfACachedClientOutlastsATimeout(t *testing.T) {
+	runKeyCluster(t, func(t *testing.T, k keyCluster) {
+		other := k.start(0, api.TaskSpec{})
+		overdue := k.start(0, api.TaskSpec{AttemptTimeoutSeconds: 1})
+		k.Advance(3 * time.Second)
+		k.Nodes[0].MustSettle("b1", k.Nodes[0].MustLease("b1"), api.VerdictComplete)
+		k.expect(http.StatusOK, k.key(overdue)+"~r")
+		k.expect(http.StatusOK, k.token, "X-Quorate-Task", overdue.TaskID)
+
+		late := k.start(0, api.TaskSpec{Deadline: new(time.Now().Add(time.Second))})
+		k.AwaitState(late.TaskID, "timed_out")
+		k.expect(http.StatusForbidden, k.key(late)+"~r")
+		report := api.Settlement{TaskID: late.TaskID, Epoch: late.Epoch, Verdict: api.VerdictFail}
+		k.ExpectCode("", nodetest.Err(k.Nodes[0].Settle(t.Context(), "b1", []api.Settlement{report})))
+		k.expect(http.StatusOK, k.key(late)+"~r")
+		k.expect(http.StatusForbidden, k.key(late))
+		k.expectCalls(map[string]uint64{other.TaskID: 3})
 	})
 }
 

@@ -44,15 +44,15 @@ func (n *Proxy) admit(r *http.Request, c *call) (*budget.Ticket, error) {
 	}
 	record := control.Call{Credential: c.name, Actor: api.CallerOf(r.Context()).Name, Method: shorten(r.Method), Path: c.recordedPath(),
 		Model: shorten(q.Model), In: q.In, Out: q.Out, Nano: q.Nano, Unpriced: q.Unpriced}
-	c.payer.attribute(&record)
+	c.who.attribute(&record)
 	reserved := c.meter.Reservation()
-	return n.budgets.Admit(r.Context(), budget.Request{Call: record, Free: q.Free, Exempt: c.exempt(), Urgency: urgencies[c.who.Priority], Tokens: reserved.Tokens(), Nano: reserved.Nano})
+	return n.budgets.Admit(r.Context(), budget.Request{Call: record, Free: q.Free, Exempt: c.exempt(), TaskGuessed: c.isGuessed(),
+		Urgency: urgencies[c.who.Priority], Tokens: reserved.Tokens(), Nano: reserved.Nano})
 }
 
 // record returns the audit record of an admitted call.
 func (c *call) record(charge metering.Charge) control.Call {
 	record := c.taken.Call
-	c.payer.attribute(&record)
 	record.Status, record.Model, record.In, record.Out, record.Nano = uint32(c.status), shorten(charge.Model), charge.In, charge.Out, charge.Nano
 	record.Estimated, record.Unpriced = charge.Estimated, charge.Unpriced
 	return record

@@ -37,8 +37,8 @@ type trackedCall struct {
 
 type trackedKey struct{}
 
-// endOnDrain marks a call that would never finish, such as a subscription. A drain ends it at once, so that its caller
-// reconnects to another node.
+// endOnDrain marks a call that would never finish, such as a subscription. A drain ends it after the other calls, which may
+// need it, and because its caller tries to reconnect only for a short time.
 func endOnDrain(ctx context.Context) {
 	c, ok := ctx.Value(trackedKey{}).(*trackedCall)
 	if !ok {
@@ -47,7 +47,20 @@ func endOnDrain(ctx context.Context) {
 	c.drain.mu.Lock()
 	defer c.drain.mu.Unlock()
 	c.endless = true
-	if c.drain.idle != nil {
+	c.drain.cancelEndless()
+}
+
+// cancelEndless ends the endless calls if a drain has no others left. Call with the lock held.
+func (d *Drain) cancelEndless() {
+	if d.idle == nil {
+		return
+	}
+	for c := range d.calls {
+		if !c.endless {
+			return
+		}
+	}
+	for c := range d.calls {
 		c.cancel(problem.Draining())
 	}
 }
@@ -73,6 +86,9 @@ func (d *Drain) Track(next http.Handler) http.Handler {
 
 // rejectUnsent rejects a call that arrives during the drain.
 func rejectUnsent(w http.ResponseWriter, r *http.Request) {
+	if isMCPStream(r) { // a client retries after a broken connection, but may end its session after an error status
+		panic(http.ErrAbortHandler)
+	}
 	// A caller that is still sending would see a reset connection instead of the response.
 	const discardBytes = 32 << 20
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(abortWithin))
@@ -106,6 +122,9 @@ func (d *Drain) leave(c *trackedCall) {
 	if delete(d.calls, c); d.idle != nil && len(d.calls) == 0 {
 		close(d.idle)
 	}
+	if !c.endless {
+		d.cancelEndless()
+	}
 }
 
 // Started reports whether Wait was called.
@@ -121,11 +140,7 @@ func (d *Drain) Wait(limit time.Duration, waiting func(calls int)) (aborted int)
 	d.mu.Lock()
 	d.idle = make(chan struct{})
 	calls := len(d.calls)
-	for c := range d.calls {
-		if c.endless {
-			c.cancel(problem.Draining())
-		}
-	}
+	d.cancelEndless()
 	d.mu.Unlock()
 	if calls == 0 {
 		return 0

@@ -29,8 +29,8 @@ type heldTasksRequest struct {
 	Mine  []string `json:"mine,omitempty"` // agent patterns; an agent must match both Mine and And
 	And   []string `json:"and,omitempty"`
 	Fleet string   `json:"fleet,omitempty"`
-	Task  string   `json:"task,omitempty"` // in a notice, or from a node before format 7
-	All   bool     `json:"all,omitempty"`  // also list the less likely tasks
+	Task  string   `json:"task,omitempty"`
+	All   bool     `json:"all,omitempty"` // also list the less likely tasks
 
 	// Strict also reports the leases that cannot be confirmed: as an error, or as a requeued or revoked task. Since format 6.
 	Strict bool `json:"strict,omitempty"`

@@ -48,13 +48,16 @@ func (c *call) isSessionMessage() bool {
 // authorizeSession accepts a token that can act as one of the credential's agents. A shared MCP client connects before its
 // worker has registered.
 func (c *call) authorizeSession(caller *api.Caller) error {
-	allowed := api.Caller{Agents: c.of.Agents}
-	overlaps := slices.ContainsFunc(allowed.Agents, caller.SpeaksFor) || slices.ContainsFunc(caller.Agents, allowed.SpeaksFor)
-	if len(allowed.Agents) > 0 && !overlaps {
+	if !c.listsAgentOf(caller) {
 		return problem.CredentialNotYours.Errorf("%s may not use credential %s", caller.Name, c.name).WithHint("use the token of an agent that the credential lists")
 	}
 	c.attributeTo(worker{Agent: caller.Name, Fleet: caller.Fleet})
 	return nil
+}
+
+func (c *call) listsAgentOf(caller *api.Caller) bool {
+	allowed := api.Caller{Agents: c.of.Agents}
+	return len(allowed.Agents) == 0 || slices.ContainsFunc(allowed.Agents, caller.SpeaksFor) || slices.ContainsFunc(caller.Agents, allowed.SpeaksFor)
 }
 
 // agentQuery selects the leases of the caller's agents that may use the credential.

@@ -5,8 +5,9 @@ package proxy
 //
 // Invariants:
 //   - A call that names a current lease of its caller belongs to that lease, and no other task affects it.
-//   - A call that names a cancelled task or a revoked lease is refused.
-//   - A lease that its holder has ended is refused too, unless the name may come from a cached client; see ignoreName.
+//   - A call that names a cancelled task is refused.
+//   - A revoked lease is refused until its handler reports an outcome or its task completes.
+//   - Any other ended lease is refused too, unless the name may come from a cached client; see ignoreName.
 
 import (
 	"context"
@@ -61,11 +62,10 @@ func (n *Proxy) identifyNamed(ctx context.Context, c *call, name taskkey.Key) er
 		t = api.Task{}
 	}
 	wasLeased := name.Epoch != 0 || t.AgentID != ""
-	wasStopped := t.State == "cancelled" || t.State == "timed_out"
 	switch {
 	case awaitsRenewal(&t, name):
 		return errUnconfirmed(name.Task)
-	case !name.Reusable, wasLeased && wasStopped:
+	case !name.Reusable, wasLeased && t.State == "cancelled":
 		return c.errNotHolder(name)
 	}
 	return n.ignoreName(ctx, c, name, &t, holder)
@@ -173,8 +173,7 @@ func (n *Proxy) ignoreName(ctx context.Context, c *call, name taskkey.Key, t *ap
 
 // checkNotRevoked refuses a call whose lease was taken from a handler that has not yet reported an outcome.
 func (n *Proxy) checkNotRevoked(ctx context.Context, c *call, name taskkey.Key, t *api.Task) error {
-	completedByHolder := t.State == "completed" && (t.Epoch == name.Epoch || t.Attempts == 1)
-	if completedByHolder || t.TaskID == "" {
+	if t.State == "completed" || t.TaskID == "" {
 		return nil
 	}
 	c.tasks = c.agentQuery()

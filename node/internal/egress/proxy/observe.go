@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -32,12 +33,13 @@ func (n *Proxy) count(fleet, credential string, charge *metering.Charge) {
 }
 
 // observe reports a finished model call as a span.
-func (n *Proxy) observe(c *call, r *http.Request, charge *metering.Charge) {
+func (n *Proxy) observe(c *call, r *http.Request, charge *metering.Charge, took time.Duration) {
 	if n.spans == nil || c.quote.Free || c.quote.Model == "" && charge.Tokens() == 0 {
 		return
 	}
-	x := telemetry.ModelCall{Parent: c.payer.Trace, State: c.payer.State, Took: n.Cfg.Now().Sub(c.began), Origin: c.origin, Path: c.place.escaped, Status: c.status,
-		Credential: c.name, Agent: c.who.Agent, Fleet: c.who.Fleet, Task: c.payer.Task, RequestModel: c.quote.Model, Charge: *charge}
+	payer := c.payer()
+	x := telemetry.ModelCall{Parent: payer.Trace, State: payer.State, Took: took, Origin: c.origin, Path: c.place.escaped, Status: c.status,
+		Credential: c.name, Agent: c.who.Agent, Fleet: c.who.Fleet, Task: payer.Task, RequestModel: c.quote.Model, Charge: *charge}
 	if own := r.Header.Get("Traceparent"); spec.IsTraceparent(own) {
 		x.Parent, x.State = own, spec.CleanTracestate(strings.Join(r.Header["Tracestate"], ","))
 	}

@@ -33,6 +33,9 @@ func (c *call) classifyResponse(r *http.Response, body []byte) {
 	if isOutage {
 		c.reportOutage()
 	}
+	if c.tool != nil && c.n.FormatOf(spec.ControlShard) >= ledger.Format5 && c.isServerDown() {
+		c.notifyFailure(throttleNotice{Unavailable: c.origin.Host})
+	}
 	c.markWait(r.Header)
 }
 

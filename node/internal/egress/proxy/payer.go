@@ -1,86 +1,99 @@
 package proxy
 
-// The cost of an unnamed call goes to its caller's only running task, or else to no task. A budget for a tree of tasks
-// counts only the calls of that tree, so under such a budget the task that owns the account pays instead.
+// The cost of an unnamed call goes to its caller's only running task, or else to no task. Other tasks may run through any
+// node, so the search for them runs beside the call.
+//
+// Invariants:
+//   - The search delays a response by at most payerWait. Only the call's record and span wait longer.
+//   - Budgets count the call for c.who, whichever task the record names.
 
 import (
 	"context"
-	"slices"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
-// payerTimeout limits how long an unresponsive node delays an unnamed call.
-const payerTimeout = time.Second
+const (
+	payerTimeout = 250 * time.Millisecond // for each request of the search
+	payerWait    = 2 * time.Millisecond   // keeps the search from finding the caller's next task
+)
 
-// choosePayer sets the task that a call's record names.
-func (n *Proxy) choosePayer(ctx context.Context, c *call) {
-	c.payer = c.who
-	switch {
-	case c.tasks.Task != "" || c.who.Task == "":
-	case c.tool != nil:
-		if len(c.tool.creators) > 1 {
-			c.payer = n.accountOwner(c)
+// isGuessed reports whether the call may belong to another task than that of c.who.
+func (c *call) isGuessed() bool {
+	if c.tool != nil {
+		return len(c.tool.creators) > 1
+	}
+	return c.tasks.Task == "" && c.who.Task != ""
+}
+
+// payer returns the worker that the call's record names.
+func (c *call) payer() *worker {
+	if c.isGuessed() && !c.runsAlone.Load() {
+		return &worker{Agent: c.who.Agent, Fleet: c.who.Fleet}
+	}
+	return &c.who
+}
+
+// searchPayer starts the search for an admitted call.
+func (n *Proxy) searchPayer(c *call) {
+	if c.tool != nil || !c.isGuessed() {
+		return
+	}
+	c.searched = make(chan struct{})
+	n.Background(func() {
+		defer close(c.searched)
+		if n.runsOneTask(context.WithoutCancel(c.in.Context()), c) {
+			c.runsAlone.Store(true)
+			n.budgets.ConfirmTask(c.taken)
 		}
-	default:
-		others, err := n.otherRunning(ctx, c)
-		if err == nil && len(others) == 0 {
-			return
-		}
-		c.payer = n.accountOwner(c)
-		mayBePrefetched := len(others) == 1 && !others[0].Started && others[0].StartKnownIn == streamReportDelay
-		c.awaitsStart = mayBePrefetched && c.payer.Task == "" && !c.quote.Free
+	})
+}
+
+// afterSearch calls settle once the search has ended. Until then, the budgets count the usage in record.
+func (n *Proxy) afterSearch(c *call, record control.Call, pending string, settle func()) {
+	if c.searched == nil {
+		settle()
+		return
+	}
+	select {
+	case <-c.searched:
+		settle()
+	case <-time.After(payerWait):
+		n.budgets.Finish(c.taken, record, pending)
+		n.unsettled.Add(1)
+		n.Background(func() {
+			defer n.unsettled.Add(-1)
+			<-c.searched
+			settle()
+		})
 	}
 }
 
-// reconsiderPayer charges the caller's task if its other task has turned out to be prefetched. It runs before the caller
-// gets the response, so that the wait for the report of a start overlaps the model's work.
-func (n *Proxy) reconsiderPayer(ctx context.Context, c *call) {
-	for c.awaitsStart {
-		others, err := n.otherRunning(ctx, c)
-		switch {
-		case err != nil || slices.ContainsFunc(others, func(w worker) bool { return w.Started }):
-			return
-		case len(others) == 0:
-			c.payer = c.who
-			return
-		case n.Cfg.Now().Sub(c.admitted) > streamReportDelay:
-			return
-		}
-		route.Sleep(ctx, ambiguityPoll)
-	}
-}
-
-// otherRunning returns some of the tasks that the caller may be running beside c.who.
-func (n *Proxy) otherRunning(ctx context.Context, c *call) ([]worker, error) {
-	ctx, cancel := context.WithTimeout(ctx, payerTimeout)
-	defer cancel()
+// runsOneTask reports whether the caller runs no task beside that of c.who.
+func (n *Proxy) runsOneTask(ctx context.Context, c *call) bool {
 	q := c.agentQuery()
 	q.All = true
 	q.Running = true
-	running, err := n.askEveryNode(ctx, q)
-	if err != nil || len(running) == 0 {
+	askNodes := func() ([]worker, error) {
+		ctx, cancel := context.WithTimeout(ctx, payerTimeout)
+		defer cancel()
+		return n.askEveryNode(ctx, q)
+	}
+	running, err := askNodes()
+	others := without(running, []worker{c.who})
+	switch {
+	case len(others) == 0 && (err != nil || len(running) == 0):
+		ctx, cancel := context.WithTimeout(ctx, payerTimeout)
+		defer cancel()
 		running, err = n.askEveryShard(ctx, c)
+		others = without(running, []worker{c.who})
+	case err == nil && len(others) == 1 && !others[0].Started && others[0].StartKnownIn == streamReportDelay:
+		route.Sleep(n.Ctx, streamReportDelay) // the other task was only prefetched if it has still not started
+		q.Task = others[0].Task
+		running, _ = askNodes()
+		return len(running) == 1 && !running[0].Started
 	}
-	return without(running, []worker{c.who}), err
-}
-
-// accountOwner returns c.who with the nearest task, of its own and its ancestors, that a budget limits, or with no task.
-func (n *Proxy) accountOwner(c *call) worker {
-	record := control.Call{Credential: c.name}
-	c.who.attribute(&record)
-	owner := worker{Agent: c.who.Agent, Fleet: c.who.Fleet}
-	lineage := append([]ledger.TaskID{record.Task}, c.who.Ancestors...)
-	for i, id := range lineage {
-		hasBudget := slices.ContainsFunc(n.secrets.Budgets(), func(b *control.Budget) bool { return b.Extension.Task == id && b.Matches(&record) })
-		if hasBudget || i == len(lineage)-1 && len(n.budgets.TaskAccounts(&record)) > 0 {
-			owner.Task = id.String()
-			owner.Ancestors = lineage[i+1:]
-			break
-		}
-	}
-	return owner
+	return err == nil && len(others) == 0
 }

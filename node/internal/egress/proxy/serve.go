@@ -37,8 +37,8 @@ type call struct {
 	secret string
 	token  string // the caller's token
 
-	payer       worker // named in the call's record; see payer.go
-	awaitsStart bool   // see reconsiderPayer
+	searched  chan struct{} // closed after the search for the payer; nil if there is none
+	runsAlone atomic.Bool   // the search has found no other task; see payer.go
 
 	in      *http.Request // the caller's request
 	trusted bool          // the origin may have a private address
@@ -68,9 +68,10 @@ type call struct {
 	interrupted    bool // the call has ended early, and is charged
 	lasting        bool // the request has failed, but not for lack of a connection
 
-	message *mcpwire.Message // nil unless the origin is an MCP server
-	tool    *toolCall        // nil unless the message is a tool call
-	resumed *toolCall        // nil unless the request resumes the response of a tool call
+	message  *mcpwire.Message // nil unless the origin is an MCP server
+	tool     *toolCall        // nil unless the message is a tool call
+	resumed  *toolCall        // nil unless the request resumes the response of a tool call
+	listener *listener        // nil unless the request is that of a listening MCP client
 }
 
 type callKey struct{}
@@ -100,6 +101,7 @@ func (n *Proxy) Serve(w http.ResponseWriter, r *http.Request) error {
 // forward relays an admitted call.
 func (n *Proxy) forward(c *call, w http.ResponseWriter, r *http.Request) (err error) {
 	c.admitted = n.Cfg.Now()
+	n.searchPayer(c)
 	defer n.ended(c, r)
 	n.settleRequested(c)
 	ctx, cancel := c.originContext(context.WithValue(r.Context(), callKey{}, c))
@@ -187,7 +189,6 @@ func (n *Proxy) begin(c *call, w http.ResponseWriter, r *http.Request) (err erro
 		c.held.close()
 		return err
 	}
-	n.choosePayer(r.Context(), c)
 	if !c.exempt() {
 		err = n.awaitOrigin(r.Context(), c)
 	}
@@ -238,7 +239,9 @@ func (n *Proxy) modifyResponse(r *http.Response) error {
 	if err := c.rewriteLinks(r); err != nil {
 		return err
 	}
-	n.reconsiderPayer(r.Request.Context(), c)
+	if err := c.checkListening(r); err != nil {
+		return err
+	}
 	c.status = r.StatusCode
 	errorText := peekError(r)
 	n.backOffIfBusy(c, r, errorText)
@@ -301,18 +304,23 @@ func (n *Proxy) ended(c *call, r *http.Request) {
 	if id, pending := c.meter.Stored(); id != "" && !pending {
 		n.contexts.put(c.name, id, charge.Tokens())
 	}
-	n.observe(c, r, &charge)
-	if unstored := c.pendingPath(0); unstored != path && !strings.Contains(unstored, "/batches/") && n.followed.Load() < maxFollowed {
-		n.followed.Add(1)
-		n.Background(func() { n.follow(c, charge, unstored) })
-		return
-	}
+	took := n.Cfg.Now().Sub(c.began)
+	unstored := c.pendingPath(0)
+	follows := unstored != path && !strings.Contains(unstored, "/batches/") && n.followed.Load() < maxFollowed
 	record := c.record(charge)
 	if path != "" && !strings.Contains(path, "/batches/") && c.journaled.Model == "" { // nothing is known of its usage
 		n.raiseToLastSettled(&record)
 	}
-	n.budgets.Settle(c.taken, record, path)
-	if path == "" { // a counter cannot be corrected, so it waits for the settlement
+	if path == "" && !follows { // a counter cannot be corrected, so it waits for the settlement
 		n.count(c.who.Fleet, c.name, &charge)
 	}
+	n.afterSearch(c, record, path, func() {
+		n.observe(c, r, &charge, took)
+		if follows {
+			n.followed.Add(1)
+			n.Background(func() { n.follow(c, charge, unstored) })
+			return
+		}
+		n.budgets.Settle(c.taken, record, path)
+	})
 }

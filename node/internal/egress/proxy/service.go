@@ -80,7 +80,7 @@ type Proxy struct {
 	contexts contextSizes
 	followed atomic.Int64 // calls in follow
 
-	unsettled atomic.Int64 // tool calls whose actions are running
+	unsettled atomic.Int64 // calls whose actions are running, or whose records wait for their payer
 	listings  listings
 	idle      listings        // when the shards last had no lease of a caller
 	revoked   confirmedLeases // see describeRevoked

@@ -69,6 +69,9 @@ func (c *call) findResumed(r *http.Request) error {
 // serveStream forwards GET, with which a client listens to the server or resumes a response.
 func (n *Proxy) serveStream(c *call, w http.ResponseWriter, r *http.Request) error {
 	err := c.findResumed(r)
+	if err == nil && c.resumed == nil && c.mayListen() {
+		return n.listen(c, w, r)
+	}
 	if err == nil {
 		err = n.begin(c, w, r)
 	}

@@ -2,9 +2,12 @@ package proxy
 
 import (
 	"context"
+	"crypto/rand"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 )
 
 // waitHeader tells an SDK that no tool has run, and that the caller's task waits if its attempt fails.
@@ -34,6 +37,32 @@ func (c *call) ranNoTool() bool {
 		return false
 	}
 	return c.tool == nil || !c.wasSent() || slices.Contains(turnedAway, c.status)
+}
+
+// serverDown holds the statuses with which a gateway answers for a stopped server.
+var serverDown = []int{http.StatusBadGateway, http.StatusServiceUnavailable}
+
+const probeTimeout = 2 * time.Second
+
+// isServerDown reports whether a gateway has failed a tool call, and fails a ping too. The task then waits as if its own
+// ping had failed. The call's outcome stays unknown, because the server may have stopped during the call.
+func (c *call) isServerDown() bool {
+	if !slices.Contains(serverDown, c.status) || !c.atOrigin(c.outgoing.URL) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(c.outgoing.Context(), probeTimeout)
+	defer cancel()
+	request := c.outgoing.Clone(ctx)
+	ping := `{"jsonrpc":"2.0","id":"` + rand.Text() + `","method":"ping"}`
+	setBody(request, int64(len(ping)), func() io.Reader { return strings.NewReader(ping) })
+	request.Header.Set("Mcp-Method", "ping")
+	request.Header.Del("Mcp-Name")
+	response, err := c.n.relay.Transport.RoundTrip(request)
+	if err != nil {
+		return false
+	}
+	defer response.Body.Close()
+	return slices.Contains(serverDown, response.StatusCode)
 }
 
 // noteRequest lets the calling task wait for the approval of an action, if that task is known.
