@@ -51,16 +51,7 @@ func (a *Agent) command(ctx context.Context, t api.Lease) api.Settlement {
 		lines = newLastLine(log)
 		cmd.Stdout = lines
 	}
-	cmd.Env = append(os.Environ(), "QUORATE_TASK_ID="+t.TaskID, "QUORATE_EPOCH="+strconv.FormatUint(t.Epoch, 10),
-		"QUORATE_ACTION="+t.Action, "QUORATE_TARGET="+t.Target, "QUORATE_ATTEMPT="+strconv.Itoa(t.Attempt),
-		"QUORATE_IDEMPOTENCY_KEY="+t.IdempotencyKey, "QUORATE_AGENT_ID="+a.cfg.Manifest.AgentID, "QUORATE_FLEET_ID="+t.FleetID,
-		"QUORATE_AFFINITY="+t.Affinity)
-	if a.cfg.Client != nil {
-		cmd.Env = append(cmd.Env, "QUORATE_TASK_KEY="+a.cfg.Client.TaskKey(t))
-	}
-	if a.cfg.Env != nil {
-		cmd.Env = append(cmd.Env, a.cfg.Env(t)...)
-	}
+	cmd.Env = a.environ(t)
 	outcomeFile := filepath.Join(os.TempDir(), "quorate-outcome-"+rand.Text()) // unguessable; most commands never create it
 	defer os.Remove(outcomeFile)
 	socket, revoke := a.steps.admit(a.cfg.Client, a.cfg.Manifest.AgentID, &t)
@@ -206,4 +197,19 @@ func (t *tail) String() string {
 		return ""
 	}
 	return ": " + s
+}
+
+// environ returns the agent's environment with the variables of a lease.
+func (a *Agent) environ(t api.Lease) []string {
+	env := append(os.Environ(), "QUORATE_TASK_ID="+t.TaskID, "QUORATE_EPOCH="+strconv.FormatUint(t.Epoch, 10),
+		"QUORATE_ACTION="+t.Action, "QUORATE_TARGET="+t.Target, "QUORATE_ATTEMPT="+strconv.Itoa(t.Attempt),
+		"QUORATE_IDEMPOTENCY_KEY="+t.IdempotencyKey, "QUORATE_AGENT_ID="+a.cfg.Manifest.AgentID, "QUORATE_FLEET_ID="+t.FleetID,
+		"QUORATE_AFFINITY="+t.Affinity)
+	if a.cfg.Client != nil {
+		env = append(env, "QUORATE_TASK_KEY="+a.cfg.Client.TaskKey(t))
+	}
+	if a.cfg.Env != nil {
+		env = append(env, a.cfg.Env(t)...)
+	}
+	return env
 }
