@@ -115,6 +115,8 @@ async function chargesEachTask({ nodes, admin, provider, tools, gate, app, submi
     else assert.equal(await resultOf(handle), "search done");
   }
   assert.equal(nodes[0].signalCode, "SIGKILL");
+  // The charges of its last calls may be only in its own journal.
+  nodes[0] = spawn(nodes[0].spawnfile, nodes[0].spawnargs.slice(1), { env: {}, stdio: ["ignore", "ignore", "inherit"] });
   for (const handle of handles.filter((_, i) => isCancelled(i))) {
     assert.deepEqual([callsOf(provider, handle).length, callsOf(tools, handle).length], [1, 0], `the calls of the cancelled task ${handle.id}`);
   }
