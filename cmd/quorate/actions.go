@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/client"
@@ -393,7 +394,7 @@ func outcome(ctx context.Context, cl *client.Client, v *api.ActionVerdict, err e
 	}
 	code := map[string]int{"awaiting_approval": exitAwaiting, "unknown_verify_first": exitInDoubt, "action_killed": exitInDoubt}[e.Code]
 	if e.Code == "action_ended" && e.State == "cancelled" {
-		if t, bad := cl.Task(ctx, e.Task, 0); bad == nil && strings.HasPrefix(t.LastError, "rejected by ") {
+		if t, bad := cl.Task(ctx, e.Task, 0); bad == nil && cause.Rejected.Matches(t.CauseCode, t.LastError) {
 			e.Detail += ": " + t.LastError
 			code = exitRejected
 		}

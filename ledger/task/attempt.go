@@ -1,8 +1,10 @@
 package task
 
 import (
+	"cmp"
 	"slices"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/internal/enum"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
@@ -55,6 +57,8 @@ type EndAttempt struct {
 
 	// With Outage: if not 0, the retries in an outage of a hook, or of a task with the default policy.
 	OutageLimit uint32
+
+	Cause cause.Code // set by the node, never by the holder; the default is Reported. Since format 7
 }
 
 func (c *EndAttempt) CommandKind() wire.Kind {
@@ -74,6 +78,9 @@ func (c *EndAttempt) Append(dst []byte) []byte {
 	if c.Outage {
 		dst = wire.AppendUint(dst, uint64(c.OutageLimit))
 	}
+	if c.Cause != cause.None {
+		dst = append(dst, uint8(c.Cause))
+	}
 	return dst
 }
 
@@ -83,6 +90,9 @@ func (c *EndAttempt) read(r *wire.Reader) {
 	c.Outage = wire.Kind(r.Data[1]) == kindEndAttemptInOutage
 	if c.Outage {
 		c.OutageLimit = r.Uint32()
+	}
+	if r.Err == nil && len(r.Rest()) > 0 {
+		c.Cause = readCause(r)
 	}
 }
 
@@ -136,7 +146,8 @@ func (t *Tasks) attemptEnded(c *EndAttempt) shard.Outcome {
 		t.settle(e) // a verification in progress may have run before the holder acted
 	}
 	t.setResult(e, wire.Clone(c.Result))
-	e.agent, e.epoch, e.err = c.Agent, c.Epoch, c.Error
+	e.agent, e.epoch = c.Agent, c.Epoch
+	t.setError(e, cmp.Or(c.Cause, cause.Reported), c.Error)
 	t.rec = shard.Record{Verb: verb, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, AssignedMillis: c.AssignedMillis,
 		StartedMillis: c.StartedMillis, StolenFrom: wire.Cut(c.StolenFrom, wire.MaxNameBytes), ResultDigest: wire.Digest(c.Result), Detail: t.errorDetail(c.Error)}
 	if c.NotDone {

@@ -125,6 +125,7 @@ func (t *Tasks) erasePayload(i uint32, e *entry, c *Erase) *entry {
 	t.eraseSteps(i, e)
 	t.slab.bytes -= len(e.spec)
 	e.spec, e.result, e.err, e.ended = s.Append(nil), nil, "", endErased
+	e.cause = 0
 	t.slab.bytes += len(e.spec)
 	if x := e.x; x != nil {
 		x.Terms.Verify.Input, x.Terms.Rollback.Input, x.Terms.Snapshot, x.Snapshot, x.Saved.State = nil, nil, nil, nil, nil

@@ -91,7 +91,7 @@ func (e *entry) forgetCrashes() {
 func (t *Tasks) afterExpiry(e *entry, c *Expire) shard.State {
 	t.noteCrash(e, c.Reason)
 	t.endAttempt(e, c.Agent, c.Epoch, endExpired)
-	e.err = c.Reason.String()
+	t.setError(e, c.Reason.cause(), c.Reason.String())
 	to := t.afterFailure(e, true)
 	if to == shard.StateFailed && c.Reason != ReasonAttemptTimeout && e.recovery().crashes.culprit {
 		e.err += culpritNote

@@ -237,6 +237,7 @@ func (t *Tasks) putTombstone(e *entry, fingerprint [32]byte) {
 		}
 	}
 	kept.spec, kept.result, kept.stored, kept.err, kept.x = s.Append(nil), nil, nil, "", &Txn{Terms: terms}
+	kept.cause = 0
 	t.putTombstoneRow(prefixTombstone, e.id, kept.appendRow(fingerprint[:]))
 	if e.key != ([16]byte{}) {
 		t.putTombstoneRow(prefixTombstoneKey, e.key, wire.Clone(e.id[:]))

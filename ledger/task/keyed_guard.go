@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/shard"
 )
 
@@ -42,7 +43,7 @@ func IsSendMarker(name string) bool {
 func (e *entry) guarded() bool { return e.keyed() && e.steps.run.Guarded }
 
 func (e *entry) stoppedByGuard() bool {
-	return e.guarded() && strings.Contains(e.err, RepeatErrorPrefix)
+	return e.guarded() && cause.RetryNeedsChoice.Matches(e.cause.code().String(), e.err) // also if its rollback has failed
 }
 
 // guardRun arms the guard of a run that has just restarted, if it has something to repeat.

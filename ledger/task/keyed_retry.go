@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
@@ -143,7 +144,7 @@ func (t *Tasks) isStale(k *keyHead, e *entry) bool {
 // failStaleRun ends a run that has left its key's queue.
 func (t *Tasks) failStaleRun(i uint32, e *entry) {
 	e.steps.run.Queued = false
-	e.err = staleRunError
+	t.setError(e, cause.StaleRun, staleRunError)
 	t.rec = shard.Record{Verb: shard.VerbFail, Actor: "ledger", Detail: staleRunError}
 	t.move(i, e, shard.StateFailed, false)
 }

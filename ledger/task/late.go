@@ -1,6 +1,9 @@
 package task
 
-import "github.com/quorate/quorate/ledger/shard"
+import (
+	"github.com/quorate/quorate/ledger/cause"
+	"github.com/quorate/quorate/ledger/shard"
+)
 
 // A worker that is cut off finishes its task, but can report the result only after its lease has expired. If nobody
 // else has had the task, running it again would only repeat the work. Since format 4, such a late completion counts.
@@ -37,7 +40,7 @@ func (e *entry) awaitsRetryAfterSilence() bool {
 		return false
 	}
 	notFound := e.guarantee == shard.ExactlyOnce && e.ended == endSettled // its verifier found no effect
-	silent := e.err == ReasonLeaseExpired.String() || e.err == ReasonAgentLost.String()
+	silent := e.hasCause(cause.LeaseExpired) || e.hasCause(cause.AgentLost)
 	return silent && (e.ended == endExpired || notFound)
 }
 

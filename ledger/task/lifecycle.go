@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
@@ -285,7 +286,8 @@ func (t *Tasks) completed(i uint32, e *entry, c *Complete) shard.Outcome {
 	}
 	t.endAttempt(e, c.Agent, c.Epoch, endCompleted)
 	t.setResult(e, t.pack.keep(c.Result))
-	e.err, e.notBefore = "", 0
+	e.clearError()
+	e.notBefore = 0
 	e.flags |= flagPacked
 	if t.plain(e) {
 		from := t.setState(i, e, shard.StateCompleted)
@@ -417,8 +419,9 @@ func (t *Tasks) timeout(id shard.TaskID, held *Interrupt) shard.Outcome {
 	case e.state == shard.StateRunning && e.guarantee == shard.ExactlyOnce:
 		t.rec = shard.Record{Verb: shard.VerbTimeout, Agent: e.agent, Epoch: e.epoch}
 		t.mayStillAct(e)
-		return t.markUnknown(i, e, "the deadline passed while it ran")
+		return t.markUnknown(i, e, cause.DeadlinePassed, "the deadline passed while it ran")
 	}
+	t.setCause(e, cause.DeadlinePassed)
 	e.notBefore = 0
 	t.countInterrupted(e, held)
 	agent, epoch := t.revokeLease(e)
@@ -433,6 +436,10 @@ func (t *Tasks) timeout(id shard.TaskID, held *Interrupt) shard.Outcome {
 }
 
 func (t *Tasks) cancel(c *Cancel, held *Interrupt) shard.Outcome {
+	return t.cancelAs(cause.Cancelled, c, held)
+}
+
+func (t *Tasks) cancelAs(code cause.Code, c *Cancel, held *Interrupt) shard.Outcome {
 	if len(c.By) > wire.MaxNameBytes || len(c.Reason) > wire.MaxErrorBytes {
 		return shard.Outcome{Code: shard.Invalid, ID: c.ID, Detail: "the reason or the caller name is too long"}
 	}
@@ -445,11 +452,12 @@ func (t *Tasks) cancel(c *Cancel, held *Interrupt) shard.Outcome {
 	case e.state.Terminal() || e.state == shard.StateUnknown || e.state == shard.StateRollingBack:
 		return e.outcome(shard.BadState, false)
 	case e.state == shard.StateRunning && e.guarantee == shard.ExactlyOnce:
-		e.x.Cancel = true
+		t.requestCancel(e, code)
 		t.rec = shard.Record{Verb: shard.VerbCancel, Actor: c.By, Agent: e.agent, Epoch: e.epoch, Detail: t.cancelReason(e, c)}
 		t.mayStillAct(e)
-		return t.markUnknown(i, e, CancelledWhileRunning)
+		return t.markUnknown(i, e, cause.CancelledWhileRunning, CancelledWhileRunning)
 	}
+	t.setCause(e, code)
 	e.notBefore = 0
 	t.countInterrupted(e, held)
 	agent, epoch := t.revokeLease(e)

@@ -439,6 +439,9 @@ func (e *entry) hash(h uint64) uint64 {
 	if e.steps != nil {
 		h = e.steps.hash(h)
 	}
+	if e.cause != 0 {
+		h = wire.Mix(h, uint64(e.cause))
+	}
 	if e.verdict != nil {
 		h = wire.HashBytes(h, e.verdict.append(nil))
 	}

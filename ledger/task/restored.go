@@ -3,6 +3,7 @@ package task
 import (
 	"cmp"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/internal/journal"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
@@ -144,7 +145,7 @@ func (t *Tasks) doubt(i uint32, e *entry) {
 	e.ended, e.notBefore, e.x.Inquiry = endSettled, 0, q
 	t.mayStillAct(e)
 	e.x.Inquiry.ActiveMillis -= t.now - t.restoredAt // an agent of the lost history began no later than that
-	t.markUnknown(i, e, reason)
+	t.markUnknown(i, e, cause.Restored, reason)
 }
 
 // slept accounts for a sleep that has ended. If the task did nothing else meanwhile, a lost history needed as long to
@@ -206,10 +207,10 @@ func (t *Tasks) interrupted(i uint32, e *entry) {
 	t.rec = shard.Record{Verb: shard.VerbClusterRestored, Agent: e.agent, Epoch: e.epoch, Detail: reason}
 	if e.guarantee == shard.ExactlyOnce {
 		t.mayStillAct(e)
-		t.markUnknown(i, e, reason)
+		t.markUnknown(i, e, cause.Restored, reason)
 		return
 	}
 	t.endAttempt(e, e.agent, e.epoch, endExpired)
-	e.err = reason
+	t.setError(e, cause.Restored, reason)
 	t.failed(i, e, t.afterFailure(e, true), false)
 }

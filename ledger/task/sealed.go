@@ -135,6 +135,7 @@ func (t *Tasks) PeekOffer(id *shard.TaskID, into *Task) bool {
 		panic(fmt.Sprintf("ledger: invariant: task %s in memory: %v", e.id, err))
 	}
 	*into = Task{ID: e.id, State: e.state, Epoch: e.epoch, Attempts: e.attempts, Error: e.err, Txn: e.x.copy(), Steps: e.steps.summary()}
+	into.Cause = e.currentCause().String()
 	s := &into.Spec
 	s.Fleet, s.Action, s.Target = e.class.fleet, e.class.action, e.class.target
 	s.Key, s.Session, s.Description, s.Input, s.Context = string(v.key), string(v.session), string(v.description), nilIfEmpty(v.input), nilIfEmpty(v.context)

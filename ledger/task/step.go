@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/internal/enum"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
@@ -117,6 +118,8 @@ type Step struct {
 
 	Outage bool // see [NewStep]; a child can be resumed. Since format 6
 
+	cause cause.Code // of a failed child; since format 7
+
 	publishes   bool   // see NewStep.Publish; set since format 6
 	handled     bool   // a run has gone past this failure, and a rewind has kept it
 	undoable    bool   // the child has completed with undo steps
@@ -193,7 +196,7 @@ func (s *Step) backoff() bool { return s.Kind == StepSleep && s.Retryable }
 // appendRow appends: kind u8, state u8, flags u8, first, name, by, the times opened, changed and due, error,
 // code, value, and the value's payload. A child continues with its ID, request hash and fingerprint, a signal
 // with its key, a question with its content, and a file with its upload and parts. If flagged, the fingerprint, scope, reached and unreachedAt follow.
-// A value ends with its tries, if it has any.
+// A value ends with its tries, and a child with its cause, if it has any.
 func (s *Step) appendRow(dst []byte) []byte {
 	identified := s.reached != 0 || s.unreachedAt != 0 || hasIdentity(s.Kind, s.Fingerprint, s.Scope)
 	state := uint8(s.State) | packFlags(s.Retryable, s.Undone, s.Resume, s.Restart, s.undoable, s.unbound)<<stepStateBits
@@ -226,6 +229,9 @@ func (s *Step) appendRow(dst []byte) []byte {
 	}
 	if s.Tries != 0 {
 		dst = wire.AppendUint(dst, uint64(s.Tries))
+	}
+	if s.Kind == StepChild && s.cause != cause.None {
+		dst = append(dst, uint8(s.cause))
 	}
 	return dst
 }
@@ -285,6 +291,9 @@ func decodeStep(seq uint32, b []byte) (*Step, error) {
 	}
 	if s.Kind == StepValue && r.At < len(b) {
 		s.Tries = r.Uint32()
+	}
+	if s.Kind == StepChild && r.At < len(b) {
+		s.cause = readCause(&r)
 	}
 	if err := r.End(); err != nil {
 		return nil, fmt.Errorf("step %d: %w", seq, err)

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
@@ -420,7 +421,10 @@ func (t *Tasks) suspend(c *Suspend) shard.Outcome {
 		e.notBefore = 0
 	}
 	e.agent, e.epoch, e.ended = c.Agent, c.Epoch, endReleased
-	e.err = t.backoffError(e)
+	e.clearError()
+	if message := t.backoffError(e); message != "" {
+		t.setError(e, cause.StepBackoff, message)
+	}
 	t.rec = shard.Record{Verb: shard.VerbSuspend, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, Detail: fmt.Sprintf("for %d of %d steps", c.Need, len(c.Names))}
 	if len(c.Names) > 0 {
 		e.resumeWithoutStart()

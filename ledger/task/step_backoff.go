@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
@@ -38,12 +39,12 @@ func (t *Tasks) backoffError(e *entry) string {
 }
 
 func (e *entry) hasBackoffError() bool {
-	return strings.HasPrefix(e.err, backoffErrorStart) && strings.Contains(e.err, backoffErrorEnd)
+	return e.hasCause(cause.StepBackoff)
 }
 
 // clearBackoffError must be called for a step that has finished.
 func (t *Tasks) clearBackoffError(e *entry, s *Step) {
 	if t.journal.Rules >= shard.Format5 && e.hasBackoffError() && strings.HasPrefix(e.err, backoffErrorPrefix(s.Name)) {
-		e.err = ""
+		e.clearError()
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
@@ -100,7 +101,9 @@ func (t *Tasks) spawn(c *Spawn) shard.Outcome {
 		id, created = o.ID, !o.Replayed
 	}
 	i, e := t.find(id)
-	if e != nil && c.RetryMillis != 0 && e.completed == c.RetryMillis {
+	released := e != nil && e.releasedBefore(c)
+	asksRetry := e != nil && c.RetryMillis != 0 && e.completed == c.RetryMillis
+	if asksRetry || released && e.state == shard.StateCancelled {
 		t.retryChild(i, e)
 		i, e = t.find(id)
 	}
@@ -120,6 +123,8 @@ func (t *Tasks) spawn(c *Spawn) shard.Outcome {
 		t.rejectChild(c, shard.NotFound, "task "+id.String()+" no longer exists")
 	case id == c.Parent:
 		t.rejectChild(c, shard.CircularWait, "a task cannot be its own child")
+	case released && e.wasUndone():
+		t.reportUndone(e, c.StepRef)
 	case e.state.Terminal() && !e.undoFailed():
 		t.sendOutcome(e, c.StepRef)
 	case e.steps != nil && len(e.steps.parents) >= maxWatchers:
@@ -171,6 +176,7 @@ func (t *Tasks) reportOf(e *entry, to StepRef) *ChildReport {
 	}
 	if e.state != shard.StateCompleted {
 		r.State, r.Code, r.Error = StepFailed, e.state.String(), wire.Cut(e.err, wire.MaxErrorBytes)
+		r.cause = e.currentCause()
 		if r.Error == "" {
 			r.Error = "the child task is " + r.Code
 		}
@@ -273,6 +279,7 @@ func (t *Tasks) replaced(s *Step, child shard.TaskID) bool {
 func (t *Tasks) childFinished(i uint32, e *entry, s *Step, c *ChildReport) {
 	value := c.Value
 	s.By, s.Error, s.Code = c.Agent, c.Error, c.Code
+	s.cause = c.cause
 	e.noteChildOutage(s)
 	switch {
 	case e.ended == endErased && s.Error != "":
@@ -306,6 +313,8 @@ func (t *Tasks) sendRelease(c *ChildRelease) {
 }
 
 // ReleasedSuffix ends the error of a child that was cancelled because its parents had released it.
+//
+// Deprecated: A later report can replace that error. Read [Task].Cause.
 const ReleasedSuffix = " no longer needs it"
 
 func (t *Tasks) childRelease(c *ChildRelease) shard.Outcome {
@@ -330,11 +339,11 @@ func (t *Tasks) childRelease(c *ChildRelease) shard.Outcome {
 		}
 		return e.outcome(shard.OK, false)
 	}
-	reason := "its parent " + c.Parent.String() + ReleasedSuffix
+	reason := "its parent " + c.Parent.String() + " no longer needs it"
 	if e.state != shard.StateUnknown {
-		return t.cancel(&Cancel{ID: e.id, By: "ledger", Reason: reason}, nil)
+		return t.cancelAs(cause.ReleasedByParent, &Cancel{ID: e.id, By: "ledger", Reason: reason}, nil)
 	}
-	e.x.Cancel = true // it is still verified, but does not run again
+	t.requestCancel(e, cause.ReleasedByParent) // it is still verified, but does not run again
 	t.rec = shard.Record{Verb: shard.VerbCancel, Actor: "ledger", Detail: reason}
 	t.record(e, e.state, e.state)
 	return e.outcome(shard.OK, false)
@@ -351,7 +360,11 @@ func (t *Tasks) stepsFinished(i uint32, e *entry) {
 	x.parents = nil
 	t.touch(i, e)
 	for _, p := range parents {
-		t.sendOutcome(e, p.StepRef)
+		if !p.released && e.wasUndone() && e.currentCause() == cause.ReleasedByParent {
+			t.reportUndone(e, p.StepRef)
+		} else {
+			t.sendOutcome(e, p.StepRef)
+		}
 	}
 	t.releaseChildren(e)
 }
@@ -445,19 +458,23 @@ type ChildReport struct {
 	Error, Code string
 	Agent       string
 
-	coauthors []string // since format 4
-	undoRound uint32   // 1 + UndoChild.Round if the child has undo steps; since format 5
+	coauthors []string   // since format 4
+	undoRound uint32     // 1 + UndoChild.Round if the child has undo steps; since format 5
+	cause     cause.Code // of a failed child; since format 7
 }
 
 // Append implements Command.
 func (c *ChildReport) Append(dst []byte) []byte {
 	dst = append(append(c.StepRef.append(wire.AppendHead(dst, kindChildReport)), c.Child[:]...), uint8(c.State))
 	dst = wire.AppendString(wire.AppendString(wire.AppendString(wire.AppendBytes(dst, c.Value), c.Error), c.Code), c.Agent)
-	if len(c.coauthors) > 0 || c.undoRound > 0 {
+	if len(c.coauthors) > 0 || c.undoRound > 0 || c.cause != cause.None {
 		dst = wire.AppendStrings(dst, c.coauthors)
 	}
-	if c.undoRound > 0 {
+	if c.undoRound > 0 || c.cause != cause.None {
 		dst = wire.AppendUint(dst, uint64(c.undoRound))
+	}
+	if c.cause != cause.None {
+		dst = append(dst, uint8(c.cause))
 	}
 	return dst
 }
@@ -475,6 +492,10 @@ func (c *ChildReport) read(r *wire.Reader) {
 	if r.Err == nil && len(r.Rest()) > 0 {
 		c.undoRound = r.Uint32()
 		empty = c.undoRound == 0
+	}
+	if r.Err == nil && len(r.Rest()) > 0 {
+		c.cause = readCause(r)
+		empty = false
 	}
 	if empty {
 		r.Fail("the last field is empty")

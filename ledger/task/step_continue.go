@@ -47,7 +47,8 @@ func (t *Tasks) continueTask(c *Continue) shard.Outcome {
 		e.x.Saved = Saved{}
 	}
 	e.progressed(c.Epoch)
-	e.agent, e.epoch, e.ended, e.err, e.notBefore = c.Agent, c.Epoch, endReleased, "", 0
+	e.agent, e.epoch, e.ended, e.notBefore = c.Agent, c.Epoch, endReleased, 0
+	e.clearError()
 	t.replaceInput(e, c.Input)
 	t.rec = shard.Record{Verb: shard.VerbSuspend, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, Detail: "to continue with a new input", ResultDigest: wire.Digest(c.Input)}
 	first := len(t.events)

@@ -236,7 +236,7 @@ func (e *entry) resetRecovery() {
 	if was.UndoCause == 0 {
 		return
 	}
-	e.err = ""
+	e.clearError()
 	r.Rollbacks++
 	r.CodeSince = e.steps.seq // the arguments of the remaining steps may contain the former key
 	if e.x != nil {

@@ -7,6 +7,7 @@ import (
 	"sort"
 	"strings"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/shard"
 )
 
@@ -94,7 +95,7 @@ func (e *entry) released(s *Step) bool {
 // stoppedByParent reports whether a child has failed only because its parent had ended.
 func (s *Step) stoppedByParent() bool {
 	cancelledEffect := s.Effect && s.Code == shard.StateCancelled.String() // it keeps the error of its last attempt
-	return cancelledEffect || s.Code == childShared || strings.HasSuffix(s.Error, ReleasedSuffix)
+	return cancelledEffect || s.Code == childShared || s.hasCause(cause.ReleasedByParent)
 }
 
 // isWork reports whether a step shows that the run has gone on.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/internal/rawjson"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
@@ -84,14 +85,14 @@ func (t *Tasks) divertToUndo(e *entry, to shard.State) shard.State {
 }
 
 // beginUndo prepares an in-memory task for the state rolling_back.
-func (t *Tasks) beginUndo(e *entry, cause shard.State) {
+func (t *Tasks) beginUndo(e *entry, end shard.State) {
 	if e.x == nil {
 		e.x = new(Txn)
 	}
 	r := e.recoveryForUpdate()
 	if r.UndoCause == 0 && !e.state.Terminal() {
 		mayBeHeld := e.state == shard.StateRunning || e.state == shard.StateReady && !e.logged()
-		if mayBeHeld && (cause != shard.StateFailed || e.err == ReasonAttemptTimeout.String()) {
+		if mayBeHeld && (end != shard.StateFailed || e.hasCause(cause.AttemptTimeout)) {
 			r.undo.activeMillis = t.now + min(e.leaseMs, maxDelayMillis)
 		}
 		if e.steps.epoch > e.epoch { // ends a lease that is not in the log
@@ -99,10 +100,10 @@ func (t *Tasks) beginUndo(e *entry, cause shard.State) {
 			e.ended = endSettled
 		}
 	}
-	if r.UndoCause == 0 && e.err == "" && cause != shard.StateCompleted {
-		e.err = "the task ended as " + cause.String()
+	if r.UndoCause == 0 && e.err == "" && end != shard.StateCompleted {
+		e.err = "the task ended as " + end.String()
 	}
-	r.UndoCause = cmp.Or(r.UndoCause, cause)
+	r.UndoCause = cmp.Or(r.UndoCause, end)
 	e.notBefore = 0
 	t.todo = append(t.todo, e.id)
 }
@@ -182,7 +183,7 @@ func (t *Tasks) startUndoItem(i uint32, e *entry) {
 	item := e.steps.recovery.undo.first()
 	s := mustRead(t.stepAt(e, item.seq))
 	if s == nil {
-		t.haltUndo(i, e, "an undo step was lost")
+		t.haltUndo(i, e, cause.RollbackFailed, "an undo step was lost")
 		return
 	}
 	if s.Kind == StepChild && t.hasLostClaim(e, s.Child) {
@@ -197,7 +198,7 @@ func (t *Tasks) startUndoItem(i uint32, e *entry) {
 	}
 	c := decodeUndo(t.stepValue(e, s))
 	if c == nil {
-		t.haltUndo(i, e, "the task of step "+OriginalName(s.Name)+" is damaged")
+		t.haltUndo(i, e, cause.RollbackFailed, "the task of step "+OriginalName(s.Name)+" is damaged")
 		return
 	}
 	c.Spec.Context = t.undoContext(e, s, item.target)
@@ -230,11 +231,14 @@ func (e *entry) rollbackError(reason string) string {
 func (e *entry) restoreError() {
 	if _, own, found := strings.Cut(e.err, undoErrorSeparator); found && e.undoFailed() {
 		e.err = own
+		if e.cause.code() == cause.RollbackFailed { // the task had no cause of its own
+			e.cause &= causeReleased
+		}
 	}
 }
 
-func (t *Tasks) haltUndo(i uint32, e *entry, reason string) {
-	e.err = e.rollbackError(reason)
+func (t *Tasks) haltUndo(i uint32, e *entry, code cause.Code, reason string) {
+	t.setRollbackError(e, code, reason)
 	t.rec = shard.Record{Verb: shard.VerbRolledBack, Epoch: e.epoch, Detail: t.recordText("rollback_failed: " + reason)}
 	t.setStuck(e, true)
 	t.move(i, e, shard.StateFailed, false)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
@@ -441,6 +442,8 @@ func (t *Tasks) skipUndo(i uint32, e *entry, rival shard.TaskID) {
 }
 
 // UndoBlockedText is part of the error of a rollback that has failed although no undo task has.
+//
+// Deprecated: A handler's error can contain it too. Read [Task].Cause.
 const UndoBlockedText = " cannot be undone: "
 
 // blockUndo fails a rollback at the first item of its queue. A person's resolution continues it after that item.
@@ -448,5 +451,5 @@ func (t *Tasks) blockUndo(i uint32, e *entry, reason string) {
 	r := e.steps.recovery
 	r.sharing.claims = undoClaims{}
 	r.undo.busy = true
-	t.haltUndo(i, e, fmt.Sprintf("step %.80q%s%s", t.passOver(i, e, undoBlocked), UndoBlockedText, reason))
+	t.haltUndo(i, e, cause.UndoBlocked, fmt.Sprintf("step %.80q cannot be undone: %s", t.passOver(i, e, undoBlocked), reason))
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/shard"
 )
 
@@ -215,7 +216,7 @@ func (s *Step) didNotHappen() bool {
 
 // mayStillRun reports whether a step is a child that was stopped without waiting for its holder.
 func (s *Step) mayStillRun() bool {
-	stopped := s.Code == shard.StateCancelled.String() || s.Code == shard.StateTimedOut.String() || s.Error == ReasonAttemptTimeout.String()
+	stopped := s.Code == shard.StateCancelled.String() || s.Code == shard.StateTimedOut.String() || s.hasCause(cause.AttemptTimeout)
 	return s.Kind == StepChild && !s.Effect && stopped
 }
 

@@ -259,6 +259,7 @@ func checkRowKey(key []byte) error {
 // Version 4, also since format 3, is for a task with a stepSet. It appends the Txn, a flag for the three
 // payloadRefs, those if the flag is set, and the stepSet.
 // Since format 3, a row of any version ends with a [ResultVerdict] if its ending has the bit endingJudged.
+// Since format 7, a storedCause follows if it has the bit endingCaused.
 const (
 	prefixOpen   = 'o'
 	prefixEnded  = 'e'
@@ -306,6 +307,9 @@ func (e *entry) rowSize() int {
 	if e.verdict != nil {
 		n += 3 + len(e.verdict.EvalSet)
 	}
+	if e.cause != 0 {
+		n++
+	}
 	if x := e.x; x != nil {
 		n += len(x.Saved.State) + len(x.Terms.Snapshot) + len(x.Terms.Verify.Input) + len(x.Terms.Rollback.Input) + 512
 		for i := range x.Handoffs {
@@ -328,6 +332,9 @@ func (e *entry) appendRow(dst []byte) []byte {
 	dst = append(dst, version, uint8(e.state), uint8(e.ended))
 	if e.verdict != nil {
 		dst[len(dst)-1] |= endingJudged
+	}
+	if e.cause != 0 {
+		dst[len(dst)-1] |= endingCaused
 	}
 	switch {
 	case e.key == [16]byte{}:
@@ -365,6 +372,9 @@ func (e *entry) appendRow(dst []byte) []byte {
 	}
 	if e.verdict != nil {
 		dst = e.verdict.append(dst)
+	}
+	if e.cause != 0 {
+		dst = append(dst, uint8(e.cause))
 	}
 	return dst
 }
@@ -416,6 +426,10 @@ func (w *row) decode(id shard.TaskID, b []byte) error {
 	if e.ended&endingJudged != 0 {
 		e.ended, e.verdict = e.ended&^endingJudged, new(ResultVerdict)
 		e.verdict.read(&r)
+	}
+	if e.ended&endingCaused != 0 {
+		e.ended &^= endingCaused
+		e.cause = readStoredCause(&r)
 	}
 	if e.state == 0 || e.state >= shard.State(shard.NumStates) || e.ended >= endingEnd {
 		r.Fail("unknown task state")
@@ -470,7 +484,7 @@ func (e *entry) task(s Spec) Task {
 	return Task{ID: e.id, Spec: s, RequestHash: e.request, State: e.state, Epoch: e.epoch, Attempts: e.attempts, Agent: e.agent,
 		Result: e.result, Error: e.err, CreatedMillis: e.created, UpdatedMillis: e.updated, CompletedMillis: e.completed,
 		NotBeforeMillis: e.notBefore, ReadyMillis: e.ready, Txn: e.x.copy(), Steps: e.steps.summary(), Erased: e.ended == endErased, Verdict: e.verdict,
-		Pruned: e.ended == endPruned || e.trimmed() != nil, Trimmed: e.trimmed(), InBackoff: e.inBackoff()}
+		Pruned: e.ended == endPruned || e.trimmed() != nil, Trimmed: e.trimmed(), InBackoff: e.inBackoff(), Cause: e.currentCause().String()}
 }
 
 // appendMeta appends a task shard's checkpoint metadata: versions (see ledger/shard/format.go), shard, ledger

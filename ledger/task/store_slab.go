@@ -30,6 +30,7 @@ type entry struct {
 	priority   Priority
 	guarantee  shard.Guarantee
 	ended      ending
+	cause      storedCause
 	flags      entryFlags
 	summarized status // as counted in Tasks.summaries
 	listed     uint32 // Tasks.freeze: dirty; Tasks.freeze-1: frozen but not encoded; 0: clean

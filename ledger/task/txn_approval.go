@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/internal/lists"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
@@ -58,7 +59,7 @@ func (t *Tasks) applyDecision(c *Decide) shard.Outcome {
 	}
 	t.rec = shard.Record{Verb: verb, Actor: c.By, Approver: c.By, RequestDigest: e.request, Detail: t.reason(e, c.Reason)}
 	if c.Reject {
-		e.err = "rejected by " + c.By
+		t.setError(e, cause.Rejected, "rejected by "+c.By)
 		if c.Reason != "" {
 			e.err += ": " + c.Reason
 		}

@@ -319,7 +319,8 @@ func (e *entry) close() {
 // grant starts a replicated lease with a new epoch.
 func (t *Tasks) grant(e *entry, agent, node, instance string) {
 	e.epoch = max(e.epoch+1, t.term<<EpochTermShift|1)
-	e.agent, e.ended, e.err = agent, endNone, ""
+	e.agent, e.ended = agent, endNone
+	e.clearError()
 	e.x.Node, e.x.Instance, e.x.Leased, e.x.HeldMillis = node, instance, t.now, 0
 	e.x.Redelivered = false
 }

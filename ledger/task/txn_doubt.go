@@ -3,6 +3,7 @@ package task
 import (
 	"slices"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/internal/enum"
 	"github.com/quorate/quorate/ledger/internal/rawjson"
 	"github.com/quorate/quorate/ledger/internal/wire"
@@ -28,7 +29,7 @@ func (t *Tasks) expireLogged(i uint32, e *entry, c *Expire) shard.Outcome {
 			e.x.Inquiry.Delegated = false // the link is gone
 		}
 		t.noteCrash(e, c.Reason)
-		return t.markUnknown(i, e, c.Reason.String())
+		return t.markUnknown(i, e, c.Reason.cause(), c.Reason.String())
 	}
 	t.failed(i, e, t.afterExpiry(e, c), false)
 	return e.outcome(shard.OK, false)
@@ -60,7 +61,7 @@ func (t *Tasks) doubted(c *Doubt) shard.Outcome {
 	}
 	t.rec = shard.Record{Verb: shard.VerbDoubt, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, Detail: t.errorDetail(c.Reason)}
 	if e.guarantee == shard.ExactlyOnce {
-		return t.markUnknown(i, e, c.Reason)
+		return t.markUnknown(i, e, cause.Reported, c.Reason)
 	}
 	t.endAttempt(e, c.Agent, c.Epoch, endFailed)
 	e.err = c.Reason
@@ -69,8 +70,8 @@ func (t *Tasks) doubted(c *Doubt) shard.Outcome {
 }
 
 // markUnknown moves a running task to unknown. The caller sets t.rec.
-func (t *Tasks) markUnknown(i uint32, e *entry, reason string) shard.Outcome {
-	e.err = reason
+func (t *Tasks) markUnknown(i uint32, e *entry, code cause.Code, reason string) shard.Outcome {
+	t.setError(e, code, reason)
 	t.move(i, e, shard.StateUnknown, false)
 	t.inquire(i, e)
 	return e.outcome(shard.OK, false)
@@ -104,7 +105,7 @@ func (t *Tasks) settle(e *entry) {
 				v.close()
 				v.notBefore = 0
 			}
-			v.err = "the answer is known"
+			t.setError(v, cause.Superseded, "the answer is known")
 			t.rec = shard.Record{Verb: shard.VerbCancel, Detail: v.err}
 			t.move(i, v, shard.StateCancelled, false)
 		}
@@ -125,7 +126,11 @@ func (t *Tasks) failed(i uint32, e *entry, to shard.State, settled bool) {
 	case e.x.Undo && e.mayHaveEffect(), to == shard.StateFailed && e.x.Terms.OnFailure && !e.x.Cancel && !e.x.Undo:
 		t.rollBackStarted(i, e, settled)
 		return
+	case e.neededAgain():
+		t.withdrawCancel(i, e, settled)
+		return
 	case e.x.Cancel || e.x.Undo: // do not retry
+		t.setCause(e, e.cancelCause())
 		e.notBefore, to = 0, shard.StateCancelled
 	}
 	t.move(i, e, to, settled)
@@ -143,7 +148,8 @@ func (t *Tasks) happened(i uint32, e *entry, result []byte) {
 		e.x.Waits = nil
 	}
 	t.setResult(e, wire.Clone(result))
-	e.err, e.notBefore = "", 0
+	e.clearError()
+	e.notBefore = 0
 	t.rec.ResultDigest = wire.Digest(result)
 	t.move(i, e, shard.StateCompleted, false)
 	if e.x.Undo {
@@ -210,7 +216,8 @@ func (t *Tasks) resolve(c *Resolve) shard.Outcome {
 		t.settle(e)
 		t.rec = rec
 		e.close()
-		e.err, e.notBefore = "", 0
+		e.clearError()
+		e.notBefore = 0
 		t.move(i, e, shard.StateRolledBack, false)
 	}
 	return e.outcome(shard.OK, false)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/internal/lists"
 	"github.com/quorate/quorate/ledger/internal/rawjson"
 	"github.com/quorate/quorate/ledger/internal/wire"
@@ -140,7 +141,8 @@ func (t *Tasks) judged(c *Judged) shard.Outcome {
 		}
 		t.gateFailed(i, e, c.Reason, !final)
 	case len(c.Checks) > 0:
-		e.agent, e.epoch, e.err = c.Agent, c.Epoch, ""
+		e.agent, e.epoch = c.Agent, c.Epoch
+		e.clearError()
 		if e.guarantee == shard.ExactlyOnce {
 			t.knownToHaveHappened(e)
 		} else {
@@ -161,7 +163,8 @@ func (t *Tasks) judged(c *Judged) shard.Outcome {
 
 // gatePassed completes a task whose result passed its gate. The caller sets t.rec.
 func (t *Tasks) gatePassed(i uint32, e *entry) {
-	e.err, e.x.Asked, e.x.Inquiry = "", false, Inquiry{}
+	e.clearError()
+	e.x.Asked, e.x.Inquiry = false, Inquiry{}
 	t.move(i, e, shard.StateCompleted, true)
 	if e.x.Undo {
 		t.undo(i, e, "", "its session is rolled back")
@@ -171,7 +174,8 @@ func (t *Tasks) gatePassed(i uint32, e *entry) {
 // gateFailed handles a result that failed its gate. An exactly_once task becomes unknown; any other task
 // fails the attempt. The caller sets t.rec.
 func (t *Tasks) gateFailed(i uint32, e *entry, reason string, retryable bool) {
-	e.err, e.x.Checks = reason, nil
+	t.setError(e, cause.GateFailed, reason)
+	e.x.Checks = nil
 	rejection := &Rejection{Gate: e.x.Terms.Gate}
 	t.eachStep(e, func(s *Step) {
 		if s.hasAuthor() && s.Kind != StepChild && s.Kind != StepSleep {
@@ -227,7 +231,7 @@ func (t *Tasks) checkFinished(v *entry) {
 	}
 	t.rec = shard.Record{Verb: shard.VerbChecked, Agent: e.agent, Actor: v.agent, Epoch: e.epoch, ResultDigest: wire.Digest(t.resultOf(e))}
 	if v.state != shard.StateCompleted {
-		e.err = "its check " + v.id.String() + " is " + v.state.String()
+		t.setError(e, cause.CheckFailed, "its check "+v.id.String()+" is "+v.state.String())
 		if t.rec.Detail = e.err; v.err != "" && t.journal.Rules >= shard.Format3 {
 			e.err = wire.Cut(e.err+": "+v.err, wire.MaxErrorBytes)
 		}
@@ -272,7 +276,8 @@ func (t *Tasks) dropCheck(x *Txn) {
 		return
 	}
 	v.close()
-	v.notBefore, v.err = 0, "what it was to judge has ended"
+	v.notBefore = 0
+	t.setError(v, cause.Superseded, "what it was to judge has ended")
 	t.rec = shard.Record{Verb: shard.VerbCancel, Detail: v.err}
 	t.move(i, v, shard.StateCancelled, false)
 }
@@ -418,7 +423,7 @@ func (t *Tasks) checkBroken(i uint32, e *entry, c *Complete) shard.Outcome {
 	t.rec = shard.Record{Verb: shard.VerbFail, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, AssignedMillis: c.AssignedMillis,
 		StartedMillis: c.StartedMillis, StolenFrom: wire.Cut(c.StolenFrom, wire.MaxNameBytes), ResultDigest: wire.Digest(c.Result), Detail: "no verdict"}
 	t.endAttempt(e, c.Agent, c.Epoch, endFailed)
-	e.err = reason
+	t.setError(e, cause.CheckFailed, reason)
 	t.failed(i, e, t.afterFailure(e, true), true)
 	o := e.outcome(shard.OK, false)
 	o.Detail = reason

@@ -214,7 +214,8 @@ func (t *Tasks) offer(c *HandoffOffer) shard.Outcome {
 		e.x = new(Txn)
 	}
 	if !e.open() {
-		e.agent, e.epoch, e.ended, e.err = c.Agent, c.Epoch, endNone, ""
+		e.agent, e.epoch, e.ended = c.Agent, c.Epoch, endNone
+		e.clearError()
 		e.x.Node, e.x.Instance, e.x.Leased = c.Node, "", c.AssignedMillis
 	}
 	h := e.x.remember(Handoff{State: HandoffOffered, Key: c.Key, From: c.Agent, FromEpoch: c.Epoch, To: c.To, Person: c.Person, Capability: c.Capability,

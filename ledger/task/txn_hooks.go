@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/internal/rawjson"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
@@ -87,7 +88,8 @@ func (t *Tasks) dropUndo(e *entry) bool {
 		return false
 	}
 	u.close()
-	u.notBefore, u.err = 0, "someone settled it"
+	u.notBefore = 0
+	t.setError(u, cause.Superseded, "someone settled it")
 	t.rec = shard.Record{Verb: shard.VerbCancel, Detail: u.err}
 	t.move(i, u, shard.StateCancelled, false)
 	return true
@@ -273,7 +275,7 @@ func (t *Tasks) rollbackFinished(u *entry) {
 		t.move(i, e, shard.StateRolledBack, false)
 		return
 	}
-	e.err = e.rollbackError(u.err)
+	t.setRollbackError(e, cause.RollbackFailed, u.err)
 	t.rec.Detail = wire.Cut(fmt.Sprintf("rollback_failed: %s is %s: %s", u.id, u.state, t.errorDetail(u.err)), wire.MaxDetailBytes)
 	t.setStuck(e, true)
 	t.move(i, e, shard.StateFailed, false)

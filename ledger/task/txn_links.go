@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
@@ -130,11 +131,13 @@ func (t *Tasks) dependency(id, on shard.TaskID, state shard.State) shard.Outcome
 		return e.outcome(shard.OK, false)
 	}
 	e.x.Waits, e.notBefore = nil, 0
+	t.setCause(e, cause.DependencyFailed)
 	e.err, t.rec.Code = fmt.Sprintf("the task it waited for, %s, is %s", on, state), shard.BadState
 	switch {
 	case state == 0:
 		e.err, t.rec.Code = "the task it waited for, "+on.String()+", does not exist", shard.DependencyMissing
 	case !state.Terminal():
+		t.setCause(e, cause.TooManyDependents)
 		e.err, t.rec.Code = "too_many_dependents: "+tooManyDependentsDetail(on), shard.TooManyDependents
 	}
 	t.rec.Detail = e.err
@@ -200,7 +203,7 @@ func (t *Tasks) advance(i uint32, e *entry) {
 
 // halt stops a saga at a step whose rollback failed. The saga resumes when the step is resolved.
 func (t *Tasks) halt(i uint32, e *entry, step shard.TaskID) {
-	e.err = "rollback_failed: step " + step.String()
+	t.setError(e, cause.RollbackFailed, "rollback_failed: step "+step.String())
 	t.rec = shard.Record{Verb: shard.VerbSaga, Detail: e.err}
 	t.move(i, e, shard.StateFailed, false)
 }
@@ -283,7 +286,8 @@ func (t *Tasks) undoPolledStep(id, saga shard.TaskID, by string) (o shard.Outcom
 		return e.outcome(shard.OK, false), false
 	}
 	e.close()
-	e.notBefore, e.err = 0, "its session is rolled back"
+	e.notBefore = 0
+	t.setError(e, cause.Superseded, "its session is rolled back")
 	if e.mayHaveEffect() {
 		e.x.Saga = saga
 		t.undo(i, e, by, "step of "+saga.String())
@@ -342,13 +346,13 @@ func (t *Tasks) stepEnded(saga, step shard.TaskID, state shard.State, stuck bool
 		i, e = t.keep(e)
 	}
 	if !state.Terminal() {
-		e.err = "another rollback of the session has taken over, at step " + step.String()
+		t.setError(e, cause.Superseded, "another rollback of the session has taken over, at step "+step.String())
 		t.rec = shard.Record{Verb: shard.VerbCancel, Actor: "saga", Detail: e.err}
 		t.move(i, e, shard.StateCancelled, false)
 		return e.outcome(shard.OK, false)
 	}
 	if e.state == shard.StateFailed {
-		e.err = ""
+		e.clearError()
 		t.rec = shard.Record{Verb: shard.VerbSaga, Detail: step.String() + " is " + state.String()}
 		t.move(i, e, shard.StateRollingBack, false)
 	}

@@ -151,7 +151,8 @@ func (t *Tasks) judgedVerification(c *JudgedVerification) shard.Outcome {
 		return o
 	}
 	t.setResult(e, wire.Clone(result))
-	e.err, e.notBefore = "", 0
+	e.clearError()
+	e.notBefore = 0
 	t.rec.Agent, t.rec.Actor = e.agent, c.Agent
 	if !c.Passed {
 		t.rec.Detail = wire.Cut(t.rec.Detail+", refused by "+c.By+", "+t.errorDetail(c.Reason), wire.MaxDetailBytes)

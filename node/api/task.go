@@ -73,6 +73,7 @@ type Task struct {
 	AgentID      string          `json:"agent_id,omitempty" doc:"Current or most recent holder"`
 	Result       json.RawMessage `json:"result,omitempty"`
 	LastError    string          `json:"error,omitempty" doc:"Why the last attempt failed"`
+	CauseCode    string          `json:"cause_code,omitempty" doc:"Why the task ended or its last attempt failed, such as rejected or lease_expired. Programs should read this, not error. Absent for errors from before ledger format 7"`
 	Verdict      *TaskVerdict    `json:"verdict,omitempty" doc:"The judgment of the result, with correct and eval_set"`
 	Progress     json.RawMessage `json:"progress,omitempty" doc:"The holder's last progress report; kept only in memory"`
 	StolenFrom   string          `json:"stolen_from,omitempty" doc:"Agent that the current holder stole the task from; kept only in memory"`

@@ -24,11 +24,12 @@ var mayImport = []struct {
 	to   []string
 }{
 	{"ledger/control", []string{"ledger/internal", "ledger/shard"}},
-	{"ledger/task", []string{"ledger/internal", "ledger/shard"}},
+	{"ledger/task", []string{"ledger/cause", "ledger/internal", "ledger/shard"}},
 	{"ledger", nil},
 	{"raftstore", []string{"ledger"}},
 	{"sched", nil},
 	{"gossip", nil},
+	{"node/api/backlog", []string{"node/api", "ledger/cause"}},
 	{"node/api", []string{"node/internal/pattern"}},
 	{"node/client", []string{"node/api", "node/internal/outage", "node/internal/taskkey", "node/internal/inproc/host"}},
 	{"node/internal/problem", []string{"node/api", "node/internal/refpage", "ledger"}}, // storage packages would link Pebble
@@ -37,7 +38,7 @@ var mayImport = []struct {
 	{"chaos", []string{"chaos", "node", "ledger", "raftstore", "sched", "gossip"}},
 	{"docs/examples", []string{"node/api", "node/client"}},
 	{"docs", nil},
-	{"cmd", []string{"cmd", "docs", "ledger/proof", "node", "bench", "chaos"}},
+	{"cmd", []string{"cmd", "docs", "ledger/cause", "ledger/proof", "node", "bench", "chaos"}},
 }
 
 func within(dir, top string) bool { return dir == top || strings.HasPrefix(dir, top+"/") }

@@ -10,7 +10,7 @@
 // [Load.StartMistakes] adds scenarios of users' mistakes, once the cluster has ledger format 6:
 //
 //   - duplicate: Several workflows share an effect or a child workflow. Any of them fails, is cancelled or is rolled back.
-//   - reorder: A purchase is cancelled during its payment, and submitted again. Only [Load.StartReorders] adds it.
+//   - reorder: A purchase is cancelled during its payment, and submitted again.
 //   - erasure: A completed child with undo steps is erased, and its parent is cancelled.
 //   - booking: A workflow is cancelled while the request of a step with an undo is in flight.
 //   - wire: A worker without an SDK reports a plain failure after the bank has charged.

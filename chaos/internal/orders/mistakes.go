@@ -33,6 +33,8 @@ var scripts = []struct {
 	{"duplicate", (*scenario).submitDuplicates},
 	{"duplicate", (*scenario).submitDuplicates},
 	{"duplicate", (*scenario).submitDuplicates},
+	{"reorder", (*scenario).reorder},
+	{"reorder", (*scenario).reorder},
 	{"erasure", (*scenario).eraseChild},
 	{"booking", (*scenario).cancelBooking},
 	{"wire", (*scenario).sendWire},
@@ -43,11 +45,10 @@ var scripts = []struct {
 
 // mistakes runs the scenarios.
 type mistakes struct {
-	report   func(rule, format string, args ...any)
-	admin    *client.Client
-	enabled  bool
-	reorders bool        // see [Load.StartReorders]
-	adopted  atomic.Bool // every shard has format 6; earlier formats keep their older rules
+	report  func(rule, format string, args ...any)
+	admin   *client.Client
+	enabled bool
+	adopted atomic.Bool // every shard has format 6; earlier formats keep their older rules
 
 	ctx       context.Context // of the scenarios; it outlives the customers
 	interrupt context.CancelFunc
@@ -83,14 +84,6 @@ func (l *Load) StartMistakes(ctx context.Context) {
 	l.startCustomers(ctx)
 }
 
-// StartReorders is like [Load.StartMistakes], but also requires a purchase to complete after the cancellation of its
-// duplicate. Call only one of the two.
-func (l *Load) StartReorders(ctx context.Context) {
-	l.endCustomers()
-	l.mistakes.reorders = true
-	l.StartMistakes(ctx)
-}
-
 // startNext starts a random scenario, once the cluster has the rules that the scenarios check.
 func (m *mistakes) startNext(ctx context.Context, c *client.Client, rng *rand.Rand) error {
 	if !m.adopted.Load() {
@@ -101,10 +94,6 @@ func (m *mistakes) startNext(ctx context.Context, c *client.Client, rng *rand.Ra
 		m.adopted.Store(true)
 	}
 	script := pick(rng, scripts...)
-	if m.reorders && rng.IntN(4) == 0 {
-		script.name = "reorder"
-		script.run = (*scenario).reorder
-	}
 	s := &scenario{all: m, admin: m.admin, rng: rand.New(rand.NewPCG(rng.Uint64(), 0))}
 	s.name = fmt.Sprint(script.name, "-", len(m.scenarios))
 	m.scenarios = append(m.scenarios, s)

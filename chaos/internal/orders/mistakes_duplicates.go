@@ -3,7 +3,6 @@ package orders
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -52,9 +51,8 @@ func (s *scenario) submitDuplicates(ctx context.Context) error {
 			return err
 		}
 	}
-	cancels := slices.Contains(endings, cancelledEarly) || slices.Contains(endings, cancelledLate)
 	for i, id := range ids {
-		if endings[i] == completes && (!cancels || s.all.reorders) {
+		if endings[i] == completes {
 			if err := s.requireCompleted(ctx, id); err != nil {
 				return err
 			}

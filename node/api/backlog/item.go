@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -114,7 +115,7 @@ func (it *Item) setUnheld(t *api.Task, s *State) {
 	// CheckTaskID remains after a check has rejected the result, so it alone does not mean that one is due.
 	checking := t.State == "submitted" && t.CheckTaskID != "" && slices.Contains(t.WaitsFor, t.CheckTaskID)
 	switch {
-	case checking && strings.HasPrefix(t.LastError, "its check "+t.CheckTaskID):
+	case checking && cause.CheckFailed.Matches(t.CauseCode, t.LastError):
 		it.block(t.LastError + "; run `quorate task retry " + t.CheckTaskID + "`")
 	case checking:
 		it.Status = Merging
@@ -135,7 +136,7 @@ func (it *Item) setUnheld(t *api.Task, s *State) {
 		if t.Attempts > 0 {
 			it.Detail = t.LastError
 		}
-		if it.Detail == "agent_lost" {
+		if t.Attempts > 0 && cause.AgentLost.Matches(t.CauseCode, t.LastError) {
 			it.Detail = "its run was interrupted"
 		}
 		it.Detail = cmp.Or(s.WaitReason, it.Detail) // the run may have ended during an outage

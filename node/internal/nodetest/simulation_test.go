@@ -37,7 +37,6 @@ import (
 
 var (
 	onlyOperations = flag.String("operations", "", "comma-separated operations of the simulation; by default the seed picks half")
-	reorders       = flag.Bool("reorders", false, "also require an order to complete after its duplicate was cancelled during the payment")
 	stallSeconds   = flag.Int("stall", 90, "real seconds without progress after which the simulation fails")
 )
 
@@ -111,11 +110,7 @@ func simulate(t *testing.T, seed uint64) {
 			t.Fatal(err)
 		}
 		defer s.load.Close()
-		if *reorders {
-			s.load.StartReorders(t.Context())
-		} else {
-			s.load.StartMistakes(t.Context())
-		}
+		s.load.StartMistakes(t.Context())
 		s.payments = chaos.StartPayments(t.Context(), seed, c.URLs()[:founders], c.HTTP(c.AdminToken).Transport)
 		defer s.checkPromises()
 		s.pass(8 * time.Second)

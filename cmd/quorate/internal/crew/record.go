@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/board"
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/backlog"
 	"github.com/quorate/quorate/node/client/durable"
@@ -189,7 +190,7 @@ func (r *runner) revive(ctx context.Context, tasks []api.Task) (changed bool) {
 		t := &tasks[i]
 		states[t.TaskID] = t.State
 		switch {
-		case t.State == "failed" && strings.HasPrefix(t.LastError, "the task it waited for") && !slices.ContainsFunc(t.After, failed):
+		case t.State == "failed" && cause.DependencyFailed.Matches(t.CauseCode, t.LastError) && !slices.ContainsFunc(t.After, failed):
 			if retried, err := r.Client.Retry(ctx, t.TaskID); err == nil {
 				r.say("%s  is retried, because its dependency has recovered", t.TaskID)
 				states[t.TaskID], changed = retried.State, true

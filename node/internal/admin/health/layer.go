@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
 )
@@ -29,22 +31,31 @@ func layerTitle(layer int) string { return fmt.Sprintf("L%d %s", layer, api.Laye
 // statedLayer matches the layer in an API error that a handler has passed on, as an SDK's text or as JSON.
 var statedLayer = regexp.MustCompile(`\bL([1-7]) (?:[a-z]+: [a-z_]+|[a-z]+_[a-z_]+): |"layer": ?([1-7])\b`)
 
-// errorLayers classifies the errors of the ledger, and the standard errors of networks. The first match applies.
+// errorLayers classifies the refusals that a handler has passed on, and the standard errors of networks. The first match applies.
 var errorLayers = []struct {
 	layer   int
 	pattern *regexp.Regexp
 }{
-	{layerGovernance, regexp.MustCompile(`^(rejected by |rollback_failed)|\b(rule_violated|compliance_refused)\b`)},
-	{layerVerification, regexp.MustCompile(`^(its check |the check returned no verdict)`)},
-	{layerCoordination, regexp.MustCompile(`^(the deadline passed|the task ended as timed_out|the task it waited for)`)},
+	{layerGovernance, regexp.MustCompile(`\b(rule_violated|compliance_refused)\b`)},
 	{layerDiscovery, regexp.MustCompile(`(?i)no such host|could not resolve host|name or service not known|\bENOTFOUND\b`)},
 	{layerCommunication, regexp.MustCompile(`(?i)\b(unauthorized|403:? forbidden|(error|status|code|http):? 40[13]|connection refused|ECONNREFUSED|x509|certificate verify failed)\b`)},
 }
 
-// layerOfText returns the layer that an error's text shows, or 0.
-func layerOfText(message string) int {
+// layerOfCause returns the layer that a task's cause or its handler's error shows, or 0.
+func layerOfCause(t *api.Task) int {
+	message := t.LastError
 	if m := statedLayer.FindStringSubmatch(message); m != nil {
 		return int(cmp.Or(m[1], m[2])[0] - '0')
+	}
+	switch {
+	case hasCause(t, cause.Rejected, cause.RollbackFailed):
+		return layerGovernance
+	case hasCause(t, cause.CheckFailed):
+		return layerVerification
+	case hasCause(t, cause.DependencyFailed):
+		return layerCoordination
+	case hasCause(t, cause.DeadlinePassed) && t.State != "timed_out": // otherwise the error is that of its last attempt
+		return layerCoordination
 	}
 	for _, x := range errorLayers {
 		if x.pattern.MatchString(message) {
@@ -52,6 +63,10 @@ func layerOfText(message string) int {
 		}
 	}
 	return 0
+}
+
+func hasCause(t *api.Task, codes ...cause.Code) bool {
+	return slices.ContainsFunc(codes, func(c cause.Code) bool { return c.Matches(t.CauseCode, t.LastError) })
 }
 
 // maxChildDepth limits the generations of children that are read to find the origin of an error.
@@ -71,7 +86,7 @@ func (n *Health) layerOfError(ctx context.Context, t *api.Task) int {
 	case t.State == "unknown", t.State == "timed_out" && t.LastError == "":
 		return layerCoordination
 	}
-	if layer := layerOfText(t.LastError); layer != 0 {
+	if layer := layerOfCause(t); layer != 0 {
 		return layer
 	}
 	if p := n.handoffProblems(t); p.unresolved && t.UpdatedAt.Sub(p.list[len(p.list)-1].at) < handoffFailureGap {
@@ -101,9 +116,12 @@ func (n *Health) originOfError(ctx context.Context, t *api.Task) *api.Task {
 }
 
 // refusedByGate reports whether a task's last error is a gate's reason. That is free text, and a handler may fail with
-// a result too, so only the audit log tells them apart.
+// a result too, so without a cause only the audit log tells them apart.
 func (n *Health) refusedByGate(ctx context.Context, t *api.Task) bool {
-	lostAgent := t.LastError == "agent_lost" || t.LastError == "lease_expired" || t.LastError == "attempt_timeout"
+	if t.CauseCode != "" && t.CauseCode != cause.DeadlinePassed.String() { // a timeout keeps the last error
+		return t.CauseCode == cause.GateFailed.String()
+	}
+	lostAgent := hasCause(t, cause.AgentLost, cause.LeaseExpired, cause.AttemptTimeout)
 	if len(t.Gate) == 0 || len(t.Result) == 0 || lostAgent {
 		return false
 	}
@@ -137,7 +155,7 @@ func (n *Health) layerOfTask(ctx context.Context, t *api.Task) int {
 	case t.State == "completed":
 		return 0
 	case t.State == "cancelled" || t.UndoCause == "cancelled": // the error is the caller's reason
-		if strings.HasPrefix(t.LastError, "rejected by ") || t.RollbackFailed || n.cancelledByRule(ctx, t) {
+		if cause.Rejected.Matches(t.CauseCode, t.LastError) || t.RollbackFailed || n.cancelledByRule(ctx, t) {
 			return layerGovernance
 		}
 		return 0

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/ledger/task"
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -29,7 +29,7 @@ func (n *Health) whyEnded(ctx context.Context, w *api.Why, t *api.Task) {
 	}
 	switch {
 	case t.State == "completed":
-	case t.RollbackFailed && strings.Contains(t.LastError, task.UndoBlockedText):
+	case t.RollbackFailed && cause.UndoBlocked.Matches(t.CauseCode, t.LastError):
 		add("undo that step by hand, then continue the rollback with: quorate task resolve %s --as rolled-back --evidence TEXT", t.TaskID)
 	case t.RollbackFailed && t.UndoCause != "":
 		add("its rollback stopped at task %s, so some steps are not undone: quorate task why %[1]s", t.RollbackTaskID)

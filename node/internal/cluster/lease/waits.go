@@ -7,6 +7,7 @@ import (
 	"unique"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/sched"
 )
@@ -124,7 +125,7 @@ func (d *Table) Release(c *task.EndAttempt, nowMillis int64) Released {
 
 // deferredByNode reports whether a budget or a provider's outage caused a release. Nodes read its error from the log.
 func deferredByNode(c *task.EndAttempt) bool {
-	return c.Throttled || strings.Contains(c.Error, "(deferred: ") || strings.Contains(c.Error, " is exhausted: the limit is ")
+	return c.Throttled || cause.Outage.Matches(c.Cause.String(), c.Error) || strings.Contains(c.Error, " is exhausted: the limit is ")
 }
 
 func fitsInMemory(c *task.EndAttempt) bool {

@@ -27,6 +27,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
@@ -190,7 +191,7 @@ func (t *toolCall) obstacle(ctx context.Context, v api.ActionVerdict, approvals 
 		if err := t.noteDecision(ctx, v.TaskID); err != nil {
 			return err
 		}
-		if strings.HasPrefix(stored.LastError, "rejected by ") {
+		if cause.Rejected.Matches(stored.CauseCode, stored.LastError) {
 			return refuse(api.RetryNo, fmt.Sprintf("the request for this call (task %s) was %s", v.TaskID, stored.LastError),
 				fmt.Sprintf("do not try another way to do it, and tell your user; `quorate task retry %s` requests the approval again", v.TaskID))
 		}

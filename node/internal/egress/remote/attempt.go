@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/a2awire"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -135,7 +136,7 @@ func (a *attempt) keepLease(ctx context.Context) error {
 		case t.State == "unknown" && t.Epoch == a.lease.Epoch && a.kept.Load():
 			// Keep waiting for the response: only this node can learn the outcome, and the next leader cannot.
 		case !refused(renewErr) && t.Epoch <= a.lease.Epoch:
-		case t.State == "unknown" || t.State == "rolling_back" || t.LastError == "attempt_timeout":
+		case t.State == "unknown" || t.State == "rolling_back" || cause.AttemptTimeout.Matches(t.CauseCode, t.LastError):
 			return errRevoked
 		default:
 			return errHandedOver // the next attempt follows the same remote task

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/a2awire"
 	"github.com/quorate/quorate/node/internal/fastjson"
@@ -21,9 +22,6 @@ func pendingInput(t *api.Task) (in inputRequest) {
 	_ = json.Unmarshal(t.Progress, &in) // progress may be any JSON
 	return in
 }
-
-// rejectedBy is the error prefix of a task whose approval was denied.
-const rejectedBy = "rejected by "
 
 // statusOf maps a task's state to an A2A status, with an explanatory message where needed.
 func statusOf(t *api.Task) a2awire.Status {
@@ -51,7 +49,8 @@ func statusOf(t *api.Task) a2awire.Status {
 			say = "The task has stopped, and its steps are being undone."
 		}
 	case "cancelled":
-		if s.State, say = a2awire.StateCanceled, t.LastError; strings.HasPrefix(t.LastError, rejectedBy) {
+		s.State, say = a2awire.StateCanceled, t.LastError
+		if cause.Rejected.Matches(t.CauseCode, t.LastError) {
 			s.State = a2awire.StateRejected
 		}
 	case "running", "assigned":

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cache"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -114,8 +115,9 @@ func callOfAttempt(t *api.Task, calls []*Rejection) *Rejection {
 }
 
 // deferFailures turns the retryable failures that an outage explains into releases. If only an interrupted call explains
-// a failure, it is no outage, although its worker sees a broken connection or a timeout.
-func (o *outages) deferFailures(ctx context.Context, tasks taskReader, agent string, list []api.Settlement, nowMillis int64) {
+// a failure, it is no outage, although its worker sees a broken connection or a timeout. It returns the indexes of
+// the failures that an outage explains.
+func (o *outages) deferFailures(ctx context.Context, tasks taskReader, agent string, list []api.Settlement, nowMillis int64) (explained []int) {
 	for i := range list {
 		s := &list[i]
 		failed := s.Verdict == api.VerdictFail || s.Verdict == api.VerdictUnknown && !s.NotDone
@@ -135,10 +137,12 @@ func (o *outages) deferFailures(ctx context.Context, tasks taskReader, agent str
 		switch call := callOfAttempt(&t, calls); {
 		case call != nil && isDeferrable(&t):
 			o.deferFailure(s, &t, call.Unavailable, spec.TimeOf(nowMillis))
+			explained = append(explained, i)
 		case call == nil && callOfAttempt(&t, interrupted) != nil:
 			s.Outage = false
 		}
 	}
+	return explained
 }
 
 // deferFailure defers a task that has found a host unavailable, unless it has waited long enough.
@@ -159,7 +163,7 @@ func (o *outages) extend(t *api.Task, now time.Time) outageWait {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	w, waiting := parseOutageWait(t.LastError)
-	if !waiting {
+	if !waiting || !cause.Outage.Matches(t.CauseCode, t.LastError) {
 		w = o.waits[t.TaskID]
 		waiting = now.Sub(w.failed) < outageMemory
 	}

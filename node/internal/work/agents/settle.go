@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
@@ -132,9 +133,10 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 			verdicts[i].Error = problem.FromOrNil(checkUnreceived(ctx, n.tasks, s))
 		}
 	}
+	var inOutage []int
 	if slices.ContainsFunc(list, func(s api.Settlement) bool { return s.Verdict != api.VerdictComplete }) { // the call would grow the stack
 		n.deferThrottled(ctx, agentID, list)
-		n.outages.deferFailures(ctx, n.tasks, agentID, list, n.LedgerMillis())
+		inOutage = n.outages.deferFailures(ctx, n.tasks, agentID, list, n.LedgerMillis())
 	}
 	n.tracker.Seen(agentID)
 	holder := n.Dispatcher.BeginSettling(agentID, len(list))
@@ -156,6 +158,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 			continue
 		}
 		id, c, err := n.settleCommand(&ends[i], s)
+		n.setCause(c, slices.Contains(inOutage, i))
 		if err == nil && approver && s.Verdict == api.VerdictComplete { // it could use another agent's lease
 			err = n.tasks.CheckSeparation(ctx, s.TaskID)
 		}
@@ -298,6 +301,18 @@ func (n *Agents) endAttemptCommand(id ledger.TaskID, s *api.Settlement) (ledger.
 	c.Throttled = n.throttleOf(id, s.Epoch) != nil
 	c.Outage = s.Outage && observed != task.ObservedRelease && n.FormatOf(spec.ControlShard) >= ledger.Format6
 	return c, nil
+}
+
+// setCause gives its cause to a command that ends an attempt without a result.
+func (n *Agents) setCause(c ledger.Command, inOutage bool) {
+	end, ok := c.(*task.EndAttempt)
+	if !ok || n.FormatOf(spec.ControlShard) < ledger.Format7 {
+		return
+	}
+	end.Cause = cause.Reported
+	if inOutage {
+		end.Cause = cause.Outage
+	}
 }
 
 // beforeFormat3 returns the command closest to c that nodes of an older release can apply.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -60,7 +61,7 @@ func (e *end) awaits(t *api.Task) bool {
 // cancelledUnsent reports whether a cancellation stopped an effect before it was marked as sent. A missing mark proves
 // nothing if the effect was unknown before its cancellation, because a restore may have lost the mark.
 func cancelledUnsent(t *api.Task) bool {
-	return t.CancelRequested && t.LastError == task.CancelledWhileRunning && t.Checkpoint == nil
+	return t.CancelRequested && cause.CancelledWhileRunning.Matches(t.CauseCode, t.LastError) && t.Checkpoint == nil
 }
 
 // fetch describes tasks, with as many copies as fit in a response.

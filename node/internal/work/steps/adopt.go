@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
@@ -285,7 +286,7 @@ func resumable(t *api.Task) bool {
 	if t.Attempts > 0 {
 		return t.State == "cancelled"
 	}
-	return stopped(t) && (t.ApproversNeeded > 0 || strings.HasSuffix(t.LastError, task.ReleasedSuffix))
+	return stopped(t) && (t.ApproversNeeded > 0 || cause.ReleasedByParent.Matches(t.CauseCode, t.LastError))
 }
 
 // needsRetry reports whether a child that a retry covers must run again. For a cancelled effect, see resumable.

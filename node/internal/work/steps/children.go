@@ -5,9 +5,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -220,7 +220,7 @@ func (s *Service) retryReleased(ctx context.Context, c *task.SaveSteps, at []int
 		if err != nil && !isGone(err) {
 			return err
 		}
-		if stopped(&t) && strings.HasSuffix(t.LastError, task.ReleasedSuffix) {
+		if stopped(&t) && cause.ReleasedByParent.Matches(t.CauseCode, t.LastError) {
 			c.Steps[at[k]].RetryMillis = t.CompletedAt.UnixMilli()
 		}
 	}

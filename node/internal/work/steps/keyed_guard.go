@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -100,6 +101,25 @@ func mayRepeat(o ledger.Outcome) bool {
 
 // failRun fails a task without a retry. It returns the holder's error, never nil.
 func (s *Service) failRun(ctx context.Context, by task.Claim, reason string) error {
+	if err := s.commitRunFailure(ctx, by, reason); err != nil {
+		return err
+	}
+	e := problem.Stale(by.ID, by.Epoch)
+	e.Detail = "task " + by.ID.String() + " has failed: " + reason
+	return e
+}
+
+func (s *Service) commitRunFailure(ctx context.Context, by task.Claim, reason string) error {
+	if s.FormatOf(spec.ControlShard) >= ledger.Format7 { // a settlement cannot state a cause
+		end := &task.EndAttempt{Observed: task.ObservedFailure, Cause: cause.RetryNeedsChoice,
+			Fail: task.Fail{ID: by.ID, Agent: by.Agent, Epoch: by.Epoch, Node: by.Node, Error: reason}}
+		if _, err := s.commit(ctx, by.ID, end); err != nil {
+			return err
+		}
+		s.holds.Drop(by.ID, by.Epoch)
+		s.Counters.Settled.WithLabelValues(api.VerdictFail).Inc()
+		return nil
+	}
 	failure := api.Settlement{TaskID: by.ID.String(), Epoch: by.Epoch, Verdict: api.VerdictFail, Error: reason, NoRetry: true}
 	verdicts, err := s.attempts.Settle(ctx, by.Agent, []api.Settlement{failure})
 	if err != nil {
@@ -108,7 +128,5 @@ func (s *Service) failRun(ctx context.Context, by task.Claim, reason string) err
 	if e := verdicts[0].Error; e != nil {
 		return e
 	}
-	e := problem.Stale(by.ID, by.Epoch)
-	e.Detail = "task " + by.ID.String() + " has failed: " + reason
-	return e
+	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
@@ -29,6 +30,7 @@ func (n *Tasks) renderTask(t *task.Task) api.Task {
 		out.NotBefore = spec.TimePtr(t.NotBeforeMillis)
 	}
 	state := t.State
+	out.CauseCode = t.Cause
 	out.SubmittedBy, out.Provenance = t.Spec.SubmittedBy, renderProvenance(t)
 	out.Verdict = renderVerdict(t.Verdict)
 	out.InBackoff, out.ExplicitRetries = t.InBackoff, t.Spec.Retry.Explicit
@@ -77,6 +79,9 @@ func renderDeferral(out *api.Task, x *lease.Deferral) ledger.State {
 	out.Epoch = x.Epoch
 	out.Result = x.Result
 	out.LastError = cmp.Or(x.Error, out.LastError) // a new leader does not know the error
+	if x.Error != "" {
+		out.CauseCode = cause.Reported.String()
+	}
 	if x.UntilMillis == 0 {
 		return ledger.StateReady
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -94,7 +95,7 @@ func (n *Tasks) retryUndo(ctx context.Context, t *api.Task, by string) (api.Task
 // failedUndo returns the undo task at which a rollback has stopped.
 func (n *Tasks) failedUndo(t *api.Task) (ledger.TaskID, error) {
 	id, err := n.TaskID(t.TaskID)
-	if err != nil || !strings.Contains(t.LastError, task.UndoBlockedText) {
+	if err != nil || !cause.UndoBlocked.Matches(t.CauseCode, t.LastError) {
 		return n.TaskID(t.RollbackTaskID)
 	}
 	return id, problem.Refused(ledger.Outcome{Code: ledger.BadState, State: ledger.StateFailed}, id).

@@ -20,6 +20,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/coding/worktree"
 	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 )
@@ -175,7 +176,7 @@ func (g *effectGate) request(ctx context.Context, x *commandEffect) (obstacle st
 		case "completed":
 			earlier = fmt.Sprintf(" This command has already run successfully (task %s).", t.TaskID)
 		case "cancelled":
-			if strings.HasPrefix(t.LastError, "rejected by") && !series.Reopened {
+			if cause.Rejected.Matches(t.CauseCode, t.LastError) && !series.Reopened {
 				g.store.save(&effectAttempt{Agent: g.agent, Series: x.series, Rejected: x.number})
 				return fmt.Sprintf("The request for %s (task %s) was %s\nDo not try another way to do it. Tell your user. It can be requested again after their next message, or with `quorate task retry %[2]s`.",
 					x, t.TaskID, display.Short(t.LastError, 5*MaxExcerpt)), nil
