@@ -35,10 +35,10 @@ type taskKeys struct {
 	renewAt time.Time
 }
 
-// env returns the variable that replaces the default task key, if any.
+// env returns the variable with a lease's task key.
 func (k *taskKeys) env(ctx context.Context, l api.Lease) []string {
 	if k.flags.Token == os.Getenv("QUORATE_TOKEN") && !k.flags.bySocket() { // the command inherits the token anyway
-		return nil
+		return []string{"QUORATE_TASK_KEY=" + k.own.TaskKey(l)}
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -205,9 +205,6 @@ func (a *Agent) environ(t api.Lease) []string {
 		"QUORATE_ACTION="+t.Action, "QUORATE_TARGET="+t.Target, "QUORATE_ATTEMPT="+strconv.Itoa(t.Attempt),
 		"QUORATE_IDEMPOTENCY_KEY="+t.IdempotencyKey, "QUORATE_AGENT_ID="+a.cfg.Manifest.AgentID, "QUORATE_FLEET_ID="+t.FleetID,
 		"QUORATE_AFFINITY="+t.Affinity)
-	if a.cfg.Client != nil {
-		env = append(env, "QUORATE_TASK_KEY="+a.cfg.Client.TaskKey(t))
-	}
 	if a.cfg.Env != nil {
 		env = append(env, a.cfg.Env(t)...)
 	}

@@ -17,8 +17,8 @@
 // The environment has QUORATE_TASK_ID, QUORATE_EPOCH (the fencing token; pass it to
 // systems that the command modifies), QUORATE_ACTION, QUORATE_TARGET, QUORATE_ATTEMPT,
 // QUORATE_IDEMPOTENCY_KEY, QUORATE_AGENT_ID, QUORATE_FLEET_ID and QUORATE_AFFINITY
-// (empty if the task has no affinity key). QUORATE_TASK_KEY is the API key for the
-// credential proxy, and contains the agent's token. Standard output, up
+// (empty if the task has no affinity key). The agent's token is not added; for the
+// credential proxy, pass the client's TaskKey through Config.Env. Standard output, up
 // to MaxResultBytes, is the result; output that is not JSON becomes a JSON string. The
 // last MaxStderrBytes of standard error become the error of a failed attempt.
 // With LastLine, only the last line of standard output is the result.
