@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // templates parses the templates on first use. Each page combines the frame with its own template.
@@ -270,9 +271,13 @@ func labelOf(t api.Task) string {
 	return strings.Trim(chosenKey(t)+" · "+t.Description, " ·")
 }
 
+// stepKey matches the key that the cluster generates for an effect that was called without one.
+var stepKey = regexp.MustCompile(`^` + tasks.DefaultKeyPrefix + `[0-9a-f]{32}`)
+
 // chosenKey returns the key that the user chose for a task, or "".
 func chosenKey(t api.Task) string {
-	if t.CreatedByStep || strings.HasPrefix(t.IdempotencyKey, "auto-") {
+	generated := t.CreatedByStep && (t.IdempotencyKey == t.TaskID || stepKey.MatchString(t.IdempotencyKey))
+	if generated || strings.HasPrefix(t.IdempotencyKey, "auto-") {
 		return t.RunKey
 	}
 	return cmp.Or(t.RunKey, t.IdempotencyKey)

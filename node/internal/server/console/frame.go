@@ -43,6 +43,7 @@ type frame struct {
 // needs lists the items that need a person's attention.
 type needs struct {
 	Approve, Doubt, Undo []api.Task
+	Verifiers            map[string]*verification // of Doubt, by task ID
 	Questions            []api.OpenQuestion
 	MoreQuestions        bool
 	Stuck                []api.QueueStatus
@@ -255,7 +256,7 @@ func (f *frame) sum() {
 		}
 	}
 	showsDoubt := len(n.Doubt) > 0 || n.awaitingLinks == 0 // only the doctor knows whether an awaited link still exists
-	for _, c := range f.Checks() {
+	for _, c := range f.checksByCause() {
 		hasSection := slices.Contains(checksWithOwnSection, c.Name) || showsDoubt && strings.HasPrefix(c.Name, "in doubt")
 		if (c.Status == "warn" || c.Status == "fail") && !hasSection {
 			n.Checks = append(n.Checks, c)

@@ -51,6 +51,7 @@ func (n *needs) loadDoubt(v *visit) *api.Error {
 	inDoubt := slices.DeleteFunc(p.Tasks, awaitsLink)
 	n.awaitingLinks = len(p.Tasks) - len(inDoubt)
 	n.Doubt = inDoubt[:min(len(inDoubt), needShown)]
+	n.Verifiers = v.verificationsOf(n.Doubt)
 	return e
 }
 

@@ -30,6 +30,7 @@ type taskPage struct {
 	Abridged   bool            // Records omits some
 	Incomplete bool            // the search for Records ended early
 	Cause      *cause
+	Verifier   verification
 	Cost       cost
 	Published  api.PublishedValues
 	Log        []api.AttemptLog
@@ -48,6 +49,7 @@ func (v *visit) task() (*page, error) {
 	}
 	x.Why, x.WhyErr = load(v, health.WhyOp, id)
 	var loading contain.Group
+	loading.Go(func() { x.Verifier = v.verificationOf(&t) })
 	if t.StepCount > 0 {
 		loading.Go(func() { x.Published, _ = load(v, keyed.TaskValuesOp, keyed.TaskValuesInput{ID: id}) }) // on error, omit them
 		loading.Go(func() { x.Steps = v.stepsOf(&t) })
