@@ -147,7 +147,9 @@ type agentListCmd struct {
 }
 
 func (*agentListCmd) Help() string {
-	return `An agent whose last five tasks failed is suspended, and backs off from each capability for which a better agent exists. The verdicts fail and unknown, lost leases and refusals by a gate count as failures, but permanent failures and releases do not.
+	return `LOAD is the load that the agent reports, or else the share of its slots that hold a task. 3/? means three tasks and an unknown number of slots.
+
+An agent whose last five tasks failed is suspended, and backs off from each capability for which a better agent exists. The verdicts fail and unknown, lost leases and refusals by a gate count as failures, but permanent failures and releases do not.
 
 During backoff, the agent gets one trial task after each pause. The pause starts at 5 s and doubles up to 30 s, as long as the other agents complete tasks.
 
@@ -167,14 +169,20 @@ func (c *agentListCmd) Run(ctx context.Context, con console, cl *client.Client) 
 		return err
 	}
 	p, err := cl.Agents(ctx, f)
-	if err != nil || c.JSON {
-		return asJSON(con, p, err)
+	if err != nil {
+		return err
+	}
+	if err := measureLoads(ctx, cl, p.Agents); err != nil && !c.JSON {
+		say(con.err, "warning: the loads may be too low, because not all tasks were counted: %v\n", err)
+	}
+	if c.JSON {
+		return printJSON(con.out, p)
 	}
 	printList(con.out, "AGENT STATE CAPABILITIES SUCCESS LOAD NODE LAST-SEEN REASON", p.Agents, func(a api.Agent) []string {
 		if a.Rank != nil { // for the requested capability
 			a.Success = a.Rank.Success
 		}
-		return []string{a.AgentID, a.State, capabilities(a), fmt.Sprintf("%.2f", a.Success), fmt.Sprintf("%.2f", a.Load), dash(a.NodeID), ago(a.LastHeartbeat), short(a.StateReason, 40)}
+		return []string{a.AgentID, a.State, capabilities(a), fmt.Sprintf("%.2f", a.Success), loadText(&a), dash(a.NodeID), ago(a.LastHeartbeat), short(a.StateReason, 40)}
 	})
 	if p.Recommended != "" {
 		say(con.out, "recommended: %s\n", p.Recommended)

@@ -124,14 +124,19 @@ func (f *callerFlags) ProvideClient() (*client.Client, error) {
 	return f.client()
 }
 
-// clientWithRetry returns a client that retries for the given duration, or forever if it is 0.
+// clientWithRetry returns a client that retries for the given duration, or forever if it is 0. Of several
+// addresses, it starts with one whose node is ready.
 func (f apiFlags) clientWithRetry(patience time.Duration) (*client.Client, error) {
 	cfg := client.Config{URLs: f.API, Token: f.Token, Actor: f.actor, Patience: patience, Dial: dialNode}
 	if f.defaulted && slices.Equal(f.API, []string{defaultAPI}) {
 		cfg.URLs = nil // the client has the same default, and then explains a refused connection
 	}
 	c, err := logins.NewClient(cfg, logins.TLS{CA: f.TLSCA, Cert: f.TLSCert, Key: f.TLSKey, OnNewCA: f.onNewCA})
-	return c, asUsage(err)
+	if err != nil {
+		return nil, asUsage(err)
+	}
+	c.PreferReady(context.Background())
+	return c, nil
 }
 
 // AfterApply fills in missing connection flags from the saved login. An explicit --login overrides

@@ -52,7 +52,7 @@ type statusCmd struct {
 }
 
 func (*statusCmd) Help() string {
-	return "Exits with 1 if the cluster has not formed yet or a shard has no leader. The first line of output lists any leaderless shards. The command waits briefly for an election in progress. Task counts are exact, or marked as partial."
+	return "Exits with 1 if the cluster has not formed yet or a shard has no leader. The first line of output lists any leaderless shards. The command waits briefly for an election in progress. Task counts are exact, or marked as partial.\n\nIf a node is cut off from its peers, the status comes from another node, and the last line names the node that is cut off."
 }
 
 // Run shows the cluster status. It fails if the cluster has not formed or a shard has no leader.
@@ -60,12 +60,12 @@ func (c *statusCmd) Run(ctx context.Context, con console, cl *client.Client) err
 	if c.Watch {
 		return c.watch(ctx, con)
 	}
-	v, err := cl.Cluster(ctx)
-	for i := 0; err == nil && len(leaderless(&v))+len(v.MissingShards) > 0 && i < electionReads; i++ {
+	v, err := readStatus(ctx, cl)
+	for i := 0; err == nil && lacksShards(&v) && i < electionReads; i++ {
 		if !ctxtime.Sleep(ctx, electionPause) {
 			return ctx.Err()
 		}
-		if next, err := cl.Cluster(ctx); err == nil {
+		if next, err := readStatus(ctx, cl); err == nil {
 			v = next
 		}
 	}
@@ -76,6 +76,9 @@ func (c *statusCmd) Run(ctx context.Context, con console, cl *client.Client) err
 		err = printJSON(con.out, v)
 	} else {
 		printStatus(con, &v)
+		if ids := c.cutOffNodes(ctx, cl.URLs(), &v); len(ids) > 0 {
+			say(con.out, "\n%s: %s\n", paint(con.out, yellow, describeCutOff(ids)), cutOffHint)
+		}
 	}
 	if err == nil && v.Phase == "forming" {
 		return api.Errorf(503, 5, "not_formed", api.RetryLater, "the cluster is not formed yet: %s", cmp.Or(v.Waiting, "its nodes are about to bootstrap it")).
@@ -236,7 +239,7 @@ A layer also warns while a capability's attempts, handoffs or submissions keep f
 The exit code is that of the most serious result:
 
   1  a layer is broken
-  4  a node is down, or stopped because its history diverged
+  4  a node is down, cut off from its peers, or stopped because its history diverged
   3  permanently failed tasks (dead letters) need review
   0  the cluster is healthy, possibly with warnings`
 }
@@ -249,7 +252,7 @@ const (
 
 // Run prints the health report. It fails if the cluster is unhealthy or needs attention.
 func (c *doctorCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	d, err := cl.Doctor(ctx)
+	d, err := c.readDoctor(ctx, cl)
 	if err != nil {
 		return err
 	}
@@ -265,7 +268,7 @@ func (c *doctorCmd) Run(ctx context.Context, con console, cl *client.Client) err
 	for _, x := range d.Checks {
 		if x.Name == api.CheckPeers && x.Status == "warn" {
 			return exitError{api.Errorf(503, 5, "node_missing", api.RetryLater, "%s", x.Detail).
-				WithHint("check the end of the node's log, and keep its data directory until you know why it stopped"), exitMissing}
+				WithHint("if the node has stopped, check the end of its log, and keep its data directory until you know why"), exitMissing}
 		}
 	}
 	for _, x := range d.Checks {

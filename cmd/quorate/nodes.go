@@ -194,13 +194,21 @@ func (c *nodeDrainCmd) Run(ctx context.Context, con console, cl *client.Client) 
 	return c.change(ctx, con, cl, "drain", func(n *api.ClusterNode) bool { return n.Hosts == 0 })
 }
 
-type nodeRemoveCmd struct{ nodeChange }
+type nodeRemoveCmd struct {
+	nodeChange
+	Yes bool `short:"y" env:"-" help:"Do not ask for confirmation."`
+}
 
 func (*nodeRemoveCmd) Help() string {
-	return `The node's replicas move first. It then drains its clients as on SIGTERM, is removed, and exits. Until then, "quorate node promote" cancels the removal; a node that has begun to drain restarts itself.`
+	return `The node's replicas move first. It then drains its clients as on SIGTERM, is removed, and exits. Until then, "quorate node promote" cancels the removal; a node that has begun to drain restarts itself.
+
+If the cluster will survive no further failure, the command prints a warning. At a terminal, it also asks for confirmation.`
 }
 
 func (c *nodeRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	if err := c.confirm(ctx, con, cl); err != nil {
+		return err
+	}
 	if err := c.change(ctx, con, cl, "remove", func(n *api.ClusterNode) bool { return n.State == "removed" }); err != nil || c.JSON {
 		return err
 	}

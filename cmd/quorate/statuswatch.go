@@ -105,7 +105,7 @@ type statusSnapshot struct {
 func pollStatus(ctx context.Context, cl *client.Client) statusSnapshot {
 	ctx, cancel := context.WithTimeout(ctx, 3*pollRetryTime) // leaves time to fail over from a hung node
 	defer cancel()
-	v, err := cl.Cluster(ctx)
+	v, err := readStatus(ctx, cl)
 	return statusSnapshot{v, time.Now(), err}
 }
 
