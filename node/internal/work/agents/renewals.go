@@ -172,7 +172,7 @@ func (n *Agents) lapsed(q *lease.RenewRequest) string {
 	case t.State.Terminal():
 		return t.State.String()
 	}
-	n.Refused(q.ID.Shard(), q.ID, q.Agent, q.Epoch, q.Verb)
+	n.auditRefusal(q)
 	return "stale_lease"
 }
 
