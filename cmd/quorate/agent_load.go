@@ -14,6 +14,12 @@ import (
 // loadTimeout limits the time for counting the tasks that agents hold.
 const loadTimeout = 2 * time.Second
 
+// agentMetadata is the part of a manifest's metadata that commands write and read.
+type agentMetadata struct {
+	Model string `json:"model,omitempty"`
+	Slots int    `json:"slots,omitempty"`
+}
+
 // measureLoads sets the task count and the load of the agents that report neither, from the tasks that they hold.
 func measureLoads(ctx context.Context, cl *client.Client, agents []api.Agent) error {
 	silent := map[string]*api.Agent{}
@@ -46,9 +52,7 @@ func measureLoads(ctx context.Context, cl *client.Client, agents []api.Agent) er
 // busyShare returns the share of an agent's slots that are in use, or 0 if their number is unknown. An SDK states its
 // slots as metadata and not as a limit, because a handler that waits keeps its task but frees its slot.
 func busyShare(a *api.Agent) float64 {
-	var metadata struct {
-		Slots int `json:"slots"`
-	}
+	var metadata agentMetadata
 	_ = json.Unmarshal(a.Metadata, &metadata) // metadata may have any shape
 	slots := cmp.Or(a.MaxTasks, metadata.Slots)
 	if slots <= 0 {

@@ -90,10 +90,8 @@ func (c *agentRunCmd) Run(ctx context.Context, con console) error {
 	}
 	defer cl.Close()
 	m := api.Manifest{AgentID: c.ID, Name: c.Name, FleetID: c.Fleet, Dedicated: c.Fleet != "", Handoffs: c.Handoffs, Blueprint: c.Blueprint}
-	if c.Model != "" {
-		if m.Metadata, err = json.Marshal(map[string]string{"model": c.Model}); err != nil {
-			return usageError{err}
-		}
+	if m.Metadata, err = json.Marshal(agentMetadata{Model: c.Model, Slots: c.Max}); err != nil {
+		return usageError{err}
 	}
 	for _, s := range c.Can {
 		action, target, err := api.SplitCapability(s)

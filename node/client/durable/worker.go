@@ -212,8 +212,9 @@ func (w *worker) finish(draining context.Context) bool {
 
 func (w *worker) register(ctx context.Context) error {
 	m := api.Manifest{AgentID: w.id, Name: w.cfg.Name, Version: w.cfg.Version, Handoffs: true, FleetID: w.app.fleet, Dedicated: w.app.fleet != ""}
+	m.Metadata = fmt.Appendf(nil, `{"slots":%d}`, w.cfg.Slots)
 	if w.cfg.AgentID == "" {
-		m.Metadata = []byte(`{"generated_id":true}`)
+		m.Metadata = fmt.Appendf(nil, `{"slots":%d,"generated_id":true}`, w.cfg.Slots)
 	}
 	for _, name := range slices.Sorted(maps.Keys(w.performers)) {
 		action, target, _ := strings.Cut(name, ":")

@@ -127,8 +127,10 @@ class Worker:
             manifest["name"] = self._options.name
         if self._options.version:
             manifest["version"] = self._options.version
+        metadata = {"slots": self._options.slots}
         if self._options.generated_id:
-            manifest["metadata"] = {"generated_id": True}
+            metadata["generated_id"] = True
+        manifest["metadata"] = metadata
         await self._cluster.call("POST", "/v1/agents/register", manifest, patience=math.inf)
 
     async def _deregister(self) -> None:

@@ -101,7 +101,7 @@ export class Worker {
 
   private async register(signal: Signal): Promise<void> {
     const { agentId, fleet, name, version } = this.o;
-    const metadata = this.o.generatedId ? { generated_id: true } : undefined;
+    const metadata = { slots: this.o.slots, generated_id: this.o.generatedId ? true : undefined };
     const body = { agent_id: agentId, name, version, metadata, capabilities: [...this.performers.keys()], takes_handoffs: true, fleet_id: fleet, dedicated: Boolean(fleet) };
     await this.cluster.call("POST", "/v1/agents/register", { body, patienceMs: Infinity, signal });
   }
