@@ -92,6 +92,8 @@ type apiFlags struct {
 	API   []string `name:"api" help:"Comma-separated node API addresses, or unix:PATH for the admin.sock in a local node's data directory. Default: the saved login, or http://127.0.0.1:7700." env:"QUORATE_API"`
 	Login string   `placeholder:"NAME" help:"Saved login to use. Default: the most recent quorate login."`
 	Token string   `help:"Bearer token. Default: the saved login's token." env:"QUORATE_TOKEN"`
+	// TokenFile applies only without Token.
+	TokenFile string `placeholder:"FILE" help:"File with the bearer token. A running agent follows changes to it." env:"QUORATE_TOKEN_FILE"`
 	// Patience is the retry timeout. It starts at the first failure, so it does not limit long polls.
 	Patience time.Duration `default:"10s" help:"How long to retry while the cluster is unavailable; 0 retries forever."`
 	// The TLS flags apply only to https:// addresses.
@@ -101,7 +103,9 @@ type apiFlags struct {
 	actor   string                 // caller name for the audit log; if empty, the node records the remote address
 	onNewCA func(authority string) // called with the new CA fingerprint after a key rotation
 
-	defaulted bool // no flag, variable or login gave an address
+	defaulted bool   // no flag, variable or login gave an address
+	fileToken string // the content of TokenFile at the start; a command may replace Token
+	usesLogin bool   // the token is a saved login's
 }
 
 const defaultAPI = "http://127.0.0.1:7700"
@@ -128,6 +132,12 @@ func (f *callerFlags) ProvideClient() (*client.Client, error) {
 // addresses, it starts with one whose node is ready.
 func (f apiFlags) clientWithRetry(patience time.Duration) (*client.Client, error) {
 	cfg := client.Config{URLs: f.API, Token: f.Token, Actor: f.actor, Patience: patience, Dial: dialNode}
+	if f.fileToken != "" && f.Token == f.fileToken {
+		cfg.Token = ""
+		cfg.TokenFile = f.TokenFile
+	} else if f.usesLogin {
+		cfg.ReloadToken = f.savedToken
+	}
 	if f.defaulted && slices.Equal(f.API, []string{defaultAPI}) {
 		cfg.URLs = nil // the client has the same default, and then explains a refused connection
 	}
@@ -143,7 +153,13 @@ func (f apiFlags) clientWithRetry(patience time.Duration) (*client.Client, error
 // environment variables.
 func (f *apiFlags) AfterApply(k *kong.Context) error {
 	explicit := explicitFlags(k)
+	if explicit["token-file"] && !explicit["token"] {
+		f.Token = ""
+	}
 	if explicit["login"] {
+		if !explicit["token-file"] {
+			f.TokenFile = ""
+		}
 		if !explicit["api"] {
 			f.API = nil
 		}
@@ -175,6 +191,12 @@ func (f *apiFlags) complete() error {
 	if err != nil {
 		return err
 	}
+	if f.Token == "" && f.TokenFile != "" {
+		if f.fileToken, err = client.ReadTokenFile(f.TokenFile); err != nil {
+			return err
+		}
+		f.Token = f.fileToken
+	}
 	var x *logins.Login
 	switch {
 	case f.Login != "":
@@ -195,6 +217,7 @@ func (f *apiFlags) complete() error {
 		if len(f.API) == 0 {
 			f.API = x.API
 		}
+		f.usesLogin = f.usesLogin || f.Token == "" && x.Token != ""
 		f.Token = cmp.Or(f.Token, x.Token)
 		if f.TLSCA == "" {
 			f.TLSCA, f.onNewCA = x.CA(), x.Follow
@@ -204,4 +227,19 @@ func (f *apiFlags) complete() error {
 		f.API, f.defaulted = []string{defaultAPI}, true
 	}
 	return nil
+}
+
+// savedToken returns the token that is now saved for the same addresses, or "".
+func (f apiFlags) savedToken() string {
+	all, err := logins.Read()
+	if err != nil {
+		return "" // the caller reports the refusal of the old token
+	}
+	if named := all.Clusters[f.Login]; named != nil {
+		all.Clusters = map[string]*logins.Login{f.Login: named}
+	}
+	if x := all.At(f.API); x != nil {
+		return x.Token
+	}
+	return ""
 }

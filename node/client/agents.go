@@ -12,7 +12,6 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -20,7 +19,11 @@ import (
 
 // Register creates or updates an agent from its manifest.
 func (c *Client) Register(ctx context.Context, m api.Manifest) (api.Agent, error) {
-	return post[api.Agent](ctx, c, requestTimeout, "/v1/agents/register", m)
+	agent, err := post[api.Agent](ctx, c, requestTimeout, "/v1/agents/register", m)
+	if err == nil {
+		c.registered.Store(true)
+	}
+	return agent, err
 }
 
 // Heartbeat reports that an agent is alive.
@@ -59,18 +62,21 @@ var errSilent = errors.New("client: the node stopped responding")
 // the connection ends. It always returns an error, which is the node's if the node ended the
 // session. The caller should reconnect, possibly to another node, with the leases that it holds at
 // that time. Session also sends keepalives, so the agent is unresponsive while its process is frozen.
+// A silent connection stays open until the next session has opened or ctx is done, so that the agent keeps its leases.
 func (c *Client) Session(ctx context.Context, id string, held []api.Held, on func(api.SessionEvent)) error {
 	body, err := encode(map[string]any{"held": held})
 	if err != nil {
 		return err
 	}
+	c.beginWork()
+	agentLife := ctx
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silent := silenceTimer{expire: func() { cancel(errSilent) }}
 	silent.restart()
 	defer silent.stop()
 	at := c.nodes.current()
-	err = c.session(ctx, at, id, body, func(ev api.SessionEvent) {
+	err = c.session(ctx, agentLife, at, id, body, func(ev api.SessionEvent) {
 		silent.restart()
 		on(ev)
 	})
@@ -81,37 +87,6 @@ func (c *Client) Session(ctx context.Context, id string, held []api.Held, on fun
 		return c.nodes.failover(at, err)
 	}
 	return err
-}
-
-func (c *Client) session(ctx context.Context, at *endpoint, id string, body []byte, on func(api.SessionEvent)) error {
-	var keepalives sync.WaitGroup
-	defer keepalives.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	req, err := c.request(ctx, at, "POST", "/v1/agents/"+segment(id)+"/session", body, api.KeepalivesHeader, "true")
-	if err != nil {
-		return err
-	}
-	keepalives.Go(func() { c.sendKeepalives(ctx, id) }) // before the response, which a proxy may buffer
-	resp, err := c.do(at, withSourcePort(req))
-	if err != nil {
-		return err
-	}
-	if resp.StatusCode != http.StatusOK {
-		return read(resp, nil)
-	}
-	defer resp.Body.Close()
-	lines := json.NewDecoder(resp.Body)
-	for {
-		var ev api.SessionEvent
-		if err := lines.Decode(&ev); err != nil {
-			return fmt.Errorf("client: session: %w", err)
-		}
-		if ev.Type == "end" && ev.Error != nil {
-			return ev.Error
-		}
-		on(ev)
-	}
 }
 
 func auditQuery(f api.AuditFilter) url.Values {
@@ -204,7 +179,7 @@ func (c *Client) openWith(ctx context.Context, method, path string, body []byte)
 			return resp, nil
 		}
 		if err == nil {
-			err = read(resp, nil)
+			err = c.read(at, resp, nil)
 		}
 		if ctx.Err() == nil && retryable(err) {
 			err = c.nodes.failover(at, err)
@@ -345,7 +320,7 @@ func (c *Client) events(ctx context.Context, at *endpoint, after string, filter 
 		return after, err
 	}
 	if resp.StatusCode != http.StatusOK {
-		return after, read(resp, nil)
+		return after, c.read(at, resp, nil)
 	}
 	defer resp.Body.Close()
 	connected()

@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -29,12 +30,16 @@ type Client struct {
 	creator    string // see commandTask
 	trace      string
 	traceState string
-	token      string
+	tokens     tokenSource
 	patience   time.Duration
 	lines      bool
 	renewals   *renewalBatcher
 	dialer     *netdial.Dialer
 	host       host.Node // the node in this process that the client belongs to, or nil
+
+	retired    retiredSessions
+	registered atomic.Bool // an agent has registered
+	working    atomic.Bool // that agent has finished its start-up; see foreign.go
 }
 
 // Config configures a Client. Zero fields take the default.
@@ -82,6 +87,12 @@ type Config struct {
 	// DialObeysProxy applies the proxy variables although Dial is set. Dial then opens only
 	// the direct connections.
 	DialObeysProxy bool
+	// TokenFile names a file with the token, unless Token is set. The client follows changes to it. If the cluster
+	// refuses a worker's token, the worker waits up to two minutes for a new one.
+	TokenFile string
+	// ReloadToken returns the current value of Token's source, or "". The client calls it when the cluster refuses its
+	// token. It is ignored unless it returns Token in [New], so a program that overrides Token keeps its own.
+	ReloadToken func() string
 }
 
 // New returns a client for cfg. In the command of a task, which has QUORATE_TASK_ID, the tasks that it creates descend
@@ -95,7 +106,10 @@ func New(cfg Config) (*Client, error) {
 	if cfg.MaxConns == 0 {
 		cfg.MaxConns = 256
 	}
-	c := &Client{actor: cfg.Actor, trace: cfg.Traceparent, traceState: cfg.Tracestate, token: strings.Join(strings.Fields(cfg.Token), ""), patience: cfg.Patience, lines: cfg.Lines}
+	c := &Client{actor: cfg.Actor, trace: cfg.Traceparent, traceState: cfg.Tracestate, patience: cfg.Patience, lines: cfg.Lines}
+	if err := c.tokens.configure(cfg); err != nil {
+		return nil, fmt.Errorf("client: %w", err)
+	}
 	c.creator = commandTask()
 	c.renewals = &renewalBatcher{origin: time.Now(), open: map[renewalKey]*renewalBatch{}}
 	scheme := "http"
@@ -123,12 +137,15 @@ func New(cfg Config) (*Client, error) {
 	c.nodes.keepProxy = cfg.StayBehindProxy
 	transport := &http.Transport{MaxIdleConnsPerHost: cfg.MaxConns, IdleConnTimeout: time.Minute, DisableCompression: true, TLSClientConfig: c.tls.Clone()}
 	c.dialer.Install(transport)
-	c.http = &http.Client{Transport: transport}
+	c.http = &http.Client{Transport: transport, CheckRedirect: c.checkRedirect}
 	return c, nil
 }
 
 // Close closes idle connections.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
+func (c *Client) Close() {
+	c.retired.close("")
+	c.http.CloseIdleConnections()
+}
 
 // URLs returns the configured and discovered node URLs.
 func (c *Client) URLs() (list []string) {
@@ -175,7 +192,7 @@ func (c *Client) attempt(ctx context.Context, within time.Duration, at *endpoint
 		return err
 	}
 	resp.Body = timer.track(resp.Body, resp.ContentLength)
-	return read(resp, out)
+	return c.read(at, resp, out)
 }
 
 func (c *Client) send(ctx context.Context, at *endpoint, method, path string, body []byte, header ...string) (*http.Response, error) {
@@ -228,19 +245,15 @@ func (c *Client) setTrace(ctx context.Context, h http.Header) {
 func (c *Client) do(at *endpoint, req *http.Request) (*http.Response, error) {
 	resp, err := c.http.Do(req)
 	if err == nil {
+		resp.Request = req // not that of a redirect
 		c.nodes.recordResponse(at, resp.Header)
 		c.dialer.Responded()
 	}
 	return resp, err
 }
 
-// read decodes a response into out and closes its body.
-func read(resp *http.Response, out any) error {
-	defer resp.Body.Close()
-	b, err := io.ReadAll(resp.Body)
-	if err != nil {
-		return err // a truncated body is retryable
-	}
+// decodeResponse decodes the body b into out, or returns its error.
+func decodeResponse(resp *http.Response, b []byte, out any) error {
 	if resp.StatusCode >= 300 {
 		e := &api.Error{}
 		if json.Unmarshal(b, e) != nil || e.Code == "" {
@@ -398,6 +411,7 @@ func (c *Client) Erase(ctx context.Context, id, reason string) (api.Task, error)
 
 // Lease leases ready tasks for an agent.
 func (c *Client) Lease(ctx context.Context, req api.LeaseRequest) (api.Leases, error) {
+	c.beginWork()
 	return post[api.Leases](ctx, c, requestTimeout+time.Duration(req.WaitSeconds*float64(time.Second)), "/v1/leases", req)
 }
 

@@ -48,6 +48,8 @@ type endpoint struct {
 	fails     atomic.Int32 // consecutive failures
 	until     atomic.Int64 // end of the backoff, Unix ns
 	tlsFailed atomic.Bool  // the last TLS handshake failed, on either side
+
+	sendsRequestID atomic.Bool // a node's response has arrived with that header
 }
 
 func newNodeSet(urls []string, only bool) *nodeSet {

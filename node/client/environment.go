@@ -20,7 +20,7 @@ import (
 // over the login that `quorate login` saved.
 type Connection struct {
 	URLs  []string // default QUORATE_API
-	Token string   // default QUORATE_TOKEN
+	Token string   // default QUORATE_TOKEN, or the content of the file QUORATE_TOKEN_FILE
 	CA    string   // a CA fingerprint (sha256:…) or the path of a PEM file; default QUORATE_TLS_CA
 	// Login names a saved login, which then wins over the variables. The default is QUORATE_LOGIN,
 	// the login that was saved with one of the URLs, or without URLs the most recent one.
@@ -31,7 +31,9 @@ type Connection struct {
 // Config returns the configuration for [New]. It also reads QUORATE_TLS_CERT, QUORATE_TLS_KEY and
 // QUORATE_PATIENCE. A pinned CA follows key rotations, and the saved login is updated with it.
 func (c Connection) Config() (cfg Config, err error) {
+	tokenFile := ""
 	if c.Login == "" {
+		tokenFile = os.Getenv("QUORATE_TOKEN_FILE")
 		c.Login = os.Getenv("QUORATE_LOGIN")
 		c.Token, c.CA = cmp.Or(c.Token, os.Getenv("QUORATE_TOKEN")), cmp.Or(c.CA, os.Getenv("QUORATE_TLS_CA"))
 		if len(c.URLs) == 0 {
@@ -44,6 +46,12 @@ func (c Connection) Config() (cfg Config, err error) {
 	}
 	if cfg = (Config{URLs: c.URLs, Token: cmp.Or(c.Token, saved.Token)}); len(cfg.URLs) == 0 {
 		cfg.URLs = saved.API
+	}
+	if c.Token == "" && tokenFile != "" {
+		cfg.Token = ""
+		cfg.TokenFile = tokenFile
+	} else if c.Token == "" && saved.Token != "" {
+		cfg.ReloadToken = func() string { return saved.reloadToken(c.Login) }
 	}
 	if text := os.Getenv("QUORATE_PATIENCE"); text != "" {
 		if cfg.Patience, err = time.ParseDuration(text); err != nil {

@@ -52,7 +52,7 @@ func (c *Client) PutFile(ctx context.Context, id, name string, u api.FileUpload,
 		} else if err != nil {
 			return err
 		}
-		return read(resp, &f)
+		return c.read(at, resp, &f)
 	})
 	return f, err
 }
@@ -112,9 +112,13 @@ func (r *fileReader) connect() error {
 		if err != nil {
 			return err
 		} else if resp.StatusCode >= 300 {
-			return read(resp, nil)
+			return r.c.read(at, resp, nil)
 		}
 		digest := strings.Trim(resp.Header.Get("ETag"), `W/"`)
+		if r.c.lacksRequestID(at, resp) {
+			_ = resp.Body.Close()
+			return r.c.reclassify(nonNodeError(resp, nil), "")
+		}
 		if resp.StatusCode != want || digest == "" || resp.ContentLength < 0 {
 			_ = resp.Body.Close()
 			return api.Errorf(502, 2, "unexpected_answer", api.RetryNo, "the response %s lacks the file's ETag, length or range", resp.Status).

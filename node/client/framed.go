@@ -100,11 +100,12 @@ func openFramed[Out, In any](ctx context.Context, l *streamConn, base, path stri
 	}
 	if resp.StatusCode != http.StatusSwitchingProtocols {
 		defer conn.Close()
-		if err = refused(resp); errors.Is(err, errNoUpgrade) && !retryable(nonNodeError(resp, nil)) { // else the node behind a proxy may be down
+		if err = refused(resp); errors.Is(err, errNoUpgrade) && l.upgraded != base && !retryable(nonNodeError(resp, nil)) { // else the node behind a proxy may be down
 			l.without, l.asked = base, time.Now()
 		}
 		return nil, err
 	}
+	l.upgraded = base
 	s := &framedStream[Out, In]{l: line.New(conn, in, maxMessageBytes, line.ClientTimes, nil), header: resp.Header}
 	s.free = context.AfterFunc(ctx, func() {
 		_ = s.l.SetWriteDeadline(time.Now().Add(time.Second))
@@ -118,7 +119,7 @@ func openFramed[Out, In any](ctx context.Context, l *streamConn, base, path stri
 func refused(resp *http.Response) error {
 	b, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
 	e := &api.Error{}
-	if err != nil || json.Unmarshal(b, e) != nil || e.Code == "" || e.Status != resp.StatusCode {
+	if err != nil || json.Unmarshal(b, e) != nil || e.Retry == "" || e.Status != resp.StatusCode {
 		return errNoUpgrade
 	}
 	return e

@@ -92,3 +92,14 @@ func saveFingerprint(old, next string) error {
 	}
 	return os.Rename(f.Name(), path)
 }
+
+// reloadToken returns the token that is now saved for the same cluster, or "".
+func (s savedLogin) reloadToken(name string) string {
+	now, _ := findLogin(name, s.API) // an unreadable file has no new token
+	for _, a := range s.API {
+		if slices.ContainsFunc(now.API, func(b string) bool { return hostPort(a) == hostPort(b) }) {
+			return now.Token
+		}
+	}
+	return ""
+}

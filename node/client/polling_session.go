@@ -32,10 +32,11 @@ type polledSession struct {
 	agent    string
 	prefetch int64 // credit that is left unused, since nobody would renew or recall a queued task
 
-	draining context.Context
-	drain    context.CancelFunc
-	credited chan struct{} // capacity 1
-	reported chan struct{} // capacity 1
+	agentLife context.Context // outlasts the link
+	draining  context.Context
+	drain     context.CancelFunc
+	credited  chan struct{} // capacity 1
+	reported  chan struct{} // capacity 1
 
 	mu struct {
 		sync.Mutex
@@ -45,8 +46,8 @@ type polledSession struct {
 }
 
 // pollSession returns a link to the node at, for a worker with the configuration cfg.
-func pollSession(ctx context.Context, c *Client, at *endpoint, cfg *WorkConfig) Link {
-	s := &polledSession{agent: cfg.Manifest.AgentID, credited: make(chan struct{}, 1), reported: make(chan struct{}, 1)}
+func pollSession(ctx, agentLife context.Context, c *Client, at *endpoint, cfg *WorkConfig) Link {
+	s := &polledSession{agent: cfg.Manifest.AgentID, agentLife: agentLife, credited: make(chan struct{}, 1), reported: make(chan struct{}, 1)}
 	if s.mu.reports = map[string]api.HeldClaim{}; cfg.Batch == nil {
 		s.prefetch = int64(max(cfg.Credit-cfg.Concurrency, 0))
 	}
@@ -139,7 +140,7 @@ func (s *polledSession) events(ctx context.Context, held []api.Held, opened func
 	defer silent.stop()
 	body, err := encode(map[string]any{"held": held})
 	if err == nil {
-		err = s.c.session(ctx, s.at, s.agent, body, func(ev api.SessionEvent) {
+		err = s.c.session(ctx, s.agentLife, s.at, s.agent, body, func(ev api.SessionEvent) {
 			opened()
 			select {
 			case <-welcomed:

@@ -24,6 +24,7 @@ type streamConn struct {
 	http      *http.Client
 	without   string    // the last node that did not support framed connections
 	asked     time.Time // time of that failed upgrade
+	upgraded  string    // the last node that accepted an upgrade, so its proxy passes them
 
 	http2At      string // the last node that HTTP/2 requests reached
 	http2Checked time.Time
@@ -53,8 +54,8 @@ func (c *Client) head(h http.Header) {
 	if c.actor != "" {
 		h.Set("X-Quorate-Actor", c.actor)
 	}
-	if c.token != "" {
-		h.Set("Authorization", "Bearer "+c.token)
+	if token := c.tokens.current(); token != "" {
+		h.Set("Authorization", "Bearer "+token)
 	}
 	c.nodes.requestNodeList(h)
 }

@@ -251,7 +251,8 @@ func (s *Submitter) run(ctx context.Context) {
 	pause := backoff{}
 	for {
 		began := time.Now()
-		err := problemOf(s.stream(ctx, at.at, l, at.url()))
+		token := s.c.tokens.current()
+		err := s.c.reclassify(problemOf(s.stream(ctx, at.at, l, at.url())), token)
 		s.requeue(err)
 		if ctx.Err() != nil {
 			s.end(errSubmitterClosed)

@@ -57,7 +57,7 @@ func (c *Client) readStream(ctx context.Context, at *endpoint, id string, after 
 		return false, err
 	}
 	if resp.StatusCode != http.StatusOK {
-		return false, read(resp, nil) // 204 follows the end
+		return false, c.read(at, resp, nil) // 204 follows the end
 	}
 	defer resp.Body.Close()
 	return true, scanStream(resp.Body, func(e api.StreamEvent) error {

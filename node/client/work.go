@@ -157,6 +157,7 @@ func (c *Client) WorkWith(ctx context.Context, cfg WorkConfig) error {
 	w.cluster = c
 	l := c.lane()
 	defer l.close()
+	defer c.retired.close(cfg.Manifest.AgentID)
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(cfg.Manifest.AgentID)) // spread agents across the nodes
 	r := &networkRoute{nodeCursor: nodeCursor{c.nodes, c.nodes.configured[int(h.Sum32()>>1)%len(c.nodes.configured)]}, c: c, l: l, w: w}

@@ -45,6 +45,7 @@ type networkRoute struct {
 	l *streamConn
 	w *worker
 
+	token   string                   // of the last session
 	renewAt atomic.Pointer[endpoint] // the session's node, or the last to acknowledge a renewal
 }
 
@@ -53,11 +54,13 @@ func (r *networkRoute) renew(ctx context.Context, request renewal) (time.Time, e
 }
 
 func (r *networkRoute) learn(addrs []string) {
+	r.c.working.Store(true)
 	r.renewAt.Store(r.at)
 	r.nodeCursor.learn(addrs)
 }
 
 func (r *networkRoute) open(ctx context.Context) (Link, error) {
+	r.token = r.c.tokens.current()
 	st, err := open[wire.SessionRequest, wire.SessionResponse](ctx, r.c, r.l, r.url(), pb.WorkSessionProcedure)
 	if !errors.Is(err, errNoStreams) {
 		if err == nil {
@@ -69,7 +72,14 @@ func (r *networkRoute) open(ctx context.Context) (Link, error) {
 		r.w.cfg.Logger.Warn("a proxy does not pass streams; falling back to long polls", "layer", "L2", "agent", r.w.cfg.Manifest.AgentID, "node", r.url(),
 			"hint", "for lower latency, see quorate help reverse-proxy")
 	}
-	return pollSession(ctx, r.c, r.at, &r.w.cfg), nil
+	return pollSession(ctx, r.w.renewing, r.c, r.at, &r.w.cfg), nil
+}
+
+func (r *networkRoute) classify(err error) error {
+	if e, ok := errors.AsType[*api.Error](err); !ok || e.Code == "unexpected_answer" {
+		r.l.http2At = "" // the probe may have got a proxy's page
+	}
+	return r.nodeCursor.classify(r.c.reclassify(err, r.token))
 }
 
 func (r *networkRoute) node() string { return r.url() }

@@ -34,8 +34,9 @@ func Proxy(ctx context.Context, credential string) (client.Proxy, error) {
 	if err != nil {
 		return client.Proxy{}, err
 	}
+	c, _ := r.Cluster.(*client.Client) // useProxy has checked it
 	p := r.nameLease(plain, true)
-	p.HTTPClient = &http.Client{Transport: &proxyTransport{proxy: plain, credential: credential, creator: caller}}
+	p.HTTPClient = &http.Client{Transport: &proxyTransport{client: c, proxy: plain, credential: credential, creator: caller}}
 	return p, nil
 }
 
@@ -47,7 +48,7 @@ func Proxy(ctx context.Context, credential string) (client.Proxy, error) {
 // for the decision without a worker. If the MCP server is unavailable, the error is a [client.Outage].
 func SharedProxy(c *client.Client, credential string) client.Proxy {
 	p := c.Proxy(credential)
-	p.HTTPClient = &http.Client{Transport: &proxyTransport{proxy: p, credential: credential, relay: c.Relay()}}
+	p.HTTPClient = &http.Client{Transport: &proxyTransport{client: c, proxy: p, credential: credential, relay: c.Relay()}}
 	return p
 }
 

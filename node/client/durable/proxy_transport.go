@@ -23,6 +23,7 @@ var errAwaitsApproval = errors.New("a tool call awaits a person's approval")
 
 // proxyTransport adds the task key of the handler whose context a request has.
 type proxyTransport struct {
+	client     *client.Client
 	proxy      client.Proxy // names no task
 	credential string
 
@@ -61,7 +62,7 @@ func (t *proxyTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 // send sends a request to a node. caller may be nil.
 func (t *proxyTransport) send(req *http.Request, caller *scope) (*http.Response, error) {
 	if t.relay == nil {
-		return t.proxy.HTTPClient.Transport.RoundTrip(req)
+		return t.client.ProxyTransport(t.proxy.HTTPClient.Transport).RoundTrip(req)
 	}
 	if caller != nil {
 		// An embedded node has no client, and then only the probe of [run.proxyDown] is missing.
@@ -71,7 +72,7 @@ func (t *proxyTransport) send(req *http.Request, caller *scope) (*http.Response,
 			return own.HTTPClient.Transport.RoundTrip(req)
 		}
 	}
-	resp, err := t.relay.RoundTrip(req) // it leaves the request's body open
+	resp, err := t.client.ProxyTransport(t.relay).RoundTrip(req) // it leaves the request's body open
 	if err != nil {
 		closeBody(req)
 		return nil, err

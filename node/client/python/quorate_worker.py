@@ -35,6 +35,7 @@ import logging
 import math
 import os
 import queue
+import re
 import signal
 import sys
 import threading
@@ -47,6 +48,7 @@ import uuid
 ANSWER_SECONDS = 10  # how long a node may take to answer
 LAST_SECONDS = 10  # after stop, for what no node has answered yet
 WARN_SECONDS = 30  # between repeated warnings about one node
+TOKEN_FILE_SECONDS = 120  # for a refused token's replacement; Kubernetes updates a mounted Secret late
 MAX_NODES = 64
 MAX_RESULT_BYTES = 8 << 20  # no node takes a larger one
 MAX_ERROR_CHARS = 4096  # of an error's text, whose end is kept
@@ -59,6 +61,8 @@ MAX_DELAY_SECONDS = 365 * 24 * 3600
 STOPPED = "the agent was stopped"
 EXCEPTION_GROUP = getattr(builtins, "BaseExceptionGroup", Exception)  # asyncio.TaskGroup wraps Cancelled in one
 NODES_HEADER = "X-Quorate-Nodes"
+WORKER_ROUTE = re.compile(r"/v1/(leases|handoff(/[^/]+)?|tasks/\w+/(start|renew|complete|fail|release))")
+NODE_FIELDS = frozenset(("task_id", "tasks", "epoch", "handoff_id"))  # on those routes, a proxy's page has none of them
 
 log = logging.getLogger("quorate")
 
@@ -183,6 +187,10 @@ class Worker:
         self.urls, self.url = list(self.given), self.given[0]  # those there are, and who answered last
         self.agent_id, self.capabilities, self.handler = agent_id, capabilities, handler
         self.token, self.stopped = (os.environ.get("QUORATE_TOKEN", "").strip() or None) if token is None else token, threading.Event()
+        self._token_file = os.environ.get("QUORATE_TOKEN_FILE") if token is None and not self.token else None
+        self._registered = False
+        self._refused_at = math.inf
+        self._read_token()
         self._warned = {}
         self.takes_handoffs, self.handed_over = takes_handoffs, None
         self.drain_seconds, self._task, self._idle_loops = drain_seconds, None, []
@@ -225,6 +233,7 @@ class Worker:
 
     def ask(self, url, path, body, timeout):
         headers = {"Content-Type": "application/json", NODES_HEADER: "?"}
+        self._read_token()
         if self.token:
             headers["Authorization"] = "Bearer " + self.token
         data = None if body is None else json.dumps(body).encode()  # None: GET
@@ -232,11 +241,44 @@ class Worker:
         try:
             with urllib.request.urlopen(request, timeout=timeout) as answer:
                 self.learn(url, answer.headers.get(NODES_HEADER))
-                return json.load(answer)
+                value = json.load(answer)
         except urllib.error.HTTPError as error:
             with error:
                 self.learn(url, error.headers.get(NODES_HEADER))
-                raise Refused(json.load(error)) from None  # or a ValueError: not a node's
+                raise self._rejection(error) from None
+        if WORKER_ROUTE.fullmatch(path) and (not isinstance(value, dict) or NODE_FIELDS.isdisjoint(value)):
+            raise ValueError("the response is not from a Quorate node: %.200r" % (value,))
+        self._refused_at = math.inf
+        return value
+
+    def _rejection(self, response):
+        """Return the exception for an error status. A ValueError counts as no response."""
+        try:
+            problem = json.load(response)
+        except ValueError:
+            problem = None
+        if not (isinstance(problem, dict) and "code" in problem and "layer" in problem):
+            detail = "the response with status %d is not from a Quorate node; check the address and any proxy" % response.code
+            is_transient = response.code >= 500 or response.code == 429
+            is_wrong_address = not self._registered and not is_transient and (problem is not None or len(self.given) == 1)
+            if response.code == 413 or is_wrong_address:
+                return Refused({"status": response.code, "layer": 2, "code": "unexpected_answer", "detail": detail})
+            return ValueError(detail)
+        if problem["code"] == "token_refused" and self._token_file and self._registered:
+            self._refused_at = min(self._refused_at, time.monotonic())
+            if time.monotonic() - self._refused_at < TOKEN_FILE_SECONDS:
+                problem["retry"] = "later"
+        return Refused(problem)
+
+    def _read_token(self):
+        if not self._token_file:
+            return
+        try:
+            with open(self._token_file, encoding="utf-8-sig") as file:
+                self.token = file.read().strip() or self.token
+        except OSError:
+            if not self.token:  # otherwise the file is being replaced
+                raise
 
     def learn(self, url, addresses):
         """Go to the nodes that were given, and to those that a node tells of."""
@@ -314,6 +356,7 @@ class Worker:
         if self.takes_handoffs:
             manifest["takes_handoffs"] = True
         self._interruptibly(self.call, "/v1/agents/register", manifest)
+        self._registered = True
         while not self.stopped.is_set():
             lease = {"agent_id": self.agent_id, "max": 1, "wait_seconds": 10}
             for task in self._interruptibly(self.call, "/v1/leases", lease, timeout=10 + ANSWER_SECONDS)["tasks"]:

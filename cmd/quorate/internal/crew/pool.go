@@ -48,7 +48,7 @@ func (p place) environ(more ...string) []string {
 			set = append(set, name+"="+filepath.Join(shared, "quorate-crew", own))
 		}
 	}
-	drop := []string{"QUORATE_TOKEN=", "QUORATE_TASK_KEY=", "QUORATE_CLUSTER_KEY", "QUORATE_TLS_KEY=", "QUORATE_TLS_CERT=", "QUORATE_TASK_ID=", "QUORATE_AGENT_ID="}
+	drop := []string{"QUORATE_TOKEN=", "QUORATE_TOKEN_FILE=", "QUORATE_TASK_KEY=", "QUORATE_CLUSTER_KEY", "QUORATE_TLS_KEY=", "QUORATE_TLS_CERT=", "QUORATE_TASK_ID=", "QUORATE_AGENT_ID="}
 	for _, v := range set {
 		drop = append(drop, v[:strings.IndexByte(v, '=')+1])
 	}

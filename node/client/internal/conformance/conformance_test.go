@@ -101,6 +101,9 @@ func TestConformance(t *testing.T) {
 			t.Run(name, test)
 		})
 	}
+	for name, script := range plainWorkers {
+		start("plain worker/"+name, func(t *testing.T) { plainWorker(t, c, script) })
+	}
 	if len(sdks) > 0 {
 		start("relay", func(t *testing.T) { relay(t, c, sdks) })
 	}

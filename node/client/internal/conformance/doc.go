@@ -7,6 +7,8 @@
 // They share a secure cluster of three processes and four shards. The race detector cannot see other processes, so its
 // builds omit these tests.
 //
+// With the flag -balanced, each process connects through a round-robin proxy with faults.
+//
 // Three scenarios are property tests, which take their seed from package testseed. "edited workflows" changes the code of
 // waiting runs. "failed workflows" runs generated orders through failures, cancellations and retries, and checks the
 // books of a mock shop. "outages" does that with default retry options and the errors of real HTTP requests.

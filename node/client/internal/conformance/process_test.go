@@ -68,6 +68,7 @@ func eventually(t *testing.T, what string, done func() bool) {
 // start runs an interpreter. Each of its calls is sent to calls.
 func (f *fixture) start(role string, calls chan<- *call, env []string) *process {
 	p := &process{t: f.T, exited: make(chan struct{}), output: filepath.Join(f.TempDir(), "output")}
+	env = slices.Concat(env, f.behindBalancer(env))
 	var runs sync.Map
 	control := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body) // an interpreter that was killed needs no response

@@ -72,7 +72,7 @@ class App:
 
     Args:
         api: Node addresses. Default: QUORATE_API, the saved login, or http://127.0.0.1:7700.
-        token: Default: QUORATE_TOKEN or the saved login's.
+        token: Default: QUORATE_TOKEN, the content of the file QUORATE_TOKEN_FILE, or the saved login's.
         ca: A CA fingerprint (sha256:…) or a PEM file. Default: QUORATE_TLS_CA, the saved login's, or the system roots.
         login: The name of a saved login. Default: the most recent one.
         fleet: The fleet to submit to and to work for. Default: the token's.

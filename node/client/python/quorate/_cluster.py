@@ -16,12 +16,13 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 from urllib.parse import urlsplit
 
-from . import _codec
+from . import _codec, _foreign
 from ._config import Settings, log
 from ._dial import NETWORK_ERRORS, ConnectError, Dialer, describe
 from ._errors import QuorateError, UnavailableError
 from ._http import Endpoint, Response
 from ._tls import Trust
+from ._token import TokenSource
 
 RESPONSE_SECONDS = 15  # in addition to a long poll's wait
 LONG_POLL_SECONDS = 20  # well below the read timeout of common proxies
@@ -64,12 +65,14 @@ class Node(Endpoint):
     warned_at = -math.inf
     untrusted = False
     is_responding = False  # its last request got a response
+    sends_request_id = False  # a node's response has arrived with that header
 
 
 class Cluster:
     """Must be used on one event loop."""
 
     in_memory = False
+    has_worker = False  # one has registered, so the address is right
 
     def __init__(self, settings: Settings, trust: Trust, patience: float, discover: bool) -> None:
         self.trust, self._patience, self._discover = trust, patience, discover
@@ -80,12 +83,16 @@ class Cluster:
         self._reached = False
         self._learned: tuple[Node, str] | None = None  # the last list of nodes, and its source
         self.current = self._nodes[0]
-        self.headers = {"Content-Type": "application/json", "X-Quorate-Nodes": "?"}
-        if settings.token:
-            self.headers["Authorization"] = f"Bearer {settings.token}"
+        self._headers = {"Content-Type": "application/json", "X-Quorate-Nodes": "?"}
+        self.token = TokenSource(settings)
         creator = os.environ.get("QUORATE_TASK_ID", "")  # set if this program is the command of a task
         if re.fullmatch("t[0-9a-v]{26}", creator):
-            self.headers["X-Quorate-Creator"] = creator
+            self._headers["X-Quorate-Creator"] = creator
+
+    @property
+    def headers(self) -> dict[str, str]:
+        token = self.token.current()
+        return self._headers | {"Authorization": f"Bearer {token}"} if token else self._headers
 
     def time(self) -> float:
         """Estimates the cluster's clock. Any thread may call it."""
@@ -163,30 +170,64 @@ class Cluster:
                 text = await response.read()
         except NETWORK_ERRORS as error:
             raise self.unreachable(node, error) from error
-        return self.accept(node, response, text)
+        return self.accept(node, path, headers, response, text)
 
-    def accept(self, node: Node, response: Response, text: bytes) -> Any:
-        """Returns the value of a response, or raises its error."""
+    def accept(self, node: Node, path: str, sent: Mapping[str, str], response: Response, text: bytes) -> Any:
+        """Returns the value of a response, or raises its error. `sent` has the request's headers."""
         self._reached, node.skip_until = True, 0
         node.is_responding = True
         self.dialer.responded()
         self._learn(node, response)
+        if (value := self.decode(node, path, response, text)) is not None:
+            return value
+        error = self.rejection(node, sent, response.status, text)
+        if error.retry != "no":
+            self._warn(node, error)
+        raise error
+
+    def decode(self, node: Node, path: str, response: Response, text: bytes) -> dict[str, Any] | None:
+        """Returns None for an error or a proxy's page. Any thread may call it."""
         try:
-            return _decode(node, response.status, text)
-        except QuorateError as error:
-            if error.retry != "no":
-                self._warn(node, error)
-            raise
+            value = json.loads(text or "{}")
+        except ValueError:
+            return None
+        if response.status >= 300 or not isinstance(value, dict):
+            return None
+        if not _foreign.NODE_FIELDS.isdisjoint(value):
+            node.sends_request_id |= _foreign.REQUEST_ID in response.headers
+            return value
+        needs_fields = path == "/v1/agents/register" or _foreign.LEASE_OPERATION.fullmatch(path)
+        return None if needs_fields or self.lacks_request_id(node, response) else value
+
+    def lacks_request_id(self, node: Node, response: Response) -> bool:
+        return self.has_worker and node.sends_request_id and _foreign.REQUEST_ID not in response.headers
+
+    def rejection(self, node: Node, sent: Mapping[str, str], status: int, text: bytes) -> QuorateError:
+        """Returns a response's error. It reloads a refused token."""
+        with suppress(ValueError):
+            if isinstance(value := json.loads(text), dict) and "code" in value and "layer" in value:
+                token = sent.get("Authorization", "").removeprefix("Bearer ")
+                if value["code"] == "token_refused" and self.token.refused(token, may_wait=self.has_worker):
+                    value["retry"] = "later"
+                return QuorateError(value)
+        reported = _foreign.outage_status(status) if self.has_worker else status
+        return QuorateError({
+            "code": "unexpected_answer",
+            "status": reported,
+            "retry": _foreign.TRANSIENT.get(reported, "no"),
+            "detail": f"{node.url} responded with status {status}: {' '.join(text[:200].decode(errors='replace').split())}",
+            "hint": "check the address, its scheme and any proxy in between",
+        })  # fmt: skip
 
     async def download(self, node: Node, path: str, headers: Mapping[str, str]) -> AsyncGenerator[bytes, None]:
         """Yields a response body of any type and length as it arrives. Every failure is a QuorateError."""
-        headers = {**headers, **_handler_headers()}
+        headers = {**self.headers, **headers, **_handler_headers()}
         try:
             async with AsyncExitStack() as stack:
                 async with asyncio.timeout(RESPONSE_SECONDS + self.dialer.lookup_seconds):
-                    response = await stack.enter_async_context(node.request("GET", path, {**self.headers, **headers}, b""))
-                    if response.status not in (200, 204):
-                        raise _rejection(node, response.status, await response.read())
+                    response = await stack.enter_async_context(node.request("GET", path, headers, b""))
+                    if response.status not in (200, 204) or self.lacks_request_id(node, response):
+                        raise self.rejection(node, headers, response.status, await response.read())
                 self._reached, node.skip_until = True, 0
                 self._learn(node, response)
                 if response.status == 204:
@@ -244,26 +285,6 @@ class Cluster:
         self._nodes = [known.pop(url) if url in known else Node(url, self.dialer) for url in urls]
         for removed in known.values():
             removed.close()
-
-
-def _decode(node: Node, status: int, text: bytes) -> Any:
-    with suppress(ValueError):
-        if status < 300 and isinstance(value := json.loads(text or "{}"), dict):
-            return value
-    raise _rejection(node, status, text)
-
-
-def _rejection(node: Node, status: int, text: bytes) -> QuorateError:
-    with suppress(ValueError):
-        if isinstance(value := json.loads(text), dict) and "code" in value and "layer" in value:
-            return QuorateError(value)
-    return QuorateError({
-        "code": "unexpected_answer",
-        "status": status,
-        "retry": {429: "later", 502: "same_key", 503: "same_key", 504: "same_key"}.get(status, "no"),
-        "detail": f"{node.url} responded with status {status}: {' '.join(text[:200].decode(errors='replace').split())}",
-        "hint": "check the address, its scheme and any proxy in between",
-    })  # fmt: skip
 
 
 def _reachable(address: str, reported_by: str) -> bool:

@@ -6,6 +6,7 @@ import os
 import sys
 import tempfile
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -26,6 +27,9 @@ class Settings:
     key: str
     ca_from_login: bool
     default_address: bool  # no argument, variable or login gave one
+    token_file: str = ""
+    login_name: str = ""
+    login_addresses: tuple[str, ...] = ()  # set if the token is a saved login's
 
 
 def resolve(api: str | Sequence[str] | None, token: str | None, ca: str | None, login: str | None) -> Settings:
@@ -33,13 +37,20 @@ def resolve(api: str | Sequence[str] | None, token: str | None, ca: str | None, 
     env = {} if login else os.environ  # as with the CLI's --login
     api = api or env.get("QUORATE_API", "")
     addresses = [a.strip() for a in (api.split(",") if isinstance(api, str) else api) if a.strip()]
-    saved = _find_login(login or env.get("QUORATE_LOGIN", ""), addresses)
+    login = login or env.get("QUORATE_LOGIN", "")
+    saved = _find_login(login, addresses)
     own_ca = ca or env.get("QUORATE_TLS_CA", "")
     ca = (own_ca or saved.get("tls_ca") or saved.get("authority") or "").strip()
     cert, key = os.environ.get("QUORATE_TLS_CERT", ""), os.environ.get("QUORATE_TLS_KEY", "")
     if bool(cert) != bool(key):
         raise ConfigError("QUORATE_TLS_CERT and QUORATE_TLS_KEY must be used together")
-    token = "".join((token or env.get("QUORATE_TOKEN") or saved.get("token") or "").split())
+    token = token or env.get("QUORATE_TOKEN")
+    token_file = "" if token else env.get("QUORATE_TOKEN_FILE", "")
+    if token_file:
+        token_file = os.path.abspath(token_file)  # a handler may change the directory
+        token = _read_token_file(token_file)
+    login_addresses = () if token else tuple(saved.get("api") or ())
+    token = "".join((token or saved.get("token") or "").split())
     if not token.isascii():
         raise ConfigError("the token contains characters that are not ASCII; copy it again")
     given = addresses or saved.get("api")
@@ -47,7 +58,29 @@ def resolve(api: str | Sequence[str] | None, token: str | None, ca: str | None, 
     urls = [_base_url(a, "https" if ca or cert else "http") for a in addresses]
     if ca and (plain := next((u for u in urls if u.startswith("http:")), None)):
         raise ConfigError(f"{plain} does not use TLS, so the CA {ca} cannot be checked; use https://")
-    return Settings(urls, token, ca, cert, key, ca_from_login=not own_ca, default_address=not given)
+    return Settings(urls, token, ca, cert, key, not own_ca, not given, token_file, login, login_addresses)
+
+
+def _read_token_file(path: str) -> str:
+    try:
+        token = "".join(Path(path).read_text("utf-8-sig", "replace").split())
+    except OSError as error:
+        raise ConfigError(f"cannot read QUORATE_TOKEN_FILE: {error}") from None
+    if not (token and token.isascii() and token.isprintable()):
+        raise ConfigError(f"{path} contains no token; save the output of `quorate token create` in it")
+    return token
+
+
+def reload_token(settings: Settings) -> str:
+    """Returns the token that is now in the file, or saved for the same cluster. It returns "" if there is none."""
+    with suppress(ConfigError):  # the file may be missing or empty while it is replaced
+        if settings.token_file:
+            return _read_token_file(settings.token_file)
+        if addresses := list(settings.login_addresses):
+            saved = _find_login(settings.login_name, addresses)
+            if {_host_port(a) for a in addresses} & {_host_port(a) for a in saved.get("api") or ()}:
+                return "".join((saved.get("token") or "").split())
+    return ""
 
 
 def _base_url(address: str, scheme: str) -> str:

@@ -5,7 +5,6 @@ contact with a node, opens tunnels through a proxy, and handles every failure.
 """
 
 import asyncio
-import json
 import signal
 import socket
 import time
@@ -25,6 +24,8 @@ MAX_HEAD_BYTES = 64 << 10  # as in asyncio
 MAX_BODY_BYTES = 64 << 10  # the rejection of a larger request may arrive before the write has ended
 _READ_BYTES = 16 << 10
 
+_Exchanged = tuple[dict[str, str], Response, bytes]  # the request's headers, the response and its body
+
 
 def post(cluster: Cluster, path: str, body: dict[str, Any]) -> Any:
     """Submits a task, and blocks. No stop signal interrupts it, so it is not for handlers."""
@@ -32,24 +33,21 @@ def post(cluster: Cluster, path: str, body: dict[str, Any]) -> Any:
     data = _codec.dump(body)
     if not node.is_responding or len(data) > MAX_BODY_BYTES or not cluster.dialer.is_direct(node.proxy):
         return block(_continue(cluster, node, path, body, None))
+    headers = cluster.headers
     try:
-        response, text = _exchange(cluster, node, node.head("POST", path, cluster.headers, len(data)) + data)
+        response, text = _exchange(cluster, node, node.head("POST", path, headers, len(data)) + data)
     except NETWORK_ERRORS as error:
         if _is_from_signal_handler(error):
             raise
         _keys.keep(body)
         is_timeout = isinstance(error, TimeoutError)  # otherwise, the node may only have closed an idle connection
         return block(_continue(cluster, node, path, body, error if is_timeout else None))
-    if response.status < 300 and not cluster.has_news(node, response):
-        with suppress(ValueError):
-            if isinstance(value := json.loads(text), dict):
-                return value
-    return block(_continue(cluster, node, path, body, (response, text)))
+    if not cluster.has_news(node, response) and (value := cluster.decode(node, path, response, text)) is not None:
+        return value
+    return block(_continue(cluster, node, path, body, (headers, response, text)))
 
 
-async def _continue(
-    cluster: Cluster, tried: Node, path: str, body: dict[str, Any], first: tuple[Response, bytes] | Exception | None
-) -> Any:
+async def _continue(cluster: Cluster, tried: Node, path: str, body: dict[str, Any], first: _Exchanged | Exception | None) -> Any:
     """Counts the outcome of the first try as if the I/O thread had made it."""
 
     async def request(node: Node) -> Any:
@@ -62,7 +60,7 @@ async def _continue(
             return await cluster.send(node, "POST", path, body)
         if isinstance(outcome, Exception):
             raise cluster.unreachable(node, outcome)
-        return cluster.accept(node, *outcome)
+        return cluster.accept(node, path, *outcome)
 
     return await _keys.retry(cluster, body, request)
 

@@ -5,12 +5,14 @@ A request goes to another node only if the origin has certainly not received it.
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass
 
 from ._attempt import Attempt
 from ._cluster import Cluster, Node
 from ._dial import ConnectError
+from ._errors import QuorateError
+from ._foreign import outage_status
 from ._frames import Frame
 from ._http import Response
 from ._link import Link
@@ -64,17 +66,27 @@ class Exchange:
         self._chunks: AsyncIterator[bytes] | None = None
 
     async def send(self, method: str, path: str, headers: Mapping[str, str], body: bytes) -> Response:
-        attempt = self._attempt
-        key = task_key(attempt) if attempt else plain_token(self._cluster)
-        headers = {**headers, "Authorization": f"Bearer {key}", **(task_headers(attempt) if attempt else {})}
         async with asyncio.timeout(self._timeout):
+            token = plain_token(self._cluster)
             response = await self._send_to_any(method, path, headers, body)
+            if response.status == 401 and await self._is_replaced(token):
+                await self.close()
+                response = await self._send_to_any(method, path, headers, body)
         if method != "HEAD" and response.status != 304:
             self._chunks = response.chunks()
         return response
 
+    async def _is_replaced(self, token: str) -> bool:
+        if self._cluster.token.can_change:
+            with suppress(QuorateError):  # replaces the token if the refusal was the cluster's, and not the provider's
+                await self._cluster.call("GET", "/v1/cluster")
+        return plain_token(self._cluster) != token
+
     async def _send_to_any(self, method: str, path: str, headers: Mapping[str, str], body: bytes) -> Response:
         cluster = self._cluster
+        attempt = self._attempt
+        key = task_key(attempt) if attempt else plain_token(cluster)
+        headers = {**headers, "Authorization": f"Bearer {key}", **(task_headers(attempt) if attempt else {})}
         tried: set[Node] = set()
         while True:
             node = cluster.current
@@ -89,6 +101,8 @@ class Exchange:
                 if cluster.current in tried:
                     raise
                 continue
+            if cluster.lacks_request_id(node, response):
+                response.status = outage_status(response.status)
             if "x-quorate-not-sent" not in response.headers:
                 return response
             cluster.leave(node)

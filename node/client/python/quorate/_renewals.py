@@ -155,9 +155,13 @@ class Renewals:
         try:
             response = await self._cluster.send(node, "POST", "/v1/leases/renew", {"agent_id": self._agent_id, "leases": claims})
         except QuorateError as error:
-            if error.retry == "no":  # as from an older node, or a proxy that passes only known routes
+            if error.retry == "no":  # as from an older node
                 self._refused_at[node] = sent
                 await self._ask_singly(node, round, leases)
+            elif error.code == "unexpected_answer":  # if one renewal succeeds, the proxy may pass only known routes
+                await self._ask_for_one(node, round, leases[0])
+                if leases[0].round is not round:
+                    await self._ask_singly(node, round, leases[1:])
             return
         for lease, verdict in zip(leases, response.get("leases") or (), strict=False):
             if problem := verdict.get("error"):
@@ -198,7 +202,7 @@ class Renewals:
         self._schedule(lease, min(time.monotonic() + lease.interval, sent + lease.seconds / 3))
 
     def _reject(self, round: _Round, lease: Lease, error: QuorateError) -> None:
-        is_final = error.retry == "no" and error.status < 500
+        is_final = error.retry == "no" and error.status < 500 and error.code != "unexpected_answer"
         if is_final and lease.round is round and not lease.attempt.offering:
             state = error.args[0].get("state")
             has_ended = state in ("cancelled", "timed_out", "rolling_back")

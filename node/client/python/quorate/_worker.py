@@ -8,7 +8,7 @@ import concurrent.futures
 import math
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote
@@ -18,22 +18,19 @@ from ._attempt import HANDED_OFF, STOPPED, SUSPENDED, TIMED_OUT, YIELDED, Attemp
 from ._cluster import Cluster
 from ._completions import Completions
 from ._config import log
-from ._dial import NETWORK_ERRORS
 from ._errors import Cancelled, HungHandlersError, QuorateError, ReleaseError
 from ._handler import MIN_DELAY, Handler, Settlement, failure, without_result
 from ._middleware import Middleware
 from ._outages import Classifier
 from ._renewals import Renewals
 from ._rules import declare
+from ._session import Session
 
 MAX_HELD = 1024  # tasks, including those whose handlers wait, but not abandoned ones
 MAX_NAMED = 8  # tasks in the message of a stopping worker
 POLL_SECONDS = 2  # short, because a stop waits for the poll: cancelling it could lose a lease
 STOP_SECONDS = 1  # for a handler to return after its stop signal
 LAST_REPORT_SECONDS = 10  # after a stop, for outcomes that no node has acknowledged
-SESSION_SILENCE_SECONDS = 15  # three pings
-SILENCE_GRACE_SECONDS = 1  # the end of the silence has its own timer, so that a resumed process reads its pending pings
-SESSION_RETRY_SECONDS = 0.2
 KEEPALIVE_SECONDS = 5
 DECLARE_SECONDS = 5  # between tries while the cluster's upgrade is not finished
 
@@ -89,7 +86,9 @@ class Worker:
             return
         declaring = asyncio.create_task(self._keep_declaring(registration.result()))
         log.info("agent %s is ready for %s", self._id, ", ".join(self._handlers))
-        session, poller = asyncio.create_task(self._keep_session()), asyncio.create_task(self._poll())
+        self._cluster.has_worker = True
+        session = asyncio.create_task(Session(self._cluster, self._id, self._options.generated_id).keep())
+        poller = asyncio.create_task(self._poll())
         monitor = asyncio.create_task(self._abandoned.monitor(self._stop_hung))
         keepalives = asyncio.create_task(self._send_keepalives())
         try:
@@ -328,48 +327,6 @@ class Worker:
             body = {"heartbeats": [], "keepalive": {"agent_id": self._id, "draining": draining}}
             with suppress(QuorateError):  # an older node rejects it, and the next one replaces a lost one
                 await self._cluster.call("POST", "/v1/agents/heartbeats", body, patience=KEEPALIVE_SECONDS)
-
-    async def _keep_session(self) -> None:
-        """Holds a connection open. If the process dies, the cluster sees it close and does not wait for the leases to expire."""
-        node, headers = self._cluster.current, self._cluster.headers | {"X-Quorate-Keepalives": "true"}
-        while True:
-            opened, tail = time.monotonic(), b""
-            with suppress(*NETWORK_ERRORS):
-                async with (
-                    asyncio.timeout(None) as silence,  # a buffering proxy passes no pings
-                    node.request("POST", f"{self._path}/session", headers, b"{}", names_port=True) as response,
-                ):
-                    with closing(_SilenceTimer(silence)) as timer:
-                        async for chunk in response.chunks():
-                            tail = chunk or tail
-                            timer.restart()
-            if b"session_fenced" in tail and not self._options.generated_id:
-                log.warning("another process uses the agent ID %s; omit agent_id to get a unique one", self._id)
-                await asyncio.sleep(SESSION_SILENCE_SECONDS)
-            elif time.monotonic() - opened < 1:
-                await asyncio.sleep(SESSION_RETRY_SECONDS)
-            node = self._cluster.current if self._cluster.current is not node else self._cluster.after(node)
-
-
-class _SilenceTimer:
-    """Lets a timeout expire SESSION_SILENCE_SECONDS after the last restart."""
-
-    def __init__(self, timeout: asyncio.Timeout) -> None:
-        self._timeout = timeout
-        self._loop = asyncio.get_running_loop()
-        self._timer: asyncio.TimerHandle | None = None
-
-    def restart(self) -> None:
-        self.close()
-        self._timeout.reschedule(None)
-        self._timer = self._loop.call_later(SESSION_SILENCE_SECONDS - SILENCE_GRACE_SECONDS, self._begin_last_part)
-
-    def _begin_last_part(self) -> None:
-        self._timeout.reschedule(self._loop.time() + SILENCE_GRACE_SECONDS)
-
-    def close(self) -> None:
-        if self._timer:
-            self._timer.cancel()
 
 
 async def _ended_or_stopped(attempt: Attempt, outcome: concurrent.futures.Future[Settlement], limit: float | None) -> None:

@@ -3,6 +3,7 @@
 
 import { type Skipped, skipped } from "./host-clock.js";
 import type { Interruption } from "./outcome.js";
+import { authorization, type Token } from "./token.js";
 
 const usableFraction = 0.9; // the rest of a lease is a margin for clock drift
 const hedgeMs = { min: 50, max: 1000 }; // until an unanswered renewal is sent to the next node too
@@ -22,7 +23,7 @@ export class Renewer {
   urls: string[] = [];
   preferred = "";
 
-  constructor(private readonly agentId: string, private readonly token?: string) {}
+  constructor(private readonly agentId: string, private readonly token?: string | Token) {}
 
   /** Returns when the acknowledged request was sent; throws if the lease is refused or `signal` aborts.
    * A slow request stays open while the next node is tried. */
@@ -58,10 +59,10 @@ export class Renewer {
     try {
       const response = await fetch(`${url.replace(/\/+$/, "")}/v1/tasks/${task.taskId}/${verb}`, {
         method: "POST", signal: request.signal, body: `{"agent_id":${JSON.stringify(this.agentId)},"epoch":${task.epoch}}`,
-        headers: { "Content-Type": "application/json", ...(this.token && { Authorization: `Bearer ${this.token}` }) },
+        headers: { "Content-Type": "application/json", ...authorization(this.token) },
       });
-      const body = (await response.json()) as { retry?: string; code?: string };
-      if (response.ok) {
+      const body = (await response.json()) as { retry?: string; code?: string; task_id?: string };
+      if (response.ok && body.task_id) { // a proxy's page acknowledges nothing
         this.preferred = url;
         return sent;
       }

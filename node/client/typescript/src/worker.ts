@@ -19,6 +19,7 @@ import {
 } from "./work_pb.js";
 import { ArrivalClock, Lease, Renewer } from "./lease.js";
 import { encoded, PermanentError, recordFailure, ReleaseError, requireFinished, tail, typeName, why } from "./outcome.js";
+import { authorization, Token } from "./token.js";
 
 export { FailedError, InDoubtError, NotDoneError, PermanentError, ReleaseError } from "./outcome.js";
 
@@ -126,7 +127,7 @@ function cutResult(s: Settlement, guarantee: string | undefined, status: number,
 }
 
 export class Worker {
-  private readonly o: Required<Omit<Options, "token" | "takesHandoffs">> & { token?: string; takesHandoffs?: boolean };
+  private readonly o: Required<Omit<Options, "token" | "takesHandoffs">> & { token: Token; takesHandoffs?: boolean };
   private readonly held = new Map<string, Holding>();
   private queue: Holding[] = [];
   private busy = 0;
@@ -149,7 +150,7 @@ export class Worker {
 
   constructor(options: Options) {
     if (typeName(options.handler).endsWith("GeneratorFunction")) throw new TypeError("the handler is a generator, so calling it runs nothing; use a plain or async function");
-    const token = options.token ?? process.env.QUORATE_TOKEN?.trim();
+    const token = new Token(options.token);
     this.renewer = new Renewer(options.agentId, token);
     this.warns = !options.log;
     const concurrency = options.concurrency ?? 1;
@@ -188,6 +189,7 @@ export class Worker {
       try {
         await this.session(url, token, (nodes, t) => {
           token = t;
+          this.o.token.accepted();
           this.renewer.preferred = url;
           if (nodes.length === 0) return;
           const others = nodes.filter((a) => meant(url, a)).map((a) => `${url.split("://")[0]}://${a}`); // by TLS if this one is
@@ -201,6 +203,7 @@ export class Worker {
         if (problem?.code === "message_too_large" && this.shrink(problem.detail)) this.o.log(`a result was cut: ${problem.detail}`);
         else if (problem?.code === "session_fenced" && this.unwelcomed > 0) this.unwelcomed--;
         else if (problem?.code === "bad_resume_token") token = ""; // the cluster was restored with a newer key
+        else if (problem?.code === "token_refused" && this.o.token.refused()) this.o.log("the token was refused; reading its file again");
         else if (problem?.retry === "no") throw new QuorateError(problem.layer, problem.code, problem.retry, problem.detail, problem.hint);
         this.o.log(`session lost, opening another: ${e}`);
         if (this.warns && Date.now() - (this.warned.get(url) ?? 0) >= warnMs) {
@@ -230,7 +233,7 @@ export class Worker {
     let welcomed = false;
     const connection = new Connection(url, { pingIntervalMs: 5000, pingTimeoutMs: 5000 });
     const transport = createGrpcTransport({ baseUrl: url, readMaxBytes: 16 << 20, sessionManager: connection });
-    const headers: Record<string, string> = this.o.token ? { Authorization: `Bearer ${this.o.token}` } : {};
+    const headers = authorization(this.o.token);
     try {
       for await (const m of createClient(Work, transport).session(this.say(token, over.signal), { headers, signal: over.signal })) {
         if (m.welcome) {
@@ -459,12 +462,12 @@ export class Worker {
 
   /** One request by plain HTTP, repeated until it is decided: those made here are never done twice. */
   private async ask(path: string, body?: unknown): Promise<{ state: string; handoff_id: string }> {
-    const headers: Record<string, string> = { "Content-Type": "application/json", ...(this.o.token && { Authorization: `Bearer ${this.o.token}` }) };
     for (let tried = 1; ; tried++) {
+      const headers = { "Content-Type": "application/json", ...authorization(this.o.token) };
       try {
         const answer = await fetch(this.at + path, { method: body ? "POST" : "GET", headers, body: body ? JSON.stringify(body) : undefined, signal: AbortSignal.timeout(40_000) });
         const said = await answer.json();
-        if (answer.ok) return said;
+        if (answer.ok && said.handoff_id) return said;
         if (said.retry === "no" || tried === limits.asks) throw new QuorateError(said.layer, said.code, said.retry, said.detail, said.hint);
       } catch (e) {
         if (e instanceof QuorateError || tried === limits.asks) throw e;

@@ -8,11 +8,13 @@ import { current } from "./current.js";
 import { parseJSON } from "./decode.js";
 import { Dialer } from "./dial.js";
 import { type Problem, QuorateError, UnavailableError } from "./errors.js";
+import { leaseOperation, nodeFields, outageStatus, requestId } from "./foreign.js";
 import { withoutBrackets } from "./forward-proxy.js";
 import type { StepPage } from "./journal.js";
 import { Pacer } from "./pacer.js";
 import { after, pause, Scope, type Signal } from "./timers.js";
 import { ConnectError, Trust, UntrustedError } from "./tls.js";
+import { TokenSource } from "./token-source.js";
 import type { Logger } from "./types.js";
 
 export const longPollMs = 20_000; // well below the read timeout of common proxies
@@ -57,6 +59,8 @@ export class Node extends http.Agent {
   readonly singleRenewals = new Pacer();
   warnedAt = -Infinity;
   untrusted = false;
+  /** A node's response has arrived with that header. */
+  sendsRequestId = false;
   readonly address: URL;
 
   constructor(readonly url: string, private readonly dialer: Dialer) {
@@ -100,7 +104,10 @@ export class Cluster {
   strict = false;
   /** It belongs to the test runner. */
   readonly inMemory: boolean = false;
-  readonly headers: Record<string, string> = { "Content-Type": "application/json", "X-Quorate-Nodes": "?" };
+  /** A worker has registered, so the address is right. */
+  hasWorker = false;
+  readonly token: TokenSource;
+  private readonly fixedHeaders: Record<string, string> = { "Content-Type": "application/json", "X-Quorate-Nodes": "?" };
   readonly steps = new Batcher<StepPage>(this, { path: "/v1/steps", body: (items) => `{"tasks":[${items}]}`, field: "tasks" });
   readonly submissions = new Batcher<{ task_id: string }>(this, { path: "/v1/tasks", body: (items) => `[${items}]`, field: "tasks" });
   readonly messages = new Batcher<{ message: string }>(this, { path: "/v1/keyed/sends", body: (items) => `{"messages":[${items}]}`, field: "messages" });
@@ -117,14 +124,19 @@ export class Cluster {
     this.nodes = this.configured = settings.urls.map((url) => new Node(url, this.dialer));
     this.current = this.nodes[0];
     this.defaultNode = settings.defaultAddress ? this.current : undefined;
-    if (settings.token) this.headers.Authorization = `Bearer ${settings.token}`;
+    this.token = new TokenSource(settings);
     const creator = process.env.QUORATE_TASK_ID ?? ""; // set if this program is the command of a task
-    if (/^t[0-9a-v]{26}$/.test(creator)) this.headers["X-Quorate-Creator"] = creator;
+    if (/^t[0-9a-v]{26}$/.test(creator)) this.fixedHeaders["X-Quorate-Creator"] = creator;
+  }
+
+  get headers(): Record<string, string> {
+    const token = this.token.current();
+    return token ? { ...this.fixedHeaders, Authorization: `Bearer ${token}` } : this.fixedHeaders;
   }
 
   /** Returns the settings with every known node, starting with the current one. */
   currentSettings(): Settings {
-    return { ...this.settings, urls: [...new Set([this.current, ...this.nodes])].map(({ url }) => url) };
+    return { ...this.settings, token: this.token.current(), urls: [...new Set([this.current, ...this.nodes])].map(({ url }) => url) };
   }
 
   warn(message: string): void {
@@ -169,6 +181,7 @@ export class Cluster {
   open(path: string, signal: Signal): Promise<{ node: Node; response: http.IncomingMessage }> {
     if (current.getStore()?.attempt.cluster.inMemory) throw new Error("the test runner does not support reading a stream");
     return this.retry({ signal, patienceMs: Infinity }, async (node) => {
+      const token = this.token.current();
       const scope = new Scope(signal);
       const cancel = after(responseMs + this.dialer.lookupMs, () => scope.abort(new Error("timed out")));
       let response: http.IncomingMessage;
@@ -176,7 +189,7 @@ export class Cluster {
       try {
         response = await node.request("GET", path, asHandler({ ...this.headers, Accept: "text/event-stream" }), "", scope);
         const open = response.statusCode === 204 || (response.statusCode === 200 && response.headers["content-type"]?.startsWith("text/event-stream"));
-        if (open) return (this.answered(node, response.headers), { node, response });
+        if (open && !this.lacksRequestId(node, response)) return (this.answered(node, response.headers), { node, response });
         bytes = await bodyOf(response);
       } catch (e) {
         scope.close();
@@ -186,7 +199,7 @@ export class Cluster {
         cancel();
       }
       scope.close();
-      throw this.rejected(node, response.statusCode ?? 0, bytes.toString());
+      throw this.rejected(node, token, response.statusCode ?? 0, bytes.toString());
     });
   }
 
@@ -219,6 +232,7 @@ export class Cluster {
     const caller = current.getStore()?.attempt.cluster;
     if (caller?.inMemory) return caller.send(node, method, path, o); // a handler under test must not reach a real cluster
     const body = o.raw ?? (o.body === undefined ? "" : JSON.stringify(o.body));
+    const token = this.token.current();
     let headers = o.contentType ? { ...this.headers, "Content-Type": o.contentType } : this.headers;
     if (o.creator) headers = { ...headers, "X-Quorate-Creator": o.creator };
     if (method === "GET" || path.endsWith("/signals")) headers = asHandler(headers);
@@ -239,8 +253,21 @@ export class Cluster {
     this.answered(node, response.headers);
     const status = response.statusCode ?? 0;
     const value = status >= 300 ? undefined : o.bytes ? bytes : parse(bytes.toString(), (message) => this.warn(`${method} ${path}: ${message}`));
-    if (value) return value as T;
-    throw this.rejected(node, status, bytes.toString());
+    if (value && this.isFromNode(node, path, response, value)) return value as T;
+    throw this.rejected(node, token, status, bytes.toString());
+  }
+
+  private isFromNode(node: Node, path: string, response: http.IncomingMessage, value: object): boolean {
+    if (nodeFields.some((field) => field in value)) {
+      node.sendsRequestId ||= requestId in response.headers;
+      return true;
+    }
+    const needsFields = path === "/v1/agents/register" || leaseOperation.test(path);
+    return !needsFields && !this.lacksRequestId(node, response);
+  }
+
+  lacksRequestId(node: Node, response: http.IncomingMessage): boolean {
+    return this.hasWorker && node.sendsRequestId && !(requestId in response.headers);
   }
 
   private answered(node: Node, headers: http.IncomingHttpHeaders): void {
@@ -250,8 +277,10 @@ export class Cluster {
     this.learn(node, headers);
   }
 
-  private rejected(node: Node, status: number, text: string): QuorateError {
-    const error = errorOf(node, status, text);
+  /** Returns a response's error. It reloads a refused token. */
+  rejected(node: Node, token: string, status: number, text: string): QuorateError {
+    let error = errorOf(node, status, text, this.hasWorker);
+    if (error.code === "token_refused" && this.token.refused(token, this.hasWorker)) error = new QuorateError({ ...error.problem, retry: "later" });
     return error.retry === "no" ? error : this.logged(node, error);
   }
 
@@ -308,12 +337,13 @@ function parse(text: string, warn?: (message: string) => void): object | undefin
   }
 }
 
-function errorOf(node: Node, status: number, text: string): QuorateError {
+function errorOf(node: Node, received: number, text: string, hasWorker: boolean): QuorateError {
   const problem = parse(text) as Partial<Problem> | undefined;
   if (problem?.code && problem.layer) return new QuorateError(problem as Problem);
+  const status = hasWorker ? outageStatus(received) : received;
   return new QuorateError({
     code: "unexpected_answer", status, retry: status === 429 ? "later" : [502, 503, 504].includes(status) ? "same_key" : "no",
-    detail: `${node.url} responded with status ${status}: ${text.slice(0, 200).replace(/\s+/g, " ").trim()}`,
+    detail: `${node.url} responded with status ${received}: ${text.slice(0, 200).replace(/\s+/g, " ").trim()}`,
     hint: "check the address, its scheme and any proxy in between",
   });
 }

@@ -3,7 +3,7 @@
 import { randomUUID } from "node:crypto";
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { homedir } from "node:os";
-import { dirname, join } from "node:path";
+import { dirname, join, resolve as absolute } from "node:path";
 import { ConfigError } from "./errors.js";
 import type { AppOptions } from "./types.js";
 
@@ -12,6 +12,9 @@ const defaultPort = 7700;
 export interface Settings {
   urls: string[];
   token: string;
+  tokenFile?: string;
+  /** Set if the token is a saved login's. */
+  tokenLogin?: { name?: string; addresses: string[] };
   ca: string;
   cert: string;
   key: string;
@@ -42,14 +45,41 @@ export function resolve(o: AppOptions): Settings {
   const ca = (ownCA || saved.tls_ca || saved.authority || "").trim();
   const { QUORATE_TLS_CERT: cert = "", QUORATE_TLS_KEY: key = "" } = process.env;
   if (!cert !== !key) throw new ConfigError("QUORATE_TLS_CERT and QUORATE_TLS_KEY must be used together");
-  const token = (o.token || env.QUORATE_TOKEN || saved.token || "").replace(/\s/g, "");
+  const fixedToken = o.token || env.QUORATE_TOKEN;
+  const tokenFile = !fixedToken && env.QUORATE_TOKEN_FILE ? absolute(env.QUORATE_TOKEN_FILE) : undefined;
+  const ownToken = tokenFile ? readTokenFile(tokenFile) : fixedToken;
+  const tokenLogin = !ownToken && saved.api ? { name: o.login || env.QUORATE_LOGIN, addresses: saved.api } : undefined;
+  const token = (ownToken || saved.token || "").replace(/\s/g, "");
   if (/[^!-~]/.test(token)) throw new ConfigError("the token contains characters that are not ASCII; copy it again");
   const given = addresses.length ? addresses : (saved.api ?? []);
   const defaultAddress = given.length === 0;
   const urls = (defaultAddress ? [`http://127.0.0.1:${defaultPort}`] : given).map((a) => baseURL(a, ca || cert ? "https" : "http"));
   const plain = urls.find((url) => url.startsWith("http:"));
   if (ca && plain) throw new ConfigError(`${plain} does not use TLS, so the CA ${ca} cannot be checked; use https://`);
-  return { urls, token, ca, cert, key, caFromLogin: !ownCA, defaultAddress };
+  return { urls, token, tokenFile, tokenLogin, ca, cert, key, caFromLogin: !ownCA, defaultAddress };
+}
+
+function readTokenFile(path: string): string {
+  let token: string;
+  try {
+    token = readFileSync(path, "utf8").replace(/\s/g, "");
+  } catch (e) {
+    throw new ConfigError(`cannot read QUORATE_TOKEN_FILE: ${(e as Error).message}`);
+  }
+  if (!/^[!-~]+$/.test(token)) throw new ConfigError(`${path} contains no token; save the output of \`quorate token create\` in it`);
+  return token;
+}
+
+/** Returns the token that is now in the file, or saved for the same cluster. */
+export function reloadToken({ tokenFile, tokenLogin }: Settings): string | undefined {
+  try {
+    if (!tokenLogin) return tokenFile && readTokenFile(tokenFile);
+    const { api, token } = findLogin(tokenLogin.name, tokenLogin.addresses);
+    const wanted = tokenLogin.addresses.map(hostPort);
+    return api?.some((a) => wanted.includes(hostPort(a))) ? token?.replace(/\s/g, "") : undefined;
+  } catch { // the file may be missing or empty while it is replaced
+    return undefined;
+  }
 }
 
 function baseURL(address: string, scheme: string): string {

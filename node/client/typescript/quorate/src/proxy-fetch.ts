@@ -8,6 +8,7 @@ import { Readable } from "node:stream";
 import type { Attempt } from "./attempt.js";
 import type { Cluster, Node } from "./cluster.js";
 import { current } from "./current.js";
+import { outageStatus } from "./foreign.js";
 import { type Frame, frameOf } from "./frame.js";
 import { Scope } from "./timers.js";
 import { ConnectError } from "./tls.js";
@@ -97,7 +98,7 @@ async function forward(call: Call, attempt: Attempt | undefined, scope: Scope): 
   const { signal } = call;
   let cutOff = (): unknown => undefined;
   scope.addEventListener("abort", () => signal.aborted && cutOff()); // first, or the caller's timeout would look like a broken connection
-  const response = await sendToAny(call, attempt, scope).catch((error: unknown) => {
+  const response = await sendWithCurrentToken(call, attempt, scope).catch((error: unknown) => {
     scope.close();
     throw error;
   });
@@ -111,9 +112,21 @@ async function forward(call: Call, attempt: Attempt | undefined, scope: Scope): 
   return new Response(empty ? null : Readable.toWeb(response) as ReadableStream, { status, headers });
 }
 
+async function sendWithCurrentToken(call: Call, attempt: Attempt | undefined, scope: Scope): Promise<IncomingMessage> {
+  const { cluster } = call;
+  const token = cluster.token.current();
+  const response = await sendToAny(call, attempt, scope);
+  if (response.statusCode !== 401 || !cluster.token.canChange) return response;
+  // This replaces the token if the refusal was the cluster's, and not the provider's.
+  await cluster.call("GET", "/v1/cluster", { signal: scope }).catch(() => {});
+  if (cluster.token.current() === token) return response;
+  response.destroy();
+  return sendToAny(call, attempt, scope);
+}
+
 async function sendToAny({ cluster, request, path, body, hasOwnToken }: Call, attempt: Attempt | undefined, scope: Scope): Promise<IncomingMessage> {
   const headers: Record<string, string> = {};
-  request.headers.forEach((value, name) => { headers[name] = value; });
+  request.headers.forEach((value, name) => { headers[name] = keyHeaders.includes(name) ? cluster.token.update(value) : value; });
   headers["accept-encoding"] = "identity";
   if (!hasOwnToken) headers.authorization = `Bearer ${attempt ? taskKey(attempt) : plainToken(cluster)}`;
   Object.assign(headers, attempt && taskHeaders(attempt));
@@ -128,6 +141,7 @@ async function sendToAny({ cluster, request, path, body, hasOwnToken }: Call, at
     if (attempt) attempt.proxyNode = node;
     try {
       const response = await node.request(request.method, path, headers, body, scope);
+      if (cluster.lacksRequestId(node, response)) response.statusCode = outageStatus(response.statusCode ?? 0);
       if (!response.headers["x-quorate-not-sent"] || !hasAnother(node)) return response;
       response.destroy();
     } catch (error) {

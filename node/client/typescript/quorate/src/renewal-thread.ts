@@ -6,7 +6,9 @@ import { Cluster } from "./cluster.js";
 
 const { settings, path, claim, answer } = workerData as RenewalRequest;
 try {
-  await new Cluster(settings, Infinity, false, { warn() {} }).call("POST", `${path}/renew`, { body: claim });
+  const cluster = new Cluster(settings, Infinity, false, { warn() {} });
+  cluster.hasWorker = true;
+  await cluster.call("POST", `${path}/renew`, { body: claim });
   Atomics.store(answer, 0, answers.renewed);
 } catch {
   Atomics.store(answer, 0, answers.rejected);

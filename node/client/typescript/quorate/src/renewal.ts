@@ -99,6 +99,10 @@ export class Renewal {
         node.renewsSinglyUntil = performance.now() + reprobeMs;
         return this.sendPaced(node, attempts);
       }
+      if (e instanceof QuorateError && e.code === "unexpected_answer") { // if one renewal succeeds, the proxy may pass only known routes
+        await this.sendAlone(node, attempts[0]);
+        if (!this.pending.has(attempts[0])) return this.sendPaced(node, attempts.slice(1));
+      }
     }
     attempts.forEach((attempt, i) => this.record(node, attempt, sent, verdicts[i]));
   }
@@ -137,7 +141,8 @@ export class Renewal {
       return this.decide(attempt, true);
     }
     const error = new QuorateError(verdict.error);
-    if (error.retry !== "no" || error.status >= 500 || attempt.offering) return;
+    const isFinal = error.retry === "no" && error.status < 500 && error.code !== "unexpected_answer";
+    if (!isFinal || attempt.offering) return;
     const { state } = error.problem;
     attempt.stop(state === "cancelled" || state === "timed_out" ? `the task is ${state}` : `the lease was lost: ${error.message}`);
     this.decide(attempt, false);

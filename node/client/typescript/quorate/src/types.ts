@@ -15,7 +15,7 @@ export interface Logger {
 export interface AppOptions {
   /** Node addresses. Default: QUORATE_API, the saved login, or http://127.0.0.1:7700. */
   api?: string | readonly string[];
-  /** Default: QUORATE_TOKEN or the saved login's. */
+  /** Default: QUORATE_TOKEN, the content of the file QUORATE_TOKEN_FILE, or the saved login's. */
   token?: string;
   /** A CA fingerprint (sha256:…) or the path of a PEM file. Default: QUORATE_TLS_CA, the saved login's, or Node.js's roots. */
   ca?: string;

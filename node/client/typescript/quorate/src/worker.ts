@@ -13,17 +13,15 @@ import { type Performer, performerFor } from "./handlers.js";
 import { skipped } from "./host-clock.js";
 import { failure, minDelaySeconds, type Settlement, withoutResult } from "./outcome.js";
 import { Renewer } from "./renewer.js";
-import { after, pause, Scope, settles, type Signal } from "./timers.js";
+import { Session } from "./session.js";
+import { pause, Scope, settles, type Signal } from "./timers.js";
 
 export const maxHeld = 1024; // tasks, including those whose handlers wait, but not abandoned ones; also the limit of a batch of renewals
 const maxNamed = 8; // tasks in the message of a stopping worker
 const pollMs = 2000; // short, because a stop waits for the poll: aborting it could lose a lease
 const stopMs = 1000; // for a handler to return after its stop signal
 const lastReportMs = 10_000; // after a stop, for outcomes that no node has acknowledged
-const sessionSilenceMs = 15_000; // three pings
-const silenceGraceMs = 1000; // the end of the silence has its own timer, so that a resumed process reads its pending pings
 const keepaliveMs = 5000;
-const sessionRetryMs = 200;
 
 export interface WorkerOptions {
   agentId: string;
@@ -84,7 +82,8 @@ export class Worker {
       if (this.stopping.aborted) return;
       throw e;
     }
-    void this.keepSession();
+    this.cluster.hasWorker = true;
+    void new Session(this.cluster, this.o, this.ended).keep();
     void this.sendKeepalives();
     const poller = this.poll();
     try {
@@ -282,36 +281,6 @@ export class Worker {
       const body = { heartbeats: [], keepalive: { agent_id: this.o.agentId, draining } };
       // An older node rejects it, and the next one replaces a lost one.
       await cluster.call("POST", "/v1/agents/heartbeats", { body, patienceMs: keepaliveMs, signal: ended }).catch(() => {});
-    }
-  }
-
-  /** Holds a connection open. If the process dies, the cluster sees it close and does not wait for the leases to expire. */
-  private async keepSession(): Promise<void> {
-    const { cluster, ended } = this;
-    for (let node = cluster.current; !ended.aborted; node = cluster.current === node ? cluster.after(node) : cluster.current) {
-      const opened = performance.now();
-      const scope = new Scope(ended);
-      let tail = "";
-      let cancel = (): void => {}; // a buffering proxy passes no pings, so silence counts only after the first
-      try {
-        const response = await node.request("POST", `${this.path}/session`, { ...cluster.headers, "X-Quorate-Keepalives": "true" }, "{}", scope, true);
-        for await (const chunk of response.setEncoding("utf8")) {
-          tail = chunk as string;
-          cancel();
-          cancel = after(sessionSilenceMs - silenceGraceMs, () => { cancel = after(silenceGraceMs, () => scope.close()); });
-        }
-      } catch {
-        // the lease requests report connection failures
-      } finally {
-        cancel();
-        scope.close();
-      }
-      if (tail.includes("session_fenced") && !this.o.generatedId) {
-        cluster.warn(`another process uses the agent ID ${this.o.agentId}; omit agentId to get a unique one`);
-        await pause(sessionSilenceMs, ended);
-      } else if (performance.now() - opened < 1000) {
-        await pause(sessionRetryMs, ended);
-      }
     }
   }
 }
