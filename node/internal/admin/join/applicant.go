@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/gossip"
@@ -60,8 +59,8 @@ func (p *Applicant) Fatal(err error) error {
 	switch {
 	case !ok:
 		return nil
-	case refused.Code == "node_removed" && strings.Contains(refused.Detail, fmt.Sprintf("%016x", p.ID.RaftID)):
-		return members.ErrReplaced // only the refusal of a replaced raft ID names it
+	case refused.Code == "node_removed" && members.WasReplaced(refused, p.ID.RaftID):
+		return members.ErrReplaced
 	case refused.Code == "node_removed":
 		return members.ErrRetired
 	case p.isIDTaken(refused):

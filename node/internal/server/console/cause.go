@@ -30,7 +30,7 @@ func wasCancelled(t api.Task) bool {
 
 // causeOf follows a task's error through its failed steps and children. It returns nil if there is no error to explain.
 func (v *visit) causeOf(t *api.Task, list []api.Step, log []api.AttemptLog) *cause {
-	if t.LastError == "" || t.State == "completed" || ends[t.LastError] != "" || wasCancelled(*t) {
+	if t.LastError == "" || t.State == "completed" || silentEnd(t.CauseCode, t.LastError) != "" || wasCancelled(*t) {
 		return nil
 	}
 	c := &cause{Error: api.ErrorCause(t.LastError), Trace: t.LastError}

@@ -74,7 +74,7 @@ var templateFuncs = template.FuncMap{
 	"small":   isSmall,
 	"lines":   func(s string) []string { return strings.Split(strings.TrimSuffix(s, "\n"), "\n") },
 	"starts":  strings.HasPrefix,
-	"ended":   func(err string) string { return ends[err] },
+	"ended":   silentEnd,
 	"exactly": api.ExactlyOnce,
 	"says":    says,
 	"given":   func(why string) bool { return strings.HasPrefix(why, "given ") || strings.HasPrefix(why, "stolen ") },
@@ -118,6 +118,14 @@ var templateFuncs = template.FuncMap{
 // ends maps error codes to display text, for leases that ended without a report from the agent.
 var ends = map[string]string{"agent_lost": "disconnected while running it", "lease_expired": "did not renew its lease in time",
 	"attempt_timeout": "exceeded the attempt's time limit"}
+
+// silentEnd returns the entry of ends for an error, unless a handler or a caller has written that error.
+func silentEnd(causeCode, message string) string {
+	if causeCode != "" && causeCode != message {
+		return ""
+	}
+	return ends[message]
+}
 
 // whole turns an error message into a sentence. It capitalizes the first word unless that is a
 // field name or a command.

@@ -158,7 +158,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 			continue
 		}
 		id, c, err := n.settleCommand(&ends[i], s)
-		n.setCause(c, slices.Contains(inOutage, i))
+		setCause(c, n.FormatOf(spec.ControlShard), slices.Contains(inOutage, i))
 		if err == nil && approver && s.Verdict == api.VerdictComplete { // it could use another agent's lease
 			err = n.tasks.CheckSeparation(ctx, s.TaskID)
 		}
@@ -304,9 +304,9 @@ func (n *Agents) endAttemptCommand(id ledger.TaskID, s *api.Settlement) (ledger.
 }
 
 // setCause gives its cause to a command that ends an attempt without a result.
-func (n *Agents) setCause(c ledger.Command, inOutage bool) {
+func setCause(c ledger.Command, format uint8, inOutage bool) {
 	end, ok := c.(*task.EndAttempt)
-	if !ok || n.FormatOf(spec.ControlShard) < ledger.Format7 {
+	if !ok || format < ledger.Format7 {
 		return
 	}
 	end.Cause = cause.Reported

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
-	"strings"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/task"
@@ -90,7 +89,7 @@ func (e *end) outcomeOf(step *api.Step, carrier *api.Task) *api.CopyOutcome {
 		fallthrough
 	case step.ErrorCode == ledger.StateRolledBack.String():
 		out.Error = fmt.Sprintf("its copy is %s at %s", step.ErrorCode, e.name())
-		if hasOwnError := !strings.HasSuffix(step.Error, " is "+step.ErrorCode); hasOwnError {
+		if hasOwnError := step.Error != "the child task is "+step.ErrorCode; hasOwnError {
 			out.Error += ": " + step.Error
 		}
 	}
