@@ -102,8 +102,9 @@ type core struct {
 	messages     *message.Messages
 	leaders      *election.Leaders
 
-	halted   atomic.Bool // the store has failed, so the state machines may be partly updated
-	services []any       // in start order
+	halted     atomic.Bool // the store has failed, so the state machines may be partly updated
+	registered atomic.Bool // this process has registered its addresses
+	services   []any       // in start order
 
 	wrapMachine func(raftstore.Machine) raftstore.Machine // set by tests only
 	*route.Router

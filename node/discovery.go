@@ -198,8 +198,31 @@ func (n *core) registerAddrs(told *atomic.Pointer[addresses], version string) {
 			n.Background(n.audit.RegisterKey)
 			if a.Outcome.Code != ledger.OK {
 				n.Cfg.Logger.Error("failed to register this node in the control shard", "layer", "L5", "code", a.Outcome.Code.String(), "detail", a.Outcome.Detail)
+			} else if at.peer != "" && !n.registered.Swap(true) {
+				n.reclaimAddrs(told, version)
 			}
 			return
+		}
+	})
+}
+
+// reclaimInterval is how often a node compares its registered peer address with its own.
+const reclaimInterval = 5 * time.Second
+
+// reclaimAddrs registers this node's addresses again whenever a copy of its data directory has replaced them. A peer
+// that has served the copy may know no other address to dial.
+func (n *core) reclaimAddrs(told *atomic.Pointer[addresses], version string) {
+	replaced := func() bool {
+		for _, m := range n.Members() {
+			if m.RaftID == n.ID.RaftID {
+				return m.PeerAddr != told.Load().peer
+			}
+		}
+		return false
+	}
+	n.Every(reclaimInterval, func() {
+		if replaced() && n.AwaitControl(n.Ctx) == nil && replaced() {
+			n.registerAddrs(told, version)
 		}
 	})
 }

@@ -178,6 +178,7 @@ func (n *Node) peerConfig() peer.Config {
 	pc := peer.Config{Listener: n.cfg.PeerListener, Addr: n.cfg.PeerAddr, Dial: n.cfg.hooks.Dial, Logger: n.cfg.Logger, Admit: n.admit, Timing: n.cfg.timing(),
 		UntilBeat: func(raftID uint64) time.Duration { return raftstore.UntilBeat(time.Now(), raftID) },
 		Self:      peer.Identity{Cluster: n.id.Cluster, ClusterID: n.id.ClusterID, RaftID: n.id.RaftID, NodeID: n.id.NodeID, Incarnation: n.id.Incarnation}}
+	pc.OnDuplicate = func(peer, addr string) { n.fail(problem.NodeIsDuplicate(n.id.NodeID, peer, addr)) }
 	if n.cfg.ring != nil {
 		pc.Guard = n.cfg.ring
 	}

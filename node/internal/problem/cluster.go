@@ -266,6 +266,12 @@ func NodeIsAlive(nodeID string) *api.Error {
 	return nodeIDTaken.Errorf("node %s is running with another data directory, and cannot be replaced", nodeID)
 }
 
+// NodeIsDuplicate is the reason why a node stops if a peer serves another process with a copy of its data directory.
+func NodeIsDuplicate(nodeID, peer, addr string) *api.Error {
+	return nodeIDTaken.Errorf("another process is running as node %s, and is connected to node %s from %s; the two data directories are copies", nodeID, peer, addr).
+		WithHint("to move the node, stop the other process first and copy its data directory again. To add a node, start it with an empty data directory and a different node ID")
+}
+
 // NodeIDTaken is the reason why a node stops if another data directory has its ID.
 func NodeIDTaken(nodeID, detail string) *api.Error {
 	return nodeIDTaken.Errorf("%s", detail).WithHint("start this node with its original data directory, or with a different node ID. "+

@@ -58,6 +58,10 @@ type Config struct {
 	// raft ID and node ID belong to a member. If nil, all peers are admitted.
 	Admit func(raftID uint64, nodeID string) error
 
+	// OnDuplicate is called when the named peer serves another process, at addr, under this node's identity. This
+	// process must then stop. If nil, the process with the highest incarnation wins; see duplicate.go.
+	OnDuplicate func(peer, addr string)
+
 	// Guard authenticates peers. If nil, the identity they claim is trusted.
 	Guard Guard
 

@@ -35,6 +35,7 @@ type conn struct {
 	paced         atomic.Bool                   // the peer has offered pacing; stored by the read goroutine
 	trips         roundTrips
 	progress      progress
+	lastPong      atomic.Uint64 // token of the last answered ping; stored by the read goroutine
 	sent          atomic.Uint64 // bytes sent; stored by the write goroutine
 	inflight      atomic.Int64  // running requests; the read goroutine increments it, and each request decrements it
 	done          chan struct{} // closed after teardown and PeerDown

@@ -127,7 +127,7 @@ func (t *Transport) accepted(nc *countingConn) {
 		t.serveSnapshot(nc, fr, &h)
 		<-t.aux
 	case forForm:
-		t.serveForm(nc, fr)
+		t.serveForm(nc, fr, &h)
 		<-t.aux
 	}
 }
@@ -152,6 +152,9 @@ func (t *Transport) serverHandshake(nc *countingConn) (h hello, fr *frameReader,
 		if r = t.verifyIdentity(nc, &h); r == nil {
 			r = t.checkHello(&h, false)
 		}
+	}
+	if r == nil {
+		r = t.refuseDuplicate(&h)
 	}
 	if r == nil && h.purpose != forPeer {
 		select {

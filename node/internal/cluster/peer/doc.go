@@ -27,7 +27,8 @@
 //
 //   - The node with the smaller raft ID dials. Each pair has at most one main
 //     connection. A new one, as after a restart, replaces the old one only after
-//     the old one has been torn down and reported.
+//     the old one has been torn down and reported. A connection that still responds
+//     is not replaced (duplicate.go).
 //   - For each connection the handler sees PeerUp, the messages, then PeerDown.
 //     PeerDown follows a FIN or RST immediately, or Config.DeadAfter without traffic.
 //   - Notifications arrive in order, and so do the raft messages of one shard that
@@ -52,6 +53,7 @@
 //	accept     Transport       the listener is closed
 //	accepted   accept          the handshake ends or exceeds HandshakeTimeout
 //	dial       Transport       Close or RemovePeer is called; one per peer with a larger raft ID
+//	watch      Transport       Close or RemovePeer is called, or a duplicate is found; one per peer
 //	serve      accepted, dial  read, write and keepAlive have exited; one per connection
 //	read       serve           the connection is closed
 //	write      serve           the outbox is closed

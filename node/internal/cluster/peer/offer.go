@@ -17,11 +17,13 @@ type offer struct {
 	Profile         string `json:"profile"`
 	HeartbeatMillis uint32 `json:"heartbeat_ms"`
 	ElectionMillis  uint32 `json:"election_ms"`
+
+	Process process `json:"process"`
 }
 
 func (c *conn) sendOffer() {
 	t := c.t.cfg.Timing
-	b, _ := json.Marshal(offer{true, t.Profile, uint32(t.Heartbeat.Milliseconds()), uint32(t.Election.Milliseconds())}) // plain fields
+	b, _ := json.Marshal(offer{true, t.Profile, uint32(t.Heartbeat.Milliseconds()), uint32(t.Election.Milliseconds()), c.t.process()}) // plain fields
 	_, _ = c.out.put(laneUrgent, &frame{typ: typeNotify, kind: notifyOffer, body: b}, 0)
 }
 
@@ -31,6 +33,7 @@ func (c *conn) handleOffer(body []byte) {
 	if json.Unmarshal(body, &o) != nil {
 		return
 	}
+	c.peer.recordProcess(o.Process)
 	c.timing.Store(&timing.Timing{Profile: o.Profile, Heartbeat: time.Duration(o.HeartbeatMillis) * time.Millisecond,
 		Election: time.Duration(o.ElectionMillis) * time.Millisecond})
 	if o.Pacing {

@@ -18,6 +18,7 @@ type remote struct {
 	cancel  context.CancelFunc
 
 	installing sync.Mutex // serializes connection replacement
+	watched    sync.Once  // starts watchIdentity
 
 	mu struct {
 		sync.Mutex
@@ -26,6 +27,8 @@ type remote struct {
 		dialing               bool
 		incarnation           uint64    // highest incarnation seen from this peer
 		incarnationSince      time.Time // when that incarnation first connected
+		process               process   // the connected process, as of its offer
+		processes             []uint64  // IDs of the processes that have been connected, oldest first
 		since                 time.Time
 		sent, received        uint64 // totals of closed connections
 		lastRefusal, lastFail string
@@ -104,6 +107,7 @@ func (r *remote) recordConnected(h *hello) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.nodeID = h.nodeID
+	r.mu.process = process{}
 	if h.incarnation == 0 || h.incarnation > r.mu.incarnation {
 		r.mu.incarnationSince = time.Now()
 	}

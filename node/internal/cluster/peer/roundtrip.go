@@ -69,6 +69,7 @@ func (c *conn) handlePing(f *frame) {
 }
 
 func (c *conn) handlePong(f *frame) {
+	c.lastPong.Store(f.id)
 	rtt := time.Since(c.t.epoch) - time.Duration(f.id)
 	if rtt < 0 || rtt >= time.Minute {
 		return

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -250,7 +251,7 @@ func (t *Transport) CallForm(ctx context.Context, addr string, req []byte) ([]by
 }
 
 // serveForm serves one bootstrap request.
-func (t *Transport) serveForm(nc *countingConn, fr *frameReader) {
+func (t *Transport) serveForm(nc *countingConn, fr *frameReader, h *hello) {
 	t.mu.Lock()
 	answer := t.mu.form
 	t.mu.Unlock()
@@ -259,6 +260,9 @@ func (t *Transport) serveForm(nc *countingConn, fr *frameReader) {
 	var f frame
 	if err := fr.next(&f); err != nil || f.typ != typeForm || answer == nil {
 		return
+	}
+	if bytes.HasPrefix(f.body, []byte(identityPrefix)) {
+		answer = func(request []byte) []byte { return t.answerIdentity(h, request) }
 	}
 	var out []byte
 	_ = contain.Run(t.cfg.Logger, "bootstrap request", func() { out = answer(f.body) })

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
@@ -25,7 +26,8 @@ type Transport struct {
 	aux            chan struct{}  // semaphore for inbound snapshot and bootstrap connections
 	refusals       refusalLog
 	epoch          time.Time // base time for ping tokens
-	progress       progress  // of all connections
+	processID      uint64
+	progress       progress // of all connections
 
 	// peers is copy-on-write. Readers take no lock; writers hold mu.
 	peers atomic.Pointer[map[uint64]*remote]
@@ -57,6 +59,7 @@ func Listen(cfg Config) (*Transport, error) {
 	t := &Transport{cfg: cfg, ln: ln, handshakeSlots: make(chan struct{}, MaxHandshakes), aux: make(chan struct{}, MaxAuxConns), epoch: time.Now()}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.peers.Store(&map[uint64]*remote{})
+	t.processID = rand.Uint64() | 1
 	t.mu.self = cfg.Self
 	t.mu.conns = make(map[net.Conn]struct{})
 	return t, nil
@@ -184,8 +187,12 @@ func (t *Transport) remoteLocked(id uint64) *remote {
 	return r
 }
 
-// dialLocked starts the dialer for r if this node has the smaller raft ID. The caller must hold mu.
+// dialLocked starts the identity queries to r, and its dialer if this node has the smaller raft ID.
+// The caller must hold mu.
 func (t *Transport) dialLocked(r *remote) {
+	if t.cfg.OnDuplicate != nil {
+		r.watched.Do(func() { t.wg.Go(func() { t.watchIdentity(r) }) })
+	}
 	if r.id < t.mu.self.RaftID || !r.startDialing() {
 		return
 	}
