@@ -49,6 +49,7 @@ var methodNames = map[route.Method]string{
 	route.MethodActivities: "activities", route.MethodLeasesOf: "leases_of", route.MethodTrustDays: "trust_days", route.MethodAutonomy: "autonomy",
 	route.MethodPendingAttempts: "pending_attempts",
 	route.MethodLeaseIsolated:   "lease_isolated",
+	route.MethodIsolation:       "isolation",
 	route.MethodLeaseEpoch:      "lease_epoch",
 	route.MethodLastLoss:        "last_loss",
 	route.MethodScheduleCursors: "schedule_cursors",
@@ -59,7 +60,7 @@ var methodNames = map[route.Method]string{
 	route.MethodCredentials: "credentials", route.MethodLogPosition: "place", route.MethodHeldTasks: "working", route.MethodBudgets: "budgets", route.MethodCosts: "costs", route.MethodGates: "gates", route.MethodBlueprints: "blueprints",
 }
 
-var noticeNames = map[uint8]string{route.NotifyHold: "hold", route.NotifyKeyOwners: "key_owners", route.NotifyDepths: "depths", route.NotifyLoad: "load", route.NotifyLoads: "loads", route.NotifyRemoteAssignment: "gift", route.NotifyInbox: "mail", route.NotifyBusy: "busy", route.NotifyWitness: "witness", route.NotifyThrottled: "throttled", route.NotifyQuotaUsed: "quota_used"}
+var noticeNames = map[uint8]string{route.NotifyRevoked: "revoked", route.NotifyHold: "hold", route.NotifyKeyOwners: "key_owners", route.NotifyDepths: "depths", route.NotifyLoad: "load", route.NotifyLoads: "loads", route.NotifyRemoteAssignment: "gift", route.NotifyInbox: "mail", route.NotifyBusy: "busy", route.NotifyWitness: "witness", route.NotifyThrottled: "throttled", route.NotifyQuotaUsed: "quota_used"}
 
 // Nodes of different releases exchange JSON, so no field in testdata/released/messages.txt may be
 // renamed, retyped or removed. `go test -tags e2e ./node -run BodiesKeep -golden` adds new fields.

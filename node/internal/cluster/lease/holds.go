@@ -67,6 +67,7 @@ type hold struct {
 	startOpen      bool       // no response has confirmed that the leader knows of the start
 	settling       bool       // its outcome is being committed, so it counts against no limit
 	abandoned      bool       // see [Holdings.StopRenewing]
+	granted        bool       // this node admitted the lease, and so knows the next three fields
 	isolation      task.Isolation
 	priority       task.Priority
 	parent         ledger.TaskID
@@ -368,10 +369,10 @@ func (h *Holdings) Count(agent string) int {
 
 // Revoked is a lease that was ended by someone other than its holder.
 type Revoked struct {
-	ID     ledger.TaskID
-	Agent  string
-	Epoch  uint64
-	Reason string
+	ID     ledger.TaskID `json:"id"`
+	Agent  string        `json:"agent"`
+	Epoch  uint64        `json:"epoch"`
+	Reason string        `json:"reason"`
 }
 
 // Applied removes the leases that events have ended, and returns those that were revoked.

@@ -37,6 +37,7 @@ func (h *Holdings) Admit(g *Grant, agent, capability string, nowMillis int64) bo
 	}
 	if x := h.addLocked(g.ID, agent, capability, g.Epoch, g.LeaseMillis, nowMillis); x != nil {
 		x.action, x.target, x.stealInfo = g.Action, g.Target, g.Theft
+		x.granted = true
 		x.isolation = g.Isolation
 		x.priority = g.Priority
 		x.parent = g.Parent

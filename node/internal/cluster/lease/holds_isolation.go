@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"iter"
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
@@ -8,8 +9,8 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// The ledger isolates a task that keeps losing its agent; see [task.Isolation]. Only the agent's node sees the
-// agent's leases in all shards, so it enforces the isolation when it admits a lease:
+// The ledger isolates a task that keeps losing its agent; see [task.Isolation]. An agent's leases span all shards,
+// so the agent's node enforces the isolation when it admits a lease (for several nodes, see holds_isolation_peers.go):
 //
 //   - Apart. One such task starts first. Each that ends or outlasts probationMillis lets two more start, up to maxApart
 //     at once. A fleet that has crashed for another reason is thus soon busy again. Other tasks are not affected.
@@ -45,6 +46,11 @@ type isolation struct {
 	// Since an isolated task last started: the tasks that went ahead of a refused one, and when the first of them did.
 	overtakes   int
 	overtakenAt int64
+
+	elsewhere bool                    // a peer has taken ownership
+	handovers uint64                  // number of takeovers by peers
+	admitting int                     // see [Holdings.ExpectIsolated]
+	remote    map[ledger.TaskID]*hold // the peers' leases at the last takeover
 }
 
 // suspect is a task that wants to start. Only isolated ones are remembered.
@@ -73,10 +79,10 @@ func (x *isolation) noteOvertake(priority task.Priority, nowMillis int64) {
 	x.overtakes++
 }
 
-// heldAncestors returns a task's ancestors, as far as their leases are held through this node. Call with the lock held.
-func (h *Holdings) heldAncestors(task suspect) (list []*hold) {
+// heldAncestors returns a task's ancestors, as far as their leases are known. Call with the lock held.
+func (h *Holdings) heldAncestors(state *isolation, task suspect) (list []*hold) {
 	for id := task.parent; !id.IsZero(); {
-		x := h.of(id)
+		x := h.clusterLease(state, id)
 		if x == nil {
 			break
 		}
@@ -89,11 +95,11 @@ func (h *Holdings) heldAncestors(task suspect) (list []*hold) {
 // startTime returns the earliest time at which the agent's current leases allow a task to start at the given level.
 // Call with the lock held.
 func (h *Holdings) startTime(agent string, x *isolation, level task.Isolation, candidate suspect, nowMillis int64) (at int64) {
-	priority, ancestors := candidate.priority, h.heldAncestors(candidate)
+	priority, ancestors := candidate.priority, h.heldAncestors(x, candidate)
 	onProbation, firstEnd := 0, nowMillis+probationMillis
 	var exclusiveUntil, isolatedUntil, drainedAt int64
 	underIsolatedAncestor := false
-	for _, held := range h.leasesOf(agent) {
+	for _, held := range h.clusterLeases(agent, x) {
 		if held.settling {
 			continue
 		}
@@ -148,11 +154,14 @@ func (h *Holdings) admitIsolated(g *Grant, agent string, nowMillis int64) bool {
 		if g.Isolation == task.IsolationNone {
 			return true
 		}
-		x = new(isolation)
-		h.mu.isolations[agent] = x
+		x = h.isolationOf(agent)
 	}
+	delete(x.remote, g.ID) // the task's previous lease has ended
 	candidate := suspect{id: g.ID, parent: g.Parent, priority: g.Priority}
 	wait := h.startTime(agent, x, g.Isolation, candidate, nowMillis) - nowMillis
+	if x.elsewhere {
+		wait = max(wait, 1)
+	}
 	if g.Isolation == task.IsolationNone {
 		if wait > 0 && !g.Handed {
 			return false
@@ -170,15 +179,22 @@ func (h *Holdings) admitIsolated(g *Grant, agent string, nowMillis int64) bool {
 		x.overtakes = 0
 		return true
 	}
+	x.remember(g.Isolation, candidate)
+	g.DelayMillis = min(wait, drainMillis) + minRefusedMillis
+	return false
+}
+
+// remember adds a task to the refused ones.
+func (x *isolation) remember(level task.Isolation, candidate suspect) {
+	refused := x.refusedAt(level)
+	same := func(s suspect) bool { return s.id == candidate.id }
 	if len(*refused) < maxRefused && !slices.ContainsFunc(*refused, same) {
 		i := len(*refused)
-		for i > 0 && (*refused)[i-1].priority < g.Priority {
+		for i > 0 && (*refused)[i-1].priority < candidate.priority {
 			i--
 		}
 		*refused = slices.Insert(*refused, i, candidate)
 	}
-	g.DelayMillis = min(wait, drainMillis) + minRefusedMillis
-	return false
 }
 
 // IsolationTurn tells a lease call what the isolation of tasks allows.
@@ -188,6 +204,7 @@ type IsolationTurn struct {
 	Pending bool          // a refused task is waiting for its turn
 	Yields  bool          // the call should first look for queued tasks with a priority above Above
 	Above   task.Priority // see Yields
+	Shared  bool          // the result depends on peers, and is current only after a sync
 }
 
 // NextIsolated returns what an agent's lease call may do now.
@@ -199,6 +216,11 @@ func (h *Holdings) NextIsolated(agent string, nowMillis int64) (turn IsolationTu
 		return turn
 	}
 	turn.Pending = len(x.alone)+len(x.apart) > 0
+	turn.Shared = x.isShared()
+	if x.elsewhere {
+		turn.Blocked = true
+		return turn
+	}
 	for _, level := range []task.Isolation{task.IsolationApart, task.IsolationAlone} { // both may start only if the first has a higher priority
 		if list := *x.refusedAt(level); len(list) > 0 && h.startTime(agent, x, level, list[0], nowMillis) <= nowMillis {
 			turn.Task = list[0].id
@@ -209,7 +231,7 @@ func (h *Holdings) NextIsolated(agent string, nowMillis int64) (turn IsolationTu
 	}
 	turn.Above, turn.Blocked = h.blockedUpTo(agent, x, nowMillis)
 	turn.Yields = turn.Blocked && turn.Above < task.PriorityCritical
-	if !turn.Pending && !h.holdsIsolated(agent) {
+	if !turn.Pending && x.admitting == 0 && !anyIsolated(h.clusterLeases(agent, x)) {
 		delete(h.mu.isolations, agent)
 	}
 	return turn
@@ -258,7 +280,7 @@ func (h *Holdings) ExclusionOf(agent string, nowMillis int64) *Exclusion {
 	if !blocked {
 		return nil
 	}
-	for id, held := range h.leasesOf(agent) {
+	for id, held := range h.clusterLeases(agent, x) {
 		if held.isolation == task.IsolationAlone && !held.settling && held.since+aloneMillis > nowMillis {
 			return &Exclusion{id, upTo}
 		}
@@ -266,9 +288,9 @@ func (h *Holdings) ExclusionOf(agent string, nowMillis int64) *Exclusion {
 	return &Exclusion{x.alone[0].id, upTo}
 }
 
-// holdsIsolated reports whether one of an agent's leases is isolated. Call with the lock held.
-func (h *Holdings) holdsIsolated(agent string) bool {
-	for _, held := range h.leasesOf(agent) {
+// anyIsolated reports whether one of the leases is isolated.
+func anyIsolated(leases iter.Seq2[ledger.TaskID, *hold]) bool {
+	for _, held := range leases {
 		if held.isolation != task.IsolationNone {
 			return true
 		}

@@ -46,6 +46,7 @@ const (
 	MethodStealUnstarted Method = 110
 	MethodMove           Method = 111
 	MethodLeaseIsolated  Method = 112 // one task that keeps losing its agent; needs ledger format 6
+	MethodIsolation      Method = 113 // probe or take over an agent's isolation
 
 	MethodHead  Method = 120 // head of an audit log
 	MethodLinks Method = 121
@@ -164,6 +165,7 @@ const (
 	NotifyDepths           uint8 = 1
 	NotifyConfirm          uint8 = 3 // confirms receipt of leases; replaces the JSON kind 2
 	NotifySession          uint8 = 40
+	NotifyRevoked          uint8 = 41 // revoked leases of agents whose session may be on another node
 	NotifyLoad             uint8 = 50 // an agent's reported load; sent by older releases
 	NotifyLoads            uint8 = 170
 	NotifyLeads            uint8 = 60

@@ -41,6 +41,21 @@ func TestThrottledStepErrorDefersItsTask(t *testing.T) {
 	}
 }
 
+func TestThrottledStepErrorDefersItsTaskAtAnyNode(t *testing.T) {
+	runPaidModel(t, func(t *testing.T, m *paidModel) {
+		m.set(api.Budget{Name: "b", Money: 1})
+		id := m.Submit(api.TaskSpec{Action: "do", Target: "it"})
+		l := m.Nodes[0].MustLease("w")
+		m.burst(1, id, 1, 1, m.Nodes[1])
+		m.burst(1, id, 0, 0, m.Nodes[1])
+		r := api.StepsRequest{AgentID: "w", Epoch: l.Epoch, Steps: []api.StepRequest{{Name: "b", Error: "over budget"}}}
+		m.ExpectCode("stale_lease", nodetest.Err(m.ClientOf(m.Nodes[2]).SaveSteps(t.Context(), id, r)))
+		if task := m.Task(id); task.StepCount != 0 || task.Attempts != 0 {
+			t.Errorf("%d steps and %d attempts, want none", task.StepCount, task.Attempts)
+		}
+	})
+}
+
 func TestAmbiguousCallUnderALimitPerTask(t *testing.T) {
 	runPaidModel(t, func(t *testing.T, m *paidModel) {
 		start := func(parent string) api.Lease {

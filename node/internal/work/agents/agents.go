@@ -82,7 +82,7 @@ func (n *Agents) Session(ctx context.Context, in SessionInput) error {
 	turn := n.Turns.next(id, 0)
 	s := n.Sessions.open(id, turn)
 	s.keepalives.Store(in.Keepalives)
-	defer n.sessionEnded(id, s, liveness.From(ctx))
+	defer n.sessionEnded(ctx, id, s, liveness.From(ctx))
 	n.announceSession(id, turn)
 	if err := send(api.SessionEvent{Type: "hello"}); err != nil {
 		return nil
@@ -134,9 +134,11 @@ const sessionPing = 5 * time.Second
 const proxiedGrace = 10 * time.Second
 
 // sessionEnded reports a lost connection to the control leader, unless the agent
-// reconnects in time. A silent agent keeps its leases until they expire.
-func (n *Agents) sessionEnded(id string, s *session, conn *liveness.Conn) {
-	silent := conn.Silent()
+// reconnects in time. A silent agent keeps its leases until they expire. An agent whose token has ended the session's
+// context counts as silent, because it may return with a new token.
+func (n *Agents) sessionEnded(ctx context.Context, id string, s *session, conn *liveness.Conn) {
+	cause := problem.FromOrNil(context.Cause(ctx))
+	silent := conn.Silent() || cause != nil && cause.Code == "token_refused"
 	grace := dispatch.SessionGrace
 	if conn.Proxied() && !silent {
 		grace = proxiedGrace

@@ -1,6 +1,7 @@
 package agents
 
 import (
+	"cmp"
 	"sync"
 
 	"github.com/quorate/quorate/ledger"
@@ -59,6 +60,23 @@ func (n *Agents) NoteRejection(x Rejection) {
 		}
 	}
 	n.rejections.add(&x)
+}
+
+// ThrottleOf returns the budget or rate limit that has rejected a call of an attempt, or nil. Any node may have granted
+// the lease.
+func (a Attempts) ThrottleOf(agent string, id ledger.TaskID, epoch uint64) *lease.Throttle {
+	if limit := cmp.Or(a.Holds.ThrottleOf(id, epoch), a.throttleOf(id, epoch)); limit != nil {
+		return limit
+	}
+	suspects := a.rejections.of(agent, id.String(), a.LedgerMillis())
+	if len(suspects) == 0 {
+		return nil
+	}
+	t, err := a.tasks.Task(a.Ctx, id.String(), 0)
+	if err != nil {
+		return nil
+	}
+	return a.rejections.blame(id, epoch, &t, suspects)
 }
 
 func (r *rejections) add(x *Rejection) {

@@ -79,6 +79,7 @@ func (n *Agents) registerHandlers() {
 	n.OnNotice(route.NotifyStartRejected, n.startRejected)
 	route.OnJSONNotice(n.Router, route.NotifyWitness, func(_ uint64, list []lease.Witness) { n.Holds.Witness(list) })
 	n.OnNotice(route.NotifySession, func(from uint64, body []byte) { n.handleRemoteSession(from, string(body)) })
+	route.OnJSONNotice(n.Router, route.NotifyRevoked, n.Sessions.tellRelayed)
 	n.OnNotice(route.NotifyDisconnect, n.cutHeard)
 	n.OnNotice(route.NotifyConfirm, func(_ uint64, body []byte) { n.grantsConfirmed(body) })
 }

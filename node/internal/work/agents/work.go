@@ -21,6 +21,7 @@ import (
 // work is an agent's work session on this node. The stream server or an embedding program drives
 // it.
 type work struct {
+	ctx     context.Context // of the request that opened the session
 	n       *Agents
 	agent   string
 	session *session
@@ -56,7 +57,7 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 		n.Cfg.Logger.Warn("agent reconnected without its resume token; fencing its older session", "layer", "L2", "agent", h.AgentID)
 	}
 	turn = n.Turns.next(h.AgentID, turn)
-	w := &work{n: n, agent: h.AgentID, session: n.Sessions.openWork(h.AgentID, turn, n.Dispatcher.NewStream(h.AgentID)), conn: liveness.From(ctx)}
+	w := &work{ctx: ctx, n: n, agent: h.AgentID, session: n.Sessions.openWork(h.AgentID, turn, n.Dispatcher.NewStream(h.AgentID)), conn: liveness.From(ctx)}
 	if resumed { // record the agent's leases first, so that a new leader does not reassign them
 		now := n.NowMillis()
 		for _, x := range h.Held {
@@ -272,4 +273,4 @@ func (w *work) Leaving() <-chan struct{} { return w.n.Leaving }
 func (w *work) Why() error { return w.session.over(w.agent) }
 
 // Close ends the session. The agent is lost unless it reconnects to any node in time.
-func (w *work) Close() { w.n.sessionEnded(w.agent, w.session, w.conn) }
+func (w *work) Close() { w.n.sessionEnded(w.ctx, w.agent, w.session, w.conn) }

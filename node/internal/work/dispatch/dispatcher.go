@@ -130,6 +130,7 @@ func (d *Dispatcher) Run() {
 func (d *Dispatcher) registerHandlers() {
 	route.Handle(d.router, route.MethodStealUnstarted, d.serveStealUnstarted)
 	route.Handle(d.router, route.MethodLeaseIsolated, d.leaseIsolatedHere)
+	route.Handle(d.router, route.MethodIsolation, d.isolationHere)
 	route.Handle(d.router, route.MethodMove, d.moveHere)
 	route.Handle(d.router, route.MethodReturnLeases, d.giveBackHere)
 	route.Handle(d.router, route.MethodActivities, d.activitiesHere)
@@ -154,4 +155,5 @@ func (d *Dispatcher) PeerUp(id uint64) {
 	route.Wake(d.lender.moved)
 	route.Wake(d.router.Backlog)
 	d.stealer.PeerUp(id)
+	d.announceIsolations()
 }

@@ -28,6 +28,7 @@ func (d *Dispatcher) Receive(ctx context.Context, agent, capability string, move
 	if room == 0 || len(s.limits.Caps) > 0 && sched.Matches(s.caps, capability) && !sched.Matches(caps, capability) {
 		return l, true, nil
 	}
+	d.syncIsolation(agent)
 	if d.holds.Blocked(agent, d.router.NowMillis()) {
 		return l, true, nil
 	}

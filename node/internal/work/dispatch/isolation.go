@@ -32,6 +32,10 @@ type isolatedRequest struct {
 // leaseInTurn is leaseOnce under the rules of isolation. It may return no task before ctx ends.
 func (d *Dispatcher) leaseInTurn(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int, wait bool, only *Selection) []api.Lease {
 	turn := d.holds.NextIsolated(s.agent, d.router.NowMillis())
+	if turn.Shared {
+		d.syncIsolation(s.agent)
+		turn = d.holds.NextIsolated(s.agent, d.router.NowMillis())
+	}
 	for ; ; turn = d.holds.NextIsolated(s.agent, d.router.NowMillis()) {
 		if turn.Yields {
 			if leases := d.leaseAbove(ctx, s, w, caps, room, turn.Above, only); len(leases) > 0 {

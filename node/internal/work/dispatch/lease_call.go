@@ -257,6 +257,7 @@ func (d *Dispatcher) leaseHandles(out []lease.Grant, hs []sched.Handle, agent st
 // the request, bodies instead returns all the leases to their shards.
 func (d *Dispatcher) bodies(ctx context.Context, agent string, got []lease.Grant) []api.Lease {
 	fetched := d.fetchBodies(ctx, got)
+	admitted := d.prepareAdmission(agent, got)
 	out, kept := fetched[:0], got[:0] // filter in place
 	var refused []lease.Grant
 	now := d.router.NowMillis()
@@ -297,6 +298,7 @@ func (d *Dispatcher) bodies(ctx context.Context, agent string, got []lease.Grant
 		out = append(out, lease)
 		kept = append(kept, g)
 	}
+	admitted()
 	if len(refused) > 0 && d.holds.Isolates(agent) { // a crash must not find them still leased
 		d.awaitReturns(refused)
 	} else {

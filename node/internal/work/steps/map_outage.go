@@ -7,8 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -16,6 +18,8 @@ import (
 type Attempts interface {
 	// MetOutage reports whether the proxy has reported an outage for a task's current attempt, which may be repeated.
 	MetOutage(ctx context.Context, agent, task string) bool
+	// ThrottleOf returns the budget or rate limit that has rejected a call of an attempt, or nil.
+	ThrottleOf(agent string, id ledger.TaskID, epoch uint64) *lease.Throttle
 	Settle(ctx context.Context, agent string, list []api.Settlement) ([]api.SettleVerdict, error)
 }
 

@@ -30,7 +30,7 @@ func (s *Service) throttled(c *task.SaveSteps, asked []api.StepRequest) bool {
 	if !slices.ContainsFunc(asked, deferrable) {
 		return false
 	}
-	limit := s.holds.ThrottleOf(c.ID, c.Epoch)
+	limit := s.attempts.ThrottleOf(c.Agent, c.ID, c.Epoch)
 	if !limit.Explains(s.LedgerMillis()) || limit.UntilMillis == lease.NeverResets {
 		return false
 	}
@@ -46,7 +46,7 @@ func repeatable(t *api.Task) bool {
 // deferTask saves the values of a throttled request, and releases its task until the limit resets. It returns the
 // holder's error, never nil.
 func (s *Service) deferTask(ctx context.Context, c *task.SaveSteps) error {
-	limit := s.holds.ThrottleOf(c.ID, c.Epoch)
+	limit := s.attempts.ThrottleOf(c.Agent, c.ID, c.Epoch)
 	if limit == nil { // the lease has ended meanwhile
 		return problem.Stale(c.ID, c.Epoch)
 	}
