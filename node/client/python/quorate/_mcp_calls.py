@@ -34,6 +34,7 @@ class Call:
     caller: Caller
     is_proxied: bool = False
     needs_approval: bool = False
+    has_lost_session: bool = False
     error: BaseException | None = None
 
 
@@ -97,9 +98,11 @@ async def _receive(call: Call, pending: Any) -> Any:
     """Runs in the caller's task."""
     try:
         result = await pending
-    except Exception:
+    except Exception as error:
         if call.needs_approval:  # a request for a task handle is refused with a JSON-RPC error
             await await_approval(call.caller)
+        if call.has_lost_session and in_adapter.get():  # the model cannot connect again, but the handler can
+            raise ToolUnavailableError("the MCP server has ended the session, so the client must connect again") from error
         if call.error:
             raise call.error from call.error.__cause__
         raise

@@ -56,8 +56,10 @@ class _Transport(httpx.BaseTransport, httpx.AsyncBaseTransport):
         exchange = self._exchange(request)
         with _sending(exchange):
             response = await asyncio.wrap_future(start(exchange.send(*arguments)))
+            if call := _mcp_calls.sending.get():
+                call.has_lost_session = response.status == 404 and "mcp-session-id" in request.headers
             if response.headers.get(WAIT_HEADER) == "approval":
-                if call := _mcp_calls.sending.get():
+                if call:
                     call.needs_approval = True
                 else:
                     await await_approval(self._caller())

@@ -125,6 +125,14 @@ async def run_agent(t, name, tools=server):
 app.task("tool:agent")(run_agent)
 
 
+@app.task("tool:agent-with-own-client")
+async def with_own_client(t, name):
+    proxy = t.proxy("crm")
+    params = {"url": f"{proxy.base_url}/mcp", "httpx_client_factory": proxy.async_http_client}
+    async with MCPServerStreamableHttp(params, client_session_timeout_seconds=None) as tools:
+        return await run_agent(t, name, tools)
+
+
 @app.task("tool:agent-with-key")
 async def with_key(t, name):
     proxy = t.proxy("crm")

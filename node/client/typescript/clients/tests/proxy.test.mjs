@@ -143,6 +143,12 @@ test(`a ${python ? "Python" : "TypeScript"} worker with shared clients`, async (
     const handle = await submit("tool:impatient", "break");
     assert.deepEqual([await resultOf(handle), callsOf(tools, handle).length], ["break done", 2]);
   });
+  if (python) { // frameworks/tests/tool-waits.test.ts covers the TypeScript adapters
+    await c.test("an agent connects again after the server has lost its session", { timeout }, async () => {
+      const handle = await submit("tool:agent-with-own-client", "restart");
+      assert.deepEqual([await resultOf(handle), callsOf(tools, handle).length, callsOf(provider, handle).length], ["restart done", 1, 2]);
+    });
+  }
   for (const caller of callers) await c.test(`${caller}: a task waits for a decision`, { timeout }, () => waitsForDecision(world, caller));
   await c.test("a sibling step finishes, and the client's timeout is not saved", { timeout }, () => outlastsClientTimeout(world));
   await c.test("tasks wait out the MCP server's outage", { timeout }, () => waitsForServer(world));

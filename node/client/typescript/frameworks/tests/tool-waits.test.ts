@@ -53,14 +53,20 @@ const frameworks = Object.entries<Run>({
   },
 });
 
-/** Stores a credential for an MCP server that turns the first `refusals` tool calls away. */
-async function startServer(c: TestContext, refusals: number) {
+/** Stores a credential for an MCP server that turns the first `refusals` tool calls away. A 404 ends their session. */
+async function startServer(c: TestContext, refusals: number, status = 429) {
   const state = { name: `crm-${unique()}`, refunds: 0 };
+  const ended = new Set<unknown>();
   const server = createServer(async (request, response) => {
     if (request.method !== "POST") return response.writeHead(405).end();
     const { id, method, params } = await json(request);
     if (id === undefined) return response.writeHead(202).end();
-    if (method === "tools/call" && refusals-- > 0) return response.writeHead(429).end();
+    if (method === "initialize" && status === 404) response.setHeader("Mcp-Session-Id", unique());
+    const session = request.headers["mcp-session-id"];
+    if (ended.has(session) || (method === "tools/call" && refusals-- > 0)) {
+      if (session) ended.add(session);
+      return response.writeHead(status).end();
+    }
     if (method === "tools/call") state.refunds++;
     const result = {
       initialize: { protocolVersion: params?.protocolVersion, capabilities: { tools: {} }, serverInfo: { name: "crm", version: "1" } },
@@ -110,9 +116,10 @@ describe.concurrent.for(frameworks)("%s", ([framework, run]) => {
     expect([await handle.result(), server.refunds, calls.length]).toEqual([expect.stringContaining("refunded"), 1, modelCalls]);
   });
 
-  test.concurrent.for([undefined, "1m"])("waits out an outage with outageWait %s", async (outageWait, c) => {
+  const outages = [429, 404].flatMap((status) => [undefined, "1m"].map((outageWait) => ({ status, outageWait })));
+  test.concurrent.for(outages)("outlasts status $status with outageWait $outageWait", async ({ status, outageWait }, c) => {
     const { client, calls } = await mock(c, model);
-    const server = await startServer(c, 2);
+    const server = await startServer(c, 2, status);
     const app = new App({ logger: quiet, strict: true, outageWait });
     const handle = await perform(c, (t) => {
       const { baseURL, fetch } = t.proxy(server.name);

@@ -10,9 +10,9 @@ import type { Cluster, Node } from "./cluster.js";
 import { current } from "./current.js";
 import { outageStatus } from "./foreign.js";
 import { type Frame, frameOf } from "./frame.js";
-import { Scope } from "./timers.js";
+import { after, Scope } from "./timers.js";
 import { ConnectError } from "./tls.js";
-import { noteWait, waitHeader } from "./tool-waits.js";
+import { noteWait, sessionEnded, waitHeader } from "./tool-waits.js";
 import type { ProxySettings, SharedProxy } from "./types.js";
 
 const taskKeyFormat = 7; // the first ledger format whose nodes all accept task keys
@@ -89,7 +89,8 @@ async function callInTask(call: Call, frame: Frame): Promise<Response> {
   attempt.proxyCallers.add(frame.prefix);
   const response = await forward(call, attempt, new Scope(call.signal, attempt.held, frame.expiry));
   const wait = response.headers.get(waitHeader);
-  await noteWait(frame, wait);
+  const hasLostSession = response.status === 404 && call.request.headers.has("mcp-session-id");
+  await noteWait(frame, hasLostSession ? sessionEnded : wait);
   // An MCP client would return the outage as the tool's result.
   return wait === "outage" && response.ok ? new Response(response.body, { status: 503, headers: response.headers }) : response;
 }
@@ -98,10 +99,14 @@ async function forward(call: Call, attempt: Attempt | undefined, scope: Scope): 
   const { signal } = call;
   let cutOff = (): unknown => undefined;
   scope.addEventListener("abort", () => signal.aborted && cutOff()); // first, or the caller's timeout would look like a broken connection
-  const response = await sendWithCurrentToken(call, attempt, scope).catch((error: unknown) => {
+  const stopTimer = after(Number.MAX_SAFE_INTEGER, () => {}); // a new connection does not keep the process alive
+  const response = await sendWithCurrentToken(call, attempt, scope).finally(stopTimer).catch((error: unknown) => {
     scope.close();
     throw error;
   });
+  // An MCP session's stream never ends, so it would keep a stopped worker from exiting.
+  if (call.request.method === "GET" && isSessionMessage(call.request, call.body)) response.socket.unref();
+  else if (!attempt) response.socket.ref();
   cutOff = () => response.destroy(signal.reason);
   response.once("close", () => setImmediate(() => scope.close()));
   const headers = new Headers();

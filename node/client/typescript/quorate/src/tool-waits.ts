@@ -12,15 +12,17 @@ import type { Settlement } from "./outcome.js";
 export const waitHeader = "quorate-wait"; // "approval" or "outage"
 const waitMeta = "dev.quorate/wait"; // the same, in a tool's result
 
-/** The frames whose latest call has met an outage. */
-const unavailable = new WeakSet<Frame>();
+/** The server has refused a call because it no longer knows the session, as after a restart. */
+export const sessionEnded = Symbol("session ended");
+
+/** The reason why a frame's latest call has run no tool. */
+const reasons = new WeakMap<Frame, unknown>();
 
 /** Acts on the proxy's reason for not running a tool, if it has given one. */
 export async function noteWait(frame: Frame, reason: unknown): Promise<void> {
   if (!frame.attempt.releasable) return;
   if (reason === "approval") await endAttempt(frame, { verdict: "fail", error: "a tool call needs approval" });
-  if (reason === "outage") unavailable.add(frame);
-  else unavailable.delete(frame);
+  reasons.set(frame, reason);
 }
 
 /** Does the same for the result of an MCP client that lacks the SDK's fetch. */
@@ -40,7 +42,9 @@ export async function awaitingTool(run: () => PromiseLike<unknown>): Promise<unk
     return await checkToolResult(await run());
   } catch (error) {
     const isDecided = error instanceof PermanentError || error instanceof ReleaseError;
-    if (isDecided || !unavailable.has(frame) || frame.outageWaitMs !== undefined) throw error;
+    const taskWaits = reasons.get(frame) === "outage" && frame.outageWaitMs === undefined;
+    const mustReconnect = reasons.get(frame) === sessionEnded; // only the handler can do that
+    if (isDecided || !(taskWaits || mustReconnect)) throw error;
     return endAttempt(frame, { verdict: "fail", error: describe(error), outage: true });
   }
 }

@@ -1,5 +1,6 @@
 // A mock model provider, an MCP server and a gate at which handlers wait for the test. Each request names its task.
 
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { json } from "node:stream/consumers";
@@ -25,12 +26,21 @@ export async function startProvider(c) {
   return { url: `http://${host}:${port}`, calls };
 }
 
-/** A task's first call of the tool `break` loses its connection. */
+/** A task's first call of the tool `break` loses its connection, and that of `restart` its session. */
 export async function startTools(c) {
   const calls = [];
+  const endedSessions = new Map(); // by task
   const http = createServer(async (request, response) => {
+    const body = request.method === "POST" ? await json(request) : undefined;
+    if (body?.method === "initialize") response.setHeader("mcp-session-id", randomUUID());
+    if (body?.params?.name === "restart") {
+      const { task } = body.params.arguments;
+      const session = request.headers["mcp-session-id"];
+      if (!endedSessions.has(task)) endedSessions.set(task, session);
+      if (endedSessions.get(task) === session) return response.writeHead(404).end();
+    }
     const server = new Server({ name: "crm", version: "1" }, { capabilities: { tools: {} } });
-    server.setRequestHandler(ListToolsRequestSchema, () => ({ tools: ["search", "refund", "break"].map((name) => ({ name, inputSchema: { type: "object" } })) }));
+    server.setRequestHandler(ListToolsRequestSchema, () => ({ tools: ["search", "refund", "break", "restart"].map((name) => ({ name, inputSchema: { type: "object" } })) }));
     server.setRequestHandler(CallToolRequestSchema, async ({ params: { name, arguments: { task } } }) => {
       const breaks = name === "break" && !calls.some((call) => call.task === task);
       calls.push({ name, task });
@@ -42,7 +52,7 @@ export async function startTools(c) {
     });
     const transport = new StreamableHTTPServerTransport({ enableJsonResponse: true });
     await server.connect(transport);
-    await transport.handleRequest(request, response);
+    await transport.handleRequest(request, response, body);
   });
   await once(http.listen(0, host), "listening");
   const { port } = http.address();
