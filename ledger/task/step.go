@@ -135,21 +135,6 @@ type Step struct {
 	source      *stepSource   // set by the read methods if there are payloads
 }
 
-// stepPayload locates a value or a file part in the payload store.
-type stepPayload struct {
-	ref  payloadRef
-	slot slot
-}
-
-func (p *stepPayload) append(dst []byte) []byte {
-	return wire.AppendUint(p.ref.append(dst), uint64(p.slot))
-}
-
-func (p *stepPayload) read(r *wire.Reader) {
-	p.ref.read(r)
-	p.slot = slot(r.Uint32())
-}
-
 // ValueBytes returns the size of the step's value, which need not be loaded.
 func (s *Step) ValueBytes() int { return max(len(s.Value), int(s.stored.ref.size)) }
 

@@ -539,3 +539,18 @@ func (t *Task) Load(want Payloads) error {
 	}
 	return nil
 }
+
+// stepPayload locates a value or a file part in the payload store.
+type stepPayload struct {
+	ref  payloadRef
+	slot slot
+}
+
+func (p *stepPayload) append(dst []byte) []byte {
+	return wire.AppendUint(p.ref.append(dst), uint64(p.slot))
+}
+
+func (p *stepPayload) read(r *wire.Reader) {
+	p.ref.read(r)
+	p.slot = slot(r.Uint32())
+}
