@@ -245,6 +245,8 @@ class Worker:
         except urllib.error.HTTPError as error:
             with error:
                 self.learn(url, error.headers.get(NODES_HEADER))
+                if self._registered and error.url != request.full_url:  # even a node's rejection is then of another request
+                    raise ValueError("a proxy redirected the request to %s" % error.url) from None
                 raise self._rejection(error) from None
         if WORKER_ROUTE.fullmatch(path) and (not isinstance(value, dict) or NODE_FIELDS.isdisjoint(value)):
             raise ValueError("the response is not from a Quorate node: %.200r" % (value,))
