@@ -43,7 +43,7 @@ func (c *Client) firstReady(ctx context.Context, nodes []*endpoint) *endpoint {
 			nodes = nodes[1:]
 			probes.Go(func() {
 				resp, err := c.send(ctx, at, http.MethodGet, "/readyz", nil)
-				if err != nil || read(resp, nil) != nil {
+				if err != nil || c.read(at, resp, nil) != nil {
 					results <- nil
 					return
 				}

@@ -258,7 +258,7 @@ func (n *Members) joinHere(ctx context.Context, j api.JoinRequest, reuse bool, d
 	cmd, err := n.joinCommand(ctx, ledger.Node{RaftID: raftID, NodeID: j.NodeID, PeerAddr: n.asInvited(ctx, j), APIAddr: j.APIAddr, GossipAddr: j.GossipAddr, Version: j.Version}, reuse, damaged)
 	if err == nil {
 		err = n.decideWithinLimit(ctx, j.NodeID, cmd)
-		err = explainRemoval(n.Members(), cmd, err)
+		n.Control.View(func(c *control.Control) { err = explainRemoval(c.Members(), cmd, err) })
 	}
 	if err != nil {
 		return nodesResponse{}, err
