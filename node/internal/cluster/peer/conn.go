@@ -29,6 +29,7 @@ type conn struct {
 	inline        *inlineCall  // likewise
 	out           *outbox
 	compressAbove int
+	dialled       string          // the peer's address; empty for an inbound connection
 	ctx           context.Context // parent context of inbound requests
 	cancel        context.CancelFunc
 	timing        atomic.Pointer[timing.Timing] // from the peer's offer; stored by the read goroutine

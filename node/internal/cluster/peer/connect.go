@@ -253,6 +253,7 @@ func (t *Transport) dial(r *remote, h Handler) {
 			l, err := t.connect(r.ctx, addr, forPeer, r.id, t.cfg.MaxFrameBytes)
 			if err == nil {
 				if c := t.install(r, h, l.nc, l.fr, &l.got); c != nil {
+					c.dialled = addr
 					c.serve()
 				}
 				l.release()

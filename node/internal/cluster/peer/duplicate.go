@@ -17,7 +17,7 @@ import (
 //     not do, because the node with the largest raft ID never dials.
 //   - If each of two processes holds some peers, the younger one stops. The older one stops only if it holds none.
 //   - A process that was connected before has not been restored from a copy. When the process that displaced it is
-//     gone, its lower incarnation is valid again.
+//     gone, its lower incarnation and its address are valid again.
 
 const (
 	// identityPrefix marks a bootstrap request as an identity query. Earlier releases reject it as malformed.
@@ -37,6 +37,12 @@ type process struct {
 	UptimeMillis int64  `json:"uptime_ms"`
 }
 
+// knownProcess is a process that has been connected.
+type knownProcess struct {
+	id   uint64
+	addr string // where this node dialled it; empty if the process dialled
+}
+
 // identityReport is the response to an identity query.
 type identityReport struct {
 	Holder      string `json:"holder,omitempty"` // address of the other process that is connected, if any
@@ -48,12 +54,13 @@ func (t *Transport) process() process {
 }
 
 // recordProcess records the process at the other end of the current connection.
-func (r *remote) recordProcess(p process) {
+func (r *remote) recordProcess(p process, dialled string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.process = p
-	if p.ID != 0 && !slices.Contains(r.mu.processes, p.ID) {
-		r.mu.processes = append(r.mu.processes, p.ID)
+	if p.ID != 0 {
+		r.mu.processes = slices.DeleteFunc(r.mu.processes, func(k knownProcess) bool { return k.id == p.ID })
+		r.mu.processes = append(r.mu.processes, knownProcess{p.ID, dialled})
 		r.mu.processes = r.mu.processes[max(0, len(r.mu.processes)-maxKnownProcesses):]
 	}
 }
@@ -114,13 +121,18 @@ func (r *remote) identify(h *hello, asker process) identityReport {
 	defer r.installing.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	known := slices.IndexFunc(r.mu.processes, func(k knownProcess) bool { return k.id == asker.ID })
 	switch {
 	case r.mu.nodeID != h.nodeID || r.conn.Load() != c:
 	case c != nil && r.mu.process.ID != asker.ID:
 		uptime := r.mu.process.UptimeMillis + asked.Sub(r.mu.since).Milliseconds()
 		return identityReport{Holder: c.nc.RemoteAddr().String(), HolderOlder: uptime > asker.UptimeMillis}
-	case c == nil && slices.Contains(r.mu.processes, asker.ID):
+	case c == nil && known >= 0 && r.mu.process.ID != asker.ID:
 		r.mu.incarnation = h.incarnation
+		if addr := r.mu.processes[known].addr; addr != "" { // the other process may have replaced both addresses
+			r.mu.addr = addr
+			r.mu.addrs[fromGossip] = addr
+		}
 	}
 	return identityReport{}
 }

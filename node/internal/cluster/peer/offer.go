@@ -33,7 +33,7 @@ func (c *conn) handleOffer(body []byte) {
 	if json.Unmarshal(body, &o) != nil {
 		return
 	}
-	c.peer.recordProcess(o.Process)
+	c.peer.recordProcess(o.Process, c.dialled)
 	c.timing.Store(&timing.Timing{Profile: o.Profile, Heartbeat: time.Duration(o.HeartbeatMillis) * time.Millisecond,
 		Election: time.Duration(o.ElectionMillis) * time.Millisecond})
 	if o.Pacing {

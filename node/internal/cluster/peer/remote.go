@@ -25,10 +25,10 @@ type remote struct {
 		nodeID, addr          string    // addr is the element of addrs to dial next
 		addrs                 [2]string // indexed by source
 		dialing               bool
-		incarnation           uint64    // highest incarnation seen from this peer
-		incarnationSince      time.Time // when that incarnation first connected
-		process               process   // the connected process, as of its offer
-		processes             []uint64  // IDs of the processes that have been connected, oldest first
+		incarnation           uint64         // highest incarnation seen from this peer
+		incarnationSince      time.Time      // when that incarnation first connected
+		process               process        // the last connected process, as of its offer
+		processes             []knownProcess // oldest first
 		since                 time.Time
 		sent, received        uint64 // totals of closed connections
 		lastRefusal, lastFail string
