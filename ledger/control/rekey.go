@@ -16,8 +16,9 @@ import (
 
 // Key rotation limits.
 const (
-	MaxRekeys   = 8       // rotations kept, so that clients can follow them from an old CA
-	maxRekeyDER = 4 << 10 // bytes per certificate
+	MaxRekeys     = 8       // rotations that any TLS client can follow from an old CA, and all that are kept before Format7
+	maxRekeysKept = 256     // since Format7; their chain must fit in the 256 KiB that Go accepts in a handshake
+	maxRekeyDER   = 4 << 10 // bytes per certificate
 )
 
 // RekeyStage is the progress of a key rotation. The values are part of the encoding.
@@ -74,7 +75,7 @@ func (c *Control) rekeyBegin(x *RekeyBegin) shard.Outcome {
 		return shard.Outcome{Code: shard.BadState, Detail: "a key rotation is in progress, and members already sign with the new key; wait until it finishes"}
 	case last >= 0 && list[last].Stage == RekeySpread:
 		list = list[:last] // no member has signed with the abandoned key
-	case len(list) == MaxRekeys:
+	case len(list) == maxRekeysKept, len(list) == MaxRekeys && c.journal.Rules < shard.Format7:
 		list = slices.Delete(list, 0, 1)
 	}
 	list = append(list, Rekey{From: x.From, To: x.To, Old: x.Old, Cross: x.Cross, Stage: RekeySpread, By: x.By, Millis: c.now})

@@ -45,12 +45,14 @@ type LinkConnect struct {
 	Inbound  []string `json:"inbound,omitempty" doc:"The capabilities whose tasks it copies to this cluster"`
 	Advance  bool     `json:"advance,omitempty" doc:"At the site: raise the generation"`
 	Contest  bool     `json:"contest,omitempty" doc:"At the hub: the link has just started, so a running link should raise its generation"`
+	Version  string   `json:"version,omitempty" doc:"At the hub: the release of the site's node"`
 }
 
 // LinkConnected is the response to a [LinkConnect].
 type LinkConnected struct {
 	Identity  SiteIdentity `json:"identity"`
 	Contested bool         `json:"contested,omitempty" doc:"Two links have presented this generation, and the older one may still be running"`
+	Version   string       `json:"version,omitempty" doc:"The release of the node that responds"`
 	Warnings  []string     `json:"warnings,omitempty"`
 }
 

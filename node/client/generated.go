@@ -280,6 +280,12 @@ func (c *Client) ReplaceSite(ctx context.Context, name string) (out api.SiteEnro
 	return out, err
 }
 
+// CreateSiteToken calls POST /v1/sites/{name}/tokens. Create the token of a site's next link file, and revoke the older ones now or at its first use.
+func (c *Client) CreateSiteToken(ctx context.Context, name string, in api.NewSiteToken) (out api.SiteEnrolment, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/sites/"+segment(name)+"/tokens", in, &out)
+	return out, err
+}
+
 // RemoveSite calls DELETE /v1/sites/{name}. Remove a site and revoke its token. Its fleet and tasks stay, and the effects that it holds become unknown.
 func (c *Client) RemoveSite(ctx context.Context, name string) error {
 	return c.call(ctx, requestTimeout, "DELETE", "/v1/sites/"+segment(name), nil, nil)
@@ -289,6 +295,11 @@ func (c *Client) RemoveSite(ctx context.Context, name string) error {
 func (c *Client) LinkConnect(ctx context.Context, in api.LinkConnect) (out api.LinkConnected, err error) {
 	err = c.call(ctx, requestTimeout, "POST", "/v1/links/connect", in, &out)
 	return out, err
+}
+
+// LinkStatus calls POST /v1/links/status. Tell a site whether its link is connected to the hub. It is part of the protocol of package link.
+func (c *Client) LinkStatus(ctx context.Context, in api.LinkStatus) error {
+	return c.call(ctx, requestTimeout, "POST", "/v1/links/status", in, nil)
 }
 
 // LinkExchange calls POST /v1/links/exchange. Apply a batch of a link's requests. It is part of the protocol of package link.

@@ -35,6 +35,13 @@ func Hinted(offered []string, hash string) bool {
 	})
 }
 
+// Hint returns the ALPN protocol name with which a client asks for a chain that leads to one CA, however many key
+// rotations ago that was retired. hash must be a valid fingerprint.
+func Hint(hash string) string { return HintPrefix + hash[len(Scheme):][:hintDigits] }
+
+// CommonName is the subject of every cluster's CA.
+const CommonName = "Quorate cluster authority"
+
 // Of returns the fingerprint of a CA certificate, which is the hash of its public key.
 func Of(ca *x509.Certificate) string {
 	sum := sha256.Sum256(ca.RawSubjectPublicKeyInfo)
@@ -53,7 +60,7 @@ func Follow(hash string, newer func(hash string)) (*tls.Config, error) {
 	if b, err := hex.DecodeString(strings.TrimPrefix(hash, Scheme)); err != nil || len(b) != sha256.Size || !strings.HasPrefix(hash, Scheme) {
 		return nil, fmt.Errorf("%.100q is not a CA fingerprint: want %s followed by 64 hexadecimal digits", hash, Scheme)
 	}
-	protos := []string{HintPrefix + hash[len(Scheme):][:hintDigits], HintPrefix, "http/1.1"} // the cluster forgets an old CA
+	protos := []string{Hint(hash), HintPrefix, "http/1.1"} // the cluster forgets an old CA
 	trust := &pins{hashes: []string{hash}}
 	return &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: protos, InsecureSkipVerify: true, VerifyConnection: func(s tls.ConnectionState) error {
 		now, err := trust.verify(s.PeerCertificates)
@@ -130,10 +137,30 @@ func check(hash string, chain []*x509.Certificate, now time.Time) error {
 	if !known {
 		return fmt.Errorf("the server belongs to another cluster: its CA fingerprint is %s, not %s", Of(ca), hash)
 	}
+	if chain[0].CheckSignatureFrom(ca) == nil && descendsFrom(hash, chain[1:], now) {
+		roots.AddCert(ca)
+		between = nil
+	}
 	_, err = chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
 	if late := (x509.CertificateInvalidError{}); errors.As(err, &late) && late.Reason == x509.Expired {
 		return fmt.Errorf("the server's certificate is valid from %s to %s, but the time on this machine is %s: check both clocks",
 			chain[0].NotBefore.UTC().Format(time.DateTime), chain[0].NotAfter.UTC().Format(time.DateTime), now.UTC().Format(time.DateTime))
 	}
 	return err
+}
+
+// descendsFrom reports whether each certificate is a valid cluster CA, signed by the next, up to one with the given
+// fingerprint. [x509.Certificate.Verify] cannot follow a long chain: it tries every CA with the issuer's name, which
+// all have, and stops after 100 signatures.
+func descendsFrom(hash string, cas []*x509.Certificate, now time.Time) bool {
+	for i, c := range cas {
+		valid := c.Subject.CommonName == CommonName && !now.Before(c.NotBefore) && !now.After(c.NotAfter)
+		if !valid || i > 0 && cas[i-1].CheckSignatureFrom(c) != nil {
+			return false
+		}
+		if Of(c) == hash {
+			return true
+		}
+	}
+	return false
 }

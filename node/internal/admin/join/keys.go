@@ -14,7 +14,7 @@ import (
 func DescribeKeys(own string, rekeys []control.Rekey) string {
 	list := []string{own}
 	for _, x := range slices.Backward(rekeys) {
-		if x.Stage != control.RekeySpread {
+		if x.Stage != control.RekeySpread && len(list) <= control.MaxRekeys { // gossip limits the text
 			list = append(list, x.From)
 		}
 	}

@@ -42,6 +42,22 @@ func (n *Service) registerHandlers() {
 
 // Create creates a token. The result is the only place where its secret appears.
 func (n *Service) Create(ctx context.Context, in api.NewToken) (api.Token, error) {
+	return n.Import(ctx, in, newToken())
+}
+
+// CheckImport returns an error unless text is a token, and no other bearer than name has it.
+func (n *Service) CheckImport(name, text string) error {
+	if !wellFormed(text) {
+		return problem.InvalidToken.Errorf("the token is truncated or altered; use an intact copy")
+	}
+	if t := (*n.tokens.Load())[sha256.Sum256([]byte(text))]; t != nil && t.Name != name {
+		return problem.InvalidToken.Errorf("the token belongs to %s; use one that was created for %s", t.Name, name)
+	}
+	return nil
+}
+
+// Import creates a token with a secret that has passed [Service.CheckImport]. It can be repeated.
+func (n *Service) Import(ctx context.Context, in api.NewToken, text string) (api.Token, error) {
 	if err := check(&in); err != nil {
 		return api.Token{}, err
 	}
@@ -51,7 +67,6 @@ func (n *Service) Create(ctx context.Context, in api.NewToken) (api.Token, error
 	if err := n.checkFleet(ctx, &in); err != nil {
 		return api.Token{}, err
 	}
-	text := newToken()
 	c := &control.TokenPut{Hash: sha256.Sum256([]byte(text)), Name: in.Name, Roles: in.Roles, Fleet: in.FleetID, Agents: in.Agents, By: in.By}
 	now := n.LedgerMillis()
 	if in.TTLSeconds > 0 {

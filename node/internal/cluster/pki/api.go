@@ -25,8 +25,7 @@ type apiCert struct {
 // and IP addresses for the certificate, which may change. Clients that pin the CA can use any host name.
 func (n *Node) API(names func() []string) *tls.Config {
 	s := &apiCert{n: n, names: names}
-	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"},
-		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return s.current() }}
+	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"}, GetCertificate: s.withChain}
 }
 
 // APIBeside returns the TLS configuration for an API listener that has the certificate files s. A client
@@ -46,13 +45,24 @@ func (n *Node) APIBeside(s *Server, names func() []string) *tls.Config {
 	}}
 }
 
-func (s *apiCert) current() (*tls.Certificate, error) {
+// withChain returns the certificate, followed by the CAs of which the client trusts one.
+func (s *apiCert) withChain(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	ring := s.n.ring.Load()
+	leaf, err := s.current(ring)
+	if err != nil {
+		return nil, err
+	}
+	cert := *leaf
+	cert.Certificate = slices.Concat(leaf.Certificate, ring.chainFor(hello.SupportedProtos))
+	return &cert, nil
+}
+
+func (s *apiCert) current(ring *authorities) (*tls.Certificate, error) {
 	names := s.names()
 	slices.Sort(names)
 	names = slices.Compact(names)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	ring := s.n.ring.Load()
 	if s.cert != nil && slices.Equal(names, s.had) && s.of == ring {
 		return s.cert, nil
 	}
@@ -67,9 +77,6 @@ func (s *apiCert) current() (*tls.Certificate, error) {
 	cert, err := ring.sign(leaf)
 	if err != nil {
 		return nil, err
-	}
-	for _, ca := range ring.chain { // clients trust one of these CAs
-		cert.Certificate = append(cert.Certificate, ca.Raw)
 	}
 	s.cert, s.had, s.of = cert, names, ring
 	return cert, nil

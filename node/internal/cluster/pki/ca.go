@@ -17,7 +17,7 @@ import (
 // caName is the subject of every CA. A rotation is a key rollover under one name (RFC 5280, section
 // 3.2), and verifiers tell the keys apart by their key identifiers. The name must not change:
 // clients trust CA certificates of earlier releases, whose nodes also sign under it during an upgrade.
-const caName = "Quorate cluster authority"
+const caName = authority.CommonName
 
 // certify creates a CA certificate. If the parameter by is nil, the certificate is self-signed. Otherwise it
 // is cross-signed by the CA given in that parameter. The result is the same on every node.
@@ -64,16 +64,36 @@ func Link(old, next Key) (own, cross []byte, err error) {
 // chainOf returns the CA certificates that follow a leaf issued by signer. Each is signed by the
 // next, and only the last is self-signed, because OpenSSL stops at the first self-signed certificate.
 // links holds pairs from [Link], the cross-signed certificate first and the newest pair first. Pairs
-// that are damaged or do not lead to signer are ignored.
-func chainOf(signer *x509.Certificate, links [][]byte) (chain []*x509.Certificate) {
+// that are damaged or do not lead to signer are ignored. roots has the self-signed certificate of each CA in chain.
+func chainOf(signer *x509.Certificate, links [][]byte) (chain, roots []*x509.Certificate) {
 	root := signer
 	for ; len(links) >= 2; links = links[2:] {
 		pair, err := x509.ParseCertificates(slices.Concat(links[0], links[1]))
 		if err == nil && len(pair) == 2 && authority.Of(pair[0]) == authority.Of(root) && pair[0].CheckSignatureFrom(pair[1]) == nil {
-			chain, root = append(chain, pair[0]), pair[1]
+			chain = append(chain, pair[0])
+			roots = append(roots, root)
+			root = pair[1]
 		}
 	}
-	return append(chain, root)
+	return append(chain, root), append(roots, root)
+}
+
+// defaultRotations is how many key rotations a chain covers, unless the client names an older CA. TLS libraries and
+// proxies limit the length of a chain, and the manual's nginx configuration allows this one.
+const defaultRotations = 8
+
+// hinted returns the index in chain of the newest CA that a client's ALPN protocols name, or -1.
+func (a *authorities) hinted(offered []string) int {
+	return slices.IndexFunc(a.chain, func(ca *x509.Certificate) bool { return slices.Contains(offered, authority.Hint(authority.Of(ca))) })
+}
+
+// chainFor returns the part of chain that a client with the given ALPN protocols receives.
+func (a *authorities) chainFor(offered []string) (list [][]byte) {
+	root := max(a.hinted(offered), min(len(a.chain)-1, defaultRotations))
+	for _, ca := range a.chain[:root] {
+		list = append(list, ca.Raw)
+	}
+	return append(list, a.roots[root].Raw)
 }
 
 // PEM returns the self-signed CA certificates of the ring's keys, the signing key first.

@@ -40,6 +40,7 @@ type authorities struct {
 	keys  []*ecdsa.PrivateKey
 	certs []*x509.Certificate
 	chain []*x509.Certificate // links the signing CA to the older ones; see chainOf
+	roots []*x509.Certificate // the same CAs, self-signed
 }
 
 // NewNode returns the Node for node id in the named cluster, using the keys in r.
@@ -63,7 +64,7 @@ func (n *Node) Use(r *Ring, links [][]byte) error {
 		}
 		next.keys, next.certs = append(next.keys, key), append(next.certs, cert)
 	}
-	next.chain = chainOf(next.certs[0], links)
+	next.chain, next.roots = chainOf(next.certs[0], links)
 	n.ring.Store(next)
 	return nil
 }
