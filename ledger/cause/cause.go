@@ -27,6 +27,8 @@ const (
 	RetryNeedsChoice
 	StaleRun
 	Outage
+	Unreadable
+	BudgetSpent
 	end
 )
 
@@ -52,6 +54,8 @@ var names = [end]string{
 	RetryNeedsChoice:      "retry_needs_choice",
 	StaleRun:              "stale_run",
 	Outage:                "outage",
+	Unreadable:            "unreadable",
+	BudgetSpent:           "budget_spent",
 }
 
 // Valid reports whether c is a known cause other than None.

@@ -26,6 +26,8 @@ func (c Code) matchesLegacy(message string) bool {
 		return strings.HasPrefix(message, "rollback_failed")
 	case Outage: // or a budget
 		return strings.Contains(message, "(deferred: ") || strings.Contains(message, "(no longer deferred: ")
+	case Unreadable:
+		return strings.Contains(message, "step_differs") || strings.Contains(message, "invalid_value")
 	case UndoBlocked:
 		return strings.Contains(message, " cannot be undone: ")
 	case RetryNeedsChoice:

@@ -95,6 +95,8 @@ const (
 	NotOwner                // the object belongs to a higher Level
 
 	Moved // the shard lacks the idempotency key, and another one owns it; see Fence
+
+	NeedsChoice // a keyed run might repeat an effect; BadState before format 7
 	codeEnd
 )
 
@@ -106,7 +108,8 @@ var codeNames = []string{"ok", "idempotency_key_reused", "not_found", "stale_lea
 	"duplicate", "handoff_over", "not_the_receiver",
 	"in_line", "reserved", "circular_wait", "too_many_reservations", "mailbox_full", "not_judged",
 	"not_the_verifier",
-	"step_differs", "step_too_large", "too_many_steps", "task_finished", "already_answered", "is_question", "not_owner", "key_moved"}
+	"step_differs", "step_too_large", "too_many_steps", "task_finished", "already_answered", "is_question", "not_owner", "key_moved",
+	"retry_needs_choice"}
 
 // String returns the stable name used in errors and records.
 func (c Code) String() string { return enum.Name(codeNames, uint8(c)) }

@@ -58,7 +58,8 @@ type EndAttempt struct {
 	// With Outage: if not 0, the retries in an outage of a hook, or of a task with the default policy.
 	OutageLimit uint32
 
-	Cause cause.Code // set by the node, never by the holder; the default is Reported. Since format 7
+	Cause      cause.Code // set by the node, never by the holder; the default is Reported. Since format 7
+	SpentLimit SpentLimit // required with the cause BudgetSpent
 }
 
 func (c *EndAttempt) CommandKind() wire.Kind {
@@ -81,6 +82,9 @@ func (c *EndAttempt) Append(dst []byte) []byte {
 	if c.Cause != cause.None {
 		dst = append(dst, uint8(c.Cause))
 	}
+	if c.Cause == cause.BudgetSpent {
+		dst = c.SpentLimit.append(dst)
+	}
 	return dst
 }
 
@@ -93,6 +97,9 @@ func (c *EndAttempt) read(r *wire.Reader) {
 	}
 	if r.Err == nil && len(r.Rest()) > 0 {
 		c.Cause = readCause(r)
+	}
+	if c.Cause == cause.BudgetSpent {
+		c.SpentLimit = readSpentLimit(r)
 	}
 }
 
@@ -148,6 +155,9 @@ func (t *Tasks) attemptEnded(c *EndAttempt) shard.Outcome {
 	t.setResult(e, wire.Clone(c.Result))
 	e.agent, e.epoch = c.Agent, c.Epoch
 	t.setError(e, cmp.Or(c.Cause, cause.Reported), c.Error)
+	if e.cause.code() == cause.BudgetSpent {
+		e.recoveryForUpdate().spentLimit = c.SpentLimit
+	}
 	t.rec = shard.Record{Verb: verb, Agent: c.Agent, Actor: c.Node, Epoch: c.Epoch, AssignedMillis: c.AssignedMillis,
 		StartedMillis: c.StartedMillis, StolenFrom: wire.Cut(c.StolenFrom, wire.MaxNameBytes), ResultDigest: wire.Digest(c.Result), Detail: t.errorDetail(c.Error)}
 	if c.NotDone {

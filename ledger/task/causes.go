@@ -2,6 +2,7 @@ package task
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/internal/wire"
@@ -41,6 +42,38 @@ func readCause(r *wire.Reader) cause.Code {
 		r.Fail("unknown cause")
 	}
 	return code
+}
+
+// SpentLimit identifies the exhausted limit for which a task waits, so that raising the limit can wake the task.
+type SpentLimit struct {
+	Budget string `json:"budget"`
+	Meter  uint8  `json:"meter"` // a control.Meter
+}
+
+func (l SpentLimit) append(dst []byte) []byte {
+	return append(wire.AppendString(dst, l.Budget), l.Meter)
+}
+
+func readSpentLimit(r *wire.Reader) SpentLimit {
+	l := SpentLimit{Budget: strings.Clone(r.Text()), Meter: r.U8()}
+	if l.Budget == "" || len(l.Budget) > wire.MaxNameBytes {
+		r.Fail("invalid budget name")
+	}
+	return l
+}
+
+func (l SpentLimit) rowSize() int {
+	if l.Budget == "" {
+		return 0
+	}
+	return len(l.Budget) + 3
+}
+
+func (e *entry) spentLimit() SpentLimit {
+	if e.cause.code() != cause.BudgetSpent {
+		return SpentLimit{}
+	}
+	return e.recovery().spentLimit
 }
 
 func (r Reason) cause() cause.Code {

@@ -79,7 +79,7 @@ func (t *Tasks) checkSends(e *entry, list []NewStep, found []*Step) shard.Outcom
 			continue
 		}
 		if earlier := firstUnreached(mustRead(t.allSteps(e))); earlier != "" {
-			return e.rejectStep(shard.BadState, "%s", RepeatError(e.id, earlier, send))
+			return e.rejectStep(t.choiceCode(), "%s", RepeatError(e.id, earlier, send))
 		}
 		break
 	}
@@ -99,4 +99,19 @@ func firstUnreached(steps []*Step) string {
 		}
 	}
 	return ""
+}
+
+func (t *Tasks) choiceCode() shard.Code {
+	if t.journal.Rules < shard.Format7 {
+		return shard.BadState
+	}
+	return shard.NeedsChoice
+}
+
+// RejectedAsRepeat reports whether a retry or a send was rejected because a keyed run might repeat an effect.
+func RejectedAsRepeat(o shard.Outcome) bool {
+	if o.Code == shard.BadState { // before format 7
+		return o.Detail == NewStateDetail || strings.HasPrefix(o.Detail, RepeatErrorPrefix)
+	}
+	return o.Code == shard.NeedsChoice
 }

@@ -37,7 +37,7 @@ const (
 
 func (o OnNewState) keepsInput() bool { return o == RefuseOnNewState || o == IgnoreNewState }
 
-// NewStateDetail is the Detail of the [shard.BadState] that rejects a retry with [RefuseOnNewState].
+// NewStateDetail is the Detail of the rejection of a retry with [RefuseOnNewState]; see [RejectedAsRepeat].
 const NewStateDetail = "its key has a newer state"
 
 // staleRunError is the error of a run that was queued behind one that has changed the state.

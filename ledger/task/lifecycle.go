@@ -515,7 +515,7 @@ func (t *Tasks) retry(c *Retry, fromStep uint32) shard.Outcome {
 	}
 	choice := t.chooseOnNewState(e)
 	if choice == RefuseOnNewState && mustRead(t.hasNewState(e, t.now)) {
-		return e.rejectStep(shard.BadState, NewStateDetail)
+		return e.rejectStep(t.choiceCode(), NewStateDetail)
 	}
 	if i == 0 { // reload from the checkpoint
 		i, e = t.keep(e)

@@ -80,22 +80,31 @@ type outageState struct {
 	resumable bool   // it has failed, and has passed the outage on to its parent
 }
 
-func (o *outageState) append(dst []byte) []byte {
-	return append(wire.AppendUint(dst, uint64(o.failures)), packFlags(o.waiting, o.resumed, o.resumable, o.inStep, o.resuming))
+// append also encodes a spent limit, for which Recovery has no flag left.
+func (o *outageState) append(dst []byte, spent SpentLimit) []byte {
+	hasLimit := spent != SpentLimit{}
+	dst = append(wire.AppendUint(dst, uint64(o.failures)), packFlags(o.waiting, o.resumed, o.resumable, o.inStep, o.resuming, hasLimit))
+	if hasLimit {
+		dst = spent.append(dst)
+	}
+	return dst
 }
 
-func readOutageState(r *wire.Reader) outageState {
-	o := outageState{failures: r.Uint32()}
+func readOutageState(r *wire.Reader) (o outageState, spent SpentLimit) {
+	o.failures = r.Uint32()
 	flags := r.U8()
 	o.waiting = flags&1 != 0
 	o.resumed = flags&2 != 0
 	o.resumable = flags&4 != 0
 	o.inStep = flags&8 != 0
 	o.resuming = flags&16 != 0
-	if flags >= 1<<5 || o == (outageState{}) {
+	if flags&32 != 0 {
+		spent = readSpentLimit(r)
+	}
+	if flags >= 1<<6 || flags == 0 && o.failures == 0 {
 		r.Fail("invalid state of an outage")
 	}
-	return o
+	return o, spent
 }
 
 // InOutage reports whether the task has made no progress since an outage, and is retried until that ends.

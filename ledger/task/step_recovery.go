@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
@@ -39,6 +40,7 @@ type Recovery struct {
 	crashes       crashState  // since format 6
 	openBlocks    string      // names, separated by NUL; see MarkBlock. Since format 6
 	sharing       sharing     // since format 6
+	spentLimit    SpentLimit  // valid while the task's cause is BudgetSpent; since format 7
 }
 
 // These flags share the byte of UndoCause.
@@ -53,9 +55,9 @@ func (r *Recovery) append(dst []byte) []byte {
 	u := &r.undo
 	dst = append(dst, packFlags(r.Undone, r.Awaited, r.Dismissed, r.forChild, u.planned, u.busy, u.childActive, r.RetriedMillis != 0), uint8(r.UndoCause))
 	cause := len(dst) - 1
-	if r.outage != (outageState{}) {
+	if r.outage != (outageState{}) || r.spentLimit != (SpentLimit{}) {
 		dst[cause] |= hasOutageState
-		dst = r.outage.append(dst)
+		dst = r.outage.append(dst, r.spentLimit)
 	}
 	if r.openBlocks != "" {
 		dst[cause] |= hasOpenBlocks
@@ -85,8 +87,9 @@ func (r *Recovery) append(dst []byte) []byte {
 func readRecovery(in *wire.Reader) *Recovery {
 	flags, cause := in.U8(), in.U8()
 	var outage outageState
+	var spent SpentLimit
 	if cause&hasOutageState != 0 {
-		outage = readOutageState(in)
+		outage, spent = readOutageState(in)
 	}
 	var blocks string
 	if cause&hasOpenBlocks != 0 {
@@ -100,7 +103,7 @@ func readRecovery(in *wire.Reader) *Recovery {
 	if cause&hasCrashState != 0 {
 		crashes = readCrashState(in)
 	}
-	r := &Recovery{sharing: shared, crashes: crashes, Undone: flags&1 != 0, Awaited: flags&2 != 0, Dismissed: flags&4 != 0, forChild: flags&8 != 0, openBlocks: blocks,
+	r := &Recovery{spentLimit: spent, sharing: shared, crashes: crashes, Undone: flags&1 != 0, Awaited: flags&2 != 0, Dismissed: flags&4 != 0, forChild: flags&8 != 0, openBlocks: blocks,
 		UndoCause: shard.State(cause &^ (hasOutageState | hasOpenBlocks | hasSharing | hasCrashState)), outage: outage, CodeSince: in.Uint32(), Undos: in.Uint32(), Rollbacks: in.Uint32(), unlockedFrom: in.Uint32(),
 		Code: strings.Clone(in.Text()), uncaught: strings.Clone(in.Text()), uncaughtEpoch: in.Uint()}
 	if flags&128 != 0 {
@@ -119,7 +122,7 @@ func readRecovery(in *wire.Reader) *Recovery {
 }
 
 func (r *Recovery) rowSize() int {
-	return 90 + r.sharing.rowSize() + len(r.openBlocks) + len(r.Code) + len(r.uncaught) + len(r.undo.queue) + len(r.undo.requests)
+	return 90 + r.spentLimit.rowSize() + r.sharing.rowSize() + len(r.openBlocks) + len(r.Code) + len(r.uncaught) + len(r.undo.queue) + len(r.undo.requests)
 }
 
 // recovery returns a copy of the task's recovery state.
@@ -171,10 +174,9 @@ func (e *entry) waitsForCode() bool {
 	return waits && e.ended == endReleased && e.hasReplayError()
 }
 
-// hasReplayError reports whether the task's error says that a worker's code could not replay it.
+// hasReplayError reports whether a worker's code could not replay the task.
 func (e *entry) hasReplayError() bool {
-	unreadable := strings.Contains(e.err, mismatchCode) || strings.Contains(e.err, "invalid_value")
-	return unreadable && e.hasSteps() && !e.hasBackoffError() // a provider may use the same codes
+	return e.hasCause(cause.Unreadable) && e.hasSteps() && !e.hasBackoffError() // before format 7, a provider's error can match both
 }
 
 // planNextAttempt returns the rewind that lets the next attempt repeat the uncaught failures, or nil. If other steps

@@ -484,7 +484,8 @@ func (e *entry) task(s Spec) Task {
 	return Task{ID: e.id, Spec: s, RequestHash: e.request, State: e.state, Epoch: e.epoch, Attempts: e.attempts, Agent: e.agent,
 		Result: e.result, Error: e.err, CreatedMillis: e.created, UpdatedMillis: e.updated, CompletedMillis: e.completed,
 		NotBeforeMillis: e.notBefore, ReadyMillis: e.ready, Txn: e.x.copy(), Steps: e.steps.summary(), Erased: e.ended == endErased, Verdict: e.verdict,
-		Pruned: e.ended == endPruned || e.trimmed() != nil, Trimmed: e.trimmed(), InBackoff: e.inBackoff(), Cause: e.currentCause().String()}
+		Pruned: e.ended == endPruned || e.trimmed() != nil, Trimmed: e.trimmed(), InBackoff: e.inBackoff(),
+		Cause: e.currentCause().String(), SpentLimit: e.spentLimit()}
 }
 
 // appendMeta appends a task shard's checkpoint metadata: versions (see ledger/shard/format.go), shard, ledger

@@ -58,8 +58,9 @@ type Task struct {
 	ReadyMillis     int64  // when it last became ready; 0: never
 	Txn             *Txn   // nil for a plain task
 	Steps           StepSummary
-	Cause           string // the name of the cause of its end or last failure; since format 7
-	InBackoff       bool   // it waits between two attempts, or two tries of a step; see [EndBackoff]
+	Cause           string     // the name of the cause of its end or last failure; since format 7
+	SpentLimit      SpentLimit // with the cause budget_spent
+	InBackoff       bool       // it waits between two attempts, or two tries of a step; see [EndBackoff]
 	Erased          bool
 	Pruned          bool           // [Prune] or [Trim] has deleted payloads
 	Trimmed         *[32]byte      // after [Trim], the fingerprint of the request; read-only

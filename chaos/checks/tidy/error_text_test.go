@@ -14,12 +14,10 @@ var textSearch = regexp.MustCompile(`^strings\.(Contains|Has|Cut|Index|LastIndex
 
 // allowedErrorMatches lists the functions that may search a task's error, with the reason.
 var allowedErrorMatches = map[string]string{
-	"ledger/task.hasReplayError":    "released SDKs report a replay error only as text",
 	"ledger/task.planUncaught":      "released SDKs name the failed step only in their error",
 	"ledger/task.clearBackoffError": "reads the step's name after checking the cause",
 	"ledger/task.restoreError":      "edits the message",
 
-	"node/internal/admin/health.waitsForCode":             "as hasReplayError",
 	"cmd/quorate/internal/coding/hook.stoppedAfterCommit": "a holder reads the reason for its own release",
 }
 

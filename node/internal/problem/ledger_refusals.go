@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/shard"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -149,6 +150,7 @@ var refusals = map[ledger.Code]*entry{
 	ledger.MailboxFull: mailboxFull, ledger.HandoffOpen: duplicate, ledger.HandoffOver: handoffOver, ledger.NotReceiver: notTheReceiver,
 	ledger.StepDiffers: StepDiffers, ledger.StepTooLarge: StepTooLarge, ledger.TooManySteps: TooManySteps, ledger.TaskFinished: taskFinished,
 	ledger.AlreadyAnswered: alreadyAnswered, ledger.IsQuestion: isQuestion, ledger.NotOwner: notOwner, ledger.Moved: keyMoved,
+	shard.NeedsChoice: RetryNeedsChoice,
 }
 
 // RefusedChange converts the ledger's rejection of a node, agent or rule pack command to an API

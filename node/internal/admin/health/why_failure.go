@@ -154,7 +154,7 @@ func describeBackoff(s *api.Step) string {
 // waitsForCode reports whether a task is queued because its last worker could not replay its steps.
 func waitsForCode(t *api.Task) bool {
 	queued := t.State == "ready" || t.State == "submitted" && !t.Suspended
-	mismatched := strings.Contains(t.LastError, "step_differs") || strings.Contains(t.LastError, "invalid_value")
+	mismatched := cause.Unreadable.Matches(t.CauseCode, t.LastError)
 	return queued && mismatched && t.StepCount > 0
 }
 

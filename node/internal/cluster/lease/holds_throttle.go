@@ -1,12 +1,17 @@
 package lease
 
-import "github.com/quorate/quorate/ledger"
+import (
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/task"
+)
 
 // Throttle records that a budget or rate limit refused a proxied call during an attempt.
 type Throttle struct {
 	UntilMillis int64  `json:"until"`           // ledger time at which the limit resets
 	Fleet       string `json:"fleet,omitempty"` // the call was made for this fleet
 	Reason      string `json:"reason"`
+
+	Spent task.SpentLimit `json:"spent,omitzero"` // set for an exhausted budget that resets
 }
 
 // NeverResets is the UntilMillis of a limit that waiting cannot lift, such as a budget per task.

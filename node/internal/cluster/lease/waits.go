@@ -123,9 +123,11 @@ func (d *Table) Release(c *task.EndAttempt, nowMillis int64) Released {
 	return Released{Unwritten: true, Pin: pin}
 }
 
-// deferredByNode reports whether a budget or a provider's outage caused a release. Nodes read its error from the log.
+// deferredByNode reports whether a budget or a provider's outage caused a release. Nodes read its cause from the log.
 func deferredByNode(c *task.EndAttempt) bool {
-	return c.Throttled || cause.Outage.Matches(c.Cause.String(), c.Error) || strings.Contains(c.Error, " is exhausted: the limit is ")
+	_, quotesLimit := QuotedLimit(c.Error)
+	forBudget := c.Cause == cause.BudgetSpent || quotesLimit
+	return c.Throttled || forBudget || cause.Outage.Matches(c.Cause.String(), c.Error)
 }
 
 func fitsInMemory(c *task.EndAttempt) bool {

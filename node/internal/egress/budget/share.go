@@ -198,6 +198,14 @@ func (s *share) rejectAll(err error) {
 	s.waiters = nil
 }
 
+// SpentError adds the exhausted account to the rejection by a limit that resets.
+type SpentError struct {
+	Account control.AccountID
+	error
+}
+
+func (e *SpentError) Unwrap() error { return e.error }
+
 // refusal returns why waiting is pointless, or nil.
 func (s *share) refusal(now int64) error {
 	left := s.limit - s.spent - s.unrecorded
@@ -216,9 +224,9 @@ func (s *share) refusal(now int64) error {
 	case left <= 0 && s.Meter.PerTask():
 		return problem.TaskBudgetSpent(s.Budget, s.Meter.Amount(uint64(s.limit)), s.Of)
 	case left <= 0:
-		return problem.BudgetSpent(s.Budget, s.Meter.Amount(uint64(s.limit)), s.Meter.End(s.window), now)
+		return &SpentError{s.AccountID, problem.BudgetSpent(s.Budget, s.Meter.Amount(uint64(s.limit)), s.Meter.End(s.window), now)}
 	case s.strandedSince != 0 && now >= s.strandedSince+strandedMillis:
-		return problem.BudgetStranded(s.Budget, s.Meter.Amount(uint64(s.limit)), strandedRetry)
+		return &SpentError{s.AccountID, problem.BudgetStranded(s.Budget, s.Meter.Amount(uint64(s.limit)), strandedRetry)}
 	}
 	return nil
 }

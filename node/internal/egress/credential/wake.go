@@ -2,13 +2,13 @@ package credential
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/ledger/task"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
@@ -16,9 +16,6 @@ const (
 	wakeBatch      = 256
 	recordedMillis = 1000 // by then, an account includes the calls that caused a rejection
 )
-
-// spentLimit matches the details of problem.BudgetSpent and problem.BudgetStranded.
-var spentLimit = regexp.MustCompile(`budget (\S+) is exhausted: the limit is \S+ (\w+ a \w+)`)
 
 func (n *Credentials) wakeTasks() {
 	var searchedBudgets *[]*control.Budget
@@ -56,16 +53,19 @@ func (n *Credentials) wakeCommands(m *route.TaskMachine) (list []ledger.Command)
 	for _, id := range delayed {
 		var t task.Task
 		m.View(func(tasks *task.Tasks) { t, _, _ = tasks.Peek(id) }) // an unreadable task waits for the reset
-		limit := spentLimit.FindStringSubmatch(t.Error)
-		if limit != nil && t.UpdatedMillis+recordedMillis <= n.LedgerMillis() && !n.spent(limit[1], limit[2], t.Agent) {
+		limit := t.SpentLimit
+		if limit.Budget == "" {
+			limit, _ = lease.QuotedLimit(t.Error)
+		}
+		if limit.Budget != "" && t.UpdatedMillis+recordedMillis <= n.LedgerMillis() && !n.spent(limit.Budget, control.Meter(limit.Meter), t.Agent) {
 			list = append(list, &task.Wake{ID: id, Epoch: t.Epoch})
 		}
 	}
 	return list
 }
 
-// spent reports whether a budget has a limit with the given unit that is spent for an agent.
-func (n *Credentials) spent(budget, unit, agent string) (spent bool) {
+// spent reports whether a budget has a limit on the given meter that is spent for an agent.
+func (n *Credentials) spent(budget string, m control.Meter, agent string) (spent bool) {
 	now := n.LedgerMillis()
 	n.Control.View(func(c *control.Control) {
 		b := c.Budget(budget)
@@ -73,11 +73,9 @@ func (n *Credentials) spent(budget, unit, agent string) (spent bool) {
 		if b != nil && !b.Each {
 			agent = ""
 		}
-		for m := control.MeterCalls; b != nil && m <= control.LastMeter; m++ {
-			if m.String() == unit && b.Limit(m) > 0 {
-				a := c.Account(control.AccountID{Budget: budget, Meter: m, Of: agent}, m.Window(now), now)
-				spent = a.Used() >= b.Limit(m)
-			}
+		if b != nil && b.Limit(m) > 0 {
+			a := c.Account(control.AccountID{Budget: budget, Meter: m, Of: agent}, m.Window(now), now)
+			spent = a.Used() >= b.Limit(m)
 		}
 	})
 	return spent

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/egress/dial"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -84,10 +85,10 @@ func (n *Proxy) backOffIfBusy(c *call, r *http.Response, errorText []byte) {
 		h.Probe = nextProbe(now, h.Until)
 		n.announce(h)
 		if b.Limited && b.Delay > minDeferral {
-			n.throttle(c, h.Until, c.origin.Host+" is rate limiting calls")
+			n.throttle(c, lease.Throttle{UntilMillis: h.Until, Reason: c.origin.Host + " is rate limiting calls"})
 		}
 	case b.Limited && c.atOrigin(r.Request.URL) && c.probeAt == 0:
-		n.throttle(c, n.unstated.extend(limit, now), c.origin.Host+" is rate limiting calls")
+		n.throttle(c, lease.Throttle{UntilMillis: n.unstated.extend(limit, now), Reason: c.origin.Host + " is rate limiting calls"})
 	case c.probeAt != 0 && r.StatusCode < http.StatusInternalServerError:
 		h.Ended, h.Last = true, c.probeAt
 		n.announce(h)

@@ -6,9 +6,11 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/egress/budget"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/agents"
 )
@@ -34,20 +36,25 @@ type throttleNotice struct {
 func (n *Proxy) refused(c *call, err error) {
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "budget_spent" && e.Retry == api.RetryNo {
 		c.tasks.Task = c.who.Task // the caller's other tasks have budgets of their own
-		n.throttle(c, lease.NeverResets, e.Detail)
+		n.throttle(c, lease.Throttle{UntilMillis: lease.NeverResets, Reason: e.Detail})
 	} else if ok && e.Code == "budget_spent" && e.After > dayMillis && n.FormatOf(spec.ControlShard) < ledger.Format4 {
-		n.throttle(c, n.LedgerMillis()+recheckMillis, e.Detail)
+		n.throttle(c, lease.Throttle{UntilMillis: n.LedgerMillis() + recheckMillis, Reason: e.Detail})
 	} else if ok && (e.Code == "budget_spent" || e.Code == "upstream_busy") {
-		n.throttle(c, n.LedgerMillis()+int64(e.After), e.Detail)
+		limit := lease.Throttle{UntilMillis: n.LedgerMillis() + int64(e.After), Reason: e.Detail}
+		if spent, ok := errors.AsType[*budget.SpentError](err); ok {
+			limit.Spent = task.SpentLimit{Budget: spent.Account.Budget, Meter: uint8(spent.Account.Meter)}
+		}
+		n.throttle(c, limit)
 	} else if ok && e.Code == "budget_busy" {
-		n.throttle(c, n.LedgerMillis()+unstatedDeferral.Milliseconds(), e.Detail)
+		n.throttle(c, lease.Throttle{UntilMillis: n.LedgerMillis() + unstatedDeferral.Milliseconds(), Reason: e.Detail})
 	}
 }
 
 // throttle marks the caller's tasks as throttled on every node. If such a task then fails, it is deferred
-// until untilMillis.
-func (n *Proxy) throttle(c *call, untilMillis int64, reason string) {
-	notice := throttleNotice{Caller: c.tasks, Limit: lease.Throttle{UntilMillis: untilMillis, Fleet: c.tasks.Fleet, Reason: reason}}
+// until the limit resets.
+func (n *Proxy) throttle(c *call, limit lease.Throttle) {
+	limit.Fleet = c.tasks.Fleet
+	notice := throttleNotice{Caller: c.tasks, Limit: limit}
 	n.NotifyPeers(route.NotifyThrottled, notice)
 	n.markThrottled(0, notice)
 }

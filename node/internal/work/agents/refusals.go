@@ -35,5 +35,9 @@ func (n *Agents) endedByHolder(q *lease.RenewRequest) bool {
 	if t.State == ledger.StateCompleted {
 		return t.Txn == nil || t.Txn.Verify.IsZero() // otherwise its verifier may have completed it
 	}
-	return t.Cause == cause.Reported.String()
+	switch t.Cause {
+	case cause.Reported.String(), cause.Outage.String(), cause.Unreadable.String(), cause.BudgetSpent.String():
+		return true
+	}
+	return false
 }

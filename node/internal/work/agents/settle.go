@@ -134,8 +134,9 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 		}
 	}
 	var inOutage []int
+	var spent map[int]task.SpentLimit
 	if slices.ContainsFunc(list, func(s api.Settlement) bool { return s.Verdict != api.VerdictComplete }) { // the call would grow the stack
-		n.deferThrottled(ctx, agentID, list)
+		spent = n.deferThrottled(ctx, agentID, list)
 		inOutage = n.outages.deferFailures(ctx, n.tasks, agentID, list, n.LedgerMillis())
 	}
 	n.tracker.Seen(agentID)
@@ -158,7 +159,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 			continue
 		}
 		id, c, err := n.settleCommand(&ends[i], s)
-		setCause(c, n.FormatOf(spec.ControlShard), slices.Contains(inOutage, i))
+		setCause(c, n.FormatOf(spec.ControlShard), s.Unreadable, slices.Contains(inOutage, i), spent[i])
 		if err == nil && approver && s.Verdict == api.VerdictComplete { // it could use another agent's lease
 			err = n.tasks.CheckSeparation(ctx, s.TaskID)
 		}
@@ -304,14 +305,21 @@ func (n *Agents) endAttemptCommand(id ledger.TaskID, s *api.Settlement) (ledger.
 }
 
 // setCause gives its cause to a command that ends an attempt without a result.
-func setCause(c ledger.Command, format uint8, inOutage bool) {
+func setCause(c ledger.Command, format uint8, unreadable, inOutage bool, spent task.SpentLimit) {
 	end, ok := c.(*task.EndAttempt)
 	if !ok || format < ledger.Format7 {
 		return
 	}
-	end.Cause = cause.Reported
-	if inOutage {
+	switch {
+	case unreadable:
+		end.Cause = cause.Unreadable
+	case spent.Budget != "":
+		end.Cause = cause.BudgetSpent
+		end.SpentLimit = spent
+	case inOutage:
 		end.Cause = cause.Outage
+	default:
+		end.Cause = cause.Reported
 	}
 }
 
@@ -341,8 +349,9 @@ func (n *Agents) throttleOf(id ledger.TaskID, epoch uint64) *lease.Throttle {
 // deferThrottled handles attempts that failed after a budget or rate limit rejected their proxied call. It
 // turns each such failure into a release that lasts until the limit resets. Only the node knows of the
 // rejection; a wrapper process sees just an exit code. The ledger still requires evidence before it repeats
-// an effect.
-func (n *Agents) deferThrottled(ctx context.Context, agent string, list []api.Settlement) {
+// an effect. It returns the exhausted limits by index in list.
+func (n *Agents) deferThrottled(ctx context.Context, agent string, list []api.Settlement) map[int]task.SpentLimit {
+	spent := map[int]task.SpentLimit{}
 	for i := range list {
 		s := &list[i]
 		released := s.Verdict == api.VerdictRelease && s.RetryAfterSeconds > 0 // as the SDKs do after a 429
@@ -362,7 +371,8 @@ func (n *Agents) deferThrottled(ctx context.Context, agent string, list []api.Se
 		if err != nil || throttle == nil || t.Guarantee == ledger.BestEffort.String() && throttle.UntilMillis != lease.NeverResets || throttle.Fleet != "" && t.FleetID != throttle.Fleet {
 			continue
 		}
-		if released { // raising the budget finds its tasks by this text
+		spent[i] = throttle.Spent
+		if released {
 			s.Error += " (deferred: " + throttle.Reason + ")"
 			continue
 		}
@@ -377,6 +387,7 @@ func (n *Agents) deferThrottled(ctx context.Context, agent string, list []api.Se
 			s.Verdict, s.Result = api.VerdictRelease, nil
 		}
 	}
+	return spent
 }
 
 // failThrottled fails a task whose own budget is spent, because every retry would be rejected too. An

@@ -3,7 +3,6 @@ package steps
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/cause"
@@ -92,11 +91,6 @@ func isOtherCall(call *api.StepRequest, effect *earlierCall, earlier []earlierCa
 		wasConcurrent := ended == nil || ended.UnixMilli() > c.ID.Millis()
 		return wasConcurrent && task.OriginalName(c.Name) == call.Name
 	})
-}
-
-// mayRepeat reports whether the ledger has rejected a save because of a send that may repeat an earlier step.
-func mayRepeat(o ledger.Outcome) bool {
-	return o.Code == ledger.BadState && strings.HasPrefix(o.Detail, task.RepeatErrorPrefix)
 }
 
 // failRun fails a task without a retry. It returns the holder's error, never nil.

@@ -49,7 +49,7 @@ func (s *Service) save(ctx context.Context, c *task.SaveSteps, r *api.StepsReque
 	} else {
 		o, err = s.commit(ctx, c.ID, c)
 	}
-	if mayRepeat(o) {
+	if task.RejectedAsRepeat(o) {
 		err = s.failRun(ctx, c.Claim, o.Detail)
 	}
 	if err != nil {
@@ -94,7 +94,7 @@ func (s *Service) SaveMany(ctx context.Context, b Batch) (api.StepsBatchResult, 
 		switch _, _, allNew := task.SavedSteps(a.Outcome); {
 		case a.Err != nil:
 			set(i, api.StepPage{}, a.Err)
-		case mayRepeat(a.Outcome):
+		case task.RejectedAsRepeat(a.Outcome):
 			mu.Lock()
 			defer mu.Unlock()
 			slow.Go(func() { set(i, api.StepPage{}, s.failRun(ctx, saved(i).Claim, a.Outcome.Detail)) })

@@ -140,7 +140,7 @@ func (x *bulkItem) recordRetry(o ledger.Outcome) {
 	if !runsAgain { // otherwise another task of the workflow came first
 		x.record(o)
 	}
-	if o.Detail == task.NewStateDetail {
+	if task.RejectedAsRepeat(o) {
 		x.err = errNewState(x.target)
 	}
 }

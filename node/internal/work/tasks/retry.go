@@ -325,6 +325,8 @@ func (n *Tasks) commitRetry(ctx context.Context, id ledger.TaskID, c ledger.Comm
 	t, err := n.withinQuota(ctx, id, func() (api.Task, error) { return n.change(ctx, id, c) })
 	run, isRun := c.(*task.RetryRun)
 	switch e := problem.FromOrNil(err); {
+	case e != nil && e.Code == "retry_needs_choice":
+		return t, errNewState(id)
 	case e == nil || e.Code != "bad_state":
 	case isRun && run.OnNewState == task.RefuseOnNewState && isTerminal(e.State) && e.State != "completed":
 		return t, errNewState(id)
