@@ -54,6 +54,8 @@ type LinkConnected struct {
 	Contested bool         `json:"contested,omitempty" doc:"Two links have presented this generation, and the older one may still be running"`
 	Version   string       `json:"version,omitempty" doc:"The release of the node that responds"`
 	Warnings  []string     `json:"warnings,omitempty"`
+
+	Parts bool `json:"parts,omitempty" doc:"Every node accepts gzip, max_kib, upload and download"`
 }
 
 // LinkDigest identifies a set of leases or carriers, whatever their order. The empty set has the digest 0.
@@ -75,6 +77,8 @@ type LinkLeaseRequest struct {
 	Digest       LinkDigest `json:"digest,omitempty" doc:"Of the leases that the link knows. The wait ends after a second if the cluster has others"`
 	Watch        bool       `json:"watch,omitempty" doc:"Repeat that comparison every second"`
 	Declarations string     `json:"declarations,omitempty" doc:"Digest of the inbound declarations that the link knows. The wait ends if they change"`
+
+	MaxKiB int `json:"max_kib,omitempty" doc:"As in an exchange, also for carriers. With it, wait_seconds defaults to 55"`
 }
 
 // LinkLeases is the response to a [LinkLeaseRequest].
@@ -114,6 +118,8 @@ type LinkTask struct {
 	Priority string `json:"priority,omitempty"`
 
 	Copy *CopySpec `json:"copy,omitempty" doc:"Absent if it does not fit in the response"`
+
+	ReadyMillis int64 `json:"ready_ms,omitempty" doc:"When the task entered its queue. The oldest is copied first"`
 }
 
 // CopySpec describes the copy of a task.
@@ -125,6 +131,8 @@ type CopySpec struct {
 	Approved bool `json:"approved,omitempty" doc:"The original was approved or auto-approved"`
 
 	SecondsLeft float64 `json:"seconds_left,omitempty" doc:"Until the deadline, by the origin's clock"`
+
+	Payload *LinkPayloadRef `json:"payload,omitempty" doc:"Replaces the input and context if they cross in parts"`
 }
 
 // Size returns the number of bytes of the user's data.
@@ -165,6 +173,8 @@ type CopyOutcome struct {
 	Result  json.RawMessage `json:"result,omitempty"`
 	Error   string          `json:"error,omitempty"`
 	Classes []string        `json:"classes,omitempty" doc:"The sensitive data classes of the result or error"`
+
+	Payload *LinkPayloadRef `json:"payload,omitempty" doc:"Replaces the result if it crosses in parts"`
 }
 
 // Size returns the number of bytes of the user's data.
@@ -188,6 +198,10 @@ type LinkExchange struct {
 	Stop    []CopyStop   `json:"stop,omitempty" doc:"At the receiver: end the copies of tasks that have ended"`
 	Release []Held       `json:"release,omitempty" doc:"At the receiver: return leased carriers"`
 	Close   []Held       `json:"close,omitempty" doc:"At the receiver: complete leased carriers"`
+
+	Upload   []LinkUpload   `json:"upload,omitempty" doc:"Keep one part of a payload in memory"`
+	Download []LinkDownload `json:"download,omitempty" doc:"Return one part of a payload"`
+	MaxKiB   int            `json:"max_kib,omitempty" doc:"Limits the payloads in the response, up to 256. A larger payload is replaced by its reference"`
 }
 
 // CopyReport reports on the copy of a held task.
@@ -231,6 +245,9 @@ type LinkResult struct {
 	Task      *LinkTask    `json:"task,omitempty" doc:"For fetch"`
 	CarrierID string       `json:"carrier_id,omitempty" doc:"For open"`
 	Outcome   *CopyOutcome `json:"outcome,omitempty" doc:"For copy, if no copy can run"`
+
+	Received int    `json:"received,omitempty" doc:"For upload: the bytes of the payload that the cluster has"`
+	Text     string `json:"text,omitempty" doc:"For download"`
 }
 
 // LinkCompare asks for a cluster's part of a link's state.

@@ -155,6 +155,8 @@ const (
 	MethodLinkStates Method = 52 // every link's state and last contact
 	MethodLinkCounts Method = 53 // every link's waiting and held tasks in a shard
 
+	MethodLinkUpload Method = 54 // stores a part of a payload, or returns the whole; needs ledger format 7
+
 	MethodLeave Method = 69 // drains the clients of a node that is being removed
 
 	MethodCatchUp Method = 200 // waits until a node has applied the control shard's acknowledged writes

@@ -78,6 +78,7 @@ var (
 		MethodLinkLeases:   51,
 		MethodLinkStates:   52,
 		MethodLinkCounts:   53,
+		MethodLinkUpload:   54,
 		MethodMatchesKey:   131,
 		MethodAgentPage:    132,
 		MethodRelatedTasks: 135,
