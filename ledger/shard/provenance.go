@@ -35,12 +35,15 @@ type Provenance struct {
 
 	// ResultClass replaces the task's classes for its result. It is not inherited. Since format 6.
 	ResultClass string
+	// Original is set for a link's copy that may be retried here: the ID of its task in the other cluster. It is not
+	// inherited. Since format 7.
+	Original string
 }
 
 // Encode returns the value of task.Spec.Provenance, which is nil for the zero Provenance.
 func (p *Provenance) Encode() []byte {
 	b := wire.AppendString(nil, p.Token)
-	if len(p.Ancestors)+len(p.Requesters)+len(p.Tokens)+len(p.Creators)+len(p.Sponsors)+len(p.Classes)+len(p.ResultClass) == 0 {
+	if len(p.Ancestors)+len(p.Requesters)+len(p.Tokens)+len(p.Creators)+len(p.Sponsors)+len(p.Classes)+len(p.ResultClass)+len(p.Original) == 0 {
 		if p.Token == "" {
 			return nil
 		}
@@ -50,11 +53,15 @@ func (p *Provenance) Encode() []byte {
 	for _, list := range p.lists() {
 		b = wire.AppendStrings(b, *list)
 	}
-	if !p.CreatedIn.IsZero() || p.ResultClass != "" {
+	hasText := p.ResultClass != "" || p.Original != ""
+	if !p.CreatedIn.IsZero() || hasText {
 		b = append(b, p.CreatedIn[:]...)
 	}
-	if p.ResultClass != "" {
+	if hasText {
 		b = wire.AppendString(b, p.ResultClass)
+	}
+	if p.Original != "" {
+		b = wire.AppendString(b, p.Original)
 	}
 	return b
 }
@@ -75,7 +82,11 @@ func DecodeProvenance(b []byte) (p Provenance) {
 			*list = wire.ReadStrings(&r)
 		}
 		copy(p.CreatedIn[:], r.Rest())
+		hasText := len(r.Rest()) > len(p.CreatedIn)
 		p.ResultClass = wire.ReadResultClass(&r)
+		if hasText && len(r.Rest()) > 0 {
+			p.Original = r.Str()
+		}
 	}
 	return p
 }

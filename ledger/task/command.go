@@ -116,6 +116,8 @@ var commands = [256]commandInfo{
 
 	// Tool calls
 	244: onTxn[NoteToolRequest](shard.Format7),
+	252: onTxn[RenewDeadline](shard.Format7),
+	253: onTxn[CompleteFailed](shard.Format7),
 
 	// Keyed workflows
 	154: onTxn[KeySend](shard.Format5),

@@ -1127,6 +1127,46 @@ func (c *NoteToolRequest) read(r *wire.Reader) {
 	c.Decided = r.Bool()
 }
 
+const kindRenewDeadline wire.Kind = 252
+
+func (*RenewDeadline) CommandKind() wire.Kind { return kindRenewDeadline }
+
+// Append implements Command.
+func (c *RenewDeadline) Append(dst []byte) []byte {
+	dst = wire.AppendHead(dst, c.CommandKind())
+	dst = append(dst, c.ID[:]...)
+	dst = wire.AppendString(dst, c.By)
+	dst = wire.AppendInt(dst, c.FromMillis)
+	dst = wire.AppendInt(dst, c.ToMillis)
+	return dst
+}
+
+func (c *RenewDeadline) read(r *wire.Reader) {
+	r.Fixed(c.ID[:])
+	c.By = r.Str()
+	c.FromMillis = r.Int()
+	c.ToMillis = r.Int()
+}
+
+const kindCompleteFailed wire.Kind = 253
+
+func (*CompleteFailed) CommandKind() wire.Kind { return kindCompleteFailed }
+
+// Append implements Command.
+func (c *CompleteFailed) Append(dst []byte) []byte {
+	dst = wire.AppendHead(dst, c.CommandKind())
+	dst = append(dst, c.ID[:]...)
+	dst = wire.AppendString(dst, c.Agent)
+	dst = wire.AppendBytes(dst, c.Result)
+	return dst
+}
+
+func (c *CompleteFailed) read(r *wire.Reader) {
+	r.Fixed(c.ID[:])
+	c.Agent = r.Str()
+	c.Result = r.Bytes()
+}
+
 const kindKeySend wire.Kind = 154
 
 func (*KeySend) CommandKind() wire.Kind { return kindKeySend }

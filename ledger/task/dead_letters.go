@@ -67,7 +67,7 @@ func (t *Tasks) noteFailure(e *entry) {
 		return !p.detached && (!p.released || e.steps.path != nil)
 	})
 	if isHook || isChild {
-		e.recoveryForUpdate().Awaited = !e.undoFailed()
+		e.recoveryForUpdate().Awaited = !e.undoFailed() && !t.isLinkCopy(e)
 	}
 	t.countDeadLetter(e, 1)
 }

@@ -25,6 +25,9 @@ type Search struct {
 	// Text is a condition without an index. It must not retain its arguments.
 	Text func(err, description []byte) bool
 
+	// KeyScopes has, by fleet, the scopes in which Key and Name are looked up too; see [shard.KeyScope].
+	KeyScopes map[string][]string
+
 	// Overlays is sorted by ID.
 	Overlays []Overlay
 
@@ -217,12 +220,14 @@ func (t *Tasks) tasksWithKey(s *Search, key string) (ids []shard.TaskID, err err
 		fleets = slices.Sorted(maps.Keys(t.StoredBytes()))
 	}
 	for _, fleet := range fleets {
-		task, found, err := t.PeekKey(fleet, key)
-		if err != nil {
-			return nil, err
-		}
-		if found {
-			ids = append(ids, task.ID)
+		for _, scope := range append([]string{""}, s.KeyScopes[fleet]...) {
+			task, found, err := t.PeekKey(fleet, scope+key)
+			if err != nil {
+				return nil, err
+			}
+			if found {
+				ids = append(ids, task.ID)
+			}
 		}
 	}
 	slices.SortFunc(ids, shard.TaskID.Compare)

@@ -677,6 +677,10 @@ func (t *Tasks) decideAuxiliary(c shard.Command) shard.Outcome {
 		return t.loseLock(c)
 	case *NoteToolRequest:
 		return t.noteToolRequest(c)
+	case *RenewDeadline:
+		return t.renewDeadline(c)
+	case *CompleteFailed:
+		return t.completeFailed(c)
 	case *MarkBlock:
 		return t.markBlock(c)
 	case *KeysDue:

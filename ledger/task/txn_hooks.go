@@ -237,7 +237,11 @@ func (t *Tasks) hookID(of shard.TaskID, round uint32) shard.TaskID {
 func (t *Tasks) hookContext(e *entry, role Role, s *Spec) []byte {
 	b := rawjson.Append([]byte(`{"`), role.String()+`":`, "")
 	b = rawjson.AppendQuoted(b, e.id.String())
-	for _, f := range []struct{ name, value string }{{"action", s.Action}, {"target", s.Target}, {"idempotency_key", s.Key}, {"agent_id", e.agent}} {
+	key := s.Key
+	if t.journal.Rules >= shard.Format7 {
+		key = shard.PlainKey(key)
+	}
+	for _, f := range []struct{ name, value string }{{"action", s.Action}, {"target", s.Target}, {"idempotency_key", key}, {"agent_id", e.agent}} {
 		b = rawjson.AppendQuoted(rawjson.Append(b, `,"`, f.name+`":`), f.value)
 	}
 	b = fmt.Appendf(b, `,"epoch":%d`, e.epoch)

@@ -17,7 +17,8 @@ const LinkAgentPrefix = "link."
 
 // Limits of a link.
 const (
-	MaxLinkHeld         = 1000      // tasks that it holds in one direction
+	MaxLinkHeld         = 1000      // tasks of one capability that it holds
+	MaxLinkHeldTotal    = 8000      // tasks that it holds in one direction
 	MaxLinkCapabilities = 100       // patterns in one direction
 	LinkBatchBytes      = 256 << 10 // payloads in one message, unless it has only one
 )
@@ -74,9 +75,10 @@ type LinkLeaseRequest struct {
 	Max         int     `json:"max,omitempty" doc:"0 to 1024"`
 	WaitSeconds float64 `json:"wait_seconds,omitempty" doc:"At most 60"`
 
-	Digest       LinkDigest `json:"digest,omitempty" doc:"Of the leases that the link knows. The wait ends after a second if the cluster has others"`
-	Watch        bool       `json:"watch,omitempty" doc:"Repeat that comparison every second"`
-	Declarations string     `json:"declarations,omitempty" doc:"Digest of the inbound declarations that the link knows. The wait ends if they change"`
+	Digest        LinkDigest `json:"digest,omitempty" doc:"Of the leases that the link knows. The wait ends after a second if the cluster has others"`
+	PerCapability bool       `json:"per_capability,omitempty" doc:"Skip the capabilities of which the link holds 1,000 tasks. Needs format 7"`
+	Watch         bool       `json:"watch,omitempty" doc:"Repeat that comparison every second"`
+	Declarations  string     `json:"declarations,omitempty" doc:"Digest of the inbound declarations that the link knows. The wait ends if they change"`
 
 	MaxKiB int `json:"max_kib,omitempty" doc:"As in an exchange, also for carriers. With it, wait_seconds defaults to 55"`
 }
@@ -93,7 +95,7 @@ type LinkLeases struct {
 
 // LinkDeclarations are the options that a cluster's handlers have declared for a link's inbound capabilities.
 type LinkDeclarations struct {
-	Digest string        `json:"digest,omitempty"`
+	Digest string        `json:"digest,omitempty" doc:"Also changes with the cluster's pauses, and after a copy was retried"`
 	List   []Declaration `json:"list,omitempty"`
 }
 
@@ -128,6 +130,8 @@ type CopySpec struct {
 	Classes []string `json:"classes,omitempty" doc:"Further sensitive data classes"`
 	Retried bool     `json:"retried,omitempty" doc:"The original was retried manually, so an earlier copy is retried too"`
 
+	Original string `json:"original,omitempty" doc:"The original's ID, if a retry of the copy can still complete it after a failure. Needs format 7"`
+
 	Approved bool `json:"approved,omitempty" doc:"The original was approved or auto-approved"`
 
 	SecondsLeft float64 `json:"seconds_left,omitempty" doc:"Until the deadline, by the origin's clock"`
@@ -140,7 +144,8 @@ func (c *CopySpec) Size() int {
 	return len(c.Task.Input) + len(c.Task.Context) + len(c.Task.Description) + len(c.Task.Verify)
 }
 
-// CarrierInput is the input of a carrier. It names one lease of a task at its origin.
+// CarrierInput is the input of a carrier. It names one lease of a task at its origin. If TaskEpoch is 0, the carrier
+// follows a retry at the receiver instead, and Key is the ID of the retried copy.
 type CarrierInput struct {
 	TaskID    string `json:"task_id"`
 	TaskEpoch uint64 `json:"task_epoch"`
@@ -173,6 +178,7 @@ type CopyOutcome struct {
 	Result  json.RawMessage `json:"result,omitempty"`
 	Error   string          `json:"error,omitempty"`
 	Classes []string        `json:"classes,omitempty" doc:"The sensitive data classes of the result or error"`
+	Expired bool            `json:"expired,omitempty" doc:"The copy has reached its deadline, and can continue with a later one. Needs format 7"`
 
 	Payload *LinkPayloadRef `json:"payload,omitempty" doc:"Replaces the result if it crosses in parts"`
 }
@@ -180,7 +186,7 @@ type CopyOutcome struct {
 // Size returns the number of bytes of the user's data.
 func (o *CopyOutcome) Size() int { return len(o.Result) + len(o.Error) }
 
-// CopyProgress is the progress of a task whose copy waits for something other than a worker.
+// CopyProgress is the progress of a task whose copy cannot start.
 type CopyProgress struct {
 	Copy string `json:"copy,omitempty"`
 }
@@ -198,6 +204,7 @@ type LinkExchange struct {
 	Stop    []CopyStop   `json:"stop,omitempty" doc:"At the receiver: end the copies of tasks that have ended"`
 	Release []Held       `json:"release,omitempty" doc:"At the receiver: return leased carriers"`
 	Close   []Held       `json:"close,omitempty" doc:"At the receiver: complete leased carriers"`
+	Pause   []CopyPause  `json:"pause,omitempty" doc:"At the receiver: replace the set of paused copies. Needs format 7"`
 
 	Upload   []LinkUpload   `json:"upload,omitempty" doc:"Keep one part of a payload in memory"`
 	Download []LinkDownload `json:"download,omitempty" doc:"Return one part of a payload"`
@@ -233,6 +240,11 @@ type CopyStop struct {
 	Doubted    uint64 `json:"doubted,omitempty" doc:"The epoch that the resolution is about"`
 }
 
+// CopyPause names all carriers whose originals are paused.
+type CopyPause struct {
+	CarrierIDs []string `json:"carrier_ids,omitempty"`
+}
+
 // LinkResults has one result for each item of a [LinkExchange], in order.
 type LinkResults struct {
 	Results  []LinkResult `json:"results"`
@@ -255,6 +267,7 @@ type LinkCompare struct {
 	LinkRef
 	Carriers bool       `json:"carriers,omitempty" doc:"Compare the carriers instead of the held tasks"`
 	Digest   LinkDigest `json:"digest,omitempty" doc:"Of the leases or carriers that the link knows"`
+	Blocked  LinkDigest `json:"blocked,omitempty" doc:"The blocked_digest that the link knows"`
 }
 
 // LinkState is the response to a [LinkCompare].
@@ -266,6 +279,17 @@ type LinkState struct {
 
 	Leased  []Held        `json:"leased,omitempty" doc:"The carriers that the link has leased"`
 	Stalled []StalledCopy `json:"stalled,omitempty"`
+
+	Format        int           `json:"format,omitempty" doc:"The cluster's ledger format, from format 7"`
+	Blocked       []LinkBlocked `json:"blocked,omitempty" doc:"Omitted if the request has their digest"`
+	BlockedDigest LinkDigest    `json:"blocked_digest,omitempty"`
+	HasPaused     bool          `json:"has_paused,omitempty" doc:"The link has paused copies in this cluster"`
+}
+
+// LinkBlocked lists held tasks that are paused, or carriers whose ready copies cannot start.
+type LinkBlocked struct {
+	Reason string   `json:"reason"`
+	IDs    []string `json:"ids"`
 }
 
 // StalledCopy is a copy that awaits approval, or whose outcome is unknown.

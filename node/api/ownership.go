@@ -19,6 +19,9 @@ type Provenance struct {
 	Authors    []string `json:"authors,omitempty" doc:"The agents that wrote its steps or its descendants' results. None of them checks its result"`
 
 	ResultClass string `json:"result_class,omitempty" doc:"The class that its handler has declared for its result"`
+
+	KeyScope string `json:"key_scope,omitempty" doc:"For a link's copy: identifies the cluster that has issued its idempotency key"`
+	Original string `json:"original,omitempty" doc:"For a link's copy that may be retried here: its task in the other cluster"`
 }
 
 // Owner is the caller that last wrote a stored object.
@@ -81,6 +84,7 @@ type Pause struct {
 	PausedBy   string     `json:"paused_by,omitempty" doc:"Read-only"`
 	PausedAt   *time.Time `json:"paused_at,omitempty" doc:"Read-only"`
 	Cluster    bool       `json:"cluster,omitempty" doc:"The pause of quorate restore --paused, which also stops schedules, timers and outbound calls. It can only be resumed"`
+	Site       string     `json:"site,omitempty" doc:"Read-only. The link of this site has paused the copies of tasks that are paused at their origin"`
 }
 
 // Subject names the paused tasks.
@@ -88,6 +92,8 @@ func (p Pause) Subject() string {
 	switch {
 	case p.Cluster:
 		return "the cluster"
+	case p.Site != "":
+		return "a group of tasks from the linked cluster"
 	case p.TaskID != "":
 		return "the tree of task " + p.TaskID
 	case p.Capability == "":

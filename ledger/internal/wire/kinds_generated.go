@@ -209,4 +209,6 @@ var Kinds = [256]KindInfo{
 	249: {"PurgeControlRows", OwnerControl, 6},
 	250: {"Attributed", OwnerShard, 4},
 	251: {"Readdress", OwnerTask, 4},
+	252: {"RenewDeadline", OwnerTask, 7},
+	253: {"CompleteFailed", OwnerTask, 7},
 }

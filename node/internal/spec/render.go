@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/shard"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -41,7 +42,7 @@ func RenderSpec(s *task.Spec) api.TaskSpec {
 	retries := int(s.Retry.MaxRetries)
 	t := api.TaskSpec{FleetID: s.Fleet, Action: s.Action, Target: s.Target, Description: s.Description,
 		Input: s.Input, Context: s.Context, Priority: s.Priority.String(), Guarantee: s.Guarantee.String(),
-		IdempotencyKey: s.Key, Deadline: TimePtr(s.DeadlineMillis), NotBefore: TimePtr(s.NotBeforeMillis),
+		IdempotencyKey: shard.PlainKey(s.Key), Deadline: TimePtr(s.DeadlineMillis), NotBefore: TimePtr(s.NotBeforeMillis),
 		LeaseSeconds: float64(s.LeaseMillis) / 1000, Reversible: s.Reversible, Rollback: s.Rollback, Verify: s.Verify,
 		Approval: s.Approval, Compliance: s.Compliance, SessionID: s.Session,
 		Affinity: s.Affinity, AffinityWaitSeconds: float64(s.AffinityWaitMillis) / 1000,

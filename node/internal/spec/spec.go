@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/shard"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
@@ -63,7 +64,7 @@ func (l *Limits) ParseSpecInto(spec *task.Spec, s *api.TaskSpec, now int64) *api
 		limit       int
 		required    bool
 	}{{"action", s.Action, MaxNameBytes, true}, {"target", s.Target, MaxNameBytes, true}, {"fleet_id", spec.Fleet, MaxNameBytes, true},
-		{"session_id", s.SessionID, MaxNameBytes, false}, {"idempotency_key", s.IdempotencyKey, MaxKeyBytes, false},
+		{"session_id", s.SessionID, MaxNameBytes, false}, {"idempotency_key", shard.PlainKey(s.IdempotencyKey), MaxKeyBytes, false},
 		{"description", s.Description, MaxDescriptionBytes, false}} {
 		if f.required && f.value == "" {
 			return problem.Invalid(f.name + " is required")

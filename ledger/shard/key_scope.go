@@ -1,0 +1,36 @@
+package shard
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"strings"
+)
+
+// A link's copy has the idempotency key of its original, which another cluster has issued. Since format 7, it is stored
+// behind a scope that names that cluster. Users and handlers see the key without its scope.
+
+const (
+	keyScopePrefix = "~link/"
+	keyScopeDigits = 8
+	keyScopeBytes  = len(keyScopePrefix) + keyScopeDigits + len("/")
+)
+
+// KeyScope returns the prefix for the keys that an origin has issued.
+func KeyScope(origin string) string {
+	sum := sha256.Sum256([]byte(origin))
+	return keyScopePrefix + hex.EncodeToString(sum[:keyScopeDigits/2]) + "/"
+}
+
+// CutKeyScope splits a stored key. scope is empty if the key has none.
+func CutKeyScope(key string) (scope, plain string) {
+	if len(key) <= keyScopeBytes || !strings.HasPrefix(key, keyScopePrefix) || key[keyScopeBytes-1] != '/' {
+		return "", key
+	}
+	return key[:keyScopeBytes], key[keyScopeBytes:]
+}
+
+// PlainKey returns a stored key without its scope.
+func PlainKey(key string) string {
+	_, plain := CutKeyScope(key)
+	return plain
+}
