@@ -55,10 +55,13 @@ func HashShard(fleet, name string, taskShards uint32) uint32 {
 }
 
 // FirstOwner returns the founding shard at which a key's path starts. A key that is the ID of a task in a founding
-// shard belongs to that shard.
+// shard belongs to that shard. The keys of one scope share a shard, so that a link's copies share one queue.
 func (g Generations) FirstOwner(fleet, key string) uint32 {
 	if shard, ok := KeyShard(key); ok && shard != ControlShard && shard <= g[0] {
 		return shard
+	}
+	if hasKeyScope(key) {
+		key = key[:keyScopeBytes]
 	}
 	return HashShard(fleet, key, g[0])
 }
@@ -69,7 +72,7 @@ const ScheduleKeyPrefix = "schedule:"
 // StaysWithFirstOwner reports whether a key's path has only one owner.
 func StaysWithFirstOwner[T string | []byte](key T) bool {
 	_, isID := wire.ParseID(key)
-	return isID || len(key) >= len(ScheduleKeyPrefix) && string(key[:len(ScheduleKeyPrefix)]) == ScheduleKeyPrefix
+	return isID || hasKeyScope(key) || len(key) >= len(ScheduleKeyPrefix) && string(key[:len(ScheduleKeyPrefix)]) == ScheduleKeyPrefix
 }
 
 // MovableKey returns the hash that determines a key's later owners, and whether it can have any.

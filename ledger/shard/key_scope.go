@@ -3,7 +3,6 @@ package shard
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"strings"
 )
 
 // A link's copy has the idempotency key of its original, which another cluster has issued. Since format 7, it is stored
@@ -23,10 +22,14 @@ func KeyScope(origin string) string {
 
 // CutKeyScope splits a stored key. scope is empty if the key has none.
 func CutKeyScope(key string) (scope, plain string) {
-	if len(key) <= keyScopeBytes || !strings.HasPrefix(key, keyScopePrefix) || key[keyScopeBytes-1] != '/' {
+	if !hasKeyScope(key) {
 		return "", key
 	}
 	return key[:keyScopeBytes], key[keyScopeBytes:]
+}
+
+func hasKeyScope[T string | []byte](key T) bool {
+	return len(key) > keyScopeBytes && string(key[:len(keyScopePrefix)]) == keyScopePrefix && key[keyScopeBytes-1] == '/'
 }
 
 // PlainKey returns a stored key without its scope.
