@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/node/api/socket"
 	"github.com/quorate/quorate/node/client/internal/netdial"
 	"github.com/quorate/quorate/node/internal/inproc/host"
+	"github.com/quorate/quorate/node/internal/linkwire"
 )
 
 // Client is a client of a Quorate cluster. It is safe for concurrent use.
@@ -180,6 +181,11 @@ func (c *Client) attempt(ctx context.Context, within time.Duration, at *endpoint
 		defer cancel()
 		within += requestTimeout
 	}
+	ofLink := strings.HasPrefix(path, linkwire.PathPrefix)
+	if ofLink {
+		body, header = compressRequest(ctx, body, header)
+		within += drainTime(len(body))
+	}
 	timer := c.startAttempt(ctx, at, within+c.dialer.Slack())
 	defer timer.stop()
 	req, err := c.request(timer.ctx, at, method, path, body, header...)
@@ -190,6 +196,10 @@ func (c *Client) attempt(ctx context.Context, within time.Duration, at *endpoint
 	resp, err := c.do(at, req)
 	if err != nil {
 		return err
+	}
+	if ofLink {
+		resp.Body = trackedBody{resp.Body, timer}
+		return c.readCompressed(at, resp, out)
 	}
 	resp.Body = timer.track(resp.Body, resp.ContentLength)
 	return c.read(at, resp, out)

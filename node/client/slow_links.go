@@ -22,6 +22,14 @@ const (
 	maxExtension = 10 * time.Minute // in total
 )
 
+// slowestLine is the lowest rate at which a site's link can send a request, in bytes per second.
+const slowestLine = 2000
+
+// drainTime returns how long a link's request may stay in the buffers of sockets and relays, where its progress is invisible.
+func drainTime(bytes int) time.Duration {
+	return min(time.Duration(bytes/slowestLine)*time.Second, maxExtension)
+}
+
 type longRunningKey struct{}
 
 // longRunning returns the context for an operation whose duration grows with the data. Its attempt lasts for as long as

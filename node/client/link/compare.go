@@ -184,6 +184,7 @@ func (d *direction) releaseForgotten(ctx context.Context, leased []api.Held) err
 		queued[api.Held{TaskID: c.CarrierID, Epoch: c.Epoch}] = true
 	}
 	leased = slices.DeleteFunc(leased, func(l api.Held) bool { return queued[l] })
+	d.expect(leased...)
 	_, err := exchange(ctx, d.receiver, leased, func(list []api.Held) api.LinkExchange { return api.LinkExchange{Release: list} })
 	return err
 }

@@ -8,9 +8,6 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// maxFetch limits the tasks whose payloads one request asks for, because only some of them may fit.
-const maxFetch = 100
-
 // taskOf returns the held task that a carrier names, or nil if the carrier is no longer needed.
 func (d *direction) taskOf(c *api.LeasedCarrier) *heldTask {
 	if h := d.held[c.TaskID]; h != nil && h.Epoch == c.TaskEpoch && (!h.Unknown || c.FindOnly) {
@@ -21,63 +18,75 @@ func (d *direction) taskOf(c *api.LeasedCarrier) *heldTask {
 
 func (h *heldTask) isLoaded() bool { return h != nil && h.task != nil && h.task.Copy != nil }
 
-// copy creates one batch of copies for the leased carriers.
+// copy creates one batch of copies for the leased carriers, or moves one part of a large payload.
 func (d *direction) copy(ctx context.Context) error {
+	d.copyAt = time.Time{}
+	obsolete := d.sortCopies()
 	if err := d.loadPayloads(ctx); err != nil {
 		return err
 	}
-	var batch, rest, obsolete []api.LeasedCarrier
-	inBatch := map[string]bool{} // a task can have two carriers, or two leases of one
-	for _, c := range d.toCopy {
-		switch h := d.taskOf(&c); {
-		case h == nil:
-			obsolete = append(obsolete, c)
-		case h.isLoaded() && !inBatch[c.TaskID]:
-			inBatch[c.TaskID] = true
-			batch = append(batch, c)
-		default:
-			rest = append(rest, c)
-		}
-	}
-	count, size := fitting(d.copyBudget, batch, func(c api.LeasedCarrier) int { return d.held[c.TaskID].task.Copy.Size() })
-	d.toCopy = slices.Concat(batch[count:], rest)
-	batch, err := d.markEffects(ctx, batch[:count])
+	obsolete = append(obsolete, d.sortCopies()...)
+	batch, err := d.nextCopies(ctx)
 	if err != nil {
 		return err
 	}
-	began := time.Now()
-	err = d.sendCopies(ctx, batch)
-	d.copyBudget.learn(size, time.Since(began))
-	if err != nil {
+	d.toCopy = slices.Clone(d.toCopy[len(batch):])
+	if batch, err = d.markEffects(ctx, batch); err != nil {
+		return err
+	}
+	if err := d.sendCopies(ctx, batch); err != nil {
 		return err
 	}
 	return d.close(ctx, obsolete)
 }
 
-// loadPayloads fetches payloads if no leased carrier has its own in memory.
+// nextCopies returns the start of toCopy that can be sent in one request now.
+func (d *direction) nextCopies(ctx context.Context) ([]api.LeasedCarrier, error) {
+	list := d.copiesInTurn()
+	inBatch := map[string]bool{} // a task can have two carriers, or two leases of one
+	for i, c := range list {
+		h := d.held[c.TaskID]
+		inParts := h.isLoaded() && d.inputInParts(h)
+		if inParts && i == 0 {
+			if done, err := d.moveInput(ctx); !done {
+				return nil, err
+			}
+			return list[:1], nil
+		}
+		if inParts || !h.isLoaded() || inBatch[c.TaskID] {
+			break
+		}
+		inBatch[c.TaskID] = true
+	}
+	count := fitting(d.receiver.sendLimit(), list[:len(inBatch)], func(c api.LeasedCarrier) int { return d.held[c.TaskID].task.Copy.Size() })
+	return list[:count], nil
+}
+
+// loadPayloads fetches the next payloads if the first carrier of the sorted toCopy lacks its own. It includes every task
+// whose position is unknown.
 func (d *direction) loadPayloads(ctx context.Context) error {
+	if len(d.toCopy) == 0 || d.held[d.toCopy[0].TaskID].isLoaded() {
+		return nil
+	}
 	var missing []*heldTask
 	for i := range d.toCopy {
-		h := d.taskOf(&d.toCopy[i])
-		if h.isLoaded() {
-			return nil
-		}
-		if h != nil && len(missing) < maxFetch {
+		if h := d.held[d.toCopy[i].TaskID]; !h.isLoaded() && (len(missing) < d.fetchBatch || h.position.band == 0) {
 			missing = append(missing, h)
 		}
 	}
-	return d.fetch(ctx, missing)
+	err := d.fetch(ctx, missing)
+	omitted := len(slices.DeleteFunc(missing, (*heldTask).isLoaded))
+	d.fetchBatch = nextBatch(d.fetchBatch, len(missing)-omitted, omitted > 0)
+	return err
 }
 
 // markEffects marks the effects of a batch as sent, and returns the carriers that may get their copies. The next
 // comparison releases the others.
-func (d *direction) markEffects(ctx context.Context, batch []api.LeasedCarrier) (ready []api.LeasedCarrier, _ error) {
+func (d *direction) markEffects(ctx context.Context, batch []api.LeasedCarrier) ([]api.LeasedCarrier, error) {
 	var effects []api.LeasedCarrier
 	for _, c := range batch {
 		if t := d.held[c.TaskID].task; t.Effect && !t.Sent {
 			effects = append(effects, c)
-		} else {
-			ready = append(ready, c)
 		}
 	}
 	results, err := exchange(ctx, d.origin, effects, func(list []api.LeasedCarrier) (in api.LinkExchange) {
@@ -90,11 +99,9 @@ func (d *direction) markEffects(ctx context.Context, batch []api.LeasedCarrier) 
 		if r.Error != nil {
 			d.held[effects[i].TaskID].task = nil
 			d.itemFailed(d.origin, r.Error)
-			continue
 		}
-		ready = append(ready, effects[i])
 	}
-	return ready, err
+	return slices.DeleteFunc(batch, func(c api.LeasedCarrier) bool { return d.held[c.TaskID].task == nil }), err
 }
 
 func (d *direction) sendCopies(ctx context.Context, batch []api.LeasedCarrier) error {

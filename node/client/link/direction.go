@@ -9,8 +9,7 @@ import (
 )
 
 const (
-	// pollWait is shorter than the idle timeout of most proxies.
-	pollWait = 55 * time.Second
+	pollWait = api.LinkPollWait
 	// unsureFor covers a poll that a node still serves although the link has given it up.
 	unsureFor = 90 * time.Second
 
@@ -27,7 +26,7 @@ type direction struct {
 	held     map[string]*heldTask // by task ID
 	carriers map[string]*carrier  // by carrier ID
 
-	copyBudget, reportBudget budget
+	partials map[string]*partial // by task or carrier ID
 
 	taken        uint64 // number of tasks so far
 	declarations string // digest of the origin's declarations that the receiver has
@@ -44,6 +43,10 @@ type session struct {
 	toCopy   []api.LeasedCarrier
 	toReport []api.LeasedCarrier
 
+	expected   map[string]expectedCarrier // by carrier ID
+	copyAt     time.Time                  // when toCopy stops waiting for one of them; zero: it does not wait
+	fetchBatch int
+
 	takeBatch, carrierBatch, openBatch int
 	fullFor                            time.Duration // the pause since the receiver has rejected a carrier; 0: it has space
 	openAt                             time.Time
@@ -58,7 +61,7 @@ type session struct {
 // heldTask is a task that the link holds at the origin.
 type heldTask struct {
 	api.LinkHold
-	order     uint64        // in which it was taken
+	position  position
 	task      *api.LinkTask // nil: not fetched, or no longer needed
 	fetchedAt time.Time
 	note      string // the progress that the origin shows
@@ -72,12 +75,14 @@ type carrier struct {
 
 func newDirection(origin, receiver *end) *direction {
 	return &direction{origin: origin, receiver: receiver, held: map[string]*heldTask{}, carriers: map[string]*carrier{},
-		copyBudget: firstBudget, reportBudget: firstBudget}
+		partials: map[string]*partial{}}
 }
 
 // run moves tasks until ctx ends or a cluster fails to respond.
 func (d *direction) run(ctx context.Context) error {
 	d.session = session{results: make(chan pollResult, pollKinds), takeBatch: firstBatch, carrierBatch: firstBatch, openBatch: maxBatch}
+	d.expected = map[string]expectedCarrier{}
+	d.fetchBatch = firstBatch
 	d.declarations = "" // the receiver may have lost them
 	for _, h := range d.held {
 		h.task = nil // a mark may have been saved, and the time left is outdated
@@ -111,6 +116,9 @@ func (d *direction) receive(ctx context.Context, wait bool) error {
 		if d.fullFor > 0 && d.openAt.Before(wake) {
 			wake = d.openAt
 		}
+		if !d.copyAt.IsZero() && d.copyAt.Before(wake) {
+			wake = d.copyAt
+		}
 		timer := time.NewTimer(time.Until(wake))
 		defer timer.Stop()
 		select {
@@ -133,7 +141,7 @@ func (d *direction) hold(now api.LinkHold) *heldTask {
 	h := d.held[now.TaskID]
 	if h == nil || h.LinkHold != now {
 		d.taken++
-		h = &heldTask{LinkHold: now, order: d.taken}
+		h = &heldTask{LinkHold: now, position: position{taken: d.taken}}
 		d.held[now.TaskID] = h
 	}
 	return h

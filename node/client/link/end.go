@@ -6,17 +6,19 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
 
-// end is one of a link's two clusters. Only connect changes it, and never during a session.
+// end is one of a link's two clusters. During a session, only its line changes.
 type end struct {
 	name   string
 	client *client.Client
 	ref    api.LinkRef
 	log    *slog.Logger
+	line   line
 }
 
 // call tries each of the cluster's nodes once. The link must learn of an outage, so that it stops taking tasks.
@@ -35,7 +37,9 @@ func call[In, Out any](ctx context.Context, e *end, request func(*client.Client,
 
 func (e *end) connect(ctx context.Context, in api.LinkConnect) (api.LinkConnected, error) {
 	in.LinkRef = e.ref
+	began := time.Now()
 	out, err := call(ctx, e, (*client.Client).LinkConnect, in)
+	e.line.reset(out.Parts && e.isHub(), time.Since(began))
 	atHub := in.Identity != nil
 	if refusal, ok := errors.AsType[*api.Error](err); ok && atHub && refusal.Status == http.StatusUnauthorized {
 		refusal.Hint = "the hub no longer accepts this link file; get a new one there with quorate site replace " + in.Site + ", or with quorate site add if the site was removed; to take back the uploads instead, run quorate site remove here"
@@ -46,12 +50,22 @@ func (e *end) connect(ctx context.Context, in api.LinkConnect) (api.LinkConnecte
 
 func (e *end) lease(ctx context.Context, in api.LinkLeaseRequest) (api.LinkLeases, error) {
 	in.LinkRef = e.ref
-	return call(ctx, e, (*client.Client).LinkLease, in)
+	if e.line.parts {
+		in.MaxKiB = e.line.receive.size() >> 10
+		in.WaitSeconds = 0 // the default, which keeps an idle link's request as short as without max_kib
+	}
+	began := time.Now()
+	out, err := call(e.line.compressing(ctx, in.Carriers || in.Watch), e, (*client.Client).LinkLease, in)
+	if took := time.Since(began); took < targetTime { // a slower poll may have waited for a task
+		e.line.receive.learn(leasesSize(&out), took)
+	}
+	return out, e.line.drain(err)
 }
 
 func (e *end) compare(ctx context.Context, in api.LinkCompare) (api.LinkState, error) {
 	in.LinkRef = e.ref
-	return call(ctx, e, (*client.Client).LinkCompare, in)
+	out, err := call(e.line.compressing(ctx, in.Digest != 0), e, (*client.Client).LinkCompare, in)
+	return out, e.line.drain(err)
 }
 
 // exchange sends items in batches, and returns one result for each. wrap puts a batch into a request.
@@ -61,7 +75,7 @@ func exchange[T any](ctx context.Context, e *end, items []T, wrap func([]T) api.
 		batch := items[len(results):min(len(results)+api.MaxBatch, len(items))]
 		in := wrap(batch)
 		in.LinkRef = e.ref
-		out, err := call(ctx, e, (*client.Client).LinkExchange, in)
+		out, err := e.exchangeOnce(ctx, in)
 		if rejection, ok := errors.AsType[*api.Error](err); ok && rejection.Status == http.StatusRequestEntityTooLarge {
 			out, err = tooLarge(rejection, len(batch)), nil
 		}

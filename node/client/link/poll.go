@@ -33,7 +33,8 @@ func (d *direction) startPolls(ctx context.Context) {
 			d.poll(ctx, watchPoll, d.origin, d.takeRequest(0))
 		}
 	}
-	if !d.inFlight[carrierPoll] && len(d.carriers) > len(d.toCopy)+len(d.toReport) && len(d.toReport) < d.carrierBatch {
+	roomForReports := len(d.toReport) < maxBatch && outcomesSize(d.toReport) < maxLoadedBytes
+	if !d.inFlight[carrierPoll] && len(d.carriers) > len(d.toCopy)+len(d.toReport) && roomForReports {
 		d.poll(ctx, carrierPoll, d.receiver, api.LinkLeaseRequest{Carriers: true, Max: d.carrierBatch})
 	}
 }
@@ -112,6 +113,7 @@ func nextBatch(size, got int, truncated bool) int {
 
 func (h *heldTask) describe(t *api.LinkTask) {
 	h.task = t
+	h.position.describe(t)
 	h.fetchedAt = time.Now()
 }
 

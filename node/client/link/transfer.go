@@ -1,7 +1,6 @@
 package link
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -18,6 +17,9 @@ const (
 
 // transfer does one batch of each step, the reports first. It returns true if more is ready.
 func (d *direction) transfer(ctx context.Context) (busy bool, _ error) {
+	d.noteArrivals()
+	d.forgetPartials()
+	defer d.shedPayloads()
 	if err := d.reportCarriers(ctx); err != nil {
 		return false, err
 	}
@@ -25,7 +27,8 @@ func (d *direction) transfer(ctx context.Context) (busy bool, _ error) {
 		return false, err
 	}
 	opened, err := d.open(ctx)
-	return opened || len(d.toReport)+len(d.toCopy) > 0, err
+	canCopy := len(d.toCopy) > 0 && d.copyAt.IsZero()
+	return opened || canCopy || len(d.toReport) > 0, err
 }
 
 // fetch describes held tasks, and forgets those that the link no longer holds.
@@ -49,10 +52,10 @@ func (d *direction) fetch(ctx context.Context, list []*heldTask) error {
 	return err
 }
 
-// withoutCarrier returns the held tasks that have no carrier, in the order in which they were taken.
+// withoutCarrier returns the held tasks that have no carrier, in the order of their queue.
 func (d *direction) withoutCarrier(index carrierIndex) []*heldTask {
 	list := slices.DeleteFunc(slices.Collect(maps.Values(d.held)), func(h *heldTask) bool { return index.of(h) != nil })
-	slices.SortFunc(list, func(a, b *heldTask) int { return cmp.Compare(a.order, b.order) })
+	slices.SortFunc(list, byPosition)
 	return list
 }
 
@@ -70,7 +73,7 @@ func (d *direction) open(ctx context.Context) (bool, error) {
 		case outcome != nil:
 			reports = append(reports, api.CopyReport{Held: api.Held{TaskID: h.TaskID, Epoch: h.Epoch}, CopyOutcome: *outcome})
 		case h.task.About != "" && slices.ContainsFunc(index[h.task.About], mayStillAct):
-		case len(wanted) < min(d.openBatch, int(d.copyBudget)/itemOverhead):
+		case len(wanted) < min(d.openBatch, d.receiver.sendLimit()/itemOverhead):
 			wanted = append(wanted, api.NewCarrier{CarrierInput: api.CarrierInput{TaskID: h.TaskID, TaskEpoch: h.Epoch, Key: h.task.Key, FindOnly: h.task.Sent},
 				Priority: h.task.Priority})
 		}
@@ -114,6 +117,7 @@ func (d *direction) submitCarriers(ctx context.Context, wanted []api.NewCarrier)
 			continue
 		}
 		d.carriers[r.CarrierID] = &carrier{Carrier: api.Carrier{CarrierID: r.CarrierID, CarrierInput: wanted[i].CarrierInput}}
+		d.expect(api.Held{TaskID: r.CarrierID})
 		accepted++
 	}
 	full := accepted < len(wanted)
@@ -159,20 +163,16 @@ func (d *direction) reportOn(c *api.Carrier, outcome api.CopyOutcome, index carr
 
 // reportCarriers reports one batch of finished copies, and completes their carriers.
 func (d *direction) reportCarriers(ctx context.Context) error {
-	if len(d.toReport) == 0 {
-		return nil
+	batch, err := d.nextReports(ctx)
+	if err != nil || len(batch) == 0 {
+		return err
 	}
-	count, size := fitting(d.reportBudget, d.toReport, func(c api.LeasedCarrier) int { return c.Outcome.Size() })
-	batch := d.toReport[:count]
-	d.toReport = slices.Clone(d.toReport[count:])
 	index := d.indexCarriers()
 	reports := make([]api.CopyReport, len(batch))
 	for i := range batch {
 		reports[i] = d.reportOn(&batch[i].Carrier, *batch[i].Outcome, index)
 	}
-	began := time.Now()
 	done, err := d.report(ctx, reports)
-	d.reportBudget.learn(size, time.Since(began))
 	if err != nil {
 		return err
 	}

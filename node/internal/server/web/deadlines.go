@@ -54,6 +54,7 @@ type reply struct {
 	status  int
 	wrote   bool // some of the body was written
 	http2   bool
+	gzip    bool // see negotiateGzip
 	whole   bool // the next write is the complete response
 
 	keepAlive *keepAlive // nil unless the response is an event stream

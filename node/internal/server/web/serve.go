@@ -21,6 +21,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/liveness"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/fastjson"
+	"github.com/quorate/quorate/node/internal/linkwire"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -72,6 +73,7 @@ func (s *server) handler(o operation) http.Handler {
 	if o.Size != ops.One {
 		limit = int64(s.cfg.MaxBatchBytes)
 	}
+	ofLink := strings.HasPrefix(o.Path, linkwire.PathPrefix) // its line may be thin
 	serve := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := o.parameters(r); err != nil {
 			s.fail(w, err)
@@ -86,7 +88,10 @@ func (s *server) handler(o operation) http.Handler {
 		}
 		r = traced(r)
 		stream := o.Size == ops.Lines && isLines(r) || o.Name == uploadOperation
-		b := &timedBody{ReadCloser: r.Body, rc: http.NewResponseController(w), timeout: s.cfg.BodyTimeout, each: stream}
+		if ofLink {
+			negotiateGzip(w, r, limit)
+		}
+		b := &timedBody{ReadCloser: r.Body, rc: http.NewResponseController(w), timeout: s.cfg.BodyTimeout, each: stream || ofLink}
 		r.Body = b
 		if o.Name != uploadOperation { // an upload retains one part at a time
 			b.meter = s.cfg.Bytes.Meter()
@@ -321,6 +326,7 @@ func (s *server) write(w http.ResponseWriter, status int, v any) {
 	if b = append(b, '\n'); cap(b) <= pooledBytes {
 		*buf = b
 	}
+	b = encodeBody(w, b)
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Content-Length", strconv.Itoa(len(b)))
 	markFinalWrite(w)

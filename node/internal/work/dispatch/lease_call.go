@@ -128,7 +128,13 @@ func (d *Dispatcher) leaseOnce(ctx context.Context, s *agentSlot, w *sched.Worke
 	}
 	s.seeking.Add(1)
 	leader := d.leaderForCall(ctx, wait)
-	got := d.take(ctx, s, w, caps, queueLimit(ctx, room), leader)
+	var got []lease.Grant
+	if only != nil && only.InOrder && d.router.OpenTaskShards() > 1 {
+		got = d.takeInOrder(ctx, s, w, caps, room)
+		room = 1 // of a call that has to wait
+	} else {
+		got = d.take(ctx, s, w, caps, queueLimit(ctx, room), leader)
+	}
 	if len(got) == 0 && wait && ctx.Err() == nil && !d.router.Closing() && !s.gone() {
 		got = d.park(ctx, s, w, parkedCall{maxTasks: room, since: d.router.NowMillis(), caps: caps, lentTo: leader})
 	}

@@ -18,6 +18,8 @@ type Selection struct {
 	// TaskID, if set, is the only task to take from the queue. A task that was already assigned to the
 	// agent, or offered to it, can still be returned.
 	TaskID string
+	// InOrder makes a batch consist of the tasks that successive calls for one task would get.
+	InOrder bool
 
 	skipped []lease.Grant // leased on the way to TaskID, and returned when the call ends
 }

@@ -53,6 +53,7 @@ func (s *Service) Connect(ctx context.Context, in api.LinkConnect) (out api.Link
 			return out, errConcurrent(err)
 		}
 	}
+	out.Parts = s.acceptsParts()
 	out.Identity, out.Contested = next.Value.Identity, next.Value.Contested
 	if next.Value.AtSite && !next.Value.Approves && len(in.Inbound) > 0 {
 		out.Warnings = []string{"effects from the hub will need another approval here; to waive it, run the link with the admin socket or a cluster administrator's token"}

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/steps"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -26,12 +27,8 @@ const (
 	maxClockSkew = time.Minute
 )
 
-// copy creates the copy of a leased carrier or finds it by its key, and suspends the carrier until the copy ends.
-func (e *end) copy(ctx context.Context, c *api.NewCopy) api.LinkResult {
-	if err := e.checkCarrier(ctx, c.TaskID); err != nil {
-		return failure(err)
-	}
-	outcome, err := e.attach(ctx, c)
+// copyResult returns the result of one item of [end.copyAll]. It releases the carrier after an error that may pass.
+func (e *end) copyResult(ctx context.Context, c *api.NewCopy, outcome *api.CopyOutcome, err error) api.LinkResult {
 	rejection := problem.FromOrNil(err)
 	switch {
 	case isInvalid(rejection) && c.Sent:
@@ -48,8 +45,8 @@ func (e *end) lost() *api.CopyOutcome {
 	return &api.CopyOutcome{State: api.CopyLost, Error: "it may have been sent, but " + e.name() + " has no record of it"}
 }
 
-// attach implements copy. It returns an outcome if no copy may be created.
-func (e *end) attach(ctx context.Context, c *api.NewCopy) (*api.CopyOutcome, error) {
+// attach fills in the call that gives a carrier its copy. It returns an outcome if no copy may be created.
+func (e *end) attach(ctx context.Context, c *api.NewCopy, call *steps.ChildCall) (*api.CopyOutcome, error) {
 	copied := e.completeCopy(c)
 	earlier, err := e.earlierCopy(ctx, c, &copied)
 	needsRetry := c.Retried && earlier != nil && isRetryable(earlier)
@@ -86,11 +83,8 @@ func (e *end) attach(ctx context.Context, c *api.NewCopy) (*api.CopyOutcome, err
 		return nil, err
 	}
 	step := api.StepRequest{Name: copyStep, Task: &copied, OutageWaitSeconds: outageWait.Seconds()}
-	if _, err := e.steps.Save(tasks.WithCopySource(ctx, source), c.TaskID, api.StepsRequest{AgentID: e.agent, Epoch: c.Epoch, Steps: []api.StepRequest{step}}); err != nil {
-		return nil, err
-	}
-	_, err = e.steps.Suspend(ctx, c.TaskID, api.SuspendRequest{AgentID: e.agent, Epoch: c.Epoch, Names: []string{copyStep}})
-	return nil, err
+	*call = steps.ChildCall{Parent: c.Held, Step: step, Ctx: tasks.WithCopySource(ctx, source)}
+	return nil, nil
 }
 
 // resolveSource translates the result of the origin's [end.sourceOf] for a copy that gets the given key.

@@ -105,6 +105,9 @@ func (s *Service) leasesHere(_ context.Context, q leasesRequest) (out linkLeases
 	if !known {
 		return out, problem.ErrNotLeader
 	}
+	if q.List { // the IDs of a batch ascend, and its tasks have the same age
+		slices.SortFunc(leases, func(a, b held) int { return slices.Compare(a.id[:], b.id[:]) })
+	}
 	for _, l := range leases {
 		id := l.id.String()
 		out.Digest.Add(id, l.epoch)

@@ -14,6 +14,7 @@ type end struct {
 	*Service
 	record
 	site, fleet, agent string
+	partBytes          int // from the request's max_kib; 0: the link reads no parts
 }
 
 func (s *Service) endOf(x *stored) *end {
@@ -90,16 +91,28 @@ func (s *Service) Exchange(ctx context.Context, in api.LinkExchange) (out api.Li
 	if err != nil {
 		return out, err
 	}
-	var lists, items int
+	if err := e.limitResponse(in.MaxKiB); err != nil {
+		return out, err
+	}
+	lists, items := len(in.Upload)+len(in.Download), 0 // a part is sent alone
 	for _, n := range []int{len(in.Fetch), len(in.Mark), len(in.Report), len(in.Declare), len(in.Open), len(in.Copy), len(in.Stop), len(in.Release), len(in.Close)} {
 		lists += min(n, 1)
 		items += n
 	}
 	switch {
 	case lists != 1:
-		return out, problem.InvalidSite.Errorf("the request has %d lists; it must have one", lists)
+		return out, problem.InvalidSite.Errorf("the request has %d lists or parts; it must have one", lists)
 	case items > api.MaxBatch:
 		return out, problem.BatchTooLarge.Errorf("the request has %d items; the limit is %d", items, api.MaxBatch)
+	}
+	if err := e.resolveUploads(ctx, &in); err != nil {
+		return out, err
+	}
+	switch {
+	case len(in.Upload) > 0:
+		return partResults(e.upload(ctx, &in.Upload[0]))
+	case len(in.Download) > 0:
+		return partResults(e.download(ctx, &in.Download[0]))
 	case len(in.Fetch) > 0:
 		out.Results = e.fetch(ctx, in.Fetch)
 	case len(in.Mark) > 0:
@@ -112,7 +125,7 @@ func (s *Service) Exchange(ctx context.Context, in api.LinkExchange) (out api.Li
 	case len(in.Open) > 0:
 		out.Results, err = e.open(ctx, in.Open)
 	case len(in.Copy) > 0:
-		out.Results = forEach(in.Copy, func(c *api.NewCopy) api.LinkResult { return e.copy(ctx, c) })
+		out.Results = e.copyAll(ctx, in.Copy)
 	case len(in.Stop) > 0:
 		out.Results = forEach(in.Stop, func(c *api.CopyStop) api.LinkResult { return failure(e.stop(ctx, c)) })
 	case len(in.Release) > 0:
@@ -121,6 +134,15 @@ func (s *Service) Exchange(ctx context.Context, in api.LinkExchange) (out api.Li
 		out.Results = e.close(ctx, in.Close)
 	}
 	return out, err
+}
+
+// partResults returns the response to an upload or download. An error that may pass fails the request, so that the link
+// repeats the part instead of abandoning the earlier ones.
+func partResults(r api.LinkResult) (api.LinkResults, error) {
+	if r.Error != nil && r.Error.Retry != api.RetryNo {
+		return api.LinkResults{}, r.Error
+	}
+	return api.LinkResults{Results: []api.LinkResult{r}}, nil
 }
 
 // forEach calls fn for all items at once, so that their commands share log entries.

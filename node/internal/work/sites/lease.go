@@ -19,6 +19,12 @@ func (s *Service) Lease(ctx context.Context, in api.LinkLeaseRequest) (api.LinkL
 	if err != nil {
 		return api.LinkLeases{}, err
 	}
+	if err := e.limitResponse(in.MaxKiB); err != nil {
+		return api.LinkLeases{}, err
+	}
+	if in.MaxKiB > 0 && in.WaitSeconds == 0 {
+		in.WaitSeconds = api.LinkPollWait.Seconds()
+	}
 	request := api.LeaseRequest{AgentID: e.agent, Max: in.Max, WaitSeconds: in.WaitSeconds}
 	if err := dispatch.CheckLeaseRequest(&request); err != nil {
 		return api.LinkLeases{}, err
@@ -33,7 +39,8 @@ func (s *Service) Lease(ctx context.Context, in api.LinkLeaseRequest) (api.LinkL
 // lease waits for tasks with the given capabilities. Without any, or without room for a task, it only waits.
 func (e *end) lease(ctx context.Context, request api.LeaseRequest, capabilities []string) ([]api.Lease, error) {
 	if request.Max > 0 && len(capabilities) > 0 {
-		got, err := e.agents.Dispatcher.Lease(dispatch.WithSelection(ctx, dispatch.Selection{Capabilities: capabilities}), request)
+		outbound := capabilities[0] != carrierCapability(e.site)
+		got, err := e.agents.Dispatcher.Lease(dispatch.WithSelection(ctx, dispatch.Selection{Capabilities: capabilities, InOrder: outbound}), request)
 		return got.Tasks, err
 	}
 	if e.r.Closing() {
@@ -136,11 +143,13 @@ func (e *end) leaseCarriers(ctx context.Context, request api.LeaseRequest) (out 
 		}
 		return omitted
 	})
-	for _, c := range slices.DeleteFunc(forEach(got, func(l *api.Lease) *api.LeasedCarrier { return e.describeCarrier(ctx, l) }), isNil) {
+	reads := carrierReads(ctx, e.r.CurrentReplicas(), got)
+	for _, c := range slices.DeleteFunc(forEach(got, func(l *api.Lease) *api.LeasedCarrier { return e.describeCarrier(reads[l.TaskID], l) }), isNil) {
+		e.fitOutcome(c.Outcome)
 		if c.Outcome != nil {
 			size += c.Outcome.Size()
 		}
-		if size > api.LinkBatchBytes && c.Outcome != nil && len(out.Carriers) > 0 {
+		if size > e.responseBytes() && c.Outcome != nil && len(out.Carriers) > 0 {
 			excess = append(excess, api.Held{TaskID: c.CarrierID, Epoch: c.Epoch})
 			continue
 		}
@@ -153,7 +162,8 @@ func (e *end) leaseCarriers(ctx context.Context, request api.LeaseRequest) (out 
 
 func isNil[T any](p *T) bool { return p == nil }
 
-// describeCarrier returns nil if it cannot read the carrier. The link's next comparison then releases it.
+// describeCarrier has a context from [carrierReads], which is current only for the carrier's shard.
+// It returns nil if it cannot read the carrier. The link's next comparison then releases it.
 func (e *end) describeCarrier(ctx context.Context, l *api.Lease) *api.LeasedCarrier {
 	c := &api.LeasedCarrier{Carrier: api.Carrier{CarrierID: l.TaskID}, Epoch: l.Epoch}
 	_ = json.Unmarshal(l.Input, &c.CarrierInput) // the link closes a carrier that names no task

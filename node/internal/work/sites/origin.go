@@ -66,8 +66,9 @@ func cancelledUnsent(t *api.Task) bool {
 
 // fetch describes tasks, with as many copies as fit in a response.
 func (e *end) fetch(ctx context.Context, ids []string) []api.LinkResult {
+	read := e.readAll(ctx, ids)
 	results := forEach(ids, func(id *string) api.LinkResult {
-		t, err := e.read(ctx, *id)
+		t, err := read(*id)
 		if err == nil && e.runs(t) && !t.AwaitsLink { // the node that leased it has failed
 			err = e.delegate(ctx, []api.Held{{TaskID: t.TaskID, Epoch: t.Epoch}}, nil)
 			if err == nil { // the lease may have expired first
@@ -89,17 +90,7 @@ func (e *end) fetch(ctx context.Context, ids []string) []api.LinkResult {
 		}
 		return api.LinkResult{Task: described}
 	})
-	var size, copies int
-	for _, r := range results {
-		if r.Task == nil || r.Task.Copy == nil {
-			continue
-		}
-		size += r.Task.Copy.Size()
-		copies++
-		if size > api.LinkBatchBytes && copies > 1 {
-			r.Task.Copy = nil
-		}
-	}
+	e.fitCopies(results)
 	return results
 }
 
@@ -118,6 +109,7 @@ func (e *end) describe(t *api.Task) *api.LinkTask {
 		out.State = t.State
 		return out
 	}
+	out.ReadyMillis = cmp.Or(t.ReadyAt, &t.CreatedAt).UnixMilli()
 	out.Keyed = t.RunKey != ""
 	out.About = t.AboutTaskID
 	out.Copy = e.copyOf(t)

@@ -34,7 +34,8 @@ type Service struct {
 	agents      *agents.Agents
 	steps       *steps.Service
 
-	byName atomic.Pointer[map[string]*stored] // the local replica's records; never nil
+	uploads uploads
+	byName  atomic.Pointer[map[string]*stored] // the local replica's records; never nil
 }
 
 // record is the stored state of one link. The resource has the site's name, and belongs to the link's fleet.
@@ -65,6 +66,7 @@ func New(r *route.Router, store *resource.Store, fleets *fleet.Service, tokens *
 	route.Handle(r, route.MethodLinkLeases, s.leasesHere)
 	route.Handle(r, route.MethodLinkStates, s.linksHere)
 	route.Handle(r, route.MethodLinkCounts, s.CountsHere)
+	route.Handle(r, route.MethodLinkUpload, s.uploadHere)
 	return s
 }
 

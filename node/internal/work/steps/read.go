@@ -351,3 +351,16 @@ func (s *Service) Outline(ctx context.Context, id string) (all []api.Step, err e
 		q.After, q.MinSeq = uint32(r.Next), r.Seq
 	}
 }
+
+// ValueOf returns the value of a task's step, or nil if it has none.
+func (s *Service) ValueOf(ctx context.Context, id, name string) ([]byte, error) {
+	tid, err := s.TaskID(id)
+	if err != nil {
+		return nil, err
+	}
+	r, err := s.read(ctx, readRequest{ID: tid, Names: []string{name}})
+	if err != nil || len(r.Steps) == 0 {
+		return nil, err
+	}
+	return r.Steps[0].Value, nil
+}

@@ -119,9 +119,13 @@ func (s *Service) endLease(ctx context.Context, claim task.Claim, c ledger.Comma
 	if err != nil {
 		return api.SettleVerdict{}, err
 	}
+	s.leaseEnded(claim, o)
+	return api.SettleVerdict{TaskID: claim.ID.String(), State: o.State.String(), Replayed: o.Replayed}, nil
+}
+
+func (s *Service) leaseEnded(claim task.Claim, o ledger.Outcome) {
 	s.holds.Drop(claim.ID, claim.Epoch)
 	if !o.Replayed {
 		s.Counters.Settled.WithLabelValues(ledger.VerbSuspend).Inc()
 	}
-	return api.SettleVerdict{TaskID: claim.ID.String(), State: o.State.String(), Replayed: o.Replayed}, nil
 }

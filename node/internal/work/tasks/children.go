@@ -77,14 +77,7 @@ func (n *Tasks) submitChildrenOnce(ctx context.Context, specs []api.TaskSpec, sa
 		},
 		compareFirst: true,
 		verdict: func(i int, c ledger.Command, a route.CommandResult) api.SubmitVerdict {
-			v := n.existingChild(ctx, c, a)
-			if a.Outcome.State == ledger.StateRolledBack {
-				children[i].RolledBack = a.Outcome.ID
-			}
-			if v.Error == nil {
-				children[i].Existing, children[i].Cancelled = a.Outcome.ID, a.Outcome.State == ledger.StateCancelled
-			}
-			return v
+			return n.foundChild(ctx, &children[i], c, a)
 		},
 		commit: func(cmds []ledger.Command, verdicts []api.SubmitVerdict) {
 			for i := range children {
@@ -97,6 +90,65 @@ func (n *Tasks) submitChildrenOnce(ctx context.Context, specs []api.TaskSpec, sa
 		},
 	})
 	return malformed, err
+}
+
+// foundChild completes the decision about a child whose idempotency key is in use.
+func (n *Tasks) foundChild(ctx context.Context, child *Child, c ledger.Command, a route.CommandResult) api.SubmitVerdict {
+	v := n.existingChild(ctx, c, a)
+	if a.Outcome.State == ledger.StateRolledBack {
+		child.RolledBack = a.Outcome.ID
+	}
+	if v.Error == nil {
+		child.Existing, child.Cancelled = a.Outcome.ID, a.Outcome.State == ledger.StateCancelled
+	}
+	return v
+}
+
+// ChildRequest holds the arguments of [Tasks.SubmitChildren] for one child.
+type ChildRequest struct {
+	Ctx    context.Context
+	Spec   api.TaskSpec
+	Salted bool
+}
+
+// SubmitChildrenOfMany is like [Tasks.SubmitChildren] for children of different parents. A malformed child or a moved key
+// is only that child's Error. commit sets the Error of each child that it fails to create. It is not called if the request
+// as a whole is invalid.
+func (n *Tasks) SubmitChildrenOfMany(ctx context.Context, requests []ChildRequest, commit func([]Child)) {
+	b, err := n.newBuilder(ctx, len(requests), "children")
+	if err != nil {
+		return
+	}
+	b.owners = n.FindOwners(ctx, len(requests), func(i int) (string, string) { return requests[i].Spec.FleetID, requests[i].Spec.IdempotencyKey })
+	b.child = true
+	b.traceparent = ""
+	children := make([]Child, len(requests))
+	n.admit(ctx, admission{
+		operation: "submit",
+		size:      len(requests),
+		fleet:     func(i int) string { return requests[i].Spec.FleetID },
+		build: func(i int) (ledger.Command, *task.Ruled, *api.Error) {
+			r := &requests[i]
+			b.by = api.CallerOf(r.Ctx).Name
+			b.salted = r.Salted
+			c, ruled, e := n.checkedCommand(r.Ctx, &b, new(task.Submit), &r.Spec, i, nil)
+			children[i].Effect = c != nil && spec.DeclaredSpec(c).Guarantee == ledger.ExactlyOnce
+			return c, ruled, e
+		},
+		compareFirst: true,
+		verdict: func(i int, c ledger.Command, a route.CommandResult) api.SubmitVerdict {
+			return n.foundChild(requests[i].Ctx, &children[i], c, a)
+		},
+		commit: func(cmds []ledger.Command, verdicts []api.SubmitVerdict) {
+			for i := range children {
+				children[i].Command, children[i].Error = cmds[i], verdicts[i].Error
+			}
+			commit(children)
+			for i := range verdicts {
+				verdicts[i].Error = children[i].Error
+			}
+		},
+	})
 }
 
 // CheckUndo returns the command of an undo task of parent, if the checks and rules for a child admit it. Like every hook,

@@ -1,0 +1,65 @@
+package linkwire
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"sync"
+	"unicode/utf8"
+
+	"github.com/quorate/quorate/node/api"
+)
+
+const (
+	// PathPrefix starts the routes of a link.
+	PathPrefix = "/v1/links/"
+	// MinCompressedBytes is the size from which a message is compressed.
+	MinCompressedBytes = 512
+	// MaxResponseBytes limits a response after decompression. A request has the body limit of its route.
+	MaxResponseBytes = 64 << 20
+)
+
+var writers = sync.Pool{New: func() any {
+	w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
+	return w
+}}
+
+// Compress returns a message in gzip format.
+func Compress(message []byte) []byte {
+	var out bytes.Buffer
+	w := writers.Get().(*gzip.Writer)
+	defer writers.Put(w)
+	w.Reset(&out)
+	_, _ = w.Write(message) // a buffer cannot fail
+	_ = w.Close()
+	return out.Bytes()
+}
+
+type compressionKey struct{}
+
+// WithCompression returns a context whose client calls send and accept gzip.
+func WithCompression(ctx context.Context) context.Context {
+	return context.WithValue(ctx, compressionKey{}, true)
+}
+
+// Compresses reports whether ctx comes from [WithCompression].
+func Compresses(ctx context.Context) bool { return ctx.Value(compressionKey{}) != nil }
+
+// Encode returns the text of a payload whose fields are valid JSON.
+func Encode(p api.LinkPayload) []byte {
+	encoded, _ := json.Marshal(p)                       // cannot fail
+	return bytes.ToValidUTF8(encoded, []byte("\uFFFD")) // earlier releases stored payloads without validating UTF-8
+}
+
+// Part returns up to size bytes of an encoded payload, without splitting a character. It is empty for an offset out of range.
+func Part(encoded []byte, offset, size int) string {
+	if offset < 0 || offset > len(encoded) {
+		return ""
+	}
+	end := min(offset+size, len(encoded))
+	for end > offset && end < len(encoded) && !utf8.RuneStart(encoded[end]) {
+		end--
+	}
+	return string(encoded[offset:end])
+}
