@@ -71,12 +71,20 @@ func (l *link) connectSite(ctx context.Context, advance bool) (*api.SiteIdentity
 			l.cfg.Logger.Warn(warning, "layer", "L7")
 		}
 	}
+	if err == nil {
+		l.siteVersion = site.Version
+	}
 	return &site.Identity, err
 }
 
 func (l *link) connectHub(ctx context.Context, site *api.SiteIdentity, contest bool) (contested bool, _ error) {
 	l.hub.ref.Identity = site
-	hub, err := l.hub.connect(ctx, api.LinkConnect{Outbound: l.cfg.Take, Inbound: l.cfg.Send, Contest: contest})
+	in := api.LinkConnect{Outbound: l.cfg.Take, Inbound: l.cfg.Send, Contest: contest, Version: l.siteVersion}
+	hub, err := l.hub.connect(ctx, in)
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "unknown_field" { // a node of 0.3.0
+		in.Version = ""
+		hub, err = l.hub.connect(ctx, in)
+	}
 	return hub.Contested, err
 }
 

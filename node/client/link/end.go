@@ -40,12 +40,18 @@ func (e *end) connect(ctx context.Context, in api.LinkConnect) (api.LinkConnecte
 	began := time.Now()
 	out, err := call(ctx, e, (*client.Client).LinkConnect, in)
 	e.line.reset(out.Parts && e.isHub(), time.Since(began))
-	atHub := in.Identity != nil
-	if refusal, ok := errors.AsType[*api.Error](err); ok && atHub && refusal.Status == http.StatusUnauthorized {
-		refusal.Hint = "the hub no longer accepts this link file; get a new one there with quorate site replace " + in.Site + ", or with quorate site add if the site was removed; to take back the uploads instead, run quorate site remove here"
-		err = fmt.Errorf("at the %s: %w", e.name, refusal) // the message includes the hint
+	refusal, ok := errors.AsType[*api.Error](err)
+	switch {
+	case !ok:
+		return out, err
+	case in.Identity != nil && refusal.Status == http.StatusUnauthorized:
+		refusal.Hint = fmt.Sprintf("the hub does not accept this link file; if it was restored from a backup, run quorate site add %s --reuse there; otherwise get a new file with quorate site replace %[1]s, or with quorate site add if the site was removed; to take back the uploads instead, run quorate site remove here", in.Site)
+	case refusal.Code == "no_such_resource":
+		refusal.Hint = "links need Quorate 0.3.0 or later; upgrade the " + e.name + "'s nodes"
+	default:
+		return out, err
 	}
-	return out, err
+	return out, fmt.Errorf("at the %s: %w", e.name, refusal) // the message includes the hint
 }
 
 func (e *end) lease(ctx context.Context, in api.LinkLeaseRequest) (api.LinkLeases, error) {

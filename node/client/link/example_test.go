@@ -77,3 +77,26 @@ func ExampleRun() {
 	// count completed "at the site"
 	// store completed "at the hub"
 }
+
+// This example tells a program on the device when its link is online.
+func ExampleRun_status() {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	hub, hubAddress, closeHub := open(ctx, node.Config{BootstrapExpect: 1, Shards: 1, APIAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0"})
+	defer closeHub()
+	site, _, closeSite := open(ctx, node.Config{NoListen: true, Shards: 1})
+	defer closeSite()
+	added := must(hub.AddSite(ctx, api.NewSite{Name: "shop-7"}))
+	file := link.File{Site: added.Name, Token: added.Token, Addresses: []string{"http://" + hubAddress}}
+
+	err := link.Run(ctx, link.Config{Site: site, File: file, Send: []string{"store:*"}, Logger: quiet, OnStatus: func(online bool) {
+		fmt.Println("online:", online)
+		cancel() // ends the example
+	}})
+	if err != nil {
+		fmt.Println(err)
+	}
+	// Output:
+	// online: true
+	// online: false
+}

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"encoding/pem"
 	"errors"
 	"fmt"
 
@@ -11,8 +12,7 @@ import (
 	"github.com/quorate/quorate/node/api/textfile"
 )
 
-// File is the content of a link file, which "quorate site add" writes as JSON. It is a secret. It does not expire,
-// but outlasts only eight rotations of the hub's cluster key.
+// File is the content of a link file, which "quorate site add" writes as JSON. It is a secret. It does not expire.
 type File struct {
 	Site      string   `json:"site"`
 	Addresses []string `json:"addresses"` // the hub's API URLs; the link dials no others
@@ -57,7 +57,20 @@ func (f *File) tls() (*tls.Config, error) {
 		if !roots.AppendCertsFromPEM([]byte(f.CA)) {
 			return nil, errors.New("its ca has no certificate")
 		}
-		return &tls.Config{RootCAs: roots}, nil
+		return &tls.Config{RootCAs: roots, NextProtos: clusterHints([]byte(f.CA))}, nil
 	}
 	return nil, nil
+}
+
+// clusterHints returns the ALPN protocols that ask a hub for a chain back to one of the given CAs. It returns nil unless
+// all are cluster CAs, because a hint also makes a node withhold its certificate from another CA.
+func clusterHints(certificates []byte) (protocols []string) {
+	for block, rest := pem.Decode(certificates); block != nil; block, rest = pem.Decode(rest) {
+		ca, err := x509.ParseCertificate(block.Bytes)
+		if err != nil || ca.Subject.CommonName != authority.CommonName {
+			return nil
+		}
+		protocols = append(protocols, authority.Hint(authority.Of(ca)))
+	}
+	return append(protocols, "http/1.1")
 }

@@ -31,6 +31,9 @@ type Config struct {
 	Logger *slog.Logger // default slog.Default()
 	// Dial opens connections to the hub, as in [client.Config]. Without it, the link obeys HTTPS_PROXY.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	// OnStatus is called whenever the link goes online or offline. It starts offline. The link waits for the call.
+	// Other programs read the status from the Links of [client.Client.Sites].
+	OnStatus func(online bool)
 }
 
 // The pause before a link reconnects doubles, with jitter.
@@ -41,11 +44,12 @@ const (
 
 // link is the state of [Run].
 type link struct {
-	cfg        Config
-	site, hub  *end
-	directions [2]*direction
-	identity   *api.SiteIdentity // with the generation that this link has created; nil before that
-	problem    string            // the last one that was logged
+	cfg         Config
+	site, hub   *end
+	directions  [2]*direction
+	identity    *api.SiteIdentity // with the generation that this link has created; nil before that
+	problem     string            // the last one that was logged
+	siteVersion string            // empty if the site's node is of 0.3.0
 }
 
 // Run moves tasks between a site and its hub until ctx ends, and then returns nil. It outlasts any outage of either cluster.
@@ -56,6 +60,7 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	defer l.hub.client.Close()
+	defer l.reportOffline(ctx)
 	for wait := minPause; ; wait = min(2*wait, maxPause) {
 		err := l.connect(ctx)
 		if isRefusal(err) {
@@ -75,6 +80,9 @@ func Run(ctx context.Context, cfg Config) error {
 			wait = minPause
 		}
 		l.logProblem(err)
+		if !errors.Is(err, errContested) {
+			l.reportOffline(ctx)
+		}
 		pause(ctx, wait/2+rand.N(wait/2))
 	}
 }
@@ -122,7 +130,12 @@ func (l *link) session(ctx context.Context) error {
 	l.problem = ""
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
+	if l.cfg.OnStatus != nil {
+		l.cfg.OnStatus(true)
+		defer l.cfg.OnStatus(false)
+	}
 	var running sync.WaitGroup
+	running.Go(func() { l.reportOnline(ctx) })
 	for _, d := range l.directions {
 		running.Go(func() { stop(d.run(ctx)) })
 	}

@@ -23,6 +23,9 @@ const (
 	checkLink = "link"
 
 	maxSitesNamed = 5
+
+	// oldLinkFileRotations leaves time to act: Go's verifier, which links of 0.3.0 use, gives up after 49.
+	oldLinkFileRotations = 24
 )
 
 // isAbsent reports whether a link, which may be nil, is offline or has never connected.
@@ -82,6 +85,21 @@ func (n *Health) checkLinks(ctx context.Context, add route.AddCheck) {
 	}
 	if len(ofHub) > 0 {
 		n.checkSites(ofHub, add.In(caller.Fleet))
+		checkLinkFiles(ofHub, add.In(caller.Fleet))
+	}
+}
+
+// checkLinkFiles warns about link files that have seen many rotations of the cluster key.
+func checkLinkFiles(all []sites.Link, add route.AddCheck) {
+	var old siteGroup
+	for i := range all {
+		if all[i].KeyRotations >= oldLinkFileRotations {
+			old.add(&all[i])
+		}
+	}
+	if len(old.names) > 0 {
+		add(layerCommunication, "link files", "warn", "write new files with quorate site rotate, and start each link with its new file",
+			"the link files of %s have seen %d or more cluster key rotations; each lengthens the TLS handshake, which eventually fails", old.firstNames(), oldLinkFileRotations)
 	}
 }
 

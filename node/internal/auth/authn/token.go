@@ -39,3 +39,6 @@ type hash = [sha256.Size]byte
 
 // idOf returns the public ID of the token with hash h.
 func idOf(h hash) string { return hex.EncodeToString(h[:8]) }
+
+// IDOf returns the public ID of a token.
+func IDOf(token string) string { return idOf(sha256.Sum256([]byte(token))) }

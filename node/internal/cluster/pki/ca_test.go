@@ -164,3 +164,29 @@ func TestCACertificateIsReproducible(t *testing.T) {
 		t.Error("a node and the key file yield different certificates")
 	}
 }
+
+// The ledger keeps 256 rotations. A client gets more than eight only as far as it asks for them.
+func TestLongChainEndsAtTheClientsCA(t *testing.T) {
+	const rotations = 256
+	keys, links := rotated(t, rotations)
+	n := nodeWith(t, keys[rotations], links)
+	for _, age := range []int{0, 9, 60, rotations} {
+		hash := keys[rotations-age].Authority()
+		pin, _ := authority.Pin(hash)
+		chain, err := served(n, pin)
+		if want := max(age, defaultRotations) + 2; err != nil || len(chain) != want {
+			t.Fatalf("a pin of %d rotations ago: got %d certificates, %v; want %d", age, len(chain), err, want)
+		}
+		if gap := append(chain[:4:4], chain[5:]...); age > 0 && authority.Check(hash, gap, time.Now()) == nil {
+			t.Errorf("a pin of %d rotations ago accepts a chain with a gap", age)
+		}
+	}
+	const goLimit = 49 // of x509.Certificate.Verify
+	for age, protocols := range map[int][]string{defaultRotations: nil, goLimit: {authority.Hint(keys[rotations-goLimit].Authority()), "http/1.1"}} {
+		roots := x509.NewCertPool()
+		roots.AppendCertsFromPEM(pemOf(t, keys[rotations-age]))
+		if chain, err := served(n, &tls.Config{RootCAs: roots, ServerName: "n", NextProtos: protocols}); err != nil || len(chain) != age+2 {
+			t.Errorf("a CA file of %d rotations ago: got %d certificates, %v; want %d", age, len(chain), err, age+2)
+		}
+	}
+}

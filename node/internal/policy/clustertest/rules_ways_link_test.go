@@ -10,7 +10,7 @@ import (
 
 func init() {
 	starts = append(starts,
-		start{name: "taken by a link", operations: []string{"link_connect", "link_lease", "link_compare"},
+		start{name: "taken by a link", operations: []string{"link_connect", "link_status", "link_lease", "link_compare"},
 			create: func(s *scene) bool { return s.submit(s.spec()) }, obtain: (*scene).takeByLink},
 		start{name: "copied by a link", operations: []string{"link_exchange"},
 			create: (*scene).copyByLink, obtain: func(s *scene) bool { return s.take(s.worker) }})

@@ -37,10 +37,12 @@ func (d *openAPIChecker) sites() {
 	const ref = `{"site":"shop","fleet_id":"shop","identity":{"cluster_id":"c1"}`
 	d.call(200, "add_site", "POST /v1/sites", `{"name":"shop","pools":["hq"]}`)
 	d.call(200, "replace_site", "POST /v1/sites/shop/replace", "")
+	d.call(200, "create_site_token", "POST /v1/sites/shop/tokens", `{"keep_old":true}`)
 	d.call(200, "list_sites", "GET /v1/sites", "")
 	d.call(204, "remove_site", "DELETE /v1/sites/shop", "")
 	const own = `{"site":"here"`
 	d.call(200, "link_connect", "POST /v1/links/connect", own+`,"outbound":["store:*"]}`)
+	d.call(204, "link_status", "POST /v1/links/status", own+`,"generation":1}`)
 	d.call(200, "link_lease", "POST /v1/links/lease", own+`,"max":1}`)
 	d.call(200, "link_exchange", "POST /v1/links/exchange", own+`,"fetch":["none"]}`)
 	d.call(200, "link_compare", "POST /v1/links/compare", own+`}`)

@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"regexp"
@@ -23,10 +24,10 @@ func checkName(name string) error {
 	return nil
 }
 
-// Add creates a site's closed fleet, token and record.
+// Add creates a site's closed fleet, token and record. With the token of an existing link file, the site may exist.
 func (s *Service) Add(ctx context.Context, in api.NewSite) (api.SiteEnrolment, error) {
 	var none api.SiteEnrolment
-	if err := checkName(in.Name); err != nil {
+	if err := cmp.Or(checkName(in.Name), checkEndpoint(in.Endpoint)); err != nil {
 		return none, err
 	}
 	if e := spec.CheckNames("request_id", in.RequestID); e != nil {
@@ -36,18 +37,29 @@ func (s *Service) Add(ctx context.Context, in api.NewSite) (api.SiteEnrolment, e
 		return none, err
 	}
 	x, err := s.current(ctx, in.Name)
+	if err == nil && in.Token != "" {
+		err = s.tokens.CheckImport(AgentOf(in.Name), in.Token)
+	}
 	switch {
 	case err != nil:
 		return none, err
 	case x == nil:
 		x = &stored{Fleet: in.Name, Name: in.Name, Revision: resource.Create, Value: record{RequestID: in.RequestID, AddedAt: spec.TimeOf(s.r.LedgerMillis())}}
+	case in.Token != "" && !x.Value.AtSite:
+		if err := s.checkPendingRoom(ctx, x, in.Token); err != nil {
+			return none, err
+		}
 	case in.RequestID == "" || in.RequestID != x.Value.RequestID:
 		return none, problem.SiteExists.Errorf("site %s exists", in.Name)
 	}
 	if err := s.declareFleet(ctx, &in); err != nil {
 		return none, err
 	}
-	return s.enrol(ctx, x)
+	if in.Token != "" {
+		return s.importToken(ctx, x, &in)
+	}
+	x.Value.Endpoint = in.Endpoint
+	return s.replaceTokens(ctx, x)
 }
 
 // declareFleet creates a site's fleet, or extends the one that an earlier site has left.
@@ -64,6 +76,7 @@ func (s *Service) declareFleet(ctx context.Context, in *api.NewSite) error {
 		return problem.InvalidSite.Errorf("fleet %s exists and is open; choose another name, or run quorate fleet close %[1]s first", in.Name)
 	}
 	f.Pools = appendNew(f.Pools, in.Pools)
+	f.PoolGrants = appendNew(f.PoolGrants, in.PoolGrants)
 	f.AutoApprove = appendNew(f.AutoApprove, in.AutoApprove)
 	_, err = s.fleets.Put(ctx, f)
 	return err
@@ -80,50 +93,6 @@ func appendNew(list, more []string) []string {
 
 func isMissing(err error) bool { return err != nil && problem.From(err).Status == http.StatusNotFound }
 
-// enrol replaces a site's token, and lets any device connect with the new one.
-func (s *Service) enrol(ctx context.Context, x *stored) (api.SiteEnrolment, error) {
-	if err := s.revokeToken(ctx, x); err != nil {
-		return api.SiteEnrolment{}, err
-	}
-	agent := AgentOf(x.Name)
-	token, err := s.tokens.Create(ctx, api.NewToken{Name: agent, Roles: []string{api.RoleAgent}, FleetID: x.Fleet, Agents: []string{agent}, By: api.CallerOf(ctx).Name})
-	if err != nil {
-		return api.SiteEnrolment{}, err
-	}
-	x.Value.TokenID = token.ID
-	x.Value.Identity = api.SiteIdentity{}
-	x.Value.Contested = false
-	x.Value.Former = nil
-	if err := s.put(ctx, x); err != nil {
-		_ = s.revokeToken(ctx, x) // its secret has not left this node
-		return api.SiteEnrolment{}, err
-	}
-	return api.SiteEnrolment{Name: x.Name, Token: token.Token}, nil
-}
-
-func (s *Service) revokeToken(ctx context.Context, x *stored) error {
-	if x.Value.TokenID == "" {
-		return nil
-	}
-	if err := s.tokens.Revoke(ctx, x.Value.TokenID); !isMissing(err) {
-		return err
-	}
-	return nil
-}
-
-// Replace gives a site a new token. The next device that connects with it takes over the site's tasks.
-func (s *Service) Replace(ctx context.Context, name string) (api.SiteEnrolment, error) {
-	x, err := s.current(ctx, name)
-	if err != nil {
-		return api.SiteEnrolment{}, err
-	}
-	if x == nil || x.Value.AtSite {
-		return api.SiteEnrolment{}, errNoSite(name)
-	}
-	x.Value.RequestID = ""
-	return s.enrol(ctx, x)
-}
-
 // Remove revokes a site's token, and deletes its agent and record. It releases the tasks that the site holds. The record
 // is deleted last, so that the request can be repeated after a failure.
 func (s *Service) Remove(ctx context.Context, name string) error {
@@ -134,7 +103,7 @@ func (s *Service) Remove(ctx context.Context, name string) error {
 	if x == nil {
 		return errNoSite(name)
 	}
-	if err := s.revokeToken(ctx, x); err != nil {
+	if err := s.revoke(ctx, x.Value.tokenIDs()...); err != nil {
 		return err
 	}
 	if err := s.endOf(x).giveUp(ctx); err != nil {

@@ -35,10 +35,11 @@ func (s *Service) Connect(ctx context.Context, in api.LinkConnect) (out api.Link
 		return out, err
 	}
 	var next stored
+	promoted, superseded := promoteToken(ctx, old)
 	if in.Identity == nil {
 		next, err = s.atSite(ctx, old, &in)
 	} else {
-		next, err = s.atHub(ctx, old, &in)
+		next, err = s.atHub(ctx, promoted, &in)
 	}
 	if err != nil {
 		return out, err
@@ -49,11 +50,15 @@ func (s *Service) Connect(ctx context.Context, in api.LinkConnect) (out api.Link
 	}
 	if old == nil || !reflect.DeepEqual(old.Value, next.Value) {
 		asNode := api.WithCaller(ctx, api.Caller{Name: AgentOf(in.Site)}) // the record stays its administrator's
+		if err := s.revoke(asNode, superseded...); err != nil {
+			return out, err
+		}
 		if err := s.put(asNode, &next); err != nil {
 			return out, errConcurrent(err)
 		}
 	}
 	out.Parts = s.acceptsParts()
+	out.Version = s.r.Cfg.Version
 	out.Identity, out.Contested = next.Value.Identity, next.Value.Contested
 	if next.Value.AtSite && !next.Value.Approves && len(in.Inbound) > 0 {
 		out.Warnings = []string{"effects from the hub will need another approval here; to waive it, run the link with the admin socket or a cluster administrator's token"}
@@ -61,7 +66,29 @@ func (s *Service) Connect(ctx context.Context, in api.LinkConnect) (out api.Link
 	return out, nil
 }
 
-// errConcurrent makes the link repeat a request that has raced with another write.
+// SetStatus records whether this site's link is connected to its hub. It writes only a change.
+func (s *Service) SetStatus(ctx context.Context, in api.LinkStatus) error {
+	x, err := s.current(ctx, in.Site)
+	if err != nil {
+		return err
+	}
+	if err := checkRef(ctx, x, &in.LinkRef); err != nil {
+		return err
+	}
+	if !x.Value.AtSite {
+		return problem.InvalidSite.Errorf("this cluster is the hub of site %s; send the status to the site's own node", in.Site)
+	}
+	if in.Generation != x.Value.Identity.Generation || x.Value.Offline != in.Online {
+		return nil
+	}
+	x.Value.Offline = !in.Online
+	if err := s.put(api.WithCaller(ctx, api.Caller{Name: AgentOf(in.Site)}), x); err != nil {
+		return errConcurrent(err)
+	}
+	return nil
+}
+
+// errConcurrent makes a client repeat a request that has raced with another write.
 func errConcurrent(err error) error {
 	if e := problem.From(err); e.Code == "revision_conflict" {
 		e.Retry = api.RetryLater
@@ -98,6 +125,7 @@ func (s *Service) atSite(ctx context.Context, old *stored, in *api.LinkConnect) 
 	})
 	if in.Advance {
 		id.Generation += 1 + s.r.Random()%maxGenerationStep
+		next.Value.Offline = false
 	}
 	return next, nil
 }
@@ -127,6 +155,9 @@ func (s *Service) atHub(ctx context.Context, old *stored, in *api.LinkConnect) (
 	if e := spec.CheckNames("cluster_id", id.ClusterID, id.RestoredFrom); e != nil || id.ClusterID == "" {
 		return stored{}, problem.InvalidSite.Errorf("the identity needs a valid cluster_id")
 	}
+	if e := cmp.Or(spec.CheckNames("version", in.Version), spec.CheckText("version", in.Version)); e != nil {
+		return stored{}, e
+	}
 	next := *old
 	agent, _ := s.directory.Local(AgentOf(old.Name))
 	online := agent.State == control.AgentHealthy
@@ -144,6 +175,7 @@ func (s *Service) atHub(ctx context.Context, old *stored, in *api.LinkConnect) (
 	}
 	next.Value.Contested = *id == *known && (old.Value.Contested || in.Contest && online)
 	next.Value.Identity = *id
+	next.Value.Version = in.Version
 	return next, nil
 }
 

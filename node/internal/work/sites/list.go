@@ -25,15 +25,35 @@ type Link struct {
 
 	// OfflineSince is the last contact of an offline link or, if that is unknown, when its silence was noticed.
 	OfflineSince time.Time `json:"offline_since,omitzero"`
+	// ReportedOffline is true if this site's link has reported an outage. State changes only once that has lasted, so
+	// that a brief one raises no alert.
+	ReportedOffline bool `json:"reported_offline,omitempty"`
+	// KeyRotations counts the rotations of the hub's cluster key since the site got its token.
+	KeyRotations int `json:"key_rotations,omitempty"`
 }
 
-// List returns the sites that the caller may see.
+// asOwnLink describes a link to its own site.
+func (l *Link) asOwnLink(version string) api.Site {
+	own := l.Site
+	own.Take, own.Send = own.Send, own.Take
+	own.Version = version
+	if l.ReportedOffline {
+		own.State = api.SiteOffline
+	}
+	return own
+}
+
+// List returns the sites and the cluster's own links that the caller may see.
 func (s *Service) List(ctx context.Context) (api.SiteList, error) {
 	caller := api.CallerOf(ctx)
 	links, missing := s.Links(ctx)
 	list := api.SiteList{Sites: []api.Site{}, MissingShards: missing}
 	for _, l := range links {
-		if !l.AtSite && caller.Sees(l.Fleet) {
+		switch {
+		case !caller.Sees(l.Fleet):
+		case l.AtSite:
+			list.Links = append(list.Links, l.asOwnLink(s.r.Cfg.Version))
+		default:
 			list.Sites = append(list.Sites, l.Site)
 		}
 	}
@@ -68,6 +88,7 @@ func (s *Service) linksHere(ctx context.Context, _ struct{}) ([]Link, error) {
 	links := make([]Link, len(all))
 	for i := range all {
 		links[i] = s.linkOf(&all[i])
+		links[i].KeyRotations = s.rotationsSince(all[i].Value.TokenID)
 	}
 	slices.SortFunc(links, func(a, b Link) int { return strings.Compare(a.Name, b.Name) })
 	return links, err
@@ -84,8 +105,9 @@ func (s *Service) LocalLinks() (links []Link) {
 }
 
 func (s *Service) linkOf(x *stored) Link {
-	l := Link{Fleet: x.Fleet, AtSite: x.Value.AtSite}
-	l.Site = api.Site{Name: x.Name, Take: x.Value.Outbound, Send: x.Value.Inbound, ClusterID: x.Value.Identity.ClusterID, AddedAt: x.Value.AddedAt}
+	l := Link{Fleet: x.Fleet, AtSite: x.Value.AtSite, ReportedOffline: x.Value.Offline}
+	l.Site = api.Site{Name: x.Name, Take: x.Value.Outbound, Send: x.Value.Inbound, ClusterID: x.Value.Identity.ClusterID, AddedAt: x.Value.AddedAt,
+		Version: x.Value.Version, Endpoint: x.Value.Endpoint, TokenID: x.Value.TokenID, PendingTokenIDs: x.Value.Pending}
 	if f := s.fleets.Of(x.Fleet); f != nil {
 		l.Pools = f.Pools
 	}

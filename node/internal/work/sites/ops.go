@@ -18,6 +18,8 @@ var (
 		ops.View, ops.ByHandler, ops.NoInput((*Service).List), ops.Client("Sites"))
 	_ = ops.Declare(Ops, "replace_site", "POST /v1/sites/{name}/replace", "Replace a site's token. The next device that connects with it takes over the site's tasks.",
 		ops.Operate, ops.ClusterWide, (*Service).Replace, ops.Client("ReplaceSite"))
+	_ = ops.Declare(Ops, "create_site_token", "POST /v1/sites/{name}/tokens", "Create the token of a site's next link file, and revoke the older ones now or at its first use.",
+		ops.Operate, ops.ClusterWide, ops.WithID((*Service).CreateToken), ops.Client("CreateSiteToken"))
 	_ = ops.Declare(Ops, "remove_site", "DELETE /v1/sites/{name}", "Remove a site and revoke its token. Its fleet and tasks stay, and the effects that it holds become unknown.",
 		ops.Operate, ops.ClusterWide, ops.NoOutput((*Service).Remove), ops.Client("RemoveSite"))
 )
@@ -26,6 +28,8 @@ var (
 var (
 	_ = ops.Declare(Ops, "link_connect", "POST /v1/links/connect", "Register a link with its site or its hub. It is part of the protocol of package link.",
 		ops.Work, asLink(func(in *api.LinkConnect) *api.LinkRef { return &in.LinkRef }), (*Service).Connect, ops.Client("LinkConnect"))
+	_ = ops.Declare(Ops, "link_status", "POST /v1/links/status", "Tell a site whether its link is connected to the hub. It is part of the protocol of package link.",
+		ops.Work, asLink(func(in *api.LinkStatus) *api.LinkRef { return &in.LinkRef }), ops.NoOutput((*Service).SetStatus), ops.Client("LinkStatus"))
 	_ = ops.Declare(Ops, "link_lease", "POST /v1/links/lease", "Lease tasks or carriers until the link reports. It is part of the protocol of package link.",
 		ops.Work, asLink(func(in *api.LinkLeaseRequest) *api.LinkRef { return &in.LinkRef }), (*Service).Lease, ops.LongPoll)
 	_ = ops.Declare(Ops, "link_exchange", "POST /v1/links/exchange", "Apply a batch of a link's requests. It is part of the protocol of package link.",

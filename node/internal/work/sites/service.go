@@ -51,6 +51,11 @@ type record struct {
 	TokenID   string    `json:"token_id,omitempty"`
 	RequestID string    `json:"request_id,omitempty"`
 	AddedAt   time.Time `json:"added_at,omitzero"`
+
+	Pending  []string         `json:"pending,omitempty"`  // at the hub: the IDs of newer, unused tokens, oldest first; see tokens.go
+	Endpoint *api.HubEndpoint `json:"endpoint,omitempty"` // at the hub
+	Version  string           `json:"version,omitempty"`  // at the hub: the site's release
+	Offline  bool             `json:"offline,omitempty"`  // at the site: the link has reported an outage, or has stopped
 }
 
 type stored = resource.Item[record]
