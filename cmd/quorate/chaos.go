@@ -79,6 +79,8 @@ verdict for each case in about three minutes. --faults selects cases:
   clone     a second device and a copied data directory are refused
   fleets    200 sites share a pool, and get only their own tasks
   hub       the hub is restored from a backup
+  rotate    nine key rotations, new tokens and a restore lock out no site
+  broadcast one command reaches all sites, one of them after an outage
   week      both clusters' clocks advance by a week in an outage
 
 A --duration below 1m shortens the cases, and omits prune.`

@@ -200,8 +200,10 @@ var examples = map[string][]string{
 
 	"site add":     {"quorate site add shop-7 shop-8 --pool hq --out links", "quorate site add shop-9 --address https://hub.example:7700"},
 	"site list":    {"quorate site list --offline"},
+	"site rotate":  {"quorate site rotate shop-7 shop-8 --out links"},
 	"site replace": {"quorate site replace shop-7 --out links"},
 	"site remove":  {"quorate site remove shop-7"},
+	"link status":  {"quorate link status"},
 	"link run":     {"quorate link run shop-7.link --take 'count:*,dose:*' --send 'store:*'"},
 
 	"token create": {"quorate token create --name ann --role approver --ttl 90d > ann.token"},

@@ -3,14 +3,17 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/client/link"
 )
 
 type linkCmd struct {
-	Run linkRunCmd `cmd:"" help:"Move tasks between this site and its hub until stopped."`
+	Run    linkRunCmd    `cmd:"" help:"Move tasks between this site and its hub until stopped."`
+	Status linkStatusCmd `cmd:"" help:"Show whether this site's link is online, and exit with 1 if it is not."`
 }
 
 type linkRunCmd struct {
@@ -50,4 +53,34 @@ func (c *linkRunCmd) Run(ctx context.Context, con console) error {
 		refusal.Detail = strings.TrimSuffix(err.Error(), refusal.Error()) + refusal.Detail
 	}
 	return err
+}
+
+type linkStatusCmd struct {
+	clusterView `embed:""`
+}
+
+func (*linkStatusCmd) Help() string {
+	return `Run it at a site. The link is offline as soon as it stops or a request to the hub fails. A killed link or a silent line can take 90 seconds to show. Waiting and held tasks are uploads. Programs can read the same from the links of GET /v1/sites.`
+}
+
+func (c *linkStatusCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	list, err := cl.Sites(ctx)
+	switch {
+	case err != nil:
+	case len(list.Links) == 0:
+		err = errors.New("this cluster reports no link; start one with quorate link run, on a node of 0.4.0 or later")
+	case c.JSON:
+		err = printJSON(con.out, map[string][]api.Site{"links": list.Links})
+	default:
+		err = printSites(con.out, "LINK", list.Links)
+	}
+	if err != nil {
+		return err
+	}
+	for _, l := range list.Links {
+		if !isOnline(l) {
+			return fmt.Errorf("the link of %s is not online; check that it runs, and read its log", l.Name)
+		}
+	}
+	return nil
 }

@@ -20,19 +20,27 @@ import (
 // linkFileFlags are the flags of the commands that write link files.
 type linkFileFlags struct {
 	apiFlags `embed:""`
-	Address  []string `env:"-" placeholder:"URL" help:"Addresses by which the site reaches the hub; the link dials no others. Default: the address that this command uses, and those of the hub's nodes."`
+	Address  []string `env:"-" placeholder:"URL" help:"Addresses by which the site reaches the hub; the link dials no others. Default: the site's last --address, or else the address that this command uses and those of the hub's nodes."`
 	Out      string   `env:"-" default:"." placeholder:"DIR" help:"Directory for NAME.link. It is created if necessary. Default: the current directory."`
 }
 
+// endpoint returns the endpoint that the hub should store for a file, or nil without --address.
+func (f *linkFileFlags) endpoint(file link.File) *api.HubEndpoint {
+	if len(withoutEmpty(f.Address)) == 0 {
+		return nil
+	}
+	return linkfile.EndpointOf(file)
+}
+
 // template returns a link file without a site and a token. cl must not have made a request, which would add to its URLs.
-func (f *linkFileFlags) template(ctx context.Context, cl *client.Client) (link.File, error) {
-	hub := linkfile.Hub{CA: f.TLSCA}
+func (f *linkFileFlags) template(ctx context.Context, cl *client.Client) (link.File, *linkfile.Hub, error) {
+	hub := &linkfile.Hub{CA: f.TLSCA}
 	if !f.bySocket() {
 		hub.Reached = cl.URLs()
 	}
 	cluster, err := startedCluster(ctx, cl)
 	if err != nil {
-		return link.File{}, err
+		return link.File{}, nil, err
 	}
 	hub.Authority = cluster.Authority
 	for _, n := range cluster.Nodes {
@@ -41,7 +49,7 @@ func (f *linkFileFlags) template(ctx context.Context, cl *client.Client) (link.F
 		}
 	}
 	file, err := hub.Template(withoutEmpty(f.Address))
-	return file, asUsage(err)
+	return file, hub, asUsage(err)
 }
 
 // startedCluster returns the status of a cluster. A node that has just started reports neither its CA nor its own
@@ -97,26 +105,33 @@ type siteAddCmd struct {
 	linkFileFlags `embed:""`
 	Name          []string `arg:"" help:"Site names. Each is also the name of the site's fleet."`
 	Pool          []string `env:"-" placeholder:"FLEET" help:"Fleets whose agents serve the tasks that the site sends."`
+	PoolGrant     []string `env:"-" placeholder:"ACTION:TARGET" help:"Children and hooks that the agents of those pools may create; either part may contain *."`
+	Reuse         bool     `env:"-" help:"Accept the existing link files in the directory of --out, as after a restore of the hub."`
 	AutoApprove   []string `env:"-" placeholder:"ACTION:TARGET" help:"exactly_once tasks of the site's fleet that need no human approval at the hub; either part may be *."`
 }
 
 func (*siteAddCmd) Help() string {
-	return `Each site gets a closed fleet, a token and the file NAME.link. The file is a secret. It does not expire, but outlasts only eight rotations of the cluster key. Copy it to one device, and pass it to "quorate link run". "quorate fleet put" changes the pools and approvals later.
+	return `Each site gets a closed fleet, a token and the file NAME.link. The file is a secret. It does not expire. Copy it to one device, and pass it to "quorate link run". "quorate fleet put" changes the pools and approvals later.
 
 The file trusts the hub as this command does: by the fingerprint of the cluster's CA, by the certificates of --tls-ca, or by the system's CAs. If the sites will see another certificate, such as a reverse proxy's, run this command against their address. Loopback addresses are omitted if the hub has others.
 
-The command checks all names first, and never overwrites a link file. After an interruption, repeat it with the same --out: it skips the sites that have their file, and adds the rest.`
+The command checks all names first, and never overwrites a link file. After an interruption, repeat it with the same --out: it skips the sites that have their file, and adds the rest.
+
+A restored hub has forgotten the link files that are newer than its backup. --reuse accepts them again, even if they were revoked, and adds the sites that are missing; repeat their --pool, --pool-grant and --auto-approve. A site's other files work until a device connects with the reused one.`
 }
 
 func (c *siteAddCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	if err := checkSiteNames(c.Name...); err != nil {
 		return err
 	}
-	file, err := c.template(ctx, cl)
+	if c.Reuse {
+		return c.reuse(ctx, con, cl)
+	}
+	file, _, err := c.template(ctx, cl)
 	if err != nil {
 		return err
 	}
-	missing, err := c.missingSites(ctx, cl)
+	missing, err := c.missingSites(ctx, con, cl)
 	if err != nil {
 		return err
 	}
@@ -144,7 +159,7 @@ func (c *siteAddCmd) Run(ctx context.Context, con console, cl *client.Client) er
 }
 
 // missingSites returns the names that still need a link file, or an error if one of the names cannot be added.
-func (c *siteAddCmd) missingSites(ctx context.Context, cl *client.Client) (missing []string, _ error) {
+func (c *siteAddCmd) missingSites(ctx context.Context, con console, cl *client.Client) (missing []string, _ error) {
 	sites, err := cl.Sites(ctx)
 	if err != nil {
 		return nil, err
@@ -155,16 +170,21 @@ func (c *siteAddCmd) missingSites(ctx context.Context, cl *client.Client) (missi
 	}
 	dir := linkfile.Dir(c.Out)
 	for _, name := range c.Name {
-		exists := slices.ContainsFunc(sites.Sites, func(s api.Site) bool { return s.Name == name })
+		site := siteNamed(sites.Sites, name)
+		exists := site != nil
 		isOpenFleet := slices.ContainsFunc(fleets.Fleets, func(f api.Fleet) bool { return f.FleetID == name && !f.Closed })
 		switch {
 		case exists && dir.Has(name):
-			if file, err := link.ReadFile(dir.Path(name)); err != nil || file.Site != name {
+			file, err := link.ReadFile(dir.Path(name))
+			if err != nil || file.Site != name {
 				return nil, fmt.Errorf("site %s exists, but %s is not its link file; get a new one with quorate site replace %[1]s", name, dir.Path(name))
+			}
+			if linkfile.Forgotten(file, site) {
+				say(con.err, "warning: the hub does not accept %s; if the file is newer than a restored backup, add --reuse\n", dir.Path(name))
 			}
 			continue
 		case dir.Has(name):
-			return nil, fmt.Errorf("%s exists, but this hub has no site %s; delete the file, or choose another directory with --out", dir.Path(name), name)
+			return nil, fmt.Errorf("%s exists, but this hub has no site %s; after a restore, add --reuse; otherwise delete the file, or choose another directory with --out", dir.Path(name), name)
 		case exists && !dir.Interrupted(name):
 			return nil, api.Errorf(http.StatusConflict, 2, "site_exists", api.RetryNo, "site %s exists, and %s is not there; no site was added", name, dir.Path(name)).
 				WithHint("omit that name, or get a new link file with quorate site replace %s", name)
@@ -185,7 +205,14 @@ func (c *siteAddCmd) add(ctx context.Context, cl *client.Client, file link.File)
 	if err != nil {
 		return err
 	}
-	site, err := cl.AddSite(ctx, api.NewSite{Name: file.Site, Pools: withoutEmpty(c.Pool), AutoApprove: withoutEmpty(c.AutoApprove), RequestID: requestID})
+	in := c.request(file.Site)
+	in.RequestID = requestID
+	in.Endpoint = c.endpoint(file)
+	site, err := cl.AddSite(ctx, in)
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "unknown_field" { // a node of 0.3.0
+		in.Endpoint = nil
+		site, err = cl.AddSite(ctx, in)
+	}
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Retry == api.RetryNo && !resumed {
 		_ = dir.End(file.Site) // the hub has not added the site
 	}
@@ -199,37 +226,36 @@ func (c *siteAddCmd) add(ctx context.Context, cl *client.Client, file link.File)
 	return dir.Write(file)
 }
 
-type siteReplaceCmd struct {
-	linkFileFlags `embed:""`
-	Name          string `arg:"" help:"Site name."`
-}
-
-func (*siteReplaceCmd) Help() string {
-	return `Use it for new hardware, for a lost or leaked link file, or after the hub's addresses have changed. It revokes the old token, and overwrites NAME.link. The first device that connects with the new file becomes the site.
-
-A new device runs the held ordinary tasks again. An effect that was sent to the old device becomes unknown, and its verifier runs at the new one. Tasks that the old device has not sent stay there.`
-}
-
-func (c *siteReplaceCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	if err := checkSiteNames(c.Name); err != nil {
-		return err
+// reuse makes the hub accept the sites' existing link files.
+func (c *siteAddCmd) reuse(ctx context.Context, con console, cl *client.Client) error {
+	if len(c.Address) > 0 {
+		return usageError{errors.New("--reuse changes no link file; omit --address, or write a new file with quorate site rotate")}
 	}
-	file, err := c.template(ctx, cl)
-	if err != nil {
-		return err
-	}
-	file.Site = c.Name
-	if err := c.checkOut(con, file); err != nil {
-		return err
-	}
-	site, err := cl.ReplaceSite(ctx, c.Name)
-	if err != nil {
-		return err
-	}
-	file.Token = site.Token
 	dir := linkfile.Dir(c.Out)
-	if err := dir.Write(file); err != nil {
-		return fmt.Errorf("the old token is revoked, but the new link file was not written: %w; repeat the command", err)
+	var files []link.File
+	for _, name := range c.Name {
+		file, err := link.ReadFile(dir.Path(name))
+		if err == nil && (file.Site != name || file.Token == "") {
+			err = fmt.Errorf("%s has no token for site %s", dir.Path(name), name)
+		}
+		if err != nil {
+			return usageError{fmt.Errorf("--reuse needs each site's link file in the directory of --out: %w", err)}
+		}
+		files = append(files, file)
 	}
-	return say(con.out, "replaced %s: %s\n", c.Name, dir.Path(c.Name))
+	for _, file := range files {
+		in := c.request(file.Site)
+		in.Token = file.Token
+		in.Endpoint = linkfile.EndpointOf(file)
+		if _, err := cl.AddSite(ctx, in); err != nil {
+			say(con.err, "stopped at %s; the command can be repeated\n", file.Site)
+			return err
+		}
+		say(con.out, "accepted %s: %s\n", file.Site, dir.Path(file.Site))
+	}
+	return nil
+}
+
+func (c *siteAddCmd) request(name string) api.NewSite {
+	return api.NewSite{Name: name, Pools: withoutEmpty(c.Pool), PoolGrants: withoutEmpty(c.PoolGrant), AutoApprove: withoutEmpty(c.AutoApprove)}
 }

@@ -4,22 +4,25 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strconv"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/client"
 )
 
 type siteCmd struct {
 	Add     siteAddCmd     `cmd:"" help:"Add sites to this hub, and write their link files."`
 	List    siteListCmd    `cmd:"" help:"List the sites, with their last contact and their waiting and held tasks."`
+	Rotate  siteRotateCmd  `cmd:"" help:"Write new link files. The old ones work until the new ones connect."`
 	Replace siteReplaceCmd `cmd:"" help:"Revoke a site's link file, and write a new one."`
 	Remove  siteRemoveCmd  `cmd:"" help:"Remove sites, and revoke their link files."`
 }
 
 func (*siteCmd) Help() string {
-	return `Run these commands at the hub. A site is a cluster of its own that works offline, and "quorate link run" connects it. To give a site a task, submit it with --fleet NAME. "quorate help sites" has the guide.`
+	return `Run these commands at the hub. A site is a cluster of its own that works offline, and "quorate link run" connects it. To give a site a task, submit it with --fleet NAME; for many sites, use --sites PATTERN. "quorate help sites" has the guide.`
 }
 
 type siteListCmd struct {
@@ -28,13 +31,16 @@ type siteListCmd struct {
 }
 
 func (*siteListCmd) Help() string {
-	return `A site is new until a device connects with its link file, and offline after three heartbeat intervals (90 seconds by default) without contact. Waiting tasks are ready, and the site has not taken them. Held tasks are those that it has taken, and not reported on.`
+	return `A site is new until a device connects with its link file, and offline after three heartbeat intervals (90 seconds by default) without contact. Waiting tasks are ready, and the site has not taken them. Held tasks are those that it has taken, and not reported on. Sites report their version since 0.4.0.
+
+At a site, the command lists the site's own link.`
 }
 
 func (c *siteListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	list, err := cl.Sites(ctx)
 	if c.Offline {
-		list.Sites = slices.DeleteFunc(list.Sites, func(s api.Site) bool { return s.State == api.SiteOnline })
+		list.Sites = slices.DeleteFunc(list.Sites, isOnline)
+		list.Links = slices.DeleteFunc(list.Links, isOnline)
 	}
 	if err != nil || c.JSON {
 		return asJSON(con, list, err)
@@ -42,8 +48,34 @@ func (c *siteListCmd) Run(ctx context.Context, con console, cl *client.Client) e
 	if len(list.MissingShards) > 0 {
 		say(con.err, "warning: the counts omit the shards %v, which have no leader\n", list.MissingShards)
 	}
-	return printList(con.out, "SITE STATE LAST-CONTACT WAITING HELD", list.Sites, func(s api.Site) []string {
-		return []string{s.Name, s.State, ago(s.LastContact), strconv.Itoa(s.Waiting), strconv.Itoa(s.Held)}
+	if len(list.Sites) == 0 && len(list.Links) > 0 {
+		return printSites(con.out, "LINK", list.Links)
+	}
+	return printSites(con.out, "SITE", list.Sites)
+}
+
+func isOnline(s api.Site) bool { return s.State == api.SiteOnline }
+
+// siteNamed returns a site of a list, or nil.
+func siteNamed(sites []api.Site, name string) *api.Site {
+	if i := slices.IndexFunc(sites, func(s api.Site) bool { return s.Name == name }); i >= 0 {
+		return &sites[i]
+	}
+	return nil
+}
+
+func printSites(w io.Writer, firstColumn string, sites []api.Site) error {
+	header := firstColumn + " STATE LAST-CONTACT WAITING HELD"
+	hasVersions := slices.ContainsFunc(sites, func(s api.Site) bool { return s.Version != "" })
+	if hasVersions {
+		header += " VERSION"
+	}
+	return printList(w, header, sites, func(s api.Site) []string {
+		row := []string{s.Name, s.State, ago(s.LastContact), strconv.Itoa(s.Waiting), strconv.Itoa(s.Held)}
+		if hasVersions {
+			row = append(row, dash(text.Shown(s.Version)))
+		}
+		return row
 	})
 }
 

@@ -36,6 +36,7 @@ type submitCmd struct {
 	Lease         time.Duration `help:"Lease duration. The agent loses the task unless it renews within this time."`
 	MaxRetries    *int          `help:"Maximum number of retries after the first attempt. Default: 3, or 35 in an outage."`
 	Fleet         string        `help:"Fleet (tenant) that owns the task."`
+	Sites         []string      `env:"-" placeholder:"PATTERN" help:"Submit the task to each site whose name matches, such as 'shop-*' or '*', and print one summary. Repeat the command with the same --key for the current results."`
 	Session       string        `help:"Session ID."`
 	affinityFlags `embed:""`
 	limitFlags    `embed:""`
@@ -56,6 +57,13 @@ type affinityFlags struct {
 
 // Run submits one task or a file of tasks.
 func (c *submitCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	namesFleet := c.Fleet != "" && c.Fleet != os.Getenv("QUORATE_FLEET")
+	if c.Sites != nil && (c.File != "" || namesFleet) {
+		return usageError{errors.New("--sites submits one task to many sites; omit --file and --fleet")}
+	}
+	if c.Sites == nil && strings.Contains(c.Fleet, "*") {
+		say(con.err, "warning: --fleet takes a name, not a pattern; to address many sites, use --sites '%s'\n", c.Fleet)
+	}
 	if c.File != "" {
 		return c.file(ctx, con, cl)
 	}
@@ -65,6 +73,9 @@ func (c *submitCmd) Run(ctx context.Context, con console, cl *client.Client) err
 	}
 	if len(spec.Verify) > 0 && !api.ExactlyOnce(spec.Guarantee) {
 		say(con.err, "warning: only exactly_once tasks are verified, so this task may run twice; add --guarantee exactly_once\n")
+	}
+	if c.Sites != nil {
+		return c.broadcast(ctx, con, cl, spec)
 	}
 	v, err := cl.Submit(ctx, spec)
 	if err != nil {

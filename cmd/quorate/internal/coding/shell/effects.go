@@ -164,7 +164,7 @@ var humanOnly = []string{
 	"token", "credential", "task approve", "task reject", "task resolve", "task judge", "task answer", "crew reply", "crew accept", "crew close",
 	"compliance put", "compliance bind", "compliance remove", "gate put", "gate remove", "budget set", "budget remove", "budget adjust", "budget correct",
 	"apply", "connect", "disconnect", "login", "fleet put", "fleet close", "fleet remove", "webhook allow", "node add", "cluster rotate-key",
-	"site add", "site replace",
+	"site add", "site replace", "site rotate",
 }
 
 // HumanOnly returns the first quorate command of the line that agents must not run, or "".
