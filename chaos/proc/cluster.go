@@ -180,7 +180,12 @@ func (c *Cluster) spawnLoop() {
 
 // Spawn runs the cluster's binary with args as an extra process, logging to name.log.
 func (c *Cluster) Spawn(name string, args ...string) (*Process, error) {
-	return c.start(c.cfg.Binary, name, filepath.Join(c.dir, name+".log"), args)
+	return c.SpawnBinary(c.cfg.Binary, name, args...)
+}
+
+// SpawnBinary is like [Cluster.Spawn] with another executable, such as that of another release.
+func (c *Cluster) SpawnBinary(binary, name string, args ...string) (*Process, error) {
+	return c.start(binary, name, filepath.Join(c.dir, name+".log"), args)
 }
 
 func (c *Cluster) start(binary, name, log string, args []string) (*Process, error) {

@@ -62,6 +62,8 @@ var cases = []siteCase{
 	{name: "clone", script: clonedSite},
 	{name: "fleets", script: manyFleets},
 	{name: "hub", script: restoredHub, global: true},
+	{name: "rotate", script: rotatedSecrets, global: true},
+	{name: "broadcast", script: broadcast, global: true},
 	{name: "week", script: weekOffline, global: true},
 }
 

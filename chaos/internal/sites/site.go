@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -30,6 +31,7 @@ type site struct {
 	hub           *hub
 	device        *proc.Cluster
 	link          *proc.Process
+	linkBinary    string // default: that of the device
 	file          link.File
 	atHub, atSite *crossing.End
 }
@@ -95,7 +97,7 @@ func (s *site) spawnLink(device *proc.Cluster) (*proc.Process, error) {
 	if err := os.WriteFile(path, content, 0o600); err != nil {
 		return nil, err
 	}
-	return device.Spawn("link", "link", "run", path, "--take", crossing.Take, "--send", crossing.Send, "--api", device.URLs()[0])
+	return device.SpawnBinary(cmp.Or(s.linkBinary, device.Binary()), "link", "link", "run", path, "--take", crossing.Take, "--send", crossing.Send, "--api", device.URLs()[0])
 }
 
 // checkRunning returns an error if the node or the link has exited.
