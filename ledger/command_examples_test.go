@@ -292,7 +292,7 @@ func fullOutageCommands(id TaskID) []Command {
 			Below: string(slices.Concat(id[:], id[:], []byte{0, 0, 1, 44, 1}))},
 		&task.NoteToolRequest{ID: id, Request: NewTaskID(1, 2, 3), Decided: true},
 		&task.RenewDeadline{ID: id, By: "link.shop", FromMillis: 1, ToMillis: 2},
-		&task.CompleteFailed{ID: id, Agent: "link.shop", Result: []byte("1")},
+		&task.CompleteFailed{ID: id, Agent: "link.shop", Result: []byte("1"), Classes: []string{"pii"}, Salt: [16]byte{1}},
 	}
 }
 

@@ -245,6 +245,7 @@ func closeCycles(n *core, rank sched.Config) {
 	// Explanations include gates, and operations on tasks reach their leases and streams.
 	n.rules.GateControls = n.tasks.GateControls
 	n.rules.Links = n.sites
+	n.tasks.Links = n.sites
 	n.tasks.RenewActionLease = n.agents.Renew
 	n.tasks.AppendStream, n.tasks.ForgetStreams = n.streams.Append, n.streams.Forget
 

@@ -1158,6 +1158,11 @@ func (c *CompleteFailed) Append(dst []byte) []byte {
 	dst = append(dst, c.ID[:]...)
 	dst = wire.AppendString(dst, c.Agent)
 	dst = wire.AppendBytes(dst, c.Result)
+	dst = wire.AppendUint(dst, uint64(len(c.Classes)))
+	for i := range c.Classes {
+		dst = wire.AppendString(dst, c.Classes[i])
+	}
+	dst = append(dst, c.Salt[:]...)
 	return dst
 }
 
@@ -1165,6 +1170,13 @@ func (c *CompleteFailed) read(r *wire.Reader) {
 	r.Fixed(c.ID[:])
 	c.Agent = r.Str()
 	c.Result = r.Bytes()
+	if n := r.Count(1); n > 0 {
+		c.Classes = make([]string, n)
+	}
+	for i := range c.Classes {
+		c.Classes[i] = r.Str()
+	}
+	r.Fixed(c.Salt[:])
 }
 
 const kindKeySend wire.Kind = 154

@@ -1,6 +1,8 @@
 package task
 
 import (
+	"slices"
+
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
@@ -45,21 +47,24 @@ func (t *Tasks) renewDeadline(c *RenewDeadline) shard.Outcome {
 	if e == nil {
 		return o
 	}
-	t.endedSum -= e.sum() // it covers the deadline
 	e.deadline = c.ToMillis
-	t.endedSum += e.sum()
 	return t.requeue(i, e, c.By, 0, true)
 }
 
 // CompleteFailed completes a task whose failure a link has reported, because a retry of its copy has succeeded. The task
 // is never offered in between, so it cannot get a second copy. Since format 7.
 type CompleteFailed struct {
-	ID     shard.TaskID
-	Agent  string
-	Result []byte
+	ID      shard.TaskID
+	Agent   string
+	Result  []byte
+	Classes []string // of the result; see [TakeClasses]
+	Salt    [16]byte
 }
 
 func (t *Tasks) completeFailed(c *CompleteFailed) shard.Outcome {
+	if slices.ContainsFunc(c.Classes, func(class string) bool { return len(class) > wire.MaxNameBytes || !Sensitive(class) }) {
+		return shard.Outcome{Code: shard.Invalid, ID: c.ID, Detail: "a data class is too long, or is not sensitive"}
+	}
 	i, e, o := t.findReopenable(c.ID, c.Agent, func(e *entry) bool {
 		needsGate := e.x != nil && e.gated()
 		return isFailure(e.state) && e.agent == c.Agent && !needsGate
@@ -68,6 +73,7 @@ func (t *Tasks) completeFailed(c *CompleteFailed) shard.Outcome {
 		return o
 	}
 	t.requeue(i, e, c.Agent, 0, true)
+	t.receiveClasses(i, e, c.Classes, c.Salt)
 	return t.completed(i, e, &Complete{ID: c.ID, Agent: c.Agent, Epoch: e.epoch + 1, Result: c.Result})
 }
 

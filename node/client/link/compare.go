@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -18,7 +19,7 @@ const (
 
 // isActive reports whether a comparison could find anything to do.
 func (d *direction) isActive() bool {
-	return len(d.held)+len(d.carriers) > 0 || time.Now().Before(d.unsureUntil)
+	return len(d.held)+len(d.carriers)+len(d.paused) > 0 || time.Now().Before(d.unsureUntil)
 }
 
 func (d *direction) beUnsure() {
@@ -46,7 +47,7 @@ func (d *direction) compare(ctx context.Context) error {
 		d.compareAt = d.comparedAt.Add(idleCompareInterval)
 		return nil
 	}
-	origin, err := d.origin.compare(ctx, api.LinkCompare{Digest: d.leaseDigest()})
+	origin, err := d.origin.compare(ctx, api.LinkCompare{Digest: d.leaseDigest(), Blocked: d.atOrigin.digest})
 	if err != nil {
 		return err
 	}
@@ -55,15 +56,20 @@ func (d *direction) compare(ctx context.Context) error {
 	for id := range d.carriers {
 		digest.Add(id, 0)
 	}
-	receiver, err := d.receiver.compare(ctx, api.LinkCompare{Carriers: true, Digest: digest})
+	receiver, err := d.receiver.compare(ctx, api.LinkCompare{Carriers: true, Digest: digest, Blocked: d.atReceiver.digest})
 	if err != nil {
 		return err
 	}
 	d.updateCarriers(&receiver)
+	d.atOrigin.update(&origin)
+	d.atReceiver.update(&receiver)
 	d.comparedAt = time.Now()
 	d.compareAt = d.comparedAt.Add(d.compareIn)
 	d.compareIn = min(2*d.compareIn, maxCompareInterval)
 	if err := d.stopCopies(ctx); err != nil {
+		return err
+	}
+	if err := d.pauseCopies(ctx, receiver.HasPaused); err != nil { // after the stops, because a cancelled task is no longer paused
 		return err
 	}
 	if err := d.reportStalled(ctx, receiver.Stalled); err != nil {
@@ -111,6 +117,9 @@ func (d *direction) stopCopies(ctx context.Context) error {
 	var stops []api.CopyStop
 	var orphans []*carrier
 	for _, c := range d.carriers {
+		if c.TaskEpoch == 0 { // it follows a retry at the receiver
+			continue
+		}
 		if h := d.held[c.TaskID]; h == nil {
 			orphans = append(orphans, c)
 		} else if h.CancelRequested {
@@ -162,10 +171,14 @@ func (d *direction) reportStalled(ctx context.Context, stalled []api.StalledCopy
 	var reports []api.CopyReport
 	for _, h := range d.held {
 		c := index.of(h)
-		if c == nil || c.doubted == 0 && h.note == reasons[c.CarrierID] {
+		if c == nil {
 			continue
 		}
-		h.note = reasons[c.CarrierID]
+		note := cmp.Or(reasons[c.CarrierID], d.waitReason(h, c))
+		if c.doubted == 0 && h.note == note {
+			continue
+		}
+		h.note = note
 		r := d.reportOn(&c.Carrier, api.CopyOutcome{State: api.CopyWaiting, Error: h.note}, index)
 		if c.doubted != 0 {
 			r.State, r.Doubted = "unknown", c.doubted

@@ -109,6 +109,9 @@ func (d *direction) sendCopies(ctx context.Context, batch []api.LeasedCarrier) e
 	for i, c := range batch {
 		h := d.held[c.TaskID]
 		copies[i] = api.NewCopy{Held: api.Held{TaskID: c.CarrierID, Epoch: c.Epoch}, CopySpec: *h.task.Copy, Sent: h.task.Sent, FindOnly: c.FindOnly}
+		if !d.atReceiver.isCurrent() {
+			copies[i].Original = ""
+		}
 		if copies[i].Task.Deadline != nil {
 			copies[i].SecondsLeft -= time.Since(h.fetchedAt).Seconds()
 		}

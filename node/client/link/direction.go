@@ -22,6 +22,9 @@ const (
 type direction struct {
 	origin, receiver *end
 
+	opposite *direction
+	woken    chan struct{} // from the opposite direction: the receiver may have new carriers
+
 	// These two outlive a session, so that a comparison after an outage need not list them.
 	held     map[string]*heldTask // by task ID
 	carriers map[string]*carrier  // by carrier ID
@@ -51,6 +54,9 @@ type session struct {
 	fullFor                            time.Duration // the pause since the receiver has rejected a carrier; 0: it has space
 	openAt                             time.Time
 
+	atOrigin, atReceiver clusterView
+	paused               []string // the carriers whose copies the receiver has paused, sorted
+
 	comparedAt  time.Time
 	compareAt   time.Time
 	compareIn   time.Duration
@@ -75,7 +81,7 @@ type carrier struct {
 
 func newDirection(origin, receiver *end) *direction {
 	return &direction{origin: origin, receiver: receiver, held: map[string]*heldTask{}, carriers: map[string]*carrier{},
-		partials: map[string]*partial{}}
+		partials: map[string]*partial{}, woken: make(chan struct{}, 1)}
 }
 
 // run moves tasks until ctx ends or a cluster fails to respond.
@@ -124,6 +130,8 @@ func (d *direction) receive(ctx context.Context, wait bool) error {
 		select {
 		case <-ctx.Done():
 		case <-timer.C:
+		case <-d.woken:
+			d.compareNow()
 		case r := <-d.results:
 			d.results <- r // its poll's place in the buffer is still free
 		}

@@ -19,6 +19,7 @@
 //  4. Report. The link ends the task with that result, and then completes and deletes the carrier.
 //  5. Compare. After each error, and periodically, it compares the held tasks with the open carriers:
 //     a task without a carrier starts at step 2, and the copy of a cancelled task is cancelled.
+//     The comparison also takes the origin's pauses to the receiver, and tells the origin why a copy waits.
 //
 // # Invariants
 //
@@ -35,5 +36,5 @@
 // # Cost
 //
 // An idle link has one long poll open at the hub. During an outage it leases nothing, and writes to neither cluster. It
-// holds at most [api.MaxLinkHeld] tasks in each direction, and takes no more while the receiver rejects carriers.
+// holds at most [api.MaxLinkHeld] tasks of each capability, and takes no more while the receiver rejects carriers.
 package link

@@ -112,6 +112,9 @@ func newLink(cfg Config) (*link, error) {
 	l.site = &end{name: "site", client: cfg.Site, log: cfg.Logger, ref: api.LinkRef{Site: cfg.File.Site, FleetID: cfg.Fleet}}
 	l.hub = &end{name: "hub", client: hub, log: cfg.Logger, ref: api.LinkRef{Site: cfg.File.Site, FleetID: cfg.File.Site}}
 	l.directions = [2]*direction{newDirection(l.hub, l.site), newDirection(l.site, l.hub)}
+	for i, d := range l.directions {
+		d.opposite = l.directions[1-i]
+	}
 	return l, nil
 }
 

@@ -50,11 +50,19 @@ func (d *direction) room() int {
 	if d.fullFor > 0 || loaded > maxLoadedBytes {
 		return 0
 	}
+	if d.takesPerCapability() {
+		return min(d.takeBatch, api.MaxLinkHeldTotal-len(d.held))
+	}
 	return min(d.takeBatch, api.MaxLinkHeld-len(d.held))
 }
 
+// takesPerCapability reports whether a capability may be full, so that the origin must choose among the others.
+func (d *direction) takesPerCapability() bool {
+	return len(d.held) >= api.MaxLinkHeld && d.atOrigin.isCurrent()
+}
+
 func (d *direction) takeRequest(room int) api.LinkLeaseRequest {
-	return api.LinkLeaseRequest{Max: room, Digest: d.leaseDigest(), Watch: d.isActive(), Declarations: d.declarations}
+	return api.LinkLeaseRequest{Max: room, PerCapability: room > 0 && d.takesPerCapability(), Digest: d.leaseDigest(), Watch: d.isActive(), Declarations: d.declarations}
 }
 
 func (d *direction) poll(ctx context.Context, kind pollKind, at *end, in api.LinkLeaseRequest) {
@@ -97,7 +105,12 @@ func (d *direction) applyPoll(ctx context.Context, r pollResult) error {
 	if r.Differs && r.digest == d.leaseDigest() { // otherwise the link's own work may explain it
 		d.compareNow()
 	}
-	if r.Declarations != nil {
+	if r.Declarations != nil { // or the origin has changed a pause, or has retried a copy
+		d.compareWithin(0)
+		select {
+		case d.opposite.woken <- struct{}{}:
+		default:
+		}
 		return d.declare(ctx, r.Declarations)
 	}
 	return nil

@@ -72,6 +72,8 @@ func (d *direction) open(ctx context.Context) (bool, error) {
 		switch outcome := d.outcomeWithoutCopy(h.task); {
 		case outcome != nil:
 			reports = append(reports, api.CopyReport{Held: api.Held{TaskID: h.TaskID, Epoch: h.Epoch}, CopyOutcome: *outcome})
+		case d.isPaused(h):
+			h.task.Copy = nil // its payload must not use up the room of other tasks
 		case h.task.About != "" && slices.ContainsFunc(index[h.task.About], mayStillAct):
 		case len(wanted) < min(d.openBatch, d.receiver.sendLimit()/itemOverhead):
 			wanted = append(wanted, api.NewCarrier{CarrierInput: api.CarrierInput{TaskID: h.TaskID, TaskEpoch: h.Epoch, Key: h.task.Key, FindOnly: h.task.Sent},
@@ -153,6 +155,7 @@ func (d *direction) report(ctx context.Context, reports []api.CopyReport) (done 
 // reportOn returns the report on a carrier's copy.
 func (d *direction) reportOn(c *api.Carrier, outcome api.CopyOutcome, index carrierIndex) api.CopyReport {
 	r := api.CopyReport{Held: api.Held{TaskID: c.TaskID, Epoch: c.TaskEpoch}, CopyOutcome: outcome}
+	r.Expired = r.Expired && d.atOrigin.isCurrent()
 	if h := d.held[c.TaskID]; h != nil {
 		if own := index.of(h); own != nil && own.CarrierID == c.CarrierID {
 			r.Epoch = h.Epoch

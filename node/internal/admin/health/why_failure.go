@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
 // whyEnded explains a finished task, and how to recover if it has not completed.
@@ -41,6 +42,10 @@ func (n *Health) whyEnded(ctx context.Context, w *api.Why, t *api.Task) {
 		}
 	case t.Role == "rollback":
 		add("it belongs to the rollback of another task: quorate task why %s", t.AboutTaskID)
+	case tasks.OriginalFollows(t):
+		add("it is the copy of task %s in a linked cluster; if quorate task retry %s succeeds, that task completes too, unless it was cancelled or deleted", t.Provenance.Original, t.TaskID)
+	case tasks.IsCopy(t):
+		add("it is the copy of a task in a linked cluster, and %s; retry the original there", tasks.WhyOriginalStays)
 	case t.CreatedByStep && !t.DeadLetter:
 		add("%s", n.describeWorkflow(ctx, t.ParentTaskID))
 	case choice != nil:
@@ -54,7 +59,8 @@ func (n *Health) whyEnded(ctx context.Context, w *api.Why, t *api.Task) {
 		add("quorate task retry %s repeats the steps and children that ended it, and reuses the other saved steps; it asks first if steps ran after the failure", t.TaskID)
 		add("if other steps ran after the failure, that command names them and changes nothing")
 	}
-	if t.DeadLetter && t.CreatedByStep { // it is detached, or it failed before format 5
+	w.Details = append(w.Details, n.whyCopyFailed(t)...)
+	if t.DeadLetter && t.CreatedByStep && !tasks.IsCopy(t) { // it is detached, or it failed before format 5
 		add("before a retry, check whether its workflow has handled the failure: quorate task steps %s", t.ParentTaskID)
 	}
 	if t.DeadLetter && !t.RollbackFailed && guarded {

@@ -86,7 +86,7 @@ func (n *Health) whyUntaken(w *api.Why, t *api.Task, l *sites.Link) (layer int) 
 	case isAbsent(l):
 		return layerCommunication
 	case l.Held >= api.MaxLinkHeld:
-		w.Summary += fmt.Sprintf(", but holds its limit of %d tasks", api.MaxLinkHeld)
+		w.Summary += fmt.Sprintf(", but holds its limit of %d tasks of one capability, or %d in all", api.MaxLinkHeld, api.MaxLinkHeldTotal)
 		w.Details = append(w.Details, "it takes more as their copies end at "+receiver)
 		return layerCoordination
 	case spec.TimeOf(n.LedgerMillis()).Sub(t.UpdatedAt) > slowTake:
@@ -150,4 +150,16 @@ func whyCarrier(w *api.Why, t *api.Task, l *sites.Link) (layer int) {
 	w.Summary = fmt.Sprintf("is a carrier: it keeps the copy of task %s of %s, until the link has reported its result", in.TaskID, origin)
 	w.Details = slices.Insert(w.Details, 0, waits, "it needs no worker")
 	return layer
+}
+
+// whyCopyFailed says where a task can be retried, if a link has reported its failure.
+func (n *Health) whyCopyFailed(t *api.Task) []string {
+	failed := t.State == "failed" || t.State == "timed_out" || t.State == "rolled_back"
+	switch {
+	case !failed || n.sites.Index().OfAgent(t.AgentID) == nil:
+		return nil
+	case sites.CanFollow(t):
+		return []string{"it was sent to a linked cluster; retry it here, or retry its copy there if both clusters and the link are upgraded"}
+	}
+	return []string{"it was sent to a linked cluster; a retry of its copy there cannot complete it, because it has a parent, a rollback or a quality gate"}
 }

@@ -39,10 +39,16 @@ func (s *Service) reloadPauses() {
 		}
 	}
 	for _, item := range s.loaded.pauses {
+		p := pauseOf(item)
+		for _, copied := range item.Value.Tasks {
+			if id, err := ledger.ParseTaskID(copied); err == nil {
+				next.byTask[id] = &p
+			}
+		}
 		if item.Value.Cluster { // reports name it first
-			next.all = slices.Insert(next.all, 0, pauseOf(item))
+			next.all = slices.Insert(next.all, 0, p)
 		} else {
-			next.all = append(next.all, pauseOf(item))
+			next.all = append(next.all, p)
 		}
 	}
 	for i, p := range next.all {
@@ -62,8 +68,8 @@ func (s *Service) reloadPauses() {
 	}
 }
 
-func pauseOf(item resource.Item[api.Pause]) api.Pause {
-	p := item.Value
+func pauseOf(item resource.Item[storedPause]) api.Pause {
+	p := item.Value.Pause
 	p.PausedAt = &item.UpdatedAt
 	return p
 }
@@ -93,8 +99,9 @@ func (s *Service) PauseOf(b *task.Brief) *api.Pause {
 			}
 		}
 	}
+	isCarrier := strings.HasPrefix(b.Capability, api.CarrierAction+":") // it reports a copy that was already running
 	for id := range b.Lineage {
-		if p := x.byTask[id]; p != nil {
+		if p := x.byTask[id]; p != nil && (p.Site == "" || !isCarrier) {
 			return p
 		}
 	}
@@ -177,8 +184,9 @@ func (s *Service) Pause(ctx context.Context, p api.Pause) (api.Pause, error) {
 	if err != nil {
 		return p, err
 	}
+	p.Site = ""
 	p.PausedBy, p.PausedAt, p.Reason = ops.Actor(ctx, ""), nil, spec.SanitizeText(p.Reason)
-	if _, err := s.pauses.Put(ctx, resource.Write[api.Pause]{Fleet: p.FleetID, Name: pauseName(&p), Expect: resource.Any, Value: p}); err != nil {
+	if _, err := s.pauses.Put(ctx, resource.Write[storedPause]{Fleet: p.FleetID, Name: pauseName(&p), Expect: resource.Any, Value: storedPause{Pause: p}}); err != nil {
 		return p, err
 	}
 	s.r.Propagate(ctx)
@@ -196,7 +204,7 @@ func (s *Service) Resume(ctx context.Context, p api.Pause) (api.PauseList, error
 	if err != nil {
 		return api.PauseList{}, err
 	}
-	i := slices.IndexFunc(items, func(x resource.Item[api.Pause]) bool {
+	i := slices.IndexFunc(items, func(x resource.Item[storedPause]) bool {
 		return x.Name == pauseName(&p) && (x.Fleet == p.FleetID || p.TaskID != "")
 	})
 	if i < 0 {

@@ -20,13 +20,13 @@ type Service struct {
 	settings resource.Kind[api.FleetSettings]
 	imposed  resource.Kind[struct{}] // see control.ImposedResource
 	removed  resource.Kind[struct{}]
-	pauses   resource.Kind[api.Pause]
+	pauses   resource.Kind[storedPause]
 
 	loaded struct { // only the watchers of the control replica use it
 		records []resource.Item[api.Fleet]
 		err     error
 		removed []resource.Item[struct{}]
-		pauses  []resource.Item[api.Pause]
+		pauses  []resource.Item[storedPause]
 	}
 	paused              atomic.Pointer[pauses] // nil if there is none
 	clusterPauseIndexed atomic.Bool            // the watchers have seen the cluster pause
@@ -66,7 +66,7 @@ type snapshot struct {
 func New(r *route.Router, store *resource.Store) *Service {
 	s := &Service{r: r, records: resource.NewKind[api.Fleet](store, control.FleetResource), settings: resource.NewKind[api.FleetSettings](store, "fleet_settings"),
 		imposed: resource.NewKind[struct{}](store, control.ImposedResource), removed: resource.NewKind[struct{}](store, removedKind),
-		pauses: resource.NewKind[api.Pause](store, PauseKind)}
+		pauses: resource.NewKind[storedPause](store, PauseKind)}
 	s.current.Store(&snapshot{})
 	s.records.Watch(func(all []resource.Item[api.Fleet], err error) {
 		s.loaded.records, s.loaded.err = all, err
@@ -76,10 +76,10 @@ func New(r *route.Router, store *resource.Store) *Service {
 		s.loaded.removed = all
 		s.reload()
 	})
-	s.pauses.Watch(func(all []resource.Item[api.Pause], _ error) {
+	s.pauses.Watch(func(all []resource.Item[storedPause], _ error) {
 		s.loaded.pauses = all
 		s.reloadPauses()
-		s.clusterPauseIndexed.Store(slices.ContainsFunc(all, func(x resource.Item[api.Pause]) bool { return x.Value.Cluster }))
+		s.clusterPauseIndexed.Store(slices.ContainsFunc(all, func(x resource.Item[storedPause]) bool { return x.Value.Cluster }))
 	})
 	s.settings.Watch(func(all []resource.Item[api.FleetSettings], err error) {
 		s.declaredOnly.Store(err != nil || len(all) > 0 && all[0].Value.RequireDeclared)

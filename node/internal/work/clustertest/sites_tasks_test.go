@@ -420,11 +420,13 @@ func TestRetryOutlastsTheReceiversRetention(t *testing.T) {
 // The original's workflow may have rolled back, or repeated the work under another key.
 func TestFailedCopyIsRetriedOnlyThroughItsOriginal(t *testing.T) {
 	eachWay(t, func(t *testing.T, w way) {
-		id := w.origin.Submit(w.spec(w.plain, "k"))
+		s := w.spec(w.plain, "k")
+		s.Rollback = json.RawMessage(`{"action":"undo"}`)
+		id := w.origin.Submit(s)
 		l := w.work(w.plain)
 		w.receiver.Settle("clerk", l, api.Settlement{Verdict: api.VerdictFail, Error: "out of paper", NoRetry: true})
-		if !w.origin.AwaitState(id, "failed").DeadLetter || w.receiver.Task(l.TaskID).DeadLetter {
-			t.Error("want a dead letter only at the origin")
+		if !w.origin.AwaitState(id, "failed").DeadLetter || !w.receiver.Task(l.TaskID).DeadLetter {
+			t.Error("want a dead letter in both clusters")
 		}
 		w.hub.Advance(time.Second)
 		err := nodetest.Err(w.receiver.Admin.Retry(t.Context(), l.TaskID))

@@ -109,6 +109,9 @@ func (s *Service) Remove(ctx context.Context, name string) error {
 	if err := s.endOf(x).giveUp(ctx); err != nil {
 		return err
 	}
+	if err := s.fleets.PauseCopies(ctx, x.Fleet, name, nil); err != nil {
+		return err
+	}
 	noSession := func(context.Context, string) error { return nil }
 	if _, err := s.directory.Deregister(ctx, AgentOf(name), noSession); err != nil && !isMissing(err) {
 		return err

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"slices"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -23,10 +24,23 @@ func (s *Service) Compare(ctx context.Context, in api.LinkCompare) (api.LinkStat
 	if err != nil {
 		return api.LinkState{}, err
 	}
+	compare := e.compareHeld
 	if in.Carriers {
-		return e.compareCarriers(ctx, in.Digest)
+		compare = e.compareCarriers
 	}
-	return e.compareHeld(ctx, in.Digest)
+	out, err := compare(ctx, in.Digest)
+	if e.hasFormat7() {
+		out.Format = int(e.r.FormatOf(spec.ControlShard))
+	}
+	for _, b := range out.Blocked {
+		for _, id := range b.IDs {
+			out.BlockedDigest.Add(id+b.Reason, 0)
+		}
+	}
+	if out.BlockedDigest == in.Blocked {
+		out.Blocked = nil
+	}
+	return out, err
 }
 
 // compareHeld reads the leases first, so that it finds an effect that is cancelled in between.
@@ -37,6 +51,9 @@ func (e *end) compareHeld(ctx context.Context, known api.LinkDigest) (out api.Li
 	}
 	if out.Same = leases.Digest == known; !out.Same {
 		out.Running = leases.List
+	}
+	if out.Blocked, err = e.pausedTasks(ctx); err != nil {
+		return out, err
 	}
 	err = e.eachTask(ctx, api.TaskFilter{AgentID: e.agent, States: []string{ledger.StateUnknown.String()}, Brief: true}, func(t *api.Task) {
 		if e.awaits(t) && !t.AwaitsLink { // the list omits the mark
@@ -79,7 +96,7 @@ func (e *end) compareCarriers(ctx context.Context, known api.LinkDigest) (out ap
 		return out, err
 	}
 	var digest api.LinkDigest
-	waiting := map[string][]string{} // carriers by the key of their copy
+	waiting := carriersByKey{}
 	for _, c := range carriers {
 		digest.Add(c.CarrierID, 0)
 		out.Carriers = append(out.Carriers, c.Carrier)
@@ -93,24 +110,43 @@ func (e *end) compareCarriers(ctx context.Context, known api.LinkDigest) (out ap
 	if out.Same = digest == known; out.Same {
 		out.Carriers = nil
 	}
-	if len(waiting) > 0 {
-		out.Stalled, err = e.stalledCopies(ctx, waiting)
+	out.HasPaused = slices.ContainsFunc(e.fleets.LocalPauses(ctx), func(p api.Pause) bool { return p.Site == e.site })
+	if len(waiting) == 0 {
+		return out, nil
 	}
+	if out.Blocked, err = e.blockedCopies(ctx, waiting); err != nil {
+		return out, err
+	}
+	out.Stalled, err = e.stalledCopies(ctx, waiting)
 	return out, err
 }
 
+// carriersByKey lists the suspended carriers by the key of their copy, without its scope.
+type carriersByKey map[string][]string
+
+// carriersOf returns the carriers that wait for a task. Tasks of other origins can have the same key.
+func (e *end) carriersOf(ctx context.Context, t *api.Task, waiting carriersByKey) []string {
+	found := waiting[t.IdempotencyKey]
+	if found == nil {
+		found = waiting[keyRound.ReplaceAllString(t.IdempotencyKey, "")]
+	}
+	return slices.DeleteFunc(slices.Clone(found), func(carrier string) bool {
+		if carrier == t.ParentTaskID {
+			return false
+		}
+		id, _ := e.openCopyOf(ctx, carrier) // after an error, a later comparison finds it
+		return id != t.TaskID
+	})
+}
+
 // stalledCopies returns the copies that no worker can finish at present.
-func (e *end) stalledCopies(ctx context.Context, carriersByKey map[string][]string) (list []api.StalledCopy, _ error) {
+func (e *end) stalledCopies(ctx context.Context, waiting carriersByKey) (list []api.StalledCopy, _ error) {
 	var copies []api.Task
 	stalled := []string{ledger.StateAwaitingApproval.String(), ledger.StateUnknown.String()}
-	carriersOf := func(t *api.Task) []string {
-		if found := carriersByKey[t.IdempotencyKey]; found != nil {
-			return found
-		}
-		return carriersByKey[keyRound.ReplaceAllString(t.IdempotencyKey, "")]
-	}
+	var carriers [][]string
 	err := e.eachTask(ctx, api.TaskFilter{FleetID: e.fleet, States: stalled, Brief: true}, func(t *api.Task) {
-		if carriersOf(t) != nil {
+		if found := e.carriersOf(ctx, t, waiting); len(found) > 0 {
+			carriers = append(carriers, found)
 			copies = append(copies, *t)
 		}
 	})
@@ -118,7 +154,7 @@ func (e *end) stalledCopies(ctx context.Context, carriersByKey map[string][]stri
 		return nil, err
 	}
 	for i, s := range forEach(copies, func(t *api.Task) api.StalledCopy { return e.describeStall(ctx, t) }) {
-		for _, s.CarrierID = range carriersOf(&copies[i]) {
+		for _, s.CarrierID = range carriers[i] {
 			list = append(list, s)
 		}
 	}

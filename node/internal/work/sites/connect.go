@@ -44,6 +44,7 @@ func (s *Service) Connect(ctx context.Context, in api.LinkConnect) (out api.Link
 	if err != nil {
 		return out, err
 	}
+	s.noteKeyOrigin(old, &next)
 	next.Value.Outbound, next.Value.Inbound = in.Outbound, in.Inbound
 	if err := s.register(ctx, &next); err != nil {
 		return out, err

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/shard"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/steps"
 	"github.com/quorate/quorate/node/internal/work/tasks"
@@ -50,14 +50,17 @@ func (e *end) attach(ctx context.Context, c *api.NewCopy, call *steps.ChildCall)
 	copied := e.completeCopy(c)
 	earlier, err := e.earlierCopy(ctx, c, &copied)
 	needsRetry := c.Retried && earlier != nil && isRetryable(earlier)
+	needsTime := earlier != nil && hasExpired(earlier) && c.SecondsLeft > 0 && e.hasFormat7()
 	late := earlier == nil && copied.Deadline != nil && !copied.Deadline.After(e.r.Cfg.Now())
 	switch {
 	case err != nil:
 		return nil, err
-	case c.FindOnly && (earlier == nil || needsRetry), late && c.Sent:
+	case c.FindOnly && (earlier == nil || needsRetry), (late || needsTime) && c.Sent:
 		return e.lost(), nil
 	case late:
 		return &api.CopyOutcome{State: ledger.StateTimedOut.String(), Error: "the deadline passed before the task reached " + e.name()}, nil
+	case needsTime:
+		err = e.renewDeadline(ctx, earlier, c.SecondsLeft)
 	case needsRetry:
 		err = tasks.RetryCopy(ctx, e.tasks, earlier)
 	case earlier != nil && isUnknown(earlier) && c.NotDone == earlier.Epoch:
@@ -69,6 +72,9 @@ func (e *end) attach(ctx context.Context, c *api.NewCopy, call *steps.ChildCall)
 	if earlier != nil {
 		ctx = tasks.AcceptingChild(ctx, earlier.TaskID)
 		copied.Deadline = nil // it may have passed
+	}
+	if _, err := ledger.ParseTaskID(c.Original); err == nil && e.hasFormat7() {
+		ctx = tasks.WithOriginal(ctx, c.Original)
 	}
 	if err := e.tasks.NoteRead(api.WithCreator(ctx, c.TaskID), c.Classes); err != nil {
 		return nil, err
@@ -90,12 +96,16 @@ func (e *end) attach(ctx context.Context, c *api.NewCopy, call *steps.ChildCall)
 // resolveSource translates the result of the origin's [end.sourceOf] for a copy that gets the given key.
 func (e *end) resolveSource(ctx context.Context, sent *api.TaskSpec, key string) (ledger.TaskID, error) {
 	topmost, relatedKey, descendant := strings.Cut(sent.CreatorTaskID, "/")
-	if key != sent.IdempotencyKey { // it replaces a failed copy
+	if shard.PlainKey(key) != sent.IdempotencyKey { // it replaces a failed copy
 		relatedKey = sent.IdempotencyKey
 	}
 	remote := tasks.RemoteSource(topmost, descendant)
 	if relatedKey == "" {
 		return remote, nil
+	}
+	relatedKey, err := e.storedKey(ctx, relatedKey, func(t *api.Task) bool { return covers(withVerifiers(e.Inbound), t.Action, t.Target) })
+	if err != nil {
+		return remote, err
 	}
 	related, err := tasks.ByKey(ctx, e.tasks, e.fleet, relatedKey)
 	if related == nil {
@@ -129,10 +139,15 @@ func (e *end) completeCopy(c *api.NewCopy) api.TaskSpec {
 	return copied
 }
 
-// earlierCopy returns the copy that an earlier carrier has created, or nil. It looks only if the answer matters. Otherwise
-// the step finds that copy. If a retry cannot revive the task that has the key, it gives the copy the next free one.
+// earlierCopy scopes the key of task, and returns the copy that an earlier carrier has created, or nil. It looks only if
+// the answer matters. Otherwise the step finds that copy. If a retry cannot revive the task that has the key,
+// it gives the copy the next free one.
 func (e *end) earlierCopy(ctx context.Context, c *api.NewCopy, task *api.TaskSpec) (*api.Task, error) {
-	key := task.IdempotencyKey
+	key, err := e.storedKey(ctx, task.IdempotencyKey, func(t *api.Task) bool { return isCopyOf(t, task) })
+	if err != nil {
+		return nil, err
+	}
+	task.IdempotencyKey = key
 	if !c.Retried && !c.FindOnly && c.NotDone == 0 && task.Deadline == nil || key == "" {
 		return nil, nil
 	}
@@ -141,8 +156,7 @@ func (e *end) earlierCopy(ctx context.Context, c *api.NewCopy, task *api.TaskSpe
 		if t == nil {
 			return nil, err
 		}
-		inputGone := t.Evicted || t.Pruned || t.Erased || t.Continuations > 0
-		if t.Action != task.Action || t.Target != task.Target || !inputGone && !text.Same(t.Input, task.Input) {
+		if !isCopyOf(t, task) {
 			return nil, nil // the step reports the conflict
 		}
 		if !c.Retried || !hasFailed(t) || isRetryable(t) {

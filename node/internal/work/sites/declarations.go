@@ -31,9 +31,9 @@ func (e *end) changedDeclarations(known string) *api.LinkDeclarations {
 	for _, name := range slices.Sorted(maps.Keys(byCapability)) {
 		out.List = append(out.List, byCapability[name])
 	}
-	if len(out.List) > 0 {
+	if news := e.news(); len(out.List)+len(news) > 0 {
 		encoded, _ := json.Marshal(out.List) // they were decoded from JSON
-		out.Digest = fmt.Sprintf("%.8x", sha256.Sum256(encoded))
+		out.Digest = fmt.Sprintf("%.8x", sha256.Sum256(append(encoded, strings.Join(news, "\n")...)))
 	}
 	if out.Digest == known {
 		return nil

@@ -69,18 +69,21 @@ type leasesRequest struct {
 	Shard uint32 `json:"shard"`
 	Agent string `json:"agent"`
 	List  bool   `json:"list,omitempty"`
+
+	Survey *surveyRequest `json:"survey,omitempty"` // return only a survey; since format 7
 }
 
 // linkLeases are a link's leases on its outbound tasks.
 type linkLeases struct {
 	Digest api.LinkDigest `json:"digest"`
+	Survey survey         `json:"survey,omitzero"`
 	List   []api.Held     `json:"list,omitempty"`
 }
 
 // leases returns the digest of the link's leases on its outbound tasks and, if list is true, those leases.
 func (e *end) leases(ctx context.Context, list bool) (all linkLeases, _ error) {
 	for _, shard := range e.taskShards() {
-		some, err := route.QueryLeader(ctx, e.r, shard, route.MethodLinkLeases, leasesRequest{shard, e.agent, list}, e.leasesHere)
+		some, err := route.QueryLeader(ctx, e.r, shard, route.MethodLinkLeases, leasesRequest{Shard: shard, Agent: e.agent, List: list}, e.leasesHere)
 		if err != nil {
 			return all, err
 		}
@@ -97,6 +100,9 @@ func (s *Service) leasesHere(_ context.Context, q leasesRequest) (out linkLeases
 	}
 	var leases []held
 	table := s.r.LeaseTable(q.Shard)
+	if table != nil && q.Survey != nil {
+		return s.surveyHere(table, q.Agent, q.Survey)
+	}
 	known := table != nil && table.EachLease(q.Agent, func(task *task.Brief, epoch uint64) {
 		if !eligibility.IsCarrier(task.Capability) {
 			leases = append(leases, held{task.ID, epoch})

@@ -20,8 +20,8 @@
 //   - Links have routes of their own, and ordinary renewals stay limited to an hour. A long lease alone would not be
 //     enough: the origin would still end it at the task's deadline or attempt timeout, and would verify a cancelled effect
 //     before the site had heard of the cancellation.
-//   - A copy is an awaited child, so its failure is a dead letter only at the origin, and a retry at the receiver is
-//     refused. The origin may have rolled back by then. If a carrier is cancelled, the link opens another.
+//   - A failed copy is a dead letter, although its carrier awaits it. The receiver refuses its retry if the origin may
+//     have acted on the failure (retry.go). If a carrier is cancelled, the link opens another.
 //
 // # Tests
 //

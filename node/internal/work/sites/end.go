@@ -95,7 +95,7 @@ func (s *Service) Exchange(ctx context.Context, in api.LinkExchange) (out api.Li
 		return out, err
 	}
 	lists, items := len(in.Upload)+len(in.Download), 0 // a part is sent alone
-	for _, n := range []int{len(in.Fetch), len(in.Mark), len(in.Report), len(in.Declare), len(in.Open), len(in.Copy), len(in.Stop), len(in.Release), len(in.Close)} {
+	for _, n := range []int{len(in.Fetch), len(in.Mark), len(in.Report), len(in.Declare), len(in.Open), len(in.Copy), len(in.Stop), len(in.Pause), len(in.Release), len(in.Close)} {
 		lists += min(n, 1)
 		items += n
 	}
@@ -128,6 +128,10 @@ func (s *Service) Exchange(ctx context.Context, in api.LinkExchange) (out api.Li
 		out.Results = e.copyAll(ctx, in.Copy)
 	case len(in.Stop) > 0:
 		out.Results = forEach(in.Stop, func(c *api.CopyStop) api.LinkResult { return failure(e.stop(ctx, c)) })
+	case len(in.Pause) > 1:
+		return out, problem.InvalidSite.Errorf("the request has %d pauses; it must have one", len(in.Pause))
+	case len(in.Pause) > 0:
+		out.Results = []api.LinkResult{failure(e.pauseCopies(ctx, &in.Pause[0]))}
 	case len(in.Release) > 0:
 		out.Results = e.settleCarriers(ctx, in.Release, api.Settlement{Verdict: api.VerdictRelease})
 	default:

@@ -79,7 +79,7 @@ func (e *end) take(ctx context.Context, request api.LeaseRequest, in *api.LinkLe
 		defer stop()
 		e.watch(waiting, in, &out)
 	})
-	got, err := e.lease(waiting, request, withVerifiers(e.Outbound))
+	got, err := e.leaseOutbound(waiting, request, in.PerCapability)
 	stop()
 	watcher.Wait()
 	if len(got) == 0 {
@@ -144,7 +144,7 @@ func (e *end) leaseCarriers(ctx context.Context, request api.LeaseRequest) (out 
 		return omitted
 	})
 	reads := carrierReads(ctx, e.r.CurrentReplicas(), got)
-	for _, c := range slices.DeleteFunc(forEach(got, func(l *api.Lease) *api.LeasedCarrier { return e.describeCarrier(reads[l.TaskID], l) }), isNil) {
+	for _, c := range slices.DeleteFunc(forEach(got, func(l *api.Lease) *api.LeasedCarrier { return e.describeCarrier(ctx, reads[l.TaskID], l) }), isNil) {
 		e.fitOutcome(c.Outcome)
 		if c.Outcome != nil {
 			size += c.Outcome.Size()
@@ -162,18 +162,24 @@ func (e *end) leaseCarriers(ctx context.Context, request api.LeaseRequest) (out 
 
 func isNil[T any](p *T) bool { return p == nil }
 
-// describeCarrier has a context from [carrierReads], which is current only for the carrier's shard.
+// describeCarrier reads the carrier with read, which is from [carrierReads] and current only for that shard.
 // It returns nil if it cannot read the carrier. The link's next comparison then releases it.
-func (e *end) describeCarrier(ctx context.Context, l *api.Lease) *api.LeasedCarrier {
+func (e *end) describeCarrier(ctx, read context.Context, l *api.Lease) *api.LeasedCarrier {
 	c := &api.LeasedCarrier{Carrier: api.Carrier{CarrierID: l.TaskID}, Epoch: l.Epoch}
 	_ = json.Unmarshal(l.Input, &c.CarrierInput) // the link closes a carrier that names no task
+	if c.TaskEpoch == 0 && c.TaskID != "" {
+		return e.follow(ctx, c)
+	}
 	if l.KeptSteps == nil || len(l.KeptSteps.Steps) == 0 || l.KeptSteps.Steps[0].State == api.StepOpen {
 		return c
 	}
-	t, err := e.tasks.Task(ctx, l.TaskID, 0)
+	t, err := e.tasks.Task(read, l.TaskID, 0)
 	if err != nil {
 		return nil
 	}
 	c.Outcome = e.outcomeOf(&l.KeptSteps.Steps[0], &t)
+	if e.noteExpiry(ctx, &l.KeptSteps.Steps[0], c.Outcome) != nil {
+		return nil
+	}
 	return c
 }

@@ -173,6 +173,9 @@ func (e *end) copyOf(t *api.Task) *api.CopySpec {
 	classes := tasks.DataClassesOf(t)
 	c.Compliance = complianceOf(t, classes.Own)
 	out := &api.CopySpec{Task: c, Retried: t.RetriedAt != nil}
+	if CanFollow(t) && e.hasFormat7() {
+		out.Original = t.TaskID
+	}
 	out.Classes = slices.DeleteFunc(classes.Sensitive(), func(class string) bool { return class == classes.Own })
 	out.Approved = api.ExactlyOnce(t.Guarantee) || len(t.ApprovedBy) > 0 || e.eligibility.Approves(t.FleetID, t.Action+":"+t.Target)
 	if t.Deadline != nil {

@@ -20,7 +20,7 @@ func (e *end) open(ctx context.Context, list []api.NewCarrier) ([]api.LinkResult
 	for i, c := range list {
 		input, _ := json.Marshal(c.CarrierInput) // cannot fail
 		specs[i] = api.TaskSpec{FleetID: e.fleet, Action: api.CarrierAction, Target: e.site, Input: input, Priority: c.Priority,
-			IdempotencyKey: fmt.Sprintf("link/%s/%d", c.TaskID, c.TaskEpoch)}
+			IdempotencyKey: fmt.Sprintf("%slink/%s/%d", e.keyScope(), c.TaskID, c.TaskEpoch)}
 		if c.FindOnly {
 			specs[i].IdempotencyKey += "/find"
 		}

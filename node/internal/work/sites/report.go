@@ -16,6 +16,9 @@ import (
 // pastDeadline is how long after its deadline a timed-out task would be ready again. The deadline ends it first.
 const pastDeadline = 10 * time.Minute
 
+// minRenewal is the time that a task must have left for its expired copy to continue.
+const minRenewal = 2 * time.Second
+
 // resultRefused replaces the result of an effect if this cluster cannot store it.
 const resultRefused = `{"result_refused":true}`
 
@@ -48,6 +51,18 @@ func (e *end) settlementOf(ctx context.Context, r *api.CopyReport) (*api.Settlem
 	}
 	if err := e.tasks.NoteRead(api.WithCreator(ctx, r.TaskID), r.Classes); err != nil {
 		return nil, err
+	}
+	if r.Epoch == 0 && r.State == ledger.StateCompleted.String() {
+		return nil, e.completeFailed(ctx, r)
+	}
+	if r.Expired {
+		t, err := e.read(ctx, r.TaskID)
+		if err != nil {
+			return nil, err
+		}
+		if t.Deadline != nil && t.Deadline.Sub(spec.TimeOf(e.r.LedgerMillis())) > minRenewal { // the receiver's clock was wrong
+			return &api.Settlement{TaskID: r.TaskID, Epoch: r.Epoch, Verdict: api.VerdictRelease, NotDone: true, Error: "its copy has timed out early, and gets the remaining time"}, nil
+		}
 	}
 	failed := &api.Settlement{TaskID: r.TaskID, Epoch: r.Epoch, Verdict: api.VerdictFail, Error: r.Error, NoRetry: true, NotDone: true}
 	switch r.State {

@@ -48,6 +48,9 @@ type record struct {
 	Contested bool             `json:"contested,omitempty"` // at the hub: a second link has presented the generation
 	Former    []string         `json:"former,omitempty"`    // at the hub: the cluster IDs that the site had before its restores
 
+	KeyOrigins    []keyOrigin `json:"key_origins,omitempty"` // at the hub; see keys.go
+	RetriedMillis int64       `json:"retried_ms,omitempty"`  // when a copy was last retried here
+
 	TokenID   string    `json:"token_id,omitempty"`
 	RequestID string    `json:"request_id,omitempty"`
 	AddedAt   time.Time `json:"added_at,omitzero"`

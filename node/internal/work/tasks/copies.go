@@ -5,12 +5,62 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/shard"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
 // A link's copy is the child of one carrier after another; see package sites.
+
+// Links connects copies with the links that have created them.
+type Links interface {
+	// KeyScopes returns, by fleet, the scopes of the copies' keys. An empty fleet selects all.
+	KeyScopes(fleet string) map[string][]string
+	// FollowRetry makes the original of a failed copy complete if the copy's next retry does.
+	FollowRetry(ctx context.Context, copied *api.Task) error
+}
+
+func (n *Tasks) keyScopes(fleet string) map[string][]string {
+	if n.Links == nil {
+		return nil
+	}
+	return n.Links.KeyScopes(fleet)
+}
+
+type originalKey struct{}
+
+// WithOriginal returns a context in which a step creates a copy with the given [ledger.Provenance].Original.
+func WithOriginal(ctx context.Context, id string) context.Context {
+	return context.WithValue(ctx, originalKey{}, id)
+}
+
+// IsCopy reports whether a link has created a task since format 7.
+func IsCopy(t *api.Task) bool {
+	return t.CreatedByStep && t.Provenance != nil && t.Provenance.KeyScope != ""
+}
+
+// OriginalFollows reports whether a task is a copy whose original completes after a successful retry here.
+func OriginalFollows(t *api.Task) bool {
+	cancelled := t.State == "cancelled" || t.UndoCause == "cancelled"
+	return IsCopy(t) && t.Provenance.Original != "" && !cancelled
+}
+
+// WhyOriginalStays explains a copy for which [OriginalFollows] is false.
+const WhyOriginalStays = "its original cannot take the result of a retry here: it has a parent, a rollback or a quality gate, was cancelled, or crossed the link before an upgrade"
+
+// followRetry prepares the retry of a workflow whose root may be a copy.
+func (n *Tasks) followRetry(ctx context.Context, w *workflow) error {
+	if w.copied == nil || w.passedBy != "" {
+		return nil
+	}
+	return n.Links.FollowRetry(ctx, w.copied)
+}
+
+// isRetriedCopy reports whether a retry of a task's original may still look for its result.
+func isRetriedCopy(t *task.Task) bool {
+	return t.Steps.RetriedMillis != 0 && shard.PlainKey(t.Spec.Key) != t.Spec.Key
+}
 
 type acceptedChildKey struct{}
 

@@ -292,12 +292,19 @@ func (n *Tasks) listByKey(ctx context.Context, f api.TaskFilter, hidden []string
 	}
 	f.FleetID = cmp.Or(f.FleetID, api.DefaultFleet)
 	f.Partial = false // no other shard can answer
-	err := n.AtKeyOwner(ctx, f.FleetID, f.IdempotencyKey, func(shard uint32) error {
-		a, err := n.listShard(ctx, route.MethodTasks, listRequest{Shard: shard, Filter: f, Hidden: hidden})
-		page.Tasks = append(page.Tasks, a.Tasks...)
-		return err
-	})
-	return page, err
+	key := f.IdempotencyKey
+	for _, scope := range append([]string{""}, n.keyScopes(f.FleetID)[f.FleetID]...) { // the fleet's own task, or else a link's copy
+		f.IdempotencyKey = scope + key
+		err := n.AtKeyOwner(ctx, f.FleetID, f.IdempotencyKey, func(shard uint32) error {
+			a, err := n.listShard(ctx, route.MethodTasks, listRequest{Shard: shard, Filter: f, Hidden: hidden})
+			page.Tasks = append(page.Tasks, a.Tasks...)
+			return err
+		})
+		if err != nil || len(page.Tasks) > 0 {
+			return page, err
+		}
+	}
+	return page, nil
 }
 
 // checkKeyOwner fails if a shard has no task with an idempotency key, and has passed the key on to a newer shard.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/shard"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
@@ -80,6 +81,7 @@ func (n *Tasks) inheritanceFor(ctx context.Context, b *builder, s *api.TaskSpec,
 	}
 	if source, ok := ctx.Value(copySourceKey{}).(ledger.TaskID); ok {
 		p.CreatedIn = source
+		p.Original, _ = ctx.Value(originalKey{}).(string)
 	}
 	rejection, err := n.inheritFromPossibleCreators(ctx, &p, cmp.Or(s.FleetID, api.DefaultFleet))
 	if err != nil {
@@ -260,7 +262,8 @@ func renderProvenance(t *task.Task) *api.Provenance {
 	}
 	p := ledger.DecodeProvenance(t.Spec.Provenance)
 	out := &api.Provenance{DataClass: class, Classes: p.Classes, TokenID: p.Token, Requesters: p.Requesters, TokenIDs: p.Tokens,
-		Creators: p.Creators, Sponsors: p.Sponsors, Authors: authors, ResultClass: p.ResultClass}
+		Creators: p.Creators, Sponsors: p.Sponsors, Authors: authors, ResultClass: p.ResultClass, Original: p.Original}
+	out.KeyScope, _ = shard.CutKeyScope(t.Spec.Key)
 	for _, id := range p.Ancestors {
 		out.Ancestors = append(out.Ancestors, id.String())
 	}

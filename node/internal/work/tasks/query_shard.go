@@ -74,6 +74,9 @@ func (n *Tasks) tasksHere(ctx context.Context, r listRequest) (listResponse, err
 		return listResponse{}, err
 	}
 	s := shardSearch{service: n, machine: m, request: &r, search: searchOf(&r), out: listResponse{Version: queryVersion}}
+	if r.Filter.Key != "" || r.Filter.Name != "" {
+		s.search.KeyScopes = n.keyScopes(r.Filter.FleetID)
+	}
 	if table := n.LeaseTable(r.Shard); table != nil && dependsOnLeases(&s.search) {
 		s.search.Overlays = table.Overlays(selectsAny(&s.search, ledger.StateSubmitted, ledger.StateReady))
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/cause"
+	"github.com/quorate/quorate/ledger/shard"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
@@ -139,7 +140,7 @@ func RenderLease(t *task.Task, g lease.Grant) api.Lease {
 	l := api.Lease{TaskID: t.ID.String(), Epoch: g.Epoch, FleetID: t.Spec.Fleet, Action: t.Spec.Action, Target: t.Spec.Target,
 		Description: t.Spec.Description, Input: text.Within(t.Spec.Input), Context: text.Within(t.Spec.Context), Priority: t.Spec.Priority.String(),
 		Guarantee: t.Spec.Guarantee.String(), Attempt: int(g.Attempt), LeaseSeconds: float64(g.LeaseMillis) / 1000,
-		IdempotencyKey: t.Spec.Key, Deadline: spec.TimePtr(t.Spec.DeadlineMillis), SessionID: t.Spec.Session, Affinity: t.Spec.Affinity}
+		IdempotencyKey: shard.PlainKey(t.Spec.Key), Deadline: spec.TimePtr(t.Spec.DeadlineMillis), SessionID: t.Spec.Session, Affinity: t.Spec.Affinity}
 	l.Traceparent, l.Tracestate, l.Context = spec.TraceOf(l.Context)
 	if t.Txn != nil {
 		l.Checkpoint, l.Handoff = renderCheckpoint(&t.Txn.Saved), handoffContext(t)

@@ -68,7 +68,7 @@ func (p *retentionPolicy) keep(t *task.Task) int64 {
 		return p.pruning.ageMillis
 	}
 	keep := p.ofFleet(t.Spec.Fleet, deduplicates(t))
-	if t.DeadLetter() || isFailedCopy(t.State, t.Steps.Owned, t.Spec.SubmittedBy) {
+	if t.DeadLetter() || isRetriedCopy(t) || isFailedCopy(t.State, t.Steps.Owned, t.Spec.SubmittedBy) {
 		keep = p.keepDeadLetter(t)
 	}
 	if keep != 0 && inBacklog(t) && !p.hasSetting(t.Spec.Fleet) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/control"
+	"github.com/quorate/quorate/ledger/shard"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -80,7 +81,7 @@ func (p *retentionPolicy) keepDeadLetter(t *task.Task) int64 {
 	millis := p.deadLetterMillis(x)
 	_, stated := x.StatedDeadLetterMillis()
 	stated = stated || x.Fleet == "" && p.nodeDeadLetters != 0
-	generated := strings.HasPrefix(t.Spec.Key, generatedKeyPrefix) // nobody submits it again
+	generated := strings.HasPrefix(shard.PlainKey(t.Spec.Key), generatedKeyPrefix) // nobody submits it again
 	if deduplicates(t) && (!stated || !generated) {
 		millis = longerPeriod(millis, x.KeyMillis)
 	}

@@ -104,6 +104,9 @@ func (n *Tasks) failedUndo(t *api.Task) (ledger.TaskID, error) {
 
 func (n *Tasks) retryWithWorkflow(ctx context.Context, t *api.Task, retry task.Retry, choice RetryChoice) (api.Task, error) {
 	w, err := n.workflowOf(ctx, *t, retry.ID)
+	if err == nil {
+		err = n.followRetry(ctx, &w)
+	}
 	switch {
 	case err != nil:
 		return api.Task{}, err
@@ -149,6 +152,9 @@ func (n *Tasks) retryTarget(ctx context.Context, t *api.Task, id ledger.TaskID) 
 		}
 	}
 	w, err := n.workflowOf(ctx, *t, id)
+	if err == nil {
+		err = n.followRetry(ctx, &w)
+	}
 	switch {
 	case err != nil:
 		return id, err
@@ -168,12 +174,16 @@ type workflow struct {
 	rolledBack bool          // an ancestor has undone its steps
 	retrying   bool          // root is running again, and will retry the task
 	passedBy   string        // the ancestor that has gone past the failure
+	copied     *api.Task     // root, if it is a link's copy
 }
 
 func (w *workflow) errPassed(t *api.Task) error {
-	if state, _ := ledger.ParseState(t.State); isFailedCopy(state, t.CreatedByStep, t.SubmittedBy) {
-		return problem.FailureHandled.TaskErrorf(t.TaskID, "task %s is a copy of a task in a linked cluster, which has received its failure", t.TaskID).
-			WithHint("retry the original in that cluster, with the key or ID %q; that runs this copy again", t.IdempotencyKey)
+	if w.copied != nil {
+		t = w.copied
+	}
+	if state, _ := ledger.ParseState(t.State); IsCopy(t) || isFailedCopy(state, t.CreatedByStep, t.SubmittedBy) {
+		return problem.FailureHandled.TaskErrorf(t.TaskID, "task %s is a copy of a task in a linked cluster, and %s", t.TaskID, WhyOriginalStays).
+			WithHint("retry the original in that cluster, with the key or ID %q; that runs this copy again; only if the original was neither undone nor replaced, --force runs the copy alone", t.IdempotencyKey)
 	}
 	return problem.FailureHandled.TaskErrorf(t.TaskID, "workflow %s has gone past the failure of task %s, or no longer needs the task", w.passedBy, t.TaskID).
 		WithHint("see `quorate task why %s`; only if no other step has replaced this task, run it alone with --force", w.passedBy)
@@ -182,6 +192,13 @@ func (w *workflow) errPassed(t *api.Task) error {
 func (n *Tasks) workflowOf(ctx context.Context, t api.Task, id ledger.TaskID) (workflow, error) {
 	w := workflow{root: id}
 	for t.CreatedByStep && !w.retrying {
+		if IsCopy(&t) { // its parent is only a carrier
+			w.copied = &t
+			if !OriginalFollows(&t) {
+				w.passedBy = t.ParentTaskID
+			}
+			return w, nil
+		}
 		parent, err := n.TaskID(t.ParentTaskID)
 		if err != nil {
 			return w, err

@@ -38,6 +38,9 @@ type Tasks struct {
 	// Declarations holds the options of handlers.
 	Declarations *declaration.Service
 
+	// Links is set by the node, because its service depends on this one.
+	Links Links
+
 	// The node sets these fields, because their services depend on this one. RenewActionLease renews the lease
 	// of an action. AppendStream stores a log chunk that names a step, and ForgetStreams deletes this node's
 	// streamed text of a task.
