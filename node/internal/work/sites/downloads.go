@@ -6,6 +6,7 @@ package sites
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/linkwire"
@@ -101,6 +102,11 @@ func (e *end) resultOf(ctx context.Context, id string) (p api.LinkPayload, _ err
 	}
 	if t.FleetID != e.fleet || t.Action+":"+t.Target != carrierCapability(e.site) {
 		return p, problem.NoTask(id)
+	}
+	var in api.CarrierInput
+	if json.Unmarshal(t.Input, &in) == nil && isFollower(&in) {
+		copied, err := e.followedCopy(ctx, &in)
+		return api.LinkPayload{Result: copied.Result}, err
 	}
 	p.Result, err = e.steps.ValueOf(ctx, id, copyStep)
 	return p, err

@@ -167,7 +167,7 @@ func isNil[T any](p *T) bool { return p == nil }
 func (e *end) describeCarrier(ctx, read context.Context, l *api.Lease) *api.LeasedCarrier {
 	c := &api.LeasedCarrier{Carrier: api.Carrier{CarrierID: l.TaskID}, Epoch: l.Epoch}
 	_ = json.Unmarshal(l.Input, &c.CarrierInput) // the link closes a carrier that names no task
-	if c.TaskEpoch == 0 && c.TaskID != "" {
+	if isFollower(&c.CarrierInput) {
 		return e.follow(ctx, c)
 	}
 	if l.KeptSteps == nil || len(l.KeptSteps.Steps) == 0 || l.KeptSteps.Steps[0].State == api.StepOpen {

@@ -76,16 +76,27 @@ func (s *Service) wake(ctx context.Context, site string) error {
 	return err
 }
 
+func isFollower(in *api.CarrierInput) bool { return in.TaskEpoch == 0 && in.TaskID != "" }
+
+// followedCopy returns the copy that a follower names. A link can submit any carrier, so it checks that claim.
+func (e *end) followedCopy(ctx context.Context, in *api.CarrierInput) (api.Task, error) {
+	t, err := e.tasks.Task(ctx, in.Key, 0)
+	isCopy := t.FleetID == e.fleet && t.Provenance != nil && t.Provenance.Original == in.TaskID
+	if err == nil && !isCopy {
+		return api.Task{}, problem.NoTask(in.Key)
+	}
+	return t, err
+}
+
 // follow returns a leased follower if its copy has completed. Otherwise it releases or closes it, and returns nil.
 func (e *end) follow(ctx context.Context, c *api.LeasedCarrier) *api.LeasedCarrier {
 	held := []api.Held{{TaskID: c.CarrierID, Epoch: c.Epoch}}
 	id, _ := ledger.ParseTaskID(c.CarrierID) // a node has rendered it
 	age := time.Duration(e.r.LedgerMillis()-id.Millis()) * time.Millisecond
-	t, err := e.tasks.Task(ctx, c.Key, 0)
-	isCopy := t.FleetID == e.fleet && t.Provenance != nil && t.Provenance.Original == c.TaskID
+	t, err := e.followedCopy(ctx, &c.CarrierInput)
 	switch {
 	case err != nil && problem.From(err).Retry != api.RetryNo:
-	case !isCopy, hasFailed(&t) && age.Abs() > retryCommitWait:
+	case err != nil, hasFailed(&t) && age.Abs() > retryCommitWait:
 		e.close(ctx, held)
 		return nil
 	case t.State == ledger.StateCompleted.String():
