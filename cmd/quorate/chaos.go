@@ -74,6 +74,8 @@ verdict for each case in about three minutes. --faults selects cases:
   deadline  a deadline passes at the site: timed_out
   lease     an outage outlasts the leases, and fails nothing
   cancel    effects are cancelled in an outage
+  pause     the hub pauses commands that wait at the site
+  incident  uploads fail at the hub, which retries them during an outage
   wipe      the site loses its disk after half of its effects
   restore   the site is restored from a backup
   clone     a second device and a copied data directory are refused

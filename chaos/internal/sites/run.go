@@ -57,6 +57,8 @@ var cases = []siteCase{
 	{name: "deadline", script: deadlineAtSite},
 	{name: "lease", script: outageBeyondLease},
 	{name: "cancel", script: cancelInOutage},
+	{name: "pause", script: pausedAtHub},
+	{name: "incident", script: failedUploads},
 	{name: "wipe", script: wipedSite},
 	{name: "restore", script: restoredSite},
 	{name: "clone", script: clonedSite},
