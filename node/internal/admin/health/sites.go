@@ -98,7 +98,7 @@ func checkLinkFiles(all []sites.Link, add route.AddCheck) {
 		}
 	}
 	if len(old.names) > 0 {
-		add(layerCommunication, "link files", "warn", "write new files with quorate site rotate, and start each link with its new file",
+		add(layerCommunication, "link files", "warn", "write new files with quorate site rotate SITE, and start each link with its new file",
 			"the link files of %s have seen %d or more cluster key rotations; each lengthens the TLS handshake, which eventually fails", old.firstNames(), oldLinkFileRotations)
 	}
 }

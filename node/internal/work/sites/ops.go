@@ -19,7 +19,7 @@ var (
 	_ = ops.Declare(Ops, "replace_site", "POST /v1/sites/{name}/replace", "Replace a site's token. The next device that connects with it takes over the site's tasks.",
 		ops.Operate, ops.ClusterWide, (*Service).Replace, ops.Client("ReplaceSite"))
 	_ = ops.Declare(Ops, "create_site_token", "POST /v1/sites/{name}/tokens", "Create the token of a site's next link file, and revoke the older ones now or at its first use.",
-		ops.Operate, ops.ClusterWide, ops.WithID((*Service).CreateToken), ops.Client("CreateSiteToken"))
+		ops.Operate, ops.ClusterWide, createToken, ops.Client("CreateSiteToken"))
 	_ = ops.Declare(Ops, "remove_site", "DELETE /v1/sites/{name}", "Remove a site and revoke its token. Its fleet and tasks stay, and the effects that it holds become unknown.",
 		ops.Operate, ops.ClusterWide, ops.NoOutput((*Service).Remove), ops.Client("RemoveSite"))
 )
@@ -37,6 +37,15 @@ var (
 	_ = ops.Declare(Ops, "link_compare", "POST /v1/links/compare", "List the tasks that a link holds, or its carriers. It is part of the protocol of package link.",
 		ops.Work, asLink(func(in *api.LinkCompare) *api.LinkRef { return &in.LinkRef }), (*Service).Compare, ops.Client("LinkCompare"))
 )
+
+type tokenInput struct {
+	Name string `path:"name"`
+	Body api.NewSiteToken
+}
+
+func createToken(s *Service, ctx context.Context, in tokenInput) (api.SiteEnrolment, error) {
+	return s.CreateToken(ctx, in.Name, in.Body)
+}
 
 // asLink returns the rule that the caller may act as the link that a request names.
 func asLink[In any](refOf func(*In) *api.LinkRef) ops.Rule {
