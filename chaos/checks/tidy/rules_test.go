@@ -31,7 +31,7 @@ var mayImport = []struct {
 	{"gossip", nil},
 	{"node/api/backlog", []string{"node/api", "ledger/cause"}},
 	{"node/api", []string{"node/internal/pattern"}},
-	{"node/client", []string{"node/api", "node/internal/outage", "node/internal/taskkey", "node/internal/inproc/host"}},
+	{"node/client", []string{"node/api", "node/internal/outage", "node/internal/taskkey", "node/internal/linkwire", "node/internal/inproc/host"}},
 	{"node/internal/problem", []string{"node/api", "node/internal/refpage", "ledger"}}, // storage packages would link Pebble
 	{"node", []string{"node", "ledger", "raftstore", "sched", "gossip"}},
 	{"bench", []string{"bench", "chaos", "docs", "node", "ledger", "raftstore", "sched", "gossip"}},
