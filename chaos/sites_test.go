@@ -24,7 +24,7 @@ func TestSites(t *testing.T) {
 			passed = append(passed, c.Name)
 		}
 	}
-	const want = "silence faults thin deadline lease cancel pause incident wipe restore clone fleets hub rotate broadcast week ledgers"
+	const want = "silence faults thin payload backlog deadline lease cancel pause incident wipe restore clone fleets hub rotate broadcast week ledgers"
 	if got := strings.Join(passed, " "); got != want {
 		t.Errorf("the cases %q did their work, want %q", got, want)
 	}

@@ -71,6 +71,8 @@ verdict for each case in about three minutes. --faults selects cases:
   faults    20 kills and silences, and 50 cut responses, under load
   prune     the site prunes while it holds results
   thin      results overtake uploads at 256 kbit/s
+  payload   a critical upload passes a large one at 64 kbit/s
+  backlog   a backlog is copied oldest first, in both directions
   deadline  a deadline passes at the site: timed_out
   lease     an outage outlasts the leases, and fails nothing
   cancel    effects are cancelled in an outage

@@ -95,6 +95,7 @@ type Batch struct {
 	NoRetries         bool
 	Lease, Deadline   time.Duration
 	InputBytes        int
+	Priority          string
 	// Want is the state in which the tasks must end. If it is not "completed", they must not run. By default they
 	// complete, unless they are cancelled or have a deadline.
 	Want string
@@ -141,6 +142,7 @@ func (l *Load) add(b Batch, effect bool) api.TaskSpec {
 	spec.Input, _ = json.Marshal(input{Key: key, Padding: RandomText(b.InputBytes)}) // cannot fail
 	ordinaryAction, effectAction := b.Direction.actions()
 	spec.Action = ordinaryAction
+	spec.Priority = b.Priority
 	if effect {
 		spec.Action = effectAction
 		spec.Guarantee = "exactly_once"

@@ -54,6 +54,8 @@ var cases = []siteCase{
 	{name: "faults", script: randomFaults},
 	{name: "prune", script: pruning},
 	{name: "thin", script: thinLink},
+	{name: "payload", script: largePayload},
+	{name: "backlog", script: orderedBacklog},
 	{name: "deadline", script: deadlineAtSite},
 	{name: "lease", script: outageBeyondLease},
 	{name: "cancel", script: cancelInOutage},

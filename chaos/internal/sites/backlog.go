@@ -1,0 +1,77 @@
+package sites
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/quorate/quorate/chaos/internal/crossing"
+	"github.com/quorate/quorate/node/api"
+)
+
+// orderedBacklog drains a backlog of several batches in each direction. The copies must be queued in its order.
+func orderedBacklog(t *trial) {
+	const (
+		tasks   = 20
+		spacing = 200 * time.Millisecond // more than one task can overtake another
+	)
+	s := t.site
+	t.hub.stable.RLock()
+	defer t.hub.stable.RUnlock()
+	s.link.Kill()
+	l := t.submit(s)
+	var commands, uploads []string
+	for i := range tasks {
+		effects := i % 2
+		commands = append(commands, t.add(l, down(1-effects, effects))...)
+		uploads = append(uploads, t.add(l, up(1-effects, effects))...)
+		t.pause(spacing)
+	}
+	t.add(l, up(sized(t, 1000, 100), 0))
+	t.do("start the link", s.restartLink)
+	t.work(l)
+	t.finish(l)
+	t.do("compare the order", func(ctx context.Context) error {
+		return errors.Join(expectOrder(ctx, s.atSite, commands), expectOrder(ctx, s.atHub, uploads))
+	})
+	t.note = "the oldest tasks were copied first"
+}
+
+// expectOrder returns an error unless the copies with these keys have ascending IDs. Those of one shard start with the time.
+func expectOrder(ctx context.Context, at *crossing.End, keys []string) error {
+	var last string
+	for _, key := range keys {
+		page, err := at.Client.Tasks(ctx, api.TaskFilter{FleetID: at.Fleet, IdempotencyKey: key})
+		if err != nil {
+			return err
+		}
+		if len(page.Tasks) != 1 || page.Tasks[0].TaskID < last {
+			return fmt.Errorf("%s has %d copies in fleet %s, want one that was created after %s", key, len(page.Tasks), at.Fleet, last)
+		}
+		last = page.Tasks[0].TaskID
+	}
+	return nil
+}
+
+// largePayload uploads a task that takes longer than a request's timeout. A critical one must pass it.
+func largePayload(t *trial) {
+	const bytesPerSecond, inputBytes = 8000, 240_000
+	s := t.site
+	t.hub.stable.RLock()
+	defer t.hub.stable.RUnlock()
+	t.do("start a link that has not measured the line", s.restartLink)
+	t.work(t.copied(s, up(1, 0)))
+	t.hub.count("thin", 1)
+	defer t.hub.network.Throttle(s.name, bytesPerSecond)()
+	began := time.Now()
+	large := t.submit(s, crossing.Batch{Direction: crossing.Up, Ordinary: 1, InputBytes: inputBytes})
+	t.pause(3 * time.Second)
+	t.work(t.copied(s, crossing.Batch{Direction: crossing.Up, Ordinary: 1, Priority: "critical"}))
+	if t.err == nil && large.Copied(t.ctx) == nil {
+		t.err = errors.New("the critical upload waited for the large one")
+	}
+	t.await("the large upload has crossed", large.Copied)
+	t.note = fmt.Sprintf("%d KB crossed in %.0f s, after a critical upload", inputBytes/1000, time.Since(began).Seconds())
+	t.work(large)
+}
