@@ -169,8 +169,7 @@ func missingWorker(w way) string {
 	w.hub.Advance(10 * time.Second)
 	why, err := w.origin.Admin.Why(w.t.Context(), id)
 	w.check(err)
-	w.t.Log(why.Summary)
-	return fmt.Sprint("explained: ", strings.Contains(why.Summary, "agent") && strings.Contains(why.Summary, w.plain+":it"))
+	return fmt.Sprint("explained: ", strings.Contains(why.Summary, "worker") && strings.Contains(why.Summary, "can do "+w.plain+":it"))
 }
 
 func stoppedWorker(w way) string {
@@ -185,7 +184,7 @@ func stoppedWorker(w way) string {
 
 func TestLinkedRetryAtBothClustersRunsOnce(t *testing.T) {
 	eachWay(t, func(t *testing.T, w way) {
-		for _, variant := range []string{"failure not reported", "both retry", "large result"} {
+		for _, variant := range []string{"failure not reported", "both retry", "large result", "origin restored"} {
 			id := w.origin.Submit(w.spec(w.effect, variant))
 			first := w.work(w.effect)
 			w.hub.Advance(time.Second)
@@ -200,6 +199,8 @@ func TestLinkedRetryAtBothClustersRunsOnce(t *testing.T) {
 			switch variant {
 			case "both retry":
 				w.check(nodetest.Err(w.origin.Admin.Retry(t.Context(), id)))
+			case "origin restored":
+				w.origin.Restore(node.RestoreConfig{Backup: w.origin.Backup(), ClusterKey: w.origin.Key()})
 			case "large result":
 				result = `"` + strings.Repeat("x", 200<<10) + `"`
 			}
@@ -305,12 +306,12 @@ func TestLinkFindsCopiesFromBeforeKeysHadScopes(t *testing.T) {
 			}
 			return nil
 		})
-		l.site.Restore(node.RestoreConfig{Backup: backup})
-		w.expectResult(w.origin.Submit(w.spec(w.effect, "done")), `"once"`)
 		w.check(nodetest.Err(w.origin.Admin.Retry(t.Context(), failed)))
 		if again := w.work(w.effect); again.TaskID != first.TaskID {
 			t.Errorf("the retry ran task %s, want the earlier copy %s", again.TaskID, first.TaskID)
 		}
+		l.site.Restore(node.RestoreConfig{Backup: backup})
+		w.expectResult(w.origin.Submit(w.spec(w.effect, "done")), `"once"`)
 	})
 }
 
