@@ -79,6 +79,7 @@ func TestImitatedErrorIsNoCause(t *testing.T) {
 		"rejected by the bank":            cause.Rejected,
 		"attempt_timeout":                 cause.AttemptTimeout,
 		"a wire cannot be undone: sorry":  cause.UndoBlocked,
+		"the API said invalid_value":      cause.Unreadable,
 		RepeatErrorPrefix:                 cause.RetryNeedsChoice,
 	} {
 		if !imitated.Matches("", message) {
@@ -96,5 +97,31 @@ func TestImitatedErrorIsNoCause(t *testing.T) {
 		if got := c.task(parent); imitated.Matches(got.Cause, got.Error) {
 			t.Errorf("the task cancelled with %q matches %s, want cancelled", message, imitated)
 		}
+	}
+}
+
+func TestSpentLimitLastsUntilTheNextError(t *testing.T) {
+	c := newLossRun(t, 1)
+	id := c.declare("order", nil)
+	for _, end := range []EndAttempt{{Cause: cause.BudgetSpent, SpentLimit: SpentLimit{"models", 3}}, {Cause: cause.Reported}} {
+		end.Fail = Fail{ID: id, Agent: "w", Epoch: c.claim(id).Epoch, Error: "429", Retryable: true}
+		end.Observed = ObservedRelease
+		c.must(id.Shard(), &end)
+		c.restart(id.Shard())
+		if got := c.task(id).SpentLimit; got != end.SpentLimit {
+			t.Errorf("%s: the limit is %+v, want %+v", end.Cause, got, end.SpentLimit)
+		}
+	}
+}
+
+func TestRefusedKeyedRetryHasItsOwnCode(t *testing.T) {
+	for format, code := range map[uint8]shard.Code{shard.Format6: shard.BadState, shard.Format7: shard.NeedsChoice} {
+		w := newKeyWorld(t, 1)
+		w.do(&shard.Format{Version: format})
+		w.send("0", "1", "2")
+		w.complete("1")
+		run := w.failAfterEffect()
+		w.complete("2")
+		w.equal("rejected as a repeat", RejectedAsRepeat(w.want(code, &Retry{ID: run})), true)
 	}
 }

@@ -263,7 +263,18 @@ func NodeRemoved(nodeID string) *api.Error {
 
 // NodeIsAlive rejects the replacement of a running node.
 func NodeIsAlive(nodeID string) *api.Error {
-	return nodeIDTaken.Errorf("node %s is running with another data directory, and cannot be replaced", nodeID)
+	e := nodeIDTaken.Errorf("node %s is running with another data directory, and cannot be replaced", nodeID)
+	e.State = "alive"
+	return e
+}
+
+// IsNodeAlive reports whether a node_id_taken error is a [NodeIsAlive].
+func IsNodeAlive(e *api.Error, nodeID string) bool {
+	alive := NodeIsAlive(nodeID)
+	if e.State == "" { // from a node before format 7
+		return e.Detail == alive.Detail
+	}
+	return e.State == alive.State
 }
 
 // NodeIsDuplicate is the reason why a node stops if a peer serves another process with a copy of its data directory.

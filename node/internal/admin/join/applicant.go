@@ -72,7 +72,7 @@ func (p *Applicant) Fatal(err error) error {
 // isIDTaken reports whether a refusal means that another data directory owns this node's ID. A leader of an older
 // release refuses every repair with the same code, so a damaged node stops only if the owner has responded.
 func (p *Applicant) isIDTaken(refused *api.Error) bool {
-	return refused.Code == "node_id_taken" && (p.Replaces == 0 || refused.Detail == problem.NodeIsAlive(p.ID.NodeID).Detail)
+	return refused.Code == "node_id_taken" && (p.Replaces == 0 || problem.IsNodeAlive(refused, p.ID.NodeID))
 }
 
 // byPeer sends a join request over the peer transport, which authenticates nodes and works even

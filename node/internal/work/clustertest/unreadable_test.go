@@ -140,3 +140,17 @@ func TestRetryFromAStepWakesAnUnreadableRun(t *testing.T) {
 		expect(t, "steps", c.Task(h.TaskID).StepCount, 0)
 	})
 }
+
+func TestOnlyTheFlagMarksAReplayError(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		for _, s := range []api.Settlement{
+			{Verdict: api.VerdictRelease, RetryAfterSeconds: 3600, Error: "the provider said invalid_value"},
+			{Verdict: api.VerdictFail, NoRetry: true, Unreadable: true, Error: "unknown field"},
+		} {
+			h := start(c)
+			h.save(api.StepRequest{Name: "draft", Value: []byte("1")})
+			h.settle(s)
+			expect(t, s.Error+": is unreadable", c.Task(h.TaskID).CauseCode == "unreadable", s.Unreadable)
+		}
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
@@ -56,7 +57,7 @@ func (s *Service) deferTask(ctx context.Context, c *task.SaveSteps) error {
 			return err
 		}
 	}
-	return s.releaseFor(ctx, c.Claim, limit.UntilMillis-s.LedgerMillis(), limit.Reason)
+	return s.releaseFor(ctx, c.Claim, limit.UntilMillis-s.LedgerMillis(), limit.Reason, limit.Spent)
 }
 
 // keepValues removes all steps but the successful values from c.
@@ -103,13 +104,17 @@ func (s *Service) commitOrYield(ctx context.Context, c *task.SaveSteps, asked *a
 	if t, err := s.tasks.Task(ctx, c.ID.String(), 0); err != nil || !repeatable(&t) {
 		return o, rejection
 	}
-	return o, s.releaseFor(ctx, c.Claim, max(delay, minQuotaDelay).Milliseconds(), problem.From(rejection).Detail)
+	return o, s.releaseFor(ctx, c.Claim, max(delay, minQuotaDelay).Milliseconds(), problem.From(rejection).Detail, task.SpentLimit{})
 }
 
 // releaseFor ends a lease without using an attempt, and returns the holder's error.
-func (s *Service) releaseFor(ctx context.Context, c task.Claim, millis int64, reason string) error {
+func (s *Service) releaseFor(ctx context.Context, c task.Claim, millis int64, reason string, spent task.SpentLimit) error {
 	end := &task.EndAttempt{Observed: task.ObservedRelease, DelayMillis: max(millis, 1), Throttled: true,
 		Fail: task.Fail{ID: c.ID, Agent: c.Agent, Epoch: c.Epoch, Node: c.Node, Retryable: true, Error: spec.Abbreviate(reason, maxErrorBytes)}}
+	if spent.Budget != "" && s.FormatOf(spec.ControlShard) >= ledger.Format7 {
+		end.Cause = cause.BudgetSpent
+		end.SpentLimit = spent
+	}
 	if _, err := s.commit(ctx, c.ID, end); err != nil {
 		return err
 	}
