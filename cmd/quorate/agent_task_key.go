@@ -33,6 +33,7 @@ type taskKeys struct {
 	source  *client.Client // has the token for the keys; nil until one is needed
 	created []string       // IDs of the last two tokens; earlier ones have expired
 	renewAt time.Time
+	checked string // the agent's own token when the source was chosen
 }
 
 // env returns the variable with a lease's task key.
@@ -42,13 +43,23 @@ func (k *taskKeys) env(ctx context.Context, l api.Lease) []string {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	ownKey := k.own.TaskKey(l)
+	if token := k.own.TaskKey(api.Lease{}); token != k.checked { // a reloaded token may have other roles
+		k.checked = token
+		if k.source == k.own {
+			k.source = nil
+		}
+	}
 	if k.source == nil || len(k.created) > 0 && time.Now().After(k.renewAt) {
 		if err := k.chooseToken(ctx); err != nil {
 			say(k.con.err, "warning: cannot create the token for QUORATE_TASK_KEY of task %s: %v\n", l.TaskID, err)
 		}
 	}
-	if k.source == nil {
+	switch k.source {
+	case nil:
 		return []string{"QUORATE_TASK_KEY="}
+	case k.own: // its token may have changed again since the check
+		return []string{"QUORATE_TASK_KEY=" + ownKey}
 	}
 	return []string{"QUORATE_TASK_KEY=" + k.source.TaskKey(l)}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"time"
@@ -103,9 +104,9 @@ type apiFlags struct {
 	actor   string                 // caller name for the audit log; if empty, the node records the remote address
 	onNewCA func(authority string) // called with the new CA fingerprint after a key rotation
 
-	defaulted bool   // no flag, variable or login gave an address
-	fileToken string // the content of TokenFile at the start; a command may replace Token
-	usesLogin bool   // the token is a saved login's
+	defaulted  bool          // no flag, variable or login gave an address
+	fileToken  string        // the content of TokenFile at the start; a command may replace Token
+	savedToken func() string // reads the token again, if it is a saved login's
 }
 
 const defaultAPI = "http://127.0.0.1:7700"
@@ -135,7 +136,7 @@ func (f apiFlags) clientWithRetry(patience time.Duration) (*client.Client, error
 	if f.fileToken != "" && f.Token == f.fileToken {
 		cfg.Token = ""
 		cfg.TokenFile = f.TokenFile
-	} else if f.usesLogin {
+	} else {
 		cfg.ReloadToken = f.savedToken
 	}
 	if f.defaulted && slices.Equal(f.API, []string{defaultAPI}) {
@@ -217,7 +218,9 @@ func (f *apiFlags) complete() error {
 		if len(f.API) == 0 {
 			f.API = x.API
 		}
-		f.usesLogin = f.usesLogin || f.Token == "" && x.Token != ""
+		if f.Token == "" && x.Token != "" {
+			f.savedToken = tokenReloader(all.Clusters, x)
+		}
 		f.Token = cmp.Or(f.Token, x.Token)
 		if f.TLSCA == "" {
 			f.TLSCA, f.onNewCA = x.CA(), x.Follow
@@ -229,17 +232,24 @@ func (f *apiFlags) complete() error {
 	return nil
 }
 
-// savedToken returns the token that is now saved for the same addresses, or "".
-func (f apiFlags) savedToken() string {
-	all, err := logins.Read()
-	if err != nil {
-		return "" // the caller reports the refusal of the old token
+// tokenReloader returns a function that reads a login's current token, or "". The cluster's name and an address must
+// both match, because several clusters may share either.
+func tokenReloader(clusters map[string]*logins.Login, x *logins.Login) func() string {
+	var name string
+	for key, login := range clusters {
+		if login == x {
+			name = key
+		}
 	}
-	if named := all.Clusters[f.Login]; named != nil {
-		all.Clusters = map[string]*logins.Login{f.Login: named}
+	return func() string {
+		all, err := logins.Read()
+		if err != nil {
+			return "" // the caller reports the refusal of the old token
+		}
+		maps.DeleteFunc(all.Clusters, func(key string, _ *logins.Login) bool { return key != name })
+		if now := all.At(x.API); now != nil {
+			return now.Token
+		}
+		return ""
 	}
-	if x := all.At(f.API); x != nil {
-		return x.Token
-	}
-	return ""
 }

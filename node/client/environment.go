@@ -51,7 +51,7 @@ func (c Connection) Config() (cfg Config, err error) {
 		cfg.Token = ""
 		cfg.TokenFile = tokenFile
 	} else if c.Token == "" && saved.Token != "" {
-		cfg.ReloadToken = func() string { return saved.reloadToken(c.Login) }
+		cfg.ReloadToken = saved.reloadToken
 	}
 	if text := os.Getenv("QUORATE_PATIENCE"); text != "" {
 		if cfg.Patience, err = time.ParseDuration(text); err != nil {

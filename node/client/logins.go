@@ -20,6 +20,8 @@ type savedLogin struct {
 	Authority string   `json:"authority"`
 	TLSCA     string   `json:"tls_ca"`
 	Token     string   `json:"token"`
+
+	name string // the cluster's; several clusters may share an address
 }
 
 // readLogins returns no data if the user has no logins.
@@ -46,6 +48,10 @@ func findLogin(name string, addrs []string) (savedLogin, error) {
 	}
 	if err != nil {
 		return savedLogin{}, fmt.Errorf("%s: %w; fix the file, or delete it and log in again", path, err)
+	}
+	for key, login := range file.Clusters {
+		login.name = key
+		file.Clusters[key] = login
 	}
 	if name != "" {
 		login, ok := file.Clusters[name]
@@ -94,8 +100,8 @@ func saveFingerprint(old, next string) error {
 }
 
 // reloadToken returns the token that is now saved for the same cluster, or "".
-func (s savedLogin) reloadToken(name string) string {
-	now, _ := findLogin(name, s.API) // an unreadable file has no new token
+func (s savedLogin) reloadToken() string {
+	now, _ := findLogin(s.name, s.API) // an unreadable file has no new token
 	for _, a := range s.API {
 		if slices.ContainsFunc(now.API, func(b string) bool { return hostPort(a) == hostPort(b) }) {
 			return now.Token

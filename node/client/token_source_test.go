@@ -1,6 +1,8 @@
 package client
 
 import (
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -69,5 +71,35 @@ func TestProxyTransportRepeatsWithNewToken(t *testing.T) {
 	defer resp.Body.Close()
 	if got, want := resp.Header.Get("Echo"), "new"+lease+" prompt"; got != want {
 		t.Errorf("the node got %q, want %q", got, want)
+	}
+}
+
+// Two clusters share an address if a user forwards one port to each in turn.
+func TestOnlyTheSameLoginIsReloaded(t *testing.T) {
+	for _, name := range []string{"HOME", "XDG_CONFIG_HOME", "AppData"} {
+		t.Setenv(name, t.TempDir())
+	}
+	for _, name := range []string{"QUORATE_API", "QUORATE_LOGIN", "QUORATE_TOKEN", "QUORATE_TOKEN_FILE"} {
+		t.Setenv(name, "")
+	}
+	path, _, _ := readLogins() // there is no file yet
+	save := func(name, token string) {
+		text := fmt.Sprintf(`{"last":%q,"clusters":{%[1]q:{"api":["http://node.test:7700"],"token":%q}}}`, name, token)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, urls := range [][]string{nil, {"node.test:7700"}} {
+		save("shop", "old")
+		cfg, err := Connection{URLs: urls}.Config()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for name, want := range map[string]string{"shop": "new", "bank": ""} {
+			save(name, "new")
+			if got := cfg.ReloadToken(); got != want {
+				t.Errorf("addresses %v, login to %s: reloaded %q, want %q", urls, name, got, want)
+			}
+		}
 	}
 }

@@ -37,8 +37,7 @@ def resolve(api: str | Sequence[str] | None, token: str | None, ca: str | None, 
     env = {} if login else os.environ  # as with the CLI's --login
     api = api or env.get("QUORATE_API", "")
     addresses = [a.strip() for a in (api.split(",") if isinstance(api, str) else api) if a.strip()]
-    login = login or env.get("QUORATE_LOGIN", "")
-    saved = _find_login(login, addresses)
+    login, saved = _find_login(login or env.get("QUORATE_LOGIN", ""), addresses)
     own_ca = ca or env.get("QUORATE_TLS_CA", "")
     ca = (own_ca or saved.get("tls_ca") or saved.get("authority") or "").strip()
     cert, key = os.environ.get("QUORATE_TLS_CERT", ""), os.environ.get("QUORATE_TLS_KEY", "")
@@ -77,7 +76,7 @@ def reload_token(settings: Settings) -> str:
         if settings.token_file:
             return _read_token_file(settings.token_file)
         if addresses := list(settings.login_addresses):
-            saved = _find_login(settings.login_name, addresses)
+            _, saved = _find_login(settings.login_name, addresses)
             if {_host_port(a) for a in addresses} & {_host_port(a) for a in saved.get("api") or ()}:
                 return "".join((saved.get("token") or "").split())
     return ""
@@ -121,17 +120,19 @@ def _read_logins() -> dict[str, Any]:
     return logins
 
 
-def _find_login(name: str, addresses: list[str]) -> dict[str, Any]:
+def _find_login(name: str, addresses: list[str]) -> tuple[str, dict[str, Any]]:
+    """Returns the login that applies, with its name."""
     logins = _read_logins()
     clusters: dict[str, dict[str, Any]] = logins["clusters"]
     if name:
         if name not in clusters:
             raise ConfigError(f"no saved login is named {name!r}; run `quorate login` to list them")
-        return clusters[name]
-    if not addresses:
-        return clusters.get(logins.get("last", ""), {})
-    wanted = {_host_port(a) for a in addresses}
-    return next((login for login in clusters.values() if wanted & {_host_port(a) for a in login.get("api") or ()}), {})
+    elif addresses:
+        wanted = {_host_port(a) for a in addresses}
+        name = next((key for key, login in clusters.items() if wanted & {_host_port(a) for a in login.get("api") or ()}), "")
+    else:
+        name = logins.get("last", "")
+    return name, clusters.get(name, {})
 
 
 def _host_port(address: str) -> str:

@@ -14,7 +14,7 @@ export interface Settings {
   token: string;
   tokenFile?: string;
   /** Set if the token is a saved login's. */
-  tokenLogin?: { name?: string; addresses: string[] };
+  tokenLogin?: { name: string; addresses: string[] };
   ca: string;
   cert: string;
   key: string;
@@ -48,7 +48,7 @@ export function resolve(o: AppOptions): Settings {
   const fixedToken = o.token || env.QUORATE_TOKEN;
   const tokenFile = !fixedToken && env.QUORATE_TOKEN_FILE ? absolute(env.QUORATE_TOKEN_FILE) : undefined;
   const ownToken = tokenFile ? readTokenFile(tokenFile) : fixedToken;
-  const tokenLogin = !ownToken && saved.api ? { name: o.login || env.QUORATE_LOGIN, addresses: saved.api } : undefined;
+  const tokenLogin = !ownToken && saved.api ? { name: saved.name, addresses: saved.api } : undefined;
   const token = (ownToken || saved.token || "").replace(/\s/g, "");
   if (/[^!-~]/.test(token)) throw new ConfigError("the token contains characters that are not ASCII; copy it again");
   const given = addresses.length ? addresses : (saved.api ?? []);
@@ -111,12 +111,13 @@ function readLogins(): Logins {
   }
 }
 
-function findLogin(name: string | undefined, addresses: string[]): Login {
+function findLogin(name: string | undefined, addresses: string[]): Login & { name: string } {
   const { last = "", clusters } = readLogins();
   if (name && !Object.hasOwn(clusters, name)) throw new ConfigError(`no saved login is named "${name}"; run \`quorate login\` to list them`);
-  if (name || addresses.length === 0) return clusters[name || last] ?? {};
+  if (name || addresses.length === 0) return { ...clusters[name || last], name: name || last };
   const wanted = addresses.map(hostPort);
-  return Object.values(clusters).find((login) => login.api?.some((a) => wanted.includes(hostPort(a)))) ?? {};
+  const found = Object.keys(clusters).find((key) => clusters[key].api?.some((a) => wanted.includes(hostPort(a)))) ?? "";
+  return { ...clusters[found], name: found };
 }
 
 function hostPort(address: string): string {
