@@ -15,7 +15,7 @@ def logins(name: str, token: str) -> dict[str, Any]:
 class TokenReloadTest(unittest.TestCase):
     def test_another_cluster_at_the_same_address_is_ignored(self) -> None:
         for api in (None, "node.test:7700"):
-            with self.subTest(api=api), mock.patch.dict(os.environ, clear=True), mock.patch.object(_config, "_read_logins") as read:
+            with self.subTest(api), mock.patch.dict(os.environ, clear=True), mock.patch.object(_config, "_read_logins") as read:
                 read.return_value = logins("shop", "old")
                 settings = _config.resolve(api, None, None, None)
                 for name, want in (("shop", "new"), ("bank", "")):
