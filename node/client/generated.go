@@ -280,12 +280,6 @@ func (c *Client) ReplaceSite(ctx context.Context, name string) (out api.SiteEnro
 	return out, err
 }
 
-// CreateSiteToken calls POST /v1/sites/{name}/tokens. Create the token of a site's next link file, and revoke the older ones now or at its first use.
-func (c *Client) CreateSiteToken(ctx context.Context, name string, in api.NewSiteToken) (out api.SiteEnrolment, err error) {
-	err = c.call(ctx, requestTimeout, "POST", "/v1/sites/"+segment(name)+"/tokens", in, &out)
-	return out, err
-}
-
 // RemoveSite calls DELETE /v1/sites/{name}. Remove a site and revoke its token. Its fleet and tasks stay, and the effects that it holds become unknown.
 func (c *Client) RemoveSite(ctx context.Context, name string) error {
 	return c.call(ctx, requestTimeout, "DELETE", "/v1/sites/"+segment(name), nil, nil)

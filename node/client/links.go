@@ -42,3 +42,8 @@ func (c *Client) readCompressed(at *endpoint, resp *http.Response, out any) erro
 	}
 	return c.read(at, resp, out)
 }
+
+// CreateSiteToken creates the token of a site's next link file, and revokes the older ones now or at its first use.
+func (c *Client) CreateSiteToken(ctx context.Context, name string, in api.NewSiteToken) (api.SiteEnrolment, error) {
+	return post[api.SiteEnrolment](ctx, c, requestTimeout, "/v1/sites/"+segment(name)+"/tokens", in)
+}

@@ -19,7 +19,7 @@ var (
 	_ = ops.Declare(Ops, "replace_site", "POST /v1/sites/{name}/replace", "Replace a site's token. The next device that connects with it takes over the site's tasks.",
 		ops.Operate, ops.ClusterWide, (*Service).Replace, ops.Client("ReplaceSite"))
 	_ = ops.Declare(Ops, "create_site_token", "POST /v1/sites/{name}/tokens", "Create the token of a site's next link file, and revoke the older ones now or at its first use.",
-		ops.Operate, ops.ClusterWide, createToken, ops.Client("CreateSiteToken"))
+		ops.Operate, ops.ClusterWide, createToken)
 	_ = ops.Declare(Ops, "remove_site", "DELETE /v1/sites/{name}", "Remove a site and revoke its token. Its fleet and tasks stay, and the effects that it holds become unknown.",
 		ops.Operate, ops.ClusterWide, ops.NoOutput((*Service).Remove), ops.Client("RemoveSite"))
 )
