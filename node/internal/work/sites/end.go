@@ -2,6 +2,7 @@ package sites
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/contain"
@@ -149,12 +150,18 @@ func partResults(r api.LinkResult) (api.LinkResults, error) {
 	return api.LinkResults{Results: []api.LinkResult{r}}, nil
 }
 
-// forEach calls fn for all items at once, so that their commands share log entries.
+// forEach calls fn for all items at once, so that their commands share log entries. A goroutine that has not blocked
+// takes further items, because growing a new stack costs more than a local read.
 func forEach[In, Out any](items []In, fn func(*In) Out) []Out {
 	out := make([]Out, len(items))
 	var calls contain.Group
-	for i := range items {
-		calls.Go(func() { out[i] = fn(&items[i]) })
+	var taken atomic.Int64
+	for range items {
+		calls.Go(func() {
+			for i := taken.Add(1) - 1; i < int64(len(items)); i = taken.Add(1) - 1 {
+				out[i] = fn(&items[i])
+			}
+		})
 	}
 	calls.Wait()
 	return out
