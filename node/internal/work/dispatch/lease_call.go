@@ -129,7 +129,7 @@ func (d *Dispatcher) leaseOnce(ctx context.Context, s *agentSlot, w *sched.Worke
 	s.seeking.Add(1)
 	leader := d.leaderForCall(ctx, wait)
 	var got []lease.Grant
-	if only != nil && only.InOrder && d.router.OpenTaskShards() > 1 {
+	if only != nil && only.InOrder {
 		got = d.takeInOrder(ctx, s, w, caps, room)
 		room = 1 // of a call that has to wait
 	} else {
