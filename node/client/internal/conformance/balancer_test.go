@@ -41,6 +41,7 @@ type balancer struct {
 	served   atomic.Int64         // pages
 	sessions atomic.Int64         // requests that open one
 	requests atomic.Int64
+	finished atomic.Int64 // forwarded requests
 	silence  sync.RWMutex // while it is locked, nothing reaches a client
 	conns    sync.Map
 }
@@ -66,6 +67,7 @@ func (f *fixture) startBalancer() *balancer {
 			b.sessions.Add(1)
 		}
 		proxy.ServeHTTP(w, r)
+		b.finished.Add(1)
 	}))
 	b.Listener = faultyListener{b.Listener, b}
 	b.Start()
@@ -108,7 +110,7 @@ func (b *balancer) restart() {
 }
 
 // disturb injects short faults in turn, once a worker has opened its session.
-func (b *balancer) disturb(ctx context.Context) {
+func (b *balancer) disturb(ctx context.Context, restarts bool) {
 	const interval, length = 2 * time.Second, 200 * time.Millisecond // shorter than any scenario's lease
 	for turn := 0; ; turn++ {
 		select {
@@ -118,7 +120,7 @@ func (b *balancer) disturb(ctx context.Context) {
 		}
 		switch {
 		case b.sessions.Load() == 0:
-		case turn%5 == 2:
+		case turn%5 == 2 && restarts:
 			b.restart()
 		case turn%5 == 4:
 			b.silence.Lock()
@@ -146,7 +148,8 @@ func (f *fixture) behindBalancer(env []string) []string {
 	}
 	b := f.startBalancer()
 	var faults sync.WaitGroup
-	faults.Go(func() { b.disturb(f.Context()) })
+	freezes := strings.Contains(f.Name(), "health_signals") // a frozen worker cannot reopen its session
+	faults.Go(func() { b.disturb(f.Context(), !freezes) })
 	f.Cleanup(faults.Wait)
 	return []string{"QUORATE_API=" + b.URL, "QUORATE_TLS_CA="}
 }

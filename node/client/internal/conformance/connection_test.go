@@ -164,8 +164,8 @@ func plainWorker(t *testing.T, c cluster, script string) {
 	for _, p := range pages {
 		b.serve(f, p, b.restart)
 		sessions := b.sessions.Load()
-		requests := b.requests.Load()
-		eventually(t, "the worker to return", func() bool { return b.sessions.Load() > sessions || sessions == 0 && b.requests.Load() > requests })
+		finished := b.finished.Load()
+		eventually(t, "the worker to return", func() bool { return b.sessions.Load() > sessions || sessions == 0 && b.finished.Load() > finished })
 	}
 	f.rotateLate(token, path)
 	b.serve(f, pages[0], func() {
