@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/node/internal/admin/join"
 	"github.com/quorate/quorate/node/internal/cluster/address"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -199,7 +200,7 @@ func (n *core) registerAddrs(told *atomic.Pointer[addresses], version string) {
 			if a.Outcome.Code != ledger.OK {
 				n.Cfg.Logger.Error("failed to register this node in the control shard", "layer", "L5", "code", a.Outcome.Code.String(), "detail", a.Outcome.Detail)
 			} else if at.peer != "" && !n.registered.Swap(true) {
-				n.reclaimAddrs(told, version)
+				watchRegisteredAddr(n.Router, told, func() { n.registerAddrs(told, version) })
 			}
 			return
 		}
@@ -209,9 +210,9 @@ func (n *core) registerAddrs(told *atomic.Pointer[addresses], version string) {
 // reclaimInterval is how often a node compares its registered peer address with its own.
 const reclaimInterval = 5 * time.Second
 
-// reclaimAddrs registers this node's addresses again whenever a copy of its data directory has replaced them. A peer
+// watchRegisteredAddr calls register whenever a copy of this node's data directory has replaced its address. A peer
 // that has served the copy may know no other address to dial.
-func (n *core) reclaimAddrs(told *atomic.Pointer[addresses], version string) {
+func watchRegisteredAddr(n *route.Router, told *atomic.Pointer[addresses], register func()) {
 	replaced := func() bool {
 		for _, m := range n.Members() {
 			if m.RaftID == n.ID.RaftID {
@@ -222,7 +223,7 @@ func (n *core) reclaimAddrs(told *atomic.Pointer[addresses], version string) {
 	}
 	n.Every(reclaimInterval, func() {
 		if replaced() && n.AwaitControl(n.Ctx) == nil && replaced() {
-			n.registerAddrs(told, version)
+			register()
 		}
 	})
 }

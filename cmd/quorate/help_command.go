@@ -11,7 +11,7 @@ import (
 )
 
 // connectionFlags are the names of apiFlags.
-var connectionFlags = strings.Fields("api login token patience tls-ca tls-cert tls-key")
+var connectionFlags = strings.Fields("api login token token-file patience tls-ca tls-cert tls-key")
 
 // mainFlags lists the flags that --help describes, for commands with too many. It only names the others.
 var mainFlags = map[string]string{

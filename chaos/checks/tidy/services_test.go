@@ -11,7 +11,7 @@ import (
 // folders lists the folders of node/internal in layers, from the bottom up. A folder may import only
 // itself and lower layers, and none may import package node.
 var folders = [][]string{
-	{"advice", "cache", "contain", "files", "hostmemory", "inproc", "outage", "pattern", "refpage", "slim", "stream", "taskkey", "testhook", "yamlfile"},
+	{"advice", "cache", "contain", "files", "hostmemory", "inproc", "linkwire", "outage", "pattern", "refpage", "slim", "stream", "taskkey", "testhook", "yamlfile"},
 	{"merkle"},
 	{"problem"},
 	{"fastjson"},

@@ -28,7 +28,7 @@ func TestBudgetFollowsLine(t *testing.T) {
 				t.Fatalf("%s: the budget is %d, want %d", step.name, got, step.want)
 			}
 		}
-		time.Sleep(budgetLifetime + time.Second)
+		time.Sleep(budgetLifetime + time.Second) // virtual time
 		if got := b.size(); got != firstBudget {
 			t.Fatalf("idle line: the budget is %d, want %d", got, firstBudget)
 		}

@@ -14,7 +14,7 @@ type Replicas struct {
 }
 
 // CurrentReplicas starts a batch of reads.
-func (n *Router) CurrentReplicas() *Replicas { return &Replicas{n, map[uint32]bool{}} }
+func CurrentReplicas(n *Router) *Replicas { return &Replicas{n, map[uint32]bool{}} }
 
 // Context returns the context for a [Read] of one shard. It selects the local replica once that has caught up, and
 // otherwise the leader. A follower's replica lacks the leases that are not in the log.

@@ -5,20 +5,21 @@ import (
 	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
 // auditRefusal records a refused start, renewal or progress report in the audit log.
 //
 // A worker must renew its lease until its suspension or outcome is acknowledged, so the two requests often cross. Such
 // a renewal writes nothing and is no sign of a lost lease, so it gets no record.
-func (n *Agents) auditRefusal(q *lease.RenewRequest) {
-	if q.Progress != nil || !n.endedByHolder(q) {
+func auditRefusal(n *route.Router, q *lease.RenewRequest) {
+	if q.Progress != nil || !endedByHolder(n, q) {
 		n.Refused(q.ID.Shard(), q.ID, q.Agent, q.Epoch, q.Verb)
 	}
 }
 
 // endedByHolder reports whether the claimed lease was its task's last one, and its holder's report ended it.
-func (n *Agents) endedByHolder(q *lease.RenewRequest) bool {
+func endedByHolder(n *route.Router, q *lease.RenewRequest) bool {
 	m := n.TaskShard(q.ID.Shard())
 	if m == nil {
 		return false

@@ -172,7 +172,7 @@ func (n *Agents) lapsed(q *lease.RenewRequest) string {
 	case t.State.Terminal():
 		return t.State.String()
 	}
-	n.auditRefusal(q)
+	auditRefusal(n.Router, q)
 	return "stale_lease"
 }
 

@@ -104,7 +104,7 @@ func (n *Agents) renewHere(ctx context.Context, q lease.RenewRequest) (api.Renew
 		e.State, e.Retry = t.State, api.RetryNo // the lease is over, so the holder must stop
 		return r, e
 	}
-	n.auditRefusal(&q)
+	auditRefusal(n.Router, &q)
 	e := problem.Stale(q.ID, q.Epoch)
 	e.State = t.State
 	return r, e

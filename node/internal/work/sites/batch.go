@@ -44,7 +44,7 @@ func (e *end) copyAll(ctx context.Context, list []api.NewCopy) []api.LinkResult 
 // readAll reads tasks that the link may hold, with one barrier for each shard that this node leads. Only a leader knows
 // the leases. The function that it returns is [end.read] for those tasks.
 func (e *end) readAll(ctx context.Context, ids []string) func(id string) (*api.Task, error) {
-	replicas := e.r.CurrentReplicas()
+	replicas := route.CurrentReplicas(e.r)
 	found := make(map[string]*api.Task, len(ids))
 	for _, text := range ids {
 		id, err := e.r.TaskID(text)

@@ -143,7 +143,7 @@ func (e *end) leaseCarriers(ctx context.Context, request api.LeaseRequest) (out 
 		}
 		return omitted
 	})
-	reads := carrierReads(ctx, e.r.CurrentReplicas(), got)
+	reads := carrierReads(ctx, route.CurrentReplicas(e.r), got)
 	for _, c := range slices.DeleteFunc(forEach(got, func(l *api.Lease) *api.LeasedCarrier { return e.describeCarrier(ctx, reads[l.TaskID], l) }), isNil) {
 		e.fitOutcome(c.Outcome)
 		if c.Outcome != nil {

@@ -14,7 +14,7 @@ func TestUploadLimits(t *testing.T) {
 		var u uploads
 		expect := func(what, site, digest string, offset int, text string, want int) {
 			t.Helper()
-			time.Sleep(time.Second)
+			time.Sleep(time.Second) // virtual time
 			part := api.LinkUpload{LinkPayloadRef: api.LinkPayloadRef{Digest: digest, Bytes: 4}, Offset: offset, Text: text}
 			if got, err := u.add(site, &part); got != want || err != nil {
 				t.Fatalf("%s: received %d bytes (%v), want %d", what, got, err, want)
@@ -35,7 +35,7 @@ func TestUploadLimits(t *testing.T) {
 		if _, err := u.add("c", &all); err == nil {
 			t.Fatal("an upload beyond the total limit was accepted, want an error")
 		}
-		time.Sleep(uploadLifetime + time.Second)
+		time.Sleep(uploadLifetime + time.Second) // virtual time
 		if _, err := u.add("c", &all); err != nil {
 			t.Fatalf("after the others have expired: %v, want no error", err)
 		}

@@ -34,7 +34,7 @@ func (c *ChildCall) request(agent string) api.StepsRequest {
 // without steps are admitted together, and those in their parents' shard are queued in the order of the calls. Any other
 // call, such as one whose child exists or must wait for a quota, is then made by itself.
 func (s *Service) CallChildren(ctx context.Context, agent string, calls []*ChildCall) {
-	replicas := s.CurrentReplicas()
+	replicas := route.CurrentReplicas(s.Router)
 	var batch []*ChildCall
 	for _, c := range calls {
 		if s.prepareFirstChild(c, agent, replicas) {
