@@ -35,7 +35,7 @@ func (s *Service) Connect(ctx context.Context, in api.LinkConnect) (out api.Link
 		return out, err
 	}
 	var next stored
-	promoted, superseded := promoteToken(ctx, old)
+	promoted, superseded := promoteToken(ctx, old, in.Identity)
 	if in.Identity == nil {
 		next, err = s.atSite(ctx, old, &in)
 	} else {
@@ -165,7 +165,7 @@ func (s *Service) atHub(ctx context.Context, old *stored, in *api.LinkConnect) (
 	rescued := id.ClusterID == known.ClusterID && id.LostMillis > known.LostMillis
 	switch restored := isRestored(&old.Value, id); {
 	case restored && (!online || old.Value.Contested):
-		next.Value.Former = append([]string{known.ClusterID}, old.Value.Former[:min(len(old.Value.Former), maxFormer-1)]...)
+		next.Value.Former = old.Value.formerAfterRestore()
 	case restored && in.Contest: // it takes over only if no link responds
 		next.Value.Contested = true
 		return next, nil
@@ -178,6 +178,11 @@ func (s *Service) atHub(ctx context.Context, old *stored, in *api.LinkConnect) (
 	next.Value.Identity = *id
 	next.Value.Version = in.Version
 	return next, nil
+}
+
+// formerAfterRestore returns Former for a restored cluster that takes over.
+func (r *record) formerAfterRestore() []string {
+	return append([]string{r.Identity.ClusterID}, r.Former[:min(len(r.Former), maxFormer-1)]...)
 }
 
 // isRestored reports whether a cluster is new to the hub, and was restored from one that has been the site.

@@ -105,7 +105,7 @@ func (e *end) storedKey(ctx context.Context, key string, matches func(*api.Task)
 	switch {
 	case err != nil && !isMissing(err):
 		return "", err
-	case err == nil && (t == nil || !matches(t)):
+	case err == nil && (t == nil || isSubmittedHere(t) || !matches(t)):
 		return scope + key, nil
 	}
 	scoped, err := tasks.ByKey(ctx, e.tasks, e.fleet, scope+key) // a local task may have taken the plain key since
@@ -113,6 +113,12 @@ func (e *end) storedKey(ctx context.Context, key string, matches func(*api.Task)
 		return scope + key, nil
 	}
 	return key, err
+}
+
+// isSubmittedHere reports whether a task is certainly no carrier's child. A tombstone may not show that.
+func isSubmittedHere(t *api.Task) bool {
+	isWhole := !t.Evicted && !t.Pruned && !t.Erased
+	return isWhole && !t.CreatedByStep && t.ParentTaskID == ""
 }
 
 // isCopyOf reports whether a task has the request of a copy, as far as that is still known.

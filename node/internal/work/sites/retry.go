@@ -117,7 +117,7 @@ func (e *end) completeFailed(ctx context.Context, r *api.CopyReport) error {
 	switch {
 	case err != nil:
 		return err
-	case e.runs(t):
+	case e.runs(t), e.awaits(t):
 		return problem.NotThereYet.TaskErrorf(t.TaskID, "task %s has not received the earlier outcome of its copy yet", t.TaskID)
 	case !hasFailed(t) || !CanFollow(t): // its next attempt, if it needs one, finds the copy
 		return nil

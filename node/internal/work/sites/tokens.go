@@ -166,10 +166,10 @@ func (s *Service) storeToken(ctx context.Context, x *stored, token *api.Token) (
 }
 
 // promoteToken returns a site's record with the caller's token as the current one, if that is pending, and the tokens that
-// it supersedes. x may be nil.
-func promoteToken(ctx context.Context, x *stored) (_ *stored, superseded []string) {
-	if x == nil {
-		return nil, nil
+// it supersedes. x and device may be nil.
+func promoteToken(ctx context.Context, x *stored, device *api.SiteIdentity) (_ *stored, superseded []string) {
+	if x == nil || device == nil {
+		return x, nil
 	}
 	i := slices.Index(x.Value.Pending, api.CallerOf(ctx).Token)
 	if i < 0 {
@@ -179,6 +179,12 @@ func promoteToken(ctx context.Context, x *stored) (_ *stored, superseded []strin
 	next.Value.TokenID = x.Value.Pending[i]
 	next.Value.Pending = x.Value.Pending[i+1:]
 	next.Value.forgetDevice()
+	switch { // the same device may still be restored from its older backups
+	case device.ClusterID == x.Value.Identity.ClusterID:
+		next.Value.Former = x.Value.Former
+	case isRestored(&x.Value, device):
+		next.Value.Former = x.Value.formerAfterRestore()
+	}
 	return &next, x.Value.tokenIDs()[:i+1]
 }
 
