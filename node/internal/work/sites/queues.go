@@ -101,8 +101,9 @@ func (e *end) leaseOutbound(ctx context.Context, request api.LeaseRequest, perCa
 		turn := request
 		turn.WaitSeconds = wait.Seconds()
 		var open []string
+		roomFor := roomByCapability(queues.Held)
 		for capability, canStart := range queues.Ready {
-			if room := api.MaxLinkHeld - queues.Held[capability]; canStart && room > 0 && len(open) < api.MaxLinkCapabilities {
+			if room := roomFor(capability); canStart && room > 0 && len(open) < api.MaxLinkCapabilities {
 				open = append(open, capability)
 				turn.Max = min(turn.Max, room)
 			}
@@ -112,6 +113,18 @@ func (e *end) leaseOutbound(ctx context.Context, request api.LeaseRequest, perCa
 		if len(got) > 0 || err != nil || over {
 			return got, err
 		}
+	}
+}
+
+// roomByCapability returns how many more tasks of a capability a link may take. A capability never takes more than it
+// leaves free, so that those without workers do not use up the link's total.
+func roomByCapability(held map[string]int) func(capability string) int {
+	free := api.MaxLinkHeldTotal
+	for _, n := range held {
+		free -= n
+	}
+	return func(capability string) int {
+		return min(api.MaxLinkHeld-held[capability], (free-held[capability]+1)/2)
 	}
 }
 
