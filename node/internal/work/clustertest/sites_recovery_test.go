@@ -119,3 +119,22 @@ func TestLinkedRunningCopySurvivesAClockCorrection(t *testing.T) {
 		}
 	})
 }
+
+func TestLinkIsOfflineAfterABootWithoutUplink(t *testing.T) {
+	runLinked(t, nodetest.Options{Nodes: 1}, func(t *testing.T, l *linked) {
+		l.check(l.stop())
+		ref := api.LinkRef{Site: shop}
+		cfg := l.config(l.site)
+		site, err := l.site.Admin.LinkConnect(t.Context(), api.LinkConnect{LinkRef: ref, Inbound: cfg.Take, Outbound: cfg.Send})
+		l.check(err)
+		lastBeforeCrash := api.LinkStatus{LinkRef: ref, Generation: site.Identity.Generation, Online: true}
+		l.check(l.site.Admin.LinkStatus(t.Context(), lastBeforeCrash))
+		l.cut()
+		l.site.RestartAll()
+		l.start()
+		list, err := l.site.Admin.Sites(t.Context())
+		if err != nil || len(list.Links) != 1 || list.Links[0].State != api.SiteOffline {
+			t.Errorf("the site lists %+v, %v; want a link that is offline", list.Links, err)
+		}
+	})
+}

@@ -37,7 +37,8 @@ func (l *Link) asOwnLink(version string) api.Site {
 	own := l.Site
 	own.Take, own.Send = own.Send, own.Take
 	own.Version = version
-	if l.ReportedOffline {
+	unheard := l.State == api.SiteOnline && l.LastContact == nil // the stored state is from before a restart
+	if l.ReportedOffline || unheard {
 		own.State = api.SiteOffline
 	}
 	return own
