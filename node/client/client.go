@@ -287,7 +287,8 @@ func decodeResponse(resp *http.Response, b []byte, out any) error {
 // nonNodeError converts a response that did not come from a node into an error. It is typically from a
 // proxy that could not reach the node, or lost the connection during the request.
 func nonNodeError(resp *http.Response, b []byte) *api.Error {
-	e := api.Errorf(resp.StatusCode, 2, "unexpected_answer", api.RetryNo, "%s: %.200s", resp.Status, b)
+	excerpt := strings.Join(strings.Fields(fmt.Sprintf("%.200s", b)), " ")
+	e := api.Errorf(resp.StatusCode, 2, "unexpected_answer", api.RetryNo, "%s: %s", resp.Status, excerpt)
 	switch resp.StatusCode {
 	case http.StatusBadGateway, http.StatusGatewayTimeout:
 		e.Retry = api.RetrySameKey
@@ -296,7 +297,7 @@ func nonNodeError(resp *http.Response, b []byte) *api.Error {
 	case http.StatusRequestEntityTooLarge:
 		return e.WithHint("raise the proxy's limit on request bodies, such as client_max_body_size in nginx")
 	default:
-		return e
+		return e.WithHint("check the address, its scheme and any proxy in between")
 	}
 	return e.WithHint("the response did not come from a Quorate node: check the proxy in between")
 }

@@ -147,6 +147,17 @@ func TestNonProblemResponse(t *testing.T) {
 	}
 }
 
+func TestProxyPageIsOneLineWithHint(t *testing.T) {
+	url, _ := node(t, func(_ int, w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "<html>\r\n</html>\r\n", http.StatusNotFound)
+	})
+	_, err := dial(t, 0, url).Cluster(t.Context())
+	const want = "404 Not Found: <html> </html>"
+	if e, ok := errors.AsType[*api.Error](err); !ok || e.Detail != want || !strings.Contains(e.Hint, "address") {
+		t.Errorf("got %q; want %q and a hint about the address", err, want)
+	}
+}
+
 // When a proxy loses its node and returns its own error page, the request is retried with the same
 // key.
 func TestProxy(t *testing.T) {
