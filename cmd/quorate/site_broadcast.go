@@ -50,7 +50,9 @@ func (c *submitCmd) broadcast(ctx context.Context, con console, cl *client.Clien
 		if absent := slices.DeleteFunc(sites, isOnline); len(absent) > 0 {
 			say(con.err, "sites that are not online: %d, such as %s; Ctrl-C prints the results so far, and keeps the tasks\n", len(absent), absent[0].Name)
 		}
+		done := explainWait(ctx, "the results of the sites")
 		failure = cmp.Or(failure, summary.read(ctx, cl.Wait))
+		done()
 	}
 	if interrupted := ctx.Err() != nil; interrupted || !c.Wait {
 		failure = cmp.Or(failure, summary.readNow(ctx, cl))
