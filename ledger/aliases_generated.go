@@ -1462,6 +1462,9 @@ func MovableKey(fleet, key string) (hash [16]byte, ok bool) { return shard.Movab
 // Moved is [shard.Moved].
 const Moved = shard.Moved
 
+// NeedsChoice is [shard.NeedsChoice].
+const NeedsChoice = shard.NeedsChoice
+
 // NewChain calls [shard.NewChain].
 func NewChain(shardID uint32) Head { return shard.NewChain(shardID) }
 

@@ -18,7 +18,7 @@ import (
 // fieldsAfterFormat2 lists the fields that commands of format 2 do not encode.
 var fieldsAfterFormat2 = map[reflect.Type][]string{
 	reflect.TypeFor[Budget]():     {"Extension"},
-	reflect.TypeFor[Credential](): {"Preset", "PriceTable", "ModelAPI", "Models", "DataClasses"},
+	reflect.TypeFor[Credential](): {"Preset", "PriceTable", "ModelAPI", "Models", "DataClasses", "NeedsLease", "ResultClass", "MaskedArguments"},
 	reflect.TypeFor[Call]():       {"Model", "Root", "Ancestors", "Estimated", "Unpriced"},
 }
 

@@ -15,7 +15,7 @@ func TestNotesAreNoEffectsFromFormat7(t *testing.T) {
 	}{
 		{shard.Format{Version: shard.Format6}, []string{"!wait=1"}, shard.BadState},
 		{shard.Format{Version: shard.Format7}, []string{"!wait=1"}, shard.OK},
-		{shard.Format{Version: shard.Format7}, []string{"!wait=1", "submit"}, shard.BadState},
+		{shard.Format{Version: shard.Format7}, []string{"!wait=1", "submit"}, shard.NeedsChoice},
 	} {
 		t.Run(fmt.Sprint(test.format.Version, test.records), func(t *testing.T) {
 			w := newKeyWorldFormat6(t, 1)

@@ -16,7 +16,7 @@ import (
 // registered, that indicates a wrong address. Afterwards it is an outage: it neither rejects nor acknowledges a request.
 //
 // A node's error has a layer and a code. Its other responses have a request ID, but a proxy may remove that header or
-// add its own, so the body alone decides for the operations that grant, renew or end a lease.
+// add its own, so a body that is not empty decides for the operations that grant, renew or end a lease.
 
 const (
 	requestIDHeader = "X-Request-Id"
@@ -60,7 +60,7 @@ func (c *Client) isForeign(at *endpoint, resp *http.Response, body []byte) bool 
 		}
 		return false
 	}
-	return c.lacksRequestID(at, resp) || c.working.Load() && isLeaseOperation(resp.Request)
+	return c.lacksRequestID(at, resp) || c.working.Load() && len(body) > 0 && isLeaseOperation(resp.Request)
 }
 
 // read decodes a response into out and closes its body.

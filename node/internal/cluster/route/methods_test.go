@@ -78,6 +78,7 @@ var (
 		MethodLinkLeases:   51,
 		MethodLinkStates:   52,
 		MethodLinkCounts:   53,
+		MethodIsolation:    113,
 		MethodLinkUpload:   54,
 		MethodMatchesKey:   131,
 		MethodAgentPage:    132,
@@ -137,6 +138,7 @@ var (
 		NotifyRemoteAssignment: 96,
 		NotifyWitness:          97,
 		NotifyDisconnect:       146,
+		NotifyRevoked:          41,
 		NotifyInbox:            160,
 	}
 )
