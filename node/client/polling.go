@@ -31,7 +31,13 @@ func (l *streamConn) checkHTTP2(ctx context.Context, c *Client, base, path strin
 	began := time.Now()
 	downgraded, err := c.probe(ctx, l.http, base+path)
 	if err != nil && !undelivered(err) && time.Since(began) < rejectWithin {
-		if http1, _ := c.probe(ctx, c.http, base+path); !http1 {
+		http1, http1Err := c.probe(ctx, c.http, base+path)
+		if page, ok := errors.AsType[*api.Error](http1Err); ok {
+			return page
+		}
+		// At start-up, the TLS alert of a proxy without HTTP/2 would pass for an untrusted node.
+		rejectsHTTP2 := http1Err == nil && handshake(err) && !c.working.Load()
+		if !http1 && !rejectsHTTP2 {
 			return err
 		}
 		if downgraded, err = c.probe(ctx, l.http, base+path); err != nil { // again, since the node may have just started
