@@ -38,10 +38,12 @@ export class Session {
     try {
       const path = `/v1/agents/${encodeURIComponent(this.agent.agentId)}/session`;
       const response = await node.request("POST", path, { ...cluster.headers, "X-Quorate-Keepalives": "true" }, "{}", scope, true);
+      const { socket } = response;
       for await (const chunk of response.setEncoding("utf8")) {
         if (silent.has(scope)) continue;
         tail = chunk as string;
         if (/"(hello|ping)"/.test(tail)) silent.forEach((predecessor) => predecessor.close()); // not for a proxy's page
+        socket.setKeepAlive(false); // the timer replaces TCP keepalive, which resets a silent connection after 11 to 25 s
         cancel();
         cancel = after(silenceMs, () => {
           silent.add(scope);
