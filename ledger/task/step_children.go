@@ -314,7 +314,7 @@ func (t *Tasks) sendRelease(c *ChildRelease) {
 
 // ReleasedSuffix ends the error of a child that was cancelled because its parents had released it.
 //
-// Deprecated: A later report can replace that error. Read [Task].Cause.
+// A later report can replace that error, so read [Task].Cause instead.
 const ReleasedSuffix = " no longer needs it"
 
 func (t *Tasks) childRelease(c *ChildRelease) shard.Outcome {

@@ -51,6 +51,7 @@ func TestMCPSessionOutlastsItsListeningStream(t *testing.T) {
 				defer cancel()
 				for peer := range server.Sessions() {
 					defer peer.Close()
+					//lint:ignore SA1019 servers of earlier revisions still request roots
 					m.ok(peer.ListRoots(ctx, nil))
 				}
 				m.ok(nil, session.Ping(ctx, nil))

@@ -330,6 +330,7 @@ func TestMCPServerReachesTheClientOutsideACall(t *testing.T) {
 		answered := 0
 		for session := range server.Sessions() {
 			defer session.Close()
+			//lint:ignore SA1019 servers of earlier revisions still request roots
 			s.ok(session.ListRoots(ctx, nil))
 			answered++
 		}
