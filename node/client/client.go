@@ -31,14 +31,14 @@ type Client struct {
 	creator    string // see commandTask
 	trace      string
 	traceState string
-	tokens     tokenSource
+	tokens     *tokenSource
 	patience   time.Duration
 	lines      bool
 	renewals   *renewalBatcher
 	dialer     *netdial.Dialer
 	host       host.Node // the node in this process that the client belongs to, or nil
 
-	retired    retiredSessions
+	retired    *retiredSessions
 	registered atomic.Bool // an agent has registered
 	working    atomic.Bool // that agent has finished its start-up; see foreign.go
 }
@@ -108,10 +108,12 @@ func New(cfg Config) (*Client, error) {
 		cfg.MaxConns = 256
 	}
 	c := &Client{actor: cfg.Actor, trace: cfg.Traceparent, traceState: cfg.Tracestate, patience: cfg.Patience, lines: cfg.Lines}
+	c.tokens = &tokenSource{}
 	if err := c.tokens.configure(cfg); err != nil {
 		return nil, fmt.Errorf("client: %w", err)
 	}
 	c.creator = commandTask()
+	c.retired = &retiredSessions{}
 	c.renewals = &renewalBatcher{origin: time.Now(), open: map[renewalKey]*renewalBatch{}}
 	scheme := "http"
 	if cfg.TLS != nil {
