@@ -52,7 +52,7 @@ type currentTokenTransport struct {
 }
 
 func (t currentTokenTransport) RoundTrip(req *http.Request) (*http.Response, error) {
-	tokens := &t.client.tokens
+	tokens := t.client.tokens
 	sent := tokens.current()
 	resp, err := t.send(req, req.Body, sent)
 	if err != nil || resp.StatusCode != http.StatusUnauthorized || tokens.reload == nil {
