@@ -1,7 +1,7 @@
 // An agent's task waits for an MCP tool behind the proxy, and its model learns nothing of the wait.
 
 import { AsyncResource } from "node:async_hooks";
-import { execFileSync } from "node:child_process";
+import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
@@ -9,6 +9,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
+import { promisify } from "node:util";
 import { createMCPClient } from "@ai-sdk/mcp";
 import { createOpenAI } from "@ai-sdk/openai";
 import { AIMessage } from "@langchain/core/messages";
@@ -29,6 +30,8 @@ import { mock, type ModelCall, type Reply } from "./mock.ts";
 
 type Run = (t: Context, client: { baseURL: string; apiKey: string }, server: { url: string; fetch: typeof fetch }) => Promise<unknown>;
 
+const clientSessionTimeoutSeconds = 300; // on a busy machine, a handshake exceeds the default of 5
+
 const model = ({ outputs }: ModelCall): Reply => (outputs.a ? { text: JSON.stringify(outputs.a) } : { calls: [["a", "refund", {}]] });
 
 const frameworks = Object.entries<Run>({
@@ -38,13 +41,13 @@ const frameworks = Object.entries<Run>({
     return (await generateText({ ...durable(t, { model: createOpenAI(client)("mock"), tools: await mcp.tools() }), prompt: "go", stopWhen: stepCountIs(2) })).text;
   },
   async "the Agents SDK"(t, client, server) {
-    const mcp = new MCPServerStreamableHttp(server);
+    const mcp = new MCPServerStreamableHttp({ ...server, clientSessionTimeoutSeconds });
     await mcp.connect();
     t.defer(() => mcp.close());
     return (await durableRunner(t, { modelProvider: providerOf(client) }).run(new Agent({ name: "A", mcpServers: [mcp] }), "go")).finalOutput;
   },
   async LangGraph(t, _, server) {
-    const mcp = new MCPServerStreamableHttp(server);
+    const mcp = new MCPServerStreamableHttp({ ...server, clientSessionTimeoutSeconds });
     await mcp.connect();
     t.defer(() => mcp.close());
     const refund = tool(async () => JSON.stringify(await mcp.callTool("refund", {})), { name: "refund", schema: z.object({}) });
@@ -78,10 +81,12 @@ async function startServer(c: TestContext, refusals: number, status = 429) {
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   c.onTestFinished(() => void server.close().closeAllConnections());
-  execFileSync(process.env.QUORATE_BINARY!, [
+  const put = promisify(execFile)(process.env.QUORATE_BINARY!, [
     "credential", "put", state.name, "--mcp", "--origin", `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     "--header", "Authorization: Bearer @-", "--allow", "* /mcp", "--api", process.env.ADMIN_SOCKET!,
-  ], { input: "the-secret-of-the-mock", env: { HOME: "/nonexistent" }, stdio: "pipe" });
+  ], { env: { HOME: "/nonexistent" } });
+  put.child.stdin!.end("the-secret-of-the-mock");
+  await put;
   return state;
 }
 
