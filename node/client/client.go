@@ -291,12 +291,12 @@ func decodeResponse(resp *http.Response, b []byte, out any) error {
 func nonNodeError(resp *http.Response, b []byte) *api.Error {
 	excerpt := strings.Join(strings.Fields(fmt.Sprintf("%.200s", b)), " ")
 	e := api.Errorf(resp.StatusCode, 2, "unexpected_answer", api.RetryNo, "%s: %s", resp.Status, excerpt)
-	switch resp.StatusCode {
-	case http.StatusBadGateway, http.StatusGatewayTimeout:
-		e.Retry = api.RetrySameKey
-	case http.StatusServiceUnavailable, http.StatusTooManyRequests:
+	switch status := resp.StatusCode; {
+	case status == http.StatusServiceUnavailable, status == http.StatusTooManyRequests:
 		e.Retry = api.RetryLater
-	case http.StatusRequestEntityTooLarge:
+	case isServerFailure(status):
+		e.Retry = api.RetrySameKey
+	case status == http.StatusRequestEntityTooLarge:
 		return e.WithHint("raise the proxy's limit on request bodies, such as client_max_body_size in nginx")
 	default:
 		return e.WithHint("check the address, its scheme and any proxy in between")

@@ -13,7 +13,8 @@ import (
 )
 
 // A reverse proxy may serve its own page, with any status, in place of a node's response. Before a worker has
-// registered, that indicates a wrong address. Afterwards it is an outage: it neither rejects nor acknowledges a request.
+// registered, that indicates a wrong address, unless it reports a server failure. Afterwards every page is an outage: it
+// neither rejects nor acknowledges a request.
 //
 // A node's error has a layer and a code. Its other responses have a request ID, but a proxy may remove that header or
 // add its own, so a body that is not empty decides for the operations that grant, renew or end a lease.
@@ -28,7 +29,14 @@ var (
 	leaseVerbs = []string{"start", "renew", "complete", "fail", "release"}
 	// A proxy rejects an oversized request every time.
 	oversized = []int{http.StatusRequestEntityTooLarge, http.StatusRequestURITooLong, http.StatusRequestHeaderFieldsTooLarge}
+	// Every caller takes these statuses for an outage.
+	unavailable = []int{http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
 )
+
+// isServerFailure excludes 501 and 505, with which another kind of server rejects a request every time.
+func isServerFailure(status int) bool {
+	return status >= http.StatusInternalServerError && status != http.StatusNotImplemented && status != http.StatusHTTPVersionNotSupported
+}
 
 func isLeaseOperation(req *http.Request) bool {
 	_, route, _ := strings.Cut(req.URL.Path, "/v1/")

@@ -84,7 +84,7 @@ func (t currentTokenTransport) send(req *http.Request, body io.ReadCloser, token
 	if err != nil || !c.lacksRequestID(c.nodes.current(), resp) {
 		return resp, err
 	}
-	if !slices.Contains(oversized, resp.StatusCode) && !retryable(nonNodeError(resp, nil)) {
+	if !slices.Contains(oversized, resp.StatusCode) && !slices.Contains(unavailable, resp.StatusCode) {
 		resp.StatusCode = http.StatusBadGateway
 		resp.Status = "502 Bad Gateway"
 	}

@@ -14,6 +14,7 @@ import (
 
 func init() {
 	scenarios["proxy pages"] = proxyPages
+	scenarios["pages at start-up"] = pagesAtStartUp
 	scenarios["one-way silence"] = oneWaySilence
 	scenarios["token file"] = tokenFile
 	scenarios["new login"] = newLogin
@@ -48,6 +49,32 @@ func proxyPages(f *fixture) {
 		f.finish(f.begin(job), 1)
 	}
 	f.finish(long, 1)
+}
+
+// startDuring starts a worker, and serves a page until the worker has retried.
+func (b *balancer) startDuring(f *fixture, status int, env []string) *process {
+	const requests = 5 // more than one attempt to connect sends
+	before := b.served.Load()
+	b.page.Store(&page{status, "<html>back soon</html>"})
+	worker := f.startWorker(env)
+	eventually(f.T, "retries at start-up", func() bool { return b.served.Load() >= before+requests })
+	return worker
+}
+
+// A starting worker waits out a server error, but exits at a page that indicates a wrong address.
+func pagesAtStartUp(f *fixture) {
+	b := f.startBalancer()
+	for outage, wrongAddress := range map[int]int{500: 404, 521: 501} {
+		worker := b.startDuring(f, outage, f.through(b.URL))
+		b.page.Store(&page{wrongAddress, "<html>another site</html>"})
+		worker.awaitOutput("another site")
+		worker.awaitExit(1)
+	}
+	b.startDuring(f, 500, f.through(b.URL))
+	b.page.Store(nil)
+	id := f.submitJob(0)
+	f.next("task").send("return", "")
+	f.awaitTaskState(id, "completed")
 }
 
 // oneWaySilence lets no new connection reach a node, and no ping reach the worker.
@@ -155,7 +182,8 @@ func plainWorker(t *testing.T, c cluster, script string) {
 	path := filepath.Join(t.TempDir(), "token")
 	done := filepath.Join(t.TempDir(), "done")
 	token := f.mountToken(path)
-	f.startWorker([]string{"QUORATE_API=" + b.URL, "QUORATE_TOKEN_FILE=" + path, "DONE=" + done, "BINARY=" + *binary, "PATH=" + os.Getenv("PATH")})
+	b.startDuring(f, 500, []string{"QUORATE_API=" + b.URL, "QUORATE_TOKEN_FILE=" + path, "DONE=" + done, "BINARY=" + *binary, "PATH=" + os.Getenv("PATH")})
+	b.page.Store(nil)
 	id := f.submitItem("long", nil)
 	eventually(t, "the task to start", func() bool { return f.task(id).State == "running" })
 	if *balanced {

@@ -214,7 +214,7 @@ class Cluster:
         return QuorateError({
             "code": "unexpected_answer",
             "status": reported,
-            "retry": _foreign.TRANSIENT.get(reported, "no"),
+            "retry": _foreign.retry_of(reported),
             "detail": f"{node.url} responded with status {status}: {' '.join(text[:200].decode(errors='replace').split())}",
             "hint": "check the address, its scheme and any proxy in between",
         })  # fmt: skip

@@ -8,7 +8,7 @@ import { current } from "./current.js";
 import { parseJSON } from "./decode.js";
 import { Dialer } from "./dial.js";
 import { type Problem, QuorateError, UnavailableError } from "./errors.js";
-import { leaseOperation, nodeFields, outageStatus, requestId } from "./foreign.js";
+import { leaseOperation, nodeFields, outageStatus, requestId, retryOf } from "./foreign.js";
 import { withoutBrackets } from "./forward-proxy.js";
 import type { StepPage } from "./journal.js";
 import { Pacer } from "./pacer.js";
@@ -342,7 +342,7 @@ function errorOf(node: Node, received: number, text: string, hasWorker: boolean)
   if (problem?.code && problem.layer) return new QuorateError(problem as Problem);
   const status = hasWorker ? outageStatus(received) : received;
   return new QuorateError({
-    code: "unexpected_answer", status, retry: status === 429 ? "later" : [502, 503, 504].includes(status) ? "same_key" : "no",
+    code: "unexpected_answer", status, retry: retryOf(status),
     detail: `${node.url} responded with status ${received}: ${text.slice(0, 200).replace(/\s+/g, " ").trim()}`,
     hint: "check the address, its scheme and any proxy in between",
   });
