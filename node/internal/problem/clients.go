@@ -28,7 +28,7 @@ var (
 	})
 	_ = declare(entry{
 		code: "unexpected_answer", status: 502, layer: 2, retry: api.RetryNo, local: true,
-		meaning: "The client does not recognize the response, which may not be from a Quorate node. A proxy's response keeps its HTTP status; a retry may succeed after 502, 503 or 504.",
+		meaning: "The client does not recognize the response, which may not be from a Quorate node. A proxy's response keeps its HTTP status; a retry may succeed after a 5xx status other than 501 or 505.",
 		noHint:  "The detail includes the response.",
 	})
 	_ = declare(entry{
@@ -147,8 +147,8 @@ var (
 	})
 	_ = declare(entry{
 		code: "node_missing", status: 503, layer: 5, retry: api.RetryLater, local: true,
-		meaning: "All shards have leaders, but a node is unreachable. It is down, or it stopped because its history diverged.",
-		hint:    "check the end of the node's log, and keep its data directory until you know why it stopped",
+		meaning: "All shards have leaders, but a node is unreachable. It is down or cut off, or it stopped because its history diverged.",
+		hint:    "if the node has stopped, check the end of its log, and keep its data directory until you know why",
 	})
 	_ = declare(entry{
 		code: "unhealthy", status: 503, layer: 5, retry: api.RetryLater, local: true,

@@ -40,7 +40,7 @@ var (
 	})
 	TaskInDoubt = declare(entry{
 		code: "task_in_doubt", status: 409, layer: 7, retry: api.RetryLater,
-		meaning: "The agent's lease has expired, and the cluster is verifying whether the effect happened.",
+		meaning: "The agent's lease has expired or the task was cancelled, and the cluster is verifying whether the effect happened.",
 		hint:    "stop, and report the outcome with the same epoch: complete, fail with not_done, or unknown",
 	})
 	unknownVerifyFirst = declare(entry{

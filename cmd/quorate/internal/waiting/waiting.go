@@ -2,6 +2,7 @@ package waiting
 
 import (
 	"context"
+	"net"
 	"net/http/httptrace"
 	"sync"
 	"time"
@@ -62,7 +63,7 @@ func Report(ctx context.Context, longPolls bool, print func(reason string)) (_ c
 			}
 		}
 	})
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GetConn: r.sent, GotFirstResponseByte: r.answered})
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GetConn: r.sent, GotConn: r.connected, GotFirstResponseByte: r.answered})
 	return context.WithValue(client.WithRetryObserver(ctx, r.retried), contextKey{}, r), stop
 }
 
@@ -116,6 +117,15 @@ func (r *reporter) sent(address string) {
 	}
 	r.pending = true
 	r.address = address
+}
+
+// connected replaces the placeholder host of a request to a Unix socket.
+func (r *reporter) connected(info httptrace.GotConnInfo) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, ok := info.Conn.RemoteAddr().(*net.UnixAddr); ok {
+		r.address = "the node's Unix socket" // its name is the listener's, which may differ from the path that was given
+	}
 }
 
 func (r *reporter) answered() {

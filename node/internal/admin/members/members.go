@@ -198,7 +198,17 @@ func (n *Members) decideNode(ctx context.Context, cmd ledger.Command) error {
 		return nil
 	}
 	e := problem.RefusedChange(a.Outcome)
-	if factor, _ := n.Replication(); a.Outcome.Code == ledger.LastMembers && factor > control.ReplicationFactor {
+	if a.Outcome.Code != ledger.LastMembers {
+		return e
+	}
+	var members []control.Member
+	n.Control.View(func(c *control.Control) { members = c.Members() })
+	for _, m := range members {
+		if m.State == control.MemberRemoving {
+			e = e.WithHint("%s; or, if %s still runs, cancel its removal with `quorate node promote %s`", e.Hint, m.NodeID, m.NodeID)
+		}
+	}
+	if factor, _ := n.Replication(); factor > control.ReplicationFactor {
 		return e.WithHint("%s; or run `quorate cluster replication %d` first", e.Hint, control.ReplicationFactor)
 	}
 	return e

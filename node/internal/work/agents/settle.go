@@ -101,6 +101,9 @@ func (n *Agents) renewHere(ctx context.Context, q lease.RenewRequest) (api.Renew
 	}
 	if t.State == ledger.StateUnknown.String() && t.AgentID == q.Agent && t.Epoch == q.Epoch {
 		e := problem.TaskInDoubt.TaskErrorf(q.ID.String(), "the lease on task %s has expired, and its outcome is being verified", q.ID)
+		if t.CancelRequested {
+			e.Detail = fmt.Sprintf("task %s was cancelled, and its outcome is being verified", q.ID)
+		}
 		e.State, e.Retry = t.State, api.RetryNo // the lease is over, so the holder must stop
 		return r, e
 	}
