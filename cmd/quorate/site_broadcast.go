@@ -143,7 +143,8 @@ func (b *broadcastSummary) read(ctx context.Context, get func(context.Context, s
 		}
 		t, err := get(ctx, o.TaskID)
 		if e, ok := errors.AsType[*api.Error](err); ok && e.Status == http.StatusNotFound {
-			o.State, o.Error = "deleted", e.Detail
+			o.State = cmp.Or(e.State, "deleted") // a tombstone keeps the outcome
+			o.Error = e.Detail
 			continue
 		}
 		if err != nil {
