@@ -91,6 +91,23 @@ func TestLinkKeepsOrderAcrossInterruptions(t *testing.T) {
 	})
 }
 
+func TestLinkRefillsAFullWindowAtOnce(t *testing.T) {
+	runLinked(t, nodetest.Options{Nodes: 1}, func(t *testing.T, l *linked) {
+		const beyond = 3
+		w := l.up()
+		w.origin.Nodes[0].MustSubmitMany(api.MaxLinkHeld+beyond, w.spec(w.plain, ""))
+		w.awaitCount(api.MaxLinkHeld, "running")
+		for want := beyond - 1; want >= 0; want-- {
+			w.hub.Advance(1500 * time.Millisecond)
+			w.complete(w.work(w.plain), `1`)
+			w.hub.Advance(200 * time.Millisecond)
+			if waiting := w.count("ready"); waiting != want {
+				t.Fatalf("%d tasks wait 200 ms after a copy has completed, want %d", waiting, want)
+			}
+		}
+	})
+}
+
 func TestLinkCompressesBacklog(t *testing.T) {
 	const backlog, limit = 500, 400
 	runLinked(t, nodetest.Options{Nodes: 1}, func(t *testing.T, l *linked) {

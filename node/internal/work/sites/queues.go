@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -94,25 +95,56 @@ func (e *end) leaseOutbound(ctx context.Context, request api.LeaseRequest, perCa
 	}
 	until := time.Now().Add(time.Duration(request.WaitSeconds * float64(time.Second)))
 	for wait := minSurveyInterval; ; wait = min(2*wait, api.LinkWatchInterval) {
-		queues, err := e.survey(ctx, e.Outbound)
-		if err != nil {
-			return nil, err
-		}
-		turn := request
-		turn.WaitSeconds = wait.Seconds()
-		var open []string
-		roomFor := roomByCapability(queues.Held)
-		for capability, canStart := range queues.Ready {
-			if room := roomFor(capability); canStart && room > 0 && len(open) < api.MaxLinkCapabilities {
-				open = append(open, capability)
-				turn.Max = min(turn.Max, room)
-			}
-		}
-		got, err := e.lease(ctx, turn, open)
+		request.WaitSeconds = wait.Seconds()
+		got, err := e.leaseWithRoom(ctx, request)
 		over := ctx.Err() != nil || !time.Now().Before(until)
 		if len(got) > 0 || err != nil || over {
 			return got, err
 		}
+	}
+}
+
+// leaseWithRoom leases tasks of the capabilities that have room. If there are none, it waits until a report may have made room.
+func (e *end) leaseWithRoom(ctx context.Context, request api.LeaseRequest) ([]api.Lease, error) {
+	untilReport, stop := e.reports.watch(ctx, e.site)
+	defer stop()
+	queues, err := e.survey(ctx, e.Outbound)
+	if err != nil {
+		return nil, err
+	}
+	var open []string
+	roomFor := roomByCapability(queues.Held)
+	for capability, canStart := range queues.Ready {
+		if room := roomFor(capability); canStart && room > 0 && len(open) < api.MaxLinkCapabilities {
+			open = append(open, capability)
+			request.Max = min(request.Max, room)
+		}
+	}
+	if len(open) == 0 {
+		ctx = untilReport
+	}
+	return e.lease(ctx, request, open)
+}
+
+// reportSignals wakes the latest poll of a link whose window is full. A poll at another node waits for its next survey.
+type reportSignals struct {
+	bySite sync.Map // of *context.CancelFunc
+}
+
+// watch returns a context that ends with the site's next report.
+func (r *reportSignals) watch(ctx context.Context, site string) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	r.bySite.Store(site, &cancel)
+	return ctx, func() {
+		r.bySite.CompareAndDelete(site, &cancel)
+		cancel()
+	}
+}
+
+func (r *reportSignals) notify(site string) {
+	found, _ := r.bySite.Load(site)
+	if cancel, ok := found.(*context.CancelFunc); ok {
+		(*cancel)()
 	}
 }
 

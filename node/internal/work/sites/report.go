@@ -41,6 +41,7 @@ func (e *end) report(ctx context.Context, list []api.CopyReport) []api.LinkResul
 		settlements[i] = e.withoutResult(ctx, s, results[i].Error)
 	}
 	e.settle(ctx, settlements, results)
+	e.reports.notify(e.site)
 	return results
 }
 

@@ -35,6 +35,7 @@ type Service struct {
 	steps       *steps.Service
 
 	uploads uploads
+	reports reportSignals
 	byName  atomic.Pointer[map[string]*stored] // the local replica's records; never nil
 }
 
