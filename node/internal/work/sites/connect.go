@@ -105,6 +105,7 @@ func (s *Service) atSite(ctx context.Context, old *stored, in *api.LinkConnect) 
 	case !mayRunLink(ctx, in.Site):
 		return next, errMayNotRunLink(in.Site)
 	case old == nil:
+		next.Value.AlwaysScoped = s.hasFormat7()
 	case !old.Value.AtSite:
 		return next, problem.InvalidSite.Errorf("this cluster is the hub of site %s; run the link against the site's own node, with --api or QUORATE_API", in.Site)
 	case old.Fleet != next.Fleet:
@@ -116,8 +117,11 @@ func (s *Service) atSite(ctx context.Context, old *stored, in *api.LinkConnect) 
 	next.Value.Approves = mayWaiveApproval(&caller)
 	id := &next.Value.Identity
 	if own := s.r.ID.ClusterID.String(); id.ClusterID != own {
-		id.RestoredFrom = id.ClusterID
+		if !next.Value.RestorePending { // otherwise the hub may never have seen the previous ID
+			id.RestoredFrom = id.ClusterID
+		}
 		id.ClusterID = own
+		next.Value.RestorePending = id.RestoredFrom != "" && s.hasFormat7()
 	}
 	s.r.Control.View(func(c *control.Control) {
 		if losses := c.Losses(); len(losses) > 0 {
@@ -127,6 +131,7 @@ func (s *Service) atSite(ctx context.Context, old *stored, in *api.LinkConnect) 
 	if in.Advance {
 		id.Generation += 1 + s.r.Random()%maxGenerationStep
 		next.Value.Offline = false
+		next.Value.RestorePending = false // a link advances only after the hub has accepted it
 	}
 	return next, nil
 }
@@ -190,7 +195,8 @@ func isRestored(r *record, id *api.SiteIdentity) bool {
 	isKnown := func(cluster string) bool {
 		return cluster != "" && (cluster == r.Identity.ClusterID || slices.Contains(r.Former, cluster))
 	}
-	return !isKnown(id.ClusterID) && isKnown(id.RestoredFrom)
+	sameSource := id.RestoredFrom != "" && id.RestoredFrom == r.Identity.RestoredFrom
+	return !isKnown(id.ClusterID) && (isKnown(id.RestoredFrom) || sameSource)
 }
 
 // checkRef returns an error unless a request comes from the link of a record, which may be nil.

@@ -17,7 +17,8 @@ import (
 // The receiver therefore stores it in the scope of its origin. Invariants:
 //
 //   - Only the receiver knows the scope, so it does not depend on the release of the link or the origin.
-//   - A device keeps its scope through restores, new tokens and a new enrolment. A site has one scope for its hub.
+//   - A device keeps its scope through restores and new tokens, because the hub's record lists its cluster IDs. A new
+//     record derives the same scope unless the device has been restored twice. A site has one scope for its hub.
 //   - Copies from before format 7 have no scope. An origin that may have sent some finds those first.
 
 // maxKeyOrigins limits the devices of a site whose copies can be found by their keys.
@@ -35,9 +36,11 @@ func (o *keyOrigin) scope() string { return shard.KeyScope(o.Clusters[0]) }
 func (r *record) keyOrigins(site string) []keyOrigin {
 	switch {
 	case r.AtSite:
-		return []keyOrigin{{Clusters: []string{"hub of " + site}, Unscoped: true}}
+		return []keyOrigin{{Clusters: []string{"hub of " + site}, Unscoped: !r.AlwaysScoped}}
 	case len(r.KeyOrigins) == 0 && r.Identity.ClusterID != "": // it connected before format 7
-		return withKeyOrigin(nil, &r.Identity, true)
+		list := withKeyOrigin(nil, &r.Identity, true)
+		list[0].Clusters = slices.Insert(list[0].Clusters, 1, r.Former...) // their backups are the same device
+		return list
 	}
 	return r.KeyOrigins
 }
@@ -105,8 +108,13 @@ func (e *end) storedKey(ctx context.Context, key string, matches func(*api.Task)
 	switch {
 	case err != nil && !isMissing(err):
 		return "", err
-	case err == nil && (t == nil || isSubmittedHere(t) || !matches(t)):
+	case err != nil: // the key has outlived its task, which may have been a copy
+	case t == nil || !matches(t):
 		return scope + key, nil
+	default:
+		if local, err := e.isSubmittedHere(ctx, t); local || err != nil {
+			return scope + key, err
+		}
 	}
 	scoped, err := tasks.ByKey(ctx, e.tasks, e.fleet, scope+key) // a local task may have taken the plain key since
 	if scoped != nil || isMissing(err) {
@@ -115,10 +123,16 @@ func (e *end) storedKey(ctx context.Context, key string, matches func(*api.Task)
 	return key, err
 }
 
-// isSubmittedHere reports whether a task is certainly no carrier's child. A tombstone may not show that.
-func isSubmittedHere(t *api.Task) bool {
-	isWhole := !t.Evicted && !t.Pruned && !t.Erased
-	return isWhole && !t.CreatedByStep && t.ParentTaskID == ""
+// isSubmittedHere reports whether a task is certainly no carrier's child. Even a tombstone names its parent.
+func (e *end) isSubmittedHere(ctx context.Context, t *api.Task) (bool, error) {
+	if t.ParentTaskID == "" {
+		return true, nil
+	}
+	parent, err := e.tasks.Task(ctx, t.ParentTaskID, 0)
+	if isMissing(err) { // as is every closed carrier
+		return false, nil
+	}
+	return parent.Action != api.CarrierAction, err
 }
 
 // isCopyOf reports whether a task has the request of a copy, as far as that is still known.

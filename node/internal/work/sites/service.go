@@ -52,6 +52,9 @@ type record struct {
 	KeyOrigins    []keyOrigin `json:"key_origins,omitempty"` // at the hub; see keys.go
 	RetriedMillis int64       `json:"retried_ms,omitempty"`  // when a copy was last retried here
 
+	AlwaysScoped   bool `json:"always_scoped,omitempty"`   // at the site: the link has no copies from before format 7
+	RestorePending bool `json:"restore_pending,omitempty"` // at the site: the hub has yet to accept the restored cluster
+
 	TokenID   string    `json:"token_id,omitempty"`
 	RequestID string    `json:"request_id,omitempty"`
 	AddedAt   time.Time `json:"added_at,omitzero"`

@@ -121,6 +121,9 @@ func (s *Service) replaceTokens(ctx context.Context, x *stored) (api.SiteEnrolme
 	}
 	x.Value.TokenID = ""
 	x.Value.Pending = nil
+	if s.hasFormat7() { // until the device's first connection since the upgrade, they follow from its identity
+		x.Value.KeyOrigins = x.Value.keyOrigins(x.Name)
+	}
 	x.Value.forgetDevice()
 	return s.addToken(ctx, x)
 }
