@@ -49,7 +49,7 @@ func (f *fixture) awaitTaskState(id, state string) {
 // Handlers that ignore a cancellation or a deadline lose their slots, until the worker has too many of them.
 func hungHandlers(f *fixture) {
 	const slots, limit = 32, 64
-	worker := f.startWorker(append(f.direct(), "SLOTS=32", "FINISH_REQUESTS=1"))
+	worker := f.startWorker(append(f.direct(), "SLOTS=32"))
 	agent := ""
 	hang := func(within time.Duration) string {
 		f.submitJob(within)

@@ -44,13 +44,10 @@ async def ask_async(run: str, value: object) -> Any:
     response = asyncio.get_running_loop().run_in_executor(None, ask, run, value)
     try:
         return await asyncio.shield(response)
-    except asyncio.CancelledError:
+    finally:
         while "FINISH_REQUESTS" in os.environ and not response.done():
             with contextlib.suppress(asyncio.CancelledError):
                 await asyncio.wait([response])
-        if response.done() and not response.exception() and response.result()[0] == "hang":
-            await asyncio.sleep(3600)  # the cancellation has overtaken the instruction to ignore it
-        raise
 
 
 def hello(kind, t, order):
