@@ -51,6 +51,7 @@ var methodNames = map[route.Method]string{
 	route.MethodLeaseIsolated:   "lease_isolated",
 	route.MethodIsolation:       "isolation",
 	route.MethodLeaseEpoch:      "lease_epoch",
+	route.MethodLinkUpload:      "link_upload",
 	route.MethodLastLoss:        "last_loss",
 	route.MethodScheduleCursors: "schedule_cursors",
 

@@ -43,7 +43,7 @@ func (n *Health) whyEnded(ctx context.Context, w *api.Why, t *api.Task) {
 	case t.Role == "rollback":
 		add("it belongs to the rollback of another task: quorate task why %s", t.AboutTaskID)
 	case tasks.OriginalFollows(t):
-		add("it is the copy of task %s in a linked cluster; if quorate task retry %s succeeds, that task completes too, unless it was cancelled or deleted", t.Provenance.Original, t.TaskID)
+		add("it is the copy of task %s in a linked cluster; a successful retry completes that task too, unless it was cancelled or deleted: quorate task retry %s", t.Provenance.Original, t.TaskID)
 	case tasks.IsCopy(t):
 		add("it is the copy of a task in a linked cluster, and %s; retry the original there", tasks.WhyOriginalStays)
 	case t.CreatedByStep && !t.DeadLetter:
