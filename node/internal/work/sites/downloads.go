@@ -103,9 +103,9 @@ func (e *end) resultOf(ctx context.Context, id string) (p api.LinkPayload, _ err
 	if t.FleetID != e.fleet || t.Action+":"+t.Target != carrierCapability(e.site) {
 		return p, problem.NoTask(id)
 	}
-	var in api.CarrierInput
-	if json.Unmarshal(t.Input, &in) == nil && isFollower(&in) {
-		copied, err := e.followedCopy(ctx, &in)
+	var in carrierInput
+	if json.Unmarshal(t.Input, &in) == nil && in.Follows {
+		copied, err := e.followedCopy(ctx, &in.CarrierInput)
 		return api.LinkPayload{Result: copied.Result}, err
 	}
 	p.Result, err = e.steps.ValueOf(ctx, id, copyStep)

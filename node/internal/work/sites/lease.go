@@ -165,9 +165,10 @@ func isNil[T any](p *T) bool { return p == nil }
 // describeCarrier reads the carrier with read, which is from [carrierReads] and current only for that shard.
 // It returns nil if it cannot read the carrier. The link's next comparison then releases it.
 func (e *end) describeCarrier(ctx, read context.Context, l *api.Lease) *api.LeasedCarrier {
-	c := &api.LeasedCarrier{Carrier: api.Carrier{CarrierID: l.TaskID}, Epoch: l.Epoch}
-	_ = json.Unmarshal(l.Input, &c.CarrierInput) // the link closes a carrier that names no task
-	if isFollower(&c.CarrierInput) {
+	var in carrierInput
+	_ = json.Unmarshal(l.Input, &in) // the link closes a carrier that names no task
+	c := &api.LeasedCarrier{Carrier: api.Carrier{CarrierID: l.TaskID, CarrierInput: in.CarrierInput}, Epoch: l.Epoch}
+	if in.Follows {
 		return e.follow(ctx, c)
 	}
 	if l.KeptSteps == nil || len(l.KeptSteps.Steps) == 0 || l.KeptSteps.Steps[0].State == api.StepOpen {

@@ -48,7 +48,7 @@ func (s *Service) FollowRetry(ctx context.Context, t *api.Task) error {
 			continue
 		}
 		ctx = api.WithCreator(api.WithCaller(ctx, api.Caller{Name: AgentOf(x.Name)}), "")
-		input, _ := json.Marshal(api.CarrierInput{TaskID: t.Provenance.Original, Key: t.TaskID}) // cannot fail
+		input, _ := json.Marshal(carrierInput{CarrierInput: api.CarrierInput{TaskID: t.Provenance.Original, Key: t.TaskID}, Follows: true}) // cannot fail
 		verdicts, err := s.tasks.Submit(ctx, []api.TaskSpec{{FleetID: x.Fleet, Action: api.CarrierAction, Target: x.Name, Input: input}})
 		if err != nil {
 			return err
@@ -76,7 +76,11 @@ func (s *Service) wake(ctx context.Context, site string) error {
 	return err
 }
 
-func isFollower(in *api.CarrierInput) bool { return in.TaskEpoch == 0 && in.TaskID != "" }
+// carrierInput is the stored input of a carrier.
+type carrierInput struct {
+	api.CarrierInput
+	Follows bool `json:"follows,omitempty"` // it is a follower; a link may also open a carrier without a task epoch
+}
 
 // followedCopy returns the copy that a follower names. A link can submit any carrier, so it checks that claim.
 func (e *end) followedCopy(ctx context.Context, in *api.CarrierInput) (api.Task, error) {
