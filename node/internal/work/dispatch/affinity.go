@@ -41,29 +41,47 @@ type keyChange struct {
 	Owners []string `json:"owners"`
 }
 
-// queuePreferring queues tasks that have a preference.
+// queuePreferring queues tasks of one shard and band that have a preference.
 func (d *Dispatcher) queuePreferring(list []lease.Ready) {
-	var unknown []lease.Ready
+	var sameShard, otherShard []lease.Ready // children that are queued in the background, by the shard of their parents
+	behind := len(list) > 0 && d.childBatches.pending(childQueueOf(&list[0]))
 	for _, r := range list {
 		p := r.Prefer
 		if p.Undo != nil {
 			p.Undo()
 		}
-		owner := ""
-		if p.Key != "" && !p.Free {
-			owner = d.firstAble(d.ownersOf(p.AffinityKey), p)
-		}
-		if owner != "" || p.Free || p.Parent.IsZero() {
+		owner, known := d.knownOwner(p)
+		withParent := !p.Parent.IsZero() && p.Parent.Shard() == lease.HandleShard(r.Handle)
+		switch {
+		case withParent && (behind || !known):
+			sameShard = append(sameShard, r)
+			behind = true
+		case !known:
+			otherShard = append(otherShard, r)
+		default:
 			d.queueFor(r, owner)
-		} else if owner = d.lastHolder(p.Parent); owner != "" {
-			d.queueFor(r, d.firstAble([]string{owner}, p))
-		} else {
-			unknown = append(unknown, r)
 		}
 	}
-	if len(unknown) > 0 {
-		d.router.Background(func() { d.queueChildren(unknown) })
+	if len(sameShard) > 0 {
+		d.queueChildrenInOrder(sameShard)
 	}
+	if len(otherShard) > 0 {
+		d.router.Background(func() { d.queueChildren(otherShard, nil) })
+	}
+}
+
+// knownOwner returns the agent that a task prefers, or "". known is false if the holder of its parent must be looked up.
+func (d *Dispatcher) knownOwner(p *lease.Preference) (owner string, known bool) {
+	if p.Key != "" && !p.Free {
+		owner = d.firstAble(d.ownersOf(p.AffinityKey), p)
+	}
+	if owner != "" || p.Free || p.Parent.IsZero() {
+		return owner, true
+	}
+	if holder := d.lastHolder(p.Parent); holder != "" {
+		return d.firstAble([]string{holder}, p), true
+	}
+	return "", false
 }
 
 // namesAgent reports whether an affinity key names its owner. No other agent inherits such a key.
@@ -105,12 +123,23 @@ func (d *Dispatcher) lastHolder(id ledger.TaskID) string {
 	return ""
 }
 
-// queueChildren queues tasks whose parents are finished or are led by another node.
-func (d *Dispatcher) queueChildren(list []lease.Ready) {
+// queueChildren queues tasks whose parents may be suspended, finished or led by another node. It first waits for
+// previous, unless that is nil.
+func (d *Dispatcher) queueChildren(list []lease.Ready, previous <-chan struct{}) {
 	ctx, cancel := d.router.WithPeerTimeout(d.router.Ctx, parentLookup)
 	defer cancel()
+	if previous != nil {
+		select {
+		case <-previous: // its lookups time out before these
+		case <-d.router.Ctx.Done():
+		}
+	}
 	holders := map[ledger.TaskID]string{}
 	for _, r := range list {
+		if owner, known := d.knownOwner(r.Prefer); known {
+			d.queueFor(r, owner)
+			continue
+		}
 		parent := r.Prefer.Parent
 		holder, known := holders[parent]
 		if shard := parent.Shard(); !known && shard != 0 && shard < d.router.Shards() && ctx.Err() == nil {

@@ -83,6 +83,7 @@ type Dispatcher struct {
 	samples       sampler
 	lanes         lanes
 	keys          keyOwners
+	childBatches  childBatches
 	reclassifying sync.Mutex // held while queued tasks move to other classes
 
 	Crashed atomic.Bool // the node's previous process did not stop cleanly; set before a shard's older tasks are leased, cleared if it has peers
