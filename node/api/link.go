@@ -47,6 +47,8 @@ type LinkConnect struct {
 	Advance  bool     `json:"advance,omitempty" doc:"At the site: raise the generation"`
 	Contest  bool     `json:"contest,omitempty" doc:"At the hub: the link has just started, so a running link should raise its generation"`
 	Version  string   `json:"version,omitempty" doc:"At the hub: the release of the site's node"`
+
+	FirstClusterID string `json:"first_cluster_id,omitempty" doc:"At the hub: the first_cluster_id that the site has returned"`
 }
 
 // LinkConnected is the response to a [LinkConnect].
@@ -57,6 +59,8 @@ type LinkConnected struct {
 	Warnings  []string     `json:"warnings,omitempty"`
 
 	Parts bool `json:"parts,omitempty" doc:"Every node accepts gzip, max_kib, upload and download"`
+
+	FirstClusterID string `json:"first_cluster_id,omitempty" doc:"At a restored site: the ID that the cluster had before all its restores"`
 }
 
 // LinkDigest identifies a set of leases or carriers, whatever their order. The empty set has the digest 0.

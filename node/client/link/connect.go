@@ -73,16 +73,18 @@ func (l *link) connectSite(ctx context.Context, advance bool) (*api.SiteIdentity
 	}
 	if err == nil {
 		l.siteVersion = site.Version
+		l.firstClusterID = site.FirstClusterID
 	}
 	return &site.Identity, err
 }
 
 func (l *link) connectHub(ctx context.Context, site *api.SiteIdentity, contest bool) (contested bool, _ error) {
 	l.hub.ref.Identity = site
-	in := api.LinkConnect{Outbound: l.cfg.Take, Inbound: l.cfg.Send, Contest: contest, Version: l.siteVersion}
+	in := api.LinkConnect{Outbound: l.cfg.Take, Inbound: l.cfg.Send, Contest: contest, Version: l.siteVersion, FirstClusterID: l.firstClusterID}
 	hub, err := l.hub.connect(ctx, in)
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "unknown_field" { // a node of 0.3.0
 		in.Version = ""
+		in.FirstClusterID = ""
 		hub, err = l.hub.connect(ctx, in)
 	}
 	return hub.Contested, err

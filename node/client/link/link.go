@@ -50,6 +50,8 @@ type link struct {
 	identity    *api.SiteIdentity // with the generation that this link has created; nil before that
 	problem     string            // the last one that was logged
 	siteVersion string            // empty if the site's node is of 0.3.0
+
+	firstClusterID string // of a restored site
 }
 
 // Run moves tasks between a site and its hub until ctx ends, and then returns nil. It outlasts any outage of either cluster.

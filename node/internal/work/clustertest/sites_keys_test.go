@@ -116,3 +116,22 @@ func TestLinkedKeysSurviveRestoresAroundTheHubsUpgrade(t *testing.T) {
 		w.expectResult(w.origin.Submit(w.spec(w.effect, "sale")), `"once"`)
 	})
 }
+
+func TestLinkedKeysSurviveTwoRestoresAndANewRecord(t *testing.T) {
+	runLinked(t, nodetest.Options{Nodes: 1}, func(t *testing.T, l *linked) {
+		w := l.up()
+		l.restoreSite(node.RestoreConfig{Backup: l.site.Backup()})
+		w.runEffect("first", `1`)
+		backup := node.RestoreConfig{Backup: l.site.Backup()}
+		w.runEffect("sale", `"once"`)
+		l.restoreSite(backup)
+		w.runEffect("second", `2`)
+		l.check(l.stop())
+		l.check(l.hub.Admin.RemoveSite(t.Context(), shop))
+		added, err := l.hub.Admin.AddSite(t.Context(), api.NewSite{Name: shop})
+		l.check(err)
+		l.file.Token = added.Token
+		l.start()
+		w.expectResult(w.origin.Submit(w.spec(w.effect, "sale")), `"once"`)
+	})
+}

@@ -44,7 +44,7 @@ func (s *Service) Connect(ctx context.Context, in api.LinkConnect) (out api.Link
 	if err != nil {
 		return out, err
 	}
-	s.noteKeyOrigin(old, &next)
+	s.noteKeyOrigin(old, &next, in.FirstClusterID)
 	next.Value.Outbound, next.Value.Inbound = in.Outbound, in.Inbound
 	if err := s.register(ctx, &next); err != nil {
 		return out, err
@@ -59,6 +59,7 @@ func (s *Service) Connect(ctx context.Context, in api.LinkConnect) (out api.Link
 		}
 	}
 	out.Parts = s.acceptsParts()
+	out.FirstClusterID = next.Value.FirstClusterID
 	out.Version = s.r.Cfg.Version
 	out.Identity, out.Contested = next.Value.Identity, next.Value.Contested
 	if next.Value.AtSite && !next.Value.Approves && len(in.Inbound) > 0 {
@@ -117,6 +118,9 @@ func (s *Service) atSite(ctx context.Context, old *stored, in *api.LinkConnect) 
 	next.Value.Approves = mayWaiveApproval(&caller)
 	id := &next.Value.Identity
 	if own := s.r.ID.ClusterID.String(); id.ClusterID != own {
+		if s.hasFormat7() {
+			next.Value.FirstClusterID = cmp.Or(next.Value.FirstClusterID, id.RestoredFrom, id.ClusterID)
+		}
 		if !next.Value.RestorePending { // otherwise the hub may never have seen the previous ID
 			id.RestoredFrom = id.ClusterID
 		}
@@ -158,7 +162,7 @@ func (s *Service) atHub(ctx context.Context, old *stored, in *api.LinkConnect) (
 		return stored{}, err
 	}
 	known, id := &old.Value.Identity, in.Identity
-	if e := spec.CheckNames("cluster_id", id.ClusterID, id.RestoredFrom); e != nil || id.ClusterID == "" {
+	if e := spec.CheckNames("cluster_id", id.ClusterID, id.RestoredFrom, in.FirstClusterID); e != nil || id.ClusterID == "" {
 		return stored{}, problem.InvalidSite.Errorf("the identity needs a valid cluster_id")
 	}
 	if e := cmp.Or(spec.CheckNames("version", in.Version), spec.CheckText("version", in.Version)); e != nil {

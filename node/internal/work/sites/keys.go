@@ -18,7 +18,7 @@ import (
 //
 //   - Only the receiver knows the scope, so it does not depend on the release of the link or the origin.
 //   - A device keeps its scope through restores and new tokens, because the hub's record lists its cluster IDs. A new
-//     record derives the same scope unless the device has been restored twice. A site has one scope for its hub.
+//     record derives the same scope from the first ID, which the device keeps. A site has one scope for its hub.
 //   - Copies from before format 7 have no scope. An origin that may have sent some finds those first.
 
 // maxKeyOrigins limits the devices of a site whose copies can be found by their keys.
@@ -38,16 +38,16 @@ func (r *record) keyOrigins(site string) []keyOrigin {
 	case r.AtSite:
 		return []keyOrigin{{Clusters: []string{"hub of " + site}, Unscoped: !r.AlwaysScoped}}
 	case len(r.KeyOrigins) == 0 && r.Identity.ClusterID != "": // it connected before format 7
-		list := withKeyOrigin(nil, &r.Identity, true)
+		list := withKeyOrigin(nil, &r.Identity, "", true)
 		list[0].Clusters = slices.Insert(list[0].Clusters, 1, r.Former...) // their backups are the same device
 		return list
 	}
 	return r.KeyOrigins
 }
 
-// withKeyOrigin returns a list that starts with the origin of a device. unscoped applies if that origin is new.
-func withKeyOrigin(known []keyOrigin, id *api.SiteIdentity, unscoped bool) []keyOrigin {
-	list := []keyOrigin{{Clusters: []string{cmp.Or(id.RestoredFrom, id.ClusterID)}, Unscoped: unscoped}}
+// withKeyOrigin returns a list that starts with the origin of a device. first and unscoped apply if that origin is new.
+func withKeyOrigin(known []keyOrigin, id *api.SiteIdentity, first string, unscoped bool) []keyOrigin {
+	list := []keyOrigin{{Clusters: []string{cmp.Or(first, id.RestoredFrom, id.ClusterID)}, Unscoped: unscoped}}
 	for _, o := range known {
 		if slices.Contains(o.Clusters, id.ClusterID) || slices.Contains(o.Clusters, id.RestoredFrom) {
 			list[0] = o
@@ -62,13 +62,13 @@ func withKeyOrigin(known []keyOrigin, id *api.SiteIdentity, unscoped bool) []key
 }
 
 // noteKeyOrigin records the origin of the device that a hub has accepted.
-func (s *Service) noteKeyOrigin(old, next *stored) {
+func (s *Service) noteKeyOrigin(old, next *stored, first string) {
 	if next.Value.AtSite || !s.hasFormat7() {
 		return
 	}
 	id := &next.Value.Identity
 	linkedBefore := id.Generation > 0
-	next.Value.KeyOrigins = withKeyOrigin(old.Value.keyOrigins(old.Name), id, linkedBefore)
+	next.Value.KeyOrigins = withKeyOrigin(old.Value.keyOrigins(old.Name), id, first, linkedBefore)
 }
 
 func (s *Service) hasFormat7() bool { return s.r.FormatOf(spec.ControlShard) >= ledger.Format7 }

@@ -52,6 +52,8 @@ type record struct {
 	KeyOrigins    []keyOrigin `json:"key_origins,omitempty"` // at the hub; see keys.go
 	RetriedMillis int64       `json:"retried_ms,omitempty"`  // when a copy was last retried here
 
+	FirstClusterID string `json:"first_cluster_id,omitempty"` // at a restored site; see keys.go
+
 	AlwaysScoped   bool `json:"always_scoped,omitempty"`   // at the site: the link has no copies from before format 7
 	RestorePending bool `json:"restore_pending,omitempty"` // at the site: the hub has yet to accept the restored cluster
 
