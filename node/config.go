@@ -38,7 +38,7 @@ type Config struct {
 	// DataDir holds all of the node's data. It is created if missing. Required.
 	DataDir string
 	// NodeID is the node's permanent name in the cluster. By default it is generated at the first
-	// start and stored in DataDir.
+	// start, from the host name and a random suffix, and stored in DataDir.
 	NodeID string
 	// Zone names the nodes that may fail together with this one, such as an availability zone or a rack. Replicas
 	// are spread over zones. Default: none.

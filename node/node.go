@@ -111,7 +111,7 @@ func (n *Node) open() (err error) {
 	if err != nil {
 		return startError(2, err)
 	}
-	if n.id, err = bootstrap.Open(files.FS{FS: n.cfg.FS}, n.cfg.DataDir, n.cfg.NodeID, n.cfg.Cluster); err != nil {
+	if n.id, err = n.cfg.openIdentity(); err != nil {
 		return startError(1, err)
 	}
 	n.cfg.Logger = n.cfg.Logger.With("node", n.id.NodeID)

@@ -206,6 +206,9 @@ If the cluster will survive no further failure, the command prints a warning. At
 }
 
 func (c *nodeRemoveCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	if err := c.resolveHost(ctx, cl); err != nil {
+		return err
+	}
 	if err := c.confirm(ctx, con, cl); err != nil {
 		return err
 	}
@@ -221,12 +224,15 @@ func (c *nodeRemoveCmd) Run(ctx context.Context, con console, cl *client.Client)
 // nodeChange has the flags of promote, maintain, drain and remove.
 type nodeChange struct {
 	apiFlags `embed:""`
-	ID       string        `arg:"" help:"Node ID."`
+	ID       string        `arg:"" help:"Node ID, or the host name in a default ID: n2 for n2-5f3a9c01."`
 	Wait     time.Duration `help:"Wait up to this long for the change to complete." placeholder:"DURATION"`
 	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
 func (c *nodeChange) change(ctx context.Context, con console, cl *client.Client, verb string, done func(*api.ClusterNode) bool) error {
+	if err := c.resolveHost(ctx, cl); err != nil {
+		return err
+	}
 	n, err := c.await(ctx, cl, verb, done)
 	if err != nil || c.JSON {
 		return asJSON(con, n, err)
