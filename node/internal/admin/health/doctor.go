@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/streak"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/schedule/cron"
 )
 
@@ -70,7 +71,7 @@ func (n *Health) check(ctx context.Context) (results []result, err error) {
 	checkCertificates(&c, n.Cfg.Clock.Wall(), add)
 	n.checkNetwork(add)
 	n.checkLinks(ctx, add)
-	checkDiscovery(&c, add)
+	checkDiscovery(&c, n.stoppedAgents(api.CallerOf(ctx)), add)
 	checkCoordination(&c, add)
 	checkReplicas(&c, add)
 	n.checkPlacement(&c, add)
@@ -139,13 +140,34 @@ func (n *Health) checkPeers(c *api.Cluster, add route.AddCheck) {
 	}
 }
 
-// checkDiscovery checks that all agents are responsive.
-func checkDiscovery(c *api.Cluster, add route.AddCheck) {
+// stoppedAgents returns how many of the offline agents in the caller's status were told to stop.
+func (n *Health) stoppedAgents(caller api.Caller) (count int) {
+	var stopped []control.Agent
+	n.Control.View(func(c *control.Control) {
+		c.EachAgent(func(_ int, a *control.Agent) {
+			if directory.IsStopped(a) {
+				stopped = append(stopped, *a)
+			}
+		})
+	})
+	links := n.sites.Index()
+	for i := range stopped {
+		home := n.fleets.HomeOf(&stopped[i])
+		visible := !caller.Confined() || home.VisibleTo(&caller)
+		if visible && links.OfAgent(stopped[i].ID) == nil {
+			count++
+		}
+	}
+	return count
+}
+
+// checkDiscovery checks that all agents are responsive, except those that were stopped.
+func checkDiscovery(c *api.Cluster, stopped int, add route.AddCheck) {
 	total := 0
 	for _, k := range c.Agents {
 		total += k
 	}
-	sick := c.Agents[api.AgentUnresponsive] + c.Agents[api.AgentOffline]
+	sick := c.Agents[api.AgentUnresponsive] + max(c.Agents[api.AgentOffline]-stopped, 0)
 	if sick > 0 {
 		add(3, "agents", "warn", "find them with quorate agent list, and deregister those that will not return", "%d of %d agents unresponsive or offline", sick, total)
 		return

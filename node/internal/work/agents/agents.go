@@ -158,6 +158,6 @@ func (n *Agents) sessionEnded(ctx context.Context, id string, s *session, conn *
 		if elsewhere := n.Sessions.back(id); elsewhere || n.Sessions.Connected(id) {
 			return
 		}
-		n.directory.ReportLost(id, ended, silent)
+		n.directory.ReportLost(id, ended, silent, s.draining.Load())
 	})
 }

@@ -34,6 +34,7 @@ type session struct {
 	turn       uint32
 	reconciled atomic.Bool // this node has recorded or revoked every lease that the agent listed
 	keepalives atomic.Bool // the client has promised to send keepalives
+	draining   atomic.Bool // the agent has announced that it is stopping
 
 	// Liveness reporting, guarded by the lock of sessions.
 	serial    uint64 // spreads the sessions over the ticks

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -29,7 +28,6 @@ type work struct {
 	welcome api.WorkWelcome
 	lost    []api.SessionEvent // revocations for the leases in the hello message that have ended
 
-	draining atomic.Bool
 }
 
 var _ stream.Worker = (*work)(nil)
@@ -244,7 +242,7 @@ const drainReportDelay = 250 * time.Millisecond
 // drain on the agent's behalf for as long as the session lasts.
 func (w *work) Drain() {
 	w.session.stream.Drain()
-	if w.draining.Swap(true) {
+	if w.session.draining.Swap(true) {
 		return
 	}
 	w.n.Background(func() {

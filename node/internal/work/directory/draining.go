@@ -16,6 +16,14 @@ import (
 
 const stoppingReason = "stopping; takes no tasks"
 
+// stoppedReason is the stored reason of an agent that disconnected after it announced its stop.
+const stoppedReason = "stopped"
+
+// IsStopped reports whether an agent is offline because it was told to stop.
+func IsStopped(a *control.Agent) bool {
+	return a.State == control.AgentOffline && a.Reason == stoppedReason
+}
+
 // drainReports holds the agents that are stopping.
 type drainReports struct {
 	mu      sync.Mutex

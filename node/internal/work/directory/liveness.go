@@ -98,11 +98,13 @@ func (n *Directory) ControlLed() {
 
 // ReportLost tells the control leader that an agent's connection closed at the time ended, by this node's clock.
 // silent is true if it timed out; the agent then keeps its leases until they expire.
-func (n *Directory) ReportLost(id string, ended int64, silent bool) {
+// drained is true if the agent announced its stop in the session; a polling worker does so in a keepalive instead.
+func (n *Directory) ReportLost(id string, ended int64, silent, drained bool) {
 	if silent && n.FormatOf(spec.ControlShard) < ledger.Format3 {
 		return // a leader of an older release would end the agent's leases
 	}
-	_, err := route.OnLeader(n.Ctx, n.Router, spec.ControlShard, route.MethodAgentGone, goneRequest{Agent: id, Age: n.NowMillis() - ended, Node: n.ID.NodeID, At: ended, Silent: silent}, n.goneHere)
+	gone := goneRequest{Agent: id, Age: n.NowMillis() - ended, Node: n.ID.NodeID, At: ended, Silent: silent, Stopped: drained || n.Tracker.drains.has(id, ended)}
+	_, err := route.OnLeader(n.Ctx, n.Router, spec.ControlShard, route.MethodAgentGone, gone, n.goneHere)
 	if err != nil {
 		n.Cfg.Logger.Warn("failed to report lost agent; its leases will expire normally", "layer", "L3", "agent", id, "error", err)
 	}

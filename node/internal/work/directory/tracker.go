@@ -71,11 +71,12 @@ type livenessReport struct {
 }
 
 type goneRequest struct {
-	Agent  string `json:"agent"`
-	Age    int64  `json:"age_ms"` // how long ago the connection ended
-	Node   string `json:"node,omitempty"`
-	At     int64  `json:"at_ms,omitempty"`  // by Node's clock; 0: unset
-	Silent bool   `json:"silent,omitempty"` // the connection timed out; the agent did not close it
+	Agent   string `json:"agent"`
+	Age     int64  `json:"age_ms"` // how long ago the connection ended
+	Node    string `json:"node,omitempty"`
+	At      int64  `json:"at_ms,omitempty"`   // by Node's clock; 0: unset
+	Silent  bool   `json:"silent,omitempty"`  // the connection timed out; the agent did not close it
+	Stopped bool   `json:"stopped,omitempty"` // the agent had announced that it was stopping
 }
 
 func newTracker(now func() int64) *Tracker {
@@ -311,6 +312,8 @@ func (n *Directory) goneHere(ctx context.Context, q goneRequest) (struct{}, erro
 	c := &control.AgentState{ID: q.Agent, State: control.AgentOffline, Reason: "connection lost"}
 	if q.Silent {
 		c.State, c.Reason = control.AgentUnresponsive, "connection timed out; its leases remain valid until they expire"
+	} else if q.Stopped {
+		c.Reason = stoppedReason
 	}
 	return struct{}{}, n.DoLocal(ctx, spec.ControlShard, []ledger.Command{c})[0].Err
 }
