@@ -1,5 +1,5 @@
 // Command embedded-example embeds a node: one process has the replicated ledger, the scheduler, an agent and a client.
-// It runs one task, prints the result as JSON and exits. It opens no port, and deletes its data.
+// It runs one task, logs each step and prints the result as JSON. It opens no port, and deletes its data.
 //
 //	go run ./cmd/embedded-example
 //

@@ -15,12 +15,14 @@ import (
 )
 
 func main() {
+	log.SetFlags(0)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	err := run(ctx)
 	cancel()
 	if err != nil {
 		log.Fatal(err)
 	}
+	log.Print("Stopped the node and deleted its data. To build your own program, see docs/tutorial-embedding.md.")
 }
 
 func run(ctx context.Context) error {
@@ -46,6 +48,7 @@ func greet(ctx context.Context, n *node.Node) (err error) {
 	if err := n.AwaitReady(ctx); err != nil {
 		return err
 	}
+	log.Print("Started a node in this process, with a temporary data directory and no open port.")
 	c, err := n.Client(client.Config{})
 	if err != nil {
 		return err
@@ -71,6 +74,7 @@ func greet(ctx context.Context, n *node.Node) (err error) {
 	if err != nil {
 		return err
 	}
+	log.Print(`Started an agent for greet:person, and submitted a task with the input "Ada". The agent returns:`)
 	greeting, err := handle.Result(ctx)
 	if err != nil {
 		return err

@@ -229,10 +229,11 @@ func counts(m map[string]int) string {
 
 type doctorCmd struct {
 	clusterView `embed:""`
+	detailFlag  `embed:""`
 }
 
 func (*doctorCmd) Help() string {
-	return `Checks each layer of the cluster and suggests a fix for each problem.
+	return `Checks each layer of the cluster and suggests a fix for each problem. At a terminal, a healthy layer takes one line; --all lists every check.
 
 A layer also warns while a capability's attempts, handoffs or submissions keep failing: three in a row, or one permanent failure without a recent success. The warning ends with the next success, or after 10 minutes without a failure. Three rejected tokens in 10 minutes are reported too.
 
@@ -257,9 +258,15 @@ func (c *doctorCmd) Run(ctx context.Context, con console, cl *client.Client) err
 		return err
 	}
 	d.Checks = slices.Concat(d.Checks, hook.Check(), connect.CheckSettings(), connect.CheckGitHook(ctx), connect.CheckProxy(ctx))
-	if !c.JSON {
+	switch {
+	case c.JSON:
+		err = printJSON(con.out, d)
+	case c.isBrief(con.out):
+		printDoctor(con, &api.Doctor{Checks: summarizeChecks(d.Checks)})
+	default:
 		printDoctor(con, &d)
-	} else if err := printJSON(con.out, d); err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	if !d.Healthy {

@@ -244,7 +244,7 @@ var examples = map[string][]string{
 		"quorate start --data-dir /var/lib/quorate --cluster-key quorate.key \\\n    --api 0.0.0.0 --peer 0.0.0.0 --gossip 0.0.0.0 --join n1,n2,n3",
 	},
 	"status":              {"quorate status", "quorate status --watch"},
-	"doctor":              {"quorate doctor", "quorate doctor --api unix:/var/lib/quorate/admin.sock"},
+	"doctor":              {"quorate doctor", "quorate doctor --all", "quorate doctor --api unix:/var/lib/quorate/admin.sock"},
 	"node list":           {"quorate node list"},
 	"node add":            {"quorate node add n4"},
 	"node join":           {"quorate node join --data-dir /var/lib/quorate < invitation.txt"},

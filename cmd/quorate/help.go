@@ -19,19 +19,26 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// commandGroups is the layout of the top-level help. Visible commands that are in no group are
-// listed by name after the groups.
+// commandGroups is the layout of the top-level help. Every visible command is in one group.
 var commandGroups = []struct {
 	title    string
 	commands []string
+	more     []string // the compact overview only names these
 }{
-	{"Get started", []string{"dev", "connect", "login", "console"}},
-	{"Work", []string{"submit", "task", "action", "agent", "crew", "schedule"}},
-	{"Coordination", []string{"reservation", "handoff", "message"}},
-	{"Quality and audit", []string{"gate", "eval", "compliance", "ledger"}},
-	{"Access and integrations", []string{"fleet", "token", "credential", "budget", "webhook"}},
-	{"Operations", []string{"start", "status", "doctor", "pause", "apply", "node", "cluster", "backup", "restore"}},
-	{"Test Quorate on a temporary cluster", []string{"bench", "chaos"}},
+	{"Get started", []string{"dev", "connect", "login", "console"}, []string{"disconnect", "help", "completion", "version"}},
+	{"Work", []string{"submit", "task", "action", "agent", "crew", "schedule"}, []string{"limit", "step", "keyed", "declaration"}},
+	{"Coordination", []string{"reservation", "handoff", "message"}, []string{"pitfall"}},
+	{"Quality and audit", []string{"gate", "eval", "compliance", "ledger"}, []string{"blueprint"}},
+	{"Access and integrations", []string{"fleet", "token", "credential", "budget", "webhook"}, []string{"local", "hook"}},
+	{"Operations", []string{"start", "status", "doctor", "pause", "apply", "node", "cluster", "backup", "restore"}, []string{"resume", "export", "keygen", "site", "link"}},
+	{"Test Quorate on a temporary cluster", []string{"bench", "chaos"}, nil},
+}
+
+// firstCommands are the commands of the README's first task.
+var firstCommands = []string{
+	"quorate dev",
+	"quorate agent run --id echo --can 'echo:*' -- cat",
+	`quorate submit echo:hello --input '{"n":1}' --wait`,
 }
 
 // printHelp implements kong.HelpPrinter. It prints the overview or a command's help, followed by
@@ -39,9 +46,13 @@ var commandGroups = []struct {
 func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 	var b strings.Builder
 	command := ctx.Selected()
+	if command == nil && isTerminal(ctx.Stdout) {
+		_, err := io.WriteString(ctx.Stdout, overview(ctx.Model.Node))
+		return err
+	}
 	if command == nil {
 		command = ctx.Model.Node
-		writeOverview(&b, command)
+		writeCompactOverview(&b, command)
 	} else if err := printBriefHelp(options, ctx, &b); err != nil {
 		return err
 	}
@@ -52,17 +63,43 @@ func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 	return err
 }
 
-const overviewColumns = 80
+const (
+	overviewColumns = 80
+	globalFlags     = "Global flags: --config=FILE, --version, --help (for a command's flags)"
+)
 
-// writeOverview writes the top-level help: one line per command, without subcommands.
-func writeOverview(b *strings.Builder, app *kong.Node) {
+// overview returns the top-level help for a terminal. The first task comes last, so that it stays on the screen.
+func overview(app *kong.Node) string {
+	var b strings.Builder
+	say(&b, "Usage: quorate <command> [flags]\n\n%s\n", app.Help)
+	for _, group := range commandGroups {
+		say(&b, "\n%s\n", group.title)
+		for _, c := range app.Children {
+			if slices.Contains(group.commands, c.Name) || slices.Contains(group.more, c.Name) {
+				describeCommand(&b, c)
+			}
+		}
+	}
+	say(&b, "\n%s\n\nFor your first task, run each of these in its own terminal:\n", globalFlags)
+	for _, line := range firstCommands {
+		say(&b, "  %s\n", line)
+	}
+	return b.String()
+}
+
+func describeCommand(w io.Writer, c *kong.Node) {
+	say(w, "  %-12s %s\n", c.Name, strings.TrimSuffix(c.Help, "."))
+}
+
+// writeCompactOverview writes the top-level help for a pipe or a file, in the layout of earlier releases.
+func writeCompactOverview(b *strings.Builder, app *kong.Node) {
 	say(b, "Usage: quorate <command> [flags]\n%s Most commands need `quorate dev` first.\n", app.Help)
 	others := slices.DeleteFunc(slices.Clone(app.Children), func(c *kong.Node) bool { return c.Hidden })
 	for _, group := range commandGroups {
 		say(b, "%s\n", group.title)
 		for _, name := range group.commands {
 			i := slices.IndexFunc(others, func(c *kong.Node) bool { return c.Name == name })
-			say(b, "  %-12s %s\n", name, strings.TrimSuffix(others[i].Help, "."))
+			describeCommand(b, others[i])
 			others = slices.Delete(others, i, i+1)
 		}
 	}
@@ -76,7 +113,7 @@ func writeOverview(b *strings.Builder, app *kong.Node) {
 		line = "Other: " + c.Name
 	}
 	say(b, "%s\n", line)
-	say(b, "Global flags: --config=FILE, --version, --help (for a command's flags)\n")
+	say(b, "%s\n", globalFlags)
 }
 
 type versionCmd struct {

@@ -41,13 +41,14 @@ func (k *oneKey) ref() api.KeyRef {
 }
 
 type keyedSendCmd struct {
-	oneKey   `embed:""`
-	Name     string        `arg:"" help:"Name of the signal as which a run reads the message."`
-	Value    *string       `arg:"" optional:"" help:"JSON, plain text, @FILE, or - for standard input. Default: null."`
-	ID       keyFlag       `env:"-" name:"id" placeholder:"ID" help:"Idempotency key. Messages to one key with the same ID are delivered once."`
-	StateTTL time.Duration `env:"-" name:"state-ttl" help:"How long the state outlives the key's last run. Default: as the handler declares."`
-	Wait     bool          `env:"-" xor:"reply" help:"Wait for the run that reads the message, and show it."`
-	Stream   bool          `env:"-" xor:"reply" help:"Print the text that this run streams."`
+	detailFlag `embed:""`
+	oneKey     `embed:""`
+	Name       string        `arg:"" help:"Name of the signal as which a run reads the message."`
+	Value      *string       `arg:"" optional:"" help:"JSON, plain text, @FILE, or - for standard input. Default: null."`
+	ID         keyFlag       `env:"-" name:"id" placeholder:"ID" help:"Idempotency key. Messages to one key with the same ID are delivered once."`
+	StateTTL   time.Duration `env:"-" name:"state-ttl" help:"How long the state outlives the key's last run. Default: as the handler declares."`
+	Wait       bool          `env:"-" xor:"reply" help:"Wait for the run that reads the message, and show it."`
+	Stream     bool          `env:"-" xor:"reply" help:"Print the text that this run streams."`
 }
 
 func (*keyedSendCmd) Help() string {
@@ -101,7 +102,7 @@ func (c *keyedSendCmd) printReply(ctx context.Context, con console, cl *client.C
 		stream := taskStreamCmd{oneTask: oneTask{ID: reply.TaskID, JSON: c.JSON}}
 		return stream.Run(ctx, con, cl)
 	}
-	return showOutcome(ctx, con, cl, reply.TaskID, c.JSON)
+	return showOutcome(ctx, con, cl, reply.TaskID, c.JSON, c.detailFlag)
 }
 
 type keyedGetCmd struct {

@@ -148,6 +148,9 @@ func report(w io.Writer, asJSON bool, err error) int {
 		if e.Hint != "" {
 			say(w, "  hint: %s\n", display.Lines(e.Hint))
 		}
+		if e.Code == "tls_wanted" || e.Code == "token_missing" {
+			say(w, "  for a new cluster's first token, run this on a node's host: %s\n", firstTokenCommand("DATA-DIR"))
+		}
 	default:
 		say(w, "quorate: %s\n", display.Lines(e.Detail))
 	}

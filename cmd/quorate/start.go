@@ -47,7 +47,7 @@ func (f logFlags) adjustableLogger(w io.Writer, level *slog.LevelVar) *slog.Logg
 
 type startCmd struct {
 	DataDir             string         `required:"" placeholder:"DIR" help:"Directory for all of the node's data."`
-	NodeID              string         `placeholder:"N" help:"Permanent ID of the node. Default: generated at the first start."`
+	NodeID              string         `placeholder:"N" help:"Permanent ID of the node. Default: the host name at the first start, with a random suffix."`
 	Zone                string         `placeholder:"NAME" help:"Availability zone or rack of the node. Replicas are spread over zones, so that with three the cluster survives the loss of one."`
 	API                 string         `name:"api" default:"127.0.0.1:7700" env:"QUORATE_LISTEN_API" help:"API listen address: HOST:PORT, HOST or PORT."`
 	Peer                string         `default:"127.0.0.1:7701" help:"Listen address for node-to-node traffic."`
@@ -248,11 +248,12 @@ func (c *startCmd) Run(ctx context.Context, con console) error {
 	if err != nil {
 		return restartWithSpace(ctx, &cfg, err)
 	}
-	var releaser sync.WaitGroup
-	defer releaser.Wait()
+	var background sync.WaitGroup
+	defer background.Wait()
 	running, stop := context.WithCancel(ctx)
 	defer stop()
-	releaser.Go(func() { manageMemory(running, n.BacklogBytes) })
+	background.Go(func() { manageMemory(running, n.BacklogBytes) })
+	background.Go(func() { c.suggestFirstToken(running, con, &cfg, n) })
 	select {
 	case <-ctx.Done():
 		cfg.Logger.Info("stopping", "layer", "L1", "node", n.NodeID(), "reason", context.Cause(ctx).Error())
@@ -332,6 +333,9 @@ func (c *devCmd) Run(ctx context.Context, con console) error {
 	if awaitReady(fatal, nodes) {
 		say(con.out, "console: http://%s/ui/\n", nodes[0].APIAddr())
 		say(con.out, "ready: export QUORATE_API=http://%s; stop with Ctrl-C\n", nodes[0].APIAddr())
+		if isTerminal(con.out) {
+			say(con.out, "\nFor your first task, run each of these in another terminal:\n  %s\n  %s\n", firstCommands[1], firstCommands[2])
+		}
 		<-fatal.Done()
 	}
 	if ctx.Err() != nil {

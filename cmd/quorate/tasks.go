@@ -41,6 +41,7 @@ type submitCmd struct {
 	affinityFlags `embed:""`
 	limitFlags    `embed:""`
 	termFlags     `embed:""`
+	detailFlag    `embed:""`
 	Skip          bool   `help:"Skip the task instead of failing it if an --after dependency fails."`
 	File          string `placeholder:"TASKS.jsonl" help:"Submit tasks from a file (- for standard input) of JSON Lines, concatenated objects or an array. Other flags set defaults for each task. A syntax error in a file submits nothing; a rejected task does not stop the others."`
 	Wait          bool   `help:"Wait for the tasks to finish, and exit with 1 unless all complete."`
@@ -88,18 +89,20 @@ func (c *submitCmd) Run(ctx context.Context, con console, cl *client.Client) err
 		say(con.out, "%s\n", v.TaskID)
 		return nil
 	}
-	return showOutcome(ctx, con, cl, v.TaskID, c.JSON)
+	return showOutcome(ctx, con, cl, v.TaskID, c.JSON, c.detailFlag)
 }
 
 // showOutcome waits for a task and prints it. It returns an error unless the task completes.
-func showOutcome(ctx context.Context, con console, cl *client.Client, id string, inJSON bool) error {
+func showOutcome(ctx context.Context, con console, cl *client.Client, id string, inJSON bool, detail detailFlag) error {
 	done := explainTaskWait(ctx, cl, id)
 	t, err := cl.Wait(ctx, id)
 	done()
 	if errors.Is(err, context.Canceled) {
 		return problem(err).WithHint("task %s is still submitted; `quorate task why %[1]s` shows what it is waiting for", id)
 	}
-	if err := showTask(con, t, err, inJSON); err != nil {
+	if err == nil && !inJSON && detail.isBrief(con.out) {
+		printBriefTask(con.out, &t)
+	} else if err := showTask(con, t, err, inJSON); err != nil {
 		return err
 	}
 	if t.State != "completed" {
@@ -301,7 +304,8 @@ func (c *taskWatchCmd) Run(ctx context.Context, con console, cl *client.Client) 
 }
 
 type taskWhyCmd struct {
-	oneTask `embed:""`
+	detailFlag `embed:""`
+	oneTask    `embed:""`
 }
 
 func (c *taskWhyCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -312,6 +316,9 @@ func (c *taskWhyCmd) Run(ctx context.Context, con console, cl *client.Client) er
 	say(con.out, "%s: %s\n", w.State, w.Summary)
 	for _, d := range w.Details {
 		say(con.out, "  %s\n", d)
+	}
+	if c.isBrief(con.out) {
+		w.Controls = applicableControls(w.Controls)
 	}
 	return printControls(con.out, w.Controls)
 }

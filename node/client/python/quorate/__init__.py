@@ -6,8 +6,8 @@
     def greet(t: quorate.Context, name: str) -> str:
         return f"Hello, {name}!"
 
-    app.run()                       # in a worker
-    greet.submit("Ada").result()    # in any program
+    if __name__ == "__main__":  # another program calls greet.submit("Ada").result()
+        app.run()
 
 `quorate help sdks` and `quorate help sdk-steps` are the manual.
 Connection failures and failed attempts go to the logger "quorate".

@@ -58,6 +58,8 @@ func (n *Health) whyEnded(ctx context.Context, w *api.Why, t *api.Task) {
 	case t.State == "failed" && t.StepCount > 0:
 		add("quorate task retry %s repeats the steps and children that ended it, and reuses the other saved steps; it asks first if steps ran after the failure", t.TaskID)
 		add("if other steps ran after the failure, that command names them and changes nothing")
+	case t.State == "failed" && t.Attempts > 0:
+		add("after you have fixed the cause, run it again: quorate task retry %s", t.TaskID)
 	}
 	w.Details = append(w.Details, n.whyCopyFailed(t)...)
 	if t.DeadLetter && t.CreatedByStep && !tasks.IsCopy(t) { // it is detached, or it failed before format 5
