@@ -89,10 +89,22 @@ func Render(s *task.Step) api.Step {
 	if s.Unreached { // so that every SDK, also an older one, requests the child again
 		out.Fingerprint = ""
 	}
+	if awaitsRepetition(s) {
+		out.State = api.StepOpen
+		out.ErrorCode = ""
+	}
 	if !s.Child.IsZero() {
 		out.TaskID = s.Child.String()
 	}
 	return out
+}
+
+// awaitsRepetition reports whether another caller has undone a step's child, so that the task's next run repeats the call.
+// The ledger closes such a step without an error. A holder that saw it as failed would fail a valid workflow.
+func awaitsRepetition(s *task.Step) bool {
+	closed := s.State == task.StepFailed && s.Error == ""
+	retired := s.Name != task.OriginalName(s.Name)
+	return closed && s.Undone && s.Rewound && !retired
 }
 
 // maxRereads limits how often a read starts again because a step was erased or deleted meanwhile.
