@@ -147,7 +147,7 @@ func (p *parser) collect(o *outline, e *evidence) {
 		return
 	}
 	var text, items, boxes bool
-	for _, b := range applyLabels(o.blocks) {
+	for _, b := range applyLabels(o.blocks, p.lines) {
 		switch {
 		case b.kind == tableBlock && titleColumn(cells(b.text)) >= 0:
 			e.table, items = cmp.Or(e.table, b.from+1), true

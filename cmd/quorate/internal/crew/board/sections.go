@@ -64,7 +64,7 @@ func bodyStatus(head block, body []string) string {
 
 // addBlocks adds the tasks before o's first subheading, and returns the other text.
 func (p *parser) addBlocks(o *outline, section string) (notes []block) {
-	blocks := applyLabels(o.blocks)
+	blocks := applyLabels(o.blocks, p.lines)
 	inChecklist := checklistItems(blocks)
 	for i, b := range blocks {
 		isTask := b.isItem() && p.Split != SplitTable || b.kind == textBlock && p.Split == SplitLines
@@ -82,7 +82,10 @@ func (p *parser) addBlocks(o *outline, section string) (notes []block) {
 		case p.byCheckbox() && p.groupsItems(b), b.status == "" && len(body) > 0 && words(b.text) != "" && openWords().MatchString(words(b.text)):
 			nested, err := scan(p.lines[:b.to], b.from+1)
 			p.err = cmp.Or(p.err, err)
-			head := block{from: b.from, to: b.from + 1, text: b.text, status: sectionStatus(b.text)}
+			head := block{from: b.from, to: b.from + 1, text: b.text}
+			if open == 0 || isBareStatus(b.text) {
+				head.status = sectionStatus(b.text)
+			}
 			notes = append(notes, p.walk(&outline{head: head, blocks: nested, end: b.to}, section)...)
 		case status != "":
 			p.leaveOut(b.from, b.to, status)
@@ -127,9 +130,11 @@ func (p *parser) groupsItems(b block) bool {
 
 // applyLabels returns the blocks with the meaning that a line such as "Done:" or "Rules:" gives to those
 // after it. A status applies up to the next label or paragraph, and rules up to a blank line or a checkbox.
-func applyLabels(blocks []block) []block {
+// Only a bare status applies to open checkboxes.
+func applyLabels(blocks []block, lines []string) []block {
 	blocks = slices.Clone(blocks)
 	status, rules, criteria := "", false, false
+	bare := false
 	for i := range blocks {
 		b := &blocks[i]
 		name := words(htmlTag().ReplaceAllString(b.text, ""))
@@ -139,6 +144,7 @@ func applyLabels(blocks []block) []block {
 		switch {
 		case b.kind == textBlock && introduces && b.to == b.from+1:
 			status, rules = matchedStatus(statusWords().FindStringSubmatch(name)), namesRules
+			bare = isBareStatus(name)
 			criteria = criteriaLabel().MatchString(b.text)
 			rules = rules || criteria
 			if status != "" || rules || groupWords().MatchString(name) {
@@ -153,10 +159,15 @@ func applyLabels(blocks []block) []block {
 		case rules && b.kind != otherBlock:
 			b.kind = noteBlock
 		}
-		if b.to > b.from+1 && !b.checkbox { // a label with its items nested in it
+		open, _ := countCheckboxes(lines[b.from:b.to])
+		nestsItems := b.to > b.from+1 && !b.checkbox
+		if nestsItems && (open == 0 || isBareStatus(name)) {
 			b.status = cmp.Or(b.status, matchedStatus(statusWords().FindStringSubmatch(name)))
 		}
-		b.status, b.labelled = cmp.Or(b.status, status), status != ""
+		if bare || open == 0 && !b.checkbox {
+			b.status = cmp.Or(b.status, status)
+			b.labelled = status != ""
+		}
 	}
 	return blocks
 }

@@ -22,6 +22,10 @@ var statusReasons = []string{skipDone, skipDropped, skipInactive}
 var (
 	statusWords = lazyregexp.New(`^(?:(?:please|recently|already|currently|explicitly|work|maybe|for|tasks|what i?s) )?` + statuses +
 		`(?: (?:tasks|items|things|features|work|issues|bugs|goals|plans|enhancements|improvements|ideas|someday|maybe|(?:these|the following)(?: .*)?|yet|so far|(?:and )?(?:deployed|merged|shipped)|today|yesterday|(?:(?:in|on|by|for|this|last|until) |v?\d).*))?$`)
+	// bareStatusWords is the subset of statusWords that says nothing but the status.
+	bareStatusWords = lazyregexp.New(`^(?:(?:please|recently|already|currently|explicitly|work|maybe|for|tasks) )?` + statuses +
+		`(?: (?:tasks|items|features|work|goals|plans|enhancements|improvements|ideas|someday|maybe|yet|so far|for now))?$|` +
+		`^(?:please )?do ?n.t (?:do|fix|start|work on) (?:these|the following)(?: yet)?$`)
 	openWords  = lazyregexp.New(`^(?:|open(?:ed)?|reopened|to ?do|new|no|ready|next|planned|pending|backlog|not (?:started|done))$`)
 	listWords  = lazyregexp.New(`^(?:\S+ ){0,2}(?:backlog|to ?dos?|tasks|tonight)$`)
 	groupWords = lazyregexp.New(`^(?:(?:phase|milestone|sprint|stage|week|wave|version|release) (?:v?\d+|[a-z]|[ivx]+|one|two|three)\b.*|[vpq]\d+(?: \d+)*|(?:\S+ )?priority|` +
@@ -81,6 +85,12 @@ func sectionStatus(text string) string {
 		}
 	}
 	return ""
+}
+
+// isBareStatus reports whether a label says nothing but a status, unlike "Fixed on Monday: the login page".
+func isBareStatus(label string) bool {
+	name := words(label)
+	return bareStatusWords().MatchString(name) || !strings.Contains(name, " ") && sectionStatus(name) != ""
 }
 
 // markedStatus returns the status at either end of a title, as in "DONE: Add coupons".
