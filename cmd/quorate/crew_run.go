@@ -69,15 +69,15 @@ The run exits when every task is finished or needs you, with code 1 if a task
 failed. "--until 07:00" stops the agents at that time, and lets queued merges
 finish; Ctrl-C stops both. The next run continues the saved work.
 
-A turn in which the model never responded uses no attempt and no budget. The
-agent is paused for 5 seconds, and twice as long each time, up to 5 minutes.
-After 6 hours without a response, the task needs you.
+An outage uses no attempt. The agent is paused for 5 seconds, and twice as long
+each time, up to 5 minutes. After 6 hours, the task needs you.
 
 A --command program runs in the worktree once for each turn, with the whole
 request and any feedback on stdin. It edits files, and the crew commits them.
 The end of stdout is its message. Its exit code decides the turn:
 
   0      Finished.
+  69     An outage. The task waits, and uses no attempt.
   75     A usage limit. The task waits, and uses no attempt.
   other  Failed. The program gets three more tries.
 

@@ -78,7 +78,7 @@
 //   - A conflict in a binary, deleted or renamed file, which the agent neither changes nor confirms; changes inside a
 //     submodule, which a crew cannot merge; two reviews without a verdict: The task needs a person.
 //   - A limit without a reset time: The agent is paused for 30 seconds, and twice as long each time, up to 30 minutes.
-//     After a turn without a response, the pause grows from 5 seconds to 5 minutes; see outage.go.
+//     In an outage, the pause grows from 5 seconds to 5 minutes; see outage.go.
 //   - The remote rejects pushes for a minute, for example to a protected branch: The run stops with the remote's
 //     message.
 //   - The target is checked out, being rebased or deleted, or signing fails: The run stops with the reason. Start it

@@ -1,35 +1,138 @@
 package crew
 
-// A turn in which the model never responded says nothing about its task, so it uses no attempt. The error's
-// text is shown, but decides nothing. The agent is paused, and the task moves to another agent or returns to
-// the end of the queue. A request that the provider always refuses therefore does not block the other tasks.
+// A turn's error is the fault of its task or of the agent's provider. A task that always fails must fail soon,
+// because its turns cost money, but an outage must not fail the backlog. The error's text decides nothing.
+//
+//   - An outage is certain if the model never responded, if the agent reports one, or if the model requests of
+//     outageTasks tasks have failed since the agent last finished a turn. It may last for defaultOutageTimeout.
+//   - An outage is suspected if a model request has failed without a status, or a second task has an error. It may
+//     last for maxSuspectedPauses, because tasks that always fail look the same.
+//   - Any other error uses an attempt.
+//
+// In an outage, no attempt is used. The agent is paused, and the task moves to another agent or returns to the
+// end of the queue. A request that the provider always refuses therefore does not block the other tasks.
+//
+// Another task's finished turn is no evidence against a task: an overloaded provider answers some requests. Nor
+// can an attempt depend on such a turn, because the last task of a backlog would then never fail.
 
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/driver"
 	"github.com/quorate/quorate/node/api/backlog"
+	"github.com/quorate/quorate/node/client"
 )
 
 const (
-	// The pause of an agent whose model does not respond doubles between these bounds.
+	// The pause of an agent in an outage doubles between these bounds.
 	firstOutagePause = 5 * time.Second
 	maxOutagePause   = 5 * time.Minute
-	// A task needs a person after defaultOutageTimeout without a response in one run. It must also have had
+	// A task needs a person after defaultOutageTimeout of an outage in one run. It must also have had
 	// minOutageTurns turns, because it may have spent that time in the queue.
 	defaultOutageTimeout = 6 * time.Hour
 	minOutageTurns       = 4
+	// maxSuspectedPauses limits a suspected outage. These pauses add up to 75 seconds.
+	maxSuspectedPauses = 4
+	// outageTasks is the number of tasks whose failed model requests confirm an outage.
+	outageTasks = 3
 )
 
-// handleOutage handles a turn or a review in which the model never responded.
-func (j *job) handleOutage(ctx context.Context, a *account, agentError string) error {
+// errorAction says how a task continues after an error.
+type errorAction int
+
+const (
+	retryNow         errorAction = iota // uses an attempt
+	retryAfterOthers                    // uses an attempt; with one slot, only the next task can reveal an outage
+	waitForProvider
+)
+
+// errorStreak holds an agent's errors since it last finished a turn.
+type errorStreak struct {
+	causes  map[string]driver.Cause // of each task's last error
+	pauses  int                     // for a suspected outage
+	resumed time.Time               // the end of the pause before the last counted one, so that parallel errors count once
+}
+
+// add records a task's error. pausedUntil is the end of the agent's current or last pause.
+func (s *errorStreak) add(task string, out driver.Outcome, now, pausedUntil time.Time) errorAction {
+	if out.NoResponse || out.Cause == driver.Unavailable {
+		return waitForProvider
+	}
+	if s.causes == nil {
+		s.causes = map[string]driver.Cause{}
+	}
+	_, repeated := s.causes[task]
+	s.causes[task] = out.Cause
+	requestFailed := out.Cause == driver.RequestFailed
+	if requestFailed && s.failedRequests() >= outageTasks {
+		return waitForProvider
+	}
+	if requestFailed || len(s.causes) > 1 {
+		startsPause := !now.Before(pausedUntil) && !pausedUntil.Equal(s.resumed)
+		if s.pauses == 0 || startsPause {
+			s.pauses++
+			s.resumed = pausedUntil
+		}
+		if s.pauses <= maxSuspectedPauses {
+			return waitForProvider
+		}
+	}
+	if repeated {
+		return retryAfterOthers
+	}
+	return retryNow
+}
+
+func (s *errorStreak) failedRequests() (tasks int) {
+	for _, cause := range s.causes {
+		if cause == driver.RequestFailed {
+			tasks++
+		}
+	}
+	return tasks
+}
+
+// handleError handles an author's turn that ended with an error.
+func (j *job) handleError(ctx context.Context, a *account, out driver.Outcome) error {
+	feedback := interruptedPrompt(j.Feedback, reasonOf(out))
+	action := j.pool.failed(a, j.attempt.ID, out)
+	if action == waitForProvider {
+		if !out.NoResponse {
+			j.Feedback = feedback
+		}
+		return j.handleOutage(ctx, a, out)
+	}
+	j.Outage = backlog.Outage{}
+	reason := describeError(a, out)
+	if err := j.sendBack(ctx, reason, feedback); err != nil {
+		j.pool.forgetErrors(a, j.attempt.ID)
+		return err
+	}
+	if action == retryAfterOthers {
+		return client.Release(errors.New(reason), 0)
+	}
+	return nil
+}
+
+// describeError returns one line about a failed turn, for the report.
+func describeError(a *account, out driver.Outcome) string {
+	if out.NoResponse {
+		return a.Name + " got no response from its model: " + firstLine(reasonOf(out))
+	}
+	return "the turn of " + a.Name + " ended with an error: " + firstLine(reasonOf(out))
+}
+
+// handleOutage handles a turn or a review that failed in an outage.
+func (j *job) handleOutage(ctx context.Context, a *account, out driver.Outcome) error {
 	if j.Outage.Since.Before(j.started) {
 		j.Outage = backlog.Outage{Since: time.Now()}
 	}
 	j.Outage.Turns++
-	reason := a.Name + " got no response from its model: " + firstLine(agentError)
+	reason := describeError(a, out)
 	until := j.pool.pauseForOutage(a, cmp.Or(j.outagePause, firstOutagePause), reason)
 	if j.Outage.Turns < minOutageTurns || time.Since(j.Outage.Since) < cmp.Or(j.outageTimeout, defaultOutageTimeout) {
 		j.note("%s; it is paused until %s, and no attempt is used", reason, until.Format(time.TimeOnly))
@@ -38,6 +141,6 @@ func (j *job) handleOutage(ctx context.Context, a *account, agentError string) e
 	if j.Phase != backlog.PhaseReview {
 		j.forgetConversation() // the provider may be refusing its history
 	}
-	return j.ask(ctx, fmt.Sprintf("%s\nThe task has had no response in %d turns since %s. Correct the cause, and reply to continue.",
+	return j.ask(ctx, fmt.Sprintf("%s\nThe task has had %d failed turns since %s. Correct the cause, and reply to continue.",
 		reason, j.Outage.Turns, j.Outage.Since.Local().Format("Mon 15:04")))
 }

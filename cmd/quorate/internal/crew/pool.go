@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/driver"
 	"github.com/quorate/quorate/cmd/quorate/internal/git"
 	"github.com/quorate/quorate/cmd/quorate/internal/logins"
 )
@@ -63,6 +64,7 @@ type account struct {
 	agentPause
 	pause    time.Duration // the length of the last pause without a known end
 	disabled bool
+	streak   errorStreak
 }
 
 // agentPause says until when an agent is not used, and why.
@@ -226,7 +228,7 @@ func (p *pool) pause(a *account, resetsAt time.Time) time.Time {
 	return p.extendPause(a, agentPause{until: resetsAt}, firstPause, maxPause)
 }
 
-// pauseForOutage stops using a because its model does not respond, and returns the end of the pause.
+// pauseForOutage stops using a because its provider seems to be down, and returns the end of the pause.
 func (p *pool) pauseForOutage(a *account, shortest time.Duration, reason string) time.Time {
 	return p.extendPause(a, agentPause{outage: reason}, shortest, maxOutagePause)
 }
@@ -259,7 +261,28 @@ func (p *pool) disable(a *account) (left bool) {
 }
 
 // succeeded notes that a has finished a turn.
-func (p *pool) succeeded(a *account) { p.change(func() { a.pause = 0 }) }
+func (p *pool) succeeded(a *account) { p.change(a.resetBackoff) }
+
+func (a *account) resetBackoff() {
+	a.pause = 0
+	a.streak = errorStreak{}
+}
+
+// failed notes that a turn of a has ended with an error, and returns how the task continues.
+func (p *pool) failed(a *account, task string, out driver.Outcome) (action errorAction) {
+	p.change(func() { action = a.streak.add(task, out, time.Now(), a.until) })
+	return action
+}
+
+// forgetErrors removes a task that has failed permanently from a's streak, so that a later outage is judged afresh.
+func (p *pool) forgetErrors(a *account, task string) {
+	p.change(func() {
+		delete(a.streak.causes, task)
+		if len(a.streak.causes) == 0 {
+			a.resetBackoff()
+		}
+	})
+}
 
 func (p *pool) canWork(a *account) bool {
 	p.mu.Lock()

@@ -34,9 +34,15 @@ func (j *job) review(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		attempted := out.Status == driver.Finished || out.Status == driver.Failed && !out.NoResponse
+		attempted := out.Status == driver.Finished || out.Status == driver.Failed
 		if stopped != nil || !attempted {
 			if err := j.unfinished(ctx, a, out, stopped); err != nil || j.Phase != backlog.PhaseReview {
+				return err
+			}
+			continue
+		}
+		if out.Status == driver.Failed && j.pool.failed(a, j.attempt.ID, out) == waitForProvider {
+			if err := j.handleOutage(ctx, a, out); err != nil || j.Phase != backlog.PhaseReview {
 				return err
 			}
 			continue

@@ -92,6 +92,8 @@ func (j *job) turn(ctx context.Context, a *account, t driver.Turn) (out driver.O
 	if !out.NoResponse { // otherwise the next turn repeats this one, with the same prompt
 		j.Conversation = m.state.Conversation
 		j.Meter = m.state.Meter
+	}
+	if out.Status != driver.Failed {
 		j.Outage = backlog.Outage{}
 	}
 	switch {

@@ -207,7 +207,7 @@ func (j *job) unfinished(ctx context.Context, a *account, out driver.Outcome, st
 	if err := j.save(ctx); err != nil || stopped != nil {
 		return cmp.Or(stopped, err)
 	}
-	reason := text.Redact(cmp.Or(out.Reason, "it gave no reason"))
+	reason := reasonOf(out)
 	switch {
 	case out.Status == driver.Limited:
 		j.note("%s has reached its usage limit, and is paused until %s", a.Name, j.pool.pause(a, out.ResetsAt).Local().Format("Mon 15:04:05"))
@@ -220,15 +220,16 @@ func (j *job) unfinished(ctx context.Context, a *account, out driver.Outcome, st
 		return context.Cause(j.working)
 	case out.Status == driver.Capped && j.TaskBudget > 0:
 		return j.overBudget()
-	case out.NoResponse:
-		return j.handleOutage(ctx, a, reason)
 	case j.Phase == backlog.PhaseReview:
 		return errors.New("the review failed: " + reason)
 	default:
-		return j.sendBack(ctx, "the turn of "+a.Name+" ended with an error: "+firstLine(reason), interruptedPrompt(j.Feedback, reason))
+		return j.handleError(ctx, a, out)
 	}
 	return nil
 }
+
+// reasonOf returns why a turn did not finish, without secrets.
+func reasonOf(out driver.Outcome) string { return text.Redact(cmp.Or(out.Reason, "it gave no reason")) }
 
 // forgetConversation makes the author's next turn start a new conversation.
 func (j *job) forgetConversation() {

@@ -26,6 +26,18 @@ func acpErrorStatus(code int, text string) Status {
 	return status
 }
 
+// acpCause classifies the error of a failed turn.
+func acpCause(err error) Cause {
+	e, ok := errors.AsType[*acp.RequestError](err)
+	switch {
+	case !ok:
+		return OtherError
+	case e.Code == http.StatusInternalServerError: // Gemini CLI's code for an error without a status
+		return RequestFailed
+	}
+	return requestCause(e.Code)
+}
+
 // acpLimit is a usage limit that was observed outside the protocol.
 type acpLimit struct {
 	reason   string

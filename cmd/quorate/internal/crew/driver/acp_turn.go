@@ -195,6 +195,7 @@ func (s *acpTurn) outcome(err error) Outcome {
 	out := Outcome{Status: Finished, Conversation: s.Conversation, Message: messageTail(s.message.String()), Denied: s.denied}
 	if err != nil {
 		out.Status, out.Reason, out.ResetsAt = classifyACPError(err, s.stderr.String(), s.prompted)
+		out.Cause = acpCause(err)
 	}
 	switch out.Status {
 	case Limited:

@@ -94,6 +94,7 @@ type claudeStream struct {
 	*stream
 	cost     claudeCost
 	model    string    // of the session, for messages that name none
+	apiError string    // the code of the last failed request, until the next response
 	giveUpAt time.Time // set while a usage limit is in force
 }
 
@@ -115,6 +116,7 @@ func (s *claudeStream) parse(line []byte) bool {
 		if l.RetryDelay > 0 && l.RetryDelay <= float64(maxReset.Milliseconds()) {
 			at = time.Now().Add(time.Duration(l.RetryDelay) * time.Millisecond)
 		}
+		s.out.Cause = requestCause(l.RetryCode) // it may fall silent or crash while it retries
 		s.retrying(errorStatus(l.RetryCode, l.Error), fmt.Sprintf("the request failed with status %d (%s)", l.RetryCode, l.Error), at)
 	case l.Type == "rate_limit_event" && l.Limit.Status == "rejected" && !l.Limit.IsUsingOverage:
 		s.limitEnds = plausibleReset(time.Unix(int64(min(l.Limit.ResetsAt, 1e12)), 0), time.Now())
@@ -148,12 +150,14 @@ func (s *claudeStream) assistant(l *claudeLine) {
 	if l.Error != "" || l.Message.Model == "<synthetic>" { // Claude Code's own words
 		for _, c := range l.Message.Content {
 			if l.Error != "" && l.Parent == "" {
+				s.apiError = l.Error
 				s.fail(errorStatus(l.Status, l.Error+" "+c.Text), c.Text)
 			}
 		}
 		return
 	}
 	s.progress()
+	s.apiError = ""
 	for _, c := range l.Message.Content {
 		switch {
 		case c.Type == "text" && l.Parent == "":
@@ -189,6 +193,7 @@ func (s *claudeStream) result(l *claudeLine) {
 			status = s.out.Status // from an earlier line
 		}
 		s.fail(status, cmp.Or(text, s.out.Reason, l.Terminal, l.Subtype))
+		s.out.Cause = s.cause(l)
 	case l.IsError == nil && l.Subtype != "success":
 		s.fail(Failed, "claude wrote a result that is neither a success nor an error")
 	case l.Terminal != "" && l.Terminal != "completed":
@@ -202,6 +207,20 @@ func (s *claudeStream) result(l *claudeLine) {
 	}
 	s.cost.settle(l, s.worked)
 	s.ended = true
+}
+
+// cause classifies a result that is an error. After a failed request, its subtype is still "success".
+func (s *claudeStream) cause(l *claudeLine) Cause {
+	unexplained := s.apiError == "" || s.apiError == "unknown"
+	switch {
+	case l.Status != 0:
+		return requestCause(l.Status)
+	case s.apiError == "server_error", s.apiError == "overloaded":
+		return Unavailable
+	case l.Subtype == "success" && unexplained:
+		return RequestFailed
+	}
+	return OtherError
 }
 
 func (s *claudeStream) poll() {

@@ -67,6 +67,7 @@ func (s *codexStream) parse(line []byte) bool {
 		if s.fail(status, text); s.out.ResetsAt.IsZero() && earlier.After(time.Now()) {
 			s.out.ResetsAt = earlier // from the preceding error line
 		}
+		s.out.Cause = RequestFailed
 		s.ended = true
 	case "turn.completed":
 		s.progress()

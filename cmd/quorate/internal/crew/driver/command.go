@@ -23,6 +23,8 @@ import (
 )
 
 const (
+	// exitUnavailable is EX_UNAVAILABLE, with which a command reports an outage.
+	exitUnavailable = 69
 	// exitLimited is EX_TEMPFAIL, with which a command reports a usage limit.
 	exitLimited = 75
 	// maxCommandReport limits the line of JSON that may end a command's stdout.
@@ -90,6 +92,10 @@ func (c command) Run(ctx context.Context, t Turn) Outcome {
 		out.Reason = "the command failed: " + err.Error()
 		if last := cmp.Or(finalLine(stderr.String()), finalLine(out.Message)); last != "" {
 			out.Reason += ": " + last
+		}
+		if exited && exit.ExitCode() == exitUnavailable {
+			out.Cause = Unavailable
+			out.NoResponse = true // the caller checks the worktree and the cost
 		}
 	}
 	return out

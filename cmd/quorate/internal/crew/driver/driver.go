@@ -3,6 +3,7 @@ package driver
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -75,9 +76,31 @@ type Outcome struct {
 	Denied       []string  // tool calls that the permissions did not allow, one line each
 	Reason       string    // why the turn did not finish
 	ResetsAt     time.Time // when a limit ends; zero if unknown
-	// NoResponse means that the turn Failed before the model's first response. It is never set for a --command
-	// program, whose exit code decides.
+	// NoResponse means that the turn Failed before the model's first response. A --command program
+	// reports it with exit code 69.
 	NoResponse bool
+	Cause      Cause // of a turn that Failed
+}
+
+// Cause is the kind of error that ended a turn. It comes from codes and event types, never from the error's text.
+type Cause int
+
+// The causes of a failed turn.
+const (
+	OtherError    Cause = iota // a crash, an exit code, silence or a rejected request
+	RequestFailed              // a model request failed, and the agent gave no status
+	Unavailable                // the provider is overloaded or down
+)
+
+// requestCause classifies a failed model request by its HTTP status, which is 0 if unknown.
+func requestCause(status int) Cause {
+	switch {
+	case status >= http.StatusInternalServerError, status == http.StatusRequestTimeout:
+		return Unavailable
+	case status >= http.StatusBadRequest:
+		return OtherError
+	}
+	return RequestFailed
 }
 
 // MaxMessage limits Outcome.Message.

@@ -169,6 +169,7 @@ func (s *stream) setConversation(id string) {
 func (s *stream) progress() {
 	s.worked, s.ended, s.rejections = true, false, 0
 	s.out.Status, s.out.Reason, s.limitEnds = Failed, "", time.Time{}
+	s.out.Cause = OtherError
 }
 
 func (s *stream) say(text string) {
