@@ -71,6 +71,7 @@ func findPreCommit(ctx context.Context, repo git.Options) (h preCommit, err erro
 		return h, err
 	}
 	h.gitDir, h.entry, _ = strings.Cut(filepath.FromSlash(out), "\n")
+	h.gitDir = git.SharedDir(h.gitDir)
 	h.root, _ = repo.Output(ctx, "rev-parse", "--show-toplevel") // a bare repository has none
 	text, _ := os.ReadFile(h.entry)
 	switch dir := filepath.Dir(h.entry); {

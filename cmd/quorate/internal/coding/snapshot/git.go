@@ -46,7 +46,7 @@ func open(ctx context.Context, root string) (*repository, error) {
 		return nil, err
 	}
 	format, common, _ := strings.Cut(out, "\n")
-	r.common = common
+	r.common = git.SharedDir(common)
 	if format == "sha256" {
 		r.hash = sha256.New
 	}

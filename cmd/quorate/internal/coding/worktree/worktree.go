@@ -37,7 +37,7 @@ func Of(ctx context.Context, dir string) (w Tree, err error) {
 		if origin, err = in.Output(ctx, "rev-parse", "--path-format=absolute", "--git-common-dir"); err != nil {
 			return w, err
 		}
-		origin = host + ":" + origin
+		origin = host + ":" + git.SharedDir(origin)
 	}
 	if w.Repository, err = repopath.Repository(origin); err != nil {
 		return w, fmt.Errorf("origin %q: %w", text.Redact(origin), err)

@@ -104,7 +104,8 @@ func CheckName(name string) error {
 
 // commonDir returns the git directory that all worktrees of a repository share.
 func commonDir(ctx context.Context, dir string) (string, error) {
-	return git.Output(ctx, dir, "rev-parse", "--path-format=absolute", "--git-common-dir")
+	common, err := git.Output(ctx, dir, "rev-parse", "--path-format=absolute", "--git-common-dir")
+	return git.SharedDir(common), err
 }
 
 // identity returns the normalized URL of the origin, or HOST:PATH for a local origin or none.

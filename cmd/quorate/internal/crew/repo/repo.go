@@ -52,6 +52,7 @@ func Open(ctx context.Context, dir, remote string) (*Repo, error) {
 		return nil, fmt.Errorf("run this command in a git checkout: %w", err)
 	}
 	r.Root, r.dir, _ = strings.Cut(out, "\n")
+	r.dir = git.SharedDir(r.dir)
 	if r.Subdir, err = r.gitIn(ctx, dir, "rev-parse", "--show-prefix"); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package repo
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,6 +38,9 @@ func (t *Tree) save(ctx context.Context, gitDir string, stale bool) (branch, com
 		_ = os.Remove(filepath.Join(gitDir, name)) // left by a killed process, if it exists
 	}
 	c, err := t.readClaim()
+	if errors.Is(err, os.ErrNotExist) { // as after a review
+		return "", "", cmp.Or(rejoin(gitDir), err)
+	}
 	if err != nil {
 		return "", "", err
 	}
@@ -44,7 +48,11 @@ func (t *Tree) save(ctx context.Context, gitDir string, stale bool) (branch, com
 		_, _ = t.git(ctx, "update-ref", "--no-deref", "HEAD", c.Start, t.rewound) // fails if the agent has committed
 		t.rewound = ""
 	}
-	if commit, err = t.commitAll(ctx, c); err != nil {
+	commit, err = t.commitAll(ctx, c)
+	if err = errors.Join(err, t.keepLeftovers(ctx, gitDir, c.Task, cmp.Or(commit, c.Start))); err == nil {
+		_, err = t.git(ctx, "update-ref", "--no-deref", "HEAD", commit) // the agent may have switched to a private branch
+	}
+	if err != nil {
 		return "", "", fmt.Errorf("%w; its files are kept in %s.damaged-*: %v", ErrDamaged, t.Dir, err)
 	}
 	if !stale || commit != c.Start {
@@ -54,6 +62,9 @@ func (t *Tree) save(ctx context.Context, gitDir string, stale bool) (branch, com
 	}
 	if err := t.saveDropped(ctx, c); err != nil {
 		return "", "", fmt.Errorf("%w; its files are kept in %s.damaged-*: %v", ErrDamaged, t.Dir, err)
+	}
+	if err := rejoin(gitDir); err != nil {
+		return "", "", err
 	}
 	if changed := slices.DeleteFunc(t.changedSubmodules(ctx), func(s string) bool { return slices.Contains(c.Submodules, s) }); len(changed) > 0 {
 		err = fmt.Errorf("%w (%s); they are kept in %s.damaged-*", ErrSubmodule, strings.Join(changed, ", "), t.Dir)

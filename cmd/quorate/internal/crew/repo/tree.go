@@ -31,6 +31,7 @@ type Tree struct {
 
 	edited  []string // see NoteEdit
 	rewound string   // see Rewind
+	stray   []string // see StrayBranches
 }
 
 // claim records that a worktree may have unsaved work. It is a file beside the worktree, so it survives
@@ -245,6 +246,7 @@ func (t *Tree) Status(ctx context.Context) (string, error) {
 }
 
 // Claim assigns the worktree to a task. Its changes then become that task's work, even after a crash.
+// The worktree is isolated, and has the task's stash.
 func (t *Tree) Claim(ctx context.Context, task string) error {
 	head, err := t.git(ctx, "rev-parse", "HEAD")
 	if err != nil {
@@ -255,15 +257,14 @@ func (t *Tree) Claim(ctx context.Context, task string) error {
 		return err
 	}
 	b, _ := json.Marshal(claim{task, head, t.gitDir(ctx), t.exclude, t.ignored, t.submodules, unnormalized}) // has only strings
-	f, err := os.Create(t.Dir + claimSuffix + ".new")
+	stash, err := t.repo.Stashes(ctx, task)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(b)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+	if err := t.isolate(ctx, stash); err != nil {
 		return err
 	}
-	if err := os.Rename(f.Name(), t.Dir+claimSuffix); err != nil {
+	if err := replaceFile(t.Dir+claimSuffix, string(b), 0o644); err != nil {
 		return err
 	}
 	return t.restoreDropped(ctx, task, head)

@@ -1,0 +1,194 @@
+package repo
+
+// Linked worktrees share refs/stash, so one agent could pop the work of another, or the user's. Git finds the
+// shared refs through the worktree's file "commondir" (see gitrepository-layout). While an agent runs, that file
+// names a private directory, with a copy of the refs, and links to everything else.
+//
+//   - The worktree stays registered, and its objects go directly into the repository.
+//   - The private directory does not know every ref, so extensions.preciousObjects keeps git from pruning there.
+//   - One rename switches "commondir". The private directory is deleted only after its work is in the repository.
+//   - Setup, tests and the crew's commits run with the repository's own directory.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/cmd/quorate/internal/git"
+)
+
+// copiedRefsFile, in the private directory, lists the refs with which the turn began.
+const copiedRefsFile = "copied-refs"
+
+// unlinkedDirs are the repository's directories that a private directory has no link to.
+var unlinkedDirs = []string{"refs", "reftable", "logs", "worktrees", "rebase-merge", "rebase-apply", "sequencer"}
+
+// Isolate gives the worktree an empty stash of its own, until the next Save or Checkout.
+func (t *Tree) Isolate(ctx context.Context) error { return t.isolate(ctx, nil) }
+
+// isolate is like Isolate, but fills the stash with the entries, oldest first.
+func (t *Tree) isolate(ctx context.Context, stash []Stash) error {
+	gitDir := t.gitDir(ctx)
+	if gitDir == "" {
+		return ErrDamaged
+	}
+	if err := rejoin(gitDir); err != nil {
+		return err
+	}
+	private := filepath.Join(gitDir, git.PrivateDir)
+	if err := t.repo.linkShared(private); err != nil {
+		return err
+	}
+	if err := t.writeConfig(ctx, private); err != nil {
+		return err
+	}
+	if err := t.repo.copyRefs(ctx, private); err != nil {
+		return err
+	}
+	for _, s := range stash {
+		if _, err := t.repo.git(ctx, "--git-dir="+private, "update-ref", "--create-reflog", "-m", s.subject, stashRef, s.Commit); err != nil {
+			return err
+		}
+	}
+	return setCommonDir(gitDir, git.PrivateDir)
+}
+
+// isolated reports whether the worktree with the given git directory uses its private directory.
+func isolated(gitDir string) bool {
+	common, _ := os.ReadFile(filepath.Join(gitDir, "commondir")) // git reports a missing file
+	return strings.TrimSpace(string(common)) == git.PrivateDir
+}
+
+// rejoin makes a worktree use the repository's refs again, and deletes its private directory.
+func rejoin(gitDir string) error {
+	if isolated(gitDir) {
+		if err := setCommonDir(gitDir, "../.."); err != nil {
+			return err
+		}
+	}
+	return os.RemoveAll(filepath.Join(gitDir, git.PrivateDir))
+}
+
+func setCommonDir(gitDir, common string) error {
+	return replaceFile(filepath.Join(gitDir, "commondir"), common+"\n", 0o644)
+}
+
+// replaceFile writes a file so that a crash leaves either the old or the new content.
+func replaceFile(path, content string, mode os.FileMode) error {
+	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(content)
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), path)
+}
+
+// linkShared creates a private directory with links to the objects, the hooks and the directories of other tools.
+func (r *Repo) linkShared(private string) error {
+	entries, err := os.ReadDir(r.dir)
+	if err = errors.Join(err, os.MkdirAll(filepath.Join(private, "refs"), 0o755)); err != nil {
+		return err
+	}
+	shared := []string{"shallow"} // even if it is missing, because a shallow fetch affects the shared objects
+	for _, e := range entries {
+		st, err := os.Stat(filepath.Join(r.dir, e.Name()))
+		if err == nil && st.IsDir() && !slices.Contains(unlinkedDirs, e.Name()) {
+			shared = append(shared, e.Name())
+		}
+	}
+	for _, name := range shared {
+		if err := os.Symlink("../../../"+name, filepath.Join(private, name)); err != nil {
+			return err
+		}
+	}
+	return replaceFile(filepath.Join(private, "HEAD"), "ref: "+heads+git.PrivateDir+"\n", 0o644)
+}
+
+// writeConfig makes a private directory include the repository's configuration. It repeats the repository's
+// format, for which git ignores includes.
+func (t *Tree) writeConfig(ctx context.Context, private string) error {
+	format, err := t.git(ctx, "config", "--local", "-z", "--get-regexp", `^(core\.repositoryformatversion|extensions\.[^.]*)$`)
+	if err != nil && !exitedWith(err, 1) {
+		return err
+	}
+	lfs, err := t.git(ctx, "config", "--default=lfs", "lfs.storage")
+	if err != nil {
+		return err
+	}
+	if !filepath.IsAbs(lfs) { // it may not exist yet, and so have no link
+		lfs = filepath.Join(t.repo.dir, lfs)
+	}
+	entries := slices.Concat([]string{"core.repositoryformatversion\n0"}, paths(format), []string{"include.path\n../../../config",
+		"lfs.storage\n" + lfs, "extensions.preciousObjects\ntrue", "gc.auto\n0", "maintenance.auto\nfalse"})
+	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
+	var config strings.Builder
+	for _, entry := range entries {
+		key, value, hasValue := strings.Cut(entry, "\n")
+		if !hasValue {
+			value = "true"
+		}
+		section, name, _ := strings.Cut(key, ".")
+		fmt.Fprintf(&config, "[%s]\n\t%s = \"%s\"\n", section, name, escape.Replace(value))
+	}
+	return replaceFile(filepath.Join(private, "config"), config.String(), 0o644)
+}
+
+// ref is a line of listRefs. target is set for a symbolic ref.
+type ref struct{ object, name, target string }
+
+func (r *Repo) listRefs(ctx context.Context, gitDir string) (string, error) {
+	return r.git(ctx, "--git-dir="+gitDir, "for-each-ref", "--format=%(objectname) %(refname) %(symref)")
+}
+
+// parseRefs parses the output of listRefs. It omits the stash and the refs that belong to one worktree.
+func parseRefs(list string) (refs []ref) {
+	local := []string{stashRef + "/", "refs/bisect/", "refs/worktree/", "refs/rewritten/"}
+	for line := range strings.SplitSeq(list, "\n") {
+		f := strings.Split(line, " ")
+		if len(f) == 3 && !covers(local, f[1]+"/") {
+			refs = append(refs, ref{f[0], f[1], f[2]})
+		}
+	}
+	return refs
+}
+
+// copyRefs copies the repository's refs to a private directory.
+func (r *Repo) copyRefs(ctx context.Context, private string) error {
+	list, err := r.listRefs(ctx, r.dir)
+	if err != nil {
+		return err
+	}
+	_, err = os.Stat(filepath.Join(r.dir, "reftable"))
+	reftable := err == nil
+	if reftable {
+		if err := os.Mkdir(filepath.Join(private, "reftable"), 0o755); err != nil {
+			return err
+		}
+	}
+	var direct strings.Builder
+	for _, ref := range parseRefs(list) {
+		switch {
+		case ref.target != "":
+			if _, err := r.git(ctx, "--git-dir="+private, "symbolic-ref", ref.name, ref.target); err != nil {
+				return err
+			}
+		case reftable:
+			fmt.Fprintln(&direct, "create", ref.name, ref.object)
+		default:
+			fmt.Fprintln(&direct, ref.object, ref.name)
+		}
+	}
+	if reftable {
+		_, err = r.run(context.WithoutCancel(ctx), r.Root, direct.String(), settings, "--git-dir="+private, "update-ref", "--stdin")
+	} else { // git update-ref would create a file for each ref
+		err = replaceFile(filepath.Join(private, "packed-refs"), direct.String(), 0o644)
+	}
+	return errors.Join(err, replaceFile(filepath.Join(private, copiedRefsFile), list, 0o644))
+}
