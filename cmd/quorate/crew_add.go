@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/crew"
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/board"
 	"github.com/quorate/quorate/node/client"
 )
@@ -58,6 +59,11 @@ func (c *crewAddCmd) Run(ctx context.Context, con console, cl *client.Client) er
 		return err
 	}
 	a, err := board.Add(ctx, cl, file, board.AddOptions{Fleet: c.Fleet, Backlog: name, Dir: ".", After: c.After, Again: c.Again, DryRun: c.DryRun})
+	if err == nil {
+		if warning := crew.StaleTarget(ctx, cl, c.Fleet, name, "."); warning != "" {
+			say(con.err, "warning: %s\n", warning)
+		}
+	}
 	switch {
 	case err != nil && len(a.Tasks) == 0:
 		return err

@@ -79,6 +79,7 @@ type runner struct {
 
 	started       time.Time
 	rechecked     time.Time // when watch last checked the suspended tasks against git
+	followed      string    // the checkout's branch at the start; see turnBase
 	sharedInstall bool      // see lockInstall; constant after the preflight
 
 	// working ends when no turn may run any longer; merges continue. Its cause is the reason.

@@ -144,7 +144,7 @@ func (r *runner) landInspected(ctx context.Context, in mergeRequest) (res mergeR
 		return mergeResult{Missing: true}, nil
 	case err != nil:
 		return res, err
-	case len(c.Flags) > 0 || len(gates) > 0:
+	case slices.ContainsFunc(c.Flags, holds) || len(gates) > 0:
 		return mergeResult{Held: true}, nil
 	}
 	return r.land(ctx, in)

@@ -21,6 +21,9 @@ import (
 // maxFlags limits the flags that a change lists. One more counts the rest.
 const maxFlags = 50
 
+// flagStash is the kind of flag for work in a task's stash. Its path is the clone that has the stash.
+const flagStash = "stash"
+
 // describe returns the diffstat and the flags of a task's work. s is the task's state before the inspection.
 func (r *runner) describe(ctx context.Context, w repo.Work, s *backlog.State) (*backlog.Change, error) {
 	if err := r.Repo.Fetch(ctx, w); err != nil {
@@ -34,9 +37,19 @@ func (r *runner) describe(ctx context.Context, w repo.Work, s *backlog.State) (*
 	dropped, known := r.Repo.Dropped(ctx, w.Task, w.Commit)
 	c := &backlog.Change{Files: len(files)}
 	for _, f := range earlier.Flags {
-		if f.Kind == backlog.FlagUnfinished || f.Kind == backlog.FlagDropped && !known { // the diff cannot show these
+		otherStash := f.Kind == flagStash && f.Path != r.Repo.Clone
+		otherDropped := f.Kind == backlog.FlagDropped && !known
+		if f.Kind == backlog.FlagUnfinished || otherStash || otherDropped { // the diff cannot show these
 			c.Flags = append(c.Flags, f)
 		}
+	}
+	stash, err := r.Repo.Stashes(ctx, w.Task)
+	if err != nil {
+		return nil, err
+	}
+	for _, entry := range stash {
+		detail := fmt.Sprintf("the change lacks work that the agent stashed; reply to have it restored, or get it with `git stash apply %.12s`", entry.Commit)
+		c.Flags = append(c.Flags, backlog.Flag{Kind: flagStash, Path: r.Repo.Clone, Detail: detail})
 	}
 	c.Flags = append(c.Flags, inspect.Flags(files, r.Repo.Project(ctx, w.Base, r.Test))...)
 	for _, p := range dropped {
@@ -45,6 +58,7 @@ func (r *runner) describe(ctx context.Context, w repo.Work, s *backlog.State) (*
 	if more := len(c.Flags) - maxFlags; more > 1 {
 		c.Flags = append(c.Flags[:maxFlags], backlog.Flag{Kind: c.Flags[maxFlags].Kind, Detail: fmt.Sprintf("%d more flags", more)})
 	}
+	c.Flags = append(c.Flags, latestWarnings(earlier.Flags)...)
 	for i, f := range c.Flags { // as they return from a checkpoint
 		c.Flags[i].Path, c.Flags[i].Detail = strings.ToValidUTF8(f.Path, "?"), strings.ToValidUTF8(f.Detail, "?")
 	}
@@ -112,7 +126,9 @@ func (j *job) setUnfinished(reason string) {
 	j.Change.Flags = append(unfinishedFlags(reason), others...)
 }
 
-func (j *job) suspect() bool { return len(j.Change.Flags) > 0 && j.Change.AcceptedBy == "" }
+func (j *job) suspect() bool {
+	return slices.ContainsFunc(j.Change.Flags, holds) && j.Change.AcceptedBy == ""
+}
 
 // hold asks a person about the change's flags.
 func (j *job) hold(ctx context.Context) error {

@@ -59,6 +59,7 @@ func (r *runner) preflight(ctx context.Context) (tasks []api.Task, err error) {
 		return nil, err
 	}
 	r.remember(ctx, board.Items(tasks)...)
+	r.followed = r.Repo.CurrentBranch(ctx)
 	tip, base, err := r.chooseBase(ctx)
 	if err != nil {
 		return nil, err

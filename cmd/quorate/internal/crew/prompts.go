@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/driver"
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
 	"github.com/quorate/quorate/cmd/quorate/internal/lazyregexp"
 )
 
@@ -21,6 +22,7 @@ type promptParts struct {
 	changed      string // the files that earlier turns have changed
 	mergeReport  string
 	setupFailure string
+	stash        []repo.Stash
 }
 
 // workPrompt returns the author's prompt. Every prompt has the whole request, because an agent that was
@@ -32,6 +34,9 @@ func (j *job) workPrompt(p promptParts) string {
 	}
 	if len(j.Conflicts) > 0 {
 		news = append(news, j.conflictPrompt(p.mergeReport))
+	}
+	if len(p.stash) > 0 {
+		news = append(news, "An earlier turn left work on this task in the stash. Restore each entry with `git stash pop`, or discard it with `git stash drop`, and continue.")
 	}
 	if p.setupFailure != "" {
 		news = append(news, "The setup of this directory did not succeed.\n"+p.setupFailure)

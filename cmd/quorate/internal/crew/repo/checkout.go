@@ -52,3 +52,30 @@ func (h *History) MergeCommand(ctx context.Context, branch, commit string) strin
 	}
 	return "git merge " + branch
 }
+
+// CurrentBranch returns the checkout's branch, or "" for a detached HEAD.
+func (r *Repo) CurrentBranch(ctx context.Context) string {
+	branch, _ := r.git(ctx, "branch", "--show-current") // the next command meets the same error
+	return branch
+}
+
+// CanAdvance reports whether a target may move from tip to head, which must have all its changes. Only a
+// crew's own branch advances, because a branch such as main must not receive whatever is checked out.
+func (r *Repo) CanAdvance(ctx context.Context, branch, tip, head string) bool {
+	own := strings.HasPrefix(branch, DatedPrefix) || r.CreatedByCrew(ctx, branch)
+	return own && r.History().Absorbed(ctx, head, tip)
+}
+
+// KnownTarget returns the branch that a [Repo.TargetID] names, and its tip, without a fetch. The tip is ""
+// if this clone does not have that target.
+func (r *Repo) KnownTarget(ctx context.Context, id string) (branch, tip string) {
+	store, branch, _ := strings.Cut(id, ":")
+	branch, _, _ = strings.Cut(branch, ":")
+	switch store {
+	case "clone-" + r.CloneID():
+		tip, _ = r.resolve(ctx, heads+branch)
+	case "remote":
+		tip, _ = r.git(ctx, "for-each-ref", "--count=1", "--sort=-committerdate", "--format=%(objectname)", "refs/remotes/*/"+branch)
+	}
+	return branch, tip
+}
