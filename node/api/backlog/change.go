@@ -54,7 +54,7 @@ func (f FileStat) Lines() string {
 	return fmt.Sprintf("+%d -%d", f.Added, f.Deleted)
 }
 
-// Flag is a reason to hold a change for a person.
+// Flag is a reason to hold a change for a person. A flag of the kind "warning" is only reported.
 type Flag struct {
 	Kind   string `json:"kind"`
 	Path   string `json:"path,omitempty"`

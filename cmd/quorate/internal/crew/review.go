@@ -98,6 +98,9 @@ func (j *job) readChange(ctx context.Context, a *account) (out driver.Outcome, s
 	if err == nil {
 		err = j.tree.Checkout(working, j.Commit, false)
 	}
+	if err == nil {
+		err = j.tree.Isolate(working)
+	}
 	if err != nil {
 		return out, nil, err
 	}

@@ -50,6 +50,7 @@ func (j *job) work(ctx context.Context) error {
 	if decided, err := j.decided(ctx); decided {
 		return err
 	}
+	j.watchCheckout(ctx)
 	if err := j.tree.Claim(ctx, j.attempt.ID); err != nil {
 		return err
 	}
@@ -81,7 +82,7 @@ func (j *job) work(ctx context.Context) error {
 
 // prepare checks out the task's work, merges the target into it, and returns the turn's prompt.
 func (j *job) prepare(ctx context.Context) (prompt string, err error) {
-	tip, err := j.Repo.ExistingTip(ctx, j.Config.Into)
+	tip, err := j.turnBase(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -94,6 +95,9 @@ func (j *job) prepare(ctx context.Context) (prompt string, err error) {
 	}
 	w.Commit, w.Base = cmp.Or(w.Commit, tip), cmp.Or(w.Base, tip)
 	var p promptParts
+	if p.stash, err = j.Repo.Stashes(ctx, w.Task); err != nil {
+		return "", err
+	}
 	if p.changed, err = j.Repo.Diff(ctx, w, "--stat=120"); err != nil {
 		return "", err
 	}
@@ -117,6 +121,7 @@ func (j *job) prepare(ctx context.Context) (prompt string, err error) {
 // saveWork commits the worktree to the task's branch, and pushes that if there is a remote.
 func (j *job) saveWork(ctx context.Context) error {
 	branch, commit, saveErr := j.tree.Save(ctx)
+	j.warnOfOutsideWork(ctx)
 	if commit == "" {
 		return saveErr
 	}

@@ -6,6 +6,7 @@
 //   - A worktree is reset only after its changes are on a branch. A branch is deleted only after
 //     its work was merged.
 //   - The target moves only by compare-and-swap, to a commit that has passed the tests.
+//   - An agent has its own stash and a copy of the refs; see private.go.
 //
 // # The target
 //
@@ -13,7 +14,8 @@
 // continues unfinished tasks keeps the earlier crew/DATE, unless you have merged or deleted that branch.
 //
 // If you have merged the target, the next run advances it to HEAD, provided that it is named crew/* or is
-// an unpushed branch that a crew created. Otherwise the run prints how far behind it is.
+// an unpushed branch that a crew created. Otherwise the run prints how far behind it is. An active run
+// does the same before each new task, while the branch on which it started is checked out.
 //
 // # The repository's rules
 //
