@@ -1,6 +1,7 @@
 package git
 
 import (
+	"context"
 	"path/filepath"
 	"strings"
 )
@@ -16,4 +17,10 @@ func SharedDir(common string) string {
 		return common
 	}
 	return filepath.Join(common, "..", "..", "..") // worktrees/NAME/PrivateDir
+}
+
+// HasPrivateStash reports whether the worktree that contains dir uses a [PrivateDir].
+func HasPrivateStash(ctx context.Context, dir string) bool {
+	common, _ := Output(ctx, dir, "rev-parse", "--path-format=absolute", "--git-common-dir") // after an error, the stash counts as shared
+	return common != SharedDir(common)
 }

@@ -233,6 +233,12 @@ func (s *session) checkGit(ctx context.Context, e coding.Event, op shell.GitOp, 
 		return "", failed
 	}
 	command := "`" + display.Short(redactedExcerpt(op.Command, MaxExcerpt), 80) + "`"
+	if op.Name == "stash" && s.run.crew && git.HasPrivateStash(ctx, t.Root) {
+		if op.Discards() { // restoring an entry is safe
+			why = command + " is refused: a crew does not merge stashed work, or pass it to another host. Save your changes with `git diff > FILE` instead."
+		}
+		return why, failed
+	}
 	if op.Name == "stash" {
 		if other := s.stashSharer(ctx, t, failed == nil); other != "" {
 			return fmt.Sprintf("%s is refused: all working trees of a repository share one stash, and %s. You could lose or apply each other's changes. "+
@@ -348,7 +354,7 @@ func uncommittedFiles(ctx context.Context, t worktree.Tree, held []api.Reservati
 
 // stashSharer describes an agent in another working tree with the same stash, or returns "" if there is none.
 func (s *session) stashSharer(ctx context.Context, t worktree.Tree, online bool) string {
-	if s.run.crew {
+	if s.run.crew { // in the user's checkout, or under a runner of an earlier release
 		return "the crew's other agents work in them"
 	}
 	roots, _ := worktree.Siblings(ctx, t.Root)
