@@ -96,8 +96,8 @@ func (r *Repo) applied(ctx context.Context, entry, commit string) bool {
 	return err == nil && r.History().addsNothing(ctx, commit, entry)
 }
 
-// keepRefs copies the refs that the agent has created or changed. It moves no existing branch, which may be
-// checked out or be the target; such commits get a side branch. It returns the branches with work that commit lacks.
+// keepRefs copies the refs that the agent has created or changed. The commits of a branch that cannot move get
+// a side branch. It returns the branches with work that commit lacks.
 func (r *Repo) keepRefs(ctx context.Context, private, task, commit string, copied map[string]string) (stray []string, err error) {
 	list, err := r.listRefs(ctx, private)
 	if err != nil {
@@ -118,7 +118,7 @@ func (r *Repo) keepRefs(ctx context.Context, private, task, commit string, copie
 		if err != nil {
 			return nil, err
 		}
-		if _, exists := r.git(ctx, "update-ref", ref.name, ref.object, ""); exists != nil && own != "" {
+		if !r.moveBranch(ctx, branch, copied[ref.name], ref.object) && own != "" {
 			branch = sideBranch(task, ref.object)
 			if _, err := r.git(ctx, "update-ref", heads+branch, ref.object); err != nil {
 				return nil, err
@@ -129,4 +129,14 @@ func (r *Repo) keepRefs(ctx context.Context, private, task, commit string, copie
 		}
 	}
 	return stray, nil
+}
+
+// moveBranch moves a branch from old to commit unless it is checked out, and reports whether it did. An empty
+// old creates the branch.
+func (r *Repo) moveBranch(ctx context.Context, branch, old, commit string) bool {
+	if dir, err := r.checkedOut(ctx, branch); old != "" && (dir != "" || err != nil) {
+		return false
+	}
+	_, err := r.git(ctx, "update-ref", heads+branch, commit, old)
+	return err == nil
 }

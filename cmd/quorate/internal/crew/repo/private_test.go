@@ -83,7 +83,7 @@ func TestAgentSeesTheRepository(t *testing.T) {
 	}
 }
 
-func TestAgentAddsRefsButMovesNone(t *testing.T) {
+func TestAgentCannotMoveTheOwnersBranch(t *testing.T) {
 	r, tree := claimed(t)
 	sh(t, tree.Dir, "git tag v2 && git switch -q main && echo work > a && git commit -qam work && git switch -qc topic v2")
 	endTurn(t, tree)
@@ -118,4 +118,15 @@ func TestWorkInASharedWorktreeOfAnEarlierReleaseIsSaved(t *testing.T) {
 	startTurn(t, tree, "t2")
 	expect(t, r.Root, "git show crew-task/t1:b stash:a; git for-each-ref refs/quorate-crew/stash", "work\nowner")
 	expect(t, tree.Dir, "git stash list", "")
+}
+
+func TestSubmoduleOfAShallowCloneOutlastsATurn(t *testing.T) {
+	r, tree := claimed(t)
+	sh(t, r.Root, "git clone -q . ../lib && git -c protocol.file.allow=always submodule add -q $PWD/../lib lib && git commit -qm lib && git rev-parse HEAD > .git/shallow")
+	for _, task := range []string{"t1", "t2"} {
+		startTurn(t, tree, task)
+		expect(t, tree.Dir, "git -c protocol.file.allow=always submodule update -q --init && ls lib && git log --format=%s", "a\nlib")
+		endTurn(t, tree)
+		expect(t, tree.Dir, "git -C lib log --format=%s", "first")
+	}
 }
