@@ -70,7 +70,7 @@ type agentRunCmd struct {
 }
 
 func (*agentRunCmd) Help() string {
-	return `The command's environment has QUORATE_TASK_ID, QUORATE_EPOCH, QUORATE_ATTEMPT, QUORATE_IDEMPOTENCY_KEY, QUORATE_ACTION, QUORATE_TARGET, QUORATE_AGENT_ID, QUORATE_FLEET_ID, QUORATE_AFFINITY (empty without a key), QUORATE_OUTCOME_FILE and QUORATE_STEP_SOCKET. A traced task adds TRACEPARENT and TRACESTATE.
+	return `The command's environment has QUORATE_TASK_ID, QUORATE_EPOCH, QUORATE_ATTEMPT, QUORATE_IDEMPOTENCY_KEY, QUORATE_ACTION, QUORATE_TARGET, QUORATE_AGENT_ID, QUORATE_FLEET_ID, QUORATE_AFFINITY (empty without a key), QUORATE_DEPENDENCIES (the IDs of --after), QUORATE_OUTCOME_FILE and QUORATE_STEP_SOCKET. A traced task adds TRACEPARENT and TRACESTATE.
 
 QUORATE_TASK_KEY is the API key for the credential proxy; see "quorate help task-keys". Under an administrator's login, it contains a token for this agent alone, named task-keys, which is created once the cluster has a credential and revoked at exit. It is replaced every 7 days, and expires after 14.
 
@@ -111,7 +111,7 @@ func (c *agentRunCmd) Run(ctx context.Context, con console) error {
 	defer keys.close(ctx)
 	a, err := c.newAgent(execagent.Config{Client: cl, Manifest: m, Command: c.Command, Max: c.Max, Timeout: c.Timeout,
 		Grace: c.Grace, Drain: c.Drain, Logger: c.logger(con.err), HideLog: !c.Logs, ExitCodes: codes, Sources: c.Source, Revision: c.Revision,
-		LastLine: c.LastLine, Env: func(l api.Lease) []string { return append(headers(l), keys.env(ctx, l)...) }})
+		LastLine: c.LastLine, Dependencies: true, Env: func(l api.Lease) []string { return append(headers(l), keys.env(ctx, l)...) }})
 	if err != nil {
 		return usageError{err}
 	}

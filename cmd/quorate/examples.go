@@ -37,7 +37,7 @@ var examples = map[string][]string{
 
 	"submit": {
 		`quorate submit echo:hello --input '{"n":1}' --wait`,
-		"quorate submit --file tasks.jsonl --priority high",
+		"quorate submit convert:file --file tasks.jsonl --priority high",
 		"quorate submit chat:reply --affinity conversation-42 --affinity-wait 10s",
 		"quorate submit export:data --limit export --limit-key acme",
 	},
@@ -68,6 +68,8 @@ var examples = map[string][]string{
 	"task questions": {"quorate task questions --to ann"},
 	"task answer":    {`quorate task answer "$TASK" 'the history'`, `quorate task answer "$TASK" budget 500`},
 	"task readdress": {`quorate task readdress "$TASK" budget --to sam`},
+	"task wait":      {`quorate task wait "$TASK"`, "quorate task wait --session batch-7 --timeout 1h"},
+	"task output":    {`quorate task output "$TASK"`, "quorate task output --session batch-7"},
 	"task watch":     {`quorate task watch "$TASK"`},
 	"task why":       {`quorate task why "$TASK"`},
 	"task logs":      {`quorate task logs --follow "$TASK"`},

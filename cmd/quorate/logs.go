@@ -17,9 +17,9 @@ type taskLogsCmd struct {
 	Follow  bool `short:"f" help:"Stream new output until the task finishes."`
 }
 
-// logsFlag controls whether a command's standard error is published as the task's log.
+// logsFlag controls whether a command's output is published as the task's log.
 type logsFlag struct {
-	Logs bool `negatable:"" default:"true" help:"Publish the tail of the command's standard error, for quorate task logs."`
+	Logs bool `negatable:"" default:"true" help:"Publish the tail of the command's standard output and error, for quorate task logs."`
 }
 
 // followWait is the long-poll timeout for --follow.

@@ -30,14 +30,15 @@ const (
 // no such flag is set.
 func (c *submitCmd) fileDefaults(in io.Reader) ([]byte, error) {
 	switch {
-	case c.What != "":
-		return nil, errors.New("specify ACTION:TARGET or --file, not both")
 	case c.Key != "":
 		return nil, errors.New("--key cannot be combined with --file: give each line an idempotency_key")
 	case c.File == "-" && c.Input == "-":
 		return nil, errors.New("--file and --input cannot both be read from standard input")
 	}
 	spec, err := c.options(in)
+	if err == nil && c.What != "" {
+		spec.Action, spec.Target, err = api.SplitCapability(c.What)
+	}
 	if err != nil || reflect.ValueOf(spec).IsZero() {
 		return nil, err
 	}

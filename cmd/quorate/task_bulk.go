@@ -23,7 +23,11 @@ With filters instead of a task, the command counts the matching tasks, asks for 
 
 var bulkPastTense = map[string]string{api.BulkCancel: "cancelled", api.BulkRetry: "retried", api.BulkDismiss: "dismissed", api.BulkPurge: "purged"}
 
-var errEmptyTask = errors.New("the task is empty; check for an unset shell variable")
+var (
+	errEmptyTask        = errors.New("the task is empty; check for an unset shell variable")
+	errEmptyFleetFilter = errors.New("--fleet is empty; check for an unset shell variable")
+	errNoSelection      = errors.New("specify a task, a filter such as --session or --error, or --all")
+)
 
 // someTasks holds the flags of commands that operate on one task, or on all tasks that a filter selects.
 type someTasks struct {
@@ -94,15 +98,19 @@ func (c *someTasks) forEach(ctx context.Context, con console, run func() error) 
 			return err
 		}
 		refused++
-		say(con.err, "%s: %v\n", id, err)
-		if e, ok := errors.AsType[*api.Error](err); ok && e.Hint != "" {
-			say(con.err, "  hint: %s\n", e.Hint)
-		}
+		printRefusal(con, id, err)
 	}
 	if refused > 0 {
 		return fmt.Errorf("the command failed for %d of %d tasks", refused, len(ids))
 	}
 	return nil
+}
+
+func printRefusal(con console, id string, err error) {
+	say(con.err, "%s: %v\n", id, err)
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Hint != "" {
+		say(con.err, "  hint: %s\n", e.Hint)
+	}
 }
 
 // selection returns the filter, and the time from which its ages count. That time is the first part of --cutoff.
@@ -112,9 +120,9 @@ func (c *someTasks) selection(k *kong.Context) (f api.TaskFilter, began time.Tim
 	case err != nil:
 		return f, began, err
 	case slices.Contains(given, "fleet") && c.Fleet == "":
-		return f, began, usageError{errors.New("--fleet is empty; check for an unset shell variable")}
+		return f, began, usageError{errEmptyFleetFilter}
 	case c.ID == "" && len(given) == 0:
-		return f, began, usageError{errors.New("specify a task, a filter such as --session or --error, or --all")}
+		return f, began, usageError{errNoSelection}
 	}
 	millis := time.Now().UnixMilli()
 	if c.Cutoff != "" {

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -11,33 +13,66 @@ import (
 
 // taskFilterFlags select tasks for a list or a bulk operation. Each has the tag "filter".
 type taskFilterFlags struct {
-	State         []string `filter:"" help:"Filter by states."`
-	Fleet         string   `filter:"" help:"Filter by fleet."`
-	Action        string   `filter:"" env:"-" help:"Filter by action."` // no env: agent run sets QUORATE_ACTION for its command
-	Target        string   `filter:"" env:"-" help:"Filter by target."`
-	Agent         string   `filter:"" help:"Filter by agent."`
-	Session       string   `filter:"" help:"Filter by session."`
-	Parent        string   `filter:"" task:"" env:"-" placeholder:"ID" help:"Only the children of this task."`
-	Key           string   `filter:"" env:"-" help:"Filter by idempotency key."`
-	Error         string   `filter:"" env:"-" placeholder:"TEXT" help:"Filter by text in the error, ignoring case."`
-	Cause         string   `filter:"" env:"-" placeholder:"TEXT" help:"Filter by the exact innermost error, or by a cause that --by-cause prints."`
-	Text          string   `filter:"" env:"-" placeholder:"TEXT" help:"Filter by text in the error or description."`
-	Search        string   `filter:"" env:"-" placeholder:"NAME" help:"Filter by ID, short ID, key, capability, session or agent, or else by text."`
-	Since         timeFlag `filter:"" env:"-" placeholder:"TIME" help:"Created at or after this date (UTC), time (RFC 3339) or age, such as 2h."`
-	Until         timeFlag `filter:"" env:"-" placeholder:"TIME" help:"Created before this time."`
-	FinishedSince timeFlag `filter:"" env:"-" placeholder:"TIME" help:"Finished at or after this time."`
-	FinishedUntil timeFlag `filter:"" env:"-" placeholder:"TIME" help:"Finished before this time."`
-	Retrying      bool     `filter:"" env:"-" help:"Only unfinished tasks that have failed an attempt, or sleep between the tries of a step."`
-	Failed        bool     `filter:"" name:"rollback-failed" help:"Only tasks with an unresolved rollback failure."`
-	Dead          bool     `filter:"" name:"dead-letters" env:"-" help:"Only dead letters: tasks that failed or timed out while no workflow was waiting for them, and that nobody has dismissed."`
+	State         []string       `filter:"" help:"Filter by states. Also accepts queued (ready) and leased (assigned or running)."`
+	Fleet         string         `filter:"" help:"Filter by fleet."`
+	Capability    capabilityFlag `filter:"" env:"-" xor:"action,target" placeholder:"ACTION:TARGET" help:"Filter by capability."`
+	Action        string         `filter:"" env:"-" xor:"action" help:"Filter by action."` // no env: agent run sets QUORATE_ACTION for its command
+	Target        string         `filter:"" env:"-" xor:"target" help:"Filter by target."`
+	Agent         string         `filter:"" help:"Filter by agent."`
+	Session       string         `filter:"" help:"Filter by session."`
+	Parent        string         `filter:"" task:"" env:"-" placeholder:"ID" help:"Only the children of this task."`
+	Key           string         `filter:"" env:"-" help:"Filter by idempotency key."`
+	Error         string         `filter:"" env:"-" placeholder:"TEXT" help:"Filter by text in the error, ignoring case."`
+	Cause         string         `filter:"" env:"-" placeholder:"TEXT" help:"Filter by the exact innermost error, or by a cause that --by-cause prints."`
+	Text          string         `filter:"" env:"-" placeholder:"TEXT" help:"Filter by text in the error or description."`
+	Search        string         `filter:"" env:"-" placeholder:"NAME" help:"Filter by ID, short ID, key, capability, session or agent, or else by text."`
+	Since         timeFlag       `filter:"" env:"-" placeholder:"TIME" help:"Created at or after this date (UTC), time (RFC 3339) or age, such as 2h."`
+	Until         timeFlag       `filter:"" env:"-" placeholder:"TIME" help:"Created before this time."`
+	FinishedSince timeFlag       `filter:"" env:"-" placeholder:"TIME" help:"Finished at or after this time."`
+	FinishedUntil timeFlag       `filter:"" env:"-" placeholder:"TIME" help:"Finished before this time."`
+	Retrying      bool           `filter:"" env:"-" help:"Only unfinished tasks that have failed an attempt, or sleep between the tries of a step."`
+	Failed        bool           `filter:"" name:"rollback-failed" help:"Only tasks with an unresolved rollback failure."`
+	Dead          bool           `filter:"" name:"dead-letters" env:"-" help:"Only dead letters: tasks that failed or timed out while no workflow was waiting for them, and that nobody has dismissed."`
 }
 
 // filter returns the API's form of the flags. Ages count back from now.
 func (f *taskFilterFlags) filter(now time.Time) api.TaskFilter {
-	return api.TaskFilter{States: f.State, FleetID: f.Fleet, Action: f.Action, Target: f.Target, AgentID: f.Agent, SessionID: f.Session,
+	action, target, err := api.SplitCapability(cmp.Or(string(f.Capability), f.Action))
+	if err != nil || f.Target != "" {
+		action = f.Action
+		target = f.Target
+	}
+	return api.TaskFilter{States: taskStates(f.State), FleetID: f.Fleet, Action: action, Target: target, AgentID: f.Agent, SessionID: f.Session,
 		ParentTaskID: f.Parent, Key: f.Key, Error: f.Error, Cause: f.Cause, Text: f.Text, Search: f.Search,
 		Since: f.Since.at(now), Until: f.Until.at(now), FinishedSince: f.FinishedSince.at(now), FinishedUntil: f.FinishedUntil.at(now),
 		Retrying: f.Retrying, RollbackFailed: f.Failed, DeadLetters: f.Dead}
+}
+
+// taskStates translates the column names of "quorate status" into states.
+func taskStates(names []string) (states []string) {
+	for _, name := range names {
+		switch strings.ToLower(name) {
+		case "queued":
+			states = append(states, "ready")
+		case "leased":
+			states = append(states, "assigned", "running")
+		default:
+			states = append(states, name)
+		}
+	}
+	return states
+}
+
+// capabilityFlag is an ACTION:TARGET.
+type capabilityFlag string
+
+// Decode implements kong.MapperValue.
+func (c *capabilityFlag) Decode(ctx *kong.DecodeContext) error {
+	if err := ctx.Scan.PopValueInto("capability", (*string)(c)); err != nil {
+		return err
+	}
+	_, _, err := api.SplitCapability(string(*c))
+	return err
 }
 
 // timeFlag is a date, a time or an age.

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"strings"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
@@ -11,9 +10,6 @@ import (
 
 // explainNoMatch prints the rule of each filter that is easily mistaken for a wider one.
 func explainNoMatch(con console, f *api.TaskFilter) {
-	if action, target, found := strings.Cut(f.Action, ":"); found {
-		say(con.err, "hint: a capability takes two flags: %s\n", commandLine([]string{"--action", action, "--target", target}))
-	}
 	if f.Key != "" || f.Search != "" {
 		say(con.err, "hint: a key or other name must be whole, without wildcards; only errors and descriptions match in part\n")
 	}

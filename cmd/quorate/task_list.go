@@ -26,6 +26,9 @@ type taskListCmd struct {
 func (c *taskListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	f := c.filter(time.Now())
 	f.Partial = c.Partial
+	if split := c.Action != "" && c.Action != f.Action; split && !c.JSON {
+		say(con.err, "hint: read as %s; --capability says the same\n", commandLine([]string{"--action", f.Action, "--target", f.Target}))
+	}
 	bar := newProgressBar(con, "searched", c.JSON)
 	if c.Count || c.ByCause {
 		return c.count(ctx, con, cl, f, bar)

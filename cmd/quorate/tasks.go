@@ -43,7 +43,7 @@ type submitCmd struct {
 	termFlags     `embed:""`
 	detailFlag    `embed:""`
 	Skip          bool   `help:"Skip the task instead of failing it if an --after dependency fails."`
-	File          string `placeholder:"TASKS.jsonl" help:"Submit tasks from a file (- for standard input) of JSON Lines, concatenated objects or an array. Other flags set defaults for each task. A syntax error in a file submits nothing; a rejected task does not stop the others."`
+	File          string `placeholder:"TASKS.jsonl" help:"Submit tasks from a file (- for standard input) of JSON Lines, concatenated objects or an array. A line looks like {\"input\":{\"n\":1}}. The capability and other flags set defaults for each task. A syntax error in a file submits nothing; a rejected task does not stop the others."`
 	Wait          bool   `help:"Wait for the tasks to finish, and exit with 1 unless all complete."`
 	JSON          bool   `name:"json" help:"Print JSON."`
 }
@@ -157,9 +157,11 @@ type taskCmd struct {
 	Dismiss   taskDismissCmd   `cmd:"" help:"Take tasks off the list of dead letters."`
 	Purge     taskPurgeCmd     `cmd:"" help:"Erase and delete finished tasks."`
 	Fork      taskForkCmd      `cmd:"" help:"Run a copy of a task from a step, without repeating its effects."`
+	Wait      taskWaitCmd      `cmd:"" help:"Wait for tasks, and exit with 1 unless all complete."`
+	Output    taskOutputCmd    `cmd:"" help:"Print the results or whole output of finished tasks."`
 	Watch     taskWatchCmd     `cmd:"" help:"Follow a task until it finishes."`
 	Why       taskWhyCmd       `cmd:"" help:"Explain a task's state and what it is waiting for."`
-	Logs      taskLogsCmd      `cmd:"" help:"Show the tail of a task's standard error."`
+	Logs      taskLogsCmd      `cmd:"" help:"Show the tail of a task's output, also while it runs."`
 	Steps     taskStepsCmd     `cmd:"" help:"List a task's steps."`
 	Values    taskValuesCmd    `cmd:"" help:"Show the values that a task has published."`
 	Signal    taskSignalCmd    `cmd:"" help:"Send a signal to a task."`
@@ -204,9 +206,10 @@ func (c *taskGetCmd) Run(ctx context.Context, con console, cl *client.Client) er
 }
 
 type taskRetryCmd struct {
-	someTasks `embed:""`
-	FromStep  *string `env:"-" placeholder:"NAME" help:"Also run this step and all later ones again. An effect with the same input is not repeated."`
-	Force     bool    `env:"-" help:"Retry a failure although its workflow has gone past it. Check first that the later steps have not replaced it or refunded earlier work. For a keyed run, read the error first: this may pay again."`
+	someTasks  `embed:""`
+	Dependents bool    `env:"-" help:"Also retry the tasks that failed or were skipped only because they run --after this task, directly or not. The task itself may have completed since."`
+	FromStep   *string `env:"-" placeholder:"NAME" help:"Also run this step and all later ones again. An effect with the same input is not repeated."`
+	Force      bool    `env:"-" help:"Retry a failure although its workflow has gone past it. Check first that the later steps have not replaced it or refunded earlier work. For a keyed run, read the error first: this may pay again."`
 }
 
 func (*taskRetryCmd) Help() string {
@@ -226,6 +229,9 @@ To run a completed task again, use "task fork".` + bulkHelp + ` Filters also sel
 }
 
 func (c *taskRetryCmd) Run(ctx context.Context, k *kong.Context, con console, cl *client.Client) error {
+	if c.Dependents {
+		return c.retryPipeline(ctx, k, con, cl)
+	}
 	return c.forEach(ctx, con, func() error { return c.run(ctx, k, con, cl) })
 }
 
@@ -276,6 +282,10 @@ func (c *taskDismissCmd) run(ctx context.Context, k *kong.Context, con console, 
 
 type taskWatchCmd struct {
 	oneTask `embed:""`
+}
+
+func (*taskWatchCmd) Help() string {
+	return `The exit code is 0 even if the task fails. In a script, use "task wait".`
 }
 
 // Run prints each observed state change until the task finishes.

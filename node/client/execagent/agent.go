@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -22,8 +23,8 @@ type Config struct {
 	Grace    time.Duration // between SIGTERM and SIGKILL of the command; default 5 s
 	Drain    time.Duration // how long commands may keep running after Run's context is done; default 1 min
 	Logger   *slog.Logger
-	// HideLog keeps the commands' standard error out of the task log (quorate task logs). A
-	// failure's error still includes its tail.
+	// HideLog keeps the commands' output out of the task log (quorate task logs). A
+	// failure's error still includes the tail of standard error.
 	HideLog   bool
 	ExitCodes ExitCodes
 	// Unless Manifest.Version is set, the agent's version is a digest of Command, the scripts that it
@@ -33,6 +34,9 @@ type Config struct {
 	// LastLine makes the last line of standard output that is not blank the result. Earlier lines go to
 	// the task log, so their size is not limited.
 	LastLine bool
+	// Dependencies sets QUORATE_DEPENDENCIES to the IDs in the task's After, separated by spaces. A lease lacks them,
+	// so the agent reads each task before it starts the command.
+	Dependencies bool
 	// Env, if set, returns additional environment variables for a task's command, as NAME=VALUE.
 	Env func(api.Lease) []string
 	// StateDir, if set, is where outcomes are kept until the cluster has them, also through a restart. Agents
@@ -147,19 +151,33 @@ func (a *Agent) Run(ctx context.Context) error {
 // releases their tasks.
 func (a *Agent) Abort() { a.stop() }
 
+// dependencyEnv returns the variable of [Config.Dependencies]. An agent that may not read the task runs without it.
+func (a *Agent) dependencyEnv(ctx context.Context, id string) ([]string, error) {
+	if !a.cfg.Dependencies {
+		return nil, nil
+	}
+	t, err := a.cfg.Client.Task(ctx, id, 0)
+	switch {
+	case err == nil:
+		return []string{"QUORATE_DEPENDENCIES=" + strings.Join(t.After, " ")}, nil
+	case transient(err):
+		return nil, err
+	}
+	a.cfg.Logger.Warn("cannot read the task, so QUORATE_DEPENDENCIES is not set", "layer", "L1", "task", id, "error", err)
+	return nil, nil
+}
+
 // perform runs the command for one task. ctx is cancelled if the task is finished by another caller
 // or is reassigned.
 func (a *Agent) perform(ctx context.Context, t *client.Task) api.Settlement {
 	if !a.checkVersion(ctx) {
 		return api.Settlement{Verdict: api.VerdictRelease, NotDone: true, Error: "the agent's version changed"}
 	}
-	run := ctx
-	if a.cfg.Timeout > 0 {
-		var cancel context.CancelFunc
-		run, cancel = context.WithTimeoutCause(run, a.cfg.Timeout, fmt.Errorf("timed out after %v", a.cfg.Timeout))
-		defer cancel()
+	env, err := a.dependencyEnv(ctx, t.TaskID)
+	if err != nil {
+		return api.Settlement{Verdict: api.VerdictRelease, NotDone: true, Error: "cannot read the task's dependencies: " + err.Error()}
 	}
-	s := a.command(run, t.Lease)
+	s := a.command(ctx, t.Lease, env...)
 	if s.Verdict != api.VerdictComplete && s.Verdict != api.VerdictRelease && ctx.Err() == nil {
 		a.cfg.Logger.Warn("the command failed", "layer", "L1", "task", t.TaskID, "attempt", t.Attempt, "error", s.Error)
 	}

@@ -32,26 +32,31 @@ const pipeWait = time.Second
 
 // command runs the command once in a new session. Its process group is killed when the command
 // exits, ctx is done or this process dies.
-func (a *Agent) command(ctx context.Context, t api.Lease) api.Settlement {
-	in, err := a.stdin, error(nil)
-	if in == nil {
-		if in, err = json.Marshal(t); err != nil {
-			return notRun("cannot encode the task: %v", err)
-		}
-		in = append(in, '\n')
+func (a *Agent) command(ctx context.Context, t api.Lease, env ...string) api.Settlement {
+	run := ctx // storing the output does not count towards the timeout
+	if a.cfg.Timeout > 0 {
+		var cancel context.CancelFunc
+		run, cancel = context.WithTimeoutCause(run, a.cfg.Timeout, fmt.Errorf("timed out after %v", a.cfg.Timeout))
+		defer cancel()
+	}
+	in, err := a.input(&t)
+	if err != nil {
+		return notRun("cannot encode the task: %v", err)
 	}
 	cmd := exec.Command(a.cfg.Command[0], a.cfg.Command[1:]...)
 	cmd.Stdin = bytes.NewReader(in)
-	stdout, stderr := &head{limit: MaxResultBytes}, &tail{limit: MaxStderrBytes}
+	stdout := &spill{head: &head{limit: MaxResultBytes}, limit: maxStoredBytes}
+	defer stdout.close()
+	stderr := &tail{limit: MaxStderrBytes}
 	log := a.show(t)
 	defer log.end()
-	cmd.Stdout, cmd.Stderr = stdout, io.MultiWriter(stderr, log)
+	cmd.Stdout, cmd.Stderr = io.MultiWriter(stdout, log), io.MultiWriter(stderr, log)
 	var lines *lastLine
 	if a.cfg.LastLine {
-		lines = newLastLine(log)
-		cmd.Stdout = lines
+		lines = newLastLine(io.Discard) // the log gets each line at once, not when the next one ends
+		cmd.Stdout = io.MultiWriter(lines, log)
 	}
-	cmd.Env = a.environ(t)
+	cmd.Env = append(a.environ(t), env...)
 	outcomeFile := filepath.Join(os.TempDir(), "quorate-outcome-"+rand.Text()) // unguessable; most commands never create it
 	defer os.Remove(outcomeFile)
 	socket, revoke := a.steps.admit(a.cfg.Client, a.cfg.Manifest.AgentID, &t)
@@ -65,29 +70,30 @@ func (a *Agent) command(ctx context.Context, t api.Lease) api.Settlement {
 		a.cfg.Logger.Warn("cannot start the guard process; if this agent is killed, the command's children keep running", "layer", "L1", "task", t.TaskID, "error", err)
 	}
 	defer g.end()
-	if ctx.Err() != nil {
-		return notRun("%v", context.Cause(ctx))
+	if run.Err() != nil {
+		return notRun("%v", context.Cause(run))
 	}
 	p, err := start(cmd, g)
 	if err != nil {
 		return notRun("cannot start the command: %v", err)
 	}
-	stopped := p.supervise(ctx, a.cfg.Grace)
+	stopped := p.supervise(run, a.cfg.Grace)
 	if lines != nil {
-		stdout = lines.result()
+		stdout.head = lines.result()
 	}
-	s, code := verdict(p.err, stdout, stderr), cmd.ProcessState.ExitCode()
+	s, code := verdict(p.err, stdout.head, stderr), cmd.ProcessState.ExitCode()
 	switch {
 	case stopped: // even exit code 0 may only mean that it obeyed SIGTERM
-		s = unknown("%v%s", context.Cause(ctx), stderr)
+		s = unknown("%v%s", context.Cause(run), stderr)
 	case a.stoppedWithAgent(cmd.ProcessState):
 		s = api.Settlement{Verdict: api.VerdictRelease, Error: s.Error}
 	case code < 0:
 		s.Verdict = api.VerdictUnknown
 	case code > 0:
 		a.cfg.ExitCodes.apply(&s, code)
-	case stdout.over && (a.effect || api.ExactlyOnce(t.Guarantee)):
-		s = api.Settlement{Verdict: api.VerdictComplete, Result: cut(stdout)}
+	}
+	if stdout.head.over && s.Verdict == api.VerdictFail {
+		s = a.settleLargeOutput(ctx, &t, s, stdout, code == 0)
 	}
 	if code < 0 { // killed: it may have acted after writing the file
 		return s
@@ -116,10 +122,13 @@ func (a *Agent) stoppedWithAgent(state *os.ProcessState) bool {
 	}
 }
 
-// cut returns a placeholder for output that is too large for a result. It is used when the command
-// exited with 0, so its effect has happened.
-func cut(stdout *head) json.RawMessage {
-	return json.RawMessage(fmt.Sprintf(`{"result_too_large":true,"stdout_bytes":%d,"limit_bytes":%d}`, stdout.bytes, MaxResultBytes))
+// input returns the command's standard input.
+func (a *Agent) input(t *api.Lease) ([]byte, error) {
+	if a.stdin != nil {
+		return a.stdin, nil
+	}
+	in, err := json.Marshal(t)
+	return append(in, '\n'), err
 }
 
 // verdict converts a command's exit status and output into a settlement.

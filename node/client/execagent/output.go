@@ -11,13 +11,13 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// Timings for uploading a command's standard error.
+// Timings for uploading a command's output.
 const (
 	uploadInterval = time.Second
 	uploadTimeout  = 5 * time.Second // timeout of one upload; also the longest delay of shutdown
 )
 
-// logUploader buffers the tail of a command's standard error and uploads it to the task log. It sends
+// logUploader buffers the tail of a command's output and uploads it to the task log. It sends
 // nothing if the command writes nothing, and the task does not wait for the upload.
 type logUploader struct {
 	a     *Agent

@@ -48,6 +48,8 @@ func (n *Health) whyEnded(ctx context.Context, w *api.Why, t *api.Task) {
 		add("it is the copy of a task in a linked cluster, and %s; retry the original there", tasks.WhyOriginalStays)
 	case t.CreatedByStep && !t.DeadLetter:
 		add("%s", n.describeWorkflow(ctx, t.ParentTaskID))
+	case endedByDependency(t):
+		w.Details = append(w.Details, n.whyDependencyFailed(ctx, t)...)
 	case choice != nil:
 		add("its retry needs a choice: %s", choice.Detail)
 		add("%s", choice.Hint)
@@ -61,6 +63,7 @@ func (n *Health) whyEnded(ctx context.Context, w *api.Why, t *api.Task) {
 	case t.State == "failed" && t.Attempts > 0:
 		add("after you have fixed the cause, run it again: quorate task retry %s", t.TaskID)
 	}
+	w.Details = append(w.Details, n.whyDependentsFailed(ctx, t)...)
 	w.Details = append(w.Details, n.whyCopyFailed(t)...)
 	if t.DeadLetter && t.CreatedByStep && !tasks.IsCopy(t) { // it is detached, or it failed before format 5
 		add("before a retry, check whether its workflow has handled the failure: quorate task steps %s", t.ParentTaskID)

@@ -1,0 +1,141 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+// taskSelection holds the flags of commands that read the named tasks, or all tasks that a filter selects.
+type taskSelection struct {
+	callerFlags     `embed:""`
+	IDs             []string `arg:"" name:"id" task:"" optional:"" help:"Task IDs, short IDs or keys."`
+	taskFilterFlags `embed:""`
+	All             bool `filter:"" env:"-" help:"Select every task, without a filter."`
+	JSON            bool `name:"json" help:"Print each task as one line of JSON."`
+}
+
+// taskIDs returns the named tasks in the given order, or the matching tasks oldest first. An empty selection is an
+// error, so that a script does not take a mistyped filter for success.
+func (s *taskSelection) taskIDs(ctx context.Context, k *kong.Context, con console, cl *client.Client) ([]string, error) {
+	given, err := givenFilters(k)
+	switch {
+	case err != nil:
+		return nil, err
+	case slices.Contains(s.IDs, ""):
+		return nil, usageError{errEmptyTask}
+	case len(s.IDs) > 0 && slices.ContainsFunc(given, func(name string) bool { return name != "fleet" }):
+		return nil, usageError{errors.New("specify tasks or filters, not both")}
+	case len(s.IDs) > 0:
+		return s.IDs, nil
+	case len(given) == 0:
+		return nil, usageError{errNoSelection}
+	case slices.Contains(given, "fleet") && s.Fleet == "":
+		return nil, usageError{errEmptyFleetFilter}
+	}
+	f := s.filter(time.Now())
+	ids, err := listTaskIDs(ctx, cl, f, func(*api.Task) bool { return true })
+	if err == nil && len(ids) == 0 {
+		if !s.JSON {
+			explainNoMatch(con, &f)
+		}
+		return nil, api.Errorf(404, 5, "task_not_found", api.RetryNo, "no task matches the filters").WithHint("check them with `quorate task list`")
+	}
+	return ids, err
+}
+
+// listTaskIDs reads all pages of a filter, and returns the tasks that keep accepts, oldest first.
+func listTaskIDs(ctx context.Context, cl *client.Client, f api.TaskFilter, keep func(*api.Task) bool) (ids []string, _ error) {
+	f.Newest = true // the only order that holds across shards
+	f.Limit = api.MaxPage
+	for {
+		page, err := cl.Tasks(ctx, f)
+		if err != nil {
+			return nil, err
+		}
+		for i := range page.Tasks {
+			if keep(&page.Tasks[i]) {
+				ids = append(ids, page.Tasks[i].TaskID)
+			}
+		}
+		if page.NextCursor == "" {
+			slices.Reverse(ids)
+			return ids, nil
+		}
+		f.Cursor = page.NextCursor
+	}
+}
+
+type taskWaitCmd struct {
+	taskSelection `embed:""`
+	Timeout       time.Duration `env:"-" placeholder:"DURATION" help:"Stop waiting after this long, and exit with 1. The tasks keep running. Default: no limit."`
+}
+
+func (*taskWaitCmd) Help() string {
+	return `The command waits for every task, even after one has failed. Filters select the tasks that match when it starts, finished or not. It exits with 1 if none matches.`
+}
+
+// Run waits for the selected tasks, and returns an error unless all complete.
+func (c *taskWaitCmd) Run(ctx context.Context, k *kong.Context, con console, cl *client.Client) error {
+	if c.Timeout < 0 {
+		return usageError{errors.New("--timeout is negative; omit it to wait without a limit")}
+	}
+	if c.Timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, c.Timeout)
+		defer cancel()
+	}
+	ids, err := c.taskIDs(ctx, k, con, cl)
+	if err != nil {
+		return err
+	}
+	incomplete := 0
+	for _, id := range ids {
+		t, err := awaitTask(ctx, cl, id)
+		if err != nil {
+			return err
+		}
+		if t.State != "completed" {
+			incomplete++
+		}
+		if err := c.print(con, &t); err != nil {
+			return err
+		}
+	}
+	if !c.JSON {
+		say(con.out, "%d completed, %d did not complete\n", len(ids)-incomplete, incomplete)
+	}
+	if incomplete > 0 {
+		return api.Errorf(409, 5, "not_completed", api.RetryNo, "%d of %d tasks did not complete", incomplete, len(ids)).
+			WithHint("`quorate task why ID` explains a task, and `quorate task retry` takes the same filters")
+	}
+	return nil
+}
+
+func (c *taskWaitCmd) print(con console, t *api.Task) error {
+	if c.JSON {
+		return json.NewEncoder(con.out).Encode(t)
+	}
+	if t.State != "completed" {
+		say(con.err, "task %s ended %s: %s\n", t.TaskID, t.State, shownLine(api.ErrorCause(t.LastError)))
+	}
+	return nil
+}
+
+// awaitTask returns a finished task or an error.
+func awaitTask(ctx context.Context, cl *client.Client, id string) (api.Task, error) {
+	defer explainTaskWait(ctx, cl, id)()
+	t, err := cl.Wait(ctx, id)
+	if t.CompletedAt == nil && ctx.Err() != nil {
+		return t, api.Errorf(409, 5, "not_completed", api.RetryLater, "stopped waiting for task %s", id).
+			WithHint("no task was cancelled; `quorate task why %s` shows its state", id)
+	}
+	return t, err
+}

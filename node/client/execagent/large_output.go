@@ -1,0 +1,117 @@
+package execagent
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/quorate/quorate/node/api"
+)
+
+// Limits of the standard output that one attempt stores as files. A failed attempt leaves room for later ones.
+const (
+	maxStoredBytes        = 1 << 30
+	maxStoredFailureBytes = api.MaxFileBytes
+)
+
+// LargeOutput is the result of a command whose standard output exceeds [MaxResultBytes].
+type LargeOutput struct {
+	TooLarge    bool     `json:"result_too_large"` // always true
+	Bytes       int64    `json:"stdout_bytes"`
+	LimitBytes  int64    `json:"limit_bytes"`
+	Files       []string `json:"files,omitempty"`        // the task's files that hold the output, in order
+	StoredBytes int64    `json:"stored_bytes,omitempty"` // less than Bytes if the files lack the end
+}
+
+// spill is a writer that fills a head, and moves to a temporary file when the output outgrows it. It never fails,
+// because the command would block on its pipe.
+type spill struct {
+	head  *head
+	limit int64 // of the file
+	file  *os.File
+	size  int64
+	err   error // the first error of the file
+}
+
+// Write implements io.Writer.
+func (s *spill) Write(p []byte) (int, error) {
+	if !s.head.over && s.head.buf.Len()+len(p) > s.head.limit {
+		s.file, s.err = os.CreateTemp("", "quorate-stdout-")
+		if s.err == nil {
+			s.err = os.Remove(s.file.Name()) // so that a crash leaves nothing
+		}
+		s.append(s.head.buf.Bytes())
+	}
+	s.append(p)
+	return s.head.Write(p)
+}
+
+func (s *spill) append(p []byte) {
+	if s.file == nil || s.err != nil {
+		return
+	}
+	var n int
+	n, s.err = s.file.Write(p[:min(int64(len(p)), s.limit-s.size)])
+	s.size += int64(n)
+}
+
+// content returns as much of the output as was kept.
+func (s *spill) content() (io.ReaderAt, int64) {
+	if kept := int64(s.head.buf.Len()); s.size <= kept {
+		return bytes.NewReader(s.head.buf.Bytes()), kept
+	}
+	return s.file, s.size
+}
+
+func (s *spill) close() {
+	if s.file != nil {
+		_ = s.file.Close() // its content is no longer needed
+	}
+}
+
+// settleLargeOutput stores an oversized output, and returns the settlement that refers to it. If none of the output
+// can be stored, a command that succeeded keeps its failure s, unless it has performed an effect.
+func (a *Agent) settleLargeOutput(ctx context.Context, t *api.Lease, s api.Settlement, stdout *spill, succeeded bool) api.Settlement {
+	limit := int64(maxStoredFailureBytes)
+	if succeeded {
+		limit = maxStoredBytes
+	}
+	out := LargeOutput{TooLarge: true, Bytes: stdout.head.bytes, LimitBytes: MaxResultBytes}
+	err := a.storeOutput(ctx, t, stdout, limit, &out)
+	if err != nil {
+		a.cfg.Logger.Warn("cannot store all of the command's output", "layer", "L1", "task", t.TaskID, "error", err)
+	}
+	effect := a.effect || api.ExactlyOnce(t.Guarantee)
+	switch {
+	case succeeded && (effect || len(out.Files) > 0):
+		s = api.Settlement{Verdict: api.VerdictComplete}
+	case succeeded && err != nil:
+		s.Error += fmt.Sprintf("; storing it as a file failed: %v", err)
+	}
+	if s.Verdict == api.VerdictComplete || len(out.Files) > 0 {
+		s.Result, _ = json.Marshal(out) // numbers and strings always marshal
+	}
+	return s
+}
+
+// storeOutput uploads up to limit bytes, and records the files in out. A file is written once, so its name has the epoch.
+func (a *Agent) storeOutput(ctx context.Context, t *api.Lease, stdout *spill, limit int64, out *LargeOutput) error {
+	if a.cfg.LastLine { // the line is meant as a value
+		return nil
+	}
+	content, size := stdout.content()
+	size = min(size, limit)
+	for out.StoredBytes < size {
+		name := fmt.Sprintf("stdout-%d-%d", t.Epoch, len(out.Files)+1)
+		part := io.NewSectionReader(content, out.StoredBytes, min(size-out.StoredBytes, api.MaxFileBytes))
+		if _, err := a.cfg.Client.PutFile(ctx, t.TaskID, name, api.FileUpload{AgentID: a.cfg.Manifest.AgentID, Epoch: t.Epoch}, part); err != nil {
+			return err
+		}
+		out.Files = append(out.Files, name)
+		out.StoredBytes += part.Size()
+	}
+	return stdout.err
+}
