@@ -8,6 +8,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/display"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/client/execagent"
@@ -91,7 +92,7 @@ func printOutput(ctx context.Context, w io.Writer, cl *client.Client, t *api.Tas
 		line := unindent(t.Result)
 		_ = json.Unmarshal(t.Result, &line) // only a string replaces it
 		if isTerminal(w) {
-			return say(w, "%s\n", line)
+			return say(w, "%s\n", display.Lines(line))
 		}
 		_, err := io.WriteString(w, line+"\n")
 		return err

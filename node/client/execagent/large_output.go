@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/quorate/quorate/node/api"
 )
@@ -16,6 +17,10 @@ const (
 	maxStoredBytes        = 1 << 30
 	maxStoredFailureBytes = api.MaxFileBytes
 )
+
+// maxStoredResults limits the successful attempts of a task that store their output. A new file counts as progress and
+// resets the task's count of failures, so a result that a quality gate rejects would otherwise be retried forever.
+const maxStoredResults = 4
 
 // LargeOutput is the result of a command whose standard output exceeds [MaxResultBytes].
 type LargeOutput struct {
@@ -75,12 +80,11 @@ func (s *spill) close() {
 // settleLargeOutput stores an oversized output, and returns the settlement that refers to it. If none of the output
 // can be stored, a command that succeeded keeps its failure s, unless it has performed an effect.
 func (a *Agent) settleLargeOutput(ctx context.Context, t *api.Lease, s api.Settlement, stdout *spill, succeeded bool) api.Settlement {
-	limit := int64(maxStoredFailureBytes)
-	if succeeded {
-		limit = maxStoredBytes
+	if !succeeded && !s.NoRetry && t.Attempt > 1 { // a new file would reset the count of failures
+		return s
 	}
 	out := LargeOutput{TooLarge: true, Bytes: stdout.head.bytes, LimitBytes: MaxResultBytes}
-	err := a.storeOutput(ctx, t, stdout, limit, &out)
+	err := a.storeOutput(ctx, t, stdout, succeeded, &out)
 	if err != nil {
 		a.cfg.Logger.Warn("cannot store all of the command's output", "layer", "L1", "task", t.TaskID, "error", err)
 	}
@@ -97,15 +101,39 @@ func (a *Agent) settleLargeOutput(ctx context.Context, t *api.Lease, s api.Settl
 	return s
 }
 
-// storeOutput uploads up to limit bytes, and records the files in out. A file is written once, so its name has the epoch.
-func (a *Agent) storeOutput(ctx context.Context, t *api.Lease, stdout *spill, limit int64, out *LargeOutput) error {
+// checkStoredResults enforces maxStoredResults.
+func (a *Agent) checkStoredResults(ctx context.Context, t *api.Lease) error {
+	if t.Attempt <= maxStoredResults {
+		return nil
+	}
+	steps, err := a.cfg.Client.AllSteps(ctx, t.TaskID)
+	stored := 0
+	for _, s := range steps {
+		if s.Kind == api.StepFile && strings.HasPrefix(s.Name, "stdout-") && strings.HasSuffix(s.Name, "-1") {
+			stored++
+		}
+	}
+	if stored >= maxStoredResults {
+		return fmt.Errorf("%d earlier attempts have stored an output that was not accepted", stored)
+	}
+	return err
+}
+
+// storeOutput uploads the output, and records the files in out. A file is written once, so its name has the epoch.
+func (a *Agent) storeOutput(ctx context.Context, t *api.Lease, stdout *spill, succeeded bool, out *LargeOutput) error {
 	if a.cfg.LastLine { // the line is meant as a value
 		return nil
 	}
 	content, size := stdout.content()
-	size = min(size, limit)
+	prefix := "stdout"
+	if !succeeded {
+		prefix = "failed-stdout"
+		size = min(size, maxStoredFailureBytes)
+	} else if err := a.checkStoredResults(ctx, t); err != nil {
+		return err
+	}
 	for out.StoredBytes < size {
-		name := fmt.Sprintf("stdout-%d-%d", t.Epoch, len(out.Files)+1)
+		name := fmt.Sprintf("%s-%d-%d", prefix, t.Epoch, len(out.Files)+1)
 		part := io.NewSectionReader(content, out.StoredBytes, min(size-out.StoredBytes, api.MaxFileBytes))
 		if _, err := a.cfg.Client.PutFile(ctx, t.TaskID, name, api.FileUpload{AgentID: a.cfg.Manifest.AgentID, Epoch: t.Epoch}, part); err != nil {
 			return err
