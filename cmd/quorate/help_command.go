@@ -26,7 +26,7 @@ var mainFlags = map[string]string{
 }
 
 // briefParagraphs is the number of paragraphs that --help prints of a long description.
-var briefParagraphs = map[string]int{"start": 0, "restore": 5, "credential put": 4, "task retry": 5, "eval": 4, "agent test": 4, "budget charges": 4}
+var briefParagraphs = map[string]int{"start": 0, "restore": 5, "credential put": 4, "task retry": 4, "eval": 4, "agent test": 4, "budget charges": 4}
 
 func hasFlag(flags []*kong.Flag, name string) bool {
 	return slices.ContainsFunc(flags, func(f *kong.Flag) bool { return f.Name == name })

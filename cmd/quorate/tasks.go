@@ -207,7 +207,7 @@ func (c *taskGetCmd) Run(ctx context.Context, con console, cl *client.Client) er
 
 type taskRetryCmd struct {
 	someTasks  `embed:""`
-	Dependents bool    `env:"-" help:"Also retry the tasks that failed or were skipped only because they run --after this task, directly or not. The task itself may have completed since."`
+	Dependents bool    `env:"-" help:"Also retry the tasks that ended only because they run --after it, even if it has since completed."`
 	FromStep   *string `env:"-" placeholder:"NAME" help:"Also run this step and all later ones again. An effect with the same input is not repeated."`
 	Force      bool    `env:"-" help:"Retry a failure although its workflow has gone past it. Check first that the later steps have not replaced it or refunded earlier work. For a keyed run, read the error first: this may pay again."`
 }
