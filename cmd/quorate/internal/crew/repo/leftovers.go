@@ -74,11 +74,11 @@ func (r *Repo) keepStash(ctx context.Context, private, task, commit string, copi
 	for i, entry := range entries {
 		name := fmt.Sprintf("%s%04d-%.12s", stashRefs(task), i, entry)
 		kept[name] = true
-		fmt.Fprintln(&updates, "update", name, entry)
+		updates.WriteString("update " + name + " " + entry + "\n")
 	}
 	for name := range copied {
 		if strings.HasPrefix(name, stashRefs(task)) && !kept[name] {
-			fmt.Fprintln(&updates, "delete", name)
+			updates.WriteString("delete " + name + "\n")
 		}
 	}
 	if updates.Len() > 0 {

@@ -12,7 +12,6 @@ package repo
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -135,7 +134,7 @@ func (t *Tree) writeConfig(ctx context.Context, private string) error {
 			value = "true"
 		}
 		section, name, _ := strings.Cut(key, ".")
-		fmt.Fprintf(&config, "[%s]\n\t%s = \"%s\"\n", section, name, escape.Replace(value))
+		config.WriteString("[" + section + "]\n\t" + name + ` = "` + escape.Replace(value) + "\"\n")
 	}
 	return replaceFile(filepath.Join(private, "config"), config.String(), 0o644)
 }
@@ -180,9 +179,9 @@ func (r *Repo) copyRefs(ctx context.Context, private string) error {
 				return err
 			}
 		case reftable:
-			fmt.Fprintln(&direct, "create", ref.name, ref.object)
+			direct.WriteString("create " + ref.name + " " + ref.object + "\n")
 		default:
-			fmt.Fprintln(&direct, ref.object, ref.name)
+			direct.WriteString(ref.object + " " + ref.name + "\n")
 		}
 	}
 	if reftable {
