@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
 )
 
 // Limits of the standard output that one attempt stores as files. A failed attempt leaves room for later ones.
@@ -21,6 +23,10 @@ const (
 // maxStoredResults limits the successful attempts of a task that store their output. A new file counts as progress and
 // resets the task's count of failures, so a result that a quality gate rejects would otherwise be retried forever.
 const maxStoredResults = 4
+
+// maxUploadRefusals limits the retries of an upload that a quota or a proxy refuses. The lease is renewed meanwhile,
+// so nothing else would end them.
+const maxUploadRefusals = 10
 
 // LargeOutput is the result of a command whose standard output exceeds [MaxResultBytes].
 type LargeOutput struct {
@@ -101,6 +107,26 @@ func (a *Agent) settleLargeOutput(ctx context.Context, t *api.Lease, s api.Settl
 	return s
 }
 
+// putFile uploads one file. It outlasts an outage of the cluster for as long as the lease does.
+func (a *Agent) putFile(ctx context.Context, t *api.Lease, name string, content io.Reader) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	refusals := 0
+	observed := client.WithRetryObserver(ctx, func(err error) {
+		if e, ok := errors.AsType[*api.Error](err); ok && (e.Code == "quota_exceeded" || e.Code == "unexpected_answer") {
+			refusals++
+		}
+		if refusals == maxUploadRefusals {
+			cancel(err)
+		}
+	})
+	_, err := a.cfg.Client.PutFile(observed, t.TaskID, name, api.FileUpload{AgentID: a.cfg.Manifest.AgentID, Epoch: t.Epoch}, content)
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
 // checkStoredResults enforces maxStoredResults.
 func (a *Agent) checkStoredResults(ctx context.Context, t *api.Lease) error {
 	if t.Attempt <= maxStoredResults {
@@ -135,7 +161,7 @@ func (a *Agent) storeOutput(ctx context.Context, t *api.Lease, stdout *spill, su
 	for out.StoredBytes < size {
 		name := fmt.Sprintf("%s-%d-%d", prefix, t.Epoch, len(out.Files)+1)
 		part := io.NewSectionReader(content, out.StoredBytes, min(size-out.StoredBytes, api.MaxFileBytes))
-		if _, err := a.cfg.Client.PutFile(ctx, t.TaskID, name, api.FileUpload{AgentID: a.cfg.Manifest.AgentID, Epoch: t.Epoch}, part); err != nil {
+		if err := a.putFile(ctx, t, name, part); err != nil {
 			return err
 		}
 		out.Files = append(out.Files, name)
