@@ -39,7 +39,7 @@ func TestBriefTaskHasItsResult(t *testing.T) {
 
 func TestOverviewDescribesEveryCommand(t *testing.T) {
 	app := newGrammar(t, nil).Model.Node
-	help := overview(app)
+	help := helpOf(t, "")
 	for _, c := range app.Children {
 		if strings.Contains(help, "\n  "+c.Name+" ") == c.Hidden {
 			t.Errorf("%s (hidden %t) in the overview:\n%s", c.Name, c.Hidden, help)

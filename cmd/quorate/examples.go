@@ -23,7 +23,7 @@ func examplesOf(command *kong.Node) []string {
 // examples maps a command's path to its example command lines. TestExamples checks that every
 // visible command has one and that each one parses.
 var examples = map[string][]string{
-	"":           {"quorate dev"},
+	"":           firstCommands,
 	"dev":        {"quorate dev", "quorate dev --nodes 1 --data-dir ./data"},
 	"connect":    {"quorate connect --dry-run", "quorate connect claude-code codex --yes"},
 	"apply":      {"quorate apply -f teams.yaml --dry-run", "quorate apply -f config/ --prune"},

@@ -23,15 +23,14 @@ import (
 var commandGroups = []struct {
 	title    string
 	commands []string
-	more     []string // the compact overview only names these
 }{
-	{"Get started", []string{"dev", "connect", "login", "console"}, []string{"disconnect", "help", "completion", "version"}},
-	{"Work", []string{"submit", "task", "action", "agent", "crew", "schedule"}, []string{"limit", "step", "keyed", "declaration"}},
-	{"Coordination", []string{"reservation", "handoff", "message"}, []string{"pitfall"}},
-	{"Quality and audit", []string{"gate", "eval", "compliance", "ledger"}, []string{"blueprint"}},
-	{"Access and integrations", []string{"fleet", "token", "credential", "budget", "webhook"}, []string{"local", "hook"}},
-	{"Operations", []string{"start", "status", "doctor", "pause", "apply", "node", "cluster", "backup", "restore"}, []string{"resume", "export", "keygen", "site", "link"}},
-	{"Test Quorate on a temporary cluster", []string{"bench", "chaos"}, nil},
+	{"Get started", []string{"dev", "connect", "login", "console", "disconnect", "help", "completion", "version"}},
+	{"Work", []string{"submit", "task", "action", "agent", "crew", "schedule", "limit", "step", "keyed", "declaration"}},
+	{"Coordination", []string{"reservation", "handoff", "message", "pitfall"}},
+	{"Quality and audit", []string{"gate", "eval", "compliance", "ledger", "blueprint"}},
+	{"Access and integrations", []string{"fleet", "token", "credential", "budget", "webhook", "local", "hook"}},
+	{"Operations", []string{"start", "status", "doctor", "pause", "apply", "node", "cluster", "backup", "restore", "resume", "export", "keygen", "site", "link"}},
+	{"Test Quorate on a temporary cluster", []string{"bench", "chaos"}},
 }
 
 // firstCommands are the commands of the README's first task.
@@ -46,13 +45,9 @@ var firstCommands = []string{
 func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 	var b strings.Builder
 	command := ctx.Selected()
-	if command == nil && isTerminal(ctx.Stdout) {
-		_, err := io.WriteString(ctx.Stdout, overview(ctx.Model.Node))
-		return err
-	}
 	if command == nil {
 		command = ctx.Model.Node
-		writeCompactOverview(&b, command)
+		writeOverview(&b, command)
 	} else if err := printBriefHelp(options, ctx, &b); err != nil {
 		return err
 	}
@@ -63,57 +58,18 @@ func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 	return err
 }
 
-const (
-	overviewColumns = 80
-	globalFlags     = "Global flags: --config=FILE, --version, --help (for a command's flags)"
-)
-
-// overview returns the top-level help for a terminal. The first task comes last, so that it stays on the screen.
-func overview(app *kong.Node) string {
-	var b strings.Builder
-	say(&b, "Usage: quorate <command> [flags]\n\n%s\n", app.Help)
+// writeOverview writes the top-level help: one line per command, without subcommands.
+func writeOverview(b *strings.Builder, app *kong.Node) {
+	say(b, "Usage: quorate <command> [flags]\n\n%s Most commands need `quorate dev` first.\n", app.Help)
 	for _, group := range commandGroups {
-		say(&b, "\n%s\n", group.title)
-		for _, c := range app.Children {
-			if slices.Contains(group.commands, c.Name) || slices.Contains(group.more, c.Name) {
-				describeCommand(&b, c)
-			}
-		}
-	}
-	say(&b, "\n%s\n\nFor your first task, run each of these in its own terminal:\n", globalFlags)
-	for _, line := range firstCommands {
-		say(&b, "  %s\n", line)
-	}
-	return b.String()
-}
-
-func describeCommand(w io.Writer, c *kong.Node) {
-	say(w, "  %-12s %s\n", c.Name, strings.TrimSuffix(c.Help, "."))
-}
-
-// writeCompactOverview writes the top-level help for a pipe or a file, in the layout of earlier releases.
-func writeCompactOverview(b *strings.Builder, app *kong.Node) {
-	say(b, "Usage: quorate <command> [flags]\n%s Most commands need `quorate dev` first.\n", app.Help)
-	others := slices.DeleteFunc(slices.Clone(app.Children), func(c *kong.Node) bool { return c.Hidden })
-	for _, group := range commandGroups {
-		say(b, "%s\n", group.title)
+		say(b, "\n%s\n", group.title)
 		for _, name := range group.commands {
-			i := slices.IndexFunc(others, func(c *kong.Node) bool { return c.Name == name })
-			describeCommand(b, others[i])
-			others = slices.Delete(others, i, i+1)
+			i := slices.IndexFunc(app.Children, func(c *kong.Node) bool { return c.Name == name })
+			say(b, "  %-12s %s\n", name, strings.TrimSuffix(app.Children[i].Help, "."))
 		}
 	}
-	line := "Other: " + others[0].Name
-	for _, c := range others[1:] {
-		if longer := line + ", " + c.Name; len(longer) <= overviewColumns {
-			line = longer
-			continue
-		}
-		say(b, "%s\n", line)
-		line = "Other: " + c.Name
-	}
-	say(b, "%s\n", line)
-	say(b, "%s\n", globalFlags)
+	say(b, "\nGlobal flags: --config=FILE, --version, --help (for a command's flags)\n")
+	say(b, "\nFor your first task, run each example in its own terminal.\n")
 }
 
 type versionCmd struct {

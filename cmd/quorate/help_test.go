@@ -70,7 +70,7 @@ func TestOverview(t *testing.T) {
 	if testing.Short() {
 		t.Skip("parses hundreds of command lines")
 	}
-	const maxRows, maxColumns = 48, 80
+	const maxRows, maxColumns = 80, 80
 	help := helpOf(t, "")
 	if rows := strings.Count(help, "\n"); rows > maxRows {
 		t.Errorf("the overview has %d lines, want at most %d", rows, maxRows)
