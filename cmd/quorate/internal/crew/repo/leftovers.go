@@ -5,7 +5,9 @@ package repo
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -38,8 +40,8 @@ func (r *Repo) Stashes(ctx context.Context, task string) (list []Stash, err erro
 // StrayBranches returns the branches on which the last saved turn made commits that the task's work lacks.
 func (t *Tree) StrayBranches() []string { return t.stray }
 
-// keepLeftovers copies an isolated worktree's stash and refs to the repository. commit has the worktree's
-// files. It is idempotent.
+// keepLeftovers copies an isolated worktree's stash, refs and configuration to the repository. commit has the
+// worktree's files. It is idempotent.
 func (t *Tree) keepLeftovers(ctx context.Context, gitDir, task, commit string) error {
 	t.stray = nil
 	if !isolated(gitDir) {
@@ -58,7 +60,7 @@ func (t *Tree) keepLeftovers(ctx context.Context, gitDir, task, commit string) e
 		return err
 	}
 	t.stray, err = t.repo.keepRefs(ctx, private, task, commit, copied)
-	return err
+	return errors.Join(err, t.repo.keepConfig(ctx, private))
 }
 
 // keepStash replaces the entries with which the turn began by those that commit lacks.
@@ -96,13 +98,15 @@ func (r *Repo) applied(ctx context.Context, entry, commit string) bool {
 	return err == nil && r.History().addsNothing(ctx, commit, entry)
 }
 
-// keepRefs copies the refs that the agent has created or changed. The commits of a branch that cannot move get
+// keepRefs repeats the agent's changes of refs in the repository. The commits of a branch that cannot move get
 // a side branch. It returns the branches with work that commit lacks.
 func (r *Repo) keepRefs(ctx context.Context, private, task, commit string, copied map[string]string) (stray []string, err error) {
 	list, err := r.listRefs(ctx, private)
 	if err != nil {
 		return nil, err
 	}
+	r.deleteRefs(ctx, copied, parseRefs(list)) // first, because topic/new cannot be created beside topic
+	earlier := slices.Collect(maps.Values(copied))
 	changed := slices.DeleteFunc(parseRefs(list), func(ref ref) bool { return ref.target != "" || copied[ref.name] == ref.object })
 	for _, ref := range changed {
 		if !strings.HasPrefix(ref.name, heads) && !strings.HasPrefix(ref.name, "refs/quorate-crew/") {
@@ -124,17 +128,39 @@ func (r *Repo) keepRefs(ctx context.Context, private, task, commit string, copie
 				return nil, err
 			}
 		}
-		if own != "" && !r.History().addsNothing(ctx, commit, own) {
+		if own != "" && !slices.Contains(earlier, own) && !r.History().addsNothing(ctx, commit, own) {
 			stray = append(stray, branch)
 		}
 	}
 	return stray, nil
 }
 
+// deleteRefs deletes the copied refs that do not remain, except checked-out branches and the saved work of tasks.
+func (r *Repo) deleteRefs(ctx context.Context, copied map[string]string, remaining []ref) {
+	deleted := maps.Clone(copied)
+	for _, ref := range remaining {
+		delete(deleted, ref.name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(deleted)) { // origin/HEAD precedes its target
+		branch, isBranch := strings.CutPrefix(name, heads)
+		savedWork := covers([]string{"refs/quorate-crew/", heads + Branch("")}, name)
+		if savedWork || isBranch && r.branchInUse(ctx, branch) {
+			continue
+		}
+		_, _ = r.git(ctx, "update-ref", "--no-deref", "-d", name, deleted[name]) // a concurrent change in the repository wins
+	}
+}
+
+// branchInUse reports whether a branch may be checked out.
+func (r *Repo) branchInUse(ctx context.Context, branch string) bool {
+	dir, err := r.checkedOut(ctx, branch)
+	return dir != "" || err != nil
+}
+
 // moveBranch moves a branch from old to commit unless it is checked out, and reports whether it did. An empty
 // old creates the branch.
 func (r *Repo) moveBranch(ctx context.Context, branch, old, commit string) bool {
-	if dir, err := r.checkedOut(ctx, branch); old != "" && (dir != "" || err != nil) {
+	if old != "" && r.branchInUse(ctx, branch) {
 		return false
 	}
 	_, err := r.git(ctx, "update-ref", heads+branch, commit, old)

@@ -2,7 +2,7 @@ package repo
 
 // Linked worktrees share refs/stash, so one agent could pop the work of another, or the user's. Git finds the
 // shared refs through the worktree's file "commondir" (see gitrepository-layout). While an agent runs, that file
-// names a private directory, with a copy of the refs, and links to everything else.
+// names a private directory, with a copy of the refs and the configuration, and links to everything else.
 //
 //   - The worktree stays registered, and its objects go directly into the repository.
 //   - The private directory does not know every ref, so extensions.preciousObjects keeps git from pruning there.
@@ -23,6 +23,10 @@ import (
 // copiedRefsFile, in the private directory, lists the refs with which the turn began.
 const copiedRefsFile = "copied-refs"
 
+// cloneMarker, in the worktree's git directory, makes git clone fetch the objects instead of copying their
+// directory, which it refuses to do through a link. Other commands read this name only in the common directory.
+const cloneMarker = "shallow"
+
 // unlinkedDirs are the repository's directories that a private directory has no link to.
 var unlinkedDirs = []string{"refs", "reftable", "logs", "worktrees", "rebase-merge", "rebase-apply", "sequencer"}
 
@@ -42,7 +46,7 @@ func (t *Tree) isolate(ctx context.Context, stash []Stash) error {
 	if err := t.repo.linkShared(private); err != nil {
 		return err
 	}
-	if err := t.writeConfig(ctx, private); err != nil {
+	if err := t.copyConfig(ctx, private); err != nil {
 		return err
 	}
 	if err := t.repo.copyRefs(ctx, private); err != nil {
@@ -53,6 +57,9 @@ func (t *Tree) isolate(ctx context.Context, stash []Stash) error {
 			return err
 		}
 	}
+	if err := replaceFile(filepath.Join(gitDir, cloneMarker), "", 0o644); err != nil {
+		return err
+	}
 	return setCommonDir(gitDir, git.PrivateDir)
 }
 
@@ -62,6 +69,19 @@ func isolated(gitDir string) bool {
 	return strings.TrimSpace(string(common)) == git.PrivateDir
 }
 
+// endIsolation saves the worktree if it is isolated.
+func (t *Tree) endIsolation(ctx context.Context) error {
+	gitDir := t.gitDir(ctx)
+	if gitDir == "" || !isolated(gitDir) {
+		return nil
+	}
+	_, _, err := t.save(ctx, gitDir, false)
+	if errors.Is(err, os.ErrNotExist) { // it has no claim
+		return nil
+	}
+	return err
+}
+
 // rejoin makes a worktree use the repository's refs again, and deletes its private directory.
 func rejoin(gitDir string) error {
 	if isolated(gitDir) {
@@ -69,7 +89,7 @@ func rejoin(gitDir string) error {
 			return err
 		}
 	}
-	return os.RemoveAll(filepath.Join(gitDir, git.PrivateDir))
+	return errors.Join(os.RemoveAll(filepath.Join(gitDir, cloneMarker)), os.RemoveAll(filepath.Join(gitDir, git.PrivateDir)))
 }
 
 func setCommonDir(gitDir, common string) error {
@@ -108,35 +128,6 @@ func (r *Repo) linkShared(private string) error {
 		}
 	}
 	return replaceFile(filepath.Join(private, "HEAD"), "ref: "+heads+git.PrivateDir+"\n", 0o644)
-}
-
-// writeConfig makes a private directory include the repository's configuration. It repeats the repository's
-// format, for which git ignores includes.
-func (t *Tree) writeConfig(ctx context.Context, private string) error {
-	format, err := t.git(ctx, "config", "--local", "-z", "--get-regexp", `^(core\.repositoryformatversion|extensions\.[^.]*)$`)
-	if err != nil && !exitedWith(err, 1) {
-		return err
-	}
-	lfs, err := t.git(ctx, "config", "--default=lfs", "lfs.storage")
-	if err != nil {
-		return err
-	}
-	if !filepath.IsAbs(lfs) { // it may not exist yet, and so have no link
-		lfs = filepath.Join(t.repo.dir, lfs)
-	}
-	entries := slices.Concat([]string{"core.repositoryformatversion\n0"}, paths(format), []string{"include.path\n../../../config",
-		"lfs.storage\n" + lfs, "extensions.preciousObjects\ntrue", "gc.auto\n0", "maintenance.auto\nfalse"})
-	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
-	var config strings.Builder
-	for _, entry := range entries {
-		key, value, hasValue := strings.Cut(entry, "\n")
-		if !hasValue {
-			value = "true"
-		}
-		section, name, _ := strings.Cut(key, ".")
-		config.WriteString("[" + section + "]\n\t" + name + ` = "` + escape.Replace(value) + "\"\n")
-	}
-	return replaceFile(filepath.Join(private, "config"), config.String(), 0o644)
 }
 
 // ref is a line of listRefs. target is set for a symbolic ref.

@@ -130,3 +130,48 @@ func TestSubmoduleOfAShallowCloneOutlastsATurn(t *testing.T) {
 		expect(t, tree.Dir, "git -C lib log --format=%s", "first")
 	}
 }
+
+func TestAgentClonesItsWorktree(t *testing.T) {
+	_, tree := claimed(t)
+	sh(t, tree.Dir, "git switch -qc topic && echo work > a && git commit -qam work")
+	for _, options := range []string{"", "--local", "--shared", "--bare"} {
+		clone := t.TempDir()
+		sh(t, tree.Dir, "git clone -q "+options+" . "+clone)
+		expect(t, clone, "git log --format=%s; git rev-parse --is-shallow-repository", "work\nfirst\nfalse")
+	}
+	expect(t, tree.Dir, "git rev-parse --is-shallow-repository", "false")
+}
+
+func TestAgentsConfigurationReachesTheRepository(t *testing.T) {
+	r, tree := claimed(t)
+	sh(t, r.Root, "git remote add old ../old && git config a.both before && git config gc.auto 7 && git config include.path ../one")
+	startTurn(t, tree, "t1")
+	expect(t, tree.Dir, "git config --local a.both", "before")
+	sh(t, tree.Dir, "git remote rename old new && git config a.both agent && git config --add include.path ../two && git config -- a.dash -x")
+	sh(t, r.Root, "git config a.both owner")
+	endTurn(t, tree)
+	expect(t, r.Root, "git remote; git config a.both; git config a.dash; git config --get-all include.path", "new\nowner\n-x\n../one\n../two")
+	expect(t, r.Root, "git config --local --get-regexp 'gc|precious|lfs|maintenance'", "gc.auto 7")
+}
+
+func TestAgentDeletesOnlyUnusedRefs(t *testing.T) {
+	r, tree := claimed(t)
+	sh(t, r.Root, `git tag v1 && git branch gone && git branch moved && git branch crew-task/t2 && git config branch.main.remote origin &&
+		git branch topic $(git commit-tree -m topic -p main $(git mktree </dev/null))`)
+	startTurn(t, tree, "t1")
+	sh(t, tree.Dir, "git tag -d v1 && git branch -D gone moved main crew-task/t2 && git branch -m topic topic/new")
+	sh(t, r.Root, "git branch -f moved topic")
+	endTurn(t, tree)
+	expect(t, r.Root, "git for-each-ref --format='%(refname:short)'; git config branch.main.remote", "crew-task/t1\ncrew-task/t2\nmain\nmoved\ntopic/new\norigin")
+	if stray := tree.StrayBranches(); len(stray) > 0 {
+		t.Errorf("a rename left the stray branches %q, want none", stray)
+	}
+}
+
+func TestAgentPrunesNoneOfTheOwnersObjects(t *testing.T) {
+	r, tree := claimed(t)
+	sh(t, r.Root, "echo packed > a && git commit -qam packed && git gc -q && echo stashed > a && git stash -q && echo staged > a && git add a")
+	sh(t, tree.Dir, "git reflog expire --expire=now --all; git gc --prune=now; git repack -ad; git prune; git maintenance run; git worktree prune")
+	endTurn(t, tree)
+	expect(t, r.Root, "git show main:a stash:a :a", "packed\nstashed\nstaged")
+}

@@ -83,6 +83,9 @@ func (t *Tree) Move(ctx context.Context, branch, old, commit string) (moved bool
 	if r.Remote == "" {
 		_, err = r.git(ctx, "update-ref", "--create-reflog", "-m", "quorate crew", heads+branch, commit, old)
 	} else {
+		if err := t.endIsolation(ctx); err != nil { // a push needs the current remotes, and updates their refs
+			return false, err
+		}
 		err = r.push(ctx, t.hooked, branch, commit, "--force-with-lease="+heads+branch+":"+old)
 		refused = !errors.Is(err, ErrRemote) && RejectedBy(err) != PrePush
 	}
