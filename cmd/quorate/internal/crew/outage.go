@@ -3,16 +3,16 @@ package crew
 // A turn's error is the fault of its task or of the agent's provider. A task that always fails must fail soon,
 // because its turns cost money, but an outage must not fail the backlog. The error's text decides nothing.
 //
-//   - An outage is certain if the model never responded, if the agent reports one, or if the model requests of
-//     outageTasks tasks have failed since the agent last finished a turn. It may last for defaultOutageTimeout.
-//   - An outage is suspected if a model request has failed without a status, or a second task has an error. It may
-//     last for maxSuspectedPauses, because tasks that always fail look the same.
+//   - An outage is certain if the model never responded, or if the agent reports one that spares no task; see
+//     outageEvidence. It may last for defaultOutageTimeout.
+//   - An outage is suspected if any other model request has failed, or a second task has an error. It may last for
+//     maxSuspectedPauses since the agent last finished a turn, because tasks that always fail look the same.
 //   - Any other error uses an attempt.
 //
 // In an outage, no attempt is used. The agent is paused, and the task moves to another agent or returns to the
 // end of the queue. A request that the provider always refuses therefore does not block the other tasks.
 //
-// Another task's finished turn is no evidence against a task: an overloaded provider answers some requests. Nor
+// Another task's finished turn alone uses no attempt: an overloaded provider answers some requests. Nor
 // can an attempt depend on such a turn, because the last task of a backlog would then never fail.
 
 import (
@@ -37,7 +37,7 @@ const (
 	minOutageTurns       = 4
 	// maxSuspectedPauses limits a suspected outage. These pauses add up to 75 seconds.
 	maxSuspectedPauses = 4
-	// outageTasks is the number of tasks whose failed model requests confirm an outage.
+	// outageTasks is the number of tasks whose failed model requests extend a suspected outage by one pause.
 	outageTasks = 3
 )
 
@@ -68,8 +68,9 @@ func (s *errorStreak) add(task string, out driver.Outcome, now, pausedUntil time
 	_, repeated := s.causes[task]
 	s.causes[task] = out.Cause
 	requestFailed := out.Cause == driver.RequestFailed
+	limit := maxSuspectedPauses
 	if requestFailed && s.failedRequests() >= outageTasks {
-		return waitForProvider
+		limit++
 	}
 	if requestFailed || len(s.causes) > 1 {
 		startsPause := !now.Before(pausedUntil) && !pausedUntil.Equal(s.resumed)
@@ -77,7 +78,7 @@ func (s *errorStreak) add(task string, out driver.Outcome, now, pausedUntil time
 			s.pauses++
 			s.resumed = pausedUntil
 		}
-		if s.pauses <= maxSuspectedPauses {
+		if s.pauses <= limit {
 			return waitForProvider
 		}
 	}
@@ -94,6 +95,41 @@ func (s *errorStreak) failedRequests() (tasks int) {
 		}
 	}
 	return tasks
+}
+
+// outageEvidence tells an outage from server errors that particular tasks cause. Those tasks keep failing while
+// another finishes without any error. In an outage, further tasks fail, or a task that has failed recovers.
+type outageEvidence struct {
+	failing map[string]time.Time // by task, the start of the first of its consecutive turns in an outage
+	healthy time.Time            // the end of the last finished turn; zero if its task had been failing
+}
+
+// add records a turn, and returns its cause. Unavailable becomes RequestFailed if other tasks are unaffected.
+func (e *outageEvidence) add(task string, out driver.Outcome, start, end time.Time) driver.Cause {
+	_, wasFailing := e.failing[task]
+	if out.Status == driver.Finished {
+		e.healthy = end
+		if wasFailing {
+			e.healthy = time.Time{}
+		}
+	}
+	reported := out.NoResponse || out.Cause == driver.Unavailable
+	if out.Status != driver.Failed || !reported {
+		delete(e.failing, task)
+		return out.Cause
+	}
+	if e.failing == nil {
+		e.failing = map[string]time.Time{}
+	}
+	if !wasFailing {
+		e.failing[task] = start
+	}
+	for _, since := range e.failing {
+		if !since.Before(e.healthy) {
+			return out.Cause
+		}
+	}
+	return driver.RequestFailed
 }
 
 // handleError handles an author's turn that ended with an error.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -26,7 +27,7 @@ func TestPartialOutageFailsNoTask(t *testing.T) {
 		fails func(turn int32) bool
 	}{
 		"every sixth turn finishes": {driver.Unavailable, 1, func(n int32) bool { return n%6 != 0 }},
-		"no status":                 {driver.RequestFailed, 3, func(n int32) bool { return n <= 18 }},
+		"no status":                 {driver.RequestFailed, 3, func(n int32) bool { return n <= 7 }},
 		"exit code 1":               {driver.OtherError, 1, func(n int32) bool { return n <= 6 }},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -85,6 +86,41 @@ func TestLongPartialOutageNeedsAPerson(t *testing.T) {
 			id := f.add("touch file")
 			f.run()
 			f.expectItem(id, backlog.NeedsYou, fmt.Sprint(minOutageTurns, " failed turns"))
+		})
+	}
+}
+
+func TestTasksWhoseRequestsAlwaysFailAreNoOutage(t *testing.T) {
+	for name, c := range map[string]struct {
+		cause        driver.Cause
+		tasks, slots int
+	}{
+		"server error": {driver.Unavailable, 1, 2},
+		"no status":    {driver.RequestFailed, outageTasks, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.outagePause = time.Millisecond
+			started := make(chan struct{})
+			start := sync.OnceFunc(func() { close(started) })
+			f.agent("a", c.slots, func(ctx context.Context, turn driver.Turn) driver.Outcome {
+				if strings.Contains(turn.Prompt, "impossible") {
+					start()
+					return paidError(c.cause)
+				}
+				<-started
+				return f.obey(ctx, turn)
+			})
+			var bad []string
+			for i := range c.tasks {
+				bad = append(bad, f.add(fmt.Sprint("impossible ", i)))
+			}
+			good := f.add("touch file")
+			f.run()
+			f.expectItem(good, backlog.Merged, "")
+			for _, id := range bad {
+				f.expectItem(id, backlog.Failed, "broken")
+			}
 		})
 	}
 }

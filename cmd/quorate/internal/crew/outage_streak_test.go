@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"unicode"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/driver"
 )
@@ -21,7 +22,7 @@ func TestErrorsCountAsAnOutageForALimitedTime(t *testing.T) {
 		{driver.OtherError, 8, suspected},
 		{driver.RequestFailed, 1, suspected},
 		{driver.RequestFailed, outageTasks - 1, suspected},
-		{driver.RequestFailed, outageTasks, defaultOutageTimeout},
+		{driver.RequestFailed, outageTasks, 155 * time.Second},
 		{driver.Unavailable, 1, defaultOutageTimeout},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -46,5 +47,30 @@ func TestErrorsCountAsAnOutageForALimitedTime(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestServerErrorsThatSpareOtherTasksAreNoCertainOutage(t *testing.T) {
+	// Each letter is a task's turn. Upper case is a server error, and lower case a finished turn.
+	for turns, want := range map[string]driver.Cause{
+		"AAA":   driver.Unavailable,
+		"bAA":   driver.Unavailable,
+		"AbA":   driver.RequestFailed,
+		"ABcAB": driver.RequestFailed,
+		"AbCA":  driver.Unavailable,
+		"ABcbA": driver.Unavailable,
+	} {
+		var evidence outageEvidence
+		var got driver.Cause
+		for i, task := range turns {
+			out := driver.Outcome{Status: driver.Finished}
+			if unicode.IsUpper(task) {
+				out = driver.Outcome{Cause: driver.Unavailable}
+			}
+			got = evidence.add(string(unicode.ToLower(task)), out, time.Unix(int64(i), 0), time.Unix(int64(i), 1))
+		}
+		if got != want {
+			t.Errorf("turns %s: the last cause is %d, want %d", turns, got, want)
+		}
 	}
 }

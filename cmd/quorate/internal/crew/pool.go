@@ -65,6 +65,7 @@ type account struct {
 	pause    time.Duration // the length of the last pause without a known end
 	disabled bool
 	streak   errorStreak
+	evidence outageEvidence
 }
 
 // agentPause says until when an agent is not used, and why.
@@ -268,6 +269,13 @@ func (a *account) resetBackoff() {
 	a.streak = errorStreak{}
 }
 
+// classify notes that a turn of a has ended, and returns the cause of its error in view of a's other turns.
+func (p *pool) classify(a *account, task string, out driver.Outcome, start time.Time) driver.Cause {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return a.evidence.add(task, out, start, time.Now())
+}
+
 // failed notes that a turn of a has ended with an error, and returns how the task continues.
 func (p *pool) failed(a *account, task string, out driver.Outcome) (action errorAction) {
 	p.change(func() { action = a.streak.add(task, out, time.Now(), a.until) })
@@ -277,6 +285,7 @@ func (p *pool) failed(a *account, task string, out driver.Outcome) (action error
 // forgetErrors removes a task that has failed permanently from a's streak, so that a later outage is judged afresh.
 func (p *pool) forgetErrors(a *account, task string) {
 	p.change(func() {
+		delete(a.evidence.failing, task)
 		delete(a.streak.causes, task)
 		if len(a.streak.causes) == 0 {
 			a.resetBackoff()

@@ -77,12 +77,14 @@ func (j *job) turn(ctx context.Context, a *account, t driver.Turn) (out driver.O
 	done := make(chan struct{})
 	var reporter sync.WaitGroup
 	reporter.Go(func() { m.report(ctx, name, done) })
+	start := time.Now()
 	out = a.Driver.Run(running, t)
 	close(done)
 	reporter.Wait()
 
 	unused := out.Status != driver.Finished && out.Usage.USD == 0 && idle() // the model did nothing
 	out.NoResponse = out.NoResponse && unused && running.Err() == nil
+	out.Cause = j.pool.classify(a, j.attempt.ID, out, start)
 	refused := out.Status == driver.Limited || out.Status == driver.Unauthorized || out.Status == driver.Forgotten
 	if refused && unused || out.NoResponse {
 		out.Usage.Known = true
