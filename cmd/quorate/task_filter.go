@@ -13,7 +13,7 @@ import (
 
 // taskFilterFlags select tasks for a list or a bulk operation. Each has the tag "filter".
 type taskFilterFlags struct {
-	State         []string       `filter:"" help:"Filter by states. Also accepts queued (ready) and leased (assigned or running)."`
+	State         []string       `filter:"" help:"Filter by states. Also accepts queued (ready), leased (assigned, running) and delayed (submitted, awaiting_approval)."`
 	Fleet         string         `filter:"" help:"Filter by fleet."`
 	Capability    capabilityFlag `filter:"" env:"-" xor:"action,target" placeholder:"ACTION:TARGET" help:"Filter by capability."`
 	Action        string         `filter:"" env:"-" xor:"action" help:"Filter by action."` // no env: agent run sets QUORATE_ACTION for its command
@@ -56,6 +56,8 @@ func taskStates(names []string) (states []string) {
 			states = append(states, "ready")
 		case "leased":
 			states = append(states, "assigned", "running")
+		case "delayed":
+			states = append(states, "submitted", "awaiting_approval")
 		default:
 			states = append(states, name)
 		}

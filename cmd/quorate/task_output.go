@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/alecthomas/kong"
 
@@ -37,6 +38,13 @@ func (c *taskOutputCmd) Run(ctx context.Context, k *kong.Context, con console, c
 			return err
 		}
 		missing := missingOutput(&t)
+		earlier, err := earlierOutput(ctx, cl, &t)
+		if err != nil {
+			return err
+		}
+		if earlier != "" {
+			missing = " only the output of an earlier attempt was stored"
+		}
 		if missing != "" {
 			incomplete++
 		}
@@ -46,7 +54,7 @@ func (c *taskOutputCmd) Run(ctx context.Context, k *kong.Context, con console, c
 			if len(ids) > 1 || t.State != "completed" || missing != "" {
 				say(con.err, "%s, %s:%s\n", id, t.State, missing)
 			}
-			err = printOutput(ctx, con.out, cl, &t)
+			err = printOutput(ctx, con.out, cl, &t, earlier)
 		}
 		if err != nil {
 			return err
@@ -83,7 +91,27 @@ func largeOutputOf(t *api.Task) (large execagent.LargeOutput) {
 	return large
 }
 
-func printOutput(ctx context.Context, w io.Writer, cl *client.Client, t *api.Task) error {
+// earlierOutput returns the file of the last failure that stored its output, if a task has failed without a result.
+func earlierOutput(ctx context.Context, cl *client.Client, t *api.Task) (file string, _ error) {
+	failed := t.CompletedAt != nil && t.State != "completed"
+	hasSteps := t.StepCount > 0 && !t.Evicted && !t.Erased
+	if !failed || !hasSteps || len(t.Result) > 0 {
+		return "", nil
+	}
+	steps, err := cl.AllSteps(ctx, t.TaskID)
+	for _, s := range steps {
+		if s.Kind == api.StepFile && strings.HasPrefix(s.Name, execagent.FailedOutputPrefix) {
+			file = s.Name
+		}
+	}
+	return file, err
+}
+
+// printOutput prints a finished task's output, or the file earlier if that is set.
+func printOutput(ctx context.Context, w io.Writer, cl *client.Client, t *api.Task, earlier string) error {
+	if earlier != "" {
+		return printFiles(ctx, w, cl, t.TaskID, earlier)
+	}
 	if t.CompletedAt == nil || len(t.Result) == 0 {
 		return nil
 	}
@@ -97,8 +125,12 @@ func printOutput(ctx context.Context, w io.Writer, cl *client.Client, t *api.Tas
 		_, err := io.WriteString(w, line+"\n")
 		return err
 	}
-	for _, name := range large.Files {
-		_, content, err := cl.OpenFile(ctx, t.TaskID, name)
+	return printFiles(ctx, w, cl, t.TaskID, large.Files...)
+}
+
+func printFiles(ctx context.Context, w io.Writer, cl *client.Client, id string, names ...string) error {
+	for _, name := range names {
+		_, content, err := cl.OpenFile(ctx, id, name)
 		if err != nil {
 			return err
 		}

@@ -54,6 +54,7 @@ func (s *taskSelection) taskIDs(ctx context.Context, k *kong.Context, con consol
 // listTaskIDs reads all pages of a filter, and returns the tasks that keep accepts, oldest first.
 func listTaskIDs(ctx context.Context, cl *client.Client, f api.TaskFilter, keep func(*api.Task) bool) (ids []string, _ error) {
 	f.Newest = true // the only order that holds across shards
+	f.Brief = true
 	f.Limit = api.MaxPage
 	for {
 		page, err := cl.Tasks(ctx, f)

@@ -33,12 +33,8 @@ const pipeWait = time.Second
 // command runs the command once in a new session. Its process group is killed when the command
 // exits, ctx is done or this process dies.
 func (a *Agent) command(ctx context.Context, t api.Lease, env ...string) api.Settlement {
-	run := ctx // storing the output does not count towards the timeout
-	if a.cfg.Timeout > 0 {
-		var cancel context.CancelFunc
-		run, cancel = context.WithTimeoutCause(run, a.cfg.Timeout, fmt.Errorf("timed out after %v", a.cfg.Timeout))
-		defer cancel()
-	}
+	run, cancel := a.withTimeout(ctx) // storing the output does not count towards the timeout
+	defer cancel()
 	in, err := a.input(&t)
 	if err != nil {
 		return notRun("cannot encode the task: %v", err)
@@ -48,13 +44,15 @@ func (a *Agent) command(ctx context.Context, t api.Lease, env ...string) api.Set
 	stdout := &spill{head: &head{limit: MaxResultBytes}, limit: maxStoredBytes}
 	defer stdout.close()
 	stderr := &tail{limit: MaxStderrBytes}
-	log := a.show(t)
-	defer log.end()
-	cmd.Stdout, cmd.Stderr = io.MultiWriter(stdout, log), io.MultiWriter(stderr, log)
+	uploader := a.show(t)
+	defer uploader.end()
+	log := newMergedLog(uploader)
+	cmd.Stdout = io.MultiWriter(stdout, writerFunc(log.writeStdout))
+	cmd.Stderr = io.MultiWriter(stderr, writerFunc(log.writeStderr))
 	var lines *lastLine
 	if a.cfg.LastLine {
 		lines = newLastLine(io.Discard) // the log gets each line at once, not when the next one ends
-		cmd.Stdout = io.MultiWriter(lines, log)
+		cmd.Stdout = io.MultiWriter(lines, writerFunc(log.writeStdout))
 	}
 	cmd.Env = append(a.environ(t), env...)
 	outcomeFile := filepath.Join(os.TempDir(), "quorate-outcome-"+rand.Text()) // unguessable; most commands never create it
@@ -78,6 +76,7 @@ func (a *Agent) command(ctx context.Context, t api.Lease, env ...string) api.Set
 		return notRun("cannot start the command: %v", err)
 	}
 	stopped := p.supervise(run, a.cfg.Grace)
+	log.finish()
 	if lines != nil {
 		stdout.head = lines.result()
 	}
@@ -120,6 +119,14 @@ func (a *Agent) stoppedWithAgent(state *os.ProcessState) bool {
 	case <-time.After(signalSkew):
 		return false
 	}
+}
+
+// withTimeout applies [Config.Timeout].
+func (a *Agent) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if a.cfg.Timeout <= 0 {
+		return ctx, func() {}
+	}
+	return context.WithTimeoutCause(ctx, a.cfg.Timeout, fmt.Errorf("timed out after %v", a.cfg.Timeout))
 }
 
 // input returns the command's standard input.

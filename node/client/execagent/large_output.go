@@ -28,6 +28,9 @@ const maxStoredResults = 4
 // so nothing else would end them.
 const maxUploadRefusals = 10
 
+// FailedOutputPrefix begins the name of the file that holds a failed attempt's oversized output.
+const FailedOutputPrefix = "failed-stdout-"
+
 // LargeOutput is the result of a command whose standard output exceeds [MaxResultBytes].
 type LargeOutput struct {
 	TooLarge    bool     `json:"result_too_large"` // always true
@@ -151,15 +154,15 @@ func (a *Agent) storeOutput(ctx context.Context, t *api.Lease, stdout *spill, su
 		return nil
 	}
 	content, size := stdout.content()
-	prefix := "stdout"
+	prefix := "stdout-"
 	if !succeeded {
-		prefix = "failed-stdout"
+		prefix = FailedOutputPrefix
 		size = min(size, maxStoredFailureBytes)
 	} else if err := a.checkStoredResults(ctx, t); err != nil {
 		return err
 	}
 	for out.StoredBytes < size {
-		name := fmt.Sprintf("%s-%d-%d", prefix, t.Epoch, len(out.Files)+1)
+		name := fmt.Sprintf("%s%d-%d", prefix, t.Epoch, len(out.Files)+1)
 		part := io.NewSectionReader(content, out.StoredBytes, min(size-out.StoredBytes, api.MaxFileBytes))
 		if err := a.putFile(ctx, t, name, part); err != nil {
 			return err

@@ -27,7 +27,6 @@ type work struct {
 	conn    *liveness.Conn
 	welcome api.WorkWelcome
 	lost    []api.SessionEvent // revocations for the leases in the hello message that have ended
-
 }
 
 var _ stream.Worker = (*work)(nil)
