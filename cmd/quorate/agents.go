@@ -116,6 +116,9 @@ func (c *agentRunCmd) Run(ctx context.Context, con console) error {
 		return usageError{err}
 	}
 	warnOfCodingAgent(con, c.Command)
+	if c.LogFormat == "text" && isTerminal(con.err) {
+		say(con.err, "agent %s is waiting for tasks; see them with `quorate task list`, and stop with Ctrl-C\n", c.ID)
+	}
 	defer c.delegate(ctx, con, cl, &m)()
 	defer reapOrphans()()
 	over, end := context.WithCancel(context.Background())

@@ -73,6 +73,9 @@ func (c *crewAddCmd) Run(ctx context.Context, con console, cl *client.Client) er
 	if a.Print(con.out, con.err); err != nil && !c.Again {
 		say(con.err, "The other tasks were not added. Run the command again to add only those.\n")
 	}
+	if err == nil && !c.DryRun && isTerminal(con.out) {
+		say(con.err, "Unless a crew is running, start one with `quorate crew run`.\n")
+	}
 	return err
 }
 

@@ -273,6 +273,9 @@ func (c *taskQuestionsCmd) Run(ctx context.Context, con console, cl *client.Clie
 	if err != nil || c.JSON {
 		return asJSON(con, page, err)
 	}
+	if len(page.Questions) > 0 && isTerminal(con.out) {
+		defer say(con.err, "to answer, run: quorate task answer TASK NAME ANSWER\n")
+	}
 	defer printNextCursor(con, page.NextCursor)
 	return printList(con.out, "TASK NAME CAPABILITY TO AGE DUE QUESTION", page.Questions, func(q api.OpenQuestion) []string {
 		due, question := "-", q.Text // not shortened: a person must see what they answer

@@ -20,9 +20,9 @@ type taskOutputCmd struct {
 }
 
 func (*taskOutputCmd) Help() string {
-	return `A result that is a string is printed as text, and any other as one line of JSON. A command's output above 1 MiB is read from the task's files.
+	return `A result that is a string is printed as text, and any other as one line of JSON. A command's result lacks the surrounding white space. Its output above 1 MiB, and a successful command's output that is not UTF-8, are read unchanged from the task's files.
 
-Tasks are printed in the given order, or oldest first. With several tasks, each ID goes to standard error. The exit code is 1 if a task has not finished or its output is incomplete. For a running task, use "task logs --follow".`
+Tasks are printed in the given order, or oldest first. With several tasks, each ID goes to standard error. The exit code is 1 if a task has not finished or its output is incomplete; "task wait" tests for success. For a running task, use "task logs --follow".`
 }
 
 // Run prints the output of each selected task. A task without its whole output does not stop the others.
@@ -38,11 +38,11 @@ func (c *taskOutputCmd) Run(ctx context.Context, k *kong.Context, con console, c
 			return err
 		}
 		missing := missingOutput(&t)
-		earlier, err := earlierOutput(ctx, cl, &t)
+		file, err := unlistedOutput(ctx, cl, &t)
 		if err != nil {
 			return err
 		}
-		if earlier != "" {
+		if file != "" && t.State != "completed" {
 			missing = " only the output of an earlier attempt was stored"
 		}
 		if missing != "" {
@@ -52,9 +52,9 @@ func (c *taskOutputCmd) Run(ctx context.Context, k *kong.Context, con console, c
 			err = json.NewEncoder(con.out).Encode(t)
 		} else {
 			if len(ids) > 1 || t.State != "completed" || missing != "" {
-				say(con.err, "%s, %s:%s\n", id, t.State, missing)
+				say(con.err, "%s, %s:%s\n", labelTask(&t), t.State, missing)
 			}
-			err = printOutput(ctx, con.out, cl, &t, earlier)
+			err = printOutput(ctx, con.out, cl, &t, file)
 		}
 		if err != nil {
 			return err
@@ -62,7 +62,7 @@ func (c *taskOutputCmd) Run(ctx context.Context, k *kong.Context, con console, c
 	}
 	if incomplete > 0 {
 		return api.Errorf(409, 5, "not_completed", api.RetryNo, "the output of %d of %d tasks is incomplete", incomplete, len(ids)).
-			WithHint("`quorate task wait` waits for tasks, and `quorate task logs ID` shows the latest output")
+			WithHint("`quorate task logs ID` shows the latest output; if a task has not finished, run `quorate task wait` first")
 	}
 	return nil
 }
@@ -91,26 +91,31 @@ func largeOutputOf(t *api.Task) (large execagent.LargeOutput) {
 	return large
 }
 
-// earlierOutput returns the file of the last failure that stored its output, if a task has failed without a result.
-func earlierOutput(ctx context.Context, cl *client.Client, t *api.Task) (file string, _ error) {
-	failed := t.CompletedAt != nil && t.State != "completed"
-	hasSteps := t.StepCount > 0 && !t.Evicted && !t.Erased
-	if !failed || !hasSteps || len(t.Result) > 0 {
+// unlistedOutput returns the output file that a task's result does not list, or "". It holds a completed task's output
+// that is not UTF-8, or an earlier failure's output if the last failure has no result.
+func unlistedOutput(ctx context.Context, cl *client.Client, t *api.Task) (file string, _ error) {
+	prefix := execagent.FailedOutputPrefix
+	switch {
+	case t.CompletedAt == nil, t.StepCount == 0, t.Evicted, t.Erased, largeOutputOf(t).TooLarge:
+		return "", nil
+	case t.State == "completed":
+		prefix = fmt.Sprintf("%s%d-", execagent.OutputPrefix, t.Epoch)
+	case len(t.Result) > 0:
 		return "", nil
 	}
 	steps, err := cl.AllSteps(ctx, t.TaskID)
 	for _, s := range steps {
-		if s.Kind == api.StepFile && strings.HasPrefix(s.Name, execagent.FailedOutputPrefix) {
+		if s.Kind == api.StepFile && strings.HasPrefix(s.Name, prefix) {
 			file = s.Name
 		}
 	}
 	return file, err
 }
 
-// printOutput prints a finished task's output, or the file earlier if that is set.
-func printOutput(ctx context.Context, w io.Writer, cl *client.Client, t *api.Task, earlier string) error {
-	if earlier != "" {
-		return printFiles(ctx, w, cl, t.TaskID, earlier)
+// printOutput prints a finished task's output, from the named file if there is one.
+func printOutput(ctx context.Context, w io.Writer, cl *client.Client, t *api.Task, file string) error {
+	if file != "" {
+		return printFiles(ctx, w, cl, t.TaskID, file)
 	}
 	if t.CompletedAt == nil || len(t.Result) == 0 {
 		return nil

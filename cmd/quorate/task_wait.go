@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -125,9 +126,18 @@ func (c *taskWaitCmd) print(con console, t *api.Task) error {
 		return json.NewEncoder(con.out).Encode(t)
 	}
 	if t.State != "completed" {
-		say(con.err, "task %s ended %s: %s\n", t.TaskID, t.State, shownLine(api.ErrorCause(t.LastError)))
+		say(con.err, "task %s ended %s: %s\n", labelTask(t), t.State, cmp.Or(shownLine(api.ErrorCause(t.LastError)), "no reason given"))
 	}
 	return nil
+}
+
+// labelTask returns a task's ID and the text that tells it from the others in a batch.
+func labelTask(t *api.Task) string {
+	name := cmp.Or(t.Description, unindent(t.Input), t.IdempotencyKey)
+	if name == "" {
+		return t.TaskID
+	}
+	return t.TaskID + " (" + short(name, 60) + ")"
 }
 
 // awaitTask returns a finished task or an error.

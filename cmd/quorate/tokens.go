@@ -87,6 +87,9 @@ func (c *tokenCreateCmd) Run(ctx context.Context, con console, cl *client.Client
 			say(con.err, "%s can log in with: quorate login https://%s --authority %s\n", c.Name, n.APIAddr, v.Authority)
 		}
 	}
+	if len(v.Nodes) > 1 && isTerminal(con.err) {
+		say(con.err, "to survive that node's failure, list the other nodes' URLs after the first\n")
+	}
 	return nil
 }
 

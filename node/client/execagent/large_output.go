@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
@@ -28,8 +29,11 @@ const maxStoredResults = 4
 // so nothing else would end them.
 const maxUploadRefusals = 10
 
-// FailedOutputPrefix begins the name of the file that holds a failed attempt's oversized output.
-const FailedOutputPrefix = "failed-stdout-"
+// The name of a file with a command's output is a prefix, the attempt's epoch, a hyphen and the part's number.
+const (
+	OutputPrefix       = "stdout-"
+	FailedOutputPrefix = "failed-stdout-"
+)
 
 // LargeOutput is the result of a command whose standard output exceeds [MaxResultBytes].
 type LargeOutput struct {
@@ -110,6 +114,19 @@ func (a *Agent) settleLargeOutput(ctx context.Context, t *api.Lease, s api.Settl
 	return s
 }
 
+// storeBinaryOutput stores an output that is not UTF-8, because the result has U+FFFD in place of its invalid bytes.
+// The result is valid without the file, so it waits no longer than uploadTimeout.
+func (a *Agent) storeBinaryOutput(ctx context.Context, t *api.Lease, stdout *spill) {
+	if a.effect || utf8.Valid(stdout.head.buf.Bytes()) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, uploadTimeout)
+	defer cancel()
+	if err := a.storeOutput(ctx, t, stdout, true, &LargeOutput{}); err != nil {
+		a.cfg.Logger.Warn("cannot store the command's output, which is not UTF-8", "layer", "L1", "task", t.TaskID, "error", err)
+	}
+}
+
 // putFile uploads one file. It outlasts an outage of the cluster for as long as the lease does.
 func (a *Agent) putFile(ctx context.Context, t *api.Lease, name string, content io.Reader) error {
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -138,7 +155,7 @@ func (a *Agent) checkStoredResults(ctx context.Context, t *api.Lease) error {
 	steps, err := a.cfg.Client.AllSteps(ctx, t.TaskID)
 	stored := 0
 	for _, s := range steps {
-		if s.Kind == api.StepFile && strings.HasPrefix(s.Name, "stdout-") && strings.HasSuffix(s.Name, "-1") {
+		if s.Kind == api.StepFile && strings.HasPrefix(s.Name, OutputPrefix) && strings.HasSuffix(s.Name, "-1") {
 			stored++
 		}
 	}
@@ -154,7 +171,7 @@ func (a *Agent) storeOutput(ctx context.Context, t *api.Lease, stdout *spill, su
 		return nil
 	}
 	content, size := stdout.content()
-	prefix := "stdout-"
+	prefix := OutputPrefix
 	if !succeeded {
 		prefix = FailedOutputPrefix
 		size = min(size, maxStoredFailureBytes)
