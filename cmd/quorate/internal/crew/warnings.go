@@ -54,3 +54,20 @@ func (j *job) warnOfOutsideWork(ctx context.Context) {
 		j.warn("this change lacks the agent's commits on other branches: %s", listOf(branches))
 	}
 }
+
+// restoreBase repairs a history from which the agent has dropped commits of the target, or warns of it.
+func (j *job) restoreBase(ctx context.Context) error {
+	if len(j.Conflicts) > 0 { // the agent may have aborted the merge of the base
+		return nil
+	}
+	w, based, err := j.tree.RestoreBase(ctx, j.change())
+	if err != nil {
+		return err
+	}
+	j.Branch = w.Branch
+	j.Commit = w.Commit
+	if !based {
+		j.warn("the agent dropped commits of %s from its history; their changes stay, even if it meant to undo them", j.Config.Into)
+	}
+	return nil
+}

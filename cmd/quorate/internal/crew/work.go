@@ -126,6 +126,9 @@ func (j *job) saveWork(ctx context.Context) error {
 		return saveErr
 	}
 	j.Branch, j.Commit, j.Store = branch, commit, j.Repo.Clone
+	if saveErr == nil {
+		saveErr = j.restoreBase(ctx)
+	}
 	if err := j.inspect(ctx); err != nil {
 		return err
 	}

@@ -1,0 +1,51 @@
+package repo
+
+// An agent that amends or resets can drop the target's commits from its history. The merge base then moves back,
+// so the files of those commits count as the task's own, and a deletion of one of them is lost in the merge.
+
+import (
+	"context"
+	"fmt"
+	"strings"
+)
+
+// maxReflog limits the search for the step at which an agent left its base.
+const maxReflog = 100
+
+// RestoreBase makes the base an ancestor of the work that was just saved, and reports whether it is one. It leaves
+// files that may predate the base, as after git reset --hard, because they would revert the target's commits.
+func (t *Tree) RestoreBase(ctx context.Context, w Work) (_ Work, based bool, err error) {
+	r := t.repo
+	if r.Contains(ctx, w.Commit, w.Base) {
+		return w, true, nil
+	}
+	if !t.amended(ctx, w.Base) && !r.History().addsNothing(ctx, w.Commit, w.Base) {
+		return w, false, nil
+	}
+	w.Commit, err = r.git(ctx, "commit-tree", w.Commit+"^{tree}", "-m", "Work on task "+w.Task, "-p", w.Commit, "-p", w.Base)
+	if err == nil {
+		w.Branch, err = r.keep(ctx, w.Task, w.Commit, false)
+	}
+	if err == nil {
+		_, err = t.git(ctx, "update-ref", "--no-deref", "HEAD", w.Commit)
+	}
+	return w, true, err
+}
+
+// amended reports whether HEAD left base by git commit --amend, and has since moved only by commits.
+func (t *Tree) amended(ctx context.Context, base string) bool {
+	log, _ := t.git(ctx, "log", "--walk-reflogs", fmt.Sprint("-", maxReflog), "--format=%H %gs", "HEAD", "--") // reflogs may be off
+	next := ""
+	for i, line := range strings.Split(log, "\n") {
+		commit, action, _ := strings.Cut(line, " ")
+		if t.repo.Contains(ctx, commit, base) {
+			return strings.HasPrefix(next, "commit (amend)")
+		}
+		bySave := i == 0 && action == ""
+		if !bySave && !strings.HasPrefix(action, "commit") {
+			return false
+		}
+		next = action
+	}
+	return false
+}
