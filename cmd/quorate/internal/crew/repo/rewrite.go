@@ -19,7 +19,7 @@ func (t *Tree) RestoreBase(ctx context.Context, w Work) (_ Work, based bool, err
 	if r.Contains(ctx, w.Commit, w.Base) {
 		return w, true, nil
 	}
-	if !t.amended(ctx, w.Base) && !r.History().addsNothing(ctx, w.Commit, w.Base) {
+	if !t.derivesFromBase(ctx, w) && !r.History().addsNothing(ctx, w.Commit, w.Base) {
 		return w, false, nil
 	}
 	w.Commit, err = r.git(ctx, "commit-tree", w.Commit+"^{tree}", "-m", "Work on task "+w.Task, "-p", w.Commit, "-p", w.Base)
@@ -32,18 +32,21 @@ func (t *Tree) RestoreBase(ctx context.Context, w Work) (_ Work, based bool, err
 	return w, true, err
 }
 
-// amended reports whether HEAD left base by git commit --amend, and has since moved only by commits.
-func (t *Tree) amended(ctx context.Context, base string) bool {
+// derivesFromBase reports whether the reflog shows that the work's files come from its base. HEAD has left the
+// base by an amend and further commits, or a commit on the base has the same files, as before a squash.
+func (t *Tree) derivesFromBase(ctx context.Context, w Work) bool {
 	log, _ := t.git(ctx, "log", "--walk-reflogs", fmt.Sprint("-", maxReflog), "--format=%H %gs", "HEAD", "--") // reflogs may be off
 	next := ""
+	onlyCommits := true
 	for i, line := range strings.Split(log, "\n") {
 		commit, action, _ := strings.Cut(line, " ")
-		if t.repo.Contains(ctx, commit, base) {
-			return strings.HasPrefix(next, "commit (amend)")
+		if t.repo.Contains(ctx, commit, w.Base) {
+			_, err := t.git(ctx, "diff-tree", "-r", "--quiet", commit, w.Commit, "--")
+			return err == nil || onlyCommits && strings.HasPrefix(next, "commit (amend)")
 		}
 		bySave := i == 0 && action == ""
 		if !bySave && !strings.HasPrefix(action, "commit") {
-			return false
+			onlyCommits = false
 		}
 		next = action
 	}

@@ -11,6 +11,8 @@ func TestRewrittenHistoryKeepsItsBase(t *testing.T) {
 		"git reset -q --soft HEAD~ && git commit -qm x":                 {true, "A\tnew"},
 		"git reset -q --hard HEAD~":                                     {false, "A\tnew"},
 		"git commit -q --amend -m x && git reset -q --hard HEAD~":       {false, "A\tnew"},
+
+		"rm earlier && echo new > new && git add . && git commit -qm x && git reset -q --soft HEAD~2": {true, "D\tearlier\nA\tnew"},
 	} {
 		r, tree := claimed(t)
 		base := sh(t, r.Root, "echo earlier > earlier && git add . && git commit -qm earlier && git rev-parse HEAD")
