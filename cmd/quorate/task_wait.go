@@ -145,7 +145,7 @@ func awaitTask(ctx context.Context, cl *client.Client, id string) (api.Task, err
 	defer explainTaskWait(ctx, cl, id)()
 	t, err := cl.Wait(ctx, id)
 	if t.CompletedAt == nil && ctx.Err() != nil {
-		return t, api.Errorf(409, 5, "not_completed", api.RetryLater, "stopped waiting for task %s", id).
+		return t, api.Errorf(409, 5, "not_completed", api.RetryNo, "stopped waiting for task %s", id).
 			WithHint("no task was cancelled; `quorate task why %s` shows its state", id)
 	}
 	return t, err
