@@ -105,7 +105,7 @@ func (p *pipelineRetry) retry(ctx context.Context, id string) error {
 	return say(p.con.out, "%s  %s:%s\n", t.TaskID, t.Action, t.Target)
 }
 
-// isRefusal reports whether the cluster has rejected a request for good.
+// isRefusal reports whether the cluster has rejected a request permanently.
 func isRefusal(err error) bool {
 	e, ok := errors.AsType[*api.Error](err)
 	return ok && e.Retry == api.RetryNo
