@@ -18,7 +18,7 @@ bench: build
 # sites and sites-bytes compare a link with a NATS leaf node; sites-bytes needs DURATION=220s.
 # DURATION: measured period per metric and round; use 30s for sustained load.
 # Peers that are not installed, such as redis-server, are skipped with a notice.
-#   make bench-peers WORKLOAD=raftstore PEERS=dragonboat,etcd JSON=1 DURATION=30s
+#   make bench-peers WORKLOAD=raftstore PEERS=dragonboat JSON=1 DURATION=30s
 WORKLOAD ?= lifecycle
 PEERS    ?=
 JSON     ?=

@@ -26,7 +26,6 @@ import (
 // it.
 var roles = map[string]func(args []string) error{
 	"dragonboat-node": dragonboatNode,
-	"etcd-node":       etcdNode,
 	"floor-node":      floorNode,
 	"nats-node":       natsNode,
 	"program":         programNode,

@@ -26,7 +26,6 @@ var raftstoreWorkload = Workload{
 			}
 			return runGroups(ctx, o, []string{self, "dragonboat-node"})
 		}},
-		{Name: "etcd", Note: etcdNote, Run: etcdPuts},
 	},
 }
 

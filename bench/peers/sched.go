@@ -23,10 +23,6 @@ var schedWorkload = Workload{
 		schedContender(xsyncQueue(), "MPMCQueue of 1,024; Gosched when full or empty"),
 		schedContender(antsPool(), "Pool of 2 workers"),
 		schedContender(pondPool(), "NewPool(2), Go"),
-		tbbContender("tbb", "C++, two threads, no generation and no class; tasks by task_group, submitting by task_arena.enqueue with a waiting master",
-			map[string]string{bench.SchedTasks: "task_group", bench.SchedSubmit: "enqueue"}),
-		tbbContender("tbb-for", "C++, two threads: parallel_for with grain size 1, which does not create tasks individually",
-			map[string]string{bench.SchedTasks: "parallel_for"}),
 	}, languageContenders()...),
 }
 
