@@ -4,7 +4,7 @@ go 1.26.0
 
 require github.com/quorate/quorate v0.0.0
 
-require github.com/klauspost/compress v1.20.3 // indirect
+require github.com/klauspost/compress v1.21.0 // indirect
 
 require (
 	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f
