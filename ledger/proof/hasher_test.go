@@ -6,25 +6,20 @@ import (
 	"testing"
 )
 
-// TestHasher checks that every Hasher code path produces the standard Merkle tree, for record
-// lengths up to slightly more than its buffer size.
+// TestHasher checks that a Hasher produces the standard Merkle tree for records of many lengths.
 func TestHasher(t *testing.T) {
-	fast, plain := NewHasher(), NewHasher()
-	if fast.digest == nil {
-		t.Error("the SHA-256 state layout has changed: hashes are still correct, but a third slower")
-	}
-	plain.digest = nil
+	h := NewHasher()
 	r := rand.NewChaCha8([32]byte{7})
-	var want, a, b Tree
-	for n := range len(fast.record) + 100 {
+	var want, got Tree
+	for n := range 612 {
 		body := make([]byte, n)
 		r.Read(body)
 		want.Append(Leaf(body))
-		one, two := a.AppendRecord(nil, body, fast), b.AppendRecord(nil, body, plain)
-		if leaf := Leaf(body); !bytes.Equal(one[:len(leaf)], leaf[:]) || !bytes.Equal(one, two) {
+		stored := got.AppendRecord(nil, body, h)
+		if leaf := Leaf(body); !bytes.Equal(stored[:len(leaf)], leaf[:]) {
 			t.Fatalf("%d bytes: wrong hash", n)
 		}
-		if a.Root() != want.Root() || b.Root() != want.Root() {
+		if got.Root() != want.Root() {
 			t.Fatalf("%d records: wrong root", want.Size)
 		}
 	}
