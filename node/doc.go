@@ -1,7 +1,7 @@
 // Package node assembles one Quorate peer. Gossip discovers other nodes, package
 // bootstrap forms the cluster, raftstore replicates the ledger, and sched matches
 // ready tasks to agents. The HTTP API, the command line and embedding programs
-// all use the operations on [Node].
+// all use the operations on [Node]. docs/design.md explains how these parts fit together.
 //
 // # Packages
 //
@@ -19,22 +19,6 @@
 //	merkle                   Merkle trees and proofs
 //
 // A folder's tests of whole clusters are in its packages clustertest (virtual time; see nodetest) and e2etest (real time).
-//
-// # Life of a task
-//
-//  1. tasks.Submit validates the task, applies the rules and assigns an ID that encodes its shard.
-//  2. route.Do, the entry point for all writes, sends the command to the shard's
-//     leader. The leader proposes it, and task.Tasks.Apply runs on every replica.
-//  3. The leader's lease table (lease.Table) passes the ready task to the scheduler, in
-//     a class that only eligible agents match (eligibility.ClassFor).
-//  4. The scheduler picks the best-ranked agent waiting on this node, or a much
-//     better one on another node. If no local agent is waiting, it queues the task,
-//     and agents on other nodes fetch it when they have capacity.
-//  5. The lease table issues a lease with an epoch. The agent's node reads the
-//     task's payload from its own replica.
-//  6. agents.Settle sends the outcome through route.Do. The lease table checks the
-//     lease, the ledger applies the outcome, and the agent gets a response once the
-//     entry is durable on a quorum.
 //
 // # Where state lives
 //
