@@ -8,8 +8,9 @@ import (
 // KeyRange is the keys of a shard from First through Last. It is an alias, like [KV].
 type KeyRange = struct{ First, Last []byte }
 
-// DescendingKind is the first key byte for large rows whose keys descend with time. If no key starts with a
-// greater byte, the store lays such rows out so that neither new rows nor deletions cause them to be rewritten.
+// DescendingKind is the first key byte for large rows whose keys descend with time. The store lays such rows out so
+// that neither new rows nor deletions cause them to be rewritten. A checkpoint writes the rows of a greater kind to
+// tables of their own. Damage to them counts as damage to this kind, so a machine must be able to start without them.
 const DescendingKind = 'z'
 
 // reclaimer compacts the key ranges that a shard's state machine has emptied. Pebble does not know

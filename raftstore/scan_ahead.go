@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// A restart scans the rows of all waiting tasks. Reading them costs about as much as indexing them, so a long scan
+// A restart may scan the rows of millions of tasks. Reading them costs about as much as indexing them, so a long scan
 // reads ahead in a second goroutine. The caller sees the same rows, and then the same error, as without it.
 const (
 	scanAheadAfter = 1 << 15   // rows that a scan reads directly

@@ -340,7 +340,7 @@ func (t *tableSet) changes(shard uint32, rows *rowSet) error {
 			return key
 		})
 		own := len(starts) > 0
-		if !own && t.bytes >= ownTableBytes {
+		if !own && (t.bytes >= ownTableBytes || kind > DescendingKind) { // a table shared with new payloads would overlap all old ones
 			starts = []int{0}
 		}
 		if at := trailingDeletions(sorted); kind == DescendingKind && at < len(sorted) {

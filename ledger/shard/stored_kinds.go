@@ -102,6 +102,7 @@ const (
 // StoredKinds lists every kind of stored row and resource. A purge handles the kinds of a place in this order.
 var StoredKinds = []StoredKind{
 	{InTaskShard, "o", "open_task", PurgeWithTask, EraseWithTask, RetainInUse, QuotaStoredBytes, BackupRestores, RescueCountsTask},
+	{InTaskShard, "~", "backlog_index", PurgeWithTask, EraseNothing, RetainInUse, QuotaNone, BackupResets, RescueRebuilds},
 	{InTaskShard, "e", "finished_task", PurgeWithTask, EraseWithTask, RetainWithTask, QuotaStoredBytes, BackupRestores, RescueCountsTask},
 	{InTaskShard, "z", "payload", PurgeWithTask, EraseWithTask, RetainWithTask, QuotaStoredBytes, BackupRestores, RescueNamesTask},
 	{InTaskShard, "A", "step", PurgeWithTask, EraseWithTask, RetainWithTask, QuotaStoredBytes, BackupRestores, RescueNamesTask},

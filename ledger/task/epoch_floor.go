@@ -29,6 +29,7 @@ func (t *Tasks) raiseLazily(epoch uint64) {
 	}
 	t.lazyFloor = lazyFloor{epoch, t.now}
 	t.payloads.set(lazyFloorKey, wire.AppendInt(wire.AppendUint(nil, epoch), t.now))
+	t.stubRows.deleteRanges(0, len(t.stubRows.ranges))
 	if t.stubs.updated >= t.now { // some stub is not covered, and only its row can tell
 		return
 	}

@@ -48,6 +48,7 @@ type Tasks struct {
 	rows    rows     // rows encoded early because a command changed their task
 
 	stubs      stubIndex
+	stubRows   stubRows
 	cache      taskCache
 	cacheLimit int64  // see SetCacheBytes
 	writing    bool   // the last Freeze may not be readable from Cold yet
@@ -147,6 +148,7 @@ func (t *Tasks) reset() {
 	t.keyChanges = nil
 	t.promises = promises{}
 	t.stubs, t.cache, t.writing, t.lazyFloor = stubIndex{}, taskCache{}, false, lazyFloor{}
+	t.stubRows = stubRows{}
 	t.generation++
 	t.stored.reset()
 	t.rowCounts = rowCounts{known: true}
@@ -400,6 +402,7 @@ func (t *Tasks) freeEntry(i uint32, e *entry) {
 
 // touch marks a task dirty for the next Freeze and for Changed.
 func (t *Tasks) touch(i uint32, e *entry) {
+	t.stubRows.invalidate(e)
 	if n := len(t.changed); n == 0 || t.changed[n-1] != i {
 		t.changed = append(t.changed, i)
 	}

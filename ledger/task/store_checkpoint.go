@@ -26,6 +26,7 @@ func (t *Tasks) BeginFreeze() (meta []byte) {
 		panic("ledger: invariant: Freeze started before the previous one finished")
 	}
 	t.freezeExtras()
+	t.stubRows.freeze(&t.rows)
 	t.countResidentRows()
 	t.payloads.freeze()
 	t.notes.cold = t.notes.last > 0
@@ -172,7 +173,7 @@ func (t *Tasks) ThawSome(n int) (more bool) {
 	t.frozen, t.encoded, t.thawed = t.frozen[:0], 0, 0
 	t.thawTombstones()
 	t.payloads.thaw()
-	return t.renewFilters()
+	return t.buildStubRows() || t.renewFilters()
 }
 
 // Restore rebuilds the state from the checkpoint in Cold. meta is the metadata that Freeze returned
@@ -182,14 +183,19 @@ func (t *Tasks) Restore(meta []byte) error {
 	if meta == nil {
 		return nil
 	}
-	if err := t.restore(meta); err != nil {
+	err := t.restore(meta, t.cacheLimit > 0)
+	if err != nil && t.stubRows.expected != 0 { // only the task rows can prove that the checkpoint is damaged
+		t.reset()
+		err = t.restore(meta, false)
+	}
+	if err != nil {
 		t.reset()
 		return fmt.Errorf("ledger: shard %d: checkpoint: %w", t.shard, err)
 	}
 	return nil
 }
 
-func (t *Tasks) restore(meta []byte) error {
+func (t *Tasks) restore(meta []byte, useStubRows bool) error {
 	if err := t.readMeta(meta); err != nil {
 		return fmt.Errorf("meta: %w", err)
 	}
@@ -198,28 +204,8 @@ func (t *Tasks) restore(meta []byte) error {
 	if err := t.loadLazyFloor(); err != nil {
 		return err
 	}
-	var bad error
-	var open [shard.NumStates]uint64
-	var w row
-	from, to := prefixRange(prefixOpen)
-	err := t.cold.Scan(from, to, func(key, value []byte) bool {
-		if bad = checkRowKey(key); bad != nil {
-			return false
-		}
-		if bad = t.decodeOpen(&w, shard.TaskID(key[1:]), value); bad != nil {
-			return false
-		}
-		open[w.e.state]++
-		t.restoreOpen(&w)
-		return true
-	})
-	if err = cmp.Or(err, bad); err != nil {
+	if err := t.restoreUnfinished(useStubRows); err != nil {
 		return err
-	}
-	for s, n := range open {
-		if !shard.State(s).Terminal() && n != t.counts[s] {
-			return fmt.Errorf("%d tasks are %s, but the metadata counts %d: %w", n, shard.State(s), t.counts[s], wire.ErrMalformed)
-		}
 	}
 	if err := cmp.Or(t.restoreKeys(), t.loadLosses(), t.loadLostKeys(), t.loadFence(), t.loadNoteCount()); err != nil {
 		return err
@@ -234,6 +220,37 @@ func (t *Tasks) restore(meta []byte) error {
 		return err
 	}
 	return t.pageInPinned()
+}
+
+// restoreUnfinished indexes the unfinished tasks, and checks their number against the metadata.
+func (t *Tasks) restoreUnfinished(useStubRows bool) error {
+	var open [shard.NumStates]uint64
+	if !useStubRows || t.stubRows.expected == 0 {
+		t.discardStubRows()
+	} else if err := t.loadStubRows(&open); err != nil {
+		return err
+	}
+	var w row
+	err := t.scanGaps(func(key, value []byte) error {
+		if err := checkRowKey(key); err != nil {
+			return err
+		}
+		if err := t.decodeOpen(&w, shard.TaskID(key[1:]), value); err != nil {
+			return err
+		}
+		open[w.e.state]++
+		t.restoreOpen(&w)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	for s, n := range open {
+		if !shard.State(s).Terminal() && n != t.counts[s] {
+			return fmt.Errorf("%d tasks are %s, but the metadata counts %d: %w", n, shard.State(s), t.counts[s], wire.ErrMalformed)
+		}
+	}
+	return nil
 }
 
 func checkRowKey(key []byte) error {
@@ -490,7 +507,8 @@ func (e *entry) task(s Spec) Task {
 
 // appendMeta appends a task shard's checkpoint metadata: versions (see ledger/shard/format.go), shard, ledger
 // time, record count, chain hash (32 bytes), number of states, task count per state, endedSum (8
-// bytes), coldMillis, the promises, the rowCounts and the totals of storedIndex.
+// bytes), coldMillis, the promises, the rowCounts and the totals of storedIndex. If there are stub rows, their checksum
+// follows the totals. Without the totals, Restore must read every task row anyway.
 func (t *Tasks) appendMeta(dst []byte) []byte {
 	dst = wire.AppendUint(t.journal.AppendMetaVersion(dst), uint64(t.shard))
 	dst = wire.AppendInt(dst, t.now)
@@ -502,7 +520,12 @@ func (t *Tasks) appendMeta(dst []byte) []byte {
 	}
 	dst = binary.BigEndian.AppendUint64(dst, t.endedSum)
 	dst = t.appendPromises(wire.AppendInt(dst, t.coldMillis))
-	return t.appendStored(t.appendRowCounts(dst))
+	dst = t.appendRowCounts(dst)
+	withTotals := t.appendStored(dst)
+	if len(withTotals) == len(dst) || t.stubRows.checksum == 0 {
+		return withTotals
+	}
+	return wire.AppendUint(withTotals, t.stubRows.checksum)
 }
 
 func (t *Tasks) readMeta(meta []byte) error {
@@ -528,6 +551,12 @@ func (t *Tasks) readMeta(meta []byte) error {
 	t.readPromises(&r)
 	t.readRowCounts(&r)
 	t.readStored(&r)
+	if t.journal.Rules >= shard.Format7 && len(r.Rest()) > 0 {
+		t.stubRows.expected = r.Uint()
+		if t.stubRows.expected == 0 {
+			r.Fail("empty checksum of stub rows")
+		}
+	}
 	return r.End()
 }
 

@@ -83,6 +83,7 @@ func (t *Tasks) shrinkCache() {
 			r := wire.NewReader(e.spec)
 			v.read(&r)
 			t.stubs.add(e, &v, e.err != "")
+			t.stubRows.added++
 			t.freeEntry(oldest.place, e)
 		}
 	}
@@ -139,12 +140,13 @@ func (t *Tasks) pageInAll(selected func(*stub) bool) {
 	}
 }
 
-// restoreOpen indexes an unfinished task of the checkpoint. The oldest ones fill half of the cache.
+// restoreOpen indexes an unfinished task that no stub row covers. The oldest ones fill half of the cache.
 func (t *Tasks) restoreOpen(w *row) {
 	if t.cache.bytes >= t.cacheLimit/2 && t.pageable(&w.e) {
 		e := w.view(t.names)
 		t.waiting.update(e)
 		t.stubs.add(e, &w.v, len(w.err) > 0)
+		t.stubRows.added++
 		return
 	}
 	loaded := w.entry(t.names)

@@ -215,6 +215,8 @@ func (p *repair) checkReferences(key, value []byte) error {
 	switch key[0] {
 	case prefixKey, prefixOldKey:
 		p.checkKey(p.exists(shard.TaskID(value)), key, shard.TaskID(value))
+	case prefixStubs: // it may describe a lost task; the shard builds it again
+		p.deleteUnless(false, key)
 	case prefixPin, prefixStuck:
 		p.deleteUnless(p.exists(shard.TaskID(key[1:])), key)
 	case prefixPayload:

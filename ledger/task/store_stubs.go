@@ -114,13 +114,13 @@ func (x *stubIndex) add(e *entry, v *specView, hasError bool) {
 	s.set(traitTimed, e.timed())
 	s.set(traitUnshared, allocated)
 	s.set(traitError, hasError)
-	x.count++
-	x.bytes += s.bytes()
 	x.updated = max(x.updated, e.updated)
 	x.insert(s, e.waitBegan())
 }
 
 func (x *stubIndex) insert(s stub, began int64) {
+	x.count++
+	x.bytes += s.bytes()
 	run, at := x.search(s.ID)
 	if len(x.runs) == 0 {
 		x.runs = [][]stub{nil}

@@ -2,15 +2,21 @@ package task
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
+	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
 
 // MaintainIndex does one short step of work on the index of [Tasks.Find], and reports whether more remains. It builds
 // the index after Restore, and rebuilds the parts that evictions have thinned. Above maxBytes, it drops the names
-// of the oldest tasks, which a search by name then scans. It requires exclusive access.
+// of the oldest tasks, which a search by name then scans. It also builds the stub rows of an idle shard; see
+// [Tasks.HasUnsavedStubs]. It requires exclusive access.
 func (t *Tasks) MaintainIndex(maxBytes int64) (more bool, err error) {
+	if t.buildStubRows() {
+		return true, nil
+	}
 	s := &t.summaries
 	i := slices.IndexFunc(s.segments, func(g *segment) bool { return !g.built })
 	if i < 0 {
@@ -109,6 +115,7 @@ func (b *blockBuilder) readStubs() error {
 	}
 	var w row
 	var bad error
+	missing := len(b.stubs)
 	err := b.t.cold.Scan(openKey(b.stubs[0]), openKey(successor(b.stubs[len(b.stubs)-1])), func(key, value []byte) bool {
 		if bad = checkRowKey(key); bad != nil {
 			return false
@@ -116,11 +123,15 @@ func (b *blockBuilder) readStubs() error {
 		if _, paged := slices.BinarySearchFunc(b.stubs, shard.TaskID(key[1:]), shard.TaskID.Compare); !paged {
 			return true
 		}
+		missing--
 		if bad = w.decode(shard.TaskID(key[1:]), value); bad == nil {
 			b.row(&w)
 		}
 		return bad == nil
 	})
+	if bad == nil && missing > 0 {
+		bad = fmt.Errorf("%d waiting tasks from %s on have no row: %w", missing, b.stubs[0], wire.ErrMalformed)
+	}
 	return cmp.Or(err, bad)
 }
 

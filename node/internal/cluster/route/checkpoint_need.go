@@ -50,6 +50,8 @@ func (m *TaskMachine) updateCheckpointNeed() {
 		need = raftstore.NeedNow
 	case u.Tasks >= unsavedTasks || u.FreedBytes >= unsavedFreedBytes || u.Erased || u.Tasks > 0 && m.MemoryFull != nil && m.MemoryFull():
 		need = raftstore.NeedSoon
+	case m.Mu.Tasks.HasUnsavedStubs():
+		need = raftstore.NeedSoon
 	case u.FreedBytes > 0:
 		need = raftstore.NeedForSpace
 	}

@@ -349,6 +349,7 @@ func (m *TaskMachine) Backlog() (running []task.Brief, waiting *task.Backlog) {
 func (m *TaskMachine) MaintainIndex(maxBytes int64) (more bool, err error) {
 	m.lockLowPriority()
 	defer m.Mu.Unlock()
+	defer m.updateCheckpointNeed()
 	return m.Mu.Tasks.MaintainIndex(maxBytes)
 }
 
