@@ -79,7 +79,7 @@
 //   - A lease or a change reads the task again, together with up to 31 tasks behind it in its queue. Results do not
 //     depend on the cache, so its size may differ between nodes.
 //   - Counts, quotas and a change of leader use only the index. A list reads the tasks that may match, and does not
-//     keep them. A restart reads every waiting task once to rebuild the index.
+//     keep them. A restart loads the index of a large backlog from compact rows; see store_stub_rows.go.
 //   - Each shard makes about 20,000 delayed tasks ready per second, so a larger number with one due time takes
 //     longer.
 //
@@ -92,7 +92,7 @@
 //   - Large payloads are rows of their own (store_payload.go) in the state, not pointers into the Raft log or
 //     separate files. Snapshots, backups and atomic checkpoints cover them without further code. Pointers would keep
 //     old log files alive.
-//   - Payload keys descend with time and sort after all other rows. A checkpoint's tables overlap no older payload,
+//   - Payload keys descend with time and sort after the tasks' rows. A checkpoint's tables overlap no older payload,
 //     so compaction does not rewrite it.
 //   - The ledger names the key ranges to compact (raftstore/reclaim.go) after evictions. Pebble would keep large
 //     values behind a few small deletions indefinitely.

@@ -152,3 +152,25 @@ func TestBacklogIndexOfASingleNode(t *testing.T) {
 		}
 	})
 }
+
+// The start does not read the damaged row, and no worker asks for its task.
+func TestBacklogIndexDoesNotHideDamageFromARescue(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many seeds, cases, tasks or bytes") // thousands of tasks
+	}
+	roomy := func(cfg *node.Config) { cfg.DiskBudgetBytes = 256 << 20 }
+	nodetest.Run(t, edgeNode(roomy), func(t *testing.T, c *nodetest.Cluster) {
+		s := newSite(c)
+		for _, id := range s.n.MustSubmitMany(indexedBacklog, randomReading(8))[:100] {
+			s.acked[id] = time.Now()
+		}
+		awaitBacklogIndex(c, s.n)
+		flipInTable(c, s.n, s.inputs[1])
+		s.supervise(10 * time.Second)
+		if reports := s.reports(); len(reports) != 1 {
+			t.Fatalf("%d rescues, want 1", len(reports))
+		}
+		s.expectService()
+		awaitBacklogIndex(c, s.n)
+	})
+}
