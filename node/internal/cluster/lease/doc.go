@@ -31,8 +31,8 @@
 //
 // A new leader first restores the committed and pinned leases. Renewals are not in the log, so a pinned lease
 // restarts with its full duration. On a LAN, it gives a failed node's agents 250 ms to reconnect, and a silent node a
-// second to report. It then queues the remaining tasks. Tasks submitted in its own term do not wait. A large backlog
-// is loaded in the background (table_takeover.go).
+// second to report. It then queues the remaining tasks. A large backlog is loaded in the background
+// (table_takeover.go). Tasks submitted in the leader's own term wait only if they would overtake it (takeovers.go).
 //
 //   - An epoch begins with the Raft term, so a new leader's epochs exceed all earlier ones.
 //   - Reported, witnessed and saved leases are hints. The leader accepts one only if the task is still ready and has

@@ -15,13 +15,13 @@ func (d *Table) AdmitOffer(id ledger.TaskID, agent string, epoch uint64, nowMill
 	if v == claimUnknown {
 		d.restore(Report{ID: id, Agent: agent, Epoch: epoch}, nowMillis)
 		if i, v = d.claim(id, agent, epoch); v == ClaimValid {
-			d.mu.slots[i].gen++ // makes any existing scheduler entry for the task stale
+			d.slot(i).gen++ // makes any existing scheduler entry for the task stale
 		}
 	}
 	if v != ClaimValid {
 		return 0, 0, v
 	}
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	if s.lease.confirmed = true; s.lease.Started == 0 {
 		s.lease.Started = nowMillis // an offer implies that the task has started
 	}

@@ -11,7 +11,7 @@ func (d *Table) Holder(id ledger.TaskID) (agent string, knows bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if i, found := d.find(id); found {
-		agent = d.mu.slots[i].lease.Agent
+		agent = d.slot(i).lease.Agent
 	}
 	return agent, d.mu.term != 0 && d.mu.opened
 }
@@ -22,8 +22,8 @@ func (d *Table) EachLease(agent string, fn func(task *task.Brief, epoch uint64))
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if h := d.mu.holders.of[agent]; h != nil {
-		for at := h.first; at != 0; at = d.mu.slots[at-1].next {
-			if s := d.mu.slots[at-1]; s.lease.Agent == agent {
+		for at := h.first; at != 0; at = d.slot(at - 1).next {
+			if s := d.slot(at - 1); s.lease.Agent == agent {
 				fn(&s.brief, s.lease.Epoch)
 			}
 		}
@@ -50,8 +50,8 @@ func (d *Table) Held(most int) (ids []ledger.TaskID, ok bool) {
 		if len(ids)+h.count > most {
 			return nil, false
 		}
-		for at := h.first; at != 0; at = d.mu.slots[at-1].next {
-			ids = append(ids, d.mu.slots[at-1].brief.ID)
+		for at := h.first; at != 0; at = d.slot(at - 1).next {
+			ids = append(ids, d.slot(at-1).brief.ID)
 		}
 	}
 	return ids, true

@@ -47,7 +47,7 @@ func (x *holderIndex) list(agent string) *holderList {
 // linkHolder records that the agent holds the task in slot i, or will hold it once its lease commits.
 // Self-declared actions have their own index, because limits do not apply to them. Call with the lock held.
 func (d *Table) linkHolder(i uint32, agent string) {
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	d.unlinkHolder(i)
 	index := &d.mu.holders
 	if s.brief.Self {
@@ -55,7 +55,7 @@ func (d *Table) linkHolder(i uint32, agent string) {
 	}
 	h := index.list(agent)
 	if s.holderLink = (holderLink{by: h, next: h.first}); h.first != 0 {
-		d.mu.slots[h.first-1].prev = i + 1
+		d.slot(h.first - 1).prev = i + 1
 	}
 	h.first = i + 1
 	h.count++
@@ -63,17 +63,17 @@ func (d *Table) linkHolder(i uint32, agent string) {
 
 // unlinkHolder removes slot i from its holder's list, if any. Call with the lock held.
 func (d *Table) unlinkHolder(i uint32) {
-	x := &d.mu.slots[i].holderLink
+	x := &d.slot(i).holderLink
 	if x.by == nil {
 		return
 	}
 	if x.prev != 0 {
-		d.mu.slots[x.prev-1].next = x.next
+		d.slot(x.prev - 1).next = x.next
 	} else {
 		x.by.first = x.next
 	}
 	if x.next != 0 {
-		d.mu.slots[x.next-1].prev = x.prev
+		d.slot(x.next - 1).prev = x.prev
 	}
 	x.by.count--
 	*x = holderLink{}
@@ -92,7 +92,7 @@ func (d *Table) HeldBy(agent string) (list []remoteLease, more int, knows bool) 
 		return nil, 0, true
 	}
 	for at := h.first; at != 0 && len(list) < MaxLeases; {
-		s := d.mu.slots[at-1]
+		s := d.slot(at - 1)
 		list = append(list, remoteLease{ID: s.brief.ID, Capability: s.brief.Capability})
 		at = s.next
 	}

@@ -18,8 +18,8 @@ func (d *Table) unsortedOverlays(withReleases bool) (list []task.Overlay) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, h := range d.mu.holders.of {
-		for at := h.first; at != 0; at = d.mu.slots[at-1].next {
-			s := d.mu.slots[at-1]
+		for at := h.first; at != 0; at = d.slot(at - 1).next {
+			s := d.slot(at - 1)
 			o := task.Overlay{ID: s.brief.ID, State: ledger.StateAssigned, Agent: s.lease.Agent}
 			if s.lease.Started != 0 {
 				o.State = ledger.StateRunning

@@ -33,7 +33,7 @@ func (d *Table) RestorePins(pins iter.Seq[task.Pin]) {
 		if v != ClaimValid {
 			continue
 		}
-		l := &d.mu.slots[i].lease
+		l := &d.slot(i).lease
 		l.Assigned, l.Expires, l.hold = p.AssignedMillis-offset, max(l.Expires, now+p.HoldMillis), p.HoldMillis
 		if p.StartedMillis != 0 {
 			l.Started, l.began = p.StartedMillis-offset, p.StartedMillis-offset
@@ -75,7 +75,7 @@ func (d *Table) Inherited(id ledger.TaskID) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, ok := d.find(id)
-	return ok && d.mu.slots[i].old
+	return ok && d.slot(i).old
 }
 
 // maxInFlightSuspects is the number of inherited tasks without attempts that the previous leader is assumed to have
@@ -101,7 +101,7 @@ func (d *Table) pinIf(id ledger.TaskID, agent string, nowMillis int64, needed fu
 	if !ok {
 		return nil
 	}
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	if s.lease.Agent != agent || s.lease.pinAt == 0 || !needed(s) || !d.CanPin.Load() {
 		return nil
 	}
@@ -115,12 +115,12 @@ func (d *Table) Pinned(c *task.Pin) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if i, ok := d.find(c.ID); ok {
-		if w := d.mu.slots[i].wait; w != nil && w.pin == c {
+		if w := d.slot(i).wait; w != nil && w.pin == c {
 			w.pinned = true
 		}
 	}
 	if i, v := d.claim(c.ID, c.Agent, c.Epoch); v == ClaimValid {
-		if l := &d.mu.slots[i].lease; l.hold <= c.HoldMillis && (l.began == 0 || c.StartedMillis != 0) {
+		if l := &d.slot(i).lease; l.hold <= c.HoldMillis && (l.began == 0 || c.StartedMillis != 0) {
 			l.pinAt = 0
 			d.rearm(i)
 		}

@@ -60,8 +60,8 @@ func (d *Table) attemptsOf(s *slot) *failedAttempts {
 func (d *Table) Tried(h sched.Handle) []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if i, ok := d.slotOf(h); ok && d.mu.slots[i].tried != nil {
-		return d.mu.slots[i].tried.avoided()
+	if i, ok := d.slotOf(h); ok && d.slot(i).tried != nil {
+		return d.slot(i).tried.avoided()
 	}
 	return nil
 }
@@ -77,7 +77,7 @@ func (d *Table) SplitRetries(handles []sched.Handle, agent string, nowMillis int
 		if !ok {
 			continue
 		}
-		s := d.mu.slots[i]
+		s := d.slot(i)
 		if s.tried == nil || !s.waits() || s.classes != d.classes.Load() {
 			rest = append(rest, h)
 			continue

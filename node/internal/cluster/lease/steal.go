@@ -42,7 +42,7 @@ func (d *Table) Move(q *MoveRequest, node string, nowMillis int64) (moved []Wire
 		if !known {
 			continue
 		}
-		s := d.mu.slots[i]
+		s := d.slot(i)
 		b := &s.brief
 		if s.lease.Agent != q.From || s.lease.Epoch != x.Epoch || s.ending || s.leasing || b.Self || !b.Logged && s.lease.Started != 0 ||
 			!sched.Matches(q.Caps, d.Class(b)) {
@@ -77,9 +77,9 @@ func (d *Table) MarkStolen(id ledger.TaskID, epoch uint64, q *MoveRequest, nowMi
 	d.Unconfirm(id, epoch, q.Node, nowMillis)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if i, ok := d.find(id); ok && d.mu.slots[i].lease.Epoch == epoch {
-		d.mu.slots[i].lease.stealInfo = &StealInfo{q.From, q.FromLoad, q.ToLoad}
-		d.mu.slots[i].why = d.Why(d.Scoped(&d.mu.slots[i].brief), q.To)
+	if i, ok := d.find(id); ok && d.slot(i).lease.Epoch == epoch {
+		d.slot(i).lease.stealInfo = &StealInfo{q.From, q.FromLoad, q.ToLoad}
+		d.slot(i).why = d.Why(d.Scoped(&d.slot(i).brief), q.To)
 	}
 }
 

@@ -9,8 +9,8 @@ func (d *Table) AdmitStep(id ledger.TaskID, agent string, epoch uint64, nowMilli
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if i, ok := d.find(id); ok && v == ClaimValid {
-		d.mu.slots[i].brief.HasSteps = true // a step causes no event, and a lease can end without one
-		d.mu.slots[i].brief.NewRun = false
+		d.slot(i).brief.HasSteps = true // a step causes no event, and a lease can end without one
+		d.slot(i).brief.NewRun = false
 		d.wrote(i)
 	}
 	return v

@@ -2,7 +2,9 @@ package lease
 
 import (
 	"cmp"
+	"maps"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -22,10 +24,10 @@ import (
 // An epoch has the raft term in its high bits (from EpochTermShift up) and a per-task counter in its low
 // bits. Later terms have higher epochs and each term has one leader, so a task's epochs increase strictly.
 type Table struct {
-	shard uint32
-	push  func([]Ready) // queues ready tasks; must not retain the slice; called without the lock
-	out   []Ready       // buffer reused by Applied
-	Now   func() int64  // clock for leases that are in the log
+	shard    uint32
+	schedule func([]Ready) // queues ready tasks; must not retain the slice; called without the lock
+	out      []Ready       // buffer reused by Applied
+	Now      func() int64  // clock for leases that are in the log
 	// Offset returns how far ledger time is ahead of local time. Leases use local time; task delays
 	// and deadlines use ledger time.
 	Offset  func() int64
@@ -41,31 +43,37 @@ type Table struct {
 	Unpacked int
 	counted  countCache
 	yield    func() // called without the lock, between the steps of a pass over the backlog
+	// Takeovers is shared by the tables that feed one scheduler.
+	Takeovers *Takeovers
+	ordered   atomic.Bool // entries must pass through Takeovers, whose lock guards the writes
 	// requeueing is held while a backlog is queued, because interleaved passes would lose its order. Acquire it before mu.
 	requeueing sync.Mutex
 
 	mu struct {
 		sync.Mutex
-		term      uint64  // 0: this node does not lead the shard
-		fresh     bool    // tasks created in this term may be leased
-		opened    bool    // recovery is complete, so all tasks may be leased
-		suspects  int     // inherited tasks without attempts that [Table.PinIfInherited] has seen in this term
-		slots     []*slot // nil: packed
-		packed    packedSlots
-		unloaded  Backlog // tasks that have no slot yet, or nil; see table_takeover.go
-		firstGen  uint32  // generation of a new slot; above those of earlier terms
-		free      []uint32
-		byID      idTable[uint32] // each task's slot index + 1, until its slot is first packed
-		wheel     wheel
-		unarmed   int // RearmAll has yet to visit the slots below this index
-		suspended suspended
-		waits     waits
-		ration    ration
-		leased    int
-		queued    uint64 // sequence number of the last task queued
-		holders   holderIndex
-		actors    holderIndex              // holders of self-declared actions
-		lastSeen  map[ledger.TaskID]uint64 // last epochs of cancelled or timed-out tasks, kept for retries
+		term       uint64 // 0: this node does not lead the shard
+		fresh      bool   // tasks created in this term may be leased
+		opened     bool   // recovery is complete, so all tasks may be leased
+		suspects   int    // inherited tasks without attempts that [Table.PinIfInherited] has seen in this term
+		slotCount  int
+		slots      []*slot          // the first arraySlots; nil: packed. See table_slots.go
+		overflow   map[uint32]*slot // the later slots that are not packed
+		packed     packedSlots
+		unloaded   Backlog    // tasks that have no slot yet, or nil; see table_takeover.go
+		unsurveyed surveyable // the backlog until its survey begins, or nil
+		firstGen   uint32     // generation of a new slot; above those of earlier terms
+		free       []uint32
+		byID       idTable[uint32] // each task's slot index + 1, until its slot is first packed
+		wheel      wheel
+		unarmed    int // RearmAll has yet to visit the slots below this index
+		suspended  suspended
+		waits      waits
+		ration     ration
+		leased     int
+		queued     uint64 // sequence number of the last task queued
+		holders    holderIndex
+		actors     holderIndex              // holders of self-declared actions
+		lastSeen   map[ledger.TaskID]uint64 // last epochs of cancelled or timed-out tasks, kept for retries
 	}
 }
 
@@ -87,8 +95,12 @@ type Ready struct {
 	Band       sched.Band
 	Started    bool // it is a part of a workflow that has begun
 	Requeued   bool // it is queued with its shard's whole backlog, so it may be older than the queued tasks
+	First      bool // it is Requeued, and no earlier task of that backlog has the same queue
+	inherited  bool // it is Requeued, as a part of the term's initial backlog
 	Millis     int64
 	Prefer     *Preference // nil unless the task has an affinity key or a parent
+
+	taskCapability string // Brief.Capability; Capability is the scheduling class
 }
 
 // Position returns the task's place in the scheduler's order.
@@ -154,7 +166,7 @@ const (
 
 // NewTable returns the lease table for a shard. The table calls push with tasks as they become ready.
 func NewTable(shard uint32, push func([]Ready)) *Table {
-	d := &Table{shard: shard, push: push, Now: func() int64 { return 0 }, Why: func(string, string) *Choice { return nil }, Offset: func() int64 { return 0 },
+	d := &Table{shard: shard, schedule: push, Takeovers: new(Takeovers), Now: func() int64 { return 0 }, Why: func(string, string) *Choice { return nil }, Offset: func() int64 { return 0 },
 		Class: func(b *task.Brief) string { return b.Capability }}
 	d.Scoped, d.Unpacked = d.Class, defaultUnpacked
 	d.yield = runtime.Gosched
@@ -188,7 +200,7 @@ func (d *Table) clear() {
 	m.waits.lined = map[*waitGroup]struct{}{}
 	clear(m.ration.lines[:])
 	lastGen := max(m.firstGen, m.packed.maxGen)
-	for _, s := range m.slots {
+	for _, s := range slices.AppendSeq(m.slots, maps.Values(m.overflow)) {
 		if s != nil {
 			d.forgetAffinity(s)
 			lastGen = max(lastGen, s.gen)
@@ -201,6 +213,9 @@ func (d *Table) clear() {
 		m.firstGen = lastGen + 1 // makes the existing scheduler entries stale
 	}
 	m.unloaded = nil
+	m.unsurveyed = nil
+	m.overflow = nil
+	m.slotCount = 0
 	m.slots, m.free, m.packed = nil, nil, packedSlots{}
 	m.byID.clear()
 	d.Retried.Store(0)
@@ -219,14 +234,15 @@ type Report struct {
 	Hold  int64 // lease duration promised to the agent, in ms; 0: the task's default
 }
 
-// Begin enables leases on tasks created in this term. Older tasks wait for [Table.Open].
+// Begin enables leases on tasks created in this term, unless they would overtake a large backlog; see [Takeovers].
+// Older tasks wait for [Table.Open].
 func (d *Table) Begin(term uint64) {
-	d.queueBacklog(func() []Ready {
+	d.queueBacklog(func() slotFilter {
 		if d.mu.term != term || d.mu.opened || d.mu.fresh {
 			return nil
 		}
 		d.mu.fresh = true
-		return d.backlog(func(s *slot) bool { return !s.old && !s.deferred })
+		return func(old bool) bool { return !old }
 	})
 }
 
@@ -234,7 +250,8 @@ func (d *Table) Begin(term uint64) {
 // Reports with an epoch of this term or later are invalid and ignored. Open does nothing if the
 // term has ended.
 func (d *Table) Open(term uint64, reports []Report, nowMillis int64) {
-	d.queueBacklog(func() []Ready {
+	defer d.Takeovers.End(d.shard, term)
+	d.queueBacklog(func() slotFilter {
 		if d.mu.term != term || d.mu.opened {
 			return nil
 		}
@@ -248,7 +265,7 @@ func (d *Table) Open(term uint64, reports []Report, nowMillis int64) {
 		if !d.loadAll() {
 			return nil
 		}
-		return d.backlog(func(s *slot) bool { return !s.deferred && (s.old || !d.mu.fresh) })
+		return func(old bool) bool { return old || !d.mu.fresh }
 	})
 }
 
@@ -262,7 +279,7 @@ func (d *Table) RestoreLate(term uint64, reports []Report, nowMillis int64) {
 	}
 	for _, r := range reports {
 		if i, ok := d.find(r.ID); ok && r.Epoch>>EpochTermShift < term {
-			if s := d.mu.slots[i]; s.old && s.lease.Agent == "" && !s.leasing && r.Epoch >= s.epoch {
+			if s := d.slot(i); s.old && s.lease.Agent == "" && !s.leasing && r.Epoch >= s.epoch {
 				if d.restore(r, nowMillis); s.lease.Agent != "" {
 					s.gen++ // makes the task's existing scheduler entry stale
 				}
@@ -277,7 +294,7 @@ func (d *Table) restore(r Report, nowMillis int64) {
 	if !ok {
 		return
 	}
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	if s.brief.State != ledger.StateReady || r.Epoch <= s.brief.Epoch || r.Epoch < s.lease.Epoch {
 		return
 	}
@@ -313,7 +330,7 @@ func (s *slot) extend(holdMillis, nowMillis int64) {
 }
 
 func (d *Table) ready(i uint32) Ready {
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	b := &s.brief
 	if b.DeadlineMillis > 0 {
 		s.raised = max(s.raised, raises(b, d.Now()+d.Offset()))
@@ -326,6 +343,7 @@ func (d *Table) ready(i uint32) Ready {
 	d.mu.queued++
 	s.queued = d.mu.queued
 	r := Ready{Handle: d.handle(i, s.gen), Fleet: b.Fleet, Capability: d.Class(b), Band: s.band(), Started: s.started(), Millis: b.ReadyMillis}
+	r.taskCapability = b.Capability
 	if b.Affinity != "" || !b.Parent.IsZero() {
 		r.Prefer = d.prefer(s)
 	}
@@ -338,7 +356,7 @@ func (d *Table) put(b *task.Brief) uint32 {
 	m := &d.mu
 	if i, ok := m.packed.find(&b.ID); ok {
 		d.unpack(i)
-		m.slots[i].brief = *b
+		d.slot(i).brief = *b
 		return i
 	}
 	at := m.byID.put(&b.ID)
@@ -347,28 +365,27 @@ func (d *Table) put(b *task.Brief) uint32 {
 		if n := len(m.free); n > 0 {
 			i, m.free = m.free[n-1], m.free[:n-1]
 		} else {
-			i = uint32(len(m.slots))
-			m.slots = append(m.slots, m.packed.newSlot())
-			*m.slots[i] = slot{gen: m.firstGen}
-			m.packed.discardCohorts(i)
+			i = d.addSlot()
+			d.setSlot(i, m.packed.newSlot())
+			*d.slot(i) = slot{gen: m.firstGen}
 		}
 		d.unpack(i)
 		*at = i + 1
-		m.slots[i].epoch = b.Epoch
+		d.slot(i).epoch = b.Epoch
 		if e, ok := m.lastSeen[b.ID]; ok {
-			m.slots[i].epoch = max(e, b.Epoch)
+			d.slot(i).epoch = max(e, b.Epoch)
 			delete(m.lastSeen, b.ID)
 		}
 	}
 	d.unpack(i)
-	m.slots[i].brief = *b
+	d.slot(i).brief = *b
 	return i
 }
 
 // drop removes a finished or suspended task.
 func (d *Table) drop(i uint32) {
 	m := &d.mu
-	s := m.slots[i]
+	s := d.slot(i)
 	if s.lease.Agent != "" {
 		m.leased--
 	}
@@ -405,7 +422,7 @@ func (d *Table) Applied(events []task.Event) {
 		}
 		if d.mu.suspended.update(&e.Brief); e.State.Terminal() || e.Suspended {
 			if i, ok := d.find(e.ID); ok {
-				if s := d.mu.slots[i]; s.epoch > e.Epoch {
+				if s := d.slot(i); s.epoch > e.Epoch {
 					d.mu.lastSeen[e.ID] = s.epoch
 				}
 				d.drop(i)
@@ -413,7 +430,7 @@ func (d *Table) Applied(events []task.Event) {
 			continue
 		}
 		i := d.put(&e.Brief)
-		s := d.mu.slots[i]
+		s := d.slot(i)
 		if e.Consent && !s.waits() { // the holder keeps its lease
 			d.packLater(i)
 			continue
@@ -459,7 +476,7 @@ func (d *Table) Applied(events []task.Event) {
 
 // watch starts tracking a task's lease if the lease is recorded in the log, and reports whether it is.
 func (d *Table) watch(i uint32) bool {
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	b := &s.brief
 	if b.State != ledger.StateRunning || b.Holder == "" {
 		return false
@@ -494,7 +511,7 @@ func (d *Table) indexOf(id *ledger.TaskID) (uint32, bool) {
 // slotOf returns the slot index of a handle, or false if the handle is stale.
 func (d *Table) slotOf(h sched.Handle) (uint32, bool) {
 	i, gen := uint32(h), uint32(h>>handleSlotBits)&(1<<handleGenBits-1)
-	if int(i) >= len(d.mu.slots) || d.generation(i)&(1<<handleGenBits-1) != gen {
+	if int(i) >= d.mu.slotCount || d.generation(i)&(1<<handleGenBits-1) != gen {
 		return 0, false
 	}
 	d.borrow(i)

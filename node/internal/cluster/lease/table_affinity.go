@@ -88,10 +88,10 @@ func (d *Table) EnterLane(x sched.Item, lanes *sched.Lanes, owner string, waitMi
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, ok := d.slotOf(x.Handle)
-	if !ok || d.mu.slots[i].affinity == nil {
+	if !ok || d.slot(i).affinity == nil {
 		return true // the task has changed since, and was queued again if necessary
 	}
-	s, group := d.mu.slots[i], uint8(NoWait)
+	s, group := d.slot(i), uint8(NoWait)
 	if waitMillis > 0 {
 		group = uint8(bits.Len64(uint64(s.brief.AffinityWaitMillis)))
 	}
@@ -115,7 +115,7 @@ func (d *Table) PreferenceOf(h sched.Handle) (id ledger.TaskID, p Preference, ok
 	if !ok {
 		return id, p, false
 	}
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	if s.affinity == nil || !s.waits() || s.classes != d.classes.Load() {
 		return id, p, false
 	}
@@ -126,8 +126,8 @@ func (d *Table) PreferenceOf(h sched.Handle) (id ledger.TaskID, p Preference, ok
 func (d *Table) TaskPreference(id ledger.TaskID) (p Preference, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if i, ok := d.find(id); ok && d.mu.slots[i].affinity != nil {
-		return d.mu.slots[i].preference(), true
+	if i, ok := d.find(id); ok && d.slot(i).affinity != nil {
+		return d.slot(i).preference(), true
 	}
 	return p, false
 }
@@ -136,8 +136,8 @@ func (d *Table) TaskPreference(id ledger.TaskID) (p Preference, ok bool) {
 func (d *Table) OnRequeue(id ledger.TaskID, undo func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if i, ok := d.find(id); ok && d.mu.slots[i].affinity != nil {
-		d.mu.slots[i].affinity.undo = undo
+	if i, ok := d.find(id); ok && d.slot(i).affinity != nil {
+		d.slot(i).affinity.undo = undo
 	}
 }
 
@@ -147,10 +147,10 @@ func (d *Table) PassOn(h sched.Handle) (r Ready, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, ok := d.slotOf(h)
-	if !ok || d.mu.slots[i].affinity == nil || d.mu.slots[i].affinity.passed {
+	if !ok || d.slot(i).affinity == nil || d.slot(i).affinity.passed {
 		return r, false
 	}
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	s.affinity.passed = true
 	return Ready{Handle: h, Fleet: s.brief.Fleet, Capability: d.Class(&s.brief), Band: s.band(), Millis: s.brief.ReadyMillis}, true
 }
@@ -167,8 +167,8 @@ func (d *Table) HoldsAny(agent string) bool {
 func (d *Table) TakenFromLane(id ledger.TaskID, agent string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if i, ok := d.find(id); ok && d.mu.slots[i].affinity != nil {
-		a := d.mu.slots[i].affinity
+	if i, ok := d.find(id); ok && d.slot(i).affinity != nil {
+		a := d.slot(i).affinity
 		if a.taker = agent; a.timer != nil {
 			a.timer.Stop()
 		}
@@ -179,8 +179,8 @@ func (d *Table) TakenFromLane(id ledger.TaskID, agent string) {
 func (d *Table) Requeue(h sched.Handle) {
 	d.mu.Lock()
 	var out []Ready
-	if i, ok := d.slotOf(h); ok && d.mu.slots[i].waits() {
-		d.mu.slots[i].gen++
+	if i, ok := d.slotOf(h); ok && d.slot(i).waits() {
+		d.slot(i).gen++
 		out = append(out, d.ready(i))
 	}
 	d.mu.Unlock()
@@ -192,7 +192,7 @@ func (d *Table) LastHolder(id ledger.TaskID) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if i, ok := d.find(id); ok {
-		return cmp.Or(d.mu.slots[i].lease.Agent, d.mu.slots[i].last)
+		return cmp.Or(d.slot(i).lease.Agent, d.slot(i).last)
 	}
 	return ""
 }

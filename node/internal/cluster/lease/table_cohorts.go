@@ -102,7 +102,7 @@ func (c *cohortScan) run(d *Table) {
 func (c *cohortScan) visitSpan(d *Table, span int) (exists bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	first, end := uint32(span*spanSlots), uint32(min((span+1)*spanSlots, len(d.mu.slots)))
+	first, end := uint32(span*spanSlots), uint32(min((span+1)*spanSlots, d.mu.slotCount))
 	if first >= end {
 		return false
 	}

@@ -13,10 +13,10 @@ func (d *Table) DelayReturn(id ledger.TaskID, epoch uint64, atMillis int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, ok := d.find(id)
-	if !ok || d.mu.slots[i].lease.Epoch != epoch {
+	if !ok || d.slot(i).lease.Epoch != epoch {
 		return
 	}
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	if deadline := s.brief.DeadlineMillis; deadline > 0 { // the delay postpones the task's other timers
 		atMillis = min(atMillis, deadline-d.Offset())
 	}
@@ -32,7 +32,7 @@ func (d *Table) DequeueIsolated(id ledger.TaskID, caps []string) (sched.Handle, 
 	if !ok || !d.mu.opened {
 		return 0, false
 	}
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	available := s.waits() && !s.isAside() && s.brief.Isolation != task.IsolationNone
 	if !available || !sched.Matches(caps, d.Class(&s.brief)) {
 		return 0, false

@@ -58,7 +58,7 @@ func (d *Table) leaseTo(handles []sched.Handle, agent string, node uint64, nowMi
 		if !ok {
 			continue
 		}
-		s := d.mu.slots[i]
+		s := d.slot(i)
 		if s.brief.State != ledger.StateReady || s.lease.Agent != "" || s.ending || s.leasing || s.brief.Self || s.old && !d.mu.opened {
 			continue
 		}
@@ -129,7 +129,7 @@ func (d *Table) claim(id ledger.TaskID, agent string, epoch uint64) (uint32, Cla
 	if !ok {
 		return 0, claimUnknown
 	}
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	switch {
 	case s.lease.Agent == agent && s.lease.Epoch == epoch:
 		return i, ClaimValid
@@ -165,13 +165,13 @@ func (d *Table) Renew(q *RenewRequest, nowMillis int64) (held, ClaimVerdict) {
 	if v == claimUnknown {
 		d.restore(Report{ID: q.ID, Agent: q.Agent, Node: q.Node, Epoch: q.Epoch}, nowMillis)
 		if i, v = d.claim(q.ID, q.Agent, q.Epoch); v == ClaimValid {
-			d.mu.slots[i].gen++ // makes any existing scheduler entry for the task stale
+			d.slot(i).gen++ // makes any existing scheduler entry for the task stale
 		}
 	}
 	if v != ClaimValid {
 		return held{}, v
 	}
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	if s.lease.expiring {
 		return held{}, ClaimExpiring
 	}
@@ -201,8 +201,8 @@ func (d *Table) Renew(q *RenewRequest, nowMillis int64) (held, ClaimVerdict) {
 func (d *Table) Confirm(id ledger.TaskID, epoch uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if i, ok := d.find(id); ok && d.mu.slots[i].lease.Epoch == epoch && !d.mu.slots[i].lease.confirmed {
-		l := &d.mu.slots[i].lease
+	if i, ok := d.find(id); ok && d.slot(i).lease.Epoch == epoch && !d.slot(i).lease.confirmed {
+		l := &d.slot(i).lease
 		l.confirmed, l.pinAt = true, min(l.pinAt, l.Assigned+pinAfterMillis)
 		d.rearm(i)
 	}
@@ -213,15 +213,15 @@ func (d *Table) Confirmed(id ledger.TaskID, epoch uint64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, ok := d.find(id)
-	return ok && d.mu.slots[i].lease.Epoch == epoch && d.mu.slots[i].lease.confirmed
+	return ok && d.slot(i).lease.Epoch == epoch && d.slot(i).lease.confirmed
 }
 
 // Unconfirm records that a committed lease is in transit to a node.
 func (d *Table) Unconfirm(id ledger.TaskID, epoch, node uint64, nowMillis int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if i, ok := d.find(id); ok && d.mu.slots[i].lease.Epoch == epoch {
-		l := &d.mu.slots[i].lease
+	if i, ok := d.find(id); ok && d.slot(i).lease.Epoch == epoch {
+		l := &d.slot(i).lease
 		l.node, l.confirmed, l.confirmBy = node, false, nowMillis+confirmMillis
 		d.rearm(i)
 	}
@@ -237,18 +237,18 @@ func (d *Table) GiveBack(id ledger.TaskID, epoch uint64) (c ledger.Command, done
 		return nil, false
 	}
 	i, ok := d.find(id)
-	if !ok || d.mu.slots[i].lease.Agent == "" || d.mu.slots[i].lease.Epoch != epoch || d.mu.slots[i].ending {
+	if !ok || d.slot(i).lease.Agent == "" || d.slot(i).lease.Epoch != epoch || d.slot(i).ending {
 		d.mu.Unlock()
 		return nil, true
 	}
-	if s := d.mu.slots[i]; s.brief.Logged {
+	if s := d.slot(i); s.brief.Logged {
 		defer d.mu.Unlock()
 		return &task.Release{ID: id, Agent: s.lease.Agent, Epoch: epoch}, true
 	} else if s.lease.pinSent {
 		defer d.mu.Unlock()
 		return &task.Unpin{ID: id, Agent: s.lease.Agent, Epoch: epoch}, true
 	}
-	if s := d.mu.slots[i]; s.lease.requeueAt > 0 {
+	if s := d.slot(i); s.lease.requeueAt > 0 {
 		defer d.mu.Unlock()
 		s.deferred, s.nextTry = true, s.lease.requeueAt
 		d.endLease(i)
@@ -266,7 +266,7 @@ func (d *Table) takeBack(i uint32) Ready {
 }
 
 func (d *Table) endLease(i uint32) {
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	s.lease = lease{}
 	d.unlinkHolder(i)
 	s.gen++
@@ -284,7 +284,7 @@ func (d *Table) AdmitSettlement(id ledger.TaskID, agent string, epoch uint64, no
 	if v != ClaimValid {
 		return 0, 0, "", v
 	}
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	s.ending, s.nextTry = true, nowMillis+ProposeAgainMs
 	started = s.lease.Started
 	if started == 0 {
@@ -305,7 +305,7 @@ func (d *Table) AdmitLate(id ledger.TaskID, epoch uint64, nowMillis int64) Claim
 	if !ok {
 		return claimUnknown
 	}
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	// If the lease expired under an earlier leader, that leader may have granted another that the log does not show.
 	uncertain := s.inherited == epoch && !s.brief.Logged
 	if s.epoch > epoch || s.leasing || uncertain {
@@ -340,8 +340,8 @@ func (d *Table) Lost(agent string) []ledger.Command {
 		if h == nil {
 			continue
 		}
-		for at := h.first; at != 0; at = d.mu.slots[at-1].next {
-			if s := d.mu.slots[at-1]; s.lease.Agent == agent && !s.ending && !s.lease.unproven {
+		for at := h.first; at != 0; at = d.slot(at - 1).next {
+			if s := d.slot(at - 1); s.lease.Agent == agent && !s.ending && !s.lease.unproven {
 				cmds = append(cmds, &task.Expire{ID: s.brief.ID, Agent: agent, Epoch: s.lease.Epoch, Reason: task.ReasonAgentLost})
 			}
 		}
@@ -356,8 +356,8 @@ func (d *Table) QueuedTask(h sched.Handle) (b task.Brief, last string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, ok := d.slotOf(h)
-	if !ok || !d.mu.slots[i].waits() {
+	if !ok || !d.slot(i).waits() {
 		return task.Brief{}, ""
 	}
-	return d.mu.slots[i].brief, d.mu.slots[i].last
+	return d.slot(i).brief, d.slot(i).last
 }

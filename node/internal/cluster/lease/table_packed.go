@@ -3,10 +3,10 @@ package lease
 import "github.com/quorate/quorate/ledger/task"
 
 // A slot takes over 400 bytes, mostly for a lease that a waiting task does not have. Once a table has a backlog, it
-// packs the slots of waiting tasks into 56 bytes. Invariants:
+// packs the slots of waiting tasks into 56 bytes, and compresses most of those (table_compressed.go). Invariants:
 //
 //   - Packing loses nothing. The slot keeps its index, generation and timer, so handles stay valid.
-//   - slots[i] is nil while slot i is packed. [Table.find] and [Table.slotOf] unpack the slot that they return.
+//   - [Table.slot] returns nil for a packed slot. [Table.find] and [Table.slotOf] unpack the slot that they return.
 //     A scan uses [Table.view] or [Table.update] instead.
 //   - A pointer to a slot is valid only until the lock is released.
 
@@ -43,15 +43,16 @@ func (s *slot) plainHistory() slotHistory {
 
 // packedSlots is the packed part of a table. The zero value is empty.
 type packedSlots struct {
-	chunks  []*[packedChunk]packedSlot
-	history map[uint32]*slotHistory // by slot; only if it differs from plainHistory
-	buckets []uint32                // see table_packed_index.go
-	indexed int                     // slots in buckets
-	maxGen  uint32                  // highest generation of a slot at its packing
-	packer  task.BriefPacker
-	loose   []uint32 // slots to pack at the next tick, if they still wait
-	spare   []*slot
-	cohorts [][]cohort // by span; nil: not known. See table_cohorts.go
+	chunks     []*[packedChunk]packedSlot // the first plainSlots
+	compressed []compressedChunk          // the later ones
+	history    map[uint32]*slotHistory    // by slot; only if it differs from plainHistory
+	buckets    []uint32                   // see table_packed_index.go
+	indexed    int                        // slots in buckets
+	maxGen     uint32                     // highest generation of a slot at its packing
+	packer     task.BriefPacker
+	loose      []uint32 // slots to pack at the next tick, if they still wait
+	spare      []*slot
+	cohorts    [][]cohort // by span; nil: not known. See table_cohorts.go
 }
 
 const (
@@ -60,13 +61,6 @@ const (
 	maxLoose        = 2048 // more are packed before the next tick
 	maxSpareSlots   = maxLoose
 )
-
-func (x *packedSlots) at(i uint32) *packedSlot {
-	for int(i/packedChunk) >= len(x.chunks) {
-		x.chunks = append(x.chunks, new([packedChunk]packedSlot))
-	}
-	return &x.chunks[i/packedChunk][i%packedChunk]
-}
 
 // newSlot returns a slot with arbitrary contents.
 func (x *packedSlots) newSlot() *slot {
@@ -81,10 +75,16 @@ func (x *packedSlots) newSlot() *slot {
 
 // view returns slot i for reading. It copies a packed slot into scratch.
 func (d *Table) view(i uint32, scratch *slot) *slot {
-	if s := d.mu.slots[i]; s != nil {
+	if s := d.slot(i); s != nil {
 		return s
 	}
-	p, s, classes := d.mu.packed.at(i), scratch, d.classes.Load()
+	p := d.mu.packed.get(i)
+	return d.expand(i, &p, scratch)
+}
+
+// expand copies p, the packed form of slot i, into s, and returns s.
+func (d *Table) expand(i uint32, p *packedSlot, s *slot) *slot {
+	classes := d.classes.Load()
 	*s = slot{gen: p.gen, queued: d.mu.queued - uint64(uint32(d.mu.queued)-p.queued), raised: p.raised, old: p.old}
 	s.brief, s.classes = p.brief.Unpack(), classes-uint32(uint16(classes)-p.classes)
 	h := s.plainHistory()
@@ -98,18 +98,18 @@ func (d *Table) view(i uint32, scratch *slot) *slot {
 }
 
 func (d *Table) generation(i uint32) uint32 {
-	if s := d.mu.slots[i]; s != nil {
+	if s := d.slot(i); s != nil {
 		return s.gen
 	}
-	return d.mu.packed.at(i).gen
+	return d.mu.packed.get(i).gen
 }
 
-// unpack makes slots[i] valid, and reports whether it was packed.
+// unpack restores the full form of slot i, and reports whether it was packed.
 func (d *Table) unpack(i uint32) bool {
-	if d.mu.slots[i] != nil {
+	if d.slot(i) != nil {
 		return false
 	}
-	d.mu.slots[i] = d.view(i, d.mu.packed.newSlot())
+	d.setSlot(i, d.view(i, d.mu.packed.newSlot()))
 	delete(d.mu.packed.history, i)
 	d.mu.packed.discardCohorts(i)
 	return true
@@ -124,20 +124,20 @@ func (d *Table) borrow(i uint32) {
 
 // pack packs a slot if its task waits.
 func (d *Table) pack(i uint32) {
-	s, x := d.mu.slots[i], &d.mu.packed
+	s, x := d.slot(i), &d.mu.packed
 	if s == nil || s.brief.ID.IsZero() || s.lease.Agent != "" || s.leasing || s.ending || s.by != nil {
 		return
 	}
-	p := x.at(i)
-	if p.brief.ID.IsZero() {
-		p.brief.ID = s.brief.ID
+	p := x.get(i)
+	first := p.brief.ID.IsZero()
+	if first || p.brief.Unpack() != s.brief {
+		p.brief, _ = x.packer.Pack(s.brief)
+	}
+	x.set(i, &packedSlot{brief: p.brief, queued: uint32(s.queued), next: p.next, gen: s.gen, classes: uint16(s.classes), raised: s.raised, old: s.old})
+	if first {
 		x.index(i)
 		d.mu.byID.remove(&s.brief.ID)
 	}
-	if p.brief.Unpack() != s.brief {
-		p.brief, _ = x.packer.Pack(s.brief)
-	}
-	*p = packedSlot{brief: p.brief, queued: uint32(s.queued), next: p.next, gen: s.gen, classes: uint16(s.classes), raised: s.raised, old: s.old}
 	if h := (slotHistory{s.epoch, s.inherited, s.nextTry, s.last, s.why, s.tried, s.affinity, s.wait, s.deferred}); h != s.plainHistory() {
 		if x.history == nil {
 			x.history = map[uint32]*slotHistory{}
@@ -148,25 +148,22 @@ func (d *Table) pack(i uint32) {
 }
 
 func (d *Table) release(i uint32) {
-	d.mu.packed.maxGen = max(d.mu.packed.maxGen, d.mu.slots[i].gen)
+	d.mu.packed.maxGen = max(d.mu.packed.maxGen, d.slot(i).gen)
 	if x := &d.mu.packed; len(x.spare) < maxSpareSlots {
-		x.spare = append(x.spare, d.mu.slots[i])
+		x.spare = append(x.spare, d.slot(i))
 	}
-	d.mu.slots[i] = nil
+	d.setSlot(i, nil)
 	d.mu.packed.discardCohorts(i)
 }
 
 // wasPacked reports whether the task in slot i has been packed at some time.
-func (d *Table) wasPacked(i uint32) bool {
-	x := &d.mu.packed
-	return int(i/packedChunk) < len(x.chunks) && !x.at(i).brief.ID.IsZero()
-}
+func (d *Table) wasPacked(i uint32) bool { return d.mu.packed.shared(i) != nil }
 
 // dropPacked packs a slot that was just freed, so that draining a backlog takes no memory.
 func (d *Table) dropPacked(i uint32) {
 	x := &d.mu.packed
 	x.unindex(i)
-	*x.at(i) = packedSlot{gen: d.mu.slots[i].gen}
+	x.set(i, &packedSlot{gen: d.slot(i).gen})
 	d.release(i)
 }
 

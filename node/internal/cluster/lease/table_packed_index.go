@@ -6,7 +6,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// A map from IDs to packed slots would add a third to their size. This index chains the slots themselves, at 4 bytes
+// A map from IDs to packed slots would double their size. This index chains the slots themselves, at 4 bytes
 // per bucket. It grows by one bucket at a time (linear hashing), so it never pauses the table. Invariants:
 //
 //   - A slot is in the index from its first packing until it is freed, even while it is unpacked.
@@ -28,8 +28,8 @@ func (x *packedSlots) chain(id *ledger.TaskID) *uint32 {
 // linkTo returns the link to a task's slot, or else the end of its chain.
 func (x *packedSlots) linkTo(id *ledger.TaskID) *uint32 {
 	link := x.chain(id)
-	for *link != 0 && x.at(*link-1).brief.ID != *id {
-		link = &x.at(*link - 1).next
+	for *link != 0 && !x.hasID(*link-1, id) {
+		link = x.next(*link - 1)
 	}
 	return link
 }
@@ -53,12 +53,15 @@ func (x *packedSlots) index(i uint32) {
 
 func (x *packedSlots) unindex(i uint32) {
 	x.indexed--
-	*x.linkTo(&x.at(i).brief.ID) = x.at(i).next
+	p := x.get(i)
+	*x.linkTo(&p.brief.ID) = p.next
 }
 
 func (x *packedSlots) prepend(i uint32) {
-	first := x.chain(&x.at(i).brief.ID)
-	x.at(i).next, *first = *first, i+1
+	id := x.get(i).brief.ID
+	first := x.chain(&id)
+	*x.next(i) = *first
+	*first = i + 1
 }
 
 // addBucket splits the bucket whose number is the new one's without its highest bit.
@@ -70,7 +73,7 @@ func (x *packedSlots) addBucket() {
 	x.buckets[split] = 0
 	for link != 0 {
 		i := link - 1
-		link = x.at(i).next
+		link = *x.next(i)
 		x.prepend(i)
 	}
 }

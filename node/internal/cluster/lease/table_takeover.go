@@ -7,13 +7,14 @@ import (
 	"github.com/quorate/quorate/ledger/task"
 )
 
-// A new leader needs a slot for every unfinished task, which takes about a second per million. The shard's goroutine also
+// A new leader needs a slot for every unfinished task, which takes about half a second per million. The shard's goroutine also
 // sends Raft's heartbeats. If it did that work, or waited for the table's lock meanwhile, the followers would elect
 // another leader, which would do the same. A large backlog is therefore loaded from a snapshot, in steps. Invariants:
 //
 //   - Running and pinned tasks are loaded at once, so the table knows every holder that the log names.
 //   - A task is loaded before any lookup or event concerns it, and a count first completes the load.
 //   - Loading and queueing hold the lock for at most stepSlots slots at a time.
+//   - Newer tasks do not overtake the backlog meanwhile; see [Takeovers].
 
 // stepSlots is the number of slots that a pass visits under one lock, in a few milliseconds.
 const stepSlots = 4096
@@ -39,10 +40,13 @@ func (d *Table) LeadWithBacklog(term uint64, live iter.Seq[task.Brief], backlog 
 	d.clear()
 	d.mu.term = term
 	if count := backlog.Len(); count > stepSlots {
+		d.Takeovers.start(d, term, nil)
 		d.mu.unloaded = backlog
+		d.mu.unsurveyed, _ = backlog.(surveyable)
 		d.mu.packed.buckets = make([]uint32, count) // growing the index would triple the cache misses
 		d.mu.wheel.advance(d.Now(), nil)            // it is empty; a stale position would make the first tick reinsert every timer
 	} else {
+		d.Takeovers.start(d, term, backlogBands{})
 		for p, ok := backlog.Next(); ok; p, ok = backlog.Next() {
 			d.inherit(p.Unpack())
 		}
@@ -59,8 +63,8 @@ func (d *Table) inherit(b task.Brief) {
 		return
 	}
 	i := d.put(&b)
-	d.mu.slots[i].old = true
-	d.mu.slots[i].inherited = b.Epoch
+	d.slot(i).old = true
+	d.slot(i).inherited = b.Epoch
 	if !d.watch(i) {
 		d.rearm(i)
 	}
@@ -71,16 +75,15 @@ func (d *Table) inherit(b task.Brief) {
 // inheritPacked is like inherit for a task of a large backlog. Pointers to other slots stay valid.
 func (d *Table) inheritPacked(p task.PackedBrief) {
 	m := &d.mu
-	s := slot{brief: p.Unpack()}
+	var s slot
+	s.brief = p.Unpack()
 	if s.brief.Suspended {
 		m.suspended.update(&s.brief)
 		return
 	}
-	i := uint32(len(m.slots))
-	m.slots = append(m.slots, nil)
-	*m.packed.at(i) = packedSlot{brief: p, gen: m.firstGen, old: true}
+	i := d.addSlot()
+	m.packed.set(i, &packedSlot{brief: p, gen: m.firstGen, old: true})
 	m.packed.index(i)
-	m.packed.discardCohorts(i)
 	d.arm(i, &s)
 }
 
@@ -91,6 +94,18 @@ func (d *Table) loadTask(id *ledger.TaskID) {
 	}
 	if p, ok := d.mu.unloaded.Take(*id); ok {
 		d.inheritPacked(p)
+	}
+}
+
+// Survey finds the capabilities and priorities of a large backlog, so that unrelated tasks need not wait for its load.
+func (d *Table) Survey() {
+	d.mu.Lock()
+	backlog := d.mu.unsurveyed
+	d.mu.unsurveyed = nil
+	key := shardTerm{d.shard, d.mu.term}
+	d.mu.Unlock()
+	if backlog != nil {
+		d.Takeovers.surveyed(key, surveyBacklog(backlog, d.Now()+d.Offset()))
 	}
 }
 
@@ -124,8 +139,10 @@ func (d *Table) yieldAfter(k int) bool {
 // unlocked calls fn without the lock, which the caller holds. It returns false if the term has ended meanwhile.
 func (d *Table) unlocked(fn func()) (sameTerm bool) {
 	term := d.mu.term
-	d.mu.Unlock()
-	fn()
-	d.mu.Lock()
+	func() {
+		d.mu.Unlock()
+		defer d.mu.Lock() // also after a panic, for the caller's deferred Unlock
+		fn()
+	}()
 	return d.mu.term == term
 }

@@ -22,7 +22,7 @@ func (s *slot) attemptDeadline(offset int64) int64 {
 }
 
 // rearm schedules the earliest timer of slot i. Call with the lock held.
-func (d *Table) rearm(i uint32) { d.arm(i, d.mu.slots[i]) }
+func (d *Table) rearm(i uint32) { d.arm(i, d.slot(i)) }
 
 // arm is like rearm, given the contents of a slot that may be packed.
 func (d *Table) arm(i uint32, s *slot) {
@@ -79,7 +79,7 @@ func (d *Table) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed)
 	passed := func(t, now int64) bool { return t > 0 && t <= now }
 	d.rearmSome()
 	d.fireTimers(nowMillis, func(i uint32) {
-		s := d.mu.slots[i]
+		s := d.slot(i)
 		b, l := &s.brief, &s.lease
 		propose := func(c ledger.Command) { cmds, s.nextTry = append(cmds, c), nowMillis+ProposeAgainMs }
 		switch {
@@ -146,7 +146,7 @@ const maxPackedPerTick = 2048
 func (d *Table) fireTimers(nowMillis int64, fire func(i uint32)) {
 	packed := int64(0)
 	d.mu.wheel.advance(nowMillis, func(i uint32) {
-		if d.mu.slots[i] != nil {
+		if d.slot(i) != nil {
 			fire(i)
 			return
 		}

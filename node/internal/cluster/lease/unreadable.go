@@ -22,7 +22,7 @@ func (d *Table) UnreadableOf(id ledger.TaskID, agent string, epoch uint64) (u Un
 	if !ok {
 		return u, "", false
 	}
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	if s.tried != nil {
 		u = s.tried.unreadable
 	}
@@ -35,7 +35,7 @@ func (d *Table) SetUnreadable(id ledger.TaskID, u Unreadable) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if i, ok := d.find(id); ok {
-		d.attemptsOf(d.mu.slots[i]).unreadable = u
+		d.attemptsOf(d.slot(i)).unreadable = u
 	}
 }
 

@@ -59,7 +59,7 @@ func (s *slot) waits() bool {
 // raise increases the priority of the task in slot i if a boost is due. It makes the task's scheduler entry
 // stale and returns a new entry to queue. Call with the lock held.
 func (d *Table) raise(i uint32, nowMillis int64) (Ready, bool) {
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	n := raises(&s.brief, nowMillis)
 	if n <= s.raised || !s.waits() {
 		return Ready{}, false
@@ -81,14 +81,14 @@ const maxRearmedPerTick = 8192
 func (d *Table) RearmAll() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.mu.unarmed = len(d.mu.slots)
+	d.mu.unarmed = d.mu.slotCount
 	d.rearmSome()
 }
 
 // rearmSome continues RearmAll. Call with the lock held.
 func (d *Table) rearmSome() {
 	var scratch slot
-	d.mu.unarmed = min(d.mu.unarmed, len(d.mu.slots))
+	d.mu.unarmed = min(d.mu.unarmed, d.mu.slotCount)
 	for range min(d.mu.unarmed, maxRearmedPerTick) {
 		d.mu.unarmed--
 		i := uint32(d.mu.unarmed)

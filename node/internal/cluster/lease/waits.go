@@ -93,7 +93,7 @@ func (d *Table) Release(c *task.EndAttempt, nowMillis int64) Released {
 	if !ok || c.Observed != task.ObservedRelease {
 		return Released{}
 	}
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	if s.releasedAt(c.Epoch) && s.wait.Agent == c.Agent {
 		return Released{Unwritten: true, Replayed: true, Pin: s.wait.uncommittedPin()}
 	}
@@ -169,7 +169,7 @@ func (d *Table) deferWait(s *slot) {
 // expireUnproven ends a reported lease that nobody has renewed. The task waits for the rest of its delay.
 func (d *Table) expireUnproven(i uint32, nowMillis int64, out []Ready) []Ready {
 	d.endLease(i)
-	if s := d.mu.slots[i]; s.releasedLast() && s.wait.UntilMillis > nowMillis {
+	if s := d.slot(i); s.releasedLast() && s.wait.UntilMillis > nowMillis {
 		d.deferWait(s)
 		return out
 	}
@@ -227,10 +227,10 @@ const followersPerFinish = 4
 // waitApplied updates a task's wait before an event changes its slot. It appends the tasks to queue to out.
 func (d *Table) waitApplied(e *task.Event, out []Ready) []Ready {
 	i, ok := d.find(e.ID)
-	if !ok || d.mu.slots[i].wait == nil {
+	if !ok || d.slot(i).wait == nil {
 		return out
 	}
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	w := s.wait
 	s.gen++ // removes the task from the line
 	w.endOffer()
@@ -273,13 +273,13 @@ func (d *Table) DeferralOf(id ledger.TaskID) (Deferral, bool) {
 func (d *Table) Wrote(id ledger.TaskID, agent string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if i, ok := d.find(id); ok && d.mu.slots[i].lease.Agent == agent {
+	if i, ok := d.find(id); ok && d.slot(i).lease.Agent == agent {
 		d.wrote(i)
 	}
 }
 
 func (d *Table) wrote(i uint32) {
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	s.lease.wrote = true
 	if s.covered() || s.lease.unproven {
 		s.lease.unproven = false

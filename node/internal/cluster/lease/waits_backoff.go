@@ -16,7 +16,7 @@ func (d *Table) backsOff(g *waitGroup) bool {
 
 // postpone reports whether a task whose written delay has ended must wait longer, and sets its timer.
 func (d *Table) postpone(i uint32, nowMillis int64) bool {
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	if s.wait == nil || !s.brief.Logged || s.brief.DeadlineMillis > 0 {
 		return false
 	}
@@ -39,8 +39,8 @@ func (d *Table) endBackoff(g *waitGroup) {
 		i, ok := d.slotOf(g.postponed[0])
 		g.postponed = g.postponed[1:]
 		if ok {
-			d.mu.slots[i].wait.backoff = 0
-			d.mu.slots[i].nextTry = 0
+			d.slot(i).wait.backoff = 0
+			d.slot(i).nextTry = 0
 			d.rearm(i)
 			return
 		}

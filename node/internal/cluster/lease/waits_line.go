@@ -45,7 +45,7 @@ func (s *slot) keepsWaiting() bool {
 
 // enqueue appends the entry of a ready task to out, unless the task must wait in its group's line.
 func (d *Table) enqueue(i uint32, out []Ready) []Ready {
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	if !s.keepsWaiting() || d.nearDeadline(s) {
 		return append(out, d.ready(i))
 	}
@@ -66,7 +66,7 @@ func (d *Table) nearDeadline(s *slot) bool {
 
 // setAside keeps a ready task out of the queue until its handle is passed to takeAside, or its deadline nears.
 func (d *Table) setAside(i uint32) sched.Handle {
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	s.deferred = true
 	s.nextTry = 0
 	s.gen++
@@ -81,8 +81,8 @@ func (d *Table) takeAside(list *[]sched.Handle) (uint32, bool) {
 	for len(*list) > 0 {
 		i, ok := d.slotOf((*list)[0])
 		*list = (*list)[1:]
-		if ok && d.mu.slots[i].isAside() {
-			d.mu.slots[i].deferred = false
+		if ok && d.slot(i).isAside() {
+			d.slot(i).deferred = false
 			return i, true
 		}
 	}
@@ -105,7 +105,7 @@ func (d *Table) offerNext(g *waitGroup, t turn, out []Ready) []Ready {
 }
 
 func (d *Table) offer(i uint32, t turn) Ready {
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	w, now := s.wait, d.Now()
 	w.turn = t
 	w.offerEnds = now + yieldFactor*max(w.tookMillis, offerMillis)
@@ -162,7 +162,7 @@ func (d *Table) alternate(leased []groupKey, agent string, out []Ready) []Ready 
 // queuedPromotions returns the number of promotions since the oldest one that is still queued, inclusive.
 func (d *Table) queuedPromotions(g *waitGroup) int {
 	for len(g.promoted) > 0 {
-		if i, ok := d.slotOf(g.promoted[0]); ok && d.mu.slots[i].waits() {
+		if i, ok := d.slotOf(g.promoted[0]); ok && d.slot(i).waits() {
 			break
 		}
 		g.promoted = g.promoted[1:]
@@ -175,9 +175,9 @@ func (d *Table) promoteNext(g *waitGroup, out []Ready) []Ready {
 	for len(g.yielding) > 0 {
 		i, ok := d.slotOf(g.yielding[0])
 		g.yielding = g.yielding[1:]
-		if ok && d.mu.slots[i].turn() == turnLast {
-			d.mu.slots[i].wait.endOffer()
-			d.mu.slots[i].gen++
+		if ok && d.slot(i).turn() == turnLast {
+			d.slot(i).wait.endOffer()
+			d.slot(i).gen++
 			return append(out, d.offer(i, turnFirst))
 		}
 	}
@@ -199,7 +199,7 @@ func (w *wait) endOffer() {
 
 // offerExpired promotes a task that no worker has taken. It also offers the next one, which may suit other workers.
 func (d *Table) offerExpired(i uint32, out []Ready) []Ready {
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	yielded := s.wait.turn == turnLast
 	s.wait.endOffer()
 	if yielded && s.waits() {

@@ -93,7 +93,7 @@ func (d *Table) LazyPin() *task.Pin {
 // restoreWait restarts the delay of a wait pin from an earlier term.
 func (d *Table) restoreWait(p task.Pin, nowMillis int64) {
 	i, ok := d.find(p.ID)
-	if !ok || !d.mu.slots[i].waits() || p.Epoch <= d.mu.slots[i].brief.Epoch {
+	if !ok || !d.slot(i).waits() || p.Epoch <= d.slot(i).brief.Epoch {
 		return
 	}
 	until := nowMillis + p.HoldMillis
@@ -101,7 +101,7 @@ func (d *Table) restoreWait(p task.Pin, nowMillis int64) {
 		p.AssignedMillis = -(until + d.Offset())
 		d.mu.waits.proposeBy(&p, nowMillis)
 	}
-	s := d.mu.slots[i]
+	s := d.slot(i)
 	s.epoch = max(s.epoch, p.Epoch)
 	w := d.addReleases(s, stallReleases, nowMillis)
 	w.Deferral = Deferral{Agent: p.Agent, Epoch: p.Epoch - 1, UntilMillis: max(min(until, -p.AssignedMillis-d.Offset()), nowMillis)}

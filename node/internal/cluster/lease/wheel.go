@@ -1,20 +1,22 @@
 package lease
 
 // wheel is a two-level timing wheel with one timer per slot (Varghese and Lauck, SOSP '87). Buckets
-// are intrusive lists, so arming and disarming are O(1) and do not allocate. A timer is revisited
+// are intrusive lists, so arming and disarming are O(1) and rarely allocate. A timer is revisited
 // once per rotation of the far ring (18 hours), and once when it moves to the near ring. The zero
 // value is ready to use. The lease table's lock guards it.
 type wheel struct {
-	near    [wheelBuckets]uint32 // one bucket per tick; slot number + 1, or 0 if empty
+	near    [wheelBuckets]uint32 // one bucket per tick; link number + 1, or 0 if empty
 	far     [wheelBuckets]uint32 // one bucket per rotation of near
-	links   []wheelLink          // by slot
+	links   []wheelLink          // one for each of the first linkedSlots, then one for each page
+	pages   []*timerPage         // nil: no slot is armed. See wheel_pages.go
 	fired   []uint32             // buffer reused by advance
 	at      int64                // last tick processed
-	pending int
+	pending int                  // armed slots
+	listed  int                  // armed links
 }
 
 type wheelLink struct {
-	next, prev uint32 // slot number + 1; prev of a first element is 0
+	next, prev uint32 // link number + 1; prev of a first element is 0
 	due        int64  // due time in ms, rounded to a tick, plus the isFar flag; 0 if not armed
 }
 
@@ -26,7 +28,7 @@ const (
 
 func (l *wheelLink) tick() int64 { return l.due / wheelTickMillis }
 
-// head returns the bucket of an armed slot.
+// head returns the bucket of an armed link.
 func (w *wheel) head(l *wheelLink) *uint32 {
 	if l.due&isFar != 0 {
 		return &w.far[l.tick()/wheelBuckets%wheelBuckets]
@@ -37,16 +39,25 @@ func (w *wheel) head(l *wheelLink) *uint32 {
 // arm sets or replaces a slot's timer.
 func (w *wheel) arm(slot uint32, dueMillis int64) {
 	w.disarm(slot)
-	for int(slot) >= len(w.links) {
-		w.links = append(w.links, wheelLink{})
-	}
-	// A timer in the past fires on the next tick.
-	w.insert(slot, max((dueMillis+wheelTickMillis-1)/wheelTickMillis, w.at+1))
 	w.pending++
+	// A timer in the past fires on the next tick.
+	tick := max((dueMillis+wheelTickMillis-1)/wheelTickMillis, w.at+1)
+	if slot < linkedSlots {
+		w.insert(slot, tick)
+	} else {
+		w.armPaged(slot, tick)
+	}
 }
 
-func (w *wheel) insert(slot uint32, tick int64) {
-	l := &w.links[slot]
+// insert adds a link that is in no bucket.
+func (w *wheel) insert(link uint32, tick int64) {
+	for int(link) >= len(w.links) {
+		w.links = append(w.links, wheelLink{})
+	}
+	l := &w.links[link]
+	if l.due == 0 {
+		w.listed++
+	}
 	l.due = tick * wheelTickMillis
 	if tick-w.at >= wheelBuckets {
 		l.due |= isFar
@@ -54,17 +65,32 @@ func (w *wheel) insert(slot uint32, tick int64) {
 	head := w.head(l)
 	l.next, l.prev = *head, 0
 	if l.next != 0 {
-		w.links[l.next-1].prev = slot + 1
+		w.links[l.next-1].prev = link + 1
 	}
-	*head = slot + 1
+	*head = link + 1
 }
 
 // disarm cancels a slot's timer, if any.
 func (w *wheel) disarm(slot uint32) {
-	if int(slot) >= len(w.links) || w.links[slot].due == 0 {
-		return
+	var wasArmed bool
+	if slot < linkedSlots {
+		wasArmed = w.unlink(slot)
+	} else {
+		wasArmed = w.disarmPaged(slot)
 	}
-	l := &w.links[slot]
+	if wasArmed {
+		w.pending--
+	}
+}
+
+func (w *wheel) linked(link uint32) bool { return int(link) < len(w.links) && w.links[link].due != 0 }
+
+// unlink removes a link from its bucket, and reports whether it was in one.
+func (w *wheel) unlink(link uint32) bool {
+	if !w.linked(link) {
+		return false
+	}
+	l := &w.links[link]
 	if l.prev != 0 {
 		w.links[l.prev-1].next = l.next
 	} else {
@@ -74,7 +100,8 @@ func (w *wheel) disarm(slot uint32) {
 		w.links[l.next-1].prev = l.prev
 	}
 	*l = wheelLink{}
-	w.pending--
+	w.listed--
+	return true
 }
 
 // advance disarms every timer that is due at nowMillis and passes its slot to the callback, which may arm the
@@ -82,7 +109,7 @@ func (w *wheel) disarm(slot uint32) {
 func (w *wheel) advance(nowMillis int64, due func(slot uint32)) {
 	now := nowMillis / wheelTickMillis
 	switch {
-	case w.pending == 0:
+	case w.listed == 0:
 		w.at = max(w.at, now)
 	case w.at == 0 || now-w.at > wheelBuckets: // the first time, or after a long pause
 		w.rewind(now - 1)
@@ -93,13 +120,17 @@ func (w *wheel) advance(nowMillis int64, due func(slot uint32)) {
 			w.cascade()
 		}
 		// All timers in a near bucket are due in the same tick.
-		for s := w.near[w.at%wheelBuckets]; s != 0; s = w.links[s-1].next {
-			fired = append(fired, s-1)
+		for head := &w.near[w.at%wheelBuckets]; *head != 0; {
+			link := *head - 1
+			w.unlink(link)
+			if link < linkedSlots {
+				fired = append(fired, link)
+			} else {
+				fired = w.firePage(link-linkedSlots, fired)
+			}
 		}
 	}
-	for _, s := range fired {
-		w.disarm(s)
-	}
+	w.pending -= len(fired)
 	for _, s := range fired {
 		due(s)
 	}
@@ -136,4 +167,6 @@ func (w *wheel) reset() {
 	clear(w.near[:])
 	clear(w.far[:])
 	w.links, w.pending = w.links[:0], 0
+	w.listed = 0
+	w.pages = nil
 }

@@ -31,7 +31,7 @@ func (d *Table) Ahead(id ledger.TaskID) (q QueueAhead) {
 		d.mu.Unlock()
 		return q
 	}
-	mine := *d.mu.slots[i]
+	mine := *d.slot(i)
 	position := mine.position()
 	q.Rationed = mine.isAside() && slices.Contains(d.mu.ration.lines[mine.brief.Priority], d.handle(i, mine.gen))
 	q.InLine = mine.isAside() && !q.Rationed
@@ -58,14 +58,14 @@ func (d *Table) rivals(of *slot, fn func(*slot)) {
 	var scratch slot
 	for from := 0; ; from += scanBatch {
 		d.mu.Lock()
-		to := min(from+scanBatch, len(d.mu.slots))
+		to := min(from+scanBatch, d.mu.slotCount)
 		for i := from; i < to; i++ {
 			s := d.view(uint32(i), &scratch)
 			if s.waits() && !s.deferred && s.brief.Capability == of.brief.Capability && s.brief.ID != of.brief.ID && !s.brief.ID.IsZero() {
 				fn(s)
 			}
 		}
-		done := to == len(d.mu.slots)
+		done := to == d.mu.slotCount
 		d.mu.Unlock()
 		if done {
 			return
@@ -86,7 +86,7 @@ func (d *Table) BriefOf(id ledger.TaskID) (b task.Brief, ok bool) {
 	defer d.mu.Unlock()
 	i, ok := d.find(id)
 	if ok {
-		b = d.mu.slots[i].brief
+		b = d.slot(i).brief
 	}
 	return b, ok
 }
@@ -96,7 +96,7 @@ func (d *Table) ChoiceOf(id ledger.TaskID) *Choice {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if i, ok := d.find(id); ok {
-		return d.mu.slots[i].why
+		return d.slot(i).why
 	}
 	return nil
 }

@@ -60,7 +60,7 @@ type heldReport struct {
 }
 
 // returnGrace is how long a new leader lets the agents of a failed node reconnect and report their
-// leases before it reassigns their tasks. Tasks created in the new term are not delayed.
+// leases before it reassigns their tasks. Tasks created in the new term are delayed only by a large backlog.
 const returnGrace = 250 * time.Millisecond
 
 func (n *Agents) awaitReturns() {

@@ -27,7 +27,9 @@ func (n *Agents) TasksReloaded(shard uint32) {
 // StartTable enables leasing after this node becomes a shard's leader. Tasks from earlier terms wait
 // until existing leases are recovered.
 func (n *Agents) StartTable(shard uint32, term uint64) {
+	defer n.Dispatcher.Takeovers.End(shard, term) // also if the replica is removed
 	if d := n.LeaseTable(shard); d != nil {
+		d.Survey()
 		n.Background(d.Load)
 	}
 	n.boot.wait()

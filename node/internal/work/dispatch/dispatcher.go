@@ -77,6 +77,7 @@ type Dispatcher struct {
 	// As the leader of shards.
 	Ranker        *ranker
 	Counts        stealCounts
+	Takeovers     lease.Takeovers
 	granter       granter
 	withheld      lease.RetryList // retries that wait for a different agent
 	searches      searches

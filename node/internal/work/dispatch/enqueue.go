@@ -13,6 +13,7 @@ func (d *Dispatcher) NewTable(shard uint32) *lease.Table {
 	table := lease.NewTable(shard, d.pushReady)
 	table.Now, table.Why, table.Offset, table.Class = d.router.NowMillis, d.Ranker.Choose, d.router.Cfg.Clock.Ahead.Load, d.eligibility.ClassFor
 	table.Scoped = d.eligibility.ScopedCapability
+	table.Takeovers = &d.Takeovers
 	return table
 }
 
@@ -42,6 +43,9 @@ func (d *Dispatcher) clearPartitions(backlog []lease.Ready) {
 	table := d.router.LeaseTable(shard)
 	buf := make([]sched.Handle, lease.MaxLeases)
 	for i := range backlog {
+		if !backlog[i].First {
+			continue
+		}
 		class, err := d.classOf(&backlog[i])
 		if err != nil || table == nil {
 			continue
