@@ -93,7 +93,17 @@ func printFullHelp(app *kong.Kong, words []string) error {
 			f.Group = shared
 		}
 	}
-	return kong.DefaultHelpPrinter(kong.HelpOptions{Compact: true, ValueFormatter: kong.DefaultHelpValueFormatter}, ctx)
+	options := kong.HelpOptions{Compact: true, ValueFormatter: kong.DefaultHelpValueFormatter}
+	if command := ctx.Selected(); command != nil && command.Parent.DefaultCmd == command && !slices.Contains(words, command.Name) {
+		// The words name a group, and kong has selected its default command. Describe both.
+		group := *ctx
+		group.Path = ctx.Path[:slices.IndexFunc(ctx.Path, func(p *kong.Path) bool { return p.Command == command })]
+		if err := kong.DefaultHelpPrinter(options, &group); err != nil {
+			return err
+		}
+		say(app.Stdout, "\n")
+	}
+	return kong.DefaultHelpPrinter(options, ctx)
 }
 
 // isShared reports whether f, one of a command's flags, is a global flag or a connection flag.
