@@ -36,10 +36,22 @@ func (t *proxyTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if !strings.HasPrefix(req.URL.String(), t.proxy.BaseURL) { // no other host may get the token
 		return t.proxy.HTTPClient.Transport.RoundTrip(req)
 	}
+	if reopensStream(req) {
+		return t.reopenStream(req)
+	}
+	return t.sendAsCaller(req)
+}
+
+func (t *proxyTransport) sendAsCaller(req *http.Request) (*http.Response, error) {
 	req = req.Clone(req.Context())
+	if req.Method == http.MethodGet {
+		req.Header.Set(reconnectHeader, "true")
+	}
 	caller := t.creator
+	reusable := t.creator != nil
 	if r, err := runOf(req.Context()); err == nil {
 		caller = r.scopeOf(req.Context())
+		reusable = reusable && !r.isRevoked() // a goroutine may outlive its cancelled handler
 	}
 	if caller == nil {
 		req.Header.Set("Authorization", "Bearer "+t.proxy.Token)
@@ -49,7 +61,7 @@ func (t *proxyTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 		closeBody(req)
 		return nil, errAwaitsApproval
 	}
-	named := caller.run.nameLease(t.proxy, t.creator != nil)
+	named := caller.run.nameLease(t.proxy, reusable)
 	maps.Copy(req.Header, named.Header)
 	req.Header.Set("Authorization", "Bearer "+named.Token)
 	resp, err := t.send(req, caller)

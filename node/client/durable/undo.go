@@ -137,11 +137,10 @@ func (r *run) checkUndoTargets() {
 }
 
 // reportStopped tells the cluster that a handler which has lost its task no longer acts. Otherwise the first undo task
-// waits for one lease period.
+// waits for one lease period, and the proxy refuses a client that the handler has cached for later tasks.
 func (r *run) reportStopped() {
-	cause := context.Cause(r.Context)
-	revoked := errors.Is(cause, client.ErrRevoked) || r.attempt != nil && r.attempt.revoked.Load()
-	if !revoked || errors.Is(cause, client.ErrSuspended) || !r.hasUndos() {
+	proxyWaits := r.attempt == nil && r.proxy.Load() != nil // an App reports every outcome anyway
+	if !r.isRevoked() || !proxyWaits && !r.hasUndos() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context), lastSave)
@@ -149,6 +148,13 @@ func (r *run) reportStopped() {
 	if r.waitUntil(ctx, func() bool { return r.functions.Load()+r.timed.Load() == 0 }) {
 		_, _ = r.store.Suspend(ctx, r.Lease.TaskID, api.SuspendRequest{AgentID: r.AgentID, Epoch: r.Lease.Epoch}) // it is refused as stale
 	}
+}
+
+// isRevoked reports whether the handler has lost its lease other than by a suspension.
+func (r *run) isRevoked() bool {
+	cause := context.Cause(r.Context)
+	revoked := errors.Is(cause, client.ErrRevoked) || r.attempt != nil && r.attempt.revoked.Load()
+	return revoked && !errors.Is(cause, client.ErrSuspended)
 }
 
 func (r *run) hasUndos() bool {

@@ -14,6 +14,15 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
+// reconnecting asks for a stream that the client reopens after the loss of its node.
+type reconnecting struct{ next http.RoundTripper }
+
+func (r reconnecting) RoundTrip(req *http.Request) (*http.Response, error) {
+	req = req.Clone(req.Context())
+	req.Header.Set("X-Quorate-Reconnect", "true")
+	return r.next.RoundTrip(req)
+}
+
 func TestMCPSessionOutlastsItsListeningStream(t *testing.T) {
 	for name, interrupt := range map[string]func(m *crm, down *atomic.Bool){
 		"a restart between tasks": func(m *crm, _ *atomic.Bool) { m.Nodes[1].Kill() },
@@ -34,9 +43,7 @@ func TestMCPSessionOutlastsItsListeningStream(t *testing.T) {
 				var down atomic.Bool
 				server := m.serveBehindGateway(&down)
 				held := m.hold(0, "")
-				transport := &mcp.StreamableClientTransport{Endpoint: m.Nodes[1].URL + "/v1/proxy/crm/mcp", HTTPClient: m.HTTP(m.token)}
-				session, err := mcp.NewClient(&mcp.Implementation{Name: "agent", Version: "1"}, nil).Connect(t.Context(), transport, &mcp.ClientSessionOptions{ProtocolVersion: m.era})
-				m.ok(nil, err)
+				session := m.connectWith(m.Nodes[1].URL+"/v1/proxy/crm", &http.Client{Transport: reconnecting{m.HTTP(m.token).Transport}})
 				defer session.Close()
 				m.Nodes[0].MustSettle("b1", held, api.VerdictComplete)
 

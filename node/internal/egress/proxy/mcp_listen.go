@@ -27,6 +27,8 @@ type listener struct {
 	http.ResponseWriter
 	opened   bool // the client has an idle stream
 	declined bool // the server has then refused a stream
+
+	reconnection *reconnection // nil unless the client is written in Go
 }
 
 func (l *listener) Unwrap() http.ResponseWriter { return l.ResponseWriter }
@@ -40,6 +42,9 @@ func (l *listener) WriteHeader(status int) {
 // keepAlive sends a comment. A failed write cancels the request's context.
 func (l *listener) keepAlive() {
 	l.Header().Set("Content-Type", eventStreamType)
+	if !l.opened && l.reconnection != nil {
+		_, _ = l.Write(l.reconnection.event(l.reconnection.afterLoss))
+	}
 	l.opened = true
 	_, _ = io.WriteString(l, ":\n")
 	_ = http.NewResponseController(l).Flush()
@@ -55,10 +60,13 @@ func (c *call) mayListen() bool {
 	return isMCPStream(c.in) && c.of.Allows(http.MethodGet, c.place.parts) && c.listsAgentOf(new(api.CallerOf(c.in.Context())))
 }
 
-// listen relays the server's stream as soon as it can.
-func (n *Proxy) listen(c *call, w http.ResponseWriter, r *http.Request) error {
+// listen relays the server's stream as soon as it can. state may be nil.
+func (n *Proxy) listen(c *call, w http.ResponseWriter, r *http.Request, state *reconnection) error {
 	endOnDrain(r.Context())
-	l := &listener{ResponseWriter: w}
+	l := &listener{ResponseWriter: w, reconnection: state}
+	if state != nil && state.reopened {
+		l.keepAlive()
+	}
 	for {
 		pause := listenPause
 		if c != nil && !l.declined {

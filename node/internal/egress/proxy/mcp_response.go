@@ -20,6 +20,10 @@ func (c *call) relayMCP(r *http.Response, body io.Reader, stream bool) (io.Reade
 	case succeeded && stream:
 		forgetLength(r)
 		events := &eventRelay{call: c, events: mcpwire.NewEventReader(body), body: r.Body, retry: defaultRetry}
+		if l := c.listener; l != nil && l.reconnection != nil {
+			events.reconnection = l.reconnection
+			events.unread = l.reconnection.event(l.reconnection.afterLoss)
+		}
 		r.Body = events
 		return events, nil
 	case succeeded && c.in.Method == http.MethodGet: // no rule would have seen this read

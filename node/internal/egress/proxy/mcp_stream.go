@@ -37,6 +37,8 @@ type eventRelay struct {
 	lastID   string // the server's
 	retry    time.Duration
 
+	reconnection *reconnection // nil unless a Go client listens
+
 	unread []byte
 	err    error // follows unread
 }
@@ -46,7 +48,11 @@ func (e *eventRelay) Read(p []byte) (int, error) {
 		if e.err != nil {
 			return 0, e.err
 		}
+		continued := e.events.InOversized()
 		e.unread, e.err = e.next()
+		if e.reconnection != nil {
+			e.unread, e.err = e.steer(e.unread, continued, e.err)
+		}
 	}
 	size := copy(p, e.unread)
 	e.unread = e.unread[size:]

@@ -23,7 +23,8 @@ const (
 // relayBody wraps a response body to decode it, redact the secret and meter it.
 func (c *call) relayBody(r *http.Response) error {
 	defer c.reportUnpriced(r.Header)
-	if r.Body == http.NoBody || r.Request.Method == http.MethodHead {
+	mayAddEvents := c.listener != nil && isEventStream(r)
+	if r.Body == http.NoBody && !mayAddEvents || r.Request.Method == http.MethodHead {
 		c.meter.Feed(nil, true)
 		return nil
 	}

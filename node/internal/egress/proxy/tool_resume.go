@@ -68,9 +68,13 @@ func (c *call) findResumed(r *http.Request) error {
 
 // serveStream forwards GET, with which a client listens to the server or resumes a response.
 func (n *Proxy) serveStream(c *call, w http.ResponseWriter, r *http.Request) error {
+	state := findReconnection(r)
+	if state != nil && state.reopened {
+		return n.listen(c, w, r, state)
+	}
 	err := c.findResumed(r)
 	if err == nil && c.resumed == nil && c.mayListen() {
-		return n.listen(c, w, r)
+		return n.listen(c, w, r, state)
 	}
 	if err == nil {
 		err = n.begin(c, w, r)
