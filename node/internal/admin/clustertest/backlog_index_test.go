@@ -129,6 +129,9 @@ func TestBacklogIndexOfASingleNode(t *testing.T) {
 	withBacklog(t, 1, func(t *testing.T, c *nodetest.Cluster) {
 		n, spec := c.Nodes[0], randomReading(8)
 		spec.FleetID = "tenant"
+		if _, err := c.Admin.PutFleet(t.Context(), api.Fleet{FleetID: spec.FleetID}); err != nil {
+			t.Fatal(err)
+		}
 		n.MustSubmitMany(indexedBacklog, spec)
 		row := awaitBacklogIndex(c, n)
 		n.Kill()
