@@ -2,7 +2,6 @@ package proc
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/quorate/quorate/node/client/execagent"
 )
 
 // ErrSilent means that a process was stopped because it wrote nothing for Spec.Silence.
@@ -50,16 +51,19 @@ func Run(ctx context.Context, s Spec) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	marker := markerPrefix + rand.Text() + "="
+	if errPlatform != nil {
+		return errPlatform
+	}
+	g, err := execagent.StartGuard()
+	if err != nil {
+		return fmt.Errorf("start the guard process: %w", err)
+	}
+	defer g.Stop()
+	marker := markerPrefix + g.Marker + "="
 	cmd, err := s.command(marker)
 	if err != nil {
 		return err
 	}
-	g, err := startGuard(marker)
-	if err != nil {
-		return fmt.Errorf("start the guard process: %w", err)
-	}
-	defer g.stop()
 	p := pipes{active: make(chan struct{}, 1)}
 	defer p.close()
 	if err := p.attach(cmd, s); err != nil {
@@ -70,7 +74,7 @@ func Run(ctx context.Context, s Spec) error {
 	}
 	p.started()
 	pid := cmd.Process.Pid
-	g.watch(pid)
+	g.Watch(cmd.Process)
 	kill := func() error {
 		// Descendants first: the child's death would hide those that cleared their environment.
 		err := sweep(pid, func(variable string) bool { return strings.HasPrefix(variable, marker) })
@@ -86,9 +90,6 @@ func Run(ctx context.Context, s Spec) error {
 
 // command prepares the child, with marker in its environment.
 func (s Spec) command(marker string) (*exec.Cmd, error) {
-	if errPlatform != nil {
-		return nil, errPlatform
-	}
 	if len(s.Args) == 0 {
 		return nil, errors.New("the command is empty")
 	}
