@@ -50,6 +50,7 @@ YIELDED = "the task continues in another run of its handler"
 class StepsInProgress(Protocol):
     async def close(self, grace: float, lease_ended: asyncio.Future[None], verdict: str) -> None: ...
     async def report_stop(self) -> None: ...
+    def unreturned(self) -> list[concurrent.futures.Future[Any]]: ...
     def explain(self, error: BaseException) -> None: ...
 
 
@@ -88,6 +89,8 @@ class Attempt:
         self.replay_due = False  # the test runner wants a replay as soon as no function runs
         self.steps: StepsInProgress | None = None
         self.offering = False  # a handoff is open; its acceptance looks like a lost lease
+        self.revoked = False  # the cluster has said that the lease has ended
+        self.pool_jobs: set[concurrent.futures.Future[Any]] = set()  # unfinished; any thread may change it
         self.abandoned = False  # the handler ignored the stop signal and lost its slot
         self.handler_loop: asyncio.AbstractEventLoop | None = None
         self.proxy_node: Node | None = None  # of the last proxy that the handler got

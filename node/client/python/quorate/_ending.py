@@ -11,7 +11,7 @@ from ._frames import Frame
 from ._history import UNDO
 from ._operations import Operations
 from ._plain_values import explain_missing_attribute
-from ._store import StepStore, all_done
+from ._store import Future, StepStore, all_done
 
 
 class Ending:
@@ -100,6 +100,9 @@ class Ending:
         if self._has_undo() and await self._await_functions():
             with suppress(QuorateError):
                 await attempt.cluster.call("POST", f"/v1/tasks/{attempt.id}/suspend", attempt.claim)
+
+    def unreturned(self) -> list[Future]:
+        return self._operations.unreturned()
 
     def _has_undo(self) -> bool:
         with self._store.lock:

@@ -41,7 +41,7 @@ class Proxy(_HasClients):
     base_url: str
     """Stands for the credential's origin. OpenAI's client needs "/v1" after it, and Anthropic's nothing."""
     token: str = field(repr=False)
-    """The client's API key. It names this attempt's lease, and is refused once the task is cancelled."""
+    """The client's API key. It names this attempt's lease, so a cancelled handler's calls are refused."""
     headers: dict[str, str]
     ssl_context: ssl.SSLContext
 

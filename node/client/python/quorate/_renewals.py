@@ -206,5 +206,6 @@ class Renewals:
         if is_final and lease.round is round and not lease.attempt.offering:
             state = error.args[0].get("state")
             has_ended = state in ("cancelled", "timed_out", "rolling_back")
+            lease.attempt.revoked = True
             lease.attempt.stop(f"the task is {state}" if has_ended else f"the lease was lost: {error}")
             self.drop(lease)

@@ -370,6 +370,7 @@ class StepStore:
                 self.differs(str(error)) if error.code == "step_differs" else self.fatal(f"step {name!r}: {error}")
             )
             return
+        self._attempt.revoked |= error.status == 409
         self._attempt.stop(f"the lease was lost: {error}" if error.status == 409 else f"cannot save step {name!r}: {error}")
         with self.lock:
             self._writes.discard(future)
@@ -404,6 +405,7 @@ class StepStore:
             self._attempt.stop(f"cannot read the task's steps: {error}")
             return None
         if page.get("state") in (*FINAL_STATES, "rolling_back"):
+            self._attempt.revoked = True
             self._attempt.stop(f"the task is {page['state']}")
             return None
         self._learn_page(page)

@@ -62,7 +62,11 @@ def track_threads() -> None:
     def submit(pool: ThreadPoolExecutor, function: Any, /, *args: Any, **options: Any) -> Any:
         if (submitter := origin()) and type(pool).__name__ != "InterpreterPoolExecutor":  # which pickles its jobs
             function = functools.partial(_run_job, submitter, function)
-        return plain_submit(pool, function, *args, **options)
+        job = plain_submit(pool, function, *args, **options)
+        if attempt := calling_attempt():
+            attempt.pool_jobs.add(job)
+            job.add_done_callback(attempt.pool_jobs.discard)
+        return job
 
     threading.Thread.start = start  # type: ignore[method-assign, assignment]
     ThreadPoolExecutor.submit = submit  # type: ignore[method-assign, assignment]

@@ -25,6 +25,7 @@ from ._outages import Classifier
 from ._renewals import Renewals
 from ._rules import declare
 from ._session import Session
+from ._store import all_done
 
 MAX_HELD = 1024  # tasks, including those whose handlers wait, but not abandoned ones
 MAX_NAMED = 8  # tasks in the message of a stopping worker
@@ -245,6 +246,9 @@ class Worker:
                     if attempt.fatal != known and not attempt.is_effect:  # the cluster has rejected the last request
                         settlement = failure(attempt, Cancelled())
             await attempt.log.close()
+            if lease and attempt.revoked and attempt.proxy_node and settlement["verdict"] != "complete":
+                self._renewals.drop(lease)
+                await self._await_threads(attempt)
             if attempt.reason() != HANDED_OFF:
                 await self._report(attempt, settlement)
         finally:
@@ -253,6 +257,13 @@ class Worker:
                 self._renewals.drop(lease)
             del self._held[attempt]
             self._slots_changed.set()
+
+    async def _await_threads(self, attempt: Attempt) -> None:
+        """Waits without a slot. After the report, the proxy would take a thread's calls for those of a later task."""
+        if running := [*attempt.pool_jobs.copy(), *(attempt.steps.unreturned() if attempt.steps else ())]:
+            attempt.abandoned = True
+            self._slots_changed.set()
+            await all_done(running)
 
     async def _supervise(self, attempt: Attempt) -> Settlement:
         action, target = attempt.lease["action"], attempt.lease["target"]

@@ -153,6 +153,33 @@ def key_as_argument(t):
     return token.endswith(f"~{t.id}~{t.epoch}~r")
 
 
+cached_clients = {}
+
+
+def ask_cached(t, name):
+    if name not in cached_clients:
+        p = t.proxy("openai")
+        http = openai.DefaultHttpxClient(verify=p.ssl_context)
+        cached_clients[name] = openai.OpenAI(
+            base_url=f"{p.base_url}/v1", api_key=p.token, default_headers=p.headers, http_client=http, max_retries=0
+        )
+    gate(t, "ask")
+    with suppress(openai.PermissionDeniedError):
+        cached_clients[name].chat.completions.create(model="mock", messages=[{"role": "user", "content": t.id}])
+    gate(t, "end")
+
+
+app.task("cached:ask")(ask_cached)
+
+
+@app.task("cached:thread")
+async def ask_cached_on_thread(t, name):
+    try:
+        await (t.step("ask", lambda: ask_cached(t, name)) if name == "step" else asyncio.to_thread(ask_cached, t, name))
+    finally:
+        gate(t, "return")
+
+
 async def main():
     loop.set_default_executor(ThreadPoolExecutor(16))
     async with server:

@@ -90,8 +90,6 @@ func TestTaskKeyOfARevokedLeaseSpendsNothing(t *testing.T) {
 		k.ExpectCode("", nodetest.Err(k.Admin.Cancel(t.Context(), cancelled.TaskID, "")))
 		expectAll(http.StatusForbidden, cancelled)
 
-		report := api.Settlement{TaskID: cancelled.TaskID, Epoch: cancelled.Epoch, Verdict: api.VerdictFail} // a thread may outlive its handler
-		k.ExpectCode("", nodetest.Err(k.Nodes[0].Settle(t.Context(), "b1", []api.Settlement{report})))
 		k.limitTasks(5)
 		other := k.start(0, api.TaskSpec{})
 		expectAll(http.StatusForbidden, cancelled)

@@ -5,8 +5,8 @@ package proxy
 //
 // Invariants:
 //   - A call that names a current lease of its caller belongs to that lease, and no other task affects it.
-//   - A call that names a cancelled task is refused.
-//   - A revoked lease is refused until its handler reports an outcome or its task completes.
+//   - A revoked lease, such as that of a cancelled task, is refused until its handler reports an outcome or its task
+//     completes. A node remembers it for at least lease.MinRevokedFor.
 //   - Any other ended lease is refused too, unless the name may come from a cached client; see ignoreName.
 
 import (
@@ -61,11 +61,10 @@ func (n *Proxy) identifyNamed(ctx context.Context, c *call, name taskkey.Key) er
 	case !n.isVisible(ctx, &t):
 		t = api.Task{}
 	}
-	wasLeased := name.Epoch != 0 || t.AgentID != ""
 	switch {
 	case awaitsRenewal(&t, name):
 		return errUnconfirmed(name.Task)
-	case !name.Reusable, wasLeased && t.State == "cancelled":
+	case !name.Reusable:
 		return c.errNotHolder(name)
 	}
 	return n.ignoreName(ctx, c, name, &t, holder)
@@ -146,7 +145,10 @@ func (n *Proxy) ignoreName(ctx context.Context, c *call, name taskkey.Key, t *ap
 	}
 	isKey := name.Epoch != 0
 	needsTask := !c.of.Registered || len(c.of.DataClasses) > 0
+	wasCancelled := t.State == "cancelled" && t.AgentID != ""
 	switch {
+	case !isKey && wasCancelled && c.tool != nil:
+		return c.errNotHolder(name)
 	case !isKey && needsTask && t.State == "ready", !isKey && c.tool != nil && c.of.Registered:
 		return errUnconfirmed(name.Task)
 	case c.of.NeedsLease, !isKey && needsTask && t.State != "completed":
@@ -160,7 +162,7 @@ func (n *Proxy) ignoreName(ctx context.Context, c *call, name taskkey.Key, t *ap
 	}
 	state, _ := ledger.ParseState(t.State) // an unknown state is not terminal
 	switch {
-	case isKey && c.who.Task == "":
+	case (isKey || wasCancelled) && c.who.Task == "":
 		return c.errNotHolder(name)
 	case isKey, t.TaskID == "", state.Terminal():
 		return nil
@@ -177,9 +179,12 @@ func (n *Proxy) checkNotRevoked(ctx context.Context, c *call, name taskkey.Key, 
 		return nil
 	}
 	c.tasks = c.agentQuery()
-	_, revoked, err := n.listHeld(ctx, c, true)
+	held, revoked, err := n.listHeld(ctx, c, true)
 	if err != nil {
 		return errUndetermined(err)
+	}
+	if t.State == "cancelled" { // the holder's node may have yet to learn that
+		revoked = append(revoked, held...)
 	}
 	if slices.ContainsFunc(revoked, func(w worker) bool { return w.Task == t.TaskID && (name.Epoch == 0 || name.Epoch == w.Epoch) }) {
 		return c.errNotHolder(name)

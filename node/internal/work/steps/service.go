@@ -88,6 +88,9 @@ func (s *Service) Suspend(ctx context.Context, id string, r api.SuspendRequest) 
 	if err := checkNames(r.Names); err != nil {
 		return api.SettleVerdict{}, err
 	}
+	if len(r.Names) == 0 { // a handler that has lost its lease reports its end this way
+		defer s.holds.ForgetRevoked(claim.ID, claim.Agent, claim.Epoch)
+	}
 	return s.endLease(ctx, claim, &task.Suspend{Claim: claim, Names: r.Names, Need: uint32(max(r.Need, min(len(r.Names), 1)))})
 }
 

@@ -154,3 +154,41 @@ test(`a ${python ? "Python" : "TypeScript"} worker with shared clients`, async (
   await c.test("tasks wait out the MCP server's outage", { timeout }, () => waitsForServer(world));
   await c.test("100 tasks pay for their own calls, despite cancellations and a node's kill", { timeout }, () => chargesEachTask(world));
 });
+
+/** The first task creates the client, and its thread calls after the cancellation, while the worker holds another task. */
+async function keepsCachedClient({ provider, gate, submit }, name) {
+  const arrived = new Set();
+  const opened = new EventEmitter();
+  gate.pass = (task, place) => {
+    arrived.add(`${task} ${place}`);
+    return place === "ask" && once(opened, task);
+  };
+  const reach = ({ id }, place) => eventually(() => assert.ok(arrived.has(`${id} ${place}`), `task ${id} has not reached ${place}`));
+  const start = async (capability) => {
+    const handle = await submit(capability, name);
+    await reach(handle, "ask");
+    return handle;
+  };
+  const countCalls = async (handle) => {
+    opened.emit(handle.id);
+    await reach(handle, "end");
+    return callsOf(provider, handle).length;
+  };
+  const first = await start("cached:thread");
+  await first.cancel();
+  await reach(first, "return");
+  await resultOf(await submit("key:argument")); // outlasts the grace period of a step's function
+  const other = await start("cached:ask");
+  assert.equal(await countCalls(first), 0, "the calls of the cancelled task");
+  await countCalls(other); // races with the first task's report
+  await resultOf(other);
+  assert.equal(await countCalls(await start("cached:ask")), 1, "the calls of a later task");
+}
+
+if (python) { // the fetch of TypeScript's t.proxy ends with its task
+  test("a cached client serves later tasks, but no thread of its cancelled task", async (c) => {
+    const world = await setUp(c);
+    await world.admin(["credential", "put", "openai", "--keep", "--while", "registered"]);
+    for (const name of ["pool", "step"]) await c.test(name, { timeout }, () => keepsCachedClient(world, name));
+  });
+}
