@@ -32,7 +32,11 @@ func (d *burstDetector) ended(allocated uint64) bool {
 }
 
 // minGCPercent bounds the cost of marking a backlog's index.
-const minGCPercent = 33
+const minGCPercent = 15
+
+// indexPercent is the share of Node.BacklogBytes that counts for GOGC. That estimate is high, so all of it would make
+// a node collect often while its backlog is still small.
+const indexPercent = 75
 
 // gcPercent returns the GOGC that reserves no room for garbage on behalf of a backlog's index, which produces none.
 func gcPercent(live, backlog uint64) int {
@@ -46,7 +50,8 @@ func manageMemory(ctx context.Context, backlogBytes func() int64) {
 	percent := 100
 	for running := true; running; running = ctxtime.Sleep(ctx, quietInterval) {
 		metrics.Read(sample)
-		if want := gcPercent(sample[1].Value.Uint64(), uint64(backlogBytes())); want != percent && os.Getenv("GOGC") == "" {
+		index := uint64(backlogBytes()) * indexPercent / 100
+		if want := gcPercent(sample[1].Value.Uint64(), index); want != percent && os.Getenv("GOGC") == "" {
 			percent = want
 			debug.SetGCPercent(percent)
 		}
