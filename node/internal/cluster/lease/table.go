@@ -61,6 +61,7 @@ type Table struct {
 		packed     packedSlots
 		unloaded   Backlog    // tasks that have no slot yet, or nil; see table_takeover.go
 		unsurveyed surveyable // the backlog until its survey begins, or nil
+		fewReady   bool       // the survey found at most stepSlots ready tasks
 		firstGen   uint32     // generation of a new slot; above those of earlier terms
 		free       []uint32
 		byID       idTable[uint32] // each task's slot index + 1, until its slot is first packed
@@ -184,6 +185,7 @@ func HandleShard(h sched.Handle) uint32 { return uint32(h >> (handleSlotBits + h
 
 // Follow clears the table when this node loses leadership.
 func (d *Table) Follow() {
+	defer d.Takeovers.End(d.shard, d.LeaderTerm())
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.clear()
@@ -214,6 +216,7 @@ func (d *Table) clear() {
 	}
 	m.unloaded = nil
 	m.unsurveyed = nil
+	m.fewReady = false
 	m.overflow = nil
 	m.slotCount = 0
 	m.slots, m.free, m.packed = nil, nil, packedSlots{}

@@ -180,6 +180,9 @@ func (d *Table) packLater(i uint32) {
 }
 
 func (d *Table) packLoose() {
+	if len(d.mu.packed.loose) == 0 { // the backlog is idle
+		d.mu.packed.spare = nil
+	}
 	for _, i := range d.mu.packed.loose {
 		d.pack(i)
 	}

@@ -12,6 +12,8 @@ import (
 //   - A slot is in the index from its first packing until it is freed, even while it is unpacked.
 //   - A link is a slot's index + 1, or 0 at the end of a chain.
 
+const slotsPerBucket = 2 // at most, on average
+
 func shortHash(id *ledger.TaskID) uint32 { return uint32(hashID(id) >> 32) }
 
 // chain returns the first link of an ID's bucket. There must be a bucket.
@@ -45,7 +47,7 @@ func (x *packedSlots) find(id *ledger.TaskID) (uint32, bool) {
 
 func (x *packedSlots) index(i uint32) {
 	x.indexed++
-	if x.indexed > len(x.buckets) {
+	if x.indexed > slotsPerBucket*len(x.buckets) {
 		x.addBucket()
 	}
 	x.prepend(i)

@@ -112,8 +112,8 @@ func (d *Table) queueBacklog(prepare func() slotFilter) {
 		send := func() {
 			markFirst(out, seen)
 			d.push(out)
-			if complete && len(places) > 0 && places[0].Band != step[0].Band {
-				d.Takeovers.queuedAbove(key, places[0].Band)
+			if complete && len(places) > 0 && places[0].level() != step[0].level() {
+				d.Takeovers.queuedAbove(key, places[0].level())
 			}
 		}
 		if !d.yieldAfter(len(step)-1) || !d.unlocked(send) {
@@ -122,10 +122,10 @@ func (d *Table) queueBacklog(prepare func() slotFilter) {
 	}
 }
 
-// firstStep returns up to stepSlots of the leading places that have one band.
+// firstStep returns up to stepSlots of the leading places that have one level.
 func firstStep(places []backlogPlace) []backlogPlace {
 	size := 1
-	for size < min(len(places), stepSlots) && places[size].Band == places[0].Band {
+	for size < min(len(places), stepSlots) && places[size].level() == places[0].level() {
 		size++
 	}
 	return places[:size]
@@ -137,6 +137,8 @@ type backlogPlace struct {
 	queuedAgo uint32 // orders the tasks of one millisecond
 	slot      uint32
 }
+
+func (a backlogPlace) level() queueLevel { return levelOf(a.Position) }
 
 func (a backlogPlace) compare(b backlogPlace) int {
 	if a.Position != b.Position {

@@ -43,10 +43,10 @@ func (d *Table) LeadWithBacklog(term uint64, live iter.Seq[task.Brief], backlog 
 		d.Takeovers.start(d, term, nil)
 		d.mu.unloaded = backlog
 		d.mu.unsurveyed, _ = backlog.(surveyable)
-		d.mu.packed.buckets = make([]uint32, count) // growing the index would triple the cache misses
-		d.mu.wheel.advance(d.Now(), nil)            // it is empty; a stale position would make the first tick reinsert every timer
+		d.mu.packed.buckets = make([]uint32, count/slotsPerBucket+1) // growing the index would triple the cache misses
+		d.mu.wheel.advance(d.Now(), nil)                             // it is empty; a stale position would make the first tick reinsert every timer
 	} else {
-		d.Takeovers.start(d, term, backlogBands{})
+		d.Takeovers.start(d, term, backlogLevels{})
 		for p, ok := backlog.Next(); ok; p, ok = backlog.Next() {
 			d.inherit(p.Unpack())
 		}
@@ -104,16 +104,28 @@ func (d *Table) Survey() {
 	d.mu.unsurveyed = nil
 	key := shardTerm{d.shard, d.mu.term}
 	d.mu.Unlock()
-	if backlog != nil {
-		d.Takeovers.surveyed(key, surveyBacklog(backlog, d.Now()+d.Offset()))
+	if backlog == nil {
+		return
+	}
+	levels, ready := surveyBacklog(backlog, d.Now()+d.Offset())
+	d.Takeovers.surveyed(key, levels)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.mu.term == key.term {
+		d.mu.fewReady = ready <= stepSlots
 	}
 }
 
-// Load loads the rest of the backlog. [Table.Open] does that too, but first waits for the nodes' reports.
+// Load loads the rest of the backlog. [Table.Open] does that too, but first waits for the nodes' reports. If those are
+// still missing, and few of the tasks are ready, new tasks no longer wait.
 func (d *Table) Load() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.loadAll()
+	if d.loadAll() && d.mu.fewReady && !d.mu.opened {
+		d.mu.fewReady = false
+		key := shardTerm{d.shard, d.mu.term}
+		d.unlocked(func() { d.Takeovers.surveyed(key, backlogLevels{}) })
+	}
 }
 
 // loadAll returns false if the term has ended. Call with the lock held, which it releases between steps.

@@ -15,14 +15,16 @@ import (
 // Takeovers postpones such entries on their way to the scheduler. The zero value is ready to use. Invariants:
 //
 //   - An entry is postponed while a loading backlog has a ready task of the same fleet and capability, and of the
-//     same or a higher band. Until a backlog has been surveyed, it may have any task.
+//     same or a higher level. Until a backlog has been surveyed, it may have any task.
 //   - That applies to the entries of all tables whose takeovers overlap, as after a restart. A shard that was already
 //     serving never waits for another.
+//   - A running task may still be ready in the ledger, so almost every failover finds ready tasks. Up to stepSlots of
+//     them therefore do not make new tasks wait for the nodes' reports; see [Table.Load].
 //   - Postponed entries of one queue keep their order. Like any entry, they may become stale.
 //   - Entries are queued without mu, because the scheduler calls the tables.
 type Takeovers struct {
 	mu        sync.Mutex
-	running   map[shardTerm]backlogBands
+	running   map[shardTerm]backlogLevels
 	tables    []*Table         // those with Table.ordered set
 	postponed []postponedBatch // oldest first
 	releasing bool             // a goroutine is queueing postponed entries, and newer ones must follow them
@@ -33,8 +35,18 @@ type shardTerm struct {
 	term  uint64
 }
 
-// backlogBands holds the highest band among a backlog's ready tasks of each class. It is nil before the survey.
-type backlogBands map[taskClass]sched.Band
+// queueLevel orders queues as [sched.Position] does: by band, and then started work first.
+type queueLevel uint8
+
+func levelOf(p sched.Position) queueLevel {
+	if p.Started {
+		return 2*queueLevel(p.Band) + 1
+	}
+	return 2 * queueLevel(p.Band)
+}
+
+// backlogLevels holds the highest level among a backlog's ready tasks of each class. It is nil before the survey.
+type backlogLevels map[taskClass]queueLevel
 
 type postponedBatch struct {
 	table   *Table
@@ -49,73 +61,78 @@ type surveyable interface {
 var _ surveyable = (*task.Backlog)(nil)
 
 // surveyBacklog is much faster than a load, because it decodes few tasks. nowMillis is in ledger time.
-func surveyBacklog(backlog surveyable, nowMillis int64) backlogBands {
-	bands := backlogBands{}
+func surveyBacklog(backlog surveyable, nowMillis int64) (levels backlogLevels, ready int) {
+	levels = backlogLevels{}
 	var last *task.Brief
 	var lastTimes [16]byte
+	var s slot
 	for p := range backlog.All() {
 		shared, times := p.Parts()
-		repeated := shared == last && times == lastTimes
-		if repeated || shared.State != ledger.StateReady || shared.Self {
+		if shared.State != ledger.StateReady || shared.Self {
 			continue
 		}
-		b := p.Unpack()
-		class := taskClass{b.Fleet, b.Capability}
-		bands[class] = max(bands[class], sched.Band(uint8(b.Priority)+raises(&b, nowMillis)))
-		if b.DeadlineMillis == 0 { // otherwise the band also depends on the ID's time
+		ready++
+		if shared == last && times == lastTimes {
+			continue
+		}
+		s.brief = p.Unpack()
+		s.raised = raises(&s.brief, nowMillis)
+		class := taskClass{shared.Fleet, shared.Capability}
+		levels[class] = max(levels[class], levelOf(s.position()))
+		if s.brief.DeadlineMillis == 0 { // otherwise the level also depends on the ID's time
 			last = shared
 			lastTimes = times
 		}
 	}
-	return bands
+	return levels, ready
 }
 
 // start registers a takeover.
-func (t *Takeovers) start(d *Table, term uint64, bands backlogBands) {
+func (t *Takeovers) start(d *Table, term uint64, levels backlogLevels) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.running == nil {
-		t.running = map[shardTerm]backlogBands{}
+		t.running = map[shardTerm]backlogLevels{}
 	}
 	for key := range t.running {
 		if key.shard == d.shard {
 			delete(t.running, key)
 		}
 	}
-	t.running[shardTerm{d.shard, term}] = bands
+	t.running[shardTerm{d.shard, term}] = levels
 	if !d.ordered.Swap(true) {
 		t.tables = append(t.tables, d)
 	}
 }
 
 // surveyed releases the entries that a backlog turns out not to precede.
-func (t *Takeovers) surveyed(key shardTerm, bands backlogBands) {
+func (t *Takeovers) surveyed(key shardTerm, levels backlogLevels) {
 	t.release(func() {
 		if _, ok := t.running[key]; ok {
-			t.running[key] = bands
+			t.running[key] = levels
 		}
 	})
 }
 
-// queuedAbove releases the entries that wait only for a backlog's tasks above a band, all of which are queued.
-func (t *Takeovers) queuedAbove(key shardTerm, band sched.Band) {
+// queuedAbove releases the entries that wait only for a backlog's tasks above a level, all of which are queued.
+func (t *Takeovers) queuedAbove(key shardTerm, level queueLevel) {
 	t.release(func() {
 		for class, highest := range t.running[key] {
-			t.running[key][class] = min(highest, band)
+			t.running[key][class] = min(highest, level)
 		}
 	})
 }
 
-// End releases the entries that wait for a shard's backlog. [Table.Open] calls it, and so must a caller that abandons
-// a takeover. Further calls have no effect.
+// End releases the entries that wait for a shard's backlog. [Table.Open] and [Table.Follow] call it, and so must a
+// caller that abandons a takeover. Further calls have no effect.
 func (t *Takeovers) End(shard uint32, term uint64) {
 	t.release(func() { delete(t.running, shardTerm{shard, term}) })
 }
 
 // blocks reports whether an entry would overtake a backlog. Call with mu held.
 func (t *Takeovers) blocks(r *Ready) bool {
-	for _, bands := range t.running {
-		if band, ok := bands[taskClass{r.Fleet, r.taskCapability}]; bands == nil || ok && r.Band <= band {
+	for _, levels := range t.running {
+		if level, ok := levels[taskClass{r.Fleet, r.taskCapability}]; levels == nil || ok && levelOf(r.Position()) <= level {
 			return true
 		}
 	}

@@ -171,3 +171,36 @@ func TestSmallBacklogDelaysNoNewTask(t *testing.T) {
 	d := f.lead(1, f.backlog(1)[:stepSlots])
 	f.expect(t, "during lease recovery", f.submit(d, "a:b", task.PriorityNormal))
 }
+
+func TestFewReadyTasksDelayNewOnesOnlyDuringTheLoad(t *testing.T) {
+	var f orderFixture
+	tasks := f.backlog(1)
+	for k := stepSlots; k < len(tasks); k++ {
+		tasks[k].State = ledger.StateSubmitted
+	}
+	d := f.lead(1, tasks)
+	d.Survey()
+	waiting := f.submit(d, "a:b", task.PriorityNormal)
+	f.expect(t, "during the load")
+	d.Load()
+	f.expect(t, "during lease recovery", waiting)
+}
+
+func TestStartedWorkPrecedesALoadingBacklog(t *testing.T) {
+	var f orderFixture
+	d := f.lead(1, f.backlog(1))
+	d.Survey()
+	resumed := f.brief(1, "a:b", task.PriorityNormal)
+	resumed.HasSteps = true
+	d.Applied([]task.Event{{Brief: resumed}})
+	f.expect(t, "a workflow with a saved step", resumed)
+}
+
+func TestLostLeadershipEndsTheWaitOfOtherShards(t *testing.T) {
+	var f orderFixture
+	deposed := f.lead(1, f.backlog(1))
+	waiting := f.submit(f.lead(2, nil), "a:b", task.PriorityNormal)
+	f.expect(t, "before the survey")
+	deposed.Follow()
+	f.expect(t, "after the loss of leadership", waiting)
+}
