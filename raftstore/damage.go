@@ -46,15 +46,17 @@ func shardOfKey(key []byte) uint32 {
 	return binary.BigEndian.Uint32(key[1:])
 }
 
-// splitAtPayloads is the pebble.SpanPolicyFunc that keeps payloads apart in compactions.
+// splitAtPayloads is the pebble.SpanPolicyFunc that keeps payloads and derived rows apart in compactions.
 func splitAtPayloads(first []byte) (policy pebble.SpanPolicy, end []byte, err error) {
 	if len(first) < len(shardPrefix(0)) {
 		return policy, nil, nil
 	}
 	shard := shardOfKey(first)
 	end = stateKey(shard, []byte{DescendingKind})
-	if bytes.Compare(first, end) >= 0 {
-		end = shardPrefix(shard + 1)
+	if derived := derivedRange(shard); bytes.Compare(first, derived.Start) >= 0 {
+		end = derived.End
+	} else if bytes.Compare(first, end) >= 0 {
+		end = derived.Start
 	}
 	return policy, end, nil
 }

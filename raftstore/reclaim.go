@@ -9,8 +9,8 @@ import (
 type KeyRange = struct{ First, Last []byte }
 
 // DescendingKind is the first key byte for large rows whose keys descend with time. The store lays such rows out so
-// that neither new rows nor deletions cause them to be rewritten. A checkpoint writes the rows of a greater kind to
-// tables of their own. Damage to them counts as damage to this kind, so a machine must be able to start without them.
+// that neither new rows nor deletions cause them to be rewritten. The only keys that may sort after them
+// are those of derived rows; see derived_rows.go.
 const DescendingKind = 'z'
 
 // reclaimer compacts the key ranges that a shard's state machine has emptied. Pebble does not know

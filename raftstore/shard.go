@@ -284,7 +284,7 @@ func callOnShard[T any](ctx context.Context, s *shard, fn func(answer func(T, er
 // would add up.
 func (s *shard) maybeCheckpoint(later bool) bool {
 	cfg := s.env.cfg
-	idle := s.replica.applied == s.log.checkpoint.index && !s.journal.trimmed()
+	idle := s.replica.applied == s.log.checkpoint.index && !s.journal.trimmed() && !s.hasUnsavedDerivedRows()
 	if s.frozen.index == 0 && idle {
 		s.awaitChanges()
 	} else if s.frozen.index == 0 && s.checkpointCanWait() {

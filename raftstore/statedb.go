@@ -273,6 +273,7 @@ type tableSet struct {
 	pace  *pacer // may be nil
 
 	payloads bool // the last key was a payload's; see isPayloadKey
+	derived  bool // likewise; see isDerivedKey
 }
 
 func (t *tableSet) open() error {
@@ -309,8 +310,9 @@ func (t *tableSet) set(key, value []byte) error { return t.row(key, value, false
 
 // row adds a row or a deletion. Keys must be ascending.
 func (t *tableSet) row(key, value []byte, deleted bool) error {
-	if isPayloadKey(key) != t.payloads {
-		t.payloads = !t.payloads
+	if isPayloadKey(key) != t.payloads || isDerivedKey(key) != t.derived {
+		t.payloads = isPayloadKey(key)
+		t.derived = isDerivedKey(key)
 		if err := t.cut(); err != nil {
 			return err
 		}
@@ -340,7 +342,7 @@ func (t *tableSet) changes(shard uint32, rows *rowSet) error {
 			return key
 		})
 		own := len(starts) > 0
-		if !own && (t.bytes >= ownTableBytes || kind > DescendingKind) { // a table shared with new payloads would overlap all old ones
+		if !own && t.bytes >= ownTableBytes {
 			starts = []int{0}
 		}
 		if at := trailingDeletions(sorted); kind == DescendingKind && at < len(sorted) {

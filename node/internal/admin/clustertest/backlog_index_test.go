@@ -20,25 +20,19 @@ import (
 // indexedBacklog is a number of waiting tasks for which a shard stores a backlog index.
 const indexedBacklog = 8500
 
-// backlogIndex writes a checkpoint of the node's task shard, and returns the rows of its backlog index.
-func backlogIndex(t *testing.T, n *nodetest.Node) (rows [][]byte, err error) {
-	store := n.Router().Store
-	status, _ := store.ShardStatus(1)
-	if err := store.CheckpointAt(t.Context(), 1, status.Applied); err != nil {
-		return nil, err
-	}
-	err = store.Reader(1).Scan([]byte(shard.StoredKindNamed("backlog_index").ID), nil, func(_, value []byte) bool {
+// backlogIndex returns the stored rows of the node's backlog index.
+func backlogIndex(n *nodetest.Node) (rows [][]byte, err error) {
+	err = n.Router().Store.Reader(1).Scan([]byte(shard.StoredKindNamed("backlog_index").ID), nil, func(_, value []byte) bool {
 		rows = append(rows, bytes.Clone(value))
 		return true
 	})
 	return rows, err
 }
 
-// awaitBacklogIndex returns a row of the node's backlog index. It submits tasks, because an idle shard writes no checkpoint.
+// awaitBacklogIndex returns a row of the node's backlog index, which an idle shard must write by itself.
 func awaitBacklogIndex(c *nodetest.Cluster, n *nodetest.Node) (row []byte) {
 	c.Eventually("a backlog index", func() error {
-		c.Submit(api.TaskSpec{Action: "other", Target: "work"})
-		rows, err := backlogIndex(c.T(), n)
+		rows, err := backlogIndex(n)
 		if err != nil || len(rows) == 0 {
 			return fmt.Errorf("%d rows, error %v", len(rows), err)
 		}
@@ -141,6 +135,10 @@ func TestBacklogIndexOfASingleNode(t *testing.T) {
 		flipInTable(c, n, row)
 		c.AwaitReady()
 		expectBacklog(t, n, "a bit flip in the index")
+		awaitBacklogIndex(c, n)
+		if err := n.Router().Store.Scrub(func(int) error { return nil }); err != nil {
+			t.Errorf("the scrub finds %v after the index was rebuilt, want no damage", err)
+		}
 
 		c.Restore(node.RestoreConfig{Backup: c.Backup()})
 		awaitBacklogIndex(c, n)
@@ -150,7 +148,9 @@ func TestBacklogIndexOfASingleNode(t *testing.T) {
 		if _, err := c.Admin.PurgeFleet(t.Context(), spec.FleetID); err != nil {
 			t.Fatal(err)
 		}
-		if rows, err := backlogIndex(t, n); err != nil || len(rows) > 0 {
+		c.RestartAll()
+		c.Advance(4 * time.Second) // until the checkpoint
+		if rows, err := backlogIndex(n); err != nil || len(rows) > 0 {
 			t.Errorf("the purge leaves %d rows, error %v; want none", len(rows), err)
 		}
 	})

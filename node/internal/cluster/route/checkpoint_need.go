@@ -38,9 +38,13 @@ var _ raftstore.Advisor = (*TaskMachine)(nil)
 // CheckpointNeed implements raftstore.Advisor.
 func (m *TaskMachine) CheckpointNeed() raftstore.Need { return raftstore.Need(m.need.Load()) }
 
+// HasUnsavedDerivedRows lets the store checkpoint an idle shard that has built its backlog index.
+func (m *TaskMachine) HasUnsavedDerivedRows() bool { return m.unsavedStubs.Load() }
+
 // updateCheckpointNeed requires Mu.
 func (m *TaskMachine) updateCheckpointNeed() {
 	u, need := m.Mu.Tasks.Unsaved(), raftstore.NeedNone
+	m.unsavedStubs.Store(m.Mu.Tasks.HasUnsavedStubs())
 	urgent, full := m.backlogPressure()
 	if m.flooded.Swap(full) && !full {
 		m.written.Ring()
@@ -50,7 +54,7 @@ func (m *TaskMachine) updateCheckpointNeed() {
 		need = raftstore.NeedNow
 	case u.Tasks >= unsavedTasks || u.FreedBytes >= unsavedFreedBytes || u.Erased || u.Tasks > 0 && m.MemoryFull != nil && m.MemoryFull():
 		need = raftstore.NeedSoon
-	case m.Mu.Tasks.HasUnsavedStubs():
+	case m.unsavedStubs.Load():
 		need = raftstore.NeedSoon
 	case u.FreedBytes > 0:
 		need = raftstore.NeedForSpace

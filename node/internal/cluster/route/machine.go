@@ -52,6 +52,8 @@ type TaskMachine struct {
 	paged atomic.Int64  // approximate bytes used by the tasks that wait on disk; written under Mu
 	need  atomic.Uint32 // a raftstore.Need; written under Mu
 
+	unsavedStubs atomic.Bool // see task.Tasks.HasUnsavedStubs; written under Mu
+
 	unwritten atomic.Int64 // bytes of payloads that await a checkpoint; written under Mu
 	flooded   atomic.Bool  // see maxBacklogBytes; written under Mu
 	written   Notifier     // signalled when unwritten falls or flooded ends
