@@ -382,3 +382,20 @@ func TestTaskKeysSeparateToolCalls(t *testing.T) {
 		}
 	})
 }
+
+func TestTaskKeyOfACancelledTaskIsRefusedAfterAPurge(t *testing.T) {
+	runKeyCluster(t, func(t *testing.T, k keyCluster) {
+		cancelled, completed := k.start(2, api.TaskSpec{}), k.start(2, api.TaskSpec{})
+		other := k.start(2, api.TaskSpec{})
+		k.ExpectCode("", nodetest.Err(k.Admin.Cancel(t.Context(), cancelled.TaskID, "")))
+		k.Nodes[2].MustSettle("b1", completed, api.VerdictComplete)
+		purged, err := k.Admin.Bulk(t.Context(), api.TaskFilter{}, api.BulkRequest{Verb: api.BulkPurge, All: true}, nil)
+		if err != nil || purged.Done != 2 {
+			t.Fatalf("the purge returned %+v, %v; want two purged tasks", purged, err)
+		}
+		k.expect(http.StatusForbidden, k.key(cancelled)+"~r")
+		k.expect(http.StatusForbidden, k.token, "X-Quorate-Task", cancelled.TaskID)
+		k.expect(http.StatusOK, k.key(completed)+"~r")
+		k.expectCalls(map[string]uint64{other.TaskID: 1})
+	})
+}

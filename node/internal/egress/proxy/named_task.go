@@ -175,10 +175,13 @@ func (n *Proxy) ignoreName(ctx context.Context, c *call, name taskkey.Key, t *ap
 
 // checkNotRevoked refuses a call whose lease was taken from a handler that has not yet reported an outcome.
 func (n *Proxy) checkNotRevoked(ctx context.Context, c *call, name taskkey.Key, t *api.Task) error {
-	if t.State == "completed" || t.TaskID == "" {
+	if t.State == "completed" {
 		return nil
 	}
 	c.tasks = c.agentQuery()
+	if t.TaskID == "" {
+		return n.checkNotRevokedHere(c, name)
+	}
 	held, revoked, err := n.listHeld(ctx, c, true)
 	if err != nil {
 		return errUndetermined(err)
@@ -188,6 +191,18 @@ func (n *Proxy) checkNotRevoked(ctx context.Context, c *call, name taskkey.Key, 
 	}
 	if slices.ContainsFunc(revoked, func(w worker) bool { return w.Task == t.TaskID && (name.Epoch == 0 || name.Epoch == w.Epoch) }) {
 		return c.errNotHolder(name)
+	}
+	return nil
+}
+
+// checkNotRevokedHere is checkNotRevoked for a deleted task. It asks only this node, which is the worker's own for an
+// SDK's client. Every long-lived cached client names a deleted task, and its calls must not wait for other nodes.
+func (n *Proxy) checkNotRevokedHere(c *call, name taskkey.Key) error {
+	id, _ := ledger.ParseTaskID(name.Task) // an invalid ID matches nothing
+	for _, h := range n.agents.Holds.RevokedFrom(n.agentsOf(c.tasks)) {
+		if h.ID == id && (name.Epoch == 0 || name.Epoch == h.Epoch) {
+			return c.errNotHolder(name)
+		}
 	}
 	return nil
 }
