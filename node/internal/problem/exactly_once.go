@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/shard"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -81,7 +82,7 @@ var (
 )
 
 func KeyReused(key string, id ledger.TaskID) *api.Error {
-	return idempotencyKeyReused.TaskErrorf(id.String(), "key %q belongs to task %s, which was submitted with a different request", key, id)
+	return idempotencyKeyReused.TaskErrorf(id.String(), "key %q belongs to task %s, which was submitted with a different request", shard.PlainKey(key), id)
 }
 
 func ConflictingOutcome(detail string) *api.Error { return conflictingOutcome.Errorf("%s", detail) }

@@ -22,6 +22,7 @@ import (
 //   - It only reads the copy. It has no step, so it can neither create, retry nor cancel one.
 //   - The link receives it only with a completed outcome.
 //   - A retried copy is kept like a dead letter, so that a late retry of its original still finds it.
+//   - A completed copy cannot be purged while its follower is open.
 
 const (
 	// retryCommitWait is how long a follower waits for the retry that it announces.
@@ -59,6 +60,26 @@ func (s *Service) FollowRetry(ctx context.Context, t *api.Task) error {
 		return s.wake(ctx, x.Name)
 	}
 	return nil
+}
+
+// UnreportedCopies returns the IDs of the copies that have an open follower in a fleet.
+func (s *Service) UnreportedCopies(ctx context.Context, fleet string) (map[string]bool, error) {
+	ids := map[string]bool{}
+	for _, x := range *s.byName.Load() {
+		if x.Fleet != fleet {
+			continue
+		}
+		carriers, err := s.endOf(x).openCarriers(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for _, c := range carriers {
+			if c.TaskEpoch == 0 {
+				ids[c.Key] = true
+			}
+		}
+	}
+	return ids, nil
 }
 
 // wake makes an idle link compare its carriers.

@@ -19,6 +19,8 @@ type Links interface {
 	KeyScopes(fleet string) map[string][]string
 	// FollowRetry makes the original of a failed copy complete if the copy's next retry does.
 	FollowRetry(ctx context.Context, copied *api.Task) error
+	// UnreportedCopies returns the IDs of a fleet's retried copies whose results have not reached their originals.
+	UnreportedCopies(ctx context.Context, fleet string) (map[string]bool, error)
 }
 
 func (n *Tasks) keyScopes(fleet string) map[string][]string {

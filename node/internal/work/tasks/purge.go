@@ -130,4 +130,26 @@ func (b *bulk) refuseNeeded(ctx context.Context, items []*bulkItem, ancestors *a
 			x.refuse("its session may still roll it back", "purge it when the session's tasks have finished")
 		}
 	}
+	b.refuseUnreported(ctx, items)
+}
+
+// refuseUnreported keeps a retried copy until its link has reported the result. Otherwise the original would remain
+// a dead letter, and its retry would repeat the work.
+func (b *bulk) refuseUnreported(ctx context.Context, items []*bulkItem) {
+	byFleet := map[string][]*bulkItem{}
+	for _, x := range items {
+		completedByRetry := x.State == ledger.StateCompleted.String() && x.RetriedAt != nil
+		if x.err == nil && completedByRetry && OriginalFollows(x.Task) {
+			byFleet[x.FleetID] = append(byFleet[x.FleetID], x)
+		}
+	}
+	for fleet, copies := range byFleet {
+		unreported, err := b.tasks.Links.UnreportedCopies(ctx, fleet)
+		for _, x := range copies {
+			x.err = problem.FromOrNil(err)
+			if unreported[x.TaskID] {
+				x.refuse("its result has not reached the linked cluster", "purge it when the link has reported the result; see `quorate site list`")
+			}
+		}
+	}
 }
