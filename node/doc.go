@@ -23,13 +23,13 @@
 // # Where state lives
 //
 //	replicated ledger  tasks, keys, attempts, ended epochs, agents, nodes, audit
-//	                   records, handoff offers and the leases of offered tasks
+//	                   records, handoff offers, and committed and pinned leases
 //	leader's memory    open leases with their expiry, start and progress (lease.Table)
 //	node's memory      its agents' connections, leases (lease.Holdings) and last contact
 //	                   (directory), and the peers' queue depths (dispatch)
 //
 // A lease table is lost when its leader fails. The new leader restores the leases that
-// were pinned in the log, and asks every reachable node for younger ones. It reassigns
+// were committed or pinned, and asks every reachable node for the others. It reassigns
 // the remaining tasks and rejects their old epochs.
 //
 // Each pair of nodes shares one connection, and gossip gives only hints about liveness.
@@ -82,7 +82,7 @@
 // # Invariants
 //
 //   - No write is acknowledged before its log entry is fsynced on a quorum,
-//     except best_effort submissions, whose response says so.
+//     except best_effort submissions without an idempotency key, whose response says so.
 //   - A task's epochs increase strictly: by raft term, then by the lease table's counter.
 //   - Gossip and peers' queue depths are only hints. The lease table or the ledger
 //     checks every decision.

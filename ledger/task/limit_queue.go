@@ -638,9 +638,9 @@ func (t *Tasks) postponeLimits(step shard.SkippedTime, since int64) {
 	}
 }
 
-// resetLimitsAfterRestore forgets every request and every letter about one. A backup copies the shards at
-// different times, so they may disagree. The tasks ask again, and the home shard grants nothing until each
-// shard has listed the slots that are still in use.
+// resetLimitsAfterRestore forgets every request and every letter about one. Survivors, and backups that involve
+// older nodes, have shards from different times, which may disagree. The tasks ask again, and the home shard grants
+// nothing until each shard has listed the slots that are still in use.
 //
 // The starts after the backup are lost, so a limit with a rate also grants no start for one window.
 func (t *Tasks) resetLimitsAfterRestore(shards uint32) {

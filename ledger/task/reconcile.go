@@ -8,9 +8,9 @@ import (
 	"github.com/quorate/quorate/ledger/shard"
 )
 
-// Shards lose their history at different moments: a backup copies them one after another, survivors lag by
-// different amounts, and a salvaged log affects only some. A message that was acknowledged between two of those
-// moments is in neither shard. Either end of a link may therefore be ahead of the other, or missing.
+// Shards lose their history at different moments: survivors lag by different amounts, a salvaged log affects only
+// some, and a backup that involves older nodes copies them one after another. A message that was acknowledged between
+// two of those moments is in neither shard. Either end of a link may therefore be ahead of the other, or missing.
 //
 // The repair needs no comparison. The shard that lost history and all others repeat the requests that still await
 // a response, and the receiver responds from the state that it has. Invariants:

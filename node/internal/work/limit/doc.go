@@ -27,8 +27,8 @@
 //     dry run work as for other configuration.
 //   - A rate is a log of the starts in the window, timed by the home shard after the lease. A token bucket allows
 //     twice the figure in one window. Timing the grant would allow a burst when agents return.
-//   - A restore discards the queues (ledger/task/limit_queue.go), and the tasks ask again. A backup copies the shards at
-//     different times, so their views of a slot can disagree.
+//   - A restore discards the queues (ledger/task/limit_queue.go), and the tasks ask again. Survivors, and backups that
+//     involve older nodes, have shards from different times, so their views of a slot can disagree.
 //
 // # Tasks that cannot have a limit
 //

@@ -16,7 +16,7 @@ import (
 const MaxSubmit = 1024
 
 // Submit creates tasks and returns one verdict per task, in order: accepted, replayed by
-// idempotency key, or rejected. An accepted task is fsynced on a quorum unless it is best_effort.
+// idempotency key, or rejected. An accepted task is fsynced on a quorum unless it is best_effort and has no key.
 func (n *Tasks) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitVerdict, error) {
 	return n.SubmitWithin(ctx, specs, nil)
 }
