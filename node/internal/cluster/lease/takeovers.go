@@ -3,6 +3,7 @@ package lease
 import (
 	"iter"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/quorate/quorate/ledger"
@@ -14,7 +15,7 @@ import (
 // entries that it has, so a task that is submitted, retried or due meanwhile would start before the whole backlog.
 // Takeovers postpones such entries on their way to the scheduler. The zero value is ready to use. Invariants:
 //
-//   - An entry is postponed while a loading backlog has a ready task of the same fleet and capability, and of the
+//   - An entry is postponed while a loading backlog has a ready task of the same fleet and action, and of the
 //     same or a higher level. Until a backlog has been surveyed, it may have any task.
 //   - That applies to the entries of all tables whose takeovers overlap, as after a restart. A shard that was already
 //     serving never waits for another.
@@ -45,8 +46,16 @@ func levelOf(p sched.Position) queueLevel {
 	return 2 * queueLevel(p.Band)
 }
 
-// backlogLevels holds the highest level among a backlog's ready tasks of each class. It is nil before the survey.
-type backlogLevels map[taskClass]queueLevel
+// fleetAction groups the tasks that compete for agents. It omits the target, which agents often match with a wildcard.
+type fleetAction struct{ fleet, action string }
+
+func actionOf(fleet, capability string) fleetAction {
+	action, _, _ := strings.Cut(capability, ":")
+	return fleetAction{fleet, action}
+}
+
+// backlogLevels holds the highest level among a backlog's ready tasks of each action. It is nil before the survey.
+type backlogLevels map[fleetAction]queueLevel
 
 type postponedBatch struct {
 	table   *Table
@@ -77,8 +86,8 @@ func surveyBacklog(backlog surveyable, nowMillis int64) (levels backlogLevels, r
 		}
 		s.brief = p.Unpack()
 		s.raised = raises(&s.brief, nowMillis)
-		class := taskClass{shared.Fleet, shared.Capability}
-		levels[class] = max(levels[class], levelOf(s.position()))
+		action := actionOf(shared.Fleet, shared.Capability)
+		levels[action] = max(levels[action], levelOf(s.position()))
 		if s.brief.DeadlineMillis == 0 { // otherwise the level also depends on the ID's time
 			last = shared
 			lastTimes = times
@@ -117,8 +126,8 @@ func (t *Takeovers) surveyed(key shardTerm, levels backlogLevels) {
 // queuedAbove releases the entries that wait only for a backlog's tasks above a level, all of which are queued.
 func (t *Takeovers) queuedAbove(key shardTerm, level queueLevel) {
 	t.release(func() {
-		for class, highest := range t.running[key] {
-			t.running[key][class] = min(highest, level)
+		for action, highest := range t.running[key] {
+			t.running[key][action] = min(highest, level)
 		}
 	})
 }
@@ -132,7 +141,7 @@ func (t *Takeovers) End(shard uint32, term uint64) {
 // blocks reports whether an entry would overtake a backlog. Call with mu held.
 func (t *Takeovers) blocks(r *Ready) bool {
 	for _, levels := range t.running {
-		if level, ok := levels[taskClass{r.Fleet, r.taskCapability}]; levels == nil || ok && levelOf(r.Position()) <= level {
+		if level, ok := levels[actionOf(r.Fleet, r.taskCapability)]; levels == nil || ok && levelOf(r.Position()) <= level {
 			return true
 		}
 	}

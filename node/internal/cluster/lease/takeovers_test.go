@@ -98,23 +98,23 @@ func TestOnlyTasksThatWouldOvertakeWaitForTheLoad(t *testing.T) {
 	var f orderFixture
 	backlog := f.backlog(1)
 	deep := f.brief(1, "a:b", task.PriorityHigh)
-	nearDeadline := f.brief(1, "a:deadline", task.PriorityLow)
+	nearDeadline := f.brief(1, "deadline:b", task.PriorityLow)
 	nearDeadline.DeadlineMillis = takeoverMillis + 1000
-	delayed := f.brief(1, "a:delayed", task.PriorityCritical)
+	delayed := f.brief(1, "delayed:b", task.PriorityCritical)
 	delayed.State = ledger.StateSubmitted
 	d := f.lead(1, append(backlog, deep, nearDeadline, delayed))
 
-	unrelated := f.submit(d, "a:other", task.PriorityLow)
+	unrelated := f.submit(d, "other:b", task.PriorityLow)
 	d.Survey()
 	f.expect(t, "another capability", unrelated)
 	f.expect(t, "a higher priority", f.submit(d, "a:b", task.PriorityCritical))
-	f.expect(t, "only delayed rivals", f.submit(d, "a:delayed", task.PriorityLow))
+	f.expect(t, "only delayed rivals", f.submit(d, "delayed:b", task.PriorityLow))
 	otherFleet := f.brief(1, "a:b", task.PriorityLow)
 	otherFleet.Fleet = "g"
 	d.Applied([]task.Event{{Brief: otherFleet}})
 	f.expect(t, "another fleet", otherFleet)
 
-	later := []task.Brief{f.submit(d, "a:b", task.PriorityHigh), f.submit(d, "a:deadline", task.PriorityHigh)}
+	later := []task.Brief{f.submit(d, "a:b", task.PriorityHigh), f.submit(d, "deadline:b", task.PriorityHigh)}
 	f.expect(t, "no higher priority")
 	d.Open(2, nil, takeoverMillis)
 	f.expect(t, "after the load", slices.Concat([]task.Brief{nearDeadline, deep}, later, backlog)...)

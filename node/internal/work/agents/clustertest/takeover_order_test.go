@@ -31,8 +31,8 @@ func TestNewTasksDoNotOvertakeALoadingBacklog(t *testing.T) {
 		n.MustSubmit(spec("go", "normal", "new"))
 		n.MustSubmit(spec("go", "high", "new high"))
 		n.MustSubmit(spec("go", "critical", "new critical"))
-		n.MustSubmit(spec("rust", "low", "unrelated"))
-		for k, want := range []string{"new critical", "unrelated", "old high", "new high", "old", "old"} {
+		n.MustSubmit(spec("rust", "low", "new low"))
+		for k, want := range []string{"new critical", "old high", "new high", "old", "old"} {
 			l := n.MustLease("a")
 			if l.Description != want {
 				t.Errorf("lease %d is of the task %q, want %q", k, l.Description, want)
