@@ -141,9 +141,10 @@ func (t *Tasks) submit(r *wire.Reader) shard.Outcome {
 		return shard.Outcome{Code: shard.Invalid, ID: id, Detail: "the deadline has passed"}
 	}
 	i, e := t.allocEntry(&id)
-	e.key, e.request, e.class, e.spec = key, request, t.names.class(v.fleet, v.action, v.target), t.pack.keep(spec)
+	e.key, e.request, e.class = key, request, t.names.class(v.fleet, v.action, v.target)
+	t.keepSpec(e, spec)
 	e.created, e.deadline, e.leaseMs = t.now, v.deadline, v.lease
-	e.priority, e.guarantee, e.flags = v.priority, v.guarantee, e.flags|v.related()|flagPacked
+	e.priority, e.guarantee, e.flags = v.priority, v.guarantee, e.flags|v.related()
 	to := shard.StateReady
 	if v.notBefore > t.now {
 		to, e.notBefore = shard.StateSubmitted, v.notBefore

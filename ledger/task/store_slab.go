@@ -133,6 +133,17 @@ func (p *byteArena) keep(b []byte) []byte {
 	return p.room[at:len(p.room):len(p.room)]
 }
 
+// keepSpec stores the spec of a new task. Behind a backlog, the task is likely to outlast a checkpoint, which would
+// copy the spec out of the arena again.
+func (t *Tasks) keepSpec(e *entry, spec []byte) {
+	if t.stubs.count > 0 && len(spec) <= packBytes/8 {
+		e.spec = wire.Clone(spec)
+		return
+	}
+	e.spec = t.pack.keep(spec)
+	e.flags |= flagPacked
+}
+
 // names interns strings and classes. On a collision, the newer value wins.
 type names struct {
 	wire.Interner

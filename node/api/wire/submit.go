@@ -2,8 +2,10 @@ package wire
 
 import (
 	"bytes"
+	"time"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/quorate/quorate/node/api"
 	pb "github.com/quorate/quorate/node/api/quoratev1"
@@ -137,16 +139,39 @@ func readSpec(s *api.TaskSpec, b []byte) error {
 			s.Description = f.text()
 		case 10<<3 | lengthDelimited:
 			s.Context = f.bytes()
-		case 11<<3 | lengthDelimited, 12<<3 | lengthDelimited, 14<<3 | lengthDelimited, 29<<3 | lengthDelimited: // nested messages: timestamps, the retry policy and the limit
-			var t pb.TaskSpec
-			err := proto.Unmarshal(b, &t)
-			*s = specOf(&t)
-			return err
+		case 11<<3 | lengthDelimited:
+			if !readTime(&s.Deadline, f.val) {
+				return unmarshalSpec(s, b)
+			}
+		case 12<<3 | lengthDelimited:
+			if !readTime(&s.NotBefore, f.val) {
+				return unmarshalSpec(s, b)
+			}
+		case 14<<3 | lengthDelimited, 29<<3 | lengthDelimited: // the retry policy and the limit
+			return unmarshalSpec(s, b)
 		default:
 			readRest(s, &f)
 		}
 	}
 	return f.err
+}
+
+// unmarshalSpec uses the generated code, which copies the input.
+func unmarshalSpec(s *api.TaskSpec, b []byte) error {
+	var t pb.TaskSpec
+	err := proto.Unmarshal(b, &t)
+	*s = specOf(&t)
+	return err
+}
+
+// readTime decodes a timestamp. It returns false if that is invalid, or must be merged with an earlier one.
+func readTime(field **time.Time, b []byte) bool {
+	var t timestamppb.Timestamp
+	if *field != nil || proto.Unmarshal(b, &t) != nil {
+		return false
+	}
+	*field = timeOf(&t)
+	return true
 }
 
 // readRest decodes the rarely used fields.
