@@ -97,7 +97,7 @@ func (d *Table) loadTask(id *ledger.TaskID) {
 	}
 }
 
-// Survey finds the capabilities and priorities of a large backlog, so that unrelated tasks need not wait for its load.
+// Survey finds the actions and priorities of a large backlog, so that unrelated tasks need not wait for its load.
 func (d *Table) Survey() {
 	d.mu.Lock()
 	backlog := d.mu.unsurveyed

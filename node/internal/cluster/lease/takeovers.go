@@ -138,6 +138,18 @@ func (t *Takeovers) End(shard uint32, term uint64) {
 	t.release(func() { delete(t.running, shardTerm{shard, term}) })
 }
 
+// Loading reports whether any task may still have to wait for a backlog.
+func (t *Takeovers) Loading() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, levels := range t.running {
+		if levels == nil || len(levels) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // blocks reports whether an entry would overtake a backlog. Call with mu held.
 func (t *Takeovers) blocks(r *Ready) bool {
 	for _, levels := range t.running {

@@ -204,3 +204,21 @@ func TestLostLeadershipEndsTheWaitOfOtherShards(t *testing.T) {
 	deposed.Follow()
 	f.expect(t, "after the loss of leadership", waiting)
 }
+
+func TestLoadingLastsUntilALargeBacklogIsQueued(t *testing.T) {
+	var f orderFixture
+	expect := func(when string, want bool) {
+		t.Helper()
+		if got := f.takeovers.Loading(); got != want {
+			t.Errorf("%s: Loading is %v, want %v", when, got, want)
+		}
+	}
+	f.lead(2, nil)
+	expect("without a backlog", false)
+	d := f.lead(1, f.backlog(1))
+	expect("before the survey", true)
+	d.Survey()
+	expect("after the survey", true)
+	d.Open(2, nil, takeoverMillis)
+	expect("after the load", false)
+}

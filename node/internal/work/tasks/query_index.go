@@ -36,6 +36,10 @@ func (n *Tasks) indexLoop() {
 
 func (n *Tasks) maintainIndex(shard uint32) error {
 	for m := n.TaskShard(shard); m != nil && n.Ctx.Err() == nil; m = n.TaskShard(shard) {
+		if n.LoadingBacklog() { // indexing reads every task's row, and would delay the first lease
+			time.Sleep(maxIndexPause)
+			continue
+		}
 		began := time.Now()
 		if more, err := m.MaintainIndex(n.MemoryShare() / indexMemoryPart); !more {
 			return err
