@@ -3,61 +3,52 @@
 package clustertest_test
 
 import (
-	"encoding/json"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client/link"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
-// deadLetter returns a task that has failed across the link, and its copy.
-func (w way) deadLetter(key string) (original, copied string) {
-	original = w.origin.Submit(w.spec(w.plain, key))
-	l := w.work(w.plain)
-	w.failForGood(l)
-	w.origin.AwaitState(original, "failed")
-	w.hub.Advance(time.Second) // the link closes the carrier
-	return original, l.TaskID
-}
-
-func TestPurgeKeepsARetriedCopyUntilItsResultHasCrossed(t *testing.T) {
+func TestPurgeWaitsForTheRemovalOfALink(t *testing.T) {
 	eachWay(t, func(t *testing.T, w way) {
-		original, copied := w.deadLetter("sale")
-		w.check(w.stop())
-		w.check(nodetest.Err(w.receiver.Admin.Retry(t.Context(), copied)))
-		w.complete(w.work(w.plain), `"fixed"`)
-		filter := api.TaskFilter{Action: w.plain}
-		expectBulk(t, w.receiver.Admin, filter, api.BulkRequest{Verb: api.BulkPurge, DryRun: true}, "0 bad_state:1")
-		expectBulk(t, w.receiver.Admin, filter, bulkOf(api.BulkPurge), "0 bad_state:1")
+		if w.origin == w.site {
+			w.check(nodetest.Err(w.site.Admin.PutFleet(t.Context(), api.Fleet{FleetID: w.fleet})))
+		}
+		id := w.origin.Submit(w.spec(w.plain, "k"))
+		copied := w.awaitCopy("k")
+		purge := func() error { return nodetest.Err(w.origin.Admin.PurgeFleet(t.Context(), w.fleet)) }
+		w.origin.ExpectCode("fleet_in_use", purge())
+		w.expectState(id, "running")
 
-		w.start()
-		w.expectResult(original, `"fixed"`)
-		w.expectDone()
-		expectBulk(t, w.receiver.Admin, filter, bulkOf(api.BulkPurge), "1")
+		w.cut()
+		w.check(nodetest.Err(w.origin.Admin.Cancel(t.Context(), id, "")))
+		w.origin.ExpectCode("fleet_in_use", purge()) // the link holds nothing, but the copy can still run
+		w.reconnect()
+		w.receiver.AwaitState(copied.TaskID, "cancelled")
+
+		w.check(w.origin.Admin.RemoveSite(t.Context(), shop))
+		w.hub.Advance(2 * time.Minute)
+		w.check(purge())
 	})
 }
 
-func TestKeyOfAPurgedOriginalConflictsWithARemedy(t *testing.T) {
-	eachWay(t, func(t *testing.T, w way) {
-		_, copied := w.deadLetter("sale")
-		filter := api.TaskFilter{Action: w.plain}
-		expectBulk(t, w.origin.Admin, filter, bulkOf(api.BulkPurge), "1")
-		corrected := w.spec(w.plain, "sale")
-		corrected.Input = json.RawMessage(`{"n":2}`)
-		id := w.origin.Submit(corrected)
-		got := w.origin.AwaitState(id, "failed").LastError
-		for _, want := range []string{`key "sale"`, copied, "purge"} {
-			if !strings.Contains(got, want) {
-				t.Errorf("the error is %q, want it to contain %q", got, want)
-			}
-		}
+func TestPurgeIncludesASiteThatNeverConnected(t *testing.T) {
+	runLinked(t, nodetest.Options{Nodes: 1}, func(t *testing.T, l *linked) {
+		l.check(nodetest.Err(l.hub.Admin.AddSite(t.Context(), api.NewSite{Name: "unused"})))
+		l.check(nodetest.Err(l.hub.Admin.PurgeFleet(t.Context(), "unused")))
+	})
+}
 
-		expectBulk(t, w.receiver.Admin, filter, bulkOf(api.BulkPurge), "1")
-		w.check(nodetest.Err(w.origin.Admin.Retry(t.Context(), id)))
-		l := w.work(w.plain)
-		w.complete(l, string(l.Input))
-		w.expectResult(id, `{"n":2}`)
+func TestLinkExplainsItsRemovalAtTheDevice(t *testing.T) {
+	runLinked(t, nodetest.Options{Nodes: 1}, func(t *testing.T, l *linked) {
+		l.check(l.stop())
+		l.check(l.site.Admin.RemoveSite(t.Context(), shop))
+		const want = "was removed on this device"
+		if err := link.Run(t.Context(), l.config(l.site)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("the link ended with %v, want %q", err, want)
+		}
 	})
 }
