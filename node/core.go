@@ -197,7 +197,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) (err error) {
 	n.handoffs = handoff.New(r, n.fleets, n.directory, n.eligibility, n.tasks, n.agents, n.messages, n.reserve, &n.meter.Streaks)
 	n.steps = steps.New(r, n.tasks, n.quality, n.directory.Tracker, n.agents.Holds, agents.Attempts{Agents: n.agents})
 	n.tasks.SimilarEffects = n.steps.SimilarEffects
-	n.tasks.LoadingBacklog = n.agents.Dispatcher.Takeovers.Loading
+	n.tasks.WaitForBacklogs = n.agents.Dispatcher.Takeovers.Wait
 	n.streams = streams.New(r, n.tasks)
 	n.keyed = keyed.New(r, n.tasks)
 	n.files = taskfile.New(r, n.tasks, n.directory.Tracker)

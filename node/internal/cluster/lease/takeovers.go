@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"context"
 	"iter"
 	"slices"
 	"strings"
@@ -29,6 +30,7 @@ type Takeovers struct {
 	tables    []*Table         // those with Table.ordered set
 	postponed []postponedBatch // oldest first
 	releasing bool             // a goroutine is queueing postponed entries, and newer ones must follow them
+	changed   chan struct{}    // closed when a takeover advances or ends; nil if nothing waits
 }
 
 type shardTerm struct {
@@ -138,10 +140,29 @@ func (t *Takeovers) End(shard uint32, term uint64) {
 	t.release(func() { delete(t.running, shardTerm{shard, term}) })
 }
 
-// Loading reports whether any task may still have to wait for a backlog.
-func (t *Takeovers) Loading() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+// Wait returns when no task has to wait for a backlog, or with the context's error.
+func (t *Takeovers) Wait(ctx context.Context) error {
+	for {
+		t.mu.Lock()
+		if !t.loading() {
+			t.mu.Unlock()
+			return nil
+		}
+		if t.changed == nil {
+			t.changed = make(chan struct{})
+		}
+		changed := t.changed
+		t.mu.Unlock()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// loading reports whether any task may still have to wait for a backlog. Call with mu held.
+func (t *Takeovers) loading() bool {
 	for _, levels := range t.running {
 		if levels == nil || len(levels) > 0 {
 			return true
@@ -186,6 +207,10 @@ func (t *Takeovers) admit(d *Table, list []Ready) (admitted []Ready) {
 func (t *Takeovers) release(change func()) {
 	t.mu.Lock()
 	change()
+	if t.changed != nil {
+		close(t.changed)
+		t.changed = nil
+	}
 	delegated := t.releasing // that goroutine will see the change
 	t.releasing = true
 	t.mu.Unlock()

@@ -1,9 +1,12 @@
 package lease
 
 import (
+	"context"
+	"errors"
 	"iter"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/task"
@@ -205,20 +208,30 @@ func TestLostLeadershipEndsTheWaitOfOtherShards(t *testing.T) {
 	f.expect(t, "after the loss of leadership", waiting)
 }
 
-func TestLoadingLastsUntilALargeBacklogIsQueued(t *testing.T) {
-	var f orderFixture
-	expect := func(when string, want bool) {
-		t.Helper()
-		if got := f.takeovers.Loading(); got != want {
-			t.Errorf("%s: Loading is %v, want %v", when, got, want)
+func TestWaitLastsUntilALargeBacklogIsQueued(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var f orderFixture
+		cancelled, cancel := context.WithCancel(t.Context())
+		cancel()
+		f.lead(2, nil)
+		if err := f.takeovers.Wait(cancelled); err != nil {
+			t.Errorf("without a backlog: %v", err)
 		}
-	}
-	f.lead(2, nil)
-	expect("without a backlog", false)
-	d := f.lead(1, f.backlog(1))
-	expect("before the survey", true)
-	d.Survey()
-	expect("after the survey", true)
-	d.Open(2, nil, takeoverMillis)
-	expect("after the load", false)
+		d := f.lead(1, f.backlog(1))
+		if err := f.takeovers.Wait(cancelled); !errors.Is(err, context.Canceled) {
+			t.Errorf("before the survey: got %v, want the context's error", err)
+		}
+		done := make(chan error, 1)
+		go func() { done <- f.takeovers.Wait(t.Context()) }()
+		synctest.Wait()
+		d.Survey()
+		synctest.Wait()
+		if len(done) > 0 {
+			t.Error("Wait returned before the load")
+		}
+		d.Open(2, nil, takeoverMillis)
+		if err := <-done; err != nil {
+			t.Errorf("after the load: %v", err)
+		}
+	})
 }

@@ -35,10 +35,14 @@ func (n *Tasks) indexLoop() {
 }
 
 func (n *Tasks) maintainIndex(shard uint32) error {
-	for m := n.TaskShard(shard); m != nil && n.Ctx.Err() == nil; m = n.TaskShard(shard) {
-		if n.LoadingBacklog() { // indexing reads every task's row, and would delay the first lease
-			time.Sleep(maxIndexPause)
-			continue
+	for n.Ctx.Err() == nil {
+		// Indexing reads every task's row, and would delay a backlog's first lease.
+		if err := n.WaitForBacklogs(n.Ctx); err != nil {
+			return err
+		}
+		m := n.TaskShard(shard)
+		if m == nil {
+			break
 		}
 		began := time.Now()
 		if more, err := m.MaintainIndex(n.MemoryShare() / indexMemoryPart); !more {

@@ -48,7 +48,7 @@ type Tasks struct {
 	AppendStream     func(ctx context.Context, id string, p api.LogPiece, atEnd bool) (api.LogKept, error)
 	ForgetStreams    func(ledger.TaskID)
 	SimilarEffects   func(context.Context, *api.Task) []api.SimilarEffect // for the approvers of a task
-	LoadingBacklog   func() bool                                          // see lease.Takeovers.Loading
+	WaitForBacklogs  func(context.Context) error                          // see lease.Takeovers.Wait
 
 	memoMu sync.Mutex // guards the Value of every task.Memo
 }
