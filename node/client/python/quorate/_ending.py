@@ -86,6 +86,7 @@ class Ending:
         history = self._store.history
         seq = history.known.get(error.step, {}).get("seq", 0)
         steps = [history.known.get(name) for outer in error._concurrent for name in (outer, *history.below.get(outer, ()))]
+        steps += [history.known.get(name) for name in error._blocked]
         return [step["name"] for step in steps if step and step["seq"] > seq and step["state"] != "failed"]
 
     def _is_passed(self, frame: Frame | None) -> bool:

@@ -702,6 +702,7 @@ class Steps:
             error._began = frame.point.began
             error._raised = next(clock)
             error._concurrent = self._store.in_progress()
+            error._blocked = self._store.around_waits()
             if error._outage and error.retryable and frame.written not in self._waiting_calls:
                 self.operations.raised_outage = error, frame
         return error

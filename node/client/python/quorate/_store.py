@@ -174,6 +174,17 @@ class StepStore:
         with self.lock:
             return [frame.name for frame in (*self._busy, *self._waits) if isinstance(frame, Frame)]
 
+    def around_waits(self) -> list[str]:
+        """Returns the operations that enclose a wait, such as a race. They have begun, but are not busy."""
+        names: dict[str, None] = {}
+        with self.lock:
+            for wait in self._waits:
+                frame = wait.parent
+                while frame and not frame.ended:
+                    names[frame.name] = None
+                    frame = frame.parent
+        return list(names)
+
     def threads(self) -> list[Future]:
         with self.lock:
             return list(self._threads)
