@@ -3,11 +3,11 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/node/client/internal/hostclock"
+	"github.com/quorate/quorate/node/client/internal/stopping"
 )
 
 // Causes that end a handler's context; see [context.Cause].
@@ -16,7 +16,7 @@ var (
 	ErrStopped        = errors.New("client: the agent was stopped")
 	ErrAttemptTimeout = errors.New("client: attempt_timeout: the attempt exceeded its time limit")
 
-	errLeaseExpiring = fmt.Errorf("%w: no node acknowledged a renewal of its lease", ErrRevoked)
+	errLeaseExpiring error = stopping.Unrenewed{Err: ErrRevoked}
 )
 
 // Fractions of a lease, as divisors.

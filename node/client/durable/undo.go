@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/client/internal/stopping"
 )
 
 // Undo saves the task that undoes the step or map name. If the workflow fails for good, is cancelled or times out, the
@@ -139,7 +140,9 @@ func (r *run) checkUndoTargets() {
 // reportStopped tells the cluster that a handler which has lost its task no longer acts. Otherwise the first undo task
 // waits for one lease period, and the proxy refuses a client that the handler has cached for later tasks.
 func (r *run) reportStopped() {
-	proxyWaits := r.attempt == nil && r.proxy.Load() != nil // an App reports every outcome anyway
+	_, unrenewed := errors.AsType[stopping.Unrenewed](context.Cause(r.Context))
+	settles := r.attempt != nil || unrenewed // the settlement informs the proxy, and a suspension would invalidate it
+	proxyWaits := !settles && r.proxy.Load() != nil
 	if !r.isRevoked() || !proxyWaits && !r.hasUndos() {
 		return
 	}

@@ -14,3 +14,12 @@ func From(ctx context.Context) <-chan struct{} {
 	begun, _ := ctx.Value(key{}).(<-chan struct{})
 	return begun
 }
+
+// Unrenewed is the cause of a stop that the worker has decided by its own clock. The cluster may still honour the lease.
+type Unrenewed struct{ Err error }
+
+func (u Unrenewed) Error() string {
+	return u.Err.Error() + ": no node acknowledged a renewal of its lease"
+}
+
+func (u Unrenewed) Unwrap() error { return u.Err }

@@ -81,3 +81,40 @@ func TestCachedClientOfAGoWorkerOutlastsACancellation(t *testing.T) {
 		})
 	}
 }
+
+func TestStopReportOutlastsItsNode(t *testing.T) {
+	runKeyCluster(t, func(t *testing.T, k keyCluster) {
+		first := k.start(0, api.TaskSpec{})
+		k.start(2, api.TaskSpec{})
+		k.ExpectCode("", nodetest.Err(k.Admin.Cancel(t.Context(), first.TaskID, "")))
+		_, err := k.Nodes[0].ClientWith(k.token).Suspend(t.Context(), first.TaskID, api.SuspendRequest{AgentID: "b1", Epoch: first.Epoch})
+		k.ExpectCode("bad_state", err)
+		k.expect(http.StatusOK, k.key(first)+"~r")
+		k.Nodes[0].Kill()
+		k.Advance(3 * time.Second)
+		k.expect(http.StatusOK, k.key(first)+"~r")
+		k.Nodes[0].Restart()
+		k.AwaitReady()
+		k.expect(http.StatusOK, k.key(first)+"~r")
+	})
+}
+
+// The worker gives up an unrenewed lease before the cluster does.
+func TestProxyUserCompletesJustBeforeItsLeaseExpires(t *testing.T) {
+	runKeyCluster(t, func(t *testing.T, k keyCluster) {
+		k.Submit(api.TaskSpec{Action: "do", Target: "it", LeaseSeconds: 20})
+		host := k.NewHost()
+		worker := host.Client(client.Config{Token: k.token})
+		perform := func(ctx context.Context) api.Settlement {
+			k.ExpectCode("", nodetest.Err(durable.Proxy(ctx, "models")))
+			host.Unplug()
+			<-ctx.Done()
+			host.Plug()
+			return api.Settlement{Verdict: api.VerdictComplete}
+		}
+		_, state, err := worker.RunAttempt(t.Context(), client.Attempt{AgentID: "b1", Lease: k.Nodes[0].MustLease("b1"), Perform: perform})
+		if state != "completed" {
+			t.Errorf("the task is %q (%v), want completed", state, err)
+		}
+	})
+}

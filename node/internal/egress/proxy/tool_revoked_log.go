@@ -16,7 +16,7 @@ import (
 
 var (
 	revokingVerbs = []string{ledger.VerbCancel, ledger.VerbTimeout, ledger.VerbExpire}
-	outcomeVerbs  = []string{ledger.VerbComplete, ledger.VerbFail, ledger.VerbRelease, ledger.VerbDoubt}
+	outcomeVerbs  = []string{ledger.VerbComplete, ledger.VerbFail, ledger.VerbRelease, ledger.VerbDoubt, ledger.VerbSuspend}
 )
 
 // AuditSource returns a page of audit records.
