@@ -58,6 +58,7 @@ func (w *worker) next() *invocation {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.mu.queue) == 0 || w.running.Err() != nil {
+		w.releaseOwed() // the slot's task may have been recalled, in which case no handler returns
 		w.freeSlot()
 		return nil
 	}

@@ -25,8 +25,7 @@ const (
 // settlements of tasks that the agent no longer holds.
 func (w *worker) settle(list []api.Settlement) (unsent []api.Settlement) {
 	w.mu.Lock()
-	w.mu.grant += w.mu.owed
-	w.mu.owed = 0
+	w.releaseOwed()
 	w.mu.settle = slices.Grow(w.mu.settle, len(list))
 	for i := range list {
 		if h := w.mu.held[list[i].TaskID]; h != nil && h.epoch == list[i].Epoch && !h.ended {

@@ -61,7 +61,7 @@ type worker struct {
 		flight           map[uint64][]api.Settlement
 		seq              uint64
 		grant            int64 // credit to send with the next message
-		owed             int64 // credit of recalled tasks, sent when a handler returns
+		owed             int64 // credit of recalled tasks, sent when a slot is free
 		returned         []api.Held
 		kept             []api.Held // recalled tasks that had already started
 		resending        bool       // credit is withheld; see hello
@@ -290,7 +290,7 @@ func (w *worker) recall(id string, epoch uint64) {
 	for i := range w.mu.queue {
 		if w.mu.queue[i].TaskID == id {
 			w.drop(h)
-			w.mu.grant-- // withhold the credit until a handler returns: the task is meant for another agent
+			w.mu.grant-- // withhold the credit until a slot is free: the task is meant for another agent
 			w.mu.owed++
 			w.mu.returned = append(w.mu.returned, api.Held{TaskID: id, Epoch: epoch})
 			return
@@ -298,4 +298,13 @@ func (w *worker) recall(id string, epoch uint64) {
 	}
 	w.mu.kept = append(w.mu.kept, api.Held{TaskID: id, Epoch: epoch})
 	w.poke()
+}
+
+// releaseOwed sends the credit that recall has withheld. Call with the lock held.
+func (w *worker) releaseOwed() {
+	if w.mu.owed > 0 {
+		w.mu.grant += w.mu.owed
+		w.mu.owed = 0
+		w.poke()
+	}
 }
