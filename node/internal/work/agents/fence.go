@@ -26,6 +26,10 @@ import (
 // winning node announces its session again, in case the other missed it. Turns are not kept
 // forever, so the newer session wins if the two are more than sessionCross apart.
 
+// resumeLead is the distance from a session's turn to that of its resume token. A late hello that fences the
+// session takes the turn in between, so it cannot also fence the resumed session on a node that hears of it later.
+const resumeLead = 2
+
 // resumeNonceBytes is the length of a resume token's nonce: the session's sequence number (uint32)
 // and random bytes. A MAC follows the nonce.
 const resumeNonceBytes = 12

@@ -79,7 +79,7 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 	claim, cancel := n.WithCallTimeout(ctx)
 	defer cancel()
 	w.lost = n.claimOwn(claim, h.AgentID, held)
-	w.welcome = api.WorkWelcome{NodeID: n.ID.NodeID, Resume: n.resumeToken(h.AgentID, turn+1), Digest: digest, Nodes: n.APIAddrs()}
+	w.welcome = api.WorkWelcome{NodeID: n.ID.NodeID, Resume: n.resumeToken(h.AgentID, turn+resumeLead), Digest: digest, Nodes: n.APIAddrs()}
 	return w, nil
 }
 
