@@ -1,6 +1,6 @@
 # Benchmarks. The top-level Makefile includes this file.
 
-.PHONY: bench bench-peers vet-peers check-peers
+.PHONY: bench bench-peers bench-chart vet-peers check-peers
 
 bench: build
 	bin/quorate bench lifecycle $(ARGS)
@@ -28,6 +28,12 @@ bench-peers: build
 	@$(if $(findstring sdk,$(WORKLOAD)),bench/install-drivers.sh sdk >&2 && bench/sdk/install-celery.sh >&2)
 	@cd bench/peers && $(GO) build -mod=mod $(VCS) -o ../../bin/bench-peers .
 	@bin/bench-peers -workload '$(WORKLOAD)' -peers '$(PEERS)' -duration '$(DURATION)' $(if $(JSON),-json) $(if $(findstring sdk,$(WORKLOAD)),-rounds 5) $(ARGS)
+
+# Redraws the chart and the first table of docs/benchmarks.md from the output of bench/report.sh.
+# To publish a run, copy its files to bench/published and update the page's other figures.
+RESULTS ?= bench/published
+bench-chart:
+	$(GO) run $(VCS) ./bench/internal/chart docs/benchmarks.md '$(RESULTS)'/peers-*.jsonl
 
 # Checks that bench/peers compiles against this module, which takes about a minute
 # with a cold build cache. check-peers also runs its tests.

@@ -66,7 +66,6 @@ peers sched local,xsync,mutex,channel,pond "-rounds 11"
 
 measure large bench 3 fleet --workload large
 measure working bench 3 fleet --workload working
-measure connect bench 3 fleet --workload connect --kill --duration 1s
 measure failover bench 5 lifecycle --rate 2000 --duration 5s --kill
 measure idle bench 1 idle
 measure ten-million bench 1 backlog --tasks 10000000

@@ -71,7 +71,7 @@ func ReadLines[T any](path string, check func(T) error) (values []T, err error) 
 	if err != nil {
 		return nil, fmt.Errorf("bench: %w", err)
 	}
-	for line := range bytes.Lines(b) {
+	for line := range bytes.Lines(bytes.TrimRight(b, " \t\r\n")) {
 		var v T
 		if err = json.Unmarshal(line, &v); err == nil {
 			err = check(v)
