@@ -32,7 +32,7 @@ MAX_NAMED = 8  # tasks in the message of a stopping worker
 POLL_SECONDS = 2  # short, because a stop waits for the poll: cancelling it could lose a lease
 STOP_SECONDS = 1  # for a handler to return after its stop signal
 LAST_REPORT_SECONDS = 10  # after a stop, for outcomes that no node has acknowledged
-REVOKED_SECONDS = 600  # for the threads of a revoked attempt; a node remembers its lease that long
+REVOKED_SECONDS = 600  # for the threads of a revoked attempt; a node remembers its lease at least that long
 KEEPALIVE_SECONDS = 5
 DECLARE_SECONDS = 5  # between tries while the cluster's upgrade is not finished
 
@@ -265,7 +265,7 @@ class Worker:
             attempt.abandoned = True
             self._slots_changed.set()
             with suppress(TimeoutError):
-                await asyncio.wait_for(all_done(running), REVOKED_SECONDS)
+                await asyncio.wait_for(all_done(running), max(REVOKED_SECONDS, attempt.lease["lease_seconds"]))
 
     async def _supervise(self, attempt: Attempt) -> Settlement:
         action, target = attempt.lease["action"], attempt.lease["target"]

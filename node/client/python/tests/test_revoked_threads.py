@@ -29,7 +29,7 @@ class OnCluster(harness.OnCluster):
 
         self.enterContext(mock.patch("quorate._worker.REVOKED_SECONDS", 0.1))
         self.enterContext(mock.patch.object(Worker, "_report", note_report))
-        self.start(self.task("flow", handler))
+        self.start(self.task("flow", handler, lease=10))
         self.addCleanup(ended.set)
         self.assertTrue(started.wait(TIMEOUT))
         self.flow.cancel()
