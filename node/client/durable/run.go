@@ -299,7 +299,7 @@ func (r *run) Finish(s *api.Settlement) (report bool) {
 	late.Stop()
 	r.endRequests()
 	r.poller.Wait()
-	r.reportStopped()
+	r.reportStopped(s.Verdict == api.VerdictComplete)
 
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -139,9 +139,12 @@ func (r *run) checkUndoTargets() {
 
 // reportStopped tells the cluster that a handler which has lost its task no longer acts. Otherwise the first undo task
 // waits for one lease period, and the proxy refuses a client that the handler has cached for later tasks.
-func (r *run) reportStopped() {
+func (r *run) reportStopped(completed bool) {
 	_, unrenewed := errors.AsType[stopping.Unrenewed](context.Cause(r.Context))
-	settles := r.attempt != nil || unrenewed // the settlement informs the proxy, and a suspension would invalidate it
+	if unrenewed && completed { // the lease may still be valid, and the report would end it
+		return
+	}
+	settles := r.attempt != nil || unrenewed // the settlement then informs the proxy
 	proxyWaits := !settles && r.proxy.Load() != nil
 	if !r.isRevoked() || !proxyWaits && !r.hasUndos() {
 		return

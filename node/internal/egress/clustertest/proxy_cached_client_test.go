@@ -100,21 +100,29 @@ func TestStopReportOutlastsItsNode(t *testing.T) {
 }
 
 // The worker gives up an unrenewed lease before the cluster does.
-func TestProxyUserCompletesJustBeforeItsLeaseExpires(t *testing.T) {
+func TestStopReportSparesACompletionJustBeforeTheLeaseExpires(t *testing.T) {
 	runKeyCluster(t, func(t *testing.T, k keyCluster) {
-		k.Submit(api.TaskSpec{Action: "do", Target: "it", LeaseSeconds: 20})
 		host := k.NewHost()
 		worker := host.Client(client.Config{Token: k.token})
-		perform := func(ctx context.Context) api.Settlement {
-			k.ExpectCode("", nodetest.Err(durable.Proxy(ctx, "models")))
-			host.Unplug()
-			<-ctx.Done()
-			host.Plug()
-			return api.Settlement{Verdict: api.VerdictComplete}
-		}
-		_, state, err := worker.RunAttempt(t.Context(), client.Attempt{AgentID: "b1", Lease: k.Nodes[0].MustLease("b1"), Perform: perform})
-		if state != "completed" {
-			t.Errorf("the task is %q (%v), want completed", state, err)
+		app, err := durable.New(durable.Config{Client: worker})
+		k.ExpectCode("", err)
+		refund := durable.Task(app, "refund:it", func(context.Context, int) (int, error) { return 0, nil })
+		for name, use := range map[string]func(context.Context) error{
+			"the proxy": func(ctx context.Context) error { return nodetest.Err(durable.Proxy(ctx, "models")) },
+			"an undo":   func(ctx context.Context) error { return durable.Undo(ctx, "charge", refund, 1) },
+		} {
+			k.Submit(api.TaskSpec{Action: "do", Target: "it", LeaseSeconds: 20})
+			perform := func(ctx context.Context) api.Settlement {
+				k.ExpectCode("", use(ctx))
+				host.Unplug()
+				<-ctx.Done()
+				host.Plug()
+				return api.Settlement{Verdict: api.VerdictComplete}
+			}
+			_, state, err := worker.RunAttempt(t.Context(), client.Attempt{AgentID: "b1", Lease: k.Nodes[0].MustLease("b1"), Perform: perform})
+			if state != "completed" {
+				t.Errorf("with %s, the task is %q (%v), want completed", name, state, err)
+			}
 		}
 	})
 }
