@@ -55,6 +55,7 @@ make -s build
 mkdir -p "$results"
 
 peers fleet nats-always,nats-default,floor,four-shards,http "-metric 4"
+measure peers-large make -s bench-peers JSON=1 WORKLOAD=fleet PEERS=nats-default ARGS="-rounds 5 -metric 64"
 peers lifecycle nats-always,nats-default "-rates 2000"
 peers backlog nats-default
 peers durable-replicated dbos,restate
