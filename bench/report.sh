@@ -65,7 +65,6 @@ peers sites nats-always "-uploads 10000"
 peers sites-bytes nats-default "-rounds 1 -duration 220s"
 peers sched local,xsync,mutex,channel,pond "-rounds 11"
 
-measure large bench 3 fleet --workload large
 measure working bench 3 fleet --workload working
 measure failover bench 5 lifecycle --rate 2000 --duration 5s --kill
 measure idle bench 1 idle

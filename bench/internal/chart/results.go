@@ -33,6 +33,8 @@ type comparison struct {
 var published = []comparison{
 	{key{"fleet", "4 KiB, prose and code", "nats-always"}, "Fleet, tasks/s", "JetStream with fsync"},
 	{key{"fleet", "4 KiB, prose and code", "nats-default"}, "Fleet, tasks/s", "JetStream without fsync"},
+	{key{"fleet", "64 KiB, prose and code", "nats-default"}, "64 KiB of text, tasks/s", "JetStream without fsync"},
+	{key{"fleet", "64 KiB, random words", "nats-default"}, "64 KiB of words, tasks/s", "JetStream without fsync"},
 	{key{"lifecycle", "saturated", "nats-always"}, "Batches, tasks/s", "JetStream with fsync"},
 	{key{"lifecycle", "saturated", "nats-default"}, "Batches, tasks/s", "JetStream without fsync"},
 	{key{"lifecycle", "p50 at 2000/s", "nats-always"}, "Median latency, ms", "JetStream with fsync"},
