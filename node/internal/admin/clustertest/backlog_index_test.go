@@ -107,8 +107,8 @@ func TestBacklogIndexInASnapshotAndARepair(t *testing.T) {
 		flipInTable(c, n, unique.Input)
 		c.Eventually("the replica with a damaged task row is replaced", func() error {
 			restartForRepair(c, n)
-			if n.Router().ID.RaftID == damaged {
-				return fmt.Errorf("it still has the raft ID %x", damaged)
+			if r := n.Router(); r == nil || r.ID.RaftID == damaged {
+				return fmt.Errorf("it has not rejoined with a raft ID other than %x", damaged)
 			}
 			return nil
 		})
