@@ -43,7 +43,7 @@ build: bin/quorate
 bin/quorate:
 	$(BUILD) -o $@ ./cmd/quorate
 
-# Runs for about 25 seconds. LIMIT=20 checks 20 packages of any size, and LIMIT=0 checks 72 in up to two minutes.
+# Runs for about 20 seconds. LIMIT=20 checks 20 packages of any size, and LIMIT=0 checks 72 in up to two minutes.
 demo: build
 	bin/quorate chaos demo $(if $(LIMIT),--limit $(LIMIT),--quick) $(ARGS)
 
