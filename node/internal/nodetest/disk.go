@@ -25,6 +25,7 @@ var badSectorMark = []byte("\xbaD\x5eC\x70R\xe1\x05")
 type diskFaults struct {
 	injector     atomic.Pointer[errorfs.InjectorFunc]
 	badSectors   atomic.Bool  // reads must look for badSectorMark
+	damaged      atomic.Bool  // see editFile
 	stalledUntil atomic.Int64 // Unix nanoseconds; see StallLog
 }
 
@@ -127,6 +128,7 @@ func (n *Node) BadSector(path string, offset int) {
 func (n *Node) editFile(path string, edit func(content []byte)) {
 	n.c.t.Helper()
 	synctest.Wait() // the node does not write meanwhile
+	n.faults.damaged.Store(true)
 	content, err := files.FS{FS: n.FS}.Read(path)
 	n.c.check(err)
 	edit(content)

@@ -132,10 +132,20 @@ func (n *Node) Stop() {
 		return
 	}
 	n.reportFatal()
-	if err := n.Close(); err != nil {
+	if err := n.Close(); err != nil && !n.foundInjectedDamage() {
 		n.c.t.Errorf("stopping %s: %v", n.ID, err)
 	}
 	n.Host.Crash()
+}
+
+// foundInjectedDamage reports whether the test has damaged the node's files, and the node has failed and will repair them.
+func (n *Node) foundInjectedDamage() bool {
+	select {
+	case err := <-n.Fatal():
+		return n.faults.damaged.Load() && node.NeedsRepair(err)
+	default:
+		return false
+	}
 }
 
 // Kill ends the node like SIGKILL, in no virtual time: its connections close
