@@ -147,16 +147,25 @@ func (w way) expectOvertaking(key string) {
 }
 
 func TestLinkSendsPayloadOnceOnThinLine(t *testing.T) {
-	const size = 240_000
+	const (
+		size        = 240_000
+		compressed  = size * 3 / 4 // the least that a transfer from the start can take
+		interruptAt = 200_000      // about two thirds of a transfer, with headers and the link's other requests
+	)
 	eachWay(t, func(t *testing.T, w way) {
 		cross := func(what string) {
-			w.expectOvertaking("alarm-" + what)
 			sent := w.thin(32_000)
-			w.hub.Advance(15 * time.Second)
+			w.expectOvertaking("alarm-" + what)
+			w.hub.Eventually("most of the "+what, func() error {
+				if sent() < interruptAt {
+					return fmt.Errorf("only %d bytes have crossed", sent())
+				}
+				return nil
+			})
 			w.uplink.CloseConns() // the payload continues where it was
 			w.hub.Advance(time.Minute)
-			if sent() > size {
-				t.Errorf("the rest of the %s took %d bytes, want at most its size of %d", what, sent(), size)
+			if rest := sent() - interruptAt; rest >= compressed {
+				t.Errorf("the rest of the %s took %d bytes, want less than its compressed size of %d", what, rest, compressed)
 			}
 		}
 		w.thin(32_000)
