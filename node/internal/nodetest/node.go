@@ -3,6 +3,7 @@ package nodetest
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -17,6 +18,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/testhook"
+	"github.com/quorate/quorate/raftstore"
 )
 
 // DataDir is the data directory on each node's file system.
@@ -132,17 +134,23 @@ func (n *Node) Stop() {
 		return
 	}
 	n.reportFatal()
-	if err := n.Close(); err != nil && !n.foundInjectedDamage() {
+	if err := n.Close(); err != nil && !n.onlyInjectedDamage(err) {
 		n.c.t.Errorf("stopping %s: %v", n.ID, err)
 	}
 	n.Host.Crash()
 }
 
-// foundInjectedDamage reports whether the test has damaged the node's files, and the node has failed and will repair them.
-func (n *Node) foundInjectedDamage() bool {
+// onlyInjectedDamage reports whether Close has failed only because the test has damaged the node's files, and the node
+// will repair them. A shutdown that finishes joins the errors of its parts; a timeout is a single error.
+func (n *Node) onlyInjectedDamage(closeErr error) bool {
+	parts, finished := closeErr.(interface{ Unwrap() []error })
+	if !finished || len(parts.Unwrap()) > 1 || !n.faults.damaged.Load() {
+		return false
+	}
+	cause := parts.Unwrap()[0]
 	select {
-	case err := <-n.Fatal():
-		return n.faults.damaged.Load() && node.NeedsRepair(err)
+	case fatal := <-n.Fatal():
+		return node.NeedsRepair(fatal) && (errors.Is(fatal, cause) || errors.Is(cause, raftstore.ErrCorrupt))
 	default:
 		return false
 	}

@@ -30,27 +30,30 @@ func TestDamageFoundDuringShutdownIsRepaired(t *testing.T) {
 		c.AwaitReady()
 
 		// A running handler prolongs the shutdown.
-		started, release, stopped := make(chan struct{}), make(chan struct{}), make(chan struct{})
-		go func() {
-			_ = n.Node.Work(t.Context(), nodetest.Manifest("holder", 1, "hold:node"), func(context.Context, *client.Task) (any, error) {
+		started, stopped := make(chan struct{}), make(chan struct{})
+		hold, release := context.WithCancel(t.Context())
+		defer release()
+		c.Go(func(ctx context.Context) {
+			_ = n.Node.Work(ctx, nodetest.Manifest("holder", 1, "hold:node"), func(context.Context, *client.Task) (any, error) {
 				close(started)
-				<-release
+				<-hold.Done()
 				return nil, nil
 			}) // ends with the node
-		}()
+		})
 		other.MustSubmit(api.TaskSpec{Action: "hold", Target: "node"})
 		<-started
-		go func() {
+		c.Go(func(context.Context) {
 			defer close(stopped)
 			n.Stop()
-		}()
+		})
 		synctest.Wait()
 
 		for _, path := range n.Files("state/*.sst") {
 			n.FlipBit(path, 0)
 		}
 		submit() // each replica reads the keys
-		close(release)
+		synctest.Wait()
+		release()
 		<-stopped
 		if !hasFile(n, "repair/pending.json") {
 			t.Fatal("the node did not record the damage")
