@@ -141,7 +141,7 @@ func (n *Node) Stop() {
 }
 
 // onlyInjectedDamage reports whether Close has failed only because the test has damaged the node's files, and the node
-// will repair them. A shutdown that finishes joins the errors of its parts; a timeout is a single error.
+// will repair them. Close joins the errors of its parts, unless its own deadline has passed.
 func (n *Node) onlyInjectedDamage(closeErr error) bool {
 	parts, finished := closeErr.(interface{ Unwrap() []error })
 	if !finished || len(parts.Unwrap()) > 1 || !n.faults.damaged.Load() {
