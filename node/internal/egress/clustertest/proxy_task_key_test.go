@@ -244,27 +244,38 @@ func TestUnnamedCallIsChargedOnlyToASoleTask(t *testing.T) {
 	})
 }
 
+// Any call may take a few round trips to the majority: the node confirms a lease once a second, and returns an unused
+// concurrency slot twice a second. Only the fastest of several calls is free of those.
 func TestUnnamedCallDoesNotWaitForOtherNodes(t *testing.T) {
+	const (
+		calls    = 5
+		maxTime  = 100 * time.Millisecond // a request to a silent node takes 250 ms
+		maxAdded = 2 * time.Millisecond   // for the search for the call's task
+	)
 	runKeyCluster(t, func(t *testing.T, k keyCluster) {
 		for shard := range uint32(5) {
 			k.TransferLeader(shard, k.Nodes[2])
 		}
 		k.ExpectCode("", nodetest.Err(k.Admin.PutBudget(t.Context(), api.Budget{Name: "serial", Open: 1})))
 		l := k.start(2, api.TaskSpec{})
-		k.timeCall(k.key(l))
-		limit := k.timeCall(k.key(l)) + 5*time.Millisecond
+		limit := slices.Min(k.timeCalls(calls, k.key(l))) + maxAdded
 		k.Partition(k.Nodes[1])
 		for _, state := range []string{"silent", "down"} {
-			k.timeCall(k.key(l))
-			for range 2 {
-				if took := k.timeCall(k.token); took > limit {
-					t.Errorf("with a node %s, a call takes %v, want at most %v", state, took, limit)
-				}
+			if took := k.timeCalls(calls, k.token); slices.Min(took) > limit || slices.Max(took) > maxTime {
+				t.Errorf("with a node %s, calls take %v, want the fastest within %v and all within %v", state, took, limit, maxTime)
 			}
 			k.Advance(15 * time.Second)
 		}
-		k.expectCalls(map[string]uint64{l.TaskID: 8})
+		k.expectCalls(map[string]uint64{l.TaskID: 3 * calls})
 	})
+}
+
+// timeCalls makes successive calls, and returns their durations.
+func (k keyCluster) timeCalls(count int, key string) (took []time.Duration) {
+	for range count {
+		took = append(took, k.timeCall(key))
+	}
+	return took
 }
 
 func (k keyCluster) timeCall(key string) time.Duration {
