@@ -5,11 +5,11 @@
 //
 // Before a release, update the time zone data on Debian: "go generate ./node/internal/work/schedule/cron".
 //
-//  1. Add its commit and format to chaos/internal/releases and to the table of releases in docs/upgrades.md. Add its
-//     new manual pages to releasedTopics in cmd/quorate/internal/manual.
+//  1. Add its commit and format to chaos/internal/releases and to the table of releases in docs/upgrades.md.
 //  2. In a checkout of that commit, update the golden lists, and copy them back:
-//     "go test -tags integration,e2e ./chaos/released ./cmd/quorate ./node ./ledger -run 'Released|BodiesKeep' -golden". This also writes the
-//     description that freezes the release's ledger format, so define the next format only afterwards.
+//     "go test -tags integration,e2e ./chaos/released ./cmd/quorate ./cmd/quorate/internal/manual ./node ./ledger
+//     -run 'Released|BodiesKeep' -golden". This also writes the description that freezes the release's ledger format,
+//     so define the next format only afterwards.
 //  3. Continue the previous release's archive with that build, use its new features, save its API responses and kill
 //     it. Commit data and responses as node/testdata/released/COMMIT.tar.zst, with a test that opens them. Commit the
 //     lists no later than the archive: "make apidiff" reads them from that commit.

@@ -79,7 +79,11 @@ func anchorOf(heading string) string {
 func lookup(pages fs.FS, topic string) string {
 	topic = strings.TrimPrefix(strings.TrimPrefix(topic, "docs/"), "reference/")
 	name, anchor, _ := strings.Cut(strings.Replace(topic, "#", "/", 1), "/")
-	page := source(pages, strings.TrimSuffix(name, ".md"))
+	name = strings.TrimSuffix(name, ".md")
+	if successor, moved := movedSections[name+"/"+anchor]; moved {
+		return lookup(pages, successor)
+	}
+	page := source(pages, name)
 	if anchor == "" {
 		return page
 	}
