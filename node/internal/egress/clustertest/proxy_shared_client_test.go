@@ -106,6 +106,7 @@ func TestSharedClientSendsNoKeyBeforeTheUpgrade(t *testing.T) {
 func TestUnnamedCallsOfAPrefetchingWorker(t *testing.T) {
 	for slots, want := range map[int]int{1: 4, 4: 0} {
 		runKeyCluster(t, func(t *testing.T, k keyCluster) {
+			k.AwaitPlacement() // a leadership transfer would delay an outcome past the next call
 			k.Nodes[0].MustSubmitMany(4, api.TaskSpec{Action: "ask", Target: "model"})
 			k.StartWorker(k.Nodes[0].ClientWith(k.token), client.WorkConfig{Manifest: nodetest.Manifest("b2", 0, "ask:model"), Concurrency: slots, Credit: 4,
 				Handler: func(context.Context, *client.Task) (any, error) {

@@ -205,20 +205,24 @@ func TestTaskKeyFollowsItsLeaseToAnotherNode(t *testing.T) {
 func TestTaskKeyCostsOneRoundTrip(t *testing.T) {
 	runKeyCluster(t, func(t *testing.T, k keyCluster) {
 		l := k.start(0, api.TaskSpec{})
-		timeWithLeader := func(node int) time.Duration {
-			k.TransferLeader(k.ShardOf(l.TaskID), k.Nodes[node])
-			k.Advance(2 * time.Second)
-			k.expect(http.StatusOK, k.key(l)) // confirms the lease for a second
-			began := time.Now()
-			k.expect(http.StatusOK, k.key(l))
-			return time.Since(began)
+		shard := k.ShardOf(l.TaskID)
+		timeWithLeader := func(node int) (took time.Duration) {
+			k.Eventually("a call before the balancer moves the leadership back", func() error {
+				k.TransferLeader(shard, k.Nodes[node])
+				k.Advance(1100 * time.Millisecond) // the last confirmation expires
+				k.expect(http.StatusOK, k.key(l))  // confirms the lease for a second
+				took = k.timeCall(k.key(l))
+				if leader := k.Leader(shard); leader != k.Nodes[node] {
+					return fmt.Errorf("%s leads the shard", leader.ID)
+				}
+				return nil
+			})
+			return took
 		}
 		local, remote := timeWithLeader(2), timeWithLeader(1)
 		k.Nodes[0].MustSettle("b1", l, api.VerdictComplete)
 		k.expect(http.StatusOK, k.token)
-		began := time.Now()
-		k.expect(http.StatusOK, k.token)
-		if base := time.Since(began); local > base || remote > base+2*time.Millisecond {
+		if base := k.timeCall(k.token); local > base || remote > base+2*time.Millisecond {
 			t.Errorf("a call takes %v at the shard's leader and %v elsewhere, want %v and one round trip more", local, remote, base)
 		}
 	})
@@ -245,12 +249,12 @@ func TestUnnamedCallIsChargedOnlyToASoleTask(t *testing.T) {
 }
 
 // Any call may take a few round trips to the majority: the node confirms a lease once a second, and returns an unused
-// concurrency slot twice a second. Only the fastest of several calls is free of those.
+// concurrency slot twice a second. The fastest of several calls needs no such round trip.
 func TestUnnamedCallDoesNotWaitForOtherNodes(t *testing.T) {
 	const (
 		calls    = 5
 		maxTime  = 100 * time.Millisecond // a request to a silent node takes 250 ms
-		maxAdded = 2 * time.Millisecond   // for the search for the call's task
+		maxAdded = 2 * time.Millisecond   // the proxy's payerWait
 	)
 	runKeyCluster(t, func(t *testing.T, k keyCluster) {
 		for shard := range uint32(5) {
