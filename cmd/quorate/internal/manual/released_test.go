@@ -12,7 +12,7 @@ import (
 
 var golden = flag.Bool("golden", false, "add new pages and sections to the list of released ones")
 
-// A heading names a topic of `quorate help`. If you rename or move a released heading, add it to movedSections.
+// A heading names a topic of `quorate help`.
 func TestReleasedSections(t *testing.T) {
 	var topics []string
 	for _, page := range append(entries(docs.Pages), entry{name: "README"}) {
@@ -23,11 +23,14 @@ func TestReleasedSections(t *testing.T) {
 	}
 	for old, successor := range movedSections {
 		if !slices.Contains(topics, successor) || slices.Contains(topics, old) {
-			t.Errorf("movedSections maps %s to %s, want a topic that is gone mapped to an existing one", old, successor)
+			t.Errorf("movedSections maps %s to %s, want a topic that is gone mapped to an existing topic", old, successor)
 		}
 	}
 	topics = slices.AppendSeq(topics, maps.Keys(movedSections))
 	released.Check(t, "testdata/released.txt", *golden, topics)
+	if t.Failed() {
+		t.Log("to rename or move a released heading, add its topic to movedSections")
+	}
 }
 
 func TestMovedSectionShowsItsSuccessor(t *testing.T) {
