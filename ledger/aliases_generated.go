@@ -695,6 +695,9 @@ const Format6 = shard.Format6
 // Format7 is [shard.Format7].
 const Format7 = shard.Format7
 
+// Format8 is [shard.Format8].
+const Format8 = shard.Format8
+
 // FormatNow is [shard.FormatNow].
 const FormatNow = shard.FormatNow
 

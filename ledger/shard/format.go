@@ -22,7 +22,8 @@ const (
 	Format5   = 5       // undo steps and dead letters; a retry acts on the workflow
 	Format6   = 6       // a workflow outlasts an outage
 	Format7   = 7       // a wrong clock or a repeated request shortens no promised lease
-	FormatNow = Format7 // the newest format that this package supports
+	Format8   = 8       // the format of version 0.5.0
+	FormatNow = Format8 // the newest format that this package supports
 )
 
 // Format sets the ledger format for the shard's subsequent commands. It applies to task shards and
