@@ -241,8 +241,9 @@ func (z *Compressor) promising(b []byte) bool {
 	return false
 }
 
-// encode returns a block that is valid until the next call.
+// encode returns a block that is valid until the next call. The block is in Snappy's subset of the s2 format,
+// because package s2 deprecates its other encoders. s2.Decode reads both, so every release can apply it.
 func (z *Compressor) encode(b []byte) []byte {
 	z.buf = slices.Grow(z.buf[:0], s2.MaxEncodedLen(len(b)))
-	return s2.Encode(z.buf[:cap(z.buf)], b)
+	return s2.EncodeSnappy(z.buf[:cap(z.buf)], b)
 }

@@ -1,3 +1,5 @@
+//lint:file-ignore SA1019 Releases up to 0.4.0 stored the blocks of s2.Encode, so replicas must still read them.
+
 package task
 
 import (

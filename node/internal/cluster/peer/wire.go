@@ -164,14 +164,14 @@ func appendFrame(dst []byte, f *frame) []byte {
 var scratch = sync.Pool{New: func() any { return new([]byte) }}
 
 // compress encodes body as an s2 block in buf. It returns the block if that saves at least an eighth of the
-// size, and the unchanged body otherwise.
+// size, and the unchanged body otherwise. The block is in Snappy's subset of the format, which every release decodes.
 func compress(buf *[]byte, body []byte) (out []byte, flags uint8) {
 	if n := s2.MaxEncodedLen(len(body)); n < 0 {
 		return body, 0
 	} else if cap(*buf) < n {
 		*buf = make([]byte, n)
 	}
-	enc := s2.Encode((*buf)[:cap(*buf)], body)
+	enc := s2.EncodeSnappy((*buf)[:cap(*buf)], body)
 	if len(enc) > len(body)-len(body)/8 {
 		return body, 0
 	}
