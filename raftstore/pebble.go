@@ -38,14 +38,18 @@ func (l *pebbleLogger) Fatalf(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// openPebble opens a database in the newest format. In older formats, a flipped bit in Pebble's
-// write-ahead log silently drops all later records.
+// pebbleFormat is the format of Pebble's files. It is named, and not pebble.FormatNewest, because opening a
+// database upgrades its files irreversibly: an update of Pebble would prevent a rollback to the previous release.
+// In Pebble's default format, a flipped bit in the write-ahead log silently drops all later records.
+const pebbleFormat = pebble.FormatValueSeparation
+
+// openPebble opens or creates a database in pebbleFormat.
 func openPebble(name, dir string, fs vfs.FS, cache *pebble.Cache, tune func(*pebble.Options), log *slog.Logger, fatal func(error)) (*pebble.DB, *pebble.Options, error) {
 	logger := &pebbleLogger{name: name, log: log, fatal: fatal}
 	opts := &pebble.Options{
 		FS:                          fs,
 		Cache:                       cache,
-		FormatMajorVersion:          pebble.FormatNewest,
+		FormatMajorVersion:          pebbleFormat,
 		MemTableStopWritesThreshold: 4,
 		L0CompactionThreshold:       4,
 		MaxOpenFiles:                maxOpenFiles,
