@@ -16,12 +16,13 @@ import (
 	"github.com/quorate/quorate/ledger"
 )
 
-// TestGoldenListsKeepReleasedLines guards the routes, flags, peer messages and ledger encodings,
+// TestGoldenListsKeepReleasedLines guards the routes, flags, help topics, peer messages and ledger encodings,
 // which apidiff does not see.
 func TestGoldenListsKeepReleasedLines(t *testing.T) {
 	for _, list := range []string{
 		"chaos/released/testdata/declarations.txt",
 		"chaos/released/testdata/routes.txt",
+		"cmd/quorate/internal/manual/testdata/released.txt",
 		"cmd/quorate/testdata/released.txt",
 		"ledger/testdata/commands_v1.txt",
 		"ledger/testdata/records_v1.txt",

@@ -27,6 +27,7 @@ var All = []Release{
 	{"e3ee4be", ledger.Format4},
 	{"b5ab321a", ledger.Format5},
 	{"7b2c5663", ledger.Format6},
+	{"fe046e8f", ledger.Format7},
 }
 
 // git runs a git command at the top of the repository. If the release's commit
