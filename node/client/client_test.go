@@ -60,14 +60,16 @@ func problem(w http.ResponseWriter, e *api.Error) {
 
 const nowhere = "http://127.0.0.1:1"
 
-func TestNextNode(t *testing.T) {
-	url, n := node(t, func(_ int, w http.ResponseWriter, r *http.Request) {
+func TestNextNode(t *testing.T) { inVirtualTime(t, testNextNode) }
+
+func testNextNode(t *testing.T, host virtualHost) {
+	url, n := host.node(func(_ int, w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("X-Quorate-Actor") != "tester" || r.Header.Get("Authorization") != "Bearer secret" {
 			t.Errorf("headers %v", r.Header)
 		}
 		_, _ = io.WriteString(w, `{"task_id":"t1"}`)
 	})
-	c := dial(t, time.Second, nowhere, strings.TrimPrefix(url, "http://"))
+	c := host.dial(time.Second, nowhere, strings.TrimPrefix(url, "http://"))
 	for range 2 {
 		if task, err := c.Task(t.Context(), "t1", 0); err != nil || task.TaskID != "t1" {
 			t.Fatalf("%+v, %v", task, err)
@@ -160,9 +162,11 @@ func TestProxyPageIsOneLineWithHint(t *testing.T) {
 
 // When a proxy loses its node and returns its own error page, the request is retried with the same
 // key.
-func TestProxy(t *testing.T) {
+func TestProxy(t *testing.T) { inVirtualTime(t, testProxy) }
+
+func testProxy(t *testing.T, host virtualHost) {
 	keys := make(chan string, 8)
-	url, _ := node(t, func(n int, w http.ResponseWriter, r *http.Request) {
+	url, _ := host.node(func(n int, w http.ResponseWriter, r *http.Request) {
 		var spec api.TaskSpec
 		if err := json.NewDecoder(r.Body).Decode(&spec); err != nil {
 			t.Error(err)
@@ -174,7 +178,7 @@ func TestProxy(t *testing.T) {
 		}
 		_, _ = io.WriteString(w, `{"task_id":"t1","state":"ready"}`)
 	})
-	v, err := dial(t, 0, url).Submit(t.Context(), api.TaskSpec{Action: "a", Target: "b"})
+	v, err := host.dial(0, url).Submit(t.Context(), api.TaskSpec{Action: "a", Target: "b"})
 	if err != nil || v.TaskID != "t1" || len(keys) != 5 {
 		t.Fatalf("%+v, %v after %d requests", v, err, len(keys))
 	}
@@ -183,8 +187,8 @@ func TestProxy(t *testing.T) {
 			t.Errorf("key %q, first %q", k, first)
 		}
 	}
-	down, _ := node(t, func(_ int, w http.ResponseWriter, _ *http.Request) { http.Error(w, "<html>", http.StatusBadGateway) })
-	_, err = dial(t, time.Millisecond, down).Cluster(t.Context())
+	down, _ := host.node(func(_ int, w http.ResponseWriter, _ *http.Request) { http.Error(w, "<html>", http.StatusBadGateway) })
+	_, err = host.dial(time.Millisecond, down).Cluster(t.Context())
 	if e := (*api.Error)(nil); !errors.As(err, &e) || e.Code != "unexpected_answer" || e.Retry != api.RetrySameKey || !strings.Contains(e.Hint, "proxy") {
 		t.Errorf("%v", err)
 	}
@@ -192,21 +196,27 @@ func TestProxy(t *testing.T) {
 
 // On timeout, the client returns a node's error response rather than another node's connection
 // error.
-func TestRetryTimeout(t *testing.T) {
-	url, n := node(t, func(_ int, w http.ResponseWriter, _ *http.Request) {
+func TestRetryTimeout(t *testing.T) { inVirtualTime(t, testRetryTimeout) }
+
+func testRetryTimeout(t *testing.T, host virtualHost) {
+	url, n := host.node(func(_ int, w http.ResponseWriter, _ *http.Request) {
 		problem(w, api.Errorf(503, 5, "not_formed", api.RetryLater, "waiting"))
 	})
-	_, err := dial(t, 100*time.Millisecond, url, nowhere).Cluster(t.Context())
+	_, err := host.dial(100*time.Millisecond, url, nowhere).Cluster(t.Context())
 	var e *api.Error
 	if !errors.As(err, &e) || e.Code != "not_formed" || n.Load() < 2 {
 		t.Errorf("%v after %d requests", err, n.Load())
 	}
-	if _, err = dial(t, time.Nanosecond, nowhere).Cluster(t.Context()); err == nil || !strings.Contains(err.Error(), "no answer from any node") {
+	_, err = host.dial(time.Nanosecond, url, nowhere).Cluster(t.Context()) // later rounds skip the unreachable node
+	if !errors.As(err, &e) || e.Code != "not_formed" {
+		t.Errorf("the connection error came last: got %v, want not_formed", err)
+	}
+	if _, err = host.dial(time.Nanosecond, nowhere).Cluster(t.Context()); err == nil || !strings.Contains(err.Error(), "no answer from any node") {
 		t.Errorf("nobody there: %v", err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if _, err = dial(t, 0, nowhere).Cluster(ctx); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err = host.dial(0, nowhere).Cluster(ctx); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("context ended: %v", err)
 	}
 }
@@ -222,8 +232,10 @@ func TestSilentNode(t *testing.T) {
 }
 
 // Only the undecided tasks of a batch are resent. Each verdict keeps its index.
-func TestBatchVerdicts(t *testing.T) {
-	url, n := node(t, func(n int, w http.ResponseWriter, r *http.Request) {
+func TestBatchVerdicts(t *testing.T) { inVirtualTime(t, testBatchVerdicts) }
+
+func testBatchVerdicts(t *testing.T, host virtualHost) {
+	url, n := host.node(func(n int, w http.ResponseWriter, r *http.Request) {
 		var specs []api.TaskSpec
 		_ = json.NewDecoder(r.Body).Decode(&specs)
 		var out []api.SubmitVerdict
@@ -243,7 +255,7 @@ func TestBatchVerdicts(t *testing.T) {
 		}
 		_ = json.NewEncoder(w).Encode(map[string]any{"tasks": out})
 	})
-	c := dial(t, 0, url)
+	c := host.dial(0, url)
 	vs, err := c.SubmitBatch(t.Context(), []api.TaskSpec{{Target: "a"}, {Target: "unknown"}, {Target: "refused"}, {Target: "b"}})
 	if err != nil || n.Load() != 3 {
 		t.Fatalf("%v after %d requests", err, n.Load())
@@ -321,14 +333,16 @@ func TestExport(t *testing.T) {
 }
 
 // Each method sends the expected HTTP request.
-func TestRequests(t *testing.T) {
+func TestRequests(t *testing.T) { inVirtualTime(t, testRequests) }
+
+func testRequests(t *testing.T, host virtualHost) {
 	var got string
-	url, _ := node(t, func(_ int, w http.ResponseWriter, r *http.Request) {
+	url, _ := host.node(func(_ int, w http.ResponseWriter, r *http.Request) {
 		b, _ := io.ReadAll(r.Body)
 		got = r.Method + " " + r.URL.String() + " " + string(b)
 		_, _ = io.WriteString(w, `{"outcomes":[{"task_id":"t"}],"heads":[{"shard":1}]}`)
 	})
-	c := dial(t, time.Second, url)
+	c := host.dial(time.Second, url)
 	ctx := t.Context()
 	claim := api.Claim{AgentID: "a", Epoch: 2}
 	for _, x := range []struct {

@@ -2,9 +2,7 @@ package client
 
 import (
 	"net/http"
-	"net/http/httptest"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,11 +11,10 @@ import (
 
 // A node without a quorum waits for a leader until the caller's timeout. The caller then gives up
 // without retrying.
-func TestTimeoutIsHonoured(t *testing.T) {
-	t.Parallel()
-	var asked atomic.Int32
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		asked.Add(1)
+func TestTimeoutIsHonoured(t *testing.T) { inVirtualTime(t, testTimeoutIsHonoured) }
+
+func testTimeoutIsHonoured(t *testing.T, host virtualHost) {
+	url, asked := host.node(func(_ int, w http.ResponseWriter, r *http.Request) {
 		wait := 2 * time.Minute
 		if n, ok := strings.CutPrefix(r.Header.Get("Prefer"), "wait="); ok {
 			wait, _ = time.ParseDuration(n + "s")
@@ -29,13 +26,8 @@ func TestTimeoutIsHonoured(t *testing.T) {
 		w.Header().Set("Content-Type", "application/problem+json")
 		w.WriteHeader(503)
 		_, _ = w.Write([]byte(`{"status":503,"layer":5,"code":"no_leader","retry":"later"}`))
-	}))
-	defer s.Close()
-	c, err := New(Config{URLs: []string{s.URL}, Patience: 500 * time.Millisecond})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
+	})
+	c := host.dial(500*time.Millisecond, url)
 	for what, ask := range map[string]func() error{
 		"a list":       func() error { _, err := c.Tasks(t.Context(), api.TaskFilter{}); return err },
 		"a submit":     func() error { _, err := c.Submit(t.Context(), api.TaskSpec{Action: "vet", Target: "go"}); return err },
