@@ -52,7 +52,9 @@ func sizedCluster(t *testing.T) (w *network, disks map[uint64]*sizedFS, look fun
 }
 
 // TestDiskReserve checks that only new work is rejected while free space is below the reserve.
-func TestDiskReserve(t *testing.T) {
+func TestDiskReserve(t *testing.T) { inVirtualTime(t, testDiskReserve) }
+
+func testDiskReserve(t *testing.T) {
 	w, disks, look := sizedCluster(t)
 	leader := w.leader(0)
 	s := leader.store.Load()
@@ -104,7 +106,9 @@ func TestDiskReserve(t *testing.T) {
 
 // TestDiskReserveOnFollowers checks that new work is accepted with one follower low on space, but not
 // with a majority low.
-func TestDiskReserveOnFollowers(t *testing.T) {
+func TestDiskReserveOnFollowers(t *testing.T) { inVirtualTime(t, testDiskReserveOnFollowers) }
+
+func testDiskReserveOnFollowers(t *testing.T) {
 	w, disks, look := sizedCluster(t)
 	leader := w.leader(0)
 	s := leader.store.Load()
@@ -187,7 +191,9 @@ func (s *stall) wrap(fs vfs.FS) vfs.FS {
 }
 
 // TestStalledDisk checks that a leader whose log writes hang is replaced without data loss.
-func TestStalledDisk(t *testing.T) {
+func TestStalledDisk(t *testing.T) { inVirtualTime(t, testStalledDisk) }
+
+func testStalledDisk(t *testing.T) {
 	stalls := map[uint64]*stall{}
 	w := newCluster(t, 3, 2, func(c *Config) {
 		st := &stall{release: make(chan struct{})}

@@ -13,7 +13,6 @@ import (
 // TestForkStops restarts two of three nodes from older disks. The third holds the only copy of
 // later acknowledged writes. It must stop and keep them rather than hang or be overwritten.
 func TestForkStops(t *testing.T) {
-	t.Parallel()
 	for _, c := range []struct {
 		name          string
 		lost, after   int           // commands the two nodes lose, and commands they commit afterwards
@@ -25,8 +24,9 @@ func TestForkStops(t *testing.T) {
 		{"a snapshot with a journal of its own", 5, 300, time.Hour, 20 * time.Millisecond},
 		{"a snapshot that goes on from the checkpoint", 5, 300, time.Second, 20 * time.Millisecond},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		runInVirtualTime(t, c.name, func(t *testing.T) {
 			w := newCluster(t, 3, 1, func(cfg *Config) { shortLog(cfg); cfg.CheckpointInterval = c.before })
+			w.setLatency(100 * time.Microsecond)
 			put := func(n int, value string) {
 				for i := range n {
 					w.must(0, fmt.Sprintf("k%d=%s", i, value))
@@ -41,9 +41,7 @@ func TestForkStops(t *testing.T) {
 			old := map[uint64]*vfs.MemFS{1: w.nodes[1].clone(), 2: w.nodes[2].clone()}
 			put(c.lost, "lost")
 			w.converge(1)
-			for _, n := range w.nodes {
-				n.crash(t)
-			}
+			w.crashAll()
 			for id, fs := range old {
 				n := w.nodes[id]
 				n.cfg.FS, n.cfg.CheckpointInterval = fs, c.later
@@ -56,7 +54,7 @@ func TestForkStops(t *testing.T) {
 			}
 
 			keeper.open(t)
-			err := <-keeper.fatal
+			err := keeper.awaitFatal(t)
 			if !errors.Is(err, ErrDiverged) || !strings.Contains(err.Error(), "restore --from-survivor") {
 				t.Fatalf("the node stopped with %v", err)
 			}
@@ -87,8 +85,7 @@ func TestForkInOneTerm(t *testing.T) {
 		name        string
 		lost, after int // commands the two nodes lose, and commands they commit afterwards
 	}{{"longer log", 20, 5}, {"shorter log", 5, 20}} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
+		runInVirtualTime(t, c.name, func(t *testing.T) {
 			w := newCluster(t, 3, 1, nil)
 			put := func(n int, value string) {
 				for i := range n {
@@ -109,9 +106,7 @@ func TestForkInOneTerm(t *testing.T) {
 			put(c.lost, "lost")
 			w.converge(1)
 			same := term()
-			for _, n := range w.nodes {
-				n.crash(t)
-			}
+			w.crashAll()
 			for id, fs := range old {
 				w.nodes[id].cfg.FS = fs
 				w.nodes[id].open(t)
@@ -123,13 +118,8 @@ func TestForkInOneTerm(t *testing.T) {
 			put(c.after, "after")
 
 			keeper.open(t)
-			select {
-			case err := <-keeper.fatal:
-				if !errors.Is(err, ErrDiverged) {
-					t.Fatalf("the node stopped with %v", err)
-				}
-			case <-time.After(testTimeout):
-				t.Fatal("nobody notices")
+			if err := keeper.awaitFatal(t); !errors.Is(err, ErrDiverged) {
+				t.Fatalf("the node stopped with %v", err)
 			}
 			if err := keeper.store.Swap(nil).Close(); !errors.Is(err, ErrDiverged) {
 				t.Errorf("close: %v", err)
@@ -139,6 +129,18 @@ func TestForkInOneTerm(t *testing.T) {
 			}
 			w.must(0, "still=there")
 		})
+	}
+}
+
+// awaitFatal returns the error that stops the node.
+func (n *testNode) awaitFatal(t *testing.T) error {
+	t.Helper()
+	select {
+	case err := <-n.fatal:
+		return err
+	case <-time.After(testTimeout):
+		t.Fatalf("node %d did not stop within %v", n.id, testTimeout)
+		return nil
 	}
 }
 

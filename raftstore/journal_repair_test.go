@@ -155,6 +155,10 @@ func TestJournalPatched(t *testing.T) {
 }
 
 func TestDamagedJournalInASnapshotIsNoFork(t *testing.T) {
+	inVirtualTime(t, testDamagedJournalInASnapshotIsNoFork)
+}
+
+func testDamagedJournalInASnapshotIsNoFork(t *testing.T) {
 	var reports atomic.Int32
 	w := newCluster(t, 3, 1, func(c *Config) { c.OnJournalDamage = func(uint32, error) { reports.Add(1) } })
 	w.must(0, "key=value")

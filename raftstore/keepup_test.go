@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -17,8 +18,7 @@ func busy(c *Config) {
 	c.MaxBatchCommands, c.MaxInflightEntries = 1, 256
 }
 
-// transferring extends busy so that commands wait one second (five ticks) for a new leader, as a
-// loaded machine requires.
+// transferring extends busy so that commands wait one second (five ticks) for a new leader.
 func transferring(c *Config) {
 	busy(c)
 	c.TickInterval = 200 * time.Millisecond
@@ -68,11 +68,18 @@ func (w *network) lag(id uint64) uint64 {
 
 // TestPromoteUnderLoad promotes a replica to voter and then to leader while latency keeps it a few
 // hundred entries behind. A replica that is seconds behind is not promoted.
-func TestPromoteUnderLoad(t *testing.T) {
-	t.Parallel()
-	w := newCluster(t, 3, 1, transferring)
-	w.far[4].Store(int64(40 * time.Millisecond))
-	w.far[5].Store(int64(3 * time.Second)) // longer than any stall of a busy machine
+func TestPromoteUnderLoad(t *testing.T) { inVirtualTime(t, testPromoteUnderLoad) }
+
+func testPromoteUnderLoad(t *testing.T) {
+	w := newCluster(t, 3, 1, func(c *Config) {
+		transferring(c)
+		// A snapshot has no latency in this network, so it would bring the slow replica up to date.
+		c.LogRetainEntries = 1 << 20
+		c.LogRetainMax = 1 << 20
+	})
+	w.setLatency(20 * time.Millisecond)
+	w.far[4].Store(int64(80 * time.Millisecond))
+	w.far[5].Store(int64(3 * time.Second))
 	w.must(0, "a=1")
 	for _, id := range []uint64{4, 5} {
 		n := w.add(id, transferring)
@@ -90,6 +97,10 @@ func TestPromoteUnderLoad(t *testing.T) {
 	}
 	w.promote(4, 0)
 	t.Logf("promoted while lacking %d entries", w.lag(4))
+	eventually(t, "the slow replica responds", func() bool { // before that, its silence alone prevents the promotion
+		status, _ := w.leader(0).store.Load().ShardStatus(0)
+		return slices.ContainsFunc(status.Followers, func(f FollowerStatus) bool { return f.RaftID == 5 && f.Active })
+	})
 	for range 20 {
 		var refused *ChangeError
 		if err := w.change(0, Change{Promote, 5}); !errors.As(err, &refused) {
@@ -114,10 +125,12 @@ func TestPromoteUnderLoad(t *testing.T) {
 
 // TestSnapshotThenLog checks that a snapshot that outlasts log retention is followed by log
 // replication, not by another snapshot.
-func TestSnapshotThenLog(t *testing.T) {
-	t.Parallel()
+func TestSnapshotThenLog(t *testing.T) { inVirtualTime(t, testSnapshotThenLog) }
+
+func testSnapshotThenLog(t *testing.T) {
 	change := func(c *Config) { busy(c); shortLog(c) }
 	w := newCluster(t, 3, 1, change)
+	w.setLatency(20 * time.Millisecond)
 	var sent atomic.Int64
 	w.corrupt = func(_, _ uint64, to io.Writer) io.Writer {
 		sent.Add(1)
@@ -135,8 +148,27 @@ func TestSnapshotThenLog(t *testing.T) {
 	w.admit(4, 0, change)
 	close(stop)
 	wait()
-	if n := sent.Load(); n > 5 { // ideally one, but bursts on a busy machine can outrun log retention
+	if n := sent.Load(); n > 5 { // ideally one, but bursts can outrun log retention
 		t.Errorf("%d snapshots", n)
 	}
 	w.converge(1)
+}
+
+// TestLagIsMeasuredInTime checks that a follower keeps up until it has lacked an entry for half an election timeout.
+func TestLagIsMeasuredInTime(t *testing.T) {
+	g := newScriptGroup(t, 3)
+	leader := g.electFirst()
+	leader.Tick()
+	g.cut["3"] = true
+	g.propose(leader, []string{"a"}, false)
+	g.deliver(false)
+	window := leader.cfg.ElectionTicks / 2
+	for ticks := 1; ticks <= window; ticks++ {
+		leader.Tick()
+		g.deliver(false)
+		reason := leader.notCaughtUp(3)
+		if want := ticks < window; (reason == "") != want {
+			t.Fatalf("after %d ticks: got the objection %q, want caught up = %t", ticks, reason, want)
+		}
+	}
 }

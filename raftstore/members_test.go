@@ -200,7 +200,9 @@ func TestChangeRefused(t *testing.T) {
 }
 
 // TestLastVoters checks that a removal is rejected if too few live voters would remain.
-func TestLastVoters(t *testing.T) {
+func TestLastVoters(t *testing.T) { inVirtualTime(t, testLastVoters) }
+
+func testLastVoters(t *testing.T) {
 	w := newCluster(t, 3, 1, nil)
 	w.must(0, "a=1")
 	var dead *testNode
@@ -249,8 +251,9 @@ func TestMaxReplicas(t *testing.T) {
 
 // TestOneChangeAtATime checks that one of two concurrent changes is rejected and that both get a
 // result.
-func TestOneChangeAtATime(t *testing.T) {
-	t.Parallel()
+func TestOneChangeAtATime(t *testing.T) { inVirtualTime(t, testOneChangeAtATime) }
+
+func testOneChangeAtATime(t *testing.T) {
 	w := newCluster(t, 3, 1, nil)
 	w.must(0, "a=1")
 	l := w.leader(0)

@@ -48,7 +48,9 @@ func TestOlderCopy(t *testing.T) {
 
 // TestOlderCopyAfterCleanStop stops the absent peer cleanly right after the copy is made, so it has queried
 // the other nodes' progress.
-func TestOlderCopyAfterCleanStop(t *testing.T) {
+func TestOlderCopyAfterCleanStop(t *testing.T) { inVirtualTime(t, testOlderCopyAfterCleanStop) }
+
+func testOlderCopyAfterCleanStop(t *testing.T) {
 	w := newCluster(t, 3, 1, nil)
 	put := func(value string) {
 		for i := range 40 {

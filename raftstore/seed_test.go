@@ -193,7 +193,9 @@ func TestSeedRefusals(t *testing.T) {
 // TestSurvivor loses two of three disks, including the leader's. The new cluster must contain the
 // survivor's whole log, whether known to be committed or not. The survivor's directory must be
 // unchanged.
-func TestSurvivor(t *testing.T) {
+func TestSurvivor(t *testing.T) { inVirtualTime(t, testSurvivor) }
+
+func testSurvivor(t *testing.T) {
 	w := newCluster(t, 3, 1, func(c *Config) { c.CheckpointInterval = time.Hour })
 	for i := range 100 {
 		w.must(0, fmt.Sprintf("k%d=%d", i, i))

@@ -77,8 +77,9 @@ func TestLeaderCrash(t *testing.T) {
 
 // TestUnknownAndLost partitions the leader. Undecided proposals eventually report an unknown
 // outcome, and overwritten ones report lost.
-func TestUnknownAndLost(t *testing.T) {
-	t.Parallel()
+func TestUnknownAndLost(t *testing.T) { inVirtualTime(t, testUnknownAndLost) }
+
+func testUnknownAndLost(t *testing.T) {
 	w := newCluster(t, 3, 1, nil)
 	w.must(0, "a=1")
 	old := w.leader(0)
@@ -116,7 +117,9 @@ func TestUnknownAndLost(t *testing.T) {
 	}
 }
 
-func TestReads(t *testing.T) {
+func TestReads(t *testing.T) { inVirtualTime(t, testReads) }
+
+func testReads(t *testing.T) {
 	w := newCluster(t, 3, 1, nil)
 	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
@@ -164,8 +167,9 @@ func TestReads(t *testing.T) {
 }
 
 // TestTransferLeader transfers leadership under load. Every rejection must name a leader.
-func TestTransferLeader(t *testing.T) {
-	t.Parallel()
+func TestTransferLeader(t *testing.T) { inVirtualTime(t, testTransferLeader) }
+
+func testTransferLeader(t *testing.T) {
 	w := newCluster(t, 3, 1, transferring)
 	w.must(0, "a=1")
 	for i := range 6 {
@@ -187,7 +191,7 @@ func TestTransferLeader(t *testing.T) {
 			break
 		}
 		if err := <-handed; err != nil {
-			t.Log(err) // a busy machine may need longer
+			t.Log(err)
 			continue
 		}
 		eventually(t, "the transfer", func() bool { return w.leader(0).id == to })
