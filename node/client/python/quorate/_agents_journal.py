@@ -4,6 +4,8 @@ Parallel tools share the context, and an unfinished one runs again from its star
 a sibling. The journal therefore compares snapshots whenever a tool's coroutine resumes or pauses. A change between those
 moments comes from a thread or a subtask, and belongs to all running tools that have read the context. If one of several
 such owners runs again and may have repeated the change, the value becomes Lost.
+
+With the option tool_state, the journal's context is that object, and a tool has no captured variables.
 """
 
 import base64
@@ -15,14 +17,14 @@ import secrets
 import threading
 import time
 import types
-from collections.abc import Awaitable, Generator, Iterator
+from collections.abc import Awaitable, Container, Generator, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
 from . import _codec
-from ._agents_patch import describe, marks, read, write
-from ._agents_replay import RECORD, Replay, read_record, record_names, variables_of
+from ._agents_patch import describe, is_captured, marks, read, write
+from ._agents_replay import OLD_SDK_GUARD, OPTION_REMOVED, RECORD, Replay, named_records, read_record, record_names, variables_of
 from ._agents_snapshot import CAPTURED, Difference, Snapshot, is_library_value, losses, members_of
 from ._agents_unsaved import MAX_WATCHED, SHARED, Watched
 from ._config import log
@@ -31,12 +33,37 @@ from ._history import Json, scope_of
 from ._steps import Steps
 
 MAX_WATCHED_MEMBERS = 20_000  # a larger context is compared only when a tool starts, first reads it, or ends
+MAX_WATCHED_ALONE = 256  # the same limit for a tool_state while only one tool runs
 MAX_LATER = 256  # IDs in a record
 REPEATED = "parallel tools have changed it on threads, and one of them ran again; declare them with async def"
 MAX_SAVED_BYTES = 16 << 20  # of all records of a task, so that they leave room for its other steps
 SMALL_BYTES = 16 << 10  # a smaller change is always saved
 PART_BYTES = 384 << 10
 TOO_LARGE = f"the changes of the task's tools exceed {MAX_SAVED_BYTES >> 20} MiB; store large content with t.file"
+OPTION_ADDED = (
+    "step_differs: step {!r} has saved a change to the captured variable {}, which a run with tool_state does not search for; "
+    "leave out tool_state until the task ends, or use a new target"
+)
+CAPTURED_WARNING = (
+    "a tool has changed the captured variable %(name)s, so the task stores it; to name the data that a replay restores, "
+    "pass tool_state=%(name)s (or a dict that holds it), under a new target if tasks are waiting"
+)
+SKIPPED_WARNING = (
+    "a tool has changed tool_state inside step %r, which a replay skips; if the handler uses that object after the step, "
+    "pass it as an argument, as in t.step(name, function, state), or with functools.partial in t.map"
+)
+
+
+@dataclass(eq=False)
+class Run:
+    """One call of an adapter."""
+
+    journal: "Journal"
+    context: object  # the framework's
+    scope: Frame | None  # the step around it
+    place: str  # identifies its start in every replay; see _tool_baseline
+    is_direct: bool  # the handler itself has started it, outside any step
+    has_tool: bool = False
 
 
 @dataclass(eq=False)
@@ -64,8 +91,10 @@ _callers: contextvars.ContextVar[tuple[Call, ...]] = contextvars.ContextVar("quo
 class Journal:
     """Serves all runs of an attempt that share a context. Tools read it on threads, so one lock guards all its journals."""
 
-    def __init__(self, steps: Steps, context: object, packages: frozenset[str]) -> None:
+    def __init__(self, steps: Steps, context: object, packages: frozenset[str], is_named: bool = False) -> None:
         self._steps = steps
+        self._is_named = is_named
+        self._baseline = steps._store.baseline
         self._context = context
         self.packages = packages
         self.shared: dict[int, object] = {}  # see _agents_shared
@@ -75,6 +104,7 @@ class Journal:
         self._snapshot = Snapshot(None, packages, {})  # current only while a tool runs
         self._open: dict[str, bool] = {}  # by step: whether it has overlapped with another tool
         self._captures: dict[str, dict[str, types.CellType]] = {}  # by step, and then by variable
+        self._runs: dict[str, Run] = {}  # by step
         self._keys: dict[int, tuple[str, types.CellType]] = {}  # by the id of a cell: the first part of its paths
         self._roots: list[tuple[list[Any], Any]] = [([], context)]
         self._saved: dict[str, list[str]] = {}  # by the prefix of their tools: the IDs of the latest changes of earlier runs
@@ -93,15 +123,42 @@ class Journal:
             watched.append(("context", SHARED, lambda: self._context))
         for value in itertools.islice(filter(is_library_value, snapshot.opaque), MAX_WATCHED):
             reason = f"{type(value).__name__} is not data; if the handler needs it, use a list, a dict or a dataclass"
-            watched.append((describe({"path": snapshot.paths[id(value)]}), reason, functools.partial(lambda v: v, value)))
+            place = describe({"path": snapshot.paths[id(value)]}, self._is_named)
+            watched.append((place, reason, functools.partial(lambda v: v, value)))
         return watched
 
     def _caller(self) -> Call | None:
         return next((call for call in reversed(_callers.get()) if call in self._running), None)
 
-    def open(self, tool: str, captures: dict[str, types.CellType]) -> None:
+    def begin(self, context: object) -> Run:
+        """Precedes a run, and notes the values with which it starts."""
+        baseline = self._baseline
+        scope = self._steps.operations.parent()
+        in_handler = self._steps._runner.in_handler()
+        is_direct = in_handler and not scope
+        with self._lock:
+            baseline.direct_runs += is_direct
+            baseline.is_repeatable &= in_handler or bool(scope)  # a branch may be at another point in a replay
+            kind = "named" if self._is_named else "found"
+            place = f"{kind}{baseline.direct_runs if is_direct else ''}:{scope.name if scope else ''}"
+            run = Run(self, context, scope, place, is_direct)
+            if self._is_named or not is_direct:  # in a replay, a branch's first tool may follow more of the other branches
+                self._note_start(run, {})
+        return run
+
+    def _note_start(self, run: Run, cells: dict[str, types.CellType]) -> None:
+        """Looks inside known objects only at the start of a direct run, because the handler may have reloaded their parts."""
+        is_fresh = run.is_direct and self._baseline.is_repeatable and not run.has_tool
+        skipped = self.shared if is_fresh else _Union(self.shared, self._baseline)
+        self._baseline.note(Snapshot(self._context, self.packages, cells, skipped), run.place, is_fresh and self._is_named)
+
+    def open(self, tool: str, run: Run, captures: dict[str, types.CellType]) -> None:
         """Precedes a tool's step, whether that runs or is saved."""
         with self._lock:
+            if not self._is_named:
+                self._note_start(run, captures)
+            run.has_tool = True
+            self._runs[tool] = run
             self._captures[tool] = captures
             for name, cell in captures.items():
                 if id(cell) not in self._keys:
@@ -120,19 +177,44 @@ class Journal:
             return []
         record = read_record(store.history, names[-1])
         with self._lock:
-            for name, key in record["captured"]:
-                if name not in self._captures[tool]:
-                    log.warning("a replay cannot restore the changes of step %r to the variable %s", tool, name)
-                elif not any(path == [key] for path, _ in self._roots):
-                    self._roots.append(([key], self._captures[tool][name]))
-            self._replay.load(record, self._roots)
+            self._replay.load(record, self._roots_of(tool, record))
         return list(record["changes"])
+
+    def _roots_of(self, tool: str, record: Json) -> list[tuple[list[Any], Any]]:
+        """Returns the objects that get a record's changes. A deploy may have added or removed tool_state since."""
+        store = self._steps._store
+        edits = [edit for change in record["changes"] for edit in change["edits"]]
+        if "tool_state" in record:
+            if edits and not (self._is_named or record["tool_state"]["is_context"]):
+                raise store.differs(OPTION_REMOVED.format(tool))
+            return self._roots
+        if self._is_named:
+            if captured := next(filter(is_captured, edits), None):
+                raise store.differs(OPTION_ADDED.format(tool, _variable_of(captured)))
+            return [([], self._runs[tool].context)]
+        for name, key in record["captured"]:
+            if name not in self._captures[tool]:
+                log.warning("a replay cannot restore the changes of step %r to the variable %s", tool, name)
+            elif not any(path == [key] for path, _ in self._roots):
+                self._roots.append(([key], self._captures[tool][name]))
+        return self._roots
 
     def close(self, tool: str) -> None:
         """Follows a tool's step, and restores its changes if it has not run."""
         with self._lock:
             self._open.pop(tool, None)
-        if changes := self._load(tool):
+        self._apply(self._load(tool))
+
+    def restore(self, step: str) -> None:
+        """Restores the changes of the finished tools at or below a step, which a replay does not enter."""
+        records = named_records(self._steps._store, step)
+        with self._lock:
+            for record in records:
+                self._replay.load(record, self._roots)
+        self._apply([change for record in records for change in record["changes"]])
+
+    def _apply(self, changes: list[Json]) -> None:
+        if changes:
             with self._unobserved():
                 self._replay.apply(change["id"] for change in changes)
                 if caller := self._caller():
@@ -160,7 +242,7 @@ class Journal:
         with self._unobserved():
             call = Call(frame, self._caller(), is_threaded, len(self._replay.order))
             self._replay.apply(key for key, change in self._replay.unapplied.items() if frame.name not in change["beside"])
-            call.has_read = bool(self._captures[frame.name])
+            call.has_read = self._is_named or bool(self._captures[frame.name])
             self._running.append(call)
         callers = _callers.get()
         _callers.set((*callers, call))
@@ -213,12 +295,16 @@ class Journal:
                 self._resumed.pop()
 
     def _must_compare(self, caller: Call | None) -> bool:
-        return caller is None or self._snapshot.size <= MAX_WATCHED_MEMBERS
+        is_alone = self._is_named and len(self._innermost()) == 1
+        return caller is None or self._snapshot.size <= (MAX_WATCHED_ALONE if is_alone else MAX_WATCHED_MEMBERS)
+
+    def _innermost(self) -> list[Call]:
+        parents = {call.parent for call in self._running}
+        return [call for call in self._running if call not in parents]
 
     def _owners(self) -> tuple[list[Call], bool]:
         """Returns the tools that may have made the latest change, and whether no other code can have."""
-        parents = {call.parent for call in self._running}
-        innermost = [call for call in self._running if call not in parents]
+        innermost = self._innermost()
         readers = [call for call in innermost if call.has_read]
         if not (self._resumed and self._must_compare(self._resumed[-1])):
             return readers or innermost, False
@@ -232,7 +318,9 @@ class Journal:
         old = self._snapshot
         self._snapshot = self._take_snapshot()
         owners, is_exact = self._owners()
-        if owners and (difference := Difference(old, self._snapshot)).edits:
+        start_of = functools.partial(self._baseline.start_of, is_named=self._is_named)
+        if owners and (difference := Difference(old, self._snapshot, start_of)).edits:
+            self._baseline.changes += 1
             change = self._add(difference.edits, owners, is_exact)
             change["fields"] = difference.fields()
             change["is_parallel"] |= self._claim(difference.targets, self._snapshot)
@@ -250,7 +338,7 @@ class Journal:
         return is_shared
 
     def _add(self, edits: list[Json], owners: list[Call], is_exact: bool) -> Json:
-        change: Json = {"id": secrets.token_hex(6), "edits": edits, "is_exact": is_exact}
+        change: Json = {"id": secrets.token_hex(6), "edits": edits, "is_exact": is_exact, "is_named": self._is_named}
         change["owners"] = [call.frame.name for call in owners]
         change["beside"] = [call.frame.name for call in self._running]
         change["is_parallel"] = any(map(self._open.get, change["owners"]))
@@ -273,7 +361,7 @@ class Journal:
             change = self._add([_lost(edit, REPEATED) for edit in (*lists, *sums)], [call], is_exact=True)
             self._replay.patch(change, self._roots)
         elif sums:
-            log.warning("%s may count a change twice: %s", describe(sums[0]), REPEATED)
+            log.warning("%s may count a change twice: %s", describe(sums[0], self._is_named), REPEATED)
 
     def save(self, call: Call) -> None:
         """Queues the record of a try that has ended. The tool's outcome follows it."""
@@ -289,14 +377,17 @@ class Journal:
             record = {"changes": [*call.changes.values()], "order": order, "later": self._later(frame.names.prefix)}
             cells = self._captures[frame.name].items()
             captured = [[name, path[0]] for name, cell in cells for path, root in self._roots if root is cell]
-            value: Json = record | {"variables": self._variables(call), "captured": captured}
+            value: Json = record | {"variables": self._variables(call), "captured": captured, "packages": sorted(self.packages)}
+        run = self._runs[frame.name]
+        if self._is_named:
+            value["tool_state"] = {"scope": run.scope.name if run.scope else "", "is_context": run.context is self._context}
         if len(_codec.dump(value)) > SMALL_BYTES:
             with store.lock:
                 used = sum(step["value"]["size"] for name, step in store.known.items() if RECORD in name)
             value = _within_limit(value, MAX_SAVED_BYTES - used)
-        for edit in (edit for change in value["changes"] for edit in change["edits"]):
-            for reason in set(losses([edit.get("key"), *edit["values"]])):
-                log.warning("a replay cannot restore the change of step %r to %s: %s", frame.name, describe(edit), reason)
+        self._warn_about(frame.name, value)
+        if self._is_named and call.changes and run.context is not self._context:
+            value["changes"] = [OLD_SDK_GUARD, *value["changes"]]
         names = (f"{frame.name}{RECORD}~{number}".removesuffix("~1") for number in range(1, len(earlier) + 2))
         data = _codec.dump(value)
         values: Json = {}
@@ -309,6 +400,28 @@ class Journal:
         if request.pop("fingerprint", None):
             request["scope"] = scope_of((*frame.names.enclosing, frame.fingerprint))
         store.save([request | {"name": name, "value": value} for name, value in values.items() if name not in store.known])
+
+    def _warn_about(self, tool: str, record: Json) -> None:
+        edits = [edit for change in record["changes"] for edit in change["edits"]]
+        for edit in edits:
+            for reason in set(losses([edit.get("key"), *edit["values"]])):
+                log.warning(
+                    "a replay cannot restore the change of step %r to %s: %s", tool, describe(edit, self._is_named), reason
+                )
+        if captured := next(filter(is_captured, edits), None):
+            self._warn_once(CAPTURED_WARNING, {"name": _variable_of(captured)})
+        frame = self._runs[tool].scope if self._is_named else None
+        while frame:
+            paths = [list(path) for path in record["variables"].get(frame.name, {}).values()]
+            if frame.call and not all(any(edit["path"][: len(path)] == path for path in paths) for edit in edits):
+                self._warn_once(SKIPPED_WARNING, frame.name)
+            frame = frame.parent
+
+    def _warn_once(self, message: str, argument: object) -> None:
+        warnings = self._steps._attempt.handler_warnings
+        if message not in warnings:
+            warnings.add(message)
+            log.warning(message, argument)
 
     def _later(self, prefix: str) -> list[str]:
         store = self._steps._store
@@ -325,13 +438,26 @@ class Journal:
         frame = call.frame.parent
         snapshot = call.snapshot or self._snapshot
         while frame:
-            variables = variables_of(*frame.call) if frame.call else {}
+            variables = variables_of(*frame.call, self._is_named) if frame.call else {}
             paths = {name: snapshot.paths[id(v)] for name, v in variables.items() if id(v) in snapshot.objects}
             plain = {name: path for name, path in paths.items() if all(type(key) in (str, int) for key in path)}
             if outermost := {name: path for name, path in plain.items() if name.rpartition(".")[0] not in plain}:
                 found[frame.name] = outermost
             frame = frame.parent
         return found
+
+
+@dataclass
+class _Union:
+    first: Container[int]
+    second: Container[int]
+
+    def __contains__(self, object_id: object) -> bool:
+        return object_id in self.first or object_id in self.second
+
+
+def _variable_of(edit: Json) -> str:
+    return describe({"path": edit["path"][:1]})
 
 
 def _lost(edit: Json, reason: str) -> Json:

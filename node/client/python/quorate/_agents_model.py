@@ -6,12 +6,15 @@ from collections.abc import AsyncIterator, Callable
 from typing import Any
 
 from agents import Model, ModelProvider, ModelResponse
-from agents.usage import deserialize_usage, serialize_usage
 from openai.types.responses import Response, ResponseCompletedEvent, ResponseTextDeltaEvent
 
+from ._agents_members import AGENTS
 from ._agents_steps import RunSteps
 from ._errors import RestartError, StepError, describe
 from ._outages import mark_paid
+
+deserialize_usage = AGENTS.imported("agents.usage", "deserialize_usage")
+serialize_usage = AGENTS.imported("agents.usage", "serialize_usage")
 
 _OPENING_EVENTS = ("response.created", "response.queued", "response.in_progress")  # another try may repeat them
 

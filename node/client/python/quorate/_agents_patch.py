@@ -30,6 +30,7 @@ from ._agents_snapshot import (
 )
 from ._config import log
 from ._history import Json
+from ._tool_baseline import Baseline
 
 MAX_MARKED_OBJECTS = 4096
 MAX_MARKS = 10_000  # of one object
@@ -141,9 +142,18 @@ def write(target: Any, key: Any, value: object) -> None:
             object.__delattr__(target, key)
 
 
-def describe(edit: Json) -> str:
+class StartDiffersError(Exception):
+    """A field of tool_state starts a replay with another value. The argument names the field."""
+
+
+def describe(edit: Json, is_named: bool = False) -> str:
     path = [*edit["path"], *([edit["key"]] if "key" in edit else [])]
-    return ".".join(map(str, ["context", *path] if _contains([], path) else [path[0].rpartition(".")[2], *path[2:]]))
+    root = "tool_state" if is_named else "context"
+    return ".".join(map(str, [root, *path] if _contains([], path) else [path[0].rpartition(".")[2], *path[2:]]))
+
+
+def is_captured(edit: Json) -> bool:
+    return not _contains([], edit["path"])
 
 
 def _contains(prefix: list[Any], path: list[Any]) -> bool:
@@ -155,7 +165,7 @@ def _is_cached(target: object, key: Any) -> bool:
 
 
 def _is_reloaded(edit: Json, target: Any, values: list[Any]) -> bool:
-    """The handler may load a list from a store to which the tool has written too."""
+    """Recognizes a list that the handler has loaded with the tool's items, if no saved digest tells, as in version 0.4."""
     if edit["op"] != "splice" or not isinstance(target, list) or len(target) == edit["length"]:
         return False
     present = target[edit["at"] : edit["at"] + len(values)]
@@ -166,8 +176,12 @@ def _is_reloaded(edit: Json, target: Any, values: list[Any]) -> bool:
 class Patch:
     """Applies one change. roots has objects with their paths, and edits outside them are skipped."""
 
-    def __init__(self, change: Json, roots: list[tuple[list[Any], Any]], lose: Callable[[str, str], Lost]) -> None:
+    def __init__(
+        self, change: Json, roots: list[tuple[list[Any], Any]], lose: Callable[[str, str], Lost], baseline: Baseline
+    ) -> None:
         self._change = change
+        self._is_named: bool = change.get("is_named", False)
+        self._baseline = baseline
         self._roots = roots
         self._lose = lose
         self._place = ""
@@ -179,19 +193,50 @@ class Patch:
         """Raises LookupError if the context has another shape. Paths refer to the state before the first edit."""
         prepared = []
         for edit in self._change["edits"]:
-            self._place = describe(edit)
+            self._place = describe(edit, self._is_named)
             values = [self._decode(value) for value in edit["values"]]
-            if any(_contains(path, edit["path"]) for path, _ in self._roots) and not self._is_dropped(edit):
+            is_rooted = any(_contains(path, edit["path"]) for path, _ in self._roots)
+            if is_rooted and not (self._is_in_kept_field(edit) or self._is_dropped(edit)):
                 prepared.append((edit, self._target(edit), values))
-        prepared = [item for item in prepared if type(item[1]) is not Lost and not marks.has(item[1], self._change["id"])]
-        prepared = [item for item in prepared if not _is_reloaded(*item)]
+        prepared = [item for item in prepared if type(item[1]) is not Lost and self._is_due(*item)]
         for edit, target, values in prepared:
             try:
                 self._edit(edit, target, values)
             except (AttributeError, TypeError) as error:
-                raise LookupError(describe(edit)) from error
+                raise LookupError(describe(edit, self._is_named)) from error
         self.targets = list({id(target): target for _, target, _ in prepared}.values())
         marks.add(self.targets, self._change["id"])
+
+    def _is_due(self, edit: Json, target: Any, values: list[Any]) -> bool:
+        """Returns whether the target needs the edit. Raises StartDiffersError if the handler has reloaded a named state."""
+        key = self._decode(edit["key"]) if "key" in edit else ABSENT
+        if marks.has(target, self._change["id"]):
+            self._baseline.accept(target, key)
+            return False
+        has_warned = self._baseline.has_differed(target, key)
+        is_same = None if type(key) is Lost else self._baseline.compare(target, key, edit.get("start"), self._is_named)
+        if is_same is None:
+            return self._is_named or not _is_reloaded(edit, target, values)
+        if not is_same and self._is_named:
+            raise StartDiffersError(describe(edit, is_named=True))
+        if not (is_same or has_warned):
+            log.warning(
+                "a replay keeps %s and skips a tool's change to it, because it starts with another value than in the first run; "
+                "load that data in a step, and pass it as tool_state",
+                describe(edit),
+            )
+        return is_same
+
+    def _is_in_kept_field(self, edit: Json) -> bool:
+        """Returns whether the edit is to an object that a skipped edit would have added, or that the new data lacks."""
+        path = edit["path"]
+        if "start" in edit and id(self._resolve(path)) in self._baseline:
+            return False
+        for length, key in enumerate(path):
+            owner = self._resolve(path[:length])
+            if self._baseline.has_differed(owner, ABSENT) or self._baseline.has_differed(owner, self._decode(key)):
+                return True
+        return False
 
     def _is_dropped(self, edit: Json) -> bool:
         """Returns whether a deploy has removed the edited field. Raises LookupError if a new field may have replaced it."""
@@ -290,7 +335,7 @@ class Patch:
             return _LostFuture(self._lose(self._place, first))
         if tag == "path":
             if (found := self._resolve(first)) is ABSENT:
-                raise LookupError(f"{describe({'path': first})} is missing")
+                raise LookupError(f"{describe({'path': first}, self._is_named)} is missing")
             return found
         if tag == "same":
             return self._created[first]

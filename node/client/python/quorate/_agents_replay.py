@@ -7,7 +7,10 @@ The record of a tool is the step TOOL/!context, which is saved before the tool's
     later      the IDs of saved changes that the replay had not reached by then
     captured   the first part of the path of each variable that the tool has captured
     variables  for each step around the run, the variables of its function that are part of the context, with their paths
+    packages   the application's packages, whose plain classes are data
+    tool_state only with that option: the step around the run (scope), and whether the state is the run's context (is_context)
 
+With tool_state, the paths start at that object instead of the context, and the variables are only a step's arguments.
 A large record has only its size and the names of its parts, which are the steps TOOL/!part/HASH.
 """
 
@@ -19,13 +22,25 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any
 
-from ._agents_patch import Lost, Patch
+from ._agents_patch import Lost, Patch, StartDiffersError
+from ._agents_snapshot import Snapshot, losses
 from ._config import log
-from ._history import History, Json
+from ._history import History, Json, _paths
 from ._store import StepStore
 
 RECORD = "/!context"
 MAX_MEMBERS = 64  # of a variable that is searched for the context
+OPTION_REMOVED = (
+    "step_differs: step {!r} has saved changes to tool_state, but the run no longer names that object; "
+    "pass tool_state as before until the task ends, or use a new target"
+)
+# Version 0.4 would apply the changes of any record to the run's context. It stops with step_differs at this change.
+OLD_SDK_GUARD: Json = {
+    "id": "!tool_state",
+    "edits": [{"op": "set", "path": ["tool_state (a newer SDK saved it)"], "key": "", "type": "", "values": [None]}],
+    "owners": [],
+    "beside": [],
+}
 
 
 def record_names(history: History, tool: str) -> list[str]:
@@ -38,7 +53,24 @@ def read_record(history: History, name: str) -> Json:
     record: Json = history.known[name]["value"]
     if "parts" in record:
         record = json.loads(b"".join(base64.b64decode(history.known[part]["value"]) for part in record["parts"]))
-    return record
+    return record | {"changes": [change for change in record["changes"] if change["id"] != OLD_SDK_GUARD["id"]]}
+
+
+def _finished_records(history: History, step: str) -> list[Json]:
+    """Returns the steps that are the records of the finished tools at or below a step, in the order of their saving."""
+    tools = {name.rpartition(RECORD)[0] for name in history.below.get(step, ())} & history.known.keys()
+    return sorted((history.known[record_names(history, tool)[-1]] for tool in tools), key=lambda record: record["seq"])
+
+
+def named_records(store: StepStore, step: str) -> list[Json]:
+    """Returns the records at or below a step whose tool_state was named outside it. A tool's own run may name another."""
+    with store.lock:
+        records = [read_record(store.history, record["name"]) for record in _finished_records(store.history, step)]
+    return [record for record in records if "tool_state" in record and not _is_within(record["tool_state"]["scope"], step)]
+
+
+def _is_within(name: str, step: str) -> bool:
+    return f"{name}/".startswith(f"{step}/")
 
 
 class Replay:
@@ -73,14 +105,23 @@ class Replay:
                 self.order.append(change_id)
 
     def patch(self, change: Json, roots: list[tuple[list[Any], Any]]) -> None:
-        patch = Patch(change, roots, self._lose)
+        baseline = self._store.baseline
+        patch = Patch(change, roots, self._lose, baseline)
         try:
             patch.apply()
-        except LookupError as error:
+        except StartDiffersError as error:
             raise self._store.differs(
-                f"step_differs: a finished tool has changed {error}, which the run's context no longer has; "
+                f"step_differs: a finished tool has changed {error}, which starts this replay with another value "
+                "than in the first run; load that data in a step"
+            ) from None
+        except LookupError as error:
+            owner = "tool_state" if change.get("is_named") else "the run's context"
+            raise self._store.differs(
+                f"step_differs: a finished tool has changed {error}, which {owner} no longer has; "
                 "keep that field until the task ends, or use a new target"
             ) from None
+        baseline.changes += 1
+        baseline.is_repeatable &= not any(any(losses(edit["values"])) for edit in change["edits"])
         self.caches += patch.caches
         self._changed(patch.targets)
 
@@ -89,8 +130,8 @@ class Replay:
         return Lost(functools.partial(self._store.fatal, message))
 
 
-def variables_of(function: Any, args: tuple[Any, ...]) -> dict[str, Any]:
-    """Returns the arguments and captured variables of a step's function, and their direct members."""
+def variables_of(function: Any, args: tuple[Any, ...], is_named: bool) -> dict[str, Any]:
+    """Returns the arguments of a step's function and their direct members. Without tool_state, captured variables count too."""
     variables: dict[str, Any] = {}
     while isinstance(function, functools.partial):
         args = (*function.args, *args)
@@ -98,11 +139,11 @@ def variables_of(function: Any, args: tuple[Any, ...]) -> dict[str, Any]:
         function = function.func
     if inspect.ismethod(function):
         variables["self"] = function.__self__
-    elif frame := getattr(function, "ag_frame", None):  # an async generator that was passed to t.stream
+    elif not is_named and (frame := getattr(function, "ag_frame", None)):  # an async generator that was passed to t.stream
         code = frame.f_code
         names = (*code.co_varnames[: code.co_argcount], *code.co_freevars)
         variables |= {name: value for name, value in frame.f_locals.items() if name in names}
-    elif inspect.isfunction(function):
+    elif not is_named and inspect.isfunction(function):
         args = (*args, *(function.__defaults__ or ()))
         for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
             with suppress(ValueError):  # it has no value yet
@@ -119,17 +160,31 @@ def restore_inside(store: StepStore, calls: Iterable[tuple[str, Any, tuple[Any, 
     """Restores the contexts of the runs inside finished steps. A call is a step's name, function and arguments."""
     history = store.history
     found = []
+    steps = set()
     with store.lock:
         for step, function, args in calls:
-            inner = history.below.get(step, ()) if step in history.known else ()
-            tools = {name.rpartition(RECORD)[0] for name in inner} & history.known.keys()
-            found += [(history.known[record_names(history, tool)[-1]], step, variables_of(function, args)) for tool in tools]
+            if step in history.known:
+                steps.add(step)
+                found += [(record, step, function, args) for record in _finished_records(history, step)]
     replay = Replay(store)
-    for record, step, variables in sorted(found, key=lambda item: item[0]["seq"]):
+    for record, step, function, args in sorted(found, key=lambda item: item[0]["seq"]):
         value = read_record(history, record["name"])
         paths = value["variables"].get(step, {})
+        variables = variables_of(function, args, "tool_state" in value) if paths else {}
         if missing := paths.keys() - variables.keys():
+            if "tool_state" in value:
+                raise store.differs(OPTION_REMOVED.format(step))
             log.warning("step %r no longer has the variable %r, so it lacks the changes of finished tools", step, min(missing))
         if roots := [(path, variables[name]) for name, path in paths.items() if name in variables]:
+            _note_start(store, value, roots, steps)
             replay.load(value, roots)
     replay.apply(replay.unapplied)
+
+
+def _note_start(store: StepStore, record: Json, roots: list[tuple[list[Any], Any]], steps: set[str]) -> None:
+    """Notes the starting values in place of a run that has noted them inside one of the skipped steps."""
+    moments = (edit["start"][0] for change in record["changes"] for edit in change["edits"] if "start" in edit)
+    for place in dict.fromkeys(moment.rpartition("@")[0] for moment in moments):
+        if any(path in steps for path in _paths(place.partition(":")[2])):
+            for _, root in roots:
+                store.baseline.note(Snapshot(root, frozenset(record["packages"]), {}, store.baseline), place)

@@ -3,7 +3,10 @@
 import functools
 from typing import Any
 
+from agents import SQLiteSession
+
 from . import _identity
+from ._agents_members import AGENTS
 from ._agents_snapshot import package_of
 from ._agents_steps import RunSteps
 
@@ -12,6 +15,8 @@ class DurableSession:
     def __init__(self, steps: RunSteps, inner: Any) -> None:
         self._steps = steps
         self._inner = inner
+        if type(inner) is SQLiteSession:
+            AGENTS.member(inner, "_is_memory_db")
 
     @property  # type: ignore[misc]
     def __class__(self) -> type:  # the framework treats some classes of sessions specially

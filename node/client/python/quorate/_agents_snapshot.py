@@ -16,7 +16,7 @@ import sys
 import traceback
 import types
 from collections import ChainMap, Counter, OrderedDict, UserDict, UserList, defaultdict, deque
-from collections.abc import Container, Iterator
+from collections.abc import Callable, Container, Iterator
 from contextlib import suppress
 from datetime import datetime
 from pathlib import PurePath
@@ -34,8 +34,9 @@ SEQUENCES = (list, deque, tuple, bytearray)
 SETS = (set, frozenset)
 ABSENT = object()
 CAPTURED = "!captured:"  # starts the path of a captured variable
+FIELDS_SET = "__pydantic_fields_set__"  # a model's list of its assigned fields, which is not the application's data
 
-_SCALARS: frozenset[type] = frozenset({str, int, float, bool, type(None)})
+SCALARS: frozenset[type] = frozenset({str, int, float, bool, type(None)})
 _CONTAINERS = (dict, *SEQUENCES, *SETS)
 _LIBRARY_CONTAINERS = (*_CONTAINERS, ChainMap, Counter, OrderedDict, UserDict, UserList, defaultdict, types.SimpleNamespace)
 _CLIENT_METHODS = ("__enter__", "__aenter__", "aclose", "connect")
@@ -60,7 +61,7 @@ def is_data_class(cls: Any, packages: frozenset[str]) -> bool:
     package = package_of(cls)
     if cls in _LIBRARY_CONTAINERS:
         return True
-    if package in ("quorate", "agents") or issubclass(cls, (enum.Enum, type, BaseException, *_SCALARS, *_codec.TEXT_TYPES)):
+    if package in ("quorate", "agents") or issubclass(cls, (enum.Enum, type, BaseException, *SCALARS, *_codec.TEXT_TYPES)):
         return False
     if dataclasses.is_dataclass(cls) or hasattr(cls, "model_fields"):
         return True
@@ -85,7 +86,7 @@ def is_resource(value: object) -> bool:
 
 def is_library_value(value: object) -> bool:
     """Returns whether a value that is not data may have state of the task, as a DataFrame does."""
-    return not (issubclass(type(value), (enum.Enum, *_SCALARS, *_codec.TEXT_TYPES)) or is_resource(value))
+    return not (issubclass(type(value), (enum.Enum, *SCALARS, *_codec.TEXT_TYPES)) or is_resource(value))
 
 
 def is_parsed(cls: type) -> bool:
@@ -165,10 +166,12 @@ class Snapshot:
             members = members_of(value)
             self.objects[id(value)] = value, members
             self.size += len(members)
+            if isinstance(members, list) and SCALARS.issuperset(map(type, members)):  # much faster for an embedding
+                continue
             keyed = members.items() if isinstance(members, dict) else enumerate(members) if isinstance(members, list) else ()
             for key, member in keyed:
                 cls: Any = type(member)
-                if cls not in _SCALARS and id(member) not in self.paths:
+                if cls not in SCALARS and id(member) not in self.paths:
                     self.paths[id(member)] = (*self.paths[id(value)], key)
                     if id(member) not in self._shared:
                         (pending if is_data_class(cls, self.packages) else self.opaque).append(member)
@@ -187,11 +190,13 @@ def _have_same_members(old: Any, new: Any) -> bool:
 
 
 def _is_same(old: object, new: object) -> bool:
-    return old is new or (type(old) is type(new) and type(old) in _SCALARS and old == new)
+    return old is new or (type(old) is type(new) and type(old) in SCALARS and old == new)
 
 
 class Difference:
-    def __init__(self, old: Snapshot, new: Snapshot) -> None:
+    def __init__(self, old: Snapshot, new: Snapshot, start_of: Callable[[object, Any], object]) -> None:
+        """start_of gets an edited object and its key, and returns the member start of the edit; see _tool_baseline."""
+        self._start_of = start_of
         self._old = old
         self._new = new
         self._created: dict[int, int] = {}  # numbers the new objects, which several edits may share
@@ -218,30 +223,36 @@ class Difference:
     def _compare(self, value: object, old: Any, new: Any) -> Iterator[Json]:
         if isinstance(old, set):
             removed = [self._encode(item, by_value=True) for item in old - new]
-            yield {"op": "update", "remove": removed, "values": [self._encode(item) for item in new - old]}
+            edit: Json = {"op": "update", "remove": removed, "values": [self._encode(item) for item in new - old]}
+            yield edit if self._old.paths[id(value)][-1:] == (FIELDS_SET,) else edit | self._start(value, ABSENT)
         elif isinstance(old, list):
             start = _common_length(old, new)
             end = _common_length(old[start:][::-1], new[start:][::-1])
             removed = [digest_of(item) for item in old[start : len(old) - end]]
             values = [self._encode(item) for item in new[start : len(new) - end]]
-            yield {"op": "splice", "at": start, "length": len(old), "remove": removed, "values": values}
+            edit = {"op": "splice", "at": start, "length": len(old), "remove": removed, "values": values}
+            yield edit | self._start(value, ABSENT)
         else:
-            yield from self._compare_keys(old, new, is_ordered=isinstance(value, dict))
+            yield from self._compare_keys(value, old, new)
 
-    def _compare_keys(self, old: dict[Any, Any], new: dict[Any, Any], is_ordered: bool) -> Iterator[Json]:
+    def _start(self, target: object, key: Any) -> Json:
+        start = self._start_of(target, key)
+        return {"start": start} if start else {}
+
+    def _compare_keys(self, target: object, old: dict[Any, Any], new: dict[Any, Any]) -> Iterator[Json]:
         kept = set(new)
-        if is_ordered:  # a key that has moved is deleted and set again
+        if isinstance(target, dict):  # a key that has moved is deleted and set again
             remaining = iter(old)
             kept = {key for key in new if key in remaining}
         for key in old:
             if key not in kept:
-                yield {"op": "delete", "key": self._encode(key, by_value=True), "values": []}
+                yield {"op": "delete", "key": self._encode(key, by_value=True), "values": []} | self._start(target, key)
         for key, value in new.items():
             before = old.get(key, ABSENT) if key in kept else ABSENT
             if not _is_same(before, value):
                 is_client = (before is None or before is ABSENT) and self._wraps_client(value)
                 encoded = _unsaved("client", value) if is_client else self._encode(value)
-                edit = {"op": "set", "key": self._encode(key, by_value=True), "values": [encoded]}
+                edit = {"op": "set", "key": self._encode(key, by_value=True), "values": [encoded]} | self._start(target, key)
                 yield edit | ({"old": self._encode(before)} if is_number(before) and is_number(value) else {})
 
     def _encode(self, value: Any, depth: int = 0, by_value: bool = False) -> Any:
@@ -249,7 +260,7 @@ class Difference:
         name = f"{cls.__module__}:{cls.__qualname__}"
         if cls is str and not value.isascii() and re.search("[\ud800-\udfff]", value):
             return ["text", value.encode("unicode_escape").decode()]
-        if cls in _SCALARS:
+        if cls in SCALARS:
             return ["parse", name, repr(value)] if cls is float and not math.isfinite(value) else value
         if is_parsed(cls):
             return ["parse", name, str(value)]

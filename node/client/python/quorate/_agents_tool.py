@@ -7,20 +7,13 @@ from contextlib import AbstractContextManager, nullcontext
 from typing import Any
 
 from agents import FunctionTool
-from agents.agent_tool_state import consume_agent_tool_run_result, get_agent_tool_state_scope, peek_agent_tool_run_result
-from agents.tool import (
-    ToolOutputFileContent,
-    ToolOutputImage,
-    ToolOutputText,
-    invoke_function_tool,
-    resolve_function_tool_failure_error_function,
-    set_function_tool_failure_error_function,
-)
+from agents.tool import ToolOutputFileContent, ToolOutputImage, ToolOutputText
 from agents.tool_context import ToolContext
 
 from . import _codec, _mcp_calls
 from ._agents_captures import Variables, captures
-from ._agents_journal import Call, Journal
+from ._agents_journal import Call, Run
+from ._agents_members import AGENTS, HANDLES_ERRORS, IS_SYNC
 from ._agents_questions import adopt_questions, pass_questions
 from ._agents_steps import RunSteps, Unsaved, is_tagged
 from ._agents_unsaved import warning_of_changes
@@ -30,6 +23,13 @@ from ._frames import Frame
 from ._runners import resolve
 from ._tool_waits import in_adapter, is_tool_outage
 from ._uncaught import Uncaught
+
+consume_agent_tool_run_result = AGENTS.imported("agents.agent_tool_state", "consume_agent_tool_run_result")
+get_agent_tool_state_scope = AGENTS.imported("agents.agent_tool_state", "get_agent_tool_state_scope")
+peek_agent_tool_run_result = AGENTS.imported("agents.agent_tool_state", "peek_agent_tool_run_result")
+invoke_function_tool = AGENTS.imported("agents.tool", "invoke_function_tool")
+resolve_function_tool_failure_error_function = AGENTS.imported("agents.tool", "resolve_function_tool_failure_error_function")
+set_function_tool_failure_error_function = AGENTS.imported("agents.tool", "set_function_tool_failure_error_function")
 
 
 class _WatchedContext(ToolContext[Any]):
@@ -42,38 +42,43 @@ class _WatchedContext(ToolContext[Any]):
 
 
 class ToolCall:
-    """nested encloses an agent tool, and makes its run durable. agent_tool is the outermost one around this call."""
+    """nested encloses an agent tool, and makes its run durable. agent_tool is the outermost one around this call.
+
+    variables is None if the run has tool_state.
+    """
 
     def __init__(
         self,
         steps: RunSteps,
-        journal: Journal,
+        run: Run,
         tool: FunctionTool,
         context: ToolContext[Any],
         arguments: str,
         nested: Callable[[], AbstractContextManager[None]],
         is_mcp: bool,
-        variables: Variables,
+        variables: Variables | None,
         agent_tool: Frame | None,
     ) -> None:
         self._steps = steps
-        self._journal = journal
+        self._run = run
+        self._journal = run.journal
         self._tool = tool
         self._context = context
         self._arguments = arguments
         self._nested = nested
         self._is_mcp = is_mcp
-        self._captures = captures(tool, variables.local, journal.packages)
-        self._globals = variables.globals_of(tool)
+        self._captures = captures(tool, variables.local, run.journal.packages) if variables else {}
+        self._globals = variables.globals_of(tool) if variables else []
         self._agent_tool = agent_tool
         self._name = f"tool/{context.tool_call_id}"
         self._waits = bool(steps.core._outage_wait(self._name, {}))
-        is_handled = hasattr(tool.on_invoke_tool, "__agents_bind_function_tool__")  # a custom FunctionTool's error ends the run
+        is_handled = hasattr(tool.on_invoke_tool, HANDLES_ERRORS)  # a custom FunctionTool's error ends the run
         self._explain = resolve_function_tool_failure_error_function(tool) if is_handled else None
         self._failed: Call | None = None  # the latest try, if an outage has ended it
         self._outage: Exception | None = None
 
     async def run(self) -> Any:
+        _mcp_calls.track_callers()  # outside the step, which would save its error
         try:
             output = await self._step(self._name, self._try)
         except Unsaved as unsaved:
@@ -92,7 +97,7 @@ class ToolCall:
         def note_name(opened: str) -> None:
             nonlocal full_name
             full_name = opened
-            self._journal.open(opened, self._captures)
+            self._journal.open(opened, self._run, self._captures)
             if self._agent_tool:
                 pass_questions(self._steps.core, self._frame())
                 adopt_questions(self._steps.core, self._frame(), self._agent_tool)
@@ -115,7 +120,7 @@ class ToolCall:
         is_current = is_tagged(frame.fingerprint)  # an older SDK has named the steps inside differently
         if not is_current and self._steps.core._store.history.has(f"{frame.name}/{self._name}"):
             return await self._step(self._name, self._try)  # it has wrapped the tools of result.last_agent twice
-        is_threaded = getattr(self._tool.on_invoke_tool, "__agents_sync_function_tool__", False)
+        is_threaded = getattr(self._tool.on_invoke_tool, IS_SYNC, False)
         nested = self._nested() if self._tool._is_agent_tool and is_current else nullcontext()
         try:
             with self._journal.call(frame, is_threaded) as call, nested:
@@ -143,7 +148,6 @@ class ToolCall:
             return await self._journal.watch(invoke(*args))
 
         tool.on_invoke_tool = watched
-        _mcp_calls.track_callers()
         in_adapter.set(True)  # the framework gives each call its own asyncio task
         with warning_of_changes(tool.name, self._globals + self._journal.unsaved()):
             return await invoke_function_tool(function_tool=tool, context=context, arguments=self._arguments)

@@ -85,6 +85,8 @@ class Attempt:
         self.version: str | None = None
         self.code = ""  # see code_digest
         self.input_type: Any = Any
+        self.handler_module = ""
+        self.handler_warnings: set[str] = set()  # that any attempt of the same handler has logged
         self.draining = False  # the worker is stopping, so no further step starts
         self.replay_due = False  # the test runner wants a replay as soon as no function runs
         self.steps: StepsInProgress | None = None

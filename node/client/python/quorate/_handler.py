@@ -58,6 +58,7 @@ class Handler:
         self.outage_wait: float | None = None
         self._function, self._parameters = function, list(signature.parameters)
         self.module: str = getattr(function, "__module__", None) or ""
+        self._warnings: set[str] = set()
         self._is_async = is_async(function)
 
     @cached_property
@@ -122,6 +123,8 @@ class Handler:
         if reason := attempt.obstacle():
             raise ReleaseError(f"the handler was not started: {reason}", not_done=True)
         attempt.input_type = self.input_type
+        attempt.handler_module = self.module
+        attempt.handler_warnings = self._warnings
         attempt.outage_wait = 0 if attempt.is_effect else self.outage_wait  # another try could repeat the effect
         try:
             arguments = t, self.decode_input(input, attempt.strict)

@@ -12,6 +12,7 @@ no hook for this, so two of its methods are wrapped. For a request through the p
 import contextvars
 import copy
 import functools
+import inspect
 import json
 import sys
 import threading
@@ -22,11 +23,13 @@ from typing import Any
 
 from ._config import log
 from ._errors import Cancelled, describe
+from ._private_members import Framework
 from ._proxy_calls import Caller
 from ._threads import origin
 from ._tool_waits import WAIT_META, ToolUnavailableError, await_approval, in_adapter
 
 CONNECTION_CLOSED = -32000
+MCP = Framework("mcp", ("1",))
 
 
 @dataclass
@@ -65,7 +68,11 @@ def _wrap_client() -> None:
     if not isinstance(types.JSONRPCMessage, type):  # the wrappers are for the messages of mcp 1
         return
     plain_send = ClientSession.send_request
-    plain_post = StreamableHTTPTransport._handle_post_request
+    plain_post = MCP.member(StreamableHTTPTransport, "_handle_post_request")
+    request_fields = inspect.signature(MCP.imported("mcp.client.streamable_http", "RequestContext")).parameters
+    for name in "metadata", "read_stream_writer", "session_message":
+        if name not in request_fields:
+            raise MCP.missing(f"RequestContext.{name}")
 
     @functools.wraps(plain_send)
     async def send_request(

@@ -21,6 +21,7 @@ from ._lineage import clock
 from ._link import start
 from ._order import Order
 from ._timeouts import expire_own_timeout, has_pending_timeout
+from ._tool_baseline import Baseline
 
 MAX_BATCH = 256
 MAX_RECORDS = 1024  # of submissions and signals in one request
@@ -68,6 +69,7 @@ class StepStore:
         self.lock = threading.RLock()
         self.history = History(attempt.strict)
         self.known = self.history.known
+        self.baseline = Baseline()  # of the data that an agent framework's tools change
         self.order = Order(self.lock, self.known, lambda seq: bool(self._waits) and self._cursor < seq)
         self._cursor = 0
         self._queue: deque[_Group] = deque()

@@ -2,7 +2,8 @@
 
     @app.task("support:ticket")
     async def support(t: quorate.AsyncContext, text: str) -> str:
-        return (await openai_agents.run(t, agent, text)).final_output
+        order = await t.step("load", load_order, text)
+        return (await openai_agents.run(t, agent, text, context=order, tool_state=order)).final_output
 
 Model calls are the steps model, model~2 and so on. Function, MCP and agent tools are the steps tool/CALL_ID.
 Runs may be concurrent. This module needs the package openai-agents.
@@ -13,8 +14,11 @@ Runs may be concurrent. This module needs the package openai-agents.
   and the next attempt makes that call again. An outage is retried like that of any step, but in `quorate.testing`
   a model's outage uses the task's ordinary retries, so that a mock can end the run with twelve errors.
 - With outage_wait, a tool waits out an outage before the model gets its error. A tool's PermanentError ends the run.
-- A replay restores a tool's changes to the run's context, and to the handler's variables that the tool captures.
-  That covers containers, dataclasses, Pydantic models and the application's own classes. Globals, clients and other
+- A tool is a step. A replay restores its changes to tool_state, and to nothing else. Pass {} if tools change nothing.
+  Agent tools and handoffs share the run's tool_state. `quorate help introspection` describes a run without the option.
+- If a changed field starts a replay with another value, the task stops with step_differs, so load the state in a step.
+- For a run inside t.step, t.stream or t.map, pass the state as an argument of that step's function.
+- The state consists of containers, dataclasses, Pydantic models and the application's own classes. Clients and other
   library objects are left alone. If a tool stores a library object, the worker warns. A replay leaves the place of a
   client, a private attribute or a cached property empty; the handler's use of any other such object fails the task.
 - A deploy may remove a field that a tool has changed. If it also adds a field, which may be a renaming, the task fails.
@@ -44,13 +48,13 @@ from agents import (
     RunResultStreaming,
     RunState,
 )
-from agents.run import get_default_agent_runner, set_default_agent_runner
 from agents.tool import ApplyPatchTool, ComputerTool, LocalShellTool
 from agents.tool_context import ToolContext
 
 from . import _identity
 from ._agents_captures import Variables
-from ._agents_journal import Journal
+from ._agents_journal import Journal, Run
+from ._agents_members import AGENTS, check_run_state, check_tools
 from ._agents_model import DurableModel, DurableProvider, user_messages
 from ._agents_session import DurableSession
 from ._agents_snapshot import application_packages
@@ -61,31 +65,51 @@ from ._errors import PermanentError
 from ._frames import Frame
 from ._runners import drive
 from ._steps import Steps
+from ._tool_state import ToolState
 
 __all__ = ["run", "run_sync", "run_streamed"]  # noqa: RUF022
 
+_get_default_runner = AGENTS.imported("agents.run", "get_default_agent_runner")
+_set_default_runner = AGENTS.imported("agents.run", "set_default_agent_runner")
+
 
 async def run(
-    t: AsyncContext, agent: Agent[Any], input: Any, *, run_config: RunConfig | None = None, **options: Any
+    t: AsyncContext,
+    agent: Agent[Any],
+    input: Any,
+    *,
+    run_config: RunConfig | None = None,
+    tool_state: object = None,
+    **options: Any,
 ) -> RunResult:
-    """Like Runner.run. The agent is not modified."""
-    return await Runner.run(**_Adapter(_async_steps(t), agent, input, options | {"run_config": run_config}).arguments)
+    """Like Runner.run. tool_state is the object whose changes by tools a replay restores. The agent is not modified."""
+    adapter = _Adapter(_async_steps(t), agent, input, options | {"run_config": run_config}, tool_state)
+    return await Runner.run(**adapter.arguments)
 
 
-def run_sync(t: Context, agent: Agent[Any], input: Any, *, run_config: RunConfig | None = None, **options: Any) -> RunResult:
+def run_sync(
+    t: Context, agent: Agent[Any], input: Any, *, run_config: RunConfig | None = None, tool_state: object = None, **options: Any
+) -> RunResult:
     """Like Runner.run_sync, in a plain handler. A tool that uses t must be a plain function."""
     if not isinstance(t, Context):
         raise TypeError("the first argument must be the context of a plain handler; in an async handler, await run")
-    arguments = _Adapter(t._steps, agent, input, options | {"run_config": run_config}).arguments
+    arguments = _Adapter(t._steps, agent, input, options | {"run_config": run_config}, tool_state).arguments
     result: RunResult = drive(t._steps._runner.call(lambda: Runner.run(**arguments), False, lambda value: value))
     return result
 
 
 def run_streamed(
-    t: AsyncContext, agent: Agent[Any], input: Any, *, run_config: RunConfig | None = None, **options: Any
+    t: AsyncContext,
+    agent: Agent[Any],
+    input: Any,
+    *,
+    run_config: RunConfig | None = None,
+    tool_state: object = None,
+    **options: Any,
 ) -> RunResultStreaming:
     """Like Runner.run_streamed. A saved model call yields only its text and its completed response."""
-    return Runner.run_streamed(**_Adapter(_async_steps(t), agent, input, options | {"run_config": run_config}).arguments)
+    adapter = _Adapter(_async_steps(t), agent, input, options | {"run_config": run_config}, tool_state)
+    return Runner.run_streamed(**adapter.arguments)
 
 
 def _async_steps(t: AsyncContext) -> Steps:
@@ -105,6 +129,8 @@ class _Host:
 
 
 _host: contextvars.ContextVar[_Host | None] = contextvars.ContextVar("quorate_agent_host", default=None)
+# The tool_state of the run whose tool or guardrail is executing. A run that starts there inherits it.
+_inherited: contextvars.ContextVar[tuple[Steps, object] | None] = contextvars.ContextVar("quorate_tool_state", default=None)
 
 
 class _NestedRunner:
@@ -122,7 +148,7 @@ class _NestedRunner:
         def start(agent: Agent[Any], input: Any, **options: Any) -> Any:
             if "_quorate_original" in vars(agent):  # the host has called this module
                 return member(agent, input, **options)
-            return member(**_Adapter(host.steps, agent, input, options, host).arguments)
+            return member(**_Adapter(host.steps, agent, input, options, None, host).arguments)
 
         return start
 
@@ -158,10 +184,17 @@ def _copy(part: Any) -> Any:
 class _Adapter:
     """Builds the arguments of one run from copies whose calls are steps."""
 
-    def __init__(self, steps: Steps, agent: Agent[Any], input: Any, options: dict[str, Any], host: _Host | None = None) -> None:
+    def __init__(
+        self, steps: Steps, agent: Agent[Any], input: Any, options: dict[str, Any], tool_state: object, host: _Host | None = None
+    ) -> None:
+        AGENTS.warn_if_untested()
+        if isinstance(input, RunState):
+            check_run_state(input)
+        owner, inherited = _inherited.get() or (None, None)
+        self._tool_state = inherited if tool_state is None and owner is steps else tool_state
         self._host = host
         self._agent_tool = host.outermost if host else None
-        self._variables = Variables(steps._runner._owner)
+        self._variables = Variables(steps._runner._owner) if self._tool_state is None else None
         self._copies: dict[int, tuple[Agent[Any], Agent[Any]]] = {}  # holds each original, so that its ID stays unique
         messages = user_messages(input=input._original_input if isinstance(input, RunState) else input)
         instructions = agent.instructions if isinstance(agent.instructions, str) else None
@@ -173,10 +206,7 @@ class _Adapter:
             context = context.context
         details = [agent.name, instructions, model, None if host else _identity.of_value(context)]
         self._steps = RunSteps(steps, messages, details, bool(host and host.is_guardrail))
-        if id(context) not in steps.journals:
-            steps.journals[id(context)] = Journal(steps, context, application_packages(context))
-        self._journal: Journal = steps.journals[id(context)]
-        self._journal.shared |= self._variables.shared
+        self._run = self._begin(steps, context)
         self.arguments = options | {
             "starting_agent": self._agent(agent),
             "input": input,
@@ -187,6 +217,15 @@ class _Adapter:
             self.arguments["session"] = DurableSession(self._steps, options["session"])
         if isinstance(input, RunState):
             self._resume(input)
+
+    def _begin(self, steps: Steps, context: object) -> Run:
+        if not self._variables:
+            return ToolState(steps, self._tool_state, context).run
+        if id(context) not in steps.journals:
+            steps.journals[id(context)] = Journal(steps, context, application_packages(context))
+        journal: Journal = steps.journals[id(context)]
+        journal.shared |= self._variables.shared
+        return journal.begin(context)
 
     def _resume(self, state: RunState[Any]) -> None:
         """A state has its own agent and pending calls. An older SDK has not adapted those that were read from JSON."""
@@ -246,11 +285,13 @@ class _Adapter:
             return original
         if self._host and self._host.is_guardrail:  # it runs again, like the rest of the guardrail
             return original
+        check_tools(is_searched=bool(self._variables))
         is_mcp = bool(agent.mcp_servers) and not any(tool is original for tool in agent.tools)
 
         async def invoke(context: ToolContext[Any], arguments: str) -> Any:
-            call = (self._steps, self._journal, original, context, arguments)
-            return await ToolCall(*call, self._hosting, is_mcp, self._variables, self._agent_tool).run()
+            call = (self._steps, self._run, original, context, arguments)
+            with self._passing_state():
+                return await ToolCall(*call, self._hosting, is_mcp, self._variables, self._agent_tool).run()
 
         tool = _copy(original)
         tool.on_invoke_tool = invoke
@@ -275,18 +316,27 @@ class _Adapter:
 
     async def _callback(self, function: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
         """A replay calls it again, so its changes to the context must not be saved with a tool that runs beside it."""
-        return await self._journal.watch(function(*args, **options))
+        return await self._run.journal.watch(function(*args, **options))
 
     async def _guard(self, function: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
-        with self._hosting(is_guardrail=True):
+        with self._hosting(is_guardrail=True), self._passing_state():
             return await self._callback(function, *args, **options)
 
     @contextmanager
+    def _passing_state(self) -> Iterator[None]:
+        outer = _inherited.get()
+        _inherited.set((self._steps.core, self._tool_state))
+        try:
+            yield
+        finally:
+            _inherited.set(outer)
+
+    @contextmanager
     def _hosting(self, is_guardrail: bool = False) -> Iterator[None]:
-        runner: Any = get_default_agent_runner()
+        runner: Any = _get_default_runner()
         if not isinstance(runner, _NestedRunner):
             runner = _NestedRunner(runner)
-            set_default_agent_runner(runner)
+            _set_default_runner(runner)
         outer = _host.get()
         frame = self._steps.core.operations.parent()
         _host.set(_Host(self._steps.core, frame, is_guardrail, self._agent_tool or frame))
