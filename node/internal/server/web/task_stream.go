@@ -24,6 +24,7 @@ func (s *server) taskStream(w http.ResponseWriter, r *http.Request) error {
 	defer leave()
 	rc, begun := http.NewResponseController(w), false
 	in := streams.FollowInput{ID: r.PathValue("id"), After: cmp.Or(r.Header.Get("Last-Event-ID"), r.URL.Query().Get("after"))}
+	byTicket := hasTicket(r)
 	in.Send = func(events []streams.Event) error {
 		var b []byte
 		if !begun {
@@ -34,6 +35,9 @@ func (s *server) taskStream(w http.ResponseWriter, r *http.Request) error {
 			return io.EOF
 		}
 		for _, e := range events {
+			if byTicket {
+				e = e.ForTicket()
+			}
 			b = fmt.Appendf(b, "id: %s\nevent: %s\ndata: %s\n\n", e.ID, e.Type, e.Data)
 		}
 		if len(events) == 0 { // no blank line follows: some clients would then forget the last event's ID

@@ -43,17 +43,22 @@ func (b *batch) full() bool { return b.size >= batchBytes }
 
 // emit adds an event. The cursor must already include it.
 func (b *batch) emit(kind string, data any) {
+	e := Event{ID: b.String(), Type: kind, Data: encodeLine(data)}
+	if !utf8.Valid(e.Data) { // earlier releases stored results without validating UTF-8
+		e.Data = bytes.ToValidUTF8(e.Data, []byte("\uFFFD"))
+	}
+	b.events, b.size = append(b.events, e), b.size+len(e.ID)+len(e.Data)
+}
+
+// encodeLine returns JSON without a line break.
+func encodeLine(data any) json.RawMessage {
 	var buf bytes.Buffer
 	out := json.NewEncoder(&buf)
 	out.SetEscapeHTML(false)
 	if err := out.Encode(data); err != nil {
 		panic("streams: " + err.Error()) // stored values are valid JSON
 	}
-	e := Event{ID: b.String(), Type: kind, Data: bytes.TrimSpace(buf.Bytes())}
-	if !utf8.Valid(e.Data) { // earlier releases stored results without validating UTF-8
-		e.Data = bytes.ToValidUTF8(e.Data, []byte("\uFFFD"))
-	}
-	b.events, b.size = append(b.events, e), b.size+len(e.ID)+len(e.Data)
+	return bytes.TrimSpace(buf.Bytes())
 }
 
 // advance adds events until the reader is up to date with v or the batch is full.
