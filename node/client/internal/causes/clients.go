@@ -1,7 +1,7 @@
 package causes
 
 // The errors of database, RPC and cloud clients are recognized by their types and codes. The SDK imports none of those
-// clients, and calls no method by its name, which would keep the linker from removing unused methods.
+// clients. It passes only constants to MethodByName, because a variable would keep the linker from removing unused methods.
 
 import (
 	"context"
@@ -18,6 +18,7 @@ import (
 const (
 	grpcDeadlineExceeded = 4
 	grpcUnavailable      = 14
+	grpcErrorType        = "status.Error"
 	mcpRejected          = -32005 // by the transport
 )
 
@@ -69,8 +70,8 @@ func isUnavailable(err error) bool {
 		"proto.NoReplicasError", "proto.ReadOnlyError":
 		_, isRedis := err.(interface{ RedisError() })
 		return isRedis
-	case "status.Error":
-		return grpcCode(v) == grpcUnavailable
+	case grpcErrorType:
+		return grpcCode(err) == grpcUnavailable
 	}
 	if aws, ok := err.(interface{ ErrorCode() string }); ok && slices.Contains(awsUnavailable, aws.ErrorCode()) {
 		return true
@@ -79,11 +80,11 @@ func isUnavailable(err error) bool {
 }
 
 func isClientTimeout(err error) bool {
-	switch name, v := structOf(err); name {
+	switch name, _ := structOf(err); name {
 	case "pgconn.errTimeout", "smithy.CanceledError":
 		return errors.Is(err, context.DeadlineExceeded)
-	case "status.Error":
-		return grpcCode(v) == grpcDeadlineExceeded
+	case grpcErrorType:
+		return grpcCode(err) == grpcDeadlineExceeded
 	}
 	return false
 }
@@ -92,7 +93,11 @@ func isClientTimeout(err error) bool {
 // rejection with its cause.
 func isTransientMCPStatus(err error) bool {
 	name, v := structOf(errors.Unwrap(err))
-	return name == "jsonrpc2.WireError" && intAt(v, "Code") == mcpRejected
+	if name != "jsonrpc2.WireError" {
+		return false
+	}
+	code, _ := field[int64](v, "Code")
+	return code == mcpRejected
 }
 
 // isWrongLogin reports whether a server has rejected the login. pgx joins that with the errors of the host's other addresses.
@@ -122,8 +127,26 @@ func sqlState(err error) string {
 	return ""
 }
 
-// grpcCode reads the status behind GRPCStatus, whose result type cannot be named without an import.
-func grpcCode(statusError reflect.Value) int64 { return intAt(statusError, "s", "s", "Code") }
+// grpcCode returns err.GRPCStatus().Code(), or 0. No interface can name their result types without an import.
+func grpcCode(err error) uint64 {
+	status := resultOf(reflect.ValueOf(err).MethodByName("GRPCStatus"))
+	if status.Kind() != reflect.Pointer {
+		return 0
+	}
+	code := resultOf(status.MethodByName("Code"))
+	if !code.CanUint() {
+		return 0
+	}
+	return code.Uint()
+}
+
+// resultOf calls a method that has no parameters and one result. For any other, it returns the zero Value.
+func resultOf(method reflect.Value) reflect.Value {
+	if !method.IsValid() || method.Type().NumIn() != 0 || method.Type().NumOut() != 1 {
+		return reflect.Value{}
+	}
+	return method.Call(nil)[0]
+}
 
 // structOf returns the struct behind err and its name, such as "pgconn.PgError". Without one, the name is empty.
 func structOf(err error) (string, reflect.Value) {
@@ -132,22 +155,4 @@ func structOf(err error) (string, reflect.Value) {
 		return "", v
 	}
 	return v.Type().String(), v
-}
-
-// intAt returns the integer at a path of direct fields, which may be unexported, or 0.
-func intAt(v reflect.Value, names ...string) int64 {
-	for _, name := range names {
-		if v.Kind() != reflect.Struct {
-			return 0
-		}
-		f, ok := v.Type().FieldByName(name)
-		if !ok {
-			return 0
-		}
-		v = reflect.Indirect(v.Field(f.Index[0]))
-	}
-	if !v.CanInt() {
-		return 0
-	}
-	return v.Int()
 }
