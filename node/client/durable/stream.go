@@ -18,8 +18,8 @@ const lastTokens = 2 * time.Second
 // write at once. If write runs again, they are told to discard its earlier text. Bytes that are not
 // UTF-8 become U+FFFD.
 //
-// A failure after the first text is no outage, because the call may have been charged. By default, write then runs at
-// most six times.
+// After the first text, a timeout or a broken connection is no outage, because the call may have been charged. By
+// default, write then runs at most six times. A refused connection or an outage's HTTP status is still an outage.
 func Stream[In any](ctx context.Context, name string, write func(context.Context, In, io.Writer) error, in In, options ...Option) (string, error) {
 	set, err := stepSettings(name, forStep, options)
 	if err != nil {

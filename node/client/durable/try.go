@@ -29,6 +29,11 @@ type tryResult struct {
 	tries uint32 // for [api.StepRequest.Tries]
 }
 
+// isRefused reports whether the try has met an outage or a rate limit before the service did any work.
+func (t *tryResult) isRefused() bool {
+	return (t.class.Outage || t.class.RateLimited) && !causes.IsCutOff(t.failure)
+}
+
 // try calls fn until it succeeds or has no tries left. It returns the outcome to save, or an error
 // if nothing must be saved.
 func (s *scope) try(ctx context.Context, set *settings, fn stepFunction) (last tryResult, err error) {
@@ -69,7 +74,7 @@ func (s *scope) try(ctx context.Context, set *settings, fn stepFunction) (last t
 			return last, last.failure
 		}
 		last.class = r.classOf(last.failure)
-		if s.tokens.Swap(nil).hasText() {
+		if s.tokens.Swap(nil).hasText() && !last.isRefused() {
 			last.class = causes.Class{Paid: true}
 		}
 		if reason := deferral(last.failure, last.class); reason != nil && r.defersAtOnce() {

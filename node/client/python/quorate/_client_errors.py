@@ -31,6 +31,11 @@ def is_client_outage(error: BaseException) -> bool | None:
     return None
 
 
+def is_database_error(error: BaseException) -> bool:
+    packages = (str(kind.__module__).partition(".")[0] for kind in type(error).__mro__)
+    return any(_RULES.get(package) in (_postgres, _mysql, _redis) for package in packages)
+
+
 def code_of(error: Any) -> str:
     with suppress(Exception):  # an attribute may be any property
         error = getattr(error, "orig", error)  # SQLAlchemy's own code names a page of its manual

@@ -18,7 +18,7 @@ from email.utils import parsedate_to_datetime
 from types import SimpleNamespace
 from typing import Any
 
-from ._client_errors import code_of, is_client_outage, was_raised_in
+from ._client_errors import code_of, is_client_outage, is_database_error, was_raised_in
 from ._config import log
 from ._errors import (
     InDoubtError,
@@ -43,6 +43,7 @@ _TOO_LARGE = re.compile(r"(request|prompt|input)( is)?[ _]too[ _](large|long)|lo
 _UNREACHABLE = (errno.ENETDOWN, errno.ENETUNREACH, errno.EHOSTDOWN, errno.EHOSTUNREACH)
 _TIMEOUTS = {"TimeoutError", "Timeout", "TimeoutException", "APITimeoutError"}
 _CONNECT_TIMEOUTS = {"ConnectTimeout", "ConnectTimeoutError", "ConnectionTimeoutError", "PoolTimeout", "URLError"}
+_FAILED_CONNECTS = _CONNECT_TIMEOUTS | {"ConnectionRefusedError", "gaierror", "ConnectError", "ClientConnectorError"}
 _CONNECTION_ERRORS = _TIMEOUTS | {
     *("ConnectionError", "gaierror", "SSLEOFError", "IncompleteRead", "IncompleteReadError"),  # the standard library
     *("ChunkedEncodingError", "NetworkError", "RemoteProtocolError"),  # requests and httpx
@@ -109,6 +110,19 @@ def ask_classifier(classifier: Classifier | None, error: BaseException) -> bool 
         except Exception:
             log.exception("is_outage has failed for %s", describe(cause))
     return None
+
+
+def is_cut_off(error: BaseException) -> bool:
+    """Returns whether a request has timed out or lost its response, so that the service may have worked on it.
+
+    That is false for an error status, for a connection that was never made, and for a database, which charges for no call.
+    """
+    cause = _decisive_cause(error)
+    if isinstance(cause, BaseExceptionGroup):
+        return any(map(is_cut_off, cause.exceptions))
+    if cause is None:
+        return any(_class_names(link) & _TIMEOUTS for link in causes(error))
+    return not (_response_of(cause) or is_database_error(cause) or any(map(_is_failed_connect, causes(cause))))
 
 
 def mark_paid(error: BaseException) -> None:
@@ -194,6 +208,11 @@ def _class_names(error: BaseException) -> set[str]:
 def _is_connection_error(error: BaseException) -> bool:
     is_unreachable = isinstance(error, OSError) and error.errno in _UNREACHABLE
     return bool(is_unreachable or _class_names(error) & _CONNECTION_ERRORS or is_client_outage(error))
+
+
+def _is_failed_connect(error: BaseException) -> bool:
+    is_unreachable = isinstance(error, OSError) and error.errno in _UNREACHABLE
+    return bool(is_unreachable or _class_names(error) & _FAILED_CONNECTS)
 
 
 def _is_misconfiguration(error: BaseException) -> bool:

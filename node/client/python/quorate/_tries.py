@@ -27,7 +27,16 @@ from ._history import Json
 from ._link import start
 from ._middleware import around_step
 from ._operations import Operations
-from ._outages import Outage, is_client_error, is_paid_stream, is_paid_timeout, is_rejected_request, mark_paid, status_and_code
+from ._outages import (
+    Outage,
+    is_client_error,
+    is_cut_off,
+    is_paid_stream,
+    is_paid_timeout,
+    is_rejected_request,
+    mark_paid,
+    status_and_code,
+)
 from ._plain_values import explain_missing_attribute
 from ._runners import AsyncRunner, BlockingRunner
 from ._store import Future, StepStore
@@ -100,7 +109,7 @@ class Tries:
                         saved = await self._call_within(policy.timeout, frame, work, blocks, accept)
                 break
             except Exception as error:
-                if policy.has_streamed and policy.has_streamed():
+                if policy.has_streamed and policy.has_streamed() and not self._is_refused(error):
                     mark_paid(error)
                 await self._check_error(frame, error, policy)
                 text = describe(error)
@@ -120,6 +129,10 @@ class Tries:
         if uncounted:
             self._backoffs(frame, policy).note_recovery()
         await operations.join(saved)
+
+    def _is_refused(self, error: Exception) -> bool:
+        """Returns whether a try has met an outage or a rate limit before the service did any work."""
+        return bool(self._attempt.outage_of(error) or self._attempt.rate_limit(error)) and not is_cut_off(error)
 
     def _backoffs(self, frame: Frame, policy: Policy) -> Backoffs:
         call = frame.parent if frame.parent and not frame.point else frame  # an item's map

@@ -41,6 +41,14 @@ export function isServiceUnavailable(thrown: unknown): boolean {
   return redisClasses.has(classOf(thrown)) || grpcCodeOf(thrown) === grpc.unavailable;
 }
 
+/** For an error without a failure status, returns whether its call may have begun. gRPC reports a refused connection like
+ * a broken one, and such an error of AWS is an event of a stream. */
+export function isBrokenCall(thrown: unknown): boolean {
+  const { name, code, $metadata } = Object(thrown);
+  if (name === "McpError") return code === mcp.connectionClosed;
+  return $metadata ? awsCodes.has(name) : grpcCodeOf(thrown) === grpc.unavailable;
+}
+
 export function isClientTimeout(thrown: unknown): boolean {
   const { name, code, data, $metadata } = Object(thrown);
   if ($metadata) return name === "TimeoutError";

@@ -3,7 +3,7 @@
 // HTTP clients are no dependencies, so their errors are recognized by fields and names.
 
 import { STATUS_CODES } from "node:http";
-import { isClientTimeout, isServiceUnavailable, statusOf } from "./client-errors.js";
+import { isBrokenCall, isClientTimeout, isServiceUnavailable, statusOf } from "./client-errors.js";
 import { CancelledError, NotDoneError, PermanentError, ReleaseError, TaskFailedError, UnavailableError } from "./errors.js";
 
 const maxErrors = 16; // of the causes that are examined
@@ -11,18 +11,19 @@ const maxTextChars = 4 << 10;
 const tooLarge = /(request|prompt|input)( is)?[ _]too[ _](large|long)|long context/i;
 const statusInText = /\b(?:HTTP|status|responded with)(?: code| error)?[ :=]+([45]\d\d)\b/i;
 const modelClientFrame = /node_modules[\\/](ai|@ai-sdk)[\\/]|\bpostToApi\b/; // the AI SDK throws the bare reason of its signal
-const connectionCodes = new Set<unknown>([
-  "ECONNREFUSED", "ECONNRESET", "EPIPE", "ENOTFOUND", "EAI_AGAIN", "EHOSTUNREACH", "EHOSTDOWN", "ENETUNREACH", "ENETDOWN", "ENETRESET",
-  "UND_ERR_SOCKET", "UND_ERR_CONNECT_TIMEOUT", "UND_ERR_RES_CONTENT_LENGTH_MISMATCH", "ERR_SOCKET_CONNECTION_TIMEOUT",
-  "ERR_STREAM_PREMATURE_CLOSE", "ERR_HTTP2_GOAWAY_SESSION",
+const failedConnectCodes = new Set<unknown>([
+  "ECONNREFUSED", "ENOTFOUND", "EAI_AGAIN", "EHOSTUNREACH", "EHOSTDOWN", "ENETUNREACH", "ENETDOWN", "UND_ERR_CONNECT_TIMEOUT", "ERR_SOCKET_CONNECTION_TIMEOUT",
+]);
+const cutCodes = new Set<unknown>([
+  "ECONNRESET", "EPIPE", "ENETRESET", "UND_ERR_SOCKET", "UND_ERR_RES_CONTENT_LENGTH_MISMATCH", "ERR_STREAM_PREMATURE_CLOSE", "ERR_HTTP2_GOAWAY_SESSION",
 ]);
 const timeoutCodes = new Set<unknown>(["ETIMEDOUT", "ECONNABORTED", "ESOCKETTIMEDOUT", "UND_ERR_HEADERS_TIMEOUT", "UND_ERR_BODY_TIMEOUT"]);
 const oversizedCodes = new Set<unknown>(["context_length_exceeded", "string_above_max_length"]);
 const streamErrorTypes = new Set<unknown>(["overloaded_error", "server_error"]); // a provider sends them after status 200
 
 export interface Fault {
-  /** A paid timeout is no outage, because each repetition of the model call may be charged. Any failure of a stream
-   * after its first text counts as one. */
+  /** A paid timeout is no outage, because each repetition of the model call may be charged. After a stream's first
+   * text, a cut counts as one, as does any error that is no outage. */
   readonly kind: "outage" | "paidTimeout";
   /** The delay that the response has asked for, or 0. */
   readonly resetMs: number;
@@ -79,6 +80,21 @@ export function isRejected(thrown: unknown): boolean {
   }
 }
 
+/** Returns whether a request has timed out or lost its response, so that the service may have worked on it.
+ * That is false for an error status, and for a connection that was never made. */
+export function isCutOff(thrown: unknown): boolean {
+  try {
+    const chain = chainOf(thrown);
+    for (const error of chain) {
+      if (statusOf(error) >= 400 || isFailedConnect(error)) return false;
+      if (isCut(error) || isBrokenCall(error)) return true;
+    }
+    return chain.some(isTimeout);
+  } catch { // a getter of the error has thrown
+    return true;
+  }
+}
+
 function examine(thrown: unknown, circumstances: Circumstances): Finding {
   try {
     const chain = chainOf(thrown);
@@ -117,7 +133,7 @@ function classify(chain: unknown[], { callsModel, mayQuote }: Circumstances): Fi
     const status = statusOf(error);
     if (status <= 400 && isServiceUnavailable(error)) return outage;
     if (status >= 400 && status < 600) return ofResponse(error, status, text);
-    if (isConnectionFailure(error)) return outage;
+    if (isFailedConnect(error) || isCut(error)) return outage;
   }
   if (chain.some(isTimeout)) return callsModel || chain.some(isFromModelClient) ? paidTimeout : outage;
   const named = chain.map(statusNamedBy).find(Boolean);
@@ -161,11 +177,15 @@ function headerReader(thrown: unknown): (name: string) => string {
   return (name) => String(Object.entries(headers).find(([key]) => key.toLowerCase() === name)?.[1]);
 }
 
-function isConnectionFailure(thrown: unknown): boolean {
-  const { code, syscall, type, message } = Object(thrown);
-  if (code === "ETIMEDOUT") return syscall === "connect";
+function isFailedConnect(thrown: unknown): boolean {
+  const { code, syscall } = Object(thrown);
+  return code === "ETIMEDOUT" ? syscall === "connect" : failedConnectCodes.has(code);
+}
+
+function isCut(thrown: unknown): boolean {
+  const { code, type, message } = Object(thrown);
   if (code === "ERR_BAD_RESPONSE") return message === "stream has been aborted"; // axios
-  return connectionCodes.has(code) || streamErrorTypes.has(type);
+  return cutCodes.has(code) || streamErrorTypes.has(type);
 }
 
 function isTimeout(thrown: unknown): boolean {

@@ -10,7 +10,7 @@ import type { Frame, StepCode } from "./frame.js";
 import { fingerprintOf } from "./identity.js";
 import { guardGetters, noteInstances } from "./instances.js";
 import { encode, milliseconds, rejectInstance, requireKnown, typeName } from "./options.js";
-import { type Fault, isRejected } from "./outage.js";
+import { type Fault, isCutOff, isRejected } from "./outage.js";
 import { type Settlement, UnreadableError } from "./outcome.js";
 import { deferral, proxyDown } from "./proxy.js";
 import type { Chunks, FileOptions, Identified, MapOptions, Parsed, Step, StepOptions, StoredFile, Validator } from "./step-types.js";
@@ -148,7 +148,7 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
         frame.expiry?.throwIfAborted();
         if (e instanceof ReleaseError || e instanceof NotDoneError) throw e; // these are about the task
         inner.addCause?.(e);
-        if (inner.hasStreamed) attempt.paidErrors.add(e);
+        if (inner.hasStreamed && (attempt.faultOf(e, name)?.kind !== "outage" || isCutOff(e))) attempt.paidErrors.add(e);
         const fault = attempt.faultOf(e, name);
         const isFutile = !fault && !tries.explicit && isRejected(e);
         const isLast = isFutile || backoff.isLast(fault);
