@@ -52,12 +52,11 @@ Steps
 - Two branches (asyncio tasks or threads) that overlap in time must not share a step name, because a replay
   could number them in another order. The task fails even if the two steps do not overlap. A name can be
   reused in a loop and after `gather`, but not by a handler that ran steps of its own beside the branch that
-  used it. To see branches, the SDK wraps the event loop's task factory; it sees a thread from its first step.
-- A durable timeout is `timeout=` or `t.first`. `asyncio.timeout` and `asyncio.wait_for` start again on every
-  replay. While one is pending, the task keeps its lease; on another event loop than asyncio's own, such as
-  uvloop, it is suspended and the timeout is lost. A cancelled `t.signal` leaves its signal to the next wait.
-- The small data that a function has captured, as in `lambda: read(url)`, tells repeated calls apart, but may
-  differ in a replay. Pass data as arguments to have strict mode compare it. Objects other than dataclasses,
+  used it.
+- Pass a step's data as arguments or `identity=`, limit a wait with `timeout=` or `t.first`, and use `t.map`
+  instead of threads. `quorate help introspection` covers the other forms.
+- A cancelled `t.signal` leaves its signal to the next wait.
+- A step's arguments tell repeated calls apart, and strict mode compares them. Objects other than dataclasses,
   Pydantic models and flat records without methods are ignored. If only such arguments, or functions that
   capture nothing, tell two calls apart, strict mode requires `identity=`. `identity=None` matches by position.
 - Arguments are compared within one version of the code: the worker's `version`, and the source of the
@@ -65,9 +64,6 @@ Steps
 - A step's `timeout` cancels an async function. A plain one runs on a thread of its own and continues, but
   `t.check()` and step operations raise `Cancelled` in it, and its result is ignored.
 - `raise … from error` leaves a `StepError` uncaught, and so does an `ExceptionGroup`.
-- A thread belongs to the step that started it; the SDK wraps `Thread.start` and `ThreadPoolExecutor.submit`
-  to see that. Work that reaches a thread through a queue needs `contextvars.copy_context()`. Between threads,
-  the saved order relies on a short head start; `t.first` is exact.
 - `StepError` has the original's `error_type`, `cause` and `traceback` as text, and its HTTP `status` and `error_code`.
   `except KeyError` does not catch it; test `error.matches(KeyError)`, which also accepts a base class.
 - Outages are recognized in the errors of urllib, requests, httpx, aiohttp, OpenAI, Anthropic, psycopg, psycopg2,

@@ -16,6 +16,7 @@ from ._records import File
 from ._runners import drive
 from ._steps import Steps
 from ._task import Task
+from ._timeouts import check_loop
 
 T = TypeVar("T")
 In = TypeVar("In")
@@ -225,6 +226,7 @@ class AsyncSteps(_HasSteps):
     def __init__(self, attempt: Attempt) -> None:
         super().__init__(attempt, asyncio.current_task(), blocking=False)
         track_tasks(attempt.stopped)
+        check_loop(asyncio.get_running_loop())
 
     @overload
     async def step(

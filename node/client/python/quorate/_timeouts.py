@@ -1,15 +1,31 @@
 """Finds a handler's pending asyncio timeouts, which a suspension would lose.
 
-asyncio has no public API for this, so it reads the timers of the standard event loop. On another loop it finds none.
+asyncio has no public API for this, so it reads the timers of the standard event loop. On another loop it finds none,
+and warns.
 """
 
 import asyncio
+import functools
 from typing import Any
 
 from ._attempt import Attempt, current
+from ._config import log
 
 # The timer callbacks of asyncio.timeout, and of asyncio.wait. wait_for uses the second in Python 3.11, later the first.
 _CALLBACKS = ("Timeout._on_timeout", "_release_waiter")
+_LOOP_MEMBERS = ("_scheduled", "_ready")  # _order reads the second
+
+
+def check_loop(loop: asyncio.AbstractEventLoop) -> None:
+    """Warns if the loop of an async handler lacks the private members that the SDK reads."""
+    if missing := [name for name in _LOOP_MEMBERS if not hasattr(loop, name)]:
+        _warn(f"{type(loop).__module__}.{type(loop).__name__}", " and ".join(missing))
+
+
+@functools.cache  # once in a process
+def _warn(loop_class: str, members: str) -> None:
+    loss = "a suspension loses a pending asyncio.timeout, wait_for or wait"
+    log.warning("the event loop %s lacks %s, so %s; limit a wait with timeout= or t.first", loop_class, members, loss)
 
 
 def has_pending_timeout(attempt: Attempt, loop: asyncio.AbstractEventLoop) -> bool:
