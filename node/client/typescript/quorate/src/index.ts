@@ -24,9 +24,7 @@
 //   branches that use a name one after the other keep their values. Give branches different names if they store
 //   files, await anything outside a step, or continue after a `StepError` that `quorate task retry` may delete.
 // - Limit a wait with `timeout` or `t.first`. A suspension loses a timer of the process, such as `setTimeout` or
-//   `AbortSignal.timeout`. A `t.signal` that loses `Promise.race` or `Promise.any` leaves its signal to the next wait;
-//   the SDK wraps both functions to see that. A wait inside another async function continues, and takes its signal, as does
-//   a wait whose `then` callback calls or assigns anything.
+//   `AbortSignal.timeout`. `quorate help introspection` covers a signal in `Promise.race`, which causes a warning.
 // - `call`, `sleep`, `signal` and `ask` open their step at once, but the handler waits only when it awaits them.
 //   `first` takes them directly, without `then` or `await`.
 // - A step's function is a closure, so pass its data as `{ identity }`. In strict mode a repeated name needs

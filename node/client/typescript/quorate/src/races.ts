@@ -2,6 +2,8 @@
 //
 // JavaScript does not tell a promise that it has lost a race, and a loser looks exactly like a member of Promise.all.
 // Both functions are therefore wrapped once a handler is declared. Only an entrant is treated differently.
+// They cannot be wrapped later: `Promise.race([t.signal("go")])` reads the function before the wait exists, and a module
+// may keep a reference to it before any handler runs.
 
 import { current } from "./current.js";
 
@@ -11,6 +13,9 @@ export interface Entrant {
   /** Returns the promise that takes its place in the race, and a function to call when the race is decided. */
   [enterRace](): [promise: PromiseLike<unknown>, leave: () => void];
 }
+
+/** The native promises that follow from a signal's wait, each with a function to call if it takes part in a race. */
+export const raceObservers = new WeakMap<object, () => void>();
 
 const arrowHead = /^(?:async\s*)?(?:[\w$]+|\([^()=]*\))\s*=>[\s(]*/;
 const comparison = /[=!]==?/g;
@@ -43,6 +48,7 @@ function race(original: (values: Iterable<unknown>) => Promise<unknown>, self: u
 
 function* replaceEntrants(values: Iterable<unknown>, leaves: (() => void)[]): Generator<unknown> {
   for (const value of values) {
+    raceObservers.get(value as object)?.();
     const [promise, leave] = enterRace in Object(value) ? (value as Entrant)[enterRace]() : [value];
     if (leave) leaves.push(leave);
     yield promise;

@@ -8,7 +8,7 @@
 
 import { notesFormat } from "./attempt.js";
 import type { Frame } from "./frame.js";
-import { enterRace, type Entrant, isLabel } from "./races.js";
+import { enterRace, type Entrant, isLabel, raceObservers } from "./races.js";
 import { digestOf } from "./requests.js";
 import type { Step, Validator } from "./step-types.js";
 import { valueOf } from "./steps.js";
@@ -54,6 +54,13 @@ export class SignalQueue {
         `task ${attempt.lease.task_id} waits for the signal "${this.name}" again, but an earlier wait is open and gets the next one; ` +
         "if the handler has given up on that wait, limit it with { timeout } or t.first");
     }
+  }
+
+  warnOfRace(): void {
+    const { cluster, lease } = this.frame.attempt;
+    cluster.warnOnce(`race ${lease.action}:${lease.target}`,
+      `task ${lease.task_id} passes the signal "${this.name}" to Promise.race or Promise.any, where a wait that loses may still take the next signal; ` +
+      "limit the wait with { timeout }, or race it with t.first");
   }
 
   /** Waits for the receiver's step, which may belong to another receiver by the time it has finished. */
@@ -137,7 +144,7 @@ export class Receiver {
   result!: Promise<unknown>;
   private settle?: (outcome: Promise<unknown>) => void;
 
-  constructor(private readonly queue: SignalQueue, public step: string, readonly opened: Promise<unknown>, readonly parse?: Validator<unknown>) {
+  constructor(readonly queue: SignalQueue, public step: string, readonly opened: Promise<unknown>, readonly parse?: Validator<unknown>) {
     this.reopen();
   }
 
@@ -193,7 +200,9 @@ export class Chain<T> implements Promise<T>, Entrant {
     if (typeof onValue !== "function") return this.extend(derive, this.listens);
     if (isLabel(onValue)) return this.extend(derive, true);
     this.receiver.listen(); // the callback may act on the signal, even after a lost race
-    return derive();
+    const derived = derive();
+    raceObservers.set(derived, () => this.receiver.queue.warnOfRace());
+    return derived;
   }
 
   catch<B = never>(onError?: Callback<unknown, B>): Promise<T | B> {
@@ -205,6 +214,7 @@ export class Chain<T> implements Promise<T>, Entrant {
   }
 
   [enterRace](): [Promise<T>, () => void] {
+    this.receiver.queue.warnOfRace();
     this.receiver.hasRaced = true;
     const inRace = this.extend(() => this.promise, true);
     return [this.promise, () => inRace.stopListening()];
