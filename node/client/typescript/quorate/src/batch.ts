@@ -2,6 +2,7 @@
 
 import type { Cluster } from "./cluster.js";
 import { type Problem, QuorateError } from "./errors.js";
+import { setImmediate } from "./real-timers.js";
 
 const maxItems = 256;
 const maxChars = 256 << 10; // at three bytes a character, below nginx's default limit of 1 MB

@@ -25,7 +25,16 @@ const wasStopped = (child: ChildProcess): boolean => child.killed || Boolean(chi
 const isRunning = (child: ChildProcess): boolean => !child.killed && child.exitCode === null && child.signalCode === null;
 const inputBytesOf = (child: ChildProcess): number | undefined => (child.stdin as Socket | null)?.bytesWritten;
 
-subscribe("child_process", (message) => {
+let isTracking = false;
+
+/** Precedes each run of a handler. Only a handler's processes count, so the import need not subscribe. */
+export function trackProcesses(): void {
+  if (isTracking) return;
+  isTracking = true;
+  subscribe("child_process", noteProcess);
+}
+
+function noteProcess(message: unknown): void {
   const frame = current.getStore();
   if (!frame) return;
   const child = (message as { process: ChildProcess }).process;
@@ -37,7 +46,7 @@ subscribe("child_process", (message) => {
     const key = keyOf(frame.attempt, entry);
     if (![...left.values()].some((earlier) => earlier.key === key)) entries.delete(entry);
   });
-});
+}
 
 function keyOf(attempt: Attempt, { child, point }: Started): string {
   return JSON.stringify([attempt.lease.task_id, point, child.spawnargs]);

@@ -2,7 +2,7 @@
 
 import { adapterHooks } from "./adapter-hooks.js";
 import type { Attempt } from "./attempt.js";
-import { stopEarlierProcesses, warnOfLeftProcess } from "./child-processes.js";
+import { stopEarlierProcesses, trackProcesses, warnOfLeftProcess } from "./child-processes.js";
 import { cleanUp } from "./cleanup.js";
 import { contextOf } from "./context.js";
 import { current } from "./current.js";
@@ -38,6 +38,7 @@ export function taskPerformer<In>(handler: Handler<In, unknown>, parse?: Validat
   requireFunction(handler);
   observeRaces();
   const perform: Performer = async (attempt) => {
+    trackProcesses();
     const settlement = await performHandler(attempt, handler, parse);
     attempt.isCleanedUp = true;
     if (attempt.cleanups) await cleanUp(attempt);
@@ -103,7 +104,7 @@ async function runHandler<In>(attempt: Attempt, handler: Handler<In, unknown>, i
     if (attempt.lease.kept_steps) await root.journal.load();
     attempt.context = contextOf(root);
     attempt.handler = handler;
-    adapterHooks.beforeHandler?.(handler);
+    adapterHooks.beforeHandler?.(handler, root);
     const result = await current.run(root, handler, attempt.context, input);
     root.checkResult?.(result);
     if (result instanceof Error) noteUncaught(attempt, result); // `return` in place of `throw`

@@ -9,6 +9,7 @@ import { Order } from "./order.js";
 import { OutageWaits } from "./outage-waits.js";
 import { type Settlement, UnreadableError } from "./outcome.js";
 import { Requests } from "./requests.js";
+import { setImmediate } from "./real-timers.js";
 import type { SignalQueue } from "./signal-queue.js";
 import type { Step } from "./step-types.js";
 import type { Signal } from "./timers.js";

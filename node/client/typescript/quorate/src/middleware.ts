@@ -6,6 +6,7 @@ import type { Attempt } from "./attempt.js";
 import { describe, stepErrorOf } from "./error-text.js";
 import type { AttemptInfo, Middleware, Outcome, StepInfo } from "./middleware-types.js";
 import type { Settlement } from "./outcome.js";
+import { setImmediate } from "./real-timers.js";
 import type { Step } from "./step-types.js";
 import { settles } from "./timers.js";
 

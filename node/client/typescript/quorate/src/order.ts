@@ -1,5 +1,6 @@
 // The order in which a handler receives the outcomes of its steps.
 
+import { setImmediate } from "./real-timers.js";
 import type { Step } from "./step-types.js";
 
 interface Turn {

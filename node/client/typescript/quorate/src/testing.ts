@@ -4,7 +4,7 @@
 //   assert.equal(run.result(), "receipt");
 //
 // A replay that differs from its steps fails the run, where a cluster would wait for a worker with other code. Unlike
-// a cluster, the runner tolerates no change in a question's text. A step's `timeout` passes in real time.
+// a cluster, the runner tolerates no change in a question's text. A step's `timeout` passes in real time, or on a test's fake timers.
 //
 // An outage is retried as on a cluster, but without jitter, so a lasting one fails the task after 30 virtual minutes.
 //
@@ -25,6 +25,7 @@ import { MemoryCluster, type MemoryTask, type Spec } from "./memory.js";
 import { checkRetry, chooseOnNewState, retry, type RetryChoice } from "./memory-retry.js";
 import { continueRollback } from "./memory-undo.js";
 import { milliseconds, requireKnown, toJSON } from "./options.js";
+import { setImmediate } from "./real-timers.js";
 import type { Step } from "./step-types.js";
 import type { Declaration } from "./task.js";
 import { Scope } from "./timers.js";

@@ -45,7 +45,7 @@ export function settles(promise: Promise<unknown>, ms: number, signal?: Signal):
       signal?.removeEventListener("abort", giveUp);
       resolve(settled);
     };
-    const giveUp = (): void => queueMicrotask(() => end(false)); // a promise that has already settled wins
+    const giveUp = (): void => void Promise.resolve(false).then(end); // a promise that has already settled wins
     const done = (): void => end(true);
     const cancel = after(ms, giveUp);
     promise.then(done, done);

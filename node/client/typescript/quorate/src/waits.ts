@@ -3,6 +3,7 @@
 import type { Frame } from "./frame.js";
 import type { Journal } from "./journal.js";
 import { failure, release, type Settlement } from "./outcome.js";
+import { clearTimeout, setTimeout } from "./real-timers.js";
 
 export const holdMs = 1000; // a handler that only waits keeps its lease this long
 
