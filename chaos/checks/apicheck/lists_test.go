@@ -24,6 +24,7 @@ func TestGoldenListsKeepReleasedLines(t *testing.T) {
 		"chaos/released/testdata/routes.txt",
 		"cmd/quorate/internal/manual/testdata/released.txt",
 		"cmd/quorate/testdata/released.txt",
+		"ledger/task/testdata/backlog_format7.txt",
 		"ledger/testdata/commands_v1.txt",
 		"ledger/testdata/records_v1.txt",
 		"ledger/testdata/records_v2.txt",
