@@ -42,9 +42,13 @@ func TestReleasedBackupContinuesDurableWork(t *testing.T) {
 	t.Run("e3ee4be-grown", func(t *testing.T) { checkGrownWorkContinues(restoreReleasedBackup(t, "e3ee4be-grown", true)) })
 	t.Run("b5ab321a", func(t *testing.T) { checkFormat5WorkContinues(restoreReleasedBackup(t, "b5ab321a", false)) })
 	t.Run("7b2c5663", func(t *testing.T) { checkFormat6WorkContinues(restoreReleasedBackup(t, "7b2c5663", false)) })
+	t.Run("fe046e8f", func(t *testing.T) {
+		tools := startToolServer(t)
+		checkFormat7WorkContinues(restoreReleasedBackup(t, "fe046e8f", false, tools.receiveCalls), tools)
+	})
 }
 
-func restoreReleasedBackup(t *testing.T, release string, paused bool) *realtime.SecureCluster {
+func restoreReleasedBackup(t *testing.T, release string, paused bool, changes ...func(*node.Config)) *realtime.SecureCluster {
 	t.Parallel()
 	source := t.TempDir()
 	unpack(t, "../../../testdata/released/"+release+".tar.zst", source)
@@ -64,6 +68,9 @@ func restoreReleasedBackup(t *testing.T, release string, paused bool) *realtime.
 		cfg.Cluster = "released"
 		cfg.ClusterKey = key
 		cfg.DataDir = restored
+		for _, change := range changes {
+			change(cfg)
+		}
 	})
 	c.Admin = c.Socket(0)
 	if paused {

@@ -35,11 +35,15 @@ func TestReleasedSecureDataOpens(t *testing.T) {
 	t.Run("e3ee4be-grown", func(t *testing.T) { checkGrownWorkContinues(openSecureData(t, "e3ee4be-grown", 5)) })
 	t.Run("b5ab321a", func(t *testing.T) { checkFormat5WorkContinues(openSecureData(t, "b5ab321a", 3)) })
 	t.Run("7b2c5663", func(t *testing.T) { checkFormat6WorkContinues(openSecureData(t, "7b2c5663", 3)) })
+	t.Run("fe046e8f", func(t *testing.T) {
+		tools := startToolServer(t)
+		checkFormat7WorkContinues(openSecureData(t, "fe046e8f", 3, tools.receiveCalls), tools)
+	})
 }
 
 // openSecureData opens a release's archive. Only one may be open at a time: all have the same cluster
 // ID, key and raft IDs, so two would merge if one reused a port that the other remembers.
-func openSecureData(t *testing.T, release string, nodes int) *realtime.SecureCluster {
+func openSecureData(t *testing.T, release string, nodes int, changes ...func(*node.Config)) *realtime.SecureCluster {
 	c := &realtime.SecureCluster{Cluster: &realtime.Cluster{T: t, Dir: t.TempDir()}}
 	t.Cleanup(c.Close)
 	unpack(t, "../../../testdata/released/"+release+".tar.zst", c.Dir)
@@ -62,6 +66,9 @@ func openSecureData(t *testing.T, release string, nodes int) *realtime.SecureClu
 	released := func(cfg *node.Config) {
 		cfg.Cluster, cfg.ClusterKey, cfg.AutoApprove = "released", key, []string{"deploy:auto"}
 		cfg.Zone = was.Zones[cfg.NodeID]
+		for _, change := range changes {
+			change(cfg)
+		}
 	}
 	for range 2 { // the second round opens what this build wrote
 		c.Open(nodes, released)
