@@ -97,9 +97,18 @@ class Baseline:
         named = {
             self._describe(key, {}, depth): member
             for key, member in members.items()
-            if key != FIELDS_SET and not (key in declared and _identity._is_default(declared[key], member))  # a deploy may add it
+            if not (key in declared and self._is_default(declared[key], member))
         }
+        named.pop(repr(FIELDS_SET), None)
         return repr([(key, self._describe(named[key], seen, depth)) for key in sorted(named)])
+
+    def _is_default(self, declared: Any, value: object) -> bool:
+        """A field that has its default does not count, because a deploy may have added it."""
+        if noted := self._noted.get(id(value)):
+            return not noted.members
+        return value is declared.default or (
+            type(value) in SCALARS and type(declared.default) in SCALARS and value == declared.default
+        )
 
 
 def _hash(text: str) -> str:
