@@ -87,7 +87,9 @@ class Ending:
         seq = history.known.get(error.step, {}).get("seq", 0)
         steps = [history.known.get(name) for outer in error._concurrent for name in (outer, *history.below.get(outer, ()))]
         steps += [history.known.get(name) for name in error._blocked]
-        return [step["name"] for step in steps if step and step["seq"] > seq and step["state"] != "failed"]
+        steps = [step for step in steps if step and step["state"] != "failed"]
+        steps += [history.known.get(name) for outer in error._beaten for name in (outer, *history.below.get(outer, ()))]
+        return [step["name"] for step in steps if step and step["seq"] > seq]
 
     def _is_passed(self, frame: Frame | None) -> bool:
         """Returns whether the operation is inside a step or race that has succeeded."""

@@ -116,6 +116,7 @@ class StepError(PermanentError):
         self._began = self._raised = 0  # the start and end of its operation, on the clock of _lineage
         self._concurrent: list[str] = []  # the operations that were in progress when it was raised
         self._blocked: list[str] = []  # those that enclosed a wait at that time
+        self._beaten: list[str] = []  # the operations of the branches that lost a race to it, whenever they began
 
     def matches(self, *classes: type[BaseException]) -> bool:
         """Like isinstance for the original exception, by the names of its class and its base classes.

@@ -22,12 +22,23 @@ def promise() -> concurrent.futures.Future[Any]:
 class Branch:
     """One contender of `first`."""
 
-    def __init__(self, label: str, saved_winner: str) -> None:
+    def __init__(self, label: str, saved_winner: str, outer: "Branch | None") -> None:
         self.label, self.saved_winner = label, saved_winner
         self.frames: list[Frame] = []
+        self.outer = outer  # the branch that contains its race
+        self.inner: list[Branch] = []  # the branches of the races in it
+        if outer:
+            outer.inner.append(self)
         self.signal_due: dict[str, object] | None = None  # the fields of the timeout, if it begins with a signal
         self.started, self.lost, self.outcome = promise(), promise(), promise()
         self.cancel: Callable[[], object] = lambda: None
+
+    def has_lost(self) -> bool:
+        return self.lost.done() or (self.outer is not None and self.outer.has_lost())
+
+    def steps(self) -> list[str]:
+        """Returns the names of its operations, including those of the races in it."""
+        return [frame.name for frame in self.frames] + [name for branch in self.inner for name in branch.steps()]
 
 
 class Frame:

@@ -70,7 +70,7 @@ class BlockingRunner:
         if self._attempt.handler_loop is running_loop():
             raise RuntimeError("a plain handler's context would block the event loop here; declare the handler with async def")
         self._attempt.check()
-        if (branch := racing.get()) and branch.lost.done():
+        if (branch := racing.get()) and branch.has_lost():
             raise Cancelled("another branch was first")
 
     async def wait(self, *futures: Future, timeout: float | None = None) -> None:

@@ -45,6 +45,7 @@ from ._runners import AsyncRunner, BlockingRunner, is_async
 from ._store import THROTTLED_SECONDS, Future, StepStore
 from ._task import Task
 from ._tries import Policy, Tries
+from ._uncaught import Uncaught
 
 MAX_CONCURRENCY = 1024
 MAX_LABEL_CHARS = 40  # of the published names in the name of their step
@@ -572,7 +573,7 @@ class Steps:
         began = time.monotonic()
         with self.operations.open(name, "first") as frame, ExitStack() as stack:
             saved = self._value(frame.name, str) if await self._kept(frame.name, "value") else ""
-            branches = [Branch(label, saved) for label in contenders]
+            branches = [Branch(label, saved, frame.branch) for label in contenders]
             starting = self._store.track_write(promise())  # an earlier branch's wait must not suspend the task yet
             try:
                 for branch in branches:  # in order, and the losers too, so that every run uses the same names
@@ -593,7 +594,16 @@ class Steps:
                     self._leave(branch, unread=True)
             await self._runner.wait(winner.outcome)
             await self._turn(frame)
+            if failure := winner.outcome.exception():
+                self._note_losers(failure, frame, [branch for branch in branches if branch is not winner])
             return winner.label, winner.outcome.result()
+
+    def _note_losers(self, failure: BaseException, race: Frame, losers: list[Branch]) -> None:
+        """A branch may start after the winner has failed. The cluster must not take it for a reaction to that failure."""
+        with self._store.lock:
+            for error in Uncaught(failure).errors:
+                error._blocked.append(race.name)
+                error._beaten += [name for branch in losers for name in branch.steps()]
 
     async def _decide(self, frame: Frame, branches: list[Branch], began: float) -> str:
         """Saves the winner, and withdraws the signals and questions that have lost."""
