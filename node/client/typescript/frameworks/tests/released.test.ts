@@ -28,7 +28,7 @@ async function load(dir: string) {
 }
 
 const current = await load(resolve("node_modules/quorate/dist"));
-const sdks = { b5ab321a: await load(compile("b5ab321a")), "7b2c5663": await load(compile("7b2c5663")), current };
+const sdks = { b5ab321a: await load(compile("b5ab321a")), "7b2c5663": await load(compile("7b2c5663")), fe046e8f: await load(compile("fe046e8f")), current };
 
 class LazyStore {
   ready = false;

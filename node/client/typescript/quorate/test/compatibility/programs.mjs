@@ -2,7 +2,8 @@
 
 import { setTimeout as timer } from "node:timers/promises";
 
-export const releases = ["b5ab321a", "7b2c5663"];
+export const beforeFormat7 = ["b5ab321a", "7b2c5663"];
+export const releases = [...beforeFormat7, "fe046e8f"];
 export const programs = [];
 
 /** `declare` gets `app`, `task`, which declares another task, and `send`, which signals the running one. It returns the handler. */
@@ -47,7 +48,7 @@ program("a retry replaces a task that it has cancelled", "done", ["7b2c5663"], (
   };
 });
 
-program("a wait does not replace a task again", "run 2", releases, ({ task }) => {
+program("a wait does not replace a task again", "run 2", beforeFormat7, ({ task }) => {
   const render = failsOnce(task);
   return async (t) => {
     const job = await render.submit();
@@ -87,7 +88,7 @@ const races = {
 };
 
 for (const [name, race] of Object.entries(races)) {
-  program(`a wait that has lost a race takes no signal: ${name}`, "yes", releases, ({ send }) => async (t) => {
+  program(`a wait that has lost a race takes no signal: ${name}`, "yes", beforeFormat7, ({ send }) => async (t) => {
     for (let round = 0; round < 3; round++) {
       const reply = await race(t);
       if (reply) return reply;
@@ -182,7 +183,7 @@ const callsOf = (fail, options) => () => {
 };
 const oversized = () => Promise.reject(new BadRequestError("too long"));
 
-program("an oversized prompt is sent once", 1, releases, callsOf(oversized));
+program("an oversized prompt is sent once", 1, beforeFormat7, callsOf(oversized));
 program("a step's own retries apply to an oversized prompt", 2, [], callsOf(oversized, { retries: 1 }));
 program("another status 400 is tried again", 3, [], callsOf(() => raise({ status: 400 })));
 program("a caught database outage falls back at once without outageWait", 3, [], callsOf(() => raise({ severity: "FATAL", code: "57P03" })));
@@ -203,7 +204,7 @@ for (const [name, error, want] of [
   program(`errorName and code of ${name}`, want, [], () => (t) => t.step("call", () => Promise.reject(error), quick).catch((e) => [e.errorName, e.code]));
 }
 
-program("a replayed StepError has the original's fields", ["BadRequestError", 400, "context_length_exceeded"], releases, () => async (t) => {
+program("a replayed StepError has the original's fields", ["BadRequestError", 400, "context_length_exceeded"], beforeFormat7, () => async (t) => {
   const { errorName, status, code } = await t.step("call", oversized, quick).catch((e) => e);
   await replay(t);
   return [errorName, status, code];

@@ -10,7 +10,7 @@ import { pathToFileURL } from "node:url";
 import ts from "typescript";
 import * as current from "../../dist/index.js";
 import { binary, startCluster } from "../cluster.mjs";
-import { programs, releases } from "./programs.mjs";
+import { beforeFormat7, programs, releases } from "./programs.mjs";
 
 async function importRelease(commit) {
   const dir = mkdtempSync(join(tmpdir(), "quorate-sdk-"));
@@ -86,7 +86,8 @@ describe("released programs", { skip: !binary && "needs QUORATE_BINARY", timeout
       await stopReleased();
       declare(upgraded);
       await handle.answer("resume/ok", "yes");
-      assert.deepEqual(await handle.result({ timeout: "1m" }).finally(work(upgraded)), ["repeated", "", 1]);
+      const want = beforeFormat7.includes(commit) ? ["repeated", "", 1] : ["lost", "E1", 1];
+      assert.deepEqual(await handle.result({ timeout: "1m" }).finally(work(upgraded)), want);
     });
   }
 });
