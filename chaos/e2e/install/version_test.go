@@ -15,13 +15,14 @@ const pyproject = pythonSDK + "/pyproject.toml"
 
 // versionPatterns finds the version in each file that states it.
 var versionPatterns = map[string]string{
-	"node/version.go":                    `const sourceVersion = "(.*)"`,
-	pyproject:                            `(?m)^version = "(.*)"`,
-	"package.json":                       `"version": "(.*)"`,
-	typescriptSDK + "/package.json":      `"version": "(.*)"`,
-	typescriptSDK + "/package-lock.json": `"version": "(.*)"`,
-	"bench/durable/package-lock.json":    `/quorate": \{\s+"version": "(.*)"`,
-	"bench/sdk/package-lock.json":        `/quorate": \{\s+"version": "(.*)"`,
+	"node/version.go":                                  `const sourceVersion = "(.*)"`,
+	pyproject:                                          `(?m)^version = "(.*)"`,
+	"package.json":                                     `"version": "(.*)"`,
+	typescriptSDK + "/package.json":                    `"version": "(.*)"`,
+	typescriptSDK + "/package-lock.json":               `"version": "(.*)"`,
+	"bench/durable/package-lock.json":                  `/quorate": \{\s+"version": "(.*)"`,
+	"node/client/typescript/clients/package-lock.json": `/quorate": \{\s+"version": "(.*)"`,
+	"bench/sdk/package-lock.json":                      `/quorate": \{\s+"version": "(.*)"`,
 }
 
 func versionIn(t *testing.T, source, file string) string {

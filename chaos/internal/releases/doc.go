@@ -14,9 +14,11 @@
 //     it. Commit data and responses as node/testdata/released/COMMIT.tar.zst, with a test that opens them. Commit the
 //     lists no later than the archive: "make apidiff" reads them from that commit. Add each list that is new in
 //     this release to TestGoldenListsKeepReleasedLines.
-//  4. Raise the version in node/version.go, package.json, package-lock.json in bench/durable and bench/sdk,
-//     node/client/python/pyproject.toml, and package.json and package-lock.json in node/client/typescript/quorate.
-//     "go test -tags e2e ./chaos/e2e/install -run Version" fails until they agree and exceed the release's.
+//  4. Raise the version in node/version.go, package.json, package-lock.json in bench/durable, bench/sdk and
+//     node/client/typescript/clients, node/client/python/pyproject.toml, and package.json and package-lock.json in
+//     node/client/typescript/quorate. "go test -tags e2e ./chaos/e2e/install -run Version" fails until they agree and
+//     exceed the release's.
+//  5. Add the release to the Go and TypeScript programs that compare SDKs; "git grep PREVIOUS_COMMIT" finds their lists.
 //
 // # Tests
 //
