@@ -22,9 +22,10 @@ def promise() -> concurrent.futures.Future[Any]:
 class Branch:
     """One contender of `first`."""
 
-    def __init__(self, label: str, saved_winner: str, outer: "Branch | None") -> None:
+    def __init__(self, label: str, saved_winner: str, outer: "Branch | None", has_thread: bool) -> None:
         self.label, self.saved_winner = label, saved_winner
         self.frames: list[Frame] = []
+        self.has_thread = has_thread
         self.outer = outer  # the branch that contains its race
         self.inner: list[Branch] = []  # the branches of the races in it
         if outer:
@@ -35,6 +36,10 @@ class Branch:
 
     def has_lost(self) -> bool:
         return self.lost.done() or (self.outer is not None and self.outer.has_lost())
+
+    def is_between_operations(self) -> bool:
+        """Returns whether its thread, or the race's, has work to do that no operation shows."""
+        return self.has_thread and not self.lost.done() and all(frame.ended for frame in self.frames)
 
     def steps(self) -> list[str]:
         """Returns the names of its operations, including those of the races in it."""

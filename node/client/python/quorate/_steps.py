@@ -573,7 +573,7 @@ class Steps:
         began = time.monotonic()
         with self.operations.open(name, "first") as frame, ExitStack() as stack:
             saved = self._value(frame.name, str) if await self._kept(frame.name, "value") else ""
-            branches = [Branch(label, saved, frame.branch) for label in contenders]
+            branches = [Branch(label, saved, frame.branch, self.is_blocking) for label in contenders]
             starting = self._store.track_write(promise())  # an earlier branch's wait must not suspend the task yet
             try:
                 for branch in branches:  # in order, and the losers too, so that every run uses the same names
@@ -650,6 +650,7 @@ class Steps:
             if not branch.lost.done():
                 branch.lost.set_result(None)
                 branch.cancel()
+                self._store.end_branch(branch)
             for frame in branch.frames:
                 self._store.end(frame)
                 if unread and frame.signal:  # the next wait gets this signal

@@ -15,7 +15,7 @@ from . import _codec
 from ._attempt import STOPPED, SUSPENDED, YIELDED, Attempt, running_loop
 from ._cluster import LONG_POLL_SECONDS, Node
 from ._errors import PermanentError, QuorateError, ReleaseError, ThrottledError
-from ._frames import Frame, enclosing, expiries, promise
+from ._frames import Branch, Frame, enclosing, expiries, promise
 from ._history import History, Json, Names
 from ._lineage import clock
 from ._link import start
@@ -76,7 +76,7 @@ class StepStore:
         self._sending = self._polling = False
         self._waits: dict[Frame, _Wait] = {}
         self._awaited: dict[str, _Wait] = {}
-        self._busy: set[object] = set()  # operations that do not wait, and unfinished background work
+        self._busy: set[object] = set()  # operations and branches that do not wait, and unfinished background work
         self._parked: dict[Frame, tuple[Future, asyncio.Task[Any] | None]] = {}
         self._idle = False
         self._changes = 0  # invalidates the suspension timer
@@ -110,6 +110,7 @@ class StepStore:
     def begin(self, frame: Frame) -> None:
         with self.lock:
             self._busy.add(frame)
+            self._busy.discard(frame.branch)
             self._changed()
 
     def end(self, frame: Frame) -> None:
@@ -122,7 +123,14 @@ class StepStore:
                 self.order.leave(frame, self._attempt.handler_loop)
                 self._unwatch(frame)
                 self._busy.discard(frame)
+                if frame.branch and frame.branch.is_between_operations():  # a suspension would wait only for the others
+                    self._busy.add(frame.branch)
                 self._changed()
+
+    def end_branch(self, branch: Branch) -> None:
+        with self.lock:
+            self._busy.discard(branch)
+            self._changed()
 
     def defer(self, frame: Frame | None, release: ReleaseError) -> None:
         """Releases the task as soon as all other running functions are saved. The operation must not continue."""
