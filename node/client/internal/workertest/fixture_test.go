@@ -54,8 +54,9 @@ func typescriptCommand(t *testing.T) []string {
 	return []string{"node", "--input-type=module", "-e", typescriptProgram, filepath.Join(dir, "worker.js")}
 }
 
-func openNode(t *testing.T) *node.Node {
-	cfg := node.Edge()
+func openNode(t *testing.T) *node.Node { return openNodeWith(t, node.Edge()) }
+
+func openNodeWith(t *testing.T, cfg node.Config) *node.Node {
 	cfg.DataDir, cfg.BootstrapExpect, cfg.AutoApprove = t.TempDir(), 1, []string{"*:*"}
 	cfg.APIAddr, cfg.PeerAddr, cfg.GossipAddr = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	cfg.Logger = slog.New(slog.DiscardHandler)
@@ -90,6 +91,7 @@ type payment struct {
 	fixture
 	id                               string
 	calls, paid, checks, began, quit atomic.Int32
+	proceed                          chan struct{} // closing it releases the requests with the query "held"
 }
 
 func (p *payment) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -102,12 +104,17 @@ func (p *payment) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		<-r.Context().Done() // responds once the caller has given up
 	case r.URL.RawQuery == "never":
 		<-p.Context().Done()
+	case r.URL.RawQuery == "held":
+		select {
+		case <-p.proceed:
+		case <-p.Context().Done():
+		}
 	}
 	fmt.Fprint(w, count)
 }
 
 func (f fixture) submit(action string, spec api.TaskSpec) *payment {
-	p := &payment{fixture: f}
+	p := &payment{fixture: f, proceed: make(chan struct{})}
 	bank := httptest.NewServer(p)
 	f.Cleanup(bank.Close)
 	spec.Action, spec.Target, spec.IdempotencyKey, spec.Input = action, f.target, uniqueName(), json.RawMessage(strconv.Quote(bank.URL))

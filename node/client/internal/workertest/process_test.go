@@ -95,13 +95,18 @@ func cancellation(f fixture) {
 	}
 }
 
-// A handler outlasts its lease because renewals move to the address that the worker has learned.
+// A handler outlasts its lease because renewals move to the address that the worker has learned. They continue while
+// its outcome is stuck. The handler advances the worker's clock, because a busy host would lose a short lease.
 func frozenNode(f fixture) {
+	var gate *renewalGate
+	f.node, gate = f.openGatedNode()
 	addr, frozen := f.freezableProxy()
+	p := f.submit("long", api.TaskSpec{LeaseSeconds: 3600})
+	gate.start(p)
 	f.startWorker(addr)
-	p := f.submit("long", api.TaskSpec{LeaseSeconds: 4})
 	p.awaitRequest(&p.began)
 	frozen.Store(true)
+	close(p.proceed)
 	p.expect(outcome{"completed", 1, 1, false})
 }
 

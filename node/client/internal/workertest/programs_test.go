@@ -25,6 +25,23 @@ async def wait_async(bank):
     finally:
         get(bank + "/stopped")
 
+def skip_half(task):
+    """Advances the worker's clock by half of the lease, and returns the new time."""
+    clock = time.monotonic
+    time.monotonic = lambda: clock() + task["lease_seconds"] / 2
+    return time.monotonic()
+
+def outlast_lease(task, bank):
+    get(bank + "/started?held")
+    for _ in range(2):
+        now = skip_half(task)
+        while task._renewed < now:
+            task.sleep(0.01)
+    task.check()
+    receipt = get(bank + "/pay")
+    skip_half(task)  # a renewal is due while the outcome is unacknowledged
+    return receipt
+
 def handle(task):
     action, bank = task["action"], task.get("input")
     if action == "check":
@@ -57,9 +74,7 @@ def handle(task):
             time.sleep(0.01)
         return get(bank + "/stopped")
     if action == "long":
-        get(bank + "/started")
-        task.sleep(4)
-        return get(bank + "/pay")
+        return outlast_lease(task, bank)
     raise {"failed": q.FailedError(), "permanent": q.PermanentError(), "notdone": q.NotDoneError(),
            "defer": q.ReleaseError(after=0.3, not_done=True)}.get(action, KeyError())
 
@@ -71,6 +86,33 @@ import { setTimeout as sleep } from "node:timers/promises";
 const [, module, url, agentId, target] = process.argv;
 const q = await import(module);
 const get = async (url, signal) => (await fetch(url, { signal })).json();
+
+// Advances the worker's clock by half of the lease, which is an hour.
+function skipHalf() {
+  const clock = performance.now.bind(performance);
+  performance.now = () => clock() + 1800_000;
+}
+
+async function outlastLease(task, bank) {
+  const send = fetch;
+  let renewed = -Infinity;
+  globalThis.fetch = async (url, options) => {
+    const sent = performance.now();
+    const response = await send(url, options);
+    if (url.endsWith("/renew") && response.ok) renewed = Math.max(renewed, sent);
+    return response;
+  };
+  await get(bank + "/started?held");
+  for (let i = 0; i < 2; i++) {
+    skipHalf();
+    const now = performance.now();
+    while (renewed < now) await sleep(10);
+  }
+  task.signal.throwIfAborted();
+  const receipt = await get(bank + "/pay");
+  skipHalf(); // a renewal is due while the outcome is unacknowledged
+  return receipt;
+}
 
 async function handler(task) {
   const bank = task.input;
@@ -95,10 +137,7 @@ async function handler(task) {
       await get(bank + "/started");
       await sleep(999_000, null, { signal: task.signal }).catch(() => {});
       return get(bank + "/stopped");
-    case "long":
-      await get(bank + "/started");
-      await sleep(4000, null, { signal: task.signal });
-      return get(bank + "/pay");
+    case "long": return outlastLease(task, bank);
   }
   throw { failed: new q.FailedError(), permanent: new q.PermanentError(), notdone: new q.NotDoneError(),
     defer: new q.ReleaseError("later", { afterMs: 300, notDone: true }) }[task.action] ?? new TypeError();
