@@ -1,7 +1,8 @@
 // Makes the model and tool calls of the Vercel AI SDK durable steps. `quorate help frameworks` is the manual.
 //
-//   const { text } = await generateText({ ...durable(t, { model, tools }), prompt });
+//   const { text } = await generateText({ ...durable(t, { model, tools, toolState: { cart } }), prompt });
 //
+// - A tool is a step. A replay restores its changes to `toolState`, and to nothing else.
 // - A tool that yields preliminary results passes on only its last one.
 // - Embeddings and images are not wrapped. Call them inside `t.step`.
 //
@@ -13,6 +14,7 @@ import type { Context } from "../types.js";
 import { asError, watchStream } from "./ai-streams.js";
 import { callSignal, rootOf } from "./calls.js";
 import { callModel, type ModelRequest, type StreamFormat, streamModel } from "./model-calls.js";
+import { declareState, type ToolStateOption } from "./named-state.js";
 import { prepareReplay } from "./restore.js";
 import { callTool, endsRun } from "./tool-calls.js";
 
@@ -22,16 +24,17 @@ type Part = Awaited<ReturnType<Model["doStream"]>>["stream"] extends ReadableStr
 
 /** Returns the settings with a model whose calls are the steps `model`, `model~2`…, and tools whose calls are the steps `tool/CALL_ID`.
  * Pass them to generateText, streamText or an agent. */
-export function durable<Settings extends { model: LanguageModel; tools?: ToolSet }>(t: Context, settings: Settings): Omit<Settings, "model"> & { model: Model } {
+export function durable<Settings extends { model: LanguageModel; tools?: ToolSet } & ToolStateOption>(t: Context, settings: Settings): Omit<Settings, "model" | "toolState"> & { model: Model } {
   const root = rootOf(t);
-  const { model, tools } = settings;
+  const { model, toolState, ...rest } = settings;
+  const { tools } = settings;
   if (!model) throw new TypeError("pass the model in an object: durable(t, { model, tools })");
-  prepareReplay(root);
+  if (!declareState(toolState)) prepareReplay(root);
   const resolved = typeof model === "string" ? (globalThis.AI_SDK_DEFAULT_PROVIDER ?? gateway).languageModel(model) : model;
   return {
-    ...settings,
+    ...rest,
     model: wrapLanguageModel({ model: resolved, middleware: middleware(root, resolved) }),
-    ...(tools && { tools: Object.fromEntries(Object.keys(tools).map((name) => [name, durableTool(root, name, tools)])) }),
+    ...(tools && { tools: Object.fromEntries(Object.keys(tools).map((name) => [name, durableTool(root, name, tools, toolState)])) }),
   };
 }
 
@@ -109,7 +112,7 @@ function streamOf(parts: AsyncIterable<Part>, reported: ReadonlySet<unknown>, wa
   });
 }
 
-function durableTool(root: Frame, name: string, tools: ToolSet): ToolSet[string] {
+function durableTool(root: Frame, name: string, tools: ToolSet, toolState?: object): ToolSet[string] {
   const tool = tools[name];
   const { execute } = tool;
   if (!execute) return tool;
@@ -124,7 +127,7 @@ function durableTool(root: Frame, name: string, tools: ToolSet): ToolSet[string]
   // The SDK hands every error of `execute` to the model. One that ends the run is therefore returned, and thrown by `toModelOutput`.
   const fatal = new Set<unknown>();
   const durableExecute: typeof run = async (input, options) => {
-    const data = { name, execute, owners: [tool, tools], context: options.context ?? Reflect.get(options, "experimental_context") };
+    const data = { name, toolState, code: () => ({ execute, owners: [tool, tools] }), context: options.context ?? Reflect.get(options, "experimental_context") };
     try {
       return await callTool(root, { id: options.toolCallId, input, tool: data, signal: options.abortSignal, caught: true }, () => run(input, options));
     } catch (error) {

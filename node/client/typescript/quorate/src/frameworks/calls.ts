@@ -10,13 +10,15 @@
 // - `model/text`, `model~2/text`, …: The text of a streamed response. Readers of the task's token stream get it
 //   as it arrives.
 // - `tool/CALL_ID`: A tool's result, or the error that the model was given. An ID of more than 64 characters is
-//   hashed. The value also has the tool's changes to its context and captured variables.
+//   hashed. The value also has the tool's changes to `toolState`; see tool-state.ts.
 // - `tool/CALL_ID/NAME`: A step, question, sleep or child inside that tool. Answer a tool's question `manager`
 //   as `tool/CALL_ID/manager`.
 // - `model/!failed3`, `model/!error3`: The third try of a call has failed, and the handler has started a step of its own.
 // - `model/!try1`, `tool/CALL_ID/!try1`: A wait in an outage. The framework gets the error only after these waits.
 // - `model/!paid1`: A stream has failed after its first text, and is repeated.
 // - `part/HASH`: A part of a result of more than 384 KiB. A result may have up to 16 MiB.
+// - `!part/HASH`: A part of a tool's changes, which a stream ticket cannot read.
+// - `!tool/state`: The task has changes to a `toolState`.
 //
 // # Rules
 //
@@ -39,7 +41,8 @@ import { Backoff, defaultRetryDelayMs, runTry, type Tries } from "../tries.js";
 import type { Context } from "../types.js";
 import { matcherOf } from "./matching.js";
 import { kept, type Outcome, save } from "./saved.js";
-import type { Change, ToolState } from "./tool-state.js";
+import type { Change } from "./timeline.js";
+import type { ToolState } from "./tool-state.js";
 
 export const adapterTries: Tries = { retries: 0, explicit: false, delayMs: 4 * defaultRetryDelayMs }; // the ordinary retries are the framework's
 

@@ -3,8 +3,10 @@
 // A replay creates these variables again. Those at the top level of a file or around the handler belong to the process,
 // which other tasks share, so they are neither saved nor restored.
 
-import { entriesOf, factoryScopes, isShared } from "./ownership.js";
-import { namesIn, type Scope, scopesOf, sourceOf, type Variables } from "./reflection.js";
+import type { Variables } from "./enclosing.js";
+import { factoryScopes, isShared } from "./ownership.js";
+import { namesIn, type Scope, scopesOf, sourceOf } from "./reflection.js";
+import { entriesOf } from "./snapshot.js";
 
 export interface ToolCode {
   execute?: unknown;

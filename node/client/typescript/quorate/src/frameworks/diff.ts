@@ -1,7 +1,8 @@
 // Describes the difference between two snapshots as a patch, which patch.ts applies in a replay.
 
 import { fingerprintOf } from "../identity.js";
-import { hasPrivateFields, isAtom, isInstance, type Kind, shared, sizeOf, type Snapshot } from "./snapshot.js";
+import { digestOf, listKey, type Origins } from "./origins.js";
+import { isAtom, isInstance, type Kind, type PrivateFields, shared, sizeOf, type Snapshot } from "./snapshot.js";
 import { pack } from "./values.js";
 
 /** Patches are stored in steps, so their format is frozen. */
@@ -24,7 +25,9 @@ export interface Edit {
   assigns?: true;
   /** The edit only leads to another one. */
   isPath?: true;
-  fields?: [key: unknown, patch: Patch][];
+  /** The digest of a list, or of an assigned variable, before the first change by a tool. A replaced field has its own. See origins.ts. */
+  was?: string;
+  fields?: [key: unknown, patch: Patch, was?: string][];
   items?: [index: number, fingerprint: string, patch: Patch][];
   splice?: { at: number; length: number; removed: string[]; added: Patch[] };
 }
@@ -47,7 +50,7 @@ export function itemFingerprint(item: Snapshot): string {
   return fingerprintOf([data(item)]);
 }
 
-function membersOf(prototype: object): string[] {
+export function membersOf(prototype: object): string[] {
   const parent = Object.getPrototypeOf(prototype);
   return parent ? [...Object.getOwnPropertyNames(prototype).filter((name) => name !== "constructor"), ...membersOf(parent)] : [];
 }
@@ -69,6 +72,11 @@ export function holderOf(value: unknown, isWritten: boolean): { value: unknown }
   return holder;
 }
 
+/** Returns whether the patch changes the field's value in place. */
+export function isInPlace(patch: Patch): boolean {
+  return "kind" in patch && !patch.base;
+}
+
 /** Returns whether the new container may be a changed copy, as in `[...items, item]`. */
 function mayBeCopy(before: Snapshot, after: Snapshot): boolean {
   if (!after.kind || before.kind !== after.kind || isInstance(before.value) || isInstance(after.value)) return false;
@@ -81,6 +89,9 @@ export class Differ {
   readonly unsaved = new Set<string>();
   /** Instances that have acquired a connection or a function, and are therefore clients. */
   private readonly clients = new WeakSet<object>();
+
+  /** With `isNamed`, the digest of a list covers its items. Otherwise it covers only the length. */
+  constructor(private readonly origins: Origins, private readonly rules: { privateFields?: PrivateFields; isNamed?: boolean }) {}
 
   /** Assigning a variable in a replay is slow, so it fills a container that started empty, and so has no other use. */
   ofVariable(before: Snapshot, after: Snapshot, name: string, isWritten: boolean): Edit | undefined {
@@ -110,39 +121,52 @@ export class Differ {
     }
     if (!before?.value && !isComplete(after)) return this.omit(path); // code that finds the place empty may fill it again
     const base = before?.value === undefined ? { value: [], kind: after.kind } : before;
-    if (after.kind && mayBeCopy(base, after)) return { ...this.edit(base, after, path), kind: after.kind, base: "copy" };
-    return this.create(after, path);
+    if (!after.kind || !mayBeCopy(base, after)) return this.create(after, path);
+    this.origins.noteCreated(after.value);
+    return { ...this.edit(base, after, path), kind: after.kind, base: "copy" };
   }
 
   private create(node: Snapshot, path: string): Patch | undefined {
     const { value, kind, up } = node;
     if (up) return { up };
+    this.origins.noteAllCreated(node);
     if (isPlain(node)) return { set: pack(value) };
     if (!kind || sizeOf(node) === undefined) return this.omit(path);
     const edit: Edit = { ...this.edit({ value: [] }, node, path), kind, base: "empty" };
     if (!isInstance(value)) return edit;
     if (this.clients.has(Object(value))) return undefined;
     const prototype = Object.getPrototypeOf(value);
-    return { ...edit, class: { name: String(prototype.constructor?.name), members: membersOf(prototype), private: hasPrivateFields(Object(value)) || undefined } };
+    return { ...edit, class: { name: String(prototype.constructor?.name), members: membersOf(prototype), private: this.rules.privateFields?.has(Object(value)) || undefined } };
   }
 
   private edit(before: Snapshot, after: Snapshot, path: string): Edit | undefined {
-    if (after.items) return this.editList(before.items ?? [], after, path);
-    const fields: [unknown, Patch][] = [];
-    for (const key of before.fields?.keys() ?? []) if (!after.fields?.has(key) && isAtom(key)) fields.push([pack(key), { remove: true }]);
+    if (after.items) return this.withListOrigin(before, this.editList(before.items ?? [], after, path));
+    const fields: NonNullable<Edit["fields"]> = [];
+    const add = (key: unknown, patch: Patch): void => {
+      const origin = this.origins.note(before.value, key, () => before.fields?.get(key));
+      const hasDigest = before.fields !== undefined && !isInPlace(patch);
+      fields.push(hasDigest ? [pack(key), patch, digestOf(origin, !this.rules.isNamed)] : [pack(key), patch]);
+    };
+    for (const key of before.fields?.keys() ?? []) if (!after.fields?.has(key) && isAtom(key)) add(key, { remove: true });
     for (const [key, field] of after.fields ?? []) {
       const previous = before.fields?.get(key);
       const inner = `${path}.${isAtom(key) ? key : "?"}`;
       const patch = this.between(previous, field, inner);
       const isAcquired = !patch && !Object.is(previous?.value, field.value);
-      if (isAcquired && path !== "context" && isInstance(after.value)) this.clients.add(Object(after.value));
+      if (isAcquired && path !== "context" && path !== "toolState" && isInstance(after.value)) this.clients.add(Object(after.value));
       if (!patch) continue;
       if (Object(key) === key) this.omit(inner);
-      else fields.push([pack(key), "set" in patch ? withOrigin(patch, previous?.value, wasWritten(before.value, key)) : patch]);
+      else add(key, "set" in patch ? withOrigin(patch, previous?.value, wasWritten(before.value, key)) : patch);
       noteWritten(after.value, key);
     }
     if (fields.length === 0) return undefined;
     return this.clients.has(Object(after.value)) ? this.omit(path) : { kind: after.kind as Kind, fields };
+  }
+
+  private withListOrigin(before: Snapshot, edit: Edit | undefined): Edit | undefined {
+    if (!edit || !before.items) return edit;
+    const origin = this.origins.note(before.value, listKey, () => before);
+    return { ...edit, was: digestOf(origin, !this.rules.isNamed || !edit.splice) };
   }
 
   private editList(old: Snapshot[], { value, kind, items: now = [] }: Snapshot, path: string): Edit | undefined {

@@ -1,15 +1,13 @@
 // Relates a tool's changes to the variables of the steps around its run, because a replay skips a finished step with its tools.
 
 import type { Frame, StepCode } from "../frame.js";
-import { variablesAround } from "./captured.js";
 import type { Edit } from "./diff.js";
-import { entriesOf, isShared } from "./ownership.js";
-import type { Variables } from "./reflection.js";
-import { isAtom, kindOf } from "./snapshot.js";
+import { entriesOf, isAtom, kindOf } from "./snapshot.js";
 import { pack, unpack } from "./values.js";
 
 const maxSearched = 10_000; // values in the variables of one step
 
+export type Variables = Map<string, unknown>;
 export type Patches = [variable: string, patch: Edit | null][];
 
 interface Place {
@@ -18,11 +16,13 @@ interface Place {
   path: [container: unknown, key: unknown][];
 }
 
-export function variablesOfStep({ run, item }: StepCode): Variables {
-  return new Map([["", item], ...variablesAround(run, true)]);
+/** Tells which data a replay can reach when it skips a step. */
+export interface Reach {
+  variablesOf(code: StepCode, caller: Frame): Variables;
+  isShared(value: unknown): boolean;
 }
 
-function placesIn(variables: Variables): Map<unknown, Place> {
+function placesIn(variables: Variables, { isShared }: Reach): Map<unknown, Place> {
   const places = new Map<unknown, Place>();
   const add = (value: unknown, place: Place): unknown => !places.has(value) && !isShared(value) && kindOf(value) && places.set(value, place);
   for (const [variable, value] of variables) add(value, { variable, path: [] });
@@ -39,18 +39,19 @@ function placesIn(variables: Variables): Map<unknown, Place> {
 export class EnclosingStep {
   private readonly places: Map<unknown, Place>;
 
-  constructor(readonly name: string, private readonly code: StepCode) {
-    this.places = placesIn(variablesOfStep(code));
+  constructor(readonly name: string, private readonly variables: () => Variables, reach: Reach) {
+    this.places = placesIn(variables(), reach);
   }
 
   /** Returns the steps up to the handler, or up to a tool, which records the changes as its own. */
-  static around(frame: Frame | undefined): EnclosingStep[] {
-    return frame?.code ? [new EnclosingStep(frame.prefix.slice(0, -1), frame.code), ...EnclosingStep.around(frame.parent)] : [];
+  static around({ code, parent, prefix }: Frame, reach: Reach): EnclosingStep[] {
+    if (!code || !parent) return [];
+    return [new EnclosingStep(prefix.slice(0, -1), () => reach.variablesOf(code, parent), reach), ...EnclosingStep.around(parent, reach)];
   }
 
   /** Returns the parts of the tool's patches that outlive the step. */
   translate(patches: Patches, ofTool: Variables): Patches {
-    const variables = variablesOfStep(this.code);
+    const variables = this.variables();
     return patches.flatMap(([name, patch]): Patches => {
       const isSameVariable = variables.has(name) && Object.is(variables.get(name), ofTool.get(name));
       if (patch && isSameVariable) return [[name, patch]];

@@ -16,6 +16,7 @@ import type { SerializerProtocol } from "@langchain/langgraph-checkpoint";
 import { PermanentError } from "../errors.js";
 import { type Frame, frameOf } from "../frame.js";
 import { callingRoot, callSignal } from "./calls.js";
+import { restoreFinishedTools } from "./restore.js";
 import { digest, kept, save } from "./saved.js";
 
 export const callLabel = "quorate_call";
@@ -73,6 +74,7 @@ class Call {
     const name = `graph.${this.method}:${digest(String(this.fields.thread_id)).slice(0, 16)}`;
     const saved = await this.root.attempt.context!.step(name, async (): Promise<{ records: string[]; recursion?: string }> => {
       const frame = frameOf(this.root);
+      restoreFinishedTools(frame);
       try {
         const result = await this.tryOnce(frame);
         if (this.method !== "stream") return { records: [await this.keep(frame, "result", result)] };

@@ -2,7 +2,10 @@
 
 import { MemorySaver } from "@langchain/langgraph-checkpoint";
 import { type Frame, frameOf } from "../frame.js";
+import { requireKnown } from "../options.js";
 import { callingRoot } from "./calls.js";
+import { declareState, type ToolStateOption } from "./named-state.js";
+import { graphPackage, privateMember, warnIfUntested } from "./private-members.js";
 import { digest, kept, save } from "./saved.js";
 import { callTool, endAttempt, endsRun } from "./tool-calls.js";
 
@@ -22,7 +25,10 @@ interface Config {
 class InterruptPositions {
   private readonly taken: number[] = [];
 
-  constructor(private readonly frame: Frame, private readonly callId: string, private readonly config?: Config) {}
+  constructor(private readonly frame: Frame, private readonly callId: string, private readonly config?: Config) {
+    const isInGraph = config?.metadata?.langgraph_step !== undefined && config.configurable?.checkpoint_ns !== undefined;
+    if (isInGraph) privateMember(graphPackage, privateMember(graphPackage, config.configurable ?? {}, "__pregel_scratchpad"), "interruptCounter");
+  }
 
   configForTry(): Config | undefined {
     const shared = this.config?.configurable?.__pregel_scratchpad;
@@ -54,12 +60,15 @@ class InterruptPositions {
 }
 
 /** Returns copies of the tools. In a handler, each call by a model is the step `tool/CALL_ID@GRAPH_STEP`, and waits out an outage.
- * A PermanentError fails the task. Elsewhere, the copies behave like the originals. */
-export function durableTools<T extends Tool>(tools: readonly T[]): T[] {
-  return tools.map((tool) => Object.assign(Object.create(Object.getPrototypeOf(tool)), tool, { invoke: (input: unknown, config?: Config) => invoke(tool, input, config) }));
+ * A PermanentError fails the task. Elsewhere, the copies behave like the originals.
+ * If tools change the handler's data, call this in the handler, as in `durableTools(tools, { toolState: { cart } })`. */
+export function durableTools<T extends Tool>(tools: readonly T[], options: ToolStateOption = {}): T[] {
+  requireKnown(options, ["toolState"]);
+  const toolState = declareState(options.toolState);
+  return tools.map((tool) => Object.assign(Object.create(Object.getPrototypeOf(tool)), tool, { invoke: (input: unknown, config?: Config) => invoke(tool, toolState, input, config) }));
 }
 
-async function invoke(tool: Tool, input: unknown, config?: Config): Promise<unknown> {
+async function invoke(tool: Tool, toolState: object | undefined, input: unknown, config?: Config): Promise<unknown> {
   const run = (options = config): Promise<unknown> => Reflect.apply(tool.invoke, tool, [input, options]);
   const root = callingRoot();
   const { type, id, args } = Object(input);
@@ -68,10 +77,11 @@ async function invoke(tool: Tool, input: unknown, config?: Config): Promise<unkn
   const { serde } = new MemorySaver();
   const call = {
     id: `${id}@${config?.metadata?.langgraph_step ?? 0}`, // a checkpoint skips earlier calls, and a provider may repeat an ID
-    input: args, tool: { name: tool.name, owners: [] }, signal: config?.signal, caught: true, pauses: isGraphBubbleUp,
+    input: args, tool: { name: tool.name, toolState }, signal: config?.signal, caught: true, pauses: isGraphBubbleUp,
   };
-  const positions = new InterruptPositions(frameOf(root), id, config);
+  warnIfUntested(root, graphPackage);
   try {
+    const positions = new InterruptPositions(frameOf(root), id, config);
     const [format, bytes] = await callTool(root, call, async () => {
       const output = await run(positions.configForTry()).finally(() => positions.save());
       return serde.dumpsTyped(isCommand(output) ? { command: { ...output } } : { output });

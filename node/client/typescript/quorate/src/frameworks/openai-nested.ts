@@ -10,9 +10,12 @@ import type { Frame } from "../frame.js";
 import { maxBackoffMs } from "../outage-waits.js";
 import { pause } from "../timers.js";
 import { adapterTries } from "./calls.js";
+import { agentsPackage, privateMember } from "./private-members.js";
+import { stateOf } from "./restore.js";
 import { digest, kept, save } from "./saved.js";
 import { type ToolCall, warnOfOutage } from "./tool-calls.js";
-import { type Change, ToolState } from "./tool-state.js";
+import type { Change } from "./timeline.js";
+import type { ToolState } from "./tool-state.js";
 
 const wrapping = new AsyncLocalStorage<(tool: Tool) => Tool>();
 /** The names of the calls so far, because a provider may repeat an ID. */
@@ -22,8 +25,8 @@ let isInstalled = false;
 /** Wraps the tools of the agents that `run` starts. `asTool` gives no access to its agent, so this extends the class. */
 export function withNestedTools<T>(wrap: (tool: Tool) => Tool, run: () => T): T {
   if (!isInstalled) {
+    const getAllTools = privateMember(agentsPackage, Agent.prototype, "getAllTools");
     isInstalled = true;
-    const { getAllTools } = Agent.prototype;
     Agent.prototype.getAllTools = function (...args) {
       const wrapper = wrapping.getStore();
       const tools = getAllTools.apply(this, args);
@@ -45,7 +48,7 @@ function claim(frame: Frame, call: ToolCall): string {
 
 export async function callNestedTool(frame: Frame, call: ToolCall, run: () => Promise<unknown>): Promise<unknown> {
   const name = claim(frame, call);
-  const state = new ToolState(frame, call.tool);
+  const state = stateOf(frame, call.tool);
   const earlier = kept(frame, name);
   if (earlier && "result" in earlier) {
     const { output, changes } = earlier.result as { output: unknown; changes: Change[] };
@@ -53,10 +56,11 @@ export async function callNestedTool(frame: Frame, call: ToolCall, run: () => Pr
     return output;
   }
   const { stepCount } = frame;
-  const output = await runThroughOutage(frame, call, state, run);
+  await state.takeTurn();
+  const output = await runThroughOutage(frame, call, state, run).finally(() => state.endTurn());
   await frame.journal.ready(); // a stop is not the tool's result
   // The changes are part of the value, because the finished agent's step restores them itself.
-  if (!earlier && frame.stepCount === stepCount) await save(frame, name, { result: { output, changes: state.changes } }, undefined);
+  if (!earlier && frame.stepCount === stepCount) await save(frame, name, { result: { output, changes: state.changes } }, undefined, 0, state.changes.length > 0);
   return output;
 }
 
@@ -67,7 +71,7 @@ async function runThroughOutage(frame: Frame, call: ToolCall, state: ToolState, 
     const started = performance.now();
     try {
       const result = await state.record(run);
-      state.warnOfCaptured("keep the data in the run's context");
+      state.search?.warnOfCaptured(state.changes, "pass the data as the run's toolState");
       return result;
     } catch (error) {
       const fault = attempt.faultOf(error, step);

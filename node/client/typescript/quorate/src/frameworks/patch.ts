@@ -4,21 +4,35 @@
 // changes. An appended item is then still appended, and a sum still grows by the same amount.
 
 import { type Assignment, type Edit, itemFingerprint, noteWritten, type Patch, wasWritten } from "./diff.js";
-import { privateFieldsOf, scopesOf, setPrivateField } from "./reflection.js";
-import { hasPrivateFields, isInstance, type Kind, kindOf, snapshotOf } from "./snapshot.js";
+import { listKey, type Origins } from "./origins.js";
+import { type Kind, kindOf, type PrivateFields, type Snapshot, snapshotOf } from "./snapshot.js";
 import { unpack } from "./values.js";
 
-export interface Surroundings {
+type Fingerprint = (item: unknown) => string;
+export type WantedClass = NonNullable<Edit["class"]>;
+
+/** The patchers of one change share this. */
+export interface Restoration {
+  origins: Origins;
+  /** The data as the replay found it when it reached the tool. */
+  atCall: Snapshot[];
+  /** The containers that the change has edited. One with two paths has its edit in both. */
+  edited: Set<unknown>;
+}
+
+export interface Surroundings extends Restoration {
+  privateFields?: PrivateFields;
+  isNamed?: boolean;
   /** Returns whether the container is shared, or has outlived an earlier run and so has the changes already. */
   isRetained(container: object): boolean;
-  /** Returns the values among which a class may be found. */
-  visible(): unknown[];
+  /** Returns the prototype of the class. `neighbours` are the objects around the instance. */
+  findPrototype(wanted: WantedClass, neighbours: unknown[]): object | undefined;
+  /** Reports a field that differs from the first run. If it returns, the field keeps its value. */
+  onReloaded(field: string): void;
   warn(problem: string): void;
   /** Fails the task, and returns the error to throw. */
   fail(problem: string): Error;
 }
-
-const fingerprint = (item: unknown): string => itemFingerprint(snapshotOf(item));
 
 function copyOf(kind: Kind, original?: unknown): object {
   const items = (kindOf(original) === kind ? original : []) as [];
@@ -29,61 +43,86 @@ function copyOf(kind: Kind, original?: unknown): object {
 
 /** Applies the patches of one change. */
 export class Patcher {
-  /** A container with two paths has its edit in both. */
-  private readonly edited = new Set<unknown>();
-
   constructor(private readonly surroundings: Surroundings) {}
 
-  /** Returns the new value. `path` has the enclosing containers. */
-  apply(value: unknown, patch: Patch, path: object[] = []): unknown {
+  /** Returns the new value. `label` names it in messages, and `path` has the enclosing containers. */
+  apply(value: unknown, patch: Patch, label: string, path: object[] = []): unknown {
+    const { edited, origins } = this.surroundings;
     if ("remove" in patch) return undefined;
-    if ("set" in patch) return unpack(patch.set);
+    if ("set" in patch) return this.created(unpack(patch.set));
     if ("up" in patch) return path.at(-patch.up);
     const isNew = patch.base !== undefined || value === undefined || value === null;
     const target = isNew ? copyOf(patch.kind, patch.base === "copy" ? value : undefined) : value as object;
+    if (isNew) origins.noteCreated(target);
     if (kindOf(target) !== patch.kind) throw this.surroundings.fail(`its changes belong to a value of type ${patch.kind}; give the changed code a new target`);
-    if ((this.edited.has(target) && !patch.isPath) || this.surroundings.isRetained(target)) return target;
-    if (!patch.isPath) this.edited.add(target);
+    if ((edited.has(target) && !patch.isPath) || this.surroundings.isRetained(target)) return target;
+    if (!patch.isPath) edited.add(target);
     if (patch.base === "copy" && wasWritten(value, "length")) noteWritten(target, "length");
     const inner = [...path, target];
-    for (const [key, field] of patch.fields ?? []) this.editField(target, unpack(key), field, inner);
-    if (patch.items || patch.splice) this.editList(target as unknown[] | Set<unknown>, patch, inner);
+    for (const field of patch.fields ?? []) this.editField(target, field, label, inner);
+    if (patch.items || patch.splice) this.editList(target as unknown[] | Set<unknown>, patch, label, inner);
     return patch.class ? Object.setPrototypeOf(target, this.prototypeOf(patch.class, [value, ...path])) : target;
   }
 
-  private editField(target: object, key: unknown, patch: Patch, path: object[]): void {
+  private snapshotOf(value: unknown): Snapshot {
+    const { privateFields, isNamed } = this.surroundings;
+    return snapshotOf(value, { privateFields, isNamed });
+  }
+
+  private readonly fingerprint = (item: unknown): string => itemFingerprint(this.snapshotOf(item));
+
+  private created(value: unknown): unknown {
+    if (kindOf(value)) this.surroundings.origins.noteAllCreated(this.snapshotOf(value));
+    return value;
+  }
+
+  /** Returns whether the field began as it did in the first run. */
+  private isOriginal(container: object, key: unknown, value: unknown, was: string | undefined, label: string): boolean {
+    const { origins, atCall, onReloaded } = this.surroundings;
+    const isOriginal = origins.check(container, key, () => this.snapshotOf(value), was, atCall);
+    if (!isOriginal) onReloaded(label);
+    return isOriginal;
+  }
+
+  private editField(target: object, [packed, patch, was]: NonNullable<Edit["fields"]>[number], outer: string, path: object[]): void {
+    const { privateFields, isNamed } = this.surroundings;
+    const key = unpack(packed);
     const name = key as string;
-    if ("remove" in patch) return void (target instanceof Map ? target.delete(key) : Reflect.deleteProperty(target, name));
-    const isPrivate = !(target instanceof Map) && name.startsWith("#") && hasPrivateFields(target);
-    const holder = isPrivate ? privateFieldsOf(target) : target;
+    const label = `${outer}.${name}`;
+    const isPrivate = !(target instanceof Map) && name.startsWith("#") && privateFields?.has(target);
+    const holder = isPrivate ? privateFields?.read(target) : target;
     const old: unknown = holder instanceof Map ? holder.get(name) : Object.getOwnPropertyDescriptor(target, name)?.value;
-    if (!old && "class" in patch && patch.class && !this.findPrototype(patch.class, path)) { // the code may create it on demand
+    if (!this.isOriginal(target, key, old, was, label)) return;
+    if ("remove" in patch) return void (target instanceof Map ? target.delete(key) : Reflect.deleteProperty(target, name));
+    if (!isNamed && !old && "class" in patch && patch.class && !this.surroundings.findPrototype(patch.class, path)) { // the code may create it on demand
       return this.surroundings.warn(`has stored an instance of ${patch.class.name}, which a replay cannot create again; if the handler needs it, store plain data instead`);
     }
-    const value = "set" in patch ? assign(old, patch, wasWritten(target, key)) : this.apply(old, patch, path);
+    const value = "set" in patch ? this.created(assign(old, patch, wasWritten(target, key))) : this.apply(old, patch, label, path);
     if (Object.is(value, old) && old !== undefined) return;
     noteWritten(target, key);
     if (target instanceof Map) return void target.set(key, value);
     const descriptor = Object.hasOwn(target, name) ? { value } : { value, enumerable: true, writable: true, configurable: true };
-    const isSet = isPrivate ? setPrivateField(target, name, value) : Reflect.defineProperty(target, name, descriptor);
+    const isSet = isPrivate ? privateFields?.write(target, name, value) : Reflect.defineProperty(target, name, descriptor);
     if (!isSet) throw this.surroundings.fail(`the field "${name}" cannot be assigned; make it public and writable`);
   }
 
-  private editList(target: unknown[] | Set<unknown>, { items = [], splice }: Edit, path: object[]): void {
+  private editList(target: unknown[] | Set<unknown>, { items = [], splice, was }: Edit, label: string, path: object[]): void {
+    if (!this.isOriginal(target, listKey, target, was, label)) return;
+    const { fingerprint } = this;
     let list = [...target];
-    const indexes = items.map(([index, wanted]) => locate(list, index, wanted));
+    const indexes = items.map(([index, wanted]) => locate(list, index, wanted, fingerprint));
     for (const [i, [index, , patch]] of items.entries()) {
       const at = indexes[i] < 0 ? index : indexes[i];
       if (at >= list.length) throw this.surroundings.fail("it has changed an item that the list no longer has; load the list in a step, and let a tool add items only after its waits");
-      list[at] = this.apply(list[at], patch, path);
+      list[at] = this.apply(list[at], patch, `${label}[${at}]`, path);
     }
     if (splice) {
-      const added = splice.added.map((patch) => this.apply(undefined, patch, path));
-      // The handler may load the list from a store to which the tool has written too.
-      const isReloaded = list.length !== splice.length && !wasWritten(target, "length");
+      const added = splice.added.map((patch) => this.apply(undefined, patch, `${label}[]`, path));
+      // Steps of older SDKs have no digest, so only its items show that the handler has loaded the list again.
+      const isReloaded = was === undefined && list.length !== splice.length && !wasWritten(target, "length");
       const hasItems = isReloaded && added.length > 0 && added.every((item, i) => fingerprint(item) === fingerprint(list[splice.at + i]));
       if (!hasItems) {
-        list = spliced(list, splice, added);
+        list = spliced(list, splice, added, fingerprint);
         noteWritten(target, "length");
       }
     }
@@ -96,19 +135,12 @@ export class Patcher {
     }
   }
 
-  private findPrototype(wanted: NonNullable<Edit["class"]>, neighbours: unknown[]): object | undefined {
-    const find = (values: unknown[]): object | undefined => Object(values.find((each) => typeof each === "function" && each.name === wanted.name)).prototype;
-    const classes = neighbours.filter((each) => each && isInstance(each)).map((each) => Object(each).constructor);
-    const aroundClasses = (): unknown[] => classes.flatMap(scopesOf).flatMap(({ variables }) => [...variables.values()]);
-    return wanted.private ? undefined : find([...classes, ...this.surroundings.visible()]) ?? find(aroundClasses());
-  }
-
   /** Without its class, an instance keeps its fields, and the use of a method or a getter fails the task. */
-  private prototypeOf(wanted: NonNullable<Edit["class"]>, neighbours: unknown[]): object {
+  private prototypeOf(wanted: WantedClass, neighbours: unknown[]): object {
     const get = (): never => {
       throw this.surroundings.fail(`it has stored an instance of ${wanted.name}, which cannot be created again; store plain data instead`);
     };
-    return this.findPrototype(wanted, neighbours) ?? Object.create(Object.prototype, Object.fromEntries(wanted.members.map((name) => [name, { get }])));
+    return this.surroundings.findPrototype(wanted, neighbours) ?? Object.create(Object.prototype, Object.fromEntries(wanted.members.map((name) => [name, { get }])));
   }
 }
 
@@ -119,14 +151,14 @@ function assign(old: unknown, { set, from, relative }: Assignment, isWritten: bo
 }
 
 /** Returns the index of the item, which is probably `index`, or -1. */
-function locate(list: unknown[], index: number, wanted: string): number {
+function locate(list: unknown[], index: number, wanted: string, fingerprint: Fingerprint): number {
   return index < list.length && fingerprint(list[index]) === wanted ? index : list.findIndex((item) => fingerprint(item) === wanted);
 }
 
-function spliced(list: unknown[], { at, length, removed }: NonNullable<Edit["splice"]>, added: unknown[]): unknown[] {
+function spliced(list: unknown[], { at, length, removed }: NonNullable<Edit["splice"]>, added: unknown[], fingerprint: Fingerprint): unknown[] {
   if (list.length === length) return [...list.slice(0, at), ...added, ...list.slice(at + removed.length)];
   for (const wanted of removed) {
-    const index = locate(list, at, wanted);
+    const index = locate(list, at, wanted, fingerprint);
     if (index >= 0) list.splice(index, 1);
   }
   const index = at + removed.length === length ? list.length : at;

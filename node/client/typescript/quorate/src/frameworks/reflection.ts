@@ -1,11 +1,12 @@
 // Reads the variables of a closure and the private fields of an object, for which JavaScript has no reflection.
 //
-// It uses an inspector session within the process, which is synchronous and opens no port.
+// It uses an inspector session within the process, which is synchronous and opens no port. The session starts at its first use.
 
 import type { Debugger, Runtime, Session } from "node:inspector";
+import { createRequire } from "node:module";
 import { runInThisContext } from "node:vm";
-
-export type Variables = Map<string, unknown>;
+import type { Variables } from "./enclosing.js";
+import type { PrivateFields } from "./snapshot.js";
 
 export interface Scope {
   /** It is the top level of a file. */
@@ -33,18 +34,23 @@ const slotKey = "quorate.reflection";
 const slotExpression = `globalThis[Symbol.for("${slotKey}")]`;
 
 let session: Session | undefined;
+let hasConnected = false;
 let disabling: NodeJS.Timeout | undefined;
 
-/** Resolves to whether the runtime has an inspector. Without it, the functions below find nothing. */
-export const canReflect: Promise<boolean> = import("node:inspector").then((inspector) => {
-  const opened = new inspector.Session();
-  opened.connect();
-  session = opened;
-  return scopesOf(post).length > 0;
-}).catch(() => {
-  session = undefined;
-  return false;
-});
+/** Returns whether the runtime has an inspector. Without it, the functions below find nothing. */
+export function canReflect(): boolean {
+  if (hasConnected) return session !== undefined;
+  hasConnected = true;
+  try {
+    const inspector = createRequire(process.execPath)("node:inspector") as { Session: typeof Session }; // a bundle may have no import.meta.url
+    session = new inspector.Session();
+    session.connect();
+    if (scopesOf(post).length === 0) session = undefined;
+  } catch {
+    session = undefined;
+  }
+  return session !== undefined;
+}
 
 function post<Reply>(method: string, parameters: object): Reply | undefined {
   let reply: unknown;
@@ -64,7 +70,7 @@ function withSlot<T>(slot: unknown[], use: () => T): T {
 }
 
 function read(target: object, select: (all: Properties) => Runtime.InternalPropertyDescriptor[] | undefined): Variables {
-  if (!session) return new Map();
+  if (!canReflect()) return new Map();
   const slot: unknown[] = [target];
   return withSlot(slot, () => {
     const objectId = post<Runtime.EvaluateReturnType>("Runtime.evaluate", { expression: `${slotExpression}[0]`, objectGroup })?.result.objectId;
@@ -112,7 +118,7 @@ export function namesIn(code: unknown): Set<string> {
  * Only the debugger can reach a variable, so this pauses and resumes the thread within the call. */
 export function accessorsOfCallers(names: string[]): Accessor[] {
   const valid = names.filter((name) => name.match(identifiers)?.[0] === name); // they come from saved steps
-  if (!session || valid.length === 0) return [];
+  if (valid.length === 0 || !canReflect() || !session) return [];
   const literals = valid.map((name) => `{ name: "${name}", get: () => ${name}, set() { ${name} = arguments[0]; } }`);
   const expression = `void ${slotExpression}.push(${literals})`;
   const onPause = ({ params: { callFrames } }: { params: Debugger.PausedEventDataType }): void => {
@@ -133,13 +139,24 @@ export function accessorsOfCallers(names: string[]): Accessor[] {
 }
 
 /** Returns the fields by their names, such as "#items". */
-export function privateFieldsOf(instance: object): Variables {
+function privateFieldsOf(instance: object): Variables {
   return read(instance, (all) => all.privateProperties);
 }
 
 /** Returns whether the field has the value now. */
-export function setPrivateField(instance: object, name: string, value: unknown): boolean {
+function setPrivateField(instance: object, name: string, value: unknown): boolean {
   if (!privateFieldsOf(instance).has(name)) return false; // so that only a declared name is evaluated
   withSlot([instance, value], () => post("Runtime.evaluate", { expression: `void (${slotExpression}[0].${name} = ${slotExpression}[1])`, replMode: true }));
   return Object.is(privateFieldsOf(instance).get(name), value);
 }
+
+const declaresPrivate = new WeakMap<object, boolean>();
+
+function hasPrivateFields(value: object): boolean {
+  const prototype = Object.getPrototypeOf(value);
+  if (!prototype) return false;
+  if (!declaresPrivate.has(prototype)) declaresPrivate.set(prototype, /\.#[\w$]/.test(String(prototype.constructor)) || hasPrivateFields(prototype));
+  return declaresPrivate.get(prototype) === true;
+}
+
+export const inspectedFields: PrivateFields = { has: hasPrivateFields, read: privateFieldsOf, write: setPrivateField };

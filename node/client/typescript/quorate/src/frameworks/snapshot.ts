@@ -1,13 +1,14 @@
 // A copy of the data that a tool can change. Taking it calls no getter.
 
 import { types } from "node:util";
-import { privateFieldsOf } from "./reflection.js";
 
 /** In one variable, or in one member of a context. */
 export const maxValues = 100_000;
 /** Once a tool call has compared this many values, it watches only small variables. */
 const maxCompared = 5_000_000;
 const maxSmallValues = 2_000;
+/** In one field of a toolState. It bounds the walk of objects that refer to each other by many paths. */
+const maxNamedValues = 5_000_000;
 const bytesPerValue = 256; // of a buffer
 const maxDepth = 200;
 const clientMethods = ["emit", "dispatchEvent", "connect", "disconnect", "destroy", "fetch", "request", "query"];
@@ -24,6 +25,16 @@ export interface Snapshot {
   stamp?: unknown;
   /** The value is the container that many levels above, in a cycle. */
   up?: number;
+  /** The items of an array without objects, for a fast comparison. */
+  flat?: unknown[];
+}
+
+/** Reaches an instance's fields with names such as "#items". Only the search for captured variables can. */
+export interface PrivateFields {
+  has(instance: object): boolean;
+  read(instance: object): Map<string, unknown>;
+  /** Returns whether the field has the value now. */
+  write(instance: object, name: string, value: unknown): boolean;
 }
 
 class TooLargeError extends Error {}
@@ -57,22 +68,47 @@ function descriptorOf(value: object | null, name: string): PropertyDescriptor | 
   return value ? Object.getOwnPropertyDescriptor(value, name) ?? descriptorOf(Object.getPrototypeOf(value), name) : undefined;
 }
 
-const declaresPrivate = new WeakMap<object, boolean>();
-
-export function hasPrivateFields(value: object): boolean {
-  const prototype = Object.getPrototypeOf(value);
-  if (!prototype) return false;
-  if (!declaresPrivate.has(prototype)) declaresPrivate.set(prototype, /\.#[\w$]/.test(String(prototype.constructor)) || hasPrivateFields(prototype));
-  return declaresPrivate.get(prototype) === true;
-}
-
 export function publicFieldsOf(value: object): [string, unknown][] {
   return Object.keys(value).map((key) => [key, Object.getOwnPropertyDescriptor(value, key)?.value]);
 }
 
-export function fieldsOf(value: object): Iterable<[unknown, unknown]> {
+/** Returns the items or the public fields. It calls no getter and no proxy. */
+export function entriesOf(value: unknown): Iterable<[unknown, unknown]> {
+  if (Object(value) !== value || types.isProxy(value) || ArrayBuffer.isView(value)) return [];
+  if (Array.isArray(value) || types.isMap(value) || types.isSet(value)) return value.entries();
+  try {
+    return publicFieldsOf(Object(value));
+  } catch {
+    return []; // a module that is still loading
+  }
+}
+
+function fieldsOf(value: object, privateFields?: PrivateFields): Iterable<[unknown, unknown]> {
   if (types.isMap(value)) return value;
-  return hasPrivateFields(value) ? [...publicFieldsOf(value), ...privateFieldsOf(value)] : publicFieldsOf(value);
+  return privateFields?.has(value) ? [...publicFieldsOf(value), ...privateFields.read(value)] : publicFieldsOf(value);
+}
+
+/** Returns whether the snapshot's public data is unchanged. It copies nothing, because most data is only read. */
+function isCurrent({ value, kind, items, fields, stamp, flat }: Snapshot): boolean {
+  if (!kind) return stamp === undefined || Object.is(stamp, stampOf(value as object));
+  if (flat) return hasItems(value as unknown[], flat);
+  const isSame = (member: unknown, node?: Snapshot): boolean => node !== undefined && Object.is(member, node.value) && isCurrent(node);
+  let count = 0;
+  if (items) {
+    for (const item of value as Iterable<unknown>) if (!isSame(item, items[count++])) return false;
+    return count === items.length;
+  }
+  for (const [key, field] of fieldsOf(value as object)) {
+    if (!isSame(field, fields?.get(key))) return false;
+    count++;
+  }
+  return count === fields?.size;
+}
+
+function hasItems(list: unknown[], items: unknown[]): boolean {
+  if (list.length !== items.length) return false;
+  for (let i = 0; i < items.length; i++) if (list[i] !== items[i] && !Object.is(list[i], items[i])) return false;
+  return true;
 }
 
 function stampOf(value: object): unknown {
@@ -87,6 +123,9 @@ export interface Rules {
   /** Returns whether the container belongs to other tasks too. */
   isShared(container: object): boolean;
   onTooLarge(name: string, limit: number): void;
+  privateFields?: PrivateFields;
+  /** The program has named the data, so all of it is watched for as long as the tool runs. */
+  isNamed?: boolean;
 }
 
 export class Snapshots {
@@ -98,15 +137,16 @@ export class Snapshots {
   constructor(private readonly rules: Rules) {}
 
   /** A context is entered even if it has a client's methods, and each of its members has its own limit. */
-  ofContext(context: unknown): Snapshot {
-    if (kindOf(context) !== "object" || this.rules.isShared(Object(context))) return this.of("context", context);
-    const fields = [...fieldsOf(Object(context))].map(([key, field]) => [key, this.of(`context.${key}`, field, [context])] as const);
+  ofContext(context: unknown, name = "context"): Snapshot {
+    if (kindOf(context) !== "object" || this.rules.isShared(Object(context))) return this.of(name, context);
+    const fields = [...fieldsOf(Object(context), this.rules.privateFields)].map(([key, field]) => [key, this.of(`${name}.${key}`, field, [context])] as const);
     return { value: context, kind: "object", fields: new Map(fields) };
   }
 
   of(name: string, value: unknown, path: unknown[] = []): Snapshot {
     if (this.tooLarge.has(Object(value))) return { value };
-    const limit = this.compared < maxCompared ? maxValues : maxSmallValues;
+    const searchLimit = this.compared < maxCompared ? maxValues : maxSmallValues;
+    const limit = this.rules.isNamed ? maxNamedValues : searchLimit;
     this.left = limit;
     try {
       const snapshot = this.copy(value, [...path], this.latest.get(name));
@@ -128,9 +168,10 @@ export class Snapshots {
     if (!Object.is(old?.value, value)) old = undefined;
     if (typeof value !== "object" || value === null) return old ?? { value };
     if (path.includes(value)) return { value, up: path.length - path.indexOf(value) };
+    if (this.rules.isNamed && old && !old.up && isCurrent(old)) return old;
     const kind = old?.kind ?? kindOf(value);
     if (!kind || (!old?.kind && isClient(value))) return { value, stamp: stampOf(value) };
-    if (this.rules.isShared(value)) return old?.stamp === shared ? old : sharedSnapshot(value, kind);
+    if (this.rules.isShared(value)) return old?.stamp === shared ? old : sharedSnapshot(value, kind, this.rules.privateFields);
     path.push(value);
     let isSame = true;
     const copyMember = (member: unknown, previous?: Snapshot): Snapshot => {
@@ -141,9 +182,10 @@ export class Snapshots {
     const node: Snapshot = { value, kind };
     if (kind === "array" || kind === "set") {
       node.items = Array.from(value as unknown[], (item, i) => copyMember(item, old?.items?.[i]));
+      if (this.rules.isNamed && Array.isArray(value) && value.every((item) => typeof item !== "object")) node.flat = value.slice();
     } else {
       node.fields = new Map();
-      for (const [key, field] of fieldsOf(value)) node.fields.set(key, copyMember(field, old?.fields?.get(key)));
+      for (const [key, field] of fieldsOf(value, this.rules.privateFields)) node.fields.set(key, copyMember(field, old?.fields?.get(key)));
     }
     path.pop();
     return old && isSame && sizeOf(old) === sizeOf(node) ? old : node;
@@ -155,14 +197,14 @@ export function sizeOf({ items, fields }: Snapshot): number | undefined {
 }
 
 /** Returns a snapshot that also enters shared containers. */
-export function snapshotOf(value: unknown): Snapshot {
-  return new Snapshots({ isShared: () => false, onTooLarge() {} }).of("", value);
+export function snapshotOf(value: unknown, rules: Pick<Rules, "privateFields" | "isNamed"> = {}): Snapshot {
+  return new Snapshots({ ...rules, isShared: () => false, onTooLarge() {} }).of("", value);
 }
 
 /** Its members are copied only if a tool stores the container. */
-function sharedSnapshot(value: object, kind: Kind): Snapshot {
+function sharedSnapshot(value: object, kind: Kind, privateFields?: PrivateFields): Snapshot {
   let copy: Snapshot | undefined;
-  const copied = (): Snapshot => (copy ??= snapshotOf(value));
+  const copied = (): Snapshot => (copy ??= snapshotOf(value, { privateFields }));
   return { value, kind, stamp: shared, get items() { return copied().items; }, get fields() { return copied().fields; } };
 }
 

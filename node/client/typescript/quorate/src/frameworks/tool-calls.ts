@@ -8,9 +8,9 @@ import { awaitingTool } from "../tool-waits.js";
 import { Backoff, type Tries } from "../tries.js";
 import { adapterTries, type Failed, keepFailure, noteFailure, perform, type Policy, replayFailedTry } from "./calls.js";
 import { matcherOf } from "./matching.js";
-import { canReflect } from "./reflection.js";
-import { digest, type Outcome } from "./saved.js";
-import { type ToolData, ToolState } from "./tool-state.js";
+import { pausedSuffix, stateOf, type ToolData } from "./restore.js";
+import { digest, type Outcome, save } from "./saved.js";
+import type { ToolState } from "./tool-state.js";
 
 export interface ToolCall {
   id: string;
@@ -70,17 +70,18 @@ export async function callTool(root: Frame, call: ToolCall, run: () => PromiseLi
   const { journal, attempt } = frame;
   const matcher = matcherOf(frame);
   const identity = [call.tool.name, call.input];
-  const state = new ToolState(frame, call.tool);
+  const state = stateOf(frame, call.tool);
   let step = "";
   try {
     step = await matcher.claim({ name: toolStep(call.id), identity, request: identity, stage: identity });
-    if (!await canReflect) attempt.cluster.warnOnce("reflection", "this runtime has no node:inspector, so a replay loses a tool's changes to captured variables; keep them in the run's context");
+    await (journal.get(step) ? undefined : state.takeTurn());
     await replayFailedTry(frame, step, 1, state);
     return await perform(frame, step, policyOf(frame, step, call, state), () => awaitingTool(() => state.record(run)));
   } catch (error) {
     const isAboutTask = journal.fatal || attempt.reason() || error instanceof ReleaseError;
     if (isAboutTask && (call.caught || call.substitute?.())) return await endAttempt(frame, error);
     const isOutcome = call.caught && journal.get(step);
+    if (step && call.pauses?.(error)) await savePaused(frame, step, state);
     if (!step || isOutcome || call.pauses?.(error)) throw error;
     const failed: Failed = { step, error, tries: 1, changes: state.changes };
     noteFailure(frame, failed);
@@ -88,8 +89,15 @@ export async function callTool(root: Frame, call: ToolCall, run: () => PromiseLi
     await failed.saving;
     throw error;
   } finally {
+    state.endTurn();
     matcher.leave(step);
   }
+}
+
+/** The run's step ends with the pause, and the tool starts again in a later step. Its changes so far stay, as in the framework. */
+async function savePaused(frame: Frame, step: string, { changes }: ToolState): Promise<void> {
+  const name = step + pausedSuffix;
+  if (changes.length > 0 && !frame.journal.get(name)) await save(frame, name, { result: null, changes }, matcherOf(frame).labelOf(step));
 }
 
 /** Keeps an error from the model. The promise stays pending, as it does in a suspension. */

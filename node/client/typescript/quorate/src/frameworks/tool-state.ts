@@ -1,201 +1,125 @@
-// Records the changes that a tool makes to its context and its captured variables, and restores them in a replay.
+// Records the changes that one tool call makes, and restores them in a replay.
 //
-// Parallel tools and the handler's own code change the same data, and a replay skips only the tools that have finished.
-// Each change must therefore be attributed to its author. An async hook tells when control passes between them, and the
-// data is compared at those points. The hook is enabled only while a tool with such data runs.
+// The data is the toolState that the program has named (named-state.ts). For a program without that option, it is what
+// the search finds (search.ts). timeline.ts decides when the tool is the author of a change.
 
-import { AsyncResource, createHook, executionAsyncResource } from "node:async_hooks";
-import { randomBytes } from "node:crypto";
-import { types } from "node:util";
-import type { Attempt } from "../attempt.js";
+import { AsyncResource } from "node:async_hooks";
 import { current } from "../current.js";
 import { describe } from "../error-text.js";
-import type { Frame, StepCode } from "../frame.js";
-import { Captured, type ToolCode } from "./captured.js";
-import { Differ, type Edit, holderOf } from "./diff.js";
-import { EnclosingStep, type Patches, variablesOfStep } from "./enclosing.js";
-import { seenAt, tick } from "./ownership.js";
-import { Patcher } from "./patch.js";
-import type { Accessor } from "./reflection.js";
-import { type Snapshot, Snapshots } from "./snapshot.js";
+import type { Frame } from "../frame.js";
+import { inheriting, NamedState } from "./named-state.js";
+import { tick } from "./origins.js";
+import type { Search } from "./search.js";
+import { entriesOf, kindOf, type Snapshot } from "./snapshot.js";
+import { type Change, exclusively, hasHooks, onSwitch, type Recorder, type Timeline, timelineOf } from "./timeline.js";
+import { ToolLog } from "./tool-log.js";
 
-export interface ToolData extends ToolCode {
+type Snapshots = Map<string, Snapshot>;
+
+export interface NamedTool {
   name: string;
   context?: unknown;
-  /** The step around the tool, if a replay skips it. */
-  skipped?: StepCode;
+  /** The tool's toolState, followed by that of its run if they differ. */
+  states: object[];
 }
 
-/** The changes of one tool between two switches of control. */
-export interface Change {
-  id: string;
-  tool: string;
-  /** Orders the changes of parallel tools. */
-  at: number;
-  /** For every variable, so that a renamed one can be recognized. */
-  patches: Patches;
-  /** The same for the variables of each step around the run. */
-  enclosing?: [step: string, patches: Patches][];
-}
+/** The call that runs in each tool's frame. */
+const running = new WeakMap<Frame, ToolState>();
+/** Among the calls within one tool or attempt, the end of the latest turn on each object. */
+const turns = new WeakMap<object, Map<unknown, Promise<void>>>();
 
-const contextName = ""; // no variable has it
-
-/** The changes of one attempt, in the order in which every replay applies them. */
-class Timeline {
-  readonly recording = new Set<ToolState>();
-  readonly startedAt = tick();
-  /** When each change was made or restored, by its ID. The next try of an enclosing step meets it again. */
-  readonly appliedAt = new Map<string, number>();
-  /** The names of the variables that tools have assigned. */
-  readonly assigned = new Set<string>();
-  readonly accessors: Accessor[] = [];
-  private readonly pending: { at: number; apply(): void }[] = [];
-  private restoredAt = 0;
-  /** Those that tools have made since the last restored one. */
-  private recent: Change[] = [];
-
-  add(content: Omit<Change, "at" | "id">): Change {
-    const change = { id: randomBytes(6).toString("hex"), at: (this.recent.at(-1)?.at ?? this.restoredAt) + 1, ...content };
-    this.recent.push(change);
-    this.appliedAt.set(change.id, tick());
-    return change;
-  }
-
-  expect(at: number, apply: () => void): void {
-    this.pending.push({ at, apply });
-    this.pending.sort((a, b) => a.at - b.at);
-  }
-
-  restore(until: number): void {
-    while (this.pending.length > 0 && this.pending[0].at <= until) {
-      const [{ at, apply }] = this.pending.splice(0, 1);
-      const gap = (at - this.restoredAt) / (this.recent.length + 1);
-      for (const [i, change] of this.recent.entries()) change.at = this.restoredAt + gap * (i + 1);
-      this.recent = [];
-      this.restoredAt = Math.max(at, this.restoredAt);
-      apply();
-    }
-  }
-}
-
-const timelines = new WeakMap<Attempt, Timeline>();
-
-export function timelineOf(attempt: Attempt): Timeline {
-  if (!timelines.has(attempt)) timelines.set(attempt, new Timeline());
-  return timelines.get(attempt) as Timeline;
-}
-
-let recordings = 0;
-let switching = false; // the inspector's callbacks run the hook too
-const hook = createHook({ before: () => onSwitch(!types.isPromise(executionAsyncResource())) });
-
-/** A callback has the async context in which its connection was opened, so it does not show that the handler is running. */
-function onSwitch(isCallback = false): void {
-  const frame = current.getStore();
-  const recording = frame && timelines.get(frame.attempt)?.recording;
-  if (switching || !recording?.size) return;
-  const states = [...recording];
-  let authors = states.filter((state) => state.encloses(frame));
-  if (isCallback && authors.length === 0) {
-    if (states.some((state) => state.active)) return;
-    authors = states.slice(0, 1);
-  }
-  exclusively(() => {
-    for (const state of states) state.setActive(authors.includes(state));
-  });
-}
-
-/** Returns the innermost step that has been tried before. */
-export function retriedFrame(frame: Frame | undefined): Frame | undefined {
-  return !frame || frame.tryNumber > 1 ? frame : retriedFrame(frame.parent);
-}
-
-function exclusively(run: () => void): void {
-  switching = true;
-  try {
-    run();
-  } finally {
-    switching = false;
-  }
+function toolsAround(frame: Frame | undefined): ToolState[] {
+  const tool = frame && running.get(frame);
+  return frame ? [...tool ? [tool] : [], ...toolsAround(frame.parent)] : [];
 }
 
 /** The data of one tool call. */
-export class ToolState {
+export class ToolState implements Recorder {
   /** Those of the latest try. */
   changes: Change[] = [];
+  /** Lets the next tool with the same data start. */
+  endTurn = (): void => {};
   private readonly timeline: Timeline;
-  private readonly differ = new Differ();
-  private readonly snapshots = new Snapshots({
-    isShared: (container) => seenAt(this.caller.attempt, container) < 0,
-    onTooLarge: (name, limit) => this.warn(name, `can change "${name}", which exceeds ${limit} values, so a replay would lose the changes; keep the data that tools change in a smaller object`),
-  });
-  private found?: Captured;
-  private enclosing?: EnclosingStep[];
+  private readonly log: ToolLog;
+  private readonly named: NamedState;
   private frame?: Frame;
-  private before?: Map<string, Snapshot>;
+  private before?: { named: Snapshots; found?: Snapshots };
 
-  constructor(private readonly caller: Frame, private readonly tool: ToolData) {
+  constructor(private readonly caller: Frame, private readonly tool: NamedTool, readonly search?: Search, item?: unknown) {
     this.timeline = timelineOf(caller.attempt);
+    this.log = new ToolLog(caller, tool.name);
+    this.named = new NamedState(caller, this.log, tool.states[0], tool.context, item);
+    for (const state of tool.states.slice(1)) this.named.adopt(state);
   }
 
   get active(): boolean {
     return this.before !== undefined;
   }
 
+  get hasTurn(): boolean {
+    return !hasHooks && this.named.isWatching;
+  }
+
   encloses(frame: Frame | undefined): boolean {
     return frame !== undefined && (frame === this.frame || this.encloses(frame.parent));
   }
 
+  /** Without async hooks, a change has a known author only if the tools that share the data run one at a time. */
+  async takeTurn(): Promise<void> {
+    if (!this.hasTurn) return;
+    const scope = toolsAround(this.caller)[0] ?? this.timeline;
+    const ends = turns.get(scope) ?? new Map<unknown, Promise<void>>();
+    turns.set(scope, ends);
+    const objects = this.tool.states.flatMap((state) => [state, ...[...entriesOf(state)].map(([, member]) => member).filter(kindOf)]);
+    const earlier = objects.map((object) => ends.get(object));
+    const end = new Promise<void>((resolve) => {
+      this.endTurn = resolve;
+    });
+    for (const object of objects) ends.set(object, end);
+    await Promise.all(earlier);
+  }
+
   /** Runs one try of the tool. It must be called in the try's frame. */
-  async record<T>(run: () => PromiseLike<T>): Promise<T> {
-    const before = this.captured.sharedStamps(this.tool.context);
-    const result = await this.watch(run);
-    for (const [name, stamp] of before.size > 0 ? this.captured.sharedStamps(this.tool.context) : []) {
-      if (stamp !== before.get(name)) this.warn(name, `has changed "${name}", which all tasks of the process share, so a restart loses the change; if it is the task's own state, create it in the handler`);
-    }
-    return result;
+  record<T>(run: () => PromiseLike<T>): Promise<T> {
+    const watch = (): Promise<T> => this.watch(() => inheriting(this.caller, this.tool.states[0], run));
+    return this.search ? this.search.warningOfShared(watch) : watch();
   }
 
   private async watch<T>(run: () => PromiseLike<T>): Promise<T> {
-    const { attempt } = this.caller;
+    const { ended } = this.caller.attempt;
+    const stop = (): void => this.timeline.stop(this);
     this.changes = [];
-    if ([...this.variables()].every(([name, value]) => value === attempt.context || (name === contextName && !value))) return run();
-    const stop = (): void => {
-      if (this.timeline.recording.delete(this) && --recordings === 0) hook.disable();
-    };
-    this.frame = current.getStore();
-    this.timeline.recording.add(this);
-    if (recordings++ === 0) hook.enable();
-    attempt.ended.addEventListener("abort", stop); // a suspended tool never returns
+    this.frame = current.getStore() as Frame;
+    this.lendStates();
+    running.set(this.frame, this);
+    if (this.named.isWatching || this.search?.hasData) this.timeline.start(this);
+    ended.addEventListener("abort", stop); // a suspended tool never returns
     try {
       onSwitch();
       return await run();
     } finally {
-      exclusively(() => this.setActive(false));
-      stop();
-      attempt.ended.removeEventListener("abort", stop);
-      this.timeline.restore(Infinity); // which fixes the order of this tool's changes before they are saved
-      // A flag such as `connected` must not be restored without the client beside it.
-      if ([...this.variables().keys()].some((name) => this.differ.unsaved.has(name))) this.dropFlags();
-      for (const path of this.differ.unsaved) {
-        this.warn(path, `has changed "${path}", which a replay cannot restore; if the handler needs it, store plain data, and use t.undo for a cleanup`);
-      }
+      running.delete(this.frame);
+      ended.removeEventListener("abort", stop);
+      if (this.timeline.recording.has(this)) this.finish();
     }
   }
 
-  private dropFlags(): void {
-    for (const entry of this.changes.flatMap(({ patches, enclosing = [] }) => [...patches, ...enclosing.flatMap(([, each]) => each)])) {
-      if (!entry[1]?.assigns || Object(entry[1].fields?.[0][1]).set !== true) continue;
-      entry[1] = null;
-      this.differ.unsaved.add(entry[0]);
-    }
+  private finish(): void {
+    exclusively(() => this.setActive(false));
+    this.timeline.stop(this);
+    this.timeline.restore(Infinity); // which fixes the order of this tool's changes before they are saved
+    this.named.finish();
+    this.search?.finish(this.changes);
   }
 
-  /** For a call whose changes only an enclosing tool saves, which shares just its context. */
-  warnOfCaptured(remedy: string): void {
-    for (const { patches } of this.changes) {
-      if (patches.some(([name, patch]) => name === contextName && patch)) continue;
-      for (const [name, patch] of patches) if (patch) this.warn(name, `has changed "${name}", which a replay cannot restore; ${remedy}`);
+  /** A replay skips a finished tool with the runs inside it, so the enclosing tools must record this one's toolState too. */
+  private lendStates(): void {
+    for (const outer of toolsAround(this.caller)) {
+      const missing = this.tool.states.filter((state) => outer.named.lacks(state));
+      if (missing.length === 0) continue;
+      exclusively(() => outer.setActive(false));
+      for (const state of missing) outer.named.adopt(state);
+      this.timeline.start(outer);
     }
   }
 
@@ -205,30 +129,25 @@ export class ToolState {
     if (active === this.active) return;
     this.before = undefined;
     try {
-      const take = (name: string, value: unknown): Snapshot => (name === contextName ? this.snapshots.ofContext(value) : this.snapshots.of(name, value));
-      const variables = this.variables();
-      const now = new Map([...variables].map(([name, value]) => [name, take(name, value)]));
+      const now = { named: this.named.snapshots(), found: this.search?.snapshots() };
       if (active) this.before = now;
-      const { assigned } = this.timeline;
-      const patches: Patches = [...before ?? []].map(([name, old]) => [name, this.differ.ofVariable(old, now.get(name) ?? old, name || "context", assigned.has(name)) ?? null]);
-      if (!patches.some(([, patch]) => patch)) return;
-      for (const [name, patch] of patches) if (patch?.assigns) assigned.add(name);
-      this.enclosing ??= EnclosingStep.around(this.caller);
-      const enclosing: Change["enclosing"] = this.enclosing.map((step) => [step.name, step.translate(patches, variables)]);
-      this.changes.push(this.timeline.add({ tool: this.tool.name, patches, enclosing: enclosing.length > 0 ? enclosing : undefined }));
+      if (!before) return;
+      const named = this.named.compare(before.named, now.named);
+      const found = before.found && now.found && this.search?.compare(before.found, now.found);
+      if (named || found) this.changes.push(this.timeline.add({ tool: this.tool.name, patches: [], ...found, named }));
     } catch {
-      this.differ.unsaved.add("context");
+      this.log.warnOfUnsaved(this.search ? "context" : "toolState");
     }
   }
 
   /** Announces the saved changes of a finished call. Returns the function that restores them, with all earlier ones. */
   replay(changes: Change[]): () => void {
+    this.lendStates();
+    this.named.adoptSaved(changes);
+    const atCall = [...this.named.snapshots().values(), ...this.search?.snapshots().values() ?? []];
     const resource = new AsyncResource("QuorateToolState"); // an enclosing tool records the changes as its own
     for (const change of changes) {
-      this.timeline.expect(change.at, () => resource.runInAsyncScope(() => {
-        onSwitch();
-        exclusively(() => this.apply(change));
-      }));
+      this.timeline.expect(change.at, () => resource.runInAsyncScope(() => this.timeline.asCaller(() => this.apply(change, atCall))));
     }
     return () => {
       this.timeline.restore(Math.max(...changes.map(({ at }) => at)));
@@ -236,72 +155,15 @@ export class ToolState {
     };
   }
 
-  private apply({ id, patches, enclosing }: Change): void {
-    const { attempt, journal } = this.caller;
-    const fail = (problem: string): Error => journal.fail(`invalid_value: a replay cannot restore the changes of the tool "${this.tool.name}": ${problem}`);
-    const { appliedAt, startedAt } = this.timeline;
-    const { captured } = this;
-    const patcher = new Patcher({
-      fail,
-      warn: (problem) => this.warn(problem, problem),
-      visible: () => captured.visible(),
-      isRetained: (container) => seenAt(attempt, container) < (appliedAt.get(id) ?? startedAt),
-    });
-    const retried = appliedAt.has(id) ? enclosing?.find(([step]) => `${step}/` === retriedFrame(this.caller)?.prefix)?.[1] : undefined;
-    const variables = this.variables();
-    const added = [...variables.keys()].filter((name) => !patches.some(([saved]) => saved === name));
-    const missing = patches.map(([name]) => name).filter((name) => !variables.has(name));
-    for (const [name, patch] of patches) {
-      if (!patch || (patch.assigns && retried?.some(([outer]) => outer === name))) continue;
-      const isRenamed = !this.tool.skipped && missing.includes(name) && added.length === missing.length;
-      const value = variables.get(isRenamed ? added[missing.indexOf(name)] : name);
-      try {
-        if (patch.assigns) this.assign(name, patch, patcher);
-        else if (value) patcher.apply(value, patch);
-        else this.warn(name, `no longer uses "${name || "context"}", so its saved changes are not restored; if the handler needs them, give the changed code a new target`);
-      } catch (e) {
-        throw fail(describe(e));
-      }
-    }
-    appliedAt.set(id, tick());
-  }
-
-  private assign(name: string, patch: Edit, patcher: Patcher): void {
-    const { accessors, assigned } = this.timeline;
-    const accessor = accessors.find((each) => each.name === name && this.uses(each));
-    if (!accessor) return this.warn(name, `has assigned "${name}", which a replay cannot reach; use a field of an object, such as state.${name}`);
-    const holder = holderOf(accessor.get(), assigned.has(name));
-    patcher.apply(holder, patch);
-    accessor.set(holder.value);
-    assigned.add(name);
-  }
-
-  /** Returns whether the accessor's variable is the tool's, and not another one of that name. */
-  private uses({ name, get, set }: Accessor): boolean {
+  private apply(change: Change, atCall: Snapshot[]): void {
+    const common = { atCall, edited: new Set(), origins: this.timeline.origins };
     try {
-      const value = get();
-      set(this);
-      try {
-        return this.variables().get(name) === this;
-      } finally {
-        set(value);
-      }
-    } catch {
-      return false; // it is undeclared there, or a constant
+      this.named.apply(change, common);
+      if (this.search) this.search.apply(change, common);
+      else this.named.applyFound(change, common);
+    } catch (e) {
+      throw this.log.fail(describe(e));
     }
-  }
-
-  private get captured(): Captured {
-    return (this.found ??= new Captured(this.caller.attempt.handler, this.tool));
-  }
-
-  private variables(): Map<string, unknown> {
-    if (this.tool.skipped) return variablesOfStep(this.tool.skipped);
-    return new Map([[contextName, this.tool.context], ...this.captured.read()]);
-  }
-
-  private warn(subject: string, problem: string): void {
-    const { cluster, lease } = this.caller.attempt;
-    cluster.warnOnce(`state ${lease.action}:${lease.target} ${this.tool.name} ${subject}`, `the tool "${this.tool.name}" of task ${lease.task_id} ${problem}`);
+    this.timeline.appliedAt.set(change.id, tick());
   }
 }
