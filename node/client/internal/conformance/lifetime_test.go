@@ -54,7 +54,7 @@ func hungHandlers(f *fixture) {
 	hang := func(within time.Duration) string {
 		f.submitJob(within)
 		c := f.next("task")
-		c.send("hang", nil)
+		c.block("hang")
 		agent = c.Agent
 		return c.ID
 	}

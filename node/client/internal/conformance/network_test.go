@@ -78,7 +78,7 @@ func lostResponses(f *fixture) {
 	f.equal("tasks", len(page.Tasks), 5)
 
 	c := f.begin(submission{Kind: "task", Lease: 6})
-	c.send("await_stop", nil)
+	c.block("await_stop")
 	silent.Store(true)
 	f.contains("reason", c.value(), "no node acknowledged a renewal")
 }

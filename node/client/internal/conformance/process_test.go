@@ -34,6 +34,14 @@ type call struct {
 	process      *process
 	values       chan []byte
 	instructions chan map[string]any
+	blocking     chan struct{} // see block
+}
+
+// blockingNotice is what a handler sends before it obeys "hang" or "await_stop".
+const blockingNotice = `"!blocking"`
+
+func newCall(p *process) *call {
+	return &call{process: p, values: make(chan []byte, 1), instructions: make(chan map[string]any, 1), blocking: make(chan struct{}, 1)}
 }
 
 // A process is a running interpreter.
@@ -72,8 +80,13 @@ func (f *fixture) start(role string, calls chan<- *call, env []string) *process 
 	var runs sync.Map
 	control := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body) // an interpreter that was killed needs no response
-		v, known := runs.LoadOrStore(r.URL.Path, &call{process: p, values: make(chan []byte, 1), instructions: make(chan map[string]any, 1)})
+		v, known := runs.LoadOrStore(r.URL.Path, newCall(p))
 		c := v.(*call)
+		if string(body) == blockingNotice {
+			c.blocking <- struct{}{}
+			_, _ = io.WriteString(w, `{"op":""}`)
+			return
+		}
 		if known {
 			c.values <- body
 		} else if err := json.Unmarshal(body, c); err == nil && c.Kind == "flow" {
@@ -128,6 +141,14 @@ func (p *process) awaitExit(code int) {
 
 // send gives an instruction without waiting for its value.
 func (c *call) send(op string, arg any) { c.instructions <- map[string]any{"op": op, "arg": arg} }
+
+// block gives the instruction "hang" or "await_stop", and waits until the handler has it. An earlier stop signal would
+// end an async Python handler while it still waits for the instruction.
+func (c *call) block(op string) {
+	c.process.t.Helper()
+	c.send(op, nil)
+	receive(c.process.t, "the "+c.Kind+" to begin "+op, c.blocking)
+}
 
 // value returns the value of the last instruction: a string, or JSON text for any other type.
 func (c *call) value() (text string) {

@@ -115,7 +115,7 @@ func slots(f *fixture) {
 
 func cancellation(f *fixture) {
 	c := f.begin(submission{Kind: "task", Lease: 3600})
-	c.send("await_stop", nil)
+	c.block("await_stop")
 	f.equal("state", f.client.do("cancel", c.ID), "cancelled")
 	f.contains("reason", c.value(), "cancelled")
 	c.send("return", "too late")
@@ -222,7 +222,7 @@ func replicas(f *fixture) {
 	f.equal("notes", c.Handoff, "the rest")
 	f.equal("checkpoint", c.Checkpoint, "half")
 
-	c.send("await_stop", nil)
+	c.block("await_stop")
 	must(f.T, c.process.cmd.Process.Signal(syscall.SIGTERM))
 	f.contains("reason", c.value(), "stopped")
 	c.send("return", "incomplete")
@@ -231,7 +231,7 @@ func replicas(f *fixture) {
 	f.equal("the stopped agent is deregistered", err != nil, true)
 
 	c = f.next("task")
-	c.send("hang", nil)
+	c.block("hang")
 	must(f.T, c.process.cmd.Process.Signal(syscall.SIGTERM))
 	c.process.awaitExit(0)
 	f.startWorker(f.direct())

@@ -160,7 +160,7 @@ func stepsSurvive(f *fixture) {
 	f.pass("b")
 
 	c := f.at("c")
-	c.send("await_stop", nil)
+	c.block("await_stop")
 	must(f.T, c.process.cmd.Process.Signal(syscall.SIGTERM))
 	c.send("throw", "permanent") // what a stopped function throws is not its outcome
 	c.process.awaitExit(0)

@@ -39,7 +39,7 @@ func cancelledChildren(f *fixture) {
 		c := f.next("task")
 		calls[c.Item] = c
 	}
-	calls["bound"].send("await_stop", nil)
+	calls["bound"].block("await_stop")
 	f.equal("the parent", f.client.do("cancel", w.id), "cancelled")
 	f.contains("reason", calls["bound"].value(), "cancelled")
 	calls["bound"].send("return", "too late")

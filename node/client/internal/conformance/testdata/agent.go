@@ -88,6 +88,7 @@ func interpret(ctx context.Context, run string, value any) (_ any, err error) {
 		case "child":
 			value, err = must(tasks["task"].Submit(ctx, order{arg})).Result(ctx)
 		case "await_stop":
+			ask(run, "!blocking")
 			<-ctx.Done()
 			value = context.Cause(ctx).Error()
 		case "fetch":
@@ -95,6 +96,7 @@ func interpret(ctx context.Context, run string, value any) (_ any, err error) {
 		case "fetch_in_effect":
 			return nil, client.NotDone(fetch(arg))
 		case "hang":
+			ask(run, "!blocking")
 			select {}
 		case "throw":
 			return nil, errs[arg]

@@ -89,11 +89,13 @@ def interpret(t, run, value):
         elif op == "child":
             value = tasks["task"].submit(Order(arg)).result()
         elif op == "await_stop":
+            ask(run, "!blocking")
             try:
                 t.pause("1h")
             except quorate.Cancelled:
                 value = t.cancelled
         elif op == "hang":
+            ask(run, "!blocking")
             time.sleep(3600)
         else:
             return finish(op, arg)
@@ -114,6 +116,7 @@ async def interpret_async(t, run, value):
         elif op == "child":
             value = await (await tasks["task"].submit_async(Order(arg))).result_async()
         elif op in ("await_stop", "hang"):
+            ask(run, "!blocking")  # without an await, so that a cancellation can arrive only in the sleep
             try:
                 await asyncio.sleep(3600)
             except asyncio.CancelledError:

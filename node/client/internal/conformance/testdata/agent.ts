@@ -44,12 +44,15 @@ async function interpret(t: q.Context, run: string, value: unknown): Promise<unk
       case "hand_off": value = await t.handOff({ task_description: arg }); break;
       case "child": value = await (await tasks.task.submit({ item: arg })).result(); break;
       case "await_stop":
+        await ask(run, "!blocking");
         if (!t.abortSignal.aborted) await new Promise((resolve) => t.abortSignal.addEventListener("abort", resolve));
         value = t.abortSignal.reason.message;
         break;
       case "fetch": return fetchOk(arg);
       case "fetch_in_effect": return fetchOk(arg).catch((cause) => Promise.reject(new q.NotDoneError("the shop is unavailable", { cause })));
-      case "hang": return new Promise(() => {});
+      case "hang":
+        await ask(run, "!blocking");
+        return new Promise(() => {});
       case "throw": throw errors[arg];
       default: return { return: arg, unencodable: NaN, happened: { happened: true, result: arg }, absent: false }[op];
     }
