@@ -19,13 +19,7 @@ func TestPythonAgents(t *testing.T) {
 		t.Skip("needs -python PATH") // the interop stage of CI installs the packages
 	}
 	t.Parallel()
-	var sdks []string
-	for _, release := range sdkReleases {
-		if release.Format >= ledger.Format5 {
-			sdks = append(sdks, filepath.Join(release.Source(t), "node/client/python"))
-		}
-	}
-	released := "QUORATE_RELEASED_SDKS=" + strings.Join(sdks, string(filepath.ListSeparator))
+	released := releasedPythonSDKs(t)
 	// The tests with worker processes mostly wait, so the others run beside them.
 	for name, pattern := range map[string]string{"workers": "test_agents_w*.py", "memory": "test_agents_[!w]*.py"} {
 		t.Run(name, func(t *testing.T) {
@@ -40,10 +34,21 @@ func TestPythonLangGraph(t *testing.T) {
 		t.Skip("needs -langgraph-python PATH") // the interop stage of CI installs the packages
 	}
 	t.Parallel()
-	runAdapterTests(t, *langGraphPython, "test_langgraph*.py", "LANGSMITH_TRACING=false")
+	runAdapterTests(t, *langGraphPython, "test_langgraph*.py", "LANGSMITH_TRACING=false", releasedPythonSDKs(t))
 }
 
-func runAdapterTests(t *testing.T, python, pattern, variable string) {
+// releasedPythonSDKs returns the variable that lists the directories of the released SDKs with adapters.
+func releasedPythonSDKs(t *testing.T) string {
+	var sdks []string
+	for _, release := range sdkReleases {
+		if release.Format >= ledger.Format5 {
+			sdks = append(sdks, filepath.Join(release.Source(t), "node/client/python"))
+		}
+	}
+	return "QUORATE_RELEASED_SDKS=" + strings.Join(sdks, string(filepath.ListSeparator))
+}
+
+func runAdapterTests(t *testing.T, python, pattern string, variables ...string) {
 	env := startClusterOf(t, currentBinary(t), "--auto-approve", "pay:*").environment(t, "default")
-	run(t, pythonTests+"/frameworks", append(env, variable), python, "-m", "unittest", "discover", "-p", pattern)
+	run(t, pythonTests+"/frameworks", append(env, variables...), python, "-m", "unittest", "discover", "-p", pattern)
 }

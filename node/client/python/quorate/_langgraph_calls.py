@@ -8,32 +8,36 @@ A thread outlives a run of the handler, so a replay would give the graph its inp
 - An answer is bound to the interrupt that was open at the first try. QuorateSaver hides the answers that the same call has
   stored, so that passing one again cannot answer the next interrupt.
 - A stream's chunks are saved under the checkpoint that follows them. A try that continues from it adds no duplicates.
+- The calls of a ToolNode are steps inside that step; see _langgraph_tools.
 """
 
-import base64
 import contextvars
 import dataclasses
-import hashlib
+import functools
 import re
 import uuid
-import zlib
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from typing import Any
 
 from langgraph import types
 from langgraph.errors import GraphRecursionError
 
 from ._attempt import current
-from ._errors import PermanentError
+from ._errors import PermanentError, StepError
 from ._history import Json
+from ._identity import Identity
+from ._langgraph_members import check_resume_channel
+from ._langgraph_records import PART_CHARS as PART_CHARS
+from ._langgraph_records import Records, digest
+from ._langgraph_state import GraphState
+from ._langgraph_tools import Tools, running_tools
 from ._runners import drive
 from ._steps import Steps
+from ._tool_state import require_no_tool_state
 
 CALL_LABEL = "quorate_call"
-PART_CHARS = 512 << 10  # a step holds at most 1 MiB
-_RECORDS = ("StateSnapshot", "PregelTask", "GraphOutput")  # of langgraph.types
 _TRY_FIELD = "__quorate_try"
-_TYPE = "__quorate_type__"
+_SCOPED = "s"  # starts the ID of a call whose tools name their inner steps; the IDs of version 0.4 are hexadecimal
 
 running_call: contextvars.ContextVar[str | None] = contextvars.ContextVar("quorate_graph_call", default=None)
 _contexts: dict[str, contextvars.Context] = {}  # of the running tries
@@ -46,6 +50,8 @@ def context_of(fields: Json) -> contextvars.Context:
 
 class DurableGraph:
     """Precedes a graph's own class, so that copies such as those of with_config are durable too."""
+
+    _quorate_tool_state: object = None  # a class attribute, because with_config keeps only the class and LangGraph's fields
 
     def invoke(self, input: Any, config: Any = None, **options: Any) -> Any:
         return drive(_call(self, "invoke", input=input, config=config, **options))
@@ -76,9 +82,13 @@ class DurableGraph:
 async def _call(graph: Any, method: str, /, **arguments: Any) -> Any:
     call = _Call(graph, method, arguments)
     attempt = current.get()
-    if not attempt or running_call.get():
-        return await call.original(call.method, **arguments)
-    return await call.as_step(attempt.open_steps())
+    if attempt and not running_call.get():
+        return await call.as_step(attempt.open_steps())
+    if attempt and graph._quorate_tool_state is not None:
+        outer = (tools := running_tools.get()) and tools.state
+        if not outer or outer.value is not graph._quorate_tool_state:
+            raise PermanentError("a graph inside another graph has its own tool_state; pass it to the outermost durable instead")
+    return await call.original(call.method, **arguments)
 
 
 async def _iterate(chunks: Any) -> AsyncIterator[Any]:
@@ -110,36 +120,56 @@ class _Call:
             raise PermanentError(f"call graph.{self.method} in a plain handler, and graph.a{self.method} in an async handler")
         if "thread_id" not in self._fields:
             raise PermanentError('the graph has no thread ID; pass {"configurable": {"thread_id": t.key}}')
-        records = _Records(steps, self._graph.checkpointer.serde)
+        check_resume_channel()
+        records = Records(steps, self._graph.checkpointer.serde)
+        has_state = self._graph._quorate_tool_state is not None and self.method in ("invoke", "stream")
+        tool_state = GraphState(steps, self._graph._quorate_tool_state) if has_state else None
 
         async def run() -> Any:
             try:
-                return {"result": await records.dump(await self._try(records))}
+                return {"result": await records.dump(await self._try(steps, records, tool_state))}
             except GraphRecursionError as error:  # another try would get a new recursion limit
                 return {"recursion": str(error)}
 
-        name = f"graph.{self.method}:{_digest(str(self._fields['thread_id']))}"
-        saved = await steps.step(name, run if self._is_async else lambda: drive(run()), (), Any, {"identity": None})
+        saved = await self._step(steps, run if self._is_async else lambda: drive(run()), tool_state)
         if "recursion" in saved:
             raise GraphRecursionError(saved["recursion"])
         result = records.load(saved["result"])
         return [chunk for batch in result for chunk in records.read(batch)] if self.method == "stream" else result
 
-    async def _try(self, records: "_Records") -> Any:
+    async def _step(self, steps: Steps, function: Callable[[], Any], tool_state: GraphState | None) -> Any:
+        name = f"graph.{self.method}:{digest(str(self._fields['thread_id']))}"
+        if not tool_state:
+            return await steps.framework_step(name, function, Identity(), True, functools.partial(require_no_tool_state, steps))
+        opened: list[str] = []
+        try:
+            saved = await steps.framework_step(name, function, Identity(), True, opened.append)
+        except StepError:  # the handler may go on with the changes of the tools that have finished
+            await tool_state.after_step(opened[0])
+            raise
+        await tool_state.after_step(opened[0])
+        return saved
+
+    async def _try(self, steps: Steps, records: Records, tool_state: GraphState | None) -> Any:
         if self.method == "get_state":
             return await self.original(self.method, **self._arguments)
+        if tool_state:
+            await tool_state.before_try()
         thread = {"thread_id": self._fields["thread_id"], "checkpoint_ns": self._fields.get("checkpoint_ns", "")}
         state = await self.original("get_state", config={"configurable": thread})
         interrupts = [] if self._fields.get("checkpoint_id") else [each.id for each in state.interrupts]
-        call_id, interrupts = records.read(await records.keep("start", [uuid.uuid4().hex, interrupts]))
+        call_id, interrupts = records.read(await records.keep("start", [_SCOPED + uuid.uuid4().hex, interrupts]))
         has_started = (state.metadata or {}).get(CALL_LABEL) == call_id
+        input = self._arguments.get("input")
+        continues = (input is None or isinstance(input, types.Command)) and not self._fields.get("checkpoint_id")
+        tools_token = running_tools.set(Tools(steps, records, tool_state, continues, call_id.startswith(_SCOPED)))
         token = running_call.set(call_id)
         try_id = uuid.uuid4().hex
         _contexts[try_id] = contextvars.copy_context()
         try:
             if self.method == "update_state":
                 return state.config if has_started else await self.original(self.method, **self._arguments)
-            arguments = {"durability": "sync", **self._arguments, "input": _bind_answer(self._arguments["input"], interrupts)}
+            arguments = {"durability": "sync", **self._arguments, "input": _bind_answer(input, interrupts)}
             fields = {**self._config.get("configurable", {}), _TRY_FIELD: try_id}
             arguments["config"] = {**self._config, "configurable": fields}
             if has_started:
@@ -151,6 +181,7 @@ class _Call:
         finally:
             del _contexts[try_id]
             running_call.reset(token)
+            running_tools.reset(tools_token)
 
     async def _is_at_breakpoint(self, state: Any) -> bool:
         """A run without input would go past it."""
@@ -161,7 +192,7 @@ class _Call:
         pairs = (before, state.next), (after, previous)
         return any(listed == "*" or node in listed for listed, nodes in pairs for node in nodes if node != "__start__")
 
-    async def _stream(self, records: "_Records", arguments: Json) -> list[str]:
+    async def _stream(self, records: Records, arguments: Json) -> list[str]:
         """Returns the names of the batches of chunks."""
         wanted = arguments.get("stream_mode") or self._graph.stream_mode
         modes = [wanted] if isinstance(wanted, str) else list(wanted)
@@ -187,76 +218,8 @@ class _Call:
         return records.names("chunks:")
 
 
-class _Records:
-    """Values that are saved inside the running step. Unlike a new step, one is saved even while the worker drains."""
-
-    def __init__(self, steps: Steps, serde: Any) -> None:
-        self._operations = steps.operations
-        self._store = steps._store
-        self._serde = serde
-
-    async def keep(self, name: str, value: object) -> str:
-        """Returns the record's full name. Its first value stays."""
-        return await self._save(name, await self.dump(value))
-
-    def read(self, name: str) -> Any:
-        return self.load(self._store.known[name]["value"])
-
-    def names(self, prefix: str) -> list[str]:
-        prefix = self._full_name(prefix)
-        with self._store.lock:
-            return sorted(name for name in self._store.known if name.startswith(prefix))
-
-    async def dump(self, value: object) -> list[str]:
-        kind, data = self._serde.dumps_typed(_pack(value))
-        text = base64.b64encode(zlib.compress(data)).decode()
-        first, *rest = (text[at : at + PART_CHARS] for at in range(0, len(text), PART_CHARS))
-        return [kind, first, *[await self._save(f"part:{_digest(part)}", part) for part in rest]]
-
-    def load(self, saved: list[str]) -> Any:
-        kind, first, *rest = saved
-        text = first + "".join(self._store.known[name]["value"] for name in rest)
-        return _unpack(self._serde.loads_typed((kind, zlib.decompress(base64.b64decode(text)))))
-
-    def _full_name(self, name: str) -> str:
-        frame = self._operations.parent()
-        assert frame
-        return f"{frame.name}/!{name}"
-
-    async def _save(self, name: str, value: object) -> str:
-        name = self._full_name(name)
-        if name not in self._store.known:
-            await self._operations.save({"name": name, "value": value})
-        return name
-
-
-def _digest(text: str) -> str:
-    return hashlib.sha256(text.encode()).hexdigest()[:16]
-
-
 def _bind_answer(input: Any, interrupts: list[str]) -> Any:
     if not isinstance(input, types.Command) or input.resume is None or len(interrupts) != 1:
         return input
     has_ids = isinstance(input.resume, dict) and any(re.fullmatch("[0-9a-f]{32}", str(key)) for key in input.resume)
     return input if has_ids else dataclasses.replace(input, resume={interrupts[0]: input.resume})
-
-
-def _pack(value: Any) -> Any:
-    """Tags tuples and LangGraph's result types, which its serializer does not restore."""
-    kind = type(value)
-    if kind.__module__ == types.__name__ and kind.__name__ in _RECORDS:
-        return {_TYPE: kind.__name__, "items": [_pack(getattr(value, name)) for name in kind.__match_args__]}
-    if kind is tuple:
-        return {_TYPE: "tuple", "items": _pack(list(value))}
-    if kind is dict:
-        return {key: _pack(item) for key, item in value.items()}
-    return [_pack(item) for item in value] if kind is list else value
-
-
-def _unpack(value: Any) -> Any:
-    if type(value) is not dict:
-        return [_unpack(item) for item in value] if type(value) is list else value
-    if _TYPE not in value:
-        return {key: _unpack(item) for key, item in value.items()}
-    items = _unpack(value["items"])
-    return getattr(types, value[_TYPE])(*items) if value[_TYPE] in _RECORDS else tuple(items)

@@ -30,9 +30,12 @@ from ._attempt import bridge, current
 from ._cluster import Cluster
 from ._history import Json
 from ._langgraph_calls import CALL_LABEL, DurableGraph, context_of, running_call
+from ._langgraph_members import RESUME
+from ._langgraph_nodes import copy_as, durable_nodes
 from ._langgraph_segment import Store
 from ._langgraph_thread import INLINE_BYTES, THREAD_ACTION, Blob, Draft, Entry, MemoryThread, Query, Thread
 from ._link import start
+from ._tool_state import check_tool_state
 
 __all__ = ["QuorateSaver", "durable"]
 
@@ -44,18 +47,23 @@ _INPUT_TASK = str(UUID(int=0))  # LangGraph stores a Command as the writes of th
 _BASE64 = "base64:"  # before the type of a small binary value, which would otherwise need a step of its own
 
 
-def durable(graph: _T) -> _T:
+def durable(graph: _T, *, tool_state: object = None) -> _T:
     """Returns a copy of a compiled graph or an entrypoint, whose checkpointer must be a QuorateSaver.
 
     In a handler, invoke, stream, get_state, update_state and their async forms are steps, and an unfinished run continues
     from its checkpoint. A stream yields its chunks when the run has ended. Elsewhere, the copy behaves like the original.
+
+    Each call of a ToolNode is a step too, also in a subgraph that is a node. A replay restores its changes to tool_state, and to
+    nothing else. Pass that object in the handler that owns it, as in `durable(graph, tool_state=cart).invoke(input, config)`.
     """
     if not isinstance(getattr(graph, "checkpointer", None), QuorateSaver):
         raise TypeError("the graph has no QuorateSaver; pass builder.compile(checkpointer=QuorateSaver(app))")
-    if isinstance(graph, DurableGraph):
+    if tool_state is not None:
+        check_tool_state(tool_state)
+    elif isinstance(graph, DurableGraph):
         return graph
-    copy: _T = object.__new__(type(type(graph).__name__, (DurableGraph, type(graph)), {}))
-    vars(copy).update(vars(graph))
+    copy: _T = copy_as(DurableGraph, graph, _quorate_tool_state=tool_state)
+    vars(copy)["nodes"] = durable_nodes(graph)
     return copy
 
 
@@ -301,7 +309,7 @@ def _load_writes(serde: SerializerProtocol, entries: list[Entry]) -> list[tuple[
             body = entry.body()
             is_own = running_call.get() and body.get("call") == running_call.get()
             for index, channel, value in body["writes"]:
-                if is_own and (channel == "__resume__" or body["task"] == _INPUT_TASK):
+                if is_own and (channel == RESUME or body["task"] == _INPUT_TASK):
                     continue  # the call passes its Command again
                 if index < 0 or (body["task"], index) not in kept:
                     kept[body["task"], index] = body["path"], body["task"], index, channel, _load(serde, entry, *value)
