@@ -162,7 +162,8 @@ class _Call:
         has_started = (state.metadata or {}).get(CALL_LABEL) == call_id
         input = self._arguments.get("input")
         continues = (input is None or isinstance(input, types.Command)) and not self._fields.get("checkpoint_id")
-        tools_token = running_tools.set(Tools(steps, records, tool_state, continues, call_id.startswith(_SCOPED)))
+        has_chunks = self.method == "stream" and "custom" in (self._arguments.get("stream_mode") or self._graph.stream_mode)
+        tools_token = running_tools.set(Tools(steps, records, tool_state, continues, call_id.startswith(_SCOPED), has_chunks))
         token = running_call.set(call_id)
         try_id = uuid.uuid4().hex
         _contexts[try_id] = contextvars.copy_context()

@@ -14,11 +14,13 @@ from ._private_members import Framework
 LANGGRAPH = Framework("langgraph", ("1.1",))
 RESUME = "__resume__"  # the channel of the answers to interrupts
 SCRATCHPAD = "__pregel_scratchpad"
+RUNTIME = "__pregel_runtime"
 INTERRUPTS = "interrupt_counter"
 COUNTERS = (INTERRUPTS, "call_counter", "subgraph_counter")
 
 Taken = dict[str, list[int]]  # by counter: the positions of one tool call
 
+_written: contextvars.ContextVar[list[object] | None] = contextvars.ContextVar("quorate_chunks", default=None)
 _caller: contextvars.ContextVar["tuple[Positions, Taken, list[int]] | None"] = contextvars.ContextVar(
     "quorate_positions", default=None
 )
@@ -29,6 +31,37 @@ def check_resume_channel() -> None:
         raise LANGGRAPH.missing(f"channel {RESUME}")
 
 
+def _field(fields: dict[str, Any], name: str) -> Any:
+    if name not in fields:
+        raise LANGGRAPH.missing(f"configurable.{name}")
+    return fields[name]
+
+
+class Chunks:
+    """Notes what a node's calls write to a custom stream, which drops the chunks of a try whose node has failed."""
+
+    def __init__(self, config: dict[str, Any]) -> None:
+        runtime = _field(config["configurable"], RUNTIME)
+        self.write: Callable[[Any], None] = runtime.stream_writer
+        self.config = config | {"configurable": config["configurable"] | {RUNTIME: runtime.override(stream_writer=self._note)}}
+
+    def _note(self, chunk: object) -> None:
+        if (written := _written.get()) is not None:
+            written.append(chunk)
+        self.write(chunk)
+
+
+@contextmanager
+def noting_chunks() -> Iterator[list[object]]:
+    """Encloses a tool call, and yields the chunks that it writes."""
+    written: list[object] = []
+    token = _written.set(written)
+    try:
+        yield written
+    finally:
+        _written.reset(token)
+
+
 class Positions:
     """Keeps the positions of a node's finished tool calls from its other calls.
 
@@ -37,9 +70,7 @@ class Positions:
     """
 
     def __init__(self, fields: dict[str, Any], finished: Iterable[Taken]) -> None:
-        if SCRATCHPAD not in fields:
-            raise LANGGRAPH.missing(f"configurable.{SCRATCHPAD}")
-        scratchpad = fields[SCRATCHPAD]
+        scratchpad = _field(fields, SCRATCHPAD)
         self._reserved = {(name, position) for taken in finished for name in taken for position in taken[name]}
         for name in COUNTERS:
             counter = functools.partial(self._next, name, LANGGRAPH.member(scratchpad, name))

@@ -38,7 +38,7 @@ class _DurableToolNode:
         with NodeRun.enter(config, is_async=False) as run:
             if run:
                 LANGGRAPH.member(type(self).__bases__[-1], "_run_one")
-            return original.invoke(input, config, **options)
+            return original.invoke(input, run.config if run else config, **options)
 
     async def ainvoke(self, input: Any, config: Any = None, **options: Any) -> Any:
         original: Any = super()
@@ -46,7 +46,7 @@ class _DurableToolNode:
             if run:
                 LANGGRAPH.member(type(self).__bases__[-1], "_arun_one")
             try:
-                return await original.ainvoke(input, config, **options)
+                return await original.ainvoke(input, run.config if run else config, **options)
             except Exception:
                 if run:
                     await run.await_other_calls()

@@ -26,7 +26,7 @@ from ._config import log
 from ._errors import Cancelled
 from ._frames import Frame
 from ._history import Json
-from ._langgraph_members import Positions
+from ._langgraph_members import Chunks, Positions, noting_chunks
 from ._langgraph_records import Records, digest
 from ._langgraph_state import GraphState
 from ._middleware import around_step
@@ -67,9 +67,12 @@ class Tools:
     Args:
         continues: The try continues the thread's latest run, so the calls of the task's earlier graph steps count too.
         has_scopes: The operations inside a tool are named below its step. In a run that version 0.4 has started, they are not.
+        has_chunks: The caller streams the chunks that tools write.
     """
 
-    def __init__(self, steps: Steps, records: Records, state: GraphState | None, continues: bool, has_scopes: bool) -> None:
+    def __init__(
+        self, steps: Steps, records: Records, state: GraphState | None, continues: bool, has_scopes: bool, has_chunks: bool
+    ) -> None:
         frame = steps.operations.parent()
         assert frame
         self.steps = steps
@@ -77,6 +80,7 @@ class Tools:
         self.state = state
         self.frame = frame
         self.has_scopes = has_scopes
+        self.has_chunks = has_chunks
         self.running: dict[asyncio.Future[None], Frame | None] = {}  # the ends of the async calls, with their callers
         self._store = steps._store
         self._continues = continues
@@ -162,6 +166,8 @@ class NodeRun:
         self._finished = dict(tools.finished(self._node))
         self._positions = Positions(fields, (self._store.known[name]["value"]["positions"] for name in self._finished.values()))
         self._uses: Counter[str] = Counter()
+        self._chunks = Chunks(config) if tools.has_chunks else None
+        self.config = self._chunks.config if self._chunks else config
 
     @staticmethod
     @contextmanager
@@ -205,7 +211,10 @@ class NodeRun:
         value = self._store.known[name]["value"]
         with around_step(self._steps._attempt, name, "value", 1, replayed=True):
             self._positions.repeat_interrupts(value["positions"])
-            output = self._tools.records.load(value["result"])
+            output, chunks = self._tools.records.load(value["result"])
+            if self._chunks:
+                for chunk in chunks:
+                    self._chunks.write(chunk)
         if isinstance(output, Command) and output.graph == Command.PARENT:  # the node compares it by identity
             output = dataclasses.replace(output, graph=Command.PARENT)
         return _deliver(output, value["leaves_graph"])
@@ -230,7 +239,7 @@ class NodeRun:
             await self.state.before_call(name, self._superstep, tools.records)
         began = time.monotonic()
         frame = self._new_frame(name)
-        with operations.inside(frame):
+        with operations.inside(frame), noting_chunks() as chunks:
             with operations.running(frame), around_step(self._steps._attempt, name, "value", 1), self._positions.track() as taken:
                 if not tools.has_scopes:
                     frame.inner = frame.names
@@ -239,7 +248,7 @@ class NodeRun:
             if frame.has_inner and not (tools.has_scopes or has_changes):
                 return outcome  # skipping it would shift the names of other calls' steps
             try:
-                kind, text = tools.records.encode(output)
+                kind, text = tools.records.encode([output, chunks])
             except Exception:
                 if has_changes:
                     raise

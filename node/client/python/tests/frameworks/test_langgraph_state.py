@@ -228,6 +228,12 @@ class PrivateMembers(base.Case):
             with self.subTest(name), mock.patch.object(_langgraph_members, "COUNTERS", renamed):
                 self.check(f"renamed_{name}")
 
+    def test_the_runtime(self):
+        graph = durable(agent(ToolNode([self.mail]), [[call("mail")]], self.saver))
+        with mock.patch.object(_langgraph_members, "RUNTIME", "renamed_runtime"):
+            run = self.start(lambda t: list(graph.stream(INPUT, CONFIG, stream_mode="custom")))
+        self.assertRegex(run.error, r"has no configurable.renamed_runtime.*\(1\.1\.x\)")
+
     def test_the_channel_of_answers(self):
         with mock.patch.dict(WRITES_IDX_MAP):
             del WRITES_IDX_MAP["__resume__"]

@@ -17,9 +17,10 @@ from langchain_core.outputs import ChatGeneration, ChatResult
 from langchain_core.runnables import RunnableLambda
 from langchain_core.tools import InjectedToolCallId, tool
 from langgraph.checkpoint.memory import InMemorySaver
+from langgraph.config import get_stream_writer
 from langgraph.func import task
 from langgraph.graph import START, StateGraph
-from langgraph.prebuilt import InjectedState, ToolNode, create_react_agent
+from langgraph.prebuilt import InjectedState, ToolNode, ToolRuntime, create_react_agent
 from langgraph.types import Command, RetryPolicy, Send, interrupt
 
 import quorate
@@ -217,6 +218,24 @@ class Results(Case):
 
         result = self.invoke(agent(ToolNode([self.mail, self.stock], wrap_tool_call=twice), [BOTH], self.saver))
         self.assertEqual((result, self.calls), (["sent", "in stock"], {"mail": 2, "stock": 2}))
+
+    def test_a_stream_has_the_chunks_of_a_finished_call_once(self):
+        def mail(runtime: ToolRuntime):
+            """Reports its progress in both ways."""
+            get_stream_writer()("writing")
+            runtime.stream_writer(self.mail())
+            return "sent"
+
+        def plain(t):
+            return list(graph.stream(INPUT, CONFIG, stream_mode="custom"))
+
+        async def concurrent(t):
+            return [chunk async for _, chunk in graph.astream(INPUT, CONFIG, stream_mode=["custom"])]
+
+        for handler in plain, concurrent:
+            self.setUp()
+            graph = durable(agent(ToolNode([mail, self.stock]), [BOTH], self.saver))
+            self.assertEqual((self.start(handler).result(), self.calls["mail"]), (["writing", "sent"], 1), handler.__name__)
 
     def test_the_original_graph_is_unchanged(self):
         node = ToolNode([self.mail])
