@@ -10,7 +10,7 @@ import type { Context } from "quorate";
 import ts from "typescript";
 import { describe, expect, test, type TestContext } from "vitest";
 import { runnersOf, script, textOf, unavailable } from "./agents.ts";
-import { perform, quiet, suspendedOn, unique, work } from "./helpers.ts";
+import { eventually, perform, quiet, suspendedOn, unique, work } from "./helpers.ts";
 import { mock } from "./mock.ts";
 
 /** Returns the directory of the release's compiled SDK. */
@@ -115,5 +115,58 @@ for (const [version, sdk] of Object.entries(sdks)) describe.concurrent(version, 
       resultOf(c, async (t) => await textOf(streamText({ onError() {}, ...settings(t) })) || "cached"),
       resultOf(c, async (t) => await textOf(streamText(settings(t))) || "cached"),
     ])).toEqual(["cached", "cached", "cached", "cached"]);
+  });
+});
+
+describe.concurrent("a cart", () => {
+  const [[, generate], , [, agent]] = runnersOf(current);
+  const appOf = (sdk) => new sdk.App({ logger: quiet, strict: true });
+
+  /** Fills a cart under one SDK, and returns the handle once the other has the answer. */
+  async function handOver(c: TestContext, ...workers: [sdk: typeof current, run: (cart: string[]) => typeof generate][]) {
+    const { client } = await mock(c, script(["a"]));
+    const capability = `test:${unique()}`;
+    const apps = workers.map(([sdk]) => appOf(sdk));
+    const [task] = workers.map(([, run], i) => apps[i].task(capability, async (t: Context) => {
+      const cart: string[] = [];
+      const context = { total: 0 };
+      await run(cart)(t, client, { context, tools: { a: (_, options) => (options.context.total = cart.push("tea")) } });
+      await t.ask("q", "Order?");
+      return [cart, context.total];
+    }));
+    const handle = await task.submit();
+    const stop = work(c, apps[0]);
+    await suspendedOn(handle, "q");
+    await stop();
+    work(c, apps[1]);
+    await handle.answer("q", "yes");
+    return handle;
+  }
+
+  test.for([[0, generate], [2, agent]] as const)("passes between fe046e8f and the current SDK %#", async ([i, run], c) => {
+    const workers: Parameters<typeof handOver>[1][] = [[sdks.fe046e8f, () => runnersOf(sdks.fe046e8f)[i][1]], [current, () => run]];
+    const handles = await Promise.all([handOver(c, ...workers), handOver(c, ...workers.toReversed())]);
+    expect(await Promise.all(handles.map((handle) => handle.result()))).toEqual([[["tea"], 1], [["tea"], 1]]);
+  });
+
+  test("in a toolState is not lost by a worker that lacks the option", async (c) => {
+    const named = (cart: string[]) => runnersOf({ ...current, durable: (t, settings) => current.durable(t, { ...settings, toolState: { cart } }) })[0][1];
+    const handle = await handOver(c, [current, named], [sdks.fe046e8f, () => runnersOf(sdks.fe046e8f)[0][1]]);
+    await eventually(async () => expect(JSON.stringify(await handle.status())).toContain("step_differs"));
+    await handle.cancel();
+  });
+
+  test.for(["7b2c5663", "current"] as const)("that is loaded again keeps its newer data under %s", async (version, c) => {
+    const { client } = await mock(c, script(["a"]));
+    const [[, run]] = runnersOf(sdks[version]);
+    let stored = '{"status":"new","rows":[]}';
+    const handle = await perform(c, async (t) => {
+      const order = JSON.parse(stored);
+      await run(t, client, { tools: { a: () => order.rows.push({ name: "tea" }) && (order.status = "accepted") } });
+      stored = '{"status":"cancelled","rows":[{"id":1,"name":"tea"}]}';
+      if (t.attempt === 1) throw new Error("replay");
+      return order;
+    }, { retries: 1 }, appOf(sdks[version]));
+    expect(await handle.result()).toEqual(JSON.parse(stored));
   });
 });

@@ -1,7 +1,7 @@
 // Describes the difference between two snapshots as a patch, which patch.ts applies in a replay.
 
 import { fingerprintOf } from "../identity.js";
-import { digestOf, listKey, type Origins } from "./origins.js";
+import { digestOf, kindDigestOf, listKey, type Origins } from "./origins.js";
 import { isAtom, isInstance, type Kind, type PrivateFields, shared, sizeOf, type Snapshot } from "./snapshot.js";
 import { pack } from "./values.js";
 
@@ -25,7 +25,7 @@ export interface Edit {
   assigns?: true;
   /** The edit only leads to another one. */
   isPath?: true;
-  /** The digest of a list, or of an assigned variable, before the first change by a tool. A replaced field has its own. See origins.ts. */
+  /** The digest of a list, or of an assigned variable, before the first change by a tool. Each field has its own. See origins.ts. */
   was?: string;
   fields?: [key: unknown, patch: Patch, was?: string][];
   items?: [index: number, fingerprint: string, patch: Patch][];
@@ -73,7 +73,7 @@ export function holderOf(value: unknown, isWritten: boolean): { value: unknown }
 }
 
 /** Returns whether the patch changes the field's value in place. */
-export function isInPlace(patch: Patch): boolean {
+function isInPlace(patch: Patch): boolean {
   return "kind" in patch && !patch.base;
 }
 
@@ -144,8 +144,9 @@ export class Differ {
     const fields: NonNullable<Edit["fields"]> = [];
     const add = (key: unknown, patch: Patch): void => {
       const origin = this.origins.note(before.value, key, () => before.fields?.get(key));
-      const hasDigest = before.fields !== undefined && !isInPlace(patch);
-      fields.push(hasDigest ? [pack(key), patch, digestOf(origin, !this.rules.isNamed)] : [pack(key), patch]);
+      if (before.fields && !isInPlace(patch)) fields.push([pack(key), patch, digestOf(origin, !this.rules.isNamed)]);
+      else if (origin && origin.value === after.fields?.get(key)?.value) fields.push([pack(key), patch, kindDigestOf(origin)]);
+      else fields.push([pack(key), patch]);
     };
     for (const key of before.fields?.keys() ?? []) if (!after.fields?.has(key) && isAtom(key)) add(key, { remove: true });
     for (const [key, field] of after.fields ?? []) {

@@ -61,7 +61,8 @@ export const run = (async (agent: AnyAgent, input: unknown, options?: ToolStateO
   if (!t) throw new TypeError('call this run inside a handler; elsewhere, use the one from "@openai/agents"');
   if (input instanceof RunState && !isCopy(rootOf(t), currentAgentOf(input))) {
     if (!options?.toolState) prepareReplay(rootOf(t));
-    input = await RunState.fromStringWithContext(durableAgent(t, agent), input.toString(), privateMember(agentsPackage, input, "_context"));
+    const context = privateMember(agentsPackage, input, "_context");
+    input = await RunState.fromStringWithContext(durableAgent(t, agent), input.toString(), context);
   }
   return Reflect.apply(durableRunner(t).run, undefined, [agent, input, options]);
 }) as DurableRun;

@@ -4,11 +4,12 @@
 // handler, do not affect it. A patch has the origin's digest, and a replay compares that with its own origin.
 
 import { fingerprintOf } from "../identity.js";
-import { isAtom, type Snapshot } from "./snapshot.js";
+import { isAtom, kindOf, type Snapshot } from "./snapshot.js";
 
 /** The key under which a list is its own field. */
 export const listKey = Symbol("list");
 const lengthPrefix = "length:";
+const kindPrefix = "kind:";
 
 const digests = new WeakMap<Snapshot, string>();
 let clock = 0;
@@ -35,7 +36,13 @@ export function digestOf(node: Snapshot = { value: undefined }, byLength: boolea
   return digests.get(node) as string;
 }
 
+/** For a container that a tool has changed in place. Its own fields have their digests, so it only has to exist. */
+export function kindDigestOf(node: Snapshot | undefined): string {
+  return kindPrefix + kindOf(node?.value);
+}
+
 export function hasDigest(node: Snapshot | undefined, digest: string): boolean {
+  if (digest.startsWith(kindPrefix)) return kindDigestOf(node) === digest;
   return digestOf(node, digest.startsWith(lengthPrefix)) === digest;
 }
 
