@@ -35,11 +35,15 @@ def pack(item: str) -> str:
         return f"a parcel of {item}"
 
 
+def send(parcel: str) -> str:
+    return f"sent {parcel}"
+
+
 @app.task("ship:parcel")
 async def ship(t: quorate.AsyncContext, item: str) -> str:
     parcel = await t.step("pack", pack, item)
     await t.sleep("pickup", "2s")
-    return await t.step("send", lambda: f"sent {parcel}")
+    return await t.step("send", send, parcel)
 
 
 if __name__ == "__main__":

@@ -20,7 +20,7 @@ app.task("shop:cart", async (t, prompt: string) => {
     inputSchema: z.object({ name: z.string() }),
     execute: async ({ name }) => cart.push(await shop(`/products/${encodeURIComponent(name)}`)),
   });
-  const settings = durable(t, { model: openai("gpt-5"), tools: { add } });
+  const settings = durable(t, { model: openai("gpt-5"), tools: { add }, toolState: { cart } });
   await generateText({ ...settings, instructions: "Fill the cart.", prompt, stopWhen: stepCountIs(10) });
   if (await t.ask("confirm", `Order ${JSON.stringify(cart)}?`) !== "yes") return null;
   return { cart, receipt: await t.call("pay", pay, cart, { key: `pay-${t.key}` }) };

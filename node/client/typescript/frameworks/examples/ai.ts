@@ -17,7 +17,8 @@ app.task("support:ticket", async (t, ticket: string) => {
       execute: ({ question }) => t.ask("manager", question),
     }),
   };
-  const result = streamText({ ...durable(t, { model: openai("gpt-5"), tools }), prompt: ticket, stopWhen: stepCountIs(10) });
+  const settings = durable(t, { model: openai("gpt-5"), tools, toolState: {} });
+  const result = streamText({ ...settings, prompt: ticket, stopWhen: stepCountIs(10) });
   for await (const part of result.fullStream) if (part.type === "error") throw part.error;
   return result.text;
 });

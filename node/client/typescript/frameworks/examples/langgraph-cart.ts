@@ -26,7 +26,7 @@ const model = new ChatOpenAI({ model: "gpt-5", useResponsesApi: true, maxRetries
 const State = Annotation.Root({ ...MessagesAnnotation.spec, cart: Annotation<unknown[]>({ reducer: (a, b) => a.concat(b), default: () => [] }) });
 const builder = new StateGraph(State)
   .addNode("model", async ({ messages }) => ({ messages: [await model.invoke([["system", "Fill the cart."], ...messages])] }))
-  .addNode("tools", new ToolNode(durableTools([add])))
+  .addNode("tools", new ToolNode(durableTools([add], { toolState: {} })))
   .addEdge(START, "model").addConditionalEdges("model", toolsCondition).addEdge("tools", "model");
 const graph = durable(builder.compile({ checkpointer: new QuorateSaver(app) }));
 

@@ -25,7 +25,7 @@ const agent = new Agent({ name: "Shopper", instructions: "Fill the cart.", tools
 
 app.task("shop:cart", async (t, prompt: string) => {
   const cart: unknown[] = [];
-  await run(agent, prompt, { context: { cart } });
+  await run(agent, prompt, { context: { cart }, toolState: { cart } });
   if (await t.ask("confirm", `Order ${JSON.stringify(cart)}?`) !== "yes") return null;
   return { cart, receipt: await t.call("pay", pay, cart, { key: `pay-${t.key}` }) };
 });

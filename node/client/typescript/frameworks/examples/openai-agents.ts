@@ -26,7 +26,7 @@ const billing = new Agent({ name: "Billing", instructions: "Handle refunds.", to
 const triage = new Agent({ name: "Triage", instructions: "Route the ticket.", handoffs: [billing] });
 
 app.task("support:triage", async (t, ticket: string) => {
-  const result = await durableRunner(t).run(triage, ticket, { context: t, stream: true });
+  const result = await durableRunner(t, { toolState: {} }).run(triage, ticket, { context: t, stream: true });
   await result.completed;
   return result.finalOutput;
 });
