@@ -43,9 +43,11 @@ for (const [name, adapter] of adapters) {
       },
     };
     await adapter(t, { tools, toolState: { list, wishes, cart: shopper.cart } })(["bound", "withThis"], ["helper"], ["interrupted"]);
+    const summary = () => ({ list, wishes, ...shopper.cart });
+    const afterKill = await t.step("summary", summary);
     await t.ask("confirm", "Order?");
     // DEPLOYED USE
-    return { list, wishes, ...shopper.cart };
+    return [afterKill, summary()];
   }, { retries: 20, retryDelay: 1 });
 }
 

@@ -66,7 +66,8 @@ async function shop(c: TestContext, command: string, hasDebugger: boolean): Prom
     await handle.answer("confirm", "yes");
     return handle.result();
   }));
-  expect(results).toEqual(adapters.map(() => ({ items: ["tea", "milk"], total: 2, wishes: ["jam"], list: ["bread"] })));
+  const cart = { items: ["tea", "milk"], total: 2, wishes: ["jam"], list: ["bread"] };
+  expect(results).toEqual(adapters.map(() => [cart, cart]));
   expect(first.output + second.output).not.toContain('the tool "');
 }
 

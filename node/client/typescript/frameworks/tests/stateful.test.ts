@@ -210,7 +210,7 @@ describe.concurrent("with toolState", () => {
   test("read-only data is copied once, however often parallel tools take turns", async (c) => {
     let copies = 0;
     const { replay } = await replayed(c, async (t) => {
-      const embedding = Object.defineProperty(Array(200_000).fill(0.5), Symbol.iterator, { value: () => (copies++, embedding.values()) });
+      const embedding = Object.defineProperty(Array(20_000).fill(0.5), Symbol.iterator, { value: () => (copies++, embedding.values()) });
       const cart: number[] = [];
       const add = async () => {
         for (let i = 0; i < 20; i++) await tick();
