@@ -69,13 +69,14 @@ export const run = (async (agent: AnyAgent, input: unknown, options?: ToolStateO
 
 /** Returns a runner whose model calls are the steps `model`, `model~2`…, and whose function and MCP tool calls are the steps `tool/CALL_ID`.
  * This covers every agent that a run reaches through handoffs. */
-export function durableRunner(t: Context, { toolState, ...config }: Partial<RunConfig> & ToolStateOption = {}): Runner & { run: DurableRun } {
+export function durableRunner(t: Context, config: Partial<RunConfig> & ToolStateOption = {}): Runner & { run: DurableRun } {
+  const { toolState, ...runConfig } = config;
   const root = rootOf(t);
   declareState(toolState);
   warnIfUntested(root, agentsPackage);
-  const { modelProvider } = new Runner(config).config;
+  const { modelProvider } = new Runner(runConfig).config;
   const runner = new Runner({
-    ...config,
+    ...runConfig,
     model: typeof config.model === "object" ? modelOf(root, config.model) : config.model,
     modelProvider: { getModel: async (name) => modelOf(root, await modelProvider.getModel(name)) },
   });
