@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -28,6 +29,9 @@ func TestReleasedSuites(t *testing.T) {
 				skipSupersededPythonTests(t, clients+"/python/tests")
 				goFlags = []string{"-skip", supersededGoTests}
 			}
+			if release.Format == ledger.Format7 {
+				dropSupersededStreamCases(t, clients)
+			}
 			t.Run("python", func(t *testing.T) { runPythonSuite(t, binary, clients+"/python/tests") })
 			t.Run("typescript", func(t *testing.T) { runTypeScriptSuite(t, binary, clients+"/typescript/quorate") })
 			t.Run("go", func(t *testing.T) { runGoSuite(t, clients+"/durable", goFlags) })
@@ -48,6 +52,25 @@ func skipSupersededPythonTests(t *testing.T, dir string) {
 	}
 }
 
+// dropSupersededStreamCases removes the cases from a copy of 0.4.0 that expect a stream to fail in an outage after its first text.
+func dropSupersededStreamCases(t *testing.T, clients string) {
+	for _, superseded := range []struct{ file, text string }{
+		{"durable/durabletest/classification_test.go", `"outage after text":       {"Hi", client.Outage(nil), nil, 6},`},
+		{"durable/durabletest/classification_test.go", `"rate limit after text":   {"Hi", responseError(429, ""), nil, 6},`},
+		{"python/tests/test_outage_options.py", `, lambda: HTTPError("", 429, "slow", {"Retry-After": "9"}, None)`},
+		{"typescript/quorate/test/step-limits.test.mjs", `"a broken connection": refused, "a rate limit": http(429, "120"), `},
+	} {
+		file := filepath.Join(clients, superseded.file)
+		source, err := os.ReadFile(file)
+		must(t, err)
+		before, after, found := strings.Cut(string(source), superseded.text)
+		if !found {
+			t.Fatalf("%s lacks the case %s", superseded.file, superseded.text)
+		}
+		must(t, os.WriteFile(file, []byte(before+after), 0o600))
+	}
+}
+
 // filesOf returns the files that match a pattern. There must be one, so that a suite cannot pass by being empty.
 func filesOf(t *testing.T, pattern string) []string {
 	files, err := filepath.Glob(pattern)
@@ -57,15 +80,24 @@ func filesOf(t *testing.T, pattern string) []string {
 	return files
 }
 
+// pythonProcesses share a Python suite, each with its own cluster, because its tests mostly wait.
+const pythonProcesses = 3
+
 // runPythonSuite runs the tests in dir, except those that need an agent framework.
 func runPythonSuite(t *testing.T, binary, dir string) {
-	var modules []string
-	for _, file := range filesOf(t, dir+"/test_*.py") {
+	python := findPython(t)
+	groups := map[int][]string{}
+	for i, file := range filesOf(t, dir+"/test_*.py") {
 		if module := strings.TrimSuffix(filepath.Base(file), ".py"); module != "test_frameworks" {
-			modules = append(modules, module)
+			groups[i%pythonProcesses] = append(groups[i%pythonProcesses], module)
 		}
 	}
-	runPythonTests(t, findPython(t), binary, dir, modules...)
+	for i, modules := range groups {
+		t.Run(strconv.Itoa(i), func(t *testing.T) {
+			t.Parallel()
+			runPythonTests(t, python, binary, dir, modules...)
+		})
+	}
 }
 
 // runTypeScriptSuite compiles the current SDK into a released project, whose tests import ../dist.

@@ -81,8 +81,8 @@ func TestCallsOfAFailingModel(t *testing.T) {
 		want    int32
 	}{
 		"outage before text":      {"", client.Outage(nil), nil, recovered},
-		"outage after text":       {"Hi", client.Outage(nil), nil, 6},
-		"rate limit after text":   {"Hi", responseError(429, ""), nil, 6},
+		"outage after text":       {"Hi", client.Outage(nil), nil, recovered},
+		"rate limit after text":   {"Hi", responseError(429, ""), nil, recovered},
 		"cut after text":          {"Hi", io.ErrUnexpectedEOF, nil, 6},
 		"timeout after text":      {"Hi", nil, []durable.Option{durable.Timeout(10 * time.Millisecond)}, 6},
 		"413":                     {"", responseError(413, ""), nil, 4},

@@ -118,7 +118,7 @@ class Streams(Case):
         return self.calls["stream"]
 
     def test_a_failure_after_the_first_text_is_paid(self):
-        for error in ConnectionResetError, KeyError, lambda: HTTPError("", 429, "slow", {"Retry-After": "9"}, None):
+        for error in ConnectionResetError, KeyError:
             self.assertEqual(self.calls_for("a", error), 6, error)
         self.assertEqual(self.calls_for("a", None, timeout=0.2), 6)
         self.assertEqual(self.calls_for("a", ConnectionResetError, retries=8), 9)

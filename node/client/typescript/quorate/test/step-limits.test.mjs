@@ -6,14 +6,14 @@ import { maxFieldChars } from "../dist/error-text.js";
 import { App } from "../dist/index.js";
 import { clearUnsuccessful, maxStateReads } from "../dist/submission.js";
 import { runTask } from "../dist/testing.js";
-import { failing, http, refused } from "./outage-programs.mjs";
+import { failing } from "./outage-programs.mjs";
 
 function run(handler) {
   const app = new App({ api: "http://quorate.invalid", outageWait: "10m" });
   return runTask(app, app.task("test:task", handler));
 }
 
-for (const [name, error] of Object.entries({ "a broken connection": refused, "a rate limit": http(429, "120"), "a bug": () => new RangeError(), "a string": () => "no" })) {
+for (const [name, error] of Object.entries({ "a broken connection": () => new TypeError("terminated", { cause: { code: "UND_ERR_SOCKET" } }), "a bug": () => new RangeError(), "a string": () => "no" })) {
   test(`a stream that ends in ${name} after its first text is called six times`, async () => {
     const call = failing(50, error);
     const done = await run((t) => t.step("outer", () => t.stream("text", function* () {
