@@ -64,6 +64,9 @@ func imports(tr *tree) (found []finding) {
 			if to == "chaos/testseed" && (f.test() || f.dir() == "node/internal/nodetest") {
 				continue
 			}
+			if to == "node/internal/nodetest/memnet" && f.test() { // virtual time needs a network without sockets
+				continue
+			}
 			if f.test() && within(f.dir(), "ledger") && within(to, "ledger") { // a machine's tests send it the other's commands
 				continue
 			}
