@@ -1,64 +1,9 @@
-# Functions for .ci/run: tool installation, change detection, the stage runner and its summary.
+# The machinery of .ci/run: it finds the changed files, runs the selected stages, and prints the summary.
 
-gotestsum="go run gotest.tools/gotestsum@v1.13.0"
-needs_npm="needs Node.js 20 and the npm registry"
+# ---- Changes
 
-has() { command -v "$1" >/dev/null; }
-
-# has_node MAJOR succeeds if npm and at least that Node.js version are installed.
-has_node() { has node && has npm && [ "$(node -p 'process.versions.node.split(".")[0]')" -ge "$1" ]; }
-
-# apt_install COMMAND PACKAGE... installs the packages unless the command exists.
-apt_install() {
-  has "$1" && return
-  [ "$(id -u)" = 0 ] && has apt-get && apt-get update -qq && apt-get install -y -qq "${@:2}" >/dev/null
-}
-
-# npm_install DIR PACKAGE installs a package below a directory.
-npm_install() { has_node 20 && timeout 300 npm install --no-audit --no-fund --prefix "$1" "$2"; }
-
-# npm_ci DIR installs a directory's locked dependencies, once per run.
-npm_ci() {
-  local installed=$scratch/npm-${1//\//-}
-  [ -e "$installed" ] && return
-  has_node 20 || return
-  if ! (cd "$1" && timeout 300 npm ci --no-audit --no-fund); then
-    rm -rf "$1/node_modules" # tests must not find a partial installation
-    return 1
-  fi
-  touch "$installed"
-}
-
-# skip REASON records a check that did not run.
-skip() { echo "skipped in $stage: $1" | tee -a "$scratch/skipped"; }
-
-# make_tests TARGET [VARIABLE=VALUE...] runs a test target, and reports its
-# slowest and its skipped tests.
-make_tests() {
-  local events=$scratch/$stage.json
-  make -s "$@" GOTEST="$gotestsum --format standard-quiet --jsonfile $events --"
-  echo "Slowest tests:"
-  $gotestsum tool slowest --jsonfile "$events" --num 10
-  sed -nE 's/.*"Action":"skip".*"Test":"([^"]+)".*/skipped in '"$stage"': \1/p' "$events" >>"$scratch/skipped"
-}
-
-# e2e_test ARGUMENT... runs real-time tests that need flags of their own.
-e2e_test() { go test -tags e2e -vet=off -count=1 -timeout 30m "$@"; }
-
-record_stage() { printf '%-13s %5d s  %s\n' "$stage" $((SECONDS - stage_start)) "$1" >>"$scratch/times"; }
-
-summary() {
-  local code=$?
-  [ $code = 0 ] || record_stage "FAILED (exit $code)"
-  printf '\n=== summary (%d s)\n' $SECONDS
-  for stage in "${stages[@]}"; do
-    grep -s "^$stage " "$scratch/times" || printf '%-22s not run\n' "$stage"
-  done
-  [ ! -e "$scratch/skipped" ] || cat "$scratch/skipped"
-  rm -rf "$scratch"
-}
-
-# base_commit prints the commit that the change is compared with.
+# base_commit prints the commit that the change is compared with: CI_BASE, or else the upstream branch, or else the
+# parent of the last commit.
 base_commit() {
   local base=${CI_BASE:-}
   if [ -z "$base" ]; then
@@ -68,52 +13,216 @@ base_commit() {
   echo "$base"
 }
 
-# changed_paths prints the paths that differ from the base commit, and untracked files.
-changed_paths() {
-  git diff --name-only --no-renames "$(base_commit)" --
-  git ls-files --others --exclude-standard
+# changed_files [PATTERN...] prints the files that differ from the base commit, including uncommitted and untracked ones.
+changed_files() {
+  git --glob-pathspecs diff --name-only --no-renames "$(base_commit)" -- "$@"
+  git --glob-pathspecs ls-files --others --exclude-standard -- "$@"
 }
 
-# changed_packages prints the directories of changed Go files, and where their cluster tests would be.
+# changed_files_of STAGE prints the changed files that .ci/paths lists for a stage.
+changed_files_of() {
+  local patterns
+  mapfile -t patterns < <(awk -v heading="[$1]" '/^\[/ { found = ($0 == heading); next } found && /^[^#]/' .ci/paths)
+  [ ${#patterns[@]} = 0 ] || changed_files "${patterns[@]}"
+}
+
+# changed_stages STAGE... prints the stages that have a changed file.
+changed_stages() {
+  local name
+  for name; do
+    [ -z "$(changed_files_of "$name")" ] || echo "$name"
+  done
+}
+
+# packages_of reads files, and prints the nearest Go package above each. Test data belongs to the package that has it.
+packages_of() {
+  local file dir
+  while read -r file; do
+    dir=$(dirname "./${file/\/testdata\/*//testdata}")
+    while [ "$dir" != . ] && ! compgen -G "$dir/*.go" >/dev/null; do
+      dir=$(dirname "$dir")
+    done
+    echo "$dir"
+  done | except . | sort -u
+}
+
+# changed_packages prints the changed packages. A package of the node has its slow tests in the folders clustertest
+# and e2etest of its service, so it also prints where those would be.
 changed_packages() {
-  {
-    sed -nE 's#^(.*)/[^/]*\.go$#./\1\n./\1/clustertest#p' "$scratch/changed"
-    sed -nE 's#^(node/internal/[^/]*)/.*\.go$#./\1/clustertest#p' "$scratch/changed"
-  } | sort -u
+  local package
+  for package in $(changed_files | packages_of); do
+    printf '%s\n' "$package" "$package/clustertest"
+    if [[ $package =~ ^\./node/internal/[^/]+ ]]; then
+      printf '%s\n' "${BASH_REMATCH[0]}/clustertest" "${BASH_REMATCH[0]}/e2etest"
+    fi
+  done | sort -u
 }
 
-# selected STAGE succeeds if a stage belongs to this run.
-selected() {
-  $full && return
-  [[ " ${full_only[*]} " != *" $1 "* ]] && { [ -z "${stage_paths[$1]:-}" ] || grep -qE "${stage_paths[$1]}" "$scratch/changed"; }
+# ---- Filters for lists of packages. In a pattern, * also matches a slash.
+
+# only PATTERN... copies the lines that match a pattern, and except PATTERN... copies the others.
+only() { filter true "$@"; }
+except() { filter false "$@"; }
+
+filter() {
+  local line pattern matches
+  while read -r line; do
+    matches=false
+    for pattern in "${@:2}"; do
+      [[ $line != $pattern ]] || matches=true
+    done
+    [ $matches != "$1" ] || echo "$line"
+  done
 }
 
-# run_stages [full] [STAGE...] runs the given stages, or all that are selected.
-run_stages() {
+# at_most COUNT copies a list unless it is longer, which bounds the gate's time for a wide change.
+at_most() {
+  local packages
+  mapfile -t packages
+  if [ ${#packages[@]} -gt "$1" ]; then
+    skip "more than $1 packages changed; test them with .ci/run full $stage, or with make test PACKAGES='${packages[*]}'" >&2
+  elif [ ${#packages[@]} -gt 0 ]; then
+    printf '%s\n' "${packages[@]}"
+  fi
+}
+
+# ---- Running tests
+
+gotestsum="go run gotest.tools/gotestsum@v1.13.0"
+
+# make_tests TARGET [VARIABLE=VALUE...] runs a test target, and reports its slowest and its skipped tests.
+make_tests() {
+  local events=$scratch/events.json
+  : >"$events"
+  make -s "$@" GOTEST="$gotestsum --format standard-quiet --jsonfile $events --"
+  echo "Slowest tests:"
+  $gotestsum tool slowest --jsonfile "$events" --num 10
+  sed -nE 's/.*"Action":"skip".*"Test":"([^"]+)".*/skipped in '"$stage"': \1/p' "$events" >>"$scratch/skipped"
+}
+
+# e2e_packages [FLAG...] runs the real-time tests of the packages that it reads. It ignores cached results, because
+# go test does not know the files that a test's child processes read.
+e2e_packages() {
+  local packages flags
+  packages=$(xargs)
+  [ -n "$packages" ] || return 0
+  flags=$(printf '%q ' -count=1 "$@")
+  make_tests e2e PACKAGES="$packages" ARGS="${flags//\$/\$\$}" # make would expand a single dollar sign
+}
+
+# named_tests 'PACKAGE TEST'... runs these real-time tests. It fails if one does not exist, which go test would accept.
+named_tests() {
+  local line package test packages=() pattern=
+  for line; do
+    read -r package test <<<"$line"
+    packages+=("$package")
+    pattern+="${pattern:+|}^${test//\//\$/^}\$"
+  done
+  e2e_packages -run "$pattern" <<<"${packages[*]}"
+  for line; do
+    read -r package test <<<"$line"
+    if ! grep -qF "${package#.}\",\"Test\":\"$test\"" "$scratch/events.json"; then
+      echo "$package has no test $test" >&2
+      return 1
+    fi
+  done
+}
+
+# race_packages [VARIABLE=VALUE...] runs the race detector on the packages that it reads.
+race_packages() {
+  local packages
+  packages=$(xargs)
+  [ -n "$packages" ] || return 0
+  make_tests race-virtual RACE_PACKAGES="$packages" "$@"
+  make_tests race-real RACE_PACKAGES="$packages" "$@"
+}
+
+# e2e_test ARGUMENT... runs real-time tests that need flags of their own.
+e2e_test() { go test -tags e2e -vet=off -count=1 -timeout 30m "$@"; }
+
+# python_tests PYTHON MODULE runs tests of the Python SDK that need no cluster.
+python_tests() { PYTHONPATH=node/client/python:node/client/python/tests "$1" -B -m unittest "$2"; }
+
+# ---- Running stages
+
+# skip REASON records a check that did not run.
+skip() { echo "skipped in $stage: $1" | tee -a "$scratch/skipped"; }
+
+# selected_stages prints the stages of a run that names none.
+selected_stages() {
+  if $full; then
+    printf '%s\n' "${always[@]}" "${on_change[@]}" "${full_only[@]}"
+  else
+    printf '%s\n' "${always[@]}"
+    changed_stages "${on_change[@]}"
+  fi
+}
+
+begin_stage() {
+  stage=$1
+  stage_start=$SECONDS
+  printf '\n=== %s (at %d s)\n' "$stage" $SECONDS
+}
+
+end_stage() { printf '%-15s %5d s  %s\n' "$stage" $((SECONDS - stage_start)) "$1" >>"$scratch/times"; }
+
+run_stage() {
+  local missing
+  begin_stage "$1"
+  missing=$(missing_tools "$1" | xargs)
+  if [ -n "$missing" ]; then
+    end_stage "SKIPPED (needs $missing)"
+    return
+  fi
+  "stage_$1"
+  end_stage passed
+}
+
+summary() {
+  local code=$? name recommended
+  [ $code = 0 ] || end_stage "FAILED (exit $code)"
+  printf '\n=== summary (%d s)\n' $SECONDS
+  for name in tools $stages; do
+    grep -s "^$name " "$scratch/times" || printf '%-24s not run\n' "$name"
+  done
+  [ ! -e "$scratch/skipped" ] || cat "$scratch/skipped"
+  recommended=$(changed_stages "${full_only[@]}" | except $stages | xargs)
+  [ -z "$recommended" ] || echo "The change also affects these stages of a full run: .ci/run $recommended"
+  rm -rf "$scratch"
+}
+
+# main [full] [list | STAGE...]
+main() {
+  local name
   full=false
   if [ "${1:-}" = full ]; then
     full=true
     shift
   fi
-  for stage; do
-    if ! has "stage_$stage"; then
-      echo "unknown stage $stage; choose from: ${stages[*]}" >&2
+  if ! git cat-file -e "$(base_commit)^{commit}"; then
+    echo "cannot find the commit to compare with; use a clone with full history, or correct CI_BASE" >&2
+    exit 2
+  fi
+  if [ "${1:-}" = list ]; then
+    selected_stages
+    return
+  fi
+  stages=${*:-$(selected_stages)}
+  for name in $stages; do
+    if ! has "stage_$name"; then
+      echo "unknown stage $name; choose from: ${always[*]} ${on_change[*]} ${full_only[*]}" >&2
       exit 2
     fi
   done
   go version
   scratch=$(mktemp -d)
-  stage=setup
-  stage_start=$SECONDS
+  tools=$scratch/tools
+  conda=$tools/conda
   trap summary EXIT
-  $full || changed_paths >"$scratch/changed"
-  local named=$#
-  [ $named -gt 0 ] || set -- "${stages[@]}"
-  for stage; do
-    [ $named -gt 0 ] || selected "$stage" || continue
-    printf '\n=== %s (at %d s)\n' "$stage" $SECONDS
-    stage_start=$SECONDS
-    "stage_$stage"
-    record_stage passed
+  begin_stage tools
+  install_tools $stages
+  end_stage installed
+  for name in $stages; do
+    run_stage "$name"
   done
 }
