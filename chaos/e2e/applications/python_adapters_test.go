@@ -16,7 +16,7 @@ var langGraphPython = flag.String("langgraph-python", "", "path of a Python that
 
 func TestPythonAgents(t *testing.T) {
 	if *frameworkPython == "" {
-		t.Skip("needs -python PATH") // the interop stage of CI installs the packages
+		t.Skip("needs -python PATH") // the python stage of CI installs the packages
 	}
 	t.Parallel()
 	released := releasedPythonSDKs(t)
@@ -31,7 +31,7 @@ func TestPythonAgents(t *testing.T) {
 
 func TestPythonLangGraph(t *testing.T) {
 	if *langGraphPython == "" {
-		t.Skip("needs -langgraph-python PATH") // the interop stage of CI installs the packages
+		t.Skip("needs -langgraph-python PATH") // the python stage of CI installs the packages
 	}
 	t.Parallel()
 	runAdapterTests(t, *langGraphPython, "test_langgraph*.py", "LANGSMITH_TRACING=false", releasedPythonSDKs(t))

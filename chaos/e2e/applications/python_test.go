@@ -18,7 +18,7 @@ func TestPythonSteps(t *testing.T) {
 
 func TestPythonFrameworks(t *testing.T) {
 	if *frameworkPython == "" {
-		t.Skip("needs -python PATH") // the interop stage of CI installs the packages
+		t.Skip("needs -python PATH") // the python stage of CI installs the packages
 	}
 	runPythonTests(t, *frameworkPython, currentBinary(t), pythonTests, "test_frameworks")
 }

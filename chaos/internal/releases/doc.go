@@ -27,8 +27,8 @@
 // runs the latest release's SDKs and examples, and replays their steps.
 //
 // "go test -tags e2e ./chaos/e2e/applications -run 'TestReleasedSuites|TestReleasedExamples'" runs the SDK tests and examples
-// of each release since 554ff1b against the current SDKs and server. The gate runs those of the latest release if an
-// SDK has changed; ".ci/run full released-sdks" runs them all.
+// of each release since 554ff1b against the current SDKs and server. ".ci/run released-sdks" runs those of the latest
+// release, and ".ci/run full released-sdks" runs them all.
 //
 // "go test -tags e2e ./chaos/e2e/install" checks the versions, the module zip, pip and npm. With "-args -go-install", it also
 // tries both forms of "go install".

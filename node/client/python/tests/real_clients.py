@@ -1,4 +1,4 @@
-"""Tests with third-party clients, which the interop stage of .ci/run installs. They need no cluster."""
+"""Tests with third-party clients, which the sdk-clients stage of .ci/run installs. They need no cluster."""
 
 import asyncio
 import functools
