@@ -15,8 +15,8 @@ base_commit() {
 
 # changed_files [PATTERN...] prints the files that differ from the base commit, including uncommitted and untracked ones.
 changed_files() {
-  git --glob-pathspecs diff --name-only --no-renames "$(base_commit)" -- "$@"
-  git --glob-pathspecs ls-files --others --exclude-standard -- "$@"
+  git -c core.quotePath=false --glob-pathspecs diff --name-only --no-renames "$(base_commit)" -- "$@"
+  git -c core.quotePath=false --glob-pathspecs ls-files --others --exclude-standard -- "$@"
 }
 
 # changed_files_of STAGE prints the changed files that .ci/paths lists for a stage.
@@ -46,16 +46,19 @@ packages_of() {
   done | except . | sort -u
 }
 
-# changed_packages prints the changed packages. A package of the node has its slow tests in the folders clustertest
-# and e2etest of its service, so it also prints where those would be.
+# changed_packages prints the changed packages. A package below node/internal/SERVICE or cmd/quorate/internal/SERVICE
+# has its slow tests in that folder, or in its clustertest or e2etest, so the function prints those too.
 changed_packages() {
-  local package
+  local package service
   for package in $(changed_files | packages_of); do
     printf '%s\n' "$package" "$package/clustertest"
-    if [[ $package =~ ^\./node/internal/[^/]+ ]]; then
-      printf '%s\n' "${BASH_REMATCH[0]}/clustertest" "${BASH_REMATCH[0]}/e2etest"
+    if [[ $package =~ ^\./(node|cmd/quorate)/internal/[^/]+ ]]; then
+      service=${BASH_REMATCH[0]}
+      printf '%s\n' "$service" "$service/clustertest" "$service/e2etest"
     fi
-  done | sort -u
+  done | sort -u | while read -r package; do
+    [ ! -d "$package" ] || echo "$package"
+  done
 }
 
 # ---- Filters for lists of packages. In a pattern, * also matches a slash.
@@ -80,7 +83,7 @@ at_most() {
   local packages
   mapfile -t packages
   if [ ${#packages[@]} -gt "$1" ]; then
-    skip "more than $1 packages changed; test them with .ci/run full $stage, or with make test PACKAGES='${packages[*]}'" >&2
+    skip "more than $1 packages changed; test them with make e2e-short PACKAGES='${packages[*]}'" >&2
   elif [ ${#packages[@]} -gt 0 ]; then
     printf '%s\n' "${packages[@]}"
   fi
@@ -100,12 +103,21 @@ make_tests() {
   sed -nE 's/.*"Action":"skip".*"Test":"([^"]+)".*/skipped in '"$stage"': \1/p' "$events" >>"$scratch/skipped"
 }
 
+# no_packages accepts an empty list in the gate. In a full run, the list is empty only if go list has failed.
+no_packages() {
+  echo "no package to test"
+  ! $full
+}
+
 # e2e_packages [FLAG...] runs the real-time tests of the packages that it reads. It ignores cached results, because
 # go test does not know the files that a test's child processes read.
 e2e_packages() {
   local packages flags
   packages=$(xargs)
-  [ -n "$packages" ] || return 0
+  if [ -z "$packages" ]; then
+    no_packages
+    return
+  fi
   flags=$(printf '%q ' -count=1 "$@")
   make_tests e2e PACKAGES="$packages" ARGS="${flags//\$/\$\$}" # make would expand a single dollar sign
 }
@@ -132,7 +144,10 @@ named_tests() {
 race_packages() {
   local packages
   packages=$(xargs)
-  [ -n "$packages" ] || return 0
+  if [ -z "$packages" ]; then
+    no_packages
+    return
+  fi
   make_tests race-virtual RACE_PACKAGES="$packages" "$@"
   make_tests race-real RACE_PACKAGES="$packages" "$@"
 }
@@ -158,6 +173,18 @@ selected_stages() {
   fi
 }
 
+print_recommended() {
+  local recommended
+  recommended=$(changed_stages "${full_only[@]}" | except $stages | xargs)
+  [ -z "$recommended" ] || echo "The change also affects these stages of a full run: .ci/run $recommended"
+}
+
+print_selection() {
+  echo "Changes since: $(git log -1 --format='%h %s' "$(base_commit)")"
+  echo "Packages: $(changed_packages | xargs)"
+  echo "Stages: $(xargs <<<"$stages")"
+}
+
 begin_stage() {
   stage=$1
   stage_start=$SECONDS
@@ -179,15 +206,14 @@ run_stage() {
 }
 
 summary() {
-  local code=$? name recommended
+  local code=$? name
   [ $code = 0 ] || end_stage "FAILED (exit $code)"
   printf '\n=== summary (%d s)\n' $SECONDS
   for name in tools $stages; do
     grep -s "^$name " "$scratch/times" || printf '%-24s not run\n' "$name"
   done
   [ ! -e "$scratch/skipped" ] || cat "$scratch/skipped"
-  recommended=$(changed_stages "${full_only[@]}" | except $stages | xargs)
-  [ -z "$recommended" ] || echo "The change also affects these stages of a full run: .ci/run $recommended"
+  print_recommended
   rm -rf "$scratch"
 }
 
@@ -204,7 +230,9 @@ main() {
     exit 2
   fi
   if [ "${1:-}" = list ]; then
-    selected_stages
+    stages=$(selected_stages)
+    print_selection
+    print_recommended
     return
   fi
   stages=${*:-$(selected_stages)}
@@ -215,12 +243,17 @@ main() {
     fi
   done
   go version
+  print_selection
   scratch=$(mktemp -d)
   tools=$scratch/tools
   conda=$tools/conda
   trap summary EXIT
   begin_stage tools
   install_tools $stages
+  if $full && [ -n "$(missing_tools $stages)" ]; then
+    echo "a full run may skip no stage; install $(missing_tools $stages | sort -u | xargs)" >&2
+    exit 1
+  fi
   end_stage installed
   for name in $stages; do
     run_stage "$name"

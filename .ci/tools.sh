@@ -2,11 +2,11 @@
 # need Node.js 20, and conda-forge's programs need micromamba. Whatever has no place in the checkout goes into $tools,
 # which the end of the run deletes.
 
-real_time_tools='binary shell-tools? pip? typescript-worker? typescript-sdk?'
-all_e2e_tools="$real_time_tools nginx? prometheus?"
+real_time_tools='binary shell-tools? pip? typescript-worker? typescript-sdk? nginx?'
+all_e2e_tools="$real_time_tools prometheus?"
 
-# The tools of each stage. A stage is skipped if one of its tools cannot be installed. A tool with a question mark
-# is optional: the stage still runs, and the tests that need the tool skip themselves.
+# The tools of each stage. If one cannot be installed, the gate skips the stage, and a full run fails. A tool with a
+# question mark is optional: the stage still runs, and the tests that need the tool skip themselves.
 declare -A stage_tools=(
   [lint]='go-modules'
   [lint-python]='python-linters'
@@ -92,30 +92,33 @@ declare -A tool_state=()
 
 # install_tools STAGE... installs each tool of the stages once.
 install_tools() {
-  local name tool
-  for name; do
-    for tool in $(tools_of "$name"); do
-      tool=${tool%\?}
-      [ -z "${tool_state[$tool]:-}" ] || continue
-      echo "installing $tool (at $SECONDS s)"
-      if install_tool "$tool"; then
-        tool_state[$tool]=installed
-      else
-        tool_state[$tool]=missing
-        skip "cannot install $tool; see .ci/tools.sh"
-      fi
-    done
+  local tool
+  for tool in $(tools_of "$@"); do
+    tool=${tool%\?}
+    [ -z "${tool_state[$tool]:-}" ] || continue
+    echo "installing $tool (at $SECONDS s)"
+    if install_tool "$tool"; then
+      tool_state[$tool]=installed
+    else
+      tool_state[$tool]=missing
+      skip "cannot install $tool; see .ci/tools.sh"
+    fi
   done
 }
 
-tools_of() { echo "${stage_tools[$1]:-}"; }
+tools_of() {
+  local name
+  for name; do
+    echo "${stage_tools[$name]:-}"
+  done
+}
 
 installed() { [ "${tool_state[$1]:-}" = installed ]; }
 
-# missing_tools STAGE prints the required tools of a stage that could not be installed.
+# missing_tools STAGE... prints the required tools that could not be installed.
 missing_tools() {
   local tool
-  for tool in $(tools_of "$1"); do
+  for tool in $(tools_of "$@"); do
     [[ $tool == *\? ]] || installed "$tool" || echo "$tool"
   done
 }
@@ -142,11 +145,11 @@ with_node22() { with_conda node22 "$@"; }
 # npm_install NAME PACKAGE... installs packages in $tools/NAME.
 npm_install() { has_node 20 && timeout 300 npm install --no-audit --no-fund --loglevel=error --prefix "$tools/$1" "${@:2}"; }
 
-# npm_ci DIR installs a directory's locked dependencies.
+# npm_ci DIR installs a directory's locked dependencies. That also compiles the TypeScript SDK, so a failure ends the run.
 npm_ci() {
   has_node 20 || return
   if ! (cd "$1" && timeout 300 npm ci --no-audit --no-fund --loglevel=error); then
     rm -rf "$1/node_modules" # tests must not find a partial installation
-    return 1
+    exit 1
   fi
 }
