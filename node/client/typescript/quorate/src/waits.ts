@@ -3,7 +3,7 @@
 import type { Frame } from "./frame.js";
 import type { Journal } from "./journal.js";
 import { failure, release, type Settlement } from "./outcome.js";
-import { clearTimeout, setTimeout } from "./real-timers.js";
+import { type Cancel, clearTimeout, setTimeout } from "./real-timers.js";
 
 export const holdMs = 1000; // a handler that only waits keeps its lease this long
 
@@ -35,7 +35,7 @@ export class Waits {
   private closed = false;
   private polling = false;
   private listening = false;
-  private timer?: NodeJS.Timeout;
+  private timer?: Cancel;
 
   constructor(private readonly journal: Journal) {}
 

@@ -39,3 +39,17 @@ test("the runner needs no timer that a test has replaced", async ({ mock }) => {
   await run.resume({ signals: { go: ["now"] } });
   assert.deepEqual(run.result(), ["ok", [2, 4], "ab", "now", "paid 3"]);
 });
+
+test("the runner works after the end of fake timers that were active at the import", () => {
+  const program = `
+    import { mock } from "node:test";
+    mock.timers.enable();
+    const { App } = await import("../dist/index.js");
+    const { runTask } = await import("../dist/testing.js");
+    mock.timers.reset();
+    const app = new App({ api: "http://quorate.invalid" });
+    const task = app.task("test:pause", (t) => t.sleep("pause", "1h"));
+    console.log((await runTask(app, task)).state);`;
+  const cwd = fileURLToPath(new URL(".", import.meta.url));
+  assert.equal(execFileSync(process.execPath, ["--no-warnings", "--input-type=module", "--eval", program], { cwd, encoding: "utf8" }), "completed\n");
+});
