@@ -1,7 +1,7 @@
 // Describes the difference between two snapshots as a patch, which patch.ts applies in a replay.
 
 import { fingerprintOf } from "../identity.js";
-import { digestOf, kindDigestOf, listKey, type Origins } from "./origins.js";
+import { digestOf, isInPlace, kindDigestOf, listKey, type Origins } from "./origins.js";
 import { isAtom, isInstance, type Kind, type PrivateFields, shared, sizeOf, type Snapshot } from "./snapshot.js";
 import { pack } from "./values.js";
 
@@ -72,11 +72,6 @@ export function holderOf(value: unknown, isWritten: boolean): { value: unknown }
   return holder;
 }
 
-/** Returns whether the patch changes the field's value in place. */
-function isInPlace(patch: Patch): boolean {
-  return "kind" in patch && !patch.base;
-}
-
 /** Returns whether the new container may be a changed copy, as in `[...items, item]`. */
 function mayBeCopy(before: Snapshot, after: Snapshot): boolean {
   if (!after.kind || before.kind !== after.kind || isInstance(before.value) || isInstance(after.value)) return false;
@@ -102,6 +97,7 @@ export class Differ {
     const isOwn = before.stamp !== shared && (sizeOf(before) === 0 || wasWritten(before.value, "length"));
     if (isOwn && mayBeCopy(before, after)) {
       noteWritten(after.value, "length");
+      this.origins.noteReplacement(after.value);
       return this.edit(before, after, name);
     }
     const patch = this.between(before, after, name);
@@ -144,7 +140,8 @@ export class Differ {
     const fields: NonNullable<Edit["fields"]> = [];
     const add = (key: unknown, patch: Patch): void => {
       const origin = this.origins.note(before.value, key, () => before.fields?.get(key));
-      if (before.fields && !isInPlace(patch)) fields.push([pack(key), patch, digestOf(origin, !this.rules.isNamed)]);
+      if (!this.hasOrigins(before)) fields.push([pack(key), patch]);
+      else if (before.fields && !isInPlace(patch)) fields.push([pack(key), patch, digestOf(origin, !this.rules.isNamed, patch)]);
       else if (origin && origin.value === after.fields?.get(key)?.value) fields.push([pack(key), patch, kindDigestOf(origin)]);
       else fields.push([pack(key), patch]);
     };
@@ -164,10 +161,14 @@ export class Differ {
     return this.clients.has(Object(after.value)) ? this.omit(path) : { kind: after.kind as Kind, fields };
   }
 
+  private hasOrigins({ value }: Snapshot): boolean {
+    return this.rules.isNamed === true || !this.origins.isReplacement(value);
+  }
+
   private withListOrigin(before: Snapshot, edit: Edit | undefined): Edit | undefined {
     if (!edit || !before.items) return edit;
     const origin = this.origins.note(before.value, listKey, () => before);
-    return { ...edit, was: digestOf(origin, !this.rules.isNamed || !edit.splice) };
+    return this.hasOrigins(before) ? { ...edit, was: digestOf(origin, !this.rules.isNamed || !edit.splice) } : edit;
   }
 
   private editList(old: Snapshot[], { value, kind, items: now = [] }: Snapshot, path: string): Edit | undefined {

@@ -4,7 +4,7 @@
 // changes. An appended item is then still appended, and a sum still grows by the same amount.
 
 import { type Assignment, type Edit, itemFingerprint, noteWritten, type Patch, wasWritten } from "./diff.js";
-import { listKey, type Origins } from "./origins.js";
+import { type Expected, listKey, type Origins } from "./origins.js";
 import { type Kind, kindOf, type PrivateFields, type Snapshot, snapshotOf } from "./snapshot.js";
 import { unpack } from "./values.js";
 
@@ -77,9 +77,9 @@ export class Patcher {
   }
 
   /** Returns whether the field began as it did in the first run. */
-  private isOriginal(container: object, key: unknown, value: unknown, was: string | undefined, label: string): boolean {
+  private isOriginal(container: object, key: unknown, value: unknown, expected: Expected, label: string): boolean {
     const { origins, atCall, onReloaded } = this.surroundings;
-    const isOriginal = origins.check(container, key, () => this.snapshotOf(value), was, atCall);
+    const isOriginal = origins.check(container, key, () => this.snapshotOf(value), expected, atCall);
     if (!isOriginal) onReloaded(label);
     return isOriginal;
   }
@@ -92,7 +92,7 @@ export class Patcher {
     const isPrivate = !(target instanceof Map) && name.startsWith("#") && privateFields?.has(target);
     const holder = isPrivate ? privateFields?.read(target) : target;
     const old: unknown = holder instanceof Map ? holder.get(name) : Object.getOwnPropertyDescriptor(target, name)?.value;
-    if (!this.isOriginal(target, key, old, was, label)) return;
+    if (!this.isOriginal(target, key, old, { was, patch }, label)) return;
     if ("remove" in patch) return void (target instanceof Map ? target.delete(key) : Reflect.deleteProperty(target, name));
     if (!isNamed && !old && "class" in patch && patch.class && !this.surroundings.findPrototype(patch.class, path)) { // the code may create it on demand
       return this.surroundings.warn(`has stored an instance of ${patch.class.name}, which a replay cannot create again; if the handler needs it, store plain data instead`);
@@ -107,7 +107,7 @@ export class Patcher {
   }
 
   private editList(target: unknown[] | Set<unknown>, { items = [], splice, was }: Edit, label: string, path: object[]): void {
-    if (!this.isOriginal(target, listKey, target, was, label)) return;
+    if (!this.isOriginal(target, listKey, target, { was }, label)) return;
     const { fingerprint } = this;
     let list = [...target];
     const indexes = items.map(([index, wanted]) => locate(list, index, wanted, fingerprint));
