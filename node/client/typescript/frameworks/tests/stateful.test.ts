@@ -1,6 +1,7 @@
 // The option toolState, and how programs without it treat data that they load again.
 
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
+import { Session } from "node:inspector";
 import { resolve } from "node:path";
 import { setImmediate as tick } from "node:timers/promises";
 import { tool as graphTool } from "@langchain/core/tools";
@@ -18,7 +19,7 @@ import { adapters, agentOf, agentTools, graphOf } from "./stateful.ts";
 
 /** These spies are in place before any adapter is imported. */
 const spies = await vi.hoisted(async () => {
-  const { Session } = await import("node:inspector");
+  const inspector = await import("node:inspector");
   const { default: v8 } = await import("node:v8");
   const { Agent } = await import("@openai/agents");
   const sources = new Set<unknown>();
@@ -28,7 +29,7 @@ const spies = await vi.hoisted(async () => {
     if (caller?.includes("quorate/dist/frameworks/")) sources.add(this);
     return toString.call(this);
   };
-  return { sources, connect: vi.spyOn(Session.prototype, "connect"), onInit: vi.spyOn(v8.promiseHooks, "onInit"), agent: Object.getOwnPropertyDescriptors(Agent.prototype) };
+  return { sources, connect: vi.spyOn(inspector.Session.prototype, "connect"), onInit: vi.spyOn(v8.promiseHooks, "onInit"), agent: Object.getOwnPropertyDescriptors(Agent.prototype) };
 });
 
 const [[, vercel], [, openai]] = adapters;
@@ -223,10 +224,6 @@ describe.concurrent("with toolState", () => {
   });
 });
 
-test("no run with toolState has opened the inspector or read source text", () => {
-  expect([spies.connect.mock.calls, [...spies.sources]]).toEqual([[], []]);
-});
-
 for (const [name, adapter] of searching) describe.concurrent(`${name} without toolState`, () => {
   test("reloaded data keeps its value, with warnings", async (c) => {
     const { app, warnings } = warningApp();
@@ -262,8 +259,17 @@ for (const [name, adapter] of searching) describe.concurrent(`${name} without to
   });
 });
 
-test("the search opens the inspector and reads source text", () => {
-  expect([spies.connect.mock.calls.length, spies.sources.size > 0]).toEqual([1, true]);
+test.for(searching)("%s inspects nothing after the handler has started, unless it lacks toolState", async ([, adapter]) => {
+  const post = vi.spyOn(Session.prototype, "post");
+  const inspects = async (isNamed: boolean) => (await inRunner(async (t) => {
+    const cart: string[] = [];
+    post.mockClear();
+    spies.sources.clear();
+    await adapter(t, { tools: { a: () => cart.push("tea") }, toolState: isNamed ? { cart } : undefined })(["a"]);
+    return [post.mock.calls.length > 0, spies.sources.size > 0];
+  })).result();
+  expect([await inspects(true), await inspects(false)]).toEqual([[false, false], [true, true]]);
+  post.mockRestore();
 });
 
 describe.concurrent("a deploy", () => {

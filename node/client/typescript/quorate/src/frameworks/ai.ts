@@ -15,8 +15,10 @@ import { asError, watchStream } from "./ai-streams.js";
 import { callSignal, rootOf } from "./calls.js";
 import { callModel, type ModelRequest, type StreamFormat, streamModel } from "./model-calls.js";
 import { declareState, type ToolStateOption } from "./named-state.js";
-import { prepareReplay } from "./restore.js";
+import { enableSearch, prepareReplay } from "./restore.js";
 import { callTool, endsRun } from "./tool-calls.js";
+
+enableSearch();
 
 type Model = ReturnType<typeof wrapLanguageModel>;
 type Params = Parameters<Model["doStream"]>[0];

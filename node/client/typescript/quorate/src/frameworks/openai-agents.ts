@@ -32,8 +32,10 @@ import { watchServer } from "./openai-mcp.js";
 import { durableSession } from "./openai-sessions.js";
 import { invokeTool, type Origin } from "./openai-tools.js";
 import { agentsPackage, privateMember, warnIfUntested } from "./private-members.js";
-import { prepareReplay } from "./restore.js";
+import { enableSearch, prepareReplay } from "./restore.js";
 import { listTools } from "./tool-calls.js";
+
+enableSearch();
 
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- the SDK's own bound for agents of any context and output
 type AnyAgent = Agent<any, any>;

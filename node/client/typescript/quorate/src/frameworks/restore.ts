@@ -6,7 +6,7 @@ import { type Frame, frameOf, type StepCode } from "../frame.js";
 import type { Step } from "../step-types.js";
 import type { Patches } from "./enclosing.js";
 import { inheritedState } from "./named-state.js";
-import { isNoted, noteProcessState } from "./ownership.js";
+import { noteProcessState } from "./ownership.js";
 import { kept, stateMarker } from "./saved.js";
 import { assignmentsOf, retriedFrame, Search } from "./search.js";
 import type { Change, Edits } from "./timeline.js";
@@ -83,13 +83,9 @@ export function restoreFinishedTools({ prefix, parent, code, journal }: Frame): 
   replayIn(parent, changes, code)?.();
 }
 
-/** A handler that replays changes of the search needs it again, and the process's objects are best told apart before it starts. */
-function beforeHandler(handler: object, root: Frame): void {
-  const steps = root.attempt.journal?.history.steps;
-  if (!steps || isNoted(handler) || steps.has(stateMarker)) return;
-  const hasChanges = [...steps.values()].some(({ value }) => Object(value).call?.stage && (Object(value).changes || Object(value).changeBytes));
-  if (hasChanges) noteProcessState(handler, false);
+/** Only the adapters that search call this, because it opens the inspector for every handler, before its options are known. */
+export function enableSearch(): void {
+  adapterHooks.beforeHandler = noteProcessState;
 }
 
-adapterHooks.beforeHandler = beforeHandler;
 adapterHooks.beforeSkip = beforeSkip;

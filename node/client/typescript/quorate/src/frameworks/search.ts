@@ -8,7 +8,7 @@ import { Captured, type ToolCode, variablesAround } from "./captured.js";
 import { Differ, type Edit, holderOf } from "./diff.js";
 import { EnclosingStep, type Patches, type Variables } from "./enclosing.js";
 import { digestOf, hasDigest } from "./origins.js";
-import { isShared, noteProcessState, seenAt } from "./ownership.js";
+import { isShared, seenAt } from "./ownership.js";
 import { Patcher, type Restoration, type WantedClass } from "./patch.js";
 import { type Accessor, accessorsOfCallers, canReflect, inspectedFields, scopesOf } from "./reflection.js";
 import { isInstance, type Snapshot, snapshotOf, Snapshots } from "./snapshot.js";
@@ -76,7 +76,6 @@ export class Search {
     this.differ = new Differ(timelineOf(attempt).origins, { privateFields: inspectedFields });
     this.assigned = assignmentsOf(attempt);
     if (!canReflect()) attempt.cluster.warnOnce("reflection", "this runtime has no node:inspector, so a replay loses a tool's changes to captured variables; pass them as toolState");
-    if (attempt.handler) noteProcessState(attempt.handler, true);
   }
 
   get hasData(): boolean {
