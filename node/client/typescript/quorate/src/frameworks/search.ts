@@ -5,7 +5,7 @@
 import type { Attempt } from "../attempt.js";
 import type { Frame, StepCode } from "../frame.js";
 import { Captured, type ToolCode, variablesAround } from "./captured.js";
-import { Differ, type Edit, holderOf } from "./diff.js";
+import { Differ, type Edit, holderOf, type Patch } from "./diff.js";
 import { EnclosingStep, type Patches, type Variables } from "./enclosing.js";
 import { digestOf, hasDigest } from "./origins.js";
 import { isShared, seenAt } from "./ownership.js";
@@ -31,9 +31,18 @@ class Assignments {
   readonly values = new Map<string, Set<unknown>>();
   /** By name, the value that the handler has loaded again, and that no saved change may replace. */
   readonly reloaded = new Map<string, unknown>();
+  /** For each changed copy that tools have assigned, the handler's value from which it descends. */
+  private readonly origins = new WeakMap<object, Snapshot>();
 
-  add(name: string, value: unknown): void {
+  add(name: string, value: unknown, assignment: Patch, origin: Snapshot | undefined): void {
     this.values.set(name, (this.values.get(name) ?? new Set()).add(value));
+    const isCopy = "kind" in assignment && assignment.base === "copy";
+    if (isCopy && origin?.fields) this.origins.set(Object(value), origin);
+  }
+
+  /** Returns the handler's value on which the variable's value is based, if any. `read` copies the variable's value. */
+  originOf(name: string, value: unknown, read: () => Snapshot): Snapshot | undefined {
+    return this.values.get(name)?.has(value) ? this.origins.get(Object(value)) : read();
   }
 
   /** The variables can be reached only while the application's function is on the stack. */
@@ -52,6 +61,11 @@ export function assignmentsOf(attempt: Attempt): Assignments {
 /** Returns the innermost step that has been tried before. */
 export function retriedFrame(frame: Frame | undefined): Frame | undefined {
   return !frame || frame.tryNumber > 1 ? frame : retriedFrame(frame.parent);
+}
+
+/** Returns the patch of the variable's value in an edit that assigns it. */
+function assignmentIn(patch: Edit): Patch {
+  return Object(patch.fields)[0][1];
 }
 
 function variablesOfStep({ run, item }: StepCode): Variables {
@@ -108,8 +122,9 @@ export class Search {
     const values = this.assigned.values.get(name);
     const patch = this.differ.ofVariable(before, after, name || "context", values !== undefined);
     if (!patch?.assigns) return patch;
-    if (!values?.has(before.value)) patch.was = digestOf(before, true);
-    this.assigned.add(name, after.value);
+    const origin = this.assigned.originOf(name, before.value, () => before);
+    if (origin) patch.was = digestOf(origin, true, assignmentIn(patch));
+    this.assigned.add(name, after.value, assignmentIn(patch), origin);
     return patch;
   }
 
@@ -175,19 +190,20 @@ export class Search {
     const accessor = accessors.find((each) => each.name === name && this.uses(each));
     if (!accessor) return this.log.warn(name, `has assigned "${name}", which a replay cannot reach; use a field of an object, such as state.${name}`);
     const holder = holderOf(accessor.get(), values.has(name));
-    if (this.isReloaded(name, holder.value, patch.was)) {
+    const origin = this.assigned.originOf(name, holder.value, () => snapshotOf(holder.value, { privateFields: inspectedFields }));
+    if (this.isReloaded(name, holder.value, origin, patch)) {
       reloaded.set(name, holder.value);
       return this.warnOfReloaded(name);
     }
     patcher.apply(holder, patch, name);
     accessor.set(holder.value);
-    this.assigned.add(name, holder.value);
+    this.assigned.add(name, holder.value, assignmentIn(patch), origin);
   }
 
-  private isReloaded(name: string, value: unknown, was: string | undefined): boolean {
-    const { values, reloaded } = this.assigned;
-    if (was === undefined) return reloaded.has(name) && Object.is(reloaded.get(name), value);
-    return !values.get(name)?.has(value) && !hasDigest(snapshotOf(value, { privateFields: inspectedFields }), was);
+  private isReloaded(name: string, value: unknown, origin: Snapshot | undefined, patch: Edit): boolean {
+    const { reloaded } = this.assigned;
+    if (patch.was === undefined) return reloaded.has(name) && Object.is(reloaded.get(name), value);
+    return origin !== undefined && !hasDigest(origin, patch.was, assignmentIn(patch));
   }
 
   /** Returns whether the accessor's variable is the tool's, and not another one of that name. */
