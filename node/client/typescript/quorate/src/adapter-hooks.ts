@@ -3,7 +3,7 @@
 import type { Frame, StepCode } from "./frame.js";
 
 export const adapterHooks: {
-  beforeHandler?(handler: object, root: Frame): void;
+  beforeHandler?(handler: object): void;
   /** Precedes a saved step, in the caller's stack. Its result is called before the caller gets the outcome. */
   beforeSkip?(frame: Frame, step: string, code: StepCode): (() => void) | undefined;
 } = {};

@@ -104,7 +104,7 @@ async function runHandler<In>(attempt: Attempt, handler: Handler<In, unknown>, i
     if (attempt.lease.kept_steps) await root.journal.load();
     attempt.context = contextOf(root);
     attempt.handler = handler;
-    adapterHooks.beforeHandler?.(handler, root);
+    adapterHooks.beforeHandler?.(handler);
     const result = await current.run(root, handler, attempt.context, input);
     root.checkResult?.(result);
     if (result instanceof Error) noteUncaught(attempt, result); // `return` in place of `throw`
