@@ -18,10 +18,12 @@ import base64
 import functools
 import inspect
 import json
-from collections.abc import Callable, Iterable
+import re
+from collections.abc import Callable, Container, Iterable
 from contextlib import suppress
 from typing import Any
 
+from . import _identity
 from ._agents_patch import Lost, Patch, StartDiffersError
 from ._agents_snapshot import Snapshot, losses
 from ._config import log
@@ -112,7 +114,7 @@ class Replay:
         except StartDiffersError as error:
             raise self._store.differs(
                 f"step_differs: a finished tool has changed {error}, which starts this replay with another value "
-                "than in the first run; load that data in a step"
+                f"than in the first run; load that data in a step, and {_remedy(change['owners'][0])}"
             ) from None
         except LookupError as error:
             owner = "tool_state" if change.get("is_named") else "the run's context"
@@ -128,6 +130,16 @@ class Replay:
     def _lose(self, place: str, reason: str) -> Lost:
         message = f"a replay cannot restore a tool's change to {place}: {reason}"
         return Lost(functools.partial(self._store.fatal, message))
+
+
+def is_in_graph(step: str) -> bool:
+    return bool(re.search(r"(^|/)graph\.(invoke|stream):", step))
+
+
+def _remedy(tool: str) -> str:
+    if is_in_graph(tool):
+        return "submit a new task, because a retry does not rewind a graph's thread"
+    return f"retry the task with --from-step {tool!r}"
 
 
 def variables_of(function: Any, args: tuple[Any, ...], is_named: bool) -> dict[str, Any]:
@@ -176,9 +188,22 @@ def restore_inside(store: StepStore, calls: Iterable[tuple[str, Any, tuple[Any, 
                 raise store.differs(OPTION_REMOVED.format(step))
             log.warning("step %r no longer has the variable %r, so it lacks the changes of finished tools", step, min(missing))
         if roots := [(path, variables[name]) for name, path in paths.items() if name in variables]:
-            _note_start(store, value, roots, steps)
+            unchanged = () if "tool_state" in value else _unchanged_arguments(history.known[step], args, value)
+            _note_start(store, value, [root for root in roots if id(root[1]) not in unchanged], steps)
             replay.load(value, roots)
     replay.apply(replay.unapplied)
+
+
+def _unchanged_arguments(step: Json, args: tuple[Any, ...], record: Json) -> Container[int]:
+    """Returns the IDs of the arguments' objects if the step's fingerprint proves that the handler has not reloaded them.
+
+    Their digests would not do, because those include the changes that the step's function has made before the run.
+    """
+    digests = {_identity.of_value(args), _identity.of_value(args, defaults=False)} - {""}
+    if digests.isdisjoint(_identity.split(step.get("fingerprint", ""))):
+        return ()
+    objects = Snapshot(args, frozenset(record.get("packages", ())), {}).objects
+    return objects if all(_identity.is_data(value) for value, _ in objects.values()) else ()
 
 
 def _note_start(store: StepStore, record: Json, roots: list[tuple[list[Any], Any]], steps: set[str]) -> None:
@@ -187,4 +212,6 @@ def _note_start(store: StepStore, record: Json, roots: list[tuple[list[Any], Any
     for place in dict.fromkeys(moment.rpartition("@")[0] for moment in moments):
         if any(path in steps for path in _paths(place.partition(":")[2])):
             for _, root in roots:
-                store.baseline.note(Snapshot(root, frozenset(record["packages"]), {}, store.baseline), place)
+                store.baseline.note(
+                    Snapshot(root, frozenset(record["packages"]), {}, store.baseline, "tool_state" in record), place
+                )

@@ -6,6 +6,7 @@ because it skips finished steps, and because concurrent runs may start in anothe
 """
 
 import hashlib
+from collections import deque
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -51,7 +52,7 @@ class Baseline:
         if not noted:
             return None
         value = target if key is ABSENT else noted.members.get(key)
-        if isinstance(value, list) and id(value) in self._noted and not is_named:
+        if isinstance(value, list | deque) and id(value) in self._noted and not is_named:
             return [noted.moment, f"length {len(self._noted[id(value)].members)}"]
         if key not in noted.digests:
             seen = {} if key is ABSENT else {id(target): "owner"}  # a back reference must not include the other fields

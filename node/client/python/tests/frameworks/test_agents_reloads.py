@@ -2,6 +2,7 @@
 
 import functools
 import itertools
+from collections import deque
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
@@ -109,3 +110,35 @@ class Reloads(scripted.Case):
 
         with self.assertNoLogs("quorate", "WARNING"):
             self.assertEqual(self.result(handler), list("abcd"))
+
+    def test_a_deque_whose_first_item_varies_is_restored(self) -> None:
+        clock = itertools.count()
+
+        def add(run: Run[Any], input: str) -> None:
+            run.context.append(input)
+
+        async def handler(t: AsyncContext) -> list[Any]:
+            cart = deque([next(clock)])
+            await openai_agents.run(t, self.agent(add), "add:tea", context=cart)
+            await t.sleep("wait", "1h")
+            return list(cart)[1:]
+
+        self.assertEqual(self.result(handler), ["tea"])
+
+    def test_a_steps_change_to_its_argument_is_no_reload(self) -> None:
+        def accept(run: Run[Any], input: str) -> None:
+            run.context["status"] = "accepted"
+
+        async def handler(t: AsyncContext) -> list[Any]:
+            async def decide(order: dict[str, Any]) -> None:
+                order["status"] = "in review"
+                await openai_agents.run(t, self.agent(accept), "accept:", context=order)
+
+            orders = [{"id": number, "status": "new"} for number in range(3)]
+            await t.step("first", decide, orders[0])
+            await t.map("others", decide, orders[1:])
+            await t.sleep("wait", "1h")
+            return [order["status"] for order in orders]
+
+        with self.assertNoLogs("quorate", "WARNING"):
+            self.assertEqual(self.result(handler), ["accepted"] * 3)
