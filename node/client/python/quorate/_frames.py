@@ -62,12 +62,14 @@ class Frame:
         self.outage_wait: float | None = parent.outage_wait if parent else None  # of the nearest step that has the option
         self.rename_question: Callable[[Frame], str] | None = parent.rename_question if parent else None
         self.has_inner = False
+        self.claimed: list[str] | None = None  # if set, collects the names of the inner operations that share its Names
         self.call: tuple[Any, tuple[Any, ...]] | None = None  # its function and arguments
         self.thread: concurrent.futures.Future[Any] | None = None  # runs its plain function for an async handler
         self.tries = 0  # calls of its function
         self.signal = ""  # the signal whose number it has taken
         self.ended = False
         self.blocked = 0  # unfinished waits in it and in the operations inside it
+        self.on_block: Callable[[], object] | None = None  # called under the lock when such a wait begins
         self.interrupted = False  # its function has seen the stop signal, so its value may be incomplete
         # One for each enclosing try that has a timeout.
         self.expiries: tuple[concurrent.futures.Future[Any], ...] = parent.expiries if parent else ()

@@ -29,6 +29,7 @@ from ._identity import Identity
 from ._langgraph_members import check_resume_channel
 from ._langgraph_records import PART_CHARS as PART_CHARS
 from ._langgraph_records import Records, digest
+from ._langgraph_retries import watching_thread
 from ._langgraph_state import GraphState
 from ._langgraph_tools import Tools, running_tools
 from ._runners import drive
@@ -37,7 +38,7 @@ from ._tool_state import require_no_tool_state
 
 CALL_LABEL = "quorate_call"
 _TRY_FIELD = "__quorate_try"
-_SCOPED = "s"  # starts the ID of a call whose tools name their inner steps; the IDs of version 0.4 are hexadecimal
+_SCOPED = "s"  # starts the ID of a call that has begun with tool_state; other IDs are hexadecimal
 
 running_call: contextvars.ContextVar[str | None] = contextvars.ContextVar("quorate_graph_call", default=None)
 _contexts: dict[str, contextvars.Context] = {}  # of the running tries
@@ -127,7 +128,8 @@ class _Call:
 
         async def run() -> Any:
             try:
-                return {"result": await records.dump(await self._try(steps, records, tool_state))}
+                with watching_thread(steps, digest(str(self._fields["thread_id"])), self._graph._quorate_tool_state is not None):
+                    return {"result": await records.dump(await self._try(steps, records, tool_state))}
             except GraphRecursionError as error:  # another try would get a new recursion limit
                 return {"recursion": str(error)}
 
@@ -158,12 +160,16 @@ class _Call:
         thread = {"thread_id": self._fields["thread_id"], "checkpoint_ns": self._fields.get("checkpoint_ns", "")}
         state = await self.original("get_state", config={"configurable": thread})
         interrupts = [] if self._fields.get("checkpoint_id") else [each.id for each in state.interrupts]
-        call_id, interrupts = records.read(await records.keep("start", [_SCOPED + uuid.uuid4().hex, interrupts]))
+        new_id = (_SCOPED if tool_state else "") + uuid.uuid4().hex
+        call_id, interrupts = records.read(await records.keep("start", [new_id, interrupts]))
         has_started = (state.metadata or {}).get(CALL_LABEL) == call_id
         input = self._arguments.get("input")
         continues = (input is None or isinstance(input, types.Command)) and not self._fields.get("checkpoint_id")
         has_chunks = self.method == "stream" and "custom" in (self._arguments.get("stream_mode") or self._graph.stream_mode)
-        tools_token = running_tools.set(Tools(steps, records, tool_state, continues, call_id.startswith(_SCOPED), has_chunks))
+        tools = Tools(steps, records, tool_state, str(thread["thread_id"]), continues, call_id.startswith(_SCOPED), has_chunks)
+        if tools.has_scopes or self._arguments.get("durability", "sync") == "sync":  # otherwise a finished node may run again
+            tools.pass_finished_calls()
+        tools_token = running_tools.set(tools)
         token = running_call.set(call_id)
         try_id = uuid.uuid4().hex
         _contexts[try_id] = contextvars.copy_context()

@@ -5,6 +5,7 @@ handle_tool_errors a node gives every error that passes through a wrapper to the
 """
 
 import copy
+import functools
 import sys
 from types import MethodType
 from typing import Any
@@ -47,9 +48,9 @@ class _DurableToolNode:
                 LANGGRAPH.member(type(self).__bases__[-1], "_arun_one")
             try:
                 return await original.ainvoke(input, run.config if run else config, **options)
-            except Exception:
+            except Exception as error:
                 if run:
-                    await run.await_other_calls()
+                    await run.await_other_calls(error)
                 raise
 
     def _run_one(self, call: Any, *args: Any, **options: Any) -> Any:
@@ -108,8 +109,12 @@ def _durable(value: Any) -> Any:
 
 
 def _copy_tool_node(node: Any) -> Any:
-    duplicate = copy_as(_DurableToolNode, node)
-    for name, value in vars(node).items():
-        if isinstance(value, MethodType) and value.__self__ is node:  # the node calls itself through these
-            setattr(duplicate, name, MethodType(value.__func__, duplicate))
+    """The copy shares the node's attributes, which a program may set or read later."""
+    methods = {  # the node calls itself through these
+        name: property(functools.partial(MethodType, value.__func__))
+        for name, value in vars(node).items()
+        if isinstance(value, MethodType) and value.__self__ is node
+    }
+    duplicate = copy_as(_DurableToolNode, node, **methods)
+    duplicate.__dict__ = vars(node)
     return duplicate

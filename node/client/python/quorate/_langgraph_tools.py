@@ -11,6 +11,7 @@
 import asyncio
 import contextvars
 import dataclasses
+import functools
 import json
 import re
 import time
@@ -66,37 +67,52 @@ class Tools:
 
     Args:
         continues: The try continues the thread's latest run, so the calls of the task's earlier graph steps count too.
-        has_scopes: The operations inside a tool are named below its step. In a run that version 0.4 has started, they are not.
+        has_scopes: The operations inside a tool are named below its step. Without tool_state, they are named below the
+            graph's step, because a worker of version 0.4 may take the task over, and would repeat them under another name.
         has_chunks: The caller streams the chunks that tools write.
     """
 
     def __init__(
-        self, steps: Steps, records: Records, state: GraphState | None, continues: bool, has_scopes: bool, has_chunks: bool
+        self,
+        steps: Steps,
+        records: Records,
+        state: GraphState | None,
+        thread_id: str,
+        continues: bool,
+        has_scopes: bool,
+        has_chunks: bool,
     ) -> None:
         frame = steps.operations.parent()
         assert frame
         self.steps = steps
         self.records = records
         self.state = state
+        self.thread_id = thread_id
         self.frame = frame
         self.has_scopes = has_scopes
         self.has_chunks = has_chunks
-        self.running: dict[asyncio.Future[None], Frame | None] = {}  # the ends of the async calls, with their callers
+        self.running: set[Frame] = set()  # the async calls
+        self.has_progress = asyncio.Event()  # one of them has ended, or has begun to wait
         self._store = steps._store
         self._continues = continues
         self._supersteps: dict[str, _Superstep] = {}  # the latest one, by the namespace of its graph
         self._finished: dict[str, dict[str, str]] | None = None  # full names, by the node's digest and the call's name
         self._count = 0
         self._bytes = 0
-        self._pass_finished_calls()
 
-    def _pass_finished_calls(self) -> None:
-        """Their inner steps are not requested again, and the cluster must not give their effects to other calls."""
+    def pass_finished_calls(self) -> None:
+        """Covers the calls that the graph's checkpoint skips."""
+        with self._store.lock:
+            for name in filter(_STEP.fullmatch, self._store.history.below.get(self.frame.name, ())):
+                self.pass_call(name)
+
+    def pass_call(self, name: str) -> None:
+        """A finished call's inner steps are not requested again, and other calls must not get their names or effects."""
         history = self._store.history
         with self._store.lock:
-            for name in filter(_STEP.fullmatch, history.below.get(self.frame.name, ())):
-                self.steps.operations.current_names()._take(name)
-                history.pass_by(*history.below.get(name, ()))
+            for step in name, *history.known[name]["value"]["claimed"]:
+                self.steps.operations.current_names()._take(step)
+                history.pass_by(step, *history.below.get(step, ()))
 
     def finished(self, node: str) -> dict[str, str]:
         with self._store.lock:
@@ -172,8 +188,13 @@ class NodeRun:
     @staticmethod
     @contextmanager
     def enter(config: Json | None, is_async: bool) -> Iterator["NodeRun | None"]:
-        """Yields None outside a handler, and if the handler's kind cannot save the node's calls."""
+        """Yields None outside a handler, and if the handler's kind cannot save the node's calls.
+
+        It also yields None in an inner graph with its own thread, which the next try starts again with other node IDs.
+        """
         tools = running_tools.get()
+        if tools and config and str(config.get("configurable", {}).get("thread_id")) != tools.thread_id:
+            tools = None
         run = NodeRun(tools, config) if tools and config and tools.steps.is_blocking != is_async else None
         token = running_node.set(run)
         try:
@@ -181,19 +202,28 @@ class NodeRun:
         finally:
             running_node.reset(token)
 
-    async def await_other_calls(self) -> None:
-        """Delays a node's error, with which LangGraph would abandon the running async calls and later repeat them."""
-        while ends := [end for end, caller in self._tools.running.items() if caller is self._caller]:
-            await asyncio.wait(ends)
+    async def await_other_calls(self, error: Exception) -> None:
+        """Delays a node's error, with which LangGraph would abandon the running async calls and later repeat them.
+
+        A call's durable wait may last for days. It delays only an outage that the handler would not see anyway, and a run
+        with tool_state, which an abandoned call could change.
+        """
+        tools = self._tools
+        is_waited_out = self._steps._attempt.outage_of(error) and self._steps._outage_wait(tools.frame.written, {})
+        awaits_blocked = bool(self.state or is_waited_out)
+        while any(call.parent is self._caller and (awaits_blocked or not call.blocked) for call in tools.running):
+            tools.has_progress.clear()
+            await tools.has_progress.wait()
 
     async def call(self, call: Json, work: Callable[[], Any], is_threaded: bool) -> Any:
         """Returns the saved result of a tool call, or that of work."""
         name = self._name(call)
         if saved := self._finished.get(name):
             return self._replay(saved)
-        with self._running():
+        frame = self._new_frame(f"{self._tools.frame.name}/{name}")
+        with self._running(frame):
             try:
-                output, leaves_graph = await self._perform(f"{self._tools.frame.name}/{name}", work, is_threaded)
+                output, leaves_graph = await self._perform(frame, work, is_threaded)
             except Exception:
                 await self._tools.note_error(self._superstep)
                 raise
@@ -209,6 +239,7 @@ class NodeRun:
 
     def _replay(self, name: str) -> Any:
         value = self._store.known[name]["value"]
+        self._tools.pass_call(name)
         with around_step(self._steps._attempt, name, "value", 1, replayed=True):
             self._positions.repeat_interrupts(value["positions"])
             output, chunks = self._tools.records.load(value["result"])
@@ -220,41 +251,40 @@ class NodeRun:
         return _deliver(output, value["leaves_graph"])
 
     @contextmanager
-    def _running(self) -> Iterator[None]:
+    def _running(self, frame: Frame) -> Iterator[None]:
         if self._steps.is_blocking:  # LangGraph awaits its threads
             yield
             return
-        end: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._tools.running[end] = self._caller
+        frame.on_block = functools.partial(asyncio.get_running_loop().call_soon_threadsafe, self._tools.has_progress.set)
+        self._tools.running.add(frame)
         try:
             yield
         finally:
-            del self._tools.running[end]
-            end.set_result(None)
+            frame.on_block = None
+            self._tools.running.remove(frame)
+            self._tools.has_progress.set()
 
-    async def _perform(self, name: str, work: Callable[[], Any], is_threaded: bool) -> tuple[Any, bool]:
+    async def _perform(self, frame: Frame, work: Callable[[], Any], is_threaded: bool) -> tuple[Any, bool]:
+        name = frame.name
         tools = self._tools
         operations = self._steps.operations
         if self.state:
             await self.state.before_call(name, self._superstep, tools.records)
         began = time.monotonic()
-        frame = self._new_frame(name)
         with operations.inside(frame), noting_chunks() as chunks:
             with operations.running(frame), around_step(self._steps._attempt, name, "value", 1), self._positions.track() as taken:
                 if not tools.has_scopes:
                     frame.inner = frame.names
                 outcome, has_changes = await self._try(frame, work, is_threaded)
             output, leaves_graph = outcome
-            if frame.has_inner and not (tools.has_scopes or has_changes):
-                return outcome  # skipping it would shift the names of other calls' steps
             try:
                 kind, text = tools.records.encode([output, chunks])
             except Exception:
                 if has_changes:
                     raise
                 return outcome  # the graph may drop the part that its serializer rejects
-            result = _Result(frame, began, kind, text, {"positions": taken, "leaves_graph": leaves_graph})
-            await tools.offer(result, self._superstep, is_required=has_changes)
+            fields = {"positions": taken, "leaves_graph": leaves_graph, "claimed": frame.claimed}
+            await tools.offer(_Result(frame, began, kind, text, fields), self._superstep, is_required=has_changes)
         return outcome
 
     def _new_frame(self, name: str) -> Frame:
@@ -262,6 +292,7 @@ class NodeRun:
         names = self._steps.operations.current_names()
         frame = Frame(self._caller, names, self._steps.operations.valid(name), "", self._tools.frame.branch)
         frame.tries = 1
+        frame.claimed = []
         self._tools.frame.has_inner = True
         return frame
 

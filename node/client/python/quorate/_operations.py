@@ -185,6 +185,11 @@ class Operations:
         frame.word_sums = "" if isinstance(identity, str) else identity.word_sums
         for name in frame.steps:
             self.valid(name)
+        outer = frame.parent
+        while outer and outer.names is names:
+            if outer.claimed is not None:
+                outer.claimed.append(frame.name)
+            outer = outer.parent
 
     def _reach(self, frame: Frame, fingerprints: list[str]) -> None:
         """Records how far the run has come."""

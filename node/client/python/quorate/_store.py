@@ -500,6 +500,8 @@ class StepStore:
     def _block(self, frame: Frame | None, change: int) -> None:
         while frame:
             frame.blocked += change
+            if frame.on_block and change > 0:
+                frame.on_block()
             (self._busy.discard if frame.blocked or frame.ended else self._busy.add)(frame)
             frame = frame.parent
 

@@ -337,7 +337,7 @@ class InnerSteps(Case):
                 return f"{price} {t.ask('ok', item)}"
 
             turns = [[call("order", item="tea"), call("order", item="milk"), call("stock")], [call("order", item="bread")]]
-            return texts(durable(agent(ToolNode([order, self.stock]), turns, self.saver)).invoke(INPUT, CONFIG))
+            return texts(durable(agent(ToolNode([order, self.stock]), turns, self.saver), tool_state={}).invoke(INPUT, CONFIG))
 
         run = self.start(handler)
         while questions := [step for step in run.steps if (step.kind, step.state) == ("question", "open")]:

@@ -61,3 +61,22 @@ class Workers(checkout.Case):
             self.until(handle, lambda step: step.name.endswith("/ok-jam"))
             handle.answer(self.question(handle).name, "no")
             self.assertEqual((handle.result(checkout.TIMEOUT), self.kill(worker)), (["tea yes", "jam no"], ["jam"]), sdk)
+
+    def test_a_released_sdk_repeats_no_operation_of_a_tool(self):
+        paths = os.environ["QUORATE_RELEASED_SDKS"].split(os.pathsep)
+        sdks = [sdk for sdk in paths if Path(sdk, "quorate/langgraph.py").exists()]
+        self.assertTrue(sdks, "no released SDK has the adapter")
+        for sdk in sdks:
+            worker = self.start()
+            handle = quorate.App().remote(f"order:{self.target}").submit()
+            question = self.question(handle)
+            self.assertEqual(self.kill(worker), ["tea"])
+
+            worker = self.start(sdk)
+            handle.answer(question.name, "yes")
+            question = self.question(handle)
+            self.assertEqual((question.name.rpartition("/")[2], self.kill(worker)), ("ok-jam", ["jam"]), sdk)
+
+            worker = self.start()
+            handle.answer(question.name, "no")
+            self.assertEqual((handle.result(checkout.TIMEOUT), self.kill(worker)), (["tea yes", "jam no"], []), sdk)
