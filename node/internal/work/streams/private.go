@@ -41,7 +41,7 @@ func publicValue(name string, value json.RawMessage) (json.RawMessage, bool) {
 		return json.RawMessage(`""`), true // a reader that joins the parts of a large value thus skips this one
 	}
 	var paths []string
-	if json.Unmarshal(membersOf(value)[privateMembers], &paths) != nil {
+	if json.Unmarshal(membersOf(value)[privateMembers], &paths) != nil || len(paths) == 0 {
 		return value, false
 	}
 	return without(value, append(paths, privateMembers), maxPrivateDepth), true
