@@ -24,9 +24,19 @@ from typing import Any
 
 from . import _codec
 from ._agents_patch import describe, is_captured, marks, read, write
-from ._agents_replay import OLD_SDK_GUARD, OPTION_REMOVED, RECORD, Replay, named_records, read_record, record_names, variables_of
-from ._agents_snapshot import CAPTURED, Difference, Snapshot, is_library_value, losses, members_of
-from ._agents_unsaved import MAX_WATCHED, SHARED, Watched
+from ._agents_replay import (
+    OLD_SDK_GUARD,
+    OPTION_REMOVED,
+    RECORD,
+    Replay,
+    is_in_graph,
+    named_records,
+    read_record,
+    record_names,
+    variables_of,
+)
+from ._agents_snapshot import CAPTURED, Difference, Snapshot, is_library_value, losses
+from ._agents_unsaved import MAX_WATCHED, PRIVATE, SHARED, Watched, private_data
 from ._config import log
 from ._frames import Frame
 from ._history import Json, scope_of
@@ -36,6 +46,7 @@ MAX_WATCHED_MEMBERS = 20_000  # a larger context is compared only when a tool st
 MAX_WATCHED_ALONE = 256  # the same limit for a tool_state while only one tool runs
 MAX_LATER = 256  # IDs in a record
 REPEATED = "parallel tools have changed it on threads, and one of them ran again; declare them with async def"
+REPEATED_IN_GRAPH = "parallel tools have changed it on threads, and one of them ran again; run them one at a time, with the config max_concurrency=1"
 MAX_SAVED_BYTES = 16 << 20  # of all records of a task, so that they leave room for its other steps
 SMALL_BYTES = 16 << 10  # a smaller change is always saved
 PART_BYTES = 384 << 10
@@ -113,7 +124,7 @@ class Journal:
 
     def _take_snapshot(self) -> Snapshot:
         cells = [cell for call in self._running for cell in self._captures.get(call.frame.name, {}).values()]
-        return Snapshot(self._context, self.packages, dict(self._keys[id(cell)] for cell in cells), self.shared)
+        return Snapshot(self._context, self.packages, dict(self._keys[id(cell)] for cell in cells), self.shared, self._is_named)
 
     def unsaved(self) -> list[Watched]:
         """Returns the objects of the running tools whose changes are not recorded."""
@@ -125,6 +136,9 @@ class Journal:
             reason = f"{type(value).__name__} is not data; if the handler needs it, use a list, a dict or a dataclass"
             place = describe({"path": snapshot.paths[id(value)]}, self._is_named)
             watched.append((place, reason, functools.partial(lambda v: v, value)))
+        for client in snapshot.clients:
+            place = describe({"path": snapshot.paths[client]}, self._is_named)
+            watched.append((place, PRIVATE, functools.partial(private_data, snapshot.objects[client][0])))
         return watched
 
     def _caller(self) -> Call | None:
@@ -150,7 +164,8 @@ class Journal:
         """Looks inside known objects only at the start of a direct run, because the handler may have reloaded their parts."""
         is_fresh = run.is_direct and self._baseline.is_repeatable and not run.has_tool
         skipped = self.shared if is_fresh else _Union(self.shared, self._baseline)
-        self._baseline.note(Snapshot(self._context, self.packages, cells, skipped), run.place, is_fresh and self._is_named)
+        snapshot = Snapshot(self._context, self.packages, cells, skipped, self._is_named)
+        self._baseline.note(snapshot, run.place, is_fresh and self._is_named)
 
     def open(self, tool: str, run: Run, captures: dict[str, types.CellType]) -> None:
         """Precedes a tool's step, whether that runs or is saved."""
@@ -325,6 +340,13 @@ class Journal:
             change["fields"] = difference.fields()
             change["is_parallel"] |= self._claim(difference.targets, self._snapshot)
             marks.add(difference.targets, change["id"])
+            self._skip_new_clients(old)
+
+    def _skip_new_clients(self, old: Snapshot) -> None:
+        """A replay lacks a client that a tool has created, so later changes to it must not be saved either."""
+        if created := [client for client in self._snapshot.clients if client not in old.paths]:
+            self.shared |= {client: self._snapshot.objects[client][0] for client in created}
+            self._snapshot = self._take_snapshot()
 
     def _claim(self, targets: list[object], seen: Snapshot | None = None) -> bool:
         """Hides a change from concurrent runs whose contexts share the changed objects. Returns whether there are any."""
@@ -333,7 +355,9 @@ class Journal:
             if other is not self and other._running and not other._caller():
                 for target in targets:
                     if id(target) in other._snapshot.objects:
-                        other._snapshot.objects[id(target)] = seen.objects[id(target)] if seen else (target, members_of(target))
+                        is_alike = seen and (id(target) in seen.clients) == (id(target) in other._snapshot.clients)
+                        members = seen.objects[id(target)][1] if seen and is_alike else other._snapshot.members_of(target)
+                        other._snapshot.objects[id(target)] = target, members
                         is_shared = True
         return is_shared
 
@@ -356,12 +380,14 @@ class Journal:
         pairs = [(old, new) for old in earlier for new in own if describe(old) == describe(new)]
         sums = [new for _, new in pairs if "old" in new]
         lists = [new for old, new in pairs if new["op"] == "splice" and any(value in old["values"] for value in new["values"])]
+        reason = REPEATED_IN_GRAPH if self._steps.is_blocking and is_in_graph(call.frame.name) else REPEATED
         if lists or (sums and not any(edit["op"] == "splice" for edit in own)):
             self._replay.apply(change["id"] for change in shared)
-            change = self._add([_lost(edit, REPEATED) for edit in (*lists, *sums)], [call], is_exact=True)
+            change = self._add([_lost(edit, reason) for edit in (*lists, *sums)], [call], is_exact=True)
             self._replay.patch(change, self._roots)
         elif sums:
-            log.warning("%s may count a change twice: %s", describe(sums[0], self._is_named), REPEATED)
+            place = describe(sums[0], self._is_named)
+            log.warning("%s of task %s may count a change twice: %s", place, self._steps._attempt.id, reason)
 
     def save(self, call: Call) -> None:
         """Queues the record of a try that has ended. The tool's outcome follows it."""

@@ -74,6 +74,21 @@ def is_library(package: str, packages: frozenset[str]) -> bool:
     return bool(package == "quorate" or package in sys.stdlib_module_names or is_installed)
 
 
+@functools.lru_cache(maxsize=1024)
+def _is_application_client(cls: Any, packages: frozenset[str]) -> bool:
+    """Returns whether only a client's methods keep one of the application's classes from being data."""
+    return _has_client_methods(cls) and not (package_of(cls) == "agents" or is_library(package_of(cls), packages))
+
+
+def _is_library_client(cls: type, packages: frozenset[str]) -> bool:
+    """The base classes in contextlib have no attributes."""
+    return _has_client_methods(cls) and package_of(cls) != "contextlib" and is_library(package_of(cls), packages)
+
+
+def _has_client_methods(cls: type) -> bool:
+    return any(hasattr(cls, name) for name in _CLIENT_METHODS)
+
+
 def _is_client(value: object) -> bool:
     cls = type(value)
     return cls not in (io.StringIO, io.BytesIO) and any(hasattr(cls, method) for method in (*_CLIENT_METHODS, "close"))
@@ -146,8 +161,16 @@ def digest_of(value: object) -> str:
 
 class Snapshot:
     def __init__(
-        self, root: Any, packages: frozenset[str], cells: dict[str, types.CellType], shared: Container[int] = ()
+        self,
+        root: Any,
+        packages: frozenset[str],
+        cells: dict[str, types.CellType],
+        shared: Container[int] = (),
+        is_named: bool = False,
     ) -> None:
+        """In a tool_state (is_named), the public attributes of the application's own clients are data too."""
+        self._is_named = is_named
+        self.clients: dict[int, dict[str, Any]] = {}  # the private attributes of each, which are not saved
         self._shared = shared
         self.opaque: list[object] = []  # the objects that are not data
         self.packages = packages
@@ -163,7 +186,7 @@ class Snapshot:
     def _walk(self, pending: deque[Any]) -> None:
         while pending:
             value = pending.popleft()
-            members = members_of(value)
+            members = self.members_of(value)
             self.objects[id(value)] = value, members
             self.size += len(members)
             if isinstance(members, list) and SCALARS.issuperset(map(type, members)):  # much faster for an embedding
@@ -174,13 +197,29 @@ class Snapshot:
                 if cls not in SCALARS and id(member) not in self.paths:
                     self.paths[id(member)] = (*self.paths[id(value)], key)
                     if id(member) not in self._shared:
-                        (pending if is_data_class(cls, self.packages) else self.opaque).append(member)
+                        is_entered = is_data_class(cls, self.packages) or self._note_client(member)
+                        (pending if is_entered else self.opaque).append(member)
+
+    def _note_client(self, value: object) -> bool:
+        cls: Any = type(value)
+        if not self._is_named or not _is_application_client(cls, self.packages):
+            return False
+        self.clients[id(value)] = {} if isinstance(value, _CONTAINERS) else _attributes(value, is_private=True)
+        return True
+
+    def members_of(self, value: object) -> Any:
+        is_client = id(value) in self.clients and not isinstance(value, _CONTAINERS)
+        return _attributes(value, is_private=False) if is_client else members_of(value)
 
     def _is_own_client(self, root: object) -> bool:
         return package_of(type(root)) in self.packages and hasattr(root, "__dict__")
 
     def is_current(self) -> bool:
-        return all(_have_same_members(members, members_of(value)) for value, members in self.objects.values())
+        return all(_have_same_members(members, self.members_of(value)) for value, members in self.objects.values())
+
+
+def _attributes(value: object, is_private: bool) -> dict[str, Any]:
+    return {name: member for name, member in members_of(value).items() if name.startswith("_") == is_private}
 
 
 def _have_same_members(old: Any, new: Any) -> bool:
@@ -244,16 +283,29 @@ class Difference:
         if isinstance(target, dict):  # a key that has moved is deleted and set again
             remaining = iter(old)
             kept = {key for key in new if key in remaining}
+        is_connection = self._is_connection(target)
         for key in old:
             if key not in kept:
                 yield {"op": "delete", "key": self._encode(key, by_value=True), "values": []} | self._start(target, key)
         for key, value in new.items():
             before = old.get(key, ABSENT) if key in kept else ABSENT
-            if not _is_same(before, value):
+            if is_connection and not _is_same(before, value):
+                yield {"op": "set", "key": key, "values": [_unsaved("client", target)]}
+            elif not _is_same(before, value):
                 is_client = (before is None or before is ABSENT) and self._wraps_client(value)
                 encoded = _unsaved("client", value) if is_client else self._encode(value)
                 edit = {"op": "set", "key": self._encode(key, by_value=True), "values": [encoded]} | self._start(target, key)
                 yield edit | ({"old": self._encode(before)} if is_number(before) and is_number(value) else {})
+
+    def _is_connection(self, target: object) -> bool:
+        """Returns whether the client extends a library's, or has just connected. Its attributes may then be flags and tokens."""
+        if id(target) not in self._old.clients or isinstance(target, _CONTAINERS):
+            return False
+        if any(_is_library_client(base, self._new.packages) for base in type(target).__mro__):
+            return True
+        known = set(map(id, self._old.clients[id(target)].values()))
+        acquired = (each for each in members_of(target).values() if id(each) not in known and id(each) not in self._old.paths)
+        return any(map(_is_client, acquired))
 
     def _encode(self, value: Any, depth: int = 0, by_value: bool = False) -> Any:
         cls: Any = type(value)

@@ -7,11 +7,13 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any
 
+from ._agents_snapshot import is_resource, members_of
 from ._config import log
 
 MAX_WATCHED = 16  # objects of one tool call
 MAX_STAMP_BYTES = 1 << 18  # of one object
 SHARED = "all tasks of the process share it; if it is the task's own state, create it in the handler"
+PRIVATE = "a client's private attributes are not saved; if the handler needs one, remove its leading underscore"
 
 Watched = tuple[str, str, Callable[[], object]]  # the name, the reason, and a function that returns the value
 
@@ -38,6 +40,13 @@ def _stamp(value: Any) -> object:
         pickler.fast = True  # the memo depends on reference counts
         pickler.dump(value)
     return digest.hash.digest()
+
+
+def private_data(client: object) -> list[object]:
+    """Stamps each attribute alone, because one that cannot be pickled would hide the later ones."""
+    members = members_of(client)
+    private = [value for name, value in members.items() if str(name).startswith("_")] if isinstance(members, dict) else []
+    return [_stamp(value) for value in private if not is_resource(value)]
 
 
 @functools.lru_cache(maxsize=1024)

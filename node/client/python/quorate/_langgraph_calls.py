@@ -29,7 +29,7 @@ from ._identity import Identity
 from ._langgraph_members import check_resume_channel
 from ._langgraph_records import PART_CHARS as PART_CHARS
 from ._langgraph_records import Records, digest
-from ._langgraph_retries import watching_thread
+from ._langgraph_retries import identify_task, watching_thread
 from ._langgraph_state import GraphState
 from ._langgraph_tools import Tools, running_tools
 from ._runners import drive
@@ -127,6 +127,8 @@ class _Call:
         tool_state = GraphState(steps, self._graph._quorate_tool_state) if has_state else None
 
         async def run() -> Any:
+            if self._graph._quorate_tool_state is not None:
+                await identify_task(steps)
             try:
                 with watching_thread(steps, digest(str(self._fields["thread_id"])), self._graph._quorate_tool_state is not None):
                     return {"result": await records.dump(await self._try(steps, records, tool_state))}

@@ -110,7 +110,7 @@ class GraphState:
     def _note_idle(self) -> None:
         run = self._state.run
         if run.is_direct and not self._running:  # in a branch of the handler, another branch may change the state
-            self._idle = Snapshot(self.value, run.journal.packages, {})
+            self._idle = Snapshot(self.value, run.journal.packages, {}, run.journal.shared, is_named=True)
 
     def _check_idle(self) -> None:
         warnings = self._steps._attempt.handler_warnings

@@ -110,7 +110,7 @@ class MemoryCluster(Cluster):
         if task and route == "values":
             return await self._values(task, dict(parse_qsl(url.query)), wait)
         if task and (method, route) == ("GET", ""):
-            return await self._status(task, wait)
+            return await self._status(task, wait) | ({"continuations": task.continuations} if task.continuations else {})
         if task and (method, route) == ("GET", "steps"):
             after = int(parse_qs(url.query).get("after", ["0"])[0])
             while wait and task.seq <= after:
@@ -553,6 +553,7 @@ class MemoryCluster(Cluster):
 
     def _continue(self, task: Record, body: Json) -> None:
         task.withdraw(body["withdrawn"])
+        task.continuations += 1
         self.locks.release_all(task)
         if task.key:
             task.is_guarded = False

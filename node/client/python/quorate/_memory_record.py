@@ -35,6 +35,7 @@ class Record:
     suspension: Json = field(default_factory=dict)  # the request that left it suspended or unknown
     seq: int = 0
     attempts: int = 1
+    continuations: int = 0
     failures: int = 0
     outages: int = 0  # counted apart from the failures under the default retry policy
     outlasts_outage: bool = False  # it has more retries for the current outage than for another error

@@ -12,6 +12,7 @@ from typing import Any
 from ._agents_journal import Call, Journal, Run
 from ._agents_replay import OPTION_REMOVED, named_records
 from ._agents_snapshot import is_data_class, package_of
+from ._agents_unsaved import warning_of_changes
 from ._frames import Frame
 from ._steps import Steps
 
@@ -53,7 +54,7 @@ class ToolState:
         """Encloses one try of the tool whose step is frame, and collects its changes."""
         self._journal.open(frame.name, self.run, {})
         try:
-            with self._journal.call(frame, is_threaded) as call:
+            with self._journal.call(frame, is_threaded) as call, warning_of_changes("in a ToolNode", self._journal.unsaved()):
                 yield call
         finally:
             self._journal.close(frame.name)

@@ -32,6 +32,7 @@ from ._history import Json
 from ._langgraph_calls import CALL_LABEL, DurableGraph, context_of, running_call
 from ._langgraph_members import RESUME
 from ._langgraph_nodes import copy_as, durable_nodes
+from ._langgraph_retries import latest_change, require_changes
 from ._langgraph_segment import Store
 from ._langgraph_thread import INLINE_BYTES, THREAD_ACTION, Blob, Draft, Entry, MemoryThread, Query, Thread
 from ._link import start
@@ -270,6 +271,7 @@ def _dump_checkpoint(
         "checkpoint": _dump(serde, draft, {name: value for name, value in checkpoint.items() if name != "channel_values"}),
         "metadata": _dump(serde, draft, {**get_checkpoint_metadata(config, metadata), **label}),
         "channels": [(name, _dump(serde, draft, value)) for name, value in checkpoint["channel_values"].items()],
+        **latest_change(running_call.get()),
     }
     if parent := _fields(config).get("checkpoint_id"):
         body["parent"] = parent
@@ -283,7 +285,7 @@ def _dump_writes(
         raise ValueError("configurable.checkpoint_id is missing; writes belong to a checkpoint")
     draft = Draft()
     stored = [(WRITES_IDX_MAP.get(channel, i), channel, _dump(serde, draft, value)) for i, (channel, value) in enumerate(writes)]
-    body = {"task": task, "path": path, "writes": stored, "call": running_call.get()}
+    body = {"task": task, "path": path, "writes": stored, "call": running_call.get(), **latest_change(running_call.get())}
     return draft.finish("writes", _namespace(config), checkpoint_id, body)
 
 
@@ -294,6 +296,7 @@ def _load_checkpoint(serde: SerializerProtocol, thread_id: str, entries: list[En
     metadata = _load(serde, entry, *body["metadata"])
     if any(metadata.get(name) != value for name, value in filter.items()):
         return None
+    require_changes(body, running_call.get())
     checkpoint = _load(serde, entry, *body["checkpoint"])
     checkpoint["channel_values"] = {name: _load(serde, entry, *value) for name, value in body["channels"]}
     config = _config(thread_id, entry.fields["ns"], entry.fields["id"])
@@ -307,6 +310,7 @@ def _load_writes(serde: SerializerProtocol, entries: list[Entry]) -> list[tuple[
     for entry in entries:
         if entry.fields["kind"] == "writes":
             body = entry.body()
+            require_changes(body, running_call.get())
             is_own = running_call.get() and body.get("call") == running_call.get()
             for index, channel, value in body["writes"]:
                 if is_own and (channel == RESUME or body["task"] == _INPUT_TASK):
