@@ -33,6 +33,9 @@ export function differs(name: string, difference: string): string {
   return `step_differs: step "${name}" was saved ${difference}; compute varying values in a step, pass an identity without them, or use another name`;
 }
 
+/** No call claims the parts of an adapter's large value, or its note that the task has a toolState. */
+const adapterRecord = /^(!?part\/\w{32}|!tool\/state)$/;
+
 /** The names of a handler, or of one try of a step's function. All of them are full names. */
 export class Names {
   private readonly history: History;
@@ -47,7 +50,7 @@ export class Names {
       if (step.unreached || step.unread) continue;
       if (prefix && step.name.startsWith(`${prefix}!`)) continue; // a record of an earlier try
       if (step.kind === "child") this.history.expected.add(step.name);
-      if (!/^part\/\w{32}$/.test(step.name)) this.ahead.push(step.name); // no call claims the parts of an adapter's large value
+      if (!adapterRecord.test(step.name)) this.ahead.push(step.name);
     }
     if (!prefix) this.history.findLast(this.ahead);
   }
