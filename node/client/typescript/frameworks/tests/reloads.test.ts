@@ -115,3 +115,26 @@ test("a hook adds to a list before and after a running tool does", async () => {
     return log.sort();
   })).toEqual(["first", "found", "search", "second"]);
 });
+
+describe.for(adapters.slice(0, 2))("%s in a map", ([, adapter]) => {
+  test.for([false, true])("restores an item's field that the function changes before its tool, with toolState: %s", async (isNamed) => {
+    expect(await afterWait(async (t) => {
+      const jobs = [{ id: 1, status: "new" }, { id: 2, status: "new" }];
+      await t.map("work", (job) => {
+        job.status = "running";
+        return adapter(t, { tools: { finish: () => (job.status = "done") }, toolState: isNamed ? job : undefined })(["finish"]);
+      }, jobs);
+      return jobs.map(({ status }) => status);
+    })).toEqual(["done", "done"]);
+  });
+
+  test("keeps a reloaded field that the item's identity leaves out", async () => {
+    let stored = "new";
+    expect(await afterWait(async (t) => {
+      const jobs = [{ id: 1, status: stored }];
+      await t.map("work", (job) => adapter(t, { tools: { finish: () => (job.status = "done") } })(["finish"]), jobs, { identity: ({ id }) => id });
+      stored = "cancelled";
+      return jobs[0].status;
+    })).toBe("cancelled");
+  });
+});

@@ -3,13 +3,15 @@
 import { adapterHooks } from "../adapter-hooks.js";
 import type { Attempt } from "../attempt.js";
 import { type Frame, frameOf, type StepCode } from "../frame.js";
+import { fingerprintOf } from "../identity.js";
 import type { Step } from "../step-types.js";
 import type { Patches } from "./enclosing.js";
 import { inheritedState } from "./named-state.js";
 import { noteProcessState } from "./ownership.js";
 import { kept, stateMarker } from "./saved.js";
 import { assignmentsOf, retriedFrame, Search } from "./search.js";
-import type { Change, Edits } from "./timeline.js";
+import { snapshotOf } from "./snapshot.js";
+import { type Change, type Edits, timelineOf } from "./timeline.js";
 import { ToolState } from "./tool-state.js";
 
 export interface ToolData {
@@ -67,9 +69,18 @@ function replayIn(frame: Frame, changes: Change[], code: StepCode): (() => void)
   return new ToolState(frame, { name, states: [] }, search, code.item).replay(changes);
 }
 
+/** A map's function may change its item before a tool does, so the tool's digests do not describe the item that a replay has.
+ * The step's fingerprint does, unless the map has its own identity. */
+function acceptItem({ attempt, journal }: Frame, step: string, { item }: StepCode): void {
+  if (item === undefined || journal.get(step)?.fingerprint !== fingerprintOf([item])) return;
+  timelineOf(attempt).origins.noteAllCreated(snapshotOf(item));
+}
+
 function beforeSkip(frame: Frame, step: string, code: StepCode): (() => void) | undefined {
   const changes = changesOf(frame, step, frame.journal.history.inside(step));
-  if (changes.length > 0) assignmentsOf(frame.attempt).reach(assignedIn(changes));
+  if (changes.length === 0) return undefined;
+  assignmentsOf(frame.attempt).reach(assignedIn(changes));
+  acceptItem(frame, step, code);
   return replayIn(frame, changes, code);
 }
 
