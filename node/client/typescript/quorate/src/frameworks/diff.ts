@@ -1,7 +1,7 @@
 // Describes the difference between two snapshots as a patch, which patch.ts applies in a replay.
 
 import { fingerprintOf } from "../identity.js";
-import { digestOf, isInPlace, kindDigestOf, listKey, type Origins } from "./origins.js";
+import { containersIn, digestOf, isInPlace, kindDigestOf, listKey, type Origins } from "./origins.js";
 import { isAtom, isInstance, type Kind, type PrivateFields, shared, sizeOf, type Snapshot } from "./snapshot.js";
 import { pack } from "./values.js";
 
@@ -45,8 +45,8 @@ export function noteWritten(container: unknown, key: unknown): void {
 
 /** Identifies an item of a list, whose index a parallel tool may have changed. */
 export function itemFingerprint(item: Snapshot): string {
-  const data = ({ value, items, fields }: Snapshot): unknown =>
-    items?.map(data) ?? (fields ? [...fields].map(([key, field]) => [key, data(field)]) : isAtom(value) && value);
+  const data = ({ value, items, fields, client }: Snapshot): unknown =>
+    items?.map(data) ?? (fields && !client ? [...fields].map(([key, field]) => [key, data(field)]) : isAtom(value) && value);
   return fingerprintOf([data(item)]);
 }
 
@@ -61,6 +61,7 @@ function isPlain(node: Snapshot): boolean {
 }
 
 function isComplete(node: Snapshot): boolean {
+  if (node.client) return false;
   if (sizeOf(node) === undefined) return isAtom(node.value) || node.up !== undefined;
   return (node.items ?? [...node.fields?.values() ?? []]).every(isComplete);
 }
@@ -78,6 +79,9 @@ function mayBeCopy(before: Snapshot, after: Snapshot): boolean {
   const keys = [...after.fields?.keys() ?? []];
   return [...before.fields?.keys() ?? []].every((key, i) => key === keys[i]);
 }
+
+/** In each attempt, the clients that tools have stored, with the paths at which a replay lacks them. */
+const storedClients = new WeakMap<Origins, WeakMap<object, string[]>>();
 
 export class Differ {
   /** The paths of the changes that no patch can describe. */
@@ -109,13 +113,38 @@ export class Differ {
     return undefined;
   }
 
+  private omitStored(node: Snapshot, path: string): undefined {
+    const stored = storedClients.get(this.origins) ?? new WeakMap<object, string[]>();
+    storedClients.set(this.origins, stored);
+    for (const { value, client } of this.rules.isNamed ? containersIn([node]) : []) {
+      if (client) stored.set(Object(value), [...stored.get(Object(value)) ?? [], path]);
+    }
+    return this.omit(path);
+  }
+
+  /** Compares the saved parts of a client; see clients.ts. */
+  private editClient(before: Snapshot, after: Snapshot, path: string): Edit | undefined {
+    const absentAt = storedClients.get(this.origins)?.get(Object(after.value)) ?? [];
+    if (absentAt.some((outer) => path === outer || path.startsWith(`${outer}.`) || path.startsWith(`${outer}[`))) return undefined;
+    const isConnected = before.client?.isConnected || after.client?.isConnected;
+    const isSaved = (key: unknown): boolean => {
+      const [old, now] = [before.fields?.get(key), after.fields?.get(key)];
+      return !isConnected || (old?.kind !== undefined && old.kind === now?.kind && (old.value === now.value || old.items !== undefined));
+    };
+    const [old, now] = [before, after].map((node) => ({ ...node, fields: new Map([...node.fields ?? []].filter(([key]) => isSaved(key))) }));
+    const hasSkipped = sizeOf(old) !== sizeOf(before) || sizeOf(now) !== sizeOf(after);
+    if (hasSkipped || before.client?.stamp !== after.client?.stamp) this.omit(path);
+    return this.edit(old, now, path);
+  }
+
   private between(before: Snapshot | undefined, after: Snapshot, path: string): Patch | undefined {
     if (before && Object.is(before.value, after.value)) {
       if (before === after || after.stamp === shared) return undefined;
+      if (before.client && after.client) return this.editClient(before, after, path);
       if (before.kind && after.kind) return this.edit(before, after, path);
       if (Object.is(before.stamp, after.stamp)) return undefined;
     }
-    if (!before?.value && !isComplete(after)) return this.omit(path); // code that finds the place empty may fill it again
+    if (!before?.value && !isComplete(after)) return this.omitStored(after, path); // code that finds the place empty may fill it again
     const base = before?.value === undefined ? { value: [], kind: after.kind } : before;
     if (!after.kind || !mayBeCopy(base, after)) return this.create(after, path);
     this.origins.noteCreated(after.value);
@@ -125,6 +154,7 @@ export class Differ {
   private create(node: Snapshot, path: string): Patch | undefined {
     const { value, kind, up } = node;
     if (up) return { up };
+    if (node.client) return this.omitStored(node, path);
     this.origins.noteAllCreated(node);
     if (isPlain(node)) return { set: pack(value) };
     if (!kind || sizeOf(node) === undefined) return this.omit(path);

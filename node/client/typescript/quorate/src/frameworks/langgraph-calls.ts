@@ -16,6 +16,7 @@ import type { SerializerProtocol } from "@langchain/langgraph-checkpoint";
 import { PermanentError } from "../errors.js";
 import { type Frame, frameOf } from "../frame.js";
 import { callingRoot, callSignal } from "./calls.js";
+import { watchingThread } from "./langgraph-retries.js";
 import { restoreFinishedTools } from "./restore.js";
 import { digest, kept, save } from "./saved.js";
 
@@ -71,12 +72,13 @@ class Call {
     if (this.fields.thread_id === undefined) throw new PermanentError("the graph has no thread ID; pass { configurable: { thread_id: t.key } }");
     if (this.config.encoding) throw new PermanentError("a durable graph does not encode its stream; omit the option encoding");
     const { GraphRecursionError } = await import("@langchain/langgraph"); // the checkpointer alone does not need this package
-    const name = `graph.${this.method}:${digest(String(this.fields.thread_id)).slice(0, 16)}`;
+    const thread = digest(String(this.fields.thread_id)).slice(0, 16);
+    const name = `graph.${this.method}:${thread}`;
     const saved = await this.root.attempt.context!.step(name, async (): Promise<{ records: string[]; recursion?: string }> => {
       const frame = frameOf(this.root);
       restoreFinishedTools(frame);
       try {
-        const result = await this.tryOnce(frame);
+        const result = await watchingThread(frame, thread, () => this.tryOnce(frame));
         if (this.method !== "stream") return { records: [await this.keep(frame, "result", result)] };
         const inside = frame.journal.history.inside(frame.prefix.slice(0, -1)).map((step) => step.name);
         return { records: inside.filter((each) => each.startsWith(`${frame.prefix}!chunks:`)).sort() };

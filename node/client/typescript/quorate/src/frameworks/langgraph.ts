@@ -42,6 +42,7 @@ import {
 import { App } from "../app.js";
 import { requireKnown } from "../options.js";
 import { callLabel, makeDurable, runningCall } from "./langgraph-calls.js";
+import { type LatestChange, latestChange, requireChanges } from "./langgraph-retries.js";
 import { findTasks, type Store } from "./segment.js";
 import { type Blob, Draft, type Found, Thread, threadAction } from "./thread.js";
 
@@ -60,12 +61,14 @@ interface StoredCheckpoint {
   checkpoint: Typed;
   metadata: Typed;
   channels: [name: string, value: Typed][];
+  toolState?: LatestChange;
 }
 
 interface StoredWrites {
   task: string;
   path: string;
   call?: string;
+  toolState?: LatestChange;
   writes: [index: number, channel: string, value: Typed][];
 }
 
@@ -150,6 +153,7 @@ export class QuorateSaver extends BaseCheckpointSaver {
     const labelled = call ? { ...metadata, [callLabel]: call } : metadata;
     const [stored, storedMetadata, ...storedValues] = await this.#dump(draft, [rest, labelled, ...channels.map(([, value]) => value)]);
     const body: StoredCheckpoint = { parent, checkpoint: stored, metadata: storedMetadata, channels: channels.map(([name], i) => [name, storedValues[i]]) };
+    body.toolState = await latestChange(call);
     await thread.append(draft.finish("checkpoint", ns, checkpoint.id, body));
     return configOf(thread, ns, checkpoint.id);
   }
@@ -162,6 +166,7 @@ export class QuorateSaver extends BaseCheckpointSaver {
     const values = await this.#dump(draft, writes.map(([, value]) => value));
     const index = (channel: string, i: number): number => Object.hasOwn(WRITES_IDX_MAP, channel) ? WRITES_IDX_MAP[channel] : i;
     const body: StoredWrites = { task: taskId, path: taskPath, call: runningCall.getStore(), writes: writes.map(([channel], i) => [index(channel, i), channel, values[i]]) };
+    body.toolState = await latestChange(body.call);
     await thread.append(draft.finish("writes", ns, id, body));
   }
 
@@ -201,6 +206,7 @@ export class QuorateSaver extends BaseCheckpointSaver {
     const entry = entries.filter((e) => e.kind === "checkpoint").at(-1);
     if (!entry) return undefined;
     const stored = JSON.parse(entry.body.toString()) as StoredCheckpoint;
+    await requireChanges(stored.toolState, runningCall.getStore());
     const checkpoint = await this.#load(entry, stored.checkpoint) as Checkpoint;
     checkpoint.channel_values = Object.fromEntries(await Promise.all(stored.channels.map(async ([name, value]) => [name, await this.#load(entry, value)])));
     const metadata = await this.#load(entry, stored.metadata) as CheckpointMetadata;
@@ -216,10 +222,11 @@ export class QuorateSaver extends BaseCheckpointSaver {
   }
 
   /** The first write at an index stays, except for errors, interrupts and resume values, whose indexes are negative. */
-  #writes(entries: Found[]): Promise<CheckpointPendingWrite[]> {
+  async #writes(entries: Found[]): Promise<CheckpointPendingWrite[]> {
     const kept = new Map<string, { entry: Found; task: string; path: string; index: number; channel: string; value: Typed }>();
     for (const entry of entries.filter((e) => e.kind === "writes")) {
-      const { task, path, call, writes } = JSON.parse(entry.body.toString()) as StoredWrites;
+      const { task, path, call, writes, toolState } = JSON.parse(entry.body.toString()) as StoredWrites;
+      await requireChanges(toolState, runningCall.getStore());
       const isOwn = call !== undefined && call === runningCall.getStore();
       for (const [index, channel, value] of writes) {
         if (isOwn && (channel === "__resume__" || task === inputTask)) continue; // the call passes its Command again

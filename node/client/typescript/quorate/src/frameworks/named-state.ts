@@ -12,6 +12,7 @@ import { Differ, type Edit, membersOf } from "./diff.js";
 import { EnclosingStep, type Patches, type Variables } from "./enclosing.js";
 import { containersIn } from "./origins.js";
 import { Patcher, type Restoration, type WantedClass } from "./patch.js";
+import { holdsChanges, kept } from "./saved.js";
 import { entriesOf, isInstance, kindOf, type Snapshot, Snapshots } from "./snapshot.js";
 import { type Change, timelineOf } from "./timeline.js";
 import type { ToolLog } from "./tool-log.js";
@@ -163,11 +164,19 @@ export class NamedState {
       isRetained: (container) => restoration.origins.editedAt(container) < appliedAt,
       findPrototype: (wanted) => prototypeIn(restoration.atCall, wanted),
       onReloaded: (field) => {
-        throw this.log.mismatch(`has changed ${field}, which starts this replay with another value than in the first run; create that data in the handler, and load it in a step`);
+        throw this.log.mismatch(`has changed ${field}, which starts this replay with another value than in the first run; create that data in the handler, and load it in a step; ${this.remedyFor(id)}`);
       },
       warn: (problem) => this.log.warn(problem, problem),
       fail: (problem) => this.log.fail(problem),
     });
+  }
+
+  private remedyFor(change: string): string {
+    const steps = [...this.caller.journal.history.steps.values()].filter(holdsChanges).sort((a, b) => a.seq - b.seq);
+    const step = steps.find(({ name }) => kept(this.caller, name)?.changes?.some(({ id }) => id === change))?.name;
+    if (step === undefined) return "then submit a new task";
+    const isInGraph = /(^|\/)graph\.(invoke|stream):/.test(step);
+    return isInGraph ? "then submit a new task, because a retry does not rewind a graph's thread" : `then retry the task with --from-step "${step}"`;
   }
 
   private snapshotOf(state: object): Snapshot {
@@ -185,7 +194,7 @@ export class NamedState {
 
   private warnOfHiddenFields(state: Snapshot): void {
     for (const { value, fields } of containersIn([state])) {
-      if (fields?.size !== 0 || !isInstance(value)) continue;
+      if (fields?.size !== 0 || !isInstance(value) || Object.keys(Object(value)).length > 0) continue;
       const { name } = Object(value).constructor;
       this.log.warnOncePerHandler(`hidden ${name}`, `has an instance of ${name} without public fields in its toolState; a replay cannot restore #private fields, so make those public that tools change`);
     }

@@ -32,7 +32,8 @@ export function now(): number {
   return clock;
 }
 
-function dataOf({ value, items, fields, stamp }: Snapshot): unknown {
+function dataOf({ value, items, fields, stamp, client }: Snapshot): unknown {
+  if (client) return null; // its settings may differ in every process
   if (items) return items.map(dataOf);
   if (fields) return new Map([...fields].filter(([, field]) => field.value !== undefined).map(([key, field]) => [isAtom(key) && key, dataOf(field)]));
   return isAtom(value) ? stamp ?? value : null; // a date may have changed since its stamp was taken

@@ -138,7 +138,8 @@ export class Patcher {
   /** Without its class, an instance keeps its fields, and the use of a method or a getter fails the task. */
   private prototypeOf(wanted: WantedClass, neighbours: unknown[]): object {
     const get = (): never => {
-      throw this.surroundings.fail(`it has stored an instance of ${wanted.name}, which cannot be created again; store plain data instead`);
+      const remedy = this.surroundings.isNamed ? `add the class to the state, as in toolState: { cart, ${wanted.name} }, or store plain data` : "store plain data instead";
+      throw this.surroundings.fail(`it has stored an instance of ${wanted.name}, which cannot be created again; ${remedy}`);
     };
     return this.surroundings.findPrototype(wanted, neighbours) ?? Object.create(Object.prototype, Object.fromEntries(wanted.members.map((name) => [name, { get }])));
   }

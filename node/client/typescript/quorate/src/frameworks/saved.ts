@@ -3,6 +3,7 @@
 import { createHash } from "node:crypto";
 import type { Frame } from "../frame.js";
 import { privateMembers, splitValue } from "../private-values.js";
+import type { Step } from "../step-types.js";
 import { saveValue } from "../steps.js";
 import type { Label } from "./matching.js";
 import type { Change } from "./timeline.js";
@@ -21,6 +22,10 @@ type Saved = Outcome | { parts: string[] };
 
 export function digest(data: string | Buffer): string {
   return createHash("sha256").update(data).digest("hex").slice(0, 32);
+}
+
+export function holdsChanges({ value }: Step): boolean {
+  return Object(value).changes?.length > 0 || Object(value).changeBytes > 0;
 }
 
 /** Returns the outcome that is saved under the name, if any. */

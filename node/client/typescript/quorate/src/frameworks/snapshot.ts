@@ -1,6 +1,10 @@
 // A copy of the data that a tool can change. Taking it calls no getter.
 
 import { types } from "node:util";
+import { type ClientNote, savedPartOf, stampOfRest } from "./clients.js";
+import { isClient, isNeverEntered, type Kind, kindOf, publicFieldsOf } from "./shapes.js";
+
+export { entriesOf, isAtom, isInstance, type Kind, kindOf, publicFieldsOf } from "./shapes.js";
 
 /** In one variable, or in one member of a context. */
 export const maxValues = 100_000;
@@ -11,9 +15,6 @@ const maxSmallValues = 2_000;
 const maxNamedValues = 5_000_000;
 const bytesPerValue = 256; // of a buffer
 const maxDepth = 200;
-const clientMethods = ["emit", "dispatchEvent", "connect", "disconnect", "destroy", "fetch", "request", "query"];
-
-export type Kind = "array" | "set" | "map" | "object";
 
 export interface Snapshot {
   value: unknown;
@@ -27,6 +28,8 @@ export interface Snapshot {
   up?: number;
   /** The items of an array without objects, for a fast comparison. */
   flat?: unknown[];
+  /** The value is a client in a toolState, and `fields` has only its saved part. */
+  client?: ClientNote;
 }
 
 /** Reaches an instance's fields with names such as "#items". Only the search for captured variables can. */
@@ -39,60 +42,20 @@ export interface PrivateFields {
 
 class TooLargeError extends Error {}
 
-export function isInstance(value: unknown): boolean {
-  const prototype = Object.getPrototypeOf(value);
-  return kindOf(value) === "object" && prototype !== null && Object.getPrototypeOf(prototype) !== null;
-}
-
-export function kindOf(value: unknown): Kind | undefined {
-  if (typeof value !== "object" || value === null || isAtom(value)) return undefined;
-  if (Array.isArray(value)) return "array";
-  if (types.isSet(value)) return "set";
-  if (types.isMap(value)) return "map";
-  return Object.prototype.toString.call(value) === "[object Object]" ? "object" : undefined;
-}
-
-/** Returns whether the value is saved as a whole. */
-export function isAtom(value: unknown): boolean {
-  if (typeof value !== "object" || value === null) return typeof value !== "function" && typeof value !== "symbol";
-  return value instanceof Date || value instanceof URL || value instanceof Uint8Array || value instanceof Error;
-}
-
-/** A client's fields describe connections of this process, so restoring them would break it. The same holds for a schema's caches. */
-function isClient(value: object): boolean {
-  if ("continueWith" in value || "~standard" in value) return true;
-  return isInstance(value) && clientMethods.some((name) => typeof descriptorOf(value, name)?.value === "function");
-}
-
-function descriptorOf(value: object | null, name: string): PropertyDescriptor | undefined {
-  return value ? Object.getOwnPropertyDescriptor(value, name) ?? descriptorOf(Object.getPrototypeOf(value), name) : undefined;
-}
-
-export function publicFieldsOf(value: object): [string, unknown][] {
-  return Object.keys(value).map((key) => [key, Object.getOwnPropertyDescriptor(value, key)?.value]);
-}
-
-/** Returns the items or the public fields. It calls no getter and no proxy. */
-export function entriesOf(value: unknown): Iterable<[unknown, unknown]> {
-  if (Object(value) !== value || types.isProxy(value) || ArrayBuffer.isView(value)) return [];
-  if (Array.isArray(value) || types.isMap(value) || types.isSet(value)) return value.entries();
-  try {
-    return publicFieldsOf(Object(value));
-  } catch {
-    return []; // a module that is still loading
-  }
-}
-
 function fieldsOf(value: object, privateFields?: PrivateFields): Iterable<[unknown, unknown]> {
   if (types.isMap(value)) return value;
   return privateFields?.has(value) ? [...publicFieldsOf(value), ...privateFields.read(value)] : publicFieldsOf(value);
 }
 
 /** Returns whether the snapshot's public data is unchanged. It copies nothing, because most data is only read. */
-function isCurrent({ value, kind, items, fields, stamp, flat }: Snapshot): boolean {
+function isCurrent({ value, kind, items, fields, stamp, flat, client }: Snapshot): boolean {
   if (!kind) return stamp === undefined || Object.is(stamp, stampOf(value as object));
   if (flat) return hasItems(value as unknown[], flat);
   const isSame = (member: unknown, node?: Snapshot): boolean => node !== undefined && Object.is(member, node.value) && isCurrent(node);
+  if (client && fields) {
+    const now = new Map<unknown, unknown>(publicFieldsOf(value as object));
+    return [...fields].every(([key, node]) => isSame(now.get(key), node)) && client.stamp === stampOfRest(value as object, fields);
+  }
   let count = 0;
   if (items) {
     for (const item of value as Iterable<unknown>) if (!isSame(item, items[count++])) return false;
@@ -170,7 +133,8 @@ export class Snapshots {
     if (path.includes(value)) return { value, up: path.length - path.indexOf(value) };
     if (this.rules.isNamed && old && !old.up && isCurrent(old)) return old;
     const kind = old?.kind ?? kindOf(value);
-    if (!kind || (!old?.kind && isClient(value))) return { value, stamp: stampOf(value) };
+    if (!kind) return { value, stamp: stampOf(value) };
+    if (old?.client || (!old?.kind && isClient(value))) return this.copyClient(value, path, old);
     if (this.rules.isShared(value)) return old?.stamp === shared ? old : sharedSnapshot(value, kind, this.rules.privateFields);
     path.push(value);
     let isSame = true;
@@ -189,6 +153,13 @@ export class Snapshots {
     }
     path.pop();
     return old && isSame && sizeOf(old) === sizeOf(node) ? old : node;
+  }
+
+  private copyClient(value: object, path: unknown[], old?: Snapshot): Snapshot {
+    if (!this.rules.isNamed || types.isProxy(value) || isNeverEntered(value)) return { value, stamp: stampOf(value) };
+    const { isConnected, fields: saved } = savedPartOf(value);
+    const fields = new Map<unknown, Snapshot>(saved.map(([key, field]) => [key, this.copy(field, [...path, value], old?.fields?.get(key))]));
+    return { value, kind: "object", fields, client: { isConnected, stamp: stampOfRest(value, fields) } };
   }
 }
 
