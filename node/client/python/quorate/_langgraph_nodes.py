@@ -28,6 +28,9 @@ _PARTS = {  # the public fields in which a runnable holds others
 class _DurableToolNode:
     """Precedes a node's own class."""
 
+    def __init_subclass__(cls) -> None:
+        """Hides the copy's class from the hook of the node's class, which may register it or require arguments."""
+
     @property
     def tools_by_name(self) -> Any:
         original: Any = super()

@@ -100,6 +100,19 @@ class Nodes(test_langgraph_tools.Case):
         node.user = "ann"
         self.assertEqual((self.invoke(graph), users, node.runs), (["sent"], ["ann"], 1))
 
+    def test_the_copy_of_a_node_is_no_new_subclass_to_its_base(self) -> None:
+        class Registered(ToolNode):
+            def __init_subclass__(cls, team: str) -> None:
+                teams.append(team)
+
+        teams: list[str] = []
+
+        class Billing(Registered, team="billing"):
+            pass
+
+        graph = durable(agent(Billing([self.mail]), [[call("mail")]], self.saver))
+        self.assertEqual((self.invoke(graph), teams), (["sent"], ["billing"]))
+
     def beside_a_sleep(self, work: Any) -> Any:
         """Runs work in one tool, while another sleeps for a day."""
 
