@@ -46,7 +46,7 @@ MAX_WATCHED_MEMBERS = 20_000  # a larger context is compared only when a tool st
 MAX_WATCHED_ALONE = 256  # the same limit for a tool_state while only one tool runs
 MAX_LATER = 256  # IDs in a record
 REPEATED = "parallel tools have changed it on threads, and one of them ran again; declare them with async def"
-REPEATED_IN_GRAPH = "parallel tools have changed it on threads, and one of them ran again; run them one at a time, with the config max_concurrency=1"
+REPEATED_IN_GRAPH = "parallel tools have changed it on threads, and one of them ran again; add max_concurrency=1 to the config"
 MAX_SAVED_BYTES = 16 << 20  # of all records of a task, so that they leave room for its other steps
 SMALL_BYTES = 16 << 10  # a smaller change is always saved
 PART_BYTES = 384 << 10
