@@ -162,15 +162,20 @@ func (p *outageOperator) endBackoffs() {
 	}()
 	ticker := time.NewTicker(retryInterval)
 	defer ticker.Stop()
-	eventually(p.T, "all tasks to finish", func() bool {
-		<-ticker.C
-		previous := tasks
-		tasks = p.list(api.TaskFilter{})
-		open := unfinished(tasks)
-		p.retryWaiting(open)
-		// One listing is no snapshot of all shards.
-		return len(open) == 0 && slices.EqualFunc(previous, tasks, func(a, b api.Task) bool { return a.UpdatedAt.Equal(b.UpdatedAt) })
-	})
+	// The orders need hundreds of requests, which a loaded machine makes slowly, so each wait is for one task.
+	for isDone := false; !isDone; {
+		finished := len(tasks) - len(unfinished(tasks))
+		eventually(p.T, "another task to finish", func() bool {
+			<-ticker.C
+			previous := tasks
+			tasks = p.list(api.TaskFilter{})
+			open := unfinished(tasks)
+			p.retryWaiting(open)
+			// One listing is no snapshot of all shards.
+			isDone = len(open) == 0 && slices.EqualFunc(previous, tasks, func(a, b api.Task) bool { return a.UpdatedAt.Equal(b.UpdatedAt) })
+			return isDone || len(tasks)-len(open) > finished
+		})
+	}
 }
 
 // retryWaiting retries each undo task that is in a backoff, and for any other such task its order.
