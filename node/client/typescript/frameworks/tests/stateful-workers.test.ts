@@ -41,7 +41,7 @@ function start(c: TestContext, target: string, command: string, ...args: string[
   return worker;
 }
 
-/** Attaches a debugger without breakpoints. It never resumes, so a pause would stop the worker for good. */
+/** Attaches a debugger without breakpoints. It never resumes, so a pause would stop the worker permanently. */
 async function attach(c: TestContext, worker: { output: string }): Promise<void> {
   const address = /ws:\/\/127\.0\.0\.1:\S+(?=\s)/;
   await eventually(() => expect(worker.output).toMatch(address));
