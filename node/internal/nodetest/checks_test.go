@@ -1,0 +1,16 @@
+//go:build integration
+
+package nodetest_test
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// printChecks prints how often each rule was checked, by full name. simulate.sh sums these lines over its seeds.
+func printChecks(counts map[string]int) {
+	for _, rule := range slices.Sorted(maps.Keys(counts)) {
+		fmt.Printf("checked %s %d\n", rule, counts[rule])
+	}
+}
