@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/tally"
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/client/durable"
 )
@@ -16,6 +17,7 @@ const bankLatency = 200 * time.Millisecond // each way
 // bank is the target of the effects. It deduplicates nothing, and no restore changes it.
 type bank struct {
 	report func(rule, format string, args ...any)
+	checks *tally.Tally
 
 	mu       sync.Mutex          // guards the fields below
 	receipts map[string][]string // by order; a receipt is the effect's key
@@ -30,6 +32,7 @@ func (b *bank) pay(ctx context.Context, o order) (receipt string, err error) {
 	attempt := durable.Current(ctx)
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.checks.Checked("effect")
 	if b.paidLocked(o.Key) || b.refunded[attempt.Key] {
 		b.report("effect", "%v is paid by %s with the key %s, after %v", o, attempt.ID, attempt.Key, b.receipts[o.Key])
 	}

@@ -67,6 +67,13 @@ func (a *account) charged(key string) bool {
 	return a.findLocked(key) != nil
 }
 
+// wasCharged reports whether the account has had any charge.
+func (a *account) wasCharged() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.charges) > 0
+}
+
 // refund books the refund of a receipt, or of the latest charge if the receipt is empty. An undo task runs at least
 // once, so the bank deduplicates refunds by that task's key.
 func (a *account) refund(key, receipt string) {

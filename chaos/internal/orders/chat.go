@@ -171,6 +171,7 @@ func (l *Load) checkReply(ctx context.Context, key api.KeyRef, s *sent) error {
 	if !s.stored() {
 		return nil
 	}
+	l.checks.Checked("message")
 	reply, err := l.admin.KeyedReply(ctx, key, s.receipt, 0)
 	if err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -113,7 +114,11 @@ func (l *Load) checkKeys(tasks []api.Task) {
 		byKey[t.IdempotencyKey] = t.TaskID
 	}
 	for _, p := range l.placed {
-		if p.id != "" && !p.mayBeLost && byKey[p.Key] != p.id {
+		if p.id == "" || p.mayBeLost {
+			continue
+		}
+		l.checks.Checked("lost")
+		if byKey[p.Key] != p.id {
 			l.cfg.Report("lost", "%v was acknowledged as %s, but its key has the task %q", p.order, p.id, byKey[p.Key])
 		}
 	}
@@ -124,6 +129,10 @@ func (l *Load) judge(t *api.Task) (rule, detail string) {
 	p := l.orderOf(t)
 	completed := t.State == "completed"
 	paid := l.bank.paid(t.IdempotencyKey)
+	l.checks.Checked("unfinished")
+	if isWorkflow := slices.Contains([]string{"chat", "order", "rent"}, t.Target); isWorkflow && !p.cancelled {
+		l.checks.Checked("completion")
+	}
 	switch {
 	case t.CompletedAt == nil:
 		return "unfinished", "a task is still open"

@@ -36,6 +36,8 @@
 //   - tenant: A purged fleet leaves nothing to its next tenant.
 //   - operation, crash: No valid request fails permanently, and no worker exits.
 //
+// [Load.Checks] counts each rule's checks. A pause counts only if it has held a task back.
+//
 // # Running it
 //
 // "make sim-cluster SEED=1 SEEDS=200" runs this workload. A seed takes 10 to 20 CPU seconds, and fixes the operations

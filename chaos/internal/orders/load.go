@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/tally"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/client/durable"
@@ -47,6 +48,7 @@ type Load struct {
 	admin    *client.Client
 	bank     bank
 	mistakes *mistakes
+	checks   *tally.Tally
 	rng      *rand.Rand // seeds the customers
 
 	stopWorkers   []context.CancelFunc // oldest first
@@ -83,7 +85,9 @@ func Start(ctx context.Context, cfg Config) (*Load, error) {
 	}
 	l := &Load{cfg: cfg, admin: admin, rng: rand.New(rand.NewPCG(cfg.Seed, 0)), visits: map[[2]string]int{}, packing: map[string]context.Context{},
 		bank: bank{report: cfg.Report, receipts: map[string][]string{}, refunded: map[string]bool{}}}
-	l.mistakes = &mistakes{report: cfg.Report, admin: admin, accounts: map[string]*account{}, stopWires: func() {}}
+	l.checks = newTally()
+	l.bank.checks = l.checks
+	l.mistakes = &mistakes{report: cfg.Report, checks: l.checks, admin: admin, accounts: map[string]*account{}, stopWires: func() {}}
 	if err := l.configure(ctx); err != nil {
 		admin.Close()
 		return nil, fmt.Errorf("orders: %w", err)
@@ -142,6 +146,7 @@ func (l *Load) startWorker(ctx context.Context) {
 			l.declare(app)
 			err = app.Run(ctx, durable.RunConfig{})
 		}
+		l.checks.Checked("crash")
 		if ctx.Err() == nil {
 			l.cfg.Report("crash", "a worker exited: %v", err)
 		}
@@ -172,6 +177,7 @@ func (l *Load) startCustomer(ctx context.Context, maxInterval time.Duration, act
 	rng := rand.New(rand.NewPCG(l.rng.Uint64(), 0))
 	l.goWithClient(&l.customers, func(c *client.Client) {
 		for sleep(ctx, time.Duration(rng.Int64N(int64(maxInterval)))) {
+			l.checks.Checked("operation")
 			if err := act(ctx, c, rng); err != nil && ctx.Err() == nil {
 				l.cfg.Report("operation", "a customer's request: %v", err)
 			}
@@ -251,10 +257,14 @@ func (l *Load) repeatKey(ctx context.Context, c *client.Client, rng *rand.Rand) 
 		return nil
 	}
 	v, err := c.Submit(ctx, old.spec)
-	if err == nil && v.TaskID != old.id {
+	if err != nil {
+		return err
+	}
+	l.checks.Checked("key")
+	if v.TaskID != old.id {
 		l.cfg.Report("key", "%v was %s, and is now %s", old.order, old.id, v.TaskID)
 	}
-	return err
+	return nil
 }
 
 // Pause pauses one capability, checks for the given time that it does not start, and resumes it. It does nothing
@@ -268,9 +278,17 @@ func (l *Load) Pause(ctx context.Context, d time.Duration) error {
 		return err
 	}
 	l.pausedAt.Store(new(time.Now()))
-	sleep(ctx, pauseGrace+d)
+	if sleep(ctx, pauseGrace+d) && l.awaitsPick(ctx) {
+		l.checks.Checked("paused")
+	}
 	l.pausedAt.Store(nil)
 	return l.resume(ctx)
+}
+
+// awaitsPick reports whether a task of the paused capability is ready, so that only the pause keeps it from starting.
+func (l *Load) awaitsPick(ctx context.Context) bool {
+	ready, _ := l.list(ctx, api.TaskFilter{Action: "shop", Target: "pick", States: []string{"ready"}}) // after a failure, the pause does not count
+	return len(ready) > 0
 }
 
 // resume ends the pause, if there is one.

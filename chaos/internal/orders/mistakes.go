@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/tally"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
@@ -46,6 +47,7 @@ var scripts = []struct {
 // mistakes runs the scenarios.
 type mistakes struct {
 	report  func(rule, format string, args ...any)
+	checks  *tally.Tally
 	admin   *client.Client
 	enabled bool
 	adopted atomic.Bool // every shard has format 6; earlier formats keep their older rules
@@ -136,7 +138,11 @@ func (m *mistakes) finish() {
 	defer timeout.Stop()
 	m.running.Wait()
 	for _, s := range m.scenarios {
-		if s.endedAt.IsZero() && !s.abandoned {
+		if s.abandoned {
+			continue
+		}
+		m.checks.Checked("blocked")
+		if s.endedAt.IsZero() {
 			s.main.violation("blocked", "still waits for "+s.awaited)
 		}
 	}
@@ -146,6 +152,9 @@ func (m *mistakes) finish() {
 func (m *mistakes) audit() {
 	for _, s := range m.scenarios {
 		for _, a := range s.accounts {
+			if a.wasCharged() {
+				m.checks.Checked("books")
+			}
 			a.audit()
 		}
 	}

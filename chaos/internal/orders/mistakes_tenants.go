@@ -121,6 +121,7 @@ func (s *scenario) checkVacant(ctx context.Context, key api.KeyRef) error {
 	if err != nil {
 		return err
 	}
+	s.all.checks.Checked("tenant")
 	if state.StateBytes+state.Unread+len(published.Values)+len(page.Tasks) > 0 {
 		s.main.violation("tenant", fmt.Sprintf("keeps the state %s, %d unread messages, the values %s and %d tasks after its purge",
 			state.State, state.Unread, published.Values, len(page.Tasks)))

@@ -157,10 +157,14 @@ func (w *workflow) pickMany(ctx context.Context, o order) error {
 }
 
 func (w *workflow) checkPicked(o order, got string, err error) error {
-	if err == nil && got != o.Key {
+	if err != nil {
+		return err
+	}
+	w.load.checks.Checked("step")
+	if got != o.Key {
 		w.load.cfg.Report("step", "%v got the result of %s", o, got)
 	}
-	return err
+	return nil
 }
 
 func (w *workflow) packUnderLimit(ctx context.Context, o order) error {
@@ -235,6 +239,9 @@ func (l *Load) pack(ctx context.Context, o order) (string, error) {
 	l.packing[o.shelf()] = ctx
 	l.mu.Unlock()
 	id := durable.Current(ctx).ID
+	if previous != nil {
+		l.checks.Checked("limit")
+	}
 	if previous != nil && previous.Err() == nil && durable.Current(previous).ID != id {
 		l.cfg.Report("limit", "%s runs beside %s under a limit of one", id, durable.Current(previous).ID)
 	}

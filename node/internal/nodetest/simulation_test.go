@@ -110,6 +110,7 @@ func simulate(t *testing.T, seed uint64) {
 			t.Fatal(err)
 		}
 		defer s.load.Close()
+		defer func() { printChecks(s.load.Checks()) }()
 		s.load.StartMistakes(t.Context())
 		s.payments = chaos.StartPayments(t.Context(), seed, c.URLs()[:founders], c.HTTP(c.AdminToken).Transport)
 		defer s.checkPromises()
