@@ -1,6 +1,6 @@
 # Checks beyond the three tiers of tests. The top-level Makefile includes this file.
 
-.PHONY: tidy apidiff stress race race-virtual race-real chaos sim sim-cluster mutants kills crew-agents fuzz
+.PHONY: tidy apidiff stress race race-virtual race-real chaos sim sim-cluster sim-coverage mutants kills crew-agents fuzz
 .PHONY: integration-list e2e-list race-list
 
 # Source checks: import graph, ledger purity, size limits and banned words.
@@ -56,6 +56,15 @@ sim-cluster: SEEDS = 8
 sim-cluster:
 	$(GO) test $(TOOLS) -vet=off -tags integration -c -o bin/nodetest.test ./node/internal/nodetest
 	node/internal/nodetest/simulate.sh bin/nodetest.test bin/sim-cluster $(SEED) $(SEEDS) $(ARGS)
+
+# Prints the statement coverage of the checks that `make mutants` uses, and the functions that they never run:
+# make sim-coverage SEEDS=4 SEED=1
+COVERED = ./ledger/task,./ledger/control,./raftstore/...,./node/internal/cluster/lease,./node/internal/work/agents,$\
+	./node/internal/work/steps,./node/internal/work/schedule,./node/internal/work/sites,./node/internal/egress/budget
+sim-coverage: SEEDS = 4
+sim-coverage:
+	$(GO) test $(TOOLS) -vet=off -tags integration -coverpkg $(COVERED) -c -o bin/coverage.test ./node/internal/nodetest
+	@GO='$(GO)' node/internal/nodetest/coverage.sh bin/coverage.test bin/sim-coverage $(SEED) $(SEEDS)
 
 # Plants small faults in the product, one at a time, and reports which chaos test finds each: make mutants RUN=lease-
 mutants:
