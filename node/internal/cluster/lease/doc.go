@@ -43,6 +43,8 @@
 // If all five miss a lease, its holder's next renewal restores it, unless the task has been leased again. In that
 // case the task starts twice, but only one completion counts.
 //
+// An ordinary lease that may not have reached its agent uses no attempt (undelivered.go).
+//
 // node/internal/work/agents/promise.go explains why the holder of an exactly_once task can rely on a renewal.
 //
 // # Tasks that run again and again

@@ -9,24 +9,30 @@ import (
 
 // An agent lists its leases when it opens a session. Any other lease recorded for it is an orphan:
 // the connection broke during delivery, or the agent restarted. The session would renew an orphan
-// indefinitely, so it is expired as if the agent were lost.
+// indefinitely, so it is ended.
 
-// Orphans removes the agent's leases that are not in the given list, and returns commands that expire them.
-func (h *Holdings) Orphans(agent string, list []api.Held) []ledger.Command {
+// Orphan is a lease that its agent has not listed.
+type Orphan struct {
+	ID        ledger.TaskID
+	Epoch     uint64
+	Delivered bool // this process has sent it to the agent, or has had a report of its start or outcome
+}
+
+// Orphans removes and returns the agent's leases that are not in the given list.
+func (h *Holdings) Orphans(agent string, list []api.Held) (orphans []Orphan) {
 	said := make(map[string]uint64, len(list))
 	for _, x := range list {
 		said[x.TaskID] = x.Epoch
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	var cmds []ledger.Command
 	for id, x := range h.leasesOf(agent) {
 		if epoch, ok := said[id.String()]; !ok || epoch != x.epoch {
-			cmds = append(cmds, &task.Expire{ID: id, Agent: agent, Epoch: x.epoch, Reason: task.ReasonAgentLost})
+			orphans = append(orphans, Orphan{ID: id, Epoch: x.epoch, Delivered: x.granted || x.begun || x.settling || x.abandoned})
 			h.dropUnended(id, x)
 		}
 	}
-	return cmds
+	return orphans
 }
 
 // AdmitExpire rejects the expiry of a lost agent's lease unless that exact lease is current. The

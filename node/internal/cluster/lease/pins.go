@@ -39,6 +39,7 @@ func (d *Table) RestorePins(pins iter.Seq[task.Pin]) {
 			l.Started, l.began = p.StartedMillis-offset, p.StartedMillis-offset
 		}
 		l.pinAt, l.pinSent = 0, true
+		l.doubted = false
 		d.rearm(i)
 	}
 }
@@ -106,6 +107,7 @@ func (d *Table) pinIf(id ledger.TaskID, agent string, nowMillis int64, needed fu
 		return nil
 	}
 	defer d.rearm(i)
+	s.lease.doubted = false
 	s.lease.confirmed = true // the request came from the agent
 	return d.pin(s, nowMillis)
 }

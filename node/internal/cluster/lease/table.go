@@ -73,8 +73,9 @@ type Table struct {
 		leased     int
 		queued     uint64 // sequence number of the last task queued
 		holders    holderIndex
-		actors     holderIndex              // holders of self-declared actions
-		lastSeen   map[ledger.TaskID]uint64 // last epochs of cancelled or timed-out tasks, kept for retries
+		actors     holderIndex                  // holders of self-declared actions
+		lastSeen   map[ledger.TaskID]uint64     // last epochs of cancelled or timed-out tasks, kept for retries
+		lost       map[ledger.TaskID]lostLeases // see undelivered.go
 	}
 }
 
@@ -154,6 +155,8 @@ type lease struct {
 	wrote     bool  // see Table.Wrote
 	// unproven marks a reported lease that an unwritten release may have ended. Until it is renewed, it uses no attempt.
 	unproven bool
+	// doubted marks a lease that may not have reached its agent; see undelivered.go.
+	doubted bool
 	// expiring marks a lease whose expiry has been proposed. The log knows no renewals, so a later one could not stop it.
 	expiring bool
 }
@@ -172,6 +175,7 @@ func NewTable(shard uint32, push func([]Ready)) *Table {
 	d.Scoped, d.Unpacked = d.Class, defaultUnpacked
 	d.yield = runtime.Gosched
 	d.mu.lastSeen = map[ledger.TaskID]uint64{}
+	d.mu.lost = map[ledger.TaskID]lostLeases{}
 	return d
 }
 
@@ -223,6 +227,7 @@ func (d *Table) clear() {
 	m.byID.clear()
 	d.Retried.Store(0)
 	clear(m.lastSeen)
+	clear(m.lost)
 	clear(m.holders.of)
 	clear(m.actors.of)
 }
@@ -282,7 +287,9 @@ func (d *Table) RestoreLate(term uint64, reports []Report, nowMillis int64) {
 	}
 	for _, r := range reports {
 		if i, ok := d.find(r.ID); ok && r.Epoch>>EpochTermShift < term {
-			if s := d.slot(i); s.old && s.lease.Agent == "" && !s.leasing && r.Epoch >= s.epoch {
+			if s := d.slot(i); s.lease.doubted && s.lease.Epoch == r.Epoch {
+				d.restore(r, nowMillis)
+			} else if s.old && s.lease.Agent == "" && !s.leasing && r.Epoch >= s.epoch {
 				if d.restore(r, nowMillis); s.lease.Agent != "" {
 					s.gen++ // makes the task's existing scheduler entry stale
 				}
@@ -298,6 +305,10 @@ func (d *Table) restore(r Report, nowMillis int64) {
 		return
 	}
 	s := d.slot(i)
+	if s.lease.doubted && s.lease.Agent == r.Agent && s.lease.Epoch == r.Epoch {
+		s.lease.setDelivered()
+		d.rearm(i)
+	}
 	if s.brief.State != ledger.StateReady || r.Epoch <= s.brief.Epoch || r.Epoch < s.lease.Epoch {
 		return
 	}
@@ -398,6 +409,7 @@ func (d *Table) drop(i uint32) {
 	}
 	d.forgetAffinity(s)
 	m.byID.remove(&s.brief.ID)
+	delete(m.lost, s.brief.ID)
 	m.wheel.disarm(i)
 	*s = slot{gen: s.gen + 1}
 	if d.wasPacked(i) {
@@ -487,6 +499,9 @@ func (d *Table) watch(i uint32) bool {
 	now := d.Now()
 	s.epoch, s.last = b.Epoch, b.Holder
 	s.lease = lease{Agent: b.Holder, Epoch: b.Epoch, Assigned: now, Started: now, confirmed: true, Expires: now + b.LeaseMillis}
+	if s.ordinary() { // the pin tells the next leader that the lease was delivered
+		s.lease.pinAt = now + pinAfterMillis
+	}
 	d.linkHolder(i, b.Holder)
 	d.mu.leased++
 	d.rearm(i)

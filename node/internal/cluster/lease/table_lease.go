@@ -175,6 +175,7 @@ func (d *Table) Renew(q *RenewRequest, nowMillis int64) (held, ClaimVerdict) {
 	if s.lease.expiring {
 		return held{}, ClaimExpiring
 	}
+	s.lease.setDelivered()
 	if s.lease.unproven {
 		s.lease.unproven = false
 		s.lease.pinAt = nowMillis
@@ -203,6 +204,7 @@ func (d *Table) Confirm(id ledger.TaskID, epoch uint64) {
 	defer d.mu.Unlock()
 	if i, ok := d.find(id); ok && d.slot(i).lease.Epoch == epoch && !d.slot(i).lease.confirmed {
 		l := &d.slot(i).lease
+		l.doubted = false
 		l.confirmed, l.pinAt = true, min(l.pinAt, l.Assigned+pinAfterMillis)
 		d.rearm(i)
 	}

@@ -67,6 +67,8 @@ func (d *Table) inherit(b task.Brief) {
 	d.slot(i).inherited = b.Epoch
 	if !d.watch(i) {
 		d.rearm(i)
+	} else if s := d.slot(i); s.ordinary() {
+		s.lease.keepInDoubt() // until a pin, a report or a renewal shows its delivery
 	}
 	d.packLater(i)
 	d.packLoose()

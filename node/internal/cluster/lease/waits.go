@@ -166,7 +166,7 @@ func (d *Table) deferWait(s *slot) {
 	}
 }
 
-// expireUnproven ends a reported lease that nobody has renewed. The task waits for the rest of its delay.
+// expireUnproven ends a lease that may have had no holder, without using an attempt. The task waits for the rest of its delay.
 func (d *Table) expireUnproven(i uint32, nowMillis int64, out []Ready) []Ready {
 	d.endLease(i)
 	if s := d.slot(i); s.releasedLast() && s.wait.UntilMillis > nowMillis {
@@ -281,7 +281,8 @@ func (d *Table) Wrote(id ledger.TaskID, agent string) {
 func (d *Table) wrote(i uint32) {
 	s := d.slot(i)
 	s.lease.wrote = true
-	if s.covered() || s.lease.unproven {
+	if s.covered() || s.lease.unproven || s.lease.doubted {
+		s.lease.doubted = false
 		s.lease.unproven = false
 		s.lease.pinAt = s.lease.Assigned + pinAfterMillis
 		d.rearm(i)

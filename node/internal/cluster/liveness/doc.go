@@ -10,7 +10,7 @@
 // regularly until shortly before it. In unclear cases, the client counts as silent.
 //
 // A proxy closes its connection both when its client exits and when it restarts
-// itself. Only a reconnection tells these apart, so its clients get more time.
+// itself. A node cannot tell these apart, so its clients keep their leases until they expire.
 //
 // # Detection
 //

@@ -130,34 +130,35 @@ func (n *Agents) Session(ctx context.Context, in SessionInput) error {
 
 const sessionPing = 5 * time.Second
 
-// proxiedGrace replaces dispatch.SessionGrace behind a proxy. It covers the proxy's restart and the client's backoff.
-const proxiedGrace = 10 * time.Second
-
 // sessionEnded reports a lost connection to the control leader, unless the agent
 // reconnects in time. A silent agent keeps its leases until they expire. An agent whose token has ended the session's
 // context counts as silent, because it may return with a new token.
+//
+// A proxy also closes its connection when it restarts itself, so that counts as silence too. The exception is an agent
+// that has finished a drain: it has announced its stop, and holds no lease.
 func (n *Agents) sessionEnded(ctx context.Context, id string, s *session, conn *liveness.Conn) {
 	cause := problem.FromOrNil(context.Cause(ctx))
 	silent := conn.Silent() || cause != nil && cause.Code == "token_refused"
-	grace := dispatch.SessionGrace
-	if conn.Proxied() && !silent {
-		grace = proxiedGrace
-	}
+	proxied := conn.Proxied()
 	if !n.Sessions.close(id, s) || n.Closing() { // a newer session has replaced this one, or the node is stopping
 		return
 	}
 	ended := n.NowMillis()
 	n.Background(func() {
-		t := time.NewTimer(grace)
+		t := time.NewTimer(dispatch.SessionGrace)
 		defer t.Stop()
 		select {
 		case <-t.C:
 		case <-n.Ctx.Done():
 			return
 		}
+		drained := s.draining.Load() || n.tracker.IsDraining(id, ended)
+		if proxied && !silent {
+			silent = !drained || mayHoldLeases(n, id)
+		}
 		if elsewhere := n.Sessions.back(id); elsewhere || n.Sessions.Connected(id) {
 			return
 		}
-		n.directory.ReportLost(id, ended, silent, s.draining.Load())
+		n.directory.ReportLost(id, ended, silent, drained)
 	})
 }

@@ -16,8 +16,15 @@
 //   - If only the lease request fails, the status is still 200 and next.error has the reason.
 //   - A repeated request leases again. A lease whose response was lost expires normally.
 //
+// # Leases that the cluster loses
+//
+// An ordinary lease that may have been lost with a node uses no attempt (handback.go). Neither does an unstarted lease
+// that an agent omits when it resumes its session on another node or after a restart (orphans.go). The close of a
+// proxy's connection ends no lease.
+//
 // # Tests
 //
+//   - Restarts under load fail no task that never started. Run "go test -tags e2e ./chaos/e2e/restarts".
 //   - The two example agents survive a leader failure before every request. Run "go test -tags e2e ./chaos -run TwoAgents".
 //   - An agent keeps its task across a node restart. Run "go test -tags e2e ./node/internal/work/e2etest -run HolderKeeps".
 //   - Routing learns each agent's success per capability, tries newcomers and drops a degraded agent. Run

@@ -20,7 +20,8 @@ import (
 //     ([Agents.askHeld]). Only a negative response ends the lease early, and the node then rejects
 //     that lease. If the node is unreachable, the lease lasts until it expires.
 //   - A node knows only what its current process has delivered. If it has restarted since the grant, the lease
-//     counts as delivered.
+//     lasts its whole period. An ordinary lease then uses no attempt unless its holder renews it; see
+//     [lease.Table.NodeRestarted].
 //   - Returning a lease is retried against the current shard leader ([dispatch.Dispatcher.ReturnGrants]). It does
 //     not count as an attempt.
 
@@ -67,6 +68,11 @@ func askNode(n *Agents, node uint64, leases []lease.Unconfirmed) {
 		holds, err = route.CallPeer[[]heldReport, []bool](n.Ctx, n.Router, node, route.MethodHolding, asked)
 	}
 	if err != nil || len(holds) != len(asked) {
+		for _, u := range leases {
+			if d := n.LeaseTable(u.ID.Shard()); d != nil {
+				d.NodeUnreachable(u.ID, u.Epoch)
+			}
+		}
 		return // the timer retries the query
 	}
 	// Nodes of earlier releases ignore MaxAgeMillis. Their uptime is read now, so that it covers the process that responded.
@@ -76,7 +82,9 @@ func askNode(n *Agents, node uint64, leases []lease.Unconfirmed) {
 		d := n.LeaseTable(u.ID.Shard())
 		restarted := node != n.ID.RaftID && uptime.Milliseconds() <= now-u.GrantedMillis
 		switch {
-		case d != nil && (holds[i] || restarted):
+		case d != nil && restarted:
+			d.NodeRestarted(u.ID, u.Epoch)
+		case d != nil && holds[i]:
 			d.Confirm(u.ID, u.Epoch)
 		case now > deadline: // the timer retries the query
 		case d != nil && !u.Early && !d.Confirmed(u.ID, u.Epoch): // its holder may have renewed it meanwhile

@@ -14,22 +14,42 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// endOrphans sends the expiries of orphaned leases to their shard leaders.
-func (n *Agents) endOrphans(agent string, cmds []ledger.Command) {
-	byShard := map[uint32][]ledger.Command{}
-	for _, c := range cmds {
-		if id := c.(*task.Expire).ID; !n.selfDeclared(id) {
-			byShard[id.Shard()] = append(byShard[id.Shard()], c)
+// endOrphans ends the leases that an agent's hello message has omitted. They expire as if the agent were lost. If it
+// has resumed its session, it is the same process, so the leases that it did not get from this one were lost with a node.
+func (w *work) endOrphans(orphans []lease.Orphan) {
+	n := w.n
+	byShard := map[uint32][]lease.Orphan{}
+	for _, o := range orphans {
+		if !n.selfDeclared(o.ID) {
+			byShard[o.ID.Shard()] = append(byShard[o.ID.Shard()], o)
 		}
 	}
 	for shard, list := range byShard {
-		n.Cfg.Logger.Info("agent reconnected without some of its leases; expiring them", "layer", "L5", "agent", agent, "shard", shard, "tasks", len(list))
-		n.Background(func() {
-			ctx, cancel := n.WithCallTimeout(n.Ctx)
-			defer cancel()
-			n.Do(ctx, shard, list) // on failure, the leases expire normally
-		})
+		n.Cfg.Logger.Info("agent reconnected without some of its leases; ending them", "layer", "L5", "agent", w.agent, "shard", shard, "tasks", len(list))
+		n.Background(func() { w.endOrphansIn(shard, list) })
 	}
+}
+
+// endOrphansIn ends the orphans of one shard. On failure, they expire normally.
+func (w *work) endOrphansIn(shard uint32, orphans []lease.Orphan) {
+	n := w.n
+	ctx, cancel := n.WithCallTimeout(n.Ctx)
+	defer cancel()
+	query := leasesQuery{leasesOfRequest: leasesOfRequest{shard, w.agent}}
+	var expiries []ledger.Command
+	for _, o := range orphans {
+		if w.resumed && !o.Delivered {
+			query.Unreceived = append(query.Unreceived, lease.WireGrant{ID: o.ID, Epoch: o.Epoch})
+		}
+		expiries = append(expiries, &task.Expire{ID: o.ID, Agent: w.agent, Epoch: o.Epoch, Reason: task.ReasonAgentLost})
+	}
+	if len(query.Unreceived) > 0 && n.FormatOf(spec.ControlShard) >= ledger.Format3 {
+		remaining, err := route.QueryLeader(ctx, n.Router, shard, route.MethodLeasesOf, query, n.serveLeasesQuery)
+		if err != nil || len(remaining) == 0 {
+			return
+		}
+	}
+	n.Do(ctx, shard, expiries) // the leader rejects those of returned leases
 }
 
 // selfDeclared reports whether a task is an action that its agent performs outside any session. Such actions
@@ -78,18 +98,41 @@ func (w *work) endRemoteOrphans(listed []api.Held) {
 	if n.Sessions.of(w.agent) != w.session || w.conn.Silent() {
 		return
 	}
-	var cmds []ledger.Command
+	var orphans []lease.Orphan
 	for _, l := range leases {
 		if !n.Holds.HasLease(l.ID, l.Epoch) {
-			cmds = append(cmds, &task.Expire{ID: l.ID, Agent: w.agent, Epoch: l.Epoch, Reason: task.ReasonAgentLost})
+			orphans = append(orphans, lease.Orphan{ID: l.ID, Epoch: l.Epoch})
 		}
 	}
-	n.endOrphans(w.agent, cmds)
+	w.endOrphans(orphans)
 }
 
 type leasesOfRequest struct {
 	Shard uint32 `json:"shard"`
 	Agent string `json:"agent"`
+}
+
+// leasesQuery is the request of route.MethodLeasesOf. The leader first takes back the leases in Unreceived that need
+// not use an attempt. Leaders of earlier releases ignore that field, so the expiries that follow end all of them.
+type leasesQuery struct {
+	leasesOfRequest
+	Unreceived []lease.WireGrant `json:"unreceived,omitempty"`
+}
+
+func (n *Agents) serveLeasesQuery(ctx context.Context, q leasesQuery) ([]lease.WireGrant, error) {
+	leases, err := n.leasesOfHere(ctx, q.leasesOfRequest)
+	table := n.LeaseTable(q.Shard)
+	if err != nil || table == nil || len(q.Unreceived) == 0 {
+		return leases, err
+	}
+	for part := range slices.Chunk(table.ReturnUnreceived(q.Agent, q.Unreceived), route.MaxForwarded) {
+		for _, result := range n.DoLocal(ctx, q.Shard, part) {
+			if result.Err != nil && problem.From(result.Err).Retry != api.RetryNo { // otherwise the lease has ended already
+				return nil, result.Err
+			}
+		}
+	}
+	return n.leasesOfHere(ctx, q.leasesOfRequest)
 }
 
 func (n *Agents) leasesOfHere(_ context.Context, q leasesOfRequest) ([]lease.WireGrant, error) {

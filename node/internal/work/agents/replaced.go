@@ -45,7 +45,7 @@ func (r replacedAgents) loop() {
 			if len(cmds) == maxReplaced {
 				continue
 			}
-			if r.mayHoldLeases(id) {
+			if mayHoldLeases(r.agents, id) {
 				next[id] = now
 			} else if now-heldAt[id] >= replacedAfter.Milliseconds() {
 				cmds = append(cmds, &control.AgentDeregisterAsOf{ID: id, AsOf: status.Applied})
@@ -99,8 +99,7 @@ func (r replacedAgents) list(sinceMillis int64) (ids []string) {
 }
 
 // mayHoldLeases reports whether an agent holds a lease, or a shard cannot tell.
-func (r replacedAgents) mayHoldLeases(agent string) bool {
-	n := r.agents
+func mayHoldLeases(n *Agents, agent string) bool {
 	for shard := uint32(1); shard < n.Shards(); shard++ {
 		if n.Stalled(shard) {
 			return true

@@ -74,7 +74,7 @@ func (n *Agents) registerHandlers() {
 	route.Handle(n.Router, route.MethodHeld, n.heldHere)
 	route.Handle(n.Router, route.MethodUnreadable, n.unreadableHere)
 	route.Handle(n.Router, route.MethodHolding, n.holdingHere)
-	route.Handle(n.Router, route.MethodLeasesOf, n.leasesOfHere)
+	route.Handle(n.Router, route.MethodLeasesOf, n.serveLeasesQuery)
 	n.OnNotice(route.NotifyStart, n.startHeard)
 	n.OnNotice(route.NotifyStartRejected, n.startRejected)
 	route.OnJSONNotice(n.Router, route.NotifyWitness, func(_ uint64, list []lease.Witness) { n.Holds.Witness(list) })

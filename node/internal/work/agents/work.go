@@ -23,6 +23,7 @@ type work struct {
 	ctx     context.Context // of the request that opened the session
 	n       *Agents
 	agent   string
+	resumed bool // the hello message had a resume token, so the process has had an earlier session
 	session *session
 	conn    *liveness.Conn
 	welcome api.WorkWelcome
@@ -54,7 +55,7 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 		n.Cfg.Logger.Warn("agent reconnected without its resume token; fencing its older session", "layer", "L2", "agent", h.AgentID)
 	}
 	turn = n.Turns.next(h.AgentID, turn)
-	w := &work{ctx: ctx, n: n, agent: h.AgentID, session: n.Sessions.openWork(h.AgentID, turn, n.Dispatcher.NewStream(h.AgentID)), conn: liveness.From(ctx)}
+	w := &work{ctx: ctx, n: n, agent: h.AgentID, resumed: resumed, session: n.Sessions.openWork(h.AgentID, turn, n.Dispatcher.NewStream(h.AgentID)), conn: liveness.From(ctx)}
 	if resumed { // record the agent's leases first, so that a new leader does not reassign them
 		now := n.NowMillis()
 		for _, x := range h.Held {
@@ -65,7 +66,7 @@ func (n *Agents) OpenWork(ctx context.Context, h api.WorkHello) (stream.Worker, 
 	}
 	w.session.reconciled.Store(resumed || len(h.Held) == 0)
 	n.loadLeasesOnce()
-	n.endOrphans(h.AgentID, n.Holds.Orphans(h.AgentID, h.Held))
+	w.endOrphans(n.Holds.Orphans(h.AgentID, h.Held))
 	if !created { // a new agent has no leases
 		n.Background(func() { w.endRemoteOrphans(h.Held) })
 	}

@@ -55,6 +55,9 @@ func (r *drainReports) has(agent string, now int64) bool {
 	return r.expires[agent] > now
 }
 
+// IsDraining reports whether an agent's announcement of its stop was valid at the given time.
+func (r *Tracker) IsDraining(agent string, millis int64) bool { return r.drains.has(agent, millis) }
+
 // ReportDraining tells every node whether an agent is stopping. The caller repeats it while that is true.
 func (n *Directory) ReportDraining(agent string, draining bool) {
 	now := n.NowMillis()

@@ -103,7 +103,7 @@ func (n *Directory) ReportLost(id string, ended int64, silent, drained bool) {
 	if silent && n.FormatOf(spec.ControlShard) < ledger.Format3 {
 		return // a leader of an older release would end the agent's leases
 	}
-	gone := goneRequest{Agent: id, Age: n.NowMillis() - ended, Node: n.ID.NodeID, At: ended, Silent: silent, Stopped: drained || n.Tracker.drains.has(id, ended)}
+	gone := goneRequest{Agent: id, Age: n.NowMillis() - ended, Node: n.ID.NodeID, At: ended, Silent: silent, Stopped: drained}
 	_, err := route.OnLeader(n.Ctx, n.Router, spec.ControlShard, route.MethodAgentGone, gone, n.goneHere)
 	if err != nil {
 		n.Cfg.Logger.Warn("failed to report lost agent; its leases will expire normally", "layer", "L3", "agent", id, "error", err)

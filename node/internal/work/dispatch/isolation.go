@@ -129,10 +129,17 @@ func (d *Dispatcher) pinAfterCrash(agent string, got []lease.Grant) {
 	if hasPeers && !embedded || !hasPeers && !crashed {
 		return
 	}
+	d.commitPinsOf(got, func(table *lease.Table, id ledger.TaskID) *task.Pin {
+		return table.PinIfInherited(id, agent, hasPeers, d.router.NowMillis())
+	})
+}
+
+// commitPinsOf commits the pins that pinOf returns for leases of the shards that this node leads.
+func (d *Dispatcher) commitPinsOf(got []lease.Grant, pinOf func(*lease.Table, ledger.TaskID) *task.Pin) {
 	byShard := map[uint32][]ledger.Command{}
 	for _, g := range got {
 		if table := d.router.LeaseTable(g.ID.Shard()); table != nil {
-			if pin := table.PinIfInherited(g.ID, agent, hasPeers, d.router.NowMillis()); pin != nil {
+			if pin := pinOf(table, g.ID); pin != nil {
 				byShard[g.ID.Shard()] = append(byShard[g.ID.Shard()], pin)
 			}
 		}

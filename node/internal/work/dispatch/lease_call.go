@@ -252,6 +252,7 @@ func (d *Dispatcher) leaseHandles(out []lease.Grant, hs []sched.Handle, agent st
 	record := d.sample(out, agent, node, of) // sample first, because the commit may be slow
 	if slices.ContainsFunc(out, func(g lease.Grant) bool { return g.Logged }) {
 		out = d.commitLeases(append([]lease.Grant(nil), out...), agent, node) // a copy, so that out can stay on the stack
+		d.pinLeasedBefore(agent, out)
 	}
 	if record != nil && len(out) > 0 && out[0].ID == record.ID {
 		d.router.Propose(record.ID.Shard(), []ledger.Command{record})

@@ -85,3 +85,10 @@ func (d *Dispatcher) commitLeases(got []lease.Grant, agent string, node uint64) 
 	}
 	return kept
 }
+
+// pinLeasedBefore pins the committed leases that [lease.Table.PinIfLeasedBefore] selects.
+func (d *Dispatcher) pinLeasedBefore(agent string, got []lease.Grant) {
+	d.commitPinsOf(got, func(table *lease.Table, id ledger.TaskID) *task.Pin {
+		return table.PinIfLeasedBefore(id, agent, d.router.NowMillis())
+	})
+}

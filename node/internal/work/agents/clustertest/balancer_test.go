@@ -158,7 +158,7 @@ func TestRoundRobinSessionsKeepTheLease(t *testing.T) {
 	nodetest.Run(t, nodetest.Options{Latency: time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {
 		c.Register("w", "run:good")
 		closeSession := openProxiedSession(c, c.Nodes[0])
-		id := c.Submit(api.TaskSpec{Action: "run", Target: "good", LeaseSeconds: 3600})
+		id := c.Submit(api.TaskSpec{Action: "run", Target: "good", LeaseSeconds: 120})
 		held := c.Nodes[1].MustLease("w")
 		for _, next := range []int{0, 1, 2, 2, 0} { // the proxy restarts
 			closeSession()
@@ -176,6 +176,7 @@ func TestRoundRobinSessionsKeepTheLease(t *testing.T) {
 			t.Errorf("renewal: %v, want the first lease to be valid", err)
 		}
 		closeSession()
+		c.Advance(2 * time.Minute) // the close is silence, so the lease lasts its period
 		c.AwaitState(id, "ready")
 	})
 }
