@@ -195,11 +195,13 @@ func TestLoadBalancerRestartIsNoCrash(t *testing.T) {
 }
 
 func TestKilledWorkerLosesItsTask(t *testing.T) {
-	for name, grace := range map[string]time.Duration{"direct": time.Second, "proxied": 10 * time.Second} {
+	for name, grace := range map[string]time.Duration{"direct": time.Second, "proxied": 61 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			eachTransport(t, func(t *testing.T, c *nodetest.Cluster, start func(string, *hangingHandler) *nodetest.Host) {
 				url := c.Nodes[0].URL
-				if name == "proxied" {
+				want := "agent_lost"
+				if name == "proxied" { // the task waits for its lease to expire
+					want = "lease_expired"
 					url = balance(c, c.NewHost())
 				}
 				h := newHangingHandler(t)
@@ -208,8 +210,8 @@ func TestKilledWorkerLosesItsTask(t *testing.T) {
 				c.AwaitState(id, "running")
 				host.Crash()
 				c.Advance(grace + 100*time.Millisecond)
-				if got := c.Task(id).LastError; got != "agent_lost" {
-					t.Errorf("%v after the kill, the task's error is %q, want agent_lost", grace, got)
+				if got := c.Task(id).LastError; got != want {
+					t.Errorf("%v after the kill, the task's error is %q, want %s", grace, got, want)
 				}
 				host.Boot() // the worker's goroutines need the cluster to end
 				h.wake()
