@@ -22,13 +22,31 @@ func derivedRange(shard uint32) pebble.KeyRange {
 	return pebble.KeyRange{Start: stateKey(shard, []byte(derivedPrefix)), End: shardPrefix(shard + 1)}
 }
 
-// dropDamagedDerivedRows deletes the tables of a shard's derived rows if one of them is damaged.
-func (d *stateDB) dropDamagedDerivedRows(shard uint32) error {
+// dropDamagedDerivedRows deletes the tables of a shard's derived rows if one of them is damaged, and reports whether it did.
+func (d *stateDB) dropDamagedDerivedRows(shard uint32) (dropped bool, _ error) {
+	defer d.derivedChecked.Store(shard, true)
 	err := d.reader(shard).Scan([]byte(derivedPrefix), nil, func(_, _ []byte) bool { return true })
 	if !errors.Is(err, ErrCorrupt) {
-		return err
+		return false, err
 	}
-	return d.db.Excise(context.Background(), derivedRange(shard))
+	return true, d.db.Excise(context.Background(), derivedRange(shard))
+}
+
+// willDrop reports whether the keys from first to last are derived rows that dropDamagedDerivedRows has yet to check.
+// Damage to them needs no repair, so it is not passed to Config.OnDamage.
+func (d *stateDB) willDrop(first, last []byte) bool {
+	shard := shardOfKey(first)
+	_, checked := d.derivedChecked.Load(shard)
+	return !checked && isDerivedKey(first) && bytes.Compare(last, derivedRange(shard).End) <= 0
+}
+
+// dropDamagedDerivedRows runs before a deriver is restored.
+func (s *Store) dropDamagedDerivedRows(shard uint32) error {
+	dropped, err := s.state.dropDamagedDerivedRows(shard)
+	if dropped && err == nil {
+		s.cfg.Logger.Warn("dropped a damaged index, which is rebuilt; no data was lost", "layer", "L5", "shard", shard)
+	}
+	return err
 }
 
 // deriver is an optional interface for a machine that builds derived rows between log entries.

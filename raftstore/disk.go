@@ -106,7 +106,7 @@ func (d *disk) openState() (err error) {
 		o.EventListener.BackgroundError = (&backgroundErrors{log: o.EventListener.BackgroundError, closing: closing.Done()}).handle
 		if cfg.OnDamage != nil {
 			state.tolerantID = cfg.RaftID
-			watchTableReads(o, cfg.OnDamage)
+			watchTableReads(o, cfg.OnDamage, state.willDrop)
 		}
 		if cfg.KeepSpares {
 			state.spares.watch(o)

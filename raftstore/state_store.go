@@ -15,7 +15,7 @@ type stateStore interface {
 	reader(shard uint32) Reader
 	write(name string, writes []*stateWrite, pace *pacer) error
 	remove(shard uint32) error
-	dropDamagedDerivedRows(shard uint32) error
+	dropDamagedDerivedRows(shard uint32) (dropped bool, err error)
 	close() error
 
 	// Snapshots.

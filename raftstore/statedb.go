@@ -163,6 +163,8 @@ type stateDB struct {
 		sync.RWMutex // read-locked by readers, write-locked by close
 		closed       bool
 	}
+
+	derivedChecked sync.Map // the set of shards for which dropDamagedDerivedRows has run
 }
 
 func (d *stateDB) close() error {
@@ -499,8 +501,9 @@ func (r stateReader) failed(err error, key []byte) error {
 		return nil
 	}
 	err = fmt.Errorf("raftstore: shard %d: state: %w", r.shard, asDamage(readError(err)))
-	if r.d.onDamage != nil && errors.Is(err, ErrCorrupt) {
-		r.d.onDamage(markPayloads(err, isPayloadKey(stateKey(r.shard, key))))
+	key = stateKey(r.shard, key)
+	if r.d.onDamage != nil && errors.Is(err, ErrCorrupt) && !r.d.willDrop(key, key) {
+		r.d.onDamage(markPayloads(err, isPayloadKey(key)))
 	}
 	return err
 }

@@ -138,7 +138,7 @@ func (s *Store) openShard(id uint32) (*shard, error) {
 	r := s.state.reader(id)
 	m, err := s.cfg.Machine(id, r, j)
 	if _, derives := m.(deriver); derives && err == nil {
-		err = catchPanic(func() error { return s.state.dropDamagedDerivedRows(id) })
+		err = catchPanic(func() error { return s.dropDamagedDerivedRows(id) })
 	}
 	if err == nil {
 		err = catchPanic(func() error { return m.Restore(r, l.checkpoint.machine) })

@@ -82,7 +82,7 @@ func openReadOnly(fs vfs.FS, dir string) (*pebble.DB, *pebble.Options, error) {
 		EventListener:           new(pebble.EventListener),
 	}
 	stateOptions(opts)
-	watchTableReads(opts, func(error) {}) // the reader gets the error
+	watchTableReads(opts, func(error) {}, nil) // the reader gets the error
 	opts.EnsureDefaults()
 	db, err := pebble.Open(dir, opts)
 	if err != nil {

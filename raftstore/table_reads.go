@@ -35,12 +35,16 @@ type blockAt struct {
 	offset int64
 }
 
-// watchTableReads makes the database pass each failed read of a table to report.
-func watchTableReads(o *pebble.Options, report func(error)) {
+// watchTableReads makes the database pass each failed read of a table to report, unless exempt, which may be nil,
+// accepts the table's key range.
+func watchTableReads(o *pebble.Options, report func(error), exempt func(first, last []byte) bool) {
 	reads := &tableReads{FS: o.FS, bad: map[blockAt]error{}}
 	o.FS = reads
 	o.EventListener.DataCorruption = func(info pebble.DataCorruptionInfo) {
 		reads.remember(info)
+		if exempt != nil && exempt(info.Bounds.Start, info.Bounds.End.Key) {
+			return
+		}
 		damage := fmt.Errorf("%s: %w", info.Path, readError(info.Details))
 		report(markPayloads(damage, isPayloadRange(info.Bounds.Start, info.Bounds.End.Key)))
 	}
