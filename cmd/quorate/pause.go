@@ -69,7 +69,7 @@ type resumeCmd struct {
 }
 
 func (*resumeCmd) Help() string {
-	return `Without --fleet, --capability or --task, a cluster administrator ends the pause of "quorate restore --paused". Stop the original cluster first, or both will run the same work. Other pauses stay.`
+	return `Without --fleet, --capability or --task, a cluster administrator ends the pause of "quorate restore --paused". Stop the original cluster first, or both will run the same work. Other pauses stay. The command then lists the scheduled times that the restore has skipped.`
 }
 
 func (c *resumeCmd) Run(ctx context.Context, k *kong.Context, con console, cl *client.Client) error {
@@ -90,10 +90,25 @@ func (c *resumeCmd) Run(ctx context.Context, k *kong.Context, con console, cl *c
 		}
 	}
 	others, err := cl.ResumeTasks(ctx, p)
-	if err != nil || c.JSON {
-		return asJSON(con, others, err)
+	if err != nil {
+		return err
 	}
-	return cmp.Or(say(con.out, "resumed %s\n", p.Subject()), printPauses(con.out, others.Pauses...))
+	out := resumeResult{PauseList: others}
+	if p.Cluster {
+		if out.Schedules, err = schedulesWithSkippedTimes(ctx, cl); err != nil { // the cluster has resumed, so this is no failure
+			_ = say(con.err, "warning: cannot list the scheduled times that the restore has skipped; run quorate doctor: %v\n", err)
+		}
+	}
+	if c.JSON {
+		return asJSON(con, out, nil)
+	}
+	return cmp.Or(say(con.out, "resumed %s\n", p.Subject()), printPauses(con.out, others.Pauses...), printSkippedTimes(con, out.Schedules))
+}
+
+// resumeResult holds the remaining pauses, and the schedules whose times a restore has skipped.
+type resumeResult struct {
+	api.PauseList
+	Schedules []api.Schedule `json:"schedules,omitempty"`
 }
 
 func printPauses(w io.Writer, pauses ...api.Pause) (err error) {

@@ -11,12 +11,14 @@ import (
 )
 
 type scheduleCmd struct {
-	Put    schedulePutCmd    `cmd:"" help:"Create or replace a schedule. A paused schedule stays paused."`
-	List   scheduleListCmd   `cmd:"" help:"List schedules with their next and last firings."`
-	Get    scheduleGetCmd    `cmd:"" help:"Show a schedule, its next times and its recent firings."`
-	Pause  schedulePauseCmd  `cmd:"" help:"Pause schedules. Their unfinished tasks continue."`
-	Resume scheduleResumeCmd `cmd:"" help:"Resume schedules. The times during the pause do not fire."`
-	Remove scheduleRemoveCmd `cmd:"" help:"Delete schedules. Their tasks are kept."`
+	Put     schedulePutCmd     `cmd:"" help:"Create or replace a schedule. A paused schedule stays paused."`
+	List    scheduleListCmd    `cmd:"" help:"List schedules with their next and last firings."`
+	Get     scheduleGetCmd     `cmd:"" help:"Show a schedule, its next times and its recent firings."`
+	Pause   schedulePauseCmd   `cmd:"" help:"Pause schedules. Their unfinished tasks continue."`
+	Resume  scheduleResumeCmd  `cmd:"" help:"Resume schedules. The times during the pause do not fire."`
+	Trigger scheduleTriggerCmd `cmd:"" help:"Submit one run of a schedule: an extra run now, or the run of a past time."`
+	Dismiss scheduleDismissCmd `cmd:"" help:"Stop reporting the times that a restore has skipped."`
+	Remove  scheduleRemoveCmd  `cmd:"" help:"Delete schedules. Their tasks are kept."`
 }
 
 func (*scheduleCmd) Help() string {
@@ -26,7 +28,7 @@ The level of a schedule's owner decides who can change, pause or delete it. Stor
 
 Resuming or deleting a paused schedule also needs the level of the admin who paused it.
 
-Over HTTP, PUT /v1/schedules/{name} creates or replaces a schedule. GET returns it with next_at, upcoming, recent, counts and any warning. DELETE keeps its tasks. Both take ?fleet_id=, as does the list at GET /v1/schedules, with limit and cursor. POST /v1/schedules/{name}/pause and /resume take an optional fleet_id in the body.
+Over HTTP, PUT /v1/schedules/{name} creates or replaces a schedule. GET returns it with next_at, upcoming, recent, counts and any warning. DELETE keeps its tasks. Both take ?fleet_id=, as does the list at GET /v1/schedules, with limit and cursor. POST /v1/schedules/{name}/pause, /resume, /dismiss and /trigger take an optional fleet_id in the body, and /trigger also a time.
 
 Schedules follow the median of the nodes' system clocks.
 
@@ -142,7 +144,7 @@ paused: Recorded when the schedule resumes.
 
 changed: The expression or zone was replaced before the time could fire.
 
-restored: The time lies between a backup and the start of the restored cluster. The old cluster may have fired it, so it is skipped whatever --missed says.
+restored: The time lies between a backup and the start of the restored cluster. The old cluster may have fired it, so it is skipped whatever --missed says. "quorate schedule trigger" runs it.
 
 The schedule keeps the counts and its last 20 entries; consecutive times with the same reason share an entry. Times that create no task also get a schedule_skip audit record.`
 }
@@ -169,6 +171,9 @@ func printSchedule(con console, s *api.Schedule) error {
 	}
 	if s.Warning != "" {
 		lines = append(lines, "warning: "+s.Warning)
+	}
+	if s.SkippedByRestore != nil {
+		lines = append(lines, describeSkipped(s)...)
 	}
 	err := say(con.out, "schedule %s in fleet %s submits %s:%s at %q (%s)\n", s.Name, s.FleetID, s.Task.Action, s.Task.Target, s.Cron, s.Zone)
 	for _, line := range lines {

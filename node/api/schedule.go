@@ -1,12 +1,17 @@
 package api
 
-import "time"
+import (
+	"fmt"
+	"strings"
+	"time"
+)
 
 // Limits of schedules.
 const (
 	MaxCronBytes       = 256  // a cron expression
 	MaxScheduleCatchUp = 1000 // missed times that one catch-up fires or counts
 	MaxRecentFirings   = 20   // entries of [Schedule.Recent]
+	MaxSkippedTimes    = 20   // entries of [SkippedTimes.Times]
 )
 
 // Values of [Schedule.Overlap] and [Schedule.Missed].
@@ -53,6 +58,39 @@ type Schedule struct {
 	Author    string          `json:"author,omitempty" doc:"The caller who last changed the definition; the submitter of its tasks"`
 	UpdatedAt *time.Time      `json:"updated_at,omitempty"`
 	Warning   string          `json:"warning,omitempty" doc:"Why the schedule creates no tasks, or why its progress is unknown"`
+
+	SkippedByRestore *SkippedTimes `json:"skipped_by_restore,omitempty" doc:"Absent once each such time was triggered or dismissed"`
+}
+
+// SkippedTimes are the times that a restore has skipped, because the lost cluster may have fired them.
+type SkippedTimes struct {
+	Count   int         `json:"count"`
+	AtLeast bool        `json:"at_least,omitempty" doc:"There are more times than were counted"`
+	Times   []time.Time `json:"times" doc:"The oldest 20"`
+}
+
+// String lists the times in RFC 3339 format, and counts those that are not listed.
+func (s SkippedTimes) String() string {
+	var list []string
+	for _, t := range s.Times {
+		list = append(list, t.Format(time.RFC3339))
+	}
+	text := strings.Join(list, ", ")
+	switch more := s.Count - len(s.Times); {
+	case s.AtLeast:
+		text += fmt.Sprintf(" and over %d more", more)
+	case more > 0:
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
+// ScheduleTrigger requests one run of a schedule.
+type ScheduleTrigger struct {
+	Name    string     `json:"name,omitempty"`
+	FleetID string     `json:"fleet_id,omitempty" doc:"Default: the token's fleet, or \"default\""`
+	Time    *time.Time `json:"time,omitempty" doc:"A past time of the schedule, whose run has the usual idempotency key. Default: an extra run at the present time"`
+	Extra   bool       `json:"extra,omitempty" doc:"The run is an extra one, and time may be any time. A request with the same time returns the same task"`
 }
 
 // Firing is the outcome of one scheduled time, or of consecutive times that created no task for the same reason.

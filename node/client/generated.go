@@ -69,6 +69,12 @@ func (c *Client) ResumeSchedule(ctx context.Context, in api.ScheduleRef) (out ap
 	return out, err
 }
 
+// DismissScheduleTimes calls POST /v1/schedules/{name}/dismiss. Stop reporting the times of a schedule that a restore has skipped.
+func (c *Client) DismissScheduleTimes(ctx context.Context, in api.ScheduleRef) (out api.Schedule, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/schedules/"+segment(in.Name)+"/dismiss", in, &out)
+	return out, err
+}
+
 // Limits calls GET /v1/limits. List limits with their usage, and the missing limits that tasks wait for.
 func (c *Client) Limits(ctx context.Context, f api.LimitFilter) (out api.LimitList, err error) {
 	err = c.call(ctx, requestTimeout, "GET", "/v1/limits"+"?"+query("fleet_id", f.FleetID).Encode(), nil, &out)

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"strconv"
+	"time"
 
 	"github.com/quorate/quorate/node/api"
 )
@@ -21,4 +22,13 @@ func (c *Client) Schedules(ctx context.Context, f api.ScheduleFilter) (api.Sched
 // RemoveSchedule deletes a schedule. Its tasks are kept.
 func (c *Client) RemoveSchedule(ctx context.Context, fleet, name string) error {
 	return c.call(ctx, requestTimeout, "DELETE", "/v1/schedules/"+segment(name)+"?"+query("fleet_id", fleet).Encode(), nil, nil)
+}
+
+// TriggerSchedule submits one run of a schedule: that of a past scheduled time, or an extra run if in.Time is nil.
+func (c *Client) TriggerSchedule(ctx context.Context, in api.ScheduleTrigger) (api.SubmitVerdict, error) {
+	if in.Time == nil { // the time identifies the run, so that a retry creates no second task
+		in.Time = new(time.Now())
+		in.Extra = true
+	}
+	return post[api.SubmitVerdict](ctx, c, requestTimeout, "/v1/schedules/"+segment(in.Name)+"/trigger", in)
 }

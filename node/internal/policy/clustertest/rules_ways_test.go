@@ -105,6 +105,16 @@ func (s *scene) acceptOffer() bool {
 	return true
 }
 
+// triggered reports whether an extra run of a new schedule creates a task.
+func triggered(s *scene) bool {
+	spec, ctx := s.spec(), s.t.Context()
+	spec.IdempotencyKey = ""
+	if !s.accepted(s.Admin.PutSchedule(ctx, api.Schedule{Name: s.target, Cron: "@yearly", Task: spec, Paused: new(true)})) {
+		return false
+	}
+	return s.accepted(s.Admin.TriggerSchedule(ctx, api.ScheduleTrigger{Name: s.target}))
+}
+
 // scheduled reports whether the first time of a new schedule creates a task.
 func scheduled(s *scene) bool {
 	spec, ctx := s.spec(), s.t.Context()
@@ -163,6 +173,7 @@ var starts = []start{
 		return s.accepted(s.Admin.SendKeyed(s.t.Context(), api.KeyedSend{Task: spec, Key: "k", Name: "m", Value: []byte("{}")}))
 	}},
 	{name: "schedule", operations: []string{"put_schedule", "resume_schedule"}, obtain: polled, create: scheduled},
+	{name: "triggered schedule", operations: []string{"trigger_schedule"}, obtain: polled, create: triggered},
 	{name: "MCP", obtain: polled, create: func(s *scene) bool {
 		return s.tool("submit_task", "task_id", `"do":"%s:%s","key":%[2]q`, action, s.target)
 	}},

@@ -142,7 +142,11 @@ func (r *runner) write(steps []*step) {
 }
 
 func (r *runner) command(s *step, p *plan) *task.ScheduleAdvance {
-	state, _ := json.Marshal(&p.progress) // plain fields always marshal
+	stored := p.progress
+	if r.FormatOf(r.shard) < ledger.Format8 {
+		stored.Restored = nil
+	}
+	state, _ := json.Marshal(&stored) // plain fields always marshal
 	c := &task.ScheduleAdvance{Term: r.term,
 		ScheduleCursor: task.ScheduleCursor{Fleet: s.Fleet, Name: s.Name, Version: s.version, Failing: p.Rejection != "", State: state}}
 	for _, e := range p.news {

@@ -37,6 +37,10 @@ type definition struct {
 	Cluster    string  `json:"cluster"`    // ID of the cluster in which it was created
 	Created    int64   `json:"created"`
 	Replaced   *timing `json:"replaced,omitempty"` // the timing before the last change
+
+	// Of the times that a restore skipped, a person has dealt with all up to Reviewed and with those in Triggered.
+	Reviewed  int64   `json:"reviewed,omitempty"`  // from format 8
+	Triggered []int64 `json:"triggered,omitempty"` // from format 8
 }
 
 // timing determines a schedule's times.
@@ -162,13 +166,18 @@ type id struct {
 // shard returns the task shard that holds the schedule's cursor and tasks. The function must never change.
 func (x id) shard(l *spec.Limits) uint32 { return l.HomeShard(x.Fleet, "schedule:"+x.Name) }
 
-// taskAt returns the task for one time. Its idempotency key ends with the first number that maps the key to the
-// schedule's shard, so that it is found like any other key.
+// taskAt returns the task for one scheduled time.
 func (d *definition) taskAt(x id, at time.Time, l *spec.Limits) api.TaskSpec {
+	return d.taskOfRun(x, at.UTC().Format(time.RFC3339), at, l)
+}
+
+// taskOfRun returns the task of the named run. Its idempotency key ends with the first number that maps the key to the
+// schedule's shard, so that it is found like any other key.
+func (d *definition) taskOfRun(x id, run string, at time.Time, l *spec.Limits) api.TaskSpec {
 	t := d.Task
 	t.FleetID = x.Fleet
 	for n, shard := 0, x.shard(l); n == 0 || l.HomeShard(x.Fleet, t.IdempotencyKey) != shard; n++ {
-		t.IdempotencyKey = fmt.Sprintf(ledger.ScheduleKeyPrefix+"%s:%s:%d", x.Name, at.UTC().Format(time.RFC3339), n)
+		t.IdempotencyKey = fmt.Sprintf(ledger.ScheduleKeyPrefix+"%s:%s:%d", x.Name, run, n)
 	}
 	when, _ := json.Marshal(api.ScheduledTime{Name: x.Name, At: at}) // fails only after the year 9999; the task is then rejected
 	rest := []byte("}")

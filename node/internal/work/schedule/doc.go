@@ -25,6 +25,10 @@
 //     and no time zone database to agree.
 //   - robfig/cron only parses. cron.Times (cron/times.go) finds the times. The library skips a time in a daylight
 //     saving gap, and repeats one in the repeated hour.
+//   - A triggered run is an ordinary submission of the caller, and leaves the progress alone. Only the idempotency key
+//     joins it with the runner's own task for that time.
+//   - The progress lists the times that a restore skipped, and the definition those that a person has dealt with, so
+//     that only the runner writes the cursor, and a dismissal is authorized and audited like any other change.
 //
 // # Tests
 //

@@ -30,13 +30,17 @@ var (
 		ops.Submit, ops.IntoFleet("FleetID"), (*Service).Pause, ops.Client("PauseSchedule"))
 	_ = ops.Declare(Ops, "resume_schedule", "POST /v1/schedules/{name}/resume", "Resume a paused schedule. The times during the pause do not fire.",
 		ops.Submit, ops.IntoFleet("FleetID"), (*Service).Resume, ops.Client("ResumeSchedule"))
+	_ = ops.Declare(Ops, "trigger_schedule", "POST /v1/schedules/{name}/trigger", "Submit one run of a schedule as the caller: that of a past scheduled time, or an extra run.",
+		ops.Submit, ops.IntoFleet("FleetID"), (*Service).Trigger)
+	_ = ops.Declare(Ops, "dismiss_schedule_times", "POST /v1/schedules/{name}/dismiss", "Stop reporting the times of a schedule that a restore has skipped.",
+		ops.Submit, ops.IntoFleet("FleetID"), (*Service).Dismiss, ops.Client("DismissScheduleTimes"))
 	_ = ops.Declare(Ops, "remove_schedule", "DELETE /v1/schedules/{name}", "Delete a schedule. Its tasks are kept.",
 		ops.Submit, ops.IntoFleet("FleetID"), ops.NoOutput((*Service).Remove))
 )
 
 var _ = ops.Manage(Ops, ops.Kind[api.Schedule]{
 	Name: "schedule", Order: ops.OrderLast, Key: []string{"fleet_id", "name"},
-	ReadOnly: []string{"next_at", "upcoming", "recent", "counts", "author", "updated_at"},
+	ReadOnly: []string{"next_at", "upcoming", "recent", "counts", "author", "updated_at", "skipped_by_restore"},
 	List: ops.Stored(func(s *Service, ctx context.Context) (list []api.Schedule, err error) {
 		items, err := s.definitions.List(ctx, "")
 		for _, x := range items {

@@ -96,7 +96,11 @@ func (p *plan) adopt(s *schedule, cluster string) {
 		p.Resumed, p.changed = s.Resumed, true
 	}
 	if p.Cluster != cluster {
-		p.skip(s.times, p.now, api.SkipRestored)
+		reason := api.SkipRestored
+		if s.Paused { // these times need no review
+			reason = api.SkipPaused
+		}
+		p.skip(s.times, p.now, reason)
 		p.Cluster, p.changed = cluster, true
 	}
 }

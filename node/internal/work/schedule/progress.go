@@ -36,6 +36,8 @@ type progress struct {
 	Rejection string             `json:"rejection,omitempty"` // why the last submission failed, if it did
 	Counts    api.ScheduleCounts `json:"counts"`
 	Recent    []entry            `json:"recent,omitempty"` // newest first
+
+	Restored []span `json:"restored,omitempty"` // from format 8; read it through restoredSpans
 }
 
 // entry is the stored form of an [api.Firing]. Every firing writes the whole list, so its keys are short.
@@ -96,6 +98,7 @@ func (p *progress) add(e entry) {
 	default:
 		p.Counts.Rejected += e.Count
 	}
+	p.Restored = p.restoredSpans() // before an entry leaves Recent
 	rest := p.Recent
 	if len(rest) > 0 && e.Outcome != api.FiringFired && rest[0].Reason == e.Reason && rest[0].TaskID == e.TaskID && rest[0].At < e.At {
 		e.First, e.Count, e.AtLeast = rest[0].first(), e.Count+rest[0].Count, e.AtLeast || rest[0].AtLeast

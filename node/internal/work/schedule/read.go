@@ -31,15 +31,23 @@ const (
 
 // Get returns a schedule with its next and recent firings.
 func (s *Service) Get(ctx context.Context, in Named) (api.Schedule, error) {
-	if err := s.catchUp(ctx); err != nil {
+	x, err := s.find(ctx, idOf(in.FleetID, in.Name))
+	if err != nil {
 		return api.Schedule{}, err
 	}
-	key := idOf(in.FleetID, in.Name).resource()
-	var x *control.Resource
-	if s.Control.View(func(c *control.Control) { x = c.Resource(key) }); x == nil {
-		return api.Schedule{}, problem.NoResource(key)
-	}
 	return s.describe(ctx, []*control.Resource{x})[0], nil
+}
+
+// find returns a stored definition.
+func (s *Service) find(ctx context.Context, key id) (x *control.Resource, _ error) {
+	if err := s.catchUp(ctx); err != nil {
+		return nil, err
+	}
+	s.Control.View(func(c *control.Control) { x = c.Resource(key.resource()) })
+	if x == nil {
+		return nil, problem.NoResource(key.resource())
+	}
+	return x, nil
 }
 
 func (x id) resource() control.ResourceID {
@@ -152,6 +160,7 @@ func (s *schedule) addUpcoming(out *api.Schedule, p *progress, now int64) {
 func (s *schedule) addProgress(out *api.Schedule, p *progress, now int64) {
 	s.addUpcoming(out, p, now)
 	out.Counts = &p.Counts
+	out.SkippedByRestore = s.describeSkipped(p.restoredSpans(), api.MaxSkippedTimes)
 	for _, e := range p.Recent {
 		f := api.Firing{At: s.local(e.At), Count: e.Count, AtLeast: e.AtLeast, Outcome: e.Outcome, TaskID: e.TaskID, Reason: e.Reason, Detail: e.Detail}
 		if e.Count > 1 {
@@ -175,6 +184,7 @@ type cursorsRequest struct {
 	Failing   bool   `json:"failing,omitempty"`
 
 	FailedRuns bool `json:"failed_runs,omitempty"` // instead of the others; older releases return nothing
+	Restored   bool `json:"restored,omitempty"`    // likewise
 }
 
 // storedCursor is a [task.ScheduleCursor] in a peer's response.
@@ -183,7 +193,8 @@ type storedCursor struct {
 	Version  uint64 `json:"version,omitempty"`
 	State    []byte `json:"state,omitempty"`
 
-	Failed *failedRuns `json:"failed,omitempty"`
+	Failed   *failedRuns `json:"failed,omitempty"`
+	Restored []span      `json:"restored,omitempty"`
 }
 
 // cursors sends the requests concurrently, and returns the cursors and the errors by shard.
@@ -216,6 +227,9 @@ func (s *Service) cursorsHere(ctx context.Context, q cursorsRequest) (list []sto
 	if q.FailedRuns {
 		return s.failedRunsHere(q.Shard, m), nil
 	}
+	if q.Restored {
+		return restoredHere(m), nil
+	}
 	m.View(func(t *task.Tasks) {
 		for _, x := range q.Schedules[:min(len(q.Schedules), maxCursors)] {
 			c := t.ScheduleCursor(x.Fleet, x.Name)
@@ -244,7 +258,8 @@ func OriginOf(t *api.Task) *api.ScheduledTime {
 // maxReported is the number of failing schedules that the health check describes in each fleet.
 const maxReported = 3
 
-// Check reports the schedules whose last task was rejected, or whose runs keep failing. A cluster without schedules has no such check.
+// Check reports the schedules whose last task was rejected, whose runs keep failing, or whose times a restore has skipped.
+// A cluster without schedules has no such check.
 func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 	caller := api.CallerOf(ctx)
 	all := slices.DeleteFunc(s.stored(), func(x *control.Resource) bool { return !caller.Sees(x.Fleet) })
@@ -261,6 +276,7 @@ func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 	defer cancel()
 	cursors, failed := s.cursors(ctx, requests)
 	runsFail := s.checkRuns(ctx, all, requests, add)
+	skipped := s.checkRestored(ctx, all, requests, add)
 	total, silent := len(all), int(s.FoundingShards)-1-len(requests)+len(failed)
 	failing := slices.DeleteFunc(all, func(x *control.Resource) bool {
 		if _, ok := cursors[id{x.Fleet, x.Name}]; !ok {
@@ -285,7 +301,7 @@ func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 	switch {
 	case silent > 0:
 		add(5, "schedules", "warn", "restore the shards' quorum; their schedules do not fire until then", "%d task shards did not report their schedules", silent)
-	case len(failing) == 0 && !runsFail:
+	case len(failing) == 0 && !runsFail && !skipped:
 		add(5, "schedules", "ok", "", "schedules: %d, none with a rejected last task", total)
 	}
 }
