@@ -148,7 +148,8 @@ func (n *Node) serveAdmin(h http.Handler) {
 	})
 	n.socket = &http.Server{Handler: contain.Handler(n.cfg.Logger, named), Protocols: n.server.Protocols, HTTP2: n.server.HTTP2, ReadHeaderTimeout: n.server.ReadHeaderTimeout,
 		IdleTimeout: n.server.IdleTimeout, MaxHeaderBytes: n.server.MaxHeaderBytes, ErrorLog: n.server.ErrorLog, BaseContext: n.server.BaseContext}
-	n.wg.Go(func() { _ = n.socket.Serve(l) }) // returns when the node closes
+	served := n.drain.listen(l)
+	n.wg.Go(func() { _ = n.socket.Serve(served) }) // returns when the node closes
 }
 
 // closeAPI shuts down the API server and the admin socket.

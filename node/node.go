@@ -43,6 +43,7 @@ type Node struct {
 	api          net.Listener          // nil with Config.NoListen
 	inProcess    *inproc.Listener
 	calls        proxy.Drain // proxied calls in progress
+	drain        apiDrain    // other requests in progress
 
 	failure    context.Context // done once the node cannot continue; see fail
 	setFailure context.CancelCauseFunc
@@ -314,8 +315,9 @@ const closeTimeout = 5 * time.Second
 // failedCloseTimeout limits all of Close after a fatal error, which may have left a goroutine stuck.
 const failedCloseTimeout = 20 * time.Second
 
-// Close drains and stops the node. It lets proxied calls finish for up to Config.CallDrain, transfers
-// leadership to other nodes, lets other requests in flight finish or fail with a retryable error, and flushes all data.
+// Close drains and stops the node. It serves for up to 7 seconds while a load balancer that checks /readyz still sends
+// requests. It then lets proxied calls finish for up to Config.CallDrain and other HTTP requests for up to 3 seconds,
+// transfers leadership to other nodes, ends waits and streams with a retryable error, and flushes all data.
 // After a fatal error, it returns within 20 seconds. If it gives up, the directory stays locked until the process exits.
 func (n *Node) Close() (err error) {
 	n.closed.Do(func() {
@@ -339,9 +341,11 @@ func (n *Node) Close() (err error) {
 }
 
 func (n *Node) shutDown() error {
+	elapsed := n.leaveBalancer()
 	errs := []error{n.embedded.close()}
 	n.embedded.roster.close()
-	n.callsDrained.Do(n.drainCalls)
+	n.callsDrained.Do(func() { n.drainCalls(elapsed) })
+	n.drainRequests()
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	if c := n.core.Load(); c != nil {
@@ -534,9 +538,10 @@ func (n *Node) onPeerClock(from uint64, notice []byte) {
 }
 
 // drainCalls lets the proxied calls in progress finish. Meanwhile the node works as usual, so that their agents
-// keep their leases, except that it is not ready and rejects new calls.
-func (n *Node) drainCalls() {
-	limit := max(cmp.Or(n.cfg.CallDrain, proxy.DrainWithin), 0)
+// keep their leases, except that it is not ready and rejects new calls. The time that has elapsed since the stop began
+// counts against the limit.
+func (n *Node) drainCalls(elapsed time.Duration) {
+	limit := max(cmp.Or(n.cfg.CallDrain, proxy.DrainWithin)-elapsed, 0)
 	if n.failure.Err() != nil {
 		limit = 0
 	}

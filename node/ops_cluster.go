@@ -129,7 +129,7 @@ func (n *Node) KeyRotation(ctx context.Context) (api.KeyRotation, error) {
 
 // Ready returns nil if the node can serve requests.
 func (n *Node) Ready() error {
-	if n.calls.Started() {
+	if n.drain.unready.Load() {
 		return problem.Draining()
 	}
 	return do(n, func(c *core) error {

@@ -35,7 +35,7 @@ func (n *Node) serve() {
 		Dial: n.cfg.hooks.Dial, Hosts: append([]string{n.cfg.APIAddr}, n.cfg.AllowHosts...)}
 	n.cfg.apiBudget(&wc, &sc)
 	wc.LongestOperation = n.longestOperation
-	wc.Settled = n.settled
+	wc.Settled = n.settledAndServing
 	wc.Alive = n.alive
 	if n.cfg.ring != nil {
 		wc.Trust, wc.CA = n.cfg.ring.Trust(), n.cfg.ring.PEM
@@ -54,19 +54,19 @@ func (n *Node) serve() {
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
-	handler := n.calls.Track(n.withNodeList(n.publicHandler(table, wc)))
+	handler := n.drain.track(n.calls.Track(n.withNodeList(n.publicHandler(table, wc))))
 	if n.cfg.TLSCA != "" { // not for a custom TLS listener, where many callers may share a certificate
 		handler = pki.WithCertCaller(handler)
 	}
 	n.server = &http.Server{
 		Handler:   contain.Handler(n.cfg.Logger, n.expectPings(handler)),
-		Protocols: protocols, HTTP2: n.cfg.http2Limits(),
+		Protocols: protocols, HTTP2: n.cfg.http2Limits(), ConnState: n.drain.requests.ConnState,
 		ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
 		ErrorLog:    slog.NewLogLogger(n.cfg.Logger.With("layer", "L2").Handler(), slog.LevelWarn),
 		BaseContext: func(net.Listener) context.Context { return n.ctx }, ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			return pki.ConnContext(web.ConnContext(liveness.ConnContext(ctx, c), c), c)
 		}}
-	n.serveAdmin(n.calls.Track(n.withNodeList(web.New(n, table, mine))))
+	n.serveAdmin(n.drain.track(n.calls.Track(n.withNodeList(web.New(n, table, mine)))))
 	n.accept(n.inProcess)
 	if n.cfg.NoListen {
 		n.cfg.Logger.Info("running without sockets", "layer", "L2", "version", Version(), "data_dir", n.cfg.DataDir)
@@ -79,8 +79,9 @@ func (n *Node) serve() {
 
 // accept serves the API on l until the node closes.
 func (n *Node) accept(l net.Listener) {
+	l = n.drain.listen(liveness.Listener{Listener: limiter.Listen(l, n.cfg.connections())})
 	n.wg.Go(func() {
-		if err := n.server.Serve(liveness.Listener{Listener: limiter.Listen(l, n.cfg.connections())}); err != nil && !errors.Is(err, http.ErrServerClosed) && n.ctx.Err() == nil {
+		if err := n.server.Serve(l); !errors.Is(err, http.ErrServerClosed) && !n.drain.closing.Load() {
 			n.fail(fmt.Errorf("API: %w", err))
 		}
 	})

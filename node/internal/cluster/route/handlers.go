@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"reflect"
 	"strconv"
+
+	"github.com/quorate/quorate/node/internal/cluster/peer"
 )
 
 // handler serves one RPC method. The fields asked and answered hold the JSON request and response types; they
@@ -30,7 +32,11 @@ func (n *Router) handleJSON(m Method, local any, invoke func(ctx context.Context
 	h := handler{request: reflect.TypeOf(local).In(1), response: reflect.TypeOf(local).Out(0)}
 	h.run = func(ctx context.Context, _ uint64, body []byte) ([]byte, error) {
 		q := reflect.New(h.request).Interface()
-		return n.serve(ctx, body, q, func(ctx context.Context) (any, error) { return invoke(ctx, local, q) }), nil
+		response := n.serve(ctx, body, q, func(ctx context.Context) (any, error) { return invoke(ctx, local, q) })
+		if response[0] == statusError && n.Ctx.Err() != nil {
+			return nil, peer.ErrCallLost // the stop may have caused the error, so the caller retries at the next leader
+		}
+		return response, nil
 	}
 	n.handle(m, h)
 }

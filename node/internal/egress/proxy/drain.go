@@ -127,13 +127,6 @@ func (d *Drain) leave(c *trackedCall) {
 	}
 }
 
-// Started reports whether Wait was called.
-func (d *Drain) Started() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.idle != nil
-}
-
 // Wait rejects new calls and waits for those in progress. After limit it aborts them, and returns their number.
 // If there are calls, it first passes their number to waiting. Call it once.
 func (d *Drain) Wait(limit time.Duration, waiting func(calls int)) (aborted int) {

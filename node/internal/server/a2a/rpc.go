@@ -119,6 +119,7 @@ type call struct {
 
 // lasts counts the call against the limit on long-lived requests. Call the returned function when done.
 func (c *call) lasts() (leave func(), err error) {
+	limiter.StopTracking(c.r.Context())
 	if c.gate == nil {
 		return func() {}, nil
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/server/limiter"
 )
 
 // Open pages are notified of changes at most once per beat interval. They are also notified every restBeats
@@ -113,6 +114,7 @@ func (s *server) sizes(ctx context.Context) (sum uint64) {
 
 // events serves the event stream that tells a page when to reload.
 func (s *server) events(w http.ResponseWriter, r *http.Request) {
+	limiter.StopTracking(r.Context())
 	ctx, leave, err := s.enter(r, s.table.Named("events"))
 	if err == nil {
 		defer leave()

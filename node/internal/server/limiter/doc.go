@@ -5,6 +5,7 @@
 //
 // [Limiter] counts requests by host and by identity. [Listen] counts connections by host, before
 // reading from them. A rejected client receives an error that names the limit and allows a retry.
+// [Drain] counts the requests that a stopping node lets finish.
 //
 // # Goroutines
 //

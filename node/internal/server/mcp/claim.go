@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/node/internal/collab/reserve"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/server/limiter"
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/dispatch"
@@ -155,6 +156,7 @@ func (s *server) acceptOffer(ctx context.Context, in *claimArgs, want *api.Task,
 		if q.Seen, q.Wait = box.Seen, time.Until(end); q.Wait <= 0 || ctx.Err() != nil {
 			return nil, nil
 		}
+		limiter.StopTracking(ctx)
 	}
 }
 

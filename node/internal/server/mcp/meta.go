@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/server/limiter"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
@@ -49,6 +50,7 @@ func progressOf(t *api.Task) json.RawMessage {
 
 // awaitTask waits up to maxWait for a task to finish, and meanwhile forwards its progress if the client has asked for that.
 func (s *server) awaitTask(ctx context.Context, id string) (api.Task, error) {
+	limiter.StopTracking(ctx)
 	notify, wanted := ctx.Value(notifierKey{}).(func(string))
 	if !wanted {
 		return tasks.GetOp.Call(ctx, s.table, ops.Wait{ID: id, Wait: maxWait})

@@ -22,7 +22,7 @@ func (s *server) events(w http.ResponseWriter, r *http.Request) error {
 		}
 		req.After = from
 	}
-	leave, err := s.lasts(r)
+	leave, err := s.endless(r)
 	if err != nil {
 		return err
 	}

@@ -6,11 +6,25 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/internal/cluster/pki"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/server/limiter"
 )
+
+// forwardedDrainTimeout is the age up to which a stopping gateway waits for a request. Only the member that serves
+// the request knows whether it is a long poll.
+const forwardedDrainTimeout = time.Second
+
+// forward passes a gateway's request to a member.
+func (s *server) forward(w http.ResponseWriter, r *http.Request) {
+	ctx := r.Context()
+	timer := time.AfterFunc(forwardedDrainTimeout, func() { limiter.StopTracking(ctx) })
+	defer timer.Stop()
+	s.gateway.ServeHTTP(w, r)
+}
 
 // newGateway returns a reverse proxy that forwards requests to members and streams their responses
 // without buffering.

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/internal/audit"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/server/limiter"
 	"github.com/quorate/quorate/node/internal/work/agents"
 )
 
@@ -64,11 +65,26 @@ func jsonHandler(o ops.Operation) func(*server, http.ResponseWriter, *http.Reque
 
 // request converts r to an ops.Request.
 func (s *server) request(r *http.Request) *ops.Request {
-	q := &ops.Request{Path: r.PathValue, Query: r.URL.Query(), Body: func() ([]byte, error) { return body(r) }, Last: func() (func(), error) { return s.lasts(r) }}
+	q := &ops.Request{Path: r.PathValue, Query: r.URL.Query(), Body: func() ([]byte, error) { return body(r) }, Last: func() (func(), error) { return s.longPoll(r) }}
 	if !r.ProtoAtLeast(1, 1) {
 		q.MaxWait = proxiedWait
 	}
 	return q
+}
+
+// longPoll admits a request that may wait. A stopping node does not wait for a read. It does wait for a write, whose
+// outcome would otherwise be unknown, so the wait in a write must end when the node starts to drain.
+func (s *server) longPoll(r *http.Request) (leave func(), err error) {
+	if r.Method == http.MethodGet {
+		return s.endless(r)
+	}
+	return s.lasts(r)
+}
+
+// endless is like lasts, for a request that a stopping node interrupts without waiting for it.
+func (s *server) endless(r *http.Request) (leave func(), err error) {
+	limiter.StopTracking(r.Context())
+	return s.lasts(r)
 }
 
 func (s *server) session(w http.ResponseWriter, r *http.Request) error {
@@ -76,7 +92,7 @@ func (s *server) session(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	leave, err := s.lasts(r)
+	leave, err := s.endless(r)
 	if err != nil {
 		return err
 	}

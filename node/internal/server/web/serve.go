@@ -197,7 +197,7 @@ func (s *server) outer(mux *http.ServeMux) http.Handler {
 		if forwardedByGateway(r.URL.Path) && len(s.node.Gateway()) > 0 {
 			r.Header.Set("X-Request-Id", id)
 			_ = w.rc.EnableFullDuplex() // a bulk submit responds while it reads; test recorders do not support this
-			s.gateway.ServeHTTP(w, r)
+			s.forward(w, r)
 			return
 		}
 		if s.cfg.Proxy != nil && strings.HasPrefix(r.URL.Path, s.cfg.ProxyPrefix) { // bypass the mux, which would clean the path

@@ -17,7 +17,7 @@ const streamPreamble = "retry: 500\n"
 
 // taskStream sends a task's stream as server-sent events.
 func (s *server) taskStream(w http.ResponseWriter, r *http.Request) error {
-	leave, err := s.lasts(r)
+	leave, err := s.endless(r)
 	if err != nil {
 		return unlessReconnecting(w, r, err)
 	}

@@ -105,6 +105,8 @@ func (d *Dispatcher) awaitCapacity(ctx context.Context, alone bool, freed <-chan
 	case <-again:
 	case <-ctx.Done():
 		return false
+	case <-d.router.Leaving:
+		return false
 	case <-d.router.Ctx.Done():
 		return false
 	}
