@@ -173,6 +173,7 @@ var clockOffsets = []time.Duration{-48 * time.Hour, -5 * time.Minute, 2 * time.M
 
 func (s *simulation) setClock(n *nodetest.Node, offset, d time.Duration) {
 	logf("the clock of %s is off by %v", n.ID, offset)
+	s.scenarios.SettingWrongClock()
 	s.clocks.Store(n.ID, offset)
 	s.after(d, func() { s.clocks.Delete(n.ID) })
 }
@@ -363,6 +364,8 @@ func (s *simulation) restore(completeUntil time.Time, source func() node.Restore
 	}
 	s.clocks.Clear()
 	s.payments.Restoring()
+	resumeScenarios := s.scenarios.Restoring(completeUntil)
+	defer resumeScenarios(s.t.Context())
 	s.endEra()
 	s.beginEra()
 	s.heldFormat = 0 // a restored ledger has the newest format

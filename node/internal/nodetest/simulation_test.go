@@ -54,6 +54,8 @@ type simulation struct {
 	payments *chaos.Payments
 	rng      *rand.Rand
 
+	scenarios *chaos.Scenarios
+
 	clocks     sync.Map     // offset by node ID
 	ticks      atomic.Int64 // iterations of the loop
 	heldFormat uint8        // the nodes' setting
@@ -114,6 +116,8 @@ func simulate(t *testing.T, seed uint64) {
 		s.load.StartMistakes(t.Context())
 		s.payments = chaos.StartPayments(t.Context(), seed, c.URLs()[:founders], c.HTTP(c.AdminToken).Transport)
 		defer s.checkPromises()
+		s.startScenarios(seed, *duration, nil)
+		defer s.scenarios.Close()
 		s.pass(8 * time.Second)
 		for range *duration / (2 * time.Second) {
 			s.pass(s.upTo(4 * time.Second))
@@ -266,6 +270,7 @@ func (s *simulation) finish() {
 	for !finished.Load() {
 		s.pass(time.Second)
 	}
+	s.finishScenarios()
 	deadline := time.Now().Add(3 * time.Minute)
 	for err := s.settled(); err != nil; err = s.settled() {
 		if time.Now().After(deadline) {

@@ -1,0 +1,238 @@
+package scenarios
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/chaos/internal/tally"
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+// ruleStable is the rule that outlasts the scripts. Every other rule has the name of its script.
+const ruleStable = "stable"
+
+// script is one use of a feature, with its expected outcome.
+type script struct {
+	name  string
+	run   func(*scenario)
+	needs requirement
+}
+
+// requirement is what a script needs beyond a cluster.
+type requirement int
+
+const (
+	nothing     requirement = iota
+	rightClocks             // it compares the cluster's times with its own
+	tokens
+	link
+)
+
+var scripts = []script{
+	{"signals", (*scenario).signals, nothing},
+	{"question", (*scenario).question, nothing},
+	{"race", (*scenario).race, nothing},
+	{"continuation", (*scenario).continuation, nothing},
+	{"file", (*scenario).file, nothing},
+	{"lock", (*scenario).lock, nothing},
+	{"children", (*scenario).children, nothing},
+	{"shared-child", (*scenario).sharedChild, nothing},
+	{"rewind", (*scenario).rewind, nothing},
+	{"effect-retry", (*scenario).effectRetry, nothing},
+	{"effect-moved", (*scenario).effectMoved, nothing},
+	{"resolution", (*scenario).resolution, nothing},
+	{"loan", (*scenario).loan, nothing},
+	{"backoff", (*scenario).backoff, nothing},
+	{"gate", (*scenario).gate, nothing},
+	{"keyed", (*scenario).keyed, nothing},
+	{"undo", (*scenario).undo, nothing},
+	{"session", (*scenario).session, nothing},
+	{"dependencies", (*scenario).dependencies, nothing},
+	{"dead-letters", (*scenario).deadLetters, nothing},
+	{"approval", (*scenario).approval, nothing},
+	{"erasure", (*scenario).erasure, nothing},
+	{"retention", (*scenario).retention, nothing},
+	{"deadline", (*scenario).deadline, rightClocks},
+	{"pause", (*scenario).pause, nothing},
+	{"limit", (*scenario).limit, nothing},
+	{"reservations", (*scenario).reservations, nothing},
+	{"mail", (*scenario).mail, nothing},
+	{"election", (*scenario).election, nothing},
+	{"settings", (*scenario).settings, nothing},
+	{"pool", (*scenario).pool, nothing},
+	{"isolation", (*scenario).isolation, tokens},
+	{"schedule-times", (*scenario).scheduleTimes, rightClocks},
+	{"schedule-missed", (*scenario).scheduleMissed, rightClocks},
+	{"schedule-overlap", (*scenario).scheduleOverlap, rightClocks},
+	{"link-payload", (*scenario).linkPayload, link},
+	{"link-retry", (*scenario).linkRetry, link},
+	{"link-cancel", (*scenario).linkCancel, link},
+	{"link-pause", (*scenario).linkPause, link},
+	{"link-effect", (*scenario).linkEffect, link},
+	{"link-tokens", (*scenario).linkTokens, link},
+	{"link-scope", (*scenario).linkScope, link},
+}
+
+// Config configures a [Load].
+type Config struct {
+	Seed uint64
+	// Client returns a new client with the given token or actor. By default it is a cluster administrator's.
+	Client func(client.Config) *client.Client
+	Secure bool // the cluster requires tokens
+	// Site makes the cluster a hub. The load then runs only the scripts that need a link, tokens or right clocks.
+	Site *Site
+	// Spread is the period in which the scripts start.
+	Spread time.Duration
+	// Report records the violation of a rule. It is called concurrently.
+	Report func(rule, format string, args ...any)
+}
+
+// Load runs each script to its end once. Only one goroutine may call its methods at a time.
+type Load struct {
+	cfg     Config
+	admin   *client.Client
+	checks  *tally.Tally
+	rng     *rand.Rand
+	started int         // scenarios, including those that were abandoned
+	current []*scenario // the latest of each script
+	running sync.WaitGroup
+
+	clocksWrong atomic.Bool // a node has had a wrong clock
+}
+
+// Start starts the scripts. Call Close to stop them.
+func Start(ctx context.Context, cfg Config) *Load {
+	selected := slices.DeleteFunc(slices.Clone(scripts), func(s script) bool { return !cfg.supports(s.needs) })
+	rules := []string{ruleStable}
+	for _, s := range selected {
+		rules = append(rules, s.name)
+	}
+	l := &Load{cfg: cfg, admin: cfg.Client(client.Config{}), checks: tally.New("scenarios", rules...), rng: rand.New(rand.NewPCG(cfg.Seed, 0))}
+	for _, s := range selected {
+		l.start(ctx, s)
+	}
+	return l
+}
+
+func (c *Config) supports(r requirement) bool {
+	switch r {
+	case nothing:
+		return c.Site == nil
+	case tokens:
+		return c.Secure
+	case link:
+		return c.Site != nil
+	}
+	return true
+}
+
+func (l *Load) start(ctx context.Context, script script) {
+	l.started++
+	s := &scenario{script: script, load: l, admin: l.admin, fleet: fmt.Sprintf("%s.%d", script.name, l.started),
+		rng: rand.New(rand.NewPCG(l.rng.Uint64(), 0)), values: map[string][]string{}, paid: map[string][]string{}}
+	s.ctx, s.stop = context.WithCancel(ctx)
+	l.current = append(l.current, s)
+	delay := time.Duration(l.rng.Int64N(int64(l.cfg.Spread)))
+	if script.needs == rightClocks || script.name == "retention" { // they need an early start to end in time
+		delay /= 8
+	}
+	l.running.Go(func() {
+		defer s.workers.Wait()
+		defer s.stop()
+		defer s.recoverAbort()
+		s.sleep(delay)
+		for s.format() < int(ledger.FormatNow) { // earlier formats keep their older rules
+			s.sleep(5 * time.Second)
+		}
+		script.run(s)
+		s.endedAt = time.Now()
+	})
+}
+
+func (s *scenario) format() int {
+	if status := must(s.admin.Cluster(s.ctx)); status.Format != nil {
+		return status.Format.Current
+	}
+	return 0
+}
+
+// SettingWrongClock abandons the scripts that need right clocks. Call it before a node's clock is changed.
+func (l *Load) SettingWrongClock() {
+	l.clocksWrong.Store(true)
+	l.current = slices.DeleteFunc(l.current, func(s *scenario) bool {
+		if s.script.needs == rightClocks {
+			s.stop()
+		}
+		return s.script.needs == rightClocks
+	})
+}
+
+// Restoring stops the scripts before a restore. Call the function that it returns once the new cluster runs, which must
+// have everything that was acknowledged before completeUntil. It starts the scripts that had not ended by then again.
+func (l *Load) Restoring(completeUntil time.Time) (resume func(context.Context)) {
+	l.interrupt()
+	return func(ctx context.Context) {
+		before := l.current
+		l.current = nil
+		for _, s := range before {
+			if !s.endedAt.IsZero() && s.endedAt.Before(completeUntil) {
+				l.current = append(l.current, s)
+			} else {
+				l.start(ctx, s.script)
+			}
+		}
+	}
+}
+
+func (l *Load) interrupt() {
+	for _, s := range l.current {
+		s.stop()
+	}
+	l.running.Wait()
+}
+
+// Finish waits for the scripts, and checks that their outcomes have not changed since. Call it after the last fault.
+func (l *Load) Finish(ctx context.Context) {
+	timeout := time.AfterFunc(finishTimeout, func() {
+		for _, s := range l.current {
+			s.failUnlessStopped("still waits for %s", s.awaited.Load())
+		}
+	})
+	l.running.Wait()
+	timeout.Stop()
+	for _, s := range l.current {
+		if !s.endedAt.IsZero() {
+			s.checkKept(ctx)
+		}
+	}
+	if err := l.removeSchedules(ctx); err != nil && ctx.Err() == nil {
+		l.cfg.Report("operation", "scenarios: %v", err)
+	}
+}
+
+// removeSchedules deletes the schedules of abandoned scripts, so that the cluster can come to rest.
+func (l *Load) removeSchedules(ctx context.Context) error {
+	page, err := l.admin.Schedules(ctx, api.ScheduleFilter{})
+	for _, s := range page.Schedules {
+		if err == nil && s.Task.Action == action {
+			err = l.admin.RemoveSchedule(ctx, s.FleetID, s.Name)
+		}
+	}
+	return err
+}
+
+// Checks returns how often each rule was checked.
+func (l *Load) Checks() map[string]int { return l.checks.Counts() }
+
+// Close stops the scripts, and waits for them.
+func (l *Load) Close() {
+	l.interrupt()
+	l.admin.Close()
+}
