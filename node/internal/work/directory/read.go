@@ -159,7 +159,7 @@ func (n *Directory) AwaitLocal(ctx context.Context, id string) (control.Agent, e
 			break
 		}
 	}
-	return a, problem.NoAgent(id)
+	return a, problem.NotThereYet.Errorf("agent %s is registered, but this node has not caught up with the control shard", id)
 }
 
 // PriorOf returns the success rate assumed for an agent over all its capabilities, before it is measured: the mean
