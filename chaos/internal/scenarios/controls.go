@@ -46,7 +46,8 @@ func (s *scenario) pause() {
 // limit queues tasks behind a missing limit, behind a suspended task of their key, and behind a rate.
 func (s *scenario) limit() {
 	s.serve(func(a *attempt) any {
-		if noteTarget(a); a.Target == "holder" {
+		s.note(a.Target)
+		if a.Target == "holder" {
 			a.wait(signalStep("end#1"))
 		}
 		return true
@@ -63,13 +64,19 @@ func (s *scenario) limit() {
 	s.submit("urgent", under("slots", "a"), func(t *api.TaskSpec) { t.Priority = "high" })
 	s.await(s.submit("other", under("slots", "b")), "completed")
 	s.cancel(dropped)
-	s.sleep(quietPeriod)
+	usage := func() any {
+		u := must(s.admin.Limit(s.ctx, s.fleet, "slots")).Usage
+		if u == nil { // a shard has no leader
+			return nil
+		}
+		return []int{u.Running, u.Waiting}
+	}
+	s.eventually("running and waiting tasks", usage, []int{1, 2})
 	s.expect("the handlers while the slot is taken", s.noted(), "[holder other]")
 	s.signal(holder, "end", true)
 	s.await(normal, "completed")
 	s.expect("the handlers", s.noted(), "[holder other urgent normal]")
-	usage := must(s.admin.Limit(s.ctx, s.fleet, "slots")).Usage
-	s.expect("the usage", usage, &api.LimitUsage{})
+	s.eventually("running and waiting tasks", usage, []int{0, 0})
 
 	rate := api.Limit{FleetID: s.fleet, Name: "rate", Starts: 1, PerSeconds: time.Hour.Seconds()}
 	must(s.admin.PutLimit(s.ctx, rate))

@@ -219,7 +219,8 @@ func (s *scenario) list(f api.TaskFilter) []api.Task {
 	for {
 		page := must(s.admin.Tasks(s.ctx, f))
 		tasks = append(tasks, page.Tasks...)
-		if f.Cursor = page.NextCursor; f.Cursor == "" {
+		f.Cursor = page.NextCursor
+		if f.Cursor == "" {
 			return tasks
 		}
 	}

@@ -163,7 +163,7 @@ func (s *scenario) lock() {
 	})
 	id := s.submit("main")
 	s.eventually("the suspension", func() any { return s.task(id).Suspended }, true)
-	rival := must(s.admin.Reserve(s.ctx, api.NewReservation{AgentID: s.fleet + ".rival", FleetID: s.fleet, Name: s.fleet}, leaseDuration))
+	rival := s.queueRival(leaseDuration)
 	s.expect("a rival's reservation", rival.State, api.ReservationWaiting)
 	if s.rng.IntN(2) == 0 {
 		s.cancel(id)
@@ -172,6 +172,11 @@ func (s *scenario) lock() {
 		s.awaitResult(id, true)
 	}
 	s.eventually("the rival's reservation", func() any { return s.reservation(rival).State }, api.ReservationHeld)
+}
+
+// queueRival requests the workflow's lock for another agent.
+func (s *scenario) queueRival(wait time.Duration) api.Reservation {
+	return must(s.admin.Reserve(s.ctx, api.NewReservation{AgentID: s.fleet + ".rival", FleetID: s.fleet, Name: s.fleet, TTLSeconds: day.Seconds()}, wait))
 }
 
 // loan lets a child take the lock of the parent that waits for it, while a rival stays in the queue.
@@ -193,7 +198,7 @@ func (s *scenario) loan() {
 	})
 	id := s.submit("main")
 	s.awaitStep(id, "go#1")
-	rival := must(s.admin.Reserve(s.ctx, api.NewReservation{AgentID: s.fleet + ".rival", FleetID: s.fleet, Name: s.fleet, TTLSeconds: day.Seconds()}, 0))
+	rival := s.queueRival(0)
 	s.signal(id, "go", true)
 	child := s.awaitStep(id, "child").TaskID
 	s.awaitStep(child, "go#1")

@@ -129,7 +129,7 @@ func (s *scenario) erasure() {
 	var ids []string
 	for _, target := range []string{"erased", "kept"} {
 		id := s.submit(target, withSecret)
-		must(s.admin.Signal(s.ctx, id, api.SignalRequest{Name: "note", Key: "note", Value: jsonOf(secret)}))
+		repeatable(errOf(s.admin.Signal(s.ctx, id, api.SignalRequest{Name: "note", Key: "note", Value: jsonOf(secret)})), "task_finished")
 		ids = append(ids, id, s.awaitStep(id, "child").TaskID)
 	}
 	s.await(ids[0], "completed")

@@ -130,7 +130,8 @@ func (s *scenario) undo() {
 			undoable(a, "hotel")
 			a.wait(a.child("inner"))
 			undoable(a, "car")
-			if a.wait(signalStep("end#1")); ending == "fail" {
+			a.wait(signalStep("end#1"))
+			if ending == "fail" {
 				a.fail("no visa")
 			}
 		case a.Target == "inner":
