@@ -60,11 +60,11 @@ func TestRestartsFailNoUnstartedTask(t *testing.T) {
 		url := n.URL()
 		for i := range pollersPerNode {
 			agent := fmt.Sprint("http-", n.ID, "-", i)
-			_, err := f.client.Register(ctx, api.Manifest{AgentID: agent, Capabilities: []api.Capability{{Action: "run", Target: "http"}}})
+			_, err := f.client.Register(ctx, api.Manifest{AgentID: agent, Capabilities: []api.Capability{{Action: "run", Target: "http-" + n.ID}}})
 			must(t, err)
 			workers.Go(func() { f.poll(ctx, url, agent) })
 		}
-		_, err := f.cluster.Spawn("agent-"+n.ID, "agent", "run", "--api", url, "--id", "command-"+n.ID, "--can", "run:command",
+		_, err := f.cluster.Spawn("agent-"+n.ID, "agent", "run", "--api", url, "--id", "command-"+n.ID, "--can", "run:command-"+n.ID,
 			"--max", "4", "--", "sh", "-c", `echo "$QUORATE_TASK_ID" >> "$0"`, f.startsLog)
 		must(t, err)
 	}
@@ -97,7 +97,7 @@ func startFleet(t *testing.T) *fleet {
 func (f *fleet) restart(ctx context.Context, n *proc.Node, kill bool) {
 	if kill {
 		must(f.t, n.Process().Pause())
-		time.Sleep(freezeTime)
+		time.Sleep(freezeTime) // the fault's duration
 		n.Kill()
 	} else {
 		must(f.t, n.Stop(ctx))
@@ -122,9 +122,13 @@ func (f *fleet) submit(ctx context.Context) {
 	defer calls.Wait()
 	tick := time.NewTicker(submitInterval)
 	defer tick.Stop()
+	var targets []string // each node's workers have their own, because the leader would prefer its local ones
+	for _, n := range f.cluster.Nodes() {
+		targets = append(targets, "http-"+n.ID, "command-"+n.ID)
+	}
 	for i := 0; ctx.Err() == nil; i++ {
 		<-tick.C
-		spec := api.TaskSpec{Action: "run", Target: []string{"http", "command"}[i%2], IdempotencyKey: fmt.Sprint("task-", i),
+		spec := api.TaskSpec{Action: "run", Target: targets[i%len(targets)], IdempotencyKey: fmt.Sprint("task-", i),
 			LeaseSeconds: leaseSeconds, RetryPolicy: &api.RetryPolicy{MaxRetries: new(0)}}
 		calls.Go(func() {
 			task, err := f.client.Submit(context.WithoutCancel(ctx), spec)
@@ -148,7 +152,7 @@ func (f *fleet) poll(ctx context.Context, url, agent string) {
 	for ctx.Err() == nil {
 		var got api.Leases
 		if post(ctx, url+"/v1/leases", api.LeaseRequest{AgentID: agent, WaitSeconds: 30}, &got) != http.StatusOK {
-			time.Sleep(retryPause)
+			time.Sleep(retryPause) // the worker's backoff
 		}
 		for _, l := range got.Tasks {
 			f.mu.Lock()
@@ -159,7 +163,7 @@ func (f *fleet) poll(ctx context.Context, url, agent string) {
 				if status != 0 && status < http.StatusInternalServerError {
 					break
 				}
-				time.Sleep(retryPause)
+				time.Sleep(retryPause) // the worker's backoff
 			}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -134,6 +135,9 @@ func (b *balancer) disturb(ctx context.Context, restarts bool) {
 	}
 }
 
+// unproxied is the environment entry of a process whose kill the node must notice at once. A proxy would hide it.
+const unproxied = "UNPROXIED=1"
+
 // behindBalancer gives a process its own faulty proxy, if -balanced is set and the process would connect directly.
 func (f *fixture) behindBalancer(env []string) []string {
 	address := ""
@@ -143,7 +147,8 @@ func (f *fixture) behindBalancer(env []string) []string {
 		}
 	}
 	testsPinning := strings.Contains(f.Name(), "key_rotation")
-	if !*balanced || testsPinning || address != f.direct()[0] {
+	needsDirect := testsPinning || slices.Contains(env, unproxied)
+	if !*balanced || needsDirect || address != f.direct()[0] {
 		return nil
 	}
 	b := f.startBalancer()

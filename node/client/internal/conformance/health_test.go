@@ -63,7 +63,7 @@ func (f *fixture) awaitAgentState(id, state string) {
 // A worker is healthy only while it can take tasks, and each other state clears without an operator.
 func healthSignals(f *fixture) {
 	env := append(f.direct(), "SLOTS=1", "DRAIN=default")
-	killed := f.startWorker(env)
+	killed := f.startWorker(append([]string{unproxied}, env...))
 	crashed := f.beginLongLease()
 	must(f.T, killed.cmd.Process.Kill())
 	f.awaitAgentState(crashed.Agent, api.AgentOffline)

@@ -234,7 +234,7 @@ func replicas(f *fixture) {
 	c.block("hang")
 	must(f.T, c.process.cmd.Process.Signal(syscall.SIGTERM))
 	c.process.awaitExit(0)
-	f.startWorker(f.direct())
+	f.startWorker(append(f.direct(), unproxied))
 	f.finish(f.next("task"), 1)
 
 	must(f.T, f.begin(long).process.cmd.Process.Kill())

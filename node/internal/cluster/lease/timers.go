@@ -94,11 +94,7 @@ func (d *Table) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed)
 		case s.wait != nil && passed(s.wait.offerEnds, nowMillis):
 			back = d.offerExpired(i, back)
 		case l.doubted && s.overdue(offset, nowMillis) && d.countLoss(s):
-			if b.Logged || l.pinSent {
-				propose(s.returnCommand())
-			} else { // without a log entry, a late result still counts
-				back = d.expireUnproven(i, nowMillis, back)
-			}
+			cmds, back = d.expireInDoubt(i, nowMillis, cmds, back)
 		case l.unproven && !s.ending && l.Expires+leaseSlackMs <= nowMillis:
 			back = d.expireUnproven(i, nowMillis, back)
 		case l.Agent != "" && l.Expires+leaseSlackMs <= nowMillis:

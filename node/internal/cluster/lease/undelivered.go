@@ -92,6 +92,16 @@ func (s *slot) overdue(offset, nowMillis int64) bool {
 	return s.lease.Expires+leaseSlackMs <= nowMillis || deadline > 0 && deadline <= nowMillis
 }
 
+// expireInDoubt takes back an overdue lease, by appending to either the commands to propose or the tasks to queue.
+func (d *Table) expireInDoubt(i uint32, nowMillis int64, cmds []ledger.Command, ready []Ready) ([]ledger.Command, []Ready) {
+	s := d.slot(i)
+	if !s.brief.Logged && !s.lease.pinSent { // without a log entry, a late result still counts
+		return cmds, d.expireUnproven(i, nowMillis, ready)
+	}
+	s.nextTry = nowMillis + ProposeAgainMs
+	return append(cmds, s.returnCommand()), ready
+}
+
 // returnCommand returns the command that ends a lost lease without using an attempt, and stops its renewals.
 func (s *slot) returnCommand() ledger.Command {
 	l := &s.lease
