@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/chaos/internal/orders"
+	"github.com/quorate/quorate/chaos/internal/tally"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
@@ -69,12 +70,21 @@ type checker struct {
 	tasks  map[string]*taskHistory
 	latest map[uint32]uint64 // see latestTerms
 	found  []Violation
+	checks *tally.Tally
 }
 
 // Check returns every violation in h, ordered by task and rule, or nil. Clients must have stopped
 // and the cluster must be idle.
-func Check(h *History) []Violation {
-	c := &checker{h: h, tasks: map[string]*taskHistory{}}
+func Check(h *History) []Violation { return checkHistory(h, newHistoryTally()) }
+
+func newHistoryTally() *tally.Tally {
+	return tally.New("history", RuleLost, RuleTerminal, RuleCompletion, RuleEpoch, RuleStale, RuleAfterEnd, RuleKey, RuleLedger,
+		RuleUnrecorded, RuleOnce, RuleEffect, RuleSteps, RuleReserved)
+}
+
+// checkHistory implements [Check], and counts the checks of each rule.
+func checkHistory(h *History, checks *tally.Tally) []Violation {
+	c := &checker{h: h, tasks: map[string]*taskHistory{}, checks: checks}
 	c.collect()
 	c.latest = c.latestTerms()
 	c.keys()
@@ -95,6 +105,13 @@ func Check(h *History) []Violation {
 
 func (c *checker) report(rule, task, format string, args ...any) {
 	c.found = append(c.found, Violation{Rule: rule, Task: task, Detail: fmt.Sprintf(format, args...)})
+}
+
+// countIf counts a check of a rule if its premise holds.
+func (c *checker) countIf(premise bool, rule string) {
+	if premise {
+		c.checks.Checked(rule)
+	}
 }
 
 func (c *checker) task(id string) *taskHistory {
@@ -134,6 +151,7 @@ func (c *checker) keys() {
 		if s.Answer != Acked {
 			continue
 		}
+		c.countIf(tasks[s.Key] != "", RuleKey)
 		if first, ok := tasks[s.Key]; ok && first != s.TaskID {
 			c.report(RuleKey, s.TaskID, "key %s previously returned task %s", s.Key, first)
 		}
@@ -146,6 +164,7 @@ func (c *checker) keys() {
 
 // terminalState checks that an acknowledged task exists and has exactly one terminal state.
 func (c *checker) terminalState(id string, l *taskHistory) {
+	c.countIf(len(l.submissions) > 0, RuleLost)
 	if len(l.submissions) > 0 && len(l.sights) == 0 {
 		c.report(RuleLost, id, "not found on any node")
 	}
@@ -167,6 +186,7 @@ func (c *checker) terminalState(id string, l *taskHistory) {
 			states[s.State] = true
 		}
 	}
+	c.countIf(len(states) > 0, RuleTerminal)
 	if len(states) > 1 {
 		c.report(RuleTerminal, id, "has several terminal states: %v", slices.Sorted(maps.Keys(states)))
 	}
@@ -188,6 +208,7 @@ func (c *checker) completion(id string, l *taskHistory) {
 	if done == nil {
 		return
 	}
+	c.checks.Checked(RuleCompletion)
 	for _, s := range l.sights {
 		if s.State != "completed" || s.AgentID != done.AgentID || s.Epoch != done.Epoch || s.Result != done.Result {
 			c.report(RuleCompletion, id, "%s reports %s by %s at epoch %d with %q, but completion by %s at epoch %d with %q was acknowledged",
@@ -201,6 +222,7 @@ func (c *checker) epochs(id string, l *taskHistory) {
 	grants := slices.Clone(l.grants)
 	slices.SortStableFunc(grants, func(a, b Grant) int { return cmp.Compare(a.Epoch, b.Epoch) })
 	for i, g := range grants {
+		c.countIf(i > 0, RuleEpoch)
 		if i > 0 && grants[i-1].Epoch == g.Epoch {
 			c.report(RuleEpoch, id, "epoch %d was granted to both %s and %s", g.Epoch, grants[i-1].AgentID, g.AgentID)
 		}
@@ -211,6 +233,7 @@ func (c *checker) epochs(id string, l *taskHistory) {
 			}
 		}
 		for _, s := range l.settlings {
+			c.countIf(i == 0 && s.Answer == Acked && terminal(s.State), RuleAfterEnd)
 			if s.Answer == Acked && terminal(s.State) && s.before(g.Span) {
 				c.report(RuleAfterEnd, id, "leased to %s at epoch %d after it was %s", g.AgentID, g.Epoch, s.State)
 			}
@@ -236,11 +259,13 @@ func (c *checker) latestTerms() map[uint32]uint64 {
 // exception never applies to handoffs, whose leases are in the log.
 func (c *checker) stale(id string, l *taskHistory) {
 	for _, s := range l.settlings {
+		superseded := func(g Grant) bool { return g.Epoch > s.Epoch && g.before(s.Span) }
+		c.countIf(slices.ContainsFunc(l.grants, superseded), RuleStale)
 		if s.Answer != Acked || s.Replayed {
 			continue
 		}
 		for _, g := range l.grants {
-			if g.Epoch > s.Epoch && g.before(s.Span) && (g.Handed || !c.forgotten(id, s.Epoch, g.Epoch)) {
+			if superseded(g) && (g.Handed || !c.forgotten(id, s.Epoch, g.Epoch)) {
 				c.report(RuleStale, id, "%s by %s at epoch %d was accepted although %s held epoch %d", s.Verdict, s.AgentID, s.Epoch, g.AgentID, g.Epoch)
 			}
 		}
@@ -259,6 +284,7 @@ func (c *checker) forgotten(taskID string, old, newer uint64) bool {
 func (c *checker) ledgers() {
 	longest := map[uint32]chain{}
 	for _, b := range c.h.Books {
+		c.checks.Checked(RuleLedger)
 		for _, bad := range b.Bad {
 			c.report(RuleLedger, "", "%s: shard %d record %d: %s", b.NodeID, bad.Shard, bad.Seq, bad.Reason)
 		}
@@ -318,6 +344,7 @@ func (c *checker) recorded(id string, l *taskHistory) {
 	if len(c.h.Books) == 0 {
 		return
 	}
+	c.countIf(len(l.submissions) > 0, RuleUnrecorded)
 	if len(l.submissions) > 0 && (len(l.records) == 0 || l.records[0].From != "") {
 		c.report(RuleUnrecorded, id, "submission was acknowledged but is not in the ledger")
 	}
@@ -339,6 +366,7 @@ func (c *checker) steps(id string, l *taskHistory) {
 	if len(l.records) > 0 && orders.Owns(l.records[0].Action, l.records[0].Target) {
 		return // these tasks are retried after their end, and have their own rules
 	}
+	c.countIf(len(l.records) > 0, RuleSteps)
 	state, epoch, ended := "", uint64(0), false
 	stolen := uint64(0)   // epoch of the last steal record; the next record may repeat it
 	var expiry api.Record // the last one
@@ -346,6 +374,7 @@ func (c *checker) steps(id string, l *taskHistory) {
 		if !isTransition(r) {
 			continue
 		}
+		c.countIf(r.From == "unknown", RuleOnce)
 		switch {
 		case ended && !undoes(r):
 			c.report(RuleTerminal, id, "ledger record %d/%d (%s → %s) follows a terminal state", r.Shard, r.Seq, r.From, r.To)

@@ -254,6 +254,7 @@ func (c *checker) effects() {
 		}
 		key, state := l.submissions[0].Key, l.sights[0].State
 		found[key] = true
+		c.countIf(len(done[key]) > 0, RuleEffect)
 		switch n := len(done[key]); {
 		case n > 1:
 			c.report(RuleEffect, id, "the effect of %s happened %d times, in epochs %v", key, n, done[key])

@@ -35,6 +35,7 @@ func (r *run) startOrders(ctx context.Context) (*Orders, error) {
 
 func (r *run) finishOrders(ctx context.Context, load *Orders) {
 	tasks, err := load.Finish(ctx)
+	r.addRules(load.Checks())
 	if err != nil {
 		r.log.Report(oracle.RuleOperation, "%v", err)
 	}

@@ -217,6 +217,7 @@ func (p *processes) supervise(host string, start func() (*proc.Process, error)) 
 		return err
 	}
 	p.running[host] = process
+	p.log.Checked(oracle.RuleCrash)
 	p.watchers.Go(func() {
 		<-process.Done()
 		p.mu.Lock()
@@ -303,6 +304,7 @@ func (p *processes) RotateKey(ctx context.Context) error {
 		return err
 	}
 	p.fingerprint = out.Authority
+	p.log.Checked(oracle.RuleRestoreKey)
 	if out.KeyFile == "" {
 		p.log.Report(oracle.RuleRestoreKey, "rotate-key did not give the operator the new key, which a restore needs")
 		nodes := p.cluster.Nodes() // fall back to the newest member's copy of the key

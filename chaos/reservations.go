@@ -70,6 +70,7 @@ func (c *checker) reservations() {
 		stays := byName[name]
 		slices.SortFunc(stays, func(a, b Stay) int { return int(a.Began - b.Began) })
 		for i, s := range stays[1:] {
+			c.countIf(stays[i].AgentID != s.AgentID, RuleReserved)
 			switch last := stays[i]; {
 			case last.AgentID == s.AgentID && last.Epoch <= s.Epoch:
 			case !last.before(s.Span):

@@ -126,6 +126,8 @@ type RunReport struct {
 	Exercised map[string]int `json:"exercised,omitempty"`
 	// Checks counts the tasks, leases or other cases in which each guarantee was checked.
 	Checks map[string]int `json:"checks,omitempty"`
+	// Rules counts the checks of each rule, by CHECKER/RULE. A rule whose premise never occurred has the count 0.
+	Rules map[string]int `json:"rules,omitempty"`
 	// Spared is the resource use of the node that [RunConfig.Spare] keeps alive.
 	Spared []Usage `json:"spared,omitempty"`
 	// Cases has the verdicts of a run with [RunConfig.Sites].
@@ -235,6 +237,7 @@ type run struct {
 	workload  *workload.Workload // nil if cfg.pollingOnly is set
 	affinity  *workload.Affinity
 	log       *oracle.Log
+	rules     map[string]int // see addRules; the log's mutex guards it
 
 	// The fields below are unset in RunOn.
 	processes    *processes
@@ -299,7 +302,9 @@ func (r *run) on(ctx context.Context, c Cluster, rep *RunReport) (err error) {
 	if err := r.readFinalState(ctx); err != nil {
 		return err
 	}
-	rep.Violations = Check(r.h)
+	checks := newHistoryTally()
+	rep.Violations = checkHistory(r.h, checks)
+	r.addRules(checks.Counts())
 	if !r.converged {
 		rep.Violations = append(rep.Violations, Violation{Rule: RuleLedger, Detail: fmt.Sprintf("the nodes' ledgers still differ in length %v after the last fault", headsWait)})
 	}

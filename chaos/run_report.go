@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/quorate/quorate/chaos/internal/oracle"
 	"github.com/quorate/quorate/chaos/internal/promise"
+	"github.com/quorate/quorate/chaos/internal/tally"
 	"github.com/quorate/quorate/chaos/internal/workload"
 	"github.com/quorate/quorate/ledger"
 )
@@ -79,34 +81,39 @@ func (r *run) addFindings(rep *RunReport, finished bool) {
 			rep.Violations = append(rep.Violations, Violation{Rule: v.Rule, Task: v.TaskID, Detail: v.Detail})
 		}
 	}
-	rep.Checks = r.countChecks(rep, promises)
+	rep.Rules = tally.Sum(r.rules, promises.Rules, r.log.Checks(), workload.Checks(r.log.Counts), r.ownChecks(rep, len(required)))
+	rep.Checks = checksByGuarantee(rep.Rules)
 	for i, v := range rep.Violations {
 		rep.Violations[i].Guarantee = guarantee(v.Rule)
 	}
 }
 
-// countChecks returns the number of checked cases by guarantee. It omits the guarantees that the run did not check.
-func (r *run) countChecks(rep *RunReport, promises promise.Result) map[string]int {
-	history := map[string]int{oracle.RuleOperation: rep.Submitted, oracle.RuleLeak: len(rep.Spared)}
-	for _, kind := range []faultKind{flipBit, truncateFile} {
-		history[oracle.RuleRepair] += rep.Faults[string(kind)]
+// addRules adds the counts of a checker that has finished.
+func (r *run) addRules(counts map[string]int) {
+	r.log.With(func() { r.rules = tally.Sum(r.rules, counts) })
+}
+
+// ownChecks counts the checks of the oracle's rules that follow from the report and from the number of required kinds of work.
+func (r *run) ownChecks(rep *RunReport, required int) map[string]int {
+	checks := oracle.NewTally()
+	checks.Add(oracle.RuleOperation, rep.Submitted)
+	checks.Add(oracle.RuleLeak, len(rep.Spared))
+	checks.Add(oracle.RuleCoverage, required)
+	checks.Add(oracle.RuleRepair, rep.Faults[string(flipBit)]+rep.Faults[string(truncateFile)])
+	checks.Add(oracle.RuleClock, rep.Faults[string(wrongClock)]+rep.Faults[string(wrongClocks)])
+	if len(r.h.Books) > 0 { // otherwise the run was aborted before it had waited for the tasks
+		checks.Add(oracle.RuleUnfinished, rep.Tasks)
 	}
-	for _, kind := range []faultKind{wrongClock, wrongClocks} {
-		history[oracle.RuleClock] += rep.Faults[string(kind)]
-	}
-	if len(r.h.Books) > 0 { // otherwise the run was aborted before Check
-		history[RuleEffect] = rep.Effects
-		history[RuleLost] = rep.Tasks
-		history[oracle.RuleUnfinished] = rep.Tasks
-		history[RuleEpoch] = rep.Grants
-		history[RuleReserved] = rep.Stays
-	}
+	return checks.Counts()
+}
+
+// checksByGuarantee sums the checks of each guarantee's rules. It omits the guarantees that the run did not check.
+func checksByGuarantee(rules map[string]int) map[string]int {
 	checks := map[string]int{}
-	for _, byRule := range []map[string]int{history, promises.Checks, r.log.Checks(), workload.Checks(r.log.Counts)} {
-		for rule, n := range byRule {
-			if n > 0 {
-				checks[guarantee(rule)] += n
-			}
+	for name, n := range rules {
+		_, rule, _ := strings.Cut(name, "/")
+		if g := guarantee(rule); g != "" && n > 0 {
+			checks[g] += n
 		}
 	}
 	return checks

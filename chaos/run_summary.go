@@ -40,6 +40,7 @@ func (c RunConfig) printSummary(rep RunReport, passed bool) {
 	if c.Verbose {
 		printCounts(c.Out, rep)
 	}
+	printRules(c.Out, rep.Rules)
 	printViolations(c.Out, rep.Violations)
 	printFaults(c.Out, rep)
 	printGuarantees(c.Out, rep)
@@ -85,6 +86,28 @@ func printFaults(out io.Writer, rep RunReport) {
 	}
 	if rep.Deaths > 0 {
 		fmt.Fprintf(table, "agents that crashed during an action\t%d\n", rep.Deaths)
+	}
+}
+
+// rulesPerLine keeps the table of rules within a terminal's width.
+const rulesPerLine = 5
+
+// printRules lists how often each rule was checked, grouped by checker.
+func printRules(out io.Writer, rules map[string]int) {
+	if len(rules) == 0 {
+		return
+	}
+	byChecker := map[string][]string{}
+	for _, name := range slices.Sorted(maps.Keys(rules)) {
+		checker, rule, _ := strings.Cut(name, "/")
+		byChecker[checker] = append(byChecker[checker], fmt.Sprint(rule, " ", rules[name]))
+	}
+	table := newTable(out, "CHECKER\tCHECKS BY RULE")
+	defer table.Flush()
+	for _, checker := range slices.Sorted(maps.Keys(byChecker)) {
+		for line := range slices.Chunk(byChecker[checker], rulesPerLine) {
+			fmt.Fprintf(table, "%s\t%s\n", checker, strings.Join(line, ", "))
+		}
 	}
 }
 

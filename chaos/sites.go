@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/chaos/internal/crossing"
 	"github.com/quorate/quorate/chaos/internal/driver"
 	"github.com/quorate/quorate/chaos/internal/sites"
+	"github.com/quorate/quorate/chaos/internal/tally"
 )
 
 // MaxSites limits [RunConfig.Sites]. More sites would have no case to run.
@@ -53,6 +54,7 @@ func runSites(ctx context.Context, cfg RunConfig) (RunReport, error) {
 		rep.Tasks += c.Tasks
 		rep.Completed += c.Completed
 		rep.Effects += c.Effects
+		rep.Rules = tally.Sum(rep.Rules, c.Rules)
 		for _, v := range c.Violations {
 			rep.Violations = append(rep.Violations, Violation{Rule: v.Rule, Task: v.Task, Detail: c.Name + ": " + v.Detail, Guarantee: guarantee(v.Rule)})
 		}
@@ -68,6 +70,7 @@ func (c RunConfig) printSites(rep RunReport, passed bool) {
 	for _, x := range rep.Cases {
 		printRow(x.Name, x.Verdict, x.Tasks, x.Effects, x.Completed, x.Runs, x.Verifications, x.Note)
 	}
+	printRules(c.Out, rep.Rules)
 	printViolations(c.Out, rep.Violations)
 	if passed {
 		fmt.Fprintln(c.Out, "every rule holds")

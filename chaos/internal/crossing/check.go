@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/chaos/internal/oracle"
+	"github.com/quorate/quorate/chaos/internal/tally"
 )
 
 // aftermath is how long after its start a fault can still change a cluster's leaders.
@@ -51,6 +52,24 @@ func (l *Load) Check() (found []oracle.Violation) {
 		}
 	}
 	return found
+}
+
+// Checks returns how often [Load.Check] applies each rule, by full name.
+func (l *Load) Checks() map[string]int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	checks := tally.New("crossing", oracle.RuleEffect, oracle.RulePayload, oracle.RuleResult, oracle.RuleUnfinished)
+	for _, j := range l.jobs {
+		checks.Add(oracle.RulePayload, len(j.runs))
+		if len(j.runs) > 0 {
+			checks.Checked(oracle.RuleEffect)
+		}
+		if j.id != "" {
+			checks.Checked(oracle.RuleResult)
+			checks.Checked(oracle.RuleUnfinished)
+		}
+	}
+	return checks.Counts()
 }
 
 // check returns the first rule that a job violates, or "".

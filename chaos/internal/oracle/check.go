@@ -112,22 +112,6 @@ func (l *Log) Check(required []string) []Violation {
 	return found
 }
 
-// Checks returns the number of observations that Check examines, by rule.
-func (l *Log) Checks() map[string]int {
-	checks := map[string]int{RuleResult: len(l.Tasks), RuleUnfinished: len(l.Tasks), RuleReserved: len(l.Holds), RuleLimit: len(l.Slots),
-		RuleEventID: len(l.Events), RuleOverdraft: len(l.Bills)}
-	for _, t := range l.Tasks {
-		if len(t.Acts) > 0 {
-			checks[RuleEffect]++
-			checks[RuleApproval]++
-		}
-		if t.Gated {
-			checks[RuleGate]++
-		}
-	}
-	return checks
-}
-
 type reporter func(rule, format string, args ...any)
 
 func (t *Task) checkEffect(bad reporter) {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/quorate/quorate/chaos/internal/tally"
 )
 
 // Task holds the observations that the submitter, the workers and the mock target made about one task.
@@ -70,11 +72,14 @@ type Log struct {
 	Counts   map[string]int   `json:"counts"`
 	Reported []Violation      `json:"reported,omitempty"`
 
-	mu sync.Mutex
+	mu     sync.Mutex
+	direct *tally.Tally // see Checked
 }
 
 // NewLog returns an empty log.
-func NewLog() *Log { return &Log{Tasks: map[string]*Task{}, Counts: map[string]int{}} }
+func NewLog() *Log {
+	return &Log{Tasks: map[string]*Task{}, Counts: map[string]int{}, direct: NewTally()}
+}
 
 // With calls f while the log is locked.
 func (l *Log) With(f func()) {

@@ -140,13 +140,13 @@ func (l *Load) goWithClient(group *sync.WaitGroup, run func(*client.Client)) {
 func (l *Load) startWorker(ctx context.Context) {
 	ctx, stop := context.WithCancel(ctx)
 	l.stopWorkers = append(l.stopWorkers, stop)
+	l.checks.Checked("crash")
 	l.goWithClient(&l.workers, func(c *client.Client) {
 		app, err := durable.New(durable.Config{Client: c})
 		if err == nil {
 			l.declare(app)
 			err = app.Run(ctx, durable.RunConfig{})
 		}
-		l.checks.Checked("crash")
 		if ctx.Err() == nil {
 			l.cfg.Report("crash", "a worker exited: %v", err)
 		}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/chaos/internal/tally"
 )
 
 // maxJournalEvents limits the events that a violation lists.
@@ -24,22 +26,31 @@ type Result struct {
 	// Checks counts the promises under RulePromise, the pairs of an earlier and a later holder under RuleOnce, the effects
 	// under RuleEffect, and the submitted tasks under RuleIncomplete.
 	Checks map[string]int
+	// Rules counts the checks of every rule, as package tally does.
+	Rules map[string]int
 }
 
 // Check compares the history of each task with the model. The clients must have stopped.
 func (h *History) Check() Result {
 	result := Result{Checks: map[string]int{}}
+	checks := tally.New("promise", RulePromise, RuleRevoked, RuleOnce, RuleStale, RuleEffect, RuleIncomplete)
 	events := h.Events()
 	byKey, interrupted := checkedEvents(events)
 	isolations := slices.DeleteFunc(events, func(e Event) bool { return e.Kind != Isolation })
 	for _, key := range slices.Sorted(maps.Keys(byKey)) {
-		t := &task{checks: result.Checks, isolations: isolations}
+		t := &task{checks: checks, isolations: isolations}
 		t.replay(byKey[key])
 		if !interrupted[key] {
 			t.finish()
 		}
 		for _, v := range t.broken {
 			result.Violations = append(result.Violations, explain(v, key, byKey[key]))
+		}
+	}
+	result.Rules = checks.Counts()
+	for _, rule := range []string{RulePromise, RuleOnce, RuleEffect, RuleIncomplete} {
+		if n := result.Rules["promise/"+rule]; n > 0 {
+			result.Checks[rule] = n
 		}
 	}
 	return result

@@ -20,7 +20,7 @@
 //   - revoked: Before a promised end, no renewal is rejected and no verification begins, unless the holder has
 //     reported, or the task is cancelled or has an attempt timeout.
 //   - once: A later epoch needs evidence that the earlier holders did nothing: their report, or a verifier's "no"
-//     that was read after their promised end.
+//     that was read after their promised end. A handoff needs none, but its receiver cannot vouch for the sender.
 //   - stale: No lease is granted or renewed after a later epoch was granted, or after the task has ended. A node
 //     without a quorum cannot rule that out, so it renews no lease.
 //   - effect: An effect happens at most once, even across a restore, and the task's final state agrees with the target.

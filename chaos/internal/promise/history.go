@@ -48,6 +48,7 @@ type Event struct {
 	Until time.Time `json:"until,omitzero"` // of a promise: its end
 
 	NotDone     bool   `json:"not_done,omitempty"`     // of a Report or Verification: the effect did not happen
+	HandsOff    bool   `json:"hands_off,omitempty"`    // of a Report: the holder offers its attempt to another agent
 	Undoable    bool   `json:"undoable,omitempty"`     // of a Submit: an unknown outcome is rolled back
 	TimeLimited bool   `json:"time_limited,omitempty"` // of a Submit: the task has an attempt timeout
 	State       string `json:"state,omitempty"`        // of an End

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/quorate/quorate/chaos/internal/tally"
 )
 
 // Rules that a history can violate. The package documentation defines them.
@@ -26,9 +28,9 @@ type task struct {
 	undone    bool
 	state     string // empty until the task has ended
 
-	isolations []Event        // shared between tasks
-	checks     map[string]int // by rule; shared between tasks
-	broken     []Violation    // the first of each rule
+	isolations []Event      // shared between tasks
+	checks     *tally.Tally // shared between tasks
+	broken     []Violation  // the first of each rule
 }
 
 // lease is what the cluster has promised to the holder of one epoch.
@@ -38,6 +40,7 @@ type lease struct {
 	until    time.Time
 	reported bool // only this shortens the promise
 	notDone  bool // there is evidence that the holder did nothing
+	handsOff bool // the receiver of its handoff continues the same attempt
 }
 
 // binds reports whether the holder may still act.
@@ -64,7 +67,10 @@ func (t *task) violate(rule, format string, args ...any) {
 
 // promise applies a grant, a "go" or a renewal at the time when its request was sent.
 func (t *task) promise(e Event) {
-	t.checks[RulePromise]++
+	t.checks.Checked(RulePromise)
+	if t.granted > 0 {
+		t.checks.Checked(RuleStale)
+	}
 	if e.Epoch < t.granted {
 		t.violate(RuleStale, "epoch %d got a %s after epoch %d was granted", e.Epoch, e.Kind, t.granted)
 	}
@@ -98,6 +104,7 @@ func (t *task) observe(e Event) {
 	case Report:
 		l := t.lease(e.Epoch)
 		l.reported = true
+		l.handsOff = l.handsOff || e.HandsOff
 		l.notDone = l.notDone || e.NotDone
 	case Cancel:
 		t.cancelled = true
@@ -126,11 +133,11 @@ func (t *task) grant(e Event) {
 		if l.epoch >= e.Epoch {
 			continue
 		}
-		t.checks[RuleOnce]++
+		t.checks.Checked(RuleOnce)
 		if l.binds(e.At) {
 			t.violate(RulePromise, "epoch %d was granted to %s %s", e.Epoch, e.Agent, l.describeRest(e.At))
 		}
-		if !l.notDone {
+		if continued := e.Kind == Accept && l.handsOff; !l.notDone && !continued {
 			t.violate(RuleOnce, "epoch %d was granted to %s without evidence that %s did nothing at epoch %d", e.Epoch, e.Agent, l.agent, l.epoch)
 		}
 	}
@@ -138,8 +145,11 @@ func (t *task) grant(e Event) {
 
 // revoke checks that the cluster had a reason to end a lease.
 func (t *task) revoke(e Event, evidence string) {
-	mayEndEarly := t.cancelled || t.submit.TimeLimited
-	if l := t.lease(e.Epoch); l.binds(e.At) && !mayEndEarly {
+	if t.cancelled || t.submit.TimeLimited {
+		return
+	}
+	t.checks.Checked(RuleRevoked)
+	if l := t.lease(e.Epoch); l.binds(e.At) {
 		t.violate(RuleRevoked, "%s %s", evidence, l.describeRest(e.At))
 	}
 }
@@ -162,7 +172,7 @@ func (t *task) requireNoHolder(now time.Time, event string) {
 }
 
 func (t *task) perform(e Event) {
-	t.checks[RuleEffect]++
+	t.checks.Checked(RuleEffect)
 	t.effects++
 	switch {
 	case t.effects > 1:
@@ -198,7 +208,7 @@ func (t *task) finish() {
 	if t.submit.Kind == "" {
 		return
 	}
-	t.checks[RuleIncomplete]++
+	t.checks.Checked(RuleIncomplete)
 	if t.state == "" {
 		t.violate(RuleIncomplete, "the task has not ended")
 	}

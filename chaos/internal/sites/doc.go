@@ -5,6 +5,7 @@
 // time, and takes the next when it is done, so a case also meets the hub's faults of the others. The cases that restore
 // the hub or change its clock come last, and run on all sites at once. After each case, neither cluster may have an open
 // task or a carrier. At the end, all ledgers must verify.
+// A step of a script that fails violates the rule "operation".
 //
 // A seed fixes the faults of the case "faults", but not their interleaving, nor the site that gets a case.
 //

@@ -39,6 +39,7 @@ type Result struct {
 	Note    string `json:"note,omitempty"`
 	crossing.Totals
 	Violations []oracle.Violation `json:"violations,omitempty"`
+	Rules      map[string]int     `json:"rules,omitempty"` // how often each rule was checked
 }
 
 // siteCase is a named script of tasks and faults.

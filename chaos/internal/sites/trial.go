@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/chaos/internal/crossing"
 	"github.com/quorate/quorate/chaos/internal/oracle"
+	"github.com/quorate/quorate/chaos/internal/tally"
 	"github.com/quorate/quorate/chaos/internal/workload"
 )
 
@@ -24,6 +25,7 @@ type trial struct {
 	site  *site // the first
 
 	loads    []*crossing.Load
+	checks   *tally.Tally // counts the steps
 	cleanups []func()
 	note     string
 	err      error
@@ -31,7 +33,7 @@ type trial struct {
 
 // try runs a case, waits for its tasks, and checks them.
 func (h *hub) try(ctx context.Context, c siteCase, sites ...*site) Result {
-	t := &trial{ctx: ctx, name: c.name, hub: h, sites: sites, site: sites[0]}
+	t := &trial{ctx: ctx, name: c.name, hub: h, sites: sites, site: sites[0], checks: tally.New("sites", oracle.RuleOperation)}
 	h.cfg.Progress.Printf("%s: starting", c.name)
 	c.script(t)
 	t.finish(t.loads...)
@@ -42,7 +44,7 @@ func (h *hub) try(ctx context.Context, c siteCase, sites ...*site) Result {
 	for _, cleanup := range t.cleanups {
 		cleanup()
 	}
-	r := Result{Name: c.name, Verdict: "pass", Note: t.note, Totals: crossing.Count(t.loads...)}
+	r := Result{Name: c.name, Verdict: "pass", Note: t.note, Totals: crossing.Count(t.loads...), Rules: t.checks.Counts()}
 	if t.err != nil {
 		r.Violations = append(r.Violations, oracle.Violation{Rule: oracle.RuleOperation, Detail: t.err.Error()})
 	}
@@ -51,6 +53,7 @@ func (h *hub) try(ctx context.Context, c siteCase, sites ...*site) Result {
 			_, _ = l.Collect(ctx) // only to explain the failure
 		}
 		r.Violations = append(r.Violations, l.Check()...)
+		r.Rules = tally.Sum(r.Rules, l.Checks())
 	}
 	if len(r.Violations) > 0 {
 		r.Verdict = "FAIL"
@@ -74,6 +77,7 @@ func (t *trial) do(what string, step func(context.Context) error) {
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, stepTimeout)
 	defer cancel()
+	t.checks.Checked(oracle.RuleOperation)
 	if err := step(ctx); err != nil {
 		t.err = fmt.Errorf("%s: %w", what, err)
 	}

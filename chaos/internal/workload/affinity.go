@@ -122,6 +122,7 @@ func (a *Affinity) perform(ctx context.Context, agent string, t *client.Task) (a
 	a.w.log.Task(key, func(x *oracle.Task) {
 		x.Starts = append(x.Starts, oracle.Start{Agent: agent, Epoch: t.Epoch, At: time.Now()})
 	})
+	a.w.log.Checked(oracle.RulePayload)
 	if !bytes.Equal(t.Input, payload(key, partInput)) {
 		a.w.log.Report(oracle.RulePayload, "%s received the wrong input for %s (%d bytes)", agent, key, len(t.Input))
 	}
@@ -306,6 +307,7 @@ func (a *Affinity) CheckTask(source string, t *api.Task) bool {
 	if !ok {
 		return false
 	}
+	a.w.log.Checked(oracle.RulePayload)
 	if !bytes.Equal(t.Input, payload(key, partInput)) {
 		a.w.log.Report(oracle.RulePayload, "%s has the wrong input for %s (%d bytes)", source, key, len(t.Input))
 	}

@@ -105,6 +105,7 @@ func (w *Workload) ProbeAuthentication(ctx context.Context, node, addr string) e
 			return err
 		}
 		resp.Body.Close()
+		w.log.Checked(oracle.RuleRestoreOpen)
 		if resp.StatusCode == http.StatusOK {
 			w.log.Report(oracle.RuleRestoreOpen, "after the restore, %s serves GET /v1/tokens over %s without a token", node, scheme)
 		}

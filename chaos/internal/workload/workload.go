@@ -241,18 +241,18 @@ func (w *Workload) Required() []string {
 	return kinds
 }
 
-// Checks returns, by rule, how many of the counted cases the workload has checked itself instead of leaving them to
+// Checks returns, by full name, how many of the counted cases the workload has checked itself instead of leaving them to
 // the oracle.
 func Checks(counts map[string]int) map[string]int {
-	return map[string]int{
-		oracle.RuleStep:          counts[countSteps],
-		oracle.RuleSchedule:      counts[countFiring],
-		oracle.RuleIdle:          counts[countIdle],
-		oracle.RulePoison:        counts[countPoison],
-		oracle.RuleHung:          counts[countHung],
-		oracle.RulePrunedKey:     counts[countPruned],
-		oracle.RuleRestoreEffect: counts[countRestored] + counts[countWorkflow] + counts[countRetried],
-	}
+	checks := oracle.NewTally()
+	checks.Add(oracle.RuleStep, counts[countSteps])
+	checks.Add(oracle.RuleSchedule, counts[countFiring])
+	checks.Add(oracle.RuleIdle, counts[countIdle])
+	checks.Add(oracle.RulePoison, counts[countPoison])
+	checks.Add(oracle.RuleHung, counts[countHung])
+	checks.Add(oracle.RulePrunedKey, counts[countPruned])
+	checks.Add(oracle.RuleRestoreEffect, counts[countWorkflow]+counts[countRetried])
+	return checks.Counts()
 }
 
 // Drain stops submitting and waits for unfinished tasks. Call it after the last fault.
