@@ -149,7 +149,12 @@
 //   - operation, coverage: A valid request fails permanently, a kind of work never ran, or no task was stolen from a
 //     lane.
 //
+// [RunReport.Rules] counts the checks of each rule whose premise occurred. A count of 0 does not fail a run.
+//
 // # Tests
+//
+// The simulation also runs package delivery, which has a rule for each promise of docs/guarantees.md. From 20 seeds on,
+// "make sim-cluster" fails if a rule was never checked.
 //
 //	go test -tags integration ./node/internal/nodetest -run TestChaos -seed 7  # virtual time: this run without disk faults, and the simulation
 //	make sim-cluster SEEDS=200                                                 # the simulation: package orders under overlapping faults

@@ -92,7 +92,7 @@ func (n *Node) InjectErrors(inject errorfs.InjectorFunc) {
 func (n *Node) StallLog(d time.Duration) {
 	n.c.t.Helper()
 	n.requireDiskFaults()
-	n.faults.stalledUntil.Store(time.Now().Add(d).UnixNano())
+	n.faults.stalledUntil.Store(max(n.faults.stalledUntil.Load(), time.Now().Add(d).UnixNano()))
 }
 
 // Files returns the sorted paths of the non-empty files that match a pattern, such as "state/*.sst".

@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/chaos"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/backup"
 	"github.com/quorate/quorate/node/internal/files"
@@ -137,11 +138,10 @@ func (s *simulation) cut(from, to *nodetest.Node, d time.Duration) {
 
 // stallLogs stalls the fsyncs of n, and usually of all nodes, so that heartbeats pass while nothing commits.
 func (s *simulation) stallLogs(n *nodetest.Node, d time.Duration) {
-	all := s.rng.IntN(4) > 0
-	for _, other := range s.era.members {
-		if all || other == n {
-			other.StallLog(d / 2)
-		}
+	if s.rng.IntN(4) > 0 {
+		s.stallAllLogs(d / 2)
+	} else {
+		n.StallLog(d / 2)
 	}
 }
 
@@ -174,6 +174,7 @@ var clockOffsets = []time.Duration{-48 * time.Hour, -5 * time.Minute, 2 * time.M
 func (s *simulation) setClock(n *nodetest.Node, offset, d time.Duration) {
 	logf("the clock of %s is off by %v", n.ID, offset)
 	s.scenarios.SettingWrongClock()
+	s.tellDelivery((*chaos.Delivery).ClockIsWrong)
 	s.clocks.Store(n.ID, offset)
 	s.after(d, func() { s.clocks.Delete(n.ID) })
 }
@@ -366,6 +367,7 @@ func (s *simulation) restore(completeUntil time.Time, source func() node.Restore
 	s.payments.Restoring()
 	resumeScenarios := s.scenarios.Restoring(completeUntil)
 	defer resumeScenarios(s.t.Context())
+	s.tellDelivery((*chaos.Delivery).Restoring)
 	s.endEra()
 	s.beginEra()
 	s.heldFormat = 0 // a restored ledger has the newest format

@@ -29,7 +29,7 @@ import (
 // operation every few seconds, schedules its end, and restarts failed nodes as a service manager would. A seed fixes
 // the configuration and the operations, but not the interleaving.
 //
-// Beside the rules of package orders, and those of package promise for the plain HTTP workers of package payments:
+// Beside the rules of packages orders and delivery, and those of package promise for the plain HTTP workers of package payments:
 //
 //   - crash: A node stops only for a repair or its removal, and always starts again.
 //   - unsettled: At the end, replicas are equal, outboxes are empty, and no repair, move or growth is open.
@@ -52,6 +52,7 @@ type simulation struct {
 	c        *nodetest.Cluster
 	load     *chaos.Orders
 	payments *chaos.Payments
+	delivery *chaos.Delivery
 	rng      *rand.Rand
 
 	scenarios *chaos.Scenarios
@@ -63,6 +64,7 @@ type simulation struct {
 	badDisk    int          // index of the only node that gets damaged, so that every shard keeps an intact quorum
 	grown      bool
 	restores   int
+	restarts   int
 	ledgerTime time.Time // the latest on any node
 	era        *era
 }
@@ -118,6 +120,7 @@ func simulate(t *testing.T, seed uint64) {
 		defer s.checkPromises()
 		s.startScenarios(seed, *duration, nil)
 		defer s.scenarios.Close()
+		defer s.startDelivery(seed)()
 		s.pass(8 * time.Second)
 		for range *duration / (2 * time.Second) {
 			s.pass(s.upTo(4 * time.Second))
@@ -243,6 +246,7 @@ func (s *simulation) exited(n *nodetest.Node, err error) {
 func (s *simulation) startAfter(n *nodetest.Node, d time.Duration) {
 	s.after(d, func() {
 		logf("start %s", n.ID)
+		s.restarts++
 		s.exited(n, n.TryRestart())
 	})
 }
@@ -261,6 +265,7 @@ func (s *simulation) finish() {
 		var payments sync.WaitGroup
 		defer payments.Wait()
 		payments.Go(s.payments.Finish)
+		payments.Go(s.delivery.Finish)
 		tasks, err := s.load.Finish(s.era.ctx)
 		logf("tasks: %v", tasks)
 		if err != nil && s.era.ctx.Err() == nil {
@@ -271,6 +276,7 @@ func (s *simulation) finish() {
 		s.pass(time.Second)
 	}
 	s.finishScenarios()
+	printChecks(map[string]int{"cluster/crash": s.restarts, "cluster/unsettled": 1, "cluster/stall": 1})
 	deadline := time.Now().Add(3 * time.Minute)
 	for err := s.settled(); err != nil; err = s.settled() {
 		if time.Now().After(deadline) {
@@ -287,7 +293,8 @@ func (s *simulation) finish() {
 func (s *simulation) checkPromises() {
 	s.payments.Close()
 	result := s.payments.Check()
-	logf("promise checks: %v, faults: %v", result.Checks, s.payments.Faults())
+	logf("faults of the payments: %v", s.payments.Faults())
+	printChecks(result.Rules)
 	aborted := s.t.Failed()
 	for _, v := range result.Violations {
 		if !aborted || v.Rule != "incomplete" {

@@ -257,17 +257,33 @@ func (s *siteSimulation) outage() {
 	stop := s.delayed.Work(s.t.Context())
 	s.await("the delayed tasks' copies", s.delayed.CopiesEnded)
 	stop()
-	retained := s.finishLocalTasks()
-	// A node takes more than a day without power for a clock step, which extends its retention.
-	s.powerOff(20 * time.Hour)
-	s.powerOff(20 * time.Hour)
-	s.await("the retention", retained)
+	s.outlastRetention()
 	for time.Now().Before(end) {
 		s.powerOff(s.upTo(20 * day))
 	}
 	logf("the outage ends")
 	s.inOutage = false
 	s.uplink.Plug()
+}
+
+// outlastRetention lets finished tasks expire in both clusters, and repeats the keys of those that must not expire yet.
+func (s *siteSimulation) outlastRetention() {
+	ctx := s.t.Context()
+	retained := s.finishLocalTasks()
+	keys := pick(s.rng, s.hub, s.site).NewKeys()
+	s.must(keys.Submit(ctx))
+	s.must(keys.Cancel(ctx))
+	s.must(keys.Submit(ctx)) // these tasks end a day later, and their retention counts from then
+	// A node takes more than a day without power for a clock step, which extends its retention.
+	s.powerOff(23 * time.Hour)
+	s.await("the keys", keys.Cancel)
+	s.powerOff(23 * time.Hour)
+	s.await("the retention", retained)
+	s.await("the keys", keys.Repeat)
+	printChecks(keys.Checks())
+	for _, v := range keys.Check() {
+		s.report(v.Rule, "task %s: %s", v.Task, v.Detail)
+	}
 }
 
 // finishLocalTasks ends a task in each cluster. The function that it returns fails until retention has deleted both.
@@ -322,6 +338,8 @@ func (s *siteSimulation) checkEnd() {
 }
 
 func (s *siteSimulation) checkLoads() {
+	printChecks(s.steady.Checks())
+	printChecks(s.delayed.Checks())
 	for _, v := range append(s.steady.Check(), s.delayed.Check()...) {
 		s.report(v.Rule, "task %s: %s", v.Task, v.Detail)
 	}
