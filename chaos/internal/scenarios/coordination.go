@@ -22,10 +22,10 @@ func (s *scenario) reservations() {
 		queue = append(queue, must(s.admin.Reserve(s.ctx, r, 0)))
 		s.sleep(pollInterval) // simultaneous requests are ordered by trust
 	}
-	docs := must(s.admin.Reserve(s.ctx, request("c", "exclusive", "docs/"), 0))
+	docs := must(s.admin.Reserve(s.ctx, request("c", "exclusive", "notes/"), 0))
 	s.expect("a reservation of other files", docs.State, api.ReservationHeld)
-	s.expectRefusal("a deadlock", errOf(s.admin.Reserve(s.ctx, request("a", "exclusive", "docs/a.md"), 0)), "circular_wait")
-	impatient := request("e", "shared", "docs/a.md")
+	s.expectRefusal("a deadlock", errOf(s.admin.Reserve(s.ctx, request("a", "exclusive", "notes/a.md"), 0)), "circular_wait")
+	impatient := request("e", "shared", "notes/a.md")
 	impatient.NoWait = true
 	s.expectRefusal("a conflict without a wait", errOf(s.admin.Reserve(s.ctx, impatient, 0)), "reserved")
 	var epoch uint64
@@ -40,10 +40,10 @@ func (s *scenario) reservations() {
 		epoch = granted
 		check(s.admin.Release(s.ctx, queue[i].ReservationID, ""))
 	}
-	brief := request("e", "exclusive", "docs/a.md")
+	brief := request("e", "exclusive", "notes/a.md")
 	brief.TTLSeconds = 3
 	must(s.admin.Reserve(s.ctx, brief, 0))
-	next := must(s.admin.Reserve(s.ctx, request("f", "exclusive", "docs/**"), 0))
+	next := must(s.admin.Reserve(s.ctx, request("f", "exclusive", "notes/**"), 0))
 	check(s.admin.Release(s.ctx, docs.ReservationID, ""))
 	s.eventually("the reservation behind one that expires", func() any { return s.reservation(next).State }, api.ReservationHeld)
 	s.keep("the last reservation", func() any { return s.reservation(next).State })

@@ -94,7 +94,7 @@ func (s *scenario) scheduleMissed() {
 	for _, missed := range policies {
 		must(s.admin.PutSchedule(s.ctx, s.tickSchedule(missed, missed, api.OverlapAllow)))
 	}
-	s.sleep(6 * tick)
+	s.sleep(15 * tick) // long enough to meet an outage
 	for _, missed := range policies {
 		s.awaitFiring(missed)
 		progress := must(s.admin.Schedule(s.ctx, s.fleet, missed))

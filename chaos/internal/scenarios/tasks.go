@@ -14,6 +14,13 @@ func after(ids ...string) func(*api.TaskSpec) { return func(t *api.TaskSpec) { t
 // dependencies joins a quick and a slow task, and lets a failure pass down a chain that is then retried.
 func (s *scenario) dependencies() {
 	var repaired atomic.Bool
+	quick := s.submit("quick")
+	slow := s.submit("slow")
+	join := s.submit("join", after(quick, slow))
+	fragile := s.submit("fragile", after(join))
+	next := s.submit("next", after(quick, fragile))
+	last := s.submit("last", after(next))
+	skipped := s.submit("skipped", after(fragile), func(t *api.TaskSpec) { t.OnDependencyFailure = "skip" })
 	s.serve(func(a *attempt) any {
 		if a.Target == "slow" || a.Target == "fragile" {
 			a.wait(signalStep("end#1"))
@@ -23,13 +30,6 @@ func (s *scenario) dependencies() {
 		}
 		return noteTarget(a)
 	})
-	quick := s.submit("quick")
-	slow := s.submit("slow")
-	join := s.submit("join", after(quick, slow))
-	fragile := s.submit("fragile", after(join))
-	next := s.submit("next", after(quick, fragile))
-	last := s.submit("last", after(next))
-	skipped := s.submit("skipped", after(fragile), func(t *api.TaskSpec) { t.OnDependencyFailure = "skip" })
 	s.await(quick, "completed")
 	s.sleep(quietPeriod)
 	s.expect("a task with an open dependency", s.states(join), "submitted")

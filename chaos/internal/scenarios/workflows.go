@@ -72,7 +72,7 @@ func (s *scenario) sharedChild() {
 	s.awaitResult(s.submit("third"), "result")
 }
 
-// rewind retries a failed workflow, from its failure or from an earlier step, and then forks it.
+// rewind retries a failed workflow, from its failure and then from an earlier step, and then forks it.
 func (s *scenario) rewind() {
 	var repaired atomic.Bool
 	s.serve(func(a *attempt) any {
@@ -89,6 +89,7 @@ func (s *scenario) rewind() {
 		if step := a.wait(a.child("fragile")); step.State != api.StepDone {
 			a.fail(step.Error)
 		}
+		a.wait(signalStep("review#1"))
 		return signal.Value
 	})
 	steps := []string{"main/plan", "sound/work", "main/draft", "fragile/work"}
@@ -97,19 +98,20 @@ func (s *scenario) rewind() {
 	s.await(id, "failed")
 	s.expect("dead letters", s.targets(api.TaskFilter{DeadLetters: true}), "[main]")
 	repaired.Store(true)
-	drafts := 1 + s.rng.IntN(2)
-	if drafts == 1 {
-		s.retry(id)
-	} else {
-		repeatable(errOf(s.admin.RetryFrom(s.ctx, id, "draft")), "bad_state")
-	}
+	s.retry(id)
+	s.awaitStep(id, "review#1")
+	s.expect("runs of the steps after a retry", s.runsOf(steps...), []int{1, 1, 1, 1})
+	s.cancel(id)
+	s.await(id, "cancelled")
+	repeatable(errOf(s.admin.RetryFrom(s.ctx, id, "draft")), "bad_state")
+	s.signal(id, "review", true)
 	s.awaitResult(id, "once")
-	s.expect("runs of the steps after a retry", s.runsOf(steps...), []int{1, 1, drafts, 1})
+	s.expect("runs of the steps after a retry from the draft", s.runsOf(steps...), []int{1, 1, 2, 2})
 	request := api.ForkRequest{FromStep: "draft", Key: "fork"}
 	fork := must(s.admin.Fork(s.ctx, id, request)).TaskID
 	s.expect("a repeated fork", must(s.admin.Fork(s.ctx, id, request)).TaskID, fork)
 	s.awaitResult(fork, "once")
-	s.expect("runs of the steps after a fork", s.runsOf(steps...), []int{1, 1, drafts + 1, 2})
+	s.expect("runs of the steps after a fork", s.runsOf(steps...), []int{1, 1, 3, 3})
 }
 
 // undo rolls back a workflow with three undo steps and a child's. One undo fails until the rollback is retried.
