@@ -2,7 +2,6 @@ package lease
 
 import (
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -59,10 +58,10 @@ const (
 // Usage tracks an agent's usage of its concurrency limits. The Holdings lock guards it.
 type Usage struct {
 	Limits
-	Asking   sync.Mutex // acquired before the Holdings lock
-	wake     func()     // wakes waiting lease calls when a capability has capacity again
-	queries  uint64     // number of queries from peers
-	alone    bool       // the result of the last complete query, unless a peer has queried since
+	Asking   chan struct{} // a lock of capacity 1 that is held during queries; acquired before the Holdings lock
+	wake     func()        // wakes waiting lease calls when a capability has capacity again
+	queries  uint64        // number of queries from peers
+	alone    bool          // the result of the last complete query, unless a peer has queried since
 	promises map[uint64]time.Time
 	// Others is the number of tasks held or reserved on peers, as of the last query.
 	Others     int
@@ -78,7 +77,7 @@ func (h *Holdings) Limit(agent string, a Limits, wake func()) {
 		delete(h.mu.byCap, agent)
 		return
 	}
-	u := &Usage{Limits: a, wake: wake, promises: map[uint64]time.Time{}, othersCaps: make([]int, len(a.Caps))}
+	u := &Usage{Limits: a, Asking: make(chan struct{}, 1), wake: wake, promises: map[uint64]time.Time{}, othersCaps: make([]int, len(a.Caps))}
 	if old := h.mu.uses[agent]; old != nil {
 		u.queries = old.queries + 1 // makes the responses to queries in flight stale
 	}

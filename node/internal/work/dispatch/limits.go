@@ -72,8 +72,11 @@ func (d *Dispatcher) reserveCapacity(ctx context.Context, s *agentSlot, want int
 	if u == nil {
 		return 0, nil, true // the agent is registering again
 	}
-	u.Asking.Lock() // serializes queries, because each result replaces the last
-	defer u.Asking.Unlock()
+	u.Asking <- struct{}{} // serializes queries, because each result replaces the last
+	defer func() { <-u.Asking }()
+	if open, _ := d.holds.Open(s.agent, s.caps, want); len(open) == 0 && u.Others == 0 {
+		return 0, nil, true // releasing a reservation would wake the waiting calls, including this one
+	}
 	if room = d.holds.SetAside(s.agent, want, limit); room == 0 {
 		return 0, nil, u.Others == 0
 	}
