@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/caller"
 	"github.com/quorate/quorate/chaos/internal/promise"
 	"github.com/quorate/quorate/node/api"
 )
@@ -36,16 +37,16 @@ type payment struct {
 }
 
 func (l *Load) newPayment(key string) payment {
-	p := payment{key: key, lease: shortLease, declared: l.oneIn(2), undoable: l.oneIn(4)}
-	switch l.draw(7) {
+	p := payment{key: key, lease: shortLease, declared: l.OneIn(2), undoable: l.OneIn(4)}
+	switch l.Draw(7) {
 	case 0, 1, 2:
 		p.lease = longLease
 		p.declared = false
-		p.cancelled = l.oneIn(3)
+		p.cancelled = l.OneIn(3)
 	case 3:
 		p.cancelled = true
 	case 4:
-		p.attemptTimeout = time.Second + l.upTo(shortLease)
+		p.attemptTimeout = time.Second + l.UpTo(shortLease)
 	}
 	return p
 }
@@ -83,50 +84,31 @@ func (l *Load) buy(ctx context.Context, p payment) {
 		case <-ctx.Done():
 		}
 	} else {
-		id = l.submit(ctx, p)
+		id = l.Submit(ctx, p.spec())
 	}
 	if p.cancelled {
 		helpers.Go(func() { l.cancelSoon(ctx, p, id) })
 	}
-	l.awaitEnd(ctx, p, id)
-}
-
-// submit returns the task's ID, or "" if ctx has ended.
-func (l *Load) submit(ctx context.Context, p payment) string {
-	for {
-		var verdict api.SubmitVerdict
-		if err := l.call(ctx, http.MethodPost, "/v1/tasks", p.spec(), &verdict); err == nil || !sleep(ctx, retryPause) {
-			return verdict.TaskID
-		}
+	if task := l.AwaitEnd(ctx, id); task != nil {
+		l.history.Record(promise.Event{Kind: promise.End, Key: p.key, TaskID: id, State: task.State})
 	}
 }
 
 func (l *Load) cancelSoon(ctx context.Context, p payment, id string) {
-	if sleep(ctx, l.upTo(p.lease)) {
+	if caller.Sleep(ctx, l.UpTo(p.lease)) {
 		l.history.Record(promise.Event{Kind: promise.Cancel, Key: p.key, TaskID: id})
 		select {
 		case l.cancelling <- struct{}{}:
 		default:
 		}
-		l.post(ctx, "/v1/tasks/"+id+"/cancel", struct{}{})
-	}
-}
-
-func (l *Load) awaitEnd(ctx context.Context, p payment, id string) {
-	for more := ctx.Err() == nil; more; more = sleep(ctx, retryPause) {
-		var task api.Task
-		err := l.call(ctx, http.MethodGet, "/v1/tasks/"+id+"?wait=5s", nil, &task)
-		if err == nil && task.CompletedAt != nil {
-			l.history.Record(promise.Event{Kind: promise.End, Key: p.key, TaskID: id, State: task.State})
-			return
-		}
+		l.Post(ctx, "/v1/tasks/"+id+"/cancel", struct{}{})
 	}
 }
 
 // declareUntilDone performs a declared payment, with a new process for each attempt, as under a supervisor. It offers
 // the task's ID to the channel declared.
 func (l *Load) declareUntilDone(ctx context.Context, p payment, declared chan<- string) {
-	for attempt := 1; ctx.Err() == nil; sleep(ctx, 2*retryPause) {
+	for attempt := 1; ctx.Err() == nil; caller.Sleep(ctx, 2*caller.RetryPause) {
 		request := &api.ActionRequest{TaskSpec: p.spec(), AgentID: "customer-" + p.key, InstanceID: fmt.Sprint(attempt)}
 		granted := l.declare(ctx, request)
 		if granted.TaskID != "" {
@@ -153,7 +135,7 @@ func (l *Load) declare(ctx context.Context, request *api.ActionRequest) promise.
 		} `json:"actions"`
 	}
 	sent := time.Now()
-	if err := l.call(ctx, http.MethodPost, "/v1/actions", []*api.ActionRequest{request}, &response); err != nil || len(response.Actions) != 1 {
+	if err := l.Call(ctx, http.MethodPost, "/v1/actions", []*api.ActionRequest{request}, &response); err != nil || len(response.Actions) != 1 {
 		return promise.Event{}
 	}
 	verdict := response.Actions[0]

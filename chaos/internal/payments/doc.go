@@ -4,7 +4,8 @@
 // A payment is queued for a polling worker or declared by its own agent. It has a verifier or a rollback hook. Some
 // have an attempt timeout, and some are cancelled. All requests go to random nodes, and are delayed and duplicated.
 //
-// A worker sometimes releases its payment with a delay, or hands it off. Otherwise a holder follows one plan for each attempt:
+// A worker sometimes releases its payment with a delay, or hands it off before or after paying. Otherwise a holder
+// follows one plan for each attempt:
 //
 //   - silent: It sends no start and no renewal.
 //   - late: It renews around the end of its lease, so that the renewal races with the expiry.

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/caller"
 	"github.com/quorate/quorate/chaos/internal/promise"
 	"github.com/quorate/quorate/node/api"
 )
@@ -51,14 +52,14 @@ func (h *holder) run(ctx context.Context, attempt int) {
 		h.followPlan(ctx)
 		h.sleepUntil(h.until.Add(-lastMoment))
 	}
-	declines := hostile() && l.oneIn(3)
+	declines := hostile() && l.OneIn(3)
 	paid := !declines && l.payBefore(h.until, h.event(promise.Effect))
 	outcome := api.Settlement{Verdict: api.VerdictComplete}
 	if !paid {
 		outcome = api.Settlement{Verdict: api.VerdictFail, NotDone: true, Error: "the payment was not sent"}
 	}
 	if hostile() {
-		switch l.draw(6) {
+		switch l.Draw(6) {
 		case 0, 1:
 			return // it has crashed
 		case 2:
@@ -74,13 +75,13 @@ func (h *holder) run(ctx context.Context, attempt int) {
 func (h *holder) begin(ctx context.Context) bool {
 	l := h.load
 	switch {
-	case h.declared && l.oneIn(6): // as SDKs before version 0.3.0 do for all tasks of their agent after a lost poll
+	case h.declared && l.OneIn(6): // as SDKs before version 0.3.0 do for all tasks of their agent after a lost poll
 		unreceived := api.Settlement{TaskID: h.grant.TaskID, Epoch: h.grant.Epoch, Verdict: api.VerdictRelease, NotDone: true, Error: "the lease was not received"}
-		l.post(ctx, "/v1/leases/settle", map[string]any{"agent_id": h.grant.Agent, "outcomes": []api.Settlement{unreceived}})
-	case !h.declared && l.oneIn(4):
-		h.report(ctx, api.Settlement{Verdict: api.VerdictRelease, NotDone: true, RetryAfterSeconds: l.upTo(maxReleaseDelay).Seconds()})
+		l.Post(ctx, "/v1/leases/settle", map[string]any{"agent_id": h.grant.Agent, "outcomes": []api.Settlement{unreceived}})
+	case !h.declared && l.OneIn(4):
+		h.report(ctx, api.Settlement{Verdict: api.VerdictRelease, NotDone: true, RetryAfterSeconds: l.UpTo(maxReleaseDelay).Seconds()})
 		return false
-	case !h.declared && h.lease == shortLease && l.oneIn(3):
+	case !h.declared && h.lease == shortLease && l.OneIn(3):
 		return h.handOff(ctx)
 	}
 	return true
@@ -89,7 +90,7 @@ func (h *holder) begin(ctx context.Context) bool {
 // followPlan passes the time before the effect in one of the ways that the package documentation lists.
 func (h *holder) followPlan(ctx context.Context) {
 	l := h.load
-	plan := l.draw(6)
+	plan := l.Draw(6)
 	switch {
 	case h.endsEarly && plan > 1:
 		h.repeat = nil // it needs a log entry, so it cannot overtake one
@@ -98,7 +99,7 @@ func (h *holder) followPlan(ctx context.Context) {
 	case plan <= 2:
 		h.renewLate(ctx)
 	case plan <= 4:
-		h.renewSteadily(ctx, l.upTo(maxSteadyTime))
+		h.renewSteadily(ctx, l.UpTo(maxSteadyTime))
 	default:
 		h.pause()
 		h.renew(ctx)
@@ -106,8 +107,8 @@ func (h *holder) followPlan(ctx context.Context) {
 }
 
 func (h *holder) renewLate(ctx context.Context) {
-	for range 1 + h.load.draw(maxLateRenewals) {
-		offset := earliestLateRenewal + h.load.upTo(latestLateRenewal-earliestLateRenewal)
+	for range 1 + h.load.Draw(maxLateRenewals) {
+		offset := earliestLateRenewal + h.load.UpTo(latestLateRenewal-earliestLateRenewal)
 		if !h.sleepUntil(h.until.Add(offset)) || !h.renew(ctx) {
 			return
 		}
@@ -116,7 +117,7 @@ func (h *holder) renewLate(ctx context.Context) {
 
 func (h *holder) renewSteadily(ctx context.Context, d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end); {
-		if !sleep(h.load.hostile, steadyInterval) || !h.renew(ctx) {
+		if !caller.Sleep(h.load.hostile, steadyInterval) || !h.renew(ctx) {
 			return
 		}
 	}
@@ -125,7 +126,7 @@ func (h *holder) renewSteadily(ctx context.Context, d time.Duration) {
 // pause stops the holder until after its lease, as SIGSTOP or a suspend would.
 func (h *holder) pause() {
 	l := h.load
-	if h.sleepUntil(h.until.Add(l.upTo(maxPause))) {
+	if h.sleepUntil(h.until.Add(l.UpTo(maxPause))) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.pauses++
@@ -133,25 +134,25 @@ func (h *holder) pause() {
 }
 
 // sleepUntil returns false, and earlier, once the faults are over.
-func (h *holder) sleepUntil(t time.Time) bool { return sleep(h.load.hostile, time.Until(t)) }
+func (h *holder) sleepUntil(t time.Time) bool { return caller.Sleep(h.load.hostile, time.Until(t)) }
 
 // renew sends one of the requests that extend a lease. It returns false if the lease has certainly ended.
 func (h *holder) renew(ctx context.Context) bool {
 	l := h.load
-	if h.repeat != nil && l.oneIn(2) {
+	if h.repeat != nil && l.OneIn(2) {
 		h.extend(h.repeat(ctx))
 		return true
 	}
 	claim := api.Claim{AgentID: h.grant.Agent, Epoch: h.grant.Epoch}
-	if l.oneIn(12) {
+	if l.OneIn(12) {
 		claim.LeaseSeconds = (h.lease + shortLease).Seconds()
 	}
 	verbs := []string{"renew", "renew", "progress", "start"}
 	var renewal api.Renewal
-	node := l.anyNode()
+	node := l.AnyNode()
 	sent := time.Now()
-	err := callNode(ctx, node, http.MethodPost, "/v1/tasks/"+h.grant.TaskID+"/"+verbs[l.draw(len(verbs))], claim, &renewal)
-	if code := codeOf(err); code == "stale_lease" || code == "task_in_doubt" {
+	err := caller.CallNode(ctx, node, http.MethodPost, "/v1/tasks/"+h.grant.TaskID+"/"+verbs[l.Draw(len(verbs))], claim, &renewal)
+	if code := caller.CodeOf(err); code == "stale_lease" || code == "task_in_doubt" {
 		l.history.Record(h.event(promise.Rejection))
 		return false
 	}
@@ -176,16 +177,5 @@ func (h *holder) report(ctx context.Context, outcome api.Settlement) {
 	h.load.history.Record(e)
 	outcome.TaskID = e.TaskID
 	outcome.Epoch = e.Epoch
-	request := map[string]any{"agent_id": e.Agent, "outcomes": []api.Settlement{outcome}}
-	for more := true; more; more = sleep(ctx, retryPause) {
-		var response struct {
-			Outcomes []api.SettleVerdict `json:"outcomes"`
-		}
-		if err := h.load.call(ctx, http.MethodPost, "/v1/leases/settle", request, &response); err != nil || len(response.Outcomes) != 1 {
-			continue
-		}
-		if problem := response.Outcomes[0].Error; problem == nil || problem.Retry == api.RetryNo {
-			return
-		}
-	}
+	h.load.Settle(ctx, e.Agent, outcome)
 }

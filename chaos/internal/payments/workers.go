@@ -4,9 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/caller"
 	"github.com/quorate/quorate/chaos/internal/promise"
 	"github.com/quorate/quorate/node/api"
 )
@@ -44,7 +44,7 @@ type leased struct {
 // recordPromise records a response that has just arrived, and returns its event.
 func (l *Load) recordPromise(kind promise.Kind, agent string, sent time.Time, t terms) promise.Event {
 	e := promise.Event{Kind: kind, Key: t.Key, TaskID: t.TaskID, Agent: agent, Epoch: t.Epoch, Node: t.node, Sent: sent, At: time.Now()}
-	e.Until = promise.PromisedEnd(sent, e.At, seconds(t.LeaseSeconds), t.ExpiresAt)
+	e.Until = promise.PromisedEnd(sent, e.At, caller.Seconds(t.LeaseSeconds), t.ExpiresAt)
 	l.history.Record(e)
 	return e
 }
@@ -67,12 +67,7 @@ func (l *Load) poll(ctx context.Context, agent string, actions ...string) {
 			Tasks []leased `json:"tasks"`
 		}
 		sent := time.Now()
-		err := l.call(ctx, http.MethodPost, "/v1/leases", api.LeaseRequest{AgentID: agent, Max: maxLeases, WaitSeconds: pollWait.Seconds()}, &response)
-		if codeOf(err) == "agent_not_registered" { // at first, and after a restore
-			l.post(ctx, "/v1/agents/register", manifest)
-		}
-		if err != nil {
-			sleep(ctx, retryPause)
+		if l.Poll(ctx, l.AnyNode(), manifest, maxLeases, pollWait, &response) != nil {
 			continue
 		}
 		for _, task := range response.Tasks {
@@ -84,12 +79,12 @@ func (l *Load) poll(ctx context.Context, agent string, actions ...string) {
 func (l *Load) perform(ctx context.Context, agent string, sent time.Time, task leased) {
 	if task.Action == payAction {
 		granted := l.recordPromise(promise.Grant, agent, sent, task.terms)
-		h := &holder{load: l, grant: granted, until: granted.Until, lease: seconds(task.LeaseSeconds), endsEarly: task.EndsEarly}
+		h := &holder{load: l, grant: granted, until: granted.Until, lease: caller.Seconds(task.LeaseSeconds), endsEarly: task.EndsEarly}
 		h.run(ctx, task.Attempt)
 		return
 	}
 	result := l.runHook(task)
-	l.post(ctx, "/v1/tasks/"+task.TaskID+"/complete", map[string]any{"agent_id": agent, "epoch": task.Epoch, "result": result})
+	l.Post(ctx, "/v1/tasks/"+task.TaskID+"/complete", map[string]any{"agent_id": agent, "epoch": task.Epoch, "result": result})
 }
 
 // runHook verifies or undoes a payment at the target, and returns the hook's result.

@@ -60,6 +60,14 @@ func (c *Cluster) HTTP(token string) *http.Client {
 	return &http.Client{Transport: bearer{c.clientHost().HTTP().Transport, token}}
 }
 
+// BusyTransport returns an administrator's transport for many concurrent requests. It keeps its idle connections, whose
+// TLS handshakes would cost more than the requests.
+func (c *Cluster) BusyTransport() http.RoundTripper {
+	transport := c.clientHost().HTTP().Transport.(*http.Transport)
+	transport.MaxIdleConnsPerHost = 64
+	return bearer{transport, c.AdminToken}
+}
+
 type bearer struct {
 	next  http.RoundTripper
 	token string

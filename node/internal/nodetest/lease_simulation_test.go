@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -16,8 +17,8 @@ import (
 )
 
 // A broken promise needs a fault at the right node while the cluster is otherwise well enough to make promises.
-// Overlapping faults at random nodes rarely give that. The lease simulation runs only the payments, on one shard, and
-// injects each of these faults once, in random order, at the leader or a follower.
+// Overlapping faults at random nodes rarely give that. The lease simulation runs only the payments and the model, on one
+// shard. It injects each of these faults once, in random order, at the leader or a follower.
 var leaseFaults = map[string]func(s *simulation, leader, follower *nodetest.Node){
 	"leader crash":   func(s *simulation, leader, _ *nodetest.Node) { s.kill(leader, s.upTo(3*time.Second)) },
 	"follower crash": func(s *simulation, _, follower *nodetest.Node) { s.kill(follower, s.upTo(time.Second)) },
@@ -35,8 +36,9 @@ func TestLeaseSimulation(t *testing.T) {
 	nodetest.SkipUnderRace(t)
 	seed := cmp.Or(*seed, uint64(rand.Uint32()))
 	s := &simulation{rng: rand.New(rand.NewPCG(seed, 2))}
-	options := nodetest.Options{Shards: 1, Latency: 10 * time.Millisecond, DiskFaults: true, Config: func(cfg *node.Config) {
-		cfg.AutoApprove = []string{"pay:counter"}
+	secure := seed%2 == 1 // only a cluster with a key can proxy model calls
+	options := nodetest.Options{Shards: 1, Secure: secure, Latency: 10 * time.Millisecond, DiskFaults: true, Config: func(cfg *node.Config) {
+		cfg.AutoApprove = []string{"pay:counter", "buy:tokens"}
 		cfg.Now = offsetClock(&s.clocks, cfg.NodeID)
 	}}
 	defer watchProgress(&s.ticks)()
@@ -45,11 +47,13 @@ func TestLeaseSimulation(t *testing.T) {
 		s.c = c
 		s.beginEra()
 		defer s.endEra()
-		s.payments = chaos.StartPayments(t.Context(), seed, c.URLs(), c.HTTP("").Transport)
+		s.payments = chaos.StartPayments(t.Context(), seed, c.URLs(), c.BusyTransport())
 		defer s.checkPromises()
+		s.startModel(seed, !secure)
+		defer s.checkModel()
 		names := slices.Sorted(maps.Keys(leaseFaults))
 		for _, i := range s.rng.Perm(len(names)) {
-			s.pass(6*time.Second + s.upTo(4*time.Second))
+			s.passCalmly(6*time.Second + s.upTo(4*time.Second))
 			leader := c.Leader(1)
 			logf("seed %d: %s, with the leader %s", seed, names[i], leader.ID)
 			leaseFaults[names[i]](s, leader, pick(s.rng, c.Running(leader)...))
@@ -57,8 +61,11 @@ func TestLeaseSimulation(t *testing.T) {
 				s.pass(loopInterval)
 			}
 		}
-		s.pass(15 * time.Second)
-		s.payments.Finish()
+		s.passCalmly(15 * time.Second)
+		var payments sync.WaitGroup
+		payments.Go(s.payments.Finish)
+		s.model.finish()
+		payments.Wait()
 		c.VerifyLedgers()
 	})
 }
@@ -103,6 +110,7 @@ func (s *simulation) restoreLater(_, _ *nodetest.Node) {
 		n.Kill()
 	}
 	s.payments.Restoring()
+	s.model.restoring()
 	s.pass(6 * time.Second) // longer than a duplicate is delayed, but shorter than some leases
 	s.c.Restore(node.RestoreConfig{Backup: backup})
 	s.pass(10 * time.Second)

@@ -103,6 +103,7 @@ func (s *simulation) stop(n *nodetest.Node, d time.Duration) {
 }
 
 func (s *simulation) cutPower(n *nodetest.Node, d time.Duration) {
+	s.model.ifSpending((*chaos.Spending).MayHaveLostCalls)
 	n.PowerCut(pick(s.rng, nil, s.rng))
 	s.startAfter(n, d)
 }
@@ -186,6 +187,7 @@ func (s *simulation) damage(d time.Duration, spoil func(n *nodetest.Node, path s
 	}
 	n := s.c.Nodes[s.badDisk]
 	s.era.damaged = n
+	s.model.ifSpending((*chaos.Spending).MayLoseCalls)
 	if n.Up() && s.rng.IntN(3) == 0 {
 		pick(s.rng, s.kill, s.stop)(n, d)
 	}
@@ -254,6 +256,7 @@ func (s *simulation) drain(n *nodetest.Node, d time.Duration) {
 func (s *simulation) remove(n *nodetest.Node, _ time.Duration) {
 	if s.era.mayLeave(n) {
 		s.era.leaving[n] = "remove"
+		s.model.ifSpending((*chaos.Spending).MayLoseCalls)
 		s.request("remove "+n.ID, func(ctx context.Context) error { return nodetest.Err(s.c.Admin.ChangeNode(ctx, n.ID, "remove")) })
 	}
 }
@@ -368,6 +371,7 @@ func (s *simulation) restore(completeUntil time.Time, source func() node.Restore
 	resumeScenarios := s.scenarios.Restoring(completeUntil)
 	defer resumeScenarios(s.t.Context())
 	s.tellDelivery((*chaos.Delivery).Restoring)
+	s.model.restoring()
 	s.endEra()
 	s.beginEra()
 	s.heldFormat = 0 // a restored ledger has the newest format

@@ -53,6 +53,7 @@ type simulation struct {
 	load     *chaos.Orders
 	payments *chaos.Payments
 	delivery *chaos.Delivery
+	model    model
 	rng      *rand.Rand
 
 	scenarios *chaos.Scenarios
@@ -116,11 +117,13 @@ func simulate(t *testing.T, seed uint64) {
 		defer s.load.Close()
 		defer func() { printChecks(s.load.Checks()) }()
 		s.load.StartMistakes(t.Context())
-		s.payments = chaos.StartPayments(t.Context(), seed, c.URLs()[:founders], c.HTTP(c.AdminToken).Transport)
+		s.payments = chaos.StartPayments(t.Context(), seed, c.URLs()[:founders], c.BusyTransport())
 		defer s.checkPromises()
 		s.startScenarios(seed, *duration, nil)
 		defer s.scenarios.Close()
 		defer s.startDelivery(seed)()
+		s.startModel(seed, seed%4 == 3)
+		defer s.checkModel()
 		s.pass(8 * time.Second)
 		for range *duration / (2 * time.Second) {
 			s.pass(s.upTo(4 * time.Second))
@@ -139,7 +142,7 @@ func (s *simulation) drawOptions() nodetest.Options {
 		Latency: 10 * time.Millisecond, DiskFaults: true,
 		MaxFormat: func(string) uint8 { return ledger.FormatNow }, // so that AwaitReady accepts a held format
 		Config: func(cfg *node.Config) {
-			cfg.AutoApprove = []string{"pay:bank", "debit:bank", "wire:bank", "pay:counter"}
+			cfg.AutoApprove = []string{"pay:bank", "debit:bank", "wire:bank", "pay:counter", "buy:tokens"}
 			cfg.TaskCacheBytes = []int64{1, 8 << 10, 0}[cfg.NodeID[1]%3]
 			cfg.HoldFormat = int(s.heldFormat)
 			cfg.Now = offsetClock(&s.clocks, cfg.NodeID)
@@ -266,6 +269,7 @@ func (s *simulation) finish() {
 		defer payments.Wait()
 		payments.Go(s.payments.Finish)
 		payments.Go(s.delivery.Finish)
+		payments.Go(s.model.finish)
 		tasks, err := s.load.Finish(s.era.ctx)
 		logf("tasks: %v", tasks)
 		if err != nil && s.era.ctx.Err() == nil {

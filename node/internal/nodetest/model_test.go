@@ -1,0 +1,84 @@
+//go:build integration
+
+package nodetest_test
+
+import (
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/chaos"
+	"github.com/quorate/quorate/node/client"
+)
+
+// recoveryTime is how long after a fault the cluster may still be catching up.
+const recoveryTime = 2 * time.Second
+
+// model has the workloads that run beside the payments: ordinary leases with their handoffs, and money.
+type model struct {
+	jobs     *chaos.Jobs
+	spending *chaos.Spending
+}
+
+// startModel starts the workloads. To save time, only some seeds run the jobs, and only secure clusters spend money.
+// The cluster must approve buy:tokens automatically.
+func (s *simulation) startModel(seed uint64, withJobs bool) {
+	urls := s.c.URLs()[:founders]
+	connect := func() *client.Client { return s.c.Client(client.Config{URLs: urls}) }
+	transport := s.c.BusyTransport()
+	serve := func(provider http.Handler) string {
+		url, _ := s.c.Mock(provider)
+		return url
+	}
+	report := func(rule, format string, args ...any) {
+		if aborted := s.t.Failed(); !aborted || rule != "incomplete" {
+			s.report(rule, format, args...)
+		}
+	}
+	// Workloads with one seed would make the same choices.
+	s.model.jobs = chaos.StartJobs(s.t.Context(), chaos.JobsConfig{Seed: seed + 1<<32, URLs: urls, Transport: transport, Connect: connect, Idle: !withJobs, Report: report})
+	s.model.spending = chaos.StartSpending(s.t.Context(), chaos.SpendingConfig{Seed: seed + 2<<32, URLs: urls, Transport: transport, Serve: serve, HasKey: s.c.Key() != nil, Report: report})
+}
+
+// ifSpending tells the spending workload of a fault. The site simulation shares the faults, but has no model.
+func (m model) ifSpending(notify func(*chaos.Spending)) {
+	if m.spending != nil {
+		notify(m.spending)
+	}
+}
+
+func (m model) restoring() {
+	m.jobs.Restoring()
+	m.spending.Restoring()
+}
+
+// finish returns once the open tasks have ended. Call it after the last fault.
+func (m model) finish() {
+	var jobs sync.WaitGroup
+	defer jobs.Wait()
+	jobs.Go(m.jobs.Finish)
+	m.spending.Finish()
+}
+
+// checkModel stops the workloads and checks their histories.
+func (s *simulation) checkModel() {
+	s.model.jobs.Close()
+	s.model.spending.Close()
+	printChecks(s.model.jobs.Check())
+	printChecks(s.model.spending.Check())
+}
+
+// passCalmly runs the loop without a fault. If the only task shard keeps its leader, time limits apply to its leases.
+func (s *simulation) passCalmly(d time.Duration) {
+	s.pass(recoveryTime)
+	term := func() uint64 {
+		status, _ := s.c.Leader(1).Router().Store.ShardStatus(1)
+		return status.Term
+	}
+	before := term()
+	since := time.Now()
+	s.pass(d - recoveryTime)
+	if term() == before {
+		s.model.jobs.WasCalm(since)
+	}
+}
