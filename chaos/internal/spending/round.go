@@ -102,7 +102,8 @@ func (r *round) run() {
 	}
 	l.mu.Lock()
 	r.ended = time.Now()
-	if most := mostAtOnce(r.calls); r.budget.Open > 0 {
+	if r.budget.Open > 0 {
+		most := mostAtOnce(r.calls)
 		l.require(ruleOpen, most <= int(r.budget.Open), r, "the provider served %d calls at once, want at most %d", most, r.budget.Open)
 	}
 	l.mu.Unlock()

@@ -205,7 +205,8 @@ func (h *holder) callOnce(node wire.Client, b behaviour) response {
 		return failed
 	}
 	r.isSpent()
-	if admitted := billOf(r.calls, r.accountOf(c.task)).admissible; !r.lossy {
+	if !r.lossy {
+		admitted := billOf(r.calls, r.accountOf(c.task)).admissible
 		l.require(ruleRefusal, admitted*callTokens >= r.limit, r, "it refused a call after at most %d others", admitted)
 	}
 	return spent
