@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/forwarded"
 	"github.com/quorate/quorate/node/internal/egress/proxy"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -68,9 +69,9 @@ func (d *apiDrain) listen(l net.Listener) net.Listener {
 func (d *apiDrain) track(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		proxied := forwarded.Proxied(r)
-		if r.URL.Path == "/readyz" {
+		if isBalancerCheck(r) {
 			d.lastCheck.Store(new(time.Now()))
-		} else if proxied {
+		} else if proxied && r.URL.Path != "/readyz" {
 			d.lastProxied.Store(new(time.Now()))
 		}
 		if strings.HasPrefix(r.URL.Path, streaming.Prefix) || strings.HasPrefix(r.URL.Path, proxy.Prefix) { // these have their own drains
@@ -88,6 +89,16 @@ func (d *apiDrain) track(next http.Handler) http.Handler {
 		defer limiter.StopTracking(ctx)
 		next.ServeHTTP(w, r.WithContext(ctx))
 	})
+}
+
+// isBalancerCheck reports whether r may be a load balancer's health check. The CLI also requests /readyz, to choose
+// a node, but asks for the node list with it.
+func isBalancerCheck(r *http.Request) bool {
+	if r.URL.Path != "/readyz" {
+		return false
+	}
+	asked := r.Header.Get(api.NodesHeader)
+	return asked == "" || asked == api.NoNodes
 }
 
 // rejectWhileStopping tells a client that its request had no effect, and that another node can serve it.

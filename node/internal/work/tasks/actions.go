@@ -216,11 +216,11 @@ func (n *Tasks) awaitAction(ctx context.Context, c *task.Declare, v api.ActionVe
 }
 
 // awaitStateChange waits until the task leaves the given state, and reports whether it did. It watches the
-// local replica if there is one.
+// local replica if there is one. The wait ends when the node starts to drain, because a stop waits for the declaration.
 func (n *Tasks) awaitStateChange(ctx context.Context, id ledger.TaskID, from string) bool {
 	m := n.TaskShard(id.Shard())
 	if m == nil {
-		return n.pollStateChange(ctx, id, from)
+		return n.pollStateChange(ctx, id, from, n.Leaving)
 	}
 	for {
 		ch := m.Progress()
@@ -231,7 +231,7 @@ func (n *Tasks) awaitStateChange(ctx context.Context, id ledger.TaskID, from str
 		case <-ch:
 		case <-ctx.Done():
 			return false
-		case <-n.Ctx.Done():
+		case <-n.Leaving:
 			return false
 		}
 	}

@@ -55,7 +55,8 @@ func (n *Tasks) Follow(ctx context.Context, id string, seen api.Task, wait time.
 const remoteInterval = 200 * time.Millisecond
 
 // pollStateChange polls the shard's leader until the task leaves the given state, and reports whether it did.
-func (n *Tasks) pollStateChange(ctx context.Context, id ledger.TaskID, from string) bool {
+// It gives up when stop is closed.
+func (n *Tasks) pollStateChange(ctx context.Context, id ledger.TaskID, from string, stop <-chan struct{}) bool {
 	t := time.NewTicker(remoteInterval)
 	defer t.Stop()
 	for {
@@ -63,7 +64,7 @@ func (n *Tasks) pollStateChange(ctx context.Context, id ledger.TaskID, from stri
 		case <-t.C:
 		case <-ctx.Done():
 			return false
-		case <-n.Ctx.Done():
+		case <-stop:
 			return false
 		}
 		if x, err := n.readTask(ctx, id); err == nil && x.State != from {
@@ -80,7 +81,7 @@ func (n *Tasks) pollUntilFinished(ctx context.Context, id ledger.TaskID, from st
 	}
 	ended := make(chan struct{})
 	n.Background(func() {
-		for n.pollStateChange(ctx, id, from) {
+		for n.pollStateChange(ctx, id, from, n.Ctx.Done()) {
 			x, err := n.readTask(ctx, id)
 			if err == nil && isTerminal(x.State) {
 				close(ended)
