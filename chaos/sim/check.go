@@ -79,6 +79,9 @@ func (c *checker) appended(id uint64, shard uint32, entries []*pb.Entry, l *simL
 	for _, e := range entries {
 		prev, _ := l.Term(e.GetIndex() - 1) // must exist, or the append would have failed
 		key, sum := [2]uint64{e.GetIndex(), e.GetTerm()}, entrySum{hashOf(e.GetData()) + uint64(e.GetType()), prev}
+		if _, ok := t.entries[key]; ok {
+			c.s.checks.Checked(ruleLogMatching)
+		}
 		if known, ok := t.entries[key]; ok && known != sum {
 			c.s.failf("log matching: shard %d entry %d of term %d differs on node %d", shard, e.GetIndex(), e.GetTerm(), id)
 		}
@@ -106,6 +109,7 @@ func (c *checker) pendingChanges(id uint64, shard uint32, l *simLog) {
 			n++
 		}
 	}
+	c.s.checks.Checked(ruleOneChange)
 	if n > 1 {
 		c.s.failf("node %d shard %d has %d pending configuration changes", id, shard, n)
 	}
@@ -122,6 +126,7 @@ func (c *checker) leading(r *replica, term uint64) {
 	if known {
 		return
 	}
+	c.s.checks.Checked(ruleElectionSafety)
 	c.s.stats.Elections++
 	// By log matching, it is enough to check the last required entry.
 	for i := t.last; i > r.log.now.truncated; i-- {
@@ -129,6 +134,7 @@ func (c *checker) leading(r *replica, term uint64) {
 		if e.term == 0 || e.seen >= term {
 			continue
 		}
+		c.s.checks.Checked(ruleLeaderCompleteness)
 		if have, err := r.log.Term(i); err != nil || have != e.term {
 			c.s.failf("leader completeness: node %d leads shard %d in term %d without entry %d of term %d, committed by term %d",
 				r.n.id, r.shard, term, i, e.term, e.seen)
@@ -147,6 +153,7 @@ func (c *checker) sent(r *replica, m *pb.Message) {
 			return
 		}
 		t, key := c.shards[r.shard], [2]uint64{r.n.id, m.GetTerm()}
+		c.s.checks.Checked(ruleOneVote)
 		if who, ok := t.votes[key]; ok && who != m.GetTo() {
 			c.s.failf("node %d votes in shard %d term %d for node %d and for node %d", r.n.id, r.shard, m.GetTerm(), who, m.GetTo())
 		}
@@ -170,6 +177,7 @@ func (c *checker) applied(w *checkedMachine, e raftstore.Entry, outcomes [][]byt
 	}
 	sum := hashOf(e.Commands...)
 	if known, ok := t.committed[e.Index]; ok {
+		c.s.checks.Checked(ruleSameOrder)
 		if known.term != e.Term || known.data != sum {
 			c.s.failf("node %d shard %d applies an entry at %d (term %d) that differs from the one applied before (term %d)", w.n.id, w.shard, e.Index, e.Term, known.term)
 		}
@@ -238,6 +246,7 @@ func (c *checker) processed(r *replica) {
 		return
 	}
 	if known.node != d.node {
+		c.s.checks.Checked(ruleDigests)
 		c.s.stats.Comparisons++
 	}
 	if known.digest != d.digest || known.record != d.record {
@@ -275,6 +284,7 @@ func (c *checker) acknowledged(r *replica, op *op, index uint64) {
 			r.shard, op.n, r.n.id, index, have, len(voters))
 	}
 	t.floor = max(t.floor, index)
+	c.s.checks.Checked(ruleDurableOnMajority)
 	c.s.stats.Acknowledged++
 }
 
@@ -304,6 +314,7 @@ func (c *checker) read(r *replica, floor, index uint64) {
 		c.s.failf("stale read: node %d shard %d term %d returned index %d, but %d was observed before the read started", r.n.id, r.shard, at.Term, index, floor)
 	}
 	t.floor = max(t.floor, seen)
+	c.s.checks.Checked(ruleLinearizableRead)
 	c.s.stats.Reads++
 }
 

@@ -66,6 +66,7 @@ func (s *sim) onResult(r *replica, o *op, res raftstore.Result) {
 		if o.index != 0 {
 			s.failf("shard %d: command %d was rejected as not applied (%v), but was applied at %d", o.shard, o.n, res.Err, o.index)
 		}
+		s.checks.Checked(ruleRejected)
 		o.rejected = true
 	}
 }

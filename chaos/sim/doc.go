@@ -22,6 +22,7 @@
 //   - A leader has at most one pending configuration change.
 //   - All replicas apply each command once, in the same order, with the same outcome, and have
 //     equal digests at equal applied indexes.
+//   - A vote, a request for votes and an acknowledgement of entries are in the sender's synced log.
 //   - An acknowledged command is durable on a majority. A rejected command is never applied.
 //   - Reads and writes are linearizable.
 //   - An offered task has one holder, and former holders cannot act on it.

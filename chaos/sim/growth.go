@@ -212,7 +212,10 @@ func (m *growthModel) checkUnique(created *task.Declare) {
 	i := slices.IndexFunc(m.created, func(x *task.Declare) bool { return x.Spec.Key == created.Spec.Key })
 	if i < 0 {
 		m.created = append(m.created, created)
-	} else if other := m.created[i].ID; other != created.ID {
+		return
+	}
+	m.checks.Checked(ruleUniqueKey)
+	if other := m.created[i].ID; other != created.ID {
 		m.failf("key %s has task %s in shard %d and task %s in shard %d", created.Spec.Key, other, other.Shard(), created.ID, created.ID.Shard())
 	}
 }

@@ -47,6 +47,7 @@ func (c *checker) checkHolders(t *shardHistory, e raftstore.Entry, outcomes [][]
 			t.recordOffer(x)
 		case *task.HandoffAccept:
 			by, next = t.holders[x.ID], holder{x.Agent, o.Epoch}
+			c.s.checks.Checked(ruleHandoff)
 			c.s.stats.Handoffs++
 			if by.epoch == 0 || next.epoch <= by.epoch {
 				return fmt.Errorf("%s accepts task %s at epoch %d, but %s held it at epoch %d", x.Agent, o.ID, o.Epoch, by.agent, by.epoch)

@@ -98,6 +98,7 @@ func (c *checker) checkFleetLeaders(w *checkedMachine, e raftstore.Entry) {
 		if l.Leader == "" {
 			continue
 		}
+		c.s.checks.Checked(ruleFleetLeader)
 		term := fmt.Sprint(l.Fleet, " ", l.Term)
 		if who, known := t.ever[term]; known && who != l.Leader {
 			c.s.failf("shard %d index %d: term %d of %s is led by %s and %s", w.shard, e.Index, l.Term, l.Fleet, who, l.Leader)

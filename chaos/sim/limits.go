@@ -143,6 +143,7 @@ func (c *checker) checkLimit(w *checkedMachine, e raftstore.Entry, outcomes [][]
 	})
 	all, ofKey := slices.Concat(h.holders[:]...), map[string]uint32{}
 	for _, key := range all {
+		c.s.checks.Checked(ruleConcurrencyLimit)
 		if ofKey[key]++; ofKey[key] > limitRule.RunningEach || len(all) > int(limitRule.Running) {
 			c.s.failf("shard %d index %d: the limit is exceeded: tasks with the keys %v hold a slot", w.shard, e.Index, all)
 		}
@@ -153,6 +154,9 @@ func (c *checker) checkStart(key string) {
 	times := append(c.limit.starts[key], c.s.millis())
 	c.limit.starts[key] = times
 	c.s.stats.LimitedStarts++
+	if len(times) > int(limitRule.StartsEach) {
+		c.s.checks.Checked(ruleRateLimit)
+	}
 	if n := len(times) - 1 - int(limitRule.StartsEach); n >= 0 && c.s.millis()-times[n] < limitRule.WindowMillis-maxSkewMillis {
 		c.s.failf("the rate is exceeded: key %s started at %v", key, times[n:])
 	}
@@ -183,6 +187,7 @@ func (s *sim) checkSlotsAreFreed() {
 			}
 		}
 	}
+	s.checks.Checked(ruleSlotsFreed)
 	if _, u, _ := leader(0).Limit(limitName, ""); u.Running+u.Waiting > 0 {
 		s.failf("no task is left, but the limit counts %d running and %d waiting", u.Running, u.Waiting)
 	}

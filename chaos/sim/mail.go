@@ -54,6 +54,7 @@ func (c *checker) checkMessages(w *checkedMachine, e raftstore.Entry, outcomes [
 			return true
 		})
 	}
+	c.s.checks.Add(ruleMessages, len(t.messages))
 	if shown != len(t.messages) {
 		c.s.failf("shard %d index %d: %d messages are stored, want %d", w.shard, e.Index, shown, len(t.messages))
 	}

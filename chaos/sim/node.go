@@ -166,6 +166,9 @@ func (n *node) newMachine(shard uint32, write func([]byte)) raftstore.Machine {
 }
 
 func (n *node) open(shard uint32) {
+	if n.incarnation > 1 {
+		n.sim.checks.Checked(ruleReopens)
+	}
 	l, err := openLog(n, shard)
 	if err != nil {
 		n.sim.failf("node %d shard %d cannot be reopened: %v", n.id, shard, err)
@@ -214,6 +217,7 @@ func (r *replica) process() {
 func (r *replica) send(m *pb.Message) {
 	r.n.step("before send")
 	s := r.n.sim
+	s.check.promised(r, m)
 	s.check.sent(r, m)
 	if m.GetType() == pb.MsgSnap {
 		if _, busy := r.streams[m.GetTo()]; busy {

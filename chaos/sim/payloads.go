@@ -115,6 +115,7 @@ func (c *checker) checkContent(w *checkedMachine) {
 			isLive && (b.Affinity != s.Affinity || b.AffinityWaitMillis != s.AffinityWaitMillis || b.Parent != s.Parent):
 			wrong = "has the wrong affinity"
 		}
+		c.s.checks.Checked(ruleContent)
 		if wrong != "" {
 			c.s.failf("node %d shard %d at index %d: task %s %s", w.n.id, w.shard, w.applied, want.id, wrong)
 		}

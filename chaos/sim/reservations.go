@@ -57,6 +57,7 @@ func (c *checker) reserved(w *checkedMachine, e raftstore.Entry) {
 	now, holder, before := map[ledger.TaskID]task.Reservation{}, map[string]string{}, maps.Clone(t.epochs)
 	for _, x := range list {
 		name := x.Things[0].Name
+		c.s.checks.Checked(ruleReservation)
 		if who := holder[name]; who != "" && who != x.Agent {
 			c.s.failf("shard %d index %d: %s and %s both hold %s", w.shard, e.Index, who, x.Agent, name)
 		}

@@ -13,6 +13,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/quorate/quorate/chaos/internal/tally"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/raftstore"
 )
@@ -125,6 +126,7 @@ type sim struct {
 	isolateAt      int // step at which a leader is isolated
 	rates          rates
 	stats          Stats
+	checks         *tally.Tally
 }
 
 // deferred is deferred work for a replica. The work is dropped if the node crashes before it runs.
@@ -179,7 +181,10 @@ var seeded sync.Mutex
 
 // Run simulates one seed. Any error is a *Failure. Run replaces crypto/rand.Reader with a seeded
 // source, so the process must not generate secrets while it runs.
-func Run(cfg Config) (stats Stats, err error) {
+func Run(cfg Config) (Stats, error) { return runCounted(cfg, newTally()) }
+
+// runCounted is like Run, and adds the checks of each rule to a tally.
+func runCounted(cfg Config, checks *tally.Tally) (stats Stats, err error) {
 	seeded.Lock()
 	defer seeded.Unlock()
 	var key [32]byte
@@ -189,6 +194,7 @@ func Run(cfg Config) (stats Stats, err error) {
 	defer func() { rand.Reader = was }()
 	cfg.Steps = cmp.Or(cfg.Steps, DefaultSteps)
 	s := newSim(cfg)
+	s.checks = checks
 	defer func() {
 		stats = s.stats
 		stats.Steps = s.now
@@ -217,7 +223,7 @@ func Run(cfg Config) (stats Stats, err error) {
 const diskStream = 17
 
 func newSim(cfg Config) *sim {
-	s := &sim{seed: cfg.Seed, plant: cfg.Plant, trace: cfg.Trace, rng: mrand.New(mrand.NewPCG(cfg.Seed, 7)), diskRNG: mrand.New(mrand.NewPCG(cfg.Seed, diskStream)), ops: map[string]*op{}}
+	s := &sim{checks: newTally(), seed: cfg.Seed, plant: cfg.Plant, trace: cfg.Trace, rng: mrand.New(mrand.NewPCG(cfg.Seed, 7)), diskRNG: mrand.New(mrand.NewPCG(cfg.Seed, diskStream)), ops: map[string]*op{}}
 	s.shards = 1 + s.rng.IntN(2)
 	s.ledger = s.chance(6) && cfg.Plant == PlantNone || slices.Contains([]Plant{PlantTwoHolders, PlantLeaderHurried, PlantMailForgotten, PlantStepForgotten}, cfg.Plant)
 	s.control = s.ledger && cfg.Plant == PlantNone && cfg.Seed%6 == 0 || cfg.Plant == PlantLeaderHurried
@@ -354,6 +360,7 @@ func (s *sim) settle() {
 		}
 		s.step()
 	}
+	s.checks.Checked(ruleConverges)
 	for limit := s.now + settleSteps; !s.settled(); {
 		if s.now > limit {
 			s.failf("the replicas have not converged %d steps after the elections:\n%s", settleSteps, s.standings())

@@ -83,6 +83,7 @@ func (c *checker) checkSteps(w *checkedMachine, index uint64) {
 		if store == nil || want.index > index {
 			break
 		}
+		c.s.checks.Checked(ruleSteps)
 		p, err := store.Steps(task.StepQuery{ID: want.task, Names: []string{want.name}})
 		if err != nil || len(p.Steps) != 1 || p.Steps[0].Load() != nil || !bytes.Equal(p.Steps[0].Value, want.value) {
 			c.s.failf("node %d shard %d at index %d: step %s of task %s lacks its first value (%v)", w.n.id, w.shard, index, want.name, want.task, err)
