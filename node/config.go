@@ -433,5 +433,5 @@ func (c *Config) settings() *route.Settings {
 		HasPolicy: c.Policy != nil, Unhashed: c.AuditLevel == audit.AuditLog, TallyInterval: c.TallyInterval,
 		PruneDisk: c.DiskPolicy == DiskPrune, Zone: c.Zone, DefaultRetention: c.TaskRetention == c.PresetRetention, DeadLetterRetention: c.DeadLetterRetention,
 		HealthyFor: cmp.Or(c.hooks.HealthyFor, members.HealthyFor), PingAfter: c.pingAfter(), HoldFormat: uint8(c.HoldFormat),
-		Reads: c.hooks.MaxFormat, Archives: c.hooks.Archives, Dial: c.hooks.Dial}
+		Reads: c.hooks.MaxFormat, Archives: c.hooks.Archives, Dial: c.hooks.Dial, Thresholds: c.hooks.Thresholds}
 }

@@ -140,6 +140,9 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remo
 	if cfg.hooks.LogRetain > 0 {
 		sc.LogRetainEntries, sc.LogRetainMax, sc.CheckpointMinBytes = cfg.hooks.LogRetain, cfg.hooks.LogRetain, 0
 	}
+	if cfg.hooks.Thresholds != nil {
+		lowerThresholds(&sc, cfg.hooks.Thresholds)
+	}
 	store, err := raftstore.Open(sc)
 	if err != nil {
 		return nil, &unreadableDataError{id.NodeID, err}

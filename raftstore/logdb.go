@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -81,9 +82,11 @@ type shardLog struct {
 	doubtTerm     uint64 // see doubt
 	lossTerm      uint64 // see lossReport.owed
 	installing    uint64 // index of an unfinished snapshot installation, or 0
+	replacedFrom  uint64 // where a leader's entries or snapshot have replaced the log; promiseChecker clears it
 	checkpoint    checkpoint
 	cache         []*pb.Entry // cacheFirst..last
 	cacheBytes    int
+	cacheLimit    int      // in a simulation, it replaces cacheLogBytes
 	sink          *logSink // batches appends; if nil, each append is written synchronously
 	owner         *shard   // used by the sink
 	appended      bool     // data was appended since the last Sync
@@ -252,7 +255,7 @@ func (l *shardLog) replaceFrom(b *wal.Batch, first uint64) error {
 		clear(l.cache[keep:])
 		l.cache = l.cache[:keep]
 	}
-	l.last = first - 1
+	l.last, l.replacedFrom = first-1, first
 	return nil
 }
 
@@ -266,7 +269,7 @@ func (l *shardLog) put(b *wal.Batch, e *pb.Entry) error {
 	l.cache = append(l.cache, e)
 	l.cacheBytes += len(e.GetData()) + entryOverhead
 	drop := 0
-	for l.cacheBytes > cacheLogBytes && drop < len(l.cache)-1 {
+	for l.cacheBytes > cmp.Or(l.cacheLimit, cacheLogBytes) && drop < len(l.cache)-1 {
 		l.cacheBytes -= len(l.cache[drop].GetData()) + entryOverhead
 		drop++
 	}
@@ -371,6 +374,7 @@ func (l *shardLog) reset(index, term uint64, hs *pb.HardState) error {
 		return err
 	}
 	l.truncated, l.truncatedTerm, l.last, l.installing = index, term, index, 0
+	l.replacedFrom = index
 	l.cache, l.cacheBytes = nil, 0
 	return l.marks.raise(l.shard, mark{l.hard.GetTerm(), l.hard.GetVote(), l.last})
 }

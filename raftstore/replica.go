@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -48,6 +49,8 @@ type Replica struct {
 	commands             [][]byte    // scratch
 	// onApplied, if set, is called once the machine has applied an entry, before its proposers get their results.
 	onApplied func(index uint64)
+	// onOwnResponse, if set, is called before raft counts this replica's own vote or entries.
+	onOwnResponse func(m *pb.Message)
 
 	logStopped bool // commands and changes wait; see Pin
 
@@ -93,7 +96,7 @@ func NewReplica(cfg ReplicaConfig) (*Replica, error) {
 	rn, err := raft.NewRawNode(&raft.Config{
 		ID: cfg.ID, ElectionTick: cfg.ElectionTicks, HeartbeatTick: cfg.HeartbeatTicks,
 		Storage: cfg.Log, Applied: cfg.Applied, AsyncStorageWrites: true,
-		MaxSizePerMsg: maxAppendBytes, MaxCommittedSizePerReady: maxApplyBytes,
+		MaxSizePerMsg: uint64(cmp.Or(cfg.appendBytes, maxAppendBytes)), MaxCommittedSizePerReady: uint64(cmp.Or(cfg.applyBytes, maxApplyBytes)),
 		MaxUncommittedEntriesSize: maxUncommittedBytes, MaxInflightMsgs: maxInflightMessages,
 		CheckQuorum: true, PreVote: true, StepDownOnRemoval: true,
 		DisableProposalForwarding: true, Logger: cfg.Logger,
@@ -432,6 +435,9 @@ func (r *Replica) deliver(responses []*pb.Message) {
 	others := responses[:0]
 	for _, m := range responses {
 		if m.GetTo() == r.cfg.ID {
+			if r.onOwnResponse != nil {
+				r.onOwnResponse(m)
+			}
 			// Local responses are acknowledgements, and errors from them are harmless.
 			_ = r.rn.Step(m)
 		} else {

@@ -49,4 +49,6 @@ type ReplicaConfig struct {
 	HistoryLost func(shard uint32, lastTerm, kept uint64) [][]byte
 	Loss        func(term uint64) error
 	LossTerm    uint64 // see lossReport.owed
+
+	appendBytes, applyBytes int // in a simulation, they replace maxAppendBytes and maxApplyBytes
 }

@@ -88,8 +88,7 @@ func newShard(env *shardEnv, id uint32, l *shardLog, j *journal, m Machine) (*sh
 		streams: map[uint64]uint64{}, catching: map[uint64]catchUp{}, done: make(chan struct{}), digests: newDigests(env.cfg.RaftID, l.checkpoint.index), idleDigests: newDigests(env.cfg.RaftID, 0), held: announcements{}, beats: heartbeats{held: map[uint64]*pb.Message{}, answers: map[uint64]*pb.Message{}},
 	}
 	cfg := env.cfg
-	var err error
-	s.replica, err = NewReplica(ReplicaConfig{
+	rc := ReplicaConfig{
 		Shard: id, ID: cfg.RaftID, Log: l, Machine: m, Applied: l.checkpoint.index, SilentUntil: l.silentUntil, DoubtTerm: l.doubtTerm, Doubt: s.doubt,
 		HistoryLost: cfg.HistoryLost, Loss: l.noteLoss, LossTerm: l.lossTerm,
 		Send: s.send, Install: s.install, Crowded: env.engine(id).backlogged, NowMillis: func() int64 { return cfg.Timestamp(id) }, Digested: s.emitDigest,
@@ -97,9 +96,18 @@ func newShard(env *shardEnv, id uint32, l *shardLog, j *journal, m Machine) (*sh
 		MaxBatchCommands: cfg.MaxBatchCommands, MaxBatchBytes: cfg.MaxBatchBytes,
 		MaxInflightEntries: cfg.MaxInflightEntries,
 		Logger:             &raftLogger{env.log.With("shard", id)},
-	})
-	if err != nil {
+	}
+	disk, simulated := cfg.FS.(simulatedDisk)
+	if simulated {
+		rc.appendBytes, rc.applyBytes = disk.Threshold("maxAppendBytes"), disk.Threshold("maxApplyBytes")
+		l.cacheLimit = disk.Threshold("cacheLogBytes")
+	}
+	var err error
+	if s.replica, err = NewReplica(rc); err != nil {
 		return nil, err
+	}
+	if simulated {
+		s.checkPromises(disk)
 	}
 	s.replica.queue.left = s.mail.left
 	s.replica.onApplied = s.publishIndexes

@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -477,7 +478,7 @@ func (r stateReader) scan(from, to []byte, first, next func(*pebble.Iterator) bo
 	}
 	defer it.Close()
 	prefix := len(shardPrefix(0)) + 1
-	rows := 0
+	rows, aheadAfter := 0, cmp.Or(r.Threshold("scanAheadAfter"), scanAheadAfter)
 	for ok := first(it); ok; ok = next(it) {
 		v, err := it.ValueAndErr()
 		if err != nil {
@@ -487,7 +488,7 @@ func (r stateReader) scan(from, to []byte, first, next func(*pebble.Iterator) bo
 			return nil
 		}
 		rows++
-		if rows == scanAheadAfter {
+		if rows == aheadAfter {
 			return r.failed(scanAhead(it, next, func(key, value []byte) bool { return fn(key[prefix:], value) }), from)
 		}
 	}

@@ -22,6 +22,8 @@ type Survivor struct {
 
 	stateDamage, logDamage error // only a SurvivorSet keeps a damaged directory open
 	gap                    error // the part of logDamage that precedes readable records
+
+	missing []string // tables of the state
 }
 
 // SurvivorShard describes one shard of a survivor. Entries up to Commit are known to be committed.
@@ -48,15 +50,19 @@ func OpenSurvivor(cfg Config) (*Survivor, error) {
 }
 
 func openSurvivor(cfg Config) *Survivor {
+	s := newSurvivor(cfg)
+	s.stateDamage = containPanic(s.openState)
+	s.logDamage = containPanic(s.openLog)
+	return s
+}
+
+func newSurvivor(cfg Config) *Survivor {
 	// A read-only database has no background work, so containPanic catches every fatal error.
 	d := &disk{cfg: cfg.withDefaults(), fs: cfg.FS, fatal: func(err error) { panic(err) }}
 	if d.fs == nil {
 		d.fs = vfs.Default
 	}
-	s := &Survivor{d: d}
-	s.stateDamage = containPanic(s.openState)
-	s.logDamage = containPanic(s.openLog)
-	return s
+	return &Survivor{d: d}
 }
 
 func (s *Survivor) openState() error {
@@ -66,6 +72,7 @@ func (s *Survivor) openState() error {
 	if err != nil {
 		return err
 	}
+	s.missing = missing
 	db, opts, err := openReadOnly(withEmptyTables{d.fs, missing}, dir)
 	if err != nil {
 		return err

@@ -124,7 +124,7 @@ func (t *Tasks) Count(q Query, count func(fleet string, s shard.State)) (Page, e
 }
 
 func (t *Tasks) newScan(q *Query, descending bool) *scan {
-	s := &scan{t: t, q: q, budget: scanTasks}
+	s := &scan{t: t, q: q, budget: cmp.Or(t.low.scanTasks, scanTasks)}
 	if descending {
 		s.page.Next = q.Before
 		s.mem = taskWalk{entries: t.order.before(q.Before), stubs: t.stubs.before(q.Before), descending: true}
@@ -582,7 +582,7 @@ func (t *Tasks) ScanKin(of KinOf, after shard.TaskID) (list []Kin, next shard.Ta
 	next = after
 	seen, session := 0, nameTag(of.Session)
 	for x := range t.indexedAfter(after) {
-		if seen >= scanTasks {
+		if seen >= cmp.Or(t.low.scanTasks, scanTasks) {
 			return list, next, true, nil
 		}
 		next = x.id

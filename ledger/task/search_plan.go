@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"iter"
 	"math/bits"
 	"slices"
@@ -311,7 +312,7 @@ func (r idRange) within(ids []shard.TaskID) []shard.TaskID {
 
 // stopsBefore reports whether the call has reached a limit. If so, the next call begins with r.
 func (f *finder) stopsBefore(r idRange) bool {
-	f.found.More = f.found.Cost >= scanTasks || f.Limit > 0 && len(f.found.Tasks) >= f.Limit
+	f.found.More = f.found.Cost >= cmp.Or(f.t.low.scanTasks, scanTasks) || f.Limit > 0 && len(f.found.Tasks) >= f.Limit
 	f.found.Next = r.after
 	if f.Descending {
 		f.found.Next = r.before

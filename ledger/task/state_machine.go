@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,6 +21,7 @@ import (
 type Tasks struct {
 	shard uint32
 	cold  shard.Cold
+	low   thresholds
 
 	now      int64 // ledger time
 	counts   [shard.NumStates]uint64
@@ -121,7 +123,7 @@ type Tasks struct {
 // NewTasks returns the state machine of a task shard. appendRecord receives every audit record in
 // order, in journal encoding, and must copy the bytes. Call Restore before any other method.
 func NewTasks(shard uint32, cold shard.Cold, appendRecord func([]byte)) *Tasks {
-	t := &Tasks{shard: shard, cold: cold, journal: journal.New(shard, appendRecord), names: new(names)}
+	t := &Tasks{shard: shard, cold: cold, low: thresholdsOf(cold), journal: journal.New(shard, appendRecord), names: new(names)}
 	t.reset()
 	return t
 }
@@ -147,12 +149,12 @@ func (t *Tasks) reset() {
 	t.lostKeys, t.generations = nil, nil
 	t.keyChanges = nil
 	t.promises = promises{}
-	t.stubs, t.cache, t.writing, t.lazyFloor = stubIndex{}, taskCache{}, false, lazyFloor{}
+	t.stubs, t.cache, t.writing, t.lazyFloor = stubIndex{runStubs: cmp.Or(t.low.maxStubRun, maxStubRun)}, taskCache{}, false, lazyFloor{}
 	t.stubRows = stubRows{}
 	t.generation++
 	t.stored.reset()
 	t.rowCounts = rowCounts{known: true}
-	t.summaries = newSummaries(true)
+	t.summaries = t.newSummaries(true)
 }
 
 // Apply applies one log command and appends the resulting events to events. It panics if the

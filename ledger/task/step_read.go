@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 
@@ -103,8 +104,8 @@ func (t *Tasks) Steps(q StepQuery) (p StepPage, err error) {
 			}
 		}
 	default:
-		after := max(q.After, p.base)
-		for p.Next = after; p.Next < p.Seq && p.Next-after < stepPageReads && size < stepPageBytes && err == nil; p.Next++ {
+		after, reads := max(q.After, p.base), uint32(cmp.Or(t.low.stepPageReads, stepPageReads))
+		for p.Next = after; p.Next < p.Seq && p.Next-after < reads && size < stepPageBytes && err == nil; p.Next++ {
 			s, failure := t.stepAt(e, p.Next+1)
 			if s == nil || q.Children && s.hasChild() || !q.Children && !s.hidden() {
 				add(s, failure)

@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"encoding/binary"
 
 	"github.com/quorate/quorate/ledger/internal/wire"
@@ -133,7 +134,7 @@ func (r *filterRenewal) noteKey(key *[16]byte) {
 func (t *Tasks) renewFilters() (more bool) {
 	r := &t.renewal
 	if r.keys == nil {
-		if r.evictions < max(renewalEvictions, t.oldIDs.names/4) { // a task enters oldIDs when it finishes and when it is evicted
+		if r.evictions < max(cmp.Or(t.low.renewalEvictions, renewalEvictions), t.oldIDs.names/4) { // a task enters oldIDs when it finishes and when it is evicted
 			return false
 		}
 		t.beginRenewal()
@@ -149,7 +150,7 @@ func (t *Tasks) renewFilters() (more bool) {
 			return false
 		}
 		r.keys.add((*[16]byte)(key[len(key)-16:]))
-		if rows++; rows == renewalStepRows {
+		if rows++; rows == cmp.Or(t.low.renewalStepRows, renewalStepRows) {
 			r.from = append(wire.Clone(key), 0)
 		}
 		return r.from == nil

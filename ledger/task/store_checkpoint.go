@@ -199,7 +199,7 @@ func (t *Tasks) restore(meta []byte, useStubRows bool) error {
 	if err := t.readMeta(meta); err != nil {
 		return fmt.Errorf("meta: %w", err)
 	}
-	t.summaries = newSummaries(false)
+	t.summaries = t.newSummaries(false)
 	t.restoredMillis, t.leftMillis = t.coldMillis, t.coldMillis
 	if err := t.loadLazyFloor(); err != nil {
 		return err

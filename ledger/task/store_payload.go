@@ -2,6 +2,7 @@ package task
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -166,7 +167,7 @@ func (p *payloadStore) noteEvicted(owner shard.TaskID, s slot, ref *payloadRef) 
 // that was just begun is written. It returns each range once, and requires exclusive access.
 func (t *Tasks) Reclaimable() []shard.KeyRange {
 	p := &t.payloads
-	if p.evictedBytes < reclaimBytes {
+	if p.evictedBytes < cmp.Or(t.low.reclaimBytes, reclaimBytes) {
 		return nil
 	}
 	ranges := []shard.KeyRange{p.evicted}
@@ -262,6 +263,8 @@ func (t *Tasks) UnwrittenPayloadBytes() int { return t.payloads.bytes }
 // store instead of the task's row. It is part of format 3.
 const StoredPayloadBytes = 2 << 10
 
+func (t *Tasks) storedFieldBytes() int { return cmp.Or(t.low.storedPayloadBytes, StoredPayloadBytes) }
+
 // The slots of a task's own fields.
 const (
 	slotInput slot = iota
@@ -338,7 +341,7 @@ func (t *Tasks) storeField(e *entry, s slot, b []byte) []byte {
 	switch c := &t.carried[s]; {
 	case c.block != nil && bytes.Equal(c.expanded, b): // both are empty for a Submit, which is not expanded
 		ref.size, ref.sum, ref.compressed, b = c.size, c.sum, true, c.block
-	case len(b) >= StoredPayloadBytes && t.journal.Rules >= shard.Format3:
+	case len(b) >= t.storedFieldBytes() && t.journal.Rules >= shard.Format3:
 		ref.size, ref.sum = uint32(len(b)), checksum(b)
 	default:
 		return b
@@ -371,14 +374,14 @@ func (t *Tasks) setResult(e *entry, result []byte) {
 	if e.stored != nil {
 		t.dropField(e, slotResult)
 	}
-	if e.result = result; len(result) >= StoredPayloadBytes {
+	if e.result = result; len(result) >= t.storedFieldBytes() {
 		e.result = t.storeField(e, slotResult, result)
 	}
 }
 
 // storeSpecFields moves a large input and context out of the spec of an in-memory task.
 func (t *Tasks) storeSpecFields(e *entry) {
-	if len(e.spec) < StoredPayloadBytes && !t.carries {
+	if len(e.spec) < t.storedFieldBytes() && !t.carries {
 		return
 	}
 	var v specView
@@ -409,7 +412,7 @@ func (t *Tasks) storeOpenTasks() {
 		if !ok {
 			return
 		}
-		if e := t.slab.at(it.place); e.state.Terminal() || max(len(e.spec), len(e.result)) < StoredPayloadBytes {
+		if e := t.slab.at(it.place); e.state.Terminal() || max(len(e.spec), len(e.result)) < t.storedFieldBytes() {
 			continue
 		}
 		e := t.entryForUpdate(it.place)

@@ -2,6 +2,7 @@ package task
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -34,7 +35,9 @@ func (e *stubEncoder) reset() {
 	*e = stubEncoder{data: e.data[:0], briefs: e.briefs[:0], began: noWait}
 }
 
-func (e *stubEncoder) full() bool { return len(e.data) >= stubRowBytes && e.stubs >= minRowStubs }
+func (e *stubEncoder) full(low *thresholds) bool {
+	return len(e.data) >= cmp.Or(low.stubRowBytes, stubRowBytes) && e.stubs >= cmp.Or(low.minRowStubs, minRowStubs)
+}
 
 // add appends a stub. began is an upper bound on its entry.waitBegan.
 func (e *stubEncoder) add(s *stub, began int64) {

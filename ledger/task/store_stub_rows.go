@@ -142,7 +142,7 @@ func (t *Tasks) buildStubRows() (more bool) {
 	}
 	if !s.building {
 		uncovered := t.stubs.count - s.covered
-		if min(uncovered, s.added) < max(minUncoveredStubs, uncovered/newStubsPart) {
+		if min(uncovered, s.added) < max(cmp.Or(t.low.minUncoveredStubs, minUncoveredStubs), uncovered/newStubsPart) {
 			return false
 		}
 		s.added, s.cursor = 0, shard.TaskID{}
@@ -180,7 +180,7 @@ func (t *Tasks) fillGap(end *shard.TaskID) (more bool) {
 		case x.entry != nil || x.stub.shared.Affinity != "":
 			t.endStubRow(s.encoder.last)
 			s.cursor = x.id
-		case s.encoder.full():
+		case s.encoder.full(&t.low):
 			t.endStubRow(s.encoder.last)
 			return true
 		default:
@@ -194,7 +194,7 @@ func (t *Tasks) fillGap(end *shard.TaskID) (more bool) {
 // endStubRow moves the cursor to last, and stores the encoded stubs if they are worth a row.
 func (t *Tasks) endStubRow(last shard.TaskID) {
 	s := &t.stubRows
-	if s.encoder.stubs >= minRowStubs {
+	if s.encoder.stubs >= cmp.Or(t.low.minRowStubs, minRowStubs) {
 		key, value := stubRowKey(last), s.encoder.row(s.cursor, t.stubs.updated)
 		s.set(key, value)
 		s.insert(stubRange{s.cursor, last, s.encoder.stubs, stubRowChecksum(key, value)})

@@ -76,6 +76,8 @@ type stubIndex struct {
 	bytes   int64
 	updated int64 // no stub has a later entry.updated
 	packer  BriefPacker
+
+	runStubs int // a run of this size is split
 }
 
 const (
@@ -136,8 +138,8 @@ func (x *stubIndex) insert(s stub, began int64) {
 	r = slices.Insert(r, at, s)
 	x.runs[run] = r
 	x.began[run] = max(x.began[run], began)
-	if len(r) == maxStubRun {
-		const half = maxStubRun/2 - 1 // fills a size class of the allocator
+	if len(r) == x.runStubs {
+		half := x.runStubs/2 - 1 // fills a size class of the allocator
 		x.runs = slices.Insert(x.runs, run, slices.Clone(r[:half]))
 		x.began = slices.Insert(x.began, run, x.began[run])
 		x.shared = slices.Insert(x.shared, run, false)

@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"math"
 	"math/bits"
 	"slices"
@@ -246,10 +247,12 @@ func (s *segment) addFailure(id shard.TaskID) {
 type summaries struct {
 	segments []*segment   // ascending; the first one starts after the zero ID
 	newest   shard.TaskID // no task in a built segment has a greater ID
+
+	blockTasks int
 }
 
-func newSummaries(built bool) summaries {
-	return summaries{segments: []*segment{newSegment(shard.TaskID{}, built)}}
+func (t *Tasks) newSummaries(built bool) summaries {
+	return summaries{segments: []*segment{newSegment(shard.TaskID{}, built)}, blockTasks: cmp.Or(t.low.blockTasks, blockTasks)}
 }
 
 // segmentOf returns the position of the segment that covers an ID.
@@ -285,7 +288,7 @@ func (s *summaries) update(e *entry) {
 // the position of the segment that covers the following IDs.
 func (s *summaries) makeRoom(i int, end shard.TaskID) int {
 	switch g := s.segments[i]; {
-	case g.blocks[len(g.blocks)-1].tasks < blockTasks:
+	case g.blocks[len(g.blocks)-1].tasks < s.blockTasks:
 	case len(g.blocks) < segmentBlocks:
 		g.blocks = append(g.blocks, block{after: end})
 	default:

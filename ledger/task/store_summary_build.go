@@ -21,7 +21,7 @@ func (t *Tasks) MaintainIndex(maxBytes int64) (more bool, err error) {
 	i := slices.IndexFunc(s.segments, func(g *segment) bool { return !g.built })
 	if i < 0 {
 		s.shrink(maxBytes)
-		i = slices.IndexFunc(s.segments, (*segment).needsRebuild)
+		i = slices.IndexFunc(s.segments, s.needsRebuild)
 		if i >= 0 {
 			s.discard(i)
 		}
@@ -40,15 +40,15 @@ func (t *Tasks) MaintainIndex(maxBytes int64) (more bool, err error) {
 // maxBlockGrowth is the multiple of blockTasks above which a block is split, as after an ID from a clock that ran ahead.
 const maxBlockGrowth = 16
 
-func (s *segment) needsRebuild() bool {
+func (s *summaries) needsRebuild(g *segment) bool {
 	tasks := 0
-	for i := range s.blocks {
-		if s.blocks[i].tasks > maxBlockGrowth*blockTasks {
+	for i := range g.blocks {
+		if g.blocks[i].tasks > maxBlockGrowth*s.blockTasks {
 			return true
 		}
-		tasks += s.blocks[i].tasks
+		tasks += g.blocks[i].tasks
 	}
-	return s.evicted > tasks
+	return g.evicted > tasks
 }
 
 // buildBlock moves the first tasks of the first unbuilt segment, which is at i, to the end of the segment before it.
@@ -65,7 +65,7 @@ func (t *Tasks) buildBlock(i int) error {
 	b := blockBuilder{t: t, into: g}
 	reader := t.newScan(&Query{After: ids.after, Before: ids.before}, false)
 	reader.filter = &b
-	reader.budget = blockTasks - g.blocks[len(g.blocks)-1].tasks
+	reader.budget = s.blockTasks - g.blocks[len(g.blocks)-1].tasks
 	page, err := reader.run()
 	if err = cmp.Or(err, wrapCold(t.shard, b.readStubs())); err != nil {
 		s.discard(i) // it has counted a part of the block

@@ -37,19 +37,21 @@ func TestChaos(t *testing.T) {
 // runSequentialFaults runs the workload, faults and checker of `quorate chaos run` in virtual time.
 func runSequentialFaults(t *testing.T) {
 	clocks := new(sync.Map)
-	options := nodetest.Options{Secure: true, Shards: 2, Latency: 20 * time.Millisecond,
+	runSeed := cmp.Or(*seed, uint64(rand.Uint32()))
+	options := nodetest.Options{Secure: true, Shards: 2, Latency: 20 * time.Millisecond, Seed: runSeed,
 		Config: func(cfg *node.Config) {
 			cfg.TaskCacheBytes = 1
 			cfg.AutoApprove = []string{"pay:counter"}
 			cfg.Now = offsetClock(clocks, cfg.NodeID)
 		}}
 	nodetest.Run(t, options, func(t *testing.T, c *nodetest.Cluster) {
+		defer printDiskChecks(c)
 		var out bytes.Buffer
 		v := &virtualCluster{c: c, clocks: clocks, hosts: map[string]*nodetest.Host{}, cuts: map[*[2]string]bool{}}
 		for _, n := range c.Nodes {
 			v.hosts[n.ID] = n.Host
 		}
-		_, err := chaos.RunOn(t.Context(), v, chaos.RunConfig{Seed: *seed, Duration: *duration, Out: &out})
+		_, err := chaos.RunOn(t.Context(), v, chaos.RunConfig{Seed: runSeed, Duration: *duration, Out: &out})
 		if t.Log(&out); err != nil {
 			t.Fatal(err)
 		}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
 // printChecks prints how often each rule was checked, by full name. simulate.sh sums these lines over its seeds.
@@ -14,3 +16,5 @@ func printChecks(counts map[string]int) {
 		fmt.Printf("checked %s %d\n", rule, counts[rule])
 	}
 }
+
+func printDiskChecks(c *nodetest.Cluster) { printChecks(c.DurabilityChecks()) }

@@ -41,6 +41,8 @@ type Options struct {
 	DiskFaults bool
 	// Uncached is the ID of a node without a block cache, which would hide damage to its small tables.
 	Uncached string
+	// Seed, unless it is 0, varies the nodes' thresholds and checks their promises against their disks. It implies DiskFaults.
+	Seed uint64
 }
 
 // Cluster is a set of nodes on one network. Its methods fail the test on error.
@@ -60,6 +62,8 @@ type Cluster struct {
 	workers sync.WaitGroup // goroutines of Go
 	keys    atomic.Int64   // counter for generated idempotency keys
 
+	durability durabilityChecks
+
 	clientHost func() *Host // created on first use
 }
 
@@ -73,7 +77,9 @@ const (
 func Start(t *testing.T, o Options) *Cluster {
 	t.Helper()
 	o.Nodes, o.Shards = cmp.Or(o.Nodes, 3), cmp.Or(o.Shards, 1)
+	o.DiskFaults = o.DiskFaults || o.Seed != 0
 	c := &Cluster{Net: memnet.New(), t: t, options: o}
+	c.durability.counts = map[string]int{}
 	c.clientHost = sync.OnceValue(c.NewHost)
 	t.Cleanup(c.close)
 	c.Net.SetLatency(o.Latency)

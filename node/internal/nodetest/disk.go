@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"path"
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"syscall"
@@ -52,6 +53,7 @@ func (n *Node) mount() vfs.FS {
 	return errorfs.Wrap(sectorFS{n.FS, &n.faults}, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpFileSyncData && path.Ext(op.Path) == ".wal" {
 			time.Sleep(time.Until(time.Unix(0, n.faults.stalledUntil.Load())))
+			runtime.Gosched() // an fsync takes no virtual time, but code that does not wait for it must get ahead
 		}
 		if inject := n.faults.injector.Load(); inject != nil && *inject != nil {
 			return (*inject)(op)
@@ -94,6 +96,9 @@ func (n *Node) StallLog(d time.Duration) {
 	n.requireDiskFaults()
 	n.faults.stalledUntil.Store(max(n.faults.stalledUntil.Load(), time.Now().Add(d).UnixNano()))
 }
+
+// LogStalled reports whether a [Node.StallLog] is in effect.
+func (n *Node) LogStalled() bool { return time.Now().UnixNano() <= n.faults.stalledUntil.Load() }
 
 // Files returns the sorted paths of the non-empty files that match a pattern, such as "state/*.sst".
 func (n *Node) Files(pattern string) (paths []string) {

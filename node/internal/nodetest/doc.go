@@ -39,6 +39,26 @@
 // are not deterministic. A node cannot
 // be suspended: Unplug looks the same to others, but its timers keep running.
 //
+// # Thresholds by seed
+//
+// With Options.Seed, each node lowers a random part of the sizes in thresholds.go, so that a small workload pages and
+// indexes its backlog, splits batches and messages, rolls files and needs snapshots. Every fourth seed keeps the
+// defaults. Each node prints its values. They differ between nodes, so the comparisons of digests and of indexes show
+// whether a result depends on one. A size that rows depend on is marked as replicated, and is equal on all nodes.
+//
+// To add a size, list it there and read it by that name: from route.Settings.Thresholds in a service, from the
+// simulated disk in raftstore, and in ledger/task/store_thresholds.go in the ledger. 0 means the standard value.
+//
+// # Durability at acknowledgement
+//
+// With Options.Seed, a replica calls its disk before it requests or grants a vote, acknowledges entries or a snapshot,
+// or counts its own vote or entries. The disk copies its synced data, as a power cut would leave it, and the store's
+// recovery code must find the term, the vote and the entries in its log. No node has to crash.
+//
+// Every vote is checked, and so is the first acknowledgement of a term, of a snapshot and of replaced entries. The
+// others are sampled. Snapshots and samples also need the state and the journal that replace the truncated entries.
+// A disk is exempt once a test has damaged it. [Cluster.DurabilityChecks] counts the checks.
+//
 // # Choosing a package
 //
 // Each clustertest package links a whole node, which takes longer than most of its tests.

@@ -37,7 +37,7 @@ func TestLeaseSimulation(t *testing.T) {
 	seed := cmp.Or(*seed, uint64(rand.Uint32()))
 	s := &simulation{rng: rand.New(rand.NewPCG(seed, 2))}
 	secure := seed%2 == 1 // only a cluster with a key can proxy model calls
-	options := nodetest.Options{Shards: 1, Secure: secure, Latency: 10 * time.Millisecond, DiskFaults: true, Config: func(cfg *node.Config) {
+	options := nodetest.Options{Shards: 1, Secure: secure, Latency: 10 * time.Millisecond, Seed: seed, Config: func(cfg *node.Config) {
 		cfg.AutoApprove = []string{"pay:counter", "buy:tokens"}
 		cfg.Now = offsetClock(&s.clocks, cfg.NodeID)
 	}}
@@ -45,6 +45,7 @@ func TestLeaseSimulation(t *testing.T) {
 	nodetest.Run(t, options, func(t *testing.T, c *nodetest.Cluster) {
 		s.t = t
 		s.c = c
+		defer printDiskChecks(c)
 		s.beginEra()
 		defer s.endEra()
 		s.payments = chaos.StartPayments(t.Context(), seed, c.URLs(), c.BusyTransport())

@@ -37,6 +37,8 @@ type Node struct {
 	up      atomic.Bool
 	process *process
 	faults  diskFaults
+
+	thresholds testhook.Thresholds
 }
 
 // StartNode starts another node without waiting for it. In a bootstrapped
@@ -47,6 +49,10 @@ func (c *Cluster) StartNode() *Node {
 	n.URL = "http://" + n.addr(api.APIPort)
 	if c.options.Secure {
 		n.URL = "https://" + n.addr(api.APIPort)
+	}
+	if c.options.Seed != 0 {
+		n.thresholds = drawThresholds(c.options.Seed, n.ID)
+		fmt.Printf("seed %d: %s lowers the thresholds %v\n", c.options.Seed, n.ID, n.thresholds)
 	}
 	c.Nodes = append(c.Nodes, n)
 	n.Restart()
@@ -117,6 +123,11 @@ func (n *Node) config() node.Config {
 	cfg.GossipPacketConn, err = n.Host.ListenPacket("udp", n.addr(api.GossipPort))
 	c.check(err)
 	hooks := testhook.Hooks{Dial: n.process.dial, Listen: n.Host.Listen, LogRetain: o.LogRetain, AnyDiskBudget: true, HostMemory: cmp.Or(o.HostMemory, 16<<30)}
+	hooks.Thresholds = n.thresholds
+	cfg.TaskCacheBytes = int64(n.thresholds["TaskCacheBytes"])
+	if o.Seed != 0 {
+		cfg.FS = &simulatedDisk{FS: cfg.FS, Thresholds: n.thresholds, memory: n.FS.(*vfs.MemFS), node: n, process: n.process}
+	}
 	hooks.NoBlockCache = n.ID == o.Uncached
 	if o.MaxFormat != nil {
 		hooks.MaxFormat = func() uint8 { return o.MaxFormat(n.ID) }

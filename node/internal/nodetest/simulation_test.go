@@ -96,6 +96,7 @@ type timer struct {
 func simulate(t *testing.T, seed uint64) {
 	s := &simulation{rng: rand.New(rand.NewPCG(seed, 0))}
 	options := s.drawOptions()
+	options.Seed = seed
 	names := s.drawOperations(t)
 	if slices.Contains(names, "flip") || slices.Contains(names, "sector") {
 		s.badDisk = s.rng.IntN(founders)
@@ -106,6 +107,7 @@ func simulate(t *testing.T, seed uint64) {
 	nodetest.Run(t, options, func(t *testing.T, c *nodetest.Cluster) {
 		s.t = t
 		s.c = c
+		defer printDiskChecks(c)
 		c.AwaitPlacement()
 		s.beginEra()
 		defer s.endEra()
@@ -124,9 +126,12 @@ func simulate(t *testing.T, seed uint64) {
 		defer s.startDelivery(seed)()
 		s.startModel(seed, seed%4 == 3)
 		defer s.checkModel()
+		indexChecks := map[string]int{"index/backlog": 0, "index/search": 0}
+		defer printChecks(indexChecks)
 		s.pass(8 * time.Second)
 		for range *duration / (2 * time.Second) {
 			s.pass(s.upTo(4 * time.Second))
+			s.compareIndexes(indexChecks)
 			s.operate(pick(s.rng, names...))
 		}
 		s.finish()

@@ -65,7 +65,7 @@ func TestSiteSimulation(t *testing.T) {
 	nodetest.SkipUnderRace(t)
 	seed := cmp.Or(*seed, uint64(rand.Uint32()))
 	s := &siteSimulation{simulation: &simulation{rng: rand.New(rand.NewPCG(seed, 1))}}
-	options := nodetest.Options{Secure: true, Shards: 1 + s.rng.IntN(3), LogRetain: pick[uint64](s.rng, 0, 64), Latency: 10 * time.Millisecond, DiskFaults: true,
+	options := nodetest.Options{Secure: true, Shards: 1 + s.rng.IntN(3), LogRetain: pick[uint64](s.rng, 0, 64), Latency: 10 * time.Millisecond, Seed: seed,
 		Config: func(cfg *node.Config) { cfg.TaskCacheBytes = []int64{1, 8 << 10, 0}[cfg.NodeID[1]%3] }}
 	thin := s.rng.IntN(4) == 0
 	fmt.Printf("seed %d with a site: %d shards, log retention %d, thin uplink %v\n", seed, options.Shards, options.LogRetain, thin)
@@ -73,10 +73,11 @@ func TestSiteSimulation(t *testing.T) {
 	nodetest.Run(t, options, func(t *testing.T, c *nodetest.Cluster) {
 		s.t = t
 		s.c = c
+		defer printDiskChecks(c)
 		c.AwaitPlacement()
 		s.beginEra()
 		defer s.endEra()
-		s.addSite(thin)
+		s.addSite(seed, thin)
 		s.startLink()
 		defer func() { s.stopLink() }()
 		s.stopWorkers = s.steady.Work(t.Context())
@@ -99,14 +100,14 @@ func (s *siteSimulation) must(err error) {
 	}
 }
 
-func (s *siteSimulation) addSite(thin bool) {
+func (s *siteSimulation) addSite(seed uint64, thin bool) {
 	effects := []string{"dose:*", "pay:*"}
 	added, err := s.c.Admin.AddSite(s.t.Context(), api.NewSite{Name: siteName, Pools: []string{"hq"}, AutoApprove: effects})
 	s.must(err)
 	status, err := s.c.Admin.Cluster(s.t.Context())
 	s.must(err)
 	s.file = link.File{Site: siteName, Addresses: s.c.URLs(), Authority: status.Authority, Token: added.Token}
-	s.device = nodetest.Start(s.t, nodetest.Options{Nodes: 1, Latency: time.Millisecond, DiskFaults: true,
+	s.device = nodetest.Start(s.t, nodetest.Options{Nodes: 1, Latency: time.Millisecond, Seed: seed,
 		Config: func(cfg *node.Config) { cfg.AutoApprove = effects }})
 	s.uplink = s.c.NewHost()
 	if thin {

@@ -15,6 +15,8 @@ type Hooks struct {
 	MaxFormat func() uint8
 	// LogRetain is the number of raft log entries to keep; a small one forces snapshots.
 	LogRetain uint64
+	// Thresholds lowers sizes, so that a small workload reaches the code of a large one.
+	Thresholds Thresholds
 	// AnyDiskBudget lifts the minimum of the disk budget.
 	AnyDiskBudget bool
 	// HostMemory replaces the size of the host's memory.

@@ -12,6 +12,8 @@ import (
 // Holdings tracks the leases of the agents connected to this node. A new shard leader collects these leases
 // before it reassigns tasks. Holdings also identifies the agent to notify when a lease is revoked.
 type Holdings struct {
+	ManyLeases int // manyLeases, unless a simulation lowers it
+
 	clock  func() time.Time
 	began  time.Time // start time; promises made by an earlier process are unknown
 	Rested func()    // called with the lock held when an agent has started all its tasks
@@ -77,7 +79,7 @@ type hold struct {
 
 // NewHoldings returns an empty Holdings. clock must be monotonic.
 func NewHoldings(clock func() time.Time) *Holdings {
-	h := &Holdings{clock: clock, began: clock()}
+	h := &Holdings{clock: clock, began: clock(), ManyLeases: manyLeases}
 	h.mu.agents = map[string]*holder{}
 	h.mu.aside = map[string]int{}
 	h.mu.isolations = map[string]*isolation{}
@@ -227,7 +229,7 @@ func (h *Holdings) ToRenew(connected map[string]struct{}, nowMillis int64) (due 
 		if _, ok := connected[x.agent]; !ok || x.abandoned {
 			continue
 		}
-		if x.renewAt <= nowMillis || h.mu.byTask.count > manyLeases && x.renewAt-x.leaseMillis/renewEarlyParts <= nowMillis {
+		if x.renewAt <= nowMillis || h.mu.byTask.count > h.ManyLeases && x.renewAt-x.leaseMillis/renewEarlyParts <= nowMillis {
 			if due == nil {
 				due = map[uint32][]RenewRequest{}
 			}

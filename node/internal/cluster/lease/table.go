@@ -43,6 +43,9 @@ type Table struct {
 	Unpacked int
 	counted  countCache
 	yield    func() // called without the lock, between the steps of a pass over the backlog
+	// These equal the constants of their names, except after Lower.
+	stepSlots  int
+	arraySlots uint32
 	// Takeovers is shared by the tables that feed one scheduler.
 	Takeovers *Takeovers
 	ordered   atomic.Bool // entries must pass through Takeovers, whose lock guards the writes
@@ -173,10 +176,19 @@ func NewTable(shard uint32, push func([]Ready)) *Table {
 	d := &Table{shard: shard, schedule: push, Takeovers: new(Takeovers), Now: func() int64 { return 0 }, Why: func(string, string) *Choice { return nil }, Offset: func() int64 { return 0 },
 		Class: func(b *task.Brief) string { return b.Capability }}
 	d.Scoped, d.Unpacked = d.Class, defaultUnpacked
+	d.stepSlots, d.arraySlots = stepSlots, arraySlots
 	d.yield = runtime.Gosched
 	d.mu.lastSeen = map[ledger.TaskID]uint64{}
 	d.mu.lost = map[ledger.TaskID]lostLeases{}
 	return d
+}
+
+// Lower applies a simulation's thresholds to a new table.
+func (d *Table) Lower(thresholds map[string]int) {
+	d.stepSlots = cmp.Or(thresholds["stepSlots"], stepSlots)
+	d.arraySlots = uint32(cmp.Or(thresholds["arraySlots"], arraySlots))
+	d.mu.wheel.fewLinks = uint32(thresholds["linkedSlots"])
+	d.mu.packed.compressAll = thresholds["plainSlots"] != 0 // rounded down to whole chunks
 }
 
 func (d *Table) handle(i, gen uint32) sched.Handle {
@@ -223,7 +235,7 @@ func (d *Table) clear() {
 	m.fewReady = false
 	m.overflow = nil
 	m.slotCount = 0
-	m.slots, m.free, m.packed = nil, nil, packedSlots{}
+	m.slots, m.free, m.packed = nil, nil, packedSlots{compressAll: m.packed.compressAll}
 	m.byID.clear()
 	d.Retried.Store(0)
 	clear(m.lastSeen)

@@ -43,6 +43,8 @@ func (s *slot) plainHistory() slotHistory {
 
 // packedSlots is the packed part of a table. The zero value is empty.
 type packedSlots struct {
+	compressAll bool // in a simulation, no slot is plain
+
 	chunks     []*[packedChunk]packedSlot // the first plainSlots
 	compressed []compressedChunk          // the later ones
 	history    map[uint32]*slotHistory    // by slot; only if it differs from plainHistory

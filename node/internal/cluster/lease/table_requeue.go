@@ -95,18 +95,18 @@ func (d *Table) queueBacklog(prepare func() slotFilter) {
 	}
 	places := d.withdrawBacklog(filter)
 	sort := func() { slices.SortFunc(places, backlogPlace.compare) }
-	if len(places) < stepSlots {
+	if len(places) < d.stepSlots {
 		sort()
 	} else if !d.unlocked(d.yield) || !d.unlocked(sort) {
 		return
 	}
 	// The most urgent tasks come first, so agents may start on a step before the next one is queued.
-	out := make([]Ready, 0, min(len(places), stepSlots))
+	out := make([]Ready, 0, min(len(places), d.stepSlots))
 	seen := map[backlogQueue]bool{}
 	key := shardTerm{d.shard, d.mu.term}
 	complete := d.mu.opened // places has all inherited tasks
 	for len(places) > 0 {
-		step := firstStep(places)
+		step := d.firstStep(places)
 		places = places[len(step):]
 		out = d.requeueStep(step, filter, out[:0])
 		send := func() {
@@ -123,9 +123,9 @@ func (d *Table) queueBacklog(prepare func() slotFilter) {
 }
 
 // firstStep returns up to stepSlots of the leading places that have one level.
-func firstStep(places []backlogPlace) []backlogPlace {
+func (d *Table) firstStep(places []backlogPlace) []backlogPlace {
 	size := 1
-	for size < min(len(places), stepSlots) && places[size].level() == places[0].level() {
+	for size < min(len(places), d.stepSlots) && places[size].level() == places[0].level() {
 		size++
 	}
 	return places[:size]
@@ -161,9 +161,9 @@ func (d *Table) withdrawBacklog(filter slotFilter) []backlogPlace {
 			at := sched.Position{Band: s.band(), Started: s.started(), ReadyMillis: s.brief.ReadyMillis}
 			places = append(places, backlogPlace{at, uint32(queued - min(s.queued, queued)), i})
 		}
-		if len(places) == stepSlots {
+		if len(places) == d.stepSlots {
 			steps = append(steps, places)
-			places = make([]backlogPlace, 0, stepSlots)
+			places = make([]backlogPlace, 0, d.stepSlots)
 		}
 		if !d.yieldAfter(int(i)) {
 			return nil

@@ -14,7 +14,7 @@ const (
 
 // slot returns slot i, or nil if it is packed.
 func (d *Table) slot(i uint32) *slot {
-	if i < arraySlots {
+	if i < d.arraySlots {
 		return d.mu.slots[i]
 	}
 	return d.mu.overflow[i]
@@ -22,7 +22,7 @@ func (d *Table) slot(i uint32) *slot {
 
 func (d *Table) setSlot(i uint32, s *slot) {
 	switch {
-	case i < arraySlots:
+	case i < d.arraySlots:
 		d.mu.slots[i] = s
 	case s == nil:
 		delete(d.mu.overflow, i)
@@ -36,13 +36,20 @@ func (d *Table) addSlot() uint32 {
 	m := &d.mu
 	i := uint32(m.slotCount)
 	m.slotCount++
-	if i < arraySlots {
+	if i < d.arraySlots {
 		m.slots = append(m.slots, nil)
 	} else if m.overflow == nil {
 		m.overflow = map[uint32]*slot{}
 	}
 	m.packed.discardCohorts(i)
 	return i
+}
+
+func (x *packedSlots) plainSlots() uint32 {
+	if x.compressAll {
+		return 0
+	}
+	return plainSlots
 }
 
 // at returns a slot that is not compressed, and allocates it if necessary.
@@ -58,7 +65,7 @@ func (x *packedSlots) locate(i uint32) (*packedSlot, *compressedChunk) {
 	if chunk := int(i / packedChunk); chunk < len(x.chunks) {
 		return &x.chunks[chunk][i%packedChunk], nil
 	}
-	if chunk := int(i/packedChunk) - plainSlots/packedChunk; chunk >= 0 && chunk < len(x.compressed) {
+	if chunk := int(i/packedChunk) - int(x.plainSlots()/packedChunk); chunk >= 0 && chunk < len(x.compressed) {
 		return nil, &x.compressed[chunk]
 	}
 	return nil, nil
@@ -76,11 +83,11 @@ func (x *packedSlots) get(i uint32) packedSlot {
 }
 
 func (x *packedSlots) set(i uint32, p *packedSlot) {
-	if i < plainSlots {
+	if i < x.plainSlots() {
 		*x.at(i) = *p
 		return
 	}
-	chunk := int((i - plainSlots) / packedChunk)
+	chunk := int((i - x.plainSlots()) / packedChunk)
 	for chunk >= len(x.compressed) {
 		x.compressed = append(x.compressed, newCompressedChunk())
 	}

@@ -39,7 +39,7 @@ func (d *Table) LeadWithBacklog(term uint64, live iter.Seq[task.Brief], backlog 
 	defer d.mu.Unlock()
 	d.clear()
 	d.mu.term = term
-	if count := backlog.Len(); count > stepSlots {
+	if count := backlog.Len(); count > d.stepSlots {
 		d.Takeovers.start(d, term, nil)
 		d.mu.unloaded = backlog
 		d.mu.unsurveyed, _ = backlog.(surveyable)
@@ -114,7 +114,7 @@ func (d *Table) Survey() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.mu.term == key.term {
-		d.mu.fewReady = ready <= stepSlots
+		d.mu.fewReady = ready <= d.stepSlots
 	}
 }
 
@@ -147,7 +147,7 @@ func (d *Table) loadAll() bool {
 
 // yieldAfter briefly releases the lock if the k-th slot of a pass ends a step. It returns false if the term has ended.
 func (d *Table) yieldAfter(k int) bool {
-	return k%stepSlots != stepSlots-1 || d.unlocked(d.yield)
+	return k%d.stepSlots != d.stepSlots-1 || d.unlocked(d.yield)
 }
 
 // unlocked calls fn without the lock, which the caller holds. It returns false if the term has ended meanwhile.

@@ -13,6 +13,8 @@ type wheel struct {
 	at      int64                // last tick processed
 	pending int                  // armed slots
 	listed  int                  // armed links
+
+	fewLinks uint32 // in a simulation, it replaces linkedSlots
 }
 
 type wheelLink struct {
@@ -42,7 +44,7 @@ func (w *wheel) arm(slot uint32, dueMillis int64) {
 	w.pending++
 	// A timer in the past fires on the next tick.
 	tick := max((dueMillis+wheelTickMillis-1)/wheelTickMillis, w.at+1)
-	if slot < linkedSlots {
+	if slot < w.linkedSlots() {
 		w.insert(slot, tick)
 	} else {
 		w.armPaged(slot, tick)
@@ -73,7 +75,7 @@ func (w *wheel) insert(link uint32, tick int64) {
 // disarm cancels a slot's timer, if any.
 func (w *wheel) disarm(slot uint32) {
 	var wasArmed bool
-	if slot < linkedSlots {
+	if slot < w.linkedSlots() {
 		wasArmed = w.unlink(slot)
 	} else {
 		wasArmed = w.disarmPaged(slot)
@@ -123,10 +125,10 @@ func (w *wheel) advance(nowMillis int64, due func(slot uint32)) {
 		for head := &w.near[w.at%wheelBuckets]; *head != 0; {
 			link := *head - 1
 			w.unlink(link)
-			if link < linkedSlots {
+			if link < w.linkedSlots() {
 				fired = append(fired, link)
 			} else {
-				fired = w.firePage(link-linkedSlots, fired)
+				fired = w.firePage(link-w.linkedSlots(), fired)
 			}
 		}
 	}

@@ -1,5 +1,7 @@
 package lease
 
+import "cmp"
+
 // A list link takes 16 bytes for each slot of a backlog. Beyond the first linkedSlots, a slot therefore has only a due
 // time of 5 bytes, and each page of slots shares one link. When that link fires, the wheel scans the page.
 //
@@ -24,13 +26,15 @@ func (p *timerPage) setTick(k uint32, tick int64) {
 	p.high[k] = uint8(tick >> 32)
 }
 
+func (w *wheel) linkedSlots() uint32 { return cmp.Or(w.fewLinks, linkedSlots) }
+
 // pageOf returns the page of a slot, and its position there.
-func pageOf(slot uint32) (page, k uint32) {
-	return (slot - linkedSlots) / pageSlots, (slot - linkedSlots) % pageSlots
+func (w *wheel) pageOf(slot uint32) (page, k uint32) {
+	return (slot - w.linkedSlots()) / pageSlots, (slot - w.linkedSlots()) % pageSlots
 }
 
 func (w *wheel) armPaged(slot uint32, tick int64) {
-	page, k := pageOf(slot)
+	page, k := w.pageOf(slot)
 	for int(page) >= len(w.pages) {
 		w.pages = append(w.pages, nil)
 	}
@@ -39,7 +43,7 @@ func (w *wheel) armPaged(slot uint32, tick int64) {
 	}
 	tick = min(tick, maxPageTick)
 	w.pages[page].setTick(k, tick)
-	if link := linkedSlots + page; !w.linked(link) || tick < w.links[link].tick() {
+	if link := w.linkedSlots() + page; !w.linked(link) || tick < w.links[link].tick() {
 		w.unlink(link)
 		w.insert(link, tick)
 	}
@@ -47,7 +51,7 @@ func (w *wheel) armPaged(slot uint32, tick int64) {
 
 // disarmPaged reports whether the slot was armed. The page's link stays armed.
 func (w *wheel) disarmPaged(slot uint32) bool {
-	page, k := pageOf(slot)
+	page, k := w.pageOf(slot)
 	if int(page) >= len(w.pages) || w.pages[page] == nil || w.pages[page].tick(k) == 0 {
 		return false
 	}
@@ -65,13 +69,13 @@ func (w *wheel) firePage(page uint32, fired []uint32) []uint32 {
 			next = Earlier(next, tick)
 		} else if tick != 0 {
 			p.setTick(k, 0)
-			fired = append(fired, linkedSlots+page*pageSlots+k)
+			fired = append(fired, w.linkedSlots()+page*pageSlots+k)
 		}
 	}
 	if next == 0 {
 		w.pages[page] = nil
 	} else {
-		w.insert(linkedSlots+page, next)
+		w.insert(w.linkedSlots()+page, next)
 	}
 	return fired
 }

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -42,7 +43,7 @@ func (n *Router) forward(ctx context.Context, id uint64, shard uint32, cmds []le
 	var head [2 * binary.MaxVarintLen32]byte // shard and count, filled in later
 	b := append((*buf)[:0], head[:]...)
 	one := frames.Get().(*[]byte)
-	sent := 0
+	sent, limit := 0, cmp.Or(n.Cfg.Thresholds["forwardedBytes"], forwardedBytes)
 	for i, c := range cmds {
 		var raw []byte
 		if sealed, ok := c.(*task.Sealed); ok {
@@ -53,7 +54,7 @@ func (n *Router) forward(ctx context.Context, id uint64, shard uint32, cmds []le
 		}
 		if i == 0 { // assume that the other commands are about as long as the first
 			b = slices.Grow(b, min(len(cmds)*(len(raw)+forwardedHead), forwardedPrealloc))
-		} else if len(b)+len(raw) > forwardedBytes {
+		} else if len(b)+len(raw) > limit {
 			break
 		}
 		b = binary.AppendUvarint(b, uint64(len(raw)))

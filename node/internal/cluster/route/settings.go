@@ -50,4 +50,6 @@ type Settings struct {
 	HoldFormat uint8              // 0: no hold
 	Reads      func() uint8       // tests only
 	Archives   func(string) error // tests only: injects failures between archiving steps
+
+	Thresholds testhook.Thresholds // tests only
 }

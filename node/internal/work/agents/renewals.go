@@ -1,6 +1,7 @@
 package agents
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -60,7 +61,7 @@ func (n *Agents) renewLoop() {
 
 func (n *Agents) renewAll(slots chan struct{}, shard uint32, list []lease.RenewRequest) {
 	for len(list) > 0 {
-		k := min(len(list), lease.MaxRenewals)
+		k := min(len(list), cmp.Or(n.Cfg.Thresholds["MaxRenewals"], lease.MaxRenewals))
 		batch := list[:k]
 		list = list[k:]
 		select {

@@ -1,6 +1,8 @@
 package agents
 
 import (
+	"cmp"
+
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
@@ -44,6 +46,7 @@ func New(r *route.Router, d *directory.Directory, e *eligibility.Service, decide
 	attachPitfalls func(agent string, leases []api.Lease), weights lease.RankWeights) *Agents {
 	n := &Agents{Router: r, rules: decide, tasks: t, scores: scores, fleets: decide.Fleets, directory: d, tracker: d.Tracker, eligibility: e,
 		Holds: lease.NewHoldings(r.Cfg.Now), Sessions: newSessions(r.Cfg.Now)}
+	n.Holds.ManyLeases = cmp.Or(r.Cfg.Thresholds["manyLeases"], n.Holds.ManyLeases)
 	n.Tenants = &ops.Tenants{Home: n.fleets.Home, FleetOfTask: t.FleetOf, Serves: e.Serves, HeldByPool: n.heldByPool}
 	n.Dispatcher = dispatch.New(r, dispatch.Config{Directory: d, Eligibility: e, Rules: decide, Tasks: t, Scores: scores,
 		Holds: n.Holds, Sessions: n.Sessions, Weights: weights, AttachPitfalls: attachPitfalls})

@@ -14,6 +14,7 @@ func (d *Dispatcher) NewTable(shard uint32) *lease.Table {
 	table.Now, table.Why, table.Offset, table.Class = d.router.NowMillis, d.Ranker.Choose, d.router.Cfg.Clock.Ahead.Load, d.eligibility.ClassFor
 	table.Scoped = d.eligibility.ScopedCapability
 	table.Takeovers = &d.Takeovers
+	table.Lower(d.router.Cfg.Thresholds)
 	return table
 }
 

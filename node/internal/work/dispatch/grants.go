@@ -6,6 +6,7 @@ package dispatch
 // runs in the background, and returns to the loop as an event.
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"time"
@@ -368,7 +369,7 @@ func (d *Dispatcher) appendResponse(p *lendingPeer, id uint64, left sched.Front,
 	p.message = appendNumbers(p.message, id, uint64(left.Queued), uint64(left.OldestMillis), uint64(len(g.encoded)))
 	p.message = append(p.message, g.encoded...)
 	p.granted = append(p.granted, grants...)
-	if p.down || len(p.message) > maxGrantsBytes {
+	if p.down || len(p.message) > cmp.Or(d.router.Cfg.Thresholds["maxGrantsBytes"], maxGrantsBytes) {
 		d.sendGrants(p)
 	}
 }
