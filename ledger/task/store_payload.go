@@ -374,7 +374,8 @@ func (t *Tasks) setResult(e *entry, result []byte) {
 	if e.stored != nil {
 		t.dropField(e, slotResult)
 	}
-	if e.result = result; len(result) >= t.storedFieldBytes() {
+	e.result = result
+	if len(result) >= t.storedFieldBytes() {
 		e.result = t.storeField(e, slotResult, result)
 	}
 }
