@@ -50,11 +50,11 @@ func (d *departure) drain() {
 	defer d.drained.Store(true)
 	n, c := d.node, d.core
 	n.cfg.Logger.Info("this node is being removed; draining its clients", "layer", "L5")
-	elapsed := n.leaveBalancer()
+	n.leaveBalancer()
 	if err := n.embedded.close(); err != nil {
 		n.cfg.Logger.Warn("cannot drain the embedded agents", "layer", "L1", "error", err)
 	}
-	n.callsDrained.Do(func() { n.drainCalls(elapsed) })
+	n.callsDrained.Do(n.drainCalls)
 	ctx, cancel := c.WithPeerTimeout(c.Ctx, closeTimeout)
 	defer cancel()
 	c.startDraining()

@@ -129,13 +129,12 @@ func (n *Node) settledAndServing() error {
 	return n.settled()
 }
 
-// leaveBalancer makes the node unready, and waits for its load balancer to notice that. It returns the time taken.
-func (n *Node) leaveBalancer() time.Duration {
+// leaveBalancer makes the node unready, and waits for its load balancer to notice that.
+func (n *Node) leaveBalancer() {
 	n.drain.unready.Store(true)
 	if n.drain.balancerWait() <= 0 {
-		return 0
+		return
 	}
-	began := time.Now()
 	n.cfg.Logger.Info("waiting for the load balancer to stop sending requests", "layer", "L2", "limit", balancerDrainTimeout.String())
 	ctx, cancel := context.WithTimeout(n.failure, balancerDrainTimeout)
 	defer cancel()
@@ -145,7 +144,6 @@ func (n *Node) leaveBalancer() time.Duration {
 		case <-ctx.Done():
 		}
 	}
-	return time.Since(began)
 }
 
 // drainRequests refuses new connections and lets the accepted requests finish, while the core still runs.

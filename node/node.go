@@ -341,10 +341,10 @@ func (n *Node) Close() (err error) {
 }
 
 func (n *Node) shutDown() error {
-	elapsed := n.leaveBalancer()
+	n.leaveBalancer()
 	errs := []error{n.embedded.close()}
 	n.embedded.roster.close()
-	n.callsDrained.Do(func() { n.drainCalls(elapsed) })
+	n.callsDrained.Do(n.drainCalls)
 	n.drainRequests()
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
@@ -538,10 +538,9 @@ func (n *Node) onPeerClock(from uint64, notice []byte) {
 }
 
 // drainCalls lets the proxied calls in progress finish. Meanwhile the node works as usual, so that their agents
-// keep their leases, except that it is not ready and rejects new calls. The time that has elapsed since the stop began
-// counts against the limit.
-func (n *Node) drainCalls(elapsed time.Duration) {
-	limit := max(cmp.Or(n.cfg.CallDrain, proxy.DrainWithin)-elapsed, 0)
+// keep their leases, except that it is not ready and rejects new calls.
+func (n *Node) drainCalls() {
+	limit := max(cmp.Or(n.cfg.CallDrain, proxy.DrainWithin), 0)
 	if n.failure.Err() != nil {
 		limit = 0
 	}
