@@ -75,7 +75,7 @@ type goneRequest struct {
 	Age     int64  `json:"age_ms"` // how long ago the connection ended
 	Node    string `json:"node,omitempty"`
 	At      int64  `json:"at_ms,omitempty"`   // by Node's clock; 0: unset
-	Silent  bool   `json:"silent,omitempty"`  // the connection timed out; the agent did not close it
+	Silent  bool   `json:"silent,omitempty"`  // the connection timed out, or a proxy closed it
 	Stopped bool   `json:"stopped,omitempty"` // the agent had announced that it was stopping
 }
 
@@ -311,7 +311,7 @@ func (n *Directory) goneHere(ctx context.Context, q goneRequest) (struct{}, erro
 	}
 	c := &control.AgentState{ID: q.Agent, State: control.AgentOffline, Reason: "connection lost"}
 	if q.Silent {
-		c.State, c.Reason = control.AgentUnresponsive, "connection timed out; its leases remain valid until they expire"
+		c.State, c.Reason = control.AgentUnresponsive, "connection timed out or was closed by a proxy; its leases remain valid until they expire"
 	} else if q.Stopped {
 		c.Reason = stoppedReason
 	}
