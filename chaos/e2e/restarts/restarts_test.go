@@ -25,9 +25,9 @@ var restarts = flag.Int("restarts", 3, "number of kills, and of planned restarts
 
 const (
 	submitInterval  = 20 * time.Millisecond
-	tasksPerRestart = 50 // submitted before each restart
+	tasksPerRestart = 300 // takes longer than a lease, so that the next restart cannot erase a lost one
 	pollersPerNode  = 3
-	leaseSeconds    = 10
+	leaseSeconds    = 4
 	retryPause      = 50 * time.Millisecond
 	// freezeTime lets grants reach a node that no longer reads them. A kill alone loses one only now and then.
 	freezeTime = 150 * time.Millisecond
