@@ -21,7 +21,7 @@ declare -A stage_tools=(
   [typescript]='binary node22 typescript-sdk typescript-frameworks bun?'
   [released-sdks]=$all_e2e_tools
   [sdk-clients]='binary node22 typescript-sdk typescript-clients python-agents python-clients'
-  [interop]='binary node22 mcp-server shell-tools? nginx? prometheus? tinyproxy? namespaces? typescript-sdk? interop-clients?'
+  [interop]='binary node22 mcp-server shell-tools? nginx? haproxy? prometheus? tinyproxy? namespaces? typescript-sdk? interop-clients?'
   [protocols]='node22 protocol-suites'
   [tutorials]='binary go-modules shell-tools? pip? venv? typescript-sdk?'
   [kubernetes]='binary kubernetes? namespaces?'
@@ -45,6 +45,7 @@ install_tool() {
   shell-tools) apt_install curl curl && apt_install jq jq && apt_install openssl openssl && apt_install ssh-keygen openssh-client ;;
   c-compiler) apt_install "${CC:-gcc}" gcc libc6-dev ;;
   nginx) apt_install nginx nginx ;;
+  haproxy) apt_install haproxy haproxy ;;
   prometheus) apt_install promtool prometheus ;;
   tinyproxy) apt_install tinyproxy tinyproxy-bin ;;
   namespaces) apt_install ip iproute2 && unshare --net --mount true ;;
