@@ -136,6 +136,8 @@ func (l *Load) judge(t *api.Task) (rule, detail string) {
 	switch {
 	case t.CompletedAt == nil:
 		return "unfinished", "a task is still open"
+	case t.Target == "errand":
+		return l.errands.judge(t)
 	case t.Target == "chat" && !completed:
 		return "completion", "a keyed run did not complete"
 	case t.Target != "order" && t.Target != "rent":

@@ -20,9 +20,15 @@
 // The cluster may refuse the erasure, the retry, and the purge while a workflow owes an undo. A violation comes with
 // the journal of its scenario. For a scenario that a restore has cut short, only repeated effect keys are checked.
 //
+// # Errands
+//
+// [Load.StartMistakes] also adds tasks that cause a payment without a step: by a submission from a handler or a script,
+// a declared action, another task or a keyed message. Half of these payments have a verifier, and their errands are
+// submitted again after a restore. An operator resolves the others from the bank's books.
+//
 // # Rules
 //
-//   - effect: No order is paid twice. A completed order is paid, and one that was rolled back is refunded.
+//   - effect: No order or errand is paid twice. A completed order is paid, and one that was rolled back is refunded.
 //   - step: A workflow gets its own children's results, and the detached child of a completed order has run.
 //   - key: A key has one task.
 //   - message: A key processes each acknowledged message once and in order, and its reply comes from that run.

@@ -48,6 +48,7 @@ type Load struct {
 	admin    *client.Client
 	bank     bank
 	mistakes *mistakes
+	errands  *errands
 	checks   *tally.Tally
 	rng      *rand.Rand // seeds the customers
 
@@ -88,6 +89,7 @@ func Start(ctx context.Context, cfg Config) (*Load, error) {
 	l.checks = newTally()
 	l.bank.checks = l.checks
 	l.mistakes = &mistakes{report: cfg.Report, checks: l.checks, admin: admin, accounts: map[string]*account{}, stopWires: func() {}}
+	l.errands = &errands{report: cfg.Report, checks: l.checks, admin: admin, stopWorker: func() {}, paid: map[string]bool{}}
 	if err := l.configure(ctx); err != nil {
 		admin.Close()
 		return nil, fmt.Errorf("orders: %w", err)
@@ -117,6 +119,7 @@ func (l *Load) Close() {
 	l.endCustomers()
 	l.mistakes.stop()
 	l.mistakes.stopWires()
+	l.errands.stopWorker()
 	for _, stop := range l.stopWorkers {
 		stop()
 	}
@@ -169,6 +172,7 @@ func (l *Load) startCustomers(ctx context.Context) {
 	}
 	if l.mistakes.enabled {
 		l.startCustomer(ctx, maxScenarioInterval, l.mistakes.startNext)
+		l.startCustomer(ctx, maxErrandInterval, l.placeErrand)
 	}
 }
 
@@ -322,8 +326,9 @@ func (l *Load) Restore(ctx context.Context, completeUntil time.Time, restore fun
 	}
 	l.mu.Unlock()
 	restore()
+	err := l.errands.resubmit(ctx)
 	l.startCustomers(ctx)
-	return l.resume(ctx) // the data may be from a pause
+	return errors.Join(err, l.resume(ctx)) // the data may be from a pause
 }
 
 // sleep reports whether d has passed before ctx ended.

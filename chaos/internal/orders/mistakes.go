@@ -77,12 +77,13 @@ type scenario struct {
 	abandoned bool      // by a restore
 }
 
-// StartMistakes adds the scenarios of users' mistakes. The cluster must also approve debit:bank and wire:bank
-// automatically.
+// StartMistakes adds the scenarios of users' mistakes, and the errands. The cluster must also approve debit:bank,
+// wire:bank and remit:bank automatically.
 func (l *Load) StartMistakes(ctx context.Context) {
 	l.endCustomers()
 	l.mistakes.enabled = true
 	l.startWireWorker(ctx)
+	l.startRemitter(ctx)
 	l.startCustomers(ctx)
 }
 

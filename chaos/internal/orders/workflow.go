@@ -98,6 +98,7 @@ func (l *Load) declare(app *durable.App) {
 		return w.charge(ctx, o)
 	}, options...)
 	l.mistakes.declare(app, options)
+	l.errands.declare(app)
 	durable.Task(app, "shop:order", w.run)
 	durable.Keyed(app, chatCapability, l.chat)
 	durable.Task(app, "shop:invoice", func(context.Context, any) (bool, error) { return true, nil })

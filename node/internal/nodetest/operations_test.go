@@ -343,9 +343,6 @@ func (s *simulation) noteProgress() {
 		for _, n := range s.c.Running() {
 			router := n.Router()
 			behind[n] = router == nil
-			if router != nil && router.Cfg.Clock.Now().After(s.ledgerTime) {
-				s.ledgerTime = router.Cfg.Clock.Now()
-			}
 			for shard := uint32(0); router != nil && shard < router.Shards(); shard++ {
 				status, _ := router.Store.ShardStatus(shard)
 				s.era.applied[shard] = max(s.era.applied[shard], status.Applied)
@@ -380,8 +377,7 @@ func (s *simulation) restore(completeUntil time.Time, source func() node.Restore
 	s.held.Store(false)
 	err := s.load.Restore(s.t.Context(), completeUntil, func() {
 		s.c.Heal()
-		// No backup shows which scheduled times a clock that was ahead has fired since, so the operator lets them pass.
-		s.pass(15*time.Second + max(0, time.Until(s.ledgerTime)))
+		s.pass(15 * time.Second)
 		s.c.Restore(source(), s.era.members...)
 	})
 	if err != nil {
