@@ -126,7 +126,8 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remo
 	}
 	sc.HistoryLost = func(shard uint32, lastTerm, kept uint64) [][]byte {
 		cfg.repair.LostWrites(shard, kept)
-		return lineage.Salvage{ClusterID: id.ClusterID, Shard: shard, Shards: n.Shards(), Generations: n.Growth().Generations, LastTerm: lastTerm, Kept: kept}.Commands()
+		return lineage.Salvage{ClusterID: id.ClusterID, Shard: shard, Shards: n.Shards(), Generations: n.Growth().Generations, LastTerm: lastTerm, Kept: kept,
+			Format: max(n.FormatOf(shard), n.FormatOf(spec.ControlShard))}.Commands()
 	}
 	sc.OnRepaired = cfg.repair.RepairedInPlace
 	sc.OnJournalDamage = n.audit.RepairJournal

@@ -256,7 +256,9 @@ If root runs restore, the files get the owner of DIR, or of its parent if DIR is
 
 Security: a cluster that had a key or required tokens still does, even without --auth. Pass the key from the time of the backup with --cluster-key, here or at the first start; a copy of a node's cluster.key works. A wrong key is rejected. If the key is lost, pass a new one from "quorate keygen" with --accept-new-key. Tokens revoked after the backup become valid again, so restore lists all tokens.
 
-Tasks: unfinished exactly_once tasks that could have run since the backup become unknown and wait for their verify task or a person. Unfinished at_least_once tasks run again. The cluster has no record of effects or idempotency keys submitted after the backup, so check the target systems before you resubmit them.
+Tasks: unfinished exactly_once tasks that could have run since the backup become unknown and wait for their verify task or a person. Unfinished at_least_once tasks run again. The effects that they cause start as unknown too, whether by a step, a submission, an action, a keyed message or a tool call, and also through other tasks. That ends once their durable sleeps and start delays add up to more than the lost period; to end it sooner, cancel a long-lived task and submit it again.
+
+The cluster has no record of effects or idempotency keys submitted after the backup. For 7 days from the restore, paused or not, every new effect that has a verifier is therefore verified before its first run; "quorate doctor" shows the end. Its verifier needs a worker, and a "no" counts from at most a minute after the restore. Other new effects run at once, so check their target systems before a client resubmits them.
 
 The cluster, Raft and event IDs are new. Terms and epochs start above all old values, so agents of the old cluster get stale_lease. These values derive from this host's clock, which must be correct. Audit chains continue after a cluster_restored record.
 

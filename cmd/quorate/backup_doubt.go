@@ -16,6 +16,7 @@ func printDoubts(con console, d backup.Doubts) {
 	if d.Total > printedDoubts {
 		say(con.out, "and %d more; --json lists up to %d\n", d.Total-printedDoubts, backup.MaxDoubts)
 	}
+	say(con.out, "not listed: the effects that unfinished tasks will cause, which are in doubt too\n")
 	if d.Error != "" {
 		say(con.out, "warning: this list may be wrong: %s\n", d.Error)
 	}

@@ -38,6 +38,9 @@ type Provenance struct {
 	// Original is set for a link's copy that may be retried here: the ID of its task in the other cluster. It is not
 	// inherited. Since format 7.
 	Original string
+	// ReachedMillis is the earliest time at which a lost history can have created the task, as its creator or parent has
+	// reported it. It is 0 if neither is affected by a loss, or if their IDs tell the time. Since format 8.
+	ReachedMillis int64
 }
 
 // Encode returns the value of task.Spec.Provenance, which is nil for the zero Provenance.
@@ -53,15 +56,18 @@ func (p *Provenance) Encode() []byte {
 	for _, list := range p.lists() {
 		b = wire.AppendStrings(b, *list)
 	}
-	hasText := p.ResultClass != "" || p.Original != ""
+	hasText := p.ResultClass != "" || p.Original != "" || p.ReachedMillis != 0
 	if !p.CreatedIn.IsZero() || hasText {
 		b = append(b, p.CreatedIn[:]...)
 	}
 	if hasText {
 		b = wire.AppendString(b, p.ResultClass)
 	}
-	if p.Original != "" {
+	if p.Original != "" || p.ReachedMillis != 0 {
 		b = wire.AppendString(b, p.Original)
+	}
+	if p.ReachedMillis != 0 {
+		b = wire.AppendInt(b, p.ReachedMillis)
 	}
 	return b
 }
@@ -86,6 +92,9 @@ func DecodeProvenance(b []byte) (p Provenance) {
 		p.ResultClass = wire.ReadResultClass(&r)
 		if hasText && len(r.Rest()) > 0 {
 			p.Original = r.Str()
+		}
+		if hasText && len(r.Rest()) > 0 {
+			p.ReachedMillis = r.Int()
 		}
 	}
 	return p

@@ -17,7 +17,7 @@ const prefixFence = 'S'
 // Fence tells a task shard the cluster's generations; see ledger/shard/generations.go. The shard still replays the keys that
 // it has. For a key that it lacks and does not own, it returns [shard.Moved] and changes nothing. Since format 4.
 type Fence struct {
-	Generations shard.Generations
+	Generations shard.Generations // since format 8, it may be empty
 
 	// A shard inherits the doubts of its keys' former owners, or it would repeat a lost effect without verification.
 	LostUntilMillis int64      // when their latest loss of history ended; 0: there was none
@@ -40,7 +40,8 @@ func (t *Tasks) Generations() shard.Generations { return t.generations }
 
 func (t *Tasks) fence(c *Fence) shard.Outcome {
 	shared := min(len(c.Generations), len(t.generations))
-	if !c.Generations.Valid() || !slices.Equal(c.Generations[:shared], t.generations[:shared]) {
+	onlyDoubts := len(c.Generations) == 0 && t.journal.Rules >= shard.Format8
+	if !c.Generations.Valid() && !onlyDoubts || !slices.Equal(c.Generations[:shared], t.generations[:shared]) {
 		return shard.Outcome{Code: shard.Invalid, Detail: fmt.Sprintf("the shard counts %v do not continue %v", c.Generations, t.generations)}
 	}
 	if c.LostUntilMillis > t.restoredAt && len(t.losses) == 0 {

@@ -85,6 +85,7 @@ func (t *Tasks) joinRun(e *entry, m *keyMessage) bool {
 	if s.SubmittedBy != sent.Spec.SubmittedBy || !bytes.Equal(s.Provenance, sent.Spec.Provenance) {
 		t.replaceProvenance(e, &s, &ofRun)
 	}
+	t.inheritSendersDoubt(e, &sent.Spec)
 	return true
 }
 

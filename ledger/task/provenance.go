@@ -102,6 +102,7 @@ func (t *Tasks) hookProvenance(e *entry, s *Spec) []byte {
 	}
 	var p shard.Provenance
 	p.Inherit(e.id, new(shard.DecodeProvenance(s.Provenance)), s.SubmittedBy, e.x.Terms.Classification)
+	p.ReachedMillis = t.reachedMillis(e)
 	return p.Encode()
 }
 

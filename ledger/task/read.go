@@ -36,6 +36,11 @@ func (t *Tasks) Peek(id shard.TaskID) (Task, bool, error) {
 
 func (t *Tasks) fromRow(w *row) Task {
 	task := w.task()
+	if t.tracksOrigins() {
+		e := w.e
+		e.class = &class{fleet: task.Spec.Fleet, capability: task.Spec.Action + ":" + task.Spec.Target}
+		task.ReachedMillis = t.reachedMillis(&e)
+	}
 	t.attachFields(&task, w.e.stored, AllPayloads)
 	return task
 }
@@ -53,6 +58,7 @@ func (t *Tasks) inMemory(e *entry) Task {
 		panic(fmt.Sprintf("ledger: invariant: task %s in memory: %v", e.id, err))
 	}
 	task := e.task(s)
+	task.ReachedMillis = t.reachedMillis(e)
 	t.attachFields(&task, e.stored, AllPayloads)
 	return task
 }

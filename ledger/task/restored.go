@@ -1,8 +1,6 @@
 package task
 
 import (
-	"cmp"
-
 	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/internal/journal"
 	"github.com/quorate/quorate/ledger/internal/wire"
@@ -15,6 +13,8 @@ import (
 //   - Epochs, message numbers and slot rounds continue above all that the lost history can have issued.
 //   - An effect that the lost history can have performed becomes ready only after a verification. [Tasks.move]
 //     enforces that for every path; see [Tasks.unverified].
+//   - Since format 8, that includes the effects that its tasks cause without a step (restored_origin.go), and for a
+//     period every effect with a verifier (store_lost_keys.go).
 //   - Links with other shards are repaired; see reconcile.go.
 
 // restored revokes every lease of the old cluster. It raises each unfinished task's epoch to the
@@ -109,9 +109,10 @@ func (t *Tasks) predatesLoss(id shard.TaskID) bool {
 // inLostHistory reports whether a lost history can have run this task, or one that it replaces.
 func (t *Tasks) inLostHistory(e *entry) bool {
 	if e.steps.past().reachedMillis > t.restoredAt {
-		return t.repeatsLost(e)
+		return t.matchesMark(e)
 	}
-	return e.created <= t.restoredAt || e.steps != nil && e.steps.restored || t.repeatsLost(e)
+	inherited := e.steps != nil && e.steps.restored || t.lostStart(e) != 0
+	return e.created <= t.restoredAt || inherited || t.matchesMark(e)
 }
 
 // unverified reports whether a lost history can have performed an effect that has not been in doubt since.
@@ -120,7 +121,15 @@ func (t *Tasks) unverified(e *entry) bool {
 	if e.guarantee != shard.ExactlyOnce || e.epoch >= t.losses.Last().EpochFloor || e.open() {
 		return false
 	}
-	return e.state != 0 && t.inLostHistory(e) || t.repeatsLost(e) || t.predatesLoss(e.brief().Parent)
+	return t.repeatsLost(e) || t.hasLostOrigin(e)
+}
+
+// hasLostOrigin reports whether a lost history can have had this very effect, or the task that has caused it.
+func (t *Tasks) hasLostOrigin(e *entry) bool {
+	if e.state != 0 && t.inLostHistory(e) {
+		return true
+	}
+	return t.matchesMark(e) || t.predatesLoss(e.brief().Parent) || t.lostStart(e) != 0
 }
 
 // mayHaveRun marks as unknown an exactly_once task that was waiting when the backup was taken. If
@@ -128,13 +137,35 @@ func (t *Tasks) unverified(e *entry) bool {
 // unchanged.
 func (t *Tasks) mayHaveRun(i uint32, e *entry) {
 	t.rec = shard.Record{Verb: shard.VerbClusterRestored, Epoch: e.epoch, Detail: mayHaveRunReason}
-	t.doubt(i, e)
+	t.doubt(i, e, false)
 }
 
 const mayHaveRunReason = "it may have run after the restored backup was taken"
 
-// doubt implements mayHaveRun. The caller sets t.rec.
-func (t *Tasks) doubt(i uint32, e *entry) {
+// mayHaveCreated is mayHaveRun for an effect that a step has just created. Its creation may have put it in doubt already,
+// with the shorter wait of new work.
+func (t *Tasks) mayHaveCreated(i uint32, e *entry) {
+	if e.state != shard.StateUnknown {
+		t.mayHaveRun(i, e)
+	} else if t.journal.Rules >= shard.Format8 && e.x.Inquiry.Restored {
+		e.x.Inquiry.ActiveMillis = 0
+		t.awaitLostHolder(e)
+		t.touch(i, e)
+	}
+}
+
+// awaitLostHolder sets the time until which an agent of the lost history may act. It began no later than the loss ended.
+func (t *Tasks) awaitLostHolder(e *entry) {
+	t.mayStillAct(e)
+	e.x.Inquiry.ActiveMillis -= t.now - t.restoredAt
+}
+
+// newWorkWaitMillis limits the time after a loss in which a verifier's "no" does not count for an effect that has no lost
+// origin. Most such effects are new, and must not wait for a long lease that nobody holds.
+const newWorkWaitMillis = 60_000
+
+// doubt implements mayHaveRun. newWork is true for an effect without a lost origin. The caller sets t.rec.
+func (t *Tasks) doubt(i uint32, e *entry, newWork bool) {
 	q, reason := Inquiry{Restored: true, Uncounted: true}, mayHaveRunReason
 	if t.journal.Rules >= shard.Format4 {
 		q.RetryMillis, e.epoch = e.notBefore, max(e.epoch, t.losses.Last().EpochFloor)
@@ -143,8 +174,11 @@ func (t *Tasks) doubt(i uint32, e *entry) {
 		reason = "it may have run in the lost part of the log"
 	}
 	e.ended, e.notBefore, e.x.Inquiry = endSettled, 0, q
-	t.mayStillAct(e)
-	e.x.Inquiry.ActiveMillis -= t.now - t.restoredAt // an agent of the lost history began no later than that
+	t.awaitLostHolder(e)
+	if newWork {
+		reason = "the cluster has lost recent history, so the effect is verified before its first run"
+		e.x.Inquiry.ActiveMillis = min(e.x.Inquiry.ActiveMillis, t.restoredAt+newWorkWaitMillis)
+	}
 	t.markUnknown(i, e, cause.Restored, reason)
 }
 
@@ -159,11 +193,8 @@ func (t *Tasks) slept(e *entry, s *Step) {
 		return // the lost history may have created children during the sleep
 	}
 	opened := mustRead(decodeStep(s.Seq, mustRead(t.readRow(stepKey(e.id, s.Seq))))) // without later clock steps
-	x.earliest = e.earliest() + opened.DueMillis - opened.OpenMillis
+	x.earliest = t.earliest(e) + opened.DueMillis - opened.OpenMillis
 }
-
-// earliest returns the earliest time at which a lost history can have reached the task's current step.
-func (e *entry) earliest() int64 { return cmp.Or(e.steps.earliest, e.created) }
 
 // noteLoss remembers that the tasks that exist now may have created effects that the shard has forgotten.
 func (t *Tasks) noteLoss(l shard.Loss) {

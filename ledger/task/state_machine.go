@@ -422,7 +422,7 @@ func (t *Tasks) touch(i uint32, e *entry) {
 // the verb-specific fields of t.rec and updates the entry's other fields.
 func (t *Tasks) move(i uint32, e *entry, to shard.State, settled bool) {
 	if e.guarantee == shard.ExactlyOnce && to == shard.StateReady && t.unverified(e) {
-		t.doubt(i, e)
+		t.doubt(i, e, !t.hasLostOrigin(e))
 		return
 	}
 	to = t.divertToUndo(e, to)

@@ -327,7 +327,7 @@ type stepSet struct {
 	trimmed   *[32]byte // set by Trim, even if the task has no steps; see Task.Trimmed
 	open      []openStep
 	parents   []parentStep
-	earliest  int64        // see entry.earliest
+	earliest  int64        // see Tasks.earliest
 	lost      []string     // steps that childLost deleted, and that the holder may still take for open
 	history   *StepHistory // nil if it is zero
 	recovery  *Recovery    // may be nil if it is zero

@@ -69,8 +69,8 @@ func (t *Tasks) requestChild(e *entry, c *Spawn, place string, detached bool) {
 	c.Path, c.Restored = ChildPath(e.id, e.steps.summary(), place), t.inLostHistory(e)
 	c.detached = detached && t.journal.Rules >= shard.Format5
 	if c.Restored && t.journal.Rules >= shard.Format4 {
-		c.earliest = e.earliest()
-		if !detached || t.repeatsLost(e) { // the doubt ends only between independent tasks
+		c.earliest = t.earliest(e)
+		if !detached || t.matchesMark(e) { // the doubt ends only between independent tasks
 			c.earliest = min(c.earliest, t.restoredAt)
 		}
 	}
@@ -152,8 +152,8 @@ func (t *Tasks) adopt(i uint32, e *entry, c *Spawn, created bool) {
 		x.earliest = cmp.Or(c.earliest, c.Parent.Millis()) + max(e.notBefore-t.now, 0)
 	}
 	t.sendReport(&ChildReport{StepRef: c.StepRef, Child: e.id, State: StepOpen})
-	if created && c.Restored && e.guarantee == shard.ExactlyOnce && !e.state.Terminal() && e.state != shard.StateUnknown {
-		t.mayHaveRun(i, e)
+	if created && c.Restored && e.guarantee == shard.ExactlyOnce && !e.state.Terminal() {
+		t.mayHaveCreated(i, e)
 	}
 }
 

@@ -71,7 +71,7 @@ func (t *Tasks) leaveLostHistory(e *entry) {
 		e.steps.earliest = t.now
 	}
 	if t.restoredAt != 0 { // otherwise the doubt comes from another shard, and its end is unknown
-		e.steps.history.reachedMillis = e.earliest()
+		e.steps.history.reachedMillis = t.earliest(e)
 	}
 }
 

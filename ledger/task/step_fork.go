@@ -195,6 +195,9 @@ func (t *Tasks) inheritSteps(e, source *entry) {
 	}
 	if x.restored = t.inLostHistory(source); x.restored {
 		x.earliest = source.created
+		if start := t.lostStart(source); start != 0 {
+			x.earliest = min(x.earliest, start)
+		}
 	}
 }
 

@@ -284,7 +284,8 @@ func (t *Tasks) discardEffect(c *DiscardEffect) shard.Outcome {
 	if e == nil {
 		return shard.Outcome{Code: shard.NotFound, ID: c.ID}
 	}
-	if e.guarantee != shard.ExactlyOnce || !e.steps.summary().Owned || !e.retryable() || t.unverified(e) || e.x.Inquiry.Happened ||
+	mayHaveRun := t.unverified(e) && t.hasLostOrigin(e) // new work may be corrected, and its replacement is verified too
+	if e.guarantee != shard.ExactlyOnce || !e.steps.summary().Owned || !e.retryable() || mayHaveRun || e.x.Inquiry.Happened ||
 		e.attempts > 0 && !e.x.Terms.Verifiable() || t.hasChildren(e) {
 		return e.outcome(shard.BadState, false)
 	}

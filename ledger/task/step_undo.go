@@ -300,8 +300,8 @@ func (t *Tasks) createUndoTask(e *entry, step *Step, c *Declare) shard.TaskID {
 	x := &Txn{Role: RoleRollback, Of: e.id, Terms: c.Terms, Rollback: e.x.Rollback}
 	i, u := t.createHook(t.hookID(e.id, e.x.Rounds), s, x, r.undo.activeMillis)
 	t.notePromise(r.undo.activeMillis)
-	if u.guarantee == shard.ExactlyOnce && u.state != shard.StateUnknown && t.inLostHistory(e) {
-		t.mayHaveRun(i, u)
+	if u.guarantee == shard.ExactlyOnce && t.inLostHistory(e) {
+		t.mayHaveCreated(i, u)
 	}
 	return u.id
 }

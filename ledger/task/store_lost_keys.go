@@ -15,16 +15,37 @@ import (
 //     other white space or a salt, so the task's fleet and capability are marked as well.
 //   - If the audit log lacks the task too, every capability.
 //
+// A restore or salvage knows nothing of the lost tasks. Since format 8, it marks every effect that has a verifier.
+//
 // The inexact marks also match new work, so they expire.
 const (
 	lostRequestMillis    = 90 * 24 * 3_600_000 // the default retention of an effect's key
 	lostCapabilityMillis = 24 * 3_600_000      // and that of other keys
 )
 
+// VerificationPeriodMillis is the time after a loss of history in which every new effect that has a verifier is verified
+// before its first run. It outlasts a cluster that stays paused for a long weekend.
+const VerificationPeriodMillis = 7 * 24 * 3_600_000
+
 // prefixLostKey starts the row of a mark. Only a repair writes such rows.
 const prefixLostKey = 'Q'
 
-var anyCapability = capabilityMark("", "")
+var (
+	anyCapability = capabilityMark("", "")
+	anyVerifier   = capabilityMark("", "verifier") // a capability has a colon
+)
+
+// StartVerificationPeriod returns the command that follows [shard.ClusterRestored] in a task shard. It is a [Fence], so
+// that shards which are added later inherit the mark. A shard before format 8 rejects it.
+func StartVerificationPeriod() shard.Command { return &Fence{LostKeys: [][16]byte{anyVerifier}} }
+
+// VerificationPeriodEndMillis returns the end of the shard's latest verification period, or 0 if it had none.
+func (t *Tasks) VerificationPeriodEndMillis() int64 {
+	if !t.tracksOrigins() || !t.lostKeys[anyVerifier] {
+		return 0
+	}
+	return t.restoredAt + VerificationPeriodMillis
+}
 
 // capabilityMark cannot equal the hash of a key, which has no control characters.
 func capabilityMark(fleet, capability string) [16]byte {
@@ -124,8 +145,24 @@ func (p *repair) mayLackKey(id shard.TaskID) bool {
 	return p.out.LostCount > uint64(len(p.lost)) && !p.remains(id) && !p.hasRow(prefixTombstone, id[:])
 }
 
-// repeatsLost reports whether a task matches a mark.
+// repeatsLost reports whether an effect matches any mark.
 func (t *Tasks) repeatsLost(e *entry) bool {
+	hasVerifier := e.x != nil && e.x.Terms.Verify.Declared()
+	inPeriod := hasVerifier && e.created < t.VerificationPeriodEndMillis()
+	return inPeriod && !e.isLinkCopy() || t.matchesMark(e)
+}
+
+// isLinkCopy reports whether another cluster has issued the task's key. That cluster remembers the effect, or has
+// verified it after its own loss.
+func (e *entry) isLinkCopy() bool {
+	var v specView
+	v.read(new(wire.NewReader(e.spec)))
+	scope, _ := shard.CutKeyScope(string(v.key))
+	return scope != ""
+}
+
+// matchesMark reports whether a task matches the mark of a repair. Its descendants are then in doubt too.
+func (t *Tasks) matchesMark(e *entry) bool {
 	if len(t.lostKeys) == 0 || e.key == [16]byte{} {
 		return false
 	}

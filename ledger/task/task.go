@@ -66,6 +66,10 @@ type Task struct {
 	Trimmed         *[32]byte      // after [Trim], the fingerprint of the request; read-only
 	Verdict         *ResultVerdict // nil: the result has not been judged; read-only
 
+	// ReachedMillis is the earliest time at which a lost history can have reached the task's current step. It is 0 if the
+	// task's ID tells whether one can have. The tasks that its holder creates get it in their [shard.Provenance].
+	ReachedMillis int64
+
 	unloaded *unloadedFields // see Load
 }
 

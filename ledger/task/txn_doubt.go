@@ -447,7 +447,11 @@ func (t *Tasks) mayStillAct(e *entry) {
 		e.x.Inquiry.Delegated = true
 		hold = 0
 	}
-	e.x.Inquiry.ActiveMillis = t.now + min(max(e.leaseMs, e.x.HeldMillis, hold), maxDelayMillis) + t.clockAllowance()
+	until := t.now + min(max(e.leaseMs, e.x.HeldMillis, hold), maxDelayMillis) + t.clockAllowance()
+	if t.journal.Rules >= shard.Format8 { // only the holder may shorten a wait that it has reported
+		until = max(until, e.x.Inquiry.ActiveMillis)
+	}
+	e.x.Inquiry.ActiveMillis = until
 	t.notePromise(e.x.Inquiry.ActiveMillis)
 }
 

@@ -126,7 +126,7 @@ type ActionRequest struct {
 const (
 	DecisionGo         = "go"          // perform the action under the returned epoch
 	DecisionDone       = "done"        // already performed; the result is returned
-	DecisionWait       = "wait"        // waiting for approval or dependencies
+	DecisionWait       = "wait"        // waiting for approval, dependencies or, after a restore, the verifier
 	DecisionInProgress = "in_progress" // another holder is performing it
 	DecisionUnknown    = "unknown"     // may have happened; must be verified first
 	DecisionRefused    = "refused"

@@ -22,6 +22,8 @@ type Provenance struct {
 
 	KeyScope string `json:"key_scope,omitempty" doc:"For a link's copy: identifies the cluster that has issued its idempotency key"`
 	Original string `json:"original,omitempty" doc:"For a link's copy that may be retried here: its task in the other cluster"`
+
+	LostHistoryAt *time.Time `json:"lost_history_at,omitempty" doc:"After a restore: the earliest time at which the lost cluster can have reached this point of the work. If that precedes the restore, the effects that the task causes are in doubt"`
 }
 
 // Owner is the caller that last wrote a stored object.

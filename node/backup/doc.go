@@ -49,10 +49,10 @@
 //     restores. They are derived from the clock of the host that runs restore, which warns if that clock
 //     is behind the backup.
 //
-// New effects of a restored task and of its descendants are verified too. A chain of detached children
-// leaves that doubt once its durable sleeps and start delays add up to more than the lost period, because
+// New effects of a restored task and of its descendants are verified too. A chain of detached children or
+// submissions leaves that doubt once its durable sleeps and start delays add up to more than the lost period, because
 // the old cluster cannot have come that far. A chain without either stays in doubt until you submit its
-// next task without a parent.
+// next task from outside any task. For seven days, every other effect that has a verifier is verified as well.
 //
 // Survivors and inconsistent backups have shards of different moments, which reconcile their links when they start:
 //

@@ -111,6 +111,7 @@ func (n *Health) checkAllFleets(ctx context.Context, add route.AddCheck) error {
 		return err
 	}
 	n.members.CheckHistories(ctx, add)
+	n.checkVerificationPeriod(add)
 	n.audit.CheckArchive(add)
 	for _, s := range n.Checkers {
 		s.Check(ctx, add)

@@ -63,7 +63,8 @@
 //   - The node keeps its identity and Raft ID. It copies the readable rows and log entries, and continues its journals.
 //     It corrects one flipped bit in each audit record. A journal with worse damage is set aside whole.
 //   - If rows other than payloads or log entries are lost, open effects are verified before they run. So are new ones
-//     that could repeat a lost one: after a loss of log entries, all that have a key, for a day.
+//     that could repeat a lost one: after a loss of log entries, all that have a key, for a day. As after a
+//     restore, those that have a verifier are verified for seven days.
 //   - It repeats failed reads for 10 seconds before it gives up their data.
 //   - After any loss, the node signs its audit log with a new key.
 //   - The node refuses if it has lost a whole shard or rows of the control shard. To prevent that, it keeps spare

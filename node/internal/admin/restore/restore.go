@@ -287,6 +287,9 @@ func (r *restore) commands(info raftstore.SeedInfo) [][]byte {
 	} else if len(r.fence.Generations) > 1 { // the copy may predate its fence, while a later owner's copy has keys
 		list = append(list, r.fence.Append(nil))
 	}
+	if info.Shard != spec.ControlShard {
+		list = append(list, task.StartVerificationPeriod().Append(nil))
+	}
 	return list
 }
 

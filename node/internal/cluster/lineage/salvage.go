@@ -15,6 +15,7 @@ type Salvage struct {
 	Generations   ledger.Generations
 	LastTerm      uint64 // no lost entry had a higher term, and every later leader has one
 	Kept          uint64 // index of the last entry that was kept
+	Format        uint8  // a ledger format that every member supports
 }
 
 // Commands returns the commands that tell the shard of its loss. They must share one log entry, which has the
@@ -33,7 +34,11 @@ func (s Salvage) Commands() [][]byte {
 			list = append(list, x.Append(nil))
 		}
 	}
-	return append(list, c.Append(nil))
+	list = append(list, c.Append(nil))
+	if s.Shard != ledger.ControlShard && s.Format >= ledger.Format4 { // older releases cannot decode it
+		list = append(list, task.StartVerificationPeriod().Append(nil))
+	}
+	return list
 }
 
 // SalvageSuffix is like [History.Suffix], for the salvages among a shard's losses.

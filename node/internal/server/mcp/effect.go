@@ -82,6 +82,9 @@ func (s *server) declare(ctx context.Context, in *taskFields) (any, error) {
 	if x.Decision == api.DecisionWait && x.State == "submitted" {
 		out.Next = "it is not due yet: call declare_effect again later, with the same key"
 	}
+	if x.Decision == api.DecisionWait && x.State == "unknown" {
+		out.Next = "its verifier is checking whether it happened before a restore: call declare_effect again later, with the same key"
+	}
 	if x.Decision != api.DecisionGo {
 		return out, nil
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
@@ -170,6 +171,10 @@ func (n *Tasks) actionVerdict(ctx context.Context, c *task.Declare, sentMillis i
 	case ledger.StateSubmitted, ledger.StateAwaitingApproval:
 		v.Decision = api.DecisionWait
 	case ledger.StateUnknown:
+		if n.awaitsVerifierAfterLoss(ctx, o.ID) {
+			v.Decision = api.DecisionWait
+			break
+		}
 		v.Epoch = o.Epoch
 		return refuse(api.DecisionUnknown, problem.MayHaveHappened(o.ID, o.Epoch))
 	case ledger.StateReady: // the key was first submitted as a queued task
@@ -179,6 +184,28 @@ func (n *Tasks) actionVerdict(ctx context.Context, c *task.Declare, sentMillis i
 			WithHint("run `quorate task get %s` for the reason, and `quorate task retry` to allow another attempt; use a new key for a different effect", o.ID))
 	}
 	return v
+}
+
+// awaitsVerifierAfterLoss reports whether only a loss of history has made an action unknown, and its verifier has yet to
+// answer. Most such actions are new, so their agents wait as for an approval. It is false if the tasks cannot be read.
+func (n *Tasks) awaitsVerifierAfterLoss(ctx context.Context, id ledger.TaskID) bool {
+	action, err := n.readTask(ctx, id)
+	if err != nil {
+		return false
+	}
+	if action.State != ledger.StateUnknown.String() { // the next declaration returns the new state
+		return true
+	}
+	verifierID, err := ledger.ParseTaskID(action.VerifyTaskID)
+	if err != nil || action.CauseCode != cause.Restored.String() {
+		return false
+	}
+	verifier, err := n.readTask(ctx, verifierID)
+	if err != nil || verifier.CompletedAt == nil {
+		return err == nil
+	}
+	later, err := n.readTask(ctx, id) // the verifier may have answered since the first read
+	return err == nil && (later.State != action.State || later.VerifyTaskID != action.VerifyTaskID)
 }
 
 // renewRepeated renews the lease of a holder that has repeated its declaration, because "go" promises a full lease.

@@ -53,6 +53,10 @@ func (n *Tasks) inheritanceFor(ctx context.Context, b *builder, s *api.TaskSpec,
 	}
 	if given, ok := ctx.Value(provenanceKey{}).(*ledger.Provenance); ok {
 		p = *given
+		p.ReachedMillis = 0
+		if !p.CreatedIn.IsZero() && n.FormatOf(spec.ControlShard) >= ledger.Format8 {
+			p.ReachedMillis = n.LedgerMillis() // the time causes a schedule's run, and not the task that has created the schedule
+		}
 	}
 	format5 := n.FormatOf(spec.ControlShard) >= ledger.Format5
 	// The creator is first, so that its root pays whichever parent the holder names.
@@ -160,6 +164,10 @@ func (n *Tasks) inherit(ctx context.Context, p *ledger.Provenance, from ledger.T
 		o.by, o.Requesters = "", nil
 	}
 	p.Inherit(from, &o.Provenance, o.by, o.class)
+	if !byStep && o.reachedMillis != 0 && n.FormatOf(spec.ControlShard) >= ledger.Format8 {
+		ofCreator := cmp.Or(p.ReachedMillis, p.CreatedIn.Millis()) // if from is the parent; otherwise 0
+		p.ReachedMillis = min(cmp.Or(ofCreator, o.reachedMillis), o.reachedMillis)
+	}
 	return o.priority, err
 }
 
@@ -173,6 +181,7 @@ type origin struct {
 	forkedFrom       ledger.TaskID // zero after retention
 	copied           bool          // it holds a copy of its parent's data
 	hasPayloads      bool          // it is stored and not erased
+	reachedMillis    int64         // see [task.Task].ReachedMillis; zero after retention
 }
 
 // independentFork reports whether the task is a fork without a creator, which would follow the original in Ancestors.
@@ -241,6 +250,9 @@ func originOfTask(t *api.Task) origin {
 	}
 	if p := t.Provenance; p != nil {
 		o.class = p.DataClass
+		if p.LostHistoryAt != nil {
+			o.reachedMillis = p.LostHistoryAt.UnixMilli()
+		}
 		o.Provenance = ledger.Provenance{Token: p.TokenID, Ancestors: parseIDs(p.Ancestors), Requesters: p.Requesters, Tokens: p.TokenIDs,
 			Creators: p.Creators, Sponsors: p.Sponsors, Classes: p.Classes}
 	}
@@ -257,12 +269,13 @@ func parseIDs(list []string) (ids []ledger.TaskID) {
 
 func renderProvenance(t *task.Task) *api.Provenance {
 	class, authors := termsOf(t).Classification, t.Steps.Authors()
-	if len(t.Spec.Provenance)+len(class)+len(authors) == 0 {
+	if len(t.Spec.Provenance)+len(class)+len(authors) == 0 && t.ReachedMillis == 0 {
 		return nil
 	}
 	p := ledger.DecodeProvenance(t.Spec.Provenance)
 	out := &api.Provenance{DataClass: class, Classes: p.Classes, TokenID: p.Token, Requesters: p.Requesters, TokenIDs: p.Tokens,
 		Creators: p.Creators, Sponsors: p.Sponsors, Authors: authors, ResultClass: p.ResultClass, Original: p.Original}
+	out.LostHistoryAt = spec.TimePtr(t.ReachedMillis)
 	out.KeyScope, _ = shard.CutKeyScope(t.Spec.Key)
 	for _, id := range p.Ancestors {
 		out.Ancestors = append(out.Ancestors, id.String())
