@@ -53,10 +53,7 @@ func (n *Tasks) inheritanceFor(ctx context.Context, b *builder, s *api.TaskSpec,
 	}
 	if given, ok := ctx.Value(provenanceKey{}).(*ledger.Provenance); ok {
 		p = *given
-		p.ReachedMillis = 0
-		if !p.CreatedIn.IsZero() && n.FormatOf(spec.ControlShard) >= ledger.Format8 {
-			p.ReachedMillis = n.LedgerMillis() // the time causes a schedule's run, and not the task that has created the schedule
-		}
+		n.disownCreatorsDoubt(&p)
 	}
 	format5 := n.FormatOf(spec.ControlShard) >= ledger.Format5
 	// The creator is first, so that its root pays whichever parent the holder names.
@@ -86,6 +83,7 @@ func (n *Tasks) inheritanceFor(ctx context.Context, b *builder, s *api.TaskSpec,
 	if source, ok := ctx.Value(copySourceKey{}).(ledger.TaskID); ok {
 		p.CreatedIn = source
 		p.Original, _ = ctx.Value(originalKey{}).(string)
+		n.disownCreatorsDoubt(&p)
 	}
 	rejection, err := n.inheritFromPossibleCreators(ctx, &p, cmp.Or(s.FleetID, api.DefaultFleet))
 	if err != nil {
@@ -98,6 +96,15 @@ func (n *Tasks) inheritanceFor(ctx context.Context, b *builder, s *api.TaskSpec,
 	}
 	inherited.provenance = p.Encode()
 	return inherited, nil
+}
+
+// disownCreatorsDoubt keeps a restore from doubting a task for its CreatedIn, which has not caused it. For a schedule's
+// run, that is the task that has created the schedule, and for a link's copy it may belong to the other cluster.
+func (n *Tasks) disownCreatorsDoubt(p *ledger.Provenance) {
+	p.ReachedMillis = 0
+	if !p.CreatedIn.IsZero() && n.FormatOf(spec.ControlShard) >= ledger.Format8 {
+		p.ReachedMillis = n.LedgerMillis()
+	}
 }
 
 // ProvenanceIn returns the provenance that a task would get if the caller submitted it to a fleet now.
