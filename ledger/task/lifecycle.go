@@ -450,6 +450,8 @@ func (t *Tasks) cancelAs(code cause.Code, c *Cancel, held *Interrupt) shard.Outc
 		return shard.Outcome{Code: shard.NotFound, ID: c.ID}
 	case e.state == shard.StateCancelled, e.recovery().UndoCause == shard.StateCancelled && !e.stuck():
 		return e.outcome(shard.OK, true)
+	case t.awaitsFirstVerification(e):
+		return t.cancelUnlessHappened(i, e, code, c)
 	case e.state.Terminal() || e.state == shard.StateUnknown || e.state == shard.StateRollingBack:
 		return e.outcome(shard.BadState, false)
 	case e.state == shard.StateRunning && e.guarantee == shard.ExactlyOnce:

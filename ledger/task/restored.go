@@ -182,6 +182,24 @@ func (t *Tasks) doubt(i uint32, e *entry, newWork bool) {
 	t.markUnknown(i, e, cause.Restored, reason)
 }
 
+// awaitsFirstVerification reports whether an effect that was created after a loss is unknown only because of that loss.
+func (t *Tasks) awaitsFirstVerification(e *entry) bool {
+	createdSince := t.tracksOrigins() && e.created >= t.restoredAt
+	return e.state == shard.StateUnknown && createdSince && e.x.Inquiry.Restored
+}
+
+// cancelUnlessHappened keeps such an effect from running. It stays unknown, because the lost history may have performed it.
+func (t *Tasks) cancelUnlessHappened(i uint32, e *entry, code cause.Code, c *Cancel) shard.Outcome {
+	if e.x.Cancel {
+		return e.outcome(shard.OK, true)
+	}
+	t.requestCancel(e, code)
+	t.rec = shard.Record{Verb: shard.VerbCancel, Actor: c.By, Epoch: e.epoch, Detail: t.cancelReason(e, c)}
+	t.record(e, e.state, e.state)
+	t.touch(i, e)
+	return e.outcome(shard.OK, false)
+}
+
 // slept accounts for a sleep that has ended. If the task did nothing else meanwhile, a lost history needed as long to
 // get past it. A chain of detached children leaves the doubt once its sleeps add up to more than the lost period.
 func (t *Tasks) slept(e *entry, s *Step) {

@@ -159,3 +159,20 @@ func TestKeyVerifiesTheEffectsOfARunThatARestoredTaskJoins(t *testing.T) {
 	w.equal("message joins", tasks.joinRun(run, &keyMessage{KeySend: KeySend{Task: submitOf(sender, spec).Append(nil)}}), true)
 	w.equal("run is in doubt", tasks.inLostHistory(run), true)
 }
+
+func TestCancelDuringTheFirstVerificationTakesEffectAfterTheAnswer(t *testing.T) {
+	for answer, want := range map[string]shard.State{"false": shard.StateCancelled, "true": shard.StateCompleted} {
+		c := newLossRun(t, 1)
+		c.restoreAll(1000)
+		c.now += newWorkWaitMillis
+		effect := c.declare("pay", nil)
+		for range 2 {
+			c.must(effect.Shard(), &Cancel{ID: effect, By: "ann"})
+			c.wantState(effect, shard.StateUnknown)
+			c.restart(effect.Shard())
+		}
+		verifier := c.task(effect).Txn.Verify
+		c.must(verifier.Shard(), &Complete{ID: verifier, Agent: "w", Epoch: c.claim(verifier).Epoch, Result: []byte(answer)})
+		c.wantState(effect, want)
+	}
+}
