@@ -37,6 +37,9 @@ func (c *Client) Action(ctx context.Context, intent api.ActionRequest, fn func(c
 	pause := backoff{}
 	for {
 		v, err := c.Declare(ctx, intent)
+		if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "unknown_verify_first" {
+			return nil, fmt.Errorf("%w: %w", ErrInDoubt, err)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -112,8 +112,7 @@ func (e *errands) cause(ctx context.Context, in errand) error {
 		_, err := e.admin.Action(ctx, api.ActionRequest{AgentID: "errands", TaskSpec: spec}, func(ctx context.Context, _ api.ActionVerdict) (any, error) {
 			return nil, e.remit(ctx, in)
 		})
-		refusal, _ := errors.AsType[*api.Error](err)
-		if errors.Is(err, client.ErrInDoubt) || refusal != nil && refusal.Code == "unknown_verify_first" {
+		if errors.Is(err, client.ErrInDoubt) {
 			return client.Release(err, inspectionInterval)
 		}
 		return err

@@ -7,8 +7,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -38,7 +40,7 @@ var paymentRoutes = map[string]func(ctx context.Context, b *plainBank, o routedO
 	"action": func(ctx context.Context, b *plainBank, o routedOrder) error {
 		_, err := b.c.Admin.Action(ctx, api.ActionRequest{AgentID: "script", TaskSpec: o.payment()},
 			func(context.Context, api.ActionVerdict) (any, error) { return b.add(o, 1), nil })
-		if nodetest.Code(err) == "unknown_verify_first" && !o.Verified {
+		if errors.Is(err, client.ErrInDoubt) && nodetest.Code(err) == "unknown_verify_first" && !o.Verified {
 			return client.Release(err, 5*time.Second)
 		}
 		return err
@@ -207,6 +209,53 @@ func TestRestoreLetsNewPaymentsRunWithoutAPerson(t *testing.T) {
 				if payment := b.awaitPayment(o, "completed"); payment.Attempts != 1 {
 					t.Errorf("%+v took %d attempts, want 1", o, payment.Attempts)
 				}
+			}
+		}
+	})
+}
+
+func TestRestoreRepeatsNoScheduledPaymentAfterClocksWereAhead(t *testing.T) {
+	var ahead atomic.Int64
+	ahead.Store(int64(2 * time.Minute))
+	options := nodetest.Options{Nodes: 1, Config: func(cfg *node.Config) {
+		approvePayments(cfg)
+		offset := time.Duration(ahead.Load())
+		cfg.Now = func() time.Time { return time.Now().Add(offset) }
+	}}
+	nodetest.Run(t, options, func(t *testing.T, c *nodetest.Cluster) {
+		b := &plainBank{c: c, payments: map[routedOrder]int{}}
+		handle := func(_ context.Context, task *client.Task) (any, error) {
+			if task.Target == "bank" {
+				return b.add(routedOrder{Route: task.IdempotencyKey}, 1), nil
+			}
+			var effect struct {
+				Key string `json:"idempotency_key"`
+			}
+			err := json.Unmarshal(task.Context, &effect)
+			return b.add(routedOrder{Route: effect.Key}, 0) > 0, err
+		}
+		worker := client.WorkConfig{Manifest: c.Manifest("clerk", "pay:bank", "run:verifier"), Concurrency: 4, Handler: handle}
+		rent := routedOrder{"schedule", true}.payment()
+		rent.IdempotencyKey = ""
+		must(c.Admin.PutSchedule(t.Context(), api.Schedule{Name: "rent", Cron: "@every 10s", Missed: "all", Overlap: "allow", Task: rent}))(t)
+		backup := c.Backup()
+		stop := c.StartWorker(c.Admin, worker)
+		c.Advance(35 * time.Second)
+		_ = stop() // it returns the cancellation
+		paid := must(c.Admin.Tasks(t.Context(), api.TaskFilter{Action: "pay", States: []string{"completed"}}))(t).Tasks
+		if len(paid) < 3 {
+			t.Fatalf("%d payments precede the restore, want at least 3", len(paid))
+		}
+
+		ahead.Store(0)
+		c.Restore(node.RestoreConfig{Backup: backup})
+		c.StartWorker(c.Admin, worker)
+		c.Advance(3 * time.Minute)
+		again := must(c.Admin.Tasks(t.Context(), api.TaskFilter{Action: "pay", States: []string{"completed"}}))(t).Tasks
+		for _, p := range paid {
+			fired := slices.ContainsFunc(again, func(a api.Task) bool { return a.IdempotencyKey == p.IdempotencyKey })
+			if payments := b.add(routedOrder{Route: p.IdempotencyKey}, 0); payments != 1 || !fired {
+				t.Errorf("%s has %d payments, and completed again: %t; want 1 and true", p.IdempotencyKey, payments, fired)
 			}
 		}
 	})
