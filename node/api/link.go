@@ -140,12 +140,18 @@ type CopySpec struct {
 
 	SecondsLeft float64 `json:"seconds_left,omitempty" doc:"Until the deadline, by the origin's clock"`
 
+	Verifies *TaskSpec `json:"verifies,omitempty" doc:"For a verifier after a loss of history: the copy of its effect. The receiver answers for the verifier if its ledger has the answer. Since 0.5.0"`
+
 	Payload *LinkPayloadRef `json:"payload,omitempty" doc:"Replaces the input and context if they cross in parts"`
 }
 
 // Size returns the number of bytes of the user's data.
 func (c *CopySpec) Size() int {
-	return len(c.Task.Input) + len(c.Task.Context) + len(c.Task.Description) + len(c.Task.Verify)
+	size := len(c.Task.Input) + len(c.Task.Context) + len(c.Task.Description) + len(c.Task.Verify)
+	if c.Verifies != nil {
+		size += (&CopySpec{Task: *c.Verifies}).Size()
+	}
+	return size
 }
 
 // CarrierInput is the input of a carrier. It names one lease of a task at its origin. If TaskEpoch is 0, the carrier

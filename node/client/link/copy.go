@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -119,7 +120,14 @@ func (d *direction) sendCopies(ctx context.Context, batch []api.LeasedCarrier) e
 			copies[i].NotDone = h.task.Doubted
 		}
 	}
-	results, err := exchange(ctx, d.receiver, copies, func(list []api.NewCopy) api.LinkExchange { return api.LinkExchange{Copy: list} })
+	request := func(list []api.NewCopy) api.LinkExchange { return api.LinkExchange{Copy: list} }
+	results, err := exchange(ctx, d.receiver, copies, request)
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "unknown_field" { // a node before 0.5.0 runs every verifier
+		for i := range copies {
+			copies[i].Verifies = nil
+		}
+		results, err = exchange(ctx, d.receiver, copies, request)
+	}
 	for i, r := range results {
 		c := batch[i]
 		d.held[c.TaskID].task = nil

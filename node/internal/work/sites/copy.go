@@ -47,6 +47,9 @@ func (e *end) lost() *api.CopyOutcome {
 
 // attach fills in the call that gives a carrier its copy. It returns an outcome if no copy may be created.
 func (e *end) attach(ctx context.Context, c *api.NewCopy, call *steps.ChildCall) (*api.CopyOutcome, error) {
+	if answer, err := e.recallEffect(ctx, c); answer != nil || err != nil {
+		return answer, err
+	}
 	copied := e.completeCopy(c)
 	earlier, err := e.earlierCopy(ctx, c, &copied)
 	needsRetry := c.Retried && earlier != nil && isRetryable(earlier)

@@ -85,6 +85,9 @@ func (e *end) fetch(ctx context.Context, ids []string) []api.LinkResult {
 		if described.Copy != nil {
 			described.Copy.Task.CreatorTaskID, err = e.sourceOf(ctx, t, described.Key)
 		}
+		if err == nil && described.Copy != nil {
+			described.Copy.Verifies, err = e.effectInDoubt(ctx, t)
+		}
 		if err != nil {
 			return failure(err)
 		}

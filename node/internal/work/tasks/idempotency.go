@@ -27,6 +27,8 @@ type compareRequest struct {
 	ID      ledger.TaskID `json:"id"`
 	Command []byte        `json:"command"`         // a Submit or Declare
 	Child   bool          `json:"child,omitempty"` // ignore the parent and the session
+
+	AnyDeadline bool `json:"any_deadline,omitempty"` // a node before 0.5.0 compares it nevertheless
 }
 
 type compareResponse struct {
@@ -58,6 +60,9 @@ func (n *Tasks) compareLocal(ctx context.Context, q compareRequest) (compareResp
 	if asked := spec.DeclaredSpec(c); n.Cfg.Clock.Gap() > 0 { // both were converted to ledger time, with different gaps
 		t.Spec.DeadlineMillis, t.Spec.NotBeforeMillis = ifBothSet(t.Spec.DeadlineMillis, asked.DeadlineMillis), ifBothSet(t.Spec.NotBeforeMillis, asked.NotBeforeMillis)
 	}
+	if q.AnyDeadline {
+		t.Spec.DeadlineMillis = spec.DeclaredSpec(c).DeadlineMillis
+	}
 	lost := false
 	if asked := spec.DeclaredSpec(c); q.Child {
 		m.View(func(x *task.Tasks) { lost = t.Spec.Parent == asked.Parent && t.CreatedMillis <= x.LostUntilMillis() })
@@ -77,6 +82,29 @@ func (n *Tasks) compareLocal(ctx context.Context, q compareRequest) (compareResp
 	differs := differing(&t.Task, c)
 	_, said := api.PerformanceIn(t.Spec.Context)
 	return compareResponse{Same: differs == "", Digest: t.RequestHash[:], Differs: differs, More: differs == commandField && !said, LostHistory: lost}, nil
+}
+
+// RepeatsChild reports whether a child's request repeats a stored task or its tombstone, apart from the deadline.
+// It changes nothing. A request that is not valid repeats no task.
+func RepeatsChild(ctx context.Context, n *Tasks, s api.TaskSpec, stored *api.Task) (bool, error) {
+	id, err := ledger.ParseTaskID(stored.TaskID)
+	if err != nil {
+		return false, err
+	}
+	b, err := n.newBuilder(ctx, 1, "children")
+	if err != nil {
+		return false, err
+	}
+	b.owners = n.FindOwners(ctx, 1, func(int) (string, string) { return s.FleetID, s.IdempotencyKey })
+	b.child = true
+	s.Deadline = nil
+	c, _, _ := n.checkedCommand(ctx, &b, new(task.Submit), &s, 0, nil) // rules apply only to new tasks
+	if c == nil {
+		return false, nil
+	}
+	q := compareRequest{ID: id, Command: c.Append(nil), Child: true, AnyDeadline: true}
+	r, err := route.OnLeader(ctx, n.Router, id.Shard(), route.MethodMatchesKey, q, n.compareLocal)
+	return r.Same, err
 }
 
 // ignoreOptions gives t, a copy of a stored task, the options of c that a deploy may have changed. Those that only tune

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"strings"
 	"sync"
 
 	"github.com/quorate/quorate/ledger"
@@ -17,6 +18,11 @@ import (
 
 // generatedKeyPrefix starts the keys that the SDKs generate.
 const generatedKeyPrefix = "auto-"
+
+// IsGeneratedKey reports whether a client or a node has generated a key, so that a repeated submission has another.
+func IsGeneratedKey(key string) bool {
+	return strings.HasPrefix(key, generatedKeyPrefix) || strings.HasPrefix(key, DefaultKeyPrefix)
+}
 
 // spareKeys returns a function that generates a key of the shard spare for a task that the shard full has rejected. The
 // function returns "" if the task's present key may be in use, as when a proxy has repeated the request.
