@@ -427,7 +427,7 @@ func (t *Tasks) timeout(id shard.TaskID, held *Interrupt) shard.Outcome {
 	t.countInterrupted(e, held)
 	agent, epoch := t.revokeLease(e)
 	t.rec = shard.Record{Verb: shard.VerbTimeout, Agent: agent, Epoch: epoch}
-	if x := e.x; x != nil && e.epoch > 0 && x.Terms.Rollback.Declared() && (x.Terms.OnFailure || x.Undo) { // an attempt started, so roll back its effect
+	if x := e.x; x != nil && t.mayHaveStarted(e) && x.Terms.Rollback.Declared() && (x.Terms.OnFailure || x.Undo) { // an attempt started, so roll back its effect
 		e.err = "the deadline passed"
 		t.rollBackStarted(i, e, false)
 		return e.outcome(shard.OK, false)

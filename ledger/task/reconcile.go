@@ -112,7 +112,7 @@ func (e *entry) linked() bool {
 	if !e.state.Terminal() || e.everUndone() || e.awaitsUndo() || e.pollsForSaga() {
 		return e.x != nil || e.steps != nil
 	}
-	return e.steps != nil && len(e.steps.open) > 0 || e.outlived() || e.x != nil && (e.x.Role == RoleSaga || e.requestsSaga())
+	return e.steps != nil && len(e.steps.open) > 0 || e.outlived() || e.x != nil && (e.x.Role == RoleSaga || e.mayRequestSaga())
 }
 
 // linkedTasks returns the linked tasks in ID order, optionally with the finished ones.
@@ -309,7 +309,7 @@ func (t *Tasks) reconcileSagaRequest(e *entry, g *gap) {
 	if own := t.losses.Last(); own.ToMillis >= g.FromMillis && own.FromMillis > 0 {
 		end = own.FromMillis
 	}
-	if e.x != nil && e.requestsSaga() && !g.own && e.completed >= max(g.FromMillis-sagaDeliveryMillis, end-sagaRecentMillis) {
+	if e.x != nil && t.requestsSaga(e) && !g.own && e.completed >= max(g.FromMillis-sagaDeliveryMillis, end-sagaRecentMillis) {
 		t.sendToShard(t.shard, &SagaAsk{Fleet: e.class.fleet, Session: e.session(), Cause: e.id})
 	}
 }

@@ -159,6 +159,9 @@ func (t *Tasks) happened(i uint32, e *entry, result []byte) {
 
 // notDone retries or fails an unknown task whose effect did not happen. The caller sets t.rec.
 func (t *Tasks) notDone(i uint32, e *entry) {
+	if t.wasOnlyDoubted(e) {
+		e.clearError() // no attempt has failed
+	}
 	if !t.waitForToolRequests(i, e, e.x.Inquiry, false) {
 		t.nextAttempt(i, e, e.x.Inquiry, false)
 	}
@@ -272,14 +275,19 @@ func (t *Tasks) notifyFinished(id shard.TaskID) {
 	if !x.Saga.IsZero() {
 		t.notifySaga(x.Saga, id, e.state, x.Stuck)
 	}
-	if e.requestsSaga() {
+	if t.requestsSaga(e) {
 		t.sendToShard(t.shard, &SagaAsk{Fleet: e.class.fleet, Session: e.session(), Cause: id})
 	}
 	t.answerUndoRequests(e)
 }
 
 // requestsSaga reports whether the end of a declared task rolls back its session.
-func (e *entry) requestsSaga() bool {
+func (t *Tasks) requestsSaga(e *entry) bool {
+	return e.mayRequestSaga() && (e.state != shard.StateTimedOut || t.mayHaveStarted(e))
+}
+
+// mayRequestSaga is the part of [Tasks.requestsSaga] that depends only on the task.
+func (e *entry) mayRequestSaga() bool {
 	x := e.x
 	state := e.state
 	if state == shard.StateRolledBack {

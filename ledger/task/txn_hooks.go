@@ -135,7 +135,7 @@ func (t *Tasks) rollback(c *Rollback) shard.Outcome {
 		return e.outcome(shard.OK, false)
 	case e.x == nil || !e.x.Terms.Rollback.Declared() || e.ended == endErased: // erasing deletes the rollback's input
 		return t.recordRejection(e, shard.Irreversible)
-	case e.x.Stuck || e.state != shard.StateCompleted && e.state != shard.StateUnknown && !e.endedAfterLease():
+	case e.x.Stuck || e.state != shard.StateCompleted && e.state != shard.StateUnknown && !e.endedAfterLease(), t.hasNothingToUndo(e):
 		return t.recordRejection(e, shard.BadState)
 	}
 	if i == 0 {
