@@ -62,11 +62,12 @@ func (c *scheduleDismissCmd) Run(ctx context.Context, con console, cl *client.Cl
 }
 
 // describeSkipped returns the lines that name the times that a restore has skipped, and the commands for them.
+// It fills in no time, because pasting that command would repeat an effect that has no verifier.
 func describeSkipped(s *api.Schedule) []string {
 	name := commandLine([]string{s.Name, "--fleet=" + s.FleetID})
 	return []string{
 		"skipped by a restore: " + s.SkippedByRestore.String(),
-		"if the lost cluster did not run a time: quorate schedule trigger " + name + " --time " + s.SkippedByRestore.Times[0].Format(time.RFC3339),
+		"if the lost cluster did not run a time: quorate schedule trigger " + name + " --time TIME",
 		"to dismiss the rest: quorate schedule dismiss " + name,
 	}
 }

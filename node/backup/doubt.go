@@ -30,7 +30,7 @@ type Doubt struct {
 // Consequence describes what happens to the task after a restore.
 func (d Doubt) Consequence() string {
 	return map[string]string{
-		task.DoubtOpenEffect:     "may have run; verified before it runs",
+		task.DoubtOpenEffect:     "may have run; verified before it runs, by its verifier or a person",
 		task.DoubtEndedEffect:    "may have been retried; verified before a retry",
 		task.DoubtLostChild:      "repeats the step of its lost child " + d.Missing,
 		task.DoubtLostDependency: "fails without its lost dependency " + d.Missing,

@@ -45,8 +45,10 @@ func expectSkipped(c *nodetest.Cluster, when string, want ...time.Time) {
 	switch warning := scheduleWarnings(c); {
 	case len(want) == 0 && warning != "":
 		c.T().Errorf("%s: doctor warns %q, want no warning", when, warning)
-	case len(want) > 0 && !strings.Contains(warning, "quorate schedule trigger s --fleet default --time "+want[0].Format(time.RFC3339)):
-		c.T().Errorf("%s: doctor warns %q, want the command for %v", when, warning, want[0])
+	case len(want) > 0 && !strings.Contains(warning, want[0].Format(time.RFC3339)):
+		c.T().Errorf("%s: doctor warns %q, want the time %v", when, warning, want[0])
+	case len(want) > 0 && !strings.Contains(warning, "quorate schedule trigger s --fleet default --time TIME"):
+		c.T().Errorf("%s: doctor warns %q, want the command that runs a time", when, warning)
 	}
 }
 
