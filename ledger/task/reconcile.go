@@ -86,6 +86,7 @@ func (t *Tasks) eachPendingSpawn(fn func(*Letter, *Spawn)) {
 func (t *Tasks) peerLostHistory(c *Reconcile) shard.Outcome {
 	t.restoredAt = max(t.restoredAt, c.ToMillis)
 	t.saveLosses()
+	t.startTrackingOrigins()
 	t.reconcile(*c, t.linkedTasks(true))
 	return shard.Outcome{}
 }

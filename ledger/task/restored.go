@@ -223,6 +223,7 @@ func (t *Tasks) noteLoss(l shard.Loss) {
 		t.restoredAt = max(t.restoredAt, t.now)
 		t.saveLosses()
 	}
+	t.startTrackingOrigins()
 }
 
 func (t *Tasks) saveLosses() {

@@ -33,8 +33,21 @@ func reachedIn(b []byte) int64 {
 	return r.Int()
 }
 
-// tracksOrigins reports whether the cluster has lost history, and doubts follow a task's creator.
-func (t *Tasks) tracksOrigins() bool { return t.restoredAt != 0 && t.journal.Rules >= shard.Format8 }
+// originsMark records a loss under format 8. An upgrade must not put the work that survived an earlier loss in doubt.
+var originsMark = capabilityMark("", "origins") // a capability has a colon
+
+// startTrackingOrigins follows a loss in this shard or another. The mark is part of the [Fence], so added shards inherit it.
+func (t *Tasks) startTrackingOrigins() {
+	if t.journal.Rules >= shard.Format8 {
+		t.addFence(&Fence{LostKeys: [][16]byte{originsMark}})
+		t.saveFence()
+	}
+}
+
+// tracksOrigins reports whether the cluster has lost history under format 8, so that doubts follow a task's creator.
+func (t *Tasks) tracksOrigins() bool {
+	return t.restoredAt != 0 && t.journal.Rules >= shard.Format8 && t.lostKeys[originsMark]
+}
 
 // lostCreation returns the earliest time at which a lost history can have created a task, or 0 if it cannot have.
 func (t *Tasks) lostCreation(provenance []byte, parent shard.TaskID) int64 {

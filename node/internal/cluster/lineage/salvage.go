@@ -34,6 +34,11 @@ func (s Salvage) Commands() [][]byte {
 			list = append(list, x.Append(nil))
 		}
 	}
+	if s.Shard != ledger.ControlShard && s.Format >= ledger.Format8 { // the lost entries may include the upgrade
+		for _, x := range new(task.Fence).InFormat(ledger.Format8) {
+			list = append(list, x.Append(nil))
+		}
+	}
 	list = append(list, c.Append(nil))
 	if s.Shard != ledger.ControlShard && s.Format >= ledger.Format4 { // older releases cannot decode it
 		list = append(list, task.StartVerificationPeriod().Append(nil))

@@ -19,3 +19,13 @@ func TestSalvageStartsTheVerificationPeriod(t *testing.T) {
 		}
 	}
 }
+
+func TestSalvageStartsTheVerificationPeriodIfTheFormatEntryIsLost(t *testing.T) {
+	shard := ledger.NewTasks(1, noRows{}, func([]byte) {})
+	for _, c := range (Salvage{ClusterID: [16]byte{1}, Shard: 1, Shards: 2, Format: ledger.Format8}).Commands() {
+		shard.Apply(ledger.At{Index: 1, Term: 2, TimeMillis: 1}, c, nil)
+	}
+	if shard.VerificationPeriodEndMillis() == 0 {
+		t.Error("the shard has no verification period, want one")
+	}
+}
