@@ -40,6 +40,7 @@ func (t *Tasks) fromRow(w *row) Task {
 		e := w.e
 		e.class = &class{fleet: task.Spec.Fleet, capability: task.Spec.Action + ":" + task.Spec.Target}
 		task.ReachedMillis = t.reachedMillis(&e)
+		task.OnlyDoubted = t.wasOnlyDoubted(&e)
 	}
 	t.attachFields(&task, w.e.stored, AllPayloads)
 	return task
@@ -59,6 +60,7 @@ func (t *Tasks) inMemory(e *entry) Task {
 	}
 	task := e.task(s)
 	task.ReachedMillis = t.reachedMillis(e)
+	task.OnlyDoubted = t.wasOnlyDoubted(e)
 	t.attachFields(&task, e.stored, AllPayloads)
 	return task
 }

@@ -69,6 +69,8 @@ type Task struct {
 	// ReachedMillis is the earliest time at which a lost history can have reached the task's current step. It is 0 if the
 	// task's ID tells whether one can have. The tasks that its holder creates get it in their [shard.Provenance].
 	ReachedMillis int64
+	// OnlyDoubted is true for an effect that was created after a loss, and has its epoch from that loss and not from a lease.
+	OnlyDoubted bool
 
 	unloaded *unloadedFields // see Load
 }

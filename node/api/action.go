@@ -112,6 +112,7 @@ type TaskTxn struct {
 
 	CancelRequested bool `json:"cancel_requested,omitempty" doc:"The unknown effect was cancelled while it ran. It is not retried if it did not happen"`
 	AwaitsLink      bool `json:"awaits_link,omitempty" doc:"A link has taken the task, which stays open until the link reports"`
+	Unstarted       bool `json:"unstarted,omitempty" doc:"The effect has had no attempt. Its epoch comes from the verification that follows a restore"`
 }
 
 // ActionRequest declares an intent, which the declaring agent then performs itself.

@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/eligibility"
+	"github.com/quorate/quorate/node/internal/work/firstrun"
 	"github.com/quorate/quorate/node/internal/work/sites"
 )
 
@@ -147,7 +148,7 @@ func (n *Health) surveyLive(r replica) liveSurvey {
 	}
 	c.last = liveSurvey{fleets: survey{}, forLinks: map[fleetQueue]int{}}
 	links := n.sites.Index()
-	read := n.surveyWaits(r, links, &c.last) + surveyEffects(r, links, c.last.fleets)
+	read := n.surveyWaits(r, links, &c.last) + surveyEffects(r, links, c.last.fleets, n.LedgerMillis())
 	if read >= censusCached {
 		c.until = began.Add(censusShare * time.Since(began))
 	}
@@ -209,7 +210,7 @@ func (n *Health) isServed(q fleetQueue, pools map[string]capabilitySet) bool {
 }
 
 // surveyEffects adds the unknown outcomes and the failed rollbacks, and returns the number of tasks that it read.
-func surveyEffects(r replica, links sites.Index, s survey) (read int) {
+func surveyEffects(r replica, links sites.Index, s survey, nowMillis int64) (read int) {
 	var stuck []ledger.TaskID
 	more := false
 	r.machine.View(func(t *task.Tasks) {
@@ -220,12 +221,15 @@ func surveyEffects(r replica, links sites.Index, s survey) (read int) {
 		t, _, _ := r.machine.Peek(id) // after an error, the fleet is not known
 		s.of(t.Spec.Fleet).FailedRollbacks++
 	}
-	for q := (task.Query{States: []ledger.State{ledger.StateUnknown}}); more; {
+	for q := (task.Query{States: []ledger.State{ledger.StateUnknown}, Peek: true}); more; {
 		r.machine.View(func(t *task.Tasks) {
-			page, _ := t.Count(q, func(fleet string, _ ledger.State) { // reads only memory, so it cannot fail
-				s.of(fleet).InDoubt++
-				read++
-			})
+			page, _ := t.Scan(q) // reads only memory, so it cannot fail
+			for i := range page.Tasks {
+				if unknown := &page.Tasks[i]; !inRoutineVerification(unknown, nowMillis) {
+					s.of(unknown.Spec.Fleet).InDoubt++
+				}
+			}
+			read += len(page.Tasks)
 			q.After, more = page.Next, page.More
 		})
 	}
@@ -233,6 +237,12 @@ func surveyEffects(r replica, links sites.Index, s survey) (read int) {
 		s.of(fleet).InDoubt = max(s.of(fleet).InDoubt-1, 0) // the task may be newer than the count
 	})
 	return read + len(stuck)
+}
+
+// inRoutineVerification is [firstrun.InRoutineVerification] for an unknown task in the ledger.
+func inRoutineVerification(t *task.Task, nowMillis int64) bool {
+	isFirst := t.OnlyDoubted && t.Txn != nil && !t.Txn.Verify.IsZero()
+	return isFirst && nowMillis-t.UpdatedMillis < firstrun.Grace.Milliseconds()
 }
 
 // capabilitySet holds the capabilities of some agents.

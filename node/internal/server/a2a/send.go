@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 	taskspec "github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/directory"
+	"github.com/quorate/quorate/node/internal/work/firstrun"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -228,7 +229,7 @@ func (s *server) forwardFollowUp(ctx context.Context, m *a2awire.Message) (api.T
 	switch {
 	case st.Ended():
 		return t, problem.RPCUnsupported(t.TaskID, "send a message with the same contextId and no taskId", "task %s has finished", t.TaskID)
-	case t.State == "awaiting_approval" || t.State == "unknown":
+	case t.State == "awaiting_approval" || t.State == "unknown" && !firstrun.AwaitsVerifier(&t):
 		return t, problem.RPCUnsupported(t.TaskID, "use quorate task approve, quorate task resolve or the console", "task %s is waiting for a person's decision and does not accept messages", t.TaskID)
 	case t.Suspended:
 		return t, problem.RPCUnsupported(t.TaskID, "wait until the task is TASK_STATE_INPUT_REQUIRED", "task %s has no open question that you may answer", t.TaskID)

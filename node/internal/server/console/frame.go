@@ -54,7 +54,7 @@ type needs struct {
 	Oldest               time.Time
 	Missing              []missing // sections that failed to load
 
-	awaitingLinks int // unknown tasks that Doubt omits
+	routineUnknown int // unknown tasks that Doubt omits, because they await a link or their first verification
 }
 
 // missing is a section that failed to load.
@@ -255,7 +255,7 @@ func (f *frame) sum() {
 			n.Stuck = append(n.Stuck, q)
 		}
 	}
-	showsDoubt := len(n.Doubt) > 0 || n.awaitingLinks == 0 // only the doctor knows whether an awaited link still exists
+	showsDoubt := len(n.Doubt) > 0 || n.routineUnknown == 0 // only the doctor knows whether an awaited link still exists
 	for _, c := range f.checksByCause() {
 		hasSection := slices.Contains(checksWithOwnSection, c.Name) || showsDoubt && strings.HasPrefix(c.Name, "in doubt")
 		if (c.Status == "warn" || c.Status == "fail") && !hasSection {
@@ -263,7 +263,7 @@ func (f *frame) sum() {
 		}
 	}
 	approvals := max(len(n.Approve), f.Cluster.Tasks["awaiting_approval"])
-	inDoubt := max(len(n.Doubt), f.Cluster.Tasks["unknown"]-n.awaitingLinks)
+	inDoubt := max(len(n.Doubt), f.Cluster.Tasks["unknown"]-n.routineUnknown)
 	n.Count = approvals + inDoubt + len(n.Questions) + len(n.Undo) + len(n.Stuck) + len(n.Silent) + len(n.Checks)
 	n.Count += len(n.Failed.Groups) + len(n.Retrying.Groups)
 	if len(n.Questions) > 0 {

@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/node/internal/admin/health"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/work/directory"
+	"github.com/quorate/quorate/node/internal/work/firstrun"
 	"github.com/quorate/quorate/node/internal/work/sites"
 )
 
@@ -41,15 +42,15 @@ func (f *frame) HasSites() bool {
 // If those fill a short list, a full page is read instead.
 
 func (n *needs) loadDoubt(v *visit) *api.Error {
-	awaitsLink := func(t api.Task) bool { return t.AwaitsLink }
+	isRoutine := func(t api.Task) bool { return t.AwaitsLink || firstrun.InRoutineVerification(&t, v.now) }
 	filter := api.TaskFilter{States: []string{"unknown"}, Limit: needShown}
 	p, e := v.loadTasks(filter)
-	if p.NextCursor != "" && slices.ContainsFunc(p.Tasks, awaitsLink) {
+	if p.NextCursor != "" && slices.ContainsFunc(p.Tasks, isRoutine) {
 		filter.Limit = api.MaxPage
 		p, e = v.loadTasks(filter)
 	}
-	inDoubt := slices.DeleteFunc(p.Tasks, awaitsLink)
-	n.awaitingLinks = len(p.Tasks) - len(inDoubt)
+	inDoubt := slices.DeleteFunc(p.Tasks, isRoutine)
+	n.routineUnknown = len(p.Tasks) - len(inDoubt)
 	n.Doubt = inDoubt[:min(len(inDoubt), needShown)]
 	n.Verifiers = v.verificationsOf(n.Doubt)
 	return e

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/node/internal/work/firstrun"
 	"github.com/quorate/quorate/node/internal/work/keyed"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
@@ -154,7 +155,7 @@ func (x taskPage) Forceable() bool {
 
 // Repeats reports whether a retry could repeat an external effect: the task is exactly_once and was
 // leased before.
-func (x taskPage) Repeats() bool { return x.Epoch > 0 && api.ExactlyOnce(x.Guarantee) }
+func (x taskPage) Repeats() bool { return firstrun.HasStarted(x.Task) && api.ExactlyOnce(x.Guarantee) }
 
 // Undoable reports whether the task can be rolled back.
 func (x taskPage) Undoable() bool { return x.State == "completed" && spec.NamesTask(x.Rollback) }

@@ -109,7 +109,7 @@ func phases(t *api.Task, now time.Time) (list []phase) {
 		if t.CompletedAt != nil {
 			end = *t.CompletedAt
 		}
-		if t.Epoch == 0 {
+		if t.Epoch == 0 || t.Unstarted {
 			add("wait", "waited", end) // it was never leased
 		}
 		add("run", "waited and ran", end)

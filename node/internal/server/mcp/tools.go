@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/directory"
+	"github.com/quorate/quorate/node/internal/work/firstrun"
 	"github.com/quorate/quorate/node/internal/work/handoff"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
@@ -126,7 +127,7 @@ func (s *server) await(ctx context.Context, in *awaitArgs) (any, error) {
 		return nil, err
 	}
 	out := toolOutput{State: t.State, Result: t.Result, Error: t.LastError, Progress: progressOf(&t)}
-	if t.State == "unknown" {
+	if t.State == "unknown" && !firstrun.InRoutineVerification(&t, time.Now()) {
 		out.Next = nextIfUnknown
 	} else if t.Evicted {
 		out.Next = "it has finished, but retention or pruning has deleted its result"

@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/agents"
+	"github.com/quorate/quorate/node/internal/work/firstrun"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
@@ -198,7 +199,7 @@ func (f *adapter) commitTransaction(ctx context.Context, _ *ops.Request, in tran
 		in.Agent = cmp.Or(in.Agent, t.AgentID)
 		in.Epoch = cmp.Or(in.Epoch, t.Epoch)
 	}
-	if t.SelfLeased && t.Epoch == 0 {
+	if t.SelfLeased && !firstrun.HasStarted(&t) {
 		return nil, problem.Invalid("the transaction is " + t.State + " and has not started").
 			WithHint(`repeat create-transaction until its decision is "go"`)
 	}
@@ -216,12 +217,14 @@ func (f *adapter) rollBackTransaction(ctx context.Context, _ *ops.Request, in tr
 	}
 	request := ops.ID(t.TaskID, tasks.ReasonBody{Reason: in.Reason})
 	open := slices.Contains([]string{"submitted", "awaiting_approval", "ready", "assigned", "running"}, t.State)
-	if open && (t.Epoch == 0 || len(t.Rollback) > 0) { // otherwise the rollback's error must leave the task unchanged
+	cancellable := open && (!firstrun.HasStarted(&t) || len(t.Rollback) > 0) // otherwise the rollback's error must leave the task unchanged
+	if cancellable || firstrun.AwaitsVerifier(&t) {
 		if t, err = tasks.CancelOp.Call(ctx, f.table, request); err != nil {
 			return nil, err
 		}
 	}
-	if neverRan := t.State == "cancelled" && t.Epoch == 0; !neverRan {
+	neverRan := t.State == "cancelled" && !firstrun.HasStarted(&t)
+	if !neverRan && !firstrun.AwaitsVerifier(&t) {
 		if _, err := tasks.RollbackOp.Call(ctx, f.table, request); err != nil {
 			return nil, err
 		}

@@ -355,6 +355,7 @@ func renderTxn(out *api.Task, t *task.Task) {
 		out.RequestDigest = ""
 	}
 	out.CancelRequested, out.AwaitsLink = x.Cancel && t.State == ledger.StateUnknown, x.Inquiry.Delegated
+	out.Unstarted = t.OnlyDoubted && t.State != ledger.StateCompleted
 	out.AttemptTimeoutSeconds = float64(x.Terms.AttemptMillis) / 1000
 	out.Limit, out.WaitsForLimit = spec.RenderLimit(x.Terms.Limit), x.Slot.State == task.SlotWaiting
 	out.Gate, out.CheckTaskID = x.Terms.Gate, name(x.Check)
