@@ -35,7 +35,7 @@ func (c *Client) Proxy(credential string) Proxy {
 // TaskKey returns an API key for the credential proxy whose calls belong to a lease, and are refused once it has ended.
 // The key contains the client's token, so keep it secret. Before ledger format 7, TaskKey returns the plain token.
 func (c *Client) TaskKey(l api.Lease) string {
-	token := cmp.Or(taskkey.Parse(c.tokens.current()).Token, noToken)
+	token := cmp.Or(taskkey.Parse(c.tokens.latest()).Token, noToken)
 	return taskkey.Key{Token: token, Task: l.TaskID, Epoch: l.Epoch}.Text(l.LedgerFormat)
 }
 

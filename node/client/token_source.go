@@ -72,6 +72,16 @@ func (s *tokenSource) current() string {
 	return s.token
 }
 
+// latest is like current, but always reads the token file.
+func (s *tokenSource) latest() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.file != "" {
+		s.read()
+	}
+	return s.token
+}
+
 // read reloads the token. Call with the lock held.
 func (s *tokenSource) read() {
 	s.readAt = time.Now()

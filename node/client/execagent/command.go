@@ -57,7 +57,9 @@ func (a *Agent) command(ctx context.Context, t api.Lease, env ...string) api.Set
 	cmd.Env = append(a.environ(t), env...)
 	outcomeFile := filepath.Join(os.TempDir(), "quorate-outcome-"+rand.Text()) // unguessable; most commands never create it
 	defer os.Remove(outcomeFile)
-	socket, revoke := a.steps.admit(a.cfg.Client, a.cfg.Manifest.AgentID, &t)
+	secrets := newSecrets(a.cfg.Client, cmd.Env)
+	finishOutput := secrets.maskOutput(cmd)
+	socket, revoke := a.steps.admit(a.cfg.Client, a.cfg.Manifest.AgentID, &t, cmd.Env...)
 	defer revoke()
 	cmd.Env = append(cmd.Env, OutcomeFileEnv+"="+outcomeFile, stepSocketEnv+"="+socket, stepParentEnv+"=")
 	if t.Traceparent != "" {
@@ -76,6 +78,7 @@ func (a *Agent) command(ctx context.Context, t api.Lease, env ...string) api.Set
 		return notRun("cannot start the command: %v", err)
 	}
 	stopped := p.supervise(run, a.cfg.Grace)
+	finishOutput()
 	log.finish()
 	if lines != nil {
 		stdout.head = lines.result()
@@ -99,7 +102,9 @@ func (a *Agent) command(ctx context.Context, t api.Lease, env ...string) api.Set
 	if code < 0 { // killed: it may have acted after writing the file
 		return s
 	}
-	return applyOutcome(s, outcomeFile)
+	s = applyOutcome(s, outcomeFile)
+	s.Error = string(secrets.mask([]byte(s.Error)))
+	return s
 }
 
 // signalSkew is how much later than its command the agent may notice a signal sent to both.

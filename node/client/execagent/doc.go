@@ -24,6 +24,7 @@
 // Larger output is stored as files of the task, and the result is a [LargeOutput]. The
 // task log gets the tail of both streams.
 // With LastLine, only the last line of standard output is the result.
+// The agent's token, also inside a task key, becomes asterisks in everything that is stored (secrets.go).
 //
 //	exit 0                   the task is completed
 //	exit 65 (EX_DATAERR)     the task failed permanently and is not retried

@@ -1,6 +1,7 @@
 package execagent
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ type script struct {
 	client      *client.Client
 	agent, task string
 	epoch       uint64
+	secrets     *secrets
 
 	mu    sync.Mutex
 	kept  map[string]api.Step // nil until the first step
@@ -110,7 +112,11 @@ func (s *script) forgetInside(step string) {
 // rejects the step for lack of space.
 func (s *script) end(b stepBegin, name string, e stepEnd, waiting func(*api.Error)) (reply stepReply) {
 	if e.Value != nil || e.Error != "" {
-		reply = s.save(api.StepRequest{Name: name, Value: e.Value, Error: e.Error, TookSeconds: e.TookSeconds}, waiting)
+		masked := s.secrets.maskStep(e.Value)
+		reply = s.save(api.StepRequest{Name: name, Value: masked, Error: e.Error, TookSeconds: e.TookSeconds}, waiting)
+		if reply.Step != nil && !bytes.Equal(masked, e.Value) { // the script may need its key
+			reply.Step.Value = e.Value
+		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -88,13 +88,14 @@ func (s *stepServer) stop() {
 }
 
 // admit returns the value of stepSocketEnv for one run of the command, and a function that revokes it.
-func (s *stepServer) admit(c *client.Client, agent string, l *api.Lease) (variable string, revoke func()) {
+// The tokens in environ are masked in saved steps.
+func (s *stepServer) admit(c *client.Client, agent string, l *api.Lease, environ ...string) (variable string, revoke func()) {
 	if s == nil {
 		return "", func() {}
 	}
 	secret := rand.Text()
 	ctx, cancel := context.WithCancel(s.closing) // not the handler's, so that a step is saved during a stop
-	s.scripts.Store(secret, &script{ctx: ctx, client: c, agent: agent, task: l.TaskID, epoch: l.Epoch})
+	s.scripts.Store(secret, &script{ctx: ctx, client: c, agent: agent, task: l.TaskID, epoch: l.Epoch, secrets: newSecrets(c, environ)})
 	return secret + ":" + s.listener.Addr().String(), func() {
 		s.scripts.Delete(secret)
 		cancel()

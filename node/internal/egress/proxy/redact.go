@@ -1,8 +1,9 @@
 package proxy
 
 import (
-	"bytes"
 	"io"
+
+	"github.com/quorate/quorate/node/internal/taskkey/mask"
 )
 
 // minRedactBytes is the minimum length of a secret to redact. Redacting shorter ones would corrupt unrelated
@@ -25,24 +26,9 @@ func (v *redactor) redact(b []byte) int {
 	if len(v.secret) < minRedactBytes {
 		return len(b)
 	}
-	for at := 0; ; {
-		i := bytes.Index(b[at:], v.secret)
-		if i < 0 {
-			break
-		}
-		at += i
-		for range v.secret {
-			b[at] = '*'
-			at++
-		}
-	}
-	for n := min(len(v.secret)-1, len(b)); n > 0; n-- {
-		if b[len(b)-n] == v.secret[0] && bytes.HasPrefix(v.secret, b[len(b)-n:]) {
-			v.held = append(v.held[:0], b[len(b)-n:]...)
-			return len(b) - n
-		}
-	}
-	return len(b)
+	partial := mask.Overwrite(b, v.secret, 0)
+	v.held = append(v.held[:0], b[len(b)-partial:]...)
+	return len(b) - partial
 }
 
 // read calls the function next to fill p, then redacts the secret. If all the bytes received so far must be
