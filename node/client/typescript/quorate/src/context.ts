@@ -15,6 +15,7 @@ import type { Steps } from "./step-types.js";
 import { file, mapFunction, step, stream } from "./steps.js";
 import { Declaration } from "./task.js";
 import { Scope } from "./timers.js";
+import { throwIfSuspended } from "./tool-waits.js";
 import type { Context, Duration, HandoffOptions, Reservation, Resource } from "./types.js";
 
 const receiverMs = 10_000; // how long an offer waits for a receiver to exist
@@ -78,6 +79,7 @@ export function contextOf(root: Frame): Context {
     check() {
       if (attempt.reasonAfterSuspend()) watch(root).throwIfAborted();
       frameOf(root).expiry?.throwIfAborted();
+      throwIfSuspended(frameOf(root));
     },
     continueWith: (input) => continueWith(frameOf(root), input),
     proxy: (credential) => proxyOf(root, credential),

@@ -71,6 +71,8 @@ export class Frame {
   hasStreamed = false;
   /** Set if a call in this frame waits for a tool. It never settles, and replaces the outcome after a client's timeout. */
   parked?: Promise<never>;
+  /** That call is this frame's own, and not that of a step inside it. */
+  awaitsTool = false;
   private tables?: Table;
   private matcher?: Names;
   private blocked = 0;

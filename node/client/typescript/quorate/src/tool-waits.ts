@@ -5,7 +5,7 @@
 
 import { current } from "./current.js";
 import { describe } from "./error-text.js";
-import { PermanentError, ReleaseError, UnavailableError } from "./errors.js";
+import { CancelledError, PermanentError, ReleaseError, UnavailableError } from "./errors.js";
 import { type Frame, frameOf } from "./frame.js";
 import type { Settlement } from "./outcome.js";
 
@@ -49,7 +49,14 @@ export async function awaitingTool(run: () => PromiseLike<unknown>): Promise<unk
   }
 }
 
+/** Throws if the code is past a suspension. The call stays pending, but an MCP client rejects its own promise when
+ * t.defer closes it or its timeout passes. Other steps are not affected, because they must finish first. */
+export function throwIfSuspended(frame: Frame): void {
+  if (frame.awaitsTool || frame.attempt.journal?.waits.suspended) throw new CancelledError("the task is suspended, and its handler will run again");
+}
+
 function endAttempt(frame: Frame, settlement: Settlement): Promise<never> {
+  frame.awaitsTool = true;
   const parked = frame.journal.waits.park(frame, settlement);
   for (let outer: Frame | undefined = frame; outer; outer = outer.parent) outer.parked = parked;
   return parked;

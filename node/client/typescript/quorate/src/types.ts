@@ -292,7 +292,7 @@ export interface Context extends Steps {
   /** Aborts with a CancelledError when the handler must stop. A handler that has read it cannot complete its task after that.
    * If it is read inside a step's function, it also aborts at the step's timeout. */
   readonly abortSignal: AbortSignal;
-  /** Throws if the handler must stop. It is accurate even directly after synchronous code; call it before a side effect.
+  /** Throws if the handler must stop or its task is suspended. It is accurate even directly after synchronous code; call it before a side effect.
    * It also throws if a suspend of the host has outlasted the lease and no renewal has been acknowledged since. The task is then released.
    * After such a jump of the system clock alone, it blocks until the cluster has confirmed the lease. */
   check(): void;
