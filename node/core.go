@@ -262,6 +262,7 @@ func closeCycles(n *core, rank sched.Config) {
 	n.secrets.Holds, n.secrets.EndHolds = n.proxy.Holds, n.proxy.EndHolds
 	n.webhooks.RunOnControlLeader(remote.Class, n.remote.Supervise)
 
+	n.health.HasMCPStream = n.proxy.HasMCPStream
 	for _, s := range n.services {
 		if s, ok := s.(health.Checker); ok {
 			n.health.Checkers = append(n.health.Checkers, s)

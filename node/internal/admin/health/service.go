@@ -45,6 +45,9 @@ type Health struct {
 	certificate *pki.Server // nil unless the API has certificate files
 
 	Checkers []Checker // set by the node, because some of them depend on this service
+
+	// HasMCPStream is set by the node. It reports whether a task's client listens to an MCP server through the proxy.
+	HasMCPStream func(ctx context.Context, agent, task string) bool
 }
 
 // Checker is a service that adds its own checks to the health report.

@@ -58,6 +58,7 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 		n.whyUnreadable(&w, &t, id)
 	case "assigned", "running":
 		n.whyAssigned(&w, &t, id)
+		n.whyListening(ctx, &w, &t)
 	default:
 		n.whyEnded(ctx, &w, &t)
 	}

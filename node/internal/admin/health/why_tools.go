@@ -27,3 +27,11 @@ func (n *Health) whyToolUnapproved(ctx context.Context, w *api.Why, t *api.Task)
 		w.Details = append(w.Details, fmt.Sprintf("and %d more", more))
 	}
 }
+
+// whyListening explains a command that may have finished its work but cannot exit.
+func (n *Health) whyListening(ctx context.Context, w *api.Why, t *api.Task) {
+	if n.HasMCPStream != nil && n.HasMCPStream(ctx, t.AgentID, t.TaskID) {
+		w.Details = append(w.Details, "its agent holds an open MCP stream, which keeps a Node.js command from exiting; "+
+			"if the command has finished its work, end its script with `await client.close()`")
+	}
+}

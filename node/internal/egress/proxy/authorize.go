@@ -37,6 +37,8 @@ type worker struct {
 	Classes   []string        `json:"classes,omitempty"`   // see classesOf
 	Epoch     uint64          `json:"epoch,omitempty"`
 
+	Listens bool `json:"listens,omitempty"` // the response to heldTasksRequest.Listening
+
 	declared bool // the task is an action that its agent has declared
 
 	// Set only in the response to a request for all tasks.

@@ -38,6 +38,9 @@ type heldTasksRequest struct {
 	// Running limits All to two tasks, and omits those that are known not to have started. Since format 7.
 	Running bool `json:"running,omitempty"`
 
+	// Listening asks instead whether Task or Agent has an open MCP stream. Since format 8; see worker.Listens.
+	Listening bool `json:"listening,omitempty"`
+
 	Caller tenancy `json:"caller,omitzero"`
 }
 
@@ -96,6 +99,9 @@ func (n *Proxy) findHeldTask(ctx context.Context, q heldTasksRequest) (who worke
 
 // workingHere returns the task, if any, that a matching agent has leased through this node and is most likely working on.
 func (n *Proxy) workingHere(ctx context.Context, q heldTasksRequest) ([]worker, error) {
+	if q.Listening {
+		return n.listeningHere(q), nil
+	}
 	var held []lease.ActiveTask
 	mine := n.agentsOf(q)
 	if q.Agent == "" {

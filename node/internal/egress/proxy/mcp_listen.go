@@ -64,6 +64,7 @@ func (c *call) mayListen() bool {
 func (n *Proxy) listen(c *call, w http.ResponseWriter, r *http.Request, state *reconnection) error {
 	endOnDrain(r.Context())
 	l := &listener{ResponseWriter: w, reconnection: state}
+	defer n.listeners.Delete(l)
 	if state != nil && state.reopened {
 		l.keepAlive()
 	}
@@ -73,6 +74,7 @@ func (n *Proxy) listen(c *call, w http.ResponseWriter, r *http.Request, state *r
 			c.message = new(mcpwire.Message)
 			c.listener = l
 			if n.begin(c, l, r) == nil {
+				n.listeners.Store(l, c.streamOwner())
 				err := n.forward(c, l, r)
 				if err == nil || !l.opened && c.status < http.StatusInternalServerError {
 					return err

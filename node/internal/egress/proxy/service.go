@@ -87,6 +87,8 @@ type Proxy struct {
 
 	renewedJobs listings // when this node last renewed the action of a job
 
+	listeners sync.Map // *listener → streamOwner
+
 	started   time.Time
 	forgotten atomic.Pointer[forgottenLeases]
 }
