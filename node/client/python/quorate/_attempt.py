@@ -69,6 +69,7 @@ class Attempt:
         self.stopped: concurrent.futures.Future[str] = concurrent.futures.Future()  # the result is the reason
         self.stopped.set_running_or_notify_cancel()  # so that no waiter can cancel it
         self.noticed = False  # the handler has seen the stop signal, so it may have skipped work
+        self.awaits_tool = False  # a tool call outside any step has ended the attempt
         self.noticed_outside_steps = False  # possibly on a thread that a step's function has started
         self.fatal = ""  # why the task must fail, whatever the handler returns
         self.step_refused = False  # a step's function has raised PermanentError

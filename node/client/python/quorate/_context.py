@@ -12,7 +12,7 @@ from typing import Any
 from . import _checkpoints, _codec, _round_trip
 from ._attempt import HANDED_OFF, Attempt, block, bridge
 from ._cluster import LONG_POLL_SECONDS
-from ._errors import PermanentError, QuorateError, ReleaseError, UnavailableError
+from ._errors import PermanentError, QuorateError, ReleaseError, Suspended, UnavailableError
 from ._frames import Frame, enclosing, expiries
 from ._locks import REQUEUE_SECONDS, Block, inside, locks_of
 from ._options import Duration, seconds
@@ -121,6 +121,9 @@ class _BaseContext:
         """
         self._attempt.confirm_after_suspend()
         self._attempt.check()
+        caller = origin()
+        if caller and caller.awaits_tool:  # the client's timeout has passed while other steps finish
+            raise Suspended("the task waits for a tool")
 
     def proxy(self, credential: str) -> Proxy:
         """Returns the settings for calls through the credential proxy. Call it inside the step, so that a retry can fail over."""

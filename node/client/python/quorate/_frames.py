@@ -70,6 +70,7 @@ class Frame:
         self.ended = False
         self.blocked = 0  # unfinished waits in it and in the operations inside it
         self.on_block: Callable[[], object] | None = None  # called under the lock when such a wait begins
+        self.awaits_tool = False  # a tool call of its own function has ended the attempt
         self.interrupted = False  # its function has seen the stop signal, so its value may be incomplete
         # One for each enclosing try that has a timeout.
         self.expiries: tuple[concurrent.futures.Future[Any], ...] = parent.expiries if parent else ()

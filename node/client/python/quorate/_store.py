@@ -145,6 +145,7 @@ class StepStore:
     def interrupt(self, frame: Frame | None, release: ReleaseError) -> None:
         """Like defer, from inside a function. Its value is not saved, even if its own timeout lets it return."""
         with self.lock:
+            (frame or self._attempt).awaits_tool = True
             outer = frame
             while outer:
                 outer.interrupted = True
