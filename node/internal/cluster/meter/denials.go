@@ -138,8 +138,14 @@ func (m *Meter) OverQuota(fleet string, c api.Caller, operation, quota string, e
 const maxLoggedBytes = 256
 
 func (m *Meter) record(fleet string, c api.Caller, operation, quota string, e *api.Error) {
-	if log, suppressed := m.of(fleet).denials.add(e.Code, quota, m.r.Cfg.Now()); log {
-		m.r.Cfg.Logger.Warn("request denied", "layer", "L7", "code", e.Code, "caller", c.Name, "token_id", c.Token, "operation", operation,
-			"fleet", fleet, "detail", text.Header(text.Redact(e.Detail), maxLoggedBytes), "suppressed", suppressed)
+	log, suppressed := m.of(fleet).denials.add(e.Code, quota, m.r.Cfg.Now())
+	if !log {
+		return
 	}
+	detail := e.Detail
+	if e.Task != "" { // the detail may quote the task's data, such as an approver's reason, and no erasure reaches a log
+		detail = "see task " + e.Task
+	}
+	m.r.Cfg.Logger.Warn("request denied", "layer", "L7", "code", e.Code, "caller", c.Name, "token_id", c.Token, "operation", operation,
+		"fleet", fleet, "detail", text.Header(text.Redact(detail), maxLoggedBytes), "suppressed", suppressed)
 }

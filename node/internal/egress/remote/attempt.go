@@ -207,13 +207,13 @@ func (a *attempt) settle(ctx context.Context, s api.Settlement) {
 	if !refused(err) {
 		return
 	}
-	switch e := problem.From(err); {
+	switch e := problem.From(err); { // its detail may quote the result, so the log gets only the code
 	case e.Code == "stale_lease" || len(s.Result) == 0:
-		a.Logger.Warn("the outcome of a remote task was refused", "layer", "L5", "agent", a.Client.agent, "task", s.TaskID, "verdict", s.Verdict, "error", err)
+		a.Logger.Warn("the outcome of a remote task was refused", "layer", "L5", "agent", a.Client.agent, "task", s.TaskID, "verdict", s.Verdict, "code", e.Code)
 	case s.Verdict == api.VerdictComplete:
 		s = a.unknown(fmt.Errorf("the remote agent completed the task, but its result was refused: %s: %s; have it return a URL, or raise --max-payload", e.Code, e.Detail))
 		s.NoRetry, s.RetryAfterSeconds = true, 0
-		a.Logger.Warn("the result of a remote task was refused", "layer", "L5", "agent", a.Client.agent, "task", a.lease.TaskID, "remote_task", a.at.Task, "error", err)
+		a.Logger.Warn("the result of a remote task was refused", "layer", "L5", "agent", a.Client.agent, "task", a.lease.TaskID, "remote_task", a.at.Task, "code", e.Code)
 		a.settle(ctx, s)
 	default:
 		s.Result, s.Error = nil, s.Error+" (result omitted: "+e.Detail+")"
