@@ -21,7 +21,7 @@ type ModelPrice struct {
 
 // TokenRates are prices per million tokens.
 type TokenRates struct {
-	ServiceTier  string  `json:"service_tier,omitempty" enum:"batch,flex,priority,fast"`
+	ServiceTier  string  `json:"service_tier,omitempty" enum:"batch,flex,priority,fast,ultrafast,scale"`
 	AboveTokens  uint64  `json:"above_tokens,omitempty" doc:"The rates apply to all tokens of a call whose prompt is longer than this"`
 	Input        float64 `json:"input"`
 	Output       float64 `json:"output"`

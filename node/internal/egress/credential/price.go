@@ -127,6 +127,9 @@ func setPricing(x *control.Credential, in *api.NewCredential) {
 
 // requirePricingFormat returns an error if nodes of an earlier release would ignore the price settings of x.
 func (n *Credentials) requirePricingFormat(ctx context.Context, x *control.Credential) error {
+	if slices.ContainsFunc(slices.Concat(x.Prices, strings.Split(x.PriceTable, "\n")), metering.NeedsFormat8) {
+		return n.RequireFormat(ctx, ledger.Format8, "the price options ultrafast, scale and audio_second")
+	}
 	if x.ModelAPI != "" || x.Preset != "" && !hasBuiltInPrices(x.Preset) {
 		return n.RequireFormat(ctx, ledger.Format4, "model_api and the presets bedrock and ollama")
 	}

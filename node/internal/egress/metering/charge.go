@@ -17,6 +17,7 @@ func (m *Meter) Charge(sent bool) Charge {
 	if m.endpoint == invocation && m.price("").Source != FromFallback {
 		r.model = "" // it lacks the region, which changes the price
 	}
+	reported = reported || r.usage.has[audioMillis] && m.price(r.model).hasSecond
 	c := Charge{Model: cmp.Or(r.model, m.prompt.model)}
 	switch {
 	case !reported && !m.billable:
@@ -36,7 +37,8 @@ func (m *Meter) Charge(sent bool) Charge {
 		tier = cmp.Or(tier, m.prompt.tier)
 	}
 	price := m.price(r.model)
-	exact := !c.Estimated && m.understood(r, price)
+	iterations, certain := r.billedIterations()
+	exact := !c.Estimated && certain && m.understood(r, price)
 	var sum amount
 	add := func(price *Price, u usage) {
 		price.addCost(&sum, &u, tier)
@@ -51,10 +53,10 @@ func (m *Meter) Charge(sent bool) Charge {
 	u.requests = 1
 	u.searches += r.grounding.billed(c.Model)
 	add(price, u)
-	for _, it := range r.usage.iterations {
+	for _, it := range iterations {
 		switch {
 		case !it.extra && !itemized:
-		case it.model == "" || it.model == r.model:
+		case it.model == "" || it.model == r.model && !it.fallback:
 			add(price, it.usage())
 		default:
 			add(m.prices.Resolve(it.model, m.now), it.usage())
@@ -88,7 +90,8 @@ func (p *Price) covers(u *usage, tier string) bool {
 	noTier := tier != "" && tier != tierBatch && rates.Tier == "" || rates.Above < p.ratesFor("", u.input()-u.toolIn).Above
 	noAudio := u.media[audio].in+u.media[audio].out > 0 && p.media[audio] == mediaRates{}
 	noImage := u.media[image].out > 0 && p.media[image].out == 0
-	return !noTier && !noAudio && !noImage && (u.searches == 0 || p.hasSearch)
+	noFee := u.searches > 0 && !p.hasSearch || u.audioMillis > 0 && !p.hasSecond
+	return !noTier && !noAudio && !noImage && !noFee
 }
 
 // price returns the price of the reported model, unless a better source or entry prices the requested one, such as a
@@ -116,6 +119,9 @@ func (m *Meter) estimate(r *response, u *usage) {
 	p := &m.prompt
 	if u.input() == 0 {
 		u.in = p.likelyInput()
+	}
+	if !r.usage.has[audioMillis] {
+		u.audioMillis = p.audioMillis
 	}
 	out, limit := max((r.textBytes+bytesPerToken-1)/bytesPerToken, r.textParts), cmp.Or(p.limit, maxTokens)
 	whole := r.ended && r.framing == plainJSON && r.depth == 0 && m.status < 300

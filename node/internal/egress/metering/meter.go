@@ -72,6 +72,7 @@ func (m *Meter) ReadRequest(body io.Reader, contentType string, size int64) {
 	if strings.HasPrefix(contentType, "multipart/") {
 		r.model = formModel(body, contentType)
 		r.otherTokens = max(uint64(size)/mediaBytesPerToken, minMediaTokens)
+		r.audioMillis = uint64(max(size, 0)) / audioBytesPerMilli
 	} else if _, err := io.Copy(r, body); err != nil || !r.complete {
 		r.bytes = uint64(max(r.offset, size)) - r.mediaBytes
 	}

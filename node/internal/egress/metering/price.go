@@ -27,7 +27,12 @@ const (
 	tierFlex     = "flex"
 	tierPriority = "priority"
 	tierFast     = "fast"
+
+	tierUltrafast = "ultrafast" // since format 8, like the next
+	tierScale     = "scale"
 )
+
+var pricedTiers = []string{tierBatch, tierFlex, tierPriority, tierFast, tierUltrafast, tierScale}
 
 // Rates are the token prices of one service tier, for prompts of more than Above tokens.
 type Rates struct {
@@ -52,6 +57,8 @@ type Price struct {
 	search    Rate  // per thousand web searches
 	hasSearch bool  // search is set, even if to zero
 	request   Rate  // per thousand requests
+	second    Rate  // per second of audio
+	hasSecond bool  // second is set, even if to zero
 	from      int64 // Unix milliseconds at which the price takes effect
 }
 
@@ -85,6 +92,13 @@ func Basic(rule string) bool {
 	return !strings.Contains(rest, " ") && strings.Count(rest, "/") < 4
 }
 
+// NeedsFormat8 reports whether releases before ledger format 8 would ignore a valid rule.
+func NeedsFormat8(rule string) bool {
+	p, err := ParsePrice(rule)
+	isNew := func(r Rates) bool { return r.Tier == tierUltrafast || r.Tier == tierScale }
+	return err == nil && (p.hasSecond || slices.ContainsFunc(p.Rates, isNew))
+}
+
 func (p *Price) setOption(name, value string) (err error) {
 	var r [5]Rate
 	switch name {
@@ -100,6 +114,10 @@ func (p *Price) setOption(name, value string) (err error) {
 	case "request":
 		r, _, err = parseRates(value, 1, 1)
 		p.request = r[0]
+	case "audio_second":
+		r, _, err = parseRates(value, 1, 1)
+		p.second = r[0]
+		p.hasSecond = true
 	case "max_output":
 		p.MaxOut, err = parseTokens(value)
 	case "from":
@@ -119,8 +137,8 @@ func (p *Price) addTier(name, value string) (err error) {
 	switch {
 	case tier == "above" && sized:
 		tier = ""
-	case tier != tierBatch && tier != tierFlex && tier != tierPriority && tier != tierFast:
-		return errors.New("unknown option; use above:TOKENS, batch, flex, priority, fast, audio, image, reasoning, search, request, max_output or from")
+	case !slices.Contains(pricedTiers, tier):
+		return errors.New("unknown option; use above:TOKENS, batch, flex, priority, fast, ultrafast, scale, audio, audio_second, image, reasoning, search, request, max_output or from")
 	}
 	var above uint64
 	if sized {
@@ -221,6 +239,7 @@ func (p *Price) addCost(sum *amount, u *usage, tier string) {
 	sum.add(u.cacheWrite1h, r.CacheWrite1h)
 	sum.add(u.searches*1000, p.search)
 	sum.add(u.requests*1000, p.request)
+	sum.add(u.audioMillis*1000, p.second)
 }
 
 // Limits on one call. Larger values are capped, so that sums cannot overflow.

@@ -30,7 +30,7 @@ func (m *Meter) likely(p *prompt, maxOut uint64) Quote {
 	if p.tier == tierBatch { // the results arrive hours later, when the budget can no longer react
 		out = cmp.Or(p.limit, unseenOut)
 	}
-	u := usage{in: p.likelyInput(), out: m.output(p, out), requests: 1}
+	u := usage{in: p.likelyInput(), out: m.output(p, out), requests: 1, audioMillis: p.audioMillis}
 	u.media[image].out = u.out // if the model has a price for images, it probably generates one
 	if p.tier != tierBatch {
 		u.media[image].out = m.output(p, min(out, likelyOut))

@@ -11,6 +11,7 @@ const (
 	mediaBytesPerToken = 256     // of an inline image, sound or document in base64
 	minMediaTokens     = 1600    // of one such item
 	referredTokens     = 1 << 15 // of input that the request only refers to
+	audioBytesPerMilli = 16      // of an uploaded recording, as at 128 kbit/s
 	maxChoices         = 1 << 10
 )
 
@@ -20,6 +21,7 @@ type prompt struct {
 	tier        string // requested service tier
 	bytes       uint64 // size without inline media
 	otherTokens uint64 // of inline media and stored context
+	audioMillis uint64 // likely length of an uploaded recording
 	limit       uint64 // output tokens per choice; zero if the request sets none
 	choices     uint64
 	context     string // ID of the stored input that it continues, until its size is known

@@ -20,6 +20,7 @@ type response struct {
 	scanner
 	usage     usageReader
 	grounding grounding
+	refusals  refusals
 
 	framing framing
 	arrays  bool // a top-level array is a stream of chunks
@@ -161,6 +162,7 @@ func (r *response) value(s *scanner) {
 		return
 	}
 	r.readFailure(s)
+	r.refusals.read(s)
 	if !t.quoted || t.size() == 0 {
 		if s.depth == 1 {
 			r.literal(s)

@@ -15,7 +15,8 @@ type usage struct {
 	reasoning                               uint64                                        // part of out
 	media                                   [numMedia]struct{ in, out, cacheRead uint64 } // parts of the fields with these names
 	searches, requests                      uint64
-	inconsistent                            bool // the reported counts do not add up
+	audioMillis                             uint64 // of a model that is billed by duration
+	inconsistent                            bool   // the reported counts do not add up
 }
 
 func (u *usage) input() uint64 { return u.in + u.cacheRead + u.cacheWrite + u.cacheWrite1h + u.toolIn }
@@ -41,6 +42,7 @@ const (
 	reasoningBeside
 	totalTokens
 	searches
+	audioMillis
 	costNano
 	upstreamNano // what the provider behind a router bills
 	audioIn      // each audio count is followed by the one for images
@@ -64,7 +66,7 @@ var topCounts = map[string]count{
 	"toolUsePromptTokenCount": toolTokensIn, "total_tool_use_tokens": toolTokensIn,
 	"completion_tokens": outputTokens, "output_tokens": outputTokens, "candidatesTokenCount": outputTokens, "total_output_tokens": outputTokens,
 	"thoughtsTokenCount": reasoningBeside, "total_thought_tokens": reasoningBeside,
-	"total_tokens": totalTokens, "totalTokenCount": totalTokens, "cached_tokens": cachedWithin, "cost": costNano,
+	"total_tokens": totalTokens, "totalTokenCount": totalTokens, "cached_tokens": cachedWithin, "cost": costNano, "seconds": audioMillis,
 	"prompt_cache_miss_tokens": ignored, "queue_time": ignored, "prompt_time": ignored, "completion_time": ignored, "total_time": ignored,
 	"latency_checkpoint": ignored, "toolUsePromptTokensDetails": ignored, "tool_use_tokens_by_modality": ignored,
 	"initialPromptTokenCount": ignored, "initial_input_tokens": ignored,
@@ -104,7 +106,7 @@ var labels = map[string]count{"AUDIO": audio, "audio": audio, "IMAGE": image, "i
 
 func (c *counts) usage() usage {
 	u := usage{cacheRead: max(c[cachedWithin], c[cachedBeside]), cacheWrite1h: c[written1h], toolIn: c[toolTokensIn],
-		out: c[outputTokens] + c[reasoningBeside], reasoning: c[reasoningWithin] + c[reasoningBeside], searches: c[searches]}
+		out: c[outputTokens] + c[reasoningBeside], reasoning: c[reasoningWithin] + c[reasoningBeside], searches: c[searches], audioMillis: c[audioMillis]}
 	written := max(c[writtenWithin], c[writtenBeside], c[written5m]+c[written1h])
 	u.cacheWrite = written - u.cacheWrite1h
 	switch prompt := c[promptTokens]; {
@@ -144,6 +146,8 @@ type iteration struct {
 	counts
 	model string
 	extra bool // the top-level counts do not include it
+
+	fallback bool // another model has refused the request, and this one has answered
 }
 
 // usageReader reads the usage objects of a response.
@@ -204,7 +208,8 @@ func (u *usageReader) value(s *scanner) {
 	case t.null() || topCounts[string(s.keyAt(depth+1).text())] == ignored:
 	case it != nil && s.key.is("type"):
 		it.extra = t.is("compaction") || t.is("advisor_message")
-		u.unknown = u.unknown || !it.extra && !t.is("message")
+		it.fallback = t.is("fallback_message")
+		u.unknown = u.unknown || !it.extra && !it.fallback && !t.is("message")
 	case it != nil && s.key.is("model"):
 		it.model = cleanModel(string(t.text()))
 	case u.setting(string(key), t):
@@ -220,6 +225,8 @@ func (u *usageReader) add(into *counts, c count, t *token) {
 	scale, limit := 1.0, float64(maxTokens)
 	if c == costNano || c == upstreamNano || c == unknownCount {
 		scale, limit = 1e9, maxNano
+	} else if c == audioMillis {
+		scale = 1000
 	}
 	n, ok := t.number(scale, limit)
 	into[c], u.has[c] = max(into[c], n), u.has[c] || ok
@@ -241,7 +248,7 @@ func (u *usageReader) setting(key string, t *token) bool {
 	case "is_byok":
 		u.ownKey = t.is("true")
 	default:
-		return key == "type" && t.is("tokens")
+		return key == "type" && (t.is("tokens") || t.is("duration"))
 	}
 	return true
 }
