@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger/task"
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/admin/apply"
 	"github.com/quorate/quorate/node/internal/admin/backups"
 	"github.com/quorate/quorate/node/internal/admin/health"
@@ -213,6 +214,9 @@ func (n *core) createServices(cfg Config, self remote.Cluster) (err error) {
 	n.registry = registry.New(r, n.directory, n.trust, n.ids, n.tasks)
 
 	n.webhooks = webhook.New(r, n.fleets, n.audit, n.tasks, cfg.ring, a2a.Notification)
+	n.webhooks.WithQuestion = func(ctx context.Context, t api.Task) (api.Task, error) {
+		return a2a.WithQuestion(ctx, t, n.steps.Outline)
+	}
 	n.remote = remote.New(r, n.fleets, n.webhooks, self)
 	n.secrets = credential.New(r, n.fleets, cfg.ring, n.webhooks.AllowsPrivate, n.tasks.FleetOf)
 	proxyConfig, _ := cfg.hooks.Proxy.(proxy.Config)

@@ -174,15 +174,19 @@ func (n *Service) runPush(ctx context.Context, x *control.Outlet, shard uint32) 
 	if p.Scheme != "" {
 		l.header.Set("Authorization", p.Scheme+" "+secret.Credentials)
 	}
-	var t api.Task
+	var t, shown api.Task // as stored, and with the subscriber's question
 	for ctx.Err() == nil {
 		if err == nil {
 			t, err = n.tasks.Follow(ctx, p.TaskID, t, time.Minute)
+		}
+		if err == nil {
+			shown, err = n.WithQuestion(api.WithCaller(ctx, n.subscriber(x)), t)
 		}
 		if e := problem.FromOrNil(err); e != nil {
 			if e.Status != http.StatusNotFound && ctx.Err() == nil {
 				route.Sleep(ctx, dial.LongestPause/10)
 				p, secret, err = n.pushOf(x)
+				t = api.Task{} // its status may not have been sent
 				continue
 			}
 			n.endPush(ctx, x.Name)
@@ -192,7 +196,7 @@ func (n *Service) runPush(ctx context.Context, x *control.Outlet, shard uint32) 
 			n.endPush(ctx, x.Name)
 			return
 		}
-		mark, body, ended := n.renderPush(&t)
+		mark, body, ended := n.renderPush(&shown)
 		if mark != s.Mark {
 			if l.id, err = n.pushID(p.TaskID, strings.TrimPrefix(x.Name, pushName(p.TaskID, "")), mark, &s); err != nil {
 				t = api.Task{} // read it again after the pause
@@ -289,6 +293,20 @@ func (n *Service) authorized(c *control.Control, x *control.Outlet) bool {
 	prefix, err := hex.DecodeString(p.TokenID)
 	t, exists := c.TokenWithPrefix(prefix)
 	return err == nil && exists && (t.EndMillis == 0 || n.LedgerMillis() < t.EndMillis) && !(p.Shared && n.fleets.IsClosed(x.Fleet))
+}
+
+// subscriber returns the caller that created a subscription, with the roles of its token.
+func (n *Service) subscriber(x *control.Outlet) api.Caller {
+	caller := api.Caller{Name: x.By}
+	if prefix, _ := hex.DecodeString(creatorOf(x).TokenID); len(prefix) > 0 {
+		caller.Known = api.KnownToken
+		n.Control.View(func(c *control.Control) {
+			if token, exists := c.TokenWithPrefix(prefix); exists {
+				caller.Roles = token.Roles
+			}
+		})
+	}
+	return caller
 }
 
 // stillAuthorized is like authorized, but locks the local replica itself.

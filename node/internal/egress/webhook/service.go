@@ -48,6 +48,9 @@ type Service struct {
 
 	leaderWorkers map[string]func(context.Context, *control.Outlet) // by class; read-only after Run
 	renderPush    PushRenderer
+
+	// WithQuestion adds to a task the open question that the caller may answer, if there is one. The node sets it.
+	WithQuestion func(context.Context, api.Task) (api.Task, error)
 }
 
 // PushRenderer renders the push notification for a task. The result mark identifies the task's status, and

@@ -55,10 +55,17 @@ func openQuestion(ctx context.Context, all []api.Step) *api.Step {
 
 // withQuestion returns t as the caller sees it: if it has a question for the caller, as running and requesting input.
 func (s *server) withQuestion(ctx context.Context, t api.Task) (api.Task, error) {
+	return WithQuestion(ctx, t, func(ctx context.Context, id string) ([]api.Step, error) {
+		return steps.OutlineOp.Call(ctx, s.table, id)
+	})
+}
+
+// WithQuestion is like withQuestion, but reads the task's steps with outline. Push notifications use it.
+func WithQuestion(ctx context.Context, t api.Task, outline func(ctx context.Context, id string) ([]api.Step, error)) (api.Task, error) {
 	if !mayAsk(t) {
 		return t, nil
 	}
-	all, err := steps.OutlineOp.Call(ctx, s.table, t.TaskID)
+	all, err := outline(ctx, t.TaskID)
 	if q := openQuestion(ctx, all); q != nil {
 		t.State = "running"
 		t.Progress, err = json.Marshal(inputRequest{a2awire.InputRequest{Question: q.Question.Text}, refOf(q), q.Question.Schema})
