@@ -266,6 +266,8 @@ func closeCycles(n *core, rank sched.Config) {
 	n.secrets.Holds, n.secrets.EndHolds = n.proxy.Holds, n.proxy.EndHolds
 	n.webhooks.RunOnControlLeader(remote.Class, n.remote.Supervise)
 
+	n.rules.MCPServers = n.secrets.MCPNames
+	n.proxy.NotePrompt = n.rules.NotePrompt
 	n.health.HasMCPStream = n.proxy.HasMCPStream
 	for _, s := range n.services {
 		if s, ok := s.(health.Checker); ok {

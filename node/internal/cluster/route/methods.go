@@ -89,6 +89,7 @@ const (
 	MethodIdentity Method = 144 // an agent's key
 
 	MethodAutoApprove Method = 215 // a node's --auto-approve patterns
+	MethodPrompts     Method = 207 // the MCP prompts that a node has forwarded although a rule names them
 	MethodBarAgent    Method = 216 // keeps a task from an agent that its approver runs
 	MethodApprovers   Method = 214 // the people whom the rules allow to approve a task; needs ledger format 5
 

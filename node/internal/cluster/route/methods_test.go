@@ -101,6 +101,7 @@ var (
 		MethodLeaders:  182,
 
 		MethodAutoApprove: 215,
+		MethodPrompts:     207,
 		MethodBarAgent:    216,
 		MethodLeaseEpoch:  212,
 		MethodLastLoss:    213,

@@ -14,6 +14,9 @@ import (
 // outcome.
 func (c *call) relayMCP(r *http.Response, body io.Reader, stream bool) (io.Reader, error) {
 	succeeded := r.StatusCode/100 == 2
+	if c.message.Method == "prompts/get" {
+		c.n.NotePrompt(c.ruledFleet(), c.name, c.message.Name)
+	}
 	switch {
 	case c.tool != nil && c.wasTurnedAway():
 		return c.tool.endRejected(body), nil
@@ -43,7 +46,12 @@ func (c *call) relayMCP(r *http.Response, body io.Reader, stream bool) (io.Reade
 
 // hidesTool reports whether a rule denies every call of a tool in the caller's fleet.
 func (c *call) hidesTool(tool string) bool {
-	return c.n.tasks.AlwaysRefused(cmp.Or(c.who.Fleet, api.CallerOf(c.in.Context()).Fleet, api.DefaultFleet), c.name, tool)
+	return c.n.tasks.AlwaysRefused(c.ruledFleet(), c.name, tool)
+}
+
+// ruledFleet returns the fleet whose rules apply to the caller.
+func (c *call) ruledFleet() string {
+	return cmp.Or(c.who.Fleet, api.CallerOf(c.in.Context()).Fleet, api.DefaultFleet)
 }
 
 // watchedBody is a response with one message.

@@ -94,6 +94,9 @@ func (e *eventRelay) edit(event mcpwire.Event) mcpwire.Event {
 	if hasID {
 		e.lastID = string(id)
 	}
+	if tool != nil && tool.masked != nil && e.answered {
+		event = tool.masked.maskEvent(event)
+	}
 	mayListTools := c.message.Method == "tools/list" || c.in.Method == http.MethodGet
 	switch {
 	case tool != nil && len(id) > 0:

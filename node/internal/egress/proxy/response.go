@@ -33,6 +33,10 @@ func (c *call) relayBody(r *http.Response) error {
 	if err == nil && c.message != nil {
 		body, err = c.relayMCP(r, body, stream)
 	}
+	byEvents := stream && r.StatusCode/100 == 2
+	if err == nil && c.tool != nil && c.tool.masked != nil && !byEvents {
+		body, err = c.tool.masked.maskBody(r, body)
+	}
 	if err != nil {
 		return err
 	}

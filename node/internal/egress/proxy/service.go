@@ -65,6 +65,9 @@ type Proxy struct {
 	tasks   *tasks.Tasks
 	spans   *telemetry.Telemetry // nil if the node exports none
 
+	// NotePrompt is told of each request for an MCP prompt. The node sets it.
+	NotePrompt func(fleet, server, prompt string)
+
 	deriveKey KeySource
 	audit     AuditSource
 

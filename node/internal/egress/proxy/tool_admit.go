@@ -29,6 +29,8 @@ type toolCall struct {
 	task  string
 	keyed bool // the action belongs to a series; see tool_approval.go
 
+	masked maskedValues // set by admit
+
 	resumable bool // the caller has an event ID with which it can resume the response
 
 	endOnce sync.Once
@@ -98,7 +100,7 @@ func (t *toolCall) markAction(ctx context.Context, action *api.ActionRequest) (c
 	if len(t.creators) == 0 {
 		kind = task.ToolCallWithoutTask
 	}
-	masked, err := maskArguments(c.message.Arguments, c.of.MaskedArguments)
+	masked, err := maskArguments(c.message.Arguments, c.of.MaskedArguments, t.masked.add)
 	if err != nil {
 		return nil, problem.Invalid("the arguments cannot be masked: " + err.Error())
 	}

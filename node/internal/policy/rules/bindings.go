@@ -148,6 +148,9 @@ func (n *Rules) BindFleet(ctx context.Context, in api.FleetPacks) (api.FleetPack
 	if out.Warning != "" {
 		warnings = append([]string{out.Warning}, warnings...)
 	}
+	if warning := n.nonToolsWarning(ctx, in.FleetID); warning != "" {
+		warnings = append(warnings, warning+"; "+nonToolsRemedy)
+	}
 	out.Warning = strings.Join(warnings, "; ")
 	return out, nil
 }

@@ -23,6 +23,7 @@ func (n *Rules) Check(ctx context.Context, add route.AddCheck) {
 		}
 	}
 	n.checkMandates(add)
+	n.checkNonTools(ctx, add)
 	ctx, cancel := n.WithPeerTimeout(ctx, route.StatsTimeout)
 	defer cancel()
 	mine := n.eligibility.Flagged()

@@ -2,6 +2,7 @@ package rules
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/ledger"
@@ -27,9 +28,12 @@ type Rules struct {
 	Streaks     *streak.Recorder         // receives the refusals of queued tasks; the node sets its own
 	bindings    atomic.Pointer[bindings] // nil if no pack applies to any fleet
 	barred      barred
+	prompts     sync.Map // the keys are normal verbs; see non_tools.go
 
 	// GateControls returns the verdicts of a task's quality gates. The node sets it.
 	GateControls func(*task.Task) []api.Control
+	// MCPServers returns the names of the credentials for MCP servers. The node sets it.
+	MCPServers func() []string
 	// Links is set by the node.
 	Links Links
 	// DeriveKey returns the cluster's secret key for a purpose. The node sets it.
@@ -59,6 +63,7 @@ func New(r *route.Router, fleets *fleet.Service, e *eligibility.Service, own pol
 	r.Control.Watch(control.TableBindings, n.reloadBindings)
 	route.Handle(r, route.MethodPacks, n.packsHere)
 	route.Handle(r, route.MethodAutoApprove, n.flaggedHere)
+	route.Handle(r, route.MethodPrompts, n.promptsHere)
 	route.Handle(r, route.MethodBarAgent, n.barHere)
 	route.Handle(r, route.MethodApprovers, n.approversHere)
 	route.HandleFull(r, route.MethodEvaluatePacks, n.evaluateHere)
