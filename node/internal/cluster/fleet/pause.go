@@ -86,6 +86,19 @@ func (s *Service) HasTaskPauses() bool {
 	return x != nil && len(x.byTask) > 0
 }
 
+// HasFleetPauses reports whether a pause applies to a fleet, or to some of its capabilities.
+func (s *Service) HasFleetPauses(fleet string) bool {
+	x := s.paused.Load()
+	return x != nil && len(x.byFleet[""])+len(x.byFleet[fleet]) > 0
+}
+
+// PausesTree reports whether a pause names a task, and therefore covers its descendants.
+func (s *Service) PausesTree(taskID string) bool {
+	id, err := ledger.ParseTaskID(taskID)
+	x := s.paused.Load()
+	return err == nil && x != nil && x.byTask[id] != nil
+}
+
 // PauseOf returns a pause that covers a task, or nil. It reads the local replica.
 func (s *Service) PauseOf(b *task.Brief) *api.Pause {
 	x := s.paused.Load()

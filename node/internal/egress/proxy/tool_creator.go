@@ -66,10 +66,29 @@ func (n *Proxy) findCreator(ctx context.Context, c *call) error {
 		c.tool.creators = append(c.tool.creators, w.Task)
 	}
 	c.tool.revoked = without(c.tool.revoked, held)
-	if len(held) > 1 && n.fleets.HasPauses() {
+	if len(held) > 1 && slices.ContainsFunc(held, func(w worker) bool { return n.mayBePaused(ctx, &w) }) {
 		return problem.CreatorAmbiguous.Errorf("the call may be part of task %s or %s, and one of them may be paused", held[0].Task, held[1].Task).WithHint("%s", nameTaskHint)
 	}
 	return nil
+}
+
+// mayBePaused reports whether a pause may cover a held task or its tool calls.
+func (n *Proxy) mayBePaused(ctx context.Context, w *worker) bool {
+	if n.fleets.HasFleetPauses(w.Fleet) {
+		return true
+	}
+	if !n.fleets.HasTaskPauses() {
+		return false
+	}
+	t, err := n.tasks.Task(ctx, w.Task, 0) // its paused ancestor may be in another fleet
+	if err != nil {
+		return !isGone(err)
+	}
+	lineage := []string{t.TaskID, t.ParentTaskID}
+	if t.Provenance != nil {
+		lineage = append(lineage, t.Provenance.Ancestors...)
+	}
+	return slices.ContainsFunc(lineage, n.fleets.PausesTree)
 }
 
 // everyHeldTask returns the tasks that the caller may hold, sorted by ID, and sets the call's revoked tasks.
