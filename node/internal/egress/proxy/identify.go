@@ -81,6 +81,9 @@ func (c *call) attributeTo(who worker) {
 // namedAgent returns the agent that a call names, or "" if it is not registered. Such a name must not hide the tasks of
 // the token's agents.
 func (c *call) namedAgent() string {
+	if c.tasks.Task != "" { // the named lease determines the agent
+		return c.who.Agent
+	}
 	id, known := c.in.Header.Get(agentHeader), false
 	c.n.Control.View(func(control *control.Control) { _, known = control.Agent(id) })
 	if !known {

@@ -65,6 +65,7 @@ func (n *Proxy) listHeld(ctx context.Context, c *call, withRevoked bool) (held, 
 	q.All = true
 	q.Strict = withRevoked
 	q.Fleet = ""
+	q.Task = ""
 	q.Agent = c.namedAgent()
 	caller, now := listingKey{c.name, api.CallerOf(ctx).Token, q.Agent}, n.NowMillis()
 	last := n.listings.get(caller)
@@ -170,7 +171,8 @@ func (n *Proxy) askEveryShard(ctx context.Context, c *call) (held []worker, _ er
 			}
 		}
 		filter.Cursor = page.NextCursor
-		if filter.Cursor == "" || len(held) >= maxWorking {
+		isTooMany := len(held) >= maxWorking && c.tasks.Task == "" // an unnamed call is then refused
+		if filter.Cursor == "" || isTooMany {
 			return held, nil
 		}
 	}

@@ -4,7 +4,8 @@ package proxy
 // that lease, so it does not matter through which node the lease was granted or renewed.
 //
 // Invariants:
-//   - A call that names a current lease of its caller belongs to that lease, and no other task affects it.
+//   - A call that names a current lease of its caller belongs to that lease, and no other task affects it,
+//     except for the data classes of a key that may be cached; see mayBeCached.
 //   - A revoked lease, such as that of a cancelled task, is refused until its handler reports an outcome or its task
 //     completes. A node remembers it for at least lease.MinRevokedFor.
 //   - Any other ended lease is refused too, unless the name may come from a cached client; see ignoreName.
@@ -90,6 +91,12 @@ func (c *call) bind(who worker) {
 	c.attributeTo(who)
 	c.tasks.Agent = who.Agent
 	c.tasks.Task = who.Task
+}
+
+// mayBeCached reports whether a call that is bound to a lease may carry the data of its agent's other tasks. A program
+// can cache a reusable key for all its tasks. The SDKs' transports add the header, and --while lease rules out caching.
+func (c *call) mayBeCached() bool {
+	return !c.of.NeedsLease && c.in.Header.Get(taskHeader) == "" && taskkey.Parse(apiKeyOf(c.in)).Reusable
 }
 
 // isCurrent reports whether the shard's leader still has a lease. It needs no quorum and reads no payload, so every call

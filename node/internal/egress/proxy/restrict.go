@@ -91,6 +91,9 @@ func (n *Proxy) checkClasses(ctx context.Context, c *call) error {
 		case len(classes) > 0 && unlisted < 0:
 		case w.Requeued:
 			return errUnconfirmed(w.Task)
+		case c.tasks.Task != "" && w.Task != c.who.Task:
+			return refuse("the call's key may be cached and used by task "+w.Task+", which has another class or none",
+				"if each task uses its own key, run quorate credential put "+c.name+" --keep --while lease, or name the task in the "+taskHeader+" header")
 		case len(classes) == 0:
 			return refuse("task "+w.Task+" has none", "submit the task with --data-class, or give its fleet a --default-data-class")
 		default:
@@ -101,12 +104,14 @@ func (n *Proxy) checkClasses(ctx context.Context, c *call) error {
 	return nil
 }
 
-// possibleTasks returns the task that a call names, or else all tasks that its caller may hold. It returns none if the call
-// has no task, or too many.
+// possibleTasks returns the tasks whose data a call may carry. It returns none if the call has no task, or names none of
+// too many.
 func (n *Proxy) possibleTasks(ctx context.Context, c *call) ([]worker, error) {
 	switch {
 	case c.who.Task == "":
 		return nil, nil
+	case c.tasks.Task != "" && c.mayBeCached():
+		return n.tasksOfHolder(ctx, c)
 	case c.tasks.Task != "":
 		return []worker{c.who}, nil
 	}
@@ -115,4 +120,17 @@ func (n *Proxy) possibleTasks(ctx context.Context, c *call) ([]worker, error) {
 		return nil, err
 	}
 	return append(slices.Clone(held), c.who), nil
+}
+
+// tasksOfHolder returns the task that a call names, followed by all tasks that its agent may hold.
+func (n *Proxy) tasksOfHolder(ctx context.Context, c *call) ([]worker, error) {
+	held, _, err := n.listHeld(ctx, c, false)
+	if err != nil {
+		return nil, err
+	}
+	var leased []worker
+	if len(held) >= maxWorking { // a node lists no more
+		leased, err = n.askEveryShard(ctx, c)
+	}
+	return slices.Concat([]worker{c.who}, held, leased), err
 }
