@@ -20,7 +20,7 @@ declare -A stage_tools=(
   [python]='binary python-agents? python-langgraph?'
   [typescript]='binary node22 typescript-sdk typescript-frameworks bun?'
   [released-sdks]=$all_e2e_tools
-  [sdk-clients]='binary node22 typescript-sdk typescript-clients python-agents python-clients'
+  [sdk-clients]='binary node22 typescript-sdk typescript-clients python-agents python-clients python-newest'
   [interop]='binary node22 mcp-server shell-tools? nginx? haproxy? prometheus? tinyproxy? namespaces? typescript-sdk? interop-clients?'
   [protocols]='node22 protocol-suites'
   [tutorials]='binary go-modules shell-tools? pip? venv? typescript-sdk?'
@@ -64,6 +64,7 @@ install_tool() {
       mysql-connector-python redis-py grpcio boto3 mcp=1 openai opentelemetry-sdk &&
       chmod a+x "$scratch" # PostgreSQL runs as an unprivileged user
     ;;
+  python-newest) conda_create python-newest python=3.12 anthropic openai mcp httpx httpx2 ;; # unpinned, to notice a breaking release
   kubernetes) conda_create kubernetes kubernetes-server=1.34 kubernetes-client=1.34 etcd ;;
 
   node22) has_node 22 || conda_create node22 nodejs=22 ;;

@@ -321,7 +321,7 @@ class App:
         return pages.total
 
     def proxy(self, credential: str) -> SharedProxy:
-        """Returns the settings for a model or MCP client that all tasks share. Its calls go through the credential proxy."""
+        """Returns the settings for a model or MCP client that is created outside any task. Prefer `t.proxy`; see SharedProxy."""
         return SharedProxy(self._link, credential)
 
     def request(self, method: str, path: str, body: object = None) -> Any:

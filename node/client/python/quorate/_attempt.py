@@ -6,6 +6,7 @@ import contextvars
 import math
 import threading
 import time
+import weakref
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import datetime
@@ -98,6 +99,8 @@ class Attempt:
         self.handler_loop: asyncio.AbstractEventLoop | None = None
         self.proxy_node: Node | None = None  # of the last proxy that the handler got
         self.proxy_callers: set[str] = set()  # the steps that have got one; "" is the handler itself
+        self.proxy_clients: set[str] = set()  # the paths for which t.proxy has built an HTTP client
+        self.executors: weakref.WeakSet[object] = weakref.WeakSet()  # see note_executor
         self.uncaught: list[StepError] = []  # the errors that have ended the handler
         self.misfit: Exception | None = None  # raised for a child's result that another worker's code might read
         self.waits = 0

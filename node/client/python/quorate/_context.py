@@ -126,7 +126,10 @@ class _BaseContext:
             raise Suspended("the task waits for a tool")
 
     def proxy(self, credential: str) -> Proxy:
-        """Returns the settings for calls through the credential proxy. Call it inside the step, so that a retry can fail over."""
+        """Returns the settings for this task's calls through the credential proxy, on any thread or queue.
+
+        Call it inside the step, so that a retry can fail over.
+        """
         return proxy_of(self._attempt, credential)
 
     async def _call(self, method: str, path: str, body: object = None, wait: float = 0, patience: float = math.inf) -> Any:

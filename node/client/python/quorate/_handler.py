@@ -33,7 +33,7 @@ from ._link import test_cluster
 from ._middleware import around_attempt
 from ._outages import MAX_RESET_SECONDS
 from ._runners import is_async
-from ._threads import track_threads
+from ._threads import note_executor, track_threads
 from ._uncaught import Uncaught
 
 MIN_DELAY, MAX_DELAY = 0.001, 365 * 24 * 3600  # without a delay, a released best_effort task would fail
@@ -122,6 +122,7 @@ class Handler:
     def _call(self, attempt: Attempt, t: Context | AsyncContext, input: Any) -> Any:
         if reason := attempt.obstacle():
             raise ReleaseError(f"the handler was not started: {reason}", not_done=True)
+        note_executor(attempt)
         attempt.input_type = self.input_type
         attempt.handler_module = self.module
         attempt.handler_warnings = self._warnings
@@ -173,6 +174,7 @@ class KeyedHandler(Handler):
 async def _until_stopped(attempt: Attempt, awaitable: Any) -> Any:
     """Awaits the handler in the current asyncio task, which the stop signal cancels."""
     task, loop, running = asyncio.current_task(), asyncio.get_running_loop(), True
+    note_executor(attempt)
 
     def cancel() -> None:
         if task and running and attempt.reason() != HANDED_OFF:

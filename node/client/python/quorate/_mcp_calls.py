@@ -25,7 +25,7 @@ from ._config import log
 from ._errors import Cancelled, describe
 from ._private_members import Framework
 from ._proxy_calls import Caller
-from ._threads import origin
+from ._threads import Source, origin, origin_source
 from ._tool_waits import WAIT_META, ToolUnavailableError, await_approval, in_adapter
 
 CONNECTION_CLOSED = -32000
@@ -35,6 +35,7 @@ MCP = Framework("mcp", ("1",))
 @dataclass
 class Call:
     caller: Caller
+    source: Source  # of the caller
     is_proxied: bool = False
     needs_approval: bool = False
     has_lost_session: bool = False
@@ -84,7 +85,7 @@ def _wrap_client() -> None:
         *args: Any,
         **options: Any,
     ) -> Any:
-        call = Call(origin())
+        call = Call(origin(), origin_source())
         metadata = copy.copy(metadata) or ClientMessageMetadata()
         metadata._quorate_call = call
         pending = plain_send(session, request, result_type, request_read_timeout_seconds, metadata, *args, **options)
@@ -143,7 +144,7 @@ async def _post(call: Call, plain_post: Any, context: Any) -> None:
 
 async def _post_one_way(plain_post: Any, context: Any) -> None:
     """Sends a notification or a response in the session's own task. No caller waits for its error."""
-    call = Call(origin())
+    call = Call(origin(), origin_source())
     token = sending.set(call)
     try:
         await plain_post(context)

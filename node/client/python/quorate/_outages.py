@@ -49,7 +49,10 @@ _CONNECTION_ERRORS = _TIMEOUTS | {
     *("ChunkedEncodingError", "NetworkError", "RemoteProtocolError"),  # requests and httpx
     *("ClientConnectionError", "ClientPayloadError", "APIConnectionError"),  # aiohttp, OpenAI and Anthropic
 }
-_NETWORK_PACKAGES = {"socket", "ssl", "http", "urllib", "urllib3", "requests", "httpx", "httpcore", "aiohttp", "websockets"}
+_NETWORK_PACKAGES = {
+    *("socket", "ssl", "http", "urllib", "urllib3", "requests", "aiohttp", "websockets"),
+    *("httpx", "httpcore", "httpx2", "httpcore2"),
+}
 _INVALID_REQUESTS = {"UnsupportedProtocol", "LocalProtocolError", "InvalidURL"}  # model clients wrap them as connection errors
 
 

@@ -2,13 +2,16 @@
 
 import ssl
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from types import ModuleType
+from typing import TYPE_CHECKING, Any, overload
 from urllib.parse import quote
 
+from . import _proxy_httpx
 from ._attempt import Attempt
 from ._cluster import Cluster
+from ._frames import Frame
 from ._link import Link
-from ._proxy_calls import Route, note_caller, task_headers, task_key
+from ._proxy_calls import Route, attempt_of, note_caller, task_headers, task_key
 from ._threads import origin
 
 if TYPE_CHECKING:
@@ -18,20 +21,26 @@ if TYPE_CHECKING:
 class _HasClients:
     _route: Route
 
-    def http_client(self, **options: Any) -> "httpx.Client":
-        """Returns an httpx client that adds the task key, trusts the cluster's CA and fails over to other nodes.
+    @overload
+    def http_client(self, package: None = None, /, **options: Any) -> "httpx.Client": ...
+    @overload
+    def http_client(self, package: ModuleType, /, **options: Any) -> Any: ...
+    def http_client(self, package: ModuleType | None = None, /, **options: Any) -> Any:
+        """Returns an HTTP client that adds the task key, trusts the cluster's CA and fails over to other nodes.
 
-        The options are those of httpx.Client. A relative URL is below `base_url`, and the default timeout is 10 minutes.
+        `package` is the module httpx or httpx2, whichever the model's client needs. The default is the one that the program
+        has imported, and httpx if it has imported both. The options are those of the package's Client. A relative URL is
+        below `base_url`, and the default timeout is 10 minutes.
         """
-        from . import _proxy_httpx  # httpx is no dependency of the SDK
+        return _proxy_httpx.client(self._route, package, options)
 
-        return _proxy_httpx.client(self._route, options)
-
-    def async_http_client(self, **options: Any) -> "httpx.AsyncClient":
+    @overload
+    def async_http_client(self, package: None = None, /, **options: Any) -> "httpx.AsyncClient": ...
+    @overload
+    def async_http_client(self, package: ModuleType, /, **options: Any) -> Any: ...
+    def async_http_client(self, package: ModuleType | None = None, /, **options: Any) -> Any:
         """Like `http_client`, for async model clients and for MCP clients. Any event loop may use it."""
-        from . import _proxy_httpx
-
-        return _proxy_httpx.async_client(self._route, options)
+        return _proxy_httpx.async_client(self._route, package, options)
 
 
 @dataclass(frozen=True)
@@ -47,7 +56,10 @@ class Proxy(_HasClients):
 
 
 class SharedProxy(_HasClients):
-    """Settings for a client that is created once. Each call belongs to the task whose handler makes it."""
+    """Settings for a client that is created outside any task. It infers each call's task from the execution context.
+
+    Behind a queue, that can be another task, with another budget and data class. Prefer `t.proxy`, which names its task.
+    """
 
     def __init__(self, link: Link, credential: str) -> None:
         self._route = _route(link.cluster, credential, link)
@@ -57,14 +69,16 @@ class SharedProxy(_HasClients):
         """A placeholder for the client's API key. The HTTP client replaces it."""
 
 
-def _route(cluster: Cluster, credential: str, owner: Link | Attempt) -> Route:
+def _route(cluster: Cluster, credential: str, owner: Link | Attempt, step: Frame | None = None) -> Route:
     path = f"/v1/proxy/{quote(credential, safe='')}"
-    return Route(cluster.current.url + path, path, owner)
+    return Route(cluster.current.url + path, path, owner, step)
 
 
 def proxy_of(attempt: Attempt, credential: str) -> Proxy:
-    note_caller(attempt, origin())
-    route = _route(attempt.cluster, credential, attempt)
+    caller = origin()
+    note_caller(attempt, caller)
+    step = caller if isinstance(caller, Frame) and attempt_of(caller) is attempt else None
+    route = _route(attempt.cluster, credential, attempt, step)
     key = task_key(attempt, is_reusable=True)
     proxy = Proxy(route.base_url, key, task_headers(attempt), attempt.cluster.trust.for_clients())
     vars(proxy)["_route"] = route  # a field would change the fingerprint of a step that takes the proxy

@@ -16,6 +16,7 @@ from ._foreign import outage_status
 from ._frames import Frame
 from ._http import Response
 from ._link import Link
+from ._threads import Source
 
 TASK_KEY_FORMAT = 7  # the first ledger format whose nodes all accept task keys
 
@@ -26,7 +27,29 @@ Caller = Frame | Attempt | None
 class Route:
     base_url: str
     path: str  # of that URL, on any node
-    owner: Link | Attempt  # a call belongs to this attempt if its caller is unknown
+    owner: Link | Attempt  # the app of app.proxy, or the attempt of t.proxy
+    step: Frame | None = None  # has called t.proxy
+
+    def caller(self, inferred: Caller, source: Source) -> Caller:
+        """Returns the step or attempt that a call belongs to. `inferred` comes from the call's execution context.
+
+        A client from t.proxy belongs to its owner, because a queue's consumer has the context of whichever task started it.
+        """
+        owner = self.owner
+        if not isinstance(owner, Attempt):
+            return inferred
+        other = attempt_of(inferred)
+        if other and (other is owner or self._is_cached(owner, other, source)):
+            return inferred
+        return self.step if self.step and not self.step.ended else owner
+
+    def _is_cached(self, owner: Attempt, other: Attempt, source: Source) -> bool:
+        """Returns whether another task reuses the client. Its prompts must not be sent under the owner's data class."""
+        if source is Source.SDK:
+            return True
+        if self.path in other.proxy_clients:  # this program creates a client for each task
+            return False
+        return bool(owner.reason()) or (source is Source.CONTEXT and not other.reason())
 
 
 def attempt_of(caller: Caller) -> Attempt | None:

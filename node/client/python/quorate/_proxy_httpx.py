@@ -1,12 +1,20 @@
-"""The httpx transport of the credential proxy. Only a program that asks for a client imports this module."""
+"""The transport of the credential proxy for httpx and httpx2.
+
+The two packages have the same interface, but each rejects the other's objects. Neither is a dependency of the SDK, so
+the functions here take the package as an argument.
+"""
+
+from __future__ import annotations
 
 import asyncio
+import functools
+import importlib
 import re
+import sys
 from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
-from typing import Any
-
-import httpx
+from types import ModuleType
+from typing import TYPE_CHECKING, Any
 
 from . import _mcp_calls
 from ._attempt import Attempt
@@ -14,20 +22,53 @@ from ._dial import NETWORK_ERRORS, ConnectError, describe
 from ._http import Response
 from ._link import start
 from ._proxy_calls import Caller, Exchange, Route, attempt_of, note_caller
-from ._threads import origin
+from ._threads import Source, origin, origin_source
 from ._tool_waits import WAIT_HEADER, await_approval, block_for_approval
 
+if TYPE_CHECKING:
+    import httpx
+
+PACKAGES = ("httpx", "httpx2")  # in order of preference
 TIMEOUT_SECONDS = 600  # as in the model clients
 _REPLACED_HEADERS = {"authorization", "content-length", "host", "transfer-encoding", "x-quorate-agent", "x-quorate-task"}
 
 
-def client(route: Route, options: dict[str, Any]) -> httpx.Client:
-    return httpx.Client(transport=_Transport(route), **_with_defaults(route, options))
+def client(route: Route, package: ModuleType | None, options: dict[str, Any]) -> Any:
+    package = _choose(package)
+    return package.Client(transport=_transport(route, package), **_with_defaults(route, options))
 
 
-def async_client(route: Route, options: dict[str, Any]) -> httpx.AsyncClient:
+def async_client(route: Route, package: ModuleType | None, options: dict[str, Any]) -> Any:
     _mcp_calls.track_callers()
-    return httpx.AsyncClient(transport=_Transport(route), **_with_defaults(route, options))
+    package = _choose(package)
+    return package.AsyncClient(transport=_transport(route, package), **_with_defaults(route, options))
+
+
+def _choose(package: ModuleType | None) -> ModuleType:
+    if package is not None:
+        if getattr(package, "__name__", None) not in PACKAGES:
+            raise TypeError(f"{package!r} is not an HTTP package; pass the module httpx or httpx2")
+        return package
+    imported = [name for name in PACKAGES if sys.modules.get(name)]  # a model's client has imported the one that it needs
+    for name in imported or PACKAGES:
+        try:
+            return importlib.import_module(name)
+        except ModuleNotFoundError as error:
+            if error.name != name:  # the package is installed, but one of its dependencies is not
+                raise
+    raise ModuleNotFoundError("the proxy's HTTP client needs httpx or httpx2; install one of them", name=PACKAGES[0])
+
+
+@functools.cache
+def _subclass(own: type, *bases: type) -> type:
+    """Adds a package's base classes, which its clients check with isinstance."""
+    return type(own.__name__, (own, *bases), {})
+
+
+def _transport(route: Route, package: ModuleType) -> Any:
+    if isinstance(route.owner, Attempt):
+        route.owner.proxy_clients.add(route.path)
+    return _subclass(_Transport, package.BaseTransport, package.AsyncBaseTransport)(route, package)
 
 
 def _with_defaults(route: Route, options: dict[str, Any]) -> dict[str, Any]:
@@ -36,25 +77,26 @@ def _with_defaults(route: Route, options: dict[str, Any]) -> dict[str, Any]:
     return {"base_url": route.base_url, "timeout": TIMEOUT_SECONDS, "follow_redirects": True, **options}
 
 
-class _Transport(httpx.BaseTransport, httpx.AsyncBaseTransport):
-    def __init__(self, route: Route) -> None:
+class _Transport:
+    def __init__(self, route: Route, package: ModuleType) -> None:
+        self._package = package
         self._route = route
-        self._base_url = str(httpx.URL(route.base_url))
+        self._base_url = str(package.URL(route.base_url))
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
-        arguments = request.method, self._path(request), _headers(request), request.read()
+        arguments = request.method, self._path(request), _headers(self._package, request), request.read()
         exchange = self._exchange(request)
-        with _sending(exchange):
+        with _sending(self._package, exchange):
             response = start(exchange.send(*arguments)).result()
             if response.headers.get(WAIT_HEADER) == "approval":
                 block_for_approval(self._caller())
-            return _response(response, exchange)
+            return _response(self._package, response, exchange)
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         _mcp_calls.track_callers()  # the program may have imported mcp after creating the client
-        arguments = request.method, self._path(request), _headers(request), await request.aread()
+        arguments = request.method, self._path(request), _headers(self._package, request), await request.aread()
         exchange = self._exchange(request)
-        with _sending(exchange):
+        with _sending(self._package, exchange):
             response = await asyncio.wrap_future(start(exchange.send(*arguments)))
             if call := _mcp_calls.sending.get():
                 call.has_lost_session = response.status == 404 and "mcp-session-id" in request.headers
@@ -63,78 +105,89 @@ class _Transport(httpx.BaseTransport, httpx.AsyncBaseTransport):
                     call.needs_approval = True
                 else:
                     await await_approval(self._caller())
-            return _response(response, exchange)
+            return _response(self._package, response, exchange)
 
     def _path(self, request: httpx.Request) -> str:
         url = str(request.url).partition("#")[0]
         rest = url.removeprefix(self._base_url)
         if rest == url or rest[:1] not in ("", "/", "?"):
-            raise httpx.UnsupportedProtocol(f"this client only requests URLs below {self._base_url}; use it as the base URL")
+            message = f"this client only requests URLs below {self._base_url}; use it as the base URL"
+            raise self._package.UnsupportedProtocol(message)
         return self._route.path + rest
 
     def _caller(self) -> Caller:
-        call = _mcp_calls.sending.get()
-        owner = self._route.owner
-        return (call.caller if call else origin()) or (owner if isinstance(owner, Attempt) else None)
+        return self._route.caller(*_context())
 
     def _exchange(self, request: httpx.Request) -> Exchange:
-        caller = self._caller()
+        inferred, source = _context()
+        caller = self._route.caller(inferred, source)
         attempt = attempt_of(caller)
         if call := _mcp_calls.sending.get():
             call.caller = caller
             call.is_proxied = True
         if attempt and attempt.reason() and _mcp_calls.is_session_message(request.headers, request.content):
             attempt = None  # a session outlasts the task that has opened it
+        if attempt and attempt is not attempt_of(inferred) and (reason := attempt.reason()):
+            # Cancelled is no Exception, so it would end a consumer that other tasks still need.
+            raise self._package.LocalProtocolError(f"this client's task has stopped: {reason}; call t.proxy in each task")
         if attempt:
             attempt.check()
             note_caller(attempt, caller)
         cluster = attempt.cluster if attempt else self._route.owner.cluster
         if cluster.in_memory:
-            raise httpx.UnsupportedProtocol("the test runner has no proxy; replace the model's client in the test")
+            raise self._package.UnsupportedProtocol("the test runner has no proxy; replace the model's client in the test")
         return Exchange(cluster, attempt, request.extensions.get("timeout", {}).get("read"))
 
 
-def _headers(request: httpx.Request) -> dict[str, str]:
+def _context() -> tuple[Caller, Source]:
+    """Returns the caller that the execution context suggests, and its source."""
+    call = _mcp_calls.sending.get()
+    return (call.caller, call.source) if call else (origin(), origin_source())
+
+
+def _headers(package: ModuleType, request: httpx.Request) -> dict[str, str]:
     for name, value in request.headers.items():
         if re.search(r"[\r\n\0]", name + value):
-            raise httpx.LocalProtocolError(f"the header {name!r} contains a line break or a null byte; remove it")
+            raise package.LocalProtocolError(f"the header {name!r} contains a line break or a null byte; remove it")
     return {name: value for name, value in request.headers.items() if name not in _REPLACED_HEADERS}
 
 
-def _response(response: Response, exchange: Exchange) -> httpx.Response:
+def _response(package: ModuleType, response: Response, exchange: Exchange) -> httpx.Response:
     headers = [(name.encode("latin-1"), value.encode("latin-1")) for name, value in response.headers.items()]
     # An MCP client would return the outage as the tool's result.
     is_outage = response.status == 200 and response.headers.get(WAIT_HEADER) == "outage"
-    return httpx.Response(503 if is_outage else response.status, headers=headers, stream=_Body(exchange))
+    body = _subclass(_Body, package.SyncByteStream, package.AsyncByteStream)(package, exchange)
+    return package.Response(503 if is_outage else response.status, headers=headers, stream=body)
 
 
 @contextmanager
-def _sending(exchange: Exchange) -> Iterator[None]:
+def _sending(package: ModuleType, exchange: Exchange) -> Iterator[None]:
     """Raises a network error as httpx would, and frees the connection after any error."""
     try:
         yield
     except BaseException as error:
         start(exchange.close())
         if isinstance(error, ConnectError):
-            raise httpx.ConnectError(describe(error)) from error
+            raise package.ConnectError(describe(error)) from error
         if isinstance(error, TimeoutError):
-            raise httpx.ReadTimeout("timed out") from None
+            raise package.ReadTimeout("timed out") from None
         if isinstance(error, NETWORK_ERRORS):
-            raise httpx.ReadError(describe(error)) from error
+            raise package.ReadError(describe(error)) from error
         raise
 
 
-class _Body(httpx.SyncByteStream, httpx.AsyncByteStream):
-    def __init__(self, exchange: Exchange) -> None:
+class _Body:
+    def __init__(self, package: ModuleType, exchange: Exchange) -> None:
+        self._package = package
         self._exchange = exchange
 
     def __iter__(self) -> Iterator[bytes]:
-        with _sending(self._exchange):
+        with _sending(self._package, self._exchange):
             while chunk := start(self._exchange.read()).result():
                 yield chunk
 
     async def __aiter__(self) -> AsyncIterator[bytes]:
-        with _sending(self._exchange):
+        with _sending(self._package, self._exchange):
             while chunk := await asyncio.wrap_future(start(self._exchange.read())):
                 yield chunk
 

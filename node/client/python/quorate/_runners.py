@@ -17,6 +17,7 @@ from ._attempt import Attempt, running_loop
 from ._errors import Cancelled, PermanentError
 from ._frames import expiries, promise, racing
 from ._store import Future, StepStore
+from ._threads import note_executor
 
 T = TypeVar("T")
 
@@ -86,16 +87,21 @@ class BlockingRunner:
 
     async def call(self, work: Callable[[], Any], blocks: bool, accept: Callable[[Any], T]) -> T:
         """Calls work, awaits its result if that is awaitable, and passes it to accept."""
+        note_executor(self._attempt)
         value = work()
         if inspect.isawaitable(value):
             assert self._attempt.handler_loop
-            future = asyncio.run_coroutine_threadsafe(resolve(value), self._attempt.handler_loop)
+            future = asyncio.run_coroutine_threadsafe(self._resolve(value), self._attempt.handler_loop)
             try:
                 await self.wait(future)
             finally:
                 future.cancel()
             value = future.result()
         return accept(value)
+
+    async def _resolve(self, value: Any) -> Any:
+        note_executor(self._attempt)
+        return await resolve(value)
 
     def spawn(self, operation: Coroutine[Any, Any, Any]) -> tuple[Future, Callable[[], object]]:
         """Runs an operation concurrently. Returns its outcome and a function that cancels it, if that is possible."""
@@ -168,9 +174,11 @@ class AsyncRunner:
 
     async def call(self, work: Callable[[], Any], blocks: bool, accept: Callable[[Any], T]) -> T:
         def work_and_accept() -> Any:  # a thread cannot be cancelled, so it saves its own value
+            note_executor(self._attempt)
             value = work()
             return value if inspect.isawaitable(value) else accept(value)
 
+        note_executor(self._attempt)
         if blocks:
             future = self._store.track_thread(on_thread(work_and_accept))
             await self._await(self._any_done([future]))  # check would mark the function as interrupted
