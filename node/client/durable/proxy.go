@@ -17,8 +17,8 @@ import (
 )
 
 // Proxy returns the settings for calls through the credential proxy that are charged to the handler's
-// task. Their Token is the attempt's task key, which their HTTPClient adds. For a client that is created once, use
-// [SharedProxy]. Call Proxy inside the step, so that a retry can use another node:
+// task. Their Token is the attempt's task key, which their HTTPClient adds. A shared model client takes the same options
+// with each request. Call Proxy inside the step, so that a retry can use another node:
 //
 //	p, err := durable.Proxy(ctx, "openai")
 //	model := openai.NewClient(option.WithBaseURL(p.BaseURL+"/v1"), option.WithAPIKey(p.Token), option.WithHTTPClient(p.HTTPClient))

@@ -106,7 +106,7 @@ export class App {
     return new Query(this.cluster, this.fleet, filter).bulk(verb, options);
   }
 
-  /** Returns the settings for a model or MCP client that all tasks share. Its calls go through the credential proxy. */
+  /** Returns the settings for a model or MCP client that is created outside any task. Prefer `t.proxy`; see SharedProxy. */
   proxy(credential: string): SharedProxy {
     return sharedProxyOf(this.cluster, credential);
   }

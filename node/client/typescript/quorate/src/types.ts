@@ -237,7 +237,10 @@ export interface ProxySettings {
   readonly fetch: typeof fetch;
 }
 
-/** The settings for a client that is created once. Each call belongs to the task whose handler makes it. */
+/**
+ * The settings for a client that is created outside any task. It infers each call's task from the async context.
+ * Behind a queue, that can be another task, with another budget and data class. Prefer `t.proxy`, which names its task.
+ */
 export interface SharedProxy {
   /** Stands for the credential's origin. OpenAI's client needs "/v1" after it. */
   readonly baseURL: string;
