@@ -84,15 +84,10 @@ func (a *Agent) command(ctx context.Context, t api.Lease, env ...string) api.Set
 		stdout.head = lines.result()
 	}
 	s, code := verdict(p.err, stdout.head, stderr), cmd.ProcessState.ExitCode()
-	switch {
-	case stopped: // even exit code 0 may only mean that it obeyed SIGTERM
+	if stopped { // even exit code 0 may only mean that it obeyed SIGTERM
 		s = unknown("%v%s", context.Cause(run), stderr)
-	case a.stoppedWithAgent(cmd.ProcessState):
-		s = api.Settlement{Verdict: api.VerdictRelease, Error: s.Error}
-	case code < 0:
-		s.Verdict = api.VerdictUnknown
-	case code > 0:
-		a.cfg.ExitCodes.apply(&s, code)
+	} else {
+		s = a.applyExit(s, cmd.ProcessState)
 	}
 	if stdout.head.over && s.Verdict == api.VerdictFail {
 		s = a.settleLargeOutput(ctx, &t, s, stdout, code == 0)
@@ -104,6 +99,19 @@ func (a *Agent) command(ctx context.Context, t api.Lease, env ...string) api.Set
 	}
 	s = applyOutcome(s, outcomeFile)
 	s.Error = string(secrets.mask([]byte(s.Error)))
+	return s
+}
+
+// applyExit adjusts a settlement to the way in which the command has ended.
+func (a *Agent) applyExit(s api.Settlement, state *os.ProcessState) api.Settlement {
+	switch code := state.ExitCode(); {
+	case a.stoppedWithAgent(state):
+		return api.Settlement{Verdict: api.VerdictRelease, Error: s.Error}
+	case code < 0:
+		s.Verdict = api.VerdictUnknown
+	case code > 0:
+		a.cfg.ExitCodes.apply(&s, code)
+	}
 	return s
 }
 
