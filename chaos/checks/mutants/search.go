@@ -57,11 +57,15 @@ type searcher struct {
 }
 
 // search runs checks until one fails or the limit has passed. A failure after the limit does not count.
+// Each check gets consecutive seeds, because a seed's remainder selects some of the workloads.
 func (s *searcher) search(ctx context.Context, mutant string) (outcome, error) {
 	checks := checksFor(mutant)
 	var spent time.Duration
+	runs := map[check]uint64{}
 	for i := 0; ; i++ {
-		got, err := s.run(ctx, trial{checks[i%len(checks)], s.firstSeed + uint64(i), mutant})
+		next := checks[i%len(checks)]
+		got, err := s.run(ctx, trial{next, s.firstSeed + runs[next], mutant})
+		runs[next]++
 		spent += got.cpu
 		got.cpu = spent
 		switch {
