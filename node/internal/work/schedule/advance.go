@@ -46,6 +46,7 @@ func (r *runner) advance(m *route.TaskMachine, jobs []*job, nowMillis int64) {
 			j.wake = cron.Never
 			continue
 		}
+		old.Submitted = max(old.Submitted, j.submitted)
 		s := &step{j, c.Version, j.plan(old, at)}
 		if steps = append(steps, s); s.plan.fire != 0 {
 			byAuthor[j.submitter()] = append(byAuthor[j.submitter()], s)
@@ -74,11 +75,13 @@ func (r *runner) submit(by submitter, steps []*step) {
 	ctx := api.WithCaller(r.Ctx, api.Caller{Name: by.Name, Known: by.Known, Fleet: by.Fleet})
 	ctx = tasks.WithProvenance(ctx, new(ledger.DecodeProvenance([]byte(by.provenance))))
 	verdicts, err := r.tasks.SubmitWithin(ctx, specs, func(i int, task ledger.Command) ledger.Command {
+		sent[i].plan.sent = r.Cfg.Clock.Calendar().Unix()
 		c := r.command(sent[i], sent[i].plan.fired(spec.DeclaredID(task)))
 		c.Task = task.Append(nil)
 		return c
 	})
 	for i, s := range sent {
+		s.submitted = r.Cfg.Clock.Calendar().Unix()
 		if err != nil {
 			s.plan = s.afterRejection(problem.From(err))
 			continue

@@ -26,6 +26,7 @@ type situation struct {
 type plan struct {
 	progress
 	now     int64
+	sent    int64   // when the task was proposed, which an outage may have delayed
 	changed bool    // the progress must be written, even without a task
 	news    []entry // the outcomes that this plan adds
 	fire    int64   // the time to submit a task for, or 0; see fired and rejected
@@ -132,7 +133,7 @@ func (p *plan) record(e entry) {
 
 // fired returns the plan in which the due time has created a task.
 func (p plan) fired(task ledger.TaskID) *plan {
-	p.Task, p.TaskID, p.Submitted, p.Rejection = task, task.String(), p.now, ""
+	p.Task, p.TaskID, p.Submitted, p.Rejection = task, task.String(), max(p.now, p.sent), ""
 	p.record(entry{At: p.fire, Count: 1, Outcome: api.FiringFired, TaskID: p.TaskID})
 	return &p
 }

@@ -41,6 +41,9 @@ type job struct {
 	*schedule
 	wake int64 // when to plan it next, in Unix milliseconds
 
+	// When the latest submission returned, in Unix seconds. The cursor cannot record that its own commit was slow.
+	submitted int64
+
 	// The time whose task was last rejected for lack of capacity, and when that first happened.
 	refused, refusedSince int64
 }
