@@ -44,9 +44,9 @@ func (r *round) audit(last bool) bool {
 	var costs api.CostList
 	var budgets api.BudgetList
 	node := l.AnyDirect()
-	err := caller.CallNode(r.ctx, node, http.MethodGet, "/v1/costs?by=task&credential="+r.budget.Name, nil, &costs)
-	if err == nil {
-		err = caller.CallNode(r.ctx, node, http.MethodGet, "/v1/budgets", nil, &budgets)
+	err := caller.CallNode(r.ctx, node, http.MethodGet, "/v1/budgets", nil, &budgets)
+	if err == nil { // the costs come second, so that they have every call that the budget was charged for
+		err = caller.CallNode(r.ctx, node, http.MethodGet, "/v1/costs?by=task&credential="+r.budget.Name, nil, &costs)
 	}
 	if err != nil {
 		if last {
@@ -59,7 +59,7 @@ func (r *round) audit(last bool) bool {
 	findings := r.compareCosts(costs)
 	for _, b := range budgets.Budgets {
 		if b.Name == r.budget.Name && !r.lossy {
-			findings = append(findings, compareSpending(b, costs, time.Since(r.ended) > idleTime)...)
+			findings = append(findings, r.compareSpending(b, costs)...)
 		}
 	}
 	if !last && slices.ContainsFunc(findings, func(f finding) bool { return !f.holds && !f.certain }) {
@@ -102,8 +102,8 @@ func compareCost(task string, row api.Cost, b bill, lossy bool) []finding {
 	return append(findings, finding{ruleCost, complete && covered, false, "too little is recorded: " + detail})
 }
 
-// compareSpending compares a budget's accounts with the costs of its calls.
-func compareSpending(b api.Budget, costs api.CostList, idle bool) []finding {
+// compareSpending compares a budget's accounts with the costs of its calls. It needs the lock.
+func (r *round) compareSpending(b api.Budget, costs api.CostList) []finding {
 	var sum api.BudgetUse
 	for _, use := range b.Use {
 		if use.Limit != "calls_at_once" {
@@ -112,9 +112,11 @@ func compareSpending(b api.Budget, costs api.CostList, idle bool) []finding {
 		sum.Reserved += use.Reserved
 		sum.Unaccounted += use.Unaccounted
 	}
-	returned := sum.Unaccounted == 0 && (sum.Reserved == 0 || !idle)
+	idle := time.Since(r.ended) > idleTime
+	returned := (sum.Unaccounted == 0 || r.lostShares) && (sum.Reserved == 0 || !idle)
+	excess := tokensOf(sum.Spent) - tokensOf(costs.Total.Money)
 	return []finding{
-		{ruleSpent, tokensOf(sum.Spent) == tokensOf(costs.Total.Money), false, fmt.Sprintf("it has spent %g, but its calls cost %g", sum.Spent, costs.Total.Money)},
+		{ruleSpent, excess == 0, excess > 0, fmt.Sprintf("it has spent %g, but its calls cost %g", sum.Spent, costs.Total.Money)},
 		{ruleSpent, returned, false, fmt.Sprintf("nodes have not returned their shares: %+v", b.Use)},
 	}
 }

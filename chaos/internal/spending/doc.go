@@ -10,7 +10,8 @@
 // a failure, an unknown outcome or a release. Package promise checks their history.
 //
 // A power cut, a repair or a node's removal may lose calls; see [Load.MayHaveLostCalls]. A round that meets one is
-// checked only for calls that were recorded twice or too high. A restore ends the checks of all earlier rounds.
+// checked only for calls that were recorded twice or too high, and any earlier round may keep unaccounted shares.
+// A restore ends the checks of all earlier rounds.
 //
 // # Rules
 //

@@ -105,6 +105,7 @@ func (l *Load) MayHaveLostCalls() {
 	defer l.mu.Unlock()
 	for _, r := range l.rounds {
 		r.lossy = r.lossy || !r.balanced
+		r.lostShares = true
 	}
 }
 

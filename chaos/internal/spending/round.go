@@ -46,8 +46,10 @@ type round struct {
 	raising  bool
 	lossy    bool // calls may be missing from its costs
 	balanced bool // its costs were complete, so no later fault can lose any
-	restored bool
-	ended    time.Time
+	// lostShares is set even if it is balanced, because nodes keep their shares until they have been idle for a while.
+	lostShares bool
+	restored   bool
+	ended      time.Time
 }
 
 // newRound needs the lock.
