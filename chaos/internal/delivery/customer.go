@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/caller"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -50,9 +51,9 @@ func (l *Load) submit(ctx context.Context, j *job) (id string, ok bool) {
 	var verdict api.SubmitVerdict
 	var err error
 	if j.keyless { // a repeat could create a second task
-		err = l.call(ctx, l.admin, http.MethodPost, "/v1/tasks", j.spec, &verdict)
+		err = l.admin.Call(ctx, http.MethodPost, "/v1/tasks", j.spec, &verdict)
 	} else {
-		err = l.post(ctx, l.admin, "/v1/tasks", j.spec, &verdict)
+		err = post(ctx, l.admin, "/v1/tasks", j.spec, &verdict)
 	}
 	j.with(func() {
 		j.note(time.Now(), "its submission returns %+v, %v", verdict, err)
@@ -72,7 +73,7 @@ func (l *Load) submit(ctx context.Context, j *job) (id string, ok bool) {
 
 // judge approves or rejects an effect after a delay.
 func (l *Load) judge(ctx context.Context, j *job, id string) {
-	sleep(ctx, approvalDelay)
+	caller.Sleep(ctx, approvalDelay)
 	j.with(func() {
 		j.note(time.Now(), "a person has decided")
 		j.checks.Checked(ruleApproval)
@@ -87,7 +88,7 @@ func (l *Load) sendJudgement(ctx context.Context, j *job, id string) {
 	if j.rejected {
 		verb = "/reject"
 	}
-	err := l.post(ctx, l.person, "/v1/tasks/"+id+verb, api.Judgement{By: approver}, nil)
+	err := post(ctx, l.person, "/v1/tasks/"+id+verb, api.Judgement{By: approver}, nil)
 	j.with(func() { j.note(time.Now(), "%s returns %v", verb, err) }) // a repeat may find that the task has moved on
 }
 
@@ -97,7 +98,7 @@ func (l *Load) reuseKey(ctx context.Context, j *job) {
 	same.Guarantee = draw(l, same.Guarantee, aliases[same.Guarantee])
 	same.Priority = draw(l, "", "high")
 	var verdict api.SubmitVerdict
-	err := l.post(ctx, l.admin, "/v1/tasks", same, &verdict)
+	err := post(ctx, l.admin, "/v1/tasks", same, &verdict)
 	checked := ctx.Err() == nil && j.with(func() {
 		j.checks.Checked(ruleKey)
 		if err != nil || verdict.TaskID != j.id {
@@ -109,13 +110,13 @@ func (l *Load) reuseKey(ctx context.Context, j *job) {
 	}
 	different := j.spec
 	draw(l, changes...)(&different)
-	err = l.post(ctx, l.admin, "/v1/tasks", different, nil)
+	err = post(ctx, l.admin, "/v1/tasks", different, nil)
 	if ctx.Err() != nil {
 		return
 	}
 	j.with(func() {
 		j.checks.Checked(ruleKeyReused)
-		if codeOf(err) != "idempotency_key_reused" {
+		if caller.CodeOf(err) != "idempotency_key_reused" {
 			j.violation(ruleKeyReused, "has its key reused for %+v, which returns the error %v", different, err)
 		}
 	})
@@ -130,14 +131,14 @@ func (l *Load) watch(ctx context.Context, j *job, id string) {
 			wait = "0s"
 		}
 		var task api.Task
-		err := l.call(ctx, l.admin, http.MethodGet, "/v1/tasks/"+id+"?wait="+wait, nil, &task)
+		err := l.admin.Call(ctx, http.MethodGet, "/v1/tasks/"+id+"?wait="+wait, nil, &task)
 		more := false
 		j.with(func() { more = j.read(time.Now(), &task, err, decided) })
 		switch {
 		case !more:
 			return
 		case err != nil:
-			sleep(ctx, retryPause)
+			caller.Sleep(ctx, caller.RetryPause)
 		case task.State == "unknown":
 			decided = l.decide(ctx, j, &task)
 		case task.State == "awaiting_approval":
@@ -162,7 +163,7 @@ func (l *Load) decide(ctx context.Context, j *job, t *api.Task) (epoch uint64) {
 	case late != nil:
 		_, err = l.settle(ctx, courier, late)
 	case ruling != nil:
-		err = l.post(ctx, l.person, "/v1/tasks/"+t.TaskID+"/resolve", ruling, nil)
+		err = post(ctx, l.person, "/v1/tasks/"+t.TaskID+"/resolve", ruling, nil)
 	default:
 		return 0
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/caller"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -18,6 +19,8 @@ const (
 	prober      = "prober"
 	probeAction = "weigh"
 	probeLease  = 10 * time.Minute
+	// probeTimeout is long enough to get the response of a node that has given up waiting for a commit.
+	probeTimeout = 30 * time.Second
 )
 
 var levels = []string{bestEffort, atLeastOnce, exactlyOnce}
@@ -49,7 +52,7 @@ func (l *Load) probeDurability(ctx context.Context) {
 	for round := 0; l.active.Err() == nil; round++ {
 		p := &probe{load: l, name: fmt.Sprint("probe-", round)}
 		if err := p.prepare(ctx); err != nil { // a fault has lost a lease or a task
-			sleep(l.active, requestTimeout)
+			caller.Sleep(l.active, caller.RequestTimeout)
 		} else {
 			select {
 			case until := <-l.stalls:
@@ -72,7 +75,7 @@ func (p *probe) spec(name, level string) api.TaskSpec {
 // submit creates a task that cleanUp cancels.
 func (p *probe) submit(ctx context.Context, spec api.TaskSpec) (id string, err error) {
 	var verdict api.SubmitVerdict
-	if err := p.load.post(ctx, p.load.admin, "/v1/tasks", spec, &verdict); err != nil {
+	if err := post(ctx, p.load.admin, "/v1/tasks", spec, &verdict); err != nil {
 		return "", err
 	}
 	p.tasks = append(p.tasks, verdict.TaskID)
@@ -85,7 +88,7 @@ func (p *probe) enqueue(ctx context.Context, name, level string) (id string, err
 	if err != nil || level != exactlyOnce {
 		return id, err
 	}
-	return id, p.load.post(ctx, p.load.person, "/v1/tasks/"+id+"/approve", api.Judgement{By: approver}, nil)
+	return id, post(ctx, p.load.person, "/v1/tasks/"+id+"/approve", api.Judgement{By: approver}, nil)
 }
 
 // take polls once, and fails unless it gets the given task.
@@ -99,9 +102,21 @@ func (p *probe) take(ctx context.Context, id string) (epoch uint64, err error) {
 	return 0, errors.Join(err, fmt.Errorf("the poll did not return the task %s", id))
 }
 
-func (p *probe) addPost(rule, what string, as *http.Client, path string, in any) {
-	send := func(ctx context.Context) error { return p.load.call(ctx, as, http.MethodPost, path, in, nil) }
+func (p *probe) addPost(rule, what string, as *caller.Caller, path string, in any) {
+	send := func(ctx context.Context) error { return as.AnyDirect().Do(ctx, http.MethodPost, path, in, nil) }
 	p.requests = append(p.requests, probeRequest{rule, what, send})
+}
+
+// addSettlement completes a task through the route for batches, whose response has an error for each item.
+func (p *probe) addSettlement(what, id string, epoch uint64) {
+	send := func(ctx context.Context) error {
+		verdicts, err := p.load.admin.AnyDirect().Settle(ctx, prober, []api.Settlement{{TaskID: id, Epoch: epoch, Verdict: api.VerdictComplete}})
+		if err == nil && verdicts[0].Error != nil {
+			return verdicts[0].Error
+		}
+		return err
+	}
+	p.requests = append(p.requests, probeRequest{ruleDurableCompletion, what, send})
 }
 
 // prepare creates the tasks that the requests need.
@@ -117,6 +132,7 @@ func (p *probe) prepare(ctx context.Context) error {
 			return err
 		}
 		p.addPost(ruleDurableCompletion, "the completion of "+level, p.load.admin, "/v1/tasks/"+id+"/complete", api.Claim{AgentID: prober, Epoch: epoch})
+		p.addSettlement("the settlement of "+level, id, epoch)
 	}
 	unapproved, err := p.submit(ctx, p.spec("unapproved", exactlyOnce))
 	if err != nil {
@@ -136,6 +152,8 @@ func (p *probe) prepare(ctx context.Context) error {
 
 // send sends all requests at once. None may succeed before the end of the stall.
 func (p *probe) send(ctx context.Context, stalledUntil time.Time) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	for _, r := range p.requests {
@@ -157,6 +175,6 @@ func (p *probe) cleanUp(ctx context.Context) {
 		_, _ = p.submit(ctx, p.spec("new-"+level, level)) // finds the task, if send has created it
 	}
 	for _, id := range p.tasks {
-		_ = p.load.post(ctx, p.load.admin, "/v1/tasks/"+id+"/cancel", struct{}{}, nil) // it may have ended, or a restore may have lost it
+		_ = post(ctx, p.load.admin, "/v1/tasks/"+id+"/cancel", struct{}{}, nil) // it may have ended, or a restore may have lost it
 	}
 }

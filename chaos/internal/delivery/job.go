@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/caller"
 	"github.com/quorate/quorate/chaos/internal/tally"
 	"github.com/quorate/quorate/node/api"
 )
@@ -131,7 +132,7 @@ func (j *job) settlement(e ending, epoch uint64) *api.Settlement {
 // settled records that the cluster has acknowledged a holder's report, which was first sent at the given time.
 func (j *job) settled(now, sent time.Time, attempt int, s *api.Settlement) {
 	j.note(now, "%s at epoch %d is acknowledged", s.Verdict, s.Epoch)
-	delay := seconds(s.RetryAfterSeconds)
+	delay := caller.Seconds(s.RetryAfterSeconds)
 	switch {
 	case s.Verdict == api.VerdictComplete:
 		j.completed = string(s.Result)
@@ -146,7 +147,7 @@ func (j *job) settled(now, sent time.Time, attempt int, s *api.Settlement) {
 // read checks the response to a read of the task, and reports whether the task is still open. If a late report or a
 // resolution has preceded the read, decided is its epoch.
 func (j *job) read(now time.Time, t *api.Task, err error, decided uint64) (open bool) {
-	missing := codeOf(err) == "task_not_found"
+	missing := caller.CodeOf(err) == "task_not_found"
 	switch {
 	case missing && j.keyless: // it was acknowledged before it was committed
 		j.abandoned = true

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/caller"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -16,7 +17,7 @@ type history struct {
 	broken []string
 }
 
-func at(second float64) time.Time { return time.Unix(0, 0).Add(seconds(second)) }
+func at(second float64) time.Time { return time.Unix(0, 0).Add(caller.Seconds(second)) }
 
 // newHistory returns an approved job with the first plan of a rule.
 func newHistory(rule string) *history {

@@ -9,9 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/caller"
 	"github.com/quorate/quorate/chaos/internal/tally"
-	"github.com/quorate/quorate/chaos/wire"
-	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -19,13 +18,9 @@ import (
 const approver = "ann"
 
 const (
-	minFormat = int(ledger.Format7)
-
-	jobInterval    = 1500 * time.Millisecond
-	maxOpenJobs    = 32 // limits the load while the cluster is down
-	requestTimeout = 10 * time.Second
-	retryPause     = 500 * time.Millisecond
-	finishTimeout  = 6 * time.Minute
+	jobInterval   = 1500 * time.Millisecond
+	maxOpenJobs   = 32 // limits the load while the cluster is down
+	finishTimeout = 6 * time.Minute
 )
 
 // Config configures a [Load].
@@ -41,7 +36,7 @@ type Config struct {
 // Load runs the customers, the workers and the hooks. It is safe for concurrent use.
 type Load struct {
 	cfg           Config
-	admin, person *http.Client
+	admin, person *caller.Caller
 	checks        *tally.Tally
 	clockWasWrong atomic.Bool
 	stalls        chan time.Time // see LogsStalled
@@ -53,20 +48,19 @@ type Load struct {
 	workers     sync.WaitGroup
 	open        atomic.Int32 // jobs
 
-	mu   sync.Mutex // guards the fields below
-	rng  *rand.Rand
+	mu   sync.Mutex      // guards jobs
 	jobs map[string]*job // by name
 }
 
 // Start starts the workload. Call Close to stop it.
 func Start(ctx context.Context, cfg Config) *Load {
-	l := &Load{cfg: cfg, checks: newTally(), stalls: make(chan time.Time), rng: rand.New(rand.NewPCG(cfg.Seed, 0)), jobs: map[string]*job{}}
-	l.admin = cfg.Connect("dispatcher", api.RoleAdmin)
-	l.person = cfg.Connect(approver, api.RoleApprover)
+	l := &Load{cfg: cfg, checks: newTally(), stalls: make(chan time.Time), jobs: map[string]*job{}}
+	l.admin = cfg.newCaller("dispatcher", api.RoleAdmin)
+	l.person = cfg.newCaller(approver, api.RoleApprover)
 	ctx, l.stop = context.WithCancel(ctx)
 	l.active, l.endActivity = context.WithCancel(ctx)
 	l.customers.Go(func() {
-		if !l.awaitFormat() {
+		if !l.admin.AwaitFormat(l.active) {
 			return
 		}
 		l.workers.Go(func() { l.work(ctx, courier, workAction) })
@@ -77,18 +71,11 @@ func Start(ctx context.Context, cfg Config) *Load {
 	return l
 }
 
-// awaitFormat reports whether the cluster has reached minFormat before Finish.
-func (l *Load) awaitFormat() bool {
-	for {
-		var status api.Cluster
-		err := l.call(l.active, l.admin, http.MethodGet, "/v1/cluster", nil, &status)
-		if err == nil && status.Format != nil && status.Format.Current >= minFormat {
-			return true
-		}
-		if !sleep(l.active, jobInterval) {
-			return false
-		}
-	}
+// newCaller returns a person's caller. Its requests are never duplicated, because the rules count them.
+func (cfg *Config) newCaller(person, role string) *caller.Caller {
+	c := caller.New(cfg.Seed, cfg.URLs, cfg.Connect(person, role).Transport)
+	c.Network.Heal()
+	return c
 }
 
 // startJobs runs all plans in random order, again and again, until Finish.
@@ -104,7 +91,7 @@ func (l *Load) startJobs(ctx context.Context) {
 					l.order(ctx, j)
 				})
 			}
-			if !sleep(l.active, jobInterval) {
+			if !caller.Sleep(l.active, jobInterval) {
 				return
 			}
 		}
@@ -159,46 +146,17 @@ func (l *Load) Close() {
 // Checks returns how often each rule was checked, by full name.
 func (l *Load) Checks() map[string]int { return l.checks.Counts() }
 
-// call sends one request to a random node.
-func (l *Load) call(ctx context.Context, as *http.Client, method, path string, in, out any) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	return wire.Client{Base: draw(l, l.cfg.URLs...), HTTP: as}.Do(ctx, method, path, in, out)
-}
-
-// post repeats a request until it succeeds or is permanently rejected, or ctx ends.
-func (l *Load) post(ctx context.Context, as *http.Client, path string, in, out any) error {
+// post is like [caller.Caller.Post], but returns the response or the error.
+func post(ctx context.Context, as *caller.Caller, path string, in, out any) error {
 	for {
-		err := l.call(ctx, as, http.MethodPost, path, in, out)
-		if err == nil || isPermanent(wire.Problem(err)) {
+		err := as.Call(ctx, http.MethodPost, path, in, out)
+		if err == nil || caller.IsFinal(err) {
 			return err
 		}
-		if !sleep(ctx, retryPause) {
+		if !caller.Sleep(ctx, caller.RetryPause) {
 			return ctx.Err()
 		}
 	}
 }
 
-func draw[T any](l *Load, choices ...T) T {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return pick(l.rng, choices...)
-}
-
-func isPermanent(problem *api.Error) bool { return problem != nil && problem.Retry == api.RetryNo }
-
-func codeOf(err error) string {
-	if problem := wire.Problem(err); problem != nil {
-		return problem.Code
-	}
-	return ""
-}
-
-// sleep reports whether d has passed before ctx ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
-}
+func draw[T any](l *Load, choices ...T) T { return choices[l.admin.Draw(len(choices))] }

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/caller"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -166,9 +167,7 @@ func backoff(policy *api.RetryPolicy, attempt int) time.Duration {
 	case "", "exponential":
 		factor = 1 << (attempt - 1)
 	}
-	return seconds(min(policy.InitialDelaySeconds*float64(factor), policy.MaxDelaySeconds))
+	return caller.Seconds(min(policy.InitialDelaySeconds*float64(factor), policy.MaxDelaySeconds))
 }
-
-func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
 func pick[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }

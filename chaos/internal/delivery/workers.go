@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/caller"
 	"github.com/quorate/quorate/chaos/internal/promise"
 	"github.com/quorate/quorate/node/api"
 )
@@ -26,11 +27,11 @@ func (l *Load) work(ctx context.Context, agent string, actions ...string) {
 	for ctx.Err() == nil {
 		sent := time.Now()
 		leases, err := l.poll(ctx, agent, pollWait)
-		if codeOf(err) == "agent_not_registered" { // at first, and after a restore
+		if caller.CodeOf(err) == "agent_not_registered" { // at first, and after a restore
 			l.register(ctx, agent, actions...)
 		}
 		if err != nil {
-			sleep(ctx, retryPause)
+			caller.Sleep(ctx, caller.RetryPause)
 		}
 		for _, lease := range leases {
 			l.workers.Go(func() { l.perform(ctx, agent, sent, &lease) })
@@ -43,12 +44,12 @@ func (l *Load) register(ctx context.Context, agent string, actions ...string) {
 	for _, action := range actions {
 		manifest.Capabilities = append(manifest.Capabilities, api.Capability{Action: action, Target: target})
 	}
-	_ = l.post(ctx, l.admin, "/v1/agents/register", manifest, nil) // after a failure, the next poll is rejected again
+	_ = post(ctx, l.admin, "/v1/agents/register", manifest, nil) // after a failure, the next poll is rejected again
 }
 
 func (l *Load) poll(ctx context.Context, agent string, wait time.Duration) ([]api.Lease, error) {
 	var response api.Leases
-	err := l.call(ctx, l.admin, http.MethodPost, "/v1/leases", api.LeaseRequest{AgentID: agent, Max: maxLeases, WaitSeconds: wait.Seconds()}, &response)
+	err := l.admin.Call(ctx, http.MethodPost, "/v1/leases", api.LeaseRequest{AgentID: agent, Max: maxLeases, WaitSeconds: wait.Seconds()}, &response)
 	return response.Tasks, err
 }
 
@@ -84,7 +85,7 @@ func (l *Load) attempt(ctx context.Context, j *job, polled time.Time, lease *api
 	var sent time.Time
 	checked := j.with(func() {
 		sent = time.Now()
-		until := promise.PromisedEnd(polled, sent, seconds(lease.LeaseSeconds), lease.ExpiresAt)
+		until := promise.PromisedEnd(polled, sent, caller.Seconds(lease.LeaseSeconds), lease.ExpiresAt)
 		report = j.leased(sent, lease, until, !l.clockWasWrong.Load())
 	})
 	if report == nil {
@@ -117,17 +118,17 @@ func (l *Load) verify(ctx context.Context, j *job, epoch uint64, lease *api.Leas
 // settle repeats a report until the cluster has accepted or rejected it, and returns the task's state.
 func (l *Load) settle(ctx context.Context, agent string, report *api.Settlement) (state string, err error) {
 	request := map[string]any{"agent_id": agent, "outcomes": []*api.Settlement{report}}
-	for more := true; more; more = sleep(ctx, retryPause) {
+	for more := true; more; more = caller.Sleep(ctx, caller.RetryPause) {
 		var response struct {
 			Outcomes [1]api.SettleVerdict `json:"outcomes"`
 		}
-		if err := l.post(ctx, l.admin, "/v1/leases/settle", request, &response); err != nil {
+		if err := post(ctx, l.admin, "/v1/leases/settle", request, &response); err != nil {
 			return "", err
 		}
 		switch verdict := response.Outcomes[0]; {
 		case verdict.Error == nil:
 			return verdict.State, nil
-		case isPermanent(verdict.Error):
+		case verdict.Error.Retry == api.RetryNo:
 			return "", verdict.Error
 		}
 	}
