@@ -23,6 +23,7 @@
 //   - gate: A rejected result never completes its task.
 //   - children, shared-child: A parent gets each child's outcome. Its end cancels exactly the children that are neither
 //     detached nor awaited by another parent.
+//   - abandoned-children: A parent that ends while its children are still being created cancels all of them.
 //   - rewind: A retry or fork repeats exactly the steps from the chosen one, and keeps the signals.
 //   - undo, session: A rollback runs each undo once, newest first, stops at a failure, and spares other sessions.
 //   - dependencies: A task starts after all its dependencies, and ends without running if one fails.
@@ -39,6 +40,7 @@
 //   - pool, isolation: Other fleets' agents and tokens, and revoked tokens, reach nothing of a fleet.
 //   - schedule-times: Each time fires once, except those of a pause and those after a deletion.
 //   - schedule-missed, schedule-overlap: Each time has one recorded outcome, and none fires beside an open task.
+//   - schedule-catch-up: A time that is caught up waits for a late task, and is not skipped as an overlap.
 //   - link-payload, link-retry, link-cancel: A task has one copy, and both end alike.
 //   - link-pause: The hub's pause holds at the site.
 //   - link-effect: An uploaded effect needs the hub's approval. If it is unknown, both clusters wait for a person.

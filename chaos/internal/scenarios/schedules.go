@@ -1,10 +1,13 @@
 package scenarios
 
 import (
+	"cmp"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -121,5 +124,28 @@ func (s *scenario) scheduleOverlap() {
 		s.expect("the tasks", len(s.firings("single")), want)
 		s.cancel(s.list(api.TaskFilter{States: []string{"ready"}})[0].TaskID)
 	}
+	check(s.admin.RemoveSchedule(s.ctx, s.fleet, schedule.Name))
+}
+
+// scheduleCatchUp runs one task at a time for all times of a schedule. Only a task that was submitted before a time may
+// overlap it, so the times of an outage must wait for the late tasks.
+func (s *scenario) scheduleCatchUp() {
+	s.serve(noteTarget)
+	schedule := s.tickSchedule("each", api.MissedAll, api.OverlapSkip)
+	schedule.Cron = "* * * * * *" // a failover makes several times late
+	must(s.admin.PutSchedule(s.ctx, schedule))
+	for range 8 { // long enough to meet an outage
+		s.sleep(2 * tick)
+		for _, entry := range must(s.admin.Schedule(s.ctx, s.fleet, schedule.Name)).Recent {
+			if entry.Outcome == api.FiringFired {
+				continue
+			}
+			s.expect("the reason why a time has not fired", entry.Reason, api.SkipOverlap)
+			first := *cmp.Or(entry.FirstAt, &entry.At)
+			submitted := time.UnixMilli(must(ledger.ParseTaskID(entry.TaskID)).Millis())
+			s.expect(fmt.Sprintf("the task that overlaps %v was submitted at %v, and so is late", first, submitted), submitted.After(first.Add(time.Second)), false)
+		}
+	}
+	s.awaitFiring(schedule.Name)
 	check(s.admin.RemoveSchedule(s.ctx, s.fleet, schedule.Name))
 }

@@ -1,7 +1,9 @@
 package scenarios
 
 import (
+	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorate/quorate/node/api"
 )
@@ -70,6 +72,30 @@ func (s *scenario) sharedChild() {
 	s.signal(child, "end", "result")
 	s.awaitResult(second, "result")
 	s.awaitResult(s.submit("third"), "result")
+}
+
+// abandonedChildren completes a parent without waiting for its requests for children. Each request has reached another
+// stage of the exchange between the shards by then.
+func (s *scenario) abandonedChildren() {
+	const children, stagger = 8, 20 * time.Millisecond
+	s.serve(func(a *attempt) any {
+		for i := range children {
+			child := a.child(fmt.Sprint("child-", i))
+			child.Task.Action = "unserved"
+			child.Task.IdempotencyKey = child.Name // the key selects the shard
+			s.workers.Go(func() {
+				defer s.recoverAbort(lostLease...)
+				a.save(child)
+			})
+			s.sleep(stagger)
+		}
+		return true
+	})
+	id := s.submit("main")
+	s.await(id, "completed")
+	saved := len(must(s.admin.AllSteps(s.ctx, id)))
+	cancelled := api.TaskFilter{Action: "unserved", States: []string{"cancelled"}}
+	s.eventually("the cancelled children", func() any { return len(s.list(cancelled)) }, saved)
 }
 
 // rewind retries a failed workflow, from its failure and then from an earlier step, and then forks it.
