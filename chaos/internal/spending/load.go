@@ -48,6 +48,7 @@ type Load struct {
 	report  func(rule, format string, args ...any)
 	checks  *tally.Tally
 	effects promise.History
+	hasten  chan struct{} // see StartRoundNow
 
 	ctx        context.Context // ends at Close
 	hostile    context.Context // ends with the faults: no round begins
@@ -65,7 +66,7 @@ type Load struct {
 
 // Start starts the workload. Call Close to stop it.
 func Start(ctx context.Context, cfg Config) *Load {
-	l := &Load{Caller: caller.New(cfg.Seed, cfg.URLs, cfg.Transport), report: cfg.Report, bought: map[string]bool{}}
+	l := &Load{Caller: caller.New(cfg.Seed, cfg.URLs, cfg.Transport), report: cfg.Report, hasten: make(chan struct{}), bought: map[string]bool{}}
 	l.checks = tally.New("spending", ruleCost, ruleSpent, ruleOverdraft, ruleRefusal, ruleOpen, ruleDeferral, ruleDoubt, ruleResume)
 	l.origin = cfg.Serve(l)
 	l.ctx, l.stop = context.WithCancel(ctx)
@@ -76,11 +77,25 @@ func Start(ctx context.Context, cfg Config) *Load {
 		}
 		l.effects.Record(promise.Event{Kind: promise.Begin})
 		l.workers.Go(func() { l.poll(l.ctx) })
-		for more := true; more; more = caller.Sleep(l.hostile, roundInterval) {
+		for l.hostile.Err() == nil {
 			l.startRound()
+			select {
+			case <-time.After(roundInterval):
+			case <-l.hasten:
+			case <-l.hostile.Done():
+			}
 		}
 	})
 	return l
+}
+
+// StartRoundNow starts the next round early. A round makes calls for only a few seconds, so a fault that is to meet
+// them must follow within two seconds.
+func (l *Load) StartRoundNow() {
+	select {
+	case l.hasten <- struct{}{}:
+	default: // the workload is idle
+	}
 }
 
 func (l *Load) startRound() {

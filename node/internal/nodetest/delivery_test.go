@@ -26,6 +26,18 @@ func (s *simulation) startDelivery(seed uint64) (stop func()) {
 	}
 }
 
+// outlastRequests stalls all logs for longer than a node waits for a commit, so that requests get its final error.
+func (s *simulation) outlastRequests() {
+	const stall = 13 * time.Second
+	for len(s.era.timers) > 0 { // another fault would spoil the probe of durability
+		s.pass(time.Second)
+	}
+	s.pass(recoveryTime)
+	logf("stall of all logs for %v", stall)
+	s.stallAllLogs(stall)
+	s.pass(stall)
+}
+
 // stallAllLogs stalls the fsyncs of all nodes, so that no write may be acknowledged for d.
 func (s *simulation) stallAllLogs(d time.Duration) {
 	for _, n := range s.era.members {

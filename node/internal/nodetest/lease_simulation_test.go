@@ -24,6 +24,7 @@ var leaseFaults = map[string]func(s *simulation, leader, follower *nodetest.Node
 	"follower crash": func(s *simulation, _, follower *nodetest.Node) { s.kill(follower, s.upTo(time.Second)) },
 	"clocks":         func(s *simulation, leader, _ *nodetest.Node) { s.restartAllWithWrongClocks(leader, 2*time.Second) },
 	"stalls":         (*simulation).stallRepeatedly,
+	"lost responses": func(s *simulation, leader, _ *nodetest.Node) { s.loseResponses(leader, 0) },
 	"isolation":      (*simulation).isolateLeader,
 	"bare quorum":    (*simulation).loseBareQuorum,
 	"restore":        (*simulation).restoreLater,
@@ -54,7 +55,9 @@ func TestLeaseSimulation(t *testing.T) {
 		defer s.checkModel()
 		names := slices.Sorted(maps.Keys(leaseFaults))
 		for _, i := range s.rng.Perm(len(names)) {
-			s.passCalmly(6*time.Second + s.upTo(4*time.Second))
+			calm := 5*time.Second + s.upTo(4*time.Second)
+			s.after(calm-500*time.Millisecond-s.upTo(time.Second), s.model.spending.StartRoundNow)
+			s.passCalmly(calm)
 			leader := c.Leader(1)
 			logf("seed %d: %s, with the leader %s", seed, names[i], leader.ID)
 			leaseFaults[names[i]](s, leader, pick(s.rng, c.Running(leader)...))

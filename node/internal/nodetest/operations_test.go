@@ -42,6 +42,7 @@ var operations = map[string]func(*simulation, *nodetest.Node, time.Duration){
 	"partition": (*simulation).partition,
 	"oneway":    (*simulation).cutOneWay,
 	"stall":     (*simulation).stallLogs,
+	"reset":     (*simulation).loseResponses,
 	"jitter":    (*simulation).varyDelay,
 	"clock":     (*simulation).restartWithWrongClock,
 	"clocks":    (*simulation).restartAllWithWrongClocks,
@@ -144,6 +145,17 @@ func (s *simulation) stallLogs(n *nodetest.Node, d time.Duration) {
 	} else {
 		n.StallLog(d / 2)
 	}
+}
+
+// loseResponses resets the connections of all nodes while their logs are stalled. The commands in flight then commit
+// without a response, so their senders repeat them.
+func (s *simulation) loseResponses(*nodetest.Node, time.Duration) {
+	s.stallAllLogs(time.Second)
+	s.after(750*time.Millisecond, func() {
+		for _, n := range s.c.Running() {
+			n.Host.CloseConns()
+		}
+	})
 }
 
 // varyDelay changes the delay of a node's TCP traffic at every iteration of the loop.

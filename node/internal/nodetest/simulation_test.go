@@ -133,6 +133,9 @@ func simulate(t *testing.T, seed uint64) {
 			s.compareIndexes(indexChecks)
 			s.operate(pick(s.rng, names...))
 		}
+		if seed%2 == 1 {
+			s.outlastRequests()
+		}
 		s.finish()
 	})
 }

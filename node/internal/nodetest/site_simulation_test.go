@@ -149,7 +149,7 @@ func (s *siteSimulation) underFaults(d time.Duration) {
 	for range d / time.Second {
 		s.submit()
 		s.pass(s.upTo(pick(s.rng, 300*time.Millisecond, 4*time.Second))) // a short pause puts the fault inside a transfer
-		pick(s.rng, s.failHub, s.failSite, s.failLink, func() {})()
+		pick(s.rng, s.failHub, s.failSite, s.failLink, s.throttleHub, func() {})()
 	}
 	for len(s.era.timers) > 0 || s.era.open.Load() > 0 {
 		s.pass(time.Second)
@@ -185,6 +185,27 @@ func (s *siteSimulation) failHub() {
 		s.hub.Faults.Note()
 		s.operate(pick(s.rng, names...))
 	}
+}
+
+// throttleHub gives the site's fleet a low quota for a few seconds. Unlike an outage, that refuses single requests of a
+// transfer while the others succeed.
+func (s *siteSimulation) throttleHub() {
+	d := s.upTo(maxFaultTime / 3)
+	setRate := func(ctx context.Context, perSecond float64) error {
+		fleet, err := s.c.Admin.Fleet(ctx, siteName)
+		if err != nil {
+			return err
+		}
+		fleet.Quota.SubmitsPerSecond = perSecond
+		return nodetest.Err(s.c.Admin.PutFleet(ctx, fleet))
+	}
+	s.request("throttle", func(ctx context.Context) error {
+		if err := setRate(ctx, 2); err != nil {
+			return err
+		}
+		sleep(ctx, d)
+		return setRate(ctx, 0)
+	})
 }
 
 func (s *siteSimulation) failSite() {
