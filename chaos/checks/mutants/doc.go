@@ -8,9 +8,9 @@
 //
 // Only the general workloads of node/internal/nodetest count, and no test that was written for one fault. They are the
 // cluster, lease and site simulations, and `quorate chaos run` in virtual time. The first word of a mutant's name
-// selects those that reach its code. Each run uses the next seed. A failure counts only if the same check passes with
-// the same seed without a mutant. Seeds do not fix the interleaving, so the times vary. The logs of failures stay in
-// bin/mutants.
+// selects those that reach its code. Each check gets consecutive seeds, because some workloads run only with odd or only
+// with even ones. A failure counts only if the same check passes with the same seed without a mutant. Seeds do not fix
+// the interleaving, so the times vary. The logs of failures stay in bin/mutants.
 //
 // # Add a mutant
 //

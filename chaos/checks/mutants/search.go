@@ -28,6 +28,10 @@ func checksFor(mutant string) []check {
 		return []check{siteSimulation}
 	case "sched":
 		return []check{chaosRun, clusterSimulation}
+	case "agents", "schedule", "steps", "task":
+		return []check{clusterSimulation}
+	case "budget", "control":
+		return []check{leaseSimulation}
 	case "lease":
 		return []check{leaseSimulation, leaseSimulation, leaseSimulation, clusterSimulation}
 	}
