@@ -248,6 +248,9 @@ type Renewal struct {
 	Epoch     uint64    `json:"epoch"`
 	State     string    `json:"state" schema:"TaskState"`
 	ExpiresAt time.Time `json:"lease_expires_at"`
+
+	// InterruptedCallAge tells an SDK that a step's error is no outage, although it looks like one.
+	InterruptedCallAge *float64 `json:"interrupted_call_age_seconds,omitempty" doc:"Time since a proxied call of the task failed although it was charged or may have run a tool. Absent if a later call has met an outage"`
 }
 
 // ExactlyOnce reports whether level is exactly_once or its alias.

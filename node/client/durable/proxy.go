@@ -94,9 +94,28 @@ const probeTimeout = 2 * time.Second
 // proxyDown reports whether the task may be released because the node of its proxy cannot renew the lease now.
 // A model client's error does not show whether Quorate or the provider has failed.
 func (r *run) proxyDown() bool {
-	p := r.proxy.Load()
-	if p == nil || !repeatable(r.Lease.Guarantee) || r.attempt.inTest() {
+	if !repeatable(r.Lease.Guarantee) {
 		return false
+	}
+	_, down := r.probeProxy()
+	return down
+}
+
+// wasInterrupted asks the proxy whether a try's apparent outage is a call that was charged or may have run a tool. The error
+// of a stream or of an MCP client does not show that.
+func (r *run) wasInterrupted(try *tryResult, began time.Time) bool {
+	if !try.class.Outage || try.class.RateLimited || len(stepErrors(try.failure)) > 0 {
+		return false
+	}
+	renewal, _ := r.probeProxy()
+	return renewal.InterruptedCallAge != nil && *renewal.InterruptedCallAge <= time.Since(began).Seconds()
+}
+
+// probeProxy renews the lease at the proxy's node, if the handler has used the proxy.
+func (r *run) probeProxy() (renewal api.Renewal, down bool) {
+	p := r.proxy.Load()
+	if p == nil || r.attempt.inTest() {
+		return renewal, false
 	}
 	ctx, cancel := context.WithTimeout(r.Context, probeTimeout)
 	defer cancel()
@@ -104,15 +123,16 @@ func (r *run) proxyDown() bool {
 	claim, _ := json.Marshal(api.Claim{AgentID: r.AgentID, Epoch: r.Lease.Epoch}) // plain fields
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, node+"/v1/tasks/"+r.Lease.TaskID+"/renew", bytes.NewReader(claim))
 	if err != nil {
-		return false
+		return renewal, false
 	}
 	req.Header = http.Header{"Authorization": {"Bearer " + p.Token}, "Content-Type": {"application/json"}}
 	resp, err := p.HTTPClient.Do(req) // the client's own methods would retry on other nodes
 	if err != nil {
-		return true
+		return renewal, true
 	}
 	defer resp.Body.Close()
-	return resp.StatusCode >= http.StatusInternalServerError
+	_ = json.NewDecoder(resp.Body).Decode(&renewal) // an error response lacks the field that callers read
+	return renewal, resp.StatusCode >= http.StatusInternalServerError
 }
 
 // deferral returns a [client.Release] if err, of class c, is a rate limit with a reset time, and otherwise nil.

@@ -21,6 +21,26 @@ const waitHeader = "Quorate-Wait"
 // errAwaitsApproval ends an attempt like any error. The cluster has stored the request, and turns the failure into a wait.
 var errAwaitsApproval = errors.New("a tool call awaits a person's approval")
 
+// errToolLimit is the error of an attempt whose MCP request a budget, a quota or a pause has refused.
+var errToolLimit = errors.New("a limit has refused a tool call")
+
+// limitWait returns the end of an attempt for a response that names a limit. Without a delay, waiting cannot lift the
+// limit, and the cluster fails the task with the remedy.
+func limitWait(h http.Header) error {
+	if delay, _ := outage.RetryAfter(h, time.Now()); delay > 0 {
+		return client.Release(errToolLimit, delay)
+	}
+	return errToolLimit
+}
+
+// toolWaitIn returns the wait for a tool that has caused err, or nil. The call may have had another step's context.
+func toolWaitIn(err error) error {
+	if causes.Is(err, errAwaitsApproval) || causes.Is(err, errToolLimit) {
+		return err
+	}
+	return nil
+}
+
 // proxyTransport adds the task key of the handler whose context a request has.
 type proxyTransport struct {
 	client     *client.Client
@@ -57,9 +77,9 @@ func (t *proxyTransport) sendAsCaller(req *http.Request) (*http.Response, error)
 		req.Header.Set("Authorization", "Bearer "+t.proxy.Token)
 		return t.send(req, nil)
 	}
-	if req.Method == http.MethodPost && caller.isAwaitingApproval() { // no model call is spent on the wait
+	if wait := caller.pendingToolWait(); wait != nil && req.Method == http.MethodPost { // no model call is spent on the wait
 		closeBody(req)
-		return nil, errAwaitsApproval
+		return nil, wait
 	}
 	named := caller.run.nameLease(t.proxy, reusable)
 	maps.Copy(req.Header, named.Header)
@@ -107,10 +127,11 @@ func (b relayedBody) Close() error {
 // handleWait turns a response that the task should wait out into an error, so that it cannot pass for a tool's result.
 func (t *proxyTransport) handleWait(resp *http.Response, caller *scope) (*http.Response, error) {
 	switch wait := resp.Header.Get(waitHeader); {
-	case wait == "approval" && caller.awaitApproval():
+	case wait == "approval" && caller.awaitTool(errAwaitsApproval),
+		wait == "limit" && repeatable(caller.run.Lease.Guarantee) && caller.awaitTool(limitWait(resp.Header)):
 		_ = resp.Body.Close() // it is not read
-		return nil, errAwaitsApproval
-	case wait == "outage" && t.relay != nil: // an error status could also end the session of all tasks
+		return nil, cmp.Or(caller.pendingToolWait(), errFinished)
+	case wait == "outage" && (t.relay != nil || resp.StatusCode == http.StatusOK): // an error status could also end the session of all tasks
 		defer resp.Body.Close()
 		return nil, client.Outage(cmp.Or(client.CheckResponse(resp), errors.New("the tool is unavailable")))
 	case resp.StatusCode == http.StatusTooManyRequests:
@@ -134,25 +155,29 @@ func closeBody(req *http.Request) {
 	}
 }
 
-// awaitApproval ends the attempt once the other running steps are saved, whatever the handler returns. The outcome of s
+// awaitTool ends the attempt with reason once the other running steps are saved, whatever the handler returns. The outcome of s
 // is not saved. It returns false if the handler has already returned.
-func (s *scope) awaitApproval() bool {
+func (s *scope) awaitTool(reason error) bool {
 	r := s.run
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.finished || r.Context.Err() != nil {
 		return false
 	}
-	s.awaitsApproval = true
+	s.toolWait = reason
 	if r.mu.release == nil {
-		r.mu.release = errAwaitsApproval
+		r.mu.release = reason
 	}
 	r.reconsider()
 	return true
 }
 
-func (s *scope) isAwaitingApproval() bool {
+// pendingToolWait returns the reason given to awaitTool, or nil.
+func (s *scope) pendingToolWait() error {
 	s.run.mu.Lock()
 	defer s.run.mu.Unlock()
-	return s.awaitsApproval && !s.run.mu.finished
+	if s.run.mu.finished {
+		return nil
+	}
+	return s.toolWait
 }

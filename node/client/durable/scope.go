@@ -44,7 +44,7 @@ type scope struct {
 	inner    int                // operations in progress directly inside it
 	ended    bool
 
-	awaitsApproval bool // of one of its tool calls
+	toolWait error // see awaitTool
 
 	// Only the operation's own goroutine sets these, while nothing runs inside it.
 	outageWait    time.Duration // the nearest [OutageWait]

@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,9 +57,10 @@ func (s *scope) try(ctx context.Context, set *settings, fn stepFunction) (last t
 	}
 	for {
 		tries++
+		began := time.Now()
 		last = s.invokeTry(inside, set, tries, fn)
-		if s.isAwaitingApproval() || causes.Is(last.failure, errAwaitsApproval) {
-			return last, s.release(errAwaitsApproval)
+		if wait := cmp.Or(s.pendingToolWait(), toolWaitIn(last.failure)); wait != nil {
+			return last, s.release(wait)
 		}
 		if tries > 1 && r.protocol3 {
 			last.tries = uint32(tries)
@@ -74,7 +76,7 @@ func (s *scope) try(ctx context.Context, set *settings, fn stepFunction) (last t
 			return last, last.failure
 		}
 		last.class = r.classOf(last.failure)
-		if s.tokens.Swap(nil).hasText() && !last.isRefused() {
+		if s.tokens.Swap(nil).hasText() && !last.isRefused() || r.wasInterrupted(&last, began) {
 			last.class = causes.Class{Paid: true}
 		}
 		if reason := deferral(last.failure, last.class); reason != nil && r.defersAtOnce() {

@@ -230,10 +230,21 @@ class Attempt:
     async def is_down(self, node: Node) -> bool:
         """Tries one renewal, because a model client's error does not show whether Quorate or the provider has failed."""
         try:
-            await asyncio.wait_for(self.cluster.send(node, "POST", f"/v1/tasks/{self.id}/renew", self.claim), PROBE_SECONDS)
+            await self._renew_at(node)
         except (QuorateError, TimeoutError) as error:
             return not (isinstance(error, QuorateError) and 400 <= error.status < 500)
         return False
+
+    async def has_interrupted_call(self, node: Node, since: float) -> bool:
+        """Asks the proxy whether a failed call was charged or may have run a tool, which a client's error does not show."""
+        try:
+            age = (await self._renew_at(node)).get("interrupted_call_age_seconds")
+        except (QuorateError, TimeoutError):
+            return False
+        return age is not None and age <= time.monotonic() - since
+
+    async def _renew_at(self, node: Node) -> Any:
+        return await asyncio.wait_for(self.cluster.send(node, "POST", f"/v1/tasks/{self.id}/renew", self.claim), PROBE_SECONDS)
 
 
 class TaskLog:

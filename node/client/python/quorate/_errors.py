@@ -177,7 +177,7 @@ class ThrottledError(ReleaseError):
     """The cluster accepts no further children for now."""
 
 
-class ApprovalWait(ReleaseError):
+class ToolWait(ReleaseError):
     """Ends the steps like a release, but is reported as a failure; see _tool_waits."""
 
 

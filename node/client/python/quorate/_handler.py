@@ -18,13 +18,13 @@ from ._context import AsyncContext, Context
 from ._errors import (
     TIMED_OUT_PREFIX,
     UNCAUGHT_MARK,
-    ApprovalWait,
     Cancelled,
     NotDoneError,
     PermanentError,
     ReleaseError,
     StepError,
     TaskFailedError,
+    ToolWait,
     causes,
     describe,
     describe_in_full,
@@ -234,7 +234,7 @@ def failure(attempt: Attempt, error: BaseException) -> Settlement:
     elif attempt.is_effect and attempt.protocol >= 2 and from_function:
         final = attempt.step_refused  # if the effect did not happen, the cluster deletes its failed steps
     settlement = {"error": text, "not_done": not_done}
-    if isinstance(error, ApprovalWait):
+    if isinstance(error, ToolWait):
         return {"verdict": "fail", "error": str(error)}
     if isinstance(error, ReleaseError):
         return {**settlement, "verdict": "release", "retry_after_seconds": min(max(error.after, MIN_DELAY), MAX_DELAY)}

@@ -6,7 +6,7 @@ no hook for this, so two of its methods are wrapped. For a request through the p
 
 - The transport sees the caller of `send_request`.
 - A failure is raised in that caller, and the session stays open.
-- The wait for an approval begins after the response, so the client's timeout does not apply to it.
+- The wait for an approval or a limit begins after the response, so the client's timeout does not apply to it.
 """
 
 import contextvars
@@ -22,11 +22,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from ._config import log
-from ._errors import Cancelled, describe
+from ._errors import Cancelled, ReleaseError, describe
 from ._private_members import Framework
 from ._proxy_calls import Caller
 from ._threads import Source, origin, origin_source
-from ._tool_waits import WAIT_META, ToolUnavailableError, await_approval, in_adapter
+from ._tool_waits import WAIT_META, ToolUnavailableError, await_tool, in_adapter, wait_in_meta
 
 CONNECTION_CLOSED = -32000
 MCP = Framework("mcp", ("1",))
@@ -37,7 +37,7 @@ class Call:
     caller: Caller
     source: Source  # of the caller
     is_proxied: bool = False
-    needs_approval: bool = False
+    ending: ReleaseError | None = None  # of the attempt, if the proxy has asked the task to wait
     has_lost_session: bool = False
     error: BaseException | None = None
 
@@ -107,18 +107,18 @@ async def _receive(call: Call, pending: Any) -> Any:
     try:
         result = await pending
     except Exception as error:
-        if call.needs_approval:  # a request for a task handle is refused with a JSON-RPC error
-            await await_approval(call.caller)
+        if call.ending:  # only an ordinary tool call is refused with a result
+            await await_tool(call.caller, call.ending)
         if call.has_lost_session and in_adapter.get():  # the model cannot connect again, but the handler can
             raise ToolUnavailableError("the MCP server has ended the session, so the client must connect again") from error
         if call.error:
             raise call.error from call.error.__cause__
         raise
-    wait = (result.meta or {}).get(WAIT_META) if in_adapter.get() and getattr(result, "isError", False) else None
-    if wait == "outage":
+    meta = (result.meta or {}) if in_adapter.get() and getattr(result, "isError", False) else {}
+    if meta.get(WAIT_META) == "outage":
         raise ToolUnavailableError("the proxy cannot run the tool now")
-    if call.needs_approval or wait == "approval":
-        await await_approval(call.caller)
+    if ending := call.ending or wait_in_meta(meta):
+        await await_tool(call.caller, ending)
     return result
 
 

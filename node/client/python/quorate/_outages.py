@@ -129,7 +129,7 @@ def is_cut_off(error: BaseException) -> bool:
 
 
 def mark_paid(error: BaseException) -> None:
-    """Notes that the error has ended a stream after its first text."""
+    """Notes that the error has ended a stream after its first text, or a call that the proxy reports as interrupted."""
     vars(error)[_PAID] = True
 
 

@@ -23,7 +23,7 @@ from ._http import Response
 from ._link import start
 from ._proxy_calls import Caller, Exchange, Route, attempt_of, note_caller
 from ._threads import Source, origin, origin_source
-from ._tool_waits import WAIT_HEADER, await_approval, block_for_approval
+from ._tool_waits import WAIT_HEADER, await_tool, block_for_tool, wait_in_headers
 
 if TYPE_CHECKING:
     import httpx
@@ -88,8 +88,8 @@ class _Transport:
         exchange = self._exchange(request)
         with _sending(self._package, exchange):
             response = start(exchange.send(*arguments)).result()
-            if response.headers.get(WAIT_HEADER) == "approval":
-                block_for_approval(self._caller())
+            if ending := wait_in_headers(response.headers):
+                block_for_tool(self._caller(), ending)
             return _response(self._package, response, exchange)
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
@@ -100,11 +100,11 @@ class _Transport:
             response = await asyncio.wrap_future(start(exchange.send(*arguments)))
             if call := _mcp_calls.sending.get():
                 call.has_lost_session = response.status == 404 and "mcp-session-id" in request.headers
-            if response.headers.get(WAIT_HEADER) == "approval":
+            if ending := wait_in_headers(response.headers):
                 if call:
-                    call.needs_approval = True
+                    call.ending = ending
                 else:
-                    await await_approval(self._caller())
+                    await await_tool(self._caller(), ending)
             return _response(self._package, response, exchange)
 
     def _path(self, request: httpx.Request) -> str:

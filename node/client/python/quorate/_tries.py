@@ -111,6 +111,7 @@ class Tries:
             except Exception as error:
                 if policy.has_streamed and policy.has_streamed() and not self._is_refused(error):
                     mark_paid(error)
+                await self._check_interruption(error, try_began)
                 await self._check_error(frame, error, policy)
                 text = describe(error)
                 outage = self._attempt.outage_of(error)
@@ -133,6 +134,14 @@ class Tries:
     def _is_refused(self, error: Exception) -> bool:
         """Returns whether a try has met an outage or a rate limit before the service did any work."""
         return bool(self._attempt.outage_of(error) or self._attempt.rate_limit(error)) and not is_cut_off(error)
+
+    async def _check_interruption(self, error: Exception, try_began: float) -> None:
+        """Marks an apparent outage if the proxy says that the try's call was charged or may have run a tool."""
+        attempt = self._attempt
+        if not (attempt.proxy_node and attempt.outage_of(error)) or attempt.rate_limit(error) or Uncaught(error).errors:
+            return
+        if await self._operations.join(start(attempt.has_interrupted_call(attempt.proxy_node, try_began))):
+            mark_paid(error)
 
     def _backoffs(self, frame: Frame, policy: Policy) -> Backoffs:
         call = frame.parent if frame.parent and not frame.point else frame  # an item's map

@@ -5,7 +5,7 @@ import unittest
 
 import quorate
 from quorate import testing
-from quorate._errors import ApprovalWait
+from quorate._errors import ToolWait
 from quorate._frames import enclosing
 
 
@@ -24,7 +24,7 @@ class SuspensionCheck(unittest.TestCase):
                 if runs.count("refund") > 1:
                     return "refunded"
                 # The transport does this for a call that needs approval. The client's timeout then passes.
-                t._attempt.open_steps()._store.interrupt(enclosing.get(), ApprovalWait("a tool call needs approval"))
+                t._attempt.open_steps()._store.interrupt(enclosing.get(), ToolWait("a tool call needs approval"))
                 timed_out.set()
                 t.check()
                 seen.append("the refund has failed")

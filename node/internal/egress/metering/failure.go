@@ -41,6 +41,11 @@ func (m *Meter) Unavailable() bool {
 	return m.disconnected || r.failed && r.depth <= r.outer // the whole error has arrived
 }
 
+// FailedAfterOutput reports whether the stream of a model call has reported an error after a part of its output.
+func (m *Meter) FailedAfterOutput() bool {
+	return m.response != nil && m.response.failed && m.response.textParts > 0
+}
+
 // refused reports whether the origin has failed the call without doing billable work.
 func (m *Meter) refused(r *response) bool {
 	switch {

@@ -95,9 +95,10 @@ func (n *Proxy) backOffIfBusy(c *call, r *http.Response, errorText []byte) {
 	}
 }
 
-// peekError returns the decoded start of a 429 response's body, and leaves the body unread.
-func peekError(r *http.Response) []byte {
-	if r.StatusCode != http.StatusTooManyRequests || r.Body == http.NoBody {
+// peekError returns the decoded start of the body of a 429 response or of a possible spend cap, and leaves the body unread.
+func peekError(r *http.Response, isModelCall bool) []byte {
+	matters := r.StatusCode == http.StatusTooManyRequests || isModelCall && mayBeSpendCap(r.StatusCode)
+	if !matters || r.Body == http.NoBody {
 		return nil
 	}
 	list, err := codingsOf(r.Header)

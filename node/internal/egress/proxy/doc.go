@@ -75,13 +75,15 @@
 // arrives before any output. The caller gets the error, and a retryable failure of its task or of a map item is deferred.
 //
 // An MCP request counts like a model call if it has certainly run no tool. Its response then has the header Quorate-Wait,
-// as has that of a tool call for whose approval its task can wait; see ledger/task/tool_requests.go.
+// as has that of a tool call for whose approval its task can wait; see ledger/task/tool_requests.go. The header also marks
+// the proxy's own refusals that end by themselves or by "quorate resume" (tool_wait.go).
 //
-// A call that ends early and is charged is interrupted, which is no outage. Its attempt's failure counts even if the
-// worker reports an outage, unless another call of that attempt has met one.
+// A call that ends early, and is charged or may have run a tool, is interrupted. That is no outage: its attempt's failure
+// counts even if the worker reports one, unless another call of that attempt has met one. A stream can fail after its
+// headers, so an SDK learns of an interruption from a renewal of its lease, before it lets a step wait.
 //
 // The header Quorate-Outage tells the caller whether an error is an outage. The proxy sets it on its own errors, and on
-// a 429 for an oversized request. It removes an origin's header of that name.
+// an origin's whose status suggests the opposite, such as a spend cap (spend_cap.go). It removes an origin's header of that name.
 //
 // A call has no time limit but the caller's. TCP keep-alive and HTTP/2 pings detect a dead connection.
 //

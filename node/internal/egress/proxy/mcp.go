@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 
 	"github.com/quorate/quorate/ledger/control"
@@ -109,6 +110,12 @@ func (c *call) classify(body []byte, h http.Header) (err error) {
 // call that has the last slot may wait for the client's response or cancellation.
 func (c *call) exempt() bool { return c.message != nil && c.message.Kind == mcpwire.Signal }
 
+// listsToolsForTask reports whether the call is a task's tools/list, which budgets ignore. Python's MCP client sends it
+// after a tool has run, to validate the result, so a refusal would make the task repeat that tool.
+func (c *call) listsToolsForTask() bool {
+	return c.message != nil && c.message.Method == "tools/list" && c.who.Task != ""
+}
+
 // recordedPath returns the path for the call's audit record. It names the method and tool of an MCP message.
 func (c *call) recordedPath() string {
 	if c.message == nil {
@@ -130,6 +137,10 @@ func (c *call) recordedPath() string {
 // refuseMessage records and answers a message that is not forwarded. malformed is the error of classify, or nil.
 func (n *Proxy) refuseMessage(c *call, w http.ResponseWriter, e *api.Error, malformed error) {
 	n.recordRefusal(c.in.Context(), c, e)
+	e = c.noteRefusal(e)
+	if c.waitsFor == waitForLimit && e.After > 0 {
+		w.Header().Set("Retry-After-Ms", strconv.Itoa(e.After))
+	}
 	message := "Quorate did not send this to the server: " + strings.TrimSuffix(e.Detail, ".") + "."
 	if e.Hint != "" {
 		message += " Remedy: " + strings.TrimSuffix(e.Hint, ".") + "."

@@ -22,19 +22,25 @@ const (
 	unnamedOutageMillis = 10_000
 )
 
-// classifyResponse reports an origin's error if it is an outage. body is the start of a 429's body. A caller may not
-// read that, so a header gives the result if the status alone suggests another.
+// classifyResponse reports an origin's error if it is an outage. body is the result of peekError. A caller knows
+// less than the proxy, so a header gives the result if the status alone suggests another.
 func (c *call) classifyResponse(r *http.Response, body []byte) {
 	r.Header.Del(outage.Header)
-	isOutage := outage.OfStatus(r.StatusCode, body)
+	isOutage := outage.OfStatus(r.StatusCode, body) || c.meter.IsModelCall() && isSpendCap(r.StatusCode, body)
+	switch {
+	case !isOutage || c.tool == nil || c.ranNoTool():
+	case c.n.FormatOf(spec.ControlShard) >= ledger.Format5 && c.isServerDown():
+		c.outageReported = true
+		c.notifyFailure(throttleNotice{Unavailable: c.origin.Host})
+	default:
+		isOutage = false
+		c.reportInterruption()
+	}
 	if isOutage != outage.OfStatus(r.StatusCode, nil) {
 		r.Header.Set(outage.Header, strconv.FormatBool(isOutage))
 	}
 	if isOutage {
 		c.reportOutage()
-	}
-	if c.tool != nil && c.n.FormatOf(spec.ControlShard) >= ledger.Format5 && c.isServerDown() {
-		c.notifyFailure(throttleNotice{Unavailable: c.origin.Host})
 	}
 	c.markWait(r.Header)
 }
@@ -67,8 +73,11 @@ func (c *call) connectionFailed(ctx context.Context) {
 	}
 }
 
-// checkAvailability reports an outage if a model's connection or stream has failed before the call cost anything.
+// checkAvailability reports a model's connection or stream that has failed. That is an outage only before any output.
 func (c *call) checkAvailability() {
+	if c.meter.FailedAfterOutput() {
+		c.noteInterruption()
+	}
 	if !c.interrupted && c.meter.Unavailable() {
 		c.reportOutage()
 	}
@@ -88,16 +97,26 @@ func (c *call) reportOutage() {
 	c.notifyFailure(throttleNotice{Unavailable: c.origin.Host})
 }
 
-// noteInterruption handles a call that has ended before its response did. If the call is charged all the same, it tells
-// all nodes, once, because to repeat the call for the length of an outage would be expensive.
+// noteInterruption handles a call that has ended before its response did. It may be charged all the same.
 func (c *call) noteInterruption() {
 	if c.interrupted {
 		return
 	}
 	c.meter.End(c.n.Cfg.Now().Sub(c.admitted))
 	charge := c.meter.Charge(c.wasSent())
-	c.interrupted = charge.Tokens() > 0 || charge.Nano > 0
-	if c.interrupted && c.tasks.Task != "" && c.n.FormatOf(spec.ControlShard) >= ledger.Format6 {
+	if charge.Tokens() > 0 || charge.Nano > 0 {
+		c.reportInterruption()
+	}
+}
+
+// reportInterruption tells all nodes, once, that a failed call was charged or may have run a tool, so that it is not
+// repeated for the length of an outage. Call it before the caller can see the error.
+func (c *call) reportInterruption() {
+	if c.interrupted {
+		return
+	}
+	c.interrupted = true
+	if c.tasks.Task != "" && c.n.FormatOf(spec.ControlShard) >= ledger.Format6 {
 		c.notifyFailure(throttleNotice{Interrupted: true})
 	}
 }

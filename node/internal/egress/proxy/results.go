@@ -130,5 +130,5 @@ func (c *call) get(ctx context.Context, path []string, query string, header http
 	if resp.StatusCode == http.StatusNotFound {
 		return nil, errNoUsage
 	}
-	return nil, dial.BackoffOf(resp, peekError(resp), c.n.Cfg.Clock.Now()).Wrap(errNotYet)
+	return nil, dial.BackoffOf(resp, peekError(resp, false), c.n.Cfg.Clock.Now()).Wrap(errNotYet)
 }

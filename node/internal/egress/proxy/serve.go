@@ -65,7 +65,7 @@ type call struct {
 	waitsFor string // see waitHeader
 
 	outageReported bool
-	interrupted    bool // the call has ended early, and is charged
+	interrupted    bool // the call has ended early, and is charged or may have run a tool
 	lasting        bool // the request has failed, but not for lack of a connection
 
 	message  *mcpwire.Message // nil unless the origin is an MCP server
@@ -243,7 +243,7 @@ func (n *Proxy) modifyResponse(r *http.Response) error {
 		return err
 	}
 	c.status = r.StatusCode
-	errorText := peekError(r)
+	errorText := peekError(r, c.meter.IsModelCall())
 	n.backOffIfBusy(c, r, errorText)
 	c.classifyResponse(r, errorText)
 	cleanResponse(r.Header, c.secret)

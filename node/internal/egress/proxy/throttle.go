@@ -29,7 +29,7 @@ type throttleNotice struct {
 	Limit  lease.Throttle   `json:"limit"`
 
 	Unavailable string `json:"unavailable,omitempty"` // the provider's host; since format 5
-	Interrupted bool   `json:"interrupted,omitempty"` // and charged; since format 6
+	Interrupted bool   `json:"interrupted,omitempty"` // see reportInterruption; since format 6
 }
 
 // refused marks the caller's tasks as throttled if err reports a spent or busy budget, or a busy origin.

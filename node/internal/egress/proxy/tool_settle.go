@@ -120,6 +120,9 @@ func (t *toolCall) endingWithoutResponse() toolEnding {
 // end passes the first ending to keepLease.
 func (t *toolCall) end(ending toolEnding) {
 	t.endOnce.Do(func() {
+		if ending.unknown && !t.call.outageReported {
+			t.call.reportInterruption()
+		}
 		t.ending <- ending
 		wait := settleWait
 		if ending.job != "" { // the caller's first poll must find the action

@@ -8,6 +8,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/lease"
 )
 
 // waitHeader tells an SDK that no tool has run, and that the caller's task waits if its attempt fails.
@@ -17,7 +20,40 @@ const waitHeader = "Quorate-Wait"
 const (
 	waitForApproval = "approval"
 	waitForOutage   = "outage"
+	waitForLimit    = "limit" // a budget, a quota or a pause
 )
+
+// noteRefusal decides whether the caller's task waits for the end of the proxy's own refusal. It returns the error for
+// the caller, which has the delay of a limit. Only a limit per task has none, and the cluster then fails the task.
+func (c *call) noteRefusal(e *api.Error) *api.Error {
+	hasTask := c.who.Task != "" || c.leaseName().Task != ""
+	if !hasTask || c.waitsFor != "" || !c.ranNoTool() {
+		return e
+	}
+	switch {
+	case e.Code == "budget_spent": // Proxy.refused has told all nodes
+		c.waitsFor = waitForLimit
+	case e.Code == "paused", e.Status == http.StatusTooManyRequests:
+		c.waitsFor = waitForLimit
+		return c.deferForUnknownEnd(e)
+	case e.Code == "call_not_allowed": // an identical call may be having the effect, which the caller must learn
+	case e.Retry != api.RetryNo:
+		c.waitsFor = waitForOutage
+	}
+	return e
+}
+
+// deferForUnknownEnd defers the caller's task for a limit whose end is unknown. The delay grows while the limit lasts.
+func (c *call) deferForUnknownEnd(e *api.Error) *api.Error {
+	now := c.n.LedgerMillis()
+	until := c.n.unstated.extend(limitKey{c.name, e.Code}, now) // an MCP server has no models
+	if c.who.Task != "" {                                       // otherwise c.tasks may select other callers' tasks
+		c.n.throttle(c, lease.Throttle{UntilMillis: until, Reason: e.Detail})
+	}
+	delayed := *e
+	delayed.After = int(until - now)
+	return &delayed
+}
 
 // markWait sets waitHeader, or removes an origin's.
 func (c *call) markWait(h http.Header) {

@@ -114,6 +114,24 @@ func callOfAttempt(t *api.Task, calls []*Rejection) *Rejection {
 	return nil
 }
 
+// interruptionAge returns the seconds since a task's latest interrupted call, rounded down. It returns nil if there is
+// none, or if a later call has met an outage.
+func (o *outages) interruptionAge(agent, task string, nowMillis int64) *float64 {
+	interrupted := latestMillis(o.interrupted.of(agent, task, nowMillis))
+	if interrupted == 0 || interrupted <= latestMillis(o.calls.of(agent, task, nowMillis)) {
+		return nil
+	}
+	return new(float64(max(nowMillis-interrupted-1, 0)) / 1000)
+}
+
+// latestMillis returns the time of the latest call, or 0.
+func latestMillis(calls []*Rejection) (latest int64) {
+	for _, x := range calls {
+		latest = max(latest, x.millis)
+	}
+	return latest
+}
+
 // deferFailures turns the retryable failures that an outage explains into releases. If only an interrupted call explains
 // a failure, it is no outage, although its worker sees a broken connection or a timeout. It returns the indexes of
 // the failures that an outage explains.

@@ -24,7 +24,7 @@ type Rejection struct {
 
 	// Unavailable is the host of an unavailable provider. Throttle then says how long the call explains a failure.
 	Unavailable string
-	// Interrupted means that the call ended early and was charged. Throttle is as for Unavailable.
+	// Interrupted means that the call ended early, and was charged or may have run a tool. Throttle is as for Unavailable.
 	Interrupted bool
 
 	millis int64

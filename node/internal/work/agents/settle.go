@@ -36,7 +36,11 @@ func (n *Agents) Start(ctx context.Context, id string, c api.Claim) (api.Renewal
 
 // Renew extends a lease.
 func (n *Agents) Renew(ctx context.Context, id string, c api.Claim) (api.Renewal, error) {
-	return n.renewAs(ctx, "renew", id, c)
+	r, err := n.renewAs(ctx, "renew", id, c)
+	if err == nil {
+		r.InterruptedCallAge = n.outages.interruptionAge(c.AgentID, id, n.LedgerMillis())
+	}
+	return r, err
 }
 
 // Progress stores the holder's progress report and renews its lease.

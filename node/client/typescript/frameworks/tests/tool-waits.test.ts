@@ -133,3 +133,23 @@ describe.concurrent.for(frameworks)("%s", ([framework, run]) => {
     expect([await handle.result(), server.refunds, calls.length]).toEqual([expect.stringContaining("refunded"), 1, modelCalls]);
   });
 });
+
+describe.concurrent.for(frameworks)("%s under a pause", ([framework, run]) => {
+  const modelCalls = framework === "LangGraph" ? 0 : 2;
+
+  test.concurrent.for(modelCalls ? ["the SDK's fetch", "another fetch"] : ["the SDK's fetch"])("waits with %s", async (kind, c) => {
+    const { client, calls } = await mock(c, model);
+    const server = await startServer(c, 0);
+    const app = new App({ logger: quiet, strict: true });
+    const { baseURL, fetch } = app.proxy(server.name);
+    const unaware = AsyncResource.bind(fetch);
+    await admin("pause", "--capability", `${server.name}:refund`);
+    const handle = await perform(c, (t) => {
+      const another: typeof fetch = (url, init) => unaware(url, { ...init, headers: [...new Headers(init?.headers), ["X-Quorate-Task", t.id]] });
+      return run(t, client, { url: `${baseURL}/mcp`, fetch: kind === "another fetch" ? another : fetch });
+    }, {}, app);
+    await eventually(async () => expect((await handle.status()).error).toContain("paused"));
+    await admin("resume", "--capability", `${server.name}:refund`);
+    expect([await handle.result(), server.refunds, calls.length]).toEqual([expect.stringContaining("refunded"), 1, modelCalls]);
+  });
+});

@@ -90,7 +90,7 @@ async function callInTask(call: Call, frame: Frame): Promise<Response> {
   const response = await forward(call, attempt, new Scope(call.signal, attempt.held, frame.expiry));
   const wait = response.headers.get(waitHeader);
   const hasLostSession = response.status === 404 && call.request.headers.has("mcp-session-id");
-  await noteWait(frame, hasLostSession ? sessionEnded : wait);
+  await noteWait(frame, hasLostSession ? sessionEnded : wait, Number(response.headers.get("retry-after-ms")));
   // An MCP client would return the outage as the tool's result.
   return wait === "outage" && response.ok ? new Response(response.body, { status: 503, headers: response.headers }) : response;
 }

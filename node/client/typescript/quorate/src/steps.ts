@@ -12,7 +12,7 @@ import { guardGetters, noteInstances } from "./instances.js";
 import { encode, milliseconds, rejectInstance, requireKnown, typeName } from "./options.js";
 import { type Fault, isCutOff, isRejected } from "./outage.js";
 import { type Settlement, UnreadableError } from "./outcome.js";
-import { deferral, proxyDown } from "./proxy.js";
+import { checkInterruption, deferral, proxyDown } from "./proxy.js";
 import type { Chunks, FileOptions, Identified, MapOptions, Parsed, Step, StepOptions, StoredFile, Validator } from "./step-types.js";
 import { TokenSender } from "./tokens.js";
 import { Backoff, defaultRetries, defaultRetryDelayMs, runTry, type Tries } from "./tries.js";
@@ -136,6 +136,7 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
       const inner = backoff.nextFrame();
       inner.code = work.code;
       const tried = backoff.tried > 0 && attempt.protocol3 ? backoff.tried + 1 : undefined;
+      const began = performance.now();
       let value: T;
       try {
         value = await runTry(inner, work.compute, tries.timeoutMs, work.kind);
@@ -149,6 +150,7 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
         if (e instanceof ReleaseError || e instanceof NotDoneError) throw e; // these are about the task
         inner.addCause?.(e);
         if (inner.hasStreamed && (attempt.faultOf(e, name)?.kind !== "outage" || isCutOff(e))) attempt.paidErrors.add(e);
+        await checkInterruption(attempt, e, name, began);
         const fault = attempt.faultOf(e, name);
         const isFutile = !fault && !tries.explicit && isRejected(e);
         const isLast = isFutile || backoff.isLast(fault);

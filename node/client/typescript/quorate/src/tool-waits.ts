@@ -1,16 +1,19 @@
 // Lets a task wait for a tool that the proxy has not run.
 //
-// The cluster has stored the request for approval with the calling task, and turns the attempt's failure into a wait.
+// The proxy names the reason. For an approval, the cluster turns the attempt's failure into a wait. For a limit, which is a
+// budget, a quota or a pause, the task is released for the proxy's delay, and the cluster wakes it if a budget is raised.
 // The call stays pending, so neither the handler nor a model can take the proxy's response for the tool's result.
 
 import { current } from "./current.js";
 import { describe } from "./error-text.js";
 import { CancelledError, PermanentError, ReleaseError, UnavailableError } from "./errors.js";
 import { type Frame, frameOf } from "./frame.js";
-import type { Settlement } from "./outcome.js";
+import { release, type Settlement } from "./outcome.js";
 
-export const waitHeader = "quorate-wait"; // "approval" or "outage"
+export const waitHeader = "quorate-wait"; // "approval", "limit" or "outage"
 const waitMeta = "dev.quorate/wait"; // the same, in a tool's result
+const errorMeta = "dev.quorate/error";
+const limitError = "a limit has refused a tool call";
 
 /** The server has refused a call because it no longer knows the session, as after a restart. */
 export const sessionEnded = Symbol("session ended");
@@ -18,10 +21,12 @@ export const sessionEnded = Symbol("session ended");
 /** The reason why a frame's latest call has run no tool. */
 const reasons = new WeakMap<Frame, unknown>();
 
-/** Acts on the proxy's reason for not running a tool, if it has given one. */
-export async function noteWait(frame: Frame, reason: unknown): Promise<void> {
+/** Acts on the proxy's reason for not running a tool, if it has given one. A limit without a delay never ends by itself,
+ * and the cluster fails the task with the remedy. */
+export async function noteWait(frame: Frame, reason: unknown, delayMs: number): Promise<void> {
   if (!frame.attempt.releasable) return;
   if (reason === "approval") await endAttempt(frame, { verdict: "fail", error: "a tool call needs approval" });
+  if (reason === "limit") await endAttempt(frame, delayMs > 0 ? release(limitError, delayMs) : { verdict: "fail", error: limitError });
   reasons.set(frame, reason);
 }
 
@@ -30,7 +35,7 @@ export async function checkToolResult<T>(result: T): Promise<T> {
   const caller = current.getStore();
   const reason: unknown = Object(result)._meta?.[waitMeta];
   if (!caller || !reason) return result;
-  await noteWait(frameOf(caller), reason);
+  await noteWait(frameOf(caller), reason, Number(Object(result)._meta[errorMeta]?.retry_after_ms));
   if (reason === "outage") throw new UnavailableError({ layer: 7, code: "no_answer", retry: "later", detail: "the proxy cannot run the tool now" });
   return result;
 }

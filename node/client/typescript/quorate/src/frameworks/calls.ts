@@ -34,7 +34,7 @@ import { describe, describeFully } from "../error-text.js";
 import { PermanentError, ReleaseError } from "../errors.js";
 import { Frame } from "../frame.js";
 import { release } from "../outcome.js";
-import { deferral } from "../proxy.js";
+import { checkInterruption, deferral } from "../proxy.js";
 import type { Step } from "../step-types.js";
 import { noteOutage, saveError } from "../steps.js";
 import { Backoff, defaultRetryDelayMs, runTry, type Tries } from "../tries.js";
@@ -93,6 +93,7 @@ async function settle(frame: Frame, step: string, policy: Policy, call: () => Pr
   if (journal.history.below.has(step)) await backoff.resume();
   for (;;) {
     const inner = backoff.nextFrame();
+    const began = performance.now();
     const [outcome] = await Promise.allSettled([runTry(inner, async () => call())]);
     if (inner.parked) await inner.parked;
     inner.close();
@@ -101,6 +102,7 @@ async function settle(frame: Frame, step: string, policy: Policy, call: () => Pr
     if (outcome.status === "rejected" || attempt.signalRead || inner.nested) await journal.ready();
     if (outcome.status === "fulfilled") return outcome;
     const error: unknown = outcome.reason;
+    await checkInterruption(attempt, error, step, began);
     const defers = attempt.defersAtOnce && policy.mayDefer() && deferral(attempt, error);
     const canRepeat = attempt.releasable || !policy.needsReplay();
     if (defers || !canRepeat || !await policy.wait(error, backoff)) return outcome;

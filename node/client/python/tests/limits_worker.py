@@ -1,0 +1,65 @@
+"""The Python worker of typescript/clients/tests/limits.test.mjs. It needs openai-agents."""
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import Any
+
+import openai
+from mcp import ClientSession
+from mcp.client.streamable_http import streamable_http_client
+
+import quorate
+
+app = quorate.App(outage_wait="10m")
+
+
+@asynccontextmanager
+async def connect(t: quorate.AsyncContext, credential: str) -> AsyncIterator[ClientSession]:
+    proxy = t.proxy(credential)
+    async with (
+        streamable_http_client(f"{proxy.base_url}/mcp", http_client=proxy.async_http_client()) as streams,
+        ClientSession(*streams[:2]) as session,
+    ):
+        await session.initialize()
+        yield session
+
+
+def refunder(session: ClientSession) -> Any:
+    async def refund(order: str) -> str:
+        return (await session.call_tool("refund", {"task": order})).content[0].text
+
+    return refund
+
+
+@app.task("refund:steps")
+async def in_steps(t: quorate.AsyncContext, orders: list[str]) -> list[str]:
+    async with connect(t, "crm") as session:
+        return [await t.step(order, refunder(session), order) for order in orders]
+
+
+@app.task("refund:map")
+async def in_map(t: quorate.AsyncContext, orders: list[str]) -> list[str]:
+    async with connect(t, "crm") as session:
+        return await t.map("refunds", refunder(session), orders)
+
+
+@app.task("refund:gateway")
+async def behind_gateway(t: quorate.AsyncContext) -> str:
+    async with connect(t, "gateway") as session:
+        return await t.step("refund", refunder(session), t.id)
+
+
+@app.task("ask:stream")
+def ask(t: quorate.Context, prompt: str) -> str:
+    proxy = t.proxy("openai")
+    model = openai.OpenAI(base_url=f"{proxy.base_url}/v1", api_key=proxy.token, http_client=proxy.http_client(), max_retries=0)
+
+    def read() -> str:
+        chunks = model.chat.completions.create(model="mock", messages=[{"role": "user", "content": prompt}], stream=True)
+        return "".join(chunk.choices[0].delta.content for chunk in chunks)
+
+    return t.step("ask", read)
+
+
+if __name__ == "__main__":
+    app.run(slots=4)
