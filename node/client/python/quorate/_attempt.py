@@ -69,6 +69,8 @@ class Attempt:
         self.log = TaskLog(self)
         self.stopped: concurrent.futures.Future[str] = concurrent.futures.Future()  # the result is the reason
         self.stopped.set_running_or_notify_cancel()  # so that no waiter can cancel it
+        self.created_at = time.monotonic()
+        self.stopped_at = math.inf
         self.noticed = False  # the handler has seen the stop signal, so it may have skipped work
         self.awaits_tool = False  # a tool call outside any step has ended the attempt
         self.noticed_outside_steps = False  # possibly on a thread that a step's function has started
@@ -128,6 +130,7 @@ class Attempt:
             self.stopped.set_result(reason)
         except concurrent.futures.InvalidStateError:
             return
+        self.stopped_at = time.monotonic()
 
     def reason(self) -> str | None:
         """Reads the clock itself, so it is accurate even directly after the process was stopped and continued."""

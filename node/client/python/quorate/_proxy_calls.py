@@ -47,6 +47,8 @@ class Route:
         """Returns whether another task reuses the client. Its prompts must not be sent under the owner's data class."""
         if source is Source.SDK:
             return True
+        if owner.stopped_at <= other.created_at:  # the client has outlived its task, so the program keeps it
+            return True
         if self.path in other.proxy_clients:  # this program creates a client for each task
             return False
         return bool(owner.reason()) or (source is Source.CONTEXT and not other.reason())

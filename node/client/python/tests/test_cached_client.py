@@ -1,0 +1,31 @@
+"""A client from t.proxy keeps working in the tasks that begin after its own has ended."""
+
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+import quorate
+from quorate import testing
+from quorate._proxy_calls import Route, attempt_of
+from quorate._threads import origin, origin_source
+
+
+def route_of(t: quorate.Context) -> Route:
+    """Does what t.proxy(...).http_client() does, without httpx."""
+    route = t.proxy("model")._route
+    t._attempt.proxy_clients.add(route.path)
+    return route
+
+
+class CachedClient(unittest.TestCase):
+    def test_a_later_task_pays_although_it_has_created_a_client_too(self) -> None:
+        app = quorate.App()
+        cache: dict[str, Route] = {}
+
+        @app.task("ask:model")
+        def handler(t: quorate.Context) -> bool:
+            route = cache.setdefault("model", route_of(t))
+            with ThreadPoolExecutor(1) as pool:
+                caller = pool.submit(lambda: route.caller(origin(), origin_source())).result()
+            return attempt_of(caller) is t._attempt
+
+        self.assertEqual([testing.run(app, handler).result() for _ in range(2)], [True, True])
