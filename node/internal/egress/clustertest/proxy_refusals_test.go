@@ -208,18 +208,12 @@ func TestStepDoesNotWaitForAToolThatMayHaveRun(t *testing.T) {
 }
 
 func TestSpendCapWithoutStatus429IsAnOutage(t *testing.T) {
-	invalid := func(message string) string {
-		return `{"type":"error","error":{"type":"invalid_request_error","message":"` + message + `"}}`
-	}
 	rows := map[string]outageRow{
-		"balance":         {Status: 400, Outage: true, Body: invalid("Your credit balance is too low to access the Anthropic API.")},
-		"limit":           {Status: 400, Outage: true, Body: invalid("You have reached your specified API usage limits.")},
-		"workspace limit": {Status: 400, Outage: true, Body: invalid("You have reached your specified workspace API usage limits.")},
-		"code":            {Status: 400, Outage: true, Body: `{"error":{"code":"billing_hard_limit_reached"}}`},
-		"detailed code":   {Status: 400, Outage: true, Body: `{"error":{"details":{"error_code":"enforced_spend_limit_reached"}}}`},
-		"billing":         {Status: 402, Outage: true, Body: `{"type":"error","error":{"type":"billing_error"}}`},
-		"numeric code":    {Status: 402, Outage: true, Body: `{"error":{"code":402,"message":"Insufficient credits"}}`},
-		"quoted prompt":   {Status: 400, Body: invalid("unknown role: Your credit balance is too low")},
+		"no code":       {Status: 400, Body: `{"error":{"type":"invalid_request_error","message":"Your credit balance is too low."}}`},
+		"code":          {Status: 400, Outage: true, Body: `{"error":{"code":"billing_hard_limit_reached"}}`},
+		"detailed code": {Status: 400, Outage: true, Body: `{"error":{"details":{"error_code":"enforced_spend_limit_reached"}}}`},
+		"billing":       {Status: 402, Outage: true, Body: `{"type":"error","error":{"type":"billing_error"}}`},
+		"numeric code":  {Status: 402, Outage: true, Body: `{"error":{"code":402,"message":"Insufficient credits"}}`},
 	}
 	runMetered(t, 1, tableProvider(rows), func(t *testing.T, m metered) {
 		for name, x := range rows {

@@ -2,7 +2,7 @@ package proxy
 
 // Some model providers report a spend cap or an empty balance with status 400 or 402 instead of 429. The request is not at
 // fault, so its task waits as in an outage. Other APIs use the same words for a declined payment, so this applies only to
-// model calls.
+// model calls. Only the status and the error's codes count: a provider may reword its message, or quote a prompt in it.
 
 import (
 	"encoding/json"
@@ -10,12 +10,7 @@ import (
 	"regexp"
 )
 
-var (
-	spendCapCode = regexp.MustCompile(`^(billing_(error|not_active|hard_limit_reached)|insufficient_quota|budget_exceeded|credit_balance_\w+|\w*spend_limit_\w+)$`)
-	// spendCapMessage matches Anthropic's errors that have only the type of any invalid request. It is anchored, because
-	// another error may quote the request.
-	spendCapMessage = regexp.MustCompile(`^(Your credit balance is too low|You have reached your (specified )?(workspace )?API usage limits)`)
-)
+var spendCapCode = regexp.MustCompile(`^(billing_(error|not_active|hard_limit_reached)|insufficient_quota|budget_exceeded|credit_balance_\w+|\w*spend_limit_\w+)$`)
 
 func mayBeSpendCap(status int) bool {
 	return status == http.StatusBadRequest || status == http.StatusPaymentRequired
@@ -25,8 +20,8 @@ func mayBeSpendCap(status int) bool {
 func isSpendCap(status int, body []byte) bool {
 	var response struct {
 		Error *struct {
-			Type, Code, Message string
-			Details             struct {
+			Type, Code string
+			Details    struct {
 				Code string `json:"error_code"`
 			}
 		}
@@ -40,5 +35,5 @@ func isSpendCap(status int, body []byte) bool {
 		return false
 	}
 	hasCode := spendCapCode.MatchString(e.Type) || spendCapCode.MatchString(e.Code) || spendCapCode.MatchString(e.Details.Code)
-	return status == http.StatusPaymentRequired || hasCode || spendCapMessage.MatchString(e.Message)
+	return status == http.StatusPaymentRequired || hasCode
 }

@@ -31,7 +31,7 @@ async function startFaults(c) {
     calls.push(fault);
     if (fault === "gateway") return response.writeHead(504).end();
     if (fault === "cap" && calls.filter((each) => each === fault).length <= triesOfAStep) {
-      return reply(400, { type: "error", error: { type: "invalid_request_error", message: "Your credit balance is too low to access the API." } });
+      return reply(402, { type: "error", error: { type: "billing_error", message: "The account cannot pay." } });
     }
     const text = `data: ${JSON.stringify({ model: "mock", choices: [{ index: 0, delta: { content: "Hi" } }] })}\n\n`;
     response.writeHead(200, { "content-type": "text/event-stream" });
