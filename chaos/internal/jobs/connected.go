@@ -61,8 +61,9 @@ func (l *Load) openSession(ctx context.Context, c *client.Client, agent string, 
 	return session{ctx, cancel}
 }
 
-// commute performs one task at a time, which it leases by polling while it has a session.
-func (l *Load) commute(ctx context.Context, c *client.Client) {
+// commute performs one task at a time, which it leases by polling while it has a session. Its requests must not be
+// duplicated: one that arrives after the session's end shows that the agent is alive, so it rightly keeps its lease.
+func (l *Load) commute(ctx context.Context, c *client.Client, reliable *caller.Caller) {
 	agent := manifest("porter-commuting", letter)
 	for more := true; more; more = caller.Sleep(ctx, time.Second) {
 		if _, err := c.Register(ctx, agent); err != nil {
@@ -78,6 +79,7 @@ func (l *Load) commute(ctx context.Context, c *client.Client) {
 			granted := promised(response.Tasks[0], sent)
 			granted.connected = true
 			h := l.hold(agent, response.Tasks[0], granted)
+			h.sender = reliable
 			if h.lease.attempt == 1 && h.isHostile() {
 				s = h.disconnect(ctx, c, s)
 			}

@@ -26,6 +26,7 @@ const (
 // holder acts on one lease. It belongs to one goroutine, which alone changes the lease.
 type holder struct {
 	load     *Load
+	sender   *caller.Caller // of its renewals and its report
 	job      *job
 	lease    *lease
 	taskID   string
@@ -124,7 +125,7 @@ func (h *holder) sendRenewal(ctx context.Context, claim api.Claim) (time.Time, e
 	l := h.load
 	if route := []string{"renew", "start", "progress", "batch"}[l.Draw(4)]; route != "batch" {
 		var renewal api.Renewal
-		err := l.Call(ctx, http.MethodPost, "/v1/tasks/"+h.taskID+"/"+route, claim, &renewal)
+		err := h.sender.Call(ctx, http.MethodPost, "/v1/tasks/"+h.taskID+"/"+route, claim, &renewal)
 		return renewal.ExpiresAt, err
 	}
 	var response struct {
@@ -134,7 +135,7 @@ func (h *holder) sendRenewal(ctx context.Context, claim api.Claim) (time.Time, e
 		} `json:"leases"`
 	}
 	leases := []map[string]any{{"task_id": h.taskID, "epoch": claim.Epoch, "lease_seconds": claim.LeaseSeconds}}
-	err := l.Call(ctx, http.MethodPost, "/v1/leases/renew", map[string]any{"agent_id": claim.AgentID, "leases": leases}, &response)
+	err := h.sender.Call(ctx, http.MethodPost, "/v1/leases/renew", map[string]any{"agent_id": claim.AgentID, "leases": leases}, &response)
 	if problem := response.Leases[0].Error; problem != nil {
 		return time.Time{}, problem
 	}
@@ -177,7 +178,7 @@ func (h *holder) report(ctx context.Context, outcome api.Settlement) {
 	outcome.TaskID = h.taskID
 	outcome.Epoch = h.lease.epoch
 	i := h.beginReport(outcome)
-	verdict := l.Settle(ctx, h.lease.agent, outcome)
+	verdict := h.sender.Settle(ctx, h.lease.agent, outcome)
 	if verdict == nil {
 		return
 	}

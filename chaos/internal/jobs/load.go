@@ -64,13 +64,15 @@ func Start(ctx context.Context, cfg Config) *Load {
 	l.hostile, l.endHostile = context.WithCancel(ctx)
 	streaming := cfg.Connect()
 	commuting := cfg.Connect()
+	reliable := caller.New(cfg.Seed+1, cfg.URLs, cfg.Transport)
+	reliable.Network.Heal()
 	l.customers.Go(func() {
 		if cfg.Idle || !l.AwaitFormat(l.hostile) {
 			return
 		}
 		l.startPollers(ctx)
 		l.workers.Go(func() { l.stream(ctx, streaming) })
-		l.workers.Go(func() { l.commute(ctx, commuting) })
+		l.workers.Go(func() { l.commute(ctx, commuting, reliable) })
 		for l.hostile.Err() == nil {
 			l.startCustomers(ctx)
 			caller.Sleep(l.hostile, l.UpTo(2*meanInterval))

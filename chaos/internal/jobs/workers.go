@@ -80,5 +80,5 @@ func (l *Load) hold(agent api.Manifest, task api.Lease, granted *lease) *holder 
 	serves := !agent.Dedicated || j.spec.FleetID == agent.FleetID
 	l.model.require(ruleRouting, capable && serves && string(task.Input) == string(j.spec.Input), j,
 		"%s got a task for %s:%s in the fleet %q, with the input %s", agent.AgentID, task.Action, task.Target, j.spec.FleetID, task.Input)
-	return &holder{load: l, job: j, lease: granted, taskID: task.TaskID, duration: caller.Seconds(task.LeaseSeconds)}
+	return &holder{load: l, sender: l.Caller, job: j, lease: granted, taskID: task.TaskID, duration: caller.Seconds(task.LeaseSeconds)}
 }
