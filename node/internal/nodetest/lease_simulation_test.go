@@ -18,13 +18,15 @@ import (
 
 // A broken promise needs a fault at the right node while the cluster is otherwise well enough to make promises.
 // Overlapping faults at random nodes rarely give that. The lease simulation runs only the payments and the model, on one
-// shard. It injects each of these faults once, in random order, at the leader or a follower.
+// shard. It injects these faults once each, in random order, at the leader or a follower. To save time, odd seeds omit the
+// slow follower, and even seeds the lost responses.
 var leaseFaults = map[string]func(s *simulation, leader, follower *nodetest.Node){
 	"leader crash":   func(s *simulation, leader, _ *nodetest.Node) { s.kill(leader, s.upTo(3*time.Second)) },
 	"follower crash": func(s *simulation, _, follower *nodetest.Node) { s.kill(follower, s.upTo(time.Second)) },
 	"clocks":         func(s *simulation, leader, _ *nodetest.Node) { s.restartAllWithWrongClocks(leader, 2*time.Second) },
 	"stalls":         (*simulation).stallRepeatedly,
 	"lost responses": func(s *simulation, leader, _ *nodetest.Node) { s.loseResponses(leader, 0) },
+	"slow follower":  (*simulation).restartSlowFollower,
 	"isolation":      (*simulation).isolateLeader,
 	"bare quorum":    (*simulation).loseBareQuorum,
 	"restore":        (*simulation).restoreLater,
@@ -53,7 +55,8 @@ func TestLeaseSimulation(t *testing.T) {
 		defer s.checkPromises()
 		s.startModel(seed, !secure)
 		defer s.checkModel()
-		names := slices.Sorted(maps.Keys(leaseFaults))
+		omitted := []string{"lost responses", "slow follower"}[seed%2]
+		names := slices.DeleteFunc(slices.Sorted(maps.Keys(leaseFaults)), func(name string) bool { return name == omitted })
 		for _, i := range s.rng.Perm(len(names)) {
 			calm := 5*time.Second + s.upTo(4*time.Second)
 			s.after(calm-500*time.Millisecond-s.upTo(time.Second), s.model.spending.StartRoundNow)
@@ -93,6 +96,13 @@ func (s *simulation) isolateLeader(leader, _ *nodetest.Node) {
 	s.pass(time.Second + s.upTo(4*time.Second))
 	s.payments.WasIsolated(leader.URL, began)
 	s.c.Heal()
+}
+
+// restartSlowFollower ends a follower while its log is stalled. It then knows of commits that it has not applied.
+func (s *simulation) restartSlowFollower(_, follower *nodetest.Node) {
+	follower.StallLog(3 * time.Second)
+	s.pass(2500 * time.Millisecond) // longer than the interval of checkpoints
+	pick(s.rng, s.kill, s.stop)(follower, time.Second)
 }
 
 // loseBareQuorum cuts the power of the leader and of its only follower, whose disk is slow. The leader returns last.
