@@ -19,26 +19,32 @@ import (
 	"github.com/quorate/quorate/node/internal/egress/mcpwire"
 )
 
-// minEmbeddedBytes is the length from which a value is masked inside a longer word too.
-const minEmbeddedBytes = 4
+// A short value may equal a part of the error by chance, and handlers depend on codes such as card_declined.
+const (
+	minEmbeddedBytes = 6 // from this length, a value is masked inside a longer word too
+	minMemberBytes   = 3 // a shorter member of a masked object or array, such as a month, is not masked
+)
 
 // maskedValues is the set of the strings and numbers in a call's masked arguments, in the forms that an error may quote.
 type maskedValues map[string]bool
 
-func (m *maskedValues) add(value any) {
+func (m *maskedValues) add(value any) { m.addFrom(value, 1) }
+
+// addFrom adds the strings and numbers of at least minBytes.
+func (m *maskedValues) addFrom(value any, minBytes int) {
 	switch value := value.(type) {
 	case []any:
 		for _, item := range value {
-			m.add(item)
+			m.addFrom(item, minMemberBytes)
 		}
 	case map[string]any:
 		for _, member := range value {
-			m.add(member)
+			m.addFrom(member, minMemberBytes)
 		}
 	case json.Number:
-		m.add(value.String())
+		m.addFrom(value.String(), minBytes)
 	case string:
-		if value == "" {
+		if len(value) < minBytes {
 			return
 		}
 		if *m == nil {
@@ -66,7 +72,7 @@ func (m maskedValues) masker() func(string) string {
 	return func(text string) string { return m.maskWords(replacer.Replace(text)) }
 }
 
-func isNotInWord(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }
+func isNotInWord(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '_' }
 
 // maskWords masks the short values that are whole words of a text.
 func (m maskedValues) maskWords(text string) string {

@@ -31,6 +31,14 @@ func TestMaskedValuesAreFoundInEachForm(t *testing.T) {
 	}
 }
 
+func TestMaskingKeepsAnErrorsOwnWords(t *testing.T) {
+	mask := maskedValuesOf(t, `{"a":{"secret":{"type":"card","cvc":"737","month":2}},"b":{"secret":42}}`).masker()
+	const text = "card_declined: cvc 737, age 42, 2 attempts left"
+	if got, want := mask(text), "card_declined: cvc (masked), age (masked), 2 attempts left"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestMaskingKeepsTheProtocolsMembers(t *testing.T) {
 	mask := maskedValuesOf(t, `{"secret":["text",32602]}`).masker()
 	for message, want := range map[string]string{
