@@ -43,6 +43,16 @@ class Route:
             return inferred
         return self.step if self.step and not self.step.ended else owner
 
+    def possible_caller(self, inferred: Caller, source: Source) -> Attempt | None:
+        """Returns another task whose prompt a call of the owner may carry, so that the proxy checks its data class too.
+
+        A thread whose running starter has no client of its own is a queue's consumer, or it uses a cached client.
+        """
+        other = attempt_of(inferred)
+        if not other or other.reason() or self.path in other.proxy_clients:
+            return None
+        return None if attempt_of(self.caller(inferred, source)) is other else other
+
     def _is_cached(self, owner: Attempt, other: Attempt, source: Source) -> bool:
         """Returns whether another task reuses the client. Its prompts must not be sent under the owner's data class."""
         if source is Source.SDK:

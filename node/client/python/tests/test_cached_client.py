@@ -1,12 +1,13 @@
 """A client from t.proxy keeps working in the tasks that begin after its own has ended."""
 
+import copy
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 import quorate
 from quorate import testing
 from quorate._proxy_calls import Route, attempt_of
-from quorate._threads import origin, origin_source
+from quorate._threads import Source, origin, origin_source
 
 
 def route_of(t: quorate.Context) -> Route:
@@ -29,3 +30,18 @@ class CachedClient(unittest.TestCase):
             return attempt_of(caller) is t._attempt
 
         self.assertEqual([testing.run(app, handler).result() for _ in range(2)], [True, True])
+
+    def test_a_thread_of_another_running_task_is_named_to_the_proxy(self) -> None:
+        app = quorate.App()
+
+        @app.task("ask:model")
+        def handler(t: quorate.Context) -> list[bool]:
+            route = route_of(t)
+            owner = t._attempt
+            other = copy.copy(owner)
+            other.proxy_clients = set()
+            found = [route.possible_caller(caller, Source.THREAD) for caller in (owner, other)]
+            other.proxy_clients.add(route.path)  # a consumer's starter, which has its own client
+            return [found[0] is None, found[1] is other, route.possible_caller(other, Source.THREAD) is None]
+
+        self.assertEqual(testing.run(app, handler).result(), [True, True, True])

@@ -54,3 +54,19 @@ func TestCachedKeyIgnoresTheClassesOfOtherAgents(t *testing.T) {
 		k.expect(http.StatusOK, k.key(own)+"~r")
 	})
 }
+
+func TestPossibleCallerMustHaveAnAllowedClass(t *testing.T) {
+	runKeyCluster(t, func(t *testing.T, k keyCluster) {
+		k.put(api.NewCredential{DataClasses: []string{"internal"}, While: api.WhileLease})
+		payer := k.start(0, taskOfClass("internal"))
+		internal := k.start(0, taskOfClass("internal"))
+		personal := k.start(0, taskOfClass("personal"))
+		const header = "X-Quorate-Possible-Caller"
+		k.expect(http.StatusOK, k.key(payer), header, internal.TaskID)
+		k.expect(http.StatusForbidden, k.key(payer), header, personal.TaskID)
+		k.expect(http.StatusForbidden, k.key(personal), header, internal.TaskID)
+		k.Nodes[0].MustSettle("b1", personal, api.VerdictComplete)
+		k.expect(http.StatusOK, k.key(payer), header, personal.TaskID)
+		k.expectCalls(map[string]uint64{payer.TaskID: 2})
+	})
+}

@@ -14,6 +14,8 @@ import (
 const (
 	agentHeader = "X-Quorate-Agent"
 	taskHeader  = "X-Quorate-Task"
+	// possibleCallerHeader names another task that may be using the named task's client. Its data classes apply too.
+	possibleCallerHeader = "X-Quorate-Possible-Caller"
 )
 
 // keyHeaders are the headers in which client libraries send an API key. Callers put their Quorate

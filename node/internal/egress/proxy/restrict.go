@@ -91,6 +91,9 @@ func (n *Proxy) checkClasses(ctx context.Context, c *call) error {
 		case len(classes) > 0 && unlisted < 0:
 		case w.Requeued:
 			return errUnconfirmed(w.Task)
+		case w.Task != c.who.Task && w.Task == c.in.Header.Get(possibleCallerHeader):
+			return refuse("task "+w.Task+", which has another class or none, may be using the client of task "+c.who.Task,
+				"call t.proxy in each task, and create its HTTP client before the task starts a thread")
 		case c.tasks.Task != "" && w.Task != c.who.Task:
 			return refuse("the call's key may be cached and used by task "+w.Task+", which has another class or none",
 				"if each task uses its own key, run quorate credential put "+c.name+" --keep --while lease, or name the task in the "+taskHeader+" header")
@@ -112,6 +115,10 @@ func (n *Proxy) possibleTasks(ctx context.Context, c *call) ([]worker, error) {
 		return nil, nil
 	case c.tasks.Task != "" && c.mayBeCached():
 		return n.tasksOfHolder(ctx, c)
+	case c.tasks.Task != "" && c.in.Header.Get(possibleCallerHeader) != "":
+		held, err := n.tasksOfHolder(ctx, c)
+		isOther := func(w worker) bool { return w.Task != c.who.Task && w.Task != c.in.Header.Get(possibleCallerHeader) }
+		return slices.DeleteFunc(held, isOther), err
 	case c.tasks.Task != "":
 		return []worker{c.who}, nil
 	}
