@@ -84,7 +84,7 @@ func (t *proxyTransport) sendAsCaller(req *http.Request) (*http.Response, error)
 	named := caller.run.nameLease(t.proxy, reusable)
 	maps.Copy(req.Header, named.Header)
 	req.Header.Set("Authorization", "Bearer "+named.Token)
-	resp, err := t.send(req, caller)
+	resp, err := t.sendUntilAdmitted(req, caller)
 	if err != nil || caller.run.isEffect() {
 		return resp, err
 	}

@@ -54,6 +54,10 @@ type scope struct {
 
 	tokens atomic.Pointer[tokens] // of a stream's current try
 
+	// These describe the proxied calls of its own function; see proxy_resend.go.
+	callsInFlight atomic.Int32
+	toolRan       atomic.Bool
+
 	begun  int            // operations that have started directly inside it
 	blocks map[string]int // calls of Reserve inside it, by digest
 }

@@ -39,6 +39,7 @@ class Call:
     is_proxied: bool = False
     ending: ReleaseError | None = None  # of the attempt, if the proxy has asked the task to wait
     has_lost_session: bool = False
+    has_returned: bool = False  # the caller has its result, or has given up
     error: BaseException | None = None
 
 
@@ -114,6 +115,8 @@ async def _receive(call: Call, pending: Any) -> Any:
         if call.error:
             raise call.error from call.error.__cause__
         raise
+    finally:
+        call.has_returned = True
     meta = (result.meta or {}) if in_adapter.get() and getattr(result, "isError", False) else {}
     if meta.get(WAIT_META) == "outage":
         raise ToolUnavailableError("the proxy cannot run the tool now")

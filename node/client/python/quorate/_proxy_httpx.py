@@ -23,6 +23,7 @@ from ._http import Response
 from ._link import start
 from ._proxy_calls import Caller, Exchange, Route, attempt_of, note_caller
 from ._threads import Source, origin, origin_source
+from ._tool_resends import send_until_admitted
 from ._tool_waits import WAIT_HEADER, await_tool, block_for_tool, wait_in_headers
 
 if TYPE_CHECKING:
@@ -84,21 +85,23 @@ class _Transport:
         self._base_url = str(package.URL(route.base_url))
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
-        arguments = request.method, self._path(request), _headers(self._package, request), request.read()
+        arguments = request.method, self._path(request), self._headers(request), request.read()
         exchange = self._exchange(request)
         with _sending(self._package, exchange):
-            response = start(exchange.send(*arguments)).result()
+            response = start(send_until_admitted(exchange, self._caller(), lambda: False, *arguments)).result()
             if ending := wait_in_headers(response.headers):
                 block_for_tool(self._caller(), ending)
             return _response(self._package, response, exchange)
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         _mcp_calls.track_callers()  # the program may have imported mcp after creating the client
-        arguments = request.method, self._path(request), _headers(self._package, request), await request.aread()
+        arguments = request.method, self._path(request), self._headers(request), await request.aread()
         exchange = self._exchange(request)
         with _sending(self._package, exchange):
-            response = await asyncio.wrap_future(start(exchange.send(*arguments)))
-            if call := _mcp_calls.sending.get():
+            call = _mcp_calls.sending.get()
+            sending = send_until_admitted(exchange, self._caller(), lambda: bool(call and call.has_returned), *arguments)
+            response = await asyncio.wrap_future(start(sending))
+            if call:
                 call.has_lost_session = response.status == 404 and "mcp-session-id" in request.headers
             if ending := wait_in_headers(response.headers):
                 if call:
@@ -114,6 +117,12 @@ class _Transport:
             message = f"this client only requests URLs below {self._base_url}; use it as the base URL"
             raise self._package.UnsupportedProtocol(message)
         return self._route.path + rest
+
+    def _headers(self, request: httpx.Request) -> dict[str, str]:
+        headers = _headers(self._package, request)
+        if other := self._route.possible_caller(*_context()):
+            headers["X-Quorate-Possible-Caller"] = other.id
+        return headers
 
     def _caller(self) -> Caller:
         return self._route.caller(*_context())

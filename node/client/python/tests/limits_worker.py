@@ -1,5 +1,6 @@
 """The Python worker of typescript/clients/tests/limits.test.mjs. It needs openai-agents."""
 
+import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
@@ -41,6 +42,32 @@ async def in_steps(t: quorate.AsyncContext, orders: list[str]) -> list[str]:
 async def in_map(t: quorate.AsyncContext, orders: list[str]) -> list[str]:
     async with connect(t, "crm") as session:
         return await t.map("refunds", refunder(session), orders)
+
+
+@app.task("refund:stepless")
+async def without_steps(t: quorate.AsyncContext, orders: list[str]) -> list[str]:
+    async with connect(t, "crm") as session:
+        return [await refunder(session)(order) for order in orders]
+
+
+@app.task("refund:step")
+async def in_one_step(t: quorate.AsyncContext, orders: list[str]) -> list[str]:
+    async with connect(t, "crm") as session:
+
+        async def refund_all() -> list[str]:
+            return [await refunder(session)(order) for order in orders]
+
+        return await t.step("refunds", refund_all)
+
+
+@app.task("refund:concurrent")
+async def concurrently(t: quorate.AsyncContext, orders: list[str]) -> list[str]:
+    async with connect(t, "crm") as session:
+
+        async def refund_all() -> list[str]:
+            return await asyncio.gather(*map(refunder(session), orders))
+
+        return await t.step("refunds", refund_all)
 
 
 @app.task("refund:gateway")

@@ -112,6 +112,43 @@ func TestGoStepsWaitForAToolLimit(t *testing.T) {
 	}
 }
 
+func TestGoToolLimitRepeatsNoUnsavedCall(t *testing.T) {
+	for _, inStep := range []bool{true, false} {
+		t.Run(fmt.Sprint("in a step: ", inStep), func(t *testing.T) {
+			runCRM(t, newEra, func(t *testing.T, m *crm) {
+				worker := m.Nodes[0].ClientWith(m.token)
+				p := durable.SharedProxy(worker, "crm")
+				defer p.HTTPClient.CloseIdleConnections()
+				session := m.connectWith(p.BaseURL, p.HTTPClient)
+				defer session.Close()
+				toolLimits["budget"].impose(m)
+				searchAll := func(ctx context.Context) (int, error) {
+					for i := range 4 {
+						if _, err := session.CallTool(ctx, &mcp.CallToolParams{Name: "search", Arguments: map[string]int{"page": i}}); err != nil {
+							return i, err
+						}
+					}
+					return 4, nil
+				}
+				startDurable(t, worker, m.Go, func(ctx context.Context, _ any) (int, error) {
+					if inStep {
+						return durable.Do(ctx, "searches", searchAll)
+					}
+					return searchAll(ctx)
+				})
+				task := m.Submit(stepsTask)
+				m.Advance(70 * time.Second)
+				if got := m.Task(task); got.State != "running" {
+					t.Fatalf("got %s (%s), want a task that keeps its worker", got.State, got.LastError)
+				}
+				toolLimits["budget"].lift(m)
+				m.AwaitState(task, "completed")
+				m.expectRuns("search", "search", "search", "search")
+			})
+		})
+	}
+}
+
 // readingStep returns a handler whose step posts a body, and takes an error event for an outage as the model clients do.
 func readingStep(credential, path, body string) func(context.Context, any) (int, error) {
 	return func(ctx context.Context, _ any) (int, error) {

@@ -16,6 +16,9 @@ import (
 // waitHeader tells an SDK that no tool has run, and that the caller's task waits if its attempt fails.
 const waitHeader = "Quorate-Wait"
 
+// toolRanHeader tells an SDK that a tool may have run, so that a replay of the calling code would repeat it.
+const toolRanHeader = "Quorate-Tool-Ran"
+
 // The values of waitHeader.
 const (
 	waitForApproval = "approval"
@@ -55,8 +58,12 @@ func (c *call) deferForUnknownEnd(e *api.Error) *api.Error {
 	return &delayed
 }
 
-// markWait sets waitHeader, or removes an origin's.
+// markWait sets waitHeader and toolRanHeader, or removes an origin's.
 func (c *call) markWait(h http.Header) {
+	h.Del(toolRanHeader)
+	if c.tool != nil && !c.ranNoTool() {
+		h.Set(toolRanHeader, "true")
+	}
 	h.Del(waitHeader)
 	if c.waitsFor != "" {
 		h.Set(waitHeader, c.waitsFor)

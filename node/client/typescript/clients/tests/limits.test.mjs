@@ -89,6 +89,19 @@ test(`a ${python ? "Python" : "TypeScript"} worker obeys the proxy`, async (c) =
       });
     });
   }
+  for (const caller of ["stepless", "step", "concurrent"]) {
+    await c.test(`${caller}: a budget repeats no refund that is not saved yet`, { timeout }, async () => {
+      const { calls } = world.tools;
+      const allow = (limit) => admin(["budget", "set", caller, "--credential", "crm", "--calls", String(limit)]);
+      await allow(2);
+      await refundsOnce(world, caller, async () => {
+        await eventually(() => assert.ok(calls.length >= 1)); // other nodes may hold a share of the budget
+        await allow(4);
+        await eventually(() => assert.ok(calls.length >= 2));
+        await allow(1000);
+      });
+    });
+  }
   await c.test("every refund is made once after a pause", { timeout }, async () => {
     await admin(["pause", "--capability", "crm:refund"]);
     await refundsOnce(world, "steps", async (deferredBy) => {

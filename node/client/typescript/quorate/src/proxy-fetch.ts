@@ -12,6 +12,7 @@ import { outageStatus } from "./foreign.js";
 import { type Frame, frameOf } from "./frame.js";
 import { after, Scope } from "./timers.js";
 import { ConnectError } from "./tls.js";
+import { sendUntilAdmitted } from "./tool-resends.js";
 import { noteWait, sessionEnded, waitHeader } from "./tool-waits.js";
 import type { ProxySettings, SharedProxy } from "./types.js";
 
@@ -87,7 +88,9 @@ async function callInTask(call: Call, frame: Frame): Promise<Response> {
   const { attempt } = frame;
   if (frame.parked) return frame.parked;
   attempt.proxyCallers.add(frame.prefix);
-  const response = await forward(call, attempt, new Scope(call.signal, attempt.held, frame.expiry));
+  const send = (): Promise<Response> => forward(call, attempt, new Scope(call.signal, attempt.held, frame.expiry));
+  const canWait = call.request.method === "POST" && attempt.releasable;
+  const response = await (canWait ? sendUntilAdmitted(frame, call.signal, send) : send());
   const wait = response.headers.get(waitHeader);
   const hasLostSession = response.status === 404 && call.request.headers.has("mcp-session-id");
   await noteWait(frame, hasLostSession ? sessionEnded : wait, Number(response.headers.get("retry-after-ms")));

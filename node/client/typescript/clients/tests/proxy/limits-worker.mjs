@@ -29,6 +29,24 @@ app.task("refund:map", async (t, orders) => {
   return t.map("refunds", (order) => refund(client, order), orders);
 });
 
+async function refundAll(client, orders) {
+  const results = [];
+  for (const order of orders) results.push(await refund(client, order));
+  return results;
+}
+
+app.task("refund:stepless", async (t, orders) => refundAll(await connect(t, "crm"), orders));
+
+app.task("refund:step", async (t, orders) => {
+  const client = await connect(t, "crm");
+  return t.step("refunds", () => refundAll(client, orders));
+});
+
+app.task("refund:concurrent", async (t, orders) => {
+  const client = await connect(t, "crm");
+  return t.step("refunds", () => Promise.all(orders.map((order) => refund(client, order))));
+});
+
 app.task("refund:gateway", async (t) => {
   const client = await connect(t, "gateway");
   return t.step("refund", () => refund(client, t.id));
