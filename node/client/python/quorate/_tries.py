@@ -138,7 +138,10 @@ class Tries:
     async def _check_interruption(self, error: Exception, try_began: float) -> None:
         """Marks an apparent outage if the proxy says that the try's call was charged or may have run a tool."""
         attempt = self._attempt
-        if not (attempt.proxy_node and attempt.outage_of(error)) or attempt.rate_limit(error) or Uncaught(error).errors:
+        if not attempt.proxy_node:
+            return
+        is_server_error = attempt.outage_of(error) or status_and_code(error)[0] >= 500  # the proxy may have denied an outage
+        if not is_server_error or attempt.rate_limit(error) or Uncaught(error).errors:
             return
         if await self._operations.join(start(attempt.has_interrupted_call(attempt.proxy_node, try_began))):
             mark_paid(error)

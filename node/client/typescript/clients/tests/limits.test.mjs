@@ -53,7 +53,7 @@ async function setUp(c) {
   const worker = spawn(python ?? process.execPath, args, { env, stdio: ["ignore", "ignore", "inherit"] });
   c.after(() => kill(worker));
   const app = new App({ ...login, logger: { warn() {} } });
-  const submit = (capability, input) => app.remote(capability).submit(input, { retries: 0 });
+  const submit = (capability, input, options = { retries: 0 }) => app.remote(capability).submit(input, options);
   return { admin, tools, faults, submit };
 }
 
@@ -116,6 +116,11 @@ test(`a ${python ? "Python" : "TypeScript"} worker obeys the proxy`, async (c) =
       assert.deepEqual([(await handle.status()).state, faults.count(fault)], ["failed", triesOfAStep]);
     });
   }
+  await c.test("by default, a tool that may have run is called six times", { timeout }, async () => {
+    const before = faults.count("gateway");
+    await assert.rejects(resultOf(await submit("refund:gateway", undefined, {})));
+    assert.equal(faults.count("gateway") - before, 6);
+  });
   await c.test("a step waits for the end of a spend cap", { timeout }, async () => {
     assert.equal(await resultOf(await submit("ask:stream", "cap")), "Hi");
   });
