@@ -72,6 +72,8 @@ type agentRunCmd struct {
 func (*agentRunCmd) Help() string {
 	return `The command's environment has QUORATE_TASK_ID, QUORATE_EPOCH, QUORATE_ATTEMPT, QUORATE_IDEMPOTENCY_KEY, QUORATE_ACTION, QUORATE_TARGET, QUORATE_AGENT_ID, QUORATE_FLEET_ID, QUORATE_AFFINITY (empty without a key), QUORATE_DEPENDENCIES (the IDs of --after), QUORATE_OUTCOME_FILE and QUORATE_STEP_SOCKET. A traced task adds TRACEPARENT and TRACESTATE.
 
+If the task's input is a JSON string, as with "submit --lines", QUORATE_TASK_INPUT contains its text. The variable is unset for any other input, and for a string that contains NUL or exceeds 64 KiB. Standard input always has the whole task.
+
 The command inherits the agent's environment, but not its flags. To send a script's own quorate commands to the same cluster, set QUORATE_API or QUORATE_LOGIN instead of --api or --login.
 
 QUORATE_TASK_KEY is the API key for the credential proxy; see "quorate help task-keys". Under an administrator's login, it contains a token for this agent alone, named task-keys, which is created once the cluster has a credential and revoked at exit. It is replaced every 7 days, and expires after 14.

@@ -38,6 +38,7 @@ var examples = map[string][]string{
 	"submit": {
 		`quorate submit echo:hello --input '{"n":1}' --wait`,
 		"quorate submit convert:file --file tasks.jsonl --priority high",
+		"quorate submit convert:file --lines names.txt --session batch-7 --key batch-7",
 		"quorate submit chat:reply --affinity conversation-42 --affinity-wait 10s",
 		"quorate submit export:data --limit export --limit-key acme",
 	},

@@ -53,24 +53,64 @@ func (c *submitCmd) file(ctx context.Context, con console, cl *client.Client) er
 	if err != nil {
 		return usageError{err}
 	}
-	in, name := con.in, "standard input"
-	if c.File != "-" {
-		f, err := os.Open(c.File)
-		if err != nil {
-			return usageError{err}
-		}
-		defer f.Close()
-		in, name = f, c.File
+	in, name, closeFile, err := openBatch(c.File, con.in)
+	if err != nil {
+		return usageError{err}
 	}
+	defer closeFile()
 	b := batcher{con: con, cl: cl, json: c.JSON, wait: c.Wait, ahead: aheadBytes}
 	if whole, ok := in.(*os.File); ok {
 		if err := checkTasks(whole, defaults, &b); err != nil {
 			return usageError{fmt.Errorf("%s %w; nothing was submitted", name, err)}
 		}
 	}
-	if err := b.submitAll(ctx, taskfile.NewReader(in, defaults)); err != nil {
+	return b.run(ctx, name, taskfile.NewReader(in, defaults))
+}
+
+// lines submits one task for each line of a text file.
+func (c *submitCmd) lines(ctx context.Context, con console, cl *client.Client) error {
+	if c.File != "" || c.Input != "" || c.Sites != nil {
+		return usageError{errors.New("--lines makes each line the input of one task; omit --file, --input and --sites")}
+	}
+	template, err := c.spec(con.in)
+	if err != nil {
+		return usageError{err}
+	}
+	in, name, closeFile, err := openBatch(*c.Lines, con.in)
+	if err != nil {
+		return usageError{err}
+	}
+	defer closeFile()
+	tasks, err := taskfile.ReadLines(in, template)
+	if err != nil {
+		return usageError{fmt.Errorf("%s %w; nothing was submitted", name, err)}
+	}
+	b := batcher{con: con, cl: cl, json: c.JSON, wait: c.Wait}
+	return b.run(ctx, name, tasks)
+}
+
+// openBatch opens a file, or standard input for "-". It also returns the name to use in errors.
+func openBatch(path string, stdin io.Reader) (in io.Reader, name string, closeFile func(), _ error) {
+	if path == "-" {
+		return stdin, "standard input", func() {}, nil
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, "", nil, err
+	}
+	return f, path, func() { _ = f.Close() }, nil // it is only read
+}
+
+// taskSource returns each task of a batch with its line number, and then io.EOF.
+type taskSource interface {
+	Next() (api.TaskSpec, int, error)
+}
+
+// run submits the tasks of the named file, prints a summary, and waits for them if asked to.
+func (b *batcher) run(ctx context.Context, name string, tasks taskSource) error {
+	if err := b.submitAll(ctx, tasks); err != nil {
 		if b.submitted() > 0 || b.unknownNote != "" {
-			say(con.err, "%d tasks were submitted, all before line %d%s\n", b.submitted(), b.next, b.unknownNote)
+			say(b.con.err, "%d tasks were submitted, all before line %d%s\n", b.submitted(), b.next, b.unknownNote)
 		}
 		if !isUsage(err) {
 			return err
@@ -80,8 +120,8 @@ func (c *submitCmd) file(ctx context.Context, con console, cl *client.Client) er
 		}
 		return usageError{fmt.Errorf("%s %w; nothing was submitted", name, err)}
 	}
-	if !c.JSON {
-		say(con.out, "%d accepted, %d already submitted, %d rejected\n", b.accepted, b.replayed, b.rejected)
+	if !b.json {
+		say(b.con.out, "%d accepted, %d already submitted, %d rejected\n", b.accepted, b.replayed, b.rejected)
 	}
 	unfinished, err := b.waitForAll(ctx)
 	if err != nil {
@@ -142,7 +182,7 @@ type readTask struct {
 
 // submitAll submits the tasks from r. After a syntax error, it submits the tasks that are still buffered
 // only if it has already submitted earlier ones.
-func (b *batcher) submitAll(ctx context.Context, r *taskfile.Reader) error {
+func (b *batcher) submitAll(ctx context.Context, r taskSource) error {
 	tasks, done := make(chan readTask, fileChunk), make(chan struct{})
 	defer close(done)
 	go func() { // exits at the end of input, or at the first read after submitAll returns

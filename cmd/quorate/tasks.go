@@ -28,7 +28,7 @@ type submitCmd struct {
 	Input         string        `help:"Task input: JSON, @FILE, or - for standard input."`
 	Description   string        `help:"Human-readable description."`
 	Guarantee     string        `help:"Delivery guarantee: best_effort, at_least_once (default) or exactly_once."`
-	Key           keyFlag       `placeholder:"KEY" help:"Idempotency key. Resubmitting with the same key returns the same task."`
+	Key           keyFlag       `placeholder:"KEY" help:"Idempotency key. Resubmitting with the same key returns the same task. With --lines, it is the prefix of each task's key."`
 	Priority      string        `help:"Priority: low, normal (default), high or critical."`
 	After         []string      `task:"" help:"IDs or keys of tasks that must complete first."`
 	Deadline      time.Duration `help:"Time out the task if it has not finished within this duration."`
@@ -42,10 +42,11 @@ type submitCmd struct {
 	limitFlags    `embed:""`
 	termFlags     `embed:""`
 	detailFlag    `embed:""`
-	Skip          bool   `help:"Skip the task instead of failing it if an --after dependency fails."`
-	File          string `placeholder:"TASKS.jsonl" help:"Submit tasks from a file (- for standard input) of JSON Lines, concatenated objects or an array. A line looks like {\"input\":{\"n\":1}}. The capability and other flags set defaults for each task. A syntax error in a file submits nothing; a rejected task does not stop the others."`
-	Wait          bool   `help:"Wait for the tasks to finish, and exit with 1 unless all complete."`
-	JSON          bool   `name:"json" help:"Print JSON."`
+	Skip          bool    `help:"Skip the task instead of failing it if an --after dependency fails."`
+	File          string  `placeholder:"TASKS.jsonl" help:"Submit tasks from a file (- for standard input) of JSON Lines, concatenated objects or an array. A line looks like {\"input\":{\"n\":1}}. The capability and other flags set defaults for each task. A syntax error in a file submits nothing; a rejected task does not stop the others."`
+	Lines         *string `env:"-" placeholder:"FILE" help:"Submit one task for each line of a text file (- for standard input). The task's input is the line as a JSON string."`
+	Wait          bool    `help:"Wait for the tasks to finish, and exit with 1 unless all complete."`
+	JSON          bool    `name:"json" help:"Print JSON."`
 }
 
 // affinityFlags choose a task's preferred agent. The key is not read from the environment: agent run
@@ -56,6 +57,12 @@ type affinityFlags struct {
 	Parent       string        `env:"-" placeholder:"ID" task:"" help:"Parent task. Without --affinity, the task prefers the parent's agent."`
 }
 
+func (*submitCmd) Help() string {
+	return `With --lines, a command of "agent run" gets its line in QUORATE_TASK_INPUT. Empty lines are skipped, and all other text is kept, including spaces. The file is UTF-8 or UTF-16, with LF or CRLF, and at most 32 MiB. It is read to its end first: if a line contains NUL, is wrongly encoded or exceeds 64 KiB, nothing is submitted.
+
+To make such a batch resumable, add --key. A task's key is then KEY:LINE, so the same command submits only the lines that have no task yet, in any order. A line's second occurrence has the key KEY#2:LINE, and a line above 1 KiB is replaced by its digest. To run the failures again, use "task retry".`
+}
+
 // Run submits one task or a file of tasks.
 func (c *submitCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	namesFleet := c.Fleet != "" && c.Fleet != os.Getenv("QUORATE_FLEET")
@@ -64,6 +71,9 @@ func (c *submitCmd) Run(ctx context.Context, con console, cl *client.Client) err
 	}
 	if c.Sites == nil && strings.Contains(c.Fleet, "*") {
 		say(con.err, "warning: --fleet takes a name, not a pattern; to address many sites, use --sites '%s'\n", c.Fleet)
+	}
+	if c.Lines != nil {
+		return c.lines(ctx, con, cl)
 	}
 	if c.File != "" {
 		return c.file(ctx, con, cl)

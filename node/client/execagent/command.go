@@ -236,6 +236,7 @@ func (a *Agent) environ(t api.Lease) []string {
 		"QUORATE_ACTION="+t.Action, "QUORATE_TARGET="+t.Target, "QUORATE_ATTEMPT="+strconv.Itoa(t.Attempt),
 		"QUORATE_IDEMPOTENCY_KEY="+t.IdempotencyKey, "QUORATE_AGENT_ID="+a.cfg.Manifest.AgentID, "QUORATE_FLEET_ID="+t.FleetID,
 		"QUORATE_AFFINITY="+t.Affinity)
+	env = withInput(env, t.Input)
 	if a.cfg.Env != nil {
 		env = append(env, a.cfg.Env(t)...)
 	}

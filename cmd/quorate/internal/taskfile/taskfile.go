@@ -1,4 +1,5 @@
-// Package taskfile reads the JSON files of quorate submit --file and quorate eval, one object at a time.
+// Package taskfile reads the JSON files of quorate submit --file and quorate eval, one object at a time,
+// and the text files of quorate submit --lines.
 package taskfile
 
 import (
@@ -67,7 +68,7 @@ func (f *Reader) Decode(v any) (line int, err error) {
 		default:
 			rest, _ := f.in.Peek(min(f.in.Buffered(), 80))
 			word, _, _ := strings.Cut(string(c)+string(rest), "\n")
-			return f.line, f.wrong(`unexpected %s: want a task object such as {"action":"vet","target":"go"}`, text.Excerpt([]byte(word)))
+			return f.line, f.wrong(`unexpected %s: want a task object such as {"action":"vet","target":"go"}; to make a task of each line of text, use submit --lines`, text.Excerpt([]byte(word)))
 		}
 	}
 }
