@@ -27,6 +27,7 @@ def _sources() -> dict[str, bytes]:
 def _write_wheel(directory: str, files: dict[str, bytes]) -> str:
     info, name = f"{_RELEASE}.dist-info", f"{_RELEASE}-py3-none-any.whl"
     files[f"{info}/METADATA"] = _METADATA
+    files[f"{info}/LICENSE"] = Path("LICENSE").read_bytes()
     files[f"{info}/WHEEL"] = b"Wheel-Version: 1.0\nGenerator: quorate\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
     record = ""
     for path, data in files.items():
@@ -51,7 +52,7 @@ def build_editable(wheel_directory: str, config_settings: object = None, metadat
 
 def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
     name = f"{_RELEASE}.tar.gz"
-    files = _sources() | _read("pyproject.toml", "build_backend/*.py") | {"PKG-INFO": _METADATA}
+    files = _sources() | _read("LICENSE", "pyproject.toml", "build_backend/*.py") | {"PKG-INFO": _METADATA}
     with tarfile.open(Path(sdist_directory, name), "w:gz") as archive:
         for path, data in files.items():
             entry = tarfile.TarInfo(f"{_RELEASE}/{path}")
