@@ -332,6 +332,9 @@ func (c *devCmd) Run(ctx context.Context, con console) error {
 	}
 	if awaitReady(fatal, nodes) {
 		say(con.out, "console: http://%s/ui/\n", nodes[0].APIAddr())
+		if c.DataDir == "" {
+			say(con.out, "data: deleted on exit; to keep the queue, pass --data-dir DIR\n")
+		}
 		say(con.out, "ready: export QUORATE_API=http://%s; stop with Ctrl-C\n", nodes[0].APIAddr())
 		if isTerminal(con.out) {
 			say(con.out, "\nFor your first task, run each of these in another terminal:\n  %s\n  %s\n", firstCommands[1], firstCommands[2])
