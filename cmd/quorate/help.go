@@ -36,8 +36,9 @@ var commandGroups = []struct {
 // firstCommands are the commands of the README's first task.
 var firstCommands = []string{
 	"quorate dev",
-	"quorate agent run --id echo --can 'echo:*' -- cat",
-	`quorate submit echo:hello --input '{"n":1}' --wait`,
+	`quorate agent run --id slugger --can make:slug -- \
+    sh -c 'echo "$QUORATE_TASK_INPUT" | tr "A-Z " a-z-'`,
+	`quorate submit make:slug --input '"Ten Tips for Raft"' --wait`,
 }
 
 // printHelp implements kong.HelpPrinter. It prints the overview or a command's help, followed by

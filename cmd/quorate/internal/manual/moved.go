@@ -8,6 +8,7 @@ var movedSections = map[string]string{
 	"design/life-of-a-task":                   "design",
 	"design/limits-of-scale":                  "limits/limits-of-scale",
 	"layers/layers":                           "layers",
+	"mcp-clients/wait-for-the-server":         "tool-waits",
 	"mcp-rules/claim-a-task":                  "mcp-rules/claim-tasks-and-reserve-files",
 	"mcp-rules/name-a-verifier":               "mcp-tools/submit_task",
 	"mcp-rules/report-an-outcome":             "mcp-tools/finish_task",

@@ -1,0 +1,5 @@
+//go:build e2e && unix
+
+package docs
+
+func init() { tutorialNames["a batch of shell jobs"] = "shell" }
