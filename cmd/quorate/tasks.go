@@ -60,7 +60,7 @@ type affinityFlags struct {
 func (*submitCmd) Help() string {
 	return `With --lines, a command of "agent run" gets its line in QUORATE_TASK_INPUT. Empty lines are skipped, and all other text is kept, including spaces. The file is UTF-8 or UTF-16, with LF or CRLF, and at most 32 MiB. It is read to its end first: if a line contains NUL, is wrongly encoded or exceeds 64 KiB, nothing is submitted.
 
-To make such a batch resumable, add --key. A task's key is then KEY:LINE, so the same command submits only the lines that have no task yet, in any order. A line's second occurrence has the key KEY#2:LINE, and a line above 1 KiB is replaced by its digest. To run the failures again, use "task retry".`
+To make such a batch resumable, add --key. A task's key is then KEY:LINE, so the same command submits only the lines that have no task yet, in any order. A line's second occurrence has the key KEY#2:LINE. A line above 1 KiB, or with a control character or trailing white space, is replaced by its digest. To run the failures again, use "task retry".`
 }
 
 // Run submits one task or a file of tasks.

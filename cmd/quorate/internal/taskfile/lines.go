@@ -114,7 +114,7 @@ func (l *Lines) keySuffix(line string) string {
 	if n := l.seen[line]; n > 1 {
 		repeat = "#" + strconv.Itoa(n)
 	}
-	if len(line) > maxKeyLineBytes {
+	if len(line) > maxKeyLineBytes || text.Name(":"+line) != nil { // a key must be a valid name
 		return fmt.Sprintf("%s#sha256:%x", repeat, sha256.Sum256([]byte(line)))
 	}
 	return repeat + ":" + line

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/api/textfile"
 	"github.com/quorate/quorate/node/client/execagent"
 )
@@ -95,4 +96,18 @@ func FuzzLinesHaveDistinctKeysInAnyOrder(f *testing.F) {
 			t.Errorf("%q in reverse: keys %q, %v; want %q", file, again, err, keys)
 		}
 	})
+}
+
+// The cluster rejects a key that is not a valid name, whatever the line may contain.
+func TestEveryLineHasAValidKey(t *testing.T) {
+	lines := []string{"a\tb", "trailing ", " leading", " ", "a\rb", "a\u2028b", "\x1b[0m", "a\u00a0", "plain"}
+	_, keys, err := readLines(t, strings.Join(lines, "\n"))
+	if err != nil || len(keys) != len(lines) {
+		t.Fatalf("got keys %q and error %v, want %d keys", keys, err, len(lines))
+	}
+	for i, key := range keys {
+		if fault := text.Name(key); fault != nil {
+			t.Errorf("line %q has the key %q: %s", lines[i], key, fault.What)
+		}
+	}
 }
