@@ -78,7 +78,7 @@ The command inherits the agent's environment, but not its flags. To send a scrip
 
 QUORATE_TASK_KEY is the API key for the credential proxy; see "quorate help task-keys". Under an administrator's login, it contains a token for this agent alone, named task-keys, which is created once the cluster has a credential and revoked at exit. It is replaced every 7 days, and expires after 14.
 
-Output that is not JSON is stored as a JSON string, with invalid UTF-8 replaced by U+FFFD. It can be UTF-8 or UTF-16, with or without a byte-order mark; JSON in any other encoding fails the task.
+Output that is not JSON is stored as a JSON string, with invalid UTF-8 replaced by U+FFFD. It can be UTF-8 or UTF-16, with or without a byte-order mark; JSON in any other encoding fails the task. "task output" prints the original bytes.
 
 The command runs in its own session. Its child processes are killed when it exits, and it is killed when the agent exits. If the command or a script's interpreter does not exist, the agent exits at startup with code 2.
 

@@ -20,7 +20,9 @@ type taskOutputCmd struct {
 }
 
 func (*taskOutputCmd) Help() string {
-	return `A result that is a string is printed as text, and any other as one line of JSON. A command's result lacks the surrounding white space. Its output above 1 MiB, and a successful command's output that is not UTF-8, are read unchanged from the task's files.
+	return `For a command of "agent run", it prints the exact bytes of standard output, with tokens masked. No newline is added, so the outputs of several tasks may run together. At a terminal, control characters are escaped in output up to 1 MiB.
+
+Otherwise it prints the result and a newline: a string as text, and any other value as compact JSON. That applies to SDK handlers, --last-line, exactly_once tasks, and failures other than permanent ones (exit code 65). "quorate help outcomes/exact-output" has the details.
 
 Tasks are printed in the given order, or oldest first. With several tasks, each ID goes to standard error. The exit code is 1 if a task has not finished or its output is incomplete; "task wait" tests for success. For a running task, use "task logs --follow".`
 }
@@ -42,7 +44,7 @@ func (c *taskOutputCmd) Run(ctx context.Context, k *kong.Context, con console, c
 		if err != nil {
 			return err
 		}
-		if file != "" && t.State != "completed" {
+		if file.earlier {
 			missing = " only the output of an earlier attempt was stored"
 		}
 		if missing != "" {
@@ -91,46 +93,56 @@ func largeOutputOf(t *api.Task) (large execagent.LargeOutput) {
 	return large
 }
 
-// unlistedOutput returns the output file that a task's result does not list, or "". It holds a completed task's output
-// that is not UTF-8, or an earlier failure's output if the last failure has no result.
-func unlistedOutput(ctx context.Context, cl *client.Client, t *api.Task) (file string, _ error) {
-	prefix := execagent.FailedOutputPrefix
+// outputFile is a file with a command's output that the task's result does not list.
+type outputFile struct {
+	name    string // empty if there is none
+	earlier bool   // it belongs to an earlier attempt
+}
+
+// unlistedOutput finds the exact output of a task's last attempt. If there is none, and the task has failed without a
+// result, it finds the output of an earlier failure.
+func unlistedOutput(ctx context.Context, cl *client.Client, t *api.Task) (file outputFile, _ error) {
 	switch {
 	case t.CompletedAt == nil, t.StepCount == 0, t.Evicted, t.Erased, largeOutputOf(t).TooLarge:
-		return "", nil
-	case t.State == "completed":
-		prefix = fmt.Sprintf("%s%d-", execagent.OutputPrefix, t.Epoch)
-	case len(t.Result) > 0:
-		return "", nil
+		return file, nil
 	}
+	lastAttempt := fmt.Sprintf("%d-", t.Epoch)
+	lacksResult := t.State != "completed" && len(t.Result) == 0
 	steps, err := cl.AllSteps(ctx, t.TaskID)
 	for _, s := range steps {
-		if s.Kind == api.StepFile && strings.HasPrefix(s.Name, prefix) {
-			file = s.Name
+		switch {
+		case s.Kind != api.StepFile || s.State != api.StepDone:
+		case t.ForkedFrom != "" && s.At.Before(t.CreatedAt): // the output of the original task
+		case strings.HasPrefix(s.Name, execagent.OutputPrefix+lastAttempt), strings.HasPrefix(s.Name, execagent.FailedOutputPrefix+lastAttempt):
+			return outputFile{name: s.Name}, err
+		case lacksResult && strings.HasPrefix(s.Name, execagent.FailedOutputPrefix):
+			file = outputFile{name: s.Name, earlier: true}
 		}
 	}
 	return file, err
 }
 
-// printOutput prints a finished task's output, from the named file if there is one.
-func printOutput(ctx context.Context, w io.Writer, cl *client.Client, t *api.Task, file string) error {
-	if file != "" {
-		return printFiles(ctx, w, cl, t.TaskID, file)
-	}
-	if t.CompletedAt == nil || len(t.Result) == 0 {
+// printOutput prints a finished task's output, from the file if there is one.
+func printOutput(ctx context.Context, w io.Writer, cl *client.Client, t *api.Task, file outputFile) error {
+	switch large := largeOutputOf(t); {
+	case t.CompletedAt == nil:
 		return nil
+	case file.earlier:
+		return printFiles(ctx, w, cl, t.TaskID, file.name)
+	case len(large.Files) > 0:
+		return printFiles(ctx, w, cl, t.TaskID, large.Files...)
 	}
-	large := largeOutputOf(t)
-	if len(large.Files) == 0 {
-		line := unindent(t.Result)
-		_ = json.Unmarshal(t.Result, &line) // only a string replaces it
-		if isTerminal(w) {
-			return say(w, "%s\n", display.Lines(line))
-		}
-		_, err := io.WriteString(w, line+"\n")
+	var output strings.Builder
+	if file.name == "" {
+		output.WriteString(execagent.FormatResult(t.Result))
+	} else if err := printFiles(ctx, &output, cl, t.TaskID, file.name); err != nil {
 		return err
 	}
-	return printFiles(ctx, w, cl, t.TaskID, large.Files...)
+	if isTerminal(w) && output.Len() > 0 {
+		return say(w, "%s\n", display.Lines(strings.TrimSuffix(output.String(), "\n")))
+	}
+	_, err := io.WriteString(w, output.String())
+	return err
 }
 
 func printFiles(ctx context.Context, w io.Writer, cl *client.Client, id string, names ...string) error {

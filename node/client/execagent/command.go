@@ -91,14 +91,13 @@ func (a *Agent) command(ctx context.Context, t api.Lease, env ...string) api.Set
 	}
 	if stdout.head.over && s.Verdict == api.VerdictFail {
 		s = a.settleLargeOutput(ctx, &t, s, stdout, code == 0)
-	} else if s.Verdict == api.VerdictComplete {
-		a.storeBinaryOutput(ctx, &t, stdout)
 	}
 	if code < 0 { // killed: it may have acted after writing the file
 		return s
 	}
 	s = applyOutcome(s, outcomeFile)
 	s.Error = string(secrets.mask([]byte(s.Error)))
+	a.storeOriginal(ctx, &t, s, stdout)
 	return s
 }
 

@@ -3,13 +3,14 @@ package execagent
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
@@ -30,6 +31,7 @@ const maxStoredResults = 4
 const maxUploadRefusals = 10
 
 // The name of a file with a command's output is a prefix, the attempt's epoch, a hyphen and the part's number.
+// In a fork, the task's ID may precede that number.
 const (
 	OutputPrefix       = "stdout-"
 	FailedOutputPrefix = "failed-stdout-"
@@ -114,37 +116,53 @@ func (a *Agent) settleLargeOutput(ctx context.Context, t *api.Lease, s api.Settl
 	return s
 }
 
-// storeBinaryOutput stores an output that is not UTF-8, because the result has U+FFFD in place of its invalid bytes.
-// The result is valid without the file, so it waits no longer than uploadTimeout.
-func (a *Agent) storeBinaryOutput(ctx context.Context, t *api.Lease, stdout *spill) {
-	if a.effect || utf8.Valid(stdout.head.buf.Bytes()) {
-		return
+// isUploadRefusal reports whether a quota or a proxy has refused an upload.
+func isUploadRefusal(e *api.Error) bool {
+	return e.Code == "quota_exceeded" || e.Code == "unexpected_answer"
+}
+
+// outputName returns the name of a file with a command's output. A fork inherits the files of a task that may have had
+// the same epoch, so its names can include its ID.
+func outputName(prefix string, t *api.Lease, part int, withID bool) string {
+	if withID {
+		return fmt.Sprintf("%s%d-%s-%d", prefix, t.Epoch, t.TaskID, part)
 	}
-	ctx, cancel := context.WithTimeout(ctx, uploadTimeout)
-	defer cancel()
-	if err := a.storeOutput(ctx, t, stdout, true, &LargeOutput{}); err != nil {
-		a.cfg.Logger.Warn("cannot store the command's output, which is not UTF-8", "layer", "L1", "task", t.TaskID, "error", err)
-	}
+	return fmt.Sprintf("%s%d-%d", prefix, t.Epoch, part)
 }
 
 // putFile uploads one file. It outlasts an outage of the cluster for as long as the lease does.
-func (a *Agent) putFile(ctx context.Context, t *api.Lease, name string, content io.Reader) error {
+func (a *Agent) putFile(ctx context.Context, t *api.Lease, name string, content io.Reader) (api.File, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	refusals := 0
 	observed := client.WithRetryObserver(ctx, func(err error) {
-		if e, ok := errors.AsType[*api.Error](err); ok && (e.Code == "quota_exceeded" || e.Code == "unexpected_answer") {
+		if e, ok := errors.AsType[*api.Error](err); ok && isUploadRefusal(e) {
 			refusals++
 		}
 		if refusals == maxUploadRefusals {
 			cancel(err)
 		}
 	})
-	_, err := a.cfg.Client.PutFile(observed, t.TaskID, name, api.FileUpload{AgentID: a.cfg.Manifest.AgentID, Epoch: t.Epoch}, content)
+	f, err := a.cfg.Client.PutFile(observed, t.TaskID, name, api.FileUpload{AgentID: a.cfg.Manifest.AgentID, Epoch: t.Epoch}, content)
 	if err != nil && ctx.Err() != nil {
-		return context.Cause(ctx)
+		return f, context.Cause(ctx)
 	}
-	return err
+	return f, err
+}
+
+// putPart uploads one part of a large output, and returns the name of its file.
+func (a *Agent) putPart(ctx context.Context, t *api.Lease, prefix string, number int, part *io.SectionReader) (string, error) {
+	sum := sha256.New()
+	if _, err := io.Copy(sum, io.NewSectionReader(part, 0, part.Size())); err != nil {
+		return "", err
+	}
+	name := outputName(prefix, t, number, false)
+	f, err := a.putFile(ctx, t, name, io.NewSectionReader(part, 0, part.Size()))
+	if err == nil && f.SHA256 != hex.EncodeToString(sum.Sum(nil)) { // a fork has inherited that name
+		name = outputName(prefix, t, number, true)
+		_, err = a.putFile(ctx, t, name, part)
+	}
+	return name, err
 }
 
 // checkStoredResults enforces maxStoredResults.
@@ -179,9 +197,9 @@ func (a *Agent) storeOutput(ctx context.Context, t *api.Lease, stdout *spill, su
 		return err
 	}
 	for out.StoredBytes < size {
-		name := fmt.Sprintf("%s%d-%d", prefix, t.Epoch, len(out.Files)+1)
 		part := io.NewSectionReader(content, out.StoredBytes, min(size-out.StoredBytes, api.MaxFileBytes))
-		if err := a.putFile(ctx, t, name, part); err != nil {
+		name, err := a.putPart(ctx, t, prefix, len(out.Files)+1, part)
+		if err != nil {
 			return err
 		}
 		out.Files = append(out.Files, name)
