@@ -167,7 +167,7 @@ func (c *taskApproveCmd) Run(ctx context.Context, con console, cl *client.Client
 		}
 	}
 	t, err := cl.Approve(ctx, c.ID, api.Judgement{By: c.name(), Reason: c.Reason, Digest: c.Digest})
-	return showTask(con, t, err, c.JSON)
+	return detailFlag{}.show(con, t, err, c.JSON)
 }
 
 type taskRejectCmd struct {

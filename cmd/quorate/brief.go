@@ -19,7 +19,16 @@ type detailFlag struct {
 
 func (f detailFlag) isBrief(w io.Writer) bool { return !f.All && isTerminal(w) }
 
-// printBriefTask prints a finished task's result and a few of its fields.
+// show is like showTask, but prints the short form at a terminal.
+func (f detailFlag) show(con console, t api.Task, err error, wantJSON bool) error {
+	if err != nil || wantJSON || !f.isBrief(con.out) {
+		return showTask(con, t, err, wantJSON)
+	}
+	printBriefTask(con.out, &t)
+	return nil
+}
+
+// printBriefTask prints a task's state and result, and a few other fields.
 func printBriefTask(w io.Writer, t *api.Task) {
 	row := func(name, value string) {
 		if value != "" {
@@ -28,6 +37,10 @@ func printBriefTask(w io.Writer, t *api.Task) {
 	}
 	row("task", t.TaskID)
 	row("state", t.State)
+	if t.State != "completed" {
+		row("cause", api.ErrorCause(t.LastError))
+		row("progress", short(string(t.Progress), 200))
+	}
 	row("agent", t.AgentID)
 	if t.Attempts > 1 {
 		row("attempts", strconv.Itoa(t.Attempts))

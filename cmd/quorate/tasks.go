@@ -110,9 +110,7 @@ func showOutcome(ctx context.Context, con console, cl *client.Client, id string,
 	if errors.Is(err, context.Canceled) {
 		return problem(err).WithHint("task %s is still submitted; `quorate task why %[1]s` shows what it is waiting for", id)
 	}
-	if err == nil && !inJSON && detail.isBrief(con.out) {
-		printBriefTask(con.out, &t)
-	} else if err := showTask(con, t, err, inJSON); err != nil {
+	if err := detail.show(con, t, err, inJSON); err != nil {
 		return err
 	}
 	if t.State != "completed" {
@@ -199,8 +197,13 @@ type oneTask struct {
 }
 
 type taskGetCmd struct {
-	oneTask `embed:""`
-	Wait    time.Duration `help:"Wait up to this long for the task to finish."`
+	oneTask    `embed:""`
+	detailFlag `embed:""`
+	Wait       time.Duration `help:"Wait up to this long for the task to finish."`
+}
+
+func (*taskGetCmd) Help() string {
+	return `At a terminal, it shows the state and the result; --all adds the input, key, steps and other fields. A task that awaits approval is always shown whole.`
 }
 
 func (c *taskGetCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -208,8 +211,12 @@ func (c *taskGetCmd) Run(ctx context.Context, con console, cl *client.Client) er
 		defer explainTaskWait(ctx, cl, c.ID)()
 	}
 	t, err := cl.Task(ctx, c.ID, c.Wait)
-	if err := showTask(con, t, err, c.JSON); err != nil || c.JSON {
+	detail := detailFlag{All: c.All || t.State == "awaiting_approval"} // an approver must see the whole request
+	if err := detail.show(con, t, err, c.JSON); err != nil || c.JSON {
 		return err
+	}
+	if detail.isBrief(con.out) {
+		say(con.out, "%-11s quorate task get %s --all\n", "details", t.TaskID)
 	}
 	printTraceback(ctx, con, cl, t)
 	return nil
@@ -459,7 +466,7 @@ func (c *cancelCmd) run(ctx context.Context, k *kong.Context, con console, cl *c
 		return c.runBulk(ctx, k, con, cl, api.BulkCancel, c.Reason)
 	default:
 		t, err := cl.Cancel(ctx, c.ID, c.Reason)
-		return showTask(con, t, err, c.JSON)
+		return detailFlag{}.show(con, t, err, c.JSON)
 	}
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
