@@ -112,6 +112,21 @@ func (s *Service) Put(ctx context.Context, f api.Fleet) (api.Fleet, error) {
 	}
 }
 
+// update applies change to a fleet's record, and stores the result if change returns true. The caller has named no
+// revision, so update starts again after a conflict, which may come from an earlier attempt of the same request.
+func (s *Service) update(ctx context.Context, name string, change func(*api.Fleet) bool) error {
+	for {
+		f, err := s.stored(ctx, name)
+		if err != nil || !change(&f) {
+			return err
+		}
+		err = s.store(ctx, f, f.Revision)
+		if err == nil || problem.From(err).Code != "revision_conflict" {
+			return err
+		}
+	}
+}
+
 func (s *Service) store(ctx context.Context, f api.Fleet, expect uint64) error {
 	name := f.FleetID
 	f.FleetID, f.Revision, f.UpdatedBy, f.UpdatedAt, f.Usage = "", 0, "", nil, nil
@@ -172,10 +187,15 @@ func (s *Service) Close(ctx context.Context, in api.CloseFleet) (api.FleetClosur
 		})
 	})
 	if !f.Closed && !in.DryRun {
-		f.Closed = true
-		if err := s.store(ctx, f, f.Revision); err != nil {
+		err := s.update(ctx, in.FleetID, func(f *api.Fleet) bool {
+			wasOpen := !f.Closed
+			f.Closed = true
+			return wasOpen
+		})
+		if err != nil {
 			return out, err
 		}
+		f.Closed = true
 	}
 	out.Closed = f.Closed
 	return out, nil

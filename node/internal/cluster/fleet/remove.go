@@ -44,11 +44,12 @@ func (s *Service) setDisabled(ctx context.Context, name, by string) (api.Fleet, 
 	if err := s.r.RequireFormat(ctx, ledger.Format4, "disabling a fleet"); err != nil {
 		return api.Fleet{}, err
 	}
-	f, err := s.stored(ctx, name)
-	if err == nil && f.Disabled != (by != "") {
-		f.Disabled, f.DisabledBy = by != "", by
-		err = s.store(ctx, f, f.Revision)
-	}
+	err := s.update(ctx, name, func(f *api.Fleet) bool {
+		changes := f.Disabled != (by != "")
+		f.Disabled = by != ""
+		f.DisabledBy = by
+		return changes
+	})
 	if err != nil {
 		return api.Fleet{}, err
 	}
@@ -122,10 +123,14 @@ func (s *Service) checkEmpty(ctx context.Context, name string) error {
 func (s *Service) LeavePools(ctx context.Context, name string) error {
 	list, err := s.List(ctx)
 	for _, f := range list.Fleets {
-		if i := slices.Index(f.Pools, name); i >= 0 && err == nil {
-			f.Pools = slices.Delete(f.Pools, i, i+1)
-			err = s.store(ctx, f, f.Revision)
+		if err != nil || !slices.Contains(f.Pools, name) {
+			continue
 		}
+		err = s.update(ctx, f.FleetID, func(f *api.Fleet) bool {
+			serves := slices.Contains(f.Pools, name)
+			f.Pools = slices.DeleteFunc(f.Pools, func(pool string) bool { return pool == name })
+			return serves
+		})
 	}
 	return err
 }
