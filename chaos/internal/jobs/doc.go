@@ -27,7 +27,8 @@
 //
 //   - early: Before a promised end, no later epoch is granted and no renewal or completion is rejected, unless the
 //     holder has reported. A refused, withdrawn or expired handoff leaves that promise in force.
-//   - expiry: A silent holder's lease ends on time, and a connected agent's lease ends soon after its session.
+//   - expiry: A silent holder's lease ends on time, and a connected agent's lease ends soon after its session,
+//     unless the control shard changes its leader meanwhile.
 //   - epoch: No epoch is granted twice. Epochs grow within a term and across a restore.
 //   - stale: A holder's renewal or report is rejected after a later grant, an accepted handoff, or its own failure
 //     or completion.

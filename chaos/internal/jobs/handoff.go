@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/quorate/quorate/chaos/internal/caller"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -74,9 +75,14 @@ func (h *holder) endOffer(ctx context.Context, path, ending string, offer api.Of
 func (h *holder) transfer(ctx context.Context, path string, receiver api.Manifest, offer api.Offer) {
 	l := h.load
 	h.yield()
+	plan := l.Draw(plans)
+	node := l.AnyNode()
+	if plan >= firstSilentPlan {
+		node = l.AnyDirect() // a duplicate of the accept renews the lease, so its holder would not be silent
+	}
 	var taken api.HandoffTaken
 	sent := time.Now()
-	if l.Call(ctx, http.MethodPost, path+"/accept", api.HandoffReply{AgentID: receiver.AgentID}, &taken) != nil || taken.Task == nil {
+	if caller.CallNode(ctx, node, http.MethodPost, path+"/accept", api.HandoffReply{AgentID: receiver.AgentID}, &taken) != nil || taken.Task == nil {
 		return // one of the two leases expires
 	}
 	granted := promised(*taken.Task, sent)
@@ -86,7 +92,7 @@ func (h *holder) transfer(ctx context.Context, path string, receiver api.Manifes
 	told := taken.Task.Handoff
 	intact := told != nil && json.Unmarshal(told.Context, &got) == nil && reflect.DeepEqual(got, offer.Context)
 	l.require(ruleHandoff, intact && told.WrittenBy == offer.AgentID, h.job, "the receiver got the context %+v, want %+v from %s", got, offer.Context, offer.AgentID)
-	l.workers.Go(func() { next.run(ctx) })
+	l.workers.Go(func() { next.run(ctx, plan) })
 	h.renew(ctx, verbRenew)
 	h.report(ctx, h.drawOutcome())
 }

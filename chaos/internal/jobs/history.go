@@ -27,6 +27,8 @@ const (
 type history struct {
 	jobs []*job
 	calm []period
+
+	controlElections []period // each contains a change of the control shard's leader
 }
 
 type period struct{ from, to time.Time }
@@ -34,6 +36,12 @@ type period struct{ from, to time.Time }
 // wasCalm reports whether the cluster was healthy and kept its leaders for the whole interval.
 func (h *history) wasCalm(from, to time.Time) bool {
 	return slices.ContainsFunc(h.calm, func(p period) bool { return !from.Before(p.from) && !to.After(p.to) })
+}
+
+// mayMissDisconnect reports whether the control shard may have changed its leader in the interval. A new leader does not
+// know whether an agent has made contact since its session ended, so it lets that agent's leases expire.
+func (h *history) mayMissDisconnect(from, to time.Time) bool {
+	return slices.ContainsFunc(h.controlElections, func(p period) bool { return p.from.Before(to) && p.to.After(from) })
 }
 
 // job is one task.

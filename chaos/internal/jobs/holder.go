@@ -21,6 +21,9 @@ const (
 	maxRenewals     = 6
 	extension       = 3 * time.Second // beyond the task's own lease
 	maxDelay        = 3 * time.Second
+
+	plans           = 8
+	firstSilentPlan = 6 // from this plan on, the holder abandons its lease
 )
 
 // holder acts on one lease. It belongs to one goroutine, which alone changes the lease.
@@ -47,14 +50,14 @@ func (h *holder) isHostile() bool {
 	return h.lease.attempt <= hostileAttempts && h.load.hostile.Err() == nil
 }
 
-// run follows one plan, and then reports a random outcome.
-func (h *holder) run(ctx context.Context) {
+// run follows a plan, which is a number below plans, and then reports a random outcome.
+func (h *holder) run(ctx context.Context, plan int) {
 	l := h.load
 	if !h.isHostile() {
 		h.report(ctx, h.completion())
 		return
 	}
-	switch plan := l.Draw(8); {
+	switch {
 	case plan < 3 && h.mayHandOff():
 		if h.handOff(ctx) {
 			return
@@ -64,7 +67,7 @@ func (h *holder) run(ctx context.Context) {
 		h.renewSteadily(ctx)
 	case plan == 4:
 		h.awaitLastMoment()
-	case plan == 5:
+	case plan < firstSilentPlan:
 		h.renew(ctx, verbExtend)
 		h.awaitLastMoment()
 		h.renew(ctx, verbRenew)

@@ -143,6 +143,13 @@ func (l *Load) WasCalm(since time.Time) {
 	l.model.calm = append(l.model.calm, period{since, time.Now()})
 }
 
+// ControlLeaderChanged records that the control shard has changed its leader between the given time and now.
+func (l *Load) ControlLeaderChanged(since time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.model.controlElections = append(l.model.controlElections, period{since, time.Now()})
+}
+
 // Restoring gives up the open tasks. Call it when all nodes are down, before a restore that may lose them.
 func (l *Load) Restoring() {
 	l.mu.Lock()

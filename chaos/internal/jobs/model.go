@@ -158,7 +158,9 @@ func (m *model) checkFence(j *job, l *lease, r request) {
 	if r.verb == verbYield {
 		return
 	}
-	if !l.endsBy.IsZero() && r.isRenewal() && m.wasCalm(l.began, r.answered) {
+	mustHaveEnded := !l.endsBy.IsZero() && m.wasCalm(l.began, r.answered)
+	mayOutliveSession := l.connected && m.mayMissDisconnect(l.began, l.endsBy)
+	if r.isRenewal() && mustHaveEnded && !mayOutliveSession {
 		m.require(ruleExpiry, r.answer == rejected, j, "epoch %d was renewed, although it had to end by %s", l.epoch, clock(l.endsBy))
 	}
 	own := l.report()

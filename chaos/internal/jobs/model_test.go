@@ -44,3 +44,29 @@ func TestRules(t *testing.T) {
 		}
 	}
 }
+
+func TestExpiryAfterASession(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		connected bool
+		election  period
+		want      string
+	}{
+		{"an earlier election", true, period{second(3), second(4)}, "expiry"},
+		{"an election after the disconnect", true, period{second(6), second(7)}, ""},
+		{"a later election", true, period{second(9), second(10)}, "expiry"},
+		{"a holder without a session", false, period{second(6), second(7)}, "expiry"},
+	} {
+		got := ""
+		m := newModel(func(rule, _ string, _ ...any) { got += rule })
+		l := granted(1, 1, 1, 5, sent(verbYield, 5, unanswered), sent(verbRenew, 8, accepted))
+		l.connected = c.connected
+		l.endsBy = second(8)
+		m.calm = []period{{second(0), second(20)}}
+		m.controlElections = []period{c.election}
+		m.checkFence(&job{leases: []*lease{l}}, l, l.requests[1])
+		if got != c.want {
+			t.Errorf("%s: got the violations %q, want %q", c.name, got, c.want)
+		}
+	}
+}

@@ -49,7 +49,7 @@ func (l *Load) poll(ctx context.Context, agent api.Manifest) {
 		for i, task := range response.Tasks {
 			h := l.hold(agent, task, promised(task, sent))
 			l.require(ruleSlots, i < limit, h.job, "%s asked for %d tasks and got %d", agent.AgentID, limit, len(response.Tasks))
-			l.workers.Go(func() { h.run(ctx) })
+			l.workers.Go(func() { h.run(ctx, l.Draw(plans)) })
 		}
 	}
 }

@@ -71,14 +71,22 @@ func (s *simulation) checkModel() {
 // passCalmly runs the loop without a fault. If the only task shard keeps its leader, time limits apply to its leases.
 func (s *simulation) passCalmly(d time.Duration) {
 	s.pass(recoveryTime)
-	term := func() uint64 {
-		status, _ := s.c.Leader(1).Router().Store.ShardStatus(1)
+	term := func(shard uint32) uint64 {
+		status, _ := s.c.Leader(shard).Router().Store.ShardStatus(shard)
 		return status.Term
 	}
-	before := term()
+	before := term(1)
+	controlTerm := term(0)
 	since := time.Now()
-	s.pass(d - recoveryTime)
-	if term() == before {
+	for end := since.Add(d - recoveryTime); time.Now().Before(end); {
+		began := time.Now()
+		s.pass(min(loopInterval, time.Until(end)))
+		if now := term(0); now != controlTerm {
+			controlTerm = now
+			s.model.jobs.ControlLeaderChanged(began)
+		}
+	}
+	if term(1) == before {
 		s.model.jobs.WasCalm(since)
 	}
 }
