@@ -128,7 +128,11 @@ func (l *Load) checkKeys(tasks []api.Task) {
 func (l *Load) judge(t *api.Task) (rule, detail string) {
 	p := l.orderOf(t)
 	completed := t.State == "completed"
-	paid := l.bank.paid(t.IdempotencyKey)
+	payment := t.IdempotencyKey
+	if t.Target == "rent" {
+		payment = l.rents.paymentOf(t.TaskID, t.IdempotencyKey)
+	}
+	paid := l.bank.paid(payment)
 	l.checks.Checked("unfinished")
 	if isWorkflow := slices.Contains([]string{"chat", "order", "rent"}, t.Target); isWorkflow && !p.cancelled {
 		l.checks.Checked("completion")

@@ -49,6 +49,7 @@ type Load struct {
 	bank     bank
 	mistakes *mistakes
 	errands  *errands
+	rents    *rents
 	checks   *tally.Tally
 	rng      *rand.Rand // seeds the customers
 
@@ -87,6 +88,7 @@ func Start(ctx context.Context, cfg Config) (*Load, error) {
 	l := &Load{cfg: cfg, admin: admin, rng: rand.New(rand.NewPCG(cfg.Seed, 0)), visits: map[[2]string]int{}, packing: map[string]context.Context{},
 		bank: bank{report: cfg.Report, receipts: map[string][]string{}, refunded: map[string]bool{}}}
 	l.checks = newTally()
+	l.rents = newRents()
 	l.bank.checks = l.checks
 	l.mistakes = &mistakes{report: cfg.Report, checks: l.checks, admin: admin, accounts: map[string]*account{}, stopWires: func() {}}
 	l.errands = &errands{report: cfg.Report, checks: l.checks, admin: admin, stopWorker: func() {}, paid: map[string]bool{}}
@@ -325,8 +327,9 @@ func (l *Load) Restore(ctx context.Context, completeUntil time.Time, restore fun
 		s.mayBeLost = s.mayBeLost || !s.ackedAt.Before(completeUntil)
 	}
 	l.mu.Unlock()
+	err := l.rents.restoring(completeUntil)
 	restore()
-	err := l.errands.resubmit(ctx)
+	err = errors.Join(err, l.errands.resubmit(ctx))
 	l.startCustomers(ctx)
 	return errors.Join(err, l.resume(ctx)) // the data may be from a pause
 }

@@ -103,7 +103,8 @@ func (l *Load) declare(app *durable.App) {
 	durable.Keyed(app, chatCapability, l.chat)
 	durable.Task(app, "shop:invoice", func(context.Context, any) (bool, error) { return true, nil })
 	durable.Task(app, "shop:rent", func(ctx context.Context, _ any) (string, error) {
-		return w.charge(ctx, order{Key: durable.Current(ctx).Key})
+		run := durable.Current(ctx)
+		return w.charge(ctx, order{Key: l.rents.paymentOf(run.ID, run.Key)})
 	})
 }
 
