@@ -22,6 +22,9 @@ func (c *Client) Steps(ctx context.Context, id string, after uint64, wait time.D
 
 // RetryFrom is like [Client.Retry], but also runs the named step and all later ones again. Effects and received
 // signals are kept.
+//
+// The request has no idempotency key. If a response is lost, the repeated request fails with invalid_task or bad_state
+// although the retry has begun, or runs the steps once more if the task has suspended or failed again meanwhile.
 func (c *Client) RetryFrom(ctx context.Context, id, step string) (api.Task, error) {
 	return post[api.Task](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/retry", map[string]string{"from_step": step})
 }

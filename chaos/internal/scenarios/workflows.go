@@ -99,8 +99,11 @@ func (s *scenario) abandonedChildren() {
 }
 
 // rewind retries a failed workflow, from its failure and then from an earlier step, and then forks it.
+//
+// A retry has no idempotency key. Its repetition after a lost response would rewind a draft that was saved meanwhile, so
+// the handler waits for the response. The repetition then finds no draft.
 func (s *scenario) rewind() {
-	var repaired atomic.Bool
+	var repaired, rewinding atomic.Bool
 	s.serve(func(a *attempt) any {
 		if a.Target == "fragile" && !repaired.Load() {
 			a.fail("not repaired")
@@ -110,6 +113,9 @@ func (s *scenario) rewind() {
 		}
 		a.value("plan")
 		a.wait(a.child("sound"))
+		for rewinding.Load() {
+			s.sleep(pollInterval)
+		}
 		a.value("draft")
 		signal := a.wait(signalStep("go#1"))
 		if step := a.wait(a.child("fragile")); step.State != api.StepDone {
@@ -129,7 +135,9 @@ func (s *scenario) rewind() {
 	s.expect("runs of the steps after a retry", s.runsOf(steps...), []int{1, 1, 1, 1})
 	s.cancel(id)
 	s.await(id, "cancelled")
-	repeatable(errOf(s.admin.RetryFrom(s.ctx, id, "draft")), "bad_state")
+	rewinding.Store(true)
+	repeatable(errOf(s.admin.RetryFrom(s.ctx, id, "draft")), "invalid_task")
+	rewinding.Store(false)
 	s.signal(id, "review", true)
 	s.awaitResult(id, "once")
 	s.expect("runs of the steps after a retry from the draft", s.runsOf(steps...), []int{1, 1, 2, 2})
