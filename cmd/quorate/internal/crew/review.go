@@ -104,6 +104,7 @@ func (j *job) readChange(ctx context.Context, a *account) (out driver.Outcome, s
 	if err != nil {
 		return out, nil, err
 	}
+	defer func() { _ = j.tree.EndIsolation(context.WithoutCancel(ctx)) }() // the next Checkout tries again
 	diff, err := j.Repo.Diff(working, j.change(), "--patch")
 	if err != nil {
 		return out, nil, err

@@ -73,7 +73,7 @@ func (j *job) turn(ctx context.Context, a *account, t driver.Turn) (out driver.O
 	}
 	j.note("%s %s", name, map[bool]string{true: "reviews", false: "works"}[t.Review])
 	t.Dir, t.Silence, t.Observe = j.tree.WorkDir(), j.Silence, m.observe
-	t.Env = j.slot.environ("QUORATE_TASK_ID="+j.attempt.ID, "QUORATE_AGENT_ID="+j.attempt.AgentID)
+	t.Env = j.tree.AgentEnv(j.slot.environ("QUORATE_TASK_ID="+j.attempt.ID, "QUORATE_AGENT_ID="+j.attempt.AgentID))
 	done := make(chan struct{})
 	var reporter sync.WaitGroup
 	reporter.Go(func() { m.report(ctx, name, done) })

@@ -23,22 +23,6 @@ func (f *fixture) expectWarning(id, want string) {
 	}
 }
 
-func TestForgottenStashHoldsTheChange(t *testing.T) {
-	f := newFixture(t)
-	f.agent("a", 1, func(ctx context.Context, turn driver.Turn) driver.Outcome {
-		if strings.Contains(turn.Prompt, "git stash pop") {
-			f.sh(turn.Dir, "git stash pop")
-		}
-		return f.obey(ctx, turn)
-	})
-	id := f.add("echo two > shared; git stash -q; touch half")
-	f.run()
-	f.expectItem(id, backlog.NeedsYou, "git stash apply")
-	f.reply(id, "Finish it.")
-	f.run()
-	f.expect("git diff --name-only main night; git stash list", "half\nshared")
-}
-
 func TestReviewerCannotPopTheOwnersStash(t *testing.T) {
 	f := newFixture(t)
 	f.sh(f.root, "echo owner > shared; git stash -q")

@@ -6,7 +6,7 @@
 //   - A worktree is reset only after its changes are on a branch. A branch is deleted only after
 //     its work was merged.
 //   - The target moves only by compare-and-swap, to a commit that has passed the tests.
-//   - An agent has its own stash and a copy of the refs; see private.go.
+//   - A worktree is an ordinary one, except that an agent has its own stash; see stash.go.
 //
 // # The target
 //

@@ -1,13 +1,12 @@
 package repo
 
-// An agent can leave work outside its files: in its stash, or on a branch. Both move from the private
-// directory to the repository when the turn is saved. A stash belongs to the task, and returns with its next turn.
+// An agent can leave work outside its files: in its stash, or on a branch. The stash moves to the repository
+// when the turn is saved. It belongs to the task, and returns with its next turn.
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,21 +17,26 @@ import (
 
 const stashRef = "refs/stash"
 
+// copiedRefsFile, beside a worktree's own stash, lists the refs with which the turn began.
+const copiedRefsFile = "copied-refs"
+
 // stashRefs returns the prefix of the refs that keep a task's stash between turns. They are never pushed.
 func stashRefs(task string) string { return "refs/quorate-crew/stash/" + task + "/" }
 
 // Stash is an entry of a task's stash.
 type Stash struct {
 	Commit  string
+	ref     string
 	subject string
 }
 
 // Stashes returns the entries that a task's turns in this clone have not applied, oldest first.
 func (r *Repo) Stashes(ctx context.Context, task string) (list []Stash, err error) {
-	out, err := r.git(ctx, "for-each-ref", "--format=%(objectname) %(subject)", stashRefs(task))
+	out, err := r.git(ctx, "for-each-ref", "--format=%(objectname) %(refname) %(subject)", stashRefs(task))
 	for line := range strings.Lines(out) {
-		commit, subject, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
-		list = append(list, Stash{commit, subject})
+		commit, rest, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
+		ref, subject, _ := strings.Cut(rest, " ")
+		list = append(list, Stash{commit, ref, subject})
 	}
 	return list, err
 }
@@ -40,32 +44,37 @@ func (r *Repo) Stashes(ctx context.Context, task string) (list []Stash, err erro
 // StrayBranches returns the branches on which the last saved turn made commits that the task's work lacks.
 func (t *Tree) StrayBranches() []string { return t.stray }
 
-// keepLeftovers copies an isolated worktree's stash, refs and configuration to the repository. commit has the
-// worktree's files. It is idempotent.
+// keepLeftovers copies an isolated worktree's stash to the repository. commit has the worktree's files. It is idempotent.
 func (t *Tree) keepLeftovers(ctx context.Context, gitDir, task, commit string) error {
-	t.stray = nil
-	if !isolated(gitDir) {
-		return nil
+	t.stray = t.strayBranches(ctx, commit)
+	switch {
+	case usesPrivateDir(gitDir):
+		private := filepath.Join(gitDir, git.PrivateDir)
+		return errors.Join(t.repo.keepStash(ctx, private, task, commit), t.repo.keepPrivateRefs(ctx, private, task))
+	case isolated(gitDir):
+		return t.repo.keepStash(ctx, filepath.Join(gitDir, git.StashDir), task, commit)
 	}
-	private := filepath.Join(gitDir, git.PrivateDir)
-	list, err := os.ReadFile(filepath.Join(private, copiedRefsFile))
+	return nil
+}
+
+// parseRefs returns the object of each ref in lines that begin with "OBJECT NAME".
+func parseRefs(list string) map[string]string {
+	refs := map[string]string{}
+	for line := range strings.Lines(list) {
+		if f := strings.Fields(line); len(f) >= 2 {
+			refs[f[1]] = f[0]
+		}
+	}
+	return refs
+}
+
+// keepStash replaces the entries with which the turn began by those in the git directory dir that commit lacks.
+func (r *Repo) keepStash(ctx context.Context, dir, task, commit string) error {
+	copied, err := os.ReadFile(filepath.Join(dir, copiedRefsFile))
 	if err != nil {
 		return err
 	}
-	copied := map[string]string{}
-	for _, ref := range parseRefs(string(list)) {
-		copied[ref.name] = ref.object
-	}
-	if err := t.repo.keepStash(ctx, private, task, commit, copied); err != nil {
-		return err
-	}
-	t.stray, err = t.repo.keepRefs(ctx, private, task, commit, copied)
-	return errors.Join(err, t.repo.keepConfig(ctx, private))
-}
-
-// keepStash replaces the entries with which the turn began by those that commit lacks.
-func (r *Repo) keepStash(ctx context.Context, private, task, commit string, copied map[string]string) error {
-	out, err := r.git(ctx, "--git-dir="+private, "rev-list", "--ignore-missing", "--walk-reflogs", stashRef, "--")
+	out, err := r.git(ctx, "--git-dir="+dir, "rev-list", "--ignore-missing", "--walk-reflogs", stashRef, "--")
 	if err != nil {
 		return err
 	}
@@ -78,7 +87,7 @@ func (r *Repo) keepStash(ctx context.Context, private, task, commit string, copi
 		kept[name] = true
 		updates.WriteString("update " + name + " " + entry + "\n")
 	}
-	for name := range copied {
+	for name := range parseRefs(string(copied)) {
 		if strings.HasPrefix(name, stashRefs(task)) && !kept[name] {
 			updates.WriteString("delete " + name + "\n")
 		}
@@ -98,71 +107,32 @@ func (r *Repo) applied(ctx context.Context, entry, commit string) bool {
 	return err == nil && r.History().addsNothing(ctx, commit, entry)
 }
 
-// keepRefs repeats the agent's changes of refs in the repository. The commits of a branch that cannot move get
-// a side branch. It returns the branches with work that commit lacks.
-func (r *Repo) keepRefs(ctx context.Context, private, task, commit string, copied map[string]string) (stray []string, err error) {
-	list, err := r.listRefs(ctx, private)
-	if err != nil {
-		return nil, err
-	}
-	r.deleteRefs(ctx, copied, parseRefs(list)) // first, because topic/new cannot be created beside topic
-	earlier := slices.Collect(maps.Values(copied))
-	changed := slices.DeleteFunc(parseRefs(list), func(ref ref) bool { return ref.target != "" || copied[ref.name] == ref.object })
-	for _, ref := range changed {
-		if !strings.HasPrefix(ref.name, heads) && !strings.HasPrefix(ref.name, "refs/quorate-crew/") {
-			_, _ = r.git(ctx, "update-ref", ref.name, ref.object, copied[ref.name]) // a concurrent change in the repository wins
-		}
-	}
-	for _, ref := range changed {
-		branch, isBranch := strings.CutPrefix(ref.name, heads)
-		if !isBranch {
-			continue
-		}
-		own, err := r.git(ctx, "rev-list", "-1", ref.object, "--not", commit, "--branches", "--remotes", "--")
-		if err != nil {
-			return nil, err
-		}
-		if !r.moveBranch(ctx, branch, copied[ref.name], ref.object) && own != "" {
-			branch = sideBranch(task, ref.object)
-			if _, err := r.git(ctx, "update-ref", heads+branch, ref.object); err != nil {
-				return nil, err
-			}
-		}
-		if own != "" && !slices.Contains(earlier, own) && !r.History().addsNothing(ctx, commit, own) {
-			stray = append(stray, branch)
-		}
-	}
-	return stray, nil
+// headLog returns the entries of the worktree's reflog as "COMMIT ACTION", newest first.
+func (t *Tree) headLog(ctx context.Context) []string {
+	out, _ := t.git(ctx, "log", "--walk-reflogs", "--format=%H %gs", "HEAD", "--") // fails on an orphan branch
+	return strings.Split(out, "\n")
 }
 
-// deleteRefs deletes the copied refs that do not remain, except checked-out branches and the saved work of tasks.
-func (r *Repo) deleteRefs(ctx context.Context, copied map[string]string, remaining []ref) {
-	deleted := maps.Clone(copied)
-	for _, ref := range remaining {
-		delete(deleted, ref.name)
-	}
-	for _, name := range slices.Sorted(maps.Keys(deleted)) { // origin/HEAD precedes its target
-		branch, isBranch := strings.CutPrefix(name, heads)
-		savedWork := covers([]string{"refs/quorate-crew/", heads + Branch("")}, name)
-		if savedWork || isBranch && r.branchInUse(ctx, branch) {
-			continue
+// strayBranches returns the branches that end in a commit of this turn, and have work that commit lacks. Other
+// worktrees change branches too, so only this one's reflog shows which commits are the agent's.
+func (t *Tree) strayBranches(ctx context.Context, commit string) (stray []string) {
+	log := t.headLog(ctx)
+	made := map[string]bool{}
+	for _, entry := range log[:max(0, len(log)-t.logged)] {
+		object, action, _ := strings.Cut(entry, " ")
+		if !strings.HasPrefix(action, "checkout:") && !strings.HasPrefix(action, "reset:") {
+			made[object] = true
 		}
-		_, _ = r.git(ctx, "update-ref", "--no-deref", "-d", name, deleted[name]) // a concurrent change in the repository wins
 	}
-}
-
-// branchInUse reports whether a branch may be checked out.
-func (r *Repo) branchInUse(ctx context.Context, branch string) bool {
-	dir, err := r.checkedOut(ctx, branch)
-	return dir != "" || err != nil
-}
-
-// moveBranch moves a branch from old to commit unless it is checked out, and reports whether it did. An empty
-// old creates the branch.
-func (r *Repo) moveBranch(ctx context.Context, branch, old, commit string) bool {
-	if old != "" && r.branchInUse(ctx, branch) {
-		return false
+	if len(made) == 0 {
+		return nil
 	}
-	_, err := r.git(ctx, "update-ref", heads+branch, commit, old)
-	return err == nil
+	list, _ := t.git(ctx, "for-each-ref", "--format=%(objectname) %(refname)", "--no-merged", commit, heads) // an error costs only a warning
+	for name, object := range parseRefs(list) {
+		if made[object] && !t.repo.History().addsNothing(ctx, commit, object) {
+			stray = append(stray, strings.TrimPrefix(name, heads))
+		}
+	}
+	slices.Sort(stray)
+	return stray
 }

@@ -39,7 +39,7 @@ func (t *Tree) save(ctx context.Context, gitDir string, stale bool) (branch, com
 	}
 	c, err := t.readClaim()
 	if errors.Is(err, os.ErrNotExist) { // as after a review
-		return "", "", cmp.Or(rejoin(gitDir), err)
+		return "", "", cmp.Or(t.rejoin(ctx, gitDir), err)
 	}
 	if err != nil {
 		return "", "", err
@@ -50,7 +50,7 @@ func (t *Tree) save(ctx context.Context, gitDir string, stale bool) (branch, com
 	}
 	commit, err = t.commitAll(ctx, c)
 	if err = errors.Join(err, t.keepLeftovers(ctx, gitDir, c.Task, cmp.Or(commit, c.Start))); err == nil {
-		_, err = t.git(ctx, "update-ref", "--no-deref", "HEAD", commit) // the agent may have switched to a private branch
+		_, err = t.git(ctx, "update-ref", "--no-deref", "HEAD", commit) // the agent may have switched to a branch
 	}
 	if err != nil {
 		return "", "", fmt.Errorf("%w; its files are kept in %s.damaged-*: %v", ErrDamaged, t.Dir, err)
@@ -63,7 +63,7 @@ func (t *Tree) save(ctx context.Context, gitDir string, stale bool) (branch, com
 	if err := t.saveDropped(ctx, c); err != nil {
 		return "", "", fmt.Errorf("%w; its files are kept in %s.damaged-*: %v", ErrDamaged, t.Dir, err)
 	}
-	if err := rejoin(gitDir); err != nil {
+	if err := t.rejoin(ctx, gitDir); err != nil {
 		return "", "", err
 	}
 	if changed := slices.DeleteFunc(t.changedSubmodules(ctx), func(s string) bool { return slices.Contains(c.Submodules, s) }); len(changed) > 0 {
@@ -152,4 +152,17 @@ func (t *Tree) flattenRepositories(ctx context.Context, c claim) error {
 		return t.flattenRepositories(ctx, c)
 	}
 	return err
+}
+
+// replaceFile writes a file so that a crash leaves either the old or the new content.
+func replaceFile(path, content string, mode os.FileMode) error {
+	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(content)
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), path)
 }

@@ -83,7 +83,7 @@ func (t *Tree) Move(ctx context.Context, branch, old, commit string) (moved bool
 	if r.Remote == "" {
 		_, err = r.git(ctx, "update-ref", "--create-reflog", "-m", "quorate crew", heads+branch, commit, old)
 	} else {
-		if err := t.endIsolation(ctx); err != nil { // a push needs the current remotes, and updates their refs
+		if err := t.EndIsolation(ctx); err != nil { // the hooks may use git stash
 			return false, err
 		}
 		err = r.push(ctx, t.hooked, branch, commit, "--force-with-lease="+heads+branch+":"+old)

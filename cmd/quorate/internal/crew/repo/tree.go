@@ -32,6 +32,8 @@ type Tree struct {
 	edited  []string // see NoteEdit
 	rewound string   // see Rewind
 	stray   []string // see StrayBranches
+	logged  int      // the length of headLog when the worktree was claimed
+	scripts string   // see AgentEnv
 }
 
 // claim records that a worktree may have unsaved work. It is a file beside the worktree, so it survives
@@ -85,7 +87,7 @@ func (r *Repo) Recover(ctx context.Context, dir string) error {
 	entries, _ := os.ReadDir(dir) // there are none before the first run
 	for _, e := range entries {
 		name, claimed := strings.CutSuffix(e.Name(), claimSuffix)
-		if !claimed {
+		if !claimed && !(e.IsDir() && r.reviewedIn(ctx, filepath.Join(dir, name))) {
 			continue
 		}
 		brief, cancel := context.WithTimeout(ctx, lockRetry)
@@ -98,6 +100,16 @@ func (r *Repo) Recover(ctx context.Context, dir string) error {
 		}
 	}
 	return nil
+}
+
+// reviewedIn reports whether the worktree at dir is isolated without a claim, as it is during a review.
+func (r *Repo) reviewedIn(ctx context.Context, dir string) bool {
+	t := &Tree{Dir: dir, repo: r}
+	if _, err := t.readClaim(); err == nil {
+		return false
+	}
+	gitDir := t.gitDir(ctx)
+	return gitDir != "" && isolated(gitDir)
 }
 
 func (t *Tree) git(ctx context.Context, args ...string) (string, error) {
@@ -173,6 +185,9 @@ func (t *Tree) recover(ctx context.Context) error {
 			_, _, err = t.save(ctx, dir, true)
 		}
 		if errors.Is(err, ErrDamaged) {
+			if c, err := t.readClaim(); err == nil {
+				t.repo.removeInclude(ctx, c.GitDir)
+			}
 			err = os.Rename(t.Dir, t.Dir+".damaged-"+timestamp())
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, ErrSubmodule) {
@@ -204,7 +219,7 @@ func (t *Tree) Checkout(ctx context.Context, commit string, pristine bool) error
 	if pristine {
 		clean = append(clean, "-x")
 	}
-	for _, args := range [][]string{{"update-ref", "--no-deref", "HEAD", commit}, {"reset", "--quiet", "--hard"}, clean} {
+	for _, args := range [][]string{{"update-ref", "--create-reflog", "--no-deref", "HEAD", commit}, {"reset", "--quiet", "--hard"}, clean} {
 		if _, err := t.git(ctx, args...); err != nil {
 			return err
 		}
@@ -246,7 +261,7 @@ func (t *Tree) Status(ctx context.Context) (string, error) {
 }
 
 // Claim assigns the worktree to a task. Its changes then become that task's work, even after a crash.
-// The worktree is isolated, and has the task's stash.
+// The worktree has the task's stash; see [Tree.AgentEnv].
 func (t *Tree) Claim(ctx context.Context, task string) error {
 	head, err := t.git(ctx, "rev-parse", "HEAD")
 	if err != nil {
@@ -261,6 +276,7 @@ func (t *Tree) Claim(ctx context.Context, task string) error {
 	if err != nil {
 		return err
 	}
+	t.logged = len(t.headLog(ctx))
 	if err := t.isolate(ctx, stash); err != nil {
 		return err
 	}
