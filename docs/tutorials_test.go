@@ -72,6 +72,7 @@ func TestTutorialsParse(t *testing.T) {
 var tutorialNames = map[string]string{
 	"a secure cluster of three hosts":           "cluster",
 	"two coding agents in one repository":       "coding-agents",
+	"a crew works through a backlog":            "crew",
 	"embed a node in a Go program":              "embedding",
 	"a first worker in Go":                      "go",
 	"a first worker in Python":                  "python",
