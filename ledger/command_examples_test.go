@@ -218,6 +218,7 @@ func fullStepCommands(id, parent TaskID, spec Spec) []Command {
 		&RetryForChild{Retry: Retry{ID: id, By: "ann"}},
 		&KeySend{KeyRef: KeyRef{Fleet: "web", Capability: "chat:user", Key: "u7"}, Name: "message", Value: []byte(`1`), IdempotencyKey: "k", By: "ann", StateTTLMillis: 300, Task: task, OwnRun: true},
 		&KeyDelete{KeyRef: KeyRef{Fleet: "web", Capability: "chat:user", Key: "u7"}, By: "ann", Erase: true, AsOf: 300},
+		&task.MarkSessionGap{IDs: []TaskID{NewTaskID(3, 1000, 9)}},
 		&KeysDue{Keys: []KeyHash{{1}}},
 		&LoseLock{ID: id, Since: 3},
 	}

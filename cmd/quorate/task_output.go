@@ -33,9 +33,16 @@ func (c *taskOutputCmd) Run(ctx context.Context, k *kong.Context, con console, c
 	if err != nil {
 		return err
 	}
+	deleted, err := c.findGap(ctx, cl)
+	if err != nil {
+		return err
+	}
 	incomplete := 0
 	for _, id := range ids {
 		t, err := cl.Task(ctx, id, 0)
+		if c.skipDeleted(con, &deleted, id, err) {
+			continue
+		}
 		if err != nil {
 			return err
 		}
@@ -61,6 +68,9 @@ func (c *taskOutputCmd) Run(ctx context.Context, k *kong.Context, con console, c
 		if err != nil {
 			return err
 		}
+	}
+	if err := deleted.err(); err != nil {
+		return err
 	}
 	if incomplete > 0 {
 		return api.Errorf(409, 5, "not_completed", api.RetryNo, "the output of %d of %d tasks is incomplete", incomplete, len(ids)).

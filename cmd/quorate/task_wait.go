@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -52,6 +53,48 @@ func (s *taskSelection) taskIDs(ctx context.Context, k *kong.Context, con consol
 	return ids, err
 }
 
+// deletedTasks records the parts of a selection that no longer exist.
+type deletedTasks struct {
+	count   int    // deleted between the listing and their read
+	session string // the selected session, if it had lost tasks before
+}
+
+// findGap checks whether the selected session has lost tasks. A selection that begins at a time does not ask for the
+// whole session.
+func (s *taskSelection) findGap(ctx context.Context, cl *client.Client) (deletedTasks, error) {
+	f := s.filter(time.Now())
+	if f.SessionID == "" || !f.Since.IsZero() || !f.FinishedSince.IsZero() {
+		return deletedTasks{}, nil
+	}
+	marked, err := listTaskIDs(ctx, cl, api.TaskFilter{FleetID: f.FleetID, SessionID: f.SessionID}, func(t *api.Task) bool { return t.SessionGap })
+	if len(marked) == 0 {
+		return deletedTasks{}, err
+	}
+	return deletedTasks{session: f.SessionID}, nil
+}
+
+// skipDeleted reports whether err means that a listed task was deleted. If so, it prints and counts the task.
+func (s *taskSelection) skipDeleted(con console, deleted *deletedTasks, id string, err error) bool {
+	if err == nil || len(s.IDs) > 0 || problem(err).Code != "task_not_found" {
+		return false
+	}
+	deleted.count++
+	say(con.err, "task %s was deleted before it could be read\n", id)
+	return true
+}
+
+// err returns nil if the selection is whole.
+func (d deletedTasks) err() error {
+	const hint = "retention, pruning or a purge deletes tasks; `quorate ledger log` has their records, and --since selects only newer tasks"
+	switch {
+	case d.session != "":
+		return api.Errorf(409, 5, "not_completed", api.RetryNo, "session %q is incomplete: some of its tasks were deleted", d.session).WithHint(hint)
+	case d.count > 0:
+		return api.Errorf(409, 5, "not_completed", api.RetryNo, "%d of the selected tasks were deleted", d.count).WithHint(hint)
+	}
+	return nil
+}
+
 // listTaskIDs reads all pages of a filter, and returns the tasks that keep accepts, oldest first.
 func listTaskIDs(ctx context.Context, cl *client.Client, f api.TaskFilter, keep func(*api.Task) bool) (ids []string, _ error) {
 	f.Newest = true // the only order that holds across shards
@@ -81,7 +124,7 @@ type taskWaitCmd struct {
 }
 
 func (*taskWaitCmd) Help() string {
-	return `The command waits for every task, even after one has failed. Filters select the tasks that match when it starts, finished or not. It exits with 1 if none matches.`
+	return `The command waits for every task, even after one has failed. Filters select the tasks that match when it starts, finished or not. It exits with 1 if none matches, or if tasks of the --session were deleted; --since and --finished-since skip that check.`
 }
 
 // Run waits for the selected tasks, and returns an error unless all complete.
@@ -98,9 +141,16 @@ func (c *taskWaitCmd) Run(ctx context.Context, k *kong.Context, con console, cl 
 	if err != nil {
 		return err
 	}
+	deleted, err := c.findGap(ctx, cl)
+	if err != nil {
+		return err
+	}
 	incomplete := 0
 	for _, id := range ids {
 		t, err := awaitTask(ctx, cl, id)
+		if c.skipDeleted(con, &deleted, id, err) {
+			continue
+		}
 		if err != nil {
 			return err
 		}
@@ -112,7 +162,10 @@ func (c *taskWaitCmd) Run(ctx context.Context, k *kong.Context, con console, cl 
 		}
 	}
 	if !c.JSON {
-		say(con.out, "%d completed, %d did not complete\n", len(ids)-incomplete, incomplete)
+		say(con.out, "%d completed, %d did not complete\n", len(ids)-deleted.count-incomplete, incomplete)
+	}
+	if err := deleted.err(); err != nil {
+		return err
 	}
 	if incomplete > 0 {
 		return api.Errorf(409, 5, "not_completed", api.RetryNo, "%d of %d tasks did not complete", incomplete, len(ids)).
@@ -133,12 +186,15 @@ func (c *taskWaitCmd) print(con console, t *api.Task) error {
 
 // labelTask returns a task's ID and the text that tells it from the others in a batch.
 func labelTask(t *api.Task) string {
-	name := cmp.Or(t.Description, unindent(t.Input), t.IdempotencyKey)
+	name := cmp.Or(t.Description, unescapeHTML(unindent(t.Input)), t.IdempotencyKey)
 	if name == "" {
 		return t.TaskID
 	}
 	return t.TaskID + " (" + short(name, 60) + ")"
 }
+
+// unescapeHTML undoes the escapes that encoding/json writes for HTML. An escaped backslash begins no escape.
+var unescapeHTML = strings.NewReplacer(`\\`, `\\`, `\u003c`, "<", `\u003e`, ">", `\u0026`, "&").Replace
 
 // awaitTask returns a finished task or an error.
 func awaitTask(ctx context.Context, cl *client.Client, id string) (api.Task, error) {

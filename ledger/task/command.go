@@ -154,6 +154,7 @@ var commands = [256]commandInfo{
 	176: onTxn[ExpireTombstones](shard.Format3),
 	152: onTxn[Prune](shard.Format4),
 	153: onTxn[Trim](shard.Format4),
+	177: onTxn[MarkSessionGap](shard.Format8),
 
 	// Concurrency and rate limits
 	236: onTxn[LimitPut](shard.Format3),

@@ -1630,6 +1630,29 @@ func (c *Trim) read(r *wire.Reader) {
 	}
 }
 
+const kindMarkSessionGap wire.Kind = 177
+
+func (*MarkSessionGap) CommandKind() wire.Kind { return kindMarkSessionGap }
+
+// Append implements Command.
+func (c *MarkSessionGap) Append(dst []byte) []byte {
+	dst = wire.AppendHead(dst, c.CommandKind())
+	dst = wire.AppendUint(dst, uint64(len(c.IDs)))
+	for i := range c.IDs {
+		dst = append(dst, c.IDs[i][:]...)
+	}
+	return dst
+}
+
+func (c *MarkSessionGap) read(r *wire.Reader) {
+	if n := r.Count(16); n > 0 {
+		c.IDs = make([]shard.TaskID, n)
+	}
+	for i := range c.IDs {
+		r.Fixed(c.IDs[i][:])
+	}
+}
+
 const kindLimitPut wire.Kind = 236
 
 func (*LimitPut) CommandKind() wire.Kind { return kindLimitPut }

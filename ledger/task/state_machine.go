@@ -662,6 +662,8 @@ func (t *Tasks) decideAuxiliary(c shard.Command) shard.Outcome {
 		return t.prune(c)
 	case *Trim:
 		return t.trim(c)
+	case *MarkSessionGap:
+		return t.markSessionGap(c)
 	case *ExpireTombstones:
 		return t.expireTombstones(c)
 	case *MessageSend:

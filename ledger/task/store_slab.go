@@ -57,13 +57,14 @@ const (
 type entryFlags uint8
 
 const (
-	flagOpenRow  entryFlags = 1 << iota // has a prefixOpen row, checkpointed or frozen
-	flagEndedRow                        // has a prefixEnded row
-	flagKeyRow                          // has an idempotency key row
-	flagUnused                          // the slot is free
-	flagEvicted                         // hidden; the next checkpoint deletes its rows
-	flagRelated                         // the spec has a session or a parent
-	flagPacked                          // spec and result share an allocation with other tasks
+	flagOpenRow    entryFlags = 1 << iota // has a prefixOpen row, checkpointed or frozen
+	flagEndedRow                          // has a prefixEnded row
+	flagKeyRow                            // has an idempotency key row
+	flagUnused                            // the slot is free
+	flagEvicted                           // hidden; the next checkpoint deletes its rows
+	flagRelated                           // the spec has a session or a parent
+	flagPacked                            // spec and result share an allocation with other tasks
+	flagSessionGap                        // see MarkSessionGap; the only flag that is stored
 )
 
 const (

@@ -157,6 +157,8 @@ type segment struct {
 	names   nameTable
 	evicted int
 
+	dependents blockMask // the blocks that have ever had a task with dependencies
+
 	// Failures are rare, scattered and often listed, so reading their whole blocks would be wasteful.
 	failures     []shard.TaskID // of the tasks that have ever been unsuccessful, ascending
 	manyFailures bool           // failures overflowed and is empty
@@ -227,7 +229,9 @@ func (s *segment) record(block int, e *entry, from, to status) {
 	c.add(to, block, 1)
 	b.times.add(e)
 	s.times.add(e)
-	s.names.addRelations(block, e)
+	if s.names.addRelations(block, e) {
+		s.dependents |= 1 << block
+	}
 	if unsuccessful(e.state) && !s.manyFailures {
 		s.addFailure(e.id)
 	}

@@ -2,6 +2,7 @@ package task
 
 import (
 	"encoding/binary"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/ledger/internal/wire"
@@ -37,6 +38,7 @@ const (
 	nameSession
 	nameParent
 	nameShortID
+	nameDependency
 )
 
 func fingerprintOf(hash uint64) fingerprint { return max(uint32(hash>>32)&^slotBlock, slotBlock+1) }
@@ -84,13 +86,13 @@ func (n *nameTable) addIdentity(block int, e *entry, key *classKey) {
 	}
 }
 
-// addRelations adds a task's agent, session and parent.
-func (n *nameTable) addRelations(block int, e *entry) {
+// addRelations adds a task's agent, session, parent and dependencies.
+func (n *nameTable) addRelations(block int, e *entry) (hasDependencies bool) {
 	if e.agent != "" {
 		n.add(nameAgent.of(e.agent), block)
 	}
 	if e.flags&flagRelated == 0 && e.x == nil {
-		return
+		return false
 	}
 	var v specView
 	r := wire.NewReader(e.spec)
@@ -101,6 +103,10 @@ func (n *nameTable) addRelations(block int, e *entry) {
 	if !v.parent.IsZero() {
 		n.add(nameParent.ofBytes(v.parent[:]), block)
 	}
+	for id := range slices.Chunk(v.after, len(shard.TaskID{})) {
+		n.add(nameDependency.ofBytes(id), block)
+	}
+	return len(v.after) > 0
 }
 
 // slot returns the slot that has a fingerprint, or the empty one where it belongs.

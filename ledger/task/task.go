@@ -63,6 +63,7 @@ type Task struct {
 	InBackoff       bool       // it waits between two attempts, or two tries of a step; see [EndBackoff]
 	Erased          bool
 	Pruned          bool           // [Prune] or [Trim] has deleted payloads
+	SessionGap      bool           // other tasks of its session were evicted; see [MarkSessionGap]
 	Trimmed         *[32]byte      // after [Trim], the fingerprint of the request; read-only
 	Verdict         *ResultVerdict // nil: the result has not been judged; read-only
 

@@ -65,6 +65,7 @@ type Task struct {
 	TaskSpec
 	Evicted      bool            `json:"evicted,omitempty" doc:"Retention or pruning has deleted the input, result and other payloads"`
 	Pruned       bool            `json:"pruned,omitempty" doc:"Payloads were deleted early for lack of disk space: all of them if evicted is set, otherwise a large input, context and step values"`
+	SessionGap   bool            `json:"session_gap,omitempty" doc:"Retention or pruning has deleted other tasks of the session. At least one remaining task of such a session has it"`
 	State        string          `json:"state" schema:"TaskState"`
 	L5           string          `json:"l5_state,omitempty" doc:"The state's name in the Coordination Protocol"`
 	L7           string          `json:"l7_state,omitempty" doc:"The state's name in the Transaction Protocol"`

@@ -73,6 +73,8 @@ const (
 
 	MethodCoveredChildren Method = 136 // the children that a workflow's undo steps cover; needs ledger format 6
 
+	MethodRelatives Method = 137 // the session members and dependents that keep finished tasks
+
 	MethodAgentPage Method = 132 // one page of agents
 
 	MethodReservations    Method = 150 // reservations that match a filter, in the shards a node leads

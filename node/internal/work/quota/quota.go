@@ -69,6 +69,16 @@ func (s *Service) Limits(name string) bool {
 }
 
 // of returns a fleet's own quota, or the default quota if it sets none.
+// StorageIsShort reports whether a fleet has used two thirds of its quota of stored bytes.
+func (s *Service) StorageIsShort(ctx context.Context, name string) bool {
+	most := s.of(name).MaxStoredBytes
+	if most <= 0 {
+		return false
+	}
+	usage, err := s.Usage(ctx, name)
+	return err == nil && usage.StoredBytes >= most-most/3
+}
+
 func (s *Service) of(name string) api.FleetQuota {
 	for _, name := range []string{name, control.EveryFleet} {
 		if f := s.fleets.Of(name); f != nil && f.Quota != (api.FleetQuota{}) {

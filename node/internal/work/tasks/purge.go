@@ -153,3 +153,21 @@ func (b *bulk) refuseUnreported(ctx context.Context, items []*bulkItem) {
 		}
 	}
 }
+
+// sessionOpen reports whether a session has an unfinished task or a failed rollback. It returns
+// true on error.
+func (n *Tasks) sessionOpen(ctx context.Context, fleet, session string) bool {
+	for _, f := range []api.TaskFilter{{RollbackFailed: true}, {States: []string{"submitted", "awaiting_approval", "ready", "assigned", "running", "unknown", "rolling_back"}}} {
+		f.FleetID, f.SessionID, f.Limit = fleet, session, 1
+		for {
+			p, err := n.Tasks(ctx, f)
+			if err != nil || len(p.Tasks) > 0 {
+				return true
+			}
+			if f.Cursor = p.NextCursor; f.Cursor == "" {
+				break
+			}
+		}
+	}
+	return false
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/raftstore"
 )
 
 // MinTaskRetention is the shortest allowed retention of finished tasks. It exceeds the duration of
@@ -27,7 +28,6 @@ const (
 	retentionPage      = 512  // tasks deleted per command
 	retentionSteps     = 8192 // a page ends at the task that reaches this many steps, because deleting them blocks the shard
 	retentionIdlePages = 32   // consecutive pages without a deletion that end a round
-	retentionSessions  = 64   // once a round has looked up this many sessions, it ends after the current page
 )
 
 var finishedStates = []ledger.State{ledger.StateCompleted, ledger.StateFailed, ledger.StateCancelled, ledger.StateTimedOut, ledger.StateRolledBack}
@@ -163,9 +163,16 @@ func (n *Tasks) evictEnded(shard uint32, p *retentionPolicy, now int64, from led
 	if m == nil || keep == 0 {
 		return ledger.TaskID{}
 	}
-	s := &evictions{n: n, policy: p, now: now, open: map[[2]string]bool{}}
+	s := n.newEvictions(p, now)
+	if p.pruning == nil {
+		saved, _ := n.keptPages.LoadAndDelete(shard)
+		pages, _ := saved.(keptPages)
+		s.kept = pages.unexpired(now, keep)
+		defer func() { n.keptPages.Store(shard, s.kept) }()
+	}
 	q := task.Query{Peek: true, After: from, Limit: retentionPage, States: finishedStates}
-	for barren := 0; n.Ctx.Err() == nil && barren < retentionIdlePages && len(s.open) < retentionSessions && !p.pruning.done(); {
+	for barren := 0; n.Ctx.Err() == nil && barren < retentionIdlePages && !p.pruning.done(); {
+		q.After = s.skipKept(q.After)
 		var page task.Page
 		var err error
 		m.View(func(t *task.Tasks) { page, err = t.Scan(q) })
@@ -174,7 +181,9 @@ func (n *Tasks) evictEnded(shard uint32, p *retentionPolicy, now int64, from led
 			return ledger.TaskID{}
 		}
 		limitSteps(&page)
-		cmds := s.of(page.Tasks)
+		kept := keptPage{after: q.After, last: page.Next, scanned: now, unskippable: !page.More}
+		cmds := s.of(s.withoutKept(s.expired(page.Tasks, &kept), &kept))
+		s.remember(kept)
 		if barren++; len(cmds) > 0 {
 			barren = 0
 		}
@@ -207,24 +216,48 @@ type evictions struct {
 	n      *Tasks
 	policy *retentionPolicy
 	now    int64
-	open   map[[2]string]bool // caches whether a {fleet, session} is still active
+
+	diskIsShort  bool
+	quotaIsShort map[string]bool        // by fleet
+	sessions     map[task.Relation]bool // caches resolve
+	unreadable   map[uint32]bool        // shards that have failed in this round
+	kept         keptPages
 }
 
-// of returns the eviction commands for a page of tasks, using the retention of each task's fleet. The ledger
-// checks only that each task finished no later than the newest task being evicted.
-func (s *evictions) of(tasks []task.Task) (cmds []ledger.Command) {
-	var plain, settled []ledger.TaskID
-	var effects, pruned []task.EvictedEffect
-	var before int64
+func (n *Tasks) newEvictions(p *retentionPolicy, now int64) *evictions {
+	return &evictions{n: n, policy: p, now: now, diskIsShort: p.pruning != nil || n.Store.Space().Level >= raftstore.SpaceTight,
+		quotaIsShort: map[string]bool{}, sessions: map[task.Relation]bool{}, unreadable: map[uint32]bool{}}
+}
+
+// expired returns the tasks whose own retention has ended, and that no caller or failed rollback needs. It notes in
+// page when the others must be examined again.
+func (s *evictions) expired(tasks []task.Task, page *keptPage) (expired []*task.Task) {
 	for i := range tasks {
 		t := &tasks[i]
 		keep := s.policy.keep(t)
 		switch {
+		case keep == 0:
+		case t.CompletedMillis >= s.now-keep:
+			page.nextExpiry = shorterPeriod(page.nextExpiry, t.CompletedMillis+keep)
+		case s.policy.ancestors.neededByCallers(t) >= s.now-keep, t.Txn != nil && t.Txn.Stuck:
+			page.unskippable = true
+		default:
+			expired = append(expired, t)
+		}
+	}
+	return expired
+}
+
+// of returns the commands that evict some tasks, after marking the sessions that outlive them. The ledger
+// checks only that each task finished no later than the newest task being evicted.
+func (s *evictions) of(tasks []*task.Task) (cmds []ledger.Command) {
+	var plain, settled []ledger.TaskID
+	var effects, pruned []task.EvictedEffect
+	var evicted []*task.Task
+	var before int64
+	for _, t := range tasks {
+		switch {
 		case s.policy.pruning.done():
-			continue
-		case keep == 0 || t.CompletedMillis >= s.now-keep || s.policy.ancestors.neededByCallers(t) >= s.now-keep:
-			continue
-		case t.Txn != nil && (t.Txn.Stuck || s.undoable(t)):
 			continue
 		case s.policy.pruning != nil && s.n.FormatOf(t.ID.Shard()) >= ledger.Format4:
 			x, ok := withFingerprint(*t)
@@ -247,6 +280,10 @@ func (s *evictions) of(tasks []task.Task) (cmds []ledger.Command) {
 		}
 		before = max(before, t.CompletedMillis+1)
 		s.policy.pruning.count(t)
+		evicted = append(evicted, t)
+	}
+	if !s.markGaps(evicted) {
+		return nil
 	}
 	if len(plain) > 0 {
 		cmds = append(cmds, &task.Evict{BeforeMillis: before, IDs: plain})
@@ -261,48 +298,6 @@ func (s *evictions) of(tasks []task.Task) (cmds []ledger.Command) {
 		cmds = append(cmds, &task.Prune{BeforeMillis: before, Effects: pruned})
 	}
 	return cmds
-}
-
-// undoable reports whether the task's session is still active and may need to roll the task back.
-// It also returns true if the session cannot be read.
-func (s *evictions) undoable(t *task.Task) bool {
-	switch t.State {
-	case ledger.StateCompleted:
-	case ledger.StateFailed, ledger.StateTimedOut, ledger.StateCancelled:
-		if t.Epoch == 0 || t.Spec.Guarantee == ledger.ExactlyOnce { // the ledger treats these as having had no effect
-			return false
-		}
-	default:
-		return false
-	}
-	if !t.Txn.Terms.Rollback.Declared() || t.Spec.Session == "" {
-		return false
-	}
-	name := [2]string{t.Spec.Fleet, t.Spec.Session}
-	open, known := s.open[name]
-	if !known {
-		open = s.n.sessionOpen(s.n.Ctx, t.Spec.Fleet, t.Spec.Session)
-		s.open[name] = open
-	}
-	return open
-}
-
-// sessionOpen reports whether a session has an unfinished task or a failed rollback. It returns
-// true on error.
-func (n *Tasks) sessionOpen(ctx context.Context, fleet, session string) bool {
-	for _, f := range []api.TaskFilter{{RollbackFailed: true}, {States: []string{"submitted", "awaiting_approval", "ready", "assigned", "running", "unknown", "rolling_back"}}} {
-		f.FleetID, f.SessionID, f.Limit = fleet, session, 1
-		for {
-			p, err := n.Tasks(ctx, f)
-			if err != nil || len(p.Tasks) > 0 {
-				return true
-			}
-			if f.Cursor = p.NextCursor; f.Cursor == "" {
-				break
-			}
-		}
-	}
-	return false
 }
 
 // Retentions lists the retention settings of all fleets.

@@ -34,6 +34,7 @@ type Tasks struct {
 	full        fullShards
 	reloaded    chan struct{} // wakes indexLoop
 	expiryFrom  sync.Map      // by shard, the ledger.TaskID after which expireTombstones continues
+	keptPages   sync.Map      // by shard, the keptPages that the next round of retention may skip
 
 	// Declarations holds the options of handlers.
 	Declarations *declaration.Service

@@ -225,6 +225,7 @@ func (n *Tasks) registerHandlers() {
 	route.Handle(n.Router, route.MethodMatchesKey, n.compareLocal)
 	route.Handle(n.Router, route.MethodRetryPlan, n.retryPlanHere)
 	route.Handle(n.Router, route.MethodCoveredChildren, n.coveredChildrenHere)
+	route.Handle(n.Router, route.MethodRelatives, n.relativesHere)
 	route.Handle(n.Router, route.MethodRetention, n.retentionsHere)
 	route.Handle(n.Router, route.MethodRelatedTasks, n.relatedLocal)
 	route.Handle(n.Router, route.MethodFleetRows, n.fleetRowsHere)

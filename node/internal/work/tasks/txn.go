@@ -335,6 +335,7 @@ func renderCheckpoint(s *task.Saved) *api.Checkpoint {
 // adds those fields too.
 func renderTxn(out *api.Task, t *task.Task) {
 	out.RequestDigest, out.Erased = hex.EncodeToString(t.RequestHash[:]), t.Erased
+	out.SessionGap = t.SessionGap
 	out.Pruned, out.DeadLetter = t.Pruned, t.DeadLetter()
 	out.RetriedAt = spec.TimePtr(t.Steps.RetriedMillis)
 	renderSteps(out, &t.Steps)
