@@ -218,7 +218,6 @@ func fullStepCommands(id, parent TaskID, spec Spec) []Command {
 		&RetryForChild{Retry: Retry{ID: id, By: "ann"}},
 		&KeySend{KeyRef: KeyRef{Fleet: "web", Capability: "chat:user", Key: "u7"}, Name: "message", Value: []byte(`1`), IdempotencyKey: "k", By: "ann", StateTTLMillis: 300, Task: task, OwnRun: true},
 		&KeyDelete{KeyRef: KeyRef{Fleet: "web", Capability: "chat:user", Key: "u7"}, By: "ann", Erase: true, AsOf: 300},
-		&task.MarkSessionGap{IDs: []TaskID{NewTaskID(3, 1000, 9)}},
 		&KeysDue{Keys: []KeyHash{{1}}},
 		&LoseLock{ID: id, Since: 3},
 	}
@@ -278,6 +277,7 @@ func fullOutageCommands(id TaskID) []Command {
 		&EndAttempt{Fail: Fail{ID: id, Agent: "w1", Epoch: 7, Error: "503", Retryable: true}, Observed: ObservedFailure, Outage: true, OutageLimit: 300},
 		&SaveSteps{Claim: by, Steps: []NewStep{{Name: "a", Kind: StepValue, Error: "503", Retryable: true, Outage: true}}, Notes: StepNotes{Code: "c0de"}},
 		&control.AgentContact{ID: "w1", Millis: 1_790_000_000_000},
+		&task.MarkSessionGap{IDs: []TaskID{NewTaskID(3, 1000, 9)}},
 		&task.EndBackoff{ID: id, Epoch: 7, By: "ann"},
 		&task.RecordRequests{Claim: by, Requests: []string{"a=1", "b=2"}},
 		&task.LendReservation{ID: id, AsOf: 9, Tasks: []TaskID{id}},

@@ -51,7 +51,7 @@ func TestWaitAndOutputReportDeletedTasks(t *testing.T) {
 		"gap before since":  {[]api.Task{whole, marked}, "--session=b --since=1h", 0, ""},
 		"deleted meanwhile": {[]api.Task{whole, {}, whole}, "--session=b", 1, "1 of the selected tasks were deleted"},
 	} {
-		t.Setenv("QUORATE_SERVER", serveListedTasks(t, tc.tasks...))
+		t.Setenv("QUORATE_API", serveListedTasks(t, tc.tasks...))
 		for command, stdout := range map[string]string{"wait": "2 completed, 0 did not complete\n", "output": "7\n7\n"} {
 			var out, errs strings.Builder
 			exit := run(strings.Fields("task "+command+" "+tc.flag), strings.NewReader(""), &out, &errs)
