@@ -5,6 +5,7 @@ package clustertest_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -154,7 +155,7 @@ func TestOpenSessionYieldsToShortSpace(t *testing.T) {
 			}}
 			nodetest.Run(t, o, func(t *testing.T, c *nodetest.Cluster) {
 				job := batchJob
-				job.Input = fmt.Appendf(nil, "%q", make([]byte, 100))
+				job.Input = fmt.Appendf(nil, "%q", strings.Repeat("x", 400))
 				c.Submit(job)
 				early := finishedTasks(c, 4, job)
 				c.Advance(2 * time.Minute)
