@@ -32,7 +32,7 @@ func serveListedTasks(t *testing.T, tasks ...api.Task) (url string) {
 			}
 		}
 		w.WriteHeader(http.StatusNotFound)
-		_ = json.NewEncoder(w).Encode(map[string]any{"error": api.Errorf(404, 5, "task_not_found", api.RetryNo, "no such task")})
+		_ = json.NewEncoder(w).Encode(api.Errorf(404, 5, "task_not_found", api.RetryNo, "no such task"))
 	}))
 	t.Cleanup(server.Close)
 	return server.URL
