@@ -6,6 +6,9 @@ package execagent
 // The file must not change the task's outcome:
 //   - It is a step, and a step resets the count of failures. An attempt that may be retried therefore stores none.
 //   - The settlement is saved before the upload, and is reported even if the upload fails.
+//
+// A finished task accepts no file. The original is therefore saved too, and an agent that restarts uploads it before it
+// reports the saved settlement.
 
 import (
 	"bytes"
@@ -23,7 +26,7 @@ import (
 )
 
 // maxOriginalWait is how long a settlement waits for the upload of the original, for example while a node restarts.
-const maxOriginalWait = time.Minute
+const maxOriginalWait = time.Hour
 
 // htmlUnescaper reverses the escapes that a node adds to JSON. Its first pair skips an escaped backslash.
 var htmlUnescaper = strings.NewReplacer(`\\`, `\\`, `\u003c`, "<", `\u003e`, ">", `\u0026`, "&", `\u2028`, "\u2028", `\u2029`, "\u2029")
@@ -52,7 +55,8 @@ func (a *Agent) needsOriginal(t *api.Lease, s *api.Settlement, output []byte) bo
 	case api.ExactlyOnce(t.Guarantee): // an effect is reported at once, unless its result has lost bytes to U+FFFD
 		return completed && !utf8.Valid(output)
 	}
-	return FormatResult(s.Result) != string(output)
+	mayHaveLoneSurrogate := bytes.Contains(output, []byte(`\ud`)) || bytes.Contains(output, []byte(`\uD`)) // the node replaces it
+	return mayHaveLoneSurrogate || FormatResult(s.Result) != string(output)
 }
 
 // storeOriginal stores an output of at most MaxResultBytes that its result does not reproduce.
@@ -60,22 +64,49 @@ func (a *Agent) storeOriginal(ctx context.Context, t *api.Lease, s api.Settlemen
 	if stdout.head.over || !a.needsOriginal(t, &s, stdout.head.buf.Bytes()) {
 		return
 	}
+	o := original{TaskID: t.TaskID, Epoch: t.Epoch, Attempt: t.Attempt, Completed: s.Verdict == api.VerdictComplete, Output: stdout.head.buf.Bytes()}
 	if a.spool != nil {
 		s.TaskID = t.TaskID
 		s.Epoch = t.Epoch
+		a.spool.saveOriginal(o)
 		_ = a.spool.Save(client.SavedSettlement{Settlement: s, ExactlyOnce: api.ExactlyOnce(t.Guarantee)}) // the client saves it again, and logs an error
 	}
-	ctx, cancel := a.originalContext(ctx)
-	defer cancel()
-	if err := a.uploadOriginal(ctx, t, s.Verdict == api.VerdictComplete, stdout); err != nil {
+	a.sendOriginal(ctx, o)
+}
+
+// original is an attempt's output that has yet to be uploaded.
+type original struct {
+	TaskID    string
+	Epoch     uint64
+	Attempt   int
+	Completed bool
+	Output    []byte
+}
+
+// sendSavedOriginals uploads the originals of an earlier run. It returns when the cluster has answered, or ctx is done.
+func (a *Agent) sendSavedOriginals(ctx context.Context) {
+	for o := range a.spool.originals() {
 		if ctx.Err() != nil {
-			err = context.Cause(ctx)
+			return
 		}
-		a.cfg.Logger.Warn("cannot store the command's exact output, so `quorate task output` prints its result", "layer", "L1", "task", t.TaskID, "error", err)
+		a.sendOriginal(ctx, o)
 	}
 }
 
-func (a *Agent) uploadOriginal(ctx context.Context, t *api.Lease, completed bool, stdout *spill) error {
+// sendOriginal ignores the end of ctx, which is that of the lease, because a cluster extends its leases after an outage.
+func (a *Agent) sendOriginal(ctx context.Context, o original) {
+	ctx, cancel := a.originalContext(context.WithoutCancel(ctx))
+	defer cancel()
+	if err := a.uploadOriginal(ctx, o); err != nil {
+		if ctx.Err() != nil {
+			err = context.Cause(ctx)
+		}
+		a.cfg.Logger.Warn("cannot store the command's exact output, so `quorate task output` may print its result", "layer", "L1", "task", o.TaskID, "error", err)
+	}
+}
+
+func (a *Agent) uploadOriginal(ctx context.Context, o original) error {
+	t := &api.Lease{TaskID: o.TaskID, Epoch: o.Epoch, Attempt: o.Attempt}
 	task, err := a.cfg.Client.Task(ctx, t.TaskID, 0)
 	if err != nil && transient(err) {
 		return err
@@ -84,17 +115,17 @@ func (a *Agent) uploadOriginal(ctx context.Context, t *api.Lease, completed bool
 		return nil
 	}
 	prefix := FailedOutputPrefix
-	if completed {
+	if o.Completed {
 		prefix = OutputPrefix
 	}
-	if completed && len(task.Gate) == 0 { // a step does not reset the failures of a task with a gate
+	if o.Completed && len(task.Gate) == 0 { // a step does not reset the failures of a task with a gate
 		if err := a.checkStoredResults(ctx, t); err != nil {
 			return err
 		}
 	}
 	name := outputName(prefix, t, 1, task.ForkedFrom != "")
 	upload := api.FileUpload{AgentID: a.cfg.Manifest.AgentID, Epoch: t.Epoch}
-	_, err = a.cfg.Client.PutFile(ctx, t.TaskID, name, upload, bytes.NewReader(stdout.head.buf.Bytes()))
+	_, err = a.cfg.Client.PutFile(ctx, t.TaskID, name, upload, bytes.NewReader(o.Output))
 	return err
 }
 
