@@ -4,7 +4,8 @@ package repo
 // setting that names another ref. While an agent runs, two mechanisms therefore apply to git stash, and only to it:
 //
 //   - Isolation: The agent's PATH and GIT_EXEC_PATH lead to git.sh, which passes git stash to git-stash.sh. That
-//     script runs it with a git directory that has one ref, the stash. Git searches GIT_EXEC_PATH first for hooks,
+//     script runs it with a git directory that has one ref, the stash. git.sh also resolves revisions such as
+//     stash@{0} there. Git searches GIT_EXEC_PATH first for hooks,
 //     aliases and its own subcommands, such as those of --autostash, so these are isolated even in a login shell.
 //   - Refusal: A command that bypasses the scripts reads an invalid value of stash.showStat, and exits before it
 //     does anything. No other command parses that setting. The repository's configuration includes it for this
@@ -45,6 +46,9 @@ func (t *Tree) Isolate(ctx context.Context) error { return t.isolate(ctx, nil) }
 
 // AgentEnv returns env with the variables that lead git stash to the isolated worktree's own stash.
 func (t *Tree) AgentEnv(env []string) []string {
+	if strings.ContainsRune(t.scripts, os.PathListSeparator) { // it cannot be in PATH, so git stash is refused
+		return env
+	}
 	path := t.scripts
 	for _, v := range env {
 		if rest, ok := strings.CutPrefix(v, "PATH="); ok {
@@ -101,8 +105,11 @@ func (r *Repo) configure(ctx context.Context, args ...string) (err error) {
 
 // writeScripts creates a directory with the two scripts, and with links to git's other programs.
 func (t *Tree) writeScripts(ctx context.Context, gitDir string) error {
-	program, lookErr := exec.LookPath("git")
 	execPath, err := t.git(ctx, "--exec-path")
+	program, lookErr := exec.LookPath(filepath.Join(execPath, "git")) // a wrapper in PATH might call the script again
+	if lookErr != nil {
+		program, lookErr = exec.LookPath("git")
+	}
 	if err = errors.Join(lookErr, err, os.MkdirAll(t.scripts, 0o755)); err != nil {
 		return err
 	}

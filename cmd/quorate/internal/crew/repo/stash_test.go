@@ -136,3 +136,12 @@ func TestCrashLeavesNoConfiguration(t *testing.T) {
 		})
 	}
 }
+
+func TestRevisionsNameTheSlotsOwnStash(t *testing.T) {
+	r, tree := claimed(t)
+	sh(t, r.Root, "echo owner > a && git stash -q")
+	asAgent(t, tree, "git rev-parse -q --verify refs/stash || echo none; git show 'stash@{0}:a' 2>/dev/null || echo none", "none\nnone")
+	asAgent(t, tree, "echo one > a; git stash -q; echo two > a; git stash -q; git checkout -q 'stash@{1}' -- a; cat a", "one")
+	asAgent(t, tree, `git restore --source=stash a; cat a; d=$PWD; cd /; git -C "$d" show refs/stash:a`, "two\ntwo")
+	asAgent(t, tree, "git checkout -qb stash; git branch --show-current; git -C '"+r.Root+"' show refs/stash:a", "stash\nowner")
+}
