@@ -144,6 +144,14 @@ func TestOpenSessionYieldsToShortSpace(t *testing.T) {
 			must(f.Write(make([]byte, budget*2/3)))(t)
 			c.ExpectCode("", f.Close())
 		},
+		"step quota": func(t *testing.T, c *nodetest.Cluster) {
+			putQuota(c, "default", api.FleetQuota{MaxStepBytes: 2500})
+			c.Submit(api.TaskSpec{Action: "store", Target: "file"})
+			c.ExpectCode("", nodetest.Err(c.Admin.Register(t.Context(), nodetest.Manifest("storer", 0, "store:file"))))
+			l := c.Nodes[0].MustLease("storer")
+			upload := api.FileUpload{AgentID: "storer", Epoch: l.Epoch}
+			c.ExpectCode("", nodetest.Err(c.Admin.PutFile(t.Context(), l.TaskID, "data", upload, strings.NewReader(strings.Repeat("x", 1800)))))
+		},
 		"quota": func(t *testing.T, c *nodetest.Cluster) {
 			putQuota(c, "default", api.FleetQuota{MaxStoredBytes: 2500})
 		},

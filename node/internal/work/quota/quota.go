@@ -68,17 +68,18 @@ func (s *Service) Limits(name string) bool {
 	return q != api.FleetQuota{MaxStepBytes: q.MaxStepBytes}
 }
 
-// of returns a fleet's own quota, or the default quota if it sets none.
-// StorageIsShort reports whether a fleet has used two thirds of its quota of stored bytes.
+// StorageIsShort reports whether a fleet has used two thirds of its quota of stored bytes or of step bytes.
 func (s *Service) StorageIsShort(ctx context.Context, name string) bool {
-	most := s.of(name).MaxStoredBytes
-	if most <= 0 {
+	q := s.of(name)
+	if q.MaxStoredBytes <= 0 && q.MaxStepBytes <= 0 {
 		return false
 	}
+	isShort := func(used, most int64) bool { return most > 0 && used >= most-most/3 }
 	usage, err := s.Usage(ctx, name)
-	return err == nil && usage.StoredBytes >= most-most/3
+	return err == nil && (isShort(usage.StoredBytes, q.MaxStoredBytes) || isShort(usage.StepBytes, q.MaxStepBytes))
 }
 
+// of returns a fleet's own quota, or the default quota if it sets none.
 func (s *Service) of(name string) api.FleetQuota {
 	for _, name := range []string{name, control.EveryFleet} {
 		if f := s.fleets.Of(name); f != nil && f.Quota != (api.FleetQuota{}) {
