@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -107,6 +108,7 @@ func largeOutputOf(t *api.Task) (large execagent.LargeOutput) {
 type outputFile struct {
 	name    string // empty if there is none
 	earlier bool   // it belongs to an earlier attempt
+	margins bool   // it has only the white space around the result
 }
 
 // unlistedOutput finds the exact output of a task's last attempt. If there is none, and the task has failed without a
@@ -125,6 +127,8 @@ func unlistedOutput(ctx context.Context, cl *client.Client, t *api.Task) (file o
 		case t.ForkedFrom != "" && s.At.Before(t.CreatedAt): // the output of the original task
 		case strings.HasPrefix(s.Name, execagent.OutputPrefix+lastAttempt), strings.HasPrefix(s.Name, execagent.FailedOutputPrefix+lastAttempt):
 			return outputFile{name: s.Name}, err
+		case strings.HasPrefix(s.Name, execagent.MarginsPrefix+lastAttempt):
+			return outputFile{name: s.Name, margins: true}, err
 		case lacksResult && strings.HasPrefix(s.Name, execagent.FailedOutputPrefix):
 			file = outputFile{name: s.Name, earlier: true}
 		}
@@ -142,17 +146,30 @@ func printOutput(ctx context.Context, w io.Writer, cl *client.Client, t *api.Tas
 	case len(large.Files) > 0:
 		return printFiles(ctx, w, cl, t.TaskID, large.Files...)
 	}
-	var output strings.Builder
-	if file.name == "" {
-		output.WriteString(execagent.FormatResult(t.Result))
-	} else if err := printFiles(ctx, &output, cl, t.TaskID, file.name); err != nil {
+	output, err := smallOutput(ctx, cl, t, file)
+	if err != nil {
 		return err
 	}
-	if isTerminal(w) && output.Len() > 0 {
-		return say(w, "%s\n", display.Lines(strings.TrimSuffix(output.String(), "\n")))
+	if isTerminal(w) && output != "" {
+		return say(w, "%s\n", display.Lines(strings.TrimSuffix(output, "\n")))
 	}
-	_, err := io.WriteString(w, output.String())
+	_, err = io.WriteString(w, output)
 	return err
+}
+
+// smallOutput returns an output that is within the limit of a result.
+func smallOutput(ctx context.Context, cl *client.Client, t *api.Task, file outputFile) (string, error) {
+	if file.name == "" {
+		return execagent.FormatResult(t.Result), nil
+	}
+	var content bytes.Buffer
+	if err := printFiles(ctx, &content, cl, t.TaskID, file.name); err != nil {
+		return "", err
+	}
+	if file.margins {
+		return execagent.AddMargins(t.Result, content.Bytes())
+	}
+	return content.String(), nil
 }
 
 func printFiles(ctx context.Context, w io.Writer, cl *client.Client, id string, names ...string) error {

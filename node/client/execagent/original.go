@@ -55,8 +55,12 @@ func (a *Agent) needsOriginal(t *api.Lease, s *api.Settlement, output []byte) bo
 	case api.ExactlyOnce(t.Guarantee): // an effect is reported at once, unless its result has lost bytes to U+FFFD
 		return completed && !utf8.Valid(output)
 	}
-	mayHaveLoneSurrogate := bytes.Contains(output, []byte(`\ud`)) || bytes.Contains(output, []byte(`\uD`)) // the node replaces it
-	return mayHaveLoneSurrogate || FormatResult(s.Result) != string(output)
+	return mayHaveLoneSurrogate(output) || FormatResult(s.Result) != string(output)
+}
+
+// mayHaveLoneSurrogate reports whether the node might replace an escape in a result.
+func mayHaveLoneSurrogate(output []byte) bool {
+	return bytes.Contains(output, []byte(`\ud`)) || bytes.Contains(output, []byte(`\uD`))
 }
 
 // storeOriginal stores an output of at most MaxResultBytes that its result does not reproduce.
@@ -65,6 +69,10 @@ func (a *Agent) storeOriginal(ctx context.Context, t *api.Lease, s api.Settlemen
 		return
 	}
 	o := original{TaskID: t.TaskID, Epoch: t.Epoch, Attempt: t.Attempt, Completed: s.Verdict == api.VerdictComplete, Output: stdout.head.buf.Bytes()}
+	if margins, ok := marginsOf(o.Output, s.Result); ok && o.Completed {
+		o.Output = margins
+		o.IsMargins = true
+	}
 	if a.spool != nil {
 		s.TaskID = t.TaskID
 		s.Epoch = t.Epoch
@@ -80,6 +88,7 @@ type original struct {
 	Epoch     uint64
 	Attempt   int
 	Completed bool
+	IsMargins bool // Output is in the format of [MarginsPrefix]
 	Output    []byte
 }
 
@@ -115,7 +124,10 @@ func (a *Agent) uploadOriginal(ctx context.Context, o original) error {
 		return nil
 	}
 	prefix := FailedOutputPrefix
-	if o.Completed {
+	switch {
+	case o.IsMargins:
+		prefix = MarginsPrefix
+	case o.Completed:
 		prefix = OutputPrefix
 	}
 	if o.Completed && len(task.Gate) == 0 { // a step does not reset the failures of a task with a gate
