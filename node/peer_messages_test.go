@@ -55,6 +55,7 @@ var methodNames = map[route.Method]string{
 	route.MethodLastLoss:        "last_loss",
 	route.MethodScheduleCursors: "schedule_cursors",
 
+	route.MethodPrompts:   "prompts",
 	route.MethodRelatives: "relatives",
 
 	route.MethodDelegate: "delegate", route.MethodLinkLeases: "link_leases", route.MethodLinkStates: "link_states", route.MethodLinkCounts: "link_counts",
