@@ -2,20 +2,20 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 )
 
 // serveListedTasks lists all tasks, but reads only those that have a result.
 func serveListedTasks(t *testing.T, tasks ...api.Task) (url string) {
 	for i := range tasks {
-		tasks[i].TaskID = ledger.NewTaskID(1, 1000, uint64(i)).String()
+		tasks[i].TaskID = fmt.Sprintf("t000g38mqgrbq0gfect17jv%d7lg", i)
 		tasks[i].State = "completed"
 		tasks[i].CompletedAt = new(time.Now())
 	}
