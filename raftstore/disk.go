@@ -34,6 +34,7 @@ type disk struct {
 	accept   bool     // see acceptFile
 	salvaged error    // see Store.Salvaged
 	restored []string // see Store.RestoredFiles
+	missing  []string // the tables that a survivor's state lacks
 	fatal    func(error)
 }
 

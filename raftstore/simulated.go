@@ -146,8 +146,8 @@ func (s *Survivor) checkState(shard uint32) error {
 	if err := s.openState(); err != nil {
 		return err
 	}
-	if len(s.missing) > 0 {
-		return fmt.Errorf("the state lacks the tables %v", s.missing)
+	if len(s.d.missing) > 0 {
+		return fmt.Errorf("the state lacks the tables %v", s.d.missing)
 	}
 	l, err := s.log(shard)
 	if err != nil {

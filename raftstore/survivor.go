@@ -22,8 +22,6 @@ type Survivor struct {
 
 	stateDamage, logDamage error // only a SurvivorSet keeps a damaged directory open
 	gap                    error // the part of logDamage that precedes readable records
-
-	missing []string // tables of the state
 }
 
 // SurvivorShard describes one shard of a survivor. Entries up to Commit are known to be committed.
@@ -72,7 +70,7 @@ func (s *Survivor) openState() error {
 	if err != nil {
 		return err
 	}
-	s.missing = missing
+	d.missing = missing
 	db, opts, err := openReadOnly(withEmptyTables{d.fs, missing}, dir)
 	if err != nil {
 		return err

@@ -22,10 +22,10 @@ class _HasClients:
     _route: Route
 
     @overload
-    def http_client(self, package: None = None, /, **options: Any) -> "httpx.Client": ...
+    def http_client(self, package: None = None, **options: Any) -> "httpx.Client": ...
     @overload
-    def http_client(self, package: ModuleType, /, **options: Any) -> Any: ...
-    def http_client(self, package: ModuleType | None = None, /, **options: Any) -> Any:
+    def http_client(self, package: ModuleType, **options: Any) -> Any: ...
+    def http_client(self, package: ModuleType | None = None, **options: Any) -> Any:
         """Returns an HTTP client that adds the task key, trusts the cluster's CA and fails over to other nodes.
 
         `package` is the module httpx or httpx2, whichever the model's client needs. The default is the one that the program
@@ -35,10 +35,10 @@ class _HasClients:
         return _proxy_httpx.client(self._route, package, options)
 
     @overload
-    def async_http_client(self, package: None = None, /, **options: Any) -> "httpx.AsyncClient": ...
+    def async_http_client(self, package: None = None, **options: Any) -> "httpx.AsyncClient": ...
     @overload
-    def async_http_client(self, package: ModuleType, /, **options: Any) -> Any: ...
-    def async_http_client(self, package: ModuleType | None = None, /, **options: Any) -> Any:
+    def async_http_client(self, package: ModuleType, **options: Any) -> Any: ...
+    def async_http_client(self, package: ModuleType | None = None, **options: Any) -> Any:
         """Like `http_client`, for async model clients and for MCP clients. Any event loop may use it."""
         return _proxy_httpx.async_client(self._route, package, options)
 
