@@ -39,9 +39,9 @@ var rulesBySentence = map[string]string{
 	"The submit, approvals, the lease (before the agent may start) and the completion.": "delivery/durable_submit delivery/durable_approval delivery/durable_lease delivery/durable_completion",
 	"How an attempt ends lists what each level does after each kind of failure.":        noPromise,
 
-	"A key deduplicates until its retention ends, by default 24 hours after an ordinary task finishes.": "delivery/key retention/ordinary_key retention/effect_key",
-	"If a request times out or its result is otherwise unknown, repeat it with the same key.":           "delivery/key",
-	"Reusing a key for a different request fails with idempotency_key_reused.":                          "delivery/key_reused",
+	"A key deduplicates until its retention ends, by default 24 hours after its task and session finish.": "delivery/key retention/ordinary_key retention/effect_key",
+	"If a request times out or its result is unknown, repeat it with the same key.":                       "delivery/key",
+	"Reusing a key for a different request fails with idempotency_key_reused.":                            "delivery/key_reused",
 
 	`An exactly_once attempt that fails without reporting "not done" makes its task unknown.`: "delivery/happened delivery/resolution promise/once",
 	"The task leaves that state in one of these ways:":                                        "delivery/inconclusive delivery/partial",
