@@ -93,6 +93,7 @@ func configString(s string) string {
 
 // configure changes the repository's configuration. Git does not wait for another process's lock on it.
 func (r *Repo) configure(ctx context.Context, args ...string) (err error) {
+	ctx = context.WithoutCancel(ctx) // a killed git would leave its lock
 	defer r.lockWorktrees()()
 	for range configTries {
 		if _, err = r.git(ctx, append([]string{"config", "--local"}, args...)...); err == nil {
@@ -177,6 +178,7 @@ func isolated(gitDir string) bool {
 
 // EndIsolation ends the effect of Isolate or Claim, and saves the worktree if it is claimed.
 func (t *Tree) EndIsolation(ctx context.Context) error {
+	ctx = context.WithoutCancel(ctx)
 	gitDir := t.gitDir(ctx)
 	if gitDir == "" || !isolated(gitDir) {
 		return nil
@@ -195,6 +197,7 @@ func (t *Tree) rejoin(ctx context.Context, gitDir string) error {
 	}
 	dir := filepath.Join(gitDir, git.StashDir)
 	if _, err := os.Lstat(dir); err != nil {
+		t.repo.removeInclude(ctx, gitDir)
 		return nil
 	}
 	if err := os.RemoveAll(filepath.Join(gitDir, git.StashRefusal)); err != nil {
@@ -207,7 +210,13 @@ func (t *Tree) rejoin(ctx context.Context, gitDir string) error {
 
 // removeInclude deletes a worktree's section from the configuration. One that remains affects no other worktree.
 func (r *Repo) removeInclude(ctx context.Context, gitDir string) {
-	if _, err := r.git(ctx, "config", "--local", includeSection(gitDir)+".path"); err == nil {
+	ctx = context.WithoutCancel(ctx) // a stopping crew must clean up too
+	if r.hasInclude(ctx, gitDir) {
 		_ = r.configure(ctx, "--remove-section", includeSection(gitDir))
 	}
+}
+
+func (r *Repo) hasInclude(ctx context.Context, gitDir string) bool {
+	_, err := r.git(ctx, "config", "--local", includeSection(gitDir)+".path")
+	return err == nil
 }

@@ -126,6 +126,11 @@ func TestCrashLeavesNoConfiguration(t *testing.T) {
 			endTurn(t, tree)
 			must(t, tree.Isolate(t.Context()))
 		},
+		"interrupted isolation": func(t *testing.T, tree *Tree) {
+			endTurn(t, tree)
+			must(t, tree.Isolate(t.Context()))
+			sh(t, tree.Dir, `rm -r "$(git rev-parse --git-dir)/quorate-stash"`)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, tree := claimed(t)

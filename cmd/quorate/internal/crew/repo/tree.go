@@ -103,13 +103,14 @@ func (r *Repo) Recover(ctx context.Context, dir string) error {
 }
 
 // reviewedIn reports whether the worktree at dir is isolated without a claim, as it is during a review.
+// An interruption may have left only its section of the configuration.
 func (r *Repo) reviewedIn(ctx context.Context, dir string) bool {
 	t := &Tree{Dir: dir, repo: r}
 	if _, err := t.readClaim(); err == nil {
 		return false
 	}
 	gitDir := t.gitDir(ctx)
-	return gitDir != "" && isolated(gitDir)
+	return gitDir != "" && (isolated(gitDir) || r.hasInclude(ctx, gitDir))
 }
 
 func (t *Tree) git(ctx context.Context, args ...string) (string, error) {
