@@ -99,7 +99,7 @@ func (r *Repo) configure(ctx context.Context, args ...string) (err error) {
 		if _, err = r.git(ctx, append([]string{"config", "--local"}, args...)...); err == nil {
 			break
 		}
-		time.Sleep(configRetry)
+		time.Sleep(configRetry) // git offers no way to wait for its lock file
 	}
 	return err
 }
