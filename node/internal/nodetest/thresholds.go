@@ -54,15 +54,19 @@ var thresholds = []threshold{
 	{name: "forwardedBytes", values: []int{1, 512}},
 }
 
+// maxLogSegmentBytes replaces the default size of a log file. The simulated disk copies a whole file at each sync and
+// at each durability check, so larger files only make a seed slower.
+const maxLogSegmentBytes = 256 << 10
+
 // drawThresholds returns a node's thresholds for a seed. Every fourth seed keeps the defaults. In the others, each
 // threshold of each node is lowered with a probability of two thirds.
 func drawThresholds(seed uint64, nodeID string) testhook.Thresholds {
+	drawn := testhook.Thresholds{"LogSegmentBytes": maxLogSegmentBytes}
 	if seed%4 == 0 {
-		return nil
+		return drawn
 	}
 	ofCluster := rand.New(rand.NewPCG(seed, 1<<32))
 	ofNode := rand.New(rand.NewPCG(seed, uint64(crc32.ChecksumIEEE([]byte(nodeID)))))
-	drawn := testhook.Thresholds{}
 	for _, t := range thresholds {
 		rng := ofNode
 		if t.replicated {
