@@ -22,7 +22,7 @@ if [ -n "$(path --shared-index-path)" ]; then # git would look for the shared pa
 fi
 own() (
 	unset GIT_COMMON_DIR
-	export GIT_DIR="${scripts%/*}" GIT_WORK_TREE="$top" GIT_INDEX_FILE="$index"
+	export GIT_DIR="$stash_dir" GIT_WORK_TREE="$top" GIT_INDEX_FILE="$index"
 	exec "$git" "$@"
 )
 

@@ -16,7 +16,7 @@ resolve() {
 	*) return ;;
 	esac
 	(cd "$dir" && [ ! -e "$arg" ] && [ "$("$git" rev-parse --absolute-git-dir 2>/dev/null)" -ef "$slot" ]) || return
-	if ! commit=$("$git" --git-dir="${scripts%/*}" rev-parse -q --verify "$name" 2>/dev/null); then
+	if ! commit=$("$git" --git-dir="$stash_dir" rev-parse -q --verify "$name" 2>/dev/null); then
 		"$git" --git-dir="$slot" show-ref -q --verify refs/stash || return # the name may be a branch's
 		commit=$pin-has-no-such-entry
 	fi

@@ -46,9 +46,6 @@ func (t *Tree) Isolate(ctx context.Context) error { return t.isolate(ctx, nil) }
 
 // AgentEnv returns env with the variables that lead git stash to the isolated worktree's own stash.
 func (t *Tree) AgentEnv(env []string) []string {
-	if strings.ContainsRune(t.scripts, os.PathListSeparator) { // it cannot be in PATH, so git stash is refused
-		return env
-	}
 	path := t.scripts
 	for _, v := range env {
 		if rest, ok := strings.CutPrefix(v, "PATH="); ok {
@@ -68,7 +65,10 @@ func (t *Tree) isolate(ctx context.Context, stash []Stash) error {
 		return err
 	}
 	dir := filepath.Join(gitDir, git.StashDir)
-	t.scripts = filepath.Join(dir, "bin")
+	var err error
+	if t.scripts, err = createScriptsDir(dir); err != nil {
+		return err
+	}
 	if err := errors.Join(t.writeScripts(ctx, gitDir), t.createStash(ctx, dir, stash)); err != nil {
 		return err
 	}
@@ -104,18 +104,19 @@ func (r *Repo) configure(ctx context.Context, args ...string) (err error) {
 	return err
 }
 
-// writeScripts creates a directory with the two scripts, and with links to git's other programs.
+// writeScripts fills t.scripts with the two scripts, and with links to git's other programs.
 func (t *Tree) writeScripts(ctx context.Context, gitDir string) error {
 	execPath, err := t.git(ctx, "--exec-path")
 	program, lookErr := exec.LookPath(filepath.Join(execPath, "git")) // a wrapper in PATH might call the script again
 	if lookErr != nil {
 		program, lookErr = exec.LookPath("git")
 	}
-	if err = errors.Join(lookErr, err, os.MkdirAll(t.scripts, 0o755)); err != nil {
+	if err = errors.Join(lookErr, err); err != nil {
 		return err
 	}
 	header := "#!/bin/sh\n"
-	for _, v := range [][2]string{{"git", program}, {"scripts", t.scripts}, {"slot", gitDir}, {"pin", pinRef(gitDir)}} {
+	stashDir := filepath.Join(gitDir, git.StashDir)
+	for _, v := range [][2]string{{"git", program}, {"scripts", t.scripts}, {"slot", gitDir}, {"stash_dir", stashDir}, {"pin", pinRef(gitDir)}} {
 		header += v[0] + "='" + strings.ReplaceAll(v[1], "'", `'\''`) + "'\n"
 	}
 	scripts := map[string]string{"git": gitScript, "git-quorate-stash": stashScript}
@@ -205,6 +206,7 @@ func (t *Tree) rejoin(ctx context.Context, gitDir string) error {
 	}
 	t.repo.removeInclude(ctx, gitDir)
 	_, _ = t.repo.git(ctx, "update-ref", "-d", pinRef(gitDir)) // the next turn tries again
+	removeScriptsAlias(dir)
 	return os.RemoveAll(dir)
 }
 

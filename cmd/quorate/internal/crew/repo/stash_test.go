@@ -150,3 +150,50 @@ func TestRevisionsNameTheSlotsOwnStash(t *testing.T) {
 	asAgent(t, tree, `git restore --source=stash a; cat a; d=$PWD; cd /; git -C "$d" show refs/stash:a`, "two\ntwo")
 	asAgent(t, tree, "git checkout -qb stash; git branch --show-current; git -C '"+r.Root+"' show refs/stash:a", "stash\nowner")
 }
+
+func TestStashWorksBelowAPathWithAColon(t *testing.T) {
+	for name, end := range map[string]func(*testing.T, *Tree){
+		"saved":    endTurn,
+		"crashed":  func(*testing.T, *Tree) {},
+		"rebooted": func(t *testing.T, tree *Tree) { sh(t, tree.Dir, `rm -r "$TMPDIR"/*`) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			source, _ := claimed(t)
+			root := filepath.Join(t.TempDir(), "c:d")
+			sh(t, source.Root, "git clone -q -c user.name=test -c user.email=test@localhost . "+root)
+			sh(t, root, "echo owner > a && git stash -q")
+			r, err := Open(t.Context(), root, "")
+			must(t, err)
+			tree := secondSlot(t, r)
+			t.Setenv("TMPDIR", t.TempDir())
+			startTurn(t, tree, "t1")
+			asAgent(t, tree, "echo mine > a; git stash -q; git show stash:a; PATH=$LOGIN; git -c alias.save=stash save list | wc -l | xargs", "mine\n1")
+			expect(t, root, `ls -ld "$TMPDIR"/* | cut -c1-10`, "drwx------")
+			end(t, tree)
+			tree.Unlock()
+			must(t, r.Recover(t.Context(), filepath.Dir(tree.Dir)))
+			expect(t, root, `ls "$TMPDIR"; git show stash:a`, "owner")
+			startTurn(t, tree, "t1")
+			asAgent(t, tree, "git stash pop >&2; cat a", "mine")
+		})
+	}
+}
+
+func TestUsersGitWrapperDoesNotLoop(t *testing.T) {
+	_, tree := claimed(t)
+	endTurn(t, tree)
+	// The wrapper runs the first other git in PATH. It fails if it is called again, so that a loop ends.
+	const wrapper = `#!/bin/sh
+[ -z "$WRAPPED" ] || { echo "the wrapper was called again" >&2; exit 1; }
+export WRAPPED=1
+IFS=:
+for dir in $PATH; do
+	if [ -x "$dir/git" ] && ! [ "$dir/git" -ef "$0" ]; then exec "$dir/git" "$@"; fi
+done
+`
+	dir := t.TempDir()
+	must(t, os.WriteFile(filepath.Join(dir, "git"), []byte(wrapper), 0o755))
+	t.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))
+	startTurn(t, tree, "t1")
+	asAgent(t, tree, "echo mine > a; git status -s; git stash -q; $GIT stash pop >&2; cat a", "M a\nmine")
+}
