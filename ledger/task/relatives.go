@@ -205,3 +205,28 @@ func (f *relativeFinder) match(k int, e *entry) {
 		f.Relatives[k] = e.id
 	}
 }
+
+// endingRemoteDependent is set in the ending byte of the row of a task that has flagRemoteDependent.
+const endingRemoteDependent = 0x10
+
+// markRemoteDependent sets [Task].RemoteDependent. While a shard cannot be searched, retention needs the mark
+// to tell which tasks may have a dependent there.
+func (t *Tasks) markRemoteDependent(c *Watch) {
+	if t.journal.Rules >= shard.Format8 && c.Dependent.Shard() != t.shard {
+		t.setStoredFlag(c.ID, flagRemoteDependent)
+	}
+}
+
+// setStoredFlag sets one of storedFlags, and reports whether the task exists and did not have it.
+func (t *Tasks) setStoredFlag(id shard.TaskID, flag entryFlags) bool {
+	i, e := t.find(id)
+	if e == nil || e.flags&flag != 0 {
+		return false
+	}
+	if i == 0 { // reload from the checkpoint
+		i, e = t.keep(e)
+	}
+	e.flags |= flag
+	t.touch(i, e)
+	return true
+}

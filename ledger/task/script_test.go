@@ -145,6 +145,8 @@ func (s *script) command(name string) shard.Command {
 		return &EvictSettled{BeforeMillis: s.Num("before", s.Now+1), IDs: []shard.TaskID{id}}
 	case "evict":
 		return &Evict{BeforeMillis: s.Num("before", s.Now+1), IDs: []shard.TaskID{id}}
+	case "mark-session-gap":
+		return &MarkSessionGap{IDs: slices.Repeat(s.ids(s.Text("ids", "")), int(s.Num("times", 1)))}
 	case "erase":
 		return &Erase{ID: id, By: s.Text("by", ""), Reason: s.Text("reason", "")}
 	case "clock-step":
@@ -213,6 +215,9 @@ func (s *script) run(t *testing.T, cmd string) string {
 			return fmt.Sprintf("found=%v err=%v\n", ok, err)
 		}
 		return s.task(&v)
+	case "marks":
+		v, _, err := s.tasks.Task(s.id())
+		return fmt.Sprintf("session-gap=%v remote-dependent=%v err=%v\n", v.SessionGap, v.RemoteDependent, err)
 	case "list":
 		return s.list()
 	case "live":

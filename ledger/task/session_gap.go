@@ -21,16 +21,9 @@ func (t *Tasks) markSessionGap(c *MarkSessionGap) shard.Outcome {
 	}
 	n := 0
 	for _, id := range c.IDs {
-		i, e := t.find(id)
-		if e == nil || e.flags&flagSessionGap != 0 {
-			continue
+		if t.setStoredFlag(id, flagSessionGap) {
+			n++
 		}
-		if i == 0 { // reload from the checkpoint
-			i, e = t.keep(e)
-		}
-		e.flags |= flagSessionGap
-		t.touch(i, e)
-		n++
 	}
 	if n == 0 {
 		return shard.Outcome{Replayed: true}

@@ -276,7 +276,8 @@ func checkRowKey(key []byte) error {
 // Version 4, also since format 3, is for a task with a stepSet. It appends the Txn, a flag for the three
 // payloadRefs, those if the flag is set, and the stepSet.
 // Since format 3, a row of any version ends with a [ResultVerdict] if its ending has the bit endingJudged.
-// Since format 7, a storedCause follows if it has the bit endingCaused. Since format 8, it may have endingSessionGap.
+// Since format 7, a storedCause follows if it has the bit endingCaused. Since format 8, it may have endingSessionGap
+// and endingRemoteDependent.
 const (
 	prefixOpen   = 'o'
 	prefixEnded  = 'e'
@@ -355,6 +356,9 @@ func (e *entry) appendRow(dst []byte) []byte {
 	}
 	if e.flags&flagSessionGap != 0 {
 		dst[len(dst)-1] |= endingSessionGap
+	}
+	if e.flags&flagRemoteDependent != 0 {
+		dst[len(dst)-1] |= endingRemoteDependent
 	}
 	switch {
 	case e.key == [16]byte{}:
@@ -453,7 +457,11 @@ func (w *row) decode(id shard.TaskID, b []byte) error {
 	}
 	if e.ended&endingSessionGap != 0 {
 		e.ended &^= endingSessionGap
-		e.flags = flagSessionGap
+		e.flags |= flagSessionGap
+	}
+	if e.ended&endingRemoteDependent != 0 {
+		e.ended &^= endingRemoteDependent
+		e.flags |= flagRemoteDependent
 	}
 	if e.state == 0 || e.state >= shard.State(shard.NumStates) || e.ended >= endingEnd {
 		r.Fail("unknown task state")
@@ -478,7 +486,7 @@ func (w *row) decode(id shard.TaskID, b []byte) error {
 func (w *row) view(n *names) *entry {
 	e := &w.e
 	e.class, e.agent = n.class(w.v.fleet, w.v.action, w.v.target), n.Intern(w.agent)
-	e.flags = e.flags&flagSessionGap | flagKeyRow | w.v.related()
+	e.flags = e.flags&storedFlags | flagKeyRow | w.v.related()
 	return e
 }
 
@@ -509,7 +517,8 @@ func (e *entry) task(s Spec) Task {
 		Result: e.result, Error: e.err, CreatedMillis: e.created, UpdatedMillis: e.updated, CompletedMillis: e.completed,
 		NotBeforeMillis: e.notBefore, ReadyMillis: e.ready, Txn: e.x.copy(), Steps: e.steps.summary(), Erased: e.ended == endErased, Verdict: e.verdict,
 		Pruned: e.ended == endPruned || e.trimmed() != nil, Trimmed: e.trimmed(), InBackoff: e.inBackoff(),
-		Cause: e.currentCause().String(), SpentLimit: e.spentLimit(), SessionGap: e.flags&flagSessionGap != 0}
+		Cause: e.currentCause().String(), SpentLimit: e.spentLimit(), SessionGap: e.flags&flagSessionGap != 0,
+		RemoteDependent: e.flags&flagRemoteDependent != 0}
 }
 
 // appendMeta appends a task shard's checkpoint metadata: versions (see ledger/shard/format.go), shard, ledger

@@ -200,7 +200,7 @@ func (t *Tasks) peekEntry(id shard.TaskID) (*entry, error) {
 	e := new(w.e)
 	e.class = &class{fleet: string(w.v.fleet), action: string(w.v.action), target: string(w.v.target)}
 	e.agent, e.err, e.result = string(w.agent), string(w.err), nilIfEmpty(e.result)
-	e.flags = e.flags&flagSessionGap | w.v.related()
+	e.flags = e.flags&storedFlags | w.v.related()
 	t.lazyFloor.raise(e)
 	return e, nil
 }

@@ -31,8 +31,8 @@ type entry struct {
 	guarantee  shard.Guarantee
 	ended      ending
 	cause      storedCause
-	flags      entryFlags
 	summarized status // as counted in Tasks.summaries
+	flags      entryFlags
 	listed     uint32 // Tasks.freeze: dirty; Tasks.freeze-1: frozen but not encoded; 0: clean
 	waiting    uint32 // bytes counted in Tasks.waiting; 0: not counted
 	counted    int64  // bytes counted in Tasks.stored
@@ -54,17 +54,20 @@ const (
 	endingEnd
 )
 
-type entryFlags uint8
+type entryFlags uint16
 
 const (
-	flagOpenRow    entryFlags = 1 << iota // has a prefixOpen row, checkpointed or frozen
-	flagEndedRow                          // has a prefixEnded row
-	flagKeyRow                            // has an idempotency key row
-	flagUnused                            // the slot is free
-	flagEvicted                           // hidden; the next checkpoint deletes its rows
-	flagRelated                           // the spec has a session or a parent
-	flagPacked                            // spec and result share an allocation with other tasks
-	flagSessionGap                        // see MarkSessionGap; the only flag that is stored
+	flagOpenRow         entryFlags = 1 << iota // has a prefixOpen row, checkpointed or frozen
+	flagEndedRow                               // has a prefixEnded row
+	flagKeyRow                                 // has an idempotency key row
+	flagUnused                                 // the slot is free
+	flagEvicted                                // hidden; the next checkpoint deletes its rows
+	flagRelated                                // the spec has a session or a parent
+	flagPacked                                 // spec and result share an allocation with other tasks
+	flagSessionGap                             // see MarkSessionGap
+	flagRemoteDependent                        // see Task.RemoteDependent
+
+	storedFlags = flagSessionGap | flagRemoteDependent // these are part of the task's row
 )
 
 const (

@@ -64,6 +64,7 @@ type Task struct {
 	Erased          bool
 	Pruned          bool           // [Prune] or [Trim] has deleted payloads
 	SessionGap      bool           // other tasks of its session were evicted; see [MarkSessionGap]
+	RemoteDependent bool           // a task on another shard has waited for it; since format 8
 	Trimmed         *[32]byte      // after [Trim], the fingerprint of the request; read-only
 	Verdict         *ResultVerdict // nil: the result has not been judged; read-only
 

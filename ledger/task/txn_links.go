@@ -89,6 +89,7 @@ func (t *Tasks) watch(c *Watch) shard.Outcome {
 	if c.ID.Shard() != t.shard {
 		return shard.Outcome{Code: shard.Invalid, ID: c.ID, Detail: "the task ID belongs to another shard"}
 	}
+	t.markRemoteDependent(c)
 	if state, over := t.watchLocal(c.ID, c.Dependent); over {
 		t.notifyDependent(c.Dependent, c.ID, state)
 	}

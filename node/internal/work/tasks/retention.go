@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -163,7 +164,7 @@ func (n *Tasks) evictEnded(shard uint32, p *retentionPolicy, now int64, from led
 	if m == nil || keep == 0 {
 		return ledger.TaskID{}
 	}
-	s := n.newEvictions(p, now)
+	s := n.newEvictions(shard, p, now)
 	if p.pruning == nil {
 		saved, _ := n.keptPages.LoadAndDelete(shard)
 		pages, _ := saved.(keptPages)
@@ -197,6 +198,9 @@ func (n *Tasks) evictEnded(shard uint32, p *retentionPolicy, now int64, from led
 		if q.After = page.Next; !page.More || page.Next.Millis() >= now-keep {
 			return ledger.TaskID{}
 		}
+		if s.beforeFormat8 && len(s.sessions) >= maxListedSessions {
+			break
+		}
 	}
 	return q.After
 }
@@ -217,16 +221,18 @@ type evictions struct {
 	policy *retentionPolicy
 	now    int64
 
-	diskIsShort  bool
-	quotaIsShort map[string]bool        // by fleet
-	sessions     map[task.Relation]bool // caches resolve
-	unreadable   map[uint32]bool        // shards that have failed in this round
-	kept         keptPages
+	beforeFormat8 bool
+	diskIsShort   bool
+	quotaIsShort  map[string]bool        // by fleet
+	sessions      map[task.Relation]bool // caches resolve
+	unreadable    map[uint32]bool        // shards that have failed in this round
+	kept          keptPages
 }
 
-func (n *Tasks) newEvictions(p *retentionPolicy, now int64) *evictions {
+func (n *Tasks) newEvictions(shard uint32, p *retentionPolicy, now int64) *evictions {
 	return &evictions{n: n, policy: p, now: now, diskIsShort: p.pruning != nil || n.Store.Space().Level >= raftstore.SpaceTight,
-		quotaIsShort: map[string]bool{}, sessions: map[task.Relation]bool{}, unreadable: map[uint32]bool{}}
+		beforeFormat8: n.FormatOf(shard) < ledger.Format8,
+		quotaIsShort:  map[string]bool{}, sessions: map[task.Relation]bool{}, unreadable: map[uint32]bool{}}
 }
 
 // expired returns the tasks whose own retention has ended, and that no caller or failed rollback needs. It notes in
@@ -282,8 +288,9 @@ func (s *evictions) of(tasks []*task.Task) (cmds []ledger.Command) {
 		s.policy.pruning.count(t)
 		evicted = append(evicted, t)
 	}
-	if !s.markGaps(evicted) {
-		return nil
+	s.markGaps(evicted)
+	if slices.ContainsFunc(evicted, s.waitsForUnreadableShard) { // a shard has failed since the search for relatives
+		return s.of(slices.DeleteFunc(evicted, s.waitsForUnreadableShard))
 	}
 	if len(plain) > 0 {
 		cmds = append(cmds, &task.Evict{BeforeMillis: before, IDs: plain})

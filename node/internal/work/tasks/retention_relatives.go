@@ -21,7 +21,9 @@ import (
 //
 //   - Relatives delay an eviction by at most MaxRetentionExtension, and not at all while space is short.
 //   - An effect that its unfinished session may roll back is never evicted.
-//   - A shard that cannot be read counts as keeping every task.
+//   - A shard that cannot be read counts as having an unfinished member of every session, and an unfinished
+//     dependent of every task with the mark RemoteDependent. It delays no other task.
+//   - Before format 8, a shard's leader may not support the search. Only undoable effects are kept then.
 //   - Before a part of a session is evicted, a remaining member on each readable shard gets the mark SessionGap.
 //     Evicting a marked task marks another, so the mark lasts as long as the session.
 
@@ -30,6 +32,9 @@ const MaxRetentionExtension = 30 * 24 * time.Hour
 
 // maxCachedSessions limits the sessions that a round remembers. A full cache is cleared between pages.
 const maxCachedSessions = 1 << 16
+
+// maxListedSessions ends a round before format 8, in which each session costs its own requests.
+const maxListedSessions = 64
 
 // onlyUnfinished is the SinceMillis of a relation that no finished task matches.
 const onlyUnfinished = math.MaxInt64
@@ -88,7 +93,8 @@ func (s *evictions) findRelatives(relations []task.Relation, except []ledger.Tas
 	return relatives
 }
 
-// resolve returns those of the relations that some task matches. It looks up a session once per round.
+// resolve returns those of the relations that some task matches, and every session if a shard is unreadable.
+// It looks up a session once per round.
 func (s *evictions) resolve(relations []task.Relation) (kept map[task.Relation]bool) {
 	if len(s.sessions) > maxCachedSessions {
 		clear(s.sessions)
@@ -108,10 +114,18 @@ func (s *evictions) resolve(relations []task.Relation) (kept map[task.Relation]b
 	if len(unknown) == 0 {
 		return kept
 	}
+	if s.beforeFormat8 { // sessionOpen uses requests that every release supports
+		for _, h := range unknown {
+			kept[h] = s.n.sessionOpen(s.n.Ctx, h.Fleet, h.Session)
+			s.sessions[h] = kept[h]
+		}
+		return kept
+	}
 	relatives := s.findRelatives(unknown, nil)
 	for k, h := range unknown {
-		kept[h] = len(s.unreadable) > 0 || slices.ContainsFunc(relatives[1:], func(ids []ledger.TaskID) bool { return !ids[k].IsZero() })
+		kept[h] = slices.ContainsFunc(relatives[1:], func(ids []ledger.TaskID) bool { return ids != nil && !ids[k].IsZero() })
 		if h.Session != "" {
+			kept[h] = kept[h] || len(s.unreadable) > 0
 			s.sessions[h] = kept[h]
 		}
 	}
@@ -131,11 +145,22 @@ func (s *evictions) spaceIsShort(fleet string) bool {
 	return short
 }
 
+// mayExtend reports whether relatives can still keep a task whose own retention has expired.
+func (s *evictions) mayExtend(t *task.Task) bool {
+	bound := s.policy.keep(t) + s.policy.withClockJumps(MaxRetentionExtension.Milliseconds())
+	return !s.beforeFormat8 && t.CompletedMillis >= s.now-bound && !s.spaceIsShort(t.Spec.Fleet)
+}
+
+// waitsForUnreadableShard reports whether a task may have a relative on a shard that has failed in this round.
+func (s *evictions) waitsForUnreadableShard(t *task.Task) bool {
+	mayHaveRelative := t.Spec.Session != "" || t.RemoteDependent || s.unreadable[t.ID.Shard()]
+	return len(s.unreadable) > 0 && mayHaveRelative && s.mayExtend(t)
+}
+
 // relationsOf returns the relations that can keep a task whose own retention has expired. Either may be zero.
 func (s *evictions) relationsOf(t *task.Task) (session, dependents task.Relation) {
 	since := s.now - s.policy.keep(t)
-	withinBound := t.CompletedMillis >= since-s.policy.withClockJumps(MaxRetentionExtension.Milliseconds())
-	mayKeep := withinBound && !s.spaceIsShort(t.Spec.Fleet)
+	mayKeep := s.mayExtend(t)
 	if mayKeep {
 		dependents = task.Relation{Dependency: t.ID, SinceMillis: since}
 	}
@@ -182,7 +207,7 @@ func (s *evictions) withoutKept(tasks []*task.Task, page *keptPage) []*task.Task
 		switch session, dependents := ofTask[i][0], ofTask[i][1]; {
 		case kept[session]:
 			page.addSession(session, s.now)
-		case kept[dependents]:
+		case kept[dependents], s.waitsForUnreadableShard(t):
 			page.unskippable = true
 		default:
 			page.unskippable = true
@@ -192,26 +217,24 @@ func (s *evictions) withoutKept(tasks []*task.Task, page *keptPage) []*task.Task
 	return free
 }
 
-// markGaps marks the sessions that outlive some tasks, whose IDs ascend. It reports whether the tasks may be evicted.
-// Freeing space does not wait for a shard that is unavailable.
-func (s *evictions) markGaps(tasks []*task.Task) bool {
+// markGaps marks the sessions that outlive some tasks, whose IDs ascend. It adds the shards that fail to s.unreadable.
+func (s *evictions) markGaps(tasks []*task.Task) {
 	var relations []task.Relation
 	var evicted []ledger.TaskID
-	seen, urgent := map[task.Relation]bool{}, false
+	seen := map[task.Relation]bool{}
 	for _, t := range tasks {
 		if t.Spec.Session == "" {
 			continue
 		}
 		evicted = append(evicted, t.ID)
-		urgent = urgent || s.spaceIsShort(t.Spec.Fleet)
 		h := task.Relation{Fleet: t.Spec.Fleet, Session: t.Spec.Session}
 		if !seen[h] {
 			seen[h] = true
 			relations = append(relations, h)
 		}
 	}
-	if len(relations) == 0 {
-		return true
+	if len(relations) == 0 || s.beforeFormat8 {
+		return
 	}
 	for shard, ids := range s.findRelatives(relations, evicted) {
 		ids = slices.DeleteFunc(ids, ledger.TaskID.IsZero)
@@ -222,5 +245,4 @@ func (s *evictions) markGaps(tasks []*task.Task) bool {
 			s.unreadable[uint32(shard)] = true
 		}
 	}
-	return urgent || len(s.unreadable) == 0
 }
