@@ -58,6 +58,8 @@ var methodNames = map[route.Method]string{
 	route.MethodPrompts:   "prompts",
 	route.MethodRelatives: "relatives",
 
+	route.MethodEarlierRetry: "earlier_retry",
+
 	route.MethodDelegate: "delegate", route.MethodLinkLeases: "link_leases", route.MethodLinkStates: "link_states", route.MethodLinkCounts: "link_counts",
 
 	route.MethodPitfalls: "pitfalls", route.MethodMessages: "messages", route.MethodLeaders: "leaders",

@@ -10,7 +10,7 @@ func Attributable(c shard.Command) bool {
 	switch c.(type) {
 	case *Decide, *Consent, *Resolve, *ResolveAttempt, *Rollback, *Erase, *AnswerStep, *Readdress, *Cancel, *Interrupt, *Retry, *RetryFrom, *IfFinished, *KeyDelete:
 		return true
-	case *KeyCancel, *KeyDeleteForReason, *RetryRun:
+	case *KeyCancel, *KeyDeleteForReason, *RetryRun, *RetryOnce:
 		return true
 	}
 	return false

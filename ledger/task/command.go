@@ -97,6 +97,7 @@ var commands = [256]commandInfo{
 	157:                  onTxn[LoseLock](shard.Format5),
 	207:                  onTxn[Dismiss](shard.Format5),
 	208:                  onTxn[RetryForChild](shard.Format5),
+	179:                  onTxn[RetryOnce](shard.Format8),
 
 	// Outages
 	kindEndAttemptInOutage: onTxn[EndAttempt](shard.Format6),

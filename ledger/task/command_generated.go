@@ -1010,6 +1010,10 @@ func (c *RetryForChild) read(r *wire.Reader) {
 	c.Retry.By = r.Str()
 }
 
+const kindRetryOnce wire.Kind = 179
+
+func (*RetryOnce) CommandKind() wire.Kind { return kindRetryOnce }
+
 const kindEndBackoff wire.Kind = 216
 
 func (*EndBackoff) CommandKind() wire.Kind { return kindEndBackoff }

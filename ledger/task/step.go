@@ -327,11 +327,12 @@ type stepSet struct {
 	trimmed   *[32]byte // set by Trim, even if the task has no steps; see Task.Trimmed
 	open      []openStep
 	parents   []parentStep
-	earliest  int64        // see Tasks.earliest
-	lost      []string     // steps that childLost deleted, and that the holder may still take for open
-	history   *StepHistory // nil if it is zero
-	recovery  *Recovery    // may be nil if it is zero
-	run       *KeyedRun    // nil unless the task is a run of a key, or a fork of one
+	earliest  int64          // see Tasks.earliest
+	lost      []string       // steps that childLost deleted, and that the holder may still take for open
+	history   *StepHistory   // nil if it is zero
+	recovery  *Recovery      // may be nil if it is zero
+	run       *KeyedRun      // nil unless the task is a run of a key, or a fork of one
+	retries   []RetryRequest // oldest first; since format 8
 
 	// These fields are derived.
 	due    int64     // earliest due time among the open steps; 0: none
@@ -443,7 +444,7 @@ func (x *stepSet) hash(h uint64) uint64 {
 }
 
 func (x *stepSet) rowSize() int {
-	n := 156 + 17*len(x.open)
+	n := 156 + 17*len(x.open) + 29*len(x.retries)
 	if x.history != nil {
 		n += 87 + len(x.history.Versions)
 	}
@@ -464,14 +465,14 @@ func (x *stepSet) rowSize() int {
 
 // append appends: seq, count, unread, slots, need, rewinds, forgiven, flags u8, bytes, file bytes, epoch, sum, the open steps (count,
 // then seq, kind u8, flags u8 and due time each), the parents (count, then a StepRef and a flag each) and the path, if flagged.
-// A third flag, since format 4, adds earliest and lost, a fourth the fingerprint of a trimmed task, a fifth the history, a sixth the recovery state
-// and a seventh the KeyedRun.
+// A third flag, since format 4, adds earliest and lost, a fourth the fingerprint of a trimmed task, a fifth the history, a sixth the recovery state,
+// a seventh the KeyedRun and an eighth the retry requests.
 func (x *stepSet) append(dst []byte) []byte {
 	for _, n := range [...]uint32{x.seq, x.count, x.unread, x.slots, x.need, x.rewinds, x.forgiven} {
 		dst = wire.AppendUint(dst, uint64(n))
 	}
 	afterLoss := x.earliest != 0 || len(x.lost) > 0
-	dst = wire.AppendInt(wire.AppendInt(append(dst, packFlags(x.path != nil, x.restored, afterLoss, x.trimmed != nil, x.history != nil, x.recovery != nil, x.run != nil)), x.bytes), x.fileBytes)
+	dst = wire.AppendInt(wire.AppendInt(append(dst, packFlags(x.path != nil, x.restored, afterLoss, x.trimmed != nil, x.history != nil, x.recovery != nil, x.run != nil, len(x.retries) > 0)), x.bytes), x.fileBytes)
 	dst = wire.AppendUint(wire.AppendUint(wire.AppendUint(dst, x.epoch), x.sum), uint64(len(x.open)))
 	for _, o := range x.open {
 		dst = wire.AppendInt(append(wire.AppendUint(dst, uint64(o.seq)), uint8(o.kind), packFlags(o.awaited, o.relative, o.clockBehind)), o.due)
@@ -498,15 +499,15 @@ func (x *stepSet) append(dst []byte) []byte {
 	if x.run != nil {
 		dst = x.run.append(dst)
 	}
+	if len(x.retries) > 0 {
+		dst = appendRetryRequests(dst, x.retries)
+	}
 	return dst
 }
 
 func readStepSet(r *wire.Reader) *stepSet {
 	x := &stepSet{seq: r.Uint32(), count: r.Uint32(), unread: r.Uint32(), slots: r.Uint32(), need: r.Uint32(), rewinds: r.Uint32(), forgiven: r.Uint32()}
 	flags := r.U8()
-	if flags >= 1<<7 {
-		r.Fail("unknown flags")
-	}
 	owned, restored, afterLoss, trimmed := flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0
 	x.bytes, x.fileBytes, x.epoch, x.sum = r.Int(), r.Int(), r.Uint(), r.Uint()
 	for range r.Count(4) {
@@ -548,6 +549,9 @@ func readStepSet(r *wire.Reader) *stepSet {
 	}
 	if flags&64 != 0 {
 		x.run = readKeyedRun(r)
+	}
+	if flags&128 != 0 {
+		x.retries = readRetryRequests(r)
 	}
 	if x.seq > 0 {
 		x.filter = [2]uint64{1<<64 - 1, 1<<64 - 1}

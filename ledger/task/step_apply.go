@@ -56,6 +56,8 @@ func (t *Tasks) decideSteps(c shard.Command) (o shard.Outcome, ok bool) {
 		return t.recordRequests(c), true
 	case *Dismiss:
 		return t.dismiss(c), true
+	case *RetryOnce:
+		return t.retryOnce(c), true
 	case *RetryRun:
 		return t.retryRun(c), true
 	case *RetryForChild:

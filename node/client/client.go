@@ -414,7 +414,13 @@ func (c *Client) Cancel(ctx context.Context, id, reason string) (api.Task, error
 
 // Retry requeues a task that finished without completing.
 func (c *Client) Retry(ctx context.Context, id string) (api.Task, error) {
-	return post[api.Task](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/retry", struct{}{})
+	return c.retryTask(ctx, id, struct{}{})
+}
+
+// retryTask sends the key in a header, because older nodes would reject an unknown field.
+func (c *Client) retryTask(ctx context.Context, id string, choice any) (t api.Task, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/tasks/"+url.PathEscape(id)+"/retry", choice, &t, "Idempotency-Key", newKey())
+	return t, err
 }
 
 // Erase deletes the payload of a finished task.

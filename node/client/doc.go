@@ -51,6 +51,9 @@
 // runs out or the context is done. Items of a batch are retried individually. An error
 // returned by a node is an *api.Error.
 //
+// [Client.Retry], [Client.RetryFrom] and [Client.ForceRetry] generate a key for each call.
+// A cluster ignores that key until it has ledger format 8, and may retry the task twice.
+//
 // If a node recalls a task, the agent returns it unless its handler has started. An
 // agent ID has only one session. A new session ends the older one with session_fenced
 // and cancels its handlers.

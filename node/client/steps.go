@@ -22,16 +22,13 @@ func (c *Client) Steps(ctx context.Context, id string, after uint64, wait time.D
 
 // RetryFrom is like [Client.Retry], but also runs the named step and all later ones again. Effects and received
 // signals are kept.
-//
-// The request has no idempotency key. If a response is lost, the repeated request fails with invalid_task or bad_state
-// although the retry has begun, or runs the steps once more if the task has suspended or failed again meanwhile.
 func (c *Client) RetryFrom(ctx context.Context, id, step string) (api.Task, error) {
-	return post[api.Task](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/retry", map[string]string{"from_step": step})
+	return c.retryTask(ctx, id, map[string]string{"from_step": step})
 }
 
 // ForceRetry is like [Client.Retry], but also retries a failure that its workflow has gone past.
 func (c *Client) ForceRetry(ctx context.Context, id string) (api.Task, error) {
-	return post[api.Task](ctx, c, requestTimeout, "/v1/tasks/"+url.PathEscape(id)+"/retry", map[string]bool{"force": true})
+	return c.retryTask(ctx, id, map[string]bool{"force": true})
 }
 
 // Dismiss takes a task off the list of dead letters. Its state is unchanged.

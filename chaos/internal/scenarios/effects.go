@@ -95,7 +95,7 @@ func (s *scenario) effectRetry() {
 	if s.rng.IntN(2) == 0 {
 		s.retry(id)
 	} else {
-		repeatable(errOf(s.admin.RetryFrom(s.ctx, id, "plan")), "bad_state", "invalid_task") // a repetition may find the step deleted
+		must(s.admin.RetryFrom(s.ctx, id, "plan"))
 	}
 	s.await(id, "completed")
 	s.expect("payments after a retry", s.payments("first", "second"), []int{1, 1})

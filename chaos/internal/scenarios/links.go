@@ -102,9 +102,9 @@ func (s *scenario) linkRetry() {
 		s.expect("the error and the dead letters", []any{original.LastError, original.DeadLetter, copied.DeadLetter}, "[not repaired true true]")
 		repaired.Store(true)
 		if s.rng.IntN(2) == 0 {
-			repeatable(errOf(r.origin.Client.Retry(s.ctx, id)), "bad_state")
+			must(r.origin.Client.Retry(s.ctx, id))
 		} else {
-			repeatable(errOf(r.receiver.Client.Retry(s.ctx, copied.TaskID)), "bad_state")
+			must(r.receiver.Client.Retry(s.ctx, copied.TaskID))
 		}
 		s.eventually("the original's result", func() any { return must(r.origin.Client.Task(s.ctx, id, 0)).Result }, `"repaired"`)
 		s.awaitCopy(r, "completed")

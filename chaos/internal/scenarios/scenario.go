@@ -283,7 +283,7 @@ func (s *scenario) signal(id, name string, value any) {
 
 func (s *scenario) cancel(id string) { repeatable(errOf(s.admin.Cancel(s.ctx, id, "")), "bad_state") }
 
-func (s *scenario) retry(id string) { repeatable(errOf(s.admin.Retry(s.ctx, id)), "bad_state") }
+func (s *scenario) retry(id string) { must(s.admin.Retry(s.ctx, id)) }
 
 // as returns a client of a person in the fleet. It is closed with the scenario.
 func (s *scenario) as(name, role string) *client.Client {

@@ -238,7 +238,8 @@ func (s *scenario) backoff() {
 	s.expect("the state and the attempts in a backoff", []any{t.State, t.Attempts}, "[submitted 1]")
 	s.note("repaired")
 	s.eventually("the retried task", func() any {
-		s.retry(delayed) // a lost lease starts another backoff
+		// A lost lease starts another backoff. Each round is a new retry, which may find the task running or completed.
+		repeatable(errOf(s.admin.Retry(s.ctx, delayed)), "bad_state")
 		return s.states(delayed)
 	}, "completed")
 	s.awaitResult(outage, true)

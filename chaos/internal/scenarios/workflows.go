@@ -99,11 +99,8 @@ func (s *scenario) abandonedChildren() {
 }
 
 // rewind retries a failed workflow, from its failure and then from an earlier step, and then forks it.
-//
-// A retry has no idempotency key. Its repetition after a lost response would rewind a draft that was saved meanwhile, so
-// the handler waits for the response. The repetition then finds no draft.
 func (s *scenario) rewind() {
-	var repaired, rewinding atomic.Bool
+	var repaired atomic.Bool
 	s.serve(func(a *attempt) any {
 		if a.Target == "fragile" && !repaired.Load() {
 			a.fail("not repaired")
@@ -113,9 +110,6 @@ func (s *scenario) rewind() {
 		}
 		a.value("plan")
 		a.wait(a.child("sound"))
-		for rewinding.Load() {
-			s.sleep(pollInterval)
-		}
 		a.value("draft")
 		signal := a.wait(signalStep("go#1"))
 		if step := a.wait(a.child("fragile")); step.State != api.StepDone {
@@ -135,9 +129,7 @@ func (s *scenario) rewind() {
 	s.expect("runs of the steps after a retry", s.runsOf(steps...), []int{1, 1, 1, 1})
 	s.cancel(id)
 	s.await(id, "cancelled")
-	rewinding.Store(true)
-	repeatable(errOf(s.admin.RetryFrom(s.ctx, id, "draft")), "invalid_task")
-	rewinding.Store(false)
+	must(s.admin.RetryFrom(s.ctx, id, "draft"))
 	s.signal(id, "review", true)
 	s.awaitResult(id, "once")
 	s.expect("runs of the steps after a retry from the draft", s.runsOf(steps...), []int{1, 1, 2, 2})

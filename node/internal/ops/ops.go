@@ -29,6 +29,7 @@ type Operation struct {
 	Stale        bool // a read that supports stale consistency
 	Bound        bool // open to callers restricted to one fleet; the operation's rule enforces the restriction
 	Ends         bool // releases something that can be acquired again; see package cutoff
+	Keyed        bool // reads the Idempotency-Key header from cutoff.Of
 	Size         Size
 	Loose        bool   // unknown query parameters are ignored
 	Client       string // name of the generated client method, if any
@@ -60,6 +61,9 @@ func StaleReads(o *Operation) { o.Stale = true }
 
 // Ending marks an operation that releases something that can be acquired again.
 func Ending(o *Operation) { o.Ends = true }
+
+// Keyed marks an operation that applies requests with the same Idempotency-Key header once.
+func Keyed(o *Operation) { o.Keyed = true }
 
 // LongPoll marks an operation that may wait, even though it has no parameter named wait.
 func LongPoll(o *Operation) { o.plan.longPoll = true }

@@ -54,6 +54,7 @@ class Raw:
     data: bytes | bytearray
     content_type: str
     creator: str = ""  # the task whose handler sends it
+    key: str = ""  # the Idempotency-Key header
 
 
 class NoContent(Exception):
@@ -160,6 +161,8 @@ class Cluster:
             data, headers = body.data, self.headers | {"Content-Type": body.content_type}
             if body.creator:
                 headers["X-Quorate-Creator"] = body.creator
+            if body.key:
+                headers["Idempotency-Key"] = body.key
         else:
             data, headers = b"" if body is None else _codec.dump(body), self.headers
         if handler_task.get() and (method == "GET" or path.endswith("/signals")):

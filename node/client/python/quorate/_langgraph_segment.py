@@ -1,6 +1,7 @@
 """One task whose steps store part of a LangGraph thread. _langgraph_thread describes the layout. It runs on the I/O loop."""
 
 import asyncio
+import uuid
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
@@ -186,8 +187,9 @@ class Segment:
         self._adopt(self.id)
 
     async def _change(self, verb: str, body: Json) -> None:
+        request = Raw(_codec.dump(body), "application/json", key=uuid.uuid4().hex)
         try:
-            await self._store.link.cluster.call("POST", f"/v1/tasks/{self.id}/{verb}", body)
+            await self._store.link.cluster.call("POST", f"/v1/tasks/{self.id}/{verb}", request)
         except QuorateError as error:
             if error.status not in (404, 409) and error.code != "invalid_step":
                 raise

@@ -120,7 +120,7 @@ class MemoryCluster(Cluster):
             task.signal(body["name"], body["value"])
             self.notify()
             return {}
-        if not task or not (isinstance(body, Raw) or "epoch" in (body or {})):
+        if not task or route in ("retry", "cancel") or not (isinstance(body, Raw) or "epoch" in (body or {})):
             raise _rejection("not_supported", f"the test runner does not support {method} {path}", 400)
         if route == "logs":
             if "step" not in body:

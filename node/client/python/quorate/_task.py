@@ -187,8 +187,9 @@ class Handle(PublishedValues, Generic[Out]):
     async def _retry(self, from_step: str, force: bool) -> None:
         doubted = asyncio.Event()
         body = {field: value for field, value in {"from_step": from_step, "force": force}.items() if value}
+        request = Raw(_codec.dump(body), "application/json", key=uuid.uuid4().hex)
         try:
-            await self._link.cluster.call("POST", f"{await self._resolve_path()}/retry", body, on_doubt=doubted.set)
+            await self._link.cluster.call("POST", f"{await self._resolve_path()}/retry", request, on_doubt=doubted.set)
         except QuorateError as error:
             if error.code != "bad_state" or not doubted.is_set():  # otherwise, only the response was lost
                 raise

@@ -75,6 +75,8 @@ const (
 
 	MethodRelatives Method = 137 // the session members and dependents that keep finished tasks
 
+	MethodEarlierRetry Method = 138 // a retry request that a task remembers; needs ledger format 8
+
 	MethodAgentPage Method = 132 // one page of agents
 
 	MethodReservations    Method = 150 // reservations that match a filter, in the shards a node leads

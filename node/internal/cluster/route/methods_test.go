@@ -81,6 +81,7 @@ var (
 		MethodIsolation:  113,
 
 		MethodRelatives:    137,
+		MethodEarlierRetry: 138,
 		MethodLinkUpload:   54,
 		MethodMatchesKey:   131,
 		MethodAgentPage:    132,

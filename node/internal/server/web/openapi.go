@@ -111,6 +111,10 @@ func parametersOf(o operation, op map[string]any) (params []any) {
 		params = append(params, map[string]any{"name": idempotencyHeader, "in": "header", "schema": map[string]any{"type": "string"},
 			"description": "Default for the body's idempotency_key; in a batch, item i (from 0) gets KEY/i"})
 	}
+	if o.Keyed {
+		params = append(params, map[string]any{"name": idempotencyHeader, "in": "header", "schema": map[string]any{"type": "string"},
+			"description": "A repeated request with the same key succeeds, and is not applied again"})
+	}
 	if o.Ends {
 		params = append(params, cutoffParameters...)
 	}

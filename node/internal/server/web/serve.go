@@ -108,7 +108,7 @@ func (s *server) handler(o operation) http.Handler {
 	if o.takesTicket() {
 		return s.withTicket(o, serve, h)
 	}
-	if o.Ends {
+	if o.Ends || o.Keyed {
 		return withCutoff(h)
 	}
 	return h

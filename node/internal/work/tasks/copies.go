@@ -108,13 +108,14 @@ func RetryCopy(ctx context.Context, n *Tasks, t *api.Task) error {
 	if err != nil {
 		return err
 	}
+	call := n.newRetryCall(id, by, RetryChoice{})
 	if stoppedInRollback(t) {
-		_, err = n.retryUndo(ctx, t, by)
+		_, err = n.retryUndo(ctx, t, call)
 		return err
 	}
 	if err := n.checkChoice(ctx, id, RetryChoice{}); err != nil {
 		return err
 	}
-	_, err = n.retryAlone(ctx, task.Retry{ID: id, By: by}, "")
+	_, err = n.retryAlone(ctx, call, "", task.RetryRequest{})
 	return err
 }

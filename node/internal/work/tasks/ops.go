@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	headers "github.com/quorate/quorate/node/internal/cluster/cutoff"
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
@@ -106,8 +107,9 @@ var (
 		ops.Operate, ops.Of("ID", erasable), withReason((*Tasks).Erase))
 	_ = ops.Declare(Ops, "retry", "POST /v1/tasks/{id}/retry", "Retry a task that has ended without completing, with its workflow, or wake a suspended one. The failed steps and children that ended it run again, and so does the work that was undone.",
 		ops.Submit, ops.OfTask("ID"), ops.WithID(func(n *Tasks, ctx context.Context, id string, b RetryBody) (api.Task, error) {
+			b.key = headers.Of(ctx).Key
 			return n.Retry(ops.As(ctx, b.By), id, b.RetryChoice)
-		}))
+		}), ops.Keyed)
 	_ = ops.Declare(Ops, "dismiss", "POST /v1/tasks/{id}/dismiss", "Take a task off the list of dead letters. Its state is unchanged.",
 		ops.Submit, ops.OfTask("ID"), withReason((*Tasks).Dismiss))
 	_ = ops.Declare(Ops, "task_log", "GET /v1/tasks/{id}/logs", "Get a task's log output. To follow it, set ?wait= and pass the previous response's next value as ?after=. The last 64 KiB per task are kept in memory for up to a day.",

@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -22,6 +23,8 @@ const maxNamedSteps = 10
 type RetryChoice struct {
 	FromStep string `json:"from_step,omitempty" doc:"Also run this step and all later ones again. Effects and received signals are kept"`
 	Force    bool   `json:"force,omitempty" doc:"Retry a failure although its workflow has gone past it, or make the choice that the retry_needs_choice of a keyed run describes, which may pay again"`
+
+	key string // the request's Idempotency-Key, if any
 }
 
 // Retry requeues a task that finished without completing, with the workflow that its failure has ended.
@@ -30,9 +33,31 @@ func (n *Tasks) Retry(ctx context.Context, id string, choice RetryChoice) (api.T
 	if err != nil {
 		return api.Task{}, err
 	}
-	retry := task.Retry{ID: tid, By: by}
+	call := n.newRetryCall(tid, by, choice)
+	if call.key == 0 || choice.key == "" {
+		return n.decideRetry(ctx, call, choice)
+	}
+	first, err := n.earlierRetry(ctx, call)
+	if err != nil {
+		return api.Task{}, err
+	}
+	if first.Key == 0 {
+		t, refusal := n.decideRetry(ctx, call, choice)
+		if refusal == nil || problem.From(refusal).Retry != api.RetryNo {
+			return t, refusal
+		}
+		// A delayed attempt of this request may have changed the task since the lookup.
+		if first, err = n.earlierRetry(ctx, call); err != nil || first.Key == 0 {
+			return t, cmp.Or(err, refusal)
+		}
+	}
+	return n.finishRetry(ctx, call, first)
+}
+
+func (n *Tasks) decideRetry(ctx context.Context, call retryCall, choice RetryChoice) (api.Task, error) {
+	tid := call.id
 	if n.FormatOf(spec.ControlShard) < ledger.Format5 {
-		return n.retryAlone(ctx, retry, choice.FromStep)
+		return n.retryAlone(ctx, call, choice.FromStep, task.RetryRequest{})
 	}
 	t, err := n.readTask(ctx, tid)
 	if err != nil {
@@ -42,13 +67,13 @@ func (n *Tasks) Retry(ctx context.Context, id string, choice RetryChoice) (api.T
 		return api.Task{}, errToolCallRetry(tid, &t)
 	}
 	if stoppedInRollback(&t) && choice.FromStep == "" {
-		return n.retryUndo(ctx, &t, by)
+		return n.retryUndo(ctx, &t, call)
 	}
 	if t.CompletedAt == nil && choice.FromStep == "" && n.canEndBackoffs() {
-		return n.retryUnfinished(ctx, &t, retry)
+		return n.retryUnfinished(ctx, &t, call)
 	}
 	if t.CompletedAt == nil || t.State == "completed" || t.Role != "" {
-		return n.retryAlone(ctx, retry, choice.FromStep)
+		return n.retryAlone(ctx, call, choice.FromStep, task.RetryRequest{})
 	}
 	if err := n.checkChoice(ctx, tid, choice); err != nil {
 		return api.Task{}, err
@@ -58,9 +83,9 @@ func (n *Tasks) Retry(ctx context.Context, id string, choice RetryChoice) (api.T
 		return api.Task{}, err
 	}
 	if run.onNewState != 0 { // a run has no workflow above it
-		return n.commitRetry(ctx, tid, run.wrap(retryCommand(retry, choice.FromStep)))
+		return n.commitRetry(ctx, call, run.wrap(call.command(choice.FromStep)), task.RetryRequest{})
 	}
-	return n.retryWithWorkflow(ctx, &t, retry, choice)
+	return n.retryWithWorkflow(ctx, &t, call, choice)
 }
 
 // stoppedInRollback reports whether the retry of a task continues its failed rollback.
@@ -84,12 +109,15 @@ func (n *Tasks) RetryRefusal(ctx context.Context, t *api.Task) *api.Error {
 }
 
 // retryUndo continues a task's failed rollback.
-func (n *Tasks) retryUndo(ctx context.Context, t *api.Task, by string) (api.Task, error) {
+func (n *Tasks) retryUndo(ctx context.Context, t *api.Task, call retryCall) (api.Task, error) {
 	id, err := n.failedUndo(t)
+	if err == nil {
+		err = n.rememberRetry(ctx, call, task.RetryRequest{Next: id, OnlyNext: true})
+	}
 	if err != nil {
 		return api.Task{}, err
 	}
-	return n.retryAlone(ctx, task.Retry{ID: id, By: by}, "")
+	return n.retryAlone(ctx, call.on(id), "", task.RetryRequest{})
 }
 
 // failedUndo returns the undo task at which a rollback has stopped.
@@ -102,8 +130,8 @@ func (n *Tasks) failedUndo(t *api.Task) (ledger.TaskID, error) {
 		WithHint("its rollback has no task to retry; undo the step by hand, then run `quorate task resolve %s --as rolled-back --evidence TEXT`", id)
 }
 
-func (n *Tasks) retryWithWorkflow(ctx context.Context, t *api.Task, retry task.Retry, choice RetryChoice) (api.Task, error) {
-	w, err := n.workflowOf(ctx, *t, retry.ID)
+func (n *Tasks) retryWithWorkflow(ctx context.Context, t *api.Task, call retryCall, choice RetryChoice) (api.Task, error) {
+	w, err := n.workflowOf(ctx, *t, call.id)
 	if err == nil {
 		err = n.followRetry(ctx, &w)
 	}
@@ -112,12 +140,12 @@ func (n *Tasks) retryWithWorkflow(ctx context.Context, t *api.Task, retry task.R
 		return api.Task{}, err
 	case w.passedBy != "" && !choice.Force:
 		return api.Task{}, w.errPassed(t)
-	case w.passedBy != "", w.root == retry.ID:
-		return n.retryAlone(ctx, retry, choice.FromStep)
+	case w.passedBy != "", w.root == call.id:
+		return n.retryAlone(ctx, call, choice.FromStep, task.RetryRequest{})
 	case w.retrying:
-		return *t, nil
+		return *t, n.rememberRetry(ctx, call, task.RetryRequest{})
 	}
-	if err := n.checkTree(ctx, w.root, retry.ID); err != nil {
+	if err := n.checkTree(ctx, w.root, call.id); err != nil {
 		return api.Task{}, err
 	}
 	run, err := n.decideRootRetry(ctx, t, w.root)
@@ -128,16 +156,25 @@ func (n *Tasks) retryWithWorkflow(ctx context.Context, t *api.Task, retry task.R
 		return api.Task{}, problem.RetryNeedsChoice.TaskErrorf(t.TaskID, "the work before task %s was undone, so it cannot run from one of its own steps", t.TaskID).
 			WithHint("run `quorate task retry %s`", w.root)
 	}
-	if !w.rolledBack { // otherwise it must wait for the steps before it
-		if *t, err = n.retryAlone(ctx, retry, choice.FromStep); err != nil {
-			return api.Task{}, err
-		}
+	request := task.RetryRequest{Next: w.root, ForChild: true, OnlyNext: w.rolledBack}
+	if w.rolledBack { // the task must wait for the steps before it
+		err = n.rememberRetry(ctx, call, request)
+	} else {
+		*t, err = n.retryAlone(ctx, call, choice.FromStep, request)
 	}
-	root, err := n.commitRetry(ctx, w.root, run.wrap(&task.RetryForChild{Retry: task.Retry{ID: w.root, By: retry.By}}))
+	if err != nil {
+		return api.Task{}, err
+	}
+	root, err := n.retryRoot(ctx, call.on(w.root), run)
 	if err != nil || w.rolledBack {
 		return root, err
 	}
 	return *t, nil
+}
+
+// retryRoot retries the workflow that a descendant's failure has ended.
+func (n *Tasks) retryRoot(ctx context.Context, call retryCall, run runRetry) (api.Task, error) {
+	return n.commitRetry(ctx, call, run.wrap(&task.RetryForChild{Retry: task.Retry{ID: call.id, By: call.by}}), task.RetryRequest{})
 }
 
 // retryTarget applies the checks of [Tasks.Retry] to a failed task, and returns the single task whose retry covers it,
@@ -319,27 +356,21 @@ func (n *Tasks) retryPlanHere(ctx context.Context, id ledger.TaskID) (plan task.
 }
 
 // retryAlone retries one task. If step is not empty, that step and the later ones run again.
-func (n *Tasks) retryAlone(ctx context.Context, c task.Retry, step string) (api.Task, error) {
+func (n *Tasks) retryAlone(ctx context.Context, call retryCall, step string, q task.RetryRequest) (api.Task, error) {
 	if step != "" {
 		if err := n.RequireFormat(ctx, ledger.Format3, "from_step"); err != nil {
 			return api.Task{}, err
 		}
 	}
-	return n.commitRetry(ctx, c.ID, retryCommand(c, step))
+	return n.commitRetry(ctx, call, call.command(step), q)
 }
 
-func retryCommand(c task.Retry, step string) ledger.Command {
-	if step == "" {
-		return &c
-	}
-	return &task.RetryFrom{Retry: c, Step: step}
-}
-
-func (n *Tasks) commitRetry(ctx context.Context, id ledger.TaskID, c ledger.Command) (api.Task, error) {
+func (n *Tasks) commitRetry(ctx context.Context, call retryCall, c ledger.Command, q task.RetryRequest) (api.Task, error) {
+	id := call.id
 	if err := n.mayRetry(ctx, id); err != nil {
 		return api.Task{}, err
 	}
-	t, err := n.withinQuota(ctx, id, func() (api.Task, error) { return n.change(ctx, id, c) })
+	t, err := n.withinQuota(ctx, id, func() (api.Task, error) { return n.change(ctx, id, call.once(c, q)) })
 	run, isRun := c.(*task.RetryRun)
 	switch e := problem.FromOrNil(err); {
 	case e != nil && e.Code == "retry_needs_choice":

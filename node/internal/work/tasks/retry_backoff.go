@@ -16,21 +16,25 @@ const maxBackoffSearch = 256
 func (n *Tasks) canEndBackoffs() bool { return n.FormatOf(spec.ControlShard) >= ledger.Format6 }
 
 // retryUnfinished ends the backoff of a task, and those of the descendants that it waits for.
-func (n *Tasks) retryUnfinished(ctx context.Context, t *api.Task, retry task.Retry) (api.Task, error) {
-	ended, err := n.endBackoffsBelow(ctx, t, retry.By)
+func (n *Tasks) retryUnfinished(ctx context.Context, t *api.Task, call retryCall) (api.Task, error) {
+	ended, err := n.endBackoffsBelow(ctx, t, call)
 	switch {
 	case err != nil:
 		return api.Task{}, err
 	case t.InBackoff:
-		return n.change(ctx, retry.ID, &task.EndBackoff{ID: retry.ID, Epoch: t.Epoch, By: retry.By})
+		return n.endBackoff(ctx, call, t.Epoch)
 	case ended && !t.Suspended:
-		return *t, nil
+		return *t, n.rememberRetry(ctx, call, task.RetryRequest{})
 	}
-	return n.retryAlone(ctx, retry, "")
+	return n.retryAlone(ctx, call, "", task.RetryRequest{})
+}
+
+func (n *Tasks) endBackoff(ctx context.Context, call retryCall, epoch uint64) (api.Task, error) {
+	return n.change(ctx, call.id, call.once(&task.EndBackoff{ID: call.id, Epoch: epoch, By: call.by}, task.RetryRequest{}))
 }
 
 // endBackoffsBelow reports whether a descendant was in a backoff.
-func (n *Tasks) endBackoffsBelow(ctx context.Context, t *api.Task, by string) (ended bool, _ error) {
+func (n *Tasks) endBackoffsBelow(ctx context.Context, t *api.Task, call retryCall) (ended bool, _ error) {
 	queue, err := n.awaitedBy(ctx, t)
 	if err != nil {
 		return false, err
@@ -39,7 +43,7 @@ func (n *Tasks) endBackoffsBelow(ctx context.Context, t *api.Task, by string) (e
 		below, err := n.readTask(ctx, queue[i])
 		if err == nil && below.InBackoff {
 			ended = true
-			_, err = n.change(ctx, queue[i], &task.EndBackoff{ID: queue[i], Epoch: below.Epoch, By: by})
+			_, err = n.endBackoff(ctx, call.on(queue[i]), below.Epoch)
 		}
 		var next []ledger.TaskID
 		if err == nil && below.CompletedAt == nil {

@@ -36,6 +36,8 @@ export interface CallOptions {
   contentType?: string;
   /** The task whose handler sends the request. */
   creator?: string;
+  /** The Idempotency-Key header. */
+  key?: string;
   /** Returns a successful response's bytes, not its JSON. */
   bytes?: boolean;
   waitMs?: number;
@@ -235,6 +237,7 @@ export class Cluster {
     const token = this.token.current();
     let headers = o.contentType ? { ...this.headers, "Content-Type": o.contentType } : this.headers;
     if (o.creator) headers = { ...headers, "X-Quorate-Creator": o.creator };
+    if (o.key) headers = { ...headers, "Idempotency-Key": o.key };
     if (method === "GET" || path.endsWith("/signals")) headers = asHandler(headers);
     const scope = new Scope(o.signal);
     const cancel = after((o.waitMs ?? 0) + responseMs + this.dialer.lookupMs, () => scope.abort(new Error("timed out")));

@@ -155,7 +155,7 @@ export function handleOf<Out>(cluster: Cluster, id: string): Handle<Out> {
     },
     async retry(fromStep, options = {}) {
       requireKnown(options, ["force"]);
-      await cluster.call("POST", `${path}/retry`, { body: { from_step: fromStep, force: options.force || undefined } });
+      await cluster.call("POST", `${path}/retry`, { body: { from_step: fromStep, force: options.force || undefined }, key: randomUUID() });
     },
     async fork(fromStep, options = {}) {
       requireKnown(options, ["key", "force"]);

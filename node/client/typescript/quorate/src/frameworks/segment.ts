@@ -1,5 +1,6 @@
 // One task whose steps store part of a LangGraph thread. thread.ts describes the layout.
 
+import { randomUUID } from "node:crypto";
 import type { Cluster } from "../cluster.js";
 import { current } from "../current.js";
 import { QuorateError } from "../errors.js";
@@ -199,7 +200,7 @@ export class Segment {
 
   private async change(verb: string, body: object): Promise<void> {
     try {
-      await this.store.cluster.call("POST", `/v1/tasks/${this.id}/${verb}`, { body });
+      await this.store.cluster.call("POST", `/v1/tasks/${this.id}/${verb}`, { body, key: randomUUID() });
     } catch (e) {
       if (!(e instanceof QuorateError && (e.status === 409 || e.status === 404)) && !hasCode(e, "invalid_step")) throw e;
     }
