@@ -23,7 +23,7 @@ type taskOutputCmd struct {
 func (*taskOutputCmd) Help() string {
 	return `For a command of "agent run", it prints the exact bytes of standard output, with tokens masked. No newline is added, so the outputs of several tasks may run together. At a terminal, control characters are escaped in output up to 1 MiB.
 
-Otherwise it prints the result and a newline: a string as text, and any other value as compact JSON. That applies to SDK handlers, --last-line, exactly_once tasks, and failures other than permanent ones (exit code 65). "quorate help outcomes/exact-output" has the details.
+Otherwise it prints the result and a newline: a string as text, and any other value as compact JSON. That applies to SDK handlers, --last-line, and tasks that ran across a site link. "quorate help outcomes/exact-output" has the details.
 
 Tasks are printed in the given order, or oldest first. With several tasks, each ID goes to standard error. The exit code is 1 if a task has not finished or its output is incomplete; "task wait" tests for success. For a running task, use "task logs --follow".`
 }
@@ -52,8 +52,12 @@ func (c *taskOutputCmd) Run(ctx context.Context, k *kong.Context, con console, c
 		if err != nil {
 			return err
 		}
-		if file.earlier {
+		output, isRestored := execagent.RestoreOutput(t.Result, t.OutputPatch)
+		switch {
+		case file.earlier:
 			missing = " only the output of an earlier attempt was stored"
+		case missing == "" && !isRestored:
+			missing = " only its result was stored, which differs from the command's output"
 		}
 		if missing != "" {
 			incomplete++
@@ -64,7 +68,7 @@ func (c *taskOutputCmd) Run(ctx context.Context, k *kong.Context, con console, c
 			if len(ids) > 1 || t.State != "completed" || missing != "" {
 				say(con.err, "%s, %s:%s\n", labelTask(&t), t.State, missing)
 			}
-			err = printOutput(ctx, con.out, cl, &t, file)
+			err = printOutput(ctx, con.out, cl, &t, file, output)
 		}
 		if err != nil {
 			return err
@@ -90,7 +94,7 @@ func missingOutput(t *api.Task) string {
 		return " " + formatPruned(t)
 	case large.StoredBytes < large.Bytes:
 		return fmt.Sprintf(" only the first %d of %d bytes were stored", large.StoredBytes, large.Bytes)
-	case t.State != "completed" && t.Attempts > 0 && len(t.Result) == 0:
+	case t.State != "completed" && t.Attempts > 0 && len(t.Result) == 0 && t.OutputPatch == "":
 		return " it has no result"
 	}
 	return ""
@@ -108,14 +112,13 @@ func largeOutputOf(t *api.Task) (large execagent.LargeOutput) {
 type outputFile struct {
 	name    string // empty if there is none
 	earlier bool   // it belongs to an earlier attempt
-	margins bool   // it has only the white space around the result
 }
 
-// unlistedOutput finds the exact output of a task's last attempt. If there is none, and the task has failed without a
+// unlistedOutput finds the file with a completed task's output that is not UTF-8. If the task has failed without a
 // result, it finds the output of an earlier failure.
 func unlistedOutput(ctx context.Context, cl *client.Client, t *api.Task) (file outputFile, _ error) {
 	switch {
-	case t.CompletedAt == nil, t.StepCount == 0, t.Evicted, t.Erased, largeOutputOf(t).TooLarge:
+	case t.CompletedAt == nil, t.StepCount == 0, t.OutputPatch != "", t.Evicted, t.Erased, largeOutputOf(t).TooLarge:
 		return file, nil
 	}
 	lastAttempt := fmt.Sprintf("%d-", t.Epoch)
@@ -125,10 +128,8 @@ func unlistedOutput(ctx context.Context, cl *client.Client, t *api.Task) (file o
 		switch {
 		case s.Kind != api.StepFile || s.State != api.StepDone:
 		case t.ForkedFrom != "" && s.At.Before(t.CreatedAt): // the output of the original task
-		case strings.HasPrefix(s.Name, execagent.OutputPrefix+lastAttempt), strings.HasPrefix(s.Name, execagent.FailedOutputPrefix+lastAttempt):
+		case t.State == "completed" && strings.HasPrefix(s.Name, execagent.OutputPrefix+lastAttempt):
 			return outputFile{name: s.Name}, err
-		case strings.HasPrefix(s.Name, execagent.MarginsPrefix+lastAttempt):
-			return outputFile{name: s.Name, margins: true}, err
 		case lacksResult && strings.HasPrefix(s.Name, execagent.FailedOutputPrefix):
 			file = outputFile{name: s.Name, earlier: true}
 		}
@@ -136,8 +137,8 @@ func unlistedOutput(ctx context.Context, cl *client.Client, t *api.Task) (file o
 	return file, err
 }
 
-// printOutput prints a finished task's output, from the file if there is one.
-func printOutput(ctx context.Context, w io.Writer, cl *client.Client, t *api.Task, file outputFile) error {
+// printOutput prints a finished task's output, from files if there are any, and otherwise the given one.
+func printOutput(ctx context.Context, w io.Writer, cl *client.Client, t *api.Task, file outputFile, output string) error {
 	switch large := largeOutputOf(t); {
 	case t.CompletedAt == nil:
 		return nil
@@ -145,31 +146,18 @@ func printOutput(ctx context.Context, w io.Writer, cl *client.Client, t *api.Tas
 		return printFiles(ctx, w, cl, t.TaskID, file.name)
 	case len(large.Files) > 0:
 		return printFiles(ctx, w, cl, t.TaskID, large.Files...)
-	}
-	output, err := smallOutput(ctx, cl, t, file)
-	if err != nil {
-		return err
+	case file.name != "":
+		var content bytes.Buffer
+		if err := printFiles(ctx, &content, cl, t.TaskID, file.name); err != nil {
+			return err
+		}
+		output = content.String()
 	}
 	if isTerminal(w) && output != "" {
 		return say(w, "%s\n", display.Lines(strings.TrimSuffix(output, "\n")))
 	}
-	_, err = io.WriteString(w, output)
+	_, err := io.WriteString(w, output)
 	return err
-}
-
-// smallOutput returns an output that is within the limit of a result.
-func smallOutput(ctx context.Context, cl *client.Client, t *api.Task, file outputFile) (string, error) {
-	if file.name == "" {
-		return execagent.FormatResult(t.Result), nil
-	}
-	var content bytes.Buffer
-	if err := printFiles(ctx, &content, cl, t.TaskID, file.name); err != nil {
-		return "", err
-	}
-	if file.margins {
-		return execagent.AddMargins(t.Result, content.Bytes())
-	}
-	return content.String(), nil
 }
 
 func printFiles(ctx context.Context, w io.Writer, cl *client.Client, id string, names ...string) error {

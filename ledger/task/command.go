@@ -120,6 +120,9 @@ var commands = [256]commandInfo{
 	252: onTxn[RenewDeadline](shard.Format7),
 	253: onTxn[CompleteFailed](shard.Format7),
 
+	// Exact output
+	228: onTxn[WithOutputPatch](shard.Format8),
+
 	// Keyed workflows
 	154: onTxn[KeySend](shard.Format5),
 	155: onTxn[KeyDelete](shard.Format5),

@@ -1183,6 +1183,10 @@ func (c *CompleteFailed) read(r *wire.Reader) {
 	r.Fixed(c.Salt[:])
 }
 
+const kindWithOutputPatch wire.Kind = 228
+
+func (*WithOutputPatch) CommandKind() wire.Kind { return kindWithOutputPatch }
+
 const kindKeySend wire.Kind = 154
 
 func (*KeySend) CommandKind() wire.Kind { return kindKeySend }

@@ -66,6 +66,7 @@ func (t *Tasks) evictEach(c *Evict, txns bool, evicting func(k int, e *entry)) s
 		t.payloads.freedBytes += int64(len(e.spec) + len(e.result) + deletedRowBytes)
 		t.slab.bytes -= len(e.spec)
 		e.result, e.spec, e.err, e.x = nil, nil, "", nil
+		e.patch = nil
 		t.touch(i, e)
 		t.renewal.evictions++
 		n++
@@ -238,6 +239,7 @@ func (t *Tasks) putTombstone(e *entry, fingerprint [32]byte) {
 	}
 	kept.spec, kept.result, kept.stored, kept.err, kept.x = s.Append(nil), nil, nil, "", &Txn{Terms: terms}
 	kept.cause = 0
+	kept.patch = nil
 	t.putTombstoneRow(prefixTombstone, e.id, kept.appendRow(fingerprint[:]))
 	if e.key != ([16]byte{}) {
 		t.putTombstoneRow(prefixTombstoneKey, e.key, wire.Clone(e.id[:]))

@@ -450,6 +450,9 @@ func (e *entry) hash(h uint64) uint64 {
 	if e.cause != 0 {
 		h = wire.Mix(h, uint64(e.cause))
 	}
+	if e.patch != nil {
+		h = wire.Mix(h, uint64(len(*e.patch)))
+	}
 	if e.verdict != nil {
 		h = wire.HashBytes(h, e.verdict.append(nil))
 	}

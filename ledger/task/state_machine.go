@@ -105,6 +105,7 @@ type Tasks struct {
 	payloads payloadStore
 	carried  [taskSlots]carriedField // the compressed fields of the current command
 	carries  bool                    // the current command is a Submit with compressed fields
+	patch    pendingPatch
 
 	changed []uint32 // slab indexes changed by the current command
 	changes uint64   // see Changed
@@ -638,6 +639,8 @@ func (t *Tasks) decideAuxiliary(c shard.Command) shard.Outcome {
 	switch c := c.(type) {
 	case *Judged:
 		return t.judged(c)
+	case *WithOutputPatch:
+		return t.withOutputPatch(c)
 	case *WithdrawVerdict:
 		return t.withdrawVerdict(c)
 	case *JudgeResult:

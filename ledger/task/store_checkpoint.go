@@ -277,7 +277,7 @@ func checkRowKey(key []byte) error {
 // payloadRefs, those if the flag is set, and the stepSet.
 // Since format 3, a row of any version ends with a [ResultVerdict] if its ending has the bit endingJudged.
 // Since format 7, a storedCause follows if it has the bit endingCaused. Since format 8, it may have endingSessionGap
-// and endingRemoteDependent.
+// and endingRemoteDependent, and an output patch follows if it has endingPatched.
 const (
 	prefixOpen   = 'o'
 	prefixEnded  = 'e'
@@ -315,7 +315,7 @@ func endedKey(id shard.TaskID) []byte     { return appendRowKey(nil, prefixEnded
 func prefixRange(p byte) ([]byte, []byte) { return []byte{p}, []byte{p + 1} }
 
 func (e *entry) rowSize() int {
-	n := rowFixedBytes + len(e.agent) + len(e.err) + len(e.result) + len(e.spec)
+	n := rowFixedBytes + len(e.agent) + len(e.err) + len(e.result) + len(e.spec) + len(e.outputPatch())
 	if e.stored != nil {
 		n += 1 + len(e.stored)*payloadRefBytes
 	}
@@ -353,6 +353,9 @@ func (e *entry) appendRow(dst []byte) []byte {
 	}
 	if e.cause != 0 {
 		dst[len(dst)-1] |= endingCaused
+	}
+	if e.patch != nil {
+		dst[len(dst)-1] |= endingPatched
 	}
 	if e.flags&flagSessionGap != 0 {
 		dst[len(dst)-1] |= endingSessionGap
@@ -399,6 +402,9 @@ func (e *entry) appendRow(dst []byte) []byte {
 	}
 	if e.cause != 0 {
 		dst = append(dst, uint8(e.cause))
+	}
+	if e.patch != nil {
+		dst = wire.AppendString(dst, *e.patch)
 	}
 	return dst
 }
@@ -454,6 +460,10 @@ func (w *row) decode(id shard.TaskID, b []byte) error {
 	if e.ended&endingCaused != 0 {
 		e.ended &^= endingCaused
 		e.cause = readStoredCause(&r)
+	}
+	if e.ended&endingPatched != 0 {
+		e.ended &^= endingPatched
+		e.patch = new(string(r.View()))
 	}
 	if e.ended&endingSessionGap != 0 {
 		e.ended &^= endingSessionGap
@@ -514,7 +524,7 @@ func (w *row) task() Task {
 func (e *entry) task(s Spec) Task {
 	s.DeadlineMillis = e.deadline
 	return Task{ID: e.id, Spec: s, RequestHash: e.request, State: e.state, Epoch: e.epoch, Attempts: e.attempts, Agent: e.agent,
-		Result: e.result, Error: e.err, CreatedMillis: e.created, UpdatedMillis: e.updated, CompletedMillis: e.completed,
+		Result: e.result, OutputPatch: e.outputPatch(), Error: e.err, CreatedMillis: e.created, UpdatedMillis: e.updated, CompletedMillis: e.completed,
 		NotBeforeMillis: e.notBefore, ReadyMillis: e.ready, Txn: e.x.copy(), Steps: e.steps.summary(), Erased: e.ended == endErased, Verdict: e.verdict,
 		Pruned: e.ended == endPruned || e.trimmed() != nil, Trimmed: e.trimmed(), InBackoff: e.inBackoff(),
 		Cause: e.currentCause().String(), SpentLimit: e.spentLimit(), SessionGap: e.flags&flagSessionGap != 0,

@@ -69,8 +69,12 @@ func (c *Compressed) readCommand(r *wire.Reader) []byte {
 	return inner.Data
 }
 
-// Unwrap returns the command inside c if c is [Compressed], [shard.Attributed] or [IfFinished], and otherwise c.
+// Unwrap returns the command inside c if c is [Compressed], [shard.Attributed], [IfFinished] or [WithOutputPatch], and
+// otherwise c.
 func Unwrap(c shard.Command) shard.Command {
+	if x, ok := c.(*WithOutputPatch); ok {
+		c = x.Command
+	}
 	if x, ok := c.(*Compressed); ok {
 		return x.Command
 	}
@@ -179,6 +183,9 @@ const (
 
 // Compressible reports whether c has a payload that is large enough for a [Compressor].
 func Compressible(c shard.Command) bool {
+	if x, ok := c.(*WithOutputPatch); ok {
+		c = x.Command
+	}
 	for _, field := range fieldsOf(c) {
 		if field != nil && len(*field) >= CompressedPayloadBytes {
 			return true
@@ -193,6 +200,9 @@ type Compressor struct{ buf []byte }
 // Compress returns c as a [Compressed] command if that saves enough space, and otherwise c. It does not
 // modify c. The result must not be proposed until the shard has format 3.
 func (z *Compressor) Compress(c shard.Command) shard.Command {
+	if x, ok := c.(*WithOutputPatch); ok {
+		return &WithOutputPatch{Patch: x.Patch, Command: z.Compress(x.Command)}
+	}
 	var fields [taskSlots]compressedField
 	some := false
 	for s, field := range fieldsOf(c) {

@@ -375,6 +375,7 @@ func (t *Tasks) setResult(e *entry, result []byte) {
 		t.dropField(e, slotResult)
 	}
 	e.result = result
+	e.patch = t.patch.of(e.id)
 	if len(result) >= t.storedFieldBytes() {
 		e.result = t.storeField(e, slotResult, result)
 	}

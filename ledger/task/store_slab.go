@@ -19,6 +19,7 @@ type entry struct {
 	x       *Txn           // nil for a plain task
 	steps   *stepSet       // nil unless the task has steps, or is a step of another task
 	verdict *ResultVerdict // nil unless the result was judged; never modified in place
+	patch   *string        // the output patch of result; nil: none
 
 	epoch                               uint64
 	created, updated, completed         int64

@@ -73,6 +73,8 @@ type Task struct {
 	ReachedMillis int64
 	// OnlyDoubted is true for an effect that was created after a loss, and has its epoch from that loss and not from a lease.
 	OnlyDoubted bool
+	// OutputPatch belongs to Result; see [WithOutputPatch].
+	OutputPatch string
 
 	unloaded *unloadedFields // see Load
 }

@@ -91,6 +91,8 @@ type Task struct {
 	RunKey  string          `json:"run_key,omitempty" doc:"The key of a keyed run"`
 	Message json.RawMessage `json:"message,omitempty" doc:"For a keyed run that awaits approval: the value of its message. Absent in a listing"`
 
+	OutputPatch string `json:"output_patch,omitempty" doc:"Opaque data from which quorate task output restores a command's exact output. Absent in a listing"`
+
 	TaskTxn
 }
 
@@ -190,7 +192,13 @@ type Settlement struct {
 	Unreadable        bool    `json:"unreadable,omitempty" doc:"With fail: this worker's code cannot read the task's input or steps. Other capable workers try first, and no attempt is used. Step protocol 2"`
 
 	Outage bool `json:"outage,omitempty" doc:"With fail or unknown: a service that the task calls is unavailable. A task without a retry policy is then retried for 30 minutes, an exactly_once task only if its effect did not happen. Ledger format 6"`
+
+	OutputPatch string `json:"output_patch,omitempty" doc:"Set by quorate agent run: the difference between the result and the command's output. Not stored with release, below ledger format 8, or above 4 KiB plus half the size of the result"`
 }
+
+// MaxOutputPatchBytes returns the limit of [Settlement].OutputPatch for a result of the given size. A patch counts towards
+// no quota, so its limit follows the result, which does.
+func MaxOutputPatchBytes(resultBytes int) int { return 4<<10 + resultBytes/2 }
 
 // SettleVerdict is the result of one [Settlement].
 type SettleVerdict struct {

@@ -5,11 +5,13 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -453,9 +455,22 @@ func (c *Client) Progress(ctx context.Context, id string, cl api.Claim) (api.Ren
 // in order.
 func (c *Client) Settle(ctx context.Context, agentID string, list []api.Settlement) ([]api.SettleVerdict, error) {
 	return each(ctx, c, list, func(list []api.Settlement) ([]api.SettleVerdict, error) {
-		v, err := post[struct {
-			Outcomes []api.SettleVerdict `json:"outcomes"`
-		}](ctx, c, requestTimeout, "/v1/leases/settle", map[string]any{"agent_id": agentID, "outcomes": list})
-		return v.Outcomes, err
+		verdicts, err := c.postSettlements(ctx, agentID, list)
+		hasPatch := slices.ContainsFunc(list, func(s api.Settlement) bool { return s.OutputPatch != "" })
+		if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "unknown_field" && hasPatch { // a node of an older release
+			list = slices.Clone(list)
+			for i := range list {
+				list[i].OutputPatch = ""
+			}
+			return c.postSettlements(ctx, agentID, list)
+		}
+		return verdicts, err
 	}, func(v api.SettleVerdict) *api.Error { return v.Error })
+}
+
+func (c *Client) postSettlements(ctx context.Context, agentID string, list []api.Settlement) ([]api.SettleVerdict, error) {
+	v, err := post[struct {
+		Outcomes []api.SettleVerdict `json:"outcomes"`
+	}](ctx, c, requestTimeout, "/v1/leases/settle", map[string]any{"agent_id": agentID, "outcomes": list})
+	return v.Outcomes, err
 }

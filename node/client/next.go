@@ -29,6 +29,9 @@ type settleAndLease struct {
 //
 // With a node of an older release, it sends two requests.
 func (c *Client) SettleAndLease(ctx context.Context, agentID string, s api.Settlement, next api.NextRequest) (api.SettleVerdict, error) {
+	if s.OutputPatch != "" { // only a batch has that field
+		return c.settleThenLease(ctx, agentID, s, next)
+	}
 	verb := s.Verdict
 	switch verb {
 	case api.VerdictComplete, api.VerdictFail, api.VerdictRelease:

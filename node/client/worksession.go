@@ -336,7 +336,7 @@ func (w *worker) message(starts bool) (m *wire.SessionRequest, last bool) {
 	return m, false
 }
 
-func payload(s *api.Settlement) int { return len(s.Result) + len(s.Error) }
+func payload(s *api.Settlement) int { return len(s.Result) + len(s.Error) + len(s.OutputPatch) }
 
 // startedNow returns claims for running tasks that have not been reported as started. Call with the
 // lock held.

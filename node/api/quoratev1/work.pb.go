@@ -277,6 +277,7 @@ type Settlement struct {
 	RetryAfterSeconds float64                `protobuf:"fixed64,10,opt,name=retry_after_seconds,json=retryAfterSeconds,proto3" json:"retry_after_seconds,omitempty"` // minimum delay before the next attempt
 	Unreadable        bool                   `protobuf:"varint,11,opt,name=unreadable,proto3" json:"unreadable,omitempty"`                                           // with failed: this worker's code cannot read the task, so other capable workers try first
 	Outage            bool                   `protobuf:"varint,12,opt,name=outage,proto3" json:"outage,omitempty"`                                                   // with failed: a service is unavailable, so a task without a retry policy is retried for 30 minutes
+	OutputPatch       string                 `protobuf:"bytes,13,opt,name=output_patch,json=outputPatch,proto3" json:"output_patch,omitempty"`                       // set by quorate agent run: the difference between the result and the command's output
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -393,6 +394,13 @@ func (x *Settlement) GetOutage() bool {
 		return x.Outage
 	}
 	return false
+}
+
+func (x *Settlement) GetOutputPatch() string {
+	if x != nil {
+		return x.OutputPatch
+	}
+	return ""
 }
 
 // SessionResponse may set any combination of fields.
@@ -1953,7 +1961,7 @@ const file_work_proto_rawDesc = "" +
 	"\x05Claim\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
-	"\bprogress\x18\x03 \x01(\fR\bprogress\"\xd4\x02\n" +
+	"\bprogress\x18\x03 \x01(\fR\bprogress\"\xf7\x02\n" +
 	"\n" +
 	"Settlement\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
@@ -1970,7 +1978,8 @@ const file_work_proto_rawDesc = "" +
 	"\n" +
 	"unreadable\x18\v \x01(\bR\n" +
 	"unreadable\x12\x16\n" +
-	"\x06outage\x18\f \x01(\bR\x06outage\"\x87\x02\n" +
+	"\x06outage\x18\f \x01(\bR\x06outage\x12!\n" +
+	"\foutput_patch\x18\r \x01(\tR\voutputPatch\"\x87\x02\n" +
 	"\x0fSessionResponse\x12-\n" +
 	"\awelcome\x18\x01 \x01(\v2\x13.quorate.v1.WelcomeR\awelcome\x12&\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x10.quorate.v1.TaskR\x05tasks\x12-\n" +

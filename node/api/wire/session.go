@@ -52,6 +52,7 @@ func (m *SessionRequest) append(dst []byte) ([]byte, error) {
 		w.double(10, s.RetryAfterSeconds)
 		w.bool(11, s.Unreadable)
 		w.bool(12, s.Outage)
+		w.text(13, s.OutputPatch)
 		w.close(at)
 	}
 	return w.b, w.err()
@@ -106,6 +107,8 @@ func readSettlement(s *api.Settlement, b []byte) error {
 			s.Unreadable = f.num != 0
 		case 12<<3 | number:
 			s.Outage = f.num != 0
+		case 13<<3 | lengthDelimited:
+			s.OutputPatch = f.text()
 		}
 	}
 	s.Verdict = verdictOf(failed || s.NotDone, doubt, release)

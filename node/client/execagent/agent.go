@@ -131,7 +131,6 @@ func (a *Agent) Run(ctx context.Context) error {
 	if a.spool != nil {
 		work.Store = a.spool
 		watcher.Go(func() { a.spool.syncLoop(worked) })
-		a.sendSavedOriginals(ctx)
 	}
 	err = a.cfg.Client.WorkWith(ctx, work)
 	close(worked)

@@ -89,15 +89,22 @@ func (a *Agent) command(ctx context.Context, t api.Lease, env ...string) api.Set
 	} else {
 		s = a.applyExit(s, cmd.ProcessState)
 	}
+	isInFile := false
 	if stdout.head.over && s.Verdict == api.VerdictFail {
 		s = a.settleLargeOutput(ctx, &t, s, stdout, code == 0)
+	} else if s.Verdict == api.VerdictComplete {
+		isInFile = a.storeBinaryOutput(ctx, &t, stdout)
 	}
-	if code < 0 { // killed: it may have acted after writing the file
-		return s
+	if code >= 0 { // a killed command may have acted after writing the file
+		s = applyOutcome(s, outcomeFile)
+		s.Error = string(secrets.mask([]byte(s.Error)))
 	}
-	s = applyOutcome(s, outcomeFile)
-	s.Error = string(secrets.mask([]byte(s.Error)))
-	a.storeOriginal(ctx, &t, s, stdout)
+	switch {
+	case stopped, a.cfg.LastLine, stdout.head.over, s.Verdict == api.VerdictRelease: // the result does not stand for the output
+	case isInFile && s.Verdict == api.VerdictComplete:
+	default:
+		s.OutputPatch = outputPatch(s.Result, stdout.head.buf.Bytes())
+	}
 	return s
 }
 

@@ -23,8 +23,8 @@
 // credential proxy, pass the client's TaskKey through Config.Env. Standard output, up
 // to MaxResultBytes, is the result; output that is not JSON becomes a JSON string. The
 // last MaxStderrBytes of standard error become the error of a failed attempt.
-// Larger output is stored as files of the task, and the result is a [LargeOutput]. Smaller
-// output that its result does not reproduce is stored beside it (original.go). The
+// Larger output is stored as files of the task, and the result is a [LargeOutput]. For smaller
+// output, the settlement has its difference from the result (output_patch.go). The
 // task log gets the tail of both streams.
 // With LastLine, only the last line of standard output is the result.
 // The agent's token, also inside a task key, becomes asterisks in everything that is stored (secrets.go).

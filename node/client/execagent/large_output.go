@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
@@ -114,6 +115,21 @@ func (a *Agent) settleLargeOutput(ctx context.Context, t *api.Lease, s api.Settl
 		s.Result, _ = json.Marshal(out) // numbers and strings always marshal
 	}
 	return s
+}
+
+// storeBinaryOutput stores an output that is not UTF-8, because the result has U+FFFD in place of its invalid bytes.
+// The result is valid without the file, so it waits no longer than uploadTimeout. It reports whether it stored a file.
+func (a *Agent) storeBinaryOutput(ctx context.Context, t *api.Lease, stdout *spill) bool {
+	if a.effect || utf8.Valid(stdout.head.buf.Bytes()) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, uploadTimeout)
+	defer cancel()
+	err := a.storeOutput(ctx, t, stdout, true, &LargeOutput{})
+	if err != nil {
+		a.cfg.Logger.Warn("cannot store the command's output, which is not UTF-8", "layer", "L1", "task", t.TaskID, "error", err)
+	}
+	return err == nil
 }
 
 // isUploadRefusal reports whether a quota or a proxy has refused an upload.

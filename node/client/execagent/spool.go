@@ -116,20 +116,14 @@ func (s *spool) Save(x client.SavedSettlement) error {
 	if err := os.WriteFile(path, b, 0o600); err != nil {
 		return err
 	}
-	if x.ExactlyOnce {
-		return s.sync(path)
+	if !x.ExactlyOnce {
+		select {
+		case s.unsynced <- path:
+			return nil
+		default:
+		}
 	}
-	return s.syncSoon(path)
-}
-
-// syncSoon makes a file durable within syncDelay.
-func (s *spool) syncSoon(path string) error {
-	select {
-	case s.unsynced <- path:
-		return nil
-	default:
-		return s.sync(path)
-	}
+	return s.sync(path)
 }
 
 // sync makes a file durable, unless it has been deleted.
@@ -206,8 +200,7 @@ func (s *spool) Done(lease api.Held, rejection *api.Error) {
 			return
 		}
 	}
-	_ = os.Remove(path)                  // a leftover is sent again, which changes nothing
-	_ = os.Remove(path + originalSuffix) // most outcomes have none
+	_ = os.Remove(path) // a leftover is sent again, which changes nothing
 }
 
 func (s *spool) removeIfOld(path string) {

@@ -82,6 +82,7 @@ func (n *Tasks) storedHere(ctx context.Context, id ledger.TaskID) (api.Task, err
 		}
 	}
 	out.Evicted = evicted
+	out.OutputPatch = t.OutputPatch
 	return out, nil
 }
 
