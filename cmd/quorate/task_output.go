@@ -56,6 +56,8 @@ func (c *taskOutputCmd) Run(ctx context.Context, k *kong.Context, con console, c
 		switch {
 		case file.earlier:
 			missing = " only the output of an earlier attempt was stored"
+		case file.name != "": // the whole output, even if the node has rejected its result
+			missing = ""
 		case missing == "" && !isRestored:
 			missing = " only its result was stored, which differs from the command's output"
 		}
@@ -114,7 +116,7 @@ type outputFile struct {
 	earlier bool   // it belongs to an earlier attempt
 }
 
-// unlistedOutput finds the file with a completed task's output that is not UTF-8. If the task has failed without a
+// unlistedOutput finds the file with a successful command's output that is not UTF-8. If the task has failed without a
 // result, it finds the output of an earlier failure.
 func unlistedOutput(ctx context.Context, cl *client.Client, t *api.Task) (file outputFile, _ error) {
 	switch {
@@ -128,7 +130,7 @@ func unlistedOutput(ctx context.Context, cl *client.Client, t *api.Task) (file o
 		switch {
 		case s.Kind != api.StepFile || s.State != api.StepDone:
 		case t.ForkedFrom != "" && s.At.Before(t.CreatedAt): // the output of the original task
-		case t.State == "completed" && strings.HasPrefix(s.Name, execagent.OutputPrefix+lastAttempt):
+		case strings.HasPrefix(s.Name, execagent.OutputPrefix+lastAttempt):
 			return outputFile{name: s.Name}, err
 		case lacksResult && strings.HasPrefix(s.Name, execagent.FailedOutputPrefix):
 			file = outputFile{name: s.Name, earlier: true}
