@@ -347,22 +347,7 @@ func (e *entry) appendRow(dst []byte) []byte {
 	case e.x != nil:
 		version = rowVersionTxn
 	}
-	dst = append(dst, version, uint8(e.state), uint8(e.ended))
-	if e.verdict != nil {
-		dst[len(dst)-1] |= endingJudged
-	}
-	if e.cause != 0 {
-		dst[len(dst)-1] |= endingCaused
-	}
-	if e.patch != nil {
-		dst[len(dst)-1] |= endingPatched
-	}
-	if e.flags&flagSessionGap != 0 {
-		dst[len(dst)-1] |= endingSessionGap
-	}
-	if e.flags&flagRemoteDependent != 0 {
-		dst[len(dst)-1] |= endingRemoteDependent
-	}
+	dst = append(dst, version, uint8(e.state), e.endingByte())
 	switch {
 	case e.key == [16]byte{}:
 		dst = append(dst, keyNone)
@@ -409,6 +394,51 @@ func (e *entry) appendRow(dst []byte) []byte {
 	return dst
 }
 
+// endingByte returns the ending, with the bits that announce the row's optional fields and store its flags.
+func (e *entry) endingByte() uint8 {
+	b := uint8(e.ended)
+	if e.verdict != nil {
+		b |= endingJudged
+	}
+	if e.cause != 0 {
+		b |= endingCaused
+	}
+	if e.patch != nil {
+		b |= endingPatched
+	}
+	if e.flags&flagSessionGap != 0 {
+		b |= endingSessionGap
+	}
+	if e.flags&flagRemoteDependent != 0 {
+		b |= endingRemoteDependent
+	}
+	return b
+}
+
+// readEnding clears the bits that endingByte has added to e.ended, and reads the fields that they announce.
+func (e *entry) readEnding(r *wire.Reader) {
+	if e.ended&endingJudged != 0 {
+		e.ended, e.verdict = e.ended&^endingJudged, new(ResultVerdict)
+		e.verdict.read(r)
+	}
+	if e.ended&endingCaused != 0 {
+		e.ended &^= endingCaused
+		e.cause = readStoredCause(r)
+	}
+	if e.ended&endingPatched != 0 {
+		e.ended &^= endingPatched
+		e.patch = new(string(r.View()))
+	}
+	if e.ended&endingSessionGap != 0 {
+		e.ended &^= endingSessionGap
+		e.flags |= flagSessionGap
+	}
+	if e.ended&endingRemoteDependent != 0 {
+		e.ended &^= endingRemoteDependent
+		e.flags |= flagRemoteDependent
+	}
+}
+
 // row is a decoded task row whose text fields alias the encoded bytes.
 type row struct {
 	e          entry
@@ -453,26 +483,7 @@ func (w *row) decode(id shard.TaskID, b []byte) error {
 	if version == rowVersionSteps {
 		e.steps = readStepSet(&r)
 	}
-	if e.ended&endingJudged != 0 {
-		e.ended, e.verdict = e.ended&^endingJudged, new(ResultVerdict)
-		e.verdict.read(&r)
-	}
-	if e.ended&endingCaused != 0 {
-		e.ended &^= endingCaused
-		e.cause = readStoredCause(&r)
-	}
-	if e.ended&endingPatched != 0 {
-		e.ended &^= endingPatched
-		e.patch = new(string(r.View()))
-	}
-	if e.ended&endingSessionGap != 0 {
-		e.ended &^= endingSessionGap
-		e.flags |= flagSessionGap
-	}
-	if e.ended&endingRemoteDependent != 0 {
-		e.ended &^= endingRemoteDependent
-		e.flags |= flagRemoteDependent
-	}
+	e.readEnding(&r)
 	if e.state == 0 || e.state >= shard.State(shard.NumStates) || e.ended >= endingEnd {
 		r.Fail("unknown task state")
 	}

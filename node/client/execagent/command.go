@@ -89,12 +89,7 @@ func (a *Agent) command(ctx context.Context, t api.Lease, env ...string) api.Set
 	} else {
 		s = a.applyExit(s, cmd.ProcessState)
 	}
-	isInFile := false
-	if stdout.head.over && s.Verdict == api.VerdictFail {
-		s = a.settleLargeOutput(ctx, &t, s, stdout, code == 0)
-	} else if s.Verdict == api.VerdictComplete {
-		isInFile = a.storeBinaryOutput(ctx, &t, stdout)
-	}
+	s, isInFile := a.storeFiles(ctx, &t, s, stdout, code)
 	if code >= 0 { // a killed command may have acted after writing the file
 		s = applyOutcome(s, outcomeFile)
 		s.Error = string(secrets.mask([]byte(s.Error)))
@@ -106,6 +101,14 @@ func (a *Agent) command(ctx context.Context, t api.Lease, env ...string) api.Set
 		s.OutputPatch = outputPatch(s.Result, stdout.head.buf.Bytes())
 	}
 	return s
+}
+
+// storeFiles stores an output that cannot be a result. isInFile is true if a file has the output of a completed command.
+func (a *Agent) storeFiles(ctx context.Context, t *api.Lease, s api.Settlement, stdout *spill, exitCode int) (_ api.Settlement, isInFile bool) {
+	if stdout.head.over && s.Verdict == api.VerdictFail {
+		return a.settleLargeOutput(ctx, t, s, stdout, exitCode == 0), false
+	}
+	return s, s.Verdict == api.VerdictComplete && a.storeBinaryOutput(ctx, t, stdout)
 }
 
 // applyExit adjusts a settlement to the way in which the command has ended.

@@ -6,12 +6,13 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // withOutputPatches returns the commands of a list of settlements, each with its output patch. It does not modify cmds.
 // An outcome matters more than its patch, so a patch that cannot be stored is omitted and not rejected.
-func withOutputPatches(cmds []ledger.Command, list []api.Settlement, format uint8) []ledger.Command {
-	if format < ledger.Format8 || !slices.ContainsFunc(list, func(s api.Settlement) bool { return s.OutputPatch != "" }) {
+func (n *Agents) withOutputPatches(cmds []ledger.Command, list []api.Settlement) []ledger.Command {
+	if n.FormatOf(spec.ControlShard) < ledger.Format8 || !slices.ContainsFunc(list, func(s api.Settlement) bool { return s.OutputPatch != "" }) {
 		return cmds
 	}
 	patched := slices.Clone(cmds)

@@ -184,9 +184,8 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 		defer n.setSettling(list, ends, false)
 	}
 	shard := func(i int) uint32 { return ends[i].ID.Shard() }
-	format := n.FormatOf(spec.ControlShard)
 	var gated []int // settlements whose results must pass a quality gate
-	n.Decide(ctx, withOutputPatches(cmds, list, format), shard, func(i int, a route.CommandResult) {
+	n.Decide(ctx, n.withOutputPatches(cmds, list), shard, func(i int, a route.CommandResult) {
 		if a.Err == nil && a.Outcome.Code == ledger.NotJudged {
 			gated = append(gated, i)
 			return
@@ -195,7 +194,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 	})
 	if len(gated) > 0 {
 		n.judge(ctx, gated, cmds, verdicts)
-		n.Decide(ctx, withOutputPatches(cmds, list, format), shard, func(i int, a route.CommandResult) { n.settleVerdict(&verdicts[i], &list[i], ends[i].ID, a) })
+		n.Decide(ctx, n.withOutputPatches(cmds, list), shard, func(i int, a route.CommandResult) { n.settleVerdict(&verdicts[i], &list[i], ends[i].ID, a) })
 	}
 	return verdicts, nil
 }

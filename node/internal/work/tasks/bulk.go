@@ -233,6 +233,7 @@ func preview(items []*bulkItem) (out api.BulkResult) {
 			continue
 		}
 		x.Input, x.Context, x.Result, x.Snapshot, x.Checkpoint = nil, nil, nil, nil, nil
+		x.OutputPatch = ""
 		out.Examples = append(out.Examples, *x.Task)
 	}
 	return out
