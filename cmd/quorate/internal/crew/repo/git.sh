@@ -5,22 +5,45 @@ case "$*" in
 *) exec "$git" --exec-path="$scripts" "$@" ;;
 esac
 
-# resolve rewrites a revision in $arg, such as stash@{1}:file, to name the slot's own stash and not the repository's.
+in_slot() { "$git" --git-dir="$slot" "$@"; }
+entries() { "$git" --git-dir="$1" log --no-show-signature --walk-reflogs --format='%H %gs' "$2" -- 2>/dev/null; }
+
+# update_mirror copies the slot's stash, with its reflog, to the worktree's ref $mirror. It fails if the stash is empty.
+update_mirror() {
+	stash=$(entries "$stash_dir" refs/stash)
+	if [ "$stash" != "$(entries "$slot" "$mirror")" ]; then
+		in_slot update-ref -d "$mirror"
+		printf '%s\n' "$stash" | sed '1!G;h;$!d' | while read -r commit subject && [ -n "$commit" ]; do # oldest first
+			in_slot update-ref --create-reflog -m "$subject" "$mirror" "$commit"
+		done
+	fi
+	[ -n "$stash" ]
+}
+
+# resolve rewrites the revisions in $arg, such as stash@{1}:file or HEAD..stash, to name the slot's own stash.
 resolve() {
-	option=
-	revision=${arg#--source=}
-	[ "$revision" = "$arg" ] || option=--source=
-	name=${revision%%[:^~]*}
-	case ${name#refs/} in
-	stash | stash@{*}) ;;
+	case $arg in
+	*stash*) ;;
 	*) return ;;
 	esac
-	(cd "$dir" && [ ! -e "$arg" ] && [ "$("$git" rev-parse --absolute-git-dir 2>/dev/null)" -ef "$slot" ]) || return
-	if ! commit=$("$git" --git-dir="$stash_dir" rev-parse -q --verify "$name" 2>/dev/null); then
-		"$git" --git-dir="$slot" show-ref -q --verify refs/stash || return # the name may be a branch's
-		commit=$pin-has-no-such-entry
+	rewritten=$(printf '%s\n' "$arg" | sed -E -e :again -e "s#(^|^\^|^--source=|^[^:]*\.\.)(refs/)?stash(\$|[:^~]|@\{|\.\.)#\1$mirror\3#" -e 't again')
+	[ "$rewritten" != "$arg" ] || return
+	(cd "$dir" && [ "$("$git" rev-parse --absolute-git-dir 2>/dev/null)" -ef "$slot" ]) || return
+	case $subcommand:$arg in
+	branch:stash | tag:stash | switch:stash | worktree:stash | grep:stash) return ;; # a branch, a tag or a path
+	checkout:stash) ! in_slot show-ref -q --verify refs/heads/stash || return ;; # it prefers a branch
+	esac
+	if update_mirror; then
+		arg=$rewritten
+	elif ! in_slot show-ref -q --verify refs/stash; then
+		return # the repository has no stash that git could take instead
+	elif [ "${arg#*refs/stash}" = "$arg" ] && [ "${arg#*stash@}" = "$arg" ] && in_slot show-ref -q --verify refs/heads/stash; then
+		arg=$(printf '%s\n' "$rewritten" | sed "s#$mirror#refs/heads/stash#g")
+	elif [ "$arg" = stash ]; then
+		arg=./stash # a path, or an error
+	else
+		arg=$rewritten # an error
 	fi
-	arg=$option$commit${revision#"$name"}
 }
 
 dir=.
@@ -46,13 +69,28 @@ for arg; do
 		expected=argument
 		;;
 	subcommand:*)
+		subcommand=$arg
 		case $arg in
-		cat-file | checkout | cherry-pick | diff | log | ls-tree | merge | reset | restore | rev-list | rev-parse | show) expected=revision ;;
+		archive | blame | branch | cat-file | checkout | cherry | cherry-pick | describe | diff | diff-index | diff-tree | difftool | \
+			for-each-ref | format-patch | log | ls-tree | merge | merge-base | name-rev | range-diff | read-tree | rebase | reflog | reset | \
+			rev-list | rev-parse | revert | shortlog | show | show-branch | show-ref | switch | tag | update-ref | worktree) expected=revision ;;
+		grep) expected=pattern ;;
+		restore) expected=path ;;
 		*) expected=argument ;;
 		esac
 		;;
-	revision:--) expected=argument ;;
-	revision:-[bBmSG] | revision:-[!-]*[bBm] | revision:--grep) expected=text ;;
+	revision:-- | pattern:-- | path:--) expected=argument ;;
+	pattern:-e) expected=text ;;
+	pattern:-*) ;;
+	pattern:*) expected=revision ;;
+	path:-s | path:--source) expected=source ;;
+	path:--source=*) resolve ;;
+	source:*)
+		resolve
+		expected=path
+		;;
+	revision:-e) [ "$subcommand" != grep ] || expected=text ;;
+	revision:-[bBmSG] | revision:-[!-]*[bBm] | revision:--grep | revision:--message) expected=text ;;
 	text:*) expected=revision ;;
 	revision:*) resolve ;;
 	esac

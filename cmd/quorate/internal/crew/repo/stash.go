@@ -4,8 +4,8 @@ package repo
 // setting that names another ref. While an agent runs, two mechanisms therefore apply to git stash, and only to it:
 //
 //   - Isolation: The agent's PATH and GIT_EXEC_PATH lead to git.sh, which passes git stash to git-stash.sh. That
-//     script runs it with a git directory that has one ref, the stash. git.sh also resolves revisions such as
-//     stash@{0} there. Git searches GIT_EXEC_PATH first for hooks,
+//     script runs it with a git directory that has one ref, the stash. git.sh also points revisions such as
+//     stash@{0} at a copy of that ref. Git searches GIT_EXEC_PATH first for hooks,
 //     aliases and its own subcommands, such as those of --autostash, so these are isolated even in a login shell.
 //   - Refusal: A command that bypasses the scripts reads an invalid value of stash.showStat, and exits before it
 //     does anything. No other command parses that setting. The repository's configuration includes it for this
@@ -84,6 +84,9 @@ func includeSection(gitDir string) string {
 	return "includeIf.gitdir:./worktrees/" + filepath.Base(gitDir)
 }
 
+// mirrorRef is a copy of a worktree's stash, for revisions such as stash@{0}. Each worktree has its own refs/worktree.
+const mirrorRef = "refs/worktree/quorate-stash"
+
 // pinRef names the ref whose reflog keeps git gc from deleting a worktree's stash.
 func pinRef(gitDir string) string { return "refs/quorate-crew/stashing/" + filepath.Base(gitDir) }
 
@@ -116,7 +119,7 @@ func (t *Tree) writeScripts(ctx context.Context, gitDir string) error {
 	}
 	header := "#!/bin/sh\n"
 	stashDir := filepath.Join(gitDir, git.StashDir)
-	for _, v := range [][2]string{{"git", program}, {"scripts", t.scripts}, {"slot", gitDir}, {"stash_dir", stashDir}, {"pin", pinRef(gitDir)}} {
+	for _, v := range [][2]string{{"git", program}, {"scripts", t.scripts}, {"slot", gitDir}, {"stash_dir", stashDir}, {"pin", pinRef(gitDir)}, {"mirror", mirrorRef}} {
 		header += v[0] + "='" + strings.ReplaceAll(v[1], "'", `'\''`) + "'\n"
 	}
 	scripts := map[string]string{"git": gitScript, "git-quorate-stash": stashScript}
@@ -205,7 +208,8 @@ func (t *Tree) rejoin(ctx context.Context, gitDir string) error {
 		return err
 	}
 	t.repo.removeInclude(ctx, gitDir)
-	_, _ = t.repo.git(ctx, "update-ref", "-d", pinRef(gitDir)) // the next turn tries again
+	_, _ = t.repo.git(ctx, "update-ref", "-d", pinRef(gitDir))                 // the next turn tries again
+	_, _ = t.repo.git(ctx, "--git-dir="+gitDir, "update-ref", "-d", mirrorRef) // git.sh updates it before each use
 	removeScriptsAlias(dir)
 	return os.RemoveAll(dir)
 }

@@ -151,6 +151,43 @@ func TestRevisionsNameTheSlotsOwnStash(t *testing.T) {
 	asAgent(t, tree, "git checkout -qb stash; git branch --show-current; git -C '"+r.Root+"' show refs/stash:a", "stash\nowner")
 }
 
+func TestStashInRangesAndReflogsIsTheSlotsOwn(t *testing.T) {
+	r, tree := claimed(t)
+	sh(t, r.Root, "echo owner > a && git stash -q")
+	asAgent(t, tree, "git rev-list -g --count refs/stash 2>/dev/null || echo none", "none")
+	asAgent(t, tree, "echo one > a; git stash -qm first; echo two > a; git stash -qm second", "")
+	for _, c := range [][2]string{
+		{"git diff 'HEAD..stash@{0}' | tail -1", "+two"},
+		{"git diff 'stash@{1}^..stash@{1}' | tail -1", "+one"},
+		{"git diff 'stash@{1}..stash@{0}' | tail -2", "-one\n+two"},
+		{"git rev-list --count 'stash@{0}' '^stash@{0}^2'", "1"},
+		{"git branch keep 'stash@{1}'; git show keep:a", "one"},
+		{"git grep -h two 'stash@{0}'", "two"},
+		{"git reflog show --format=%gs stash | sed 's/.*: //'", "second\nfirst"},
+		{"git stash drop -q; git rev-list --walk-reflogs --count refs/stash", "1"},
+		{"echo 'refs/stash' > a; git grep -h refs/stash; git grep -h -e stash", "refs/stash\nrefs/stash"},
+	} {
+		asAgent(t, tree, c[0], c[1])
+	}
+	endTurn(t, tree)
+	expect(t, tree.Dir, "git for-each-ref refs/worktree; git show refs/stash:a", "owner")
+}
+
+func TestPathOrBranchNamedStashIsNotTheOwnersStash(t *testing.T) {
+	r, tree := claimed(t)
+	sh(t, r.Root, "echo owner > a && git stash -q")
+	asAgent(t, tree, "mkdir stash; echo x > stash/s; git add stash; git commit -qm dir", "")
+	for _, c := range [][2]string{
+		{"echo y > stash/s; git diff --name-only stash", "stash/s"},
+		{"rm -r stash; git restore stash; cat stash/s", "x"},
+		{"rm -r stash; git checkout -q stash; cat stash/s", "x"},
+		{"git branch stash; git merge -q stash; git status --short; git log -1 --format=%s", "dir"},
+		{"echo z > a; git stash -q; git checkout -q stash 2>/dev/null; git branch --show-current", "stash"},
+	} {
+		asAgent(t, tree, c[0], c[1])
+	}
+}
+
 func TestStashWorksBelowAPathWithAColon(t *testing.T) {
 	for name, end := range map[string]func(*testing.T, *Tree){
 		"saved":    endTurn,
