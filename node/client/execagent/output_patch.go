@@ -39,6 +39,9 @@ const (
 // htmlUnescaper reverses the escapes that a node adds to JSON. Its first pair skips an escaped backslash.
 var htmlUnescaper = strings.NewReplacer(`\\`, `\\`, `\u003c`, "<", `\u003e`, ">", `\u0026`, "&", `\u2028`, "\u2028", `\u2029`, "\u2029")
 
+// htmlRemover deletes the characters that JSON may have with and without an escape.
+var htmlRemover = strings.NewReplacer("<", "", ">", "", "&", "", "\u2028", "", "\u2029", "")
+
 // replacementRemover deletes U+FFFD, which may stand for other bytes of the output.
 var replacementRemover = strings.NewReplacer("\ufffd", "", `\ufffd`, "")
 
@@ -49,6 +52,7 @@ var bases = []func(result json.RawMessage) string{
 	compactJSON,
 	func(result json.RawMessage) string { return utf16Text(result, binary.LittleEndian) },
 	func(result json.RawMessage) string { return utf16Text(result, binary.BigEndian) },
+	func(result json.RawMessage) string { return htmlRemover.Replace(compactJSON(result)) },
 	func(json.RawMessage) string { return "" },
 }
 

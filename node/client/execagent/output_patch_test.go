@@ -50,6 +50,7 @@ func TestPatchOfLargeOutputIsOnlyTheDifference(t *testing.T) {
 	for name, output := range map[string]string{
 		"indented JSON":    string(indented),
 		"unescaped JSON":   htmlUnescaper.Replace(string(indented)),
+		"mixed escapes":    `{"a":"<\u2028>\u003c&\\u003e","rows":` + string(compact) + "}",
 		"spaced JSON":      strings.NewReplacer(",", ", ", ":", ": ").Replace(string(compact)),
 		"a JSON string":    string(quoted),
 		"padded text":      " x" + string(compact) + "\r\n\n",
