@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"sync"
@@ -36,12 +35,6 @@ type Config struct {
 	OnStatus func(online bool)
 }
 
-// The pause before a link reconnects doubles, with jitter.
-const (
-	minPause = 250 * time.Millisecond
-	maxPause = 15 * time.Second
-)
-
 // link is the state of [Run].
 type link struct {
 	cfg         Config
@@ -63,7 +56,8 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	defer l.hub.client.Close()
 	defer l.reportOffline(ctx)
-	for wait := minPause; ; wait = min(2*wait, maxPause) {
+	var pauses backoff
+	for {
 		err := l.connect(ctx)
 		if isRefusal(err) {
 			return err
@@ -71,21 +65,19 @@ func Run(ctx context.Context, cfg Config) error {
 		if err == nil {
 			began := time.Now()
 			err = l.session(ctx)
-			if time.Since(began) > maxPause {
-				wait = minPause
-			}
+			pauses.noteSession(began, l.directions)
 		}
 		if ctx.Err() != nil {
 			return nil
 		}
 		if errors.Is(err, errContested) { // the other link waits only briefly
-			wait = minPause
+			pauses.reset()
 		}
 		l.logProblem(err)
 		if !errors.Is(err, errContested) {
 			l.reportOffline(ctx)
 		}
-		pause(ctx, wait/2+rand.N(wait/2))
+		pause(ctx, pauses.next())
 	}
 }
 
