@@ -60,6 +60,8 @@ type LinkConnected struct {
 
 	Parts bool `json:"parts,omitempty" doc:"Every node accepts gzip, max_kib, upload and download"`
 
+	MaxPayloadBytes int `json:"max_payload_bytes,omitempty" doc:"The limit of an input, context or result. Present if every node accepts sizes in place of a larger payload"`
+
 	FirstClusterID string `json:"first_cluster_id,omitempty" doc:"At a restored site: the ID that the cluster had before all its restores"`
 }
 
@@ -142,7 +144,8 @@ type CopySpec struct {
 
 	Verifies *TaskSpec `json:"verifies,omitempty" doc:"For a verifier after a loss of history: the copy of its effect. The receiver answers for the verifier if its ledger has the answer. Since 0.5.0"`
 
-	Payload *LinkPayloadRef `json:"payload,omitempty" doc:"Replaces the input and context if they cross in parts"`
+	Payload *LinkPayloadRef   `json:"payload,omitempty" doc:"Replaces the input and context if they cross in parts"`
+	Sizes   *LinkPayloadSizes `json:"sizes,omitempty" doc:"Describes that payload. In a request, it replaces one that exceeds max_payload_bytes"`
 }
 
 // Size returns the number of bytes of the user's data.
@@ -190,7 +193,8 @@ type CopyOutcome struct {
 	Classes []string        `json:"classes,omitempty" doc:"The sensitive data classes of the result or error"`
 	Expired bool            `json:"expired,omitempty" doc:"The copy has reached its deadline, and can continue with a later one. Needs format 7"`
 
-	Payload *LinkPayloadRef `json:"payload,omitempty" doc:"Replaces the result if it crosses in parts"`
+	Payload *LinkPayloadRef   `json:"payload,omitempty" doc:"Replaces the result if it crosses in parts"`
+	Sizes   *LinkPayloadSizes `json:"sizes,omitempty" doc:"Describes that payload. In a request, it replaces one that exceeds max_payload_bytes"`
 }
 
 // Size returns the number of bytes of the user's data.

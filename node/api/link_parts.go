@@ -29,6 +29,14 @@ func LinkPayloadRefOf(encoded []byte) LinkPayloadRef {
 	return LinkPayloadRef{Digest: hex.EncodeToString(sum[:16]), Bytes: len(encoded)}
 }
 
+// LinkPayloadSizes has the encoded size in bytes of each value of a [LinkPayload]. In a response, it accompanies a
+// [LinkPayloadRef]. In a request, it replaces a payload that exceeds the cluster's limit.
+type LinkPayloadSizes struct {
+	Input   int `json:"input,omitempty"`
+	Context int `json:"context,omitempty"`
+	Result  int `json:"result,omitempty"`
+}
+
 // LinkUpload is a part of a payload that a later copy or report refers to.
 type LinkUpload struct {
 	LinkPayloadRef

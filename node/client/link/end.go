@@ -19,6 +19,8 @@ type end struct {
 	ref    api.LinkRef
 	log    *slog.Logger
 	line   line
+
+	maxPayload int // see [api.LinkConnected]; 0 if it is unknown
 }
 
 // call tries each of the cluster's nodes once. The link must learn of an outage, so that it stops taking tasks.
@@ -40,6 +42,7 @@ func (e *end) connect(ctx context.Context, in api.LinkConnect) (api.LinkConnecte
 	began := time.Now()
 	out, err := call(ctx, e, (*client.Client).LinkConnect, in)
 	e.line.reset(out.Parts && e.isHub(), time.Since(began))
+	e.maxPayload = out.MaxPayloadBytes
 	refusal, ok := errors.AsType[*api.Error](err)
 	switch {
 	case !ok:

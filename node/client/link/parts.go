@@ -2,6 +2,9 @@ package link
 
 // A payload that exceeds the line's budget crosses in parts, one in each round of its direction. More urgent tasks pass
 // between two parts, and an outage wastes at most one. The hub's side is in uploads.go and downloads.go of package sites.
+//
+// A payload that exceeds its destination's limit does not cross. The link sends its sizes instead, and the destination
+// refuses it; see oversized.go of package sites.
 
 import (
 	"context"
@@ -29,6 +32,21 @@ func (d *direction) partialOf(id string, ref api.LinkPayloadRef) *partial {
 
 func (d *direction) forgetPartials() {
 	maps.DeleteFunc(d.partials, func(id string, _ *partial) bool { return d.held[id] == nil && d.carriers[id] == nil })
+}
+
+// exceedsLimit reports whether an end is known to refuse an input, context or result of the given size.
+func (e *end) exceedsLimit(size int) bool { return e.maxPayload > 0 && size > e.maxPayload }
+
+// withheldSizes returns the sizes of a payload if an end would refuse it, and otherwise nil. described has the sizes if
+// the payload is still at the hub.
+func (e *end) withheldSizes(payload api.LinkPayload, described *api.LinkPayloadSizes) *api.LinkPayloadSizes {
+	if described == nil {
+		described = linkwire.SizesOf(payload)
+	}
+	if !e.exceedsLimit(max(described.Input, described.Context, described.Result)) {
+		return nil
+	}
+	return described
 }
 
 // needsUpload reports whether a payload of the given size goes to an end in parts.
@@ -71,17 +89,26 @@ func (d *direction) downloadPart(ctx context.Context, from *end, q api.LinkDownl
 	return payload, false, nil
 }
 
-// inputInParts reports whether a loaded task's payload crosses in parts.
+// inputInParts reports whether a loaded task's payload crosses in parts, or is withheld.
 func (d *direction) inputInParts(h *heldTask) bool {
-	return h.task.Copy.Payload != nil || d.needsUpload(d.receiver, h.TaskID, h.task.Copy.Size())
+	c := h.task.Copy
+	oversized := d.receiver.exceedsLimit(max(len(c.Task.Input), len(c.Task.Context)))
+	return oversized || c.Payload != nil || d.needsUpload(d.receiver, h.TaskID, c.Size())
 }
 
 // moveInput moves one part for the first carrier of toCopy, and returns true once its copy can be sent.
 func (d *direction) moveInput(ctx context.Context) (bool, error) {
 	h := d.taskOf(&d.toCopy[0])
 	c := h.task.Copy
+	input := api.LinkPayload{Input: c.Task.Input, Context: c.Task.Context}
+	c.Sizes = d.receiver.withheldSizes(input, c.Sizes)
+	if c.Sizes != nil {
+		c.Payload = nil
+		c.Task.Input, c.Task.Context = nil, nil
+		return true, nil
+	}
 	if d.receiver.isHub() {
-		ref, done, err := d.uploadPart(ctx, d.receiver, h.TaskID, api.LinkPayload{Input: c.Task.Input, Context: c.Task.Context})
+		ref, done, err := d.uploadPart(ctx, d.receiver, h.TaskID, input)
 		if done && ref != nil {
 			c.Payload = ref
 			c.Task.Input, c.Task.Context = nil, nil
@@ -100,16 +127,24 @@ func (d *direction) moveInput(ctx context.Context) (bool, error) {
 	return payload != nil, err
 }
 
-// resultInParts reports whether the result of a finished copy crosses in parts.
+// resultInParts reports whether the result of a finished copy crosses in parts, or is withheld.
 func (d *direction) resultInParts(c *api.LeasedCarrier) bool {
-	return c.Outcome.Payload != nil || d.needsUpload(d.origin, c.CarrierID, len(c.Outcome.Result))
+	size := len(c.Outcome.Result)
+	return d.origin.exceedsLimit(size) || c.Outcome.Payload != nil || d.needsUpload(d.origin, c.CarrierID, size)
 }
 
 // moveResult moves one part for the first carrier of toReport, and returns true once it can be reported.
 func (d *direction) moveResult(ctx context.Context) (bool, error) {
 	id, outcome := d.toReport[0].CarrierID, d.toReport[0].Outcome
+	result := api.LinkPayload{Result: outcome.Result}
+	outcome.Sizes = d.origin.withheldSizes(result, outcome.Sizes)
+	if outcome.Sizes != nil {
+		outcome.Payload = nil
+		outcome.Result = nil
+		return true, nil
+	}
 	if d.origin.isHub() {
-		ref, done, err := d.uploadPart(ctx, d.origin, id, api.LinkPayload{Result: outcome.Result})
+		ref, done, err := d.uploadPart(ctx, d.origin, id, result)
 		if done && ref != nil {
 			outcome.Payload = ref
 			outcome.Result = nil

@@ -47,9 +47,22 @@ func WithCompression(ctx context.Context) context.Context {
 func Compresses(ctx context.Context) bool { return ctx.Value(compressionKey{}) != nil }
 
 // Encode returns the text of a payload whose fields are valid JSON.
-func Encode(p api.LinkPayload) []byte {
-	encoded, _ := json.Marshal(p)                       // cannot fail
+func Encode(p api.LinkPayload) []byte { return encode(p) }
+
+func encode(value any) []byte {
+	encoded, _ := json.Marshal(value)                   // cannot fail
 	return bytes.ToValidUTF8(encoded, []byte("\uFFFD")) // earlier releases stored payloads without validating UTF-8
+}
+
+// SizesOf returns the sizes that the values of a payload have after [Encode].
+func SizesOf(p api.LinkPayload) *api.LinkPayloadSizes {
+	size := func(value json.RawMessage) int {
+		if len(value) == 0 {
+			return 0
+		}
+		return len(encode(value))
+	}
+	return &api.LinkPayloadSizes{Input: size(p.Input), Context: size(p.Context), Result: size(p.Result)}
 }
 
 // Part returns up to size bytes of an encoded payload, without splitting a character. It is empty for an offset out of range.

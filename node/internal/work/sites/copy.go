@@ -72,6 +72,9 @@ func (e *end) attach(ctx context.Context, c *api.NewCopy, call *steps.ChildCall)
 	if err != nil {
 		return nil, err
 	}
+	if rejection := e.refuseCopy(c); rejection != nil {
+		return nil, rejection
+	}
 	if earlier != nil {
 		ctx = tasks.AcceptingChild(ctx, earlier.TaskID)
 		copied.Deadline = nil // it may have passed

@@ -47,8 +47,10 @@ func (e *end) fitCopies(results []api.LinkResult) {
 			r.Task.Copy = nil
 			continue
 		}
-		c.Payload = e.referenceTo(api.LinkPayload{Input: c.Task.Input, Context: c.Task.Context})
+		input := api.LinkPayload{Input: c.Task.Input, Context: c.Task.Context}
+		c.Payload = e.referenceTo(input)
 		if c.Payload != nil {
+			c.Sizes = linkwire.SizesOf(input)
 			c.Task.Input, c.Task.Context = nil, nil
 		}
 	}
@@ -59,8 +61,10 @@ func (e *end) fitOutcome(o *api.CopyOutcome) {
 	if o == nil {
 		return
 	}
-	o.Payload = e.referenceTo(api.LinkPayload{Result: o.Result})
+	result := api.LinkPayload{Result: o.Result}
+	o.Payload = e.referenceTo(result)
 	if o.Payload != nil {
+		o.Sizes = linkwire.SizesOf(result)
 		o.Result = nil
 	}
 }

@@ -68,6 +68,9 @@ func (e *end) settlementOf(ctx context.Context, r *api.CopyReport) (*api.Settlem
 	failed := &api.Settlement{TaskID: r.TaskID, Epoch: r.Epoch, Verdict: api.VerdictFail, Error: r.Error, NoRetry: true, NotDone: true}
 	switch r.State {
 	case ledger.StateCompleted.String():
+		if rejection := e.refuseResult(r); rejection != nil {
+			return e.settlementWithoutResult(ctx, r.Held, rejection)
+		}
 		return &api.Settlement{TaskID: r.TaskID, Epoch: r.Epoch, Verdict: api.VerdictComplete, Result: r.Result}, nil
 	case ledger.StateFailed.String():
 		return failed, nil
@@ -117,14 +120,20 @@ func (e *end) withoutResult(ctx context.Context, s *api.Settlement, rejection *a
 	if s == nil || len(s.Result) == 0 || !isInvalid(rejection) {
 		return nil
 	}
-	t, err := e.read(ctx, s.TaskID)
+	replacement, _ := e.settlementWithoutResult(ctx, api.Held{TaskID: s.TaskID, Epoch: s.Epoch}, rejection) // after an error, the rejection stands
+	return replacement
+}
+
+// settlementWithoutResult ends a task whose copy has completed with a result that this cluster rejects.
+func (e *end) settlementWithoutResult(ctx context.Context, h api.Held, rejection *api.Error) (*api.Settlement, error) {
+	t, err := e.read(ctx, h.TaskID)
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	if api.ExactlyOnce(t.Guarantee) { // it has happened
-		return &api.Settlement{TaskID: s.TaskID, Epoch: s.Epoch, Verdict: api.VerdictComplete, Result: json.RawMessage(resultRefused)}
+		return &api.Settlement{TaskID: h.TaskID, Epoch: h.Epoch, Verdict: api.VerdictComplete, Result: json.RawMessage(resultRefused)}, nil
 	}
-	return &api.Settlement{TaskID: s.TaskID, Epoch: s.Epoch, Verdict: api.VerdictFail, NoRetry: true, Error: "the result was refused: " + rejection.Detail}
+	return &api.Settlement{TaskID: h.TaskID, Epoch: h.Epoch, Verdict: api.VerdictFail, NoRetry: true, Error: "the result was refused: " + rejection.Detail}, nil
 }
 
 // isInvalid reports whether an error rejects the content of a request, so that repeating it cannot help.

@@ -148,7 +148,7 @@ func (e *end) completeFailed(ctx context.Context, r *api.CopyReport) error {
 		return nil
 	}
 	result := r.Result
-	if e.r.CheckJSON("result", result) != nil {
+	if e.r.CheckJSON("result", result) != nil || e.refuseResult(r) != nil {
 		result = json.RawMessage(resultRefused)
 	}
 	id, _ := ledger.ParseTaskID(t.TaskID) // a node has rendered it

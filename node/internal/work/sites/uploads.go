@@ -160,6 +160,9 @@ func (e *end) takeUpload(ctx context.Context, ref api.LinkPayloadRef) (p api.Lin
 
 // resolveUploads replaces the references in a request by their payloads.
 func (e *end) resolveUploads(ctx context.Context, in *api.LinkExchange) error {
+	if err := e.checkWithheld(in); err != nil {
+		return err
+	}
 	for i := range in.Copy {
 		if c := &in.Copy[i]; c.Payload != nil {
 			p, err := e.takeUpload(ctx, *c.Payload)
