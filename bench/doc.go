@@ -170,10 +170,18 @@
 //     their links start together. After the idle period, each link in turn carries one task down, and then one up.
 //   - bytes: A TCP proxy between the link and the hub counts both directions, with TLS. The figure for a task includes
 //     its result and the link's polls. One at a time means that the previous task has its result.
-//   - Idle periods follow a pause of 150 s, because a link compares often for 90 s and keeps spare connections for
-//     another minute. The default period covers four polls of 55 s, and is scaled to a day. It omits the link's hourly
-//     comparison. On Linux, a second figure adds 52 bytes of IPv4 and TCP headers for each segment that TCP_INFO
-//     counts, including acknowledgements and keepalive probes.
+//   - interval (only if --parts names it): After a first upload, the site sends one every five minutes. The figure
+//     excludes the idle polls: it is the proxy's count for the 110 s after a submission, minus its count for the 110 s
+//     before. These windows are the whole polls that fit into half of --interval.
+//   - critical (only if --parts names it): The proxy limits each direction to 64 kbit/s of TCP payload. The connections
+//     take turns by segment, without loss or a shared queue. For each sample, the site's backlog is filled to 630
+//     uploads of 800 bytes. Once 30 have run, the site gets a critical upload. The time runs from that submission until
+//     a worker at the hub has leased the copy.
+//   - Idle periods follow a pause of 150 s, because a link compares often for 90 s and probes spare connections for
+//     another minute. Those then stay open in silence, so the hub's memory includes them. The default period covers
+//     four polls of 55 s, and is scaled to a day. It omits the link's hourly comparison. On Linux, a second figure adds
+//     52 bytes of IPv4 and TCP headers for each segment that TCP_INFO counts, including acknowledgements and keepalive
+//     probes.
 //   - "--profile DIR" writes the backlog's profiles to DIR/hub, DIR/site and DIR/link. The site's includes the
 //     submissions and the final check. "go tool pprof -tagfocus role=link" separates the link from the workers.
 //

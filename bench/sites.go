@@ -15,16 +15,18 @@ import (
 // SitesConfig configures [Sites]. Zero fields take their defaults.
 type SitesConfig struct {
 	Binary  string   // quorate executable; default is the running executable
-	Parts   []string // any of backlog, links and bytes; default all
+	Parts   []string // any of backlog, links, bytes, interval and critical; default the first three
 	Uploads int      // size of the backlog; default 100,000. The part bytes uses at most 10,000
 	Links   int      // default 200
-	Samples int      // tasks of each kind that the part bytes sends one at a time; default 200
+	Samples int      // tasks of each kind that the part bytes sends one at a time; default 200. The part interval uses at most 3, and critical 5
 	// Idle is the measured idle period of the parts links and bytes; default 220 s. It should be a multiple of a link's
 	// poll of 55 s. A pause of the same length, but at most 150 s, precedes it.
 	Idle    time.Duration
 	Profile string // directory for profiles of the part backlog, in the subdirectories hub, site and link
 	JSON    bool
 	Out     io.Writer
+
+	Interval time.Duration // between two uploads of the part interval; default 5 minutes
 }
 
 // SitesReport holds the results of the parts that ran.
@@ -32,6 +34,9 @@ type SitesReport struct {
 	Backlog *SitesBacklog `json:"backlog,omitempty"`
 	Links   *SitesLinks   `json:"links,omitempty"`
 	Bytes   *SitesBytes   `json:"bytes,omitempty"`
+
+	Interval *SitesInterval `json:"interval,omitempty"`
+	Critical *SitesCritical `json:"critical,omitempty"`
 }
 
 // Limits of a [SitesConfig].
@@ -41,7 +46,10 @@ const (
 	maxSiteSamples = 100_000
 )
 
-var siteParts = []string{"backlog", "links", "bytes"}
+var (
+	defaultSiteParts = []string{"backlog", "links", "bytes"}
+	siteParts        = append([]string{"interval", "critical"}, defaultSiteParts...)
+)
 
 // Sites measures sites that link to a secure hub of three nodes. Each part has a new hub. It fails unless every task
 // runs exactly once, and is completed at its origin.
@@ -59,6 +67,12 @@ func Sites(ctx context.Context, cfg SitesConfig) (r SitesReport, err error) {
 	if r.Bytes, err = runSitesPart(ctx, cfg, "bytes", measureSitesBytes); err != nil {
 		return r, err
 	}
+	if r.Interval, err = runSitesPart(ctx, cfg, "interval", measureSitesInterval); err != nil {
+		return r, err
+	}
+	if r.Critical, err = runSitesPart(ctx, cfg, "critical", measureSitesCritical); err != nil {
+		return r, err
+	}
 	if cfg.JSON && cfg.Out != nil {
 		err = harness.WriteLines(cfg.Out, r)
 	}
@@ -70,16 +84,18 @@ func (c SitesConfig) withDefaults() (SitesConfig, error) {
 	c.Links = cmp.Or(c.Links, 200)
 	c.Samples = cmp.Or(c.Samples, harness.SiteSamples)
 	c.Idle = cmp.Or(c.Idle, 4*harness.SitePoll)
+	c.Interval = cmp.Or(c.Interval, 5*time.Minute)
 	if len(c.Parts) == 0 {
-		c.Parts = siteParts
+		c.Parts = defaultSiteParts
 	}
 	for _, part := range c.Parts {
 		if !slices.Contains(siteParts, part) {
-			return c, fmt.Errorf("bench: part %q: want backlog, links or bytes", part)
+			return c, fmt.Errorf("bench: part %q: want backlog, links, bytes, interval or critical", part)
 		}
 	}
 	return c, errors.Join(within("uploads", c.Uploads, 1, maxSiteUploads), within("links", c.Links, 1, maxSiteLinks),
-		within("samples", c.Samples, 1, maxSiteSamples), within("idle", c.Idle, time.Millisecond, maxDuration))
+		within("samples", c.Samples, 1, maxSiteSamples), within("idle", c.Idle, time.Millisecond, maxDuration),
+		within("interval", c.Interval, time.Millisecond, maxDuration))
 }
 
 // runSitesPart runs a part on a new hub, and prints its report as text. It returns nil if the part is not selected.

@@ -24,11 +24,7 @@ type SitesBytes struct {
 
 func measureSitesBytes(ctx context.Context, b *siteBench) (SitesBytes, error) {
 	r := SitesBytes{Samples: b.cfg.Samples, Uploads: min(b.cfg.Uploads, harness.SiteCountedUploads)}
-	s, _, err := b.startSiteProcess(ctx)
-	if err != nil {
-		return r, err
-	}
-	proxy, err := b.interpose(s)
+	s, proxy, err := b.startProxiedSite(ctx)
 	if err != nil {
 		return r, err
 	}
@@ -57,22 +53,26 @@ func measureSitesBytes(ctx context.Context, b *siteBench) (SitesBytes, error) {
 	return r, b.countOnline(ctx, 1) // a dead link would be cheap
 }
 
-// interpose makes a site's link reach the hub through a proxy.
-func (b *siteBench) interpose(s *site) (*harness.Proxy, error) {
+// startProxiedSite starts a site process whose link will reach the hub through a proxy.
+func (b *siteBench) startProxiedSite(ctx context.Context) (*site, *harness.Proxy, error) {
+	s, _, err := b.startSiteProcess(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
 	var servers []string
 	for _, n := range b.hub.Nodes() {
 		servers = append(servers, n.API)
 	}
 	proxy, err := harness.NewProxy(servers)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	b.closers = append(b.closers, proxy.Close)
 	s.file.Addresses = nil
 	for _, addr := range proxy.Addrs {
 		s.file.Addresses = append(s.file.Addresses, "https://"+addr)
 	}
-	return proxy, nil
+	return s, proxy, nil
 }
 
 // measureSingles submits each task once the previous one has its result.

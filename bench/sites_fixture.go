@@ -54,6 +54,8 @@ type siteBench struct {
 type site struct {
 	client *qclient.Client
 	file   link.File
+
+	payloadBytes int // of an input; default harness.SitePayloadBytes
 }
 
 func (b *siteBench) stopWork() {

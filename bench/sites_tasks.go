@@ -2,6 +2,7 @@ package bench
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -64,6 +65,12 @@ func (b *siteBench) tasksRun() int {
 	return len(b.runs)
 }
 
+func (b *siteBench) hasRun(key string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.runs[key] > 0
+}
+
 // checkRuns returns an error if a task ran more than once.
 func (b *siteBench) checkRuns() error {
 	b.mu.Lock()
@@ -79,7 +86,7 @@ func (b *siteBench) checkRuns() error {
 // spec returns the site's i-th task with an action.
 func (s *site) spec(action string, i int) api.TaskSpec {
 	spec := api.TaskSpec{Action: action, Target: siteTarget, IdempotencyKey: fmt.Sprint(s.file.Site, "-", action, "-", i),
-		Input: harness.RandomJSON(harness.SitePayloadBytes)}
+		Input: harness.RandomJSON(cmp.Or(s.payloadBytes, harness.SitePayloadBytes))}
 	if action != upAction {
 		spec.FleetID = s.file.Site
 	}
@@ -120,12 +127,17 @@ func checkCompleted(t *api.Task) error {
 
 // submitUploads submits the site's first n uploads.
 func (s *site) submitUploads(ctx context.Context, n int) error {
+	return s.submitUploadRange(ctx, 0, n)
+}
+
+// submitUploadRange submits the uploads whose numbers are at least start, and less than end.
+func (s *site) submitUploadRange(ctx context.Context, start, end int) error {
 	const inFlight = 4
-	return harness.ForEach(ctx, inFlight, (n+siteBatch-1)/siteBatch, func(ctx context.Context, batch int) error {
+	return harness.ForEach(ctx, inFlight, (end-start+siteBatch-1)/siteBatch, func(ctx context.Context, batch int) error {
 		ctx, cancel := context.WithTimeout(ctx, siteTimeout)
 		defer cancel()
-		first := batch * siteBatch
-		specs := make([]api.TaskSpec, min(siteBatch, n-first))
+		first := start + batch*siteBatch
+		specs := make([]api.TaskSpec, min(siteBatch, end-first))
 		for i := range specs {
 			specs[i] = s.spec(upAction, first+i)
 		}
@@ -142,9 +154,8 @@ func (s *site) submitUploads(ctx context.Context, n int) error {
 	})
 }
 
-// awaitUploads waits until the first n tasks have run, and no upload is open at the site. It queries the site only
-// at the end, because a search costs the site CPU time.
-func (b *siteBench) awaitUploads(ctx context.Context, s *site, n int) error {
+// awaitRuns waits until n tasks have run.
+func (b *siteBench) awaitRuns(ctx context.Context, n int) error {
 	for done, progressAt := 0, time.Now(); done < n; {
 		if !harness.Sleep(ctx, 20*time.Millisecond) {
 			return ctx.Err()
@@ -156,6 +167,15 @@ func (b *siteBench) awaitUploads(ctx context.Context, s *site, n int) error {
 		if time.Since(progressAt) > siteTimeout {
 			return fmt.Errorf("%d of %d uploads ran, and then none for %v", done, n, siteTimeout)
 		}
+	}
+	return nil
+}
+
+// awaitUploads waits until the first n tasks have run, and no upload is open at the site. It queries the site only
+// at the end, because a search costs the site CPU time.
+func (b *siteBench) awaitUploads(ctx context.Context, s *site, n int) error {
+	if err := b.awaitRuns(ctx, n); err != nil {
+		return err
 	}
 	open := api.TaskFilter{States: []string{"submitted", "ready", "assigned", "running", "unknown"}, Limit: 1}
 	return harness.Retry(ctx, siteTimeout, func() error {

@@ -52,3 +52,18 @@ func TestSitesOnProcesses(t *testing.T) {
 		t.Errorf("bytes: got %+v, want at least the random part of an input for each task", r.Bytes)
 	}
 }
+
+func TestOptionalSitesParts(t *testing.T) {
+	t.Parallel()
+	cfg := SitesConfig{Binary: executable(t), Parts: []string{"interval", "critical"}, Samples: 1, Interval: time.Second}
+	r, err := Sites(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Interval.Up < harness.SitePayloadBytes*3/4 {
+		t.Errorf("interval: got %+v, want at least the random part of an input", r.Interval)
+	}
+	if onTheLine := thinPayloadBytes * 8.0 * 3 / 4 / thinLineBits; len(r.Critical.Seconds) != 1 || r.Critical.Seconds[0] < onTheLine {
+		t.Errorf("critical: got %+v, want one sample of at least %g s", r.Critical, onTheLine)
+	}
+}

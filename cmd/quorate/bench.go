@@ -335,24 +335,29 @@ func (c *benchEdgeCmd) Run(ctx context.Context, con console) error {
 }
 
 type benchSitesCmd struct {
-	Parts   []string      `env:"-" help:"Parts to run: backlog, links, bytes. Default: all."`
-	Uploads int           `env:"-" default:"100000" help:"Number of uploads in the backlog. The part bytes uses at most 10000."`
-	Links   int           `env:"-" default:"200" help:"Number of sites in the part links."`
-	Samples int           `env:"-" default:"200" help:"Number of tasks of each kind that the part bytes sends one at a time."`
-	Idle    time.Duration `env:"-" default:"220s" help:"How long to measure idle links. Use a multiple of their 55s poll. A pause of up to 150s precedes it."`
-	Profile string        `placeholder:"DIR" help:"Directory for CPU and heap profiles of the hub, the site and the link in the part backlog."`
-	JSON    bool          `name:"json" help:"Print JSON."`
+	Parts    []string      `env:"-" help:"Parts to run: backlog, links, bytes, interval, critical. Default: the first three."`
+	Uploads  int           `env:"-" default:"100000" help:"Number of uploads in the backlog. The part bytes uses at most 10000."`
+	Links    int           `env:"-" default:"200" help:"Number of sites in the part links."`
+	Samples  int           `env:"-" default:"200" help:"Number of tasks of each kind that the part bytes sends one at a time. The part interval uses at most 3, and critical 5."`
+	Idle     time.Duration `env:"-" default:"220s" help:"How long to measure idle links. Use a multiple of their 55s poll. A pause of up to 150s precedes it."`
+	Interval time.Duration `env:"-" default:"5m" help:"Time between two uploads in the part interval."`
+	Profile  string        `placeholder:"DIR" help:"Directory for CPU and heap profiles of the hub, the site and the link in the part backlog."`
+	JSON     bool          `name:"json" help:"Print JSON."`
 }
 
 func (benchSitesCmd) Help() string {
 	return `Links sites with the edge preset to a secure hub of three node processes.
 The part backlog drains the uploads that one site has collected offline, links
 connects many sites, and bytes counts the traffic of one link. All three take
-about 20 minutes. The command fails unless every task runs exactly once.`
+about 20 minutes. The command fails unless every task runs exactly once.
+
+Two parts run only if --parts names them. The part interval counts the bytes of
+an upload after a pause, and takes 17 minutes. The part critical measures how
+long a critical upload waits behind a backlog on a line of 64 kbit/s.`
 }
 
 func (c *benchSitesCmd) Run(ctx context.Context, con console) error {
 	_, err := bench.Sites(ctx, bench.SitesConfig{Parts: c.Parts, Uploads: c.Uploads, Links: c.Links, Samples: c.Samples, Idle: c.Idle,
-		Profile: c.Profile, JSON: c.JSON, Out: con.out})
+		Interval: c.Interval, Profile: c.Profile, JSON: c.JSON, Out: con.out})
 	return err
 }

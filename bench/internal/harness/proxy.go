@@ -12,14 +12,22 @@ import (
 // headerBytes is the size of the IPv4 and TCP headers of a segment, with the timestamp option.
 const headerBytes = 52
 
+const (
+	segmentBytes = 1448        // the TCP payload of a full Ethernet frame
+	probeFor     = time.Minute // longer than a link's poll
+)
+
 // Proxy forwards TCP connections from loopback ports to servers, and counts the traffic of its clients. Like any Go
-// server, it sends keepalive probes after 15 s of silence.
+// server, it sends keepalive probes after 15 s of silence. They stop after a minute without data, because a hub does not
+// probe a link's spare connections.
 type Proxy struct {
 	Addrs []string // one for each server
 
 	stop    context.CancelFunc
 	running sync.WaitGroup
 	bytes   atomic.Int64
+
+	toServers, toClients line
 
 	mu             sync.Mutex // guards the fields below
 	open           map[*net.TCPConn]bool
@@ -83,12 +91,20 @@ func (p *Proxy) forward(ctx context.Context, client *net.TCPConn, addr string) {
 	defer server.Close()
 	ctx, ended := context.WithCancel(ctx)
 	defer ended()
-	pipe := func(to, from net.Conn) {
-		_, _ = io.Copy(countingWriter{to, &p.bytes}, from) // an error ends the connection, as EOF does
+	stopProbes := time.AfterFunc(probeFor, func() { _ = client.SetKeepAlive(false) }) // fails only if it is closed
+	defer stopProbes.Stop()
+	count := func(n int) {
+		p.bytes.Add(int64(n))
+		if !stopProbes.Reset(probeFor) {
+			_ = client.SetKeepAlive(true)
+		}
+	}
+	pipe := func(to, from net.Conn, over *line) {
+		_, _ = io.Copy(lineWriter{to, over, count}, from) // an error ends the connection, as EOF does
 		ended()
 	}
-	copying.Go(func() { pipe(server, client) })
-	copying.Go(func() { pipe(client, server) })
+	copying.Go(func() { pipe(server, client, &p.toServers) })
+	copying.Go(func() { pipe(client, server, &p.toClients) })
 	<-ctx.Done()
 }
 
@@ -100,15 +116,53 @@ func (p *Proxy) closeClient(client *net.TCPConn) {
 	client.Close()
 }
 
-type countingWriter struct {
+// Limit sets the rate of each direction, which all connections share. 0 removes the limit.
+func (p *Proxy) Limit(bitsPerSecond int64) {
+	p.toServers.bitsPerSecond.Store(bitsPerSecond)
+	p.toClients.bitsPerSecond.Store(bitsPerSecond)
+}
+
+// line is one direction of all connections. With a limit, they take turns to send a segment.
+type line struct {
+	bitsPerSecond atomic.Int64
+
+	mu     sync.Mutex // guards freeAt
+	freeAt time.Time
+}
+
+// transmit waits until the first part of n bytes has crossed the line, and returns its size.
+func (l *line) transmit(n int) int {
+	rate := l.bitsPerSecond.Load()
+	if rate == 0 {
+		return n
+	}
+	n = min(n, segmentBytes)
+	l.mu.Lock()
+	wait := max(time.Until(l.freeAt), 0) + time.Duration(8*n)*time.Second/time.Duration(rate)
+	l.freeAt = time.Now().Add(wait)
+	l.mu.Unlock()
+	time.Sleep(wait)
+	return n
+}
+
+type lineWriter struct {
 	to    io.Writer
-	bytes *atomic.Int64
+	line  *line
+	count func(bytes int)
 }
 
 // Write counts first, so that the receiver never has bytes that are not counted yet.
-func (w countingWriter) Write(b []byte) (int, error) {
-	w.bytes.Add(int64(len(b)))
-	return w.to.Write(b)
+func (w lineWriter) Write(b []byte) (written int, _ error) {
+	for written < len(b) {
+		size := w.line.transmit(len(b) - written)
+		w.count(size)
+		n, err := w.to.Write(b[written : written+size])
+		written += n
+		if err != nil {
+			return written, err
+		}
+	}
+	return written, nil
 }
 
 func (p *Proxy) total() Traffic {

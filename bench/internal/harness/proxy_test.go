@@ -4,7 +4,10 @@ import (
 	"io"
 	"net"
 	"runtime"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 func TestProxyCountsBothDirections(t *testing.T) {
@@ -43,4 +46,20 @@ func TestProxyCountsBothDirections(t *testing.T) {
 	if runtime.GOOS == "linux" && got.Segments < 3 {
 		t.Errorf("got %d segments, want at least the handshake and one each way", got.Segments)
 	}
+}
+
+func TestConnectionsShareTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var thin line
+		thin.bitsPerSecond.Store(64_000)
+		began := time.Now()
+		var writers sync.WaitGroup
+		for range 2 {
+			writers.Go(func() { _, _ = lineWriter{io.Discard, &thin, func(int) {}}.Write(make([]byte, 40_000)) })
+		}
+		writers.Wait()
+		if took := time.Since(began); took != 10*time.Second {
+			t.Errorf("80,000 bytes at 64 kbit/s took %v, want 10s", took)
+		}
+	})
 }

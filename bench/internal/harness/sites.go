@@ -11,7 +11,7 @@ const (
 
 	// SitePoll is the duration of an idle link's long poll.
 	SitePoll = 55 * time.Second
-	// SiteSettle covers the 90 s in which a link still compares often, and the minute until it closes spare connections.
+	// SiteSettle covers the 90 s in which a link still compares often, and the minute until it stops probing spare connections.
 	SiteSettle = 150 * time.Second
 )
 
