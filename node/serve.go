@@ -60,7 +60,7 @@ func (n *Node) serve() {
 	}
 	n.server = &http.Server{
 		Handler:   contain.Handler(n.cfg.Logger, n.expectPings(handler)),
-		Protocols: protocols, HTTP2: n.cfg.http2Limits(), ConnState: n.drain.requests.ConnState,
+		Protocols: protocols, HTTP2: n.cfg.http2Limits(), ConnState: n.connState,
 		ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
 		ErrorLog:    slog.NewLogLogger(n.cfg.Logger.With("layer", "L2").Handler(), slog.LevelWarn),
 		BaseContext: func(net.Listener) context.Context { return n.ctx }, ConnContext: func(ctx context.Context, c net.Conn) context.Context {
@@ -75,6 +75,11 @@ func (n *Node) serve() {
 	n.accept(n.api)
 	n.cfg.Logger.Info("listening", "layer", "L2", "version", Version(), "api", n.APIAddr(), "peer", n.PeerAddr(), "gossip", n.GossipAddr(), "data_dir", n.cfg.DataDir,
 		"told_api", n.advertised.Load().api, "told_peer", n.advertised.Load().peer)
+}
+
+func (n *Node) connState(c net.Conn, state http.ConnState) {
+	n.drain.requests.ConnState(c, state)
+	liveness.ConnState(c, state)
 }
 
 // accept serves the API on l until the node closes.

@@ -96,6 +96,9 @@ type Config struct {
 	// ReloadToken returns the current value of Token's source, or "". The client calls it when the cluster refuses its
 	// token. It is ignored unless it returns Token in [New], so a program that overrides Token keeps its own.
 	ReloadToken func() string
+	// ForLink is for package link. The client keeps idle connections for ten minutes instead of one, as a node does after
+	// a link's request. It repeats a request if such a connection turns out to be dead.
+	ForLink bool
 }
 
 // New returns a client for cfg. In the command of a task, which has QUORATE_TASK_ID, the tasks that it creates descend
@@ -143,6 +146,9 @@ func New(cfg Config) (*Client, error) {
 	transport := &http.Transport{MaxIdleConnsPerHost: cfg.MaxConns, IdleConnTimeout: time.Minute, DisableCompression: true, TLSClientConfig: c.tls.Clone()}
 	c.dialer.Install(transport)
 	c.http = &http.Client{Transport: transport, CheckRedirect: c.checkRedirect}
+	if cfg.ForLink {
+		c.http.Transport = netdial.NewLinkTransport(transport)
+	}
 	return c, nil
 }
 

@@ -97,7 +97,7 @@ func newLink(cfg Config) (*link, error) {
 		return nil, fmt.Errorf("link: invalid link file: %w", err)
 	}
 	trust, _ := cfg.File.tls() // checked above
-	hub, err := client.New(client.Config{URLs: cfg.File.Addresses, OnlyURLs: true, TLS: trust, Token: cfg.File.Token, Dial: cfg.Dial})
+	hub, err := client.New(client.Config{URLs: cfg.File.Addresses, OnlyURLs: true, TLS: trust, Token: cfg.File.Token, Dial: cfg.Dial, ForLink: true})
 	if err != nil {
 		return nil, err
 	}

@@ -1,2 +1,3 @@
-// Package linkwire has the encodings that a link shares with its hub: compressed messages, and payloads in parts.
+// Package linkwire has the rules that a link shares with its hub: compressed messages, payloads in parts, and idle
+// connections.
 package linkwire

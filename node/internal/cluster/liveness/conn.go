@@ -29,6 +29,7 @@ type Conn struct {
 
 	unreachable atomic.Bool
 	proxied     atomic.Bool
+	link        atomic.Int32 // see link.go
 
 	corked atomic.Pointer[[]byte] // holds the writes since Cork; nil if the connection is not corked
 }

@@ -102,6 +102,8 @@ func (s *server) handler(o operation) http.Handler {
 		}
 		if err := o.handleWithTimeout(s, w, r); err != nil {
 			s.failRequest(r.Context(), w, ops.Denied(r.Context(), o.Name, err))
+		} else if ofLink && r.ProtoMajor == 1 {
+			liveness.From(r.Context()).KeepForLink()
 		}
 	})
 	h := s.requireAuth(&o.Operation, serve)
