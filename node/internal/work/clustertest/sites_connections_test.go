@@ -44,6 +44,14 @@ func (m *middlebox) wrap(conn net.Conn) net.Conn {
 	return c
 }
 
+func (c *middleboxConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if n > 0 {
+		c.idle.Reset(c.box.timeout)
+	}
+	return n, err
+}
+
 func (c *middleboxConn) Write(b []byte) (int, error) {
 	if !c.forgotten.Load() {
 		c.idle.Reset(c.box.timeout)
