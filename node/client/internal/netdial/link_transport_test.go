@@ -36,7 +36,7 @@ func servePolls(conn net.Conn, expectStatus int) {
 		if req.Header.Get("Expect") != "" {
 			fmt.Fprintf(conn, "HTTP/1.1 %d Status\r\nContent-Length: 0\r\n\r\n", expectStatus)
 		}
-		time.Sleep(55 * time.Second)
+		time.Sleep(55 * time.Second) // virtual time
 		fmt.Fprintf(conn, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 	}
 }
@@ -62,11 +62,11 @@ func TestLongPollOnDormantConnection(t *testing.T) {
 				}
 				resp.Body.Close()
 				used := conns[len(conns)-1]
-				time.Sleep(dormantAfter - time.Second)
+				time.Sleep(dormantAfter - time.Second) // virtual time
 				if used.silent.Load() {
 					t.Errorf("status %d: the probes are off before the connection is dormant", expectStatus)
 				}
-				time.Sleep(2 * time.Second)
+				time.Sleep(2 * time.Second) // virtual time
 				if !used.silent.Load() {
 					t.Errorf("status %d: a dormant connection sends probes", expectStatus)
 				}
