@@ -294,6 +294,8 @@ func fullOutageCommands(id TaskID) []Command {
 		&task.UndoClaim{Stage: 5, Workflow: id, Round: 1, Item: 2, Caller: id, CallerSeq: 3, Child: id, Whole: true, ChildRound: 4, Rival: id, Asked: id, AskedSeq: 5, At: id, Via: id, Hops: 6, Work: true,
 			Below: string(slices.Concat(id[:], id[:], []byte{0, 0, 1, 44, 1}))},
 		&task.NoteToolRequest{ID: id, Request: NewTaskID(1, 2, 3), Decided: true},
+		&task.SupersedeCopy{ID: id, Fleet: "shop", Key: "~link/0a1b2c3d/k"},
+		&task.AdoptCopy{ID: id, Fleet: "shop", Key: "~link/0a1b2c3d/k", Original: "t1", History: "h"},
 		&task.RenewDeadline{ID: id, By: "link.shop", FromMillis: 1, ToMillis: 2},
 		&task.CompleteFailed{ID: id, Agent: "link.shop", Result: []byte("1"), Classes: []string{"pii"}, Salt: [16]byte{1}},
 	}

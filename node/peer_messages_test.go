@@ -52,6 +52,7 @@ var methodNames = map[route.Method]string{
 	route.MethodIsolation:       "isolation",
 	route.MethodLeaseEpoch:      "lease_epoch",
 	route.MethodLinkUpload:      "link_upload",
+	route.MethodLinkKeyHolder:   "link_key_holder",
 	route.MethodLastLoss:        "last_loss",
 	route.MethodScheduleCursors: "schedule_cursors",
 

@@ -37,3 +37,16 @@ func PlainKey(key string) string {
 	_, plain := CutKeyScope(key)
 	return plain
 }
+
+// CopyOrigin identifies the task of another cluster that a link has copied.
+type CopyOrigin struct {
+	Original string // its ID
+	History  string // changes whenever that cluster loses history; empty if it is not known
+}
+
+// SupersededKey returns the key that finds an original's copy after a later copy has taken over the stored key.
+func SupersededKey(key, original string) string {
+	scope, plain := CutKeyScope(key)
+	sum := sha256.Sum256([]byte(original + "/" + plain))
+	return scope + "~" + hex.EncodeToString(sum[:16])
+}

@@ -41,12 +41,14 @@ type Provenance struct {
 	// ReachedMillis is the earliest time at which a lost history can have created the task, as its creator or parent has
 	// reported it. It is 0 if neither is affected by a loss, or if their IDs tell the time. Since format 8.
 	ReachedMillis int64
+	// CopyOf is set for a link's copy whose key its origin may reuse. It is not inherited. Since format 8.
+	CopyOf CopyOrigin
 }
 
 // Encode returns the value of task.Spec.Provenance, which is nil for the zero Provenance.
 func (p *Provenance) Encode() []byte {
 	b := wire.AppendString(nil, p.Token)
-	if len(p.Ancestors)+len(p.Requesters)+len(p.Tokens)+len(p.Creators)+len(p.Sponsors)+len(p.Classes)+len(p.ResultClass)+len(p.Original) == 0 {
+	if len(p.Ancestors)+len(p.Requesters)+len(p.Tokens)+len(p.Creators)+len(p.Sponsors)+len(p.Classes)+len(p.ResultClass)+len(p.Original)+len(p.CopyOf.Original) == 0 {
 		if p.Token == "" {
 			return nil
 		}
@@ -56,18 +58,22 @@ func (p *Provenance) Encode() []byte {
 	for _, list := range p.lists() {
 		b = wire.AppendStrings(b, *list)
 	}
-	hasText := p.ResultClass != "" || p.Original != "" || p.ReachedMillis != 0
+	hasFormat8 := p.ReachedMillis != 0 || p.CopyOf.Original != ""
+	hasText := p.ResultClass != "" || p.Original != "" || hasFormat8
 	if !p.CreatedIn.IsZero() || hasText {
 		b = append(b, p.CreatedIn[:]...)
 	}
 	if hasText {
 		b = wire.AppendString(b, p.ResultClass)
 	}
-	if p.Original != "" || p.ReachedMillis != 0 {
+	if p.Original != "" || hasFormat8 {
 		b = wire.AppendString(b, p.Original)
 	}
-	if p.ReachedMillis != 0 {
+	if hasFormat8 {
 		b = wire.AppendInt(b, p.ReachedMillis)
+	}
+	if p.CopyOf.Original != "" {
+		b = wire.AppendString(wire.AppendString(b, p.CopyOf.Original), p.CopyOf.History)
 	}
 	return b
 }
@@ -95,6 +101,9 @@ func DecodeProvenance(b []byte) (p Provenance) {
 		}
 		if hasText && len(r.Rest()) > 0 {
 			p.ReachedMillis = r.Int()
+		}
+		if hasText && len(r.Rest()) > 0 {
+			p.CopyOf = CopyOrigin{Original: r.Str(), History: r.Str()}
 		}
 	}
 	return p

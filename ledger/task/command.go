@@ -120,6 +120,10 @@ var commands = [256]commandInfo{
 	252: onTxn[RenewDeadline](shard.Format7),
 	253: onTxn[CompleteFailed](shard.Format7),
 
+	// Reused keys of a link's copies
+	235: onTxn[SupersedeCopy](shard.Format8),
+	247: onTxn[AdoptCopy](shard.Format8),
+
 	// Exact output
 	228: onTxn[WithOutputPatch](shard.Format8),
 

@@ -1183,6 +1183,48 @@ func (c *CompleteFailed) read(r *wire.Reader) {
 	r.Fixed(c.Salt[:])
 }
 
+const kindSupersedeCopy wire.Kind = 235
+
+func (*SupersedeCopy) CommandKind() wire.Kind { return kindSupersedeCopy }
+
+// Append implements Command.
+func (c *SupersedeCopy) Append(dst []byte) []byte {
+	dst = wire.AppendHead(dst, c.CommandKind())
+	dst = append(dst, c.ID[:]...)
+	dst = wire.AppendString(dst, c.Fleet)
+	dst = wire.AppendString(dst, c.Key)
+	return dst
+}
+
+func (c *SupersedeCopy) read(r *wire.Reader) {
+	r.Fixed(c.ID[:])
+	c.Fleet = r.Str()
+	c.Key = r.Str()
+}
+
+const kindAdoptCopy wire.Kind = 247
+
+func (*AdoptCopy) CommandKind() wire.Kind { return kindAdoptCopy }
+
+// Append implements Command.
+func (c *AdoptCopy) Append(dst []byte) []byte {
+	dst = wire.AppendHead(dst, c.CommandKind())
+	dst = append(dst, c.ID[:]...)
+	dst = wire.AppendString(dst, c.Fleet)
+	dst = wire.AppendString(dst, c.Key)
+	dst = wire.AppendString(dst, c.Original)
+	dst = wire.AppendString(dst, c.History)
+	return dst
+}
+
+func (c *AdoptCopy) read(r *wire.Reader) {
+	r.Fixed(c.ID[:])
+	c.Fleet = r.Str()
+	c.Key = r.Str()
+	c.Original = r.Str()
+	c.History = r.Str()
+}
+
 const kindWithOutputPatch wire.Kind = 228
 
 func (*WithOutputPatch) CommandKind() wire.Kind { return kindWithOutputPatch }

@@ -53,13 +53,7 @@ func (t *Tasks) evictEach(c *Evict, txns bool, evicting func(k int, e *entry)) s
 		t.counts[e.state]--
 		t.endedSum -= e.sum()
 		t.countDeadLetter(e, -1)
-		if e.key != ([16]byte{}) {
-			t.byKey.remove(i)
-			if e.flags&flagKeyRow != 0 {
-				t.extras = append(t.extras, extra{prefixKey, e.key, e.era})
-			}
-			e.key = [16]byte{}
-		}
+		t.dropKey(i, e)
 		e.flags |= flagEvicted // hidden, but in memory until a checkpoint deletes its rows
 		t.dropFields(e, t.payloads.noteEvicted)
 		t.evictSteps(e)
@@ -77,6 +71,18 @@ func (t *Tasks) evictEach(c *Evict, txns bool, evicting func(k int, e *entry)) s
 	t.rec = shard.Record{Verb: shard.VerbEvict, Index: t.index, TimeMillis: t.now, Detail: fmt.Sprintf("%d tasks that ended before %d", n, c.BeforeMillis)}
 	t.journal.Write(&t.rec)
 	return shard.Outcome{}
+}
+
+// dropKey removes a task's idempotency key from the index.
+func (t *Tasks) dropKey(i uint32, e *entry) {
+	if e.key == ([16]byte{}) {
+		return
+	}
+	t.byKey.remove(i)
+	if e.flags&flagKeyRow != 0 {
+		t.extras = append(t.extras, extra{prefixKey, e.key, e.era})
+	}
+	e.key = [16]byte{}
 }
 
 // settled reports whether a finished transactional task can be evicted. A halted saga or a failed
@@ -221,7 +227,9 @@ func (t *Tasks) putTombstone(e *entry, fingerprint [32]byte) {
 	if e.x != nil {
 		terms = e.x.Terms
 	}
+	provenance := t.provenanceOfTombstone(s.Provenance)
 	StripPayloads(&s, &terms)
+	s.Provenance = provenance
 	kept := *e
 	if e.steps != nil && e.steps.run != nil { // without the text of its key
 		kept.steps = new(*e.steps)

@@ -689,6 +689,10 @@ func (t *Tasks) decideAuxiliary(c shard.Command) shard.Outcome {
 		return t.noteToolRequest(c)
 	case *RenewDeadline:
 		return t.renewDeadline(c)
+	case *SupersedeCopy:
+		return t.supersedeCopy(c)
+	case *AdoptCopy:
+		return t.adoptCopy(c)
 	case *CompleteFailed:
 		return t.completeFailed(c)
 	case *MarkBlock:

@@ -138,6 +138,9 @@ type CopySpec struct {
 
 	Original string `json:"original,omitempty" doc:"The original's ID, if a retry of the copy can still complete it after a failure. Needs format 7"`
 
+	History            string `json:"history,omitempty" doc:"For a task with a key: changes whenever the origin loses history. A site omits it if its identity says as much. Needs format 8"`
+	KeyRetentionMillis int64  `json:"key_retention_ms,omitempty" doc:"For an effect with a key: how long the origin keeps such a key at least. Needs format 8"`
+
 	Approved bool `json:"approved,omitempty" doc:"The original was approved or auto-approved"`
 
 	SecondsLeft float64 `json:"seconds_left,omitempty" doc:"Until the deadline, by the origin's clock"`

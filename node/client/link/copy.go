@@ -9,6 +9,9 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
+// reusedKeysFormat is the ledger format from which a cluster identifies a copy by its original.
+const reusedKeysFormat = 8
+
 // taskOf returns the held task that a carrier names, or nil if the carrier is no longer needed.
 func (d *direction) taskOf(c *api.LeasedCarrier) *heldTask {
 	if h := d.held[c.TaskID]; h != nil && h.Epoch == c.TaskEpoch && (!h.Unknown || c.FindOnly) {
@@ -112,6 +115,10 @@ func (d *direction) sendCopies(ctx context.Context, batch []api.LeasedCarrier) e
 		copies[i] = api.NewCopy{Held: api.Held{TaskID: c.CarrierID, Epoch: c.Epoch}, CopySpec: *h.task.Copy, Sent: h.task.Sent, FindOnly: c.FindOnly}
 		if !d.atReceiver.isCurrent() {
 			copies[i].Original = ""
+		}
+		if d.atReceiver.format < reusedKeysFormat {
+			copies[i].History = ""
+			copies[i].KeyRetentionMillis = 0
 		}
 		if copies[i].Task.Deadline != nil {
 			copies[i].SecondsLeft -= time.Since(h.fetchedAt).Seconds()

@@ -162,6 +162,8 @@ const (
 
 	MethodLinkUpload Method = 54 // stores a part of a payload, or returns the whole; needs ledger format 7
 
+	MethodLinkKeyHolder Method = 55 // the copy that has a link's key; needs ledger format 8
+
 	MethodLeave Method = 69 // drains the clients of a node that is being removed
 
 	MethodCatchUp Method = 200 // waits until a node has applied the control shard's acknowledged writes

@@ -89,6 +89,7 @@ var (
 		MethodFleetRows:    239,
 
 		MethodCoveredChildren: 136,
+		MethodLinkKeyHolder:   55,
 
 		MethodIdleAgents: 34,
 		MethodEvidence:   35,

@@ -28,11 +28,8 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/cause"
-	"github.com/quorate/quorate/ledger/control"
-	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
-	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -262,23 +259,6 @@ func (n *Proxy) approvedBeforeRestore(ctx context.Context, action *api.Task) (bo
 		return false, nil
 	}
 	id, _ := ledger.ParseTaskID(action.TaskID) // a node has rendered it
-	lostUntil, err := route.OnLeader(ctx, n.Router, id.Shard(), route.MethodLastLoss, id.Shard(), n.lastLossHere)
+	lostUntil, err := n.LastLoss(ctx, id.Shard())
 	return action.ApprovedBy[len(action.ApprovedBy)-1].At.UnixMilli() < lostUntil, err
-}
-
-// lastLossHere runs on a task shard's leader. It returns the end of the latest history that the cluster has lost in a
-// restore, or the shard in a salvage.
-func (n *Proxy) lastLossHere(_ context.Context, shard uint32) (untilMillis int64, _ error) {
-	replica := n.TaskShard(shard)
-	if replica == nil {
-		return 0, problem.ErrNotLeader
-	}
-	note := func(losses []ledger.Loss) {
-		for _, loss := range losses {
-			untilMillis = max(untilMillis, loss.ToMillis)
-		}
-	}
-	n.Control.View(func(c *control.Control) { note(c.Losses()) })
-	replica.View(func(s *task.Tasks) { note(s.Losses()) })
-	return untilMillis, nil
 }

@@ -4,7 +4,6 @@ package clustertest_test
 
 import (
 	"encoding/json"
-	"strings"
 	"testing"
 	"time"
 
@@ -39,7 +38,7 @@ func TestPurgeKeepsARetriedCopyUntilItsResultHasCrossed(t *testing.T) {
 	})
 }
 
-func TestKeyOfAPurgedOriginalConflictsWithARemedy(t *testing.T) {
+func TestKeyOfAPurgedOriginalIsFree(t *testing.T) {
 	eachWay(t, func(t *testing.T, w way) {
 		_, copied := w.deadLetter("sale")
 		filter := api.TaskFilter{Action: w.plain}
@@ -47,17 +46,11 @@ func TestKeyOfAPurgedOriginalConflictsWithARemedy(t *testing.T) {
 		corrected := w.spec(w.plain, "sale")
 		corrected.Input = json.RawMessage(`{"n":2}`)
 		id := w.origin.Submit(corrected)
-		got := w.origin.AwaitState(id, "failed").LastError
-		for _, want := range []string{`key "sale"`, copied, "purge"} {
-			if !strings.Contains(got, want) {
-				t.Errorf("the error is %q, want it to contain %q", got, want)
-			}
-		}
-
-		expectBulk(t, w.receiver.Admin, filter, bulkOf(api.BulkPurge), "1")
-		w.check(nodetest.Err(w.origin.Admin.Retry(t.Context(), id)))
 		l := w.work(w.plain)
 		w.complete(l, string(l.Input))
 		w.expectResult(id, `{"n":2}`)
+		if earlier := w.receiver.Task(copied); earlier.State != "failed" || earlier.IdempotencyKey != "sale" {
+			t.Errorf("the earlier copy is %s with the key %q, want failed with the key sale", earlier.State, earlier.IdempotencyKey)
+		}
 	})
 }

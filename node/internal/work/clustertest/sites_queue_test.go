@@ -28,6 +28,8 @@ var queueScenarios = []struct {
 	{"pause", pausedBacklog, "[fleet: 0 started capability: 0 started task: 1 started]"},
 	{"dead letters", retriedDeadLetters, "2 retried; 0 left; 0 ran again"},
 	{"keys", keysOfTheHandler, "[true true]"},
+	{"the origin's retention ends", originsRetentionEnds, "[ticket: completed 0 ticket: completed 1 ticket: completed 2]"},
+	{"the device is off for longer than the retention", deviceIsOff, "open: completed 2"},
 	{"deadline", missedDeadline, "timed_out after 30s"},
 	{"no worker", missingWorker, "explained: true"},
 	{"stopped worker", stoppedWorker, "alarm"},

@@ -185,6 +185,7 @@ func (s *Service) atHub(ctx context.Context, old *stored, in *api.LinkConnect) (
 		}
 	}
 	next.Value.Contested = *id == *known && (old.Value.Contested || in.Contest && online)
+	s.noteRejoin(&next.Value, id)
 	next.Value.Identity = *id
 	next.Value.Version = in.Version
 	return next, nil

@@ -50,8 +50,12 @@ func (e *end) attach(ctx context.Context, c *api.NewCopy, call *steps.ChildCall)
 	if answer, err := e.recallEffect(ctx, c); answer != nil || err != nil {
 		return answer, err
 	}
+	origin, err := e.originOf(ctx, c)
+	if err != nil {
+		return nil, err
+	}
 	copied := e.completeCopy(c)
-	earlier, err := e.earlierCopy(ctx, c, &copied)
+	earlier, err := e.earlierCopy(ctx, c, origin, &copied)
 	needsRetry := c.Retried && earlier != nil && isRetryable(earlier)
 	needsTime := earlier != nil && hasExpired(earlier) && c.SecondsLeft > 0 && e.hasFormat7()
 	late := earlier == nil && copied.Deadline != nil && !copied.Deadline.After(e.r.Cfg.Now())
@@ -95,7 +99,7 @@ func (e *end) attach(ctx context.Context, c *api.NewCopy, call *steps.ChildCall)
 		return nil, err
 	}
 	step := api.StepRequest{Name: copyStep, Task: &copied, OutageWaitSeconds: outageWait.Seconds()}
-	*call = steps.ChildCall{Parent: c.Held, Step: step, Ctx: tasks.WithCopySource(ctx, source)}
+	*call = steps.ChildCall{Parent: c.Held, Step: step, Ctx: tasks.WithCopySource(tasks.WithCopyOrigin(ctx, origin), source)}
 	return nil, nil
 }
 
@@ -148,16 +152,18 @@ func (e *end) completeCopy(c *api.NewCopy) api.TaskSpec {
 // earlierCopy scopes the key of task, and returns the copy that an earlier carrier has created, or nil. It looks only if
 // the answer matters. Otherwise the step finds that copy. If a retry cannot revive the task that has the key,
 // it gives the copy the next free one.
-func (e *end) earlierCopy(ctx context.Context, c *api.NewCopy, task *api.TaskSpec) (*api.Task, error) {
+func (e *end) earlierCopy(ctx context.Context, c *api.NewCopy, origin shard.CopyOrigin, task *api.TaskSpec) (*api.Task, error) {
 	key, err := e.storedKey(ctx, task.IdempotencyKey, func(t *api.Task) bool { return isCopyOf(t, task) })
 	if err != nil {
 		return nil, err
 	}
-	task.IdempotencyKey = key
-	if !c.Retried && !c.FindOnly && c.NotDone == 0 && task.Deadline == nil || key == "" {
-		return nil, nil
-	}
-	for round := 2; ; round++ {
+	answerMatters := c.Retried || c.FindOnly || c.NotDone != 0 || task.Deadline != nil
+	for round, next := 2, key; ; round++ {
+		task.IdempotencyKey, err = e.claimKey(ctx, c, origin, task, next)
+		isSuperseded := task.IdempotencyKey != next // the step would not accept that copy under another key
+		if err != nil || key == "" || !answerMatters && !isSuperseded {
+			return nil, err
+		}
 		t, err := tasks.ByKey(ctx, e.tasks, e.fleet, task.IdempotencyKey)
 		if t == nil {
 			return nil, err
@@ -168,7 +174,7 @@ func (e *end) earlierCopy(ctx context.Context, c *api.NewCopy, task *api.TaskSpe
 		if !c.Retried || !hasFailed(t) || isRetryable(t) {
 			return t, nil
 		}
-		task.IdempotencyKey = fmt.Sprintf("%s~%d", key, round)
+		next = fmt.Sprintf("%s~%d", key, round)
 	}
 }
 

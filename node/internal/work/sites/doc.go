@@ -12,6 +12,7 @@
 //   - A lease is delegated (see [ledger.DelegatedHold]) before the link receives it, and no node counts it as a sign of
 //     life. The state of the link's agent is therefore that of the site.
 //   - Every request can be repeated. A request that ends a task names its epoch.
+//   - A copy belongs to its original's task ID. Its key identifies it only after the origin has lost history (identity.go).
 //   - A copy passes the receiver's rules, gates and quotas like any child. A carrier passes only the quotas.
 //   - A site's token cannot waive an approval at the hub.
 //

@@ -86,6 +86,9 @@ func (e *end) fetch(ctx context.Context, ids []string) []api.LinkResult {
 			described.Copy.Task.CreatorTaskID, err = e.sourceOf(ctx, t, described.Key)
 		}
 		if err == nil && described.Copy != nil {
+			err = e.describeKey(ctx, t, described.Copy)
+		}
+		if err == nil && described.Copy != nil {
 			described.Copy.Verifies, err = e.effectInDoubt(ctx, t)
 		}
 		if err != nil {

@@ -83,7 +83,7 @@ func (e *end) outcomeOf(step *api.Step, carrier *api.Task) *api.CopyOutcome {
 	out.State, out.Error = ledger.StateFailed.String(), step.Error
 	switch {
 	case step.TaskID == "" && step.ErrorCode == ledger.KeyReused.String():
-		out.Error = fmt.Sprintf("at %s, %s; submit it with another key, or, unless the earlier task is exactly_once, purge that task there and retry this one", e.name(), step.Error)
+		out.Error = fmt.Sprintf("at %s, %s; check that task's outcome, and submit this one with another key", e.name(), step.Error)
 	case step.TaskID == "":
 		out.Error = fmt.Sprintf("at %s, %s", e.name(), step.Error)
 	case step.ErrorCode == ledger.StateCancelled.String(), step.ErrorCode == ledger.StateTimedOut.String():

@@ -52,6 +52,9 @@ type record struct {
 	KeyOrigins    []keyOrigin `json:"key_origins,omitempty"` // at the hub; see keys.go
 	RetriedMillis int64       `json:"retried_ms,omitempty"`  // when a copy was last retried here
 
+	ReplacedGeneration uint64 `json:"replaced_generation,omitempty"` // at the hub, while it knows no device
+	RejoinedMillis     int64  `json:"rejoined_ms,omitempty"`         // at the hub; see [Service.noteRejoin]
+
 	FirstClusterID string `json:"first_cluster_id,omitempty"` // at a restored site; see keys.go
 
 	AlwaysScoped   bool `json:"always_scoped,omitempty"`   // at the site: the link has no copies from before format 7
@@ -81,6 +84,7 @@ func New(r *route.Router, store *resource.Store, fleets *fleet.Service, tokens *
 	route.Handle(r, route.MethodLinkStates, s.linksHere)
 	route.Handle(r, route.MethodLinkCounts, s.CountsHere)
 	route.Handle(r, route.MethodLinkUpload, s.uploadHere)
+	route.Handle(r, route.MethodLinkKeyHolder, s.keyHolderHere)
 	return s
 }
 

@@ -54,6 +54,9 @@ func (r *record) tokenIDs() []string {
 
 // forgetDevice lets the next device that connects become the site.
 func (r *record) forgetDevice() {
+	if r.Identity.Generation > 0 {
+		r.ReplacedGeneration = r.Identity.Generation
+	}
 	r.Identity = api.SiteIdentity{}
 	r.Contested = false
 	r.Former = nil

@@ -37,6 +37,16 @@ func WithOriginal(ctx context.Context, id string) context.Context {
 	return context.WithValue(ctx, originalKey{}, id)
 }
 
+type copyOriginKey struct{}
+
+// WithCopyOrigin returns a context in which a step creates a copy with the given [ledger.Provenance].CopyOf.
+func WithCopyOrigin(ctx context.Context, origin shard.CopyOrigin) context.Context {
+	return context.WithValue(ctx, copyOriginKey{}, origin)
+}
+
+// EffectKeyMillis returns the minimum retention of an effect's key; 0 means forever.
+func EffectKeyMillis(n *Tasks) int64 { return n.effectKeyMillis() }
+
 // IsCopy reports whether a link has created a task since format 7.
 func IsCopy(t *api.Task) bool {
 	return t.CreatedByStep && t.Provenance != nil && t.Provenance.KeyScope != ""

@@ -83,6 +83,7 @@ func (n *Tasks) inheritanceFor(ctx context.Context, b *builder, s *api.TaskSpec,
 	if source, ok := ctx.Value(copySourceKey{}).(ledger.TaskID); ok {
 		p.CreatedIn = source
 		p.Original, _ = ctx.Value(originalKey{}).(string)
+		p.CopyOf, _ = ctx.Value(copyOriginKey{}).(shard.CopyOrigin)
 		n.disownCreatorsDoubt(&p)
 	}
 	rejection, err := n.inheritFromPossibleCreators(ctx, &p, cmp.Or(s.FleetID, api.DefaultFleet))
