@@ -145,6 +145,10 @@ func (s *script) command(name string) shard.Command {
 		return &EvictSettled{BeforeMillis: s.Num("before", s.Now+1), IDs: []shard.TaskID{id}}
 	case "evict":
 		return &Evict{BeforeMillis: s.Num("before", s.Now+1), IDs: []shard.TaskID{id}}
+	case "supersede-copy":
+		return &SupersedeCopy{ID: id, Fleet: "default", Key: s.Text("key", "")}
+	case "adopt-copy":
+		return &AdoptCopy{ID: id, Fleet: "default", Key: s.Text("key", ""), Original: s.Text("original", "")}
 	case "mark-session-gap":
 		return &MarkSessionGap{IDs: slices.Repeat(s.ids(s.Text("ids", "")), int(s.Num("times", 1)))}
 	case "erase":
