@@ -130,6 +130,7 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remo
 		return lineage.Salvage{ClusterID: id.ClusterID, Shard: shard, Shards: n.Shards(), Generations: n.Growth().Generations, LastTerm: lastTerm, Kept: kept,
 			Format: max(n.FormatOf(shard), n.FormatOf(spec.ControlShard))}.Commands()
 	}
+	sc.FormatCheck = repair.FormatCheck
 	sc.OnRepaired = cfg.repair.RepairedInPlace
 	sc.OnJournalDamage = n.audit.RepairJournal
 	n.audit.JournalRepaired = cfg.repair.RepairedInPlace

@@ -40,7 +40,7 @@ func (n *Node) openRepairState() error {
 // next raft ID, which is not saved until the cluster has accepted it.
 func (n *Node) openReplicas() error {
 	state := n.cfg.repair
-	store := raftstore.Config{Dir: n.cfg.DataDir, FS: n.cfg.FS, RaftID: n.id.RaftID}
+	store := raftstore.Config{Dir: n.cfg.DataDir, FS: n.cfg.FS, RaftID: n.id.RaftID, FormatCheck: repair.FormatCheck}
 	n.cfg.storeBudget(&store, n.id.Shards)
 	seeds, _ := state.Peers()
 	waits, err := state.OpenReplicas(n.ctx, store, func() error { return n.join(n.id) })

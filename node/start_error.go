@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/admin/repair"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
@@ -25,6 +26,8 @@ func startError(layer int, cause error) error {
 	var data *unreadableDataError
 	var unrescued *repair.UnrescuedError
 	switch {
+	case NeedsNewerBuild(cause):
+		e = problem.NewerFormat.Errorf("%v", cause)
 	case errors.Is(cause, raftstore.ErrDiverged): // its message already has a hint
 	case OutOfSpace(cause):
 		e = e.WithHint("free space on the data directory's disk and start the node again; its data is intact")
@@ -42,6 +45,12 @@ func startError(layer int, cause error) error {
 // again once there is space.
 func OutOfSpace(err error) bool {
 	return repair.OutOfSpace(err)
+}
+
+// NeedsNewerBuild reports whether an error from [Open] or [Restore] was caused by data in a newer ledger format, as after
+// the rollback of an upgrade. The data is unchanged. [Config.HoldFormat] keeps a rollback possible.
+func NeedsNewerBuild(err error) bool {
+	return errors.Is(err, ledger.ErrNewerFormat)
 }
 
 // unreadableDataError wraps an error from opening a node's replicas.

@@ -77,6 +77,8 @@ type Config struct {
 	// OnJournalDamage, if set, is called when a snapshot or a backup has read a damaged journal. Receivers reject
 	// such streams until [Store.MendJournal] has repaired it.
 	OnJournalDamage func(shard uint32, err error)
+	// FormatCheck makes [Open], [OpenRescue] and [SurvivorSet.Add] return its error.
+	FormatCheck FormatCheck
 	// OnRepaired, if set, is called after the store has replaced damaged log files without a loss.
 	OnRepaired func(reason string)
 	// KeepSpares keeps a second copy of the small files that a [Rescue] cannot do without. Open restores them.

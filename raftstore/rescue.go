@@ -46,6 +46,9 @@ func (r *Rescue) Close() error { return r.set.Close() }
 
 func (r *Rescue) read(ctx context.Context) error {
 	old := r.set.stores[0]
+	if err := old.d.checkFormat(); err != nil {
+		return err
+	}
 	replayable := old.logDamage == nil && len(old.d.present) > 0 && errors.Is(asDamage(old.stateDamage), ErrCorrupt)
 	if old.stateDamage != nil && !replayable {
 		return old.stateDamage

@@ -66,6 +66,7 @@ type JournalSight struct {
 	Floor  func(note []byte) error   // called first, with the TrimJournal note or nil if the journal is untrimmed
 	Record func(record []byte) error // called for every record; may be nil
 	Row    func(key, value []byte)   // called by CheckStream for every row of the state; may be nil
+	Meta   func(meta []byte)         // called before Floor with the checkpoint's metadata, whose checksum is not verified yet; may be nil
 }
 
 // SeedInfo describes the data that a shard was seeded with.
@@ -255,6 +256,9 @@ type frameCheck struct {
 }
 
 func (f *frameCheck) begin(h snapshotHeader) error {
+	if f.sight.Meta != nil {
+		f.sight.Meta(h.checkpoint.machine)
+	}
 	floor := h.checkpoint.floor
 	if f.offset = floor.bytes; f.sight.Floor != nil {
 		if err := f.sight.Floor(floor.note); err != nil {

@@ -52,6 +52,9 @@ func Open(cfg Config) (*Store, error) {
 		if err != nil {
 			return err
 		}
+		if err := d.checkFormat(); err != nil {
+			return errors.Join(err, d.close())
+		}
 		s.life.Lock() // Pebble may already report a background failure
 		s.env = shardEnv{
 			cfg: &d.cfg, fs: d.fs, watch: &s.watch, state: d.state, purges: d.purges, log: cfg.Logger, fatal: s.fatal, ctx: ctx, work: &s.work,

@@ -17,10 +17,14 @@ type SurvivorSet struct{ stores []*Survivor }
 // ErrNoCopy means that no survivor has a usable copy of a shard.
 var ErrNoCopy = errors.New("no usable copy")
 
-// Add opens a directory like [OpenSurvivor], but keeps the readable parts of a damaged one. It returns the damage.
+// Add opens a directory like [OpenSurvivor], but keeps the readable parts of a damaged one. It returns the damage,
+// or the error of Config.FormatCheck.
 func (set *SurvivorSet) Add(cfg Config) (damage error) {
 	s := openSurvivor(cfg)
 	set.stores = append(set.stores, s)
+	if err := s.d.checkFormat(); err != nil {
+		return err
+	}
 	return errors.Join(s.stateDamage, s.logDamage)
 }
 

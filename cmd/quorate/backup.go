@@ -183,6 +183,8 @@ func (c *backupVerifyCmd) Run(con console) error {
 	}
 	m, err := backup.Inspect(in, name)
 	switch {
+	case node.NeedsNewerBuild(err):
+		return newerFormatError(err)
 	case errors.Is(err, backup.ErrDamaged):
 		return api.Errorf(500, 5, "backup_damaged", api.RetryNo, "%v", err)
 	case err != nil:
@@ -193,6 +195,10 @@ func (c *backupVerifyCmd) Run(con console) error {
 	printManifest(con, m.Manifest)
 	printDoubts(con, m.InDoubt)
 	return say(con.out, "\n%s is intact, %s\n", filepath.Base(name), mebibytes(m.Size()))
+}
+
+func newerFormatError(err error) error {
+	return api.Errorf(500, 5, "newer_format", api.RetryNo, "%v", err)
 }
 
 const inconsistentBackupWarning = "warning: this backup's shards were copied at different moments, by an earlier release; " +
@@ -299,6 +305,9 @@ func (c *restoreCmd) Run(ctx context.Context, con console) error {
 		cfg.Members = append(cfg.Members, node.RestoreMember{NodeID: id, PeerAddr: addr})
 	}
 	r, err := node.Restore(ctx, cfg)
+	if node.NeedsNewerBuild(err) {
+		return newerFormatError(err)
+	}
 	if err != nil {
 		return api.Errorf(500, 5, "restore_failed", api.RetryNo, "%v", err).WithHint("nothing was restored; see `quorate restore --help`")
 	}

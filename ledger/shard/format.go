@@ -1,10 +1,6 @@
 package shard
 
-import (
-	"fmt"
-
-	"github.com/quorate/quorate/ledger/internal/wire"
-)
+import "github.com/quorate/quorate/ledger/internal/wire"
 
 // The ledger formats. A shard applies commands by the rules of its format, which [Format] can only
 // raise. Replicas stop if they apply an entry differently. Any change to task.Tasks.Apply or
@@ -33,7 +29,7 @@ type Format struct{ Version uint8 }
 func (c *Format) read(r *wire.Reader) {
 	// A replica that does not support the format must stop, or it would diverge.
 	if c.Version = r.U8(); c.Version > FormatNow {
-		r.Fail(fmt.Sprintf("format %d is not known, this build knows up to %d", c.Version, FormatNow))
+		r.FailNewer("format", c.Version, FormatNow)
 	}
 }
 
@@ -48,6 +44,6 @@ const AuditFormatNow = wire.RecordVersion2
 func (c *AuditFormat) read(r *wire.Reader) {
 	// A replica that does not support the version must stop, or it would diverge.
 	if c.Version = r.U8(); c.Version > AuditFormatNow {
-		r.Fail(fmt.Sprintf("audit records of version %d are not known", c.Version))
+		r.FailNewer("audit record version", c.Version, AuditFormatNow)
 	}
 }

@@ -323,7 +323,7 @@ func (r *Reader) Finish() (Manifest, error) {
 	return m, nil
 }
 
-// Check reads and verifies an entire backup file.
+// Check reads and verifies an entire backup file. If it has a newer ledger format, the error wraps [ledger.ErrNewerFormat].
 func Check(path string) (Manifest, error) {
 	r, err := Open(path)
 	if err != nil {
@@ -345,15 +345,34 @@ func CheckReader(in io.Reader, name string) (Manifest, error) {
 // check passes the rows of the task shards to row, unless that is nil.
 func (r *Reader) check(row func(key, value []byte)) (Manifest, error) {
 	for range r.Header.Shards {
-		err := r.Shard(func(shard uint32, stream *bufio.Reader, audit raftstore.JournalSight) (raftstore.SeedInfo, error) {
-			if shard != ledger.ControlShard {
-				audit.Row = row
-			}
-			return raftstore.CheckStream(stream, audit)
-		})
-		if err != nil {
+		if err := r.checkShard(row); err != nil {
 			return Manifest{}, err
 		}
 	}
 	return r.Finish()
+}
+
+// checkShard reads the next shard. It reports a newer format only if the stream's checksum proves that it is no damage.
+func (r *Reader) checkShard(row func(key, value []byte)) error {
+	var newer error
+	err := r.Shard(func(shard uint32, stream *bufio.Reader, audit raftstore.JournalSight) (raftstore.SeedInfo, error) {
+		unlessNewer := func(verify func([]byte) error) func([]byte) error {
+			return func(b []byte) error {
+				if newer != nil { // this build may not know its audit records
+					return nil
+				}
+				return verify(b)
+			}
+		}
+		sight := raftstore.JournalSight{Floor: unlessNewer(audit.Floor), Record: unlessNewer(audit.Record)}
+		sight.Meta = func(meta []byte) { newer = ledger.CheckCheckpointFormat(meta) }
+		if shard != ledger.ControlShard {
+			sight.Row = row
+		}
+		return raftstore.CheckStream(stream, sight)
+	})
+	if err == nil && newer != nil {
+		return fmt.Errorf("backup: %s: shard %d: %w", r.name, r.next-1, newer)
+	}
+	return err
 }

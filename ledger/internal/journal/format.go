@@ -71,15 +71,22 @@ func ReadMetaVersion(r *wire.Reader) Formats {
 		return f
 	}
 	if v > MetaVersion3 {
-		r.Fail(fmt.Sprintf("version %d is not known", v))
+		r.FailNewer("version", v, MetaVersion3)
 		return f
 	}
 	f.Records = r.U8()
-	if r.Err == nil && (f.Records > shard.AuditFormatNow || f.Records == 0 || f.Records == wire.RecordVersion1 && v == MetaVersion2) {
+	if f.Records > shard.AuditFormatNow {
+		r.FailNewer("audit record version", f.Records, shard.AuditFormatNow)
+	}
+	if r.Err == nil && (f.Records == 0 || f.Records == wire.RecordVersion1 && v == MetaVersion2) {
 		r.Fail(fmt.Sprintf("audit records of version %d are not known", f.Records))
 	}
 	if v == MetaVersion3 {
-		if f.Rules = r.U8(); r.Err == nil && (f.Rules <= shard.Format1 || f.Rules > shard.FormatNow) {
+		f.Rules = r.U8()
+		if f.Rules > shard.FormatNow {
+			r.FailNewer("format", f.Rules, shard.FormatNow)
+		}
+		if r.Err == nil && f.Rules <= shard.Format1 {
 			r.Fail(fmt.Sprintf("format %d is not known, this build knows up to %d", f.Rules, shard.FormatNow))
 		}
 	}

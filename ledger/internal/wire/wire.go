@@ -16,6 +16,18 @@ import (
 // ErrMalformed is wrapped by all decoding errors.
 var ErrMalformed = errors.New("malformed")
 
+// ErrNewerFormat is wrapped by the decoding errors about intact data of a later build.
+var ErrNewerFormat error = newerFormatError{}
+
+type newerFormatError struct{}
+
+func (newerFormatError) Error() string {
+	return "the data has a newer format; run the newer build that wrote it"
+}
+
+// Is keeps the promise of [ErrMalformed].
+func (newerFormatError) Is(target error) bool { return target == ErrMalformed }
+
 func AppendUint(dst []byte, v uint64) []byte { return binary.AppendUvarint(dst, v) }
 func AppendInt(dst []byte, v int64) []byte   { return binary.AppendVarint(dst, v) }
 
@@ -50,6 +62,14 @@ func NewReader(b []byte) Reader { return Reader{Data: b} }
 func (r *Reader) Fail(what string) {
 	if r.Err == nil {
 		r.Err = fmt.Errorf("byte %d: %s: %w", r.At, what, ErrMalformed)
+	}
+	r.At = len(r.Data)
+}
+
+// FailNewer is Fail for a version above the newest that this build knows.
+func (r *Reader) FailNewer(what string, version, newest uint8) {
+	if r.Err == nil {
+		r.Err = fmt.Errorf("%s %d is not known, this build knows up to %d: %w", what, version, newest, ErrNewerFormat)
 	}
 	r.At = len(r.Data)
 }

@@ -32,6 +32,11 @@ var (
 		meaning: "The node failed to start.",
 		noHint:  "The detail gives the cause. If data is corrupt, the hint explains how to recover.",
 	})
+	NewerFormat = declare(entry{
+		code: "newer_format", status: 500, layer: 5, retry: api.RetryNo, local: true,
+		meaning: "A newer build has written the data directory or backup, in a ledger format that this build cannot read.",
+		hint:    "the data is unchanged; to keep a way back from the next upgrade, see `quorate help upgrades`",
+	})
 	noShard = declare(entry{
 		code: "no_shard", status: 404, layer: 5, retry: api.RetryNo,
 		meaning: "The shard does not exist, or this node has no replica of it.",

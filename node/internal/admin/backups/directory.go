@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/backup"
 )
 
@@ -102,7 +103,7 @@ func (d *directory) check(ctx context.Context, f file) checkedFile {
 	if c.complete = err == nil; err != nil && ctx.Err() == nil {
 		d.log.Warn("a file in the backup directory does not verify; it is neither counted nor deleted", "layer", "L5", "error", err)
 	}
-	if err == nil || errors.Is(err, backup.ErrDamaged) {
+	if err == nil || errors.Is(err, backup.ErrDamaged) || errors.Is(err, ledger.ErrNewerFormat) {
 		d.checked[f.name] = c
 	}
 	return c

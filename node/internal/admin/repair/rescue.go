@@ -93,6 +93,9 @@ func (s *State) Rescue(ctx context.Context, cfg raftstore.Config) error {
 	reason := s.Pending().Reason
 	s.log.Warn("rescuing this node's intact data", "layer", "L5", "damage", reason)
 	err := contain.Call(s.log, "rescue", func() error { return s.stageRescue(ctx, cfg, reason) })
+	if errors.Is(err, ledger.ErrNewerFormat) { // the newer build can still rescue it
+		return err
+	}
 	if err != nil {
 		s.log.Error("the rescue failed", "layer", "L5", "error", err)
 		s.mu.Lock()

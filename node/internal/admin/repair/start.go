@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/internal/auth/security"
 	"github.com/quorate/quorate/node/internal/files"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -16,6 +17,9 @@ import (
 )
 
 // This file decides what damage means for a node that starts or fails.
+
+// FormatCheck tells a store's newer ledger format from damage.
+var FormatCheck = raftstore.FormatCheck{Checkpoint: ledger.CheckCheckpointFormat, Command: ledger.CheckCommandFormat}
 
 // RestoreFiles restores a member's identity and keys from their spare copies, and returns the names of the restored files.
 // hasKey says that the configuration supplies the cluster key. Later steps of the start report every error that matters.
@@ -91,7 +95,7 @@ func (s *State) failedToRead(err error) bool {
 // causedByDamage records the damage that err reports, and returns whether a repair can remove err. Once a store is
 // known to be damaged, its failures take many forms.
 func (s *State) causedByDamage(err error) bool {
-	if OutOfSpace(err) || errors.Is(err, raftstore.ErrDiverged) {
+	if OutOfSpace(err) || errors.Is(err, raftstore.ErrDiverged) || errors.Is(err, ledger.ErrNewerFormat) {
 		return false
 	}
 	if errors.Is(err, raftstore.ErrCorrupt) {

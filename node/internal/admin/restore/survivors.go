@@ -66,7 +66,11 @@ func (r *restore) openSurvivors(ctx context.Context) error {
 			return err
 		}
 		s.locks = append(s.locks, lock)
-		if damage := s.Add(raftstore.Config{Dir: dir, RaftID: id.RaftID}); damage != nil {
+		damage := s.Add(raftstore.Config{Dir: dir, RaftID: id.RaftID, FormatCheck: repair.FormatCheck})
+		if errors.Is(damage, ledger.ErrNewerFormat) {
+			return fmt.Errorf("%s: %w", dir, damage)
+		}
+		if damage != nil {
 			r.warn(fmt.Sprintf("%s is damaged: %v", dir, damage))
 		}
 		r.from, r.name, r.count = id.ClusterID, id.Cluster, id.Shards

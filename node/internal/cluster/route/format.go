@@ -86,10 +86,22 @@ func (n *Router) FormatOf(shard uint32) (format uint8) {
 // safe. It returns when the shard is upgraded, leadership changes or the node stops.
 func (n *Router) RaiseFormat(shard uint32) {
 	logged := ""
+	from, proposed := n.FormatOf(shard), false
+	logRaise := func() {
+		to := n.FormatOf(shard)
+		isNewCluster := !n.founded.IsZero() && from == ledger.Format1
+		if proposed && to > from && !isNewCluster {
+			n.Cfg.Logger.Info("raised the ledger format; older builds can no longer open this data", "layer", "L5", "shard", shard, "from", from, "to", to)
+		}
+		from = to
+	}
+	defer logRaise()
 	for pause := formatPollMin; n.FormatOf(shard) < ledger.FormatNow; pause = min(2*pause, formatPollMax) {
+		logRaise()
 		format, waits := n.commonFormat(shard)
 		if format > n.FormatOf(shard) {
 			n.Propose(shard, []ledger.Command{&ledger.Format{Version: format}})
+			proposed = true
 		} else if pause == formatPollMax && waits != logged && shard == spec.ControlShard {
 			n.Cfg.Logger.Info("upgrade in progress; this release's new features are not available yet", "layer", "L5", "for", waits)
 			logged = waits
