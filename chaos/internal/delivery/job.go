@@ -17,6 +17,10 @@ import (
 // clockResolution allows for the ledger's rounding of times.
 const clockResolution = 2 * time.Millisecond
 
+// ledgerSkew allows for the difference between the nodes' ledger times while these are ahead of their clocks. A node that
+// reconnects can then move the others forward.
+const ledgerSkew = time.Second
+
 // job is the model of one task. It decides what the task's holders, hooks and person do, and checks what they see.
 // Its methods do no I/O, and take the time as an argument. Call them through [job.with].
 type job struct {
@@ -89,7 +93,7 @@ func (j *job) leased(now time.Time, lease *api.Lease, until time.Time, clocksAre
 	j.note(now, "attempt %d has the epoch %d until %s", lease.Attempt, lease.Epoch, until.Format("15:04:05.000"))
 	j.identify(lease.TaskID)
 	if j.isEffect() {
-		return j.effectLeased(now, lease.Epoch, until)
+		return j.effectLeased(now, lease.Epoch, until, clocksAreRight)
 	}
 	if earliest, known := j.retryAt[lease.Attempt]; known && clocksAreRight {
 		j.checks.Checked(ruleBackoff)
