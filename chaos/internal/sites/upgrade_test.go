@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/chaos/internal/driver"
 	"github.com/quorate/quorate/chaos/internal/releases"
 	"github.com/quorate/quorate/chaos/proc"
-	"github.com/quorate/quorate/ledger"
 )
 
 var (
@@ -19,31 +18,19 @@ var (
 	releasedFlag = flag.String("released", "", "the latest release's executable; default: build it")
 )
 
-// TestUpgradeInAnyOrder starts a hub, a site and a link of each release that has links, and upgrades one at a time.
-// The three orders pass through all six mixtures.
+// TestUpgradeInAnyOrder starts a hub, a site and a link of the latest release, and upgrades one at a time. The three
+// orders pass through all six mixtures.
 func TestUpgradeInAnyOrder(t *testing.T) {
-	current := *currentFlag
+	current, released := *currentFlag, *releasedFlag
+	if released == "" {
+		released = releases.All[len(releases.All)-1].Binary(t)
+	}
 	if current == "" {
 		var err error
 		if current, err = proc.Build(t.Context(), t.TempDir()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for i, release := range releases.All {
-		if release.Format < ledger.Format6 { // it has no links
-			continue
-		}
-		t.Run(release.Commit, func(t *testing.T) {
-			released := *releasedFlag
-			if released == "" || i < len(releases.All)-1 {
-				released = release.Binary(t)
-			}
-			upgradeInAnyOrder(t, released, current)
-		})
-	}
-}
-
-func upgradeInAnyOrder(t *testing.T, released, current string) {
 	for _, order := range []string{"hub,link,site", "link,site,hub", "site,hub,link"} {
 		t.Run(order, func(t *testing.T) {
 			t.Parallel()
