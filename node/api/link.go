@@ -59,6 +59,7 @@ type LinkConnected struct {
 	Warnings  []string     `json:"warnings,omitempty"`
 
 	Parts bool `json:"parts,omitempty" doc:"Every node accepts gzip, max_kib, upload and download"`
+	Carry bool `json:"carry,omitempty" doc:"Every node accepts carry, and close together with carry or in a lease request"`
 
 	MaxPayloadBytes int `json:"max_payload_bytes,omitempty" doc:"The limit of an input, context or result. Present if every node accepts sizes in place of a larger payload"`
 
@@ -87,6 +88,8 @@ type LinkLeaseRequest struct {
 	Declarations  string     `json:"declarations,omitempty" doc:"Digest of the inbound declarations that the link knows. The wait ends if they change"`
 
 	MaxKiB int `json:"max_kib,omitempty" doc:"As in an exchange, also for carriers. With it, wait_seconds defaults to 55"`
+
+	Close []Held `json:"close,omitempty" doc:"Complete these leased carriers first, also with carriers. Needs format 8"`
 }
 
 // LinkLeases is the response to a [LinkLeaseRequest].
@@ -97,6 +100,8 @@ type LinkLeases struct {
 	Differs      bool              `json:"differs,omitempty" doc:"The cluster has other leases than the request's digest"`
 	Contested    bool              `json:"contested,omitempty" doc:"Another link has started, so this one must connect again"`
 	Declarations *LinkDeclarations `json:"declarations,omitempty" doc:"Present if they differ from the request's"`
+
+	Unclosed *Error `json:"unclosed,omitempty" doc:"Why a carrier in close was not completed. The request has then leased nothing"`
 }
 
 // LinkDeclarations are the options that a cluster's handlers have declared for a link's inbound capabilities.
@@ -208,7 +213,7 @@ type CopyProgress struct {
 	Copy string `json:"copy,omitempty"`
 }
 
-// LinkExchange is a batch of a link's requests. It has exactly one list.
+// LinkExchange is a batch of a link's requests. It has exactly one list, except that Close may accompany Carry.
 type LinkExchange struct {
 	LinkRef
 	Fetch   []string      `json:"fetch,omitempty" doc:"At the origin: describe these tasks"`
@@ -222,6 +227,9 @@ type LinkExchange struct {
 	Release []Held       `json:"release,omitempty" doc:"At the receiver: return leased carriers"`
 	Close   []Held       `json:"close,omitempty" doc:"At the receiver: complete leased carriers"`
 	Pause   []CopyPause  `json:"pause,omitempty" doc:"At the receiver: replace the set of paused copies. Needs format 7"`
+
+	Carry []CarriedTask `json:"carry,omitempty" doc:"At the receiver: open, lease and copy in one request, after close. Needs format 8"`
+	Wait  bool          `json:"wait,omitempty" doc:"With carry: wait up to half a second for the outcomes of the copies"`
 
 	Upload   []LinkUpload   `json:"upload,omitempty" doc:"Keep one part of a payload in memory"`
 	Download []LinkDownload `json:"download,omitempty" doc:"Return one part of a payload"`
@@ -250,6 +258,18 @@ type NewCopy struct {
 	NotDone  uint64 `json:"not_done,omitempty" doc:"The epoch of an unknown attempt of the copy, which the origin has found to have had no effect"`
 }
 
+// CarriedTask is a request to submit the carrier of a held task and to create its copy. The task is no effect, and its
+// payload does not cross in parts.
+type CarriedTask struct {
+	Held
+	CopySpec
+}
+
+// CarrierInput returns the input of the task's carrier.
+func (t *CarriedTask) CarrierInput() CarrierInput {
+	return CarrierInput{TaskID: t.TaskID, TaskEpoch: t.Epoch, Key: t.Task.IdempotencyKey}
+}
+
 // CopyStop is a request to cancel the copy of a carrier.
 type CopyStop struct {
 	CarrierID  string `json:"carrier_id"`
@@ -266,14 +286,20 @@ type CopyPause struct {
 type LinkResults struct {
 	Results  []LinkResult `json:"results"`
 	Warnings []string     `json:"warnings,omitempty"`
+
+	Carriers []LeasedCarrier `json:"carriers,omitempty" doc:"For carry: the carriers of other tasks that the request has leased"`
+	Unclosed *Error          `json:"unclosed,omitempty" doc:"For carry: why a carrier in close was not completed"`
 }
 
 // LinkResult is the result of one item.
 type LinkResult struct {
 	Error     *Error       `json:"error,omitempty"`
 	Task      *LinkTask    `json:"task,omitempty" doc:"For fetch"`
-	CarrierID string       `json:"carrier_id,omitempty" doc:"For open"`
-	Outcome   *CopyOutcome `json:"outcome,omitempty" doc:"For copy, if no copy can run"`
+	CarrierID string       `json:"carrier_id,omitempty" doc:"For open and carry"`
+	Outcome   *CopyOutcome `json:"outcome,omitempty" doc:"For copy and carry, if no copy can run. For carry also if the copy has ended"`
+
+	Epoch    uint64 `json:"epoch,omitempty" doc:"For carry, if the link now has the carrier's lease"`
+	Uncopied bool   `json:"uncopied,omitempty" doc:"For carry: the carrier may still need its copy"`
 
 	Received int    `json:"received,omitempty" doc:"For upload: the bytes of the payload that the cluster has"`
 	Text     string `json:"text,omitempty" doc:"For download"`

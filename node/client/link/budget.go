@@ -64,9 +64,12 @@ func fitting[T any](limit int, items []T, sizeOf func(T) int) (count int) {
 
 // requestSize estimates the bytes of a request, as fitting does.
 func requestSize(in *api.LinkExchange) int {
-	size := itemOverhead * (len(in.Open) + len(in.Copy) + len(in.Report))
+	size := itemOverhead * (len(in.Open) + len(in.Copy) + len(in.Carry) + len(in.Report))
 	for i := range in.Copy {
 		size += in.Copy[i].Size()
+	}
+	for i := range in.Carry {
+		size += in.Carry[i].Size()
 	}
 	for i := range in.Report {
 		size += in.Report[i].Size()
@@ -81,6 +84,9 @@ func requestSize(in *api.LinkExchange) int {
 func resultsSize(results []api.LinkResult) (size int) {
 	for _, r := range results {
 		size += len(r.Text) + copySize(r.Task)
+		if r.Outcome != nil {
+			size += r.Outcome.Size()
+		}
 	}
 	return size
 }

@@ -47,6 +47,9 @@ func (d *direction) compare(ctx context.Context) error {
 		d.compareAt = d.comparedAt.Add(idleCompareInterval)
 		return nil
 	}
+	if err := d.closeReported(ctx); err != nil { // or the receiver would list them
+		return err
+	}
 	origin, err := d.origin.compare(ctx, api.LinkCompare{Digest: d.leaseDigest(), Blocked: d.atOrigin.digest})
 	if err != nil {
 		return err

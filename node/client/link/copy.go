@@ -72,9 +72,18 @@ func (d *direction) loadPayloads(ctx context.Context) error {
 	if len(d.toCopy) == 0 || d.held[d.toCopy[0].TaskID].isLoaded() {
 		return nil
 	}
-	var missing []*heldTask
+	list := make([]*heldTask, len(d.toCopy))
 	for i := range d.toCopy {
-		if h := d.held[d.toCopy[i].TaskID]; !h.isLoaded() && (len(missing) < d.fetchBatch || h.position.band == 0) {
+		list[i] = d.held[d.toCopy[i].TaskID]
+	}
+	return d.load(ctx, list)
+}
+
+// load fetches one batch of the payloads that the given tasks lack.
+func (d *direction) load(ctx context.Context, list []*heldTask) error {
+	var missing []*heldTask
+	for _, h := range list {
+		if !h.isLoaded() && (len(missing) < d.fetchBatch || h.position.band == 0) {
 			missing = append(missing, h)
 		}
 	}
@@ -108,21 +117,27 @@ func (d *direction) markEffects(ctx context.Context, batch []api.LeasedCarrier) 
 	return slices.DeleteFunc(batch, func(c api.LeasedCarrier) bool { return d.held[c.TaskID].task == nil }), err
 }
 
+// copySpec returns the copy of a loaded task, as the receiver should get it now.
+func (d *direction) copySpec(h *heldTask) api.CopySpec {
+	spec := *h.task.Copy
+	if !d.atReceiver.isCurrent() {
+		spec.Original = ""
+	}
+	if d.atReceiver.format < reusedKeysFormat {
+		spec.History = ""
+		spec.KeyRetentionMillis = 0
+	}
+	if spec.Task.Deadline != nil {
+		spec.SecondsLeft -= time.Since(h.fetchedAt).Seconds()
+	}
+	return spec
+}
+
 func (d *direction) sendCopies(ctx context.Context, batch []api.LeasedCarrier) error {
 	copies := make([]api.NewCopy, len(batch))
 	for i, c := range batch {
 		h := d.held[c.TaskID]
-		copies[i] = api.NewCopy{Held: api.Held{TaskID: c.CarrierID, Epoch: c.Epoch}, CopySpec: *h.task.Copy, Sent: h.task.Sent, FindOnly: c.FindOnly}
-		if !d.atReceiver.isCurrent() {
-			copies[i].Original = ""
-		}
-		if d.atReceiver.format < reusedKeysFormat {
-			copies[i].History = ""
-			copies[i].KeyRetentionMillis = 0
-		}
-		if copies[i].Task.Deadline != nil {
-			copies[i].SecondsLeft -= time.Since(h.fetchedAt).Seconds()
-		}
+		copies[i] = api.NewCopy{Held: api.Held{TaskID: c.CarrierID, Epoch: c.Epoch}, CopySpec: d.copySpec(h), Sent: h.task.Sent, FindOnly: c.FindOnly}
 		if !h.Unknown { // the origin has leased the effect again, so it knows that the doubted attempt did nothing
 			copies[i].NotDone = h.task.Doubted
 		}

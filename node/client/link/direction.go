@@ -77,6 +77,8 @@ type heldTask struct {
 type carrier struct {
 	api.Carrier
 	doubted uint64 // see [api.StalledCopy]
+
+	carriedAt time.Time // when a carry request opened it; zero if that is not known
 }
 
 func newDirection(origin, receiver *end) *direction {
@@ -122,8 +124,10 @@ func (d *direction) receive(ctx context.Context, wait bool) error {
 		if d.fullFor > 0 && d.openAt.Before(wake) {
 			wake = d.openAt
 		}
-		if !d.copyAt.IsZero() && d.copyAt.Before(wake) {
-			wake = d.copyAt
+		for _, at := range []time.Time{d.copyAt, d.receiver.reported.dueAt()} {
+			if !at.IsZero() && at.Before(wake) {
+				wake = at
+			}
 		}
 		timer := time.NewTimer(time.Until(wake))
 		defer timer.Stop()

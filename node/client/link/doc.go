@@ -21,6 +21,10 @@
 //     a task without a carrier starts at step 2, and the copy of a cancelled task is cancelled.
 //     The comparison also takes the origin's pauses to the receiver, and tells the origin why a copy waits.
 //
+// An upload that is no effect takes steps 2 and 3 in one request if the hub accepts that (carry.go). The response waits
+// briefly for the outcome, and the carrier is closed with the next request (reported.go). The request leaves the same
+// states as the separate steps, which continue after any failure.
+//
 // # Invariants
 //
 //   - Every step can be repeated, and the link can be killed between any two. What it has in memory is a cache, which a
@@ -35,6 +39,7 @@
 //
 // # Cost
 //
-// An idle link has one long poll open at the hub. During an outage it leases nothing, and writes to neither cluster. It
-// holds at most [api.MaxLinkHeld] tasks of each capability, and takes no more while the receiver rejects carriers.
+// An idle link has one long poll open at the hub, and a quick upload adds one request. During an outage the link leases
+// nothing, and writes to neither cluster. It holds at most [api.MaxLinkHeld] tasks of each capability, and takes no more
+// while the receiver rejects carriers.
 package link

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// end is one of a link's two clusters. During a session, only its line changes.
+// end is one of a link's two clusters. During a session, only its line and its reported carriers change.
 type end struct {
 	name   string
 	client *client.Client
@@ -21,6 +21,7 @@ type end struct {
 	line   line
 
 	maxPayload int // see [api.LinkConnected]; 0 if it is unknown
+	reported   reportedCarriers
 }
 
 // call tries each of the cluster's nodes once. The link must learn of an outage, so that it stops taking tasks.
@@ -43,6 +44,7 @@ func (e *end) connect(ctx context.Context, in api.LinkConnect) (api.LinkConnecte
 	out, err := call(ctx, e, (*client.Client).LinkConnect, in)
 	e.line.reset(out.Parts && e.isHub(), time.Since(began))
 	e.maxPayload = out.MaxPayloadBytes
+	e.line.carries = out.Carry && e.isHub()
 	refusal, ok := errors.AsType[*api.Error](err)
 	switch {
 	case !ok:
@@ -63,6 +65,9 @@ func (e *end) lease(ctx context.Context, in api.LinkLeaseRequest) (api.LinkLease
 		in.MaxKiB = e.line.receive.size() >> 10
 		in.WaitSeconds = 0 // the default, which keeps an idle link's request as short as without max_kib
 	}
+	if e.line.carries {
+		in.Close = e.reported.take()
+	}
 	began := time.Now()
 	out, err := call(e.line.compressing(ctx, in.Carriers || in.Watch), e, (*client.Client).LinkLease, in)
 	if took := time.Since(began); took < targetTime { // a slower poll may have waited for a task
@@ -82,24 +87,29 @@ func exchange[T any](ctx context.Context, e *end, items []T, wrap func([]T) api.
 	results := make([]api.LinkResult, 0, len(items))
 	for len(results) < len(items) {
 		batch := items[len(results):min(len(results)+api.MaxBatch, len(items))]
-		in := wrap(batch)
-		in.LinkRef = e.ref
-		out, err := e.exchangeOnce(ctx, in)
-		if rejection, ok := errors.AsType[*api.Error](err); ok && rejection.Status == http.StatusRequestEntityTooLarge {
-			out, err = tooLarge(rejection, len(batch)), nil
-		}
+		out, err := e.exchangeBatch(ctx, wrap(batch), len(batch))
 		if err != nil {
 			return nil, err
-		}
-		if len(out.Results) != len(batch) {
-			return nil, fmt.Errorf("at the %s: got %d results for %d items", e.name, len(out.Results), len(batch))
-		}
-		for _, warning := range out.Warnings {
-			e.log.Warn(warning, "layer", "L5", "at", e.name)
 		}
 		results = append(results, out.Results...)
 	}
 	return results, nil
+}
+
+// exchangeBatch sends one request, and returns a result for each of its items.
+func (e *end) exchangeBatch(ctx context.Context, in api.LinkExchange, items int) (api.LinkResults, error) {
+	in.LinkRef = e.ref
+	out, err := e.exchangeOnce(ctx, in)
+	if rejection, ok := errors.AsType[*api.Error](err); ok && rejection.Status == http.StatusRequestEntityTooLarge {
+		return tooLarge(rejection, items), nil
+	}
+	if err == nil && len(out.Results) != items {
+		err = fmt.Errorf("at the %s: got %d results for %d items", e.name, len(out.Results), items)
+	}
+	for _, warning := range out.Warnings {
+		e.log.Warn(warning, "layer", "L5", "at", e.name)
+	}
+	return out, err
 }
 
 // tooLarge defers the items of a request that a proxy has refused, so that they hold up no others.

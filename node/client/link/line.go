@@ -18,6 +18,7 @@ import (
 // line is the state of the network path to the hub. The site's end does not use it.
 type line struct {
 	parts         bool // see [api.LinkConnected]; constant during a session
+	carries       bool // likewise
 	send, receive budget
 
 	mu        sync.Mutex      // guards the fields below
@@ -93,7 +94,7 @@ func (e *end) exchangeOnce(ctx context.Context, in api.LinkExchange) (out api.Li
 	if !e.isHub() {
 		return call(ctx, e, (*client.Client).LinkExchange, in)
 	}
-	if e.line.parts && len(in.Fetch)+len(in.Download) > 0 {
+	if e.line.parts && len(in.Fetch)+len(in.Download)+len(in.Carry) > 0 {
 		in.MaxKiB = e.line.receive.size() >> 10
 	}
 	took, err := e.line.carry(func() (err error) {
@@ -102,7 +103,7 @@ func (e *end) exchangeOnce(ctx context.Context, in api.LinkExchange) (out api.Li
 	})
 	if err == nil || took > targetTime {
 		e.line.send.learn(requestSize(&in), took)
-		e.line.receive.learn(resultsSize(out.Results), took)
+		e.line.receive.learn(resultsSize(out.Results)+outcomesSize(out.Carriers), took)
 	}
 	return out, e.line.drain(err)
 }

@@ -55,6 +55,7 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	defer l.hub.client.Close()
+	defer l.closeBeforeStop(ctx)
 	defer l.reportOffline(ctx)
 	var pauses backoff
 	for {

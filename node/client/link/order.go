@@ -93,6 +93,27 @@ func (d *direction) copiesInTurn() []api.LeasedCarrier {
 	return list
 }
 
+// precededBy reports whether an earlier task has a carrier that still needs its copy. If that carrier is expected, until
+// is the end of the wait for it.
+func (d *direction) precededBy(h *heldTask) (preceded bool, until time.Time) {
+	precedes := func(taskID string) bool { return d.held[taskID] != nil && byPosition(d.held[taskID], h) < 0 }
+	for id, x := range d.expected {
+		if c := d.carriers[id]; c != nil && precedes(c.TaskID) {
+			return true, x.until
+		}
+	}
+	return slices.ContainsFunc(d.toCopy, func(c api.LeasedCarrier) bool { return precedes(c.TaskID) }), time.Time{}
+}
+
+// awaitTurn returns true if a task can be carried now. Otherwise it makes sure that the link wakes up in time.
+func (d *direction) awaitTurn(h *heldTask) bool {
+	preceded, until := d.precededBy(h)
+	if len(d.toCopy) == 0 {
+		d.copyAt = until
+	}
+	return !preceded
+}
+
 // shedPayloads forgets the payloads of the uploads whose turn comes last, so that the link has room to take an urgent task.
 // Reading them from the site again costs nothing on the line.
 func (d *direction) shedPayloads() {

@@ -84,6 +84,10 @@ func (d *direction) applyPoll(ctx context.Context, r pollResult) error {
 	if r.err != nil {
 		return r.err
 	}
+	if r.Unclosed != nil { // a poll of either direction closes the carriers of uploads
+		d.compareNow()
+		d.wakeOpposite()
+	}
 	if r.kind == carrierPoll {
 		d.carrierBatch = nextBatch(d.carrierBatch, len(r.Carriers), r.Truncated)
 		d.addCarriers(r.Carriers)
@@ -107,13 +111,18 @@ func (d *direction) applyPoll(ctx context.Context, r pollResult) error {
 	}
 	if r.Declarations != nil { // or the origin has changed a pause, or has retried a copy
 		d.compareWithin(0)
-		select {
-		case d.opposite.woken <- struct{}{}:
-		default:
-		}
+		d.wakeOpposite()
 		return d.declare(ctx, r.Declarations)
 	}
 	return nil
+}
+
+// wakeOpposite makes the opposite direction compare.
+func (d *direction) wakeOpposite() {
+	select {
+	case d.opposite.woken <- struct{}{}:
+	default:
+	}
 }
 
 // nextBatch shrinks a batch to what has fitted in a response, and doubles one that was full.

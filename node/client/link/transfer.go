@@ -23,10 +23,20 @@ func (d *direction) transfer(ctx context.Context) (busy bool, _ error) {
 	if err := d.reportCarriers(ctx); err != nil {
 		return false, err
 	}
+	wanted, err := d.needCarriers(ctx)
+	if err != nil {
+		return false, err
+	}
+	if next := d.nextToCarry(wanted); len(next) > 0 {
+		return true, d.carry(ctx, next)
+	}
 	if err := d.copy(ctx); err != nil {
 		return false, err
 	}
-	opened, err := d.open(ctx)
+	opened, err := d.open(ctx, wanted)
+	if due := d.receiver.reported.dueAt(); err == nil && !due.IsZero() && !time.Now().Before(due) {
+		err = d.closeReported(ctx)
+	}
 	canCopy := len(d.toCopy) > 0 && d.copyAt.IsZero()
 	return opened || canCopy || len(d.toReport) > 0, err
 }
@@ -59,13 +69,12 @@ func (d *direction) withoutCarrier(index carrierIndex) []*heldTask {
 	return list
 }
 
-// open gives carriers to the held tasks that lack one, or reports why they get none. It returns true if it has opened any.
-func (d *direction) open(ctx context.Context) (bool, error) {
+// needCarriers returns the next held tasks that should get a carrier, in order. It reports why others get none.
+func (d *direction) needCarriers(ctx context.Context) (wanted []*heldTask, _ error) {
 	index := d.indexCarriers()
 	if err := d.fetch(ctx, slices.DeleteFunc(d.withoutCarrier(index), func(h *heldTask) bool { return h.task != nil })); err != nil {
-		return false, err
+		return nil, err
 	}
-	var wanted []api.NewCarrier
 	var reports []api.CopyReport
 	for _, h := range d.withoutCarrier(index) {
 		mayStillAct := func(c *carrier) bool { return c.doubted == 0 }
@@ -76,13 +85,15 @@ func (d *direction) open(ctx context.Context) (bool, error) {
 			h.task.Copy = nil // its payload must not use up the room of other tasks
 		case h.task.About != "" && slices.ContainsFunc(index[h.task.About], mayStillAct):
 		case len(wanted) < min(d.openBatch, d.receiver.sendLimit()/itemOverhead):
-			wanted = append(wanted, api.NewCarrier{CarrierInput: api.CarrierInput{TaskID: h.TaskID, TaskEpoch: h.Epoch, Key: h.task.Key, FindOnly: h.task.Sent},
-				Priority: h.task.Priority})
+			wanted = append(wanted, h)
 		}
 	}
-	if _, err := d.report(ctx, reports); err != nil {
-		return false, err
-	}
+	_, err := d.report(ctx, reports)
+	return wanted, err
+}
+
+// open gives carriers to held tasks. It returns true if it has opened any.
+func (d *direction) open(ctx context.Context, wanted []*heldTask) (bool, error) {
 	if len(wanted) == 0 {
 		d.fullFor = 0
 		return false, nil
@@ -90,7 +101,18 @@ func (d *direction) open(ctx context.Context) (bool, error) {
 	if time.Now().Before(d.openAt) {
 		return false, nil
 	}
-	return d.submitCarriers(ctx, wanted)
+	if d.carriable(wanted) == len(wanted) { // they follow once the earlier tasks have their copies
+		return d.awaitTurn(wanted[0]), nil
+	}
+	if err := d.closeReported(ctx); err != nil { // they count against the receiver's quota
+		return false, err
+	}
+	carriers := make([]api.NewCarrier, len(wanted))
+	for i, h := range wanted {
+		carriers[i] = api.NewCarrier{CarrierInput: api.CarrierInput{TaskID: h.TaskID, TaskEpoch: h.Epoch, Key: h.task.Key, FindOnly: h.task.Sent},
+			Priority: h.task.Priority}
+	}
+	return d.submitCarriers(ctx, carriers)
 }
 
 // outcomeWithoutCopy returns the outcome of a held task without a carrier, or nil if it should get one.
@@ -106,7 +128,6 @@ func (d *direction) outcomeWithoutCopy(t *api.LinkTask) *api.CopyOutcome {
 	return nil
 }
 
-// submitCarriers slows down while the receiver is full.
 func (d *direction) submitCarriers(ctx context.Context, wanted []api.NewCarrier) (opened bool, _ error) {
 	results, err := exchange(ctx, d.receiver, wanted, func(list []api.NewCarrier) api.LinkExchange { return api.LinkExchange{Open: list} })
 	if err != nil {
@@ -122,7 +143,12 @@ func (d *direction) submitCarriers(ctx context.Context, wanted []api.NewCarrier)
 		d.expect(api.Held{TaskID: r.CarrierID})
 		accepted++
 	}
-	full := accepted < len(wanted)
+	return d.pace(accepted, len(wanted)), nil
+}
+
+// pace slows down while the receiver is full. It returns true if the receiver has accepted every carrier.
+func (d *direction) pace(accepted, sent int) bool {
+	full := accepted < sent
 	d.openBatch = nextBatch(d.openBatch, accepted, full)
 	switch {
 	case !full:
@@ -133,7 +159,7 @@ func (d *direction) submitCarriers(ctx context.Context, wanted []api.NewCarrier)
 		d.fullFor = min(max(2*d.fullFor, minFullPause), maxFullPause)
 	}
 	d.openAt = time.Now().Add(d.fullFor)
-	return !full, nil
+	return !full
 }
 
 // report sends reports to the origin, and returns for each whether the origin has dealt with it.
@@ -181,7 +207,7 @@ func (d *direction) reportCarriers(ctx context.Context) error {
 	}
 	var finished []api.LeasedCarrier
 	for i := range batch {
-		if done[i] {
+		if done[i] && !d.deferClose(&batch[i]) {
 			finished = append(finished, batch[i])
 		}
 	}

@@ -49,6 +49,7 @@ type siteSimulation struct {
 	device    *nodetest.Cluster
 	hub, site *chaos.SiteEnd
 	uplink    *nodetest.Host // the link's host on the hub's network
+	line      *nodetest.LossyDialer
 	file      link.File
 
 	steady      *chaos.SiteLoad // has workers whenever the nodes run
@@ -110,6 +111,7 @@ func (s *siteSimulation) addSite(seed uint64, thin bool) {
 	s.device = nodetest.Start(s.t, nodetest.Options{Nodes: 1, Latency: time.Millisecond, Seed: seed,
 		Config: func(cfg *node.Config) { cfg.AutoApprove = effects }})
 	s.uplink = s.c.NewHost()
+	s.line = &nodetest.LossyDialer{Host: s.uplink}
 	if thin {
 		s.uplink.SetUplink(thinUplink)
 		for _, n := range s.c.Nodes { // only traffic between two shaped hosts is limited
@@ -129,7 +131,7 @@ func (s *siteSimulation) startLink() {
 	}
 	site := s.device.Client(client.Config{})
 	cfg := link.Config{Site: site, File: s.file, Take: []string{"count:*", "dose:*"}, Send: []string{"store:*", "pay:*"},
-		Dial: s.uplink.Dial, Logger: slog.New(slog.NewTextHandler(os.Stdout, nil))}
+		Dial: s.line.Dial, Logger: slog.New(slog.NewTextHandler(os.Stdout, nil))}
 	ctx, cancel := context.WithCancel(s.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -219,7 +221,7 @@ func (s *siteSimulation) failSite() {
 }
 
 func (s *siteSimulation) failLink() {
-	kind := pick(s.rng, "restart", "restart", "reset", "silence")
+	kind := pick(s.rng, "restart", "restart", "reset", "silence", "lose responses", "lose responses")
 	d := s.upTo(maxFaultTime)
 	logf("link: %s %v", kind, d)
 	switch {
@@ -228,6 +230,9 @@ func (s *siteSimulation) failLink() {
 		s.startLink()
 	case kind == "reset":
 		s.uplink.CloseConns()
+	case kind == "lose responses": // the link repeats each request at the next node
+		s.line.Lose(1 + s.rng.IntN(2))
+		s.submit()
 	case !s.inOutage:
 		s.uplink.Unplug()
 		s.after(d, s.uplink.Plug)

@@ -2,7 +2,7 @@
 //
 // Package link has the protocol, and moves the messages. This package decides what they mean, in the same way at the hub
 // and at a site: origin.go for the tasks that a link takes from this cluster, and receiver.go and copy.go for the
-// carriers and copies that it brings.
+// carriers and copies that it brings. carry.go combines the receiver's steps for an upload in one request.
 //
 // Both clusters store one resource of kind "site". The hub's says which device is the site (connect.go). The site's holds
 // its generation.

@@ -95,8 +95,14 @@ func (s *Service) Exchange(ctx context.Context, in api.LinkExchange) (out api.Li
 	if err := e.limitResponse(in.MaxKiB); err != nil {
 		return out, err
 	}
+	var closing []api.Held
+	if len(in.Carry) > 0 {
+		closing = in.Close
+		in.Close = nil
+	}
 	lists, items := len(in.Upload)+len(in.Download), 0 // a part is sent alone
-	for _, n := range []int{len(in.Fetch), len(in.Mark), len(in.Report), len(in.Declare), len(in.Open), len(in.Copy), len(in.Stop), len(in.Pause), len(in.Release), len(in.Close)} {
+	for _, n := range []int{len(in.Fetch), len(in.Mark), len(in.Report), len(in.Declare), len(in.Open), len(in.Copy), len(in.Carry),
+		len(in.Stop), len(in.Pause), len(in.Release), len(in.Close)} {
 		lists += min(n, 1)
 		items += n
 	}
@@ -127,6 +133,8 @@ func (s *Service) Exchange(ctx context.Context, in api.LinkExchange) (out api.Li
 		out.Results, err = e.open(ctx, in.Open)
 	case len(in.Copy) > 0:
 		out.Results = e.copyAll(ctx, in.Copy)
+	case len(in.Carry) > 0:
+		return e.carry(ctx, closing, in.Carry, in.Wait)
 	case len(in.Stop) > 0:
 		out.Results = forEach(in.Stop, func(c *api.CopyStop) api.LinkResult { return failure(e.stop(ctx, c)) })
 	case len(in.Pause) > 1:

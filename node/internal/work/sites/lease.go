@@ -30,6 +30,9 @@ func (s *Service) Lease(ctx context.Context, in api.LinkLeaseRequest) (api.LinkL
 		return api.LinkLeases{}, err
 	}
 	request.WaitSeconds = min(request.WaitSeconds, 2*s.r.Cfg.AgentInterval.Seconds()) // three silent intervals mean offline
+	if unclosed, err := e.closeFirst(ctx, in.Close); unclosed != nil || err != nil {
+		return api.LinkLeases{Unclosed: unclosed}, err
+	}
 	if in.Carriers {
 		return e.leaseCarriers(ctx, request)
 	}
@@ -126,11 +129,26 @@ func (e *end) watch(ctx context.Context, in *api.LinkLeaseRequest, out *api.Link
 }
 
 // leaseCarriers leases the carriers that need a copy, or whose copy has ended.
-func (e *end) leaseCarriers(ctx context.Context, request api.LeaseRequest) (out api.LinkLeases, _ error) {
-	got, err := e.lease(ctx, request, []string{carrierCapability(e.site)})
-	if len(got) == 0 {
-		return out, err
+func (e *end) leaseCarriers(ctx context.Context, request api.LeaseRequest) (api.LinkLeases, error) {
+	until := time.Now().Add(time.Duration(request.WaitSeconds * float64(time.Second)))
+	for {
+		var got []api.Lease
+		var err error
+		interrupted := e.polls.run(ctx, e.site, func(ctx context.Context) {
+			request.WaitSeconds = max(time.Until(until), 0).Seconds()
+			got, err = e.lease(ctx, request, []string{carrierCapability(e.site)})
+		})
+		if len(got) > 0 {
+			return e.deliverCarriers(ctx, got)
+		}
+		if !interrupted {
+			return api.LinkLeases{}, err
+		}
 	}
+}
+
+// deliverCarriers delegates and describes leased carriers. It releases those that do not fit in the response.
+func (e *end) deliverCarriers(ctx context.Context, got []api.Lease) (out api.LinkLeases, _ error) {
 	if err := e.delegate(context.WithoutCancel(ctx), heldOf(got), nil); err != nil {
 		return out, err
 	}

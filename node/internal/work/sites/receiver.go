@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -10,12 +11,22 @@ import (
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
+	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
 
-// open submits carriers. Their keys make the request safe to repeat.
 func (e *end) open(ctx context.Context, list []api.NewCarrier) ([]api.LinkResult, error) {
+	verdicts, err := e.submitCarriers(ctx, list)
+	results := make([]api.LinkResult, len(verdicts))
+	for i, v := range verdicts {
+		results[i] = api.LinkResult{CarrierID: v.TaskID, Error: v.Error}
+	}
+	return results, err
+}
+
+// submitCarriers is safe to repeat, because each carrier has a key.
+func (e *end) submitCarriers(ctx context.Context, list []api.NewCarrier) ([]api.SubmitVerdict, error) {
 	specs := make([]api.TaskSpec, len(list))
 	for i, c := range list {
 		input, _ := json.Marshal(c.CarrierInput) // cannot fail
@@ -29,7 +40,6 @@ func (e *end) open(ctx context.Context, list []api.NewCarrier) ([]api.LinkResult
 	if err != nil {
 		return nil, err
 	}
-	results := make([]api.LinkResult, len(list))
 	for i, v := range verdicts {
 		if state, _ := ledger.ParseState(v.State); v.Error == nil && state.Terminal() { // it was cancelled, or closed too early
 			specs[i].IdempotencyKey += "/" + rand.Text()
@@ -37,11 +47,10 @@ func (e *end) open(ctx context.Context, list []api.NewCarrier) ([]api.LinkResult
 			if err != nil {
 				return nil, err
 			}
-			v = again[0]
+			verdicts[i] = again[0]
 		}
-		results[i] = api.LinkResult{CarrierID: v.TaskID, Error: v.Error}
 	}
-	return results, nil
+	return verdicts, nil
 }
 
 // settleCarriers ends the leases of carriers in the same way.
@@ -72,6 +81,17 @@ func (e *end) close(ctx context.Context, list []api.Held) []api.LinkResult {
 		e.r.Background(func() { e.r.Do(e.r.Ctx, shard, []ledger.Command{evict}) }) // if this fails, retention deletes them
 	}
 	return results
+}
+
+// closeFirst closes the carriers that accompany another request, and returns the first error of an item.
+func (e *end) closeFirst(ctx context.Context, list []api.Held) (unclosed *api.Error, _ error) {
+	if len(list) > api.MaxBatch {
+		return nil, problem.BatchTooLarge.Errorf("the request closes %d carriers; the limit is %d", len(list), api.MaxBatch)
+	}
+	for _, r := range e.close(ctx, list) {
+		unclosed = cmp.Or(unclosed, r.Error)
+	}
+	return unclosed, nil
 }
 
 // outcomeOf translates the finished step of a carrier.

@@ -36,6 +36,7 @@ type Service struct {
 
 	uploads uploads
 	reports reportSignals
+	polls   carrierPolls
 	byName  atomic.Pointer[map[string]*stored] // the local replica's records; never nil
 }
 
