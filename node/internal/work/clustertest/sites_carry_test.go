@@ -110,6 +110,25 @@ func (l *linked) openCarriers() int {
 	return len(page.Tasks)
 }
 
+func TestOpenCarrierWithoutResultDoesNotDelayErasure(t *testing.T) {
+	runLinked(t, nodetest.Options{Nodes: 1}, func(t *testing.T, l *linked) {
+		w := l.up()
+		l.hub.Advance(3 * time.Minute)
+		id := w.origin.Submit(w.spec(w.plain, "k"))
+		copied := w.work(w.plain)
+		w.receiver.Settle("clerk", copied, api.Settlement{Verdict: api.VerdictComplete})
+		w.origin.AwaitState(id, "completed")
+		if open := l.openCarriers(); open != 1 {
+			t.Fatalf("%d carriers are open, want 1", open)
+		}
+		w.check(nodetest.Err(w.receiver.Admin.Erase(t.Context(), copied.TaskID, "on request")))
+		l.hub.Advance(2 * api.LinkPollWait)
+		if open := l.openCarriers(); open != 0 {
+			t.Errorf("%d carriers are open after the next poll, want 0", open)
+		}
+	})
+}
+
 func TestLinkClosesCarrierWithItsPollOrItsStop(t *testing.T) {
 	runLinked(t, nodetest.Options{Nodes: 1}, func(t *testing.T, l *linked) {
 		w := l.up()

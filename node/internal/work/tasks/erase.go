@@ -307,6 +307,8 @@ type derivedResponse struct {
 	Carriers []ledger.TaskID `json:"carriers,omitempty"` // of a link's copy: its first carrier, and then all tasks that share it
 	Sources  []ledger.TaskID `json:"sources,omitempty"`  // of a topmost task's copy: the source of its descendants' copies
 
+	EmptyOutcome bool `json:"empty_outcome,omitempty"` // of an open carrier: its copy has completed without a result
+
 	Above ledger.TaskID `json:"above,omitzero"` // the task or remote source with which ID is erased
 
 	UndoCallers     []ledger.TaskID `json:"undo_callers,omitempty"` // the tasks whose rollback would run its undo steps
@@ -339,6 +341,9 @@ func (n *Tasks) derivedHere(ctx context.Context, q derivedRequest) (a derivedRes
 		a.describeCopy(&t)
 		if t.State == ledger.StateCompleted && t.Steps.Owned && t.Steps.Undos > 0 && !t.Erased {
 			a.UndoCallers, a.CompletedMillis = append(t.Steps.Callers(), t.Spec.Parent), t.CompletedMillis
+		}
+		if err == nil && a.Unfinished && t.Spec.Action == api.CarrierAction {
+			a.EmptyOutcome, err = hasEmptyOutcome(l, q.ID)
 		}
 		if err == nil {
 			a.RemainingKey, err = l.RemainingKey(q.ID, now)

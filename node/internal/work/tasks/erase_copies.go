@@ -107,10 +107,27 @@ func (n *Tasks) finishedCarriers(ctx context.Context, copied ledger.TaskID, call
 		case isTerminal(t.State):
 			finished = append(finished, id)
 		default:
-			remains = errUnreported(copied, &t)
+			a, err := n.derivedFrom(ctx, derivedRequest{ID: id}, false)
+			if err != nil {
+				return nil, nil, err
+			}
+			if !a.EmptyOutcome {
+				remains = errUnreported(copied, &t)
+			}
 		}
 	}
 	return finished, remains, nil
+}
+
+// hasEmptyOutcome reports whether a carrier's copy has completed without a result. The carrier then has nothing to erase,
+// and its link may leave it open until the next poll.
+func hasEmptyOutcome(l *task.Tasks, carrier ledger.TaskID) (bool, error) {
+	page, err := l.Steps(task.StepQuery{ID: carrier})
+	if err != nil || len(page.Steps) != 1 {
+		return false, err
+	}
+	s := &page.Steps[0]
+	return s.State == task.StepDone && (s.ValueBytes() == 0 || string(s.Value) == "null"), nil
 }
 
 func errUnreported(id ledger.TaskID, carrier *api.Task) *api.Error {
