@@ -58,18 +58,20 @@ func (t *LinkTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// try sends a request, and may change its header. It reports whether the request failed on a dormant connection.
+// try sends a request, and may change its header. It reports whether the request failed on a connection that was
+// dormant or had never been used. A server closes the latter after a few seconds.
 func (t *LinkTransport) try(req *http.Request) (resp *http.Response, dropped bool, err error) {
 	ctx, cancel := context.WithCancel(req.Context())
 	giveUp := time.AfterFunc(wakeTimeout, cancel)
 	giveUp.Stop() // until the request has a dormant connection
 	defer giveUp.Stop()
 	var conn net.Conn
-	var dormant bool
+	var dormant, unused bool
 	trace := &httptrace.ClientTrace{
 		GotConn: func(got httptrace.GotConnInfo) { // in this goroutine, before the request is written
 			conn = got.Conn
-			t.recordUse(conn, got.Reused)
+			wasActive := t.recordUse(conn, got.Reused)
+			unused = got.WasIdle && !wasActive
 			if got.IdleTime < dormantAfter {
 				return
 			}
@@ -83,7 +85,7 @@ func (t *LinkTransport) try(req *http.Request) (resp *http.Response, dropped boo
 	}
 	resp, err = t.pool.RoundTrip(req.WithContext(httptrace.WithClientTrace(ctx, trace)))
 	if err != nil {
-		return nil, dormant && req.Context().Err() == nil, err
+		return nil, (dormant || unused) && req.Context().Err() == nil, err
 	}
 	if dormant && resp.StatusCode == http.StatusExpectationFailed { // a proxy does not support the header
 		resp.Body.Close()
@@ -93,13 +95,13 @@ func (t *LinkTransport) try(req *http.Request) (resp *http.Response, dropped boo
 	return resp, false, nil
 }
 
-// recordUse keeps a connection's probes on for dormantAfter.
-func (t *LinkTransport) recordUse(conn net.Conn, reused bool) {
+// recordUse keeps a connection's probes on for dormantAfter. It reports whether they were on.
+func (t *LinkTransport) recordUse(conn net.Conn, reused bool) (wasActive bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if timer := t.probed[conn]; timer != nil {
 		timer.Reset(dormantAfter)
-		return
+		return true
 	}
 	if reused {
 		linkwire.SetKeepAlive(conn, true)
@@ -110,4 +112,5 @@ func (t *LinkTransport) recordUse(conn net.Conn, reused bool) {
 		delete(t.probed, conn)
 		linkwire.SetKeepAlive(conn, false)
 	})
+	return false
 }
