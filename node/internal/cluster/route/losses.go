@@ -10,13 +10,19 @@ import (
 )
 
 // LastLoss returns the end of the latest history that the cluster has lost in a restore, or a task shard in a salvage.
-func (n *Router) LastLoss(ctx context.Context, shard uint32) (untilMillis int64, _ error) {
-	return OnLeader(ctx, n, shard, MethodLastLoss, shard, n.LastLossHere)
+func LastLoss(ctx context.Context, n *Router, shard uint32) (untilMillis int64, _ error) {
+	return OnLeader(ctx, n, shard, MethodLastLoss, shard, losses{n}.lastHere)
 }
 
-// LastLossHere is [Router.LastLoss] on the shard's leader.
-func (n *Router) LastLossHere(_ context.Context, shard uint32) (untilMillis int64, _ error) {
-	replica := n.TaskShard(shard)
+// ServeLastLoss registers the handler of [LastLoss].
+func ServeLastLoss(n *Router) { Handle(n, MethodLastLoss, losses{n}.lastHere) }
+
+// losses reads the losses that this node's replicas have recorded.
+type losses struct{ router *Router }
+
+// lastHere is [LastLoss] on the shard's leader.
+func (l losses) lastHere(_ context.Context, shard uint32) (untilMillis int64, _ error) {
+	replica := l.router.TaskShard(shard)
 	if replica == nil {
 		return 0, problem.ErrNotLeader
 	}
@@ -25,7 +31,7 @@ func (n *Router) LastLossHere(_ context.Context, shard uint32) (untilMillis int6
 			untilMillis = max(untilMillis, loss.ToMillis)
 		}
 	}
-	n.Control.View(func(c *control.Control) { note(c.Losses()) })
+	l.router.Control.View(func(c *control.Control) { note(c.Losses()) })
 	replica.View(func(s *task.Tasks) { note(s.Losses()) })
 	return untilMillis, nil
 }

@@ -110,7 +110,7 @@ func New(r *route.Router, fleets *fleet.Service, s *credential.Credentials, a *a
 	n.metrics = newUsageMetrics(r.Counters.Registry)
 	route.Handle(r, route.MethodHeldTasks, n.workingHere)
 	route.Handle(r, route.MethodLeaseEpoch, n.leaseEpochHere)
-	route.Handle(r, route.MethodLastLoss, r.LastLossHere)
+	route.ServeLastLoss(r)
 	route.OnJSONNotice(r, route.NotifyBusy, n.onBusy)
 	route.OnJSONNotice(r, route.NotifyHold, n.onHold)
 	route.OnJSONNotice(r, route.NotifyThrottled, n.markThrottled)

@@ -30,6 +30,7 @@ import (
 	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -259,6 +260,6 @@ func (n *Proxy) approvedBeforeRestore(ctx context.Context, action *api.Task) (bo
 		return false, nil
 	}
 	id, _ := ledger.ParseTaskID(action.TaskID) // a node has rendered it
-	lostUntil, err := n.LastLoss(ctx, id.Shard())
+	lostUntil, err := route.LastLoss(ctx, n.Router, id.Shard())
 	return action.ApprovedBy[len(action.ApprovedBy)-1].At.UnixMilli() < lostUntil, err
 }

@@ -53,7 +53,7 @@ func (e *end) describeKey(ctx context.Context, t *api.Task, c *api.CopySpec) err
 		c.KeyRetentionMillis = tasks.EffectKeyMillis(e.tasks)
 	}
 	id, _ := ledger.ParseTaskID(t.TaskID) // a node has rendered it
-	lostUntil, err := e.r.LastLoss(ctx, id.Shard())
+	lostUntil, err := route.LastLoss(ctx, e.r, id.Shard())
 	if hubKnows := e.AtSite && lostUntil <= e.Identity.LostMillis; !hubKnows {
 		c.History = historyOf(lostUntil == 0, e.r.ID.ClusterID, lostUntil)
 	}
