@@ -83,7 +83,8 @@ func (e *end) originOf(ctx context.Context, c *api.NewCopy) (origin shard.CopyOr
 		return origin, err
 	}
 	origin = shard.CopyOrigin{Original: in.TaskID, History: spec.Truncate(c.History, spec.MaxNameBytes)}
-	if id := &e.Identity; !e.AtSite {
+	if !e.AtSite {
+		id := &e.Identity
 		hasLoss := id.RestoredFrom != "" || id.LostMillis != 0 || c.History != ""
 		origin.History = historyOf(!hasLoss && e.RejoinedMillis == 0, id.ClusterID, id.LostMillis, e.RejoinedMillis, c.History)
 	}
