@@ -110,7 +110,7 @@ func (l *linked) openCarriers() int {
 	return len(page.Tasks)
 }
 
-func TestOpenCarrierWithoutResultDoesNotDelayErasure(t *testing.T) {
+func TestOpenCarrierWithoutResultDelaysNoErasureOrPurge(t *testing.T) {
 	runLinked(t, nodetest.Options{Nodes: 1}, func(t *testing.T, l *linked) {
 		w := l.up()
 		l.hub.Advance(3 * time.Minute)
@@ -122,6 +122,7 @@ func TestOpenCarrierWithoutResultDoesNotDelayErasure(t *testing.T) {
 			t.Fatalf("%d carriers are open, want 1", open)
 		}
 		w.check(nodetest.Err(w.receiver.Admin.Erase(t.Context(), copied.TaskID, "on request")))
+		expectBulk(t, w.receiver.Admin, api.TaskFilter{Action: w.plain}, bulkOf(api.BulkPurge), "1")
 		l.hub.Advance(2 * api.LinkPollWait)
 		if open := l.openCarriers(); open != 0 {
 			t.Errorf("%d carriers are open after the next poll, want 0", open)

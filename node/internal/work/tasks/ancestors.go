@@ -146,6 +146,7 @@ func (n *Tasks) readAncestor(id ledger.TaskID, p *retentionPolicy) (x ancestor, 
 		return x, nil
 	case err != nil:
 		return x, err
+	case t.Action == api.CarrierAction && n.awaitsOnlyClose(id, state):
 	case t.CompletedAt == nil:
 		x.neededUntil = stillNeeded
 		if t.ContinuedAt != nil {

@@ -130,6 +130,16 @@ func hasEmptyOutcome(l *task.Tasks, carrier ledger.TaskID) (bool, error) {
 	return s.State == task.StepDone && (s.ValueBytes() == 0 || string(s.Value) == "null"), nil
 }
 
+// awaitsOnlyClose reports whether a link has leased a carrier with an empty outcome, which no longer needs its copy.
+// It returns false on error.
+func (n *Tasks) awaitsOnlyClose(carrier ledger.TaskID, state ledger.State) bool {
+	if state != ledger.StateAssigned && state != ledger.StateRunning {
+		return false
+	}
+	a, err := n.derivedFrom(n.Ctx, derivedRequest{ID: carrier}, false)
+	return err == nil && a.EmptyOutcome
+}
+
 func errUnreported(id ledger.TaskID, carrier *api.Task) *api.Error {
 	e := problem.Refused(ledger.Outcome{Code: ledger.BadState}, id)
 	e.Task = carrier.TaskID
