@@ -54,3 +54,13 @@ func TestKeyOfAPurgedOriginalIsFree(t *testing.T) {
 		}
 	})
 }
+
+func TestEffectReusesTheKeyOfAPurgedTask(t *testing.T) {
+	eachWay(t, func(t *testing.T, w way) {
+		w.deadLetter("sale")
+		expectBulk(t, w.origin.Admin, api.TaskFilter{Action: w.plain}, bulkOf(api.BulkPurge), "1")
+		id := w.origin.Submit(w.spec(w.effect, "sale"))
+		w.complete(w.work(w.effect), `"paid"`)
+		w.expectResult(id, `"paid"`)
+	})
+}

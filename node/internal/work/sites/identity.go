@@ -163,10 +163,9 @@ func (e *end) claimKey(ctx context.Context, c *api.NewCopy, origin shard.CopyOri
 		return key, err
 	}
 	sameHistory := holder.isInHistory(origin.History)
-	isEffect := api.ExactlyOnce(earlier.Guarantee) || api.ExactlyOnce(copied.Guarantee)
 	sameRequest := isCopyOf(earlier, copied)
 	isReused := sameHistory || !sameRequest
-	if isEffect {
+	if api.ExactlyOnce(earlier.Guarantee) {
 		isReused = sameHistory && earlier.CompletedAt != nil && holder.hasExpiredBefore(origin.Original, c.KeyRetentionMillis)
 	}
 	switch {
