@@ -54,7 +54,7 @@ func (f *flappingLine) flap() {
 	f.site.Go(func(ctx context.Context) {
 		for ctx.Err() == nil {
 			time.Sleep(8 * time.Second) // the line works for this long, in virtual time
-			for range 200 { // the end of a session repairs the line
+			for range 200 {             // the end of a session repairs the line
 				f.cutNow()
 				time.Sleep(10 * time.Millisecond) // virtual time
 			}
