@@ -46,6 +46,7 @@ const pebbleFormat = pebble.FormatValueSeparation
 // openPebble opens or creates a database in pebbleFormat.
 func openPebble(name, dir string, fs vfs.FS, cache *pebble.Cache, tune func(*pebble.Options), log *slog.Logger, fatal func(error)) (*pebble.DB, *pebble.Options, error) {
 	logger := &pebbleLogger{name: name, log: log, fatal: fatal}
+	scheduler := &backoffScheduler{CompactionScheduler: pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()}
 	opts := &pebble.Options{
 		FS:                          fs,
 		Cache:                       cache,
@@ -57,7 +58,10 @@ func openPebble(name, dir string, fs vfs.FS, cache *pebble.Cache, tune func(*peb
 		EventListener: &pebble.EventListener{
 			// Typically a full disk or an unreadable table. A failed fsync stops the store through
 			// bufferedFS.
-			BackgroundError: func(err error) { logger.Errorf("background work failed, it will be retried: %v", err) },
+			BackgroundError: func(err error) {
+				scheduler.failed.Store(true)
+				logger.Errorf("background work failed, it will be retried: %v", err)
+			},
 			// The reader also gets the error, but see Config.OnDamage.
 			DataCorruption: func(info pebble.DataCorruptionInfo) {
 				fatal(fmt.Errorf("%s: %s: %v: %w", name, info.Path, info.Details, ErrCorrupt))
@@ -70,7 +74,7 @@ func openPebble(name, dir string, fs vfs.FS, cache *pebble.Cache, tune func(*peb
 	// Compactions run one at a time and each starts the next. The default scheduler's 100 ms
 	// polling is therefore useless, and would wake an idle node 20 times a second.
 	opts.CompactionConcurrencyRange = func() (lower, upper int) { return 1, 1 }
-	opts.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
+	opts.Experimental.CompactionScheduler = scheduler
 	// Stronger settings use zstd, which is slow without cgo.
 	opts.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionFastest })
 	if fs == nil || fs == vfs.Default {
