@@ -89,7 +89,8 @@ type LinkLeaseRequest struct {
 
 	MaxKiB int `json:"max_kib,omitempty" doc:"As in an exchange, also for carriers. With it, wait_seconds defaults to 55"`
 
-	Close []Held `json:"close,omitempty" doc:"Complete these leased carriers first, also with carriers. Needs format 8"`
+	// Close is a pointer so that the request stays comparable.
+	Close *[]Held `json:"close,omitempty" doc:"Complete these leased carriers first, also with carriers. Needs format 8"`
 }
 
 // LinkLeases is the response to a [LinkLeaseRequest].

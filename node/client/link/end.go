@@ -66,7 +66,9 @@ func (e *end) lease(ctx context.Context, in api.LinkLeaseRequest) (api.LinkLease
 		in.WaitSeconds = 0 // the default, which keeps an idle link's request as short as without max_kib
 	}
 	if e.line.carries {
-		in.Close = e.reported.take()
+		if closing := e.reported.take(); len(closing) > 0 {
+			in.Close = &closing
+		}
 	}
 	began := time.Now()
 	out, err := call(e.line.compressing(ctx, in.Carriers || in.Watch), e, (*client.Client).LinkLease, in)

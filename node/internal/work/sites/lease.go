@@ -30,7 +30,11 @@ func (s *Service) Lease(ctx context.Context, in api.LinkLeaseRequest) (api.LinkL
 		return api.LinkLeases{}, err
 	}
 	request.WaitSeconds = min(request.WaitSeconds, 2*s.r.Cfg.AgentInterval.Seconds()) // three silent intervals mean offline
-	if unclosed, err := e.closeFirst(ctx, in.Close); unclosed != nil || err != nil {
+	var closing []api.Held
+	if in.Close != nil {
+		closing = *in.Close
+	}
+	if unclosed, err := e.closeFirst(ctx, closing); unclosed != nil || err != nil {
 		return api.LinkLeases{Unclosed: unclosed}, err
 	}
 	if in.Carriers {
