@@ -51,7 +51,7 @@ type backoffGrant struct {
 // Done frees the compaction's slot. Pebble holds no lock during this call.
 func (g backoffGrant) Done() {
 	if g.scheduler.failed.Swap(false) {
-		time.Sleep(compactionRetryPause)
+		time.Sleep(compactionRetryPause) // backoff: no event says that the disk works again
 	}
 	g.CompactionGrantHandle.Done()
 }

@@ -141,7 +141,7 @@ func (l *line) transmit(n int) int {
 	wait := max(time.Until(l.freeAt), 0) + time.Duration(8*n)*time.Second/time.Duration(rate)
 	l.freeAt = time.Now().Add(wait)
 	l.mu.Unlock()
-	time.Sleep(wait)
+	time.Sleep(wait) // the time that these bytes take on the simulated line
 	return n
 }
 

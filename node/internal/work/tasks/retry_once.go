@@ -18,7 +18,7 @@ import (
 // therefore carries the request's key; see [task.RetryOnce]. Invariants, since format 8:
 //
 //   - The task that a request names stores the key before its workflow or undo task is retried.
-//   - A repeated request decides nothing anew. It only retries that other task, if the first request did not.
+//   - A repeated request is idempotent. It retries that other task only if the first request did not.
 
 // retryCall is one request to retry a task.
 type retryCall struct {
