@@ -67,6 +67,7 @@ func newFake(t *testing.T, start func(*httptest.Server)) *fakeNode {
 	f.url = s.URL
 	f.vanish = func() {
 		_ = s.Listener.Close()
+		reservePort(t, s.Listener.Addr())
 		s.CloseClientConnections()
 	}
 	return f
